@@ -26,8 +26,8 @@ use crate::{
         Point, //
     },
     limits::{
-        PATIENCE_MS,
-        SILENCE_MS, //
+        self,
+        PATIENCE_MS, //
     },
     retry,
     sys::{
@@ -117,6 +117,8 @@ pub(super) struct Carrier {
     has_ended: Atomic<bool>,
     /// Bytes that the present keys have encrypted.
     carried: Atomic<u64>,
+    /// The silence limit that the socket was given, in milliseconds.
+    silence_ms: Atomic<u32>,
     #[pin]
     sending: KillableMutex<()>,
     #[pin]
@@ -126,8 +128,9 @@ pub(super) struct Carrier {
 impl Carrier {
     /// Begins with a socket whose handshake is done, and which this node has opened if it `calls`.
     pub(super) fn new(socket: Socket, proved: &Proved, calls: bool) -> Result<Arc<Self>> {
+        let silence_ms = limits::silence_ms();
         if proved.purpose != Purpose::Control {
-            socket.outlast(SILENCE_MS);
+            socket.outlast(silence_ms);
         }
         let state = CarrierState {
             socket: Arc::new(socket, GFP_KERNEL)?,
@@ -148,6 +151,7 @@ impl Carrier {
                 turn: Atomic::new(0),
                 has_ended: Atomic::new(false),
                 carried: Atomic::new(0),
+                silence_ms: Atomic::new(silence_ms),
                 sending <- new_gate!((), "Carrier::sending"),
                 state <- new_mutex!(state, "Carrier::state"),
             }),
@@ -284,6 +288,10 @@ impl Carrier {
             }
             (state.socket.clone(), self.turn.load(Relaxed), renews)
         };
+        // A pooled connection may be older than the limit that a test has set.
+        if self.token.is_some() && self.silence_ms.load(Relaxed) != limits::silence_ms() {
+            self.apply_silence_limit(&socket);
+        }
         if self.token.is_some() && fault_inject::hit(Point::Break).is_err() {
             socket.abort();
         }
@@ -311,6 +319,12 @@ impl Carrier {
             let _ = resume::spawn(self.clone());
         }
         Ok(())
+    }
+
+    fn apply_silence_limit(&self, socket: &Socket) {
+        let limit_ms = limits::silence_ms();
+        self.silence_ms.store(limit_ms, Relaxed);
+        socket.outlast(limit_ms);
     }
 
     fn is_worn_since(&self, keyed: Instant<Monotonic>) -> bool {
@@ -364,7 +378,7 @@ impl Carrier {
     /// Whether a socket has ended by accident, and not because the other side wanted it or has been silent for too long: the
     /// milliseconds that are left to go on.
     fn has_broken(&self, socket: &Socket) -> Option<u32> {
-        let left_ms = SILENCE_MS.saturating_sub(socket.silence_ms());
+        let left_ms = limits::silence_ms().saturating_sub(socket.silence_ms());
         let is_broken = self.token.is_some() && !socket.is_connected() && !socket.was_closed();
         (is_broken && left_ms > 0).then_some(left_ms)
     }
@@ -458,7 +472,7 @@ impl Carrier {
                 CarrierPhase::Ended if !self.calls => return None,
                 CarrierPhase::Open => {
                     state.phase = CarrierPhase::Broken;
-                    state.until = Deadline::ms(SILENCE_MS);
+                    state.until = Deadline::ms(limits::silence_ms());
                 }
                 CarrierPhase::Broken | CarrierPhase::Ended => {}
             }
@@ -474,7 +488,7 @@ impl Carrier {
 
     /// Goes on with another socket, over which the other side has told how many frames it has got.
     pub(super) fn go_on(self: &Arc<Self>, socket: Socket, turn: u32, received: u32) -> Result {
-        socket.outlast(SILENCE_MS);
+        self.apply_silence_limit(&socket);
         let socket = Arc::new(socket, GFP_KERNEL)?;
         let gone_on = self.go_on_with(&socket, turn, received);
         // Not closed: the other side would take that for the end.

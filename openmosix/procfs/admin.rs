@@ -148,7 +148,8 @@ mod fault {
             armed,
             Point, //
         },
-        halt_often, //
+        halt_often,
+        limits, //
     };
 
     /// The points where tests make something fail.
@@ -156,7 +157,16 @@ mod fault {
         ProcFile::new(c"fault", Show::Text(show)).secret(64, |(), text| arm(text)),
         ProcFile::new(c"halt", Show::Text(|(), to| halt_often::show(to)))
             .secret(64, |(), text| halt_often::order(text)),
+        ProcFile::new(c"silence_ms", Show::Number(silence_ms)).writable(set_silence_ms),
     ];
+
+    fn silence_ms(_: &()) -> Result<u64> {
+        Ok(limits::silence_ms().into())
+    }
+
+    fn set_silence_ms(_: &(), text: &[u8]) -> Result {
+        limits::set_silence_ms(switches::number(text)?)
+    }
 
     fn show(_: &(), to: &SeqFile) -> Result {
         for point in Point::ALL {

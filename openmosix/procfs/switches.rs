@@ -90,7 +90,7 @@ settings_files! {
     }
 }
 
-fn number(text: &[u8]) -> Result<u32> {
+pub(super) fn number(text: &[u8]) -> Result<u32> {
     let text = core::str::from_utf8(text).map_err(|_| EINVAL)?;
     text.trim().parse().map_err(|_| EINVAL)
 }
