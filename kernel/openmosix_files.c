@@ -19,6 +19,7 @@
 #include <linux/openmosix_mm.h>
 #include <linux/pagemap.h>
 #include <linux/pseudo_fs.h>
+#include <linux/shmem_fs.h>
 #include <linux/siphash.h>
 
 #define OPENMOSIX_FS_MAGIC	0x6f4d6f78
@@ -67,11 +68,14 @@ u64 openmosix_name_file(const struct file *file)
 	return siphash_3u64((unsigned long)inode, inode->i_ino, inode->i_sb->s_dev, secret());
 }
 
-/* Does each change of a file that is opened for it change the time that is asked for here? */
+/*
+ * Does every writer change the ctime? On tmpfs, a store through a mapping to a
+ * page that was read first does not.
+ */
 static bool shows_changes(const struct inode *inode)
 {
 	return S_ISREG(inode->i_mode) && is_mgtime(inode) && !IS_NOCMTIME(inode) &&
-	       inode->i_sb->s_time_gran == 1;
+	       inode->i_sb->s_time_gran == 1 && !shmem_mapping(inode->i_mapping);
 }
 
 /**

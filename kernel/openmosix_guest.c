@@ -208,14 +208,15 @@ int openmosix_set_clocks(s64 monotonic, s64 boottime, s64 realtime)
  * openmosix_map - make one mapping of the current guest
  * @node: its home
  * @vma: the mapping as it is at home
+ * @replace: replace what is mapped there, atomically for other threads
  */
-int openmosix_map(u16 node, const struct openmosix_vma *vma)
+int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace)
 {
-	unsigned long flags = MAP_FIXED_NOREPLACE | MAP_NORESERVE;
+	unsigned long flags = (replace ? MAP_FIXED : MAP_FIXED_NOREPLACE) | MAP_NORESERVE;
 	unsigned long len = vma->end - vma->start;
 	unsigned long offset = 0;
 	struct file *file = NULL;
-	unsigned long addr;
+	unsigned long addr, populate;
 
 	switch (vma->kind) {
 	case OPENMOSIX_VMA_ANON:
@@ -249,13 +250,17 @@ int openmosix_map(u16 node, const struct openmosix_vma *vma)
 	}
 	if (IS_ERR(file))
 		return PTR_ERR(file);
-	addr = vm_mmap(file, vma->start, len, vma->prot, flags, offset);
+	/* No other thread may fault on a kept mapping before it has its mark. */
+	mmap_write_lock(current->mm);
+	addr = do_mmap(file, vma->start, len, vma->prot, flags, EMPTY_VMA_FLAGS,
+		       offset >> PAGE_SHIFT, &populate, NULL);
+	if (!IS_ERR_VALUE(addr) && vma->kind == OPENMOSIX_VMA_KEPT)
+		vm_flags_set(vma_lookup(current->mm, addr), VM_OPENMOSIX_KEPT);
+	mmap_write_unlock(current->mm);
 	if (file)
 		fput(file);
 	if (IS_ERR_VALUE(addr))
 		return (long)addr;
-	if (vma->kind == OPENMOSIX_VMA_KEPT)
-		openmosix_mark(addr, VM_OPENMOSIX_KEPT);
 	return addr == vma->start ? 0 : -EINVAL;
 }
 
@@ -304,12 +309,30 @@ static const struct vm_special_mapping window_mapping = {
 
 #define WINDOW_FLAGS	(VM_READ | VM_WRITE | VM_MAYREAD | VM_MAYWRITE | VM_DONTCOPY | VM_DONTDUMP)
 
+/* Between the heap of a position-independent program and the area of mmap(). */
+#define SPARE_WINDOWS	0x680000000000UL
+
+/* Avoids the holes between the program's mappings, which it may be about to fill. */
+static unsigned long place_window(unsigned long len)
+{
+	struct vm_unmapped_area_info spare = {
+		.length = len,
+		.low_limit = SPARE_WINDOWS,
+		.high_limit = TASK_SIZE_MAX,
+	};
+	unsigned long top = TASK_SIZE_MAX - len;
+
+	if (!find_vma(current->mm, top))
+		return top;
+	return vm_unmapped_area(&spare);
+}
+
 /**
  * openmosix_window - memory of the deputy's own, for the arguments of calls
  * @len: bytes
  *
- * It is as high as user memory goes, where programs have nothing and look for
- * nothing, and does not count against their limits.
+ * The window lies where programs map nothing, and does not count against their
+ * limits.
  *
  * Return: its address or -errno as a pointer error.
  */
@@ -321,7 +344,7 @@ unsigned long openmosix_window(unsigned long len)
 
 	if (mmap_write_lock_killable(mm))
 		return -EINTR;
-	addr = get_unmapped_area(NULL, TASK_SIZE_MAX - len, len, 0, 0);
+	addr = place_window(len);
 	if (!IS_ERR_VALUE(addr)) {
 		vma = _install_special_mapping(mm, addr, len, WINDOW_FLAGS, &window_mapping);
 		if (IS_ERR(vma))

@@ -230,6 +230,16 @@ int openmosix_clone_guest(pid_t id, const u64 *args)
 		return min(kernel_clone(&clone), 0);
 }
 
+/** openmosix_wake_vfork_parent - let the parent of the current guest return from kernel_clone() */
+void openmosix_wake_vfork_parent(void)
+{
+	task_lock(current);
+	if (current->vfork_done)
+		complete(current->vfork_done);
+	current->vfork_done = NULL;
+	task_unlock(current);
+}
+
 /**
  * openmosix_thread_ids - the ids of the threads of a process beside the first one
  * @process: its first one

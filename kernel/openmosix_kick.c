@@ -29,20 +29,20 @@ static u64 slept(struct task_struct *task)
 /* Is @task in a call that may wait for a futex, or was that its last one? */
 static bool in_futex_call(struct task_struct *task)
 {
-	switch (syscall_get_nr(task, task_pt_regs(task))) {
-	case __NR_futex:
-	case __NR_futex_wait:
-	case __NR_futex_waitv:
-		return true;
-	}
-	return false;
+	int nr;
+
+	if (!try_get_task_stack(task))
+		return false;
+	nr = syscall_get_nr(task, task_pt_regs(task));
+	put_task_stack(task);
+	return nr == __NR_futex || nr == __NR_futex_wait || nr == __NR_futex_waitv;
 }
 
 /*
  * Does @task wait for a futex? If it only has to stand still, it does so there: it changes no
  * memory, and who wakes it expects to find it.
  */
-static bool awaits_futex(struct task_struct *task)
+bool openmosix_awaits_futex(struct task_struct *task)
 {
 	return READ_ONCE(task->__state) & TASK_INTERRUPTIBLE && in_futex_call(task);
 }
@@ -122,7 +122,8 @@ static void kick_again(struct timer_list *timer)
 		if (timer_pending(timer))
 			return;
 		if (test_tsk_thread_flag(kick->task, TIF_NOTIFY_RESUME) &&
-		    !(kick->halts && awaits_futex(kick->task)) && kick_once(kick->task)) {
+		    !(kick->halts && openmosix_awaits_futex(kick->task)) &&
+		    kick_once(kick->task)) {
 			kick->delay = min(2 * kick->delay, HZ / 8UL);
 			mod_timer(timer, jiffies + kick->delay);
 			return;
@@ -177,7 +178,7 @@ void openmosix_kick(struct task_struct *task)
 void openmosix_halt(struct task_struct *task)
 {
 	set_notify_resume(task);
-	if (!awaits_futex(task) && kick_once(task) && !go_on_kicking(task, true))
+	if (!openmosix_awaits_futex(task) && kick_once(task) && !go_on_kicking(task, true))
 		set_notify_signal(task);
 }
 
@@ -207,7 +208,8 @@ u32 openmosix_halted_threads(struct task_struct *task)
 
 	guard(rcu)();
 	for_each_thread(task, thread)
-		count += test_tsk_thread_flag(thread, TIF_NOTIFY_RESUME) && awaits_futex(thread);
+		count += test_tsk_thread_flag(thread, TIF_NOTIFY_RESUME) &&
+			 openmosix_awaits_futex(thread);
 	return count;
 }
 
@@ -219,7 +221,7 @@ u32 openmosix_waiting_threads(struct task_struct *task)
 
 	guard(rcu)();
 	for_each_thread(task, thread)
-		count += awaits_futex(thread);
+		count += openmosix_awaits_futex(thread);
 	return count;
 }
 
@@ -233,7 +235,7 @@ void openmosix_end_waits(struct task_struct *task)
 
 	guard(rcu)();
 	for_each_thread(task, thread) {
-		if (awaits_futex(thread))
+		if (openmosix_awaits_futex(thread))
 			openmosix_kick(thread);
 	}
 }

@@ -288,3 +288,36 @@ bool openmosix_handled(int sig)
 	return action->sa.sa_handler != SIG_DFL && action->sa.sa_handler != SIG_IGN &&
 	       !(action->sa.sa_flags & SA_ONESHOT) && !sigismember(&current->blocked, sig);
 }
+
+/** openmosix_kill - kill the process of @task, even if @task itself has exited */
+void openmosix_kill(struct task_struct *task)
+{
+	do_send_sig_info(SIGKILL, SEND_SIG_PRIV, task, PIDTYPE_TGID);
+}
+
+/**
+ * openmosix_consume_kill - let an exiting task use killable waits again
+ *
+ * SIGKILL is still pending if it raced with the task's own exit().
+ */
+void openmosix_consume_kill(void)
+{
+	guard(spinlock_irq)(&current->sighand->siglock);
+	if (!(current->flags & PF_EXITING))
+		return;
+	sigdelset(&current->pending.signal, SIGKILL);
+	clear_thread_flag(TIF_SIGPENDING);
+}
+
+/**
+ * openmosix_fail_exit - make wait() report that a signal ended the current process
+ * @sig: the signal, unless another one already did
+ *
+ * Context: the last thread, in do_exit().
+ */
+void openmosix_fail_exit(u32 sig)
+{
+	guard(spinlock_irq)(&current->sighand->siglock);
+	if (!(current->signal->group_exit_code & 0x7f))
+		current->signal->group_exit_code = sig;
+}

@@ -5,6 +5,7 @@
  * openmosix_signal.c. Decisions are made in openmosix/.
  */
 #include <linux/cgroup.h>
+#include <linux/cpuset.h>
 #include <linux/fdtable.h>
 #include <linux/file.h>
 #include <linux/futex.h>
@@ -133,6 +134,71 @@ static u32 call_stay(struct task_struct *task)
 	return stay;
 }
 
+/* Is @task in a call that holds the file of @fd and may block? */
+static bool call_uses_fd(struct task_struct *task, unsigned int fd)
+{
+	struct pt_regs *regs = task_pt_regs(task);
+	unsigned long args[6];
+
+	syscall_get_arguments(task, regs, args);
+	switch (syscall_get_nr(task, regs)) {
+	case __NR_splice:
+		return fd == (u32)args[0] || fd == (u32)args[2];
+	case __NR_sendfile:
+	case __NR_tee:
+		return fd == (u32)args[0] || fd == (u32)args[1];
+	case __NR_read:
+	case __NR_readv:
+	case __NR_preadv2:
+	case __NR_write:
+	case __NR_writev:
+	case __NR_pwritev2:
+	case __NR_vmsplice:
+	case __NR_accept:
+	case __NR_accept4:
+	case __NR_connect:
+	case __NR_recvfrom:
+	case __NR_recvmsg:
+	case __NR_recvmmsg:
+	case __NR_sendto:
+	case __NR_sendmsg:
+	case __NR_sendmmsg:
+	case __NR_epoll_wait:
+	case __NR_epoll_pwait:
+	case __NR_epoll_pwait2:
+	case __NR_mq_timedsend:
+	case __NR_mq_timedreceive:
+	case __NR_fcntl:
+	case __NR_flock:
+	case __NR_ioctl:
+		return fd == (u32)args[0];
+	}
+	return false;
+}
+
+/* The slow half of openmosix_close_fd(). openmosix_resume() clears the mark. */
+void __openmosix_close_fd(unsigned int fd)
+{
+	struct task_struct *thread;
+
+	guard(rcu)();
+	for_other_threads(current, thread) {
+		if (READ_ONCE(thread->files) != current->files || !try_get_task_stack(thread))
+			continue;
+		if (call_uses_fd(thread, fd)) {
+			WRITE_ONCE(thread->openmosix_closed_fd, true);
+			set_notify_resume(thread);
+		}
+		put_task_stack(thread);
+	}
+}
+
+/** openmosix_lost_fd - test and clear the mark of __openmosix_close_fd() */
+bool openmosix_lost_fd(void)
+{
+	return xchg(&current->openmosix_closed_fd, false);
+}
+
 /* Of a thread, apart from its memory. */
 static u32 thread_stay(struct task_struct *task)
 {
@@ -141,6 +207,8 @@ static u32 thread_stay(struct task_struct *task)
 
 	if (task->ptrace)
 		stay |= OPENMOSIX_STAY_PTRACE;
+	if (READ_ONCE(task->openmosix_closed_fd))
+		stay |= OPENMOSIX_STAY_CLOSED_FD;
 	if (rt_or_dl_task_policy(task))
 		stay |= OPENMOSIX_STAY_RT_SCHED;
 	if (task_thread_info(task)->syscall_work & SYSCALL_WORK_SECCOMP)
@@ -209,26 +277,56 @@ u32 openmosix_cpus(void)
 }
 
 /**
- * openmosix_set_cpus - tell the current guest no processor that its home lacks
- * @cpus: how many that has
- *
- * A program may use memory that it has for each processor without a lock, as it
- * runs there. So two threads must not be told the same one at a time: they run
- * on as many as there are numbers.
+ * openmosix_set_cpus - report only CPU numbers to the current guest that its home has
+ * @cpus: the number of CPUs at home
  */
 void openmosix_set_cpus(u32 cpus)
 {
-	cpumask_var_t some;
-
 	current->openmosix_cpus = cpus < nr_cpu_ids ? cpus : 0;
-	if (!current->openmosix_cpus || thread_group_empty(current) ||
-	    !zalloc_cpumask_var(&some, GFP_KERNEL))
+	/* A child does not inherit openmosix_confine(). */
+	if (current->openmosix_cpus && thread_group_empty(current))
+		set_cpus_allowed_ptr(current, cpu_possible_mask);
+}
+
+/**
+ * openmosix_confine - run the current thread of a guest on one CPU per reported number
+ * @set: selects among the possible sets of CPUs; equal for all threads of a guest
+ *
+ * A program may use per-CPU data without a lock, so two running threads must not
+ * see the same number. Consecutive values of @set select disjoint sets as far as
+ * the node has CPUs.
+ */
+void openmosix_confine(u32 set)
+{
+	u32 cpus = current->openmosix_cpus;
+	cpumask_var_t mask;
+
+	if (!cpus || !alloc_cpumask_var(&mask, GFP_KERNEL))
 		return;
-	cpumask_setall(some);
-	for (u32 cpu = cpus; cpu < nr_cpu_ids; cpu++)
-		cpumask_clear_cpu(cpu, some);
-	set_cpus_allowed_ptr(current, some);
-	free_cpumask_var(some);
+	cpuset_cpus_allowed(current, mask);
+	for (u32 number = 0; number < cpus; number++) {
+		u32 choices = 0, seen = 0, cpu;
+
+		for (cpu = number; cpu < nr_cpu_ids; cpu += cpus)
+			choices += cpumask_test_cpu(cpu, mask);
+		for (cpu = number; cpu < nr_cpu_ids; cpu += cpus)
+			if (cpumask_test_cpu(cpu, mask) && seen++ != set % choices)
+				cpumask_clear_cpu(cpu, mask);
+	}
+	set_cpus_allowed_ptr(current, mask);
+	free_cpumask_var(mask);
+}
+
+/** openmosix_set_asleep - show the current deputy as sleeping, or as running */
+void openmosix_set_asleep(bool asleep)
+{
+	WRITE_ONCE(current->openmosix_asleep, asleep);
+}
+
+/** openmosix_is_asleep - is the current deputy shown as sleeping? */
+bool openmosix_is_asleep(void)
+{
+	return current->openmosix_asleep;
 }
 
 /* ---- its work ---- */

@@ -10,7 +10,6 @@
  * the process maps, which keeps neither the inode nor its file system.
  */
 #include <linux/file.h>
-#include <linux/filelock.h>
 #include <linux/fs.h>
 #include <linux/fsnotify_backend.h>
 #include <linux/mm.h>
@@ -18,7 +17,6 @@
 #include <linux/pagemap.h>
 #include <linux/rbtree.h>
 #include <linux/refcount.h>
-#include <linux/shmem_fs.h>
 #include <linux/slab.h>
 #include <linux/workqueue.h>
 
@@ -43,9 +41,6 @@ static struct fsnotify_group *watch_group __ro_after_init;
  * @sleeper: who is to be woken
  * @news: something has happened since openmosix_watch_take()
  * @open: some file was open for writing when last seen
- * @taken: &struct taken_file, only for its owner
- * @mm: the process that has taken them along, by its address space
- * @call: has it come home, for somebody who waits for one of them
  */
 struct openmosix_watch {
 	refcount_t refs;
@@ -57,9 +52,6 @@ struct openmosix_watch {
 	struct task_struct *sleeper;
 	bool news;
 	bool open;
-	struct list_head taken;
-	unsigned long mm;
-	struct work_struct call;
 };
 
 /**
@@ -210,7 +202,7 @@ static void inodes_of(const struct file *file, struct inode *inodes[2])
 	inodes[1] = d_inode(file_user_path(file)->dentry);
 }
 
-/* Pages that are kept at home need no watch, and a file that the process has taken along has a lease. */
+/* Mappings that are kept at home or delegated need no watch. */
 static bool maps_file(struct vm_area_struct *vma)
 {
 	return vma->vm_file && !vma_is_anonymous(vma) && !openmosix_is_shmem(vma) &&
@@ -325,138 +317,6 @@ int openmosix_watch_range(struct openmosix_watch *watch, struct mm_struct *mm,
 	return ret;
 }
 
-/* ---- files that go along ---- */
-
-/*
- * A file that the process has taken along, or its family if it is an object of shared memory: home has a lease on
- * it for them.
- */
-struct taken_file {
-	struct list_head node;
-	struct file *file;
-	bool object;
-};
-
-/* Under the locks of the file's leases. */
-static bool file_wanted(struct file_lease *lease)
-{
-	struct openmosix_watch *watch = lease->c.flc_owner;
-
-	refcount_inc(&watch->refs);
-	if (!schedule_work(&watch->call))
-		put_watch(watch);
-	return false;
-}
-
-static void call_home(struct work_struct *work)
-{
-	struct openmosix_watch *watch = container_of(work, struct openmosix_watch, call);
-
-	openmosix_call_home(watch->mm);
-	put_watch(watch);
-}
-
-/* The process comes, or is given up: then the watch ends. */
-static bool is_given_up(struct file_lease *lease)
-{
-	return false;
-}
-
-/* Has anybody else the file open? */
-static int open_conflict(struct file *file, int type)
-{
-	const struct inode *inode = file_inode(file);
-
-	return atomic_read(&inode->i_writecount) > 1 || atomic_read(&inode->i_readcount) ? -EAGAIN : 0;
-}
-
-static const struct lease_manager_operations taken_operations = {
-	.lm_break = file_wanted,
-	.lm_change = lease_modify,
-	.lm_open_conflict = open_conflict,
-	.lm_breaker_timedout = is_given_up,
-};
-
-/* Only the family has an object open. */
-static int no_conflict(struct file *file, int type)
-{
-	return 0;
-}
-
-static const struct lease_manager_operations object_operations = {
-	.lm_break = file_wanted,
-	.lm_change = lease_modify,
-	.lm_open_conflict = no_conflict,
-	.lm_breaker_timedout = is_given_up,
-};
-
-/* Memory of shmget() has leases as all shared memory, but not by the operations of its files. */
-static int set_lease(struct file *file, int type, struct file_lease **lease, void **owner)
-{
-	return (shmem_mapping(file->f_mapping) ? generic_setlease :
-						 kernel_setlease)(file, type, lease, owner);
-}
-
-/**
- * openmosix_watch_take_file - have others who open a file wait until those who use it are home
- * @watch: the watch of one of them, which hears of others
- * @file: a file that the current process maps, and which is open for nothing else
- * @object: it is memory that a family shares, which has it open, too
- *
- * Return: false if that cannot be: somebody has it open, or its file system has no leases.
- */
-bool openmosix_watch_take_file(struct openmosix_watch *watch, struct file *file, bool object)
-{
-	struct taken_file *taken = kzalloc_obj(*taken);
-	struct file_lease *lease = locks_alloc_lease();
-	int error = -ENOMEM;
-
-	watch->mm = (unsigned long)current->mm;
-	if (taken && lease) {
-		lease->c.flc_type = F_WRLCK;
-		lease->c.flc_flags = FL_LEASE;
-		lease->c.flc_owner = watch;
-		lease->c.flc_pid = current->tgid;
-		lease->c.flc_file = file;
-		lease->fl_lmops = object ? &object_operations : &taken_operations;
-		error = set_lease(file, F_WRLCK, &lease, NULL);
-	}
-	/* The VFS has taken it over if it is in use. */
-	if (lease)
-		locks_free_lease(lease);
-	if (error) {
-		kfree(taken);
-		return false;
-	}
-	taken->file = get_file(file);
-	taken->object = object;
-	list_add(&taken->node, &watch->taken);
-	return true;
-}
-
-static void give_back_files(struct openmosix_watch *watch)
-{
-	struct taken_file *taken, *next;
-	void *owner = watch;
-
-	list_for_each_entry_safe(taken, next, &watch->taken, node) {
-		set_lease(taken->file, F_UNLCK, NULL, &owner);
-		fput(taken->file);
-		kfree(taken);
-	}
-}
-
-/** openmosix_watch_has_taken - has the process taken files along, or objects of which others hear by its watch? */
-bool openmosix_watch_has_taken(const struct openmosix_watch *watch, bool object)
-{
-	const struct taken_file *taken;
-
-	list_for_each_entry(taken, &watch->taken, node)
-		if (taken->object == object)
-			return true;
-	return false;
-}
-
 /** openmosix_watch_new - watch no file yet */
 struct openmosix_watch *openmosix_watch_new(void)
 {
@@ -469,15 +329,12 @@ struct openmosix_watch *openmosix_watch_new(void)
 	spin_lock_init(&watch->lock);
 	watch->files = RB_ROOT;
 	watch->many = WATCH_MANY;
-	INIT_LIST_HEAD(&watch->taken);
-	INIT_WORK(&watch->call, call_home);
 	return watch;
 }
 
 /** openmosix_watch_end - watch nothing any more; nobody else uses it, may sleep */
 void openmosix_watch_end(struct openmosix_watch *watch)
 {
-	give_back_files(watch);
 	drop_files(watch, true);
 	put_watch(watch);
 }

@@ -4,15 +4,13 @@
  *
  * An object is an inode of shared memory: with or without a name, or with the id
  * of shmget(). It goes along if all who map it or have it open move together.
- * Somebody else who opens or attaches it waits until they are home.
+ * Its mappings are then delegated: see mm/openmosix_delegate.c.
  */
 #include <linux/dcache.h>
 #include <linux/fdtable.h>
 #include <linux/file.h>
-#include <linux/filelock.h>
 #include <linux/fs.h>
 #include <linux/mm.h>
-#include <linux/openmosix.h>
 #include <linux/openmosix_edge.h>
 #include <linux/pagemap.h>
 #include <linux/sched/mm.h>
@@ -66,7 +64,7 @@ static bool has_id(const struct file *file)
 }
 
 /* Open files of an inode: each holds one of its names, and so does the file system. */
-static long open_files(struct inode *inode)
+long openmosix_open_files(struct inode *inode)
 {
 	struct dentry *dentry;
 	long count = 0;
@@ -87,11 +85,8 @@ static void account_mappings(struct holders *holders, struct address_space *mapp
 	i_mmap_unlock_read(mapping);
 }
 
-/*
- * Has nobody but these processes an object open, whose mappings are theirs? A
- * watch has one more reference to the file.
- */
-static bool is_theirs(struct file *file, struct task_struct *const *family, u32 nr, bool watched)
+/* Do the mappings and these processes' descriptors hold all references to an object? */
+static bool is_theirs(struct file *file, struct task_struct *const *family, u32 nr)
 {
 	struct holders *holders = kvzalloc_obj(*holders);
 	bool all;
@@ -101,14 +96,13 @@ static bool is_theirs(struct file *file, struct task_struct *const *family, u32 
 	holders->inode = file_inode(file);
 	holders->fits = true;
 	account_mappings(holders, file->f_mapping);
-	if (watched)
-		account(holders, file);
 	for (u32 i = 0; i < nr; i++) {
 		task_lock(family[i]);
 		iterate_fd(family[i]->files, 0, account_fd, holders);
 		task_unlock(family[i]);
 	}
-	all = holders->fits && open_files(file_inode(file)) == holders->nr + has_id(file);
+	all = holders->fits &&
+	      openmosix_open_files(file_inode(file)) == holders->nr + has_id(file);
 	for (unsigned int i = 0; i < holders->nr; i++)
 		all &= file_count(holders->files[i].file) == holders->files[i].refs;
 	kvfree(holders);
@@ -141,7 +135,7 @@ bool openmosix_are_theirs(struct mm_struct *mm, struct task_struct *const *famil
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma)
 		if (openmosix_shares(vma) && openmosix_joins(vma))
-			all &= is_theirs(vma->vm_file, family, nr, false);
+			all &= is_theirs(vma->vm_file, family, nr);
 	mmap_read_unlock(mm);
 	return all;
 }
@@ -202,7 +196,7 @@ void openmosix_describe_object(const struct vm_area_struct *vma, struct openmosi
 	if (!(vma->vm_flags & VM_OPENMOSIX_FAMILY))
 		return;
 	inode = file_inode(vma->vm_file);
-	out->object = (u64)inode->i_sb->s_dev << 32 ^ inode->i_ino;
+	out->object = openmosix_name_file(vma->vm_file) | 1;
 	out->offset = (u64)vma->vm_pgoff << PAGE_SHIFT;
 	out->size = round_up(i_size_read(inode), PAGE_SIZE);
 }
@@ -233,13 +227,12 @@ static bool is_marked(struct vm_area_struct *vma, bool *first)
 
 /**
  * openmosix_is_gathered - do all who use objects of the current process move together?
- * @watch: by which it hears of others who want those that can be opened
  * @family: a task of each process that does
  * @nr: how many
  *
  * They stand still, and have marked their mappings.
  */
-bool openmosix_is_gathered(struct openmosix_watch *watch, struct task_struct *const *family, u32 nr)
+bool openmosix_is_gathered(struct task_struct *const *family, u32 nr)
 {
 	struct mm_struct *mm = current->mm;
 	struct vm_area_struct *vma;
@@ -249,14 +242,7 @@ bool openmosix_is_gathered(struct openmosix_watch *watch, struct task_struct *co
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma) {
 		if (vma->vm_flags & VM_OPENMOSIX_FAMILY)
-			all &= is_marked(vma, &first) && (!first || is_theirs(vma->vm_file, family, nr, false));
-	}
-	vma_iter_set(&vmi, 0);
-	for_each_vma(vmi, vma) {
-		/* A stranger who has opened it just before the lease is seen now. */
-		if (all && openmosix_outlives(vma) && is_marked(vma, &first) && first)
-			all = openmosix_watch_take_file(watch, vma->vm_file, true) &&
-			      is_theirs(vma->vm_file, family, nr, true);
+			all &= is_marked(vma, &first) && (!first || is_theirs(vma->vm_file, family, nr));
 	}
 	mmap_read_unlock(mm);
 	return all;
@@ -298,99 +284,6 @@ bool openmosix_next_brought(struct vm_area_struct *vma, unsigned long *addr, uns
 }
 
 /**
- * openmosix_outlives - is an object needed when a mapping of it has gone?
- * @vma: one of a process that is away
- */
-bool openmosix_outlives(struct vm_area_struct *vma)
-{
-	struct file *file = vma->vm_file;
-	struct vm_area_struct *other;
-	bool others = false;
-	long count = 0;
-
-	if (!(vma->vm_flags & VM_OPENMOSIX_FAMILY))
-		return false;
-	if (has_id(file))
-		return true;
-	i_mmap_lock_read(file->f_mapping);
-	mapping_rmap_tree_foreach(other, file->f_mapping, 0, ULONG_MAX) {
-		count += other->vm_file == file;
-		others |= !openmosix_is_whole(other);
-	}
-	i_mmap_unlock_read(file->f_mapping);
-	return others || file_inode(file)->i_nlink || file_count(file) != count;
-}
-
-/**
- * openmosix_is_needed - would something of an object be needed that the current process unmaps?
- * @start: first address
- * @len: bytes
- */
-bool openmosix_is_needed(unsigned long start, unsigned long len)
-{
-	struct mm_struct *mm = current->mm;
-	struct vm_area_struct *vma;
-	bool needed = false;
-
-	mmap_read_lock(mm);
-	VMA_ITERATOR(vmi, mm, start);
-	for_each_vma_range(vmi, vma, start + len)
-		needed |= openmosix_outlives(vma);
-	mmap_read_unlock(mm);
-	return needed;
-}
-
-/**
- * openmosix_has_no_heir - is a process that ends the last one to have something that is needed later?
- * @vma: one of its mappings
- */
-bool openmosix_has_no_heir(struct vm_area_struct *vma)
-{
-	pgoff_t last = vma->vm_pgoff + vma_pages(vma) - 1;
-	struct vm_area_struct *other;
-	struct task_struct *heir = NULL;
-
-	if (!openmosix_outlives(vma))
-		return false;
-	i_mmap_lock_read(vma->vm_file->f_mapping);
-	mapping_rmap_tree_foreach(other, vma->vm_file->f_mapping, vma->vm_pgoff, last) {
-		if (other->vm_mm != vma->vm_mm && other->vm_pgoff <= vma->vm_pgoff &&
-		    other->vm_pgoff + vma_pages(other) > last)
-			heir = openmosix_user(other->vm_mm);
-		if (heir)
-			break;
-	}
-	i_mmap_unlock_read(vma->vm_file->f_mapping);
-	if (heir)
-		put_task_struct(heir);
-	return !heir;
-}
-
-/** __openmosix_attach - wait until those are home who have taken along what a file of shmget() shows */
-int __openmosix_attach(struct file *file)
-{
-	int error = break_lease(file_inode(file), O_RDWR);
-
-	return error == -ERESTARTSYS ? -ERESTARTNOINTR : error;
-}
-
-/* An address space that maps an object whose pages are away, for comparison only; 0 if they are not. */
-static unsigned long away_user(const struct file *file)
-{
-	struct vm_area_struct *vma;
-	unsigned long user = 0;
-
-	if (!shmem_mapping(file->f_mapping))
-		return 0;
-	i_mmap_lock_read(file->f_mapping);
-	mapping_rmap_tree_foreach(vma, file->f_mapping, 0, ULONG_MAX)
-		if (vma->vm_flags & VM_OPENMOSIX_FAMILY)
-			user = (unsigned long)vma->vm_mm;
-	i_mmap_unlock_read(file->f_mapping);
-	return user;
-}
-
-/**
  * openmosix_object_user - who has taken along what the current process has open?
  * @fd: a descriptor
  *
@@ -400,7 +293,7 @@ unsigned long openmosix_object_user(unsigned int fd)
 {
 	CLASS(fd_raw, file)(fd);
 
-	return fd_empty(file) ? 0 : away_user(fd_file(file));
+	return fd_empty(file) ? 0 : openmosix_delegatee(fd_file(file)->f_mapping);
 }
 
 static int shared_fd(const void *data, struct file *file, unsigned int fd)

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
  * Looking at pages of migrated processes: copies of them, and changes of
- * single bytes. Nothing is mapped or taken away by that. The functions that place
+ * single bytes. Nothing is mapped by that. The functions that place
  * and free pages are in mm/openmosix_pages.c.
  *
- * All take mmap_lock for reading themselves and hold no lock on return, but for
+ * All take mmap_lock themselves and hold no lock on return, but for
  * those that mm/openmosix.h declares, whose caller has it.
  */
 #include <linux/leafops.h>
@@ -123,14 +123,9 @@ long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
 	return found ?: ret;
 }
 
-struct page_copy {
-	void *data;
-	bool found;
-};
-
-static int copy_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)
+static int hold_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)
 {
-	struct page_copy *copy = walk->private;
+	struct page **page = walk->private;
 	pte_t entry = ptep_get(pte);
 
 	if (!openmosix_is_own(walk->vma, addr, entry))
@@ -138,13 +133,13 @@ static int copy_pte(pte_t *pte, unsigned long addr, unsigned long next, struct m
 	/* It is in swap, or moves in memory. */
 	if (!pte_present(entry))
 		return -EAGAIN;
-	memcpy(copy->data, page_address(vm_normal_page(walk->vma, addr, entry)), PAGE_SIZE);
-	copy->found = true;
+	*page = vm_normal_page(walk->vma, addr, entry);
+	get_page(*page);
 	return 0;
 }
 
-static const struct mm_walk_ops copy_ops = {
-	.pte_entry = copy_pte,
+static const struct mm_walk_ops hold_ops = {
+	.pte_entry = hold_pte,
 	.walk_lock = PGWALK_RDLOCK,
 };
 
@@ -179,18 +174,30 @@ static int copy_file(struct vm_area_struct *vma, unsigned long addr, void *data)
 	return 1;
 }
 
+/* With @unmap the page is unmapped before it is copied, so the copy has every store. */
+static int __copy_own(struct vm_area_struct *vma, unsigned long addr, void *data, bool unmap)
+{
+	struct page *page = NULL;
+	int ret = walk_page_range(vma->vm_mm, addr, addr + PAGE_SIZE, &hold_ops, &page);
+
+	if (ret < 0)
+		return ret;
+	if (unmap)
+		zap_vma_range(vma, addr, PAGE_SIZE);
+	if (page) {
+		memcpy(data, page_address(page), PAGE_SIZE);
+		put_page(page);
+		return 1;
+	}
+	if (openmosix_is_shmem(vma))
+		return copy_shmem(vma, addr, data);
+	return openmosix_is_taken(vma) ? copy_file(vma, addr, data) : 0;
+}
+
 static int copy_own(struct mm_struct *mm, struct vm_area_struct *vma, unsigned long addr,
 		    void *data)
 {
-	struct page_copy copy = { .data = data };
-	int ret;
-
-	if (openmosix_is_shmem(vma))
-		return copy_shmem(vma, addr, data);
-	if (openmosix_is_taken(vma))
-		return copy_file(vma, addr, data);
-	ret = walk_page_range(mm, addr, addr + PAGE_SIZE, &copy_ops, &copy);
-	return ret < 0 ? ret : copy.found;
+	return __copy_own(vma, addr, data, false);
 }
 
 /* Swapped pages are the process's own too: bring them in first. 0 or -errno. */
@@ -243,6 +250,36 @@ static int own_page(struct mm_struct *mm, unsigned long addr, void *data,
 int openmosix_peek_page(struct mm_struct *mm, unsigned long addr, void *data)
 {
 	return own_page(mm, addr, data, copy_own);
+}
+
+/**
+ * openmosix_take_page - remove home's temporary copy of a guest's page
+ * @mm: home address space
+ * @addr: page-aligned address
+ * @data: room for the last content of the page
+ *
+ * Other deputies may be using the page: their next access faults.
+ *
+ * Return: as openmosix_peek_page().
+ */
+int openmosix_take_page(struct mm_struct *mm, unsigned long addr, void *data)
+{
+	struct vm_area_struct *vma;
+	int ret;
+
+	do {
+		ret = -EFAULT;
+		mmap_write_lock(mm);
+		vma = vma_lookup(mm, addr);
+		if (vma && !openmosix_is_special(vma)) {
+			vma_start_write(vma);
+			ret = __copy_own(vma, addr, data, true);
+			if (ret >= 0)
+				openmosix_drop_shmem(vma, addr, PAGE_SIZE);
+		}
+		mmap_write_unlock(mm);
+	} while (ret == -EAGAIN && !(ret = swap_in(mm, addr)));
+	return ret;
 }
 
 struct page_part {

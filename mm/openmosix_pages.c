@@ -175,7 +175,7 @@ long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long
 			continue;
 		if (vma->vm_flags & VM_OPENMOSIX_FAMILY)
 			object_run(vma, start, &run);
-		else if (openmosix_is_shmem(vma))
+		else if (openmosix_is_shmem(vma) || (openmosix_is_taken(vma) && vma_is_shmem(vma)))
 			shmem_run(vma, start, vma->vm_end, &run);
 		else if (openmosix_is_taken(vma))
 			extend_run(&run, start, (vma->vm_end - start) >> PAGE_SHIFT, false);
@@ -189,6 +189,52 @@ long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long
 		return ret;
 	*addr = run.start;
 	*blank = run.blank;
+	return run.nr;
+}
+
+static int mapped_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)
+{
+	struct run *run = walk->private;
+
+	return pte_none(ptep_get(pte)) ? !!run->nr : extend_run(run, addr, 1, false);
+}
+
+static const struct mm_walk_ops mapped_ops = {
+	.pte_entry = mapped_pte,
+	.walk_lock = PGWALK_RDLOCK,
+};
+
+/**
+ * openmosix_next_shared_run - find pages of shared memory that have content
+ * @mm: address space of a guest
+ * @addr: where to search from; the start of the run on return
+ * @end: where to stop
+ * @max: longest run wanted
+ * @mapped: only pages in the page tables of @mm
+ *
+ * Return: the number of pages, 0 at the end.
+ */
+unsigned long openmosix_next_shared_run(struct mm_struct *mm, unsigned long *addr,
+					unsigned long end, unsigned long max, bool mapped)
+{
+	struct run run = { .max = max };
+	struct vm_area_struct *vma;
+
+	guard(mmap_read_lock)(mm);
+	VMA_ITERATOR(vmi, mm, *addr);
+	for_each_vma_range(vmi, vma, end) {
+		unsigned long from = max(*addr, vma->vm_start), to = min(end, vma->vm_end);
+
+		if (!openmosix_is_shmem(vma) || from >= to)
+			continue;
+		if (mapped)
+			walk_page_range(mm, from, to, &mapped_ops, &run);
+		else
+			shmem_run(vma, from, to, &run);
+		if (run.nr)
+			break;
+	}
+	*addr = run.start;
 	return run.nr;
 }
 
@@ -347,28 +393,6 @@ static int put_shmem(struct vm_area_struct *vma, unsigned long addr, struct page
 	return ret;
 }
 
-/* Writes pages to a file that was taken along. The file's own locks come before that of the address space. */
-static int put_taken(struct vm_area_struct *vma, unsigned long addr, struct page **pages,
-		     unsigned long nr)
-{
-	loff_t pos = (loff_t)linear_page_index(vma, addr) << PAGE_SHIFT;
-	struct file *file = get_file(vma->vm_file);
-	struct mm_struct *mm = vma->vm_mm;
-	loff_t size = i_size_read(file_inode(file));
-	ssize_t ret = 0;
-
-	mmap_read_unlock(mm);
-	while (nr-- && pos < size && ret >= 0)
-		ret = kernel_write(file, page_address(*pages++), min_t(loff_t, size - pos, PAGE_SIZE),
-				   &pos);
-	fput(file);
-	mmap_read_lock(mm);
-	/* Without room for it the process stays where it is, as without memory. */
-	if (ret == -ENOSPC || ret == -EDQUOT)
-		return -ENOMEM;
-	return ret < 0 ? ret : 0;
-}
-
 /* Can pages of the process's own be mapped there, one by one? */
 static bool takes_pages(const struct vm_area_struct *vma)
 {
@@ -386,7 +410,7 @@ static bool takes_pages(const struct vm_area_struct *vma)
  *
  * Whatever is mapped there is replaced.
  *
- * Return: 0, -EFAULT without a mapping, -ENOMEM.
+ * Return: 0, -EFAULT without a mapping, -ENOMEM, or as openmosix_store_pages().
  */
 int openmosix_map_pages(struct mm_struct *mm, unsigned long addr, struct page **pages,
 			unsigned long nr)
@@ -411,10 +435,10 @@ int openmosix_map_pages(struct mm_struct *mm, unsigned long addr, struct page **
 		ret = -EFAULT;
 		if (some < nr && folio_test_large(page_folio(*pages)) && take_apart(pages, nr))
 			ret = -ENOMEM;
+		else if (openmosix_is_retained(vma))
+			ret = openmosix_store_pages(vma, addr, pages, some);
 		else if (openmosix_is_shmem(vma))
 			ret = put_shmem(vma, addr, pages, some);
-		else if (openmosix_is_taken(vma))
-			ret = put_taken(vma, addr, pages, some);
 		else if (takes_pages(vma))
 			ret = put_anon(vma, addr, pages, some);
 	}
@@ -443,37 +467,20 @@ int openmosix_put_page(struct mm_struct *mm, unsigned long addr, const void *dat
 	return ret;
 }
 
-static void drop_shmem(struct vm_area_struct *vma, unsigned long start, unsigned long len)
+/* Frees the shared memory behind a range, unless home retains it. */
+void openmosix_drop_shmem(struct vm_area_struct *vma, unsigned long start, unsigned long len)
 {
 	loff_t pos = (loff_t)linear_page_index(vma, start) << PAGE_SHIFT;
 
-	if (openmosix_is_shmem(vma))
+	if (openmosix_is_shmem(vma) && !openmosix_is_retained(vma))
 		shmem_truncate_range(file_inode(vma->vm_file), pos, pos + len - 1);
-}
-
-/**
- * openmosix_drop_page - forget the copy of a page that the guest has
- * @mm: home address space
- * @addr: page-aligned address
- */
-void openmosix_drop_page(struct mm_struct *mm, unsigned long addr)
-{
-	struct vm_area_struct *vma;
-
-	mmap_read_lock(mm);
-	vma = vma_lookup(mm, addr);
-	if (vma && !openmosix_is_special(vma)) {
-		zap_vma_range(vma, addr, PAGE_SIZE);
-		drop_shmem(vma, addr, PAGE_SIZE);
-	}
-	mmap_read_unlock(mm);
 }
 
 /**
  * openmosix_release - free the memory of a process that has left
  * @mm: its home address space
  *
- * The mappings stay; every page of them is given up, and the tables of pages.
+ * The mappings stay; their pages and page tables are freed. Files keep their content.
  */
 void openmosix_release(struct mm_struct *mm)
 {
@@ -490,7 +497,7 @@ void openmosix_release(struct mm_struct *mm)
 		zap_vma_range_batched(&tlb, vma, vma->vm_start, vma->vm_end - vma->vm_start,
 				      &details);
 		tlb_finish_mmu(&tlb);
-		drop_shmem(vma, vma->vm_start, vma->vm_end - vma->vm_start);
+		openmosix_drop_shmem(vma, vma->vm_start, vma->vm_end - vma->vm_start);
 	}
 	mmap_read_unlock(mm);
 }

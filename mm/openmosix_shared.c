@@ -45,6 +45,9 @@ static bool moves_as_memory(struct vm_area_struct *shared)
 	unsigned long pages = 0;
 	long mine = 0;
 
+	/* An unlinked file may have been opened twice, or linked again. */
+	if (file_inode(file)->i_nlink || openmosix_open_files(file_inode(file)) != 1)
+		return false;
 	/* Mostly it is one mapping. */
 	if (file_count(file) == 1)
 		return !shared->vm_pgoff && vma_pages(shared) == size;
@@ -63,8 +66,9 @@ static bool moves_as_memory(struct vm_area_struct *shared)
 }
 
 /*
- * Is a file mapped writable, and open for nothing else? If the process dies while
- * it is away, what it has stored there has to come home in a moment.
+ * Is a small file mapped writable, and open for nothing else? Every other access
+ * must pass openmosix_recall_file(), so the file system has to be local and not
+ * stacked. Those with multigrain timestamps are local.
  */
 static bool is_alone(struct vm_area_struct *vma)
 {
@@ -73,6 +77,7 @@ static bool is_alone(struct vm_area_struct *vma)
 	pgoff_t pages = DIV_ROUND_UP(i_size_read(inode), PAGE_SIZE);
 
 	return (vma->vm_flags & VM_SHARED) && S_ISREG(inode->i_mode) &&
+	       is_mgtime(inode) && !(file->f_mode & FMODE_BACKING) &&
 	       !(file->f_flags & (O_APPEND | O_DIRECT)) && file_count(file) == 1 &&
 	       atomic_read(&inode->i_writecount) == 1 && !atomic_read(&inode->i_readcount) &&
 	       vma_pages(vma) <= MOST_ALONE && vma->vm_pgoff + vma_pages(vma) <= pages;
@@ -88,37 +93,6 @@ bool openmosix_is_taken(const struct vm_area_struct *vma)
 {
 	return (vma->vm_flags & (VM_SHARED | VM_OPENMOSIX_KEPT | VM_OPENMOSIX_FAMILY)) == VM_SHARED &&
 	       vma->vm_file && !vma_is_anon_shmem(vma);
-}
-
-/**
- * openmosix_next_taken - find what has to come home when the process dies: files, and objects that others may use
- * @mm: home address space
- * @from: where to search from; the start of the next such mapping on return
- *
- * Return: its pages, 0 if there is none.
- */
-unsigned long openmosix_next_taken(struct mm_struct *mm, unsigned long *from)
-{
-	struct vm_area_struct *vma;
-	unsigned long pages = 0;
-
-	mmap_read_lock(mm);
-	VMA_ITERATOR(vmi, mm, *from);
-	for_each_vma(vmi, vma) {
-		if (openmosix_is_taken(vma) || openmosix_has_no_heir(vma)) {
-			*from = vma->vm_start;
-			pages = vma_pages(vma);
-			break;
-		}
-	}
-	mmap_read_unlock(mm);
-	return pages;
-}
-
-/* Shared anonymous memory, as against a file that somebody opened and unlinked. */
-static bool nameless(struct vm_area_struct *shared)
-{
-	return !strcmp(shared->vm_file->f_path.dentry->d_name.name, "dev/zero");
 }
 
 /**
@@ -155,7 +129,7 @@ u32 openmosix_shares(struct vm_area_struct *vma)
 		return openmosix_changes_silently(vma) && !is_alone(vma) ? OPENMOSIX_STAY_MONKEY : 0;
 	if (moves_as_memory(vma))
 		return 0;
-	return nameless(vma) ? OPENMOSIX_STAY_SHM : OPENMOSIX_STAY_MONKEY;
+	return openmosix_is_nameless(vma) ? OPENMOSIX_STAY_SHM : OPENMOSIX_STAY_MONKEY;
 }
 
 static int touched_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)
@@ -228,7 +202,6 @@ static bool depends_on_kept(struct mm_struct *mm, struct task_struct *thread)
 
 /**
  * openmosix_keep_shared - mark what is kept at home, as the current process leaves
- * @watch: by which it hears of others who want the files that go along
  * @gathers: others come, too, with whom it shares memory: that is marked as theirs
  *
  * Whoever else uses it may be gone before the process is back. That changes
@@ -237,7 +210,7 @@ static bool depends_on_kept(struct mm_struct *mm, struct task_struct *thread)
  * Return: false if the process has to stay after all: it needs such memory for
  * its next signal, or would have to tell those who wait for it there if it died.
  */
-bool openmosix_keep_shared(struct openmosix_watch *watch, bool gathers)
+bool openmosix_keep_shared(bool gathers)
 {
 	struct mm_struct *mm = current->mm;
 	struct task_struct *thread;
@@ -250,11 +223,14 @@ bool openmosix_keep_shared(struct openmosix_watch *watch, bool gathers)
 	mmap_write_lock(mm);
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma) {
-		if (gathers && openmosix_shares(vma) && openmosix_joins(vma)) {
+		bool shares;
+
+		if (openmosix_is_taken(vma) || openmosix_joins(vma))
+			openmosix_delegate(vma->vm_file);
+		shares = openmosix_shares(vma);
+		if (gathers && shares && openmosix_joins(vma)) {
 			vm_flags_set(vma, VM_OPENMOSIX_FAMILY);
-		} else if (openmosix_shares(vma) ||
-			   (openmosix_is_taken(vma) &&
-			    (limited || !openmosix_watch_take_file(watch, vma->vm_file, false)))) {
+		} else if (shares || (limited && openmosix_is_taken(vma))) {
 			vm_flags_set(vma, VM_OPENMOSIX_KEPT);
 			any = true;
 		}

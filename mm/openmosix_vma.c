@@ -222,6 +222,7 @@ bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmos
 			    (vma->vm_flags & VM_EXEC ? PROT_EXEC : 0);
 		out->growsdown = !!(vma->vm_flags & VM_GROWSDOWN);
 		out->kind = vma_kind(vma);
+		out->may_write = openmosix_may_write(vma);
 		out->stay = out->kind == OPENMOSIX_VMA_SPECIAL ? 0 : openmosix_vma_stay(vma);
 		/* Rings and devices say so by a reason of their own. */
 		out->shares = out->stay & NOT_KEPT ? 0 : openmosix_shares(vma);

@@ -10,7 +10,7 @@
 //! owns all that it needs (the process's role owns the deputy), and keeps nothing on its stack there
 //! that would have to be dropped.
 //!
-//! Locks: none is held while it waits for its guest. `Deputy::loans` is a leaf.
+//! Locks: only killable mutexes are held while the deputy waits for its guest.
 
 pub(crate) mod birth;
 mod copies;
@@ -22,6 +22,7 @@ pub(crate) mod onward;
 pub(crate) mod receive;
 pub(crate) mod serve;
 pub(crate) mod table;
+mod writeback;
 
 use crate::{
     limits::PATIENCE_MS,
@@ -32,7 +33,8 @@ use crate::{
     },
     process::{
         target::Reservation,
-        thread::ThreadState, //
+        thread::ThreadState,
+        Process, //
     },
     sys::{
         fsnotify::FileWatch,
@@ -45,14 +47,13 @@ use crate::{
         task::{
             self,
             ResourceLimits, //
-        },
+        }, //
     },
     wire::{
         id::NodeId,
         life::Kill, //
-    },
+    }, //
 };
-use copies::Loans;
 use core::sync::atomic::{
     AtomicBool,
     AtomicU64,
@@ -115,9 +116,6 @@ pub(crate) struct Deputy {
     looked_ms: AtomicU64,
     /// Until when the guest is left to compute, in milliseconds.
     computes_until_ms: AtomicU64,
-    /// The copies of the guest's memory that the system call in hand uses.
-    #[pin]
-    loans: Mutex<Loans>,
     /// Memory for the arguments of calls, and where it is.
     #[pin]
     window: Mutex<Option<Window>>,
@@ -162,7 +160,6 @@ impl Deputy {
                 major_faults: AtomicU64::new(0),
                 looked_ms: AtomicU64::new(machine::now_ms()),
                 computes_until_ms: AtomicU64::new(0),
-                loans <- new_mutex!(Loans::new()),
                 window <- new_mutex!(None),
                 window_start: AtomicU64::new(0),
                 window_len: AtomicU64::new(0),
@@ -251,13 +248,18 @@ impl Deputy {
         table::remove(self);
     }
 
-    /// Lets the guest go, whose program has given way to another one at home.
-    pub(crate) fn give_up(&self) {
+    /// Ends the guest after a successful `execve()` at home.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::terminate`]. The process must be killed; its exit tries again.
+    pub(crate) fn give_up(&self, process: &Process) -> Result {
         if !self.borrows() {
-            self.store_files();
+            self.terminate(process)?;
         }
         table::leave(self.mm());
         self.dismiss_thread();
+        Ok(())
     }
 
     /// Charges page faults that the guest has taken in all so far, which took it some time each.
@@ -282,6 +284,7 @@ impl Deputy {
     /// Lets the guest go: the process is over, or has come home.
     pub(crate) fn dismiss(&self) {
         self.dismiss_thread();
+        self.pages.close_left();
         self.pages.retire();
     }
 

@@ -72,6 +72,8 @@ points! {
     Birth = "birth";
     /// A guest's system call arrives at home.
     Call = "call";
+    /// Home writes back pages of a delegated mapping.
+    Writeback = "writeback";
 }
 
 #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]

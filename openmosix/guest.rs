@@ -129,6 +129,8 @@ pub(crate) struct Guest {
     realtime_ahead: i64,
     /// Processors of its home.
     cpus: u32,
+    /// The set of CPUs for its threads, counted from 1; 0 until it has several threads.
+    cpu_set: AtomicU32,
     /// Processes that use its memory: itself, a child that borrows it, and children that have yet to part from it.
     users: AtomicU32,
     memory: WeakAddressSpace,
@@ -187,6 +189,7 @@ impl Guest {
                 clocks: HomeClocks::new(),
                 realtime_ahead,
                 cpus,
+                cpu_set: AtomicU32::new(0),
                 users: AtomicU32::new(1),
                 standing: AtomicU32::new(0),
                 memory,
@@ -213,6 +216,11 @@ impl Guest {
     /// Processors of its home.
     pub(crate) fn cpus(&self) -> u32 {
         self.cpus
+    }
+
+    /// Binds the current thread, one of several, to as many CPUs as home has.
+    pub(crate) fn confine(&self) {
+        crate::sys::task::confine(table::cpu_set(self) - 1);
     }
 
     /// Its other tasks.
@@ -325,6 +333,9 @@ impl Guest {
     /// Home needs the page stream no more, which has another use soon: the end of the guest must not end it.
     fn part_with_pages(&self) {
         *self.pages.lock() = PageLink::Over;
+        if self.has_ended() {
+            self.free();
+        }
     }
 
     /// One more process uses its memory.
@@ -340,6 +351,11 @@ impl Guest {
         }
     }
 
+    /// Whether the address space has not been freed yet.
+    fn has_memory(&self) -> bool {
+        self.claim.lock().is_some()
+    }
+
     /// Whether nobody uses its memory any more.
     fn has_ended(&self) -> bool {
         self.users.load(Ordering::Acquire) == 0
@@ -347,7 +363,15 @@ impl Guest {
 
     /// Nobody uses its memory any more: whatever the reason, home hears of it.
     fn ended(&self, is_over: bool) {
+        let delegated = self
+            .memory
+            .get()
+            .is_some_and(|mm| mm.range_has(0, u64::MAX, family::DELEGATED));
         let mut link = self.pages.lock();
+        if let (PageLink::Open(server), true) = (&*link, delegated) {
+            // Home may have yet to write back. The end of the page stream frees the guest.
+            return server.run_soon();
+        }
         let before = core::mem::replace(&mut *link, PageLink::Over);
         if let PageLink::Open(server) = &before {
             // Under the lock, as `part_with_pages()` gives it another use. If the process is over, home ends that, too, and
@@ -360,10 +384,17 @@ impl Guest {
         }
         drop(link);
         drop(before);
-        // Its pages that home had borrowed are lost: who looks for them yet, for locks that it held, is told so.
-        if let Some(claim) = self.claim.lock().take() {
-            claim.keep();
-        }
+        self.free();
+    }
+
+    /// Frees the address space of a guest that has ended, and its place on this node.
+    fn free(&self) {
+        let Some(claim) = self.claim.lock().take() else {
+            return;
+        };
+        // Late accesses to the address space must fail rather than find zeros.
+        claim.keep();
+        drop(claim);
         // Not before: this waits for whoever reads the files of the guest, however long that takes.
         table::remove(self);
         let share = self.share.load(Ordering::Relaxed);

@@ -259,7 +259,7 @@ pub(crate) unsafe extern "C" fn __openmosix_forked(child: *mut bindings::task_st
         }
         role => {
             let is_away = matches!(role, Role::Deputy(_));
-            if let Err(error) = born::inherit(child, parent.process(), is_away) {
+            if let Err(error) = born::inherit(child, parent, is_away) {
                 pr_warn!("process {} has lost its rules: {error:?}\n", child.pid());
             }
         }
@@ -274,6 +274,7 @@ pub(crate) extern "C" fn __openmosix_exec(secure: bool) {
         // It is then that the files of `/proc/PID` are not those of the owner of the program before.
         let changes_hands = secure || !sys::task::is_dumpable();
         state.process().exec(changes_hands);
+        state.process().vfork().complete();
     }
     if !placement::is_at_exec() {
         return;
@@ -395,14 +396,15 @@ fn bring_home(mm: usize) -> Result {
         // It has come home just now. If it has ended instead, the mark that is left tells.
         return Ok(());
     };
-    let state = state_of(&entry.task).ok_or(EFAULT)?;
-    state.process().set_order(Order::HOME);
+    call_home(&entry.task)?;
     deputy::table::await_return(mm)
 }
 
 /// Has a process of this node come home, unless it does already.
 pub(crate) fn call_home(task: &Task) -> Result {
-    let state = state_of(task).ok_or(ESRCH)?;
+    // The thread that departed may have exited.
+    let live = sys::task::live_thread(task).ok_or(ESRCH)?;
+    let state = state_of(&live).ok_or(ESRCH)?;
     let process = state.process();
     if process.destination() != Some(Destination::Home) {
         process.set_order(Order::HOME);
@@ -410,18 +412,12 @@ pub(crate) fn call_home(task: &Task) -> Result {
     Ok(())
 }
 
-/// C: `openmosix_call_home()`. Somebody waits for a file that the process with that address space has taken along; may
-/// sleep; no locks held.
-///
-/// # Safety
-///
-/// None: the address is not followed.
+/// C: `openmosix_recall()`. The current task needs a file that is delegated to the process with
+/// that address space; may sleep; no locks held.
 #[export]
-pub(crate) unsafe extern "C" fn openmosix_call_home(mm: c_ulong) {
-    if let Some(entry) = deputy::table::find(mm) {
-        // If it has ended, so has the wait.
-        let _ = call_home(&entry.task);
-    }
+pub(crate) extern "C" fn openmosix_recall(mm: c_ulong) {
+    // The caller checks for signals.
+    let _ = deputy::table::recall(mm, sys::wait::Wait::Interruptible);
 }
 
 /// The deputy that the current task is, if that is its address space.

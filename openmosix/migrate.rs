@@ -57,6 +57,7 @@ use crate::{
     sys::{
         self,
         cpu::Regs,
+        mm::AddressSpace,
         signal,
         workqueue, //
     },
@@ -129,9 +130,9 @@ pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextSt
                 if early {
                     regs.repeat_call();
                 } else if regs.is_rewound() {
+                    regs.repeat_futex_call();
                     let (nr, args) = regs.call();
                     thread.restarts(nr, &args, slept);
-                    regs.repeat_futex_call();
                 }
             }
             if is_called(state) && regs.in_vdso() {
@@ -262,10 +263,10 @@ pub(crate) fn live(deputy: &Deputy, process: &Process) -> DeputyEnd {
                     Err(error) => break error,
                 }
             }
-            Ok(Left::Replaced) => {
-                deputy.give_up();
-                return DeputyEnd::Replaced;
-            }
+            Ok(Left::Replaced) => match deputy.give_up(process) {
+                Ok(()) => return DeputyEnd::Replaced,
+                Err(error) => break error,
+            },
             Err(error) => break error,
         }
     };
@@ -280,7 +281,8 @@ pub(crate) fn live(deputy: &Deputy, process: &Process) -> DeputyEnd {
         );
         signal::kill_self();
     }
-    deputy.abandon();
+    // The page stream stays open for the exit protocol, and for the parent of a `vfork()` child.
+    deputy.stream().close();
     DeputyEnd::Lost
 }
 
@@ -300,6 +302,10 @@ pub(crate) fn settle(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'_>) -> 
             }
             if let Some(timer) = timer {
                 state.process().arrived(timer.done());
+            }
+            if let Some(child) = state.thread().vfork_child() {
+                // The wait fails only if this process is killed.
+                let _ = child.vfork().await_child();
             }
             if state.thread().has_unfinished() && regs.ended_call().is_some() {
                 // It makes its mask anew, and saves the one that is there then.
@@ -340,9 +346,6 @@ pub(crate) fn ended(state: &TaskState) {
             if sys::task::is_killed() {
                 serve::last_look(&deputy);
             }
-            if is_last && !deputy.borrows() {
-                deputy.store_files();
-            }
             // Its locks are its guest's, and are not looked for at home.
             sys::task::clear_robust_list();
         }
@@ -350,25 +353,41 @@ pub(crate) fn ended(state: &TaskState) {
         Role::Local | Role::Arriving | Role::NewGuest(_) => {}
     }
     if is_last {
-        leave_family(state);
-        deputy::table::forget_current();
+        release_memory(state);
+        state.process().leave_family();
     }
     if let Role::Deputy(deputy) | Role::NewDeputy(deputy) = state.set_role(Role::Local) {
         deputy.dismiss_thread();
     }
+    if let Some(child) = state.thread().vfork_child() {
+        child.vfork().orphan();
+    }
+    state.process().vfork().complete();
     state.process().left();
 }
 
-/// A process ends that may belong to a family.
-fn leave_family(state: &TaskState) {
-    let Some(family) = state.process().family() else {
-        return;
-    };
-    state.process().leave(&family);
-    if let Role::Deputy(deputy) = state.role() {
-        if deputy.files().has_objects() {
-            // Nobody else hears of those who want them.
-            family.call_home();
+/// Runs the exit protocol in the last thread of a process, if the process is away.
+fn release_memory(state: &TaskState) {
+    let process = state.process();
+    match state.role() {
+        // After `execve()` the deputy's address space is no longer the current one.
+        Role::Deputy(deputy) | Role::NewDeputy(deputy) => {
+            if !deputy.borrows() {
+                deputy.exit(process);
+            }
+            deputy::table::leave(deputy.mm());
         }
+        // The last thread may have been killed before it became a deputy.
+        Role::Local if deputy::table::count() > 0 => {
+            let Ok(mm) = AddressSpace::current() else {
+                return;
+            };
+            let own = deputy::table::first_deputy(&mm).filter(|first| first.mm().id() == mm.id());
+            if let Some(first) = own.filter(|_| !process.vfork().is_child()) {
+                first.exit(process);
+            }
+            deputy::table::leave(&mm);
+        }
+        _ => {}
     }
 }

@@ -30,6 +30,7 @@ pub(crate) mod target;
 pub(crate) mod thread;
 mod timeout;
 mod usage;
+mod vfork;
 
 use crate::{
     sys::{
@@ -76,6 +77,7 @@ use record::{
 use sharing::Sharing;
 use standstill::Standstill;
 use target::Reservation;
+use vfork::Vfork;
 
 /// Why an order is forgotten: who gave it could not give it now.
 const OTHER_PRIVILEGES: &str = "the program has other privileges";
@@ -167,6 +169,8 @@ pub(crate) struct Process {
     standing: SpinLock<ARef<Task>>,
     #[pin]
     standstill: Standstill,
+    #[pin]
+    vfork: Vfork,
     /// The family to which it belongs.
     #[pin]
     bond: SpinLock<Option<Bond>>,
@@ -185,6 +189,7 @@ impl Process {
             awaits_others: AtomicBool::new(false),
             standing <- new_spinlock!(standing, "Process::standing"),
             standstill <- Standstill::new(),
+            vfork <- Vfork::new(),
             bond <- new_spinlock!(None, "Process::bond"),
             inner <- new_spinlock!(Inner {
                 orders: Orders::default(),
@@ -283,9 +288,13 @@ impl Process {
     }
 
     /// Lets an order wait until a worker has called those along without whom the process cannot leave home; returns where it
-    /// goes. The caller has to begin that, as after [`Self::reserve_target`].
+    /// goes. The caller has to begin that, as after [`Self::reserve_target`]. The worker also waits
+    /// until it is known whether the process uses its shared memory.
     pub(crate) fn await_others(&self) -> Option<NodeId> {
-        if !self.uses_familys() || self.family().is_some() {
+        if !self.has_order() || self.family().is_some() {
+            return None;
+        }
+        if !self.is_sampling() && !self.uses_familys() {
             return None;
         }
         // If that did not come to pass, the attempt tells why.

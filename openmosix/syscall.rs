@@ -104,10 +104,12 @@ pub(crate) fn describe(nr: u64, args: &Args) -> Option<&'static [Param]> {
 
 /// Whether this call may look at memory that it does not carry with it. Such memory need not be mapped.
 pub(crate) fn may_touch(nr: u64, args: &Args) -> bool {
-    describe(nr, args).is_none_or(|params| {
-        let mut pointers = params.iter().zip(args);
-        pointers.any(|(param, &arg)| *param != Param::Value && arg != 0)
-    })
+    // A number outside the table fails with `ENOSYS`.
+    entry(nr).is_some()
+        && describe(nr, args).is_none_or(|params| {
+            let mut pointers = params.iter().zip(args);
+            pointers.any(|(param, &arg)| *param != Param::Value && arg != 0)
+        })
 }
 
 /// Does a call receive data only to throw it away? TCP writes nothing to the buffer then, whatever it returns.

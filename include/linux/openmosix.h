@@ -39,7 +39,8 @@ void __openmosix_exit(struct task_struct *task);
 bool __openmosix_force_sig(struct kernel_siginfo *info, struct task_struct *task, bool fatal);
 void __openmosix_stopped(void);
 bool __openmosix_leave_signals(void);
-int __openmosix_attach(struct file *file);
+int __openmosix_recall_file(struct inode *inode);
+void __openmosix_close_fd(unsigned int fd);
 
 /**
  * openmosix_syscall - let a guest's system call be resolved where it belongs
@@ -64,7 +65,10 @@ static __always_inline bool openmosix_syscall(struct pt_regs *regs, unsigned lon
  */
 static __always_inline void openmosix_resume(struct pt_regs *regs)
 {
-	if (static_branch_unlikely(&openmosix_active) && current->openmosix) {
+	if (!static_branch_unlikely(&openmosix_active))
+		return;
+	WRITE_ONCE(current->openmosix_closed_fd, false);
+	if (current->openmosix) {
 		bool away = current->openmosix_away;
 
 		WRITE_ONCE(current->openmosix_away, true);
@@ -84,6 +88,8 @@ static __always_inline void openmosix_fork(struct task_struct *child)
 	child->openmosix = NULL;
 	child->openmosix_kick = 0;
 	child->openmosix_away = false;
+	child->openmosix_asleep = false;
+	child->openmosix_closed_fd = false;
 	child->openmosix_cpus = 0;
 	if (static_branch_unlikely(&openmosix_active))
 		__openmosix_fork(child);
@@ -176,7 +182,7 @@ static __always_inline bool openmosix_leave_signals(void)
  * @task: any
  * @index: that in which it is, as task_state_index() has it
  *
- * Its program computes, whatever the task waits for by itself.
+ * A deputy outside a system call shows the state of its guest.
  *
  * Context: any; a momentary answer.
  * Return: the index to show.
@@ -187,7 +193,7 @@ static __always_inline unsigned int openmosix_state(struct task_struct *task, un
 
 	if (static_branch_unlikely(&openmosix_active) && sleeps &&
 	    READ_ONCE(task->openmosix_away))
-		return TASK_RUNNING;
+		return READ_ONCE(task->openmosix_asleep) ? fls(TASK_INTERRUPTIBLE) : TASK_RUNNING;
 	return index;
 }
 
@@ -272,15 +278,31 @@ static __always_inline void openmosix_stat(struct inode *inode)
 }
 
 /**
- * openmosix_attach - have memory of shmget() brought home that a family has taken along
- * @file: a file of that memory, which the current process is about to map
+ * openmosix_recall_file - wait until no guest has a copy of a file's shared pages
+ * @inode: a file that the current task opens, truncates or attaches, and on which
+ * it already holds a reference
  *
- * Context: process context, may sleep, no locks held.
- * Return: 0 or -errno.
+ * Context: process context, may sleep, no lock held that writing the file needs.
+ * Return: 0 or -ERESTARTNOINTR.
  */
-static __always_inline int openmosix_attach(struct file *file)
+static __always_inline int openmosix_recall_file(struct inode *inode)
 {
-	return static_branch_unlikely(&openmosix_active) ? __openmosix_attach(file) : 0;
+	return static_branch_unlikely(&openmosix_active) ? __openmosix_recall_file(inode) : 0;
+}
+
+/**
+ * openmosix_close_fd - mark threads that are blocked on a descriptor being closed
+ * @file: the file that leaves the descriptor table
+ * @fd: its descriptor
+ *
+ * Their calls keep the file, but could not be restarted by number after a migration.
+ *
+ * Context: process context; does not sleep.
+ */
+static __always_inline void openmosix_close_fd(struct file *file, unsigned int fd)
+{
+	if (static_branch_unlikely(&openmosix_active) && file && file_count(file) > 1)
+		__openmosix_close_fd(fd);
 }
 
 /**
@@ -342,10 +364,11 @@ static __always_inline unsigned int openmosix_open_flags(struct file *file)
 	return file->f_flags;
 }
 static __always_inline void openmosix_stat(struct inode *inode) { }
-static __always_inline int openmosix_attach(struct file *file)
+static __always_inline int openmosix_recall_file(struct inode *inode)
 {
 	return 0;
 }
+static __always_inline void openmosix_close_fd(struct file *file, unsigned int fd) { }
 static __always_inline int openmosix_mount_flags(const struct vfsmount *mnt)
 {
 	return 0;

@@ -100,6 +100,7 @@ enum openmosix_at {
 #define OPENMOSIX_STAY_AMX		0x4000000	/* may use tiles */
 #define OPENMOSIX_STAY_LAM		0x8000000	/* uses tagged addresses */
 #define OPENMOSIX_STAY_NBD		0x10000000	/* runs a network block device */
+#define OPENMOSIX_STAY_CLOSED_FD	0x20000000	/* blocked on a closed descriptor */
 
 /** enum openmosix_vma_kind - where the pages of a mapping come from */
 enum openmosix_vma_kind {
@@ -134,6 +135,7 @@ struct openmosix_excerpt {
  * @prot: PROT_* bits
  * @growsdown: a stack
  * @kind: enum openmosix_vma_kind
+ * @may_write: the mapping is shared, and writable now or after mprotect()
  * @stay: OPENMOSIX_STAY_* bits
  * @shares: OPENMOSIX_STAY_* bits that hold while the process uses it
  * @excerpt: of a file, what it shows
@@ -147,6 +149,7 @@ struct openmosix_vma {
 	u32 prot;
 	u32 growsdown;
 	u32 kind;
+	u32 may_write;
 	u32 stay;
 	u32 shares;
 	struct openmosix_excerpt excerpt;
@@ -192,6 +195,8 @@ struct openmosix_watch;
 bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmosix_vma *out);
 long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long max,
 			bool objects, bool *blank);
+unsigned long openmosix_next_shared_run(struct mm_struct *mm, unsigned long *addr,
+					unsigned long end, unsigned long max, bool mapped);
 long openmosix_get_pages(struct mm_struct *mm, unsigned long addr, unsigned long nr,
 			 struct page **pages);
 long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
@@ -204,12 +209,12 @@ int openmosix_map_pages(struct mm_struct *mm, unsigned long addr, struct page **
 			unsigned long nr);
 int openmosix_put_page(struct mm_struct *mm, unsigned long addr, const void *data);
 int openmosix_peek_page(struct mm_struct *mm, unsigned long addr, void *data);
+int openmosix_take_page(struct mm_struct *mm, unsigned long addr, void *data);
 int openmosix_read(struct mm_struct *mm, unsigned long addr, void *data, size_t len);
 int openmosix_fresh_page(struct mm_struct *mm, unsigned long addr, void *data);
 int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *data, size_t len);
 bool openmosix_is_held(struct mm_struct *mm, unsigned long addr);
 void openmosix_release(struct mm_struct *mm);
-void openmosix_drop_page(struct mm_struct *mm, unsigned long addr);
 void openmosix_cut(struct mm_struct *mm, unsigned long start, unsigned long len);
 unsigned long openmosix_space_pages(void);
 unsigned long openmosix_own_room(struct mm_struct *mm, unsigned long addr);
@@ -225,9 +230,8 @@ bool openmosix_changes_silently(struct vm_area_struct *vma);
 enum openmosix_sharing openmosix_uses_shared(struct mm_struct *mm);
 bool openmosix_can_share(void);
 bool openmosix_share(void);
-bool openmosix_keep_shared(struct openmosix_watch *watch, bool gathers);
+bool openmosix_keep_shared(bool gathers);
 bool openmosix_is_taken(const struct vm_area_struct *vma);
-unsigned long openmosix_next_taken(struct mm_struct *mm, unsigned long *from);
 void openmosix_mark(unsigned long addr, vm_flags_t flag);
 bool openmosix_keep_new(unsigned long addr);
 void openmosix_unkeep(struct mm_struct *mm);
@@ -248,15 +252,24 @@ unsigned long openmosix_peak(struct mm_struct *mm);
 bool openmosix_mm_claim(struct mm_struct *mm);
 void openmosix_mm_free(struct mm_struct *mm, bool no_huge);
 
+/** enum openmosix_writeback - the pages of a mapping that return when its process exits */
+enum openmosix_writeback {
+	OPENMOSIX_WRITEBACK_NONE,
+	OPENMOSIX_WRITEBACK_MAPPED,	/* those it touched: another process returns the rest */
+	OPENMOSIX_WRITEBACK_ALL,
+};
+
+/* mm/openmosix_delegate.c */
+enum openmosix_writeback openmosix_writeback_at(struct mm_struct *mm, unsigned long addr);
+bool openmosix_is_needed(unsigned long start, unsigned long len);
+void openmosix_end_delegation(struct mm_struct *mm);
+
 /* mm/openmosix_family.c */
 bool openmosix_joins(struct vm_area_struct *vma);
 void openmosix_describe_object(const struct vm_area_struct *vma, struct openmosix_vma *out);
-bool openmosix_is_gathered(struct openmosix_watch *watch, struct task_struct *const *family, u32 nr);
+bool openmosix_is_gathered(struct task_struct *const *family, u32 nr);
 bool openmosix_are_theirs(struct mm_struct *mm, struct task_struct *const *family, u32 nr);
 bool openmosix_next_brought(struct vm_area_struct *vma, unsigned long *addr, unsigned long *end);
-bool openmosix_outlives(struct vm_area_struct *vma);
-bool openmosix_is_needed(unsigned long start, unsigned long len);
-bool openmosix_has_no_heir(struct vm_area_struct *vma);
 unsigned long openmosix_object_user(unsigned int fd);
 unsigned long openmosix_next_object_user(void);
 bool openmosix_family(struct mm_struct *mm, struct mm_struct **members, unsigned long room,
@@ -299,8 +312,6 @@ void openmosix_watch_sleep(struct openmosix_watch *watch, bool asleep);
 bool openmosix_watch_has_news(const struct openmosix_watch *watch);
 bool openmosix_watch_is_open(const struct openmosix_watch *watch);
 bool openmosix_watch_take(struct openmosix_watch *watch);
-bool openmosix_watch_take_file(struct openmosix_watch *watch, struct file *file, bool object);
-bool openmosix_watch_has_taken(const struct openmosix_watch *watch, bool object);
 bool openmosix_watch_next(struct openmosix_watch *watch, struct mm_struct *mm,
 			  unsigned long from, struct openmosix_area *out);
 
@@ -382,6 +393,7 @@ int openmosix_start_thread(pid_t id, int (*fn)(void *), void *arg);
 bool openmosix_passes_on(bool memory);
 int openmosix_start_child(u64 flags, int exit_signal, u64 pidfd, int (*fn)(void *), void *arg);
 void openmosix_unborn(void);
+void openmosix_wake_vfork_parent(void);
 void openmosix_count_child(void);
 int openmosix_clone_guest(pid_t id, const u64 *args);
 u32 openmosix_thread_ids(struct task_struct *process, u32 *ids, u32 room);
@@ -394,19 +406,29 @@ u64 openmosix_name_file(const struct file *file);
 struct file *openmosix_home_file(u16 node, const struct openmosix_excerpt *excerpt);
 void openmosix_forget_files(unsigned long start, unsigned long len);
 
-/* kernel/openmosix_{guest,kick,sched,signal,task,usage}.c */
+/* kernel/openmosix_{futex,guest,kick,sched,signal,task,usage}.c */
 int openmosix_guest_start(void);
 void openmosix_activate(void);
 int openmosix_become_guest(void);
 void openmosix_join_slice(void);
 int openmosix_sandbox(void);
 int openmosix_set_clocks(s64 monotonic, s64 boottime, s64 realtime);
-int openmosix_map(u16 node, const struct openmosix_vma *vma);
+int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace);
 int openmosix_set_brk(unsigned long start_brk, unsigned long brk);
 void openmosix_get_brk(unsigned long *start_brk, unsigned long *brk);
 u32 openmosix_task_stay(struct task_struct *task);
 u32 openmosix_cpus(void);
 void openmosix_set_cpus(u32 cpus);
+void openmosix_confine(u32 set);
+void openmosix_set_asleep(bool asleep);
+bool openmosix_is_asleep(void);
+bool openmosix_lost_fd(void);
+long openmosix_futex(const u64 *args, s64 realtime_ahead, u64 waited);
+bool openmosix_restarts_futex(u64 uaddr);
+bool openmosix_awaits_futex(struct task_struct *task);
+void openmosix_kill(struct task_struct *task);
+void openmosix_consume_kill(void);
+void openmosix_fail_exit(u32 sig);
 u64 openmosix_process_cpu_ns(void);
 void openmosix_registrations_get(struct openmosix_registrations *out);
 void openmosix_registrations_clear(void);
@@ -534,7 +556,7 @@ bool openmosix_shows_pages(unsigned int fd);
 /* openmosix/hooks.rs */
 long openmosix_fill(unsigned long addr, const struct openmosix_excerpt *excerpt, struct page **pages,
 		    unsigned long nr);
-void openmosix_call_home(unsigned long mm);
+void openmosix_recall(unsigned long mm);
 int openmosix_write(struct task_struct *task, u32 what, const char *text, size_t len);
 int openmosix_show(struct task_struct *task, u32 what, struct seq_file *m);
 

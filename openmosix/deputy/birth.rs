@@ -51,8 +51,11 @@ impl Deputy {
     pub(super) fn can_bear(&self, args: &Args) -> bool {
         Birth::asked(args).is_none_or(|birth| {
             let copies = !birth.is_thread() && !birth.shares_memory();
+            let vforks = !birth.is_thread() && birth.shares_memory();
+            // A `vfork()` child may outlive its parent, which is responsible for the writeback.
             guest::passes_on(copies)
-                && !(copies && (self.files.has_files() || !family::can_share()))
+                && (!copies || family::can_share())
+                && !(vforks && self.mm().range_has(0, u64::MAX, family::DELEGATED))
         })
     }
 
@@ -109,8 +112,8 @@ impl Deputy {
         self.like(thread, stream, pages, claim, files)
     }
 
-    /// Does it do the calls of a child that uses its parent's memory? Until that begins another program, it stays where it
-    /// is.
+    /// Does it do the calls of a child that uses its parent's memory? Such a child can only
+    /// return home, together with its parent.
     pub(crate) fn borrows(&self) -> bool {
         self.borrows.load(Ordering::Relaxed)
     }

@@ -2,9 +2,13 @@
 
 //! Copies of the guest's pages, for system calls that run with the program's own pointers.
 //!
-//! Home has no pages of a process that is away. Pages that such a call touches are copied from the guest, which stands
-//! still meanwhile and keeps its pages. After the call the bytes that it has changed go back, and home forgets the
+//! Home has no pages of a process that is away. Pages that such a call touches are copied from the guest, which
+//! keeps its pages. After the call the bytes that it has changed go back, and home forgets the
 //! copies. A call that goes through much memory has only the last part of it here.
+//!
+//! A process with threads returns home for most such calls, but a restarted `poll()` or sleep uses
+//! copies while other threads run. The deputies of a process therefore share one list, which each
+//! of them returns before and after its call. A call that still needs a page faults it in again.
 
 use super::{
     memory::Answer,
@@ -13,7 +17,11 @@ use super::{
 use crate::{
     error::Growing,
     limits::PATIENCE_MS,
-    link::{stream::Frame, Deadline},
+    link::{
+        stream::Frame,
+        Deadline,
+        Wait, //
+    },
     retry,
     sys::{
         fault::{
@@ -34,7 +42,7 @@ use crate::{
             Pages, //
         },
         BULK, //
-    },
+    }, //
 };
 use core::sync::atomic::Ordering;
 use kernel::{
@@ -151,7 +159,7 @@ impl Deputy {
         if fault.is_common() || self.is_here(addr) {
             return 0;
         }
-        if fault.is_second() && self.loans.lock().missing == Some(addr) {
+        if fault.is_second() && self.pages.loans.lock().missing == Some(addr) {
             return REFUSED;
         }
         let Some(retry) = fault.unlock() else {
@@ -177,7 +185,13 @@ impl Deputy {
     fn is_here(&self, addr: u64) -> bool {
         let window = self.window_start.load(Ordering::Relaxed);
         addr.wrapping_sub(window) < self.window_len.load(Ordering::Relaxed)
-            || self.loans.lock().list.iter().any(|loan| loan.has(addr))
+            || self
+                .pages
+                .loans
+                .lock()
+                .list
+                .iter()
+                .any(|loan| loan.has(addr))
     }
 
     /// Brings in a page that a system call needs. Called without locks.
@@ -186,7 +200,7 @@ impl Deputy {
         match self.borrow(addr) {
             Ok(()) => {}
             // The call fails, as it would at home.
-            Err(error) if error == EFAULT => self.loans.lock().missing = Some(addr),
+            Err(error) if error == EFAULT => self.pages.loans.lock().missing = Some(addr),
             // The guest does not answer any more: this process alone has failed.
             Err(_) => signal::kill_self(),
         }
@@ -194,18 +208,23 @@ impl Deputy {
 
     /// Borrows a page, and those behind it when the call goes through memory in order.
     fn borrow(&self, addr: u64) -> Result {
+        let _copying = self.pages.copying.enter(Wait::Killable, Deadline::NEVER)?;
+        if self.is_here(addr) {
+            // Another deputy was first.
+            return Ok(());
+        }
         self.return_passed()?;
         let deadline = Deadline::ms(PATIENCE_MS);
         retry::on_enomem(deadline, || {
-            Ok(self.loans.lock().list.reserve(1, GFP_KERNEL)?)
+            Ok(self.pages.loans.lock().list.reserve(1, GFP_KERNEL)?)
         })?;
         let room = self.mm().own_room(addr) / PAGE;
-        let wanted = self.loans.lock().wanted_at(addr, room);
+        let wanted = self.pages.loans.lock().wanted_at(addr, room);
         let loan = match self.pages.copy(deadline, addr, wanted)? {
             Answer::Content(frame) => self.put_own(deadline, addr, frame)?,
             Answer::Nothing(count) => self.put_fresh(deadline, addr, count.min(wanted))?,
         };
-        let mut loans = self.loans.lock();
+        let mut loans = self.pages.loans.lock();
         loans.missing = None;
         loans.run = loan.count;
         loans.pages += loan.count;
@@ -261,23 +280,10 @@ impl Deputy {
         })
     }
 
-    /// Copies pages of the guest to where home has them.
-    pub(super) fn copy_home(&self, deadline: Deadline, start: u64, count: usize) -> Result {
-        let mut done = 0;
-        while done < count {
-            let addr = start + (done * PAGE) as u64;
-            done += match self.pages.copy(deadline, addr, (count - done).min(RUN))? {
-                Answer::Content(frame) => self.put_own(deadline, addr, frame)?.count,
-                Answer::Nothing(count) => count,
-            };
-        }
-        Ok(())
-    }
-
     /// Gives back what a call has gone past. Pages into which a disk still reads have to stay.
     fn return_passed(&self) -> Result {
         let mut list = {
-            let mut loans = self.loans.lock();
+            let mut loans = self.pages.loans.lock();
             if loans.pages < MOST {
                 return Ok(());
             }
@@ -295,46 +301,38 @@ impl Deputy {
             }
         }
         list.retain(|loan| loan.count > 0);
-        let mut loans = self.loans.lock();
+        let mut loans = self.pages.loans.lock();
         loans.pages = list.iter().map(|loan| loan.count).sum();
         loans.list = list;
         Ok(())
     }
 
-    /// A call is over: the guest gets what it has changed.
+    /// Sends the guest the bytes that calls have changed, and removes all copies.
     #[inline(never)]
     pub(super) fn return_loans(&self) -> Result {
-        let loans = core::mem::replace(&mut *self.loans.lock(), Loans::new());
+        let _copying = self.pages.copying.enter(Wait::Killable, Deadline::NEVER)?;
+        let loans = core::mem::replace(&mut *self.pages.loans.lock(), Loans::new());
         if loans.list.is_empty() {
             return Ok(());
         }
         self.settle(&loans.list)
     }
 
-    /// Forgets them: the program is over.
-    pub(super) fn forget_loans(&self) {
-        let loans = core::mem::replace(&mut *self.loans.lock(), Loans::new());
-        drop(loans);
-    }
-
-    /// Tells the guest what has changed of these, and forgets them.
+    /// Removes these copies, and sends the guest their changes.
     fn settle(&self, loans: &[Loan]) -> Result {
-        // The guest may be told the same change twice: it stands still.
-        retry::on_enomem(Deadline::ms(PATIENCE_MS), || self.tell_changes(loans))?;
-        for addr in loans.iter().flat_map(Loan::addresses) {
-            self.mm().drop_page(addr);
-        }
-        Ok(())
-    }
-
-    fn tell_changes(&self, loans: &[Loan]) -> Result {
-        let mut page = KVVec::from_elem(0u8, PAGE, GFP_KERNEL)?;
+        let deadline = Deadline::ms(PATIENCE_MS);
+        let mut page = retry::on_enomem(deadline, || Ok(KVVec::from_elem(0u8, PAGE, GFP_KERNEL)?))?;
         let room: &mut Page = page.first_chunk_mut().ok_or(EINVAL)?;
         let mut changed = KVVec::new();
         for loan in loans {
             for addr in loan.addresses() {
-                if self.mm().peek(addr, room)? == PageContent::Copied {
-                    loan.compare(addr, room, &mut changed)?;
+                if retry::on_enomem(deadline, || self.mm().take(addr, room))? == PageContent::Copied
+                {
+                    let len = changed.len();
+                    retry::on_enomem(deadline, || {
+                        changed.truncate(len);
+                        loan.compare(addr, room, &mut changed)
+                    })?;
                 }
                 if changed.len() > BULK - changes::MOST {
                     self.pages.change(&changed)?;

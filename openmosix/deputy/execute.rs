@@ -44,12 +44,13 @@ use crate::{
         Args,
         Placed,
         Request,
-        Route, //
+        Route,
+        Special, //
     },
     wire::call::{
         Call,
         Reply, //
-    },
+    }, //
 };
 use core::sync::atomic::Ordering;
 use kernel::{
@@ -88,6 +89,8 @@ impl Deputy {
         }
         let asked = call.data.len();
         self.pages.close_left();
+        // Copies made for another thread's call may be out of date.
+        self.return_loans()?;
         self.charge(call.cpu_ns);
         if sys::task::is_current(&process.task()) && !self.borrows() {
             serve::show(self, call.resident);
@@ -105,17 +108,24 @@ impl Deputy {
         // If it could not come home for this call, that is done as well as it can be.
         let again = self.awaited.swap(false, Ordering::Relaxed);
         self.holding.store(false, Ordering::Relaxed);
-        let awaits = !again && !self.borrows() && self.needs_whole(process, &call);
+        let awaits = !again && self.needs_whole(process, &call);
         let (mut result, answered) = if awaits {
             self.awaited.store(true, Ordering::Relaxed);
             self.hold();
             (RESTART_ANYHOW, false)
+        } else if again && self.needs_object(&call) {
+            // The call would read stale content, or discard the only copy.
+            (i64::from(ENOMEM.to_errno()), false)
+        } else if let Err(error) = self.sync_for(process, nr, &args) {
+            (
+                i64::from(if error == ENOSPC { error } else { EIO }.to_errno()),
+                false,
+            )
         } else {
             self.run(process, frame)?
         };
         if result == 0 && begins_program(nr) {
             self.leave_window();
-            self.forget_loans();
             return Ok(AfterCall::Replaced);
         }
         // Nothing else restarts a call, whatever number it returns: F_GETOWN tells a process group by a negative one.
@@ -124,7 +134,7 @@ impl Deputy {
         let mut restarts = awaits || (ended_early && kernel::current!().signal_pending());
         sys::task::after_call();
         self.return_loans()?;
-        let stays = awaits || (self.must_stay(nr, result) && !self.borrows());
+        let stays = awaits || self.must_stay(nr, result);
         self.tell_news(process)?;
         // When it is home, signals, and what becomes of an interrupted call, are seen to there.
         let looks = restarts || kernel::current!().signal_pending();
@@ -185,30 +195,32 @@ impl Deputy {
     ///
     /// One of several threads cannot be told alone of a file that has changed: others would go on with old pages.
     pub(super) fn is_wanted_home(&self, process: &Process) -> bool {
-        !self.borrows()
-            && (self.is_wanted_whole()
-                || self.is_called_by_file()
-                || self.is_outdated()
-                || process.comes_home()
-                || (process.threads() > 1 && self.files.has_news()))
+        self.is_wanted_whole()
+            || !self.borrows()
+                && (self.is_called_by_file()
+                    || self.is_outdated()
+                    || process.comes_home()
+                    || (process.threads() > 1 && self.files.has_news()))
     }
 
     /// Is there something to do about where the process is?
     pub(super) fn is_called(&self, process: &Process) -> bool {
-        process.is_called() && !self.borrows()
+        process.is_called() && (!self.borrows() || process.destination() == Some(Destination::Home))
     }
 
     /// May the guest ask home for a call?
     fn is_asked_for(&self, nr: u32, args: &Args) -> bool {
         let nr = u64::from(nr);
-        let stays = self.borrows() && syscall::route(nr, args) == Route::HomeFirst;
+        let stays = self.borrows() && syscall::route(nr, args) == Route::Special(Special::Rlimit);
         stays || syscall::is_forwarded(nr, args)
     }
 
     /// Has the process to come home for a call that its program makes where it is?
     fn needs_whole(&self, process: &Process, call: &Call<'_>) -> bool {
+        let shares = !process.is_lonely() || self.borrows();
         looks_at_pages(call.nr, &call.args)
-            || (!process.is_lonely() && (needs_memory(call) || self.needs_object(call)))
+            || (shares
+                && (needs_memory(call) || self.needs_object(call) || self.meets_window(call)))
             || (call.nr == bindings::__NR_clone && !self.can_bear(&call.args))
     }
 
@@ -218,8 +230,7 @@ impl Deputy {
         const SENDS: [u32; 2] = [bindings::__NR_sendmsg, bindings::__NR_sendmmsg];
 
         let [first, second, third, _, fifth, _] = call.args;
-        let is_object =
-            |fd: u64| u32::try_from(fd).is_ok_and(|fd| sys::family::object_user(fd) != 0);
+        let is_object = |fd: u64| sys::family::object_user(fd as u32) != 0;
         match call.nr {
             bindings::__NR_read
             | bindings::__NR_pread64
@@ -238,16 +249,24 @@ impl Deputy {
             bindings::__NR_splice | bindings::__NR_copy_file_range => {
                 is_object(first) || is_object(third)
             }
-            bindings::__NR_mmap => is_object(fifth),
-            bindings::__NR_munmap => sys::family::is_needed(first, second),
-            nr => SENDS.contains(&nr) && sys::family::next_object_user() != 0,
+            bindings::__NR_mmap if is_object(fifth) => true,
+            nr if SENDS.contains(&nr) => sys::family::next_object_user() != 0,
+            _ => {
+                unmapped_range(call).is_some_and(|(start, len)| sys::family::is_needed(start, len))
+            }
         }
+    }
+
+    /// Whether a call would unmap a window, which another deputy may be using.
+    fn meets_window(&self, call: &Call<'_>) -> bool {
+        const SPECIAL: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SPECIAL;
+        unmapped_range(call).is_some_and(|(start, len)| self.mm().range_has(start, len, SPECIAL))
     }
 
     /// Does somebody wait who looks at its registers: a tracer, or a core dump? Signals are not seen to before it is
     /// whole, not even if that comes while it is stopped.
     pub(super) fn is_wanted_whole(&self) -> bool {
-        (sys::task::traced() || signal::dumps_core()) && !self.borrows()
+        sys::task::traced() || signal::dumps_core()
     }
 
     /// Carries out an order that waits: is the guest to leave its node now?
@@ -255,7 +274,7 @@ impl Deputy {
     /// Another node is asked first, if it was not before. If it does not take the process, that stays where it is.
     pub(super) fn is_called_away(&self, process: &Process) -> bool {
         if self.borrows() {
-            return false;
+            return self.is_called(process) && process.take_order().is_some();
         }
         if !process.is_lonely() {
             // All go by way of home, where the order is carried out.
@@ -401,8 +420,16 @@ impl Deputy {
         if self.is_called(process) || connection.is_readable() {
             sys::task::kick(&sys::task::current());
         }
+        let _ = sys::task::lost_fd();
         let result = self.thread.run_call(nr, program, args);
         connection.notify(None);
+        if sys::task::lost_fd() && is_restart(result) && !signal::pending() {
+            // A restart by number could reach another file.
+            return self
+                .thread
+                .end_unfinished()
+                .unwrap_or(i64::from(EBADF.to_errno()));
+        }
         result
     }
 
@@ -472,8 +499,6 @@ impl Deputy {
     /// Looks at signals while the guest stands still: default actions happen in here, and what has a
     /// handler goes to the guest. The process may stop or die in here. Was any sent?
     pub(super) fn signals(&self) -> Result<bool> {
-        // It dumps its core as it is.
-        let _whole = self.borrows().then(sys::task::PassesForWhole::begin);
         for sent in 0..SIGNALS {
             let Some(delivery) = signal::next() else {
                 return Ok(sent > 0);
@@ -488,7 +513,22 @@ impl Deputy {
 
 /// Does a call need memory that it does not carry with it? At home there are copies then, which other threads do not see.
 fn needs_memory(call: &Call<'_>) -> bool {
+    if call.nr == bindings::__NR_restart_syscall {
+        return signal::restarts_futex(call.args[0]);
+    }
     call.flags & Call::CARRIED == 0 && syscall::may_touch(u64::from(call.nr), &call.args)
+}
+
+/// Returns the start and length of the range that a call unmaps or replaces.
+fn unmapped_range(call: &Call<'_>) -> Option<(u64, u64)> {
+    let [addr, len, new_len, flags, new_addr, _] = call.args;
+    let has = |flag: u32| flags & u64::from(flag) != 0;
+    match call.nr {
+        bindings::__NR_munmap => Some((addr, len)),
+        bindings::__NR_mmap if has(bindings::MAP_FIXED) => Some((addr, len)),
+        bindings::__NR_mremap if has(bindings::MREMAP_FIXED) => Some((new_addr, new_len)),
+        _ => None,
+    }
 }
 
 /// Does a call look at the pages of the process by a file of `/proc`, or change what such files tell? At home there are

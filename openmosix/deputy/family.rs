@@ -7,15 +7,14 @@ use super::{
     Deputy, //
 };
 use crate::{
-    limits,
-    link::Deadline,
+    link::fatal_signal_pending,
     process::{
         family::Family,
         halt::Homecoming, //
     },
-    sys::mm::{
-        AddressSpace,
-        PAGE, //
+    sys::{
+        family::Extent,
+        mm::AddressSpace, //
     },
     wire::prepare::Reason, //
 };
@@ -32,6 +31,10 @@ pub(super) fn rejoin<T>(family: &Family, whole: Result<T, Reason>) -> Result<Res
         Homecoming::Settled(home) => home,
         Homecoming::Settles(all) => {
             let home = all && fetch(family).is_ok();
+            if !home && fatal_signal_pending() {
+                family.resign();
+                return Err(EINTR);
+            }
             family.settle_home(home);
             home
         }
@@ -42,17 +45,11 @@ pub(super) fn rejoin<T>(family: &Family, whole: Result<T, Reason>) -> Result<Res
 /// Fetches the memory that the members share, all of whom stand still. Each object comes by one of them.
 fn fetch(family: &Family) -> Result {
     let mut fetched = KVec::new();
-    for number in 0.. {
-        let Some(member) = family.member(number) else {
-            break;
-        };
-        // One that ends just now is not needed: others have what it shared, or nobody has.
-        let Some(mm) = AddressSpace::of(&member.task()) else {
-            continue;
-        };
-        if let Some(deputy) = table::first_deputy(&mm) {
-            deputy.fetch_objects(&mut fetched)?;
-        }
+    // No member exits meanwhile: see `Halt::withdraws()`.
+    for task in family.tasks()? {
+        let mm = AddressSpace::of(&task);
+        let deputy = mm.and_then(|mm| table::first_deputy(&mm)).ok_or(ESRCH)?;
+        deputy.fetch_objects(family, &mut fetched)?;
     }
     Ok(())
 }
@@ -65,8 +62,8 @@ struct Fetched {
 }
 
 impl Deputy {
-    /// Fetches the parts of objects that it maps and that are not here yet.
-    fn fetch_objects(&self, fetched: &mut KVec<Fetched>) -> Result {
+    /// Fetches the parts of objects that the process may have changed and that are not here yet.
+    fn fetch_objects(&self, family: &Family, fetched: &mut KVec<Fetched>) -> Result {
         let mut from = 0;
         while let Some(vma) = self.mm().next_vma(from) {
             from = vma.end as u64;
@@ -78,12 +75,10 @@ impl Deputy {
             let is_here = |its: &Fetched| {
                 its.object == part.object && its.start <= part.start && part.end <= its.end
             };
-            if part.object == 0 || fetched.iter().any(is_here) {
+            if part.object == 0 || vma.may_write == 0 || fetched.iter().any(is_here) {
                 continue;
             }
-            let deadline = Deadline::ms(limits::IMAGE_STALLS_MS);
-            let pages = (vma.end - vma.start) / PAGE;
-            self.copy_home(deadline, vma.start as u64, pages)?;
+            self.write_back(Some(family), vma.start as u64..from, Extent::All)?;
             fetched.push(part, GFP_KERNEL)?;
         }
         Ok(())

@@ -19,13 +19,11 @@ use crate::{
     },
     process::Process,
     sys::{
-        family,
         fsnotify::{
             Area,
             FileWatch, //
         },
-        machine::now_ms,
-        mm::PAGE, //
+        machine::now_ms, //
     },
     wire::life::Stale, //
 };
@@ -38,9 +36,6 @@ use kernel::{
 /// Milliseconds that a guest that computes has between news. It may use the pages that it reads meanwhile: were a file
 /// changed all the time, it would not get on otherwise.
 const PACE_MS: u64 = 50;
-
-/// Milliseconds that a process which ends waits for what it has stored in files: its node may be silent.
-const STORE_MS: u32 = 2_000;
 
 /// Milliseconds after which a process is called home again that could not come.
 const AGAIN_MS: u64 = 500;
@@ -136,26 +131,6 @@ impl Deputy {
             }
             Ok(())
         })
-    }
-
-    /// Stores what the process has written to files that it took along, and to objects that others may want: it ends where
-    /// it is.
-    pub(crate) fn store_files(&self) {
-        if !self.files.has_files() && !self.mm().range_has(0, u64::MAX, family::KINDS) {
-            return;
-        }
-        let deadline = Deadline::ms(STORE_MS);
-        let mut from = 0;
-        while let Some((start, pages)) = self.mm().next_taken(from) {
-            from = start + (pages * PAGE) as u64;
-            if self.copy_home(deadline, start, pages).is_err() {
-                pr_warn!(
-                    "process {}: what it has stored in a mapped file on node {} is lost\n",
-                    kernel::current!().pid(),
-                    self.node()
-                );
-            }
-        }
     }
 
     /// Has the process to come home because of a file, as it was when last looked at?

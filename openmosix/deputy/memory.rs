@@ -5,13 +5,19 @@
 //! Home has the mappings and no pages. Over the page stream it gets copies of them, for [system calls](super::copies) and
 //! for others who look at the process (`/proc/PID/mem`, `ps`). The guest gets pages of its files from home.
 
-use super::Deputy;
+use super::{
+    copies::Loans,
+    Deputy, //
+};
 use crate::{
     fault_inject::{
         self,
         Point, //
     },
-    limits::PATIENCE_MS,
+    limits::{
+        IMAGE_STALLS_MS,
+        PATIENCE_MS, //
+    },
     link::{
         pool,
         stream::{
@@ -24,6 +30,7 @@ use crate::{
     process::target::Token,
     retry,
     sys::{
+        family::Extent,
         guest::LeftWindow,
         killable_mutex::{
             new_gate,
@@ -45,17 +52,22 @@ use crate::{
         pages,
         Kind,
         Message, //
-    },
+    }, //
 };
-use core::sync::atomic::{
-    AtomicBool,
-    Ordering, //
+use core::{
+    ops::Range,
+    sync::atomic::{
+        AtomicBool,
+        Ordering, //
+    }, //
 };
 use kernel::{
+    new_mutex,
     new_spinlock,
     prelude::*,
     sync::{
         Arc,
+        Mutex,
         SpinLock, //
     },
     task::Task, //
@@ -74,6 +86,12 @@ pub(crate) struct PageStream {
     #[pin]
     last: KillableMutex<u64>,
     is_over: AtomicBool,
+    /// Held while pages of the guest are installed at home, or returned.
+    #[pin]
+    pub(super) copying: KillableMutex<()>,
+    /// The temporary copies in the home address space, which all deputies share.
+    #[pin]
+    pub(super) loans: Mutex<Loans>,
     /// Windows of children that have borrowed the memory.
     #[pin]
     left: SpinLock<KVec<LeftWindow>>,
@@ -97,6 +115,8 @@ impl PageStream {
                 token,
                 last <- new_gate!(0, "PageStream::last"),
                 is_over: AtomicBool::new(false),
+                copying <- new_gate!((), "PageStream::copying"),
+                loans <- new_mutex!(Loans::new(), "PageStream::loans"),
                 left <- new_spinlock!(KVec::new(), "PageStream::left"),
                 has_left: AtomicBool::new(false),
             }),
@@ -187,6 +207,28 @@ impl PageStream {
             pages::NoPage::LOST => Err(EFAULT),
             _ => Err(EPROTO),
         }
+    }
+
+    /// Returns the first run of shared memory in `range` as a `Pages` frame, if there is one.
+    pub(super) fn fetch_shared(&self, range: &Range<u64>, extent: Extent) -> Result<Option<Frame>> {
+        let fetch = pages::FetchShared {
+            start: range.start,
+            end: range.end,
+            mapped: u64::from(extent == Extent::Mapped),
+        };
+        let frame = self.ask(Deadline::ms(IMAGE_STALLS_MS), &fetch)?;
+        match frame.kind() {
+            Kind::Pages => Ok(Some(frame)),
+            Kind::Done => Ok(None),
+            Kind::NoPage => Err(EIO),
+            _ => Err(EPROTO),
+        }
+    }
+
+    /// Ends the guest, and waits until none of its threads can change memory.
+    pub(super) fn terminate(&self) -> Result {
+        let done = self.ask(Deadline::ms(IMAGE_STALLS_MS), &pages::Terminate {})?;
+        done.read::<pages::Done>().map(drop)
     }
 
     /// Has the guest change its memory: encoded [`Changes`].

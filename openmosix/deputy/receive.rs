@@ -15,6 +15,7 @@
 
 use super::{
     family,
+    table,
     Deputy, //
 };
 use crate::{
@@ -46,9 +47,11 @@ use crate::{
             self,
             Trap, //
         },
+        family::KINDS,
         mm::PAGE,
         signal,
-        task::Hurry, //
+        task::Hurry,
+        wait::sleep_ms, //
     },
     wire::{
         life::{
@@ -57,7 +60,7 @@ use crate::{
         },
         prepare,
         Kind, //
-    },
+    }, //
 };
 use kernel::{
     alloc::KVVec,
@@ -66,6 +69,9 @@ use kernel::{
 
 /// The most signals that a guest has yet to deliver.
 const WAITING: usize = 4096;
+
+/// Milliseconds by which the parent of a `vfork()` child may exit later at home than on its node.
+const ORPHAN_MS: u32 = 1_000;
 
 /// A user part that has come home, complete but for what the current task has to take over.
 pub(crate) struct Arrived {
@@ -85,10 +91,12 @@ pub(super) fn take_in(deputy: &Deputy, process: &Process) -> Result<Option<KBox<
     let mut timer = Timer::start(process.next_epoch(), deputy.node().get(), 0);
     timer.enter(Stage::Copy);
     process.moves_on(timer.record());
-    // The memory that comes counts once.
-    deputy.claim().hide();
+    if process.threads() < 2 && !deputy.borrows() {
+        // The memory that comes counts once.
+        deputy.claim().hide();
+    }
     let mut parts = ReturnedParts {
-        alone: process.is_lonely(),
+        alone: process.is_lonely() && !deputy.borrows(),
         ..ReturnedParts::default()
     };
     parts.receive(deputy)?;
@@ -98,7 +106,9 @@ pub(super) fn take_in(deputy: &Deputy, process: &Process) -> Result<Option<KBox<
     if stands && rejoins {
         process.rejoins(&deputy.thread);
     }
-    let part = if stands {
+    let part = if deputy.borrows() {
+        after_parent(deputy, process, part, timer)?
+    } else if stands {
         with_others(deputy, process, part, timer)?
     } else {
         let part = settle(deputy, process, part.map(|part| (part, pages)), timer)?;
@@ -131,6 +141,26 @@ pub(super) fn take_in(deputy: &Deputy, process: &Process) -> Result<Option<KBox<
 /// A part of a process that has come home, or why it cannot stay.
 type Part = Result<KBox<Arrived>, prepare::Reason>;
 
+/// Takes in a `vfork()` child. Its parent has brought the memory home, has failed to, or is dead.
+fn after_parent(deputy: &Deputy, process: &Process, part: Part, timer: Timer) -> Result<Part> {
+    let mm = deputy.mm();
+    let deadline = Deadline::ms(ORPHAN_MS);
+    while table::is_away(mm.id()) {
+        if table::has_one_user(mm) && !mm.range_has(0, u64::MAX, KINDS) {
+            return with_others(deputy, process, part, timer);
+        }
+        if deadline.is_over() {
+            process.failed(timer.failed(prepare::Reason::Failed.words()));
+            return Ok(Err(prepare::Reason::Failed));
+        }
+        sleep_ms(10)?;
+    }
+    // The guest cannot continue on its stale copy of the memory.
+    let mut arrived = part.map_err(|_| ENOMEM)?;
+    arrived.timer = Some(timer);
+    Ok(Ok(arrived))
+}
+
 /// One of several threads has come home: waits for the others. The last one fetches the memory.
 fn with_others(deputy: &Deputy, process: &Process, part: Part, timer: Timer) -> Result<Part> {
     let all = match process.come_home(part.is_ok())? {
@@ -138,6 +168,20 @@ fn with_others(deputy: &Deputy, process: &Process, part: Part, timer: Timer) -> 
         Homecoming::Settled(false) => return Ok(part.and(Err(prepare::Reason::Failed))),
         Homecoming::Settles(all) => all,
     };
+    let settled = settle_for_all(deputy, process, part, all, timer);
+    // The other threads wait for the outcome even if they are killed.
+    process.settle_home(matches!(settled, Ok(Ok(_))));
+    settled
+}
+
+/// Completes the return in the last thread to arrive. `all` says that every thread can stay.
+fn settle_for_all(
+    deputy: &Deputy,
+    process: &Process,
+    part: Part,
+    all: bool,
+    timer: Timer,
+) -> Result<Part> {
     let whole = match part {
         Ok(part) if all => take_memory(deputy)?.map(|pages| (part, pages)),
         part => Err(part.err().unwrap_or(prepare::Reason::Failed)),
@@ -149,13 +193,13 @@ fn with_others(deputy: &Deputy, process: &Process, part: Part, timer: Timer) -> 
         }
         part
     });
-    process.settle_home(settled.is_ok());
     Ok(settled)
 }
 
 /// Has the guest's node send the memory of a process all of whose threads stand; returns how many pages there were.
 fn take_memory(deputy: &Deputy) -> Result<Result<u64, prepare::Reason>> {
     let mut memory = ReturnedParts::default();
+    deputy.claim().hide();
     deputy.stream.say(0, &MemoryAsked {})?;
     memory.receive(deputy)?;
     Ok(memory.failure.map_or(Ok(memory.pages), Err))
@@ -279,7 +323,10 @@ impl ReturnedParts {
                 continue;
             }
             match self.take(deputy, frame) {
-                Err(error) if error == ENOMEM => self.failure = Some(prepare::Reason::Memory),
+                // The guest keeps its pages until home has room for them.
+                Err(error) if error == ENOMEM || error == ENOSPC => {
+                    self.failure = Some(prepare::Reason::Memory)
+                }
                 taken => taken?,
             }
             if matches!(kind, Kind::ImageEnd | Kind::Abort | Kind::Stands) {

@@ -50,6 +50,13 @@ use kernel::prelude::*;
 const PULSE_MS: u32 = 500;
 const FAST_PULSE_MS: u32 = 10;
 
+/// Milliseconds per thread between polls of a sleeping thread. This bounds the polls of a process,
+/// which share one page stream.
+const SLEEPER_MS: u32 = 20;
+
+/// Milliseconds for which a return waits for a `vfork()` child before it recalls the child too.
+const VFORK_MS: u32 = 1_000;
+
 /// Milliseconds after which home looks at what the guest uses, even if there is no pause.
 const LOOK_MS: u32 = 1_000;
 
@@ -118,7 +125,7 @@ fn step(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
             heard => heard.map(Some),
         }
     } else {
-        deputy.hear_or_news(pulse_ms())
+        deputy.hear_or_news(pulse_ms(process))
     };
     match heard {
         Ok(Some(frame)) => follow(deputy, process, frame),
@@ -136,7 +143,12 @@ fn step(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
 }
 
 /// Milliseconds until home looks again at the guest's CPU time: no timer on that can be due earlier.
-fn pulse_ms() -> u32 {
+fn pulse_ms(process: &Process) -> u32 {
+    let period_ms = process.threads().saturating_mul(SLEEPER_MS);
+    if period_ms > PULSE_MS && sys::task::is_asleep() && !sys::task::is_current(&process.task()) {
+        // Threads that migrated together must not poll together.
+        return PULSE_MS + u32::from_ne_bytes(sys::crypto::random()) % period_ms;
+    }
     let due_ms = u32::try_from(sys::task::cpu_time_left() / 1_000_000);
     due_ms.map_or(PULSE_MS, |ms| ms.clamp(FAST_PULSE_MS, PULSE_MS))
 }
@@ -157,8 +169,11 @@ pub(super) fn look(deputy: &Deputy, process: &Process) -> Result {
     let usage = match deputy.pages.usage_by(deadline) {
         // It is busy, or its node is. That is nothing to lose it for.
         Err(error) if error == ETIMEDOUT => return Ok(()),
+        // The parent of this `vfork()` child has returned, and the child follows.
+        Err(_) if deputy.borrows() && deputy.pages.is_over() => return Ok(()),
         usage => usage?,
     };
+    sys::task::set_asleep(usage.asleep != 0);
     charge(deputy, &usage);
     if sys::task::is_current(&process.task()) && !deputy.borrows() {
         process.seen_away(usage.resident, u32::try_from(usage.running).unwrap_or(0));
@@ -188,7 +203,7 @@ fn heed_reasons(deputy: &Deputy, process: &Process) {
     if deputy.borrows() {
         return;
     }
-    let stays = Stay::of(&process.task(), None).is_any() || deputy.is_outdated();
+    let stays = Stay::of(&process.task(), None).needs_home() || deputy.is_outdated();
     if stays && process.destination() != Some(Destination::Home) {
         process.set_order(Order::HOME);
     }
@@ -213,6 +228,7 @@ fn charge(deputy: &Deputy, usage: &life::Usage) {
 ///
 /// System calls run below this: what they do not need has stack frames of its own.
 fn answer(deputy: &Deputy, process: &Process, frame: Frame) -> Result<AfterAnswer> {
+    sys::task::set_asleep(false);
     match frame.kind() {
         Kind::Call => Ok(match deputy.call(process, frame)? {
             execute::AfterCall::Computes => AfterAnswer::Computes,
@@ -246,13 +262,6 @@ fn answer(deputy: &Deputy, process: &Process, frame: Frame) -> Result<AfterAnswe
         Kind::Evict => {
             unwelcome(process, &frame)?;
             Ok(AfterAnswer::Computes)
-        }
-        // It cannot come home with that.
-        Kind::Fault if deputy.borrows() => {
-            signal::force(&frame.read::<life::Fault>()?.info);
-            drop(frame);
-            // Dies in here.
-            deputy.signals().map(|_| AfterAnswer::Computes)
         }
         _ => Err(EPROTO),
     }
@@ -303,7 +312,7 @@ fn leave(deputy: &Deputy, process: &Process, first: Frame) -> Result<Option<Left
 #[inline(never)]
 fn await_image(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
     loop {
-        let frame = hear(deputy)?;
+        let frame = hear(deputy, process)?;
         let comes = frame.kind() == Kind::ComeHome;
         match answer(deputy, process, frame)? {
             AfterAnswer::Left(left) => return Ok(Some(left)),
@@ -314,7 +323,17 @@ fn await_image(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
 }
 
 /// Waits for a guest that has to answer soon; for longer only if its node goes on answering for it.
-fn hear(deputy: &Deputy) -> Result<Frame> {
+fn hear(deputy: &Deputy, process: &Process) -> Result<Frame> {
+    // A thread in `vfork()` cannot answer before its child lets it.
+    while let Some(child) = deputy.thread.vfork_child() {
+        match deputy.stream.hear(Wait::Killable, Deadline::ms(VFORK_MS)) {
+            Err(error) if error == ETIMEDOUT => {}
+            frame => return frame,
+        }
+        if process.comes_home() || process.destination() == Some(Destination::Home) {
+            child.set_order(Order::HOME);
+        }
+    }
     let patience = Deadline::ms(BUSY_PAUSE_MS);
     loop {
         let frame = deputy.stream.hear(Wait::Killable, Deadline::ms(PAUSE_MS));
@@ -382,7 +401,7 @@ fn disturb(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
     }
     deputy.stream.say(0, &life::Pause {})?;
     loop {
-        let frame = hear(deputy)?;
+        let frame = hear(deputy, process)?;
         match frame.kind() {
             // It stands still; or it asked before it heard, and stands still until it is answered,
             // which looks at signals and orders too.

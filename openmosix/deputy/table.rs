@@ -21,7 +21,10 @@ use crate::{
         self,
         mm::AddressSpace,
         task,
-        wait::WaitQueue, //
+        wait::{
+            sleep_ms,
+            WaitQueue, //
+        }, //
     },
     wire::id::NodeId, //
 };
@@ -46,6 +49,9 @@ use kernel::{
 
 /// Milliseconds that a process may take to come home for somebody who needs its memory.
 const RETURN_MS: u32 = 20_000;
+
+/// Milliseconds after which a recall for a delegated file is repeated.
+const RECALL_MS: u32 = 1_000;
 
 /// A process that has departed, or departs.
 #[derive(Clone)]
@@ -215,12 +221,9 @@ pub(crate) fn remove(deputy: &Deputy) {
     forget(deputy.mm().id());
 }
 
-/// The last thread of the current process ends: forgets it, if it was away.
-pub(crate) fn forget_current() {
-    if count() > 0 {
-        // One without memory is not here.
-        let _ = AddressSpace::current().map(|mm| leave(&mm));
-    }
+/// Whether only one process still uses an address space that is away.
+pub(super) fn has_one_user(mm: &AddressSpace) -> bool {
+    find(mm.id()).is_some_and(|entry| entry.users == 1)
 }
 
 /// A process that was away uses that address space no more, which ends if nobody else does.
@@ -240,6 +243,7 @@ pub(crate) fn leave(mm: &AddressSpace) {
         // The pages that are at home are not the memory of the process: nobody is to take it for that.
         deputy.claim().keep();
     }
+    mm.end_delegation();
     forget(mm.id());
     if let Some(deputy) = own {
         deputy.pages().retire();
@@ -327,34 +331,51 @@ pub(crate) fn bring_one(mm: &AddressSpace, task: &Task, deadline: Deadline) -> R
     if is_away(mm.id()) {
         (LIST.as_ref().ok_or(ENODEV)?.caller)(task)?;
     }
-    await_return_by(mm.id(), deadline)
+    await_return_by(mm.id(), Wait::Killable, deadline)
 }
 
-/// Has the processes come home that have taken along what the current one has open, a program that has just begun.
+/// Recalls the families whose objects the current process has open after `execve()`.
 pub(crate) fn bring_objects() -> Result {
     loop {
-        let mm = sys::family::next_object_user();
-        let Some(entry) = find(mm) else {
-            return Ok(());
-        };
-        (LIST.as_ref().ok_or(ENODEV)?.caller)(&entry.task)?;
-        await_return(mm)?;
+        match sys::family::next_object_user() {
+            0 => return Ok(()),
+            mm => recall(mm, Wait::Killable)?,
+        }
+    }
+}
+
+/// Asks the process with that address space to return, and waits for a while. The caller checks
+/// its condition again, and repeats the request if the return failed.
+///
+/// # Errors
+///
+/// The wait was interrupted.
+pub(crate) fn recall(mm: usize, wait: Wait) -> Result {
+    let Some(entry) = find(mm) else {
+        // The process is being created, or has just returned.
+        return sleep_ms(1);
+    };
+    // A process that is exiting cannot be recalled, but its writeback ends the wait too.
+    let _ = (LIST.as_ref().ok_or(ENODEV)?.caller)(&entry.task);
+    match await_return_by(mm, wait, Deadline::ms(RECALL_MS)) {
+        Err(error) if error == ETIMEDOUT => Ok(()),
+        result => result,
     }
 }
 
 /// Waits until no departed process has that address space.
 pub(crate) fn await_return(mm: usize) -> Result {
-    await_return_by(mm, Deadline::ms(RETURN_MS))
+    await_return_by(mm, Wait::Killable, Deadline::ms(RETURN_MS))
 }
 
-fn await_return_by(mm: usize, deadline: Deadline) -> Result {
+fn await_return_by(mm: usize, wait: Wait, deadline: Deadline) -> Result {
     let list = LIST.as_ref().ok_or(ENODEV)?;
     loop {
         let returned = list.returned.load(Ordering::Relaxed);
         if !is_away(mm) {
             return Ok(());
         }
-        list.returns.wait(Wait::Killable, deadline, || {
+        list.returns.wait(wait, deadline, || {
             list.returned.load(Ordering::Relaxed) != returned
         })?;
     }

@@ -38,7 +38,8 @@ use crate::{
         Args,
         Memory,
         UserMemory, //
-    }, //
+    },
+    wire::prepare::Reason, //
 };
 use core::sync::atomic::{
     AtomicUsize,
@@ -77,41 +78,30 @@ impl GuestThread {
     /// Can the new one be where its parent is?
     fn can_make(&self, birth: Birth) -> bool {
         let writable = |place| User.writable(place, size_of::<u32>());
-        if !birth.descriptor().is_none_or(writable) {
+        if self.borrows || !birth.descriptor().is_none_or(writable) {
             return false;
         }
-        if birth.is_thread() {
-            return true;
-        }
-        if birth.shares_memory() {
-            // It could not come home with memory that is kept there.
-            return !self.guest.keeps.load(Ordering::Relaxed);
-        }
-        sys::family::can_share()
+        birth.shares_memory() || sys::family::can_share()
     }
 
-    /// Does a call that brings other processes home, for a child that borrows its parent's memory: that cannot go along. Home
-    /// does the call alone. Mappings and children fail, as if there were no room for them.
-    pub(super) fn call_without_leaving(
-        &self,
-        nr: u32,
-        args: &Args,
-        regs: &mut Regs<'_>,
-    ) -> Result<i64> {
-        match nr {
-            bindings::__NR_clone
-            | bindings::__NR_clone3
-            | bindings::__NR_fork
-            | bindings::__NR_vfork => Ok(i64::from(EAGAIN.to_errno())),
-            bindings::__NR_mmap
-            | bindings::__NR_munmap
-            | bindings::__NR_mprotect
-            | bindings::__NR_mremap
-            | bindings::__NR_madvise
-            | bindings::__NR_msync
-            | bindings::__NR_brk => Ok(i64::from(ENOMEM.to_errno())),
-            _ => self.forward(nr, args, regs),
+    /// Completes the wait of a `vfork()` that returns `result`. If the child needs its home, the
+    /// parent returns there first and continues to wait there.
+    pub(super) fn await_vfork_child(&self, result: i64, regs: &mut Regs<'_>) -> Result {
+        let Some(child) = self.thread.vfork_child() else {
+            return Ok(());
+        };
+        while child.vfork().await_child()? {
+            regs.set_result(result);
+            while let Some(note) = self.line.kept() {
+                self.heed(note)?;
+            }
+            self.leave(Reason::Stay, None)?;
+            if self.gone.load(Ordering::Relaxed) {
+                return Err(EINTR);
+            }
+            child.vfork().unpark();
         }
+        Ok(())
     }
 
     /// It has made the current one, a child, with the stack and the actions of signals that it has itself.
@@ -160,7 +150,7 @@ impl GuestThread {
         tell(!birth.shares_memory());
         if is_thread {
             // It is not alone any more.
-            task::set_cpus(self.guest.cpus);
+            self.guest.confine();
         }
         i64::from(id)
     }

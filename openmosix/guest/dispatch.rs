@@ -4,7 +4,6 @@
 
 use super::{
     clocks::SECOND,
-    mmap,
     thread::GuestThread, //
 };
 use crate::{
@@ -77,6 +76,19 @@ fn mask_after(now: u64, args: &Args) -> Option<u64> {
     }
 }
 
+/// Whether `setrlimit()` or `prlimit64()` sets a limit that the guest's node enforces.
+fn limits_memory(nr: u32, args: &Args) -> bool {
+    let resource = if nr == bindings::__NR_setrlimit {
+        args[0]
+    } else {
+        args[1]
+    };
+    matches!(
+        resource as u32,
+        bindings::RLIMIT_STACK | bindings::RLIMIT_AS
+    )
+}
+
 /// `-EFAULT`.
 const FAULT: i64 = -14;
 
@@ -127,13 +139,6 @@ impl GuestThread {
             Ok(CallOutcome::HomeFirst) if signal::pending() => {
                 // It came with an answer of home and gets its frame here. Then the call is made once more.
                 regs.rewind();
-                true
-            }
-            Ok(CallOutcome::HomeFirst) if self.borrows => {
-                match self.call_without_leaving(nr, &args, &mut regs) {
-                    Ok(result) => regs.set_result(result),
-                    Err(error) => self.lost(error),
-                }
                 true
             }
             Ok(CallOutcome::HomeFirst) => {
@@ -252,8 +257,6 @@ impl GuestThread {
             }
             Special::OwnId => self.own_id(nr, args, regs),
             Special::SigProcMask => self.sigprocmask(nr, args, regs),
-            // It may be a file that came along.
-            Special::Msync if mmap::has_part(args)? => Ok(CallOutcome::HomeFirst),
             Special::Msync => self.forward(nr, args, regs).map(CallOutcome::Result),
             Special::Exit => match self.forward(nr, args, regs) {
                 // It is over at home. Here others may wait for the end of this thread.
@@ -274,6 +277,10 @@ impl GuestThread {
             Special::Clock => Ok(CallOutcome::Native),
             Special::CpuClock => self.cpu_clock(nr, args, regs),
             Special::Second => self.second(nr, args, regs),
+            // Go restores `RLIMIT_NOFILE` in every child. The parent need not return for that.
+            Special::Rlimit if self.borrows && !limits_memory(nr, args) => {
+                self.forward(nr, args, regs).map(CallOutcome::Result)
+            }
             Special::Rlimit => Ok(CallOutcome::HomeFirst),
             Special::Birth => self.give_birth(nr, args, regs),
         }
@@ -441,6 +448,10 @@ impl GuestThread {
         }
         let made = u32::try_from(reply.flags >> Reply::MADE_SHIFT).map_err(|_| EPROTO)?;
         reply.result = finish(reply.result, made);
+        if nr == bindings::__NR_clone {
+            // Before signals: a `vfork()` child is using the stack.
+            self.await_vfork_child(reply.result, regs)?;
+        }
         self.conclude(&reply, regs)?;
         Ok((reply.result, (made, reply.excerpt)))
     }
@@ -461,7 +472,7 @@ impl GuestThread {
         if !self.has_waiting() {
             signal::set_blocked(reply.blocked);
         }
-        if reply.flags & Reply::RECALL != 0 && !self.borrows {
+        if reply.flags & Reply::RECALL != 0 {
             // Not before the call is done with on this side too.
             self.recalled.store(true, Ordering::Relaxed);
             return Ok(());

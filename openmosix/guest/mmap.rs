@@ -99,11 +99,6 @@ fn gets_key(prot: u64) -> bool {
     prot & 7 == EXEC && cpu::xfeatures() & KEYS != 0
 }
 
-/// Does the range in the first arguments of a call hold a part of shared memory?
-pub(super) fn has_part(args: &Args) -> Result<bool> {
-    Ok(AddressSpace::current()?.range_has(args[0], args[1], 1 << PART))
-}
-
 /// Does a range hold a part of shared memory, of which the rest is elsewhere, or begin or end in the middle of some?
 fn cuts_shared(mm: &AddressSpace, start: u64, len: u64) -> bool {
     let is_inside = |at: u64| {
@@ -197,7 +192,7 @@ impl GuestThread {
         asked[3] = flags & !map::POPULATE;
         let (addr, (kind, excerpt)) = self.forward_for_made(nr, &asked, regs)?;
         if failed(addr) {
-            if flags & map::FIXED != 0 && !anonymous {
+            if flags & map::FIXED != 0 && !anonymous && !cpu::is_restart(addr) {
                 self.lose(args[0], pages(len), regs)?;
             }
             return Ok(CallOutcome::Result(addr));
@@ -205,7 +200,6 @@ impl GuestThread {
         let addr = addr as u64;
         let len = pages(len);
         let end = addr.checked_add(len).ok_or(EPROTO)?;
-        unmap(addr, len)?;
         let vma = Vma {
             start: addr as usize,
             end: end as usize,
@@ -215,9 +209,10 @@ impl GuestThread {
             excerpt: excerpt.into(),
             ..Vma::default()
         };
-        if sys::guest::map(self.guest.origin().node, &vma).is_err() {
+        if sys::guest::map(self.guest.origin().node, &vma, true).is_err() {
             // Home may be able to do it where this node cannot.
             self.forward(bindings::__NR_munmap, &[addr, len, 0, 0, 0, 0], regs)?;
+            unmap(addr, len)?;
             return Ok(CallOutcome::HomeFirst);
         }
         if kind == kept::KIND {
@@ -307,7 +302,7 @@ impl GuestThread {
         }
         let result = self.forward(nr, args, regs)?;
         if failed(result) {
-            if flags & fixed != 0 {
+            if flags & fixed != 0 && !cpu::is_restart(result) {
                 let left = pages(new_len);
                 let cut = pages(old_len).saturating_sub(left);
                 self.lose(new, left, regs)?;

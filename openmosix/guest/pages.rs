@@ -15,6 +15,7 @@ use crate::{
         Point, //
     },
     limits::{
+        IMAGE_STALLS_MS,
         JOIN_MS,
         PAGES_SHORT_MS, //
     },
@@ -34,6 +35,7 @@ use crate::{
     retry,
     sys::{
         self,
+        family::Extent,
         machine,
         mm::{
             AddressSpace,
@@ -41,6 +43,7 @@ use crate::{
             PAGE,
             RUN, //
         },
+        wait::sleep_ms,
         workqueue, //
     },
     wire::{
@@ -51,7 +54,7 @@ use crate::{
         },
         prepare::Join,
         Kind, //
-    },
+    }, //
 };
 use kernel::{
     alloc::KVVec,
@@ -103,7 +106,8 @@ pub(crate) fn accept(connection: Arc<Connection>) -> Result {
 /// Answers what home asks on the page stream of a guest.
 pub(super) struct PageServer {
     guest: Arc<Guest>,
-    /// When it was first seen that the guest has ended, in milliseconds since boot; 0 before.
+    /// Since when the stream has been idle after the end of the guest, in milliseconds since boot;
+    /// otherwise 0.
     ended_ms: Atomic<u64>,
 }
 
@@ -114,6 +118,7 @@ impl Receive for PageServer {
         }
         let memory = self.guest.memory.get().ok_or(ESRCH)?;
         answer(&self.guest, &memory, stream, frame)?;
+        self.ended_ms.store(0, Relaxed);
         Ok(true)
     }
 
@@ -121,25 +126,27 @@ impl Receive for PageServer {
         if !self.guest.has_ended() {
             return Ok(None);
         }
+        let limit_ms = if self.guest.has_memory() {
+            IMAGE_STALLS_MS
+        } else {
+            LOOK_MS
+        };
         let now_ms = machine::now_ms();
         match self.ended_ms.load(Relaxed) {
             0 => self.ended_ms.store(now_ms, Relaxed),
             // The process has ended, and home should have said so here, too.
-            ended_ms if now_ms - ended_ms >= u64::from(LOOK_MS) => return Err(ETIMEDOUT),
+            ended_ms if now_ms - ended_ms >= u64::from(limit_ms) => return Err(ETIMEDOUT),
             _ => {}
         }
         Ok(Some(LOOK_MS))
     }
 
     fn finish(&self, stream: &Stream, end: Result) {
+        self.guest.part_with_pages();
         match end {
-            Ok(()) => {
-                self.guest.part_with_pages();
-                pool::answer(stream.connection().clone());
-            }
+            Ok(()) => pool::answer(stream.connection().clone()),
             Err(error) => {
                 pr_debug!("a page stream ended: {error:?}\n");
-                // The guest keeps it, too, and home must not wait for more answers.
                 stream.close();
             }
         }
@@ -157,6 +164,12 @@ fn answer(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) 
     })?;
     let page = room.first_chunk_mut().ok_or(EINVAL)?;
     match frame.kind() {
+        Kind::Terminate => terminate(guest, stream, frame),
+        Kind::FetchShared => fetch_shared(memory, stream, frame, deadline, page),
+        // The OOM reaper may have emptied the private memory of a guest that has ended.
+        Kind::Fetch | Kind::Peek if guest.has_ended() => {
+            no_pages(stream, frame.seq(), 0, 1, pages::NoPage::LOST)
+        }
         Kind::Fetch => fetch(memory, stream, frame, deadline, page),
         Kind::Poke => poke(memory, stream, frame, deadline, page),
         Kind::Peek => peek(memory, stream, frame, page),
@@ -181,6 +194,7 @@ fn tell_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Fra
             minor_faults,
             major_faults,
             running: u64::from(sys::task::running_threads(task)),
+            asleep: u64::from(sys::task::awaits_futex(task)),
         },
     )
 }
@@ -215,6 +229,48 @@ fn fetch(
         Err(error) if error == ENOMEM || !stream.connection().is_open() => Err(error),
         // The call fails, and nothing else.
         Err(_) => no_pages(stream, seq, fetch.addr, 1, pages::NoPage::LOST),
+    }
+}
+
+/// Kills the guest, and answers when its threads have released their robust futexes.
+fn terminate(guest: &Guest, stream: &Stream, frame: &Frame) -> Result {
+    sys::signal::kill(guest.task());
+    let deadline = Deadline::ms(IMAGE_STALLS_MS);
+    while sys::task::memory_users(guest.task()) > 0 {
+        if deadline.is_over() {
+            return Err(ETIMEDOUT);
+        }
+        sleep_ms(1)?;
+    }
+    stream.say(frame.seq(), &pages::Done { len: 0 })
+}
+
+/// Sends the next run of shared memory for writeback.
+fn fetch_shared(
+    memory: &AddressSpace,
+    stream: &Stream,
+    frame: &Frame,
+    deadline: Deadline,
+    page: &mut [u8; PAGE],
+) -> Result {
+    let pages::FetchShared { start, end, mapped } = frame.read()?;
+    if start >= end || (start | end) % PAGE as u64 != 0 {
+        return Err(EPROTO);
+    }
+    let extent = if mapped == 0 {
+        Extent::All
+    } else {
+        Extent::Mapped
+    };
+    let Some((addr, count)) = memory.next_shared_run(start..end, extent) else {
+        return stream.say(frame.seq(), &pages::Done { len: 0 });
+    };
+    match copy(memory, stream, addr, count, deadline, page) {
+        Ok((count, PageContent::Copied, bytes)) => {
+            let head = pages::Pages::head(addr, count);
+            stream.say_parts(Kind::Pages, frame.seq(), &[&head, &bytes])
+        }
+        _ => no_pages(stream, frame.seq(), addr, 1, pages::NoPage::LOST),
     }
 }
 

@@ -59,7 +59,7 @@ const LATEST: u32 = 3;
 
 impl GuestThread {
     /// Called on the way to user mode, after signals and restarts.
-    pub(crate) fn attend(&self, regs: &Regs<'_>) {
+    pub(crate) fn attend(&self, regs: &mut Regs<'_>) {
         if self.gone.load(Ordering::Relaxed) {
             return;
         }
@@ -68,7 +68,7 @@ impl GuestThread {
         }
     }
 
-    fn try_attend(&self, regs: &Regs<'_>) -> Result {
+    fn try_attend(&self, regs: &mut Regs<'_>) -> Result {
         let connection = self.line.stream().connection();
         self.process
             .await_rejoined(&self.thread, || connection.is_readable());
@@ -89,6 +89,9 @@ impl GuestThread {
             // The handler begins here, at its frame.
             let frame = regs.place().sp as usize;
             self.cover.store(frame, Ordering::Relaxed);
+        }
+        if self.resumes_futex_wait(regs) {
+            return Ok(());
         }
         while let Some(note) = self.line.note()? {
             self.heed(note)?;
@@ -117,6 +120,15 @@ impl GuestThread {
         self.leave(Reason::Asked, None)
     }
 
+    /// Whether the thread is about to restart a futex wait that a migration interrupted. Home's
+    /// messages are then left for that call: a signal must interrupt the wait, not precede it.
+    fn resumes_futex_wait(&self, regs: &mut Regs<'_>) -> bool {
+        let is_due = self.has_waiting()
+            || self.recalled.load(Ordering::Relaxed)
+            || self.paused.load(Ordering::Relaxed);
+        !is_due && regs.awaits_futex_next()
+    }
+
     /// Heeds what home has said, and stands still if it has to.
     pub(super) fn hear_home(&self, regs: &Regs<'_>) -> Result {
         while let Some(note) = self.line.note()? {
@@ -143,23 +155,11 @@ impl GuestThread {
     /// Goes home with a fault, or for memory that is there: it cannot go on where it is, so want of memory at home is
     /// outlasted.
     fn leave_with(&self, fault: Option<[u8; signal::INFO]>) -> Result {
-        if self.borrows {
-            return self.end_by(fault.ok_or(EFAULT)?);
-        }
         retry::on_enomem(Deadline::ms(FAULT_MS), || {
             self.leave(Reason::Failed, fault)?;
             let gone = self.gone.load(Ordering::Relaxed);
             gone.then_some(()).ok_or(ENOMEM)
         })
-    }
-
-    /// Has home end the process by a fault.
-    fn end_by(&self, fault: [u8; signal::INFO]) -> Result {
-        self.say_fault(fault, sys::task::cpu_time(&self.task))?;
-        loop {
-            // The end comes as an error.
-            self.line.next_note()?;
-        }
     }
 
     fn say_fault(&self, info: [u8; signal::INFO], cpu_ns: u64) -> Result {
@@ -181,7 +181,7 @@ impl GuestThread {
         match note {
             Note::Signal(delivery) => queue(&mut self.waiting.lock(), delivery)?,
             Note::Pause => self.paused.store(true, Ordering::Relaxed),
-            Note::Recall => self.recalled.store(!self.borrows, Ordering::Relaxed),
+            Note::Recall => self.recalled.store(true, Ordering::Relaxed),
             Note::Stale(stale) => self.forget(&stale),
             Note::Resume => {}
         }
@@ -282,6 +282,8 @@ impl GuestThread {
             waiting.remove(0).map_err(|_| EINVAL)?
         };
         image::signals::deliver(&next)?;
+        // Another thread may discard the signal; a restart code must be resolved regardless.
+        signal::raise_restart();
         sys::task::raise_resume();
         Ok(())
     }
@@ -289,6 +291,9 @@ impl GuestThread {
     /// Sends everything home, signals too that have yet to be delivered: home has forgotten them. The task ends if home
     /// takes it, or another node by way of home, and goes on otherwise.
     pub(super) fn leave(&self, why: Reason, fault: Option<[u8; signal::INFO]>) -> Result {
+        if self.borrows {
+            self.process.vfork().park()?;
+        }
         self.guest.standing.fetch_add(1, Ordering::Relaxed);
         let left = self.try_leave(why, fault);
         self.guest.standing.fetch_sub(1, Ordering::Relaxed);
@@ -311,7 +316,7 @@ impl GuestThread {
             self.say_fault(info, cpu_ns)?;
         }
         let waiting = core::mem::take(&mut *self.waiting.lock());
-        let alone = self.is_alone();
+        let alone = self.is_alone() && !self.borrows;
         let sent = waiting
             .iter()
             .try_for_each(|delivery| image::signals::say(stream, delivery))

@@ -174,6 +174,12 @@ impl HomeRpc {
         queue(&mut self.notes.lock(), note)
     }
 
+    /// Whether a message from home is waiting.
+    pub(super) fn has_note(&self) -> bool {
+        let is_kept = !self.notes.lock().is_empty();
+        is_kept || self.stream.connection().is_readable()
+    }
+
     /// The next note that was kept.
     pub(crate) fn kept(&self) -> Option<Note> {
         let mut notes = self.notes.lock();

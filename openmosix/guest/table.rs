@@ -25,6 +25,7 @@ use crate::{
     },
     wire::id::NodeId,
 };
+use core::sync::atomic::Ordering;
 use kernel::{
     alloc::KVec,
     new_mutex,
@@ -118,6 +119,24 @@ pub(crate) fn remove(guest: &Guest) {
     };
     list.leaves.wake_all();
     drop(entry);
+}
+
+/// Returns the CPU set of a guest. The first call assigns the lowest one that no guest has.
+pub(super) fn cpu_set(guest: &Guest) -> u32 {
+    let set_of = |guest: &Guest| guest.cpu_set.load(Ordering::Relaxed);
+    let Some(list) = LIST.as_ref() else {
+        return 1;
+    };
+    let entries = list.entries.lock();
+    if set_of(guest) == 0 {
+        let is_free = |set: &u32| entries.iter().all(|entry| set_of(&entry.guest) != *set);
+        // With more guests than CPUs, any even distribution will do.
+        let free = (1..=sys::task::cpus()).find(is_free);
+        guest
+            .cpu_set
+            .store(free.unwrap_or(entries.len() as u32), Ordering::Relaxed);
+    }
+    set_of(guest)
 }
 
 /// All guests.

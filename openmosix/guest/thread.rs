@@ -87,7 +87,7 @@ pub(crate) struct GuestThread {
     /// The process is home again, or over.
     pub(super) gone: AtomicBool,
     /// The process is a child that uses the memory of its parent, which waits until it ends or begins another program.
-    /// It does not move before.
+    /// Until then the child can only return home, after its parent.
     pub(super) borrows: bool,
 }
 

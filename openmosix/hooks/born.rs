@@ -35,6 +35,9 @@ pub(super) fn to_guest(child: &Task, parent: &TaskState, thread: Arc<GuestThread
     };
     let guest = thread.guest().clone();
     let joined = process.and_then(|process| join(child, &process, Role::NewGuest(thread)));
+    if let Ok(state) = &joined {
+        note_vfork(child, state, parent);
+    }
     if joined.is_err() {
         // It must not run as it is.
         signal::kill(child);
@@ -45,8 +48,17 @@ pub(super) fn to_guest(child: &Task, parent: &TaskState, thread: Arc<GuestThread
     sys::task::halt(child);
 }
 
+/// Links a child that uses the memory of the current task to that task.
+fn note_vfork(child: &Task, state: &TaskState, parent: &TaskState) {
+    let mm_of = |task: &Task| AddressSpace::of(task).map(|mm| mm.id());
+    if sys::task::is_process(child) && mm_of(child) == mm_of(&sys::task::current()) {
+        parent.thread().vforked(state.process().clone());
+    }
+}
+
 /// A child goes by the rules of its parent, and is where that is.
-pub(super) fn inherit(child: &Task, parent: &Process, is_away: bool) -> Result {
+pub(super) fn inherit(child: &Task, creator: &TaskState, is_away: bool) -> Result {
+    let parent = creator.process();
     let rules = parent.rules().inherited();
     if rules.is_default() && !is_away && parent.family().is_none() {
         return Ok(());
@@ -61,6 +73,7 @@ pub(super) fn inherit(child: &Task, parent: &Process, is_away: bool) -> Result {
     if is_away {
         deputy::table::add_child(&mm, child)?;
         state.process().begins_with(parent);
+        note_vfork(child, &state, creator);
     }
     if AddressSpace::current()?.id() != mm.id() {
         parent.shares_family(state.process(), is_away)?;

@@ -397,7 +397,7 @@ fn take_over(state: &TaskState, arrival: &Arrival) -> Result {
         }
         start.await_all()?;
         guest.threads().complete();
-        sys::task::set_cpus(task.cpus());
+        guest.confine();
     }
     stream.say(0, &Installed { pages: parts.pages })?;
 
@@ -466,7 +466,7 @@ impl ArrivedParts {
             }
             Kind::Vmas => image::vmas::install_mappings(&frame, |vma| match vma.kind {
                 FAMILY | FAMILY_PART => self.family.as_ref().ok_or(EPROTO)?.map(vma),
-                _ => sys::guest::map(home, vma),
+                _ => sys::guest::map(home, vma, false),
             })?,
             Kind::Pages | Kind::Zeros => {
                 fault_inject::hit(Point::ArriveCopy)?;

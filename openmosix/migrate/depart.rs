@@ -70,6 +70,9 @@ use kernel::{
 /// How long the other threads of a process may take to stand.
 const PATIENCE_MS: u32 = 100;
 
+/// How often quiescing is tried again, each time with twice the timeout.
+const RETRIES: u32 = 3;
+
 /// How long the other processes of a family may take to stand, while those that do wait.
 const GATHER_MS: u32 = 2_000;
 
@@ -83,6 +86,7 @@ pub(super) fn depart(
     let process = state.process();
     // It takes a look at the program, which will be away.
     let (calls_home, calls_alone) = (regs.calls_home_next(false), regs.calls_home_next(true));
+    sys::task::set_asleep(false);
     let (mut timer, target) = match agreed.filter(|agreed| agreed.holds()) {
         Some(agreed) => {
             let Reservation { target, timer, .. } = KBox::into_inner(agreed);
@@ -164,12 +168,12 @@ fn attempt(
         return Err(reason);
     }
     let claim = Arc::new(mm.claim(), GFP_KERNEL).map_err(|_| words(ENOMEM))?;
-    if !sys::guest::keep_shared(&files, family.is_some()) {
+    if !sys::guest::keep_shared(family.is_some()) {
         return Err(Stay::SHARING);
     }
     all_go_on(Deadline::ms(GATHER_MS))?;
     if let Some(family) = &family {
-        await_gathered(family, &files)?;
+        await_gathered(family)?;
     }
     // Of the time before they are sent: a change that comes between is noticed.
     let limits = ResourceLimits::now();
@@ -222,12 +226,11 @@ fn attempt(
     Ok(deputy)
 }
 
-/// All who share memory with the current process stand, but for one that ends: waits until that is gone. `files` hears
-/// of strangers from then on.
-fn await_gathered(family: &Family, files: &FileWatch) -> Result<(), Failure> {
+/// All who share memory with the current process stand, but for one that ends: waits until that is gone.
+fn await_gathered(family: &Family) -> Result<(), Failure> {
     let deadline = Deadline::ms(PATIENCE_MS);
     let tasks = family.tasks().map_err(words)?;
-    while !sys::family::is_gathered(files, &tasks).map_err(words)? {
+    while !sys::family::is_gathered(&tasks).map_err(words)? {
         if deadline.is_over() || sleep_ms(1).is_err() {
             return Err(Stay::SHARING);
         }
@@ -237,7 +240,7 @@ fn await_gathered(family: &Family, files: &FileWatch) -> Result<(), Failure> {
 
 /// Tells why a process has to stay, if so. With a family it takes along what it shares.
 fn may_leave(process: &Process, mm: &AddressSpace, with_family: bool) -> Result<(), Failure> {
-    let stay = if with_family {
+    let stay = if with_family && !process.vfork().is_child() {
         Stay::of(&process.task(), Some(mm)).without_sharing()
     } else {
         process.stay(mm)
@@ -250,7 +253,14 @@ fn halt_others(process: &Process) -> Result<Option<Halted<'_>>, Failure> {
     if process.threads() < 2 {
         return Ok(None);
     }
-    let halted = process.halt_others(PATIENCE_MS);
+    let mut halted = process.halt_others(PATIENCE_MS);
+    for retry in 1..=RETRIES {
+        // The missing thread may be waiting for one that was quiesced: let them run for a while.
+        if halted.as_ref().err() != Some(&ETIMEDOUT) || sleep_ms(PATIENCE_MS).is_err() {
+            break;
+        }
+        halted = process.halt_others(PATIENCE_MS << retry);
+    }
     halted.map(Some).map_err(|error| match error {
         error if error == ETIMEDOUT => "a thread does not stand still",
         error if error == EBUSY => "its threads stand still for somebody else",

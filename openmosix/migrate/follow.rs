@@ -61,6 +61,7 @@ pub(super) fn follow(state: &TaskState, party: &Party, regs: &mut Regs<'_>) -> O
     let _hurry = Hurry::begin();
     // It takes a look at the program, which will be away.
     let calls_home = regs.calls_home_next(false);
+    sys::task::set_asleep(regs.awaits_futex_next());
     let stream = match join(party) {
         Ok(stream) => {
             party.ready(image::thread::capture(state.thread()).map_err(words));

@@ -109,6 +109,7 @@ pub(crate) fn become_thread(state: &TaskState, follower: &Follower) -> Result {
     let ArrivedThread { blocked, task, cpu } = ArrivedThread::read(&follower.part)?;
     task.install_name();
     task.install_own()?;
+    guest.confine();
     signal::set_blocked(blocked);
     task.go_on_waiting(state.thread(), &cpu);
     if cpu.await_futex_next() {

@@ -130,6 +130,7 @@ fn hear_other(stream: &Stream) -> Result<Option<Token>> {
 pub(super) fn meet_deputy(state: &TaskState, parent: &GuestThread) -> Result<Arc<GuestThread>> {
     sys::guest::sandbox()?;
     let guest = parent.guest();
+    sys::task::set_cpus(guest.cpus());
     let me = sys::task::current();
     let is_child = sys::task::is_process(&me);
     let (_, id) = sys::task::id(&me);
@@ -155,7 +156,7 @@ pub(super) fn meet_deputy(state: &TaskState, parent: &GuestThread) -> Result<Arc
         }
         None => {
             if !is_child {
-                sys::task::set_cpus(guest.cpus());
+                guest.confine();
             }
             guest.lines().add(line.clone())?;
             let thread = GuestThread::new(guest.clone(), process, thread, line, None, is_child)?;

@@ -118,6 +118,9 @@ fn resident(state: &TaskState, to: NodeId) -> Result<Option<u64>, Failure> {
         }
         Role::Deputy(deputy) => {
             let stay = Stay::of(task, Some(deputy.mm())).without_sharing();
+            if let Some(reason) = stay.lasting() {
+                return Err(reason);
+            }
             if stay.is_any() || deputy.node() == to {
                 return Ok(None);
             }

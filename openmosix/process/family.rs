@@ -25,7 +25,12 @@ use super::{
 use crate::{
     balance::admission::Offer,
     sys::{
-        self, crypto,
+        self,
+        crypto,
+        killable_mutex::{
+            new_gate,
+            KillableMutex, //
+        },
         machine::now_ms,
         mm::AddressSpace,
         task,
@@ -33,7 +38,7 @@ use crate::{
             Deadline,
             Wait,
             WaitQueue, //
-        },
+        }, //
     },
     wire::id::NodeId, //
 };
@@ -81,6 +86,10 @@ pub(crate) struct Family {
     /// Counts members as that of a process counts threads.
     #[pin]
     standstill: Standstill,
+    /// Held from fetching shared pages until they are stored, so that an older copy never
+    /// overwrites a newer one.
+    #[pin]
+    pub(crate) writeback: KillableMutex<()>,
 }
 
 struct Members {
@@ -125,6 +134,7 @@ impl Family {
                 stands_since_ms: AtomicU64::new(0),
                 rests_until_ms: AtomicU64::new(0),
                 standstill <- Standstill::new(),
+                writeback <- new_gate!((), "Family::writeback"),
             }),
             GFP_KERNEL,
         )
@@ -278,6 +288,11 @@ impl Family {
     /// [`Self::settle_home`] has to follow if it is the one that settles that.
     pub(crate) fn come_home(&self, whole: bool) -> Result<Homecoming> {
         self.standstill.come_home(whole, || self.call())
+    }
+
+    /// Replaces [`Self::settle_home`] for a member that was killed while it settled the return.
+    pub(crate) fn resign(&self) {
+        self.standstill.resign();
     }
 
     /// All are home, or go on where they were.

@@ -123,11 +123,26 @@ impl Halt {
         self.number
     }
 
-    /// A thread that has come with that return is killed.
-    pub(crate) fn withdraws(&mut self, number: u64) {
-        if self.is_returning() && self.number == number {
+    /// Removes a killed thread from that return. Returns false if it is too late: the memory is
+    /// being transferred or has arrived, and the thread must accept the outcome.
+    pub(crate) fn withdraws(&mut self, number: u64) -> bool {
+        let in_time = !self.is_over(number) && !self.settling;
+        if in_time {
             self.standing = self.standing.saturating_sub(1);
         }
+        in_time
+    }
+
+    /// Removes the killed thread that was settling the return. Another one takes over once it has
+    /// exited.
+    pub(crate) fn resigns(&mut self) {
+        self.settling = false;
+        self.standing = self.standing.saturating_sub(1);
+    }
+
+    /// Returns how many threads have arrived.
+    pub(crate) fn arrived(&self) -> u32 {
+        self.standing
     }
 
     /// Returns the fate of a thread that has come with that return; none yet if others are missing.

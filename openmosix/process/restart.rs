@@ -244,6 +244,24 @@ impl ThreadState {
         }
     }
 
+    /// Like [`Self::run_call`], for `futex()` on the guest's node, whose real-time clock is
+    /// `realtime_ahead` nanoseconds behind home's.
+    pub(crate) fn run_futex(&self, args: &Args, realtime_ahead: i64) -> i64 {
+        let nr = bindings::__NR_futex;
+        let before = self.take_unfinished(nr, args).begin();
+        let begin = before.unwrap_or_else(Instant::now);
+        let result = cpu::futex(args, realtime_ahead, before.map_or(0, nanoseconds_since));
+        if result != RESTART_BLOCK {
+            return result;
+        }
+        // The restart block cannot migrate. `RESTART` has the same effect on the program.
+        signal::end_restart();
+        if waits_for_futex(nr, args) {
+            self.leave_unfinished(nr, args, PartDone::Since(begin));
+        }
+        RESTART
+    }
+
     fn run_on(&self, nr: u32, program: &Args, args: &Args, done: PartDone) -> i64 {
         let begin = done.begin().unwrap_or_else(Instant::now);
         match (progress(nr, program), done) {

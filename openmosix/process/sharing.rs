@@ -99,6 +99,9 @@ impl Sharing {
 impl Process {
     /// Why the process cannot move now, with its memory as it is at home.
     pub(crate) fn stay(&self, mm: &AddressSpace) -> Stay {
+        if self.vfork.is_child() {
+            return Stay::CLONE_VM;
+        }
         let stay = Stay::of(&self.task(), Some(mm));
         if !stay.shares() {
             return stay;
@@ -185,15 +188,18 @@ impl Process {
     /// seconds.
     pub(crate) fn await_shared_use(&self) {
         let _ = sleep_ms(self.rest_ms());
-        let is_unknown = || {
-            let mm = AddressSpace::of(&self.task())?;
-            Stay::of(&self.task(), Some(&mm)).shares().then(|| {
+        while self.is_sampling() && sleep_ms(LOOK_MS).is_ok() {}
+    }
+
+    /// Whether the process has shared memory whose first sampling period is still running.
+    pub(super) fn is_sampling(&self) -> bool {
+        let mm = AddressSpace::of(&self.task());
+        mm.filter(|mm| Stay::of(&self.task(), Some(mm)).shares())
+            .is_some_and(|mm| {
                 self.shared_use(&mm);
                 self.sharing.often.load(Ordering::Relaxed) == 0
                     && now_ms() < self.sharing.until_ms.load(Ordering::Relaxed)
             })
-        };
-        while is_unknown() == Some(true) && sleep_ms(LOOK_MS).is_ok() {}
     }
 
     fn shared_use(&self, mm: &AddressSpace) -> SharedUse {

@@ -50,6 +50,9 @@ const CALL_MS: u32 = 200;
 /// Milliseconds between two looks at threads that say nothing.
 const LOOK_MS: u32 = 2;
 
+/// Milliseconds for which quiescing waits for threads that are merely waiting for a CPU.
+const RUNNABLE_MS: u32 = 5_000;
+
 /// See the module.
 #[pin_data]
 pub(super) struct Standstill {
@@ -123,24 +126,36 @@ impl Standstill {
     pub(super) fn come_home(&self, whole: bool, call: impl Fn()) -> Result<Homecoming> {
         // Others may have ended at home, and not there yet.
         self.begin_return()?;
-        let number = self.change(|halt| halt.comes(whole));
+        let (number, rank) = self.change(|halt| (halt.comes(whole), halt.arrived()));
         let mut becomes = None;
+        let mut wait = Wait::Killable;
         loop {
-            let looks = Deadline::ms(CALL_MS);
-            let changed = self.standing.wait(Wait::Killable, looks, || {
+            // Each call visits all threads, so later arrivals call less often.
+            let factor = if wait == Wait::Killable { rank } else { 1 };
+            let looks = Deadline::ms(CALL_MS.saturating_mul(factor));
+            let changed = self.standing.wait(wait, looks, || {
                 becomes = self.halt.lock().homecoming(number);
                 becomes.is_some()
             });
             match (changed, becomes) {
                 (Ok(()), Some(becomes)) => return Ok(becomes),
                 (Err(error), _) if error != ETIMEDOUT => {
-                    self.change(|halt| halt.withdraws(number));
-                    return Err(error);
+                    if self.halt.lock().withdraws(number) {
+                        return Err(error);
+                    }
+                    // Exiting now would release locks in a copy that home has already fetched.
+                    wait = Wait::Surely;
                 }
+                _ if wait == Wait::Surely => wait = Wait::Killable,
                 // One may have been stopped after it was called.
                 _ => call(),
             }
         }
+    }
+
+    /// Replaces [`Self::settle_home`] for a task that was killed while it settled the return.
+    pub(super) fn resign(&self) {
+        self.change(Halt::resigns);
     }
 
     /// All are home, or go on where they were.
@@ -164,6 +179,19 @@ impl Halted<'_> {
     pub(crate) fn take_along(&self, party: &Arc<Party>) -> Result<KVec<KVVec<u8>>, Failure> {
         drop(self.process.standstill.set_party(Some(party.clone())));
         party.await_ready()
+    }
+
+    /// Like [`Self::gather`] for one of the threads. The timeout of `ms` starts again while other
+    /// threads are runnable: on a loaded node they arrive late, but they do arrive.
+    fn gather_others(&self, ms: u32, waiting_too: bool) -> Result {
+        let limit = Deadline::ms(RUNNABLE_MS);
+        let progresses = || sys::task::running_threads(&self.process.task()) > 1;
+        loop {
+            match self.gather(Deadline::ms(ms), waiting_too) {
+                Err(error) if error == ETIMEDOUT && progresses() && !limit.is_over() => {}
+                result => return result,
+            }
+        }
     }
 
     /// Waits until all threads stand. Those that wait for a futex do, if `waiting_too`.
@@ -271,11 +299,10 @@ impl Process {
     pub(crate) fn halt_others(&self, ms: u32) -> Result<Halted<'_>> {
         let halted = self.begin_halt()?;
         let _ = self.standstill.change(Halt::stand);
-        let deadline = Deadline::ms(ms);
-        halted.gather(deadline, true)?;
+        halted.gather_others(ms, true)?;
         // Nobody is left who could wake them before they wait again.
         sys::task::end_waits(&self.task());
-        halted.gather(Deadline::ms(ms), false)?;
+        halted.gather_others(ms, false)?;
         Ok(halted)
     }
 

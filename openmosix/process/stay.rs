@@ -52,6 +52,7 @@ const NAMES: &[(u32, &str)] = &[
     (bindings::OPENMOSIX_STAY_AMX, "amx"),
     (bindings::OPENMOSIX_STAY_LAM, "lam"),
     (bindings::OPENMOSIX_STAY_NBD, "nbd"),
+    (bindings::OPENMOSIX_STAY_CLOSED_FD, "closed_fd"),
 ];
 
 impl Stay {
@@ -95,6 +96,15 @@ impl Stay {
     /// The name of the one that memory is which it shares with others.
     pub(crate) const SHARING: &'static str = "shm";
 
+    /// The reason of a `vfork()` child.
+    pub(crate) const CLONE_VM: Self = Self::new(bindings::OPENMOSIX_STAY_CLONE_VM);
+
+    /// Whether a process that is away must return for these reasons. `closed_fd` keeps a process
+    /// wherever it is.
+    pub(crate) fn needs_home(self) -> bool {
+        self.all() & !bindings::OPENMOSIX_STAY_CLOSED_FD != 0
+    }
+
     /// Is there any?
     pub(crate) fn is_any(self) -> bool {
         self.all() != 0
@@ -112,7 +122,8 @@ impl Stay {
             | bindings::OPENMOSIX_STAY_AIO
             | bindings::OPENMOSIX_STAY_SECCOMP
             | bindings::OPENMOSIX_STAY_COMPAT
-            | bindings::OPENMOSIX_STAY_NBD;
+            | bindings::OPENMOSIX_STAY_NBD
+            | bindings::OPENMOSIX_STAY_CLOSED_FD;
 
         self.names().next().filter(|_| self.bits & LASTING != 0)
     }

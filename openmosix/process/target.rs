@@ -54,9 +54,6 @@ use kernel::{
     }, //
 };
 
-/// The most threads for which call streams are opened before the process stands still.
-const OPENED: u32 = 64;
-
 /// The secret with which a peer opens the page stream of a guest.
 pub(crate) type Token = [u8; 16];
 
@@ -184,7 +181,8 @@ pub(crate) fn await_installed(stream: &Stream) -> Result<(), Failure> {
     }
 }
 
-/// Opens the call streams of the threads beside the first one, or of some.
+/// Opens the call streams of the threads beside the first one, one at a time, while the process
+/// still runs.
 fn join_threads(
     process: &Process,
     to: NodeId,
@@ -195,8 +193,11 @@ fn join_threads(
     if process.threads() < 2 {
         return Ok(joined);
     }
-    let ids = sys::task::other_threads(&process.task(), OPENED).map_err(words)?;
-    for id in ids {
+    let room = process.threads().min(THREADS as u32);
+    let ids = sys::task::other_threads(&process.task(), room).map_err(words)?;
+    // The target does not wait for ever. The remaining threads connect by themselves.
+    let deadline = Deadline::ms(limits::AGREED_MS / 4 * 3);
+    for id in ids.into_iter().take_while(|_| !deadline.is_over()) {
         let stream = Stream::new(dial_pages(to)?, epoch);
         stream.say(0, &prepare::Join { token, id }).map_err(words)?;
         let pushed = joined.push((id, stream), GFP_KERNEL);

@@ -5,7 +5,10 @@
 //! Locks: `ThreadState::unfinished`, a spinlock under which nothing sleeps. See
 //! Documentation/openmosix/locking.rst.
 
-use super::restart::Unfinished;
+use super::{
+    restart::Unfinished,
+    Process, //
+};
 use core::sync::atomic::AtomicBool;
 use kernel::{
     new_spinlock,
@@ -24,6 +27,9 @@ pub(crate) struct ThreadState {
     pub(super) unfinished: SpinLock<Option<Unfinished>>,
     /// It waits for a futex next: see [`super::rejoin`].
     pub(super) rejoins: AtomicBool,
+    /// Its latest `vfork()` child that was created away from home: see [`super::vfork`].
+    #[pin]
+    pub(super) vfork_child: SpinLock<Option<Arc<Process>>>,
 }
 
 impl ThreadState {
@@ -33,6 +39,7 @@ impl ThreadState {
             pin_init!(Self {
                 unfinished <- new_spinlock!(None, "ThreadState::unfinished"),
                 rejoins: AtomicBool::new(false),
+                vfork_child <- new_spinlock!(None, "ThreadState::vfork_child"),
             }),
             GFP_KERNEL,
         )

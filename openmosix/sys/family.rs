@@ -5,15 +5,18 @@
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
 use super::{
-    fsnotify::FileWatch,
     guest::OwnedFile,
     mm::{
         AddressSpace,
-        Vma, //
+        Vma,
+        RUN, //
     }, //
 };
 use core::{
-    ops::Deref,
+    ops::{
+        Deref,
+        Range, //
+    },
     ptr::NonNull, //
 };
 use kernel::{
@@ -30,6 +33,51 @@ const MOST: usize = 256;
 /// The kinds of mappings that show what a family has taken along, as a mask.
 pub(crate) const KINDS: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_FAMILY
     | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_FAMILY_PART;
+
+/// The kinds of mappings that may be delegated: those of a family, and small files.
+pub(crate) const DELEGATED: u32 = KINDS | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_PART;
+
+/// The pages of a delegated mapping that are written back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Extent {
+    /// The pages that this process has touched. Another process writes back the rest.
+    Mapped,
+    /// All pages with content.
+    All,
+}
+
+impl AddressSpace {
+    /// Returns which pages of the mapping at `addr` must return when the process exits.
+    pub(crate) fn writeback_at(&self, addr: u64) -> Option<Extent> {
+        // SAFETY: The reference keeps the address space alive.
+        match unsafe { bindings::openmosix_writeback_at(self.as_ptr(), addr as usize) } {
+            bindings::openmosix_writeback_OPENMOSIX_WRITEBACK_MAPPED => Some(Extent::Mapped),
+            bindings::openmosix_writeback_OPENMOSIX_WRITEBACK_ALL => Some(Extent::All),
+            _ => None,
+        }
+    }
+
+    /// Returns the address and page count of the first run of shared memory in `range`.
+    pub(crate) fn next_shared_run(
+        &self,
+        range: Range<u64>,
+        extent: Extent,
+    ) -> Option<(u64, usize)> {
+        let (mut addr, end) = (range.start as usize, range.end as usize);
+        let mapped = extent == Extent::Mapped;
+        // SAFETY: The reference keeps the address space alive.
+        let count = unsafe {
+            bindings::openmosix_next_shared_run(self.as_ptr(), &mut addr, end, RUN, mapped)
+        };
+        (count > 0).then_some((addr as u64, count))
+    }
+
+    /// Lets other tasks use the files of a process that has ended while away.
+    pub(crate) fn end_delegation(&self) {
+        // SAFETY: The reference keeps the address space alive.
+        unsafe { bindings::openmosix_end_delegation(self.as_ptr()) };
+    }
+}
 
 safe_calls! {
     /// The address space, for comparison only, of a process that has taken along what the current one has open by that
@@ -65,11 +113,11 @@ fn with_pointers<T: Deref<Target = Task>>(
 }
 
 /// Do all who use objects of the current process move together? They stand still, and are marked as a family; `users` are
-/// their tasks. `files` hears of others who want those objects.
-pub(crate) fn is_gathered(files: &FileWatch, users: &[ARef<Task>]) -> Result<bool> {
+/// their tasks.
+pub(crate) fn is_gathered(users: &[ARef<Task>]) -> Result<bool> {
     with_pointers(users.iter().cloned(), |tasks, count| {
-        // SAFETY: The references keep all of them alive, and the watch is live.
-        unsafe { bindings::openmosix_is_gathered(files.as_ptr(), tasks, count) }
+        // SAFETY: The references keep all of them alive.
+        unsafe { bindings::openmosix_is_gathered(tasks, count) }
     })
 }
 

@@ -64,23 +64,6 @@ impl FileWatch {
         unsafe { bindings::openmosix_watch_has_news(self.0.as_ptr()) }
     }
 
-    /// The watch, for functions of C.
-    pub(super) fn as_ptr(&self) -> *mut bindings::openmosix_watch {
-        self.0.as_ptr()
-    }
-
-    /// Does it hear of others who want objects that the process has taken along?
-    pub(crate) fn has_objects(&self) -> bool {
-        // SAFETY: By the type invariant.
-        unsafe { bindings::openmosix_watch_has_taken(self.0.as_ptr(), true) }
-    }
-
-    /// Has the process taken files along?
-    pub(crate) fn has_files(&self) -> bool {
-        // SAFETY: By the type invariant.
-        unsafe { bindings::openmosix_watch_has_taken(self.0.as_ptr(), false) }
-    }
-
     /// May somebody write to one of the files?
     pub(crate) fn is_open(&self) -> bool {
         // SAFETY: By the type invariant.

@@ -4,12 +4,9 @@
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
-use super::{
-    fsnotify::FileWatch,
-    mm::{
-        Vma,
-        PAGE, //
-    }, //
+use super::mm::{
+    Vma,
+    PAGE, //
 };
 use crate::wire::id::NodeId;
 use core::ptr::NonNull;
@@ -47,12 +44,12 @@ pub(crate) unsafe fn fill(
     read(room.get_mut(..pages.len()).ok_or(EINVAL)?)
 }
 
-/// Marks the memory that the current process shares with others, which is kept at home until its
-/// [`Claim`](super::mm::Claim) ends; or goes along if its family `gathers`. `files` hears of others who want files that go
-/// along. All its threads stand still; false if it cannot leave.
-pub(crate) fn keep_shared(files: &FileWatch, gathers: bool) -> bool {
-    // SAFETY: It takes the locks that it needs, and the watch is live.
-    unsafe { bindings::openmosix_keep_shared(files.as_ptr(), gathers) }
+/// Marks the shared mappings of the current, quiesced process: they stay at home until its
+/// [`Claim`](super::mm::Claim) ends, or are delegated if its family `gathers`. Returns false if the
+/// process cannot leave.
+pub(crate) fn keep_shared(gathers: bool) -> bool {
+    // SAFETY: The function takes the locks that it needs.
+    unsafe { bindings::openmosix_keep_shared(gathers) }
 }
 
 /// Does the same with a mapping that the current process has made while it is away; whether it is kept.
@@ -203,10 +200,11 @@ pub(crate) fn become_guest() -> Result {
     to_result(unsafe { bindings::openmosix_become_guest() })
 }
 
-/// Makes one mapping of the current guest, whose home is that node.
-pub(crate) fn map(home: NodeId, vma: &Vma) -> Result {
+/// Makes one mapping of the current guest, whose home is that node. With `replace` it atomically
+/// replaces existing mappings.
+pub(crate) fn map(home: NodeId, vma: &Vma, replace: bool) -> Result {
     // SAFETY: Acts on `current`; `vma` is checked as the arguments of `mmap()` are.
-    to_result(unsafe { bindings::openmosix_map(home.get(), vma) })
+    to_result(unsafe { bindings::openmosix_map(home.get(), vma, replace) })
 }
 
 /// Files have changed that the current guest maps in that range.

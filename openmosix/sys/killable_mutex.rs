@@ -3,8 +3,7 @@
 //! A sleeping lock whose waiters can be killed and have a deadline.
 //!
 //! It is what may be held across the network: [`kernel::sync::Mutex`] has waiters that neither signals nor
-//! time can end. Each direction of a connection has one, each page stream, and the layout of a guest, and nothing else: so
-//! whoever holds one waits for its peer alone.
+//! time can end. Documentation/openmosix/locking.rst lists its users.
 
 use core::{
     cell::UnsafeCell,
@@ -66,7 +65,7 @@ impl<T> KillableMutex<T> {
 
     /// Goes through, or waits for the one who is inside.
     pub(crate) fn enter(&self, wait: Wait, deadline: Deadline) -> Result<Pass<'_, T>> {
-        self.queue.wait(wait, deadline, || {
+        self.queue.wait_exclusive(wait, deadline, || {
             self.held.cmpxchg(false, true, Acquire).is_ok()
         })?;
         // INVARIANT: We set `held`, which was clear.
@@ -116,7 +115,7 @@ impl<T> DerefMut for Pass<'_, T> {
 impl<T> Drop for Pass<'_, T> {
     fn drop(&mut self) {
         self.gate.held.store(false, Release);
-        self.gate.queue.wake_all();
+        self.gate.queue.wake_one();
     }
 }
 

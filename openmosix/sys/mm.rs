@@ -293,10 +293,12 @@ impl AddressSpace {
         unsafe { bindings::openmosix_is_held(self.0.as_ptr(), addr as usize) }
     }
 
-    /// Forgets the copy of a page that the guest has.
-    pub(crate) fn drop_page(&self, addr: u64) {
-        // SAFETY: By the type invariant.
-        unsafe { bindings::openmosix_drop_page(self.0.as_ptr(), addr as usize) };
+    /// Removes home's temporary copy of a guest's page, and returns its last content.
+    pub(crate) fn take(&self, addr: u64, to: &mut [u8; PAGE]) -> Result<PageContent> {
+        // SAFETY: By the type invariant; `to` has room for a page.
+        content(unsafe {
+            bindings::openmosix_take_page(self.0.as_ptr(), addr as usize, to.as_mut_ptr().cast())
+        })
     }
 
     /// Forgets a range that is behind the end of the file that is mapped there, all of what was written to it too.
@@ -340,14 +342,6 @@ impl AddressSpace {
             bindings::openmosix_sharing_OPENMOSIX_USES_FAMILYS => Some(SharedUse::Familys),
             _ => Some(SharedUse::Strangers),
         }
-    }
-
-    /// The address and the pages of the next file from `from` on that the process has taken along.
-    pub(crate) fn next_taken(&self, from: u64) -> Option<(u64, usize)> {
-        let mut addr = from as usize;
-        // SAFETY: By the type invariant.
-        let pages = unsafe { bindings::openmosix_next_taken(self.0.as_ptr(), &mut addr) };
-        (pages > 0).then_some((addr as u64, pages as usize))
     }
 
     /// Lets a mapping that grows down reach down to `addr`.
@@ -457,7 +451,7 @@ impl WeakAddressSpace {
         // SAFETY: By the type invariant the struct is there; this takes a reference or fails.
         let alive = unsafe { bindings::mmget_not_zero(self.0.as_ptr()) };
         // INVARIANT: The reference was just taken.
-        alive.then_some(AddressSpace(self.0))
+        alive.then_some(self.0).map(AddressSpace)
     }
 }
 

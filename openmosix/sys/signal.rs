@@ -189,12 +189,21 @@ pub(crate) fn kill_self() {
 /// Ends the process of a task as `SIGKILL` does.
 pub(crate) fn kill(task: &Task) {
     // SAFETY: The reference keeps the task alive.
-    unsafe { bindings::send_sig(bindings::SIGKILL as c_int, task.as_ptr(), 1) };
+    unsafe { bindings::openmosix_kill(task.as_ptr()) };
 }
 
 safe_calls! {
     /// Lets a kick be over, so that it interrupts nothing that begins now.
     forget_kick = openmosix_forget_kick();
+
+    /// Lets the current task, if it is exiting, use killable waits again.
+    consume_kill = openmosix_consume_kill();
+
+    /// Makes `wait()` report that `signal` ended the current, exiting process.
+    fail_exit = openmosix_fail_exit(signal: u32);
+
+    /// Whether `restart_syscall()` with this first argument register resumes a futex wait.
+    restarts_futex = openmosix_restarts_futex(first: u64) -> bool;
 
     /// Whether a signal waits whose default action makes a core dump, which looks at the registers.
     dumps_core = openmosix_dumps_core() -> bool;

@@ -55,6 +55,21 @@ safe_calls! {
     /// Tells the current guest no processor that its home, which has so many, lacks.
     set_cpus = openmosix_set_cpus(cpus: u32);
 
+    /// Binds the current thread of a guest to a set with as many CPUs as its home has.
+    confine = openmosix_confine(set: u32);
+
+    /// Shows the current deputy as sleeping, or as running, outside its system calls.
+    set_asleep = openmosix_set_asleep(asleep: bool);
+
+    /// Returns the value of [`set_asleep`].
+    is_asleep = openmosix_is_asleep() -> bool;
+
+    /// Tests and clears the mark that another thread closed a descriptor of the current call.
+    lost_fd = openmosix_lost_fd() -> bool;
+
+    /// Lets the parent of the current guest return from the kernel's `vfork()` wait.
+    wake_vfork_parent = openmosix_wake_vfork_parent();
+
     /// Nanoseconds of CPU that the current process has used, as `clock_gettime()` tells it.
     process_cpu_ns = openmosix_process_cpu_ns() -> u64;
 
@@ -275,33 +290,6 @@ pub(crate) fn leave_call() {
     }
 }
 
-/// The current deputy takes signals as if its program were here, until this is dropped.
-#[must_use = "it is over when this is dropped"]
-pub(crate) struct PassesForWhole(bool);
-
-impl PassesForWhole {
-    /// From here on.
-    pub(crate) fn begin() -> Self {
-        Self(Self::set_away(false))
-    }
-
-    fn set_away(away: bool) -> bool {
-        // SAFETY: `current` is valid. Only the task itself writes that, and others read it as a whole.
-        unsafe {
-            let is_away = &raw mut (*Task::current_raw()).openmosix_away;
-            let before = is_away.read();
-            is_away.write_volatile(away);
-            before
-        }
-    }
-}
-
-impl Drop for PassesForWhole {
-    fn drop(&mut self) {
-        Self::set_away(self.0);
-    }
-}
-
 /// Nanoseconds of CPU that a task has used.
 pub(crate) fn cpu_time(task: &Task) -> u64 {
     // SAFETY: The reference keeps the task alive.
@@ -312,6 +300,12 @@ pub(crate) fn cpu_time(task: &Task) -> u64 {
 pub(crate) fn is_running(task: &Task) -> bool {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::openmosix_is_running(task.as_ptr()) }
+}
+
+/// Whether a task sleeps in a futex wait.
+pub(crate) fn awaits_futex(task: &Task) -> bool {
+    // SAFETY: The reference keeps the task alive.
+    unsafe { bindings::openmosix_awaits_futex(task.as_ptr()) }
 }
 
 /// How many threads of the process of a task run or wait for a processor.

@@ -136,6 +136,22 @@ pub(super) unsafe fn wait_on(
     queue: *mut bindings::wait_queue_head,
     wait: Wait,
     deadline: Deadline,
+    done: impl FnMut() -> bool,
+) -> Result {
+    // SAFETY: By the safety requirements.
+    unsafe { sleep_on(queue, false, wait, deadline, done) }
+}
+
+/// Implements [`wait_on`]. An `exclusive` waiter is one of those that a wake-up counts.
+///
+/// # Safety
+///
+/// As [`wait_on`].
+unsafe fn sleep_on(
+    queue: *mut bindings::wait_queue_head,
+    exclusive: bool,
+    wait: Wait,
+    deadline: Deadline,
     mut done: impl FnMut() -> bool,
 ) -> Result {
     if done() {
@@ -149,7 +165,13 @@ pub(super) unsafe fn wait_on(
     unsafe { bindings::init_wait(entry.get()) };
     let result = loop {
         // SAFETY: `entry` is initialised, and `queue` is by this function's contract.
-        unsafe { bindings::prepare_to_wait(queue, entry.get(), wait.state() as c_int) };
+        unsafe {
+            if exclusive {
+                bindings::prepare_to_wait_exclusive(queue, entry.get(), wait.state() as c_int);
+            } else {
+                bindings::prepare_to_wait(queue, entry.get(), wait.state() as c_int);
+            }
+        }
         if done() {
             break Ok(());
         }
@@ -211,6 +233,32 @@ impl WaitQueue {
     ) -> Result {
         // SAFETY: Initialised by `new()`.
         unsafe { wait_on(self.queue.get(), wait, deadline, done) }
+    }
+
+    /// Like [`Self::wait`], for a resource that only one waiter can get: see [`Self::wake_one`].
+    pub(super) fn wait_exclusive(
+        &self,
+        wait: Wait,
+        deadline: Deadline,
+        done: impl FnMut() -> bool,
+    ) -> Result {
+        // SAFETY: The queue is initialised, and pinned.
+        let result = unsafe { sleep_on(self.queue.get(), true, wait, deadline, done) };
+        // A waiter that gives up may have consumed a wake-up.
+        result.inspect_err(|_| self.wake_one())
+    }
+
+    /// Wakes the first exclusive waiter.
+    pub(super) fn wake_one(&self) {
+        // SAFETY: The queue is initialised, and pinned.
+        unsafe {
+            bindings::__wake_up(
+                self.queue.get(),
+                bindings::TASK_NORMAL,
+                1,
+                core::ptr::null_mut(),
+            )
+        };
     }
 
     /// Wakes all, so that each looks again whether it is done.

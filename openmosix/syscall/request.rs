@@ -153,9 +153,24 @@ impl<'a> Request<'a> {
         (0..usize::from(count)).map_while(move |i| RequestHeader::at(bytes, i))
     }
 
+    /// Returns each header with the data that travelled in.
+    fn sent(&self) -> impl Iterator<Item = (RequestHeader, &'a [u8])> + 'a {
+        let count = usize::from(short_at(self.bytes, 0).unwrap_or(0));
+        let mut rest = self
+            .bytes
+            .get(COUNT_LEN + count * HEADER_LEN..)
+            .unwrap_or_default();
+        self.headers().map_while(move |header| {
+            let (data, after) = rest.split_at_checked(header.data_len())?;
+            rest = after;
+            Some((header, data))
+        })
+    }
+
     /// On the guest: writes what came back to where the program wants it.
     ///
-    /// Nothing is written if the reply is malformed.
+    /// Nothing is written if the reply is malformed. Of an in/out argument only the bytes that the
+    /// call changed are written: other threads may have changed the rest meanwhile.
     pub(crate) fn finish<M: Memory>(&self, reply: &[u8], mem: &mut M) -> Result<(), Broken> {
         let outs = || self.headers().filter(|header| header.dir.writes());
         let count = short_at(reply, 0).ok_or(BadRequest::Length)?;
@@ -175,17 +190,40 @@ impl<'a> Request<'a> {
             return Err(BadRequest::Length.into());
         }
         start = data;
-        for (i, header) in outs().enumerate() {
+        for (i, (header, sent)) in self.sent().filter(|(it, _)| it.dir.writes()).enumerate() {
             let len = reply_len_at(reply, i)?;
             let end = start.saturating_add(len);
             let bytes = reply.get(start..end).ok_or(BadRequest::Length)?;
-            if !bytes.is_empty() {
+            if header.dir.reads() {
+                write_changes(mem, header.addr, sent, bytes)?;
+            } else if !bytes.is_empty() {
                 mem.write(header.addr, bytes)?;
             }
             start = end;
         }
         Ok(())
     }
+}
+
+/// Writes the runs of `new` that differ from `old` to the buffer at `addr`.
+fn write_changes<M: Memory>(
+    mem: &mut M,
+    addr: u64,
+    old: &[u8],
+    new: &[u8],
+) -> Result<(), BadAddress> {
+    let differs = |at: &usize| old.get(*at) != new.get(*at);
+    let mut end = 0;
+    while let Some(start) = (end..new.len()).find(differs) {
+        end = (start..new.len())
+            .find(|at| !differs(at))
+            .unwrap_or(new.len());
+        mem.write(
+            addr.wrapping_add(start as u64),
+            new.get(start..end).ok_or(BadAddress)?,
+        )?;
+    }
+    Ok(())
 }
 
 /// How many bytes of its `i`th segment a reply carries.

@@ -153,7 +153,7 @@ kinds! {
     /// These pages of files have changed.
     Stale = 0x0048, max 24;
     /// CPU time, memory and page faults.
-    Usage = 0x0049, max 48;
+    Usage = 0x0049, max 56;
     /// Die at once.
     Kill = 0x004a, max 0;
     /// My stack has grown.
@@ -191,6 +191,10 @@ kinds! {
     UsageAsked = 0x0066, max 8;
     /// Send me these pages of a file.
     FetchFile = 0x0067, max 40;
+    /// Send the next pages of shared memory.
+    FetchShared = 0x0068, max 24;
+    /// End the guest, and keep its shared memory.
+    Terminate = 0x0069, max 0;
 
     // Files.
 

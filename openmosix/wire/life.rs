@@ -116,6 +116,8 @@ message! {
         major_faults: u64,
         /// How many threads of the process run or wait for a processor now.
         running: u64,
+        /// 1 if the thread that home asked about sleeps in a futex wait, otherwise 0.
+        asleep: u64,
     }
 
     /// Die at once. Home to guest.

@@ -143,6 +143,22 @@ message! {
         excerpt: Excerpt,
     }
 
+    /// Asks for the first run of shared memory with content in a range. The answer is [`Pages`],
+    /// [`Done`] if there is none, or [`NoPage`] if the node has lost it.
+    pub(crate) struct FetchShared {
+        /// First user address.
+        start: u64,
+        /// First user address after the range.
+        end: u64,
+        /// 1 for only the pages that this process has touched, otherwise 0.
+        mapped: u64,
+    }
+
+    /// Ends all threads of the guest. The answer is [`Done`] once they have released their robust
+    /// futexes. Shared memory stays readable until home ends the page stream.
+    pub(crate) struct Terminate {
+    }
+
     /// There are no such pages.
     pub(crate) struct NoPage {
         /// User address of the first.

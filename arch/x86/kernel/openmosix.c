@@ -301,8 +301,8 @@ void openmosix_repeat_call(struct pt_regs *regs)
  */
 void openmosix_repeat_futex_call(struct pt_regs *regs)
 {
-	if (regs->ax == __NR_restart_syscall && regs->orig_ax == __NR_futex)
-		regs->ax = regs->orig_ax;
+	if (regs->ax == __NR_restart_syscall && openmosix_restarts_futex(regs->di))
+		regs->ax = regs->orig_ax = __NR_futex;
 }
 
 /** openmosix_end_rewound_call - let the call that @regs would repeat have ended with @result */

@@ -108,6 +108,7 @@ impl State {
                         for whole in [true, false] {
                             then(&|state| {
                                 let with = state.halt.comes(whole || fault == Fault::Hidden);
+                                assert_eq!(state.halt.arrived(), self.halt.arrived() + 1);
                                 state.threads[at] = Thread::Comes { with, whole };
                             });
                         }
@@ -130,15 +131,26 @@ impl State {
                     });
                     // It is killed.
                     then(&|state| {
-                        if fault != Fault::Stays {
-                            state.halt.withdraws(with);
+                        if fault != Fault::Stays && !state.halt.withdraws(with) {
+                            return;
                         }
+                        let settles = |it: &Thread| matches!(it, Thread::Settles { .. });
+                        assert!(
+                            fault != Fault::None || !state.any(settles),
+                            "an exit during the transfer: {state:?}"
+                        );
                         state.halt.thread_ends();
                         state.threads[at] = Thread::Ended;
                     });
                 }
                 // There may be no room for the memory.
                 Thread::Settles { all } => {
+                    // It is killed, and another one takes over.
+                    then(&|state| {
+                        state.halt.resigns();
+                        state.halt.thread_ends();
+                        state.threads[at] = Thread::Ended;
+                    });
                     for home in [all, false] {
                         then(&|state| {
                             state.halt.settle(home);

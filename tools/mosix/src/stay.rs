@@ -7,6 +7,7 @@ pub fn meaning(reason: &str) -> Option<&'static str> {
         "aio" => "has asynchronous I/O under way",
         "amx" => "has asked for tiles (AMX)",
         "clone_vm" => "shares its memory with another process (threads, vfork)",
+        "closed_fd" => "has a thread blocked on a descriptor that was closed",
         "compat" => "is a 32-bit program",
         "debug" => "uses hardware breakpoints, system-call dispatch or longer time slices",
         "direct_io" => "has access to I/O ports",

@@ -12,7 +12,7 @@ use crate::wire::{
         Acts, Born, ComeHome, Evict, Fault, Grown, Kill, Masked, MemoryAsked, Pause, Paused,
         Recall, Resume, Signal, Stale, Stands, Usage,
     },
-    pages::{Bytes, Done, Fetch, FetchFile, NoPage, Pages, Peek, Poke, UsageAsked, Zeros},
+    pages::{Bytes, Done, Fetch, FetchFile, FetchShared, NoPage, Pages, Peek, Poke, Terminate, UsageAsked, Zeros},
     prepare::{Abort, Clock, ClockAsked, Commit, Committed, Join, Prepare, Ready, Refused},
     Full, Kind, Malformed, Message, Put,
 };
@@ -133,6 +133,8 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::Evict => again::<Evict>(payload),
         Kind::Fetch => again::<Fetch>(payload),
         Kind::FetchFile => again::<FetchFile>(payload),
+        Kind::FetchShared => again::<FetchShared>(payload),
+        Kind::Terminate => again::<Terminate>(payload),
         Kind::NoPage => again::<NoPage>(payload),
         Kind::Peek => again::<Peek>(payload),
         Kind::Bytes => again::<Bytes<'_>>(payload),

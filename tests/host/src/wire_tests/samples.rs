@@ -17,7 +17,7 @@ use crate::wire::{
         Acts, Born, ComeHome, Evict, Fault, Grown, Kill, Masked, MemoryAsked, Pause, Paused,
         Recall, Resume, Signal, Stale, Stands, Usage,
     },
-    pages::{Bytes, Done, Excerpt, Fetch, FetchFile, NoPage, Pages, Peek, Poke, UsageAsked, Zeros},
+    pages::{Bytes, Done, Excerpt, Fetch, FetchFile, FetchShared, NoPage, Pages, Peek, Poke, Terminate, UsageAsked, Zeros},
     prepare::{Abort, Clock, ClockAsked, Commit, Committed, Join, Prepare, Ready, Reason, Refused},
     Kind, Records, Table, PAGE,
 };
@@ -216,6 +216,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             minor_faults: 10,
             major_faults: 11,
             running: 1,
+            asleep: 1,
         }),
         Kind::Kill => encode(&Kill {}),
         Kind::Evict => encode(&Evict {
@@ -232,6 +233,12 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             addr: 0x7fff_0000_0000,
             count: 16,
         }),
+        Kind::FetchShared => encode(&FetchShared {
+            start: 0x7fff_0000_0000,
+            end: 0x7fff_0001_0000,
+            mapped: 1,
+        }),
+        Kind::Terminate => encode(&Terminate {}),
         Kind::FetchFile => encode(&FetchFile {
             addr: 0x7fff_0000_0000,
             count: 16,

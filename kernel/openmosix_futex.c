@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * futex() across a migration: timeouts on another node's clock, and restarts.
+ */
+#include <linux/futex.h>
+#include <linux/openmosix_edge.h>
+#include <linux/time_namespace.h>
+
+#include "futex/futex.h"
+
+/**
+ * openmosix_futex - run futex() in the current guest
+ * @args: its six arguments
+ * @realtime_ahead: home's CLOCK_REALTIME minus this node's, in nanoseconds
+ * @waited: nanoseconds of a relative timeout that have already passed
+ *
+ * Return: the raw result, restart codes included.
+ */
+long openmosix_futex(const u64 *args, s64 realtime_ahead, u64 waited)
+{
+	int op = args[1], cmd = op & FUTEX_CMD_MASK;
+	struct timespec64 time;
+	ktime_t end;
+
+	if (!args[3] || (cmd != FUTEX_WAIT && cmd != FUTEX_WAIT_BITSET && cmd != FUTEX_LOCK_PI &&
+			 cmd != FUTEX_LOCK_PI2 && cmd != FUTEX_WAIT_REQUEUE_PI))
+		return openmosix_call_native(__NR_futex, args);
+	if (get_timespec64(&time, u64_to_user_ptr(args[3])))
+		return -EFAULT;
+	if (!timespec64_valid(&time))
+		return -EINVAL;
+
+	end = timespec64_to_ktime(time);
+	if (cmd == FUTEX_WAIT)
+		end = ktime_add_safe(ktime_get(), end - min_t(u64, end, waited));
+	else if (cmd != FUTEX_LOCK_PI && !(op & FUTEX_CLOCK_REALTIME))
+		end = timens_ktime_to_host(CLOCK_MONOTONIC, end);
+	else if (check_sub_overflow(end, realtime_ahead, &end))
+		end = KTIME_MAX;
+	end = max(end, 0);
+	return do_futex(u64_to_user_ptr(args[0]), op, args[2], &end, u64_to_user_ptr(args[4]),
+			args[3], args[5]);
+}
+
+/**
+ * openmosix_restarts_futex - would restart_syscall() resume a timed futex wait?
+ * @uaddr: the first argument register, which a restart preserves
+ *
+ * The restart function is static. poll() and the sleeps, which share the union,
+ * leave other values in these two fields.
+ */
+bool openmosix_restarts_futex(u64 uaddr)
+{
+	struct restart_block *block = &current->restart_block;
+
+	return openmosix_restarts_here() && block->futex.uaddr == u64_to_user_ptr(uaddr) &&
+	       (block->futex.flags & FLAGS_HAS_TIMEOUT);
+}

@@ -1,0 +1,276 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * Delegated mappings, as seen by the home node.
+ *
+ * A shared mapping is delegated while a guest works on a copy of its pages: a
+ * small file that one process maps alone, or an object of a family. Home retains
+ * its own copy of every object that can outlive the processes, and updates that
+ * copy by writeback (openmosix/deputy/writeback.rs).
+ *
+ * The state is in the mappings themselves, so a child inherits it and no member
+ * of a family owns it. A task that opens the file waits until no delegated
+ * mapping is left.
+ */
+#include <linux/fs.h>
+#include <linux/mm.h>
+#include <linux/openmosix.h>
+#include <linux/openmosix_edge.h>
+#include <linux/pagemap.h>
+#include <linux/shmem_fs.h>
+
+#include "openmosix.h"
+
+/* In address_space->flags, never cleared: the file may have delegated mappings. */
+#define AS_OPENMOSIX_DELEGATED	(BITS_PER_LONG - 1)
+
+static bool is_delegated(const struct vm_area_struct *vma)
+{
+	return (vma->vm_flags & VM_OPENMOSIX_FAMILY) || openmosix_is_taken(vma);
+}
+
+/**
+ * openmosix_is_retained - does home keep its copy of a shared mapping's pages?
+ * @vma: a mapping of a migrated process
+ *
+ * Home frees only memory that ends with the processes and that returns in full.
+ */
+bool openmosix_is_retained(const struct vm_area_struct *vma)
+{
+	if (is_delegated(vma) && !openmosix_is_nameless(vma))
+		return true;
+	return openmosix_is_shmem(vma) && !openmosix_may_write(vma);
+}
+
+/* ---- other users of the file ---- */
+
+/**
+ * openmosix_delegate - make new users of a file look for delegated mappings
+ * @file: a file that a departing process maps
+ *
+ * The caller then checks for existing users.
+ */
+void openmosix_delegate(struct file *file)
+{
+	set_bit(AS_OPENMOSIX_DELEGATED, &file->f_mapping->flags);
+	/* Pairs with the barrier in __openmosix_recall_file(). */
+	smp_mb__after_atomic();
+}
+
+/**
+ * openmosix_delegatee - find an address space with a delegated mapping of a file
+ * @mapping: the file's page cache
+ *
+ * Return: the address space, for comparison only, or 0.
+ */
+unsigned long openmosix_delegatee(struct address_space *mapping)
+{
+	struct vm_area_struct *vma;
+	unsigned long mm = 0;
+
+	if (!test_bit(AS_OPENMOSIX_DELEGATED, &mapping->flags))
+		return 0;
+	i_mmap_lock_read(mapping);
+	mapping_rmap_tree_foreach(vma, mapping, 0, ULONG_MAX) {
+		if (mm_flags_test(MMF_OPENMOSIX, vma->vm_mm) && is_delegated(vma)) {
+			mm = (unsigned long)vma->vm_mm;
+			break;
+		}
+	}
+	i_mmap_unlock_read(mapping);
+	return mm;
+}
+
+/* The slow half of openmosix_recall_file(). */
+int __openmosix_recall_file(struct inode *inode)
+{
+	unsigned long mm;
+
+	/* The caller has taken its reference; see openmosix_delegate(). */
+	smp_mb();
+	while ((mm = openmosix_delegatee(inode->i_mapping))) {
+		openmosix_recall(mm);
+		/* The caller may be a deputy that has to return home itself. */
+		if (signal_pending(current))
+			return -ERESTARTNOINTR;
+	}
+	return 0;
+}
+
+/**
+ * openmosix_end_delegation - return the files of an address space that has ended
+ * @mm: home address space, after its last writeback
+ */
+void openmosix_end_delegation(struct mm_struct *mm)
+{
+	struct vm_area_struct *vma;
+
+	mmap_write_lock(mm);
+	VMA_ITERATOR(vmi, mm, 0);
+	for_each_vma(vmi, vma)
+		if (is_delegated(vma))
+			vm_flags_mod(vma, VM_OPENMOSIX_KEPT, VM_OPENMOSIX_FAMILY);
+	mmap_write_unlock(mm);
+}
+
+/* ---- which pages return ---- */
+
+/* Can the content of a delegated mapping be needed after the mapping has gone? */
+static bool outlives(struct vm_area_struct *vma)
+{
+	struct address_space *mapping = vma->vm_file->f_mapping;
+	struct vm_area_struct *other;
+	bool partial = false;
+
+	if (!openmosix_is_nameless(vma))
+		return true;
+	/* mremap() can extend a partial mapping. */
+	i_mmap_lock_read(mapping);
+	mapping_rmap_tree_foreach(other, mapping, 0, ULONG_MAX)
+		partial |= !openmosix_is_whole(other);
+	i_mmap_unlock_read(mapping);
+	return partial;
+}
+
+/* Will another live process write back all the pages of @vma? */
+static bool has_heir(struct vm_area_struct *vma)
+{
+	struct address_space *mapping = vma->vm_file->f_mapping;
+	pgoff_t last = vma->vm_pgoff + vma_pages(vma) - 1;
+	struct task_struct *heir = NULL;
+	struct vm_area_struct *other;
+
+	i_mmap_lock_read(mapping);
+	mapping_rmap_tree_foreach(other, mapping, vma->vm_pgoff, last) {
+		if (other->vm_mm != vma->vm_mm && is_delegated(other) && openmosix_may_write(other) &&
+		    other->vm_pgoff <= vma->vm_pgoff && other->vm_pgoff + vma_pages(other) > last)
+			heir = openmosix_user(other->vm_mm);
+		if (heir)
+			break;
+	}
+	i_mmap_unlock_read(mapping);
+	if (heir)
+		put_task_struct(heir);
+	return heir;
+}
+
+/**
+ * openmosix_writeback_at - which pages of a mapping return when its process exits?
+ * @mm: home address space
+ * @addr: an address in the mapping
+ */
+enum openmosix_writeback openmosix_writeback_at(struct mm_struct *mm, unsigned long addr)
+{
+	struct vm_area_struct *vma;
+
+	guard(mmap_read_lock)(mm);
+	vma = vma_lookup(mm, addr);
+	if (!vma || !is_delegated(vma) || !openmosix_may_write(vma) || !outlives(vma))
+		return OPENMOSIX_WRITEBACK_NONE;
+	if (!has_heir(vma))
+		return OPENMOSIX_WRITEBACK_ALL;
+	return openmosix_is_nameless(vma) ? OPENMOSIX_WRITEBACK_NONE : OPENMOSIX_WRITEBACK_MAPPED;
+}
+
+/**
+ * openmosix_is_needed - does a range hold delegated content that outlives its mapping?
+ * @start: first address, in the current deputy
+ * @len: bytes
+ */
+bool openmosix_is_needed(unsigned long start, unsigned long len)
+{
+	struct mm_struct *mm = current->mm;
+	struct vm_area_struct *vma;
+
+	guard(mmap_read_lock)(mm);
+	VMA_ITERATOR(vmi, mm, start);
+	for_each_vma_range(vmi, vma, start + len)
+		if (is_delegated(vma) && outlives(vma))
+			return true;
+	return false;
+}
+
+/* ---- writeback ---- */
+
+static int store_shmem(struct file *file, pgoff_t index, const void *data)
+{
+	struct inode *inode = file_inode(file);
+	/* SGP_READ leaves a hole alone. */
+	enum sgp_type how = mem_is_zero(data, PAGE_SIZE) ? SGP_READ : SGP_CACHE;
+	struct folio *folio;
+	bool changed;
+	void *own;
+	int ret;
+
+	ret = shmem_get_folio(inode, index, 0, &folio, how);
+	if (ret || !folio)
+		return ret;
+	own = page_address(folio_file_page(folio, index));
+	changed = memcmp(own, data, PAGE_SIZE);
+	if (changed) {
+		memcpy(own, data, PAGE_SIZE);
+		folio_mark_dirty(folio);
+	}
+	folio_unlock(folio);
+	folio_put(folio);
+	if (changed)
+		file_update_time(file);
+	return 0;
+}
+
+static int store_disk(struct file *file, pgoff_t index, const void *data)
+{
+	loff_t pos = (loff_t)index << PAGE_SHIFT;
+	size_t len = clamp(i_size_read(file_inode(file)) - pos, 0, (loff_t)PAGE_SIZE);
+	struct folio *folio;
+	ssize_t written;
+	bool changed;
+
+	filemap_invalidate_lock_shared(file->f_mapping);
+	folio = read_mapping_folio(file->f_mapping, index, file);
+	filemap_invalidate_unlock_shared(file->f_mapping);
+	if (IS_ERR(folio))
+		return PTR_ERR(folio);
+	changed = memcmp(page_address(folio_file_page(folio, index)), data, len);
+	folio_put(folio);
+	if (!changed)
+		return 0;
+	written = kernel_write(file, data, len, &pos);
+	if (written < 0)
+		return written;
+	return written == len ? 0 : -ENOSPC;
+}
+
+/**
+ * openmosix_store_pages - update home's copy of a retained mapping
+ * @vma: the mapping; invalid on return
+ * @addr: address of the first page
+ * @pages: the guest's content
+ * @nr: number of pages, all inside @vma
+ *
+ * Writes only the pages that differ, and none if the process may not write.
+ *
+ * Context: drops and retakes mmap_lock, which nests inside the file's locks.
+ * Return: 0, -ENOMEM, -EINTR, or -ENOSPC if the file system refuses the data.
+ */
+int openmosix_store_pages(struct vm_area_struct *vma, unsigned long addr, struct page **pages,
+			  unsigned long nr)
+{
+	pgoff_t index = linear_page_index(vma, addr);
+	struct mm_struct *mm = vma->vm_mm;
+	struct file *file;
+	int ret = 0;
+
+	if (!openmosix_may_write(vma))
+		return 0;
+	file = get_file(vma->vm_file);
+	mmap_read_unlock(mm);
+	for (; nr && !ret; nr--, index++, pages++) {
+		if (shmem_mapping(file->f_mapping))
+			ret = store_shmem(file, index, page_address(*pages));
+		else
+			ret = store_disk(file, index, page_address(*pages));
+	}
+	fput(file);
+	mmap_read_lock(mm);
+	return !ret || ret == -ENOMEM || ret == -EINTR ? ret : -ENOSPC;
+}

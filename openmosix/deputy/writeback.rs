@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Writeback of delegated mappings, and the exit protocol.
+//!
+//! ```text
+//! last deputy of the process                  guest's node
+//!   Terminate                  ───────▶       kills all threads, keeps the address space
+//!                              ◀───────       Done: robust futexes are released
+//!   FetchShared…               ───────▶
+//!   stores the changed pages   ◀───────       Pages…, Done
+//!   ends the page stream       ───────▶       frees the address space
+//!   exits, and the parent is notified
+//! ```
+//!
+//! Each request has its own timeout, so no deadline cuts a transfer that makes progress.
+
+use super::Deputy;
+use crate::{
+    fault_inject::{
+        self,
+        Point, //
+    },
+    limits::PATIENCE_MS,
+    link::{
+        Deadline,
+        Wait, //
+    },
+    process::{
+        family::Family,
+        Process, //
+    },
+    retry,
+    sys::{
+        family::{
+            self,
+            Extent, //
+        },
+        mm::PAGE,
+        signal, //
+    },
+    syscall::Args,
+    wire::pages::Pages, //
+};
+use core::ops::Range;
+use kernel::{
+    bindings,
+    prelude::*, //
+};
+
+/// The whole address space.
+const EVERYTHING: Range<u64> = 0..u64::MAX;
+
+impl Deputy {
+    /// Runs the exit protocol for a process that exits or has executed another program.
+    ///
+    /// # Errors
+    ///
+    /// Stores to a mapped file have not reached home.
+    pub(crate) fn terminate(&self, process: &Process) -> Result {
+        let family = process.family();
+        let has_data = self.dirty_ranges(EVERYTHING).next().is_some();
+        if !has_data && family.as_ref().and_then(|it| it.member(1)).is_none() {
+            // No other process can observe the guest.
+            return Ok(());
+        }
+        let terminated = self.pages.terminate();
+        // Decide again: a member that was to return the pages may have exited meanwhile.
+        self.dirty_ranges(EVERYTHING)
+            .map(|(range, extent)| {
+                terminated.and_then(|()| self.write_back(family.as_deref(), range, extent))
+            })
+            // One full file system must not cost the other files.
+            .reduce(Result::and)
+            .unwrap_or(Ok(()))
+    }
+
+    /// Runs the exit protocol in the last thread. If data is lost, the parent sees a death by
+    /// signal: `SIGBUS` for a full file system, as a store at home would have raised.
+    pub(crate) fn exit(&self, process: &Process) {
+        signal::consume_kill();
+        let Err(error) = self.terminate(process) else {
+            return;
+        };
+        pr_warn!(
+            "process {}: lost writes to a mapped file on node {}: {:?}\n",
+            process.task().pid(),
+            self.node,
+            error
+        );
+        signal::fail_exit(if error == ENOSPC {
+            bindings::SIGBUS
+        } else {
+            bindings::SIGKILL
+        });
+    }
+
+    /// Writes back the pages that a system call is about to synchronize, if it is such a call.
+    #[inline(never)]
+    pub(super) fn sync_for(&self, process: &Process, nr: u32, args: &Args) -> Result {
+        let [first, len, flags, ..] = *args;
+        let range = match nr {
+            bindings::__NR_msync if flags & u64::from(bindings::MS_SYNC) != 0 => {
+                let end = first
+                    .saturating_add(len)
+                    .checked_next_multiple_of(PAGE as u64);
+                first - first % PAGE as u64..end.unwrap_or(u64::MAX)
+            }
+            bindings::__NR_fsync | bindings::__NR_fdatasync
+                if family::object_user(first as u32) != 0 =>
+            {
+                EVERYTHING
+            }
+            bindings::__NR_sync | bindings::__NR_syncfs => EVERYTHING,
+            _ => return Ok(()),
+        };
+        let family = process.family();
+        self.dirty_ranges(range)
+            .try_for_each(|(range, _)| self.write_back(family.as_deref(), range, Extent::All))
+    }
+
+    /// Returns the parts of `range` in which the guest may hold data that outlives the process.
+    fn dirty_ranges(&self, range: Range<u64>) -> impl Iterator<Item = (Range<u64>, Extent)> + '_ {
+        let mm = self.mm();
+        let has_any = mm.range_has(range.start, range.end - range.start, family::DELEGATED);
+        let first = has_any.then(|| mm.next_vma(range.start)).flatten();
+        core::iter::successors(first, |vma| mm.next_vma(vma.end as u64))
+            .map(move |vma| range.start.max(vma.start as u64)..range.end.min(vma.end as u64))
+            .take_while(|part| !part.is_empty())
+            .filter_map(|part| mm.writeback_at(part.start).map(|extent| (part, extent)))
+    }
+
+    /// Updates home's copy of a part of one shared mapping.
+    pub(super) fn write_back(
+        &self,
+        family: Option<&Family>,
+        mut range: Range<u64>,
+        extent: Extent,
+    ) -> Result {
+        while !range.is_empty() {
+            fault_inject::hit(Point::Writeback)?;
+            let _members = family
+                .map(|family| family.writeback.enter(Wait::Killable, Deadline::NEVER))
+                .transpose()?;
+            let _threads = self.pages.copying.enter(Wait::Killable, Deadline::NEVER)?;
+            let Some(frame) = self.pages.fetch_shared(&range, extent)? else {
+                break;
+            };
+            for (addr, data) in frame.read::<Pages<'_>>()?.iter() {
+                if !range.contains(&addr) {
+                    return Err(EPROTO);
+                }
+                retry::on_enomem(Deadline::ms(PATIENCE_MS), || self.mm().put(addr, data))?;
+                range.start = addr + PAGE as u64;
+            }
+        }
+        Ok(())
+    }
+}
