@@ -169,11 +169,19 @@ class Tree:
                 found.append(path)
         return found
 
+    def protect_edits(self) -> None:
+        """Refuse to go on with another stock source while the tree holds edits."""
+        if edited := self.edited():
+            raise TreeError("the stock source has changed; save these edited files of the tree, "
+                            "then run scripts/assemble --discard:\n  " + "\n  ".join(edited))
+
     # Assemble.
 
     def assemble(self, identity, discard=False):
         """Bring the tree to what the repository says; returns how many files changed."""
         if self.base_file.exists() and self.base_file.read_text() != identity:
+            if not discard:
+                self.protect_edits()
             self.base_file.unlink()
         if not self.base_file.exists():
             shutil.rmtree(self.path, ignore_errors=True)
@@ -318,17 +326,22 @@ def diffstat(parts):
 
 
 def main(argv):
-    """Entry point of scripts/assemble and scripts/refresh."""
+    """Entry point of scripts/assemble, scripts/refresh and the patch check of scripts/unpack."""
     top = Path(__file__).resolve().parent.parent
     cache = Path(os.environ["OPENMOSIX_CACHE"])
+    verb, *rest = argv[1:] or [""]
+    if verb == "check" and len(rest) == 1:
+        Tree(top, rest[0], cache / "tree").wanted()
+        return
     tree = Tree(top, cache / "source", cache / "tree")
     identity = (cache / "source.identity").read_text()
-    verb, *rest = argv[1:] or [""]
     if verb == "assemble" and rest in ([], ["--discard"]):
         changed = tree.assemble(identity, discard=bool(rest))
         if changed:
             print(f"assemble: {changed} files changed", file=sys.stderr)
     elif verb == "refresh" and len(rest) < 2:
+        if tree.base_file.exists() and tree.base_file.read_text() != identity:
+            tree.protect_edits()
         for name in tree.refresh(*rest):
             print(f"refresh: {name}", file=sys.stderr)
         tree.assemble(identity)
