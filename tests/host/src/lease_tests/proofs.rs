@@ -141,10 +141,11 @@ fn long_stories_end_well() {
     }
 }
 
-/// With `OPENMOSIX_STATES` only. Ten millions take a gigabyte, and a minute for each scene.
+/// Searches the first states of scenes that are too large to exhaust. `OPENMOSIX_STATES` raises the
+/// bound: ten million states take a gigabyte, and a minute for each scene.
 #[test]
 fn longer_searches_find_nothing() {
-    let Some(most) = more() else { return };
+    let most = more().unwrap_or(100_000);
     for (budgets, cuts) in [
         ([4, 0], 0),
         ([3, 0], 1),
