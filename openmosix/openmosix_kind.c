@@ -12,8 +12,11 @@
 #include <asm/vdso.h>
 #include <crypto/sha2.h>
 
-/* It differs when the format does: see the Makefile. */
-static const char format[] = OPENMOSIX_FORMAT;
+/*
+ * The version of the format of process images and forwarded calls. Host tests
+ * read this line; see "Versions" in Documentation/openmosix/wire.rst.
+ */
+static const u32 format = 1;
 
 /* Bits of CPUID for instructions of programs, as against devices, power and virtual machines. */
 static const struct {
@@ -86,7 +89,7 @@ void openmosix_kind(u8 *out)
 	struct sha256_ctx hash;
 
 	sha256_init(&hash);
-	sha256_update(&hash, (const u8 *)format, sizeof(format));
+	sha256_update(&hash, (const u8 *)&format, sizeof(format));
 	sha256_update(&hash, (const u8 *)&version, sizeof(version));
 	hash_vdso(&hash);
 	sha256_final(&hash, out);

@@ -35,6 +35,8 @@ mod balance_tests;
 #[cfg(test)]
 mod family_tests;
 #[cfg(test)]
+mod golden;
+#[cfg(test)]
 mod halt_tests;
 #[cfg(test)]
 mod lease_tests;

@@ -13,6 +13,7 @@
 mod births;
 mod calls;
 mod forward;
+mod golden;
 mod hostile;
 mod programs;
 mod random;
