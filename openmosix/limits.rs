@@ -4,35 +4,10 @@
 //!
 //! A limit that nothing else depends on stands where it is used.
 
-use kernel::sync::atomic::{
-    Atomic,
-    Relaxed, //
-};
-
 /// Silence of the other node's kernel after which a process that is away is lost: a switch may reboot, and a cable be
 /// moved. TCP sends again what was lost, so that each call is executed once. The control connection, on which no process
 /// depends, ends sooner.
 pub(crate) const SILENCE_MS: u32 = 100_000;
-
-/// The silence limit in force. Only tests change it.
-static CURRENT_SILENCE_MS: Atomic<u32> = Atomic::new(SILENCE_MS);
-
-/// Returns [`SILENCE_MS`], or the shorter limit that a test has set.
-pub(crate) fn silence_ms() -> u32 {
-    CURRENT_SILENCE_MS.load(Relaxed)
-}
-
-/// Sets the silence limit, from two seconds up to [`SILENCE_MS`].
-///
-/// TCP starts probing after half the limit, and counts that time in whole seconds.
-#[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
-pub(crate) fn set_silence_ms(limit_ms: u32) -> kernel::error::Result {
-    if !(2_000..=SILENCE_MS).contains(&limit_ms) {
-        return Err(kernel::error::code::EINVAL);
-    }
-    CURRENT_SILENCE_MS.store(limit_ms, Relaxed);
-    Ok(())
-}
 
 /// Pause between two looks at the control connection, and how many of them there are between two pings.
 pub(crate) const BEAT_MS: u32 = 1_000;

@@ -20,6 +20,7 @@ mod registry;
 pub(crate) mod reject;
 mod resume;
 mod sent_frames;
+pub(crate) mod silence;
 pub(crate) mod stream;
 
 use crate::wire::id::{

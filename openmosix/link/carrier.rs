@@ -18,17 +18,15 @@ use super::{
         self,
         SentFrame,
         SentFrames, //
-    }, //
+    },
+    silence, //
 };
 use crate::{
     fault_inject::{
         self,
         Point, //
     },
-    limits::{
-        self,
-        PATIENCE_MS, //
-    },
+    limits::PATIENCE_MS,
     retry,
     sys::{
         crypto,
@@ -128,7 +126,7 @@ pub(super) struct Carrier {
 impl Carrier {
     /// Begins with a socket whose handshake is done, and which this node has opened if it `calls`.
     pub(super) fn new(socket: Socket, proved: &Proved, calls: bool) -> Result<Arc<Self>> {
-        let silence_ms = limits::silence_ms();
+        let silence_ms = silence::limit_ms();
         if proved.purpose != Purpose::Control {
             socket.outlast(silence_ms);
         }
@@ -289,7 +287,7 @@ impl Carrier {
             (state.socket.clone(), self.turn.load(Relaxed), renews)
         };
         // A pooled connection may be older than the limit that a test has set.
-        if self.token.is_some() && self.silence_ms.load(Relaxed) != limits::silence_ms() {
+        if self.token.is_some() && self.silence_ms.load(Relaxed) != silence::limit_ms() {
             self.apply_silence_limit(&socket);
         }
         if self.token.is_some() && fault_inject::hit(Point::Break).is_err() {
@@ -322,7 +320,7 @@ impl Carrier {
     }
 
     fn apply_silence_limit(&self, socket: &Socket) {
-        let limit_ms = limits::silence_ms();
+        let limit_ms = silence::limit_ms();
         self.silence_ms.store(limit_ms, Relaxed);
         socket.outlast(limit_ms);
     }
@@ -378,7 +376,7 @@ impl Carrier {
     /// Whether a socket has ended by accident, and not because the other side wanted it or has been silent for too long: the
     /// milliseconds that are left to go on.
     fn has_broken(&self, socket: &Socket) -> Option<u32> {
-        let left_ms = limits::silence_ms().saturating_sub(socket.silence_ms());
+        let left_ms = silence::limit_ms().saturating_sub(socket.silence_ms());
         let is_broken = self.token.is_some() && !socket.is_connected() && !socket.was_closed();
         (is_broken && left_ms > 0).then_some(left_ms)
     }
@@ -472,7 +470,7 @@ impl Carrier {
                 CarrierPhase::Ended if !self.calls => return None,
                 CarrierPhase::Open => {
                     state.phase = CarrierPhase::Broken;
-                    state.until = Deadline::ms(limits::silence_ms());
+                    state.until = Deadline::ms(silence::limit_ms());
                 }
                 CarrierPhase::Broken | CarrierPhase::Ended => {}
             }

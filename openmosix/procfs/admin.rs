@@ -149,7 +149,7 @@ mod fault {
             Point, //
         },
         halt_often,
-        limits, //
+        link::silence, //
     };
 
     /// The points where tests make something fail.
@@ -161,11 +161,11 @@ mod fault {
     ];
 
     fn silence_ms(_: &()) -> Result<u64> {
-        Ok(limits::silence_ms().into())
+        Ok(silence::limit_ms().into())
     }
 
     fn set_silence_ms(_: &(), text: &[u8]) -> Result {
-        limits::set_silence_ms(switches::number(text)?)
+        silence::set_limit_ms(switches::number(text)?)
     }
 
     fn show(_: &(), to: &SeqFile) -> Result {
