@@ -185,6 +185,8 @@ def parser():
     up.add_argument("--rate", type=rate, metavar="RATE",
                     help="speed of each node's network, as 1gbit or 100mbit (tbf on its cable, towards the node)")
     up.add_argument("--debug", action="store_true", help="boot the debug kernel")
+    up.add_argument("--page-levels", type=int, choices=(4, 5), default=4,
+                    help="levels of page tables (default: 4); with KVM, 5 needs a host with LA57")
     up.add_argument("--share", type=share, action="append", default=[], metavar="HOSTDIR:GUESTDIR", dest="shares",
                     help="show a directory of the host on all nodes, read-write (9p); may be repeated")
     up.add_argument("--quota", type=node_percent, action="append", default=[], metavar="NODE=PERCENT", dest="quotas",
@@ -227,6 +229,10 @@ def do_up(cluster, options):
     quotas = dict(options.quotas)
     if max(quotas, default=0) > options.nodes:
         raise place.Failure("a quota for node %d, and there are %d nodes" % (max(quotas), options.nodes))
+    # The kernel clears its LA57 flag briefly while it identifies the processor, and KASAN reports
+    # an interrupt in that window as a wild access.
+    if options.debug and options.page_levels == 5:
+        raise place.Failure("the debug kernel needs four-level page tables")
     lock = cluster.claim()
     kernel = os.environ.get("OMLAB_KERNEL")
     *made, image = build("none" if kernel else "debug" if options.debug else "lab")
@@ -235,7 +241,7 @@ def do_up(cluster, options):
     cluster.up(lock, {
         "nodes": options.nodes, "cpus": options.cpus, "mem": options.mem, "accel": options.accel, "rate": options.rate,
         "debug": options.debug, "shares": options.shares, "quotas": quotas, "kernel": os.path.realpath(kernel),
-        "image": image})
+        "image": image, "page_levels": options.page_levels})
     return 0
 
 

@@ -14,9 +14,6 @@ from lab.quota import Quota
 
 APPEND = ("console=ttyS0 root=/dev/vda rootfstype=ext4 rw init=/usr/sbin/lab-init panic=-1 loglevel=7 "
           "net.ifnames=0 omlab.node=%d omlab.accel=%s")
-# While it identifies the processor, the kernel forgets for a moment that its page tables have five levels, and KASAN
-# takes an interrupt at that time for an access gone wild.
-APPEND_DEBUG = " no5lvl"
 
 
 class Gone(place.Failure):
@@ -45,7 +42,9 @@ class Node:
     def command(self, channel, cable):
         """QEMU's command line, with the descriptor of its CHANNEL to the agent, and its end of the network's CABLE."""
         config = self.config
-        append = APPEND % (self.number, config["accel"]) + (APPEND_DEBUG if config["debug"] else "")
+        append = APPEND % (self.number, config["accel"])
+        if config["page_levels"] == 4:
+            append += " no5lvl"
         qemu = ["qemu-system-x86_64", "-name", "node%d" % self.number, "-nodefaults", "-no-user-config",
                 "-nographic", "-no-reboot", "-machine", "pc", *accel.options(config["accel"], self.without),
                 "-smp", str(self.cpus), "-m", str(config["mem"]),

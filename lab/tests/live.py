@@ -116,7 +116,8 @@ class Live(unittest.TestCase):
     def setUpClass(cls):
         cls.dir = tempfile.mkdtemp(prefix="omlab-live.")
         omlab("down")
-        done = omlab("up", "--nodes", 2, "--accel", "tcg", "--mem", "512M", "--share", cls.dir + ":/share")
+        done = omlab("up", "--nodes", 2, "--accel", "tcg", "--mem", "512M", "--share", cls.dir + ":/share",
+                     "--page-levels", 5)
         if done.returncode:
             raise AssertionError(done.stderr.decode())
         cls.up_said = done.stderr.decode()
@@ -146,6 +147,9 @@ class Live(unittest.TestCase):
     def test_time_slices_fit_tcg(self):
         self.assertEqual(run(1, "cat", "/sys/kernel/debug/sched/base_slice_ns"), "7000000\n")
 
+    def test_five_levels_on_request(self):
+        self.assertIn("la57", run(1, "cat", "/proc/cpuinfo").split())
+
     def test_user(self):
         self.assertEqual(run(1, "id", "-u"), "0\n")
         done = omlab("exec", "1", "--user", "user", "--", "sh", "-c", "id -un; id -Gn; pwd; cd ~ && touch x && echo $HOME")
@@ -153,10 +157,9 @@ class Live(unittest.TestCase):
         self.assertEqual(omlab("exec", 1, "--user", "stranger", "--", "true").returncode, 125)
 
     def test_the_rest_of_a_command_does_not_hold_us_up(self):
-        start = time.monotonic()
-        self.assertEqual(run(1, "sh", "-c", "sleep 60 & echo $!; (sleep 1; echo late; echo yes >/tmp/late) &")
-                         .strip().isdigit(), True)
-        self.assertLess(time.monotonic() - start, 20)
+        pid = run(1, "sh", "-c", "mkfifo /tmp/go; sleep 1000 & echo $!; "
+                  "(read word </tmp/go; echo late; echo yes >/tmp/late) &")
+        run(1, "sh", "-ec", "kill %d; echo >/tmp/go" % int(pid))
         until(lambda: omlab("exec", 1, "--", "cat", "/tmp/late").stdout == b"yes\n")
 
     def test_many_in_a_row_and_at_once(self):
@@ -270,7 +273,7 @@ class Live(unittest.TestCase):
         def ping(node, other):
             return omlab("exec", node, "--", "ping", "-nqc1", "-W1", "node%d" % other).returncode == 0
 
-        self.assertTrue(ping(1, 2))
+        until(lambda: ping(1, 2))
         self.assertEqual(omlab("cut", 2).returncode, 0)
         self.assertFalse(ping(1, 2))
         self.assertFalse(ping(2, 1))

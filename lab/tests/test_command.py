@@ -28,6 +28,11 @@ class Lines(unittest.TestCase):
         self.assertEqual((options.nodes, options.cpus, options.mem, options.accel, options.rate, options.debug),
                          (2, 1, 2048, "auto", None, False))
 
+    def test_page_levels(self):
+        self.assertEqual(parse("up").page_levels, 4)
+        with self.assertRaisesRegex(place.Failure, "four-level"):
+            command.do_up(None, parse("up --debug --page-levels 5"))
+
     def test_the_other_commands(self):
         for verb in ("cut", "heal", "kill", "start", "shell", "logs"):
             self.assertEqual(parse("%s node2 --name mine" % verb).node, 2)
