@@ -272,9 +272,8 @@ static long calls_await(const struct calls_case *one, pid_t child)
 		if (must(poll(&ended, 1, CALLS_DWELL)))
 			break;
 		if (probe_now(CLOCK_MONOTONIC) > end) {
-			printf("%s: no end\n", one->name);
 			must(kill(child, SIGKILL));
-			break;
+			probe_fail("%s: no end", one->name);
 		}
 	}
 	must(close(ended.fd));
@@ -373,6 +372,7 @@ static void calls_stand(const char *ms)
 static int calls_run(int argc, char **argv, const struct calls_case *cases, size_t count)
 {
 	unsigned long moves = 0;
+	int ran = 0;
 
 	setvbuf(stdout, NULL, _IOFBF, 65536);
 	if (argc > 2 && !strcmp(argv[1], "there"))
@@ -391,12 +391,18 @@ static int calls_run(int argc, char **argv, const struct calls_case *cases, size
 
 		for (int j = 3; j < argc; j++)
 			wanted |= !strcmp(argv[j], cases[i].name);
-		if (wanted)
+		if (wanted) {
 			moves += calls_do(cases + i);
+			ran++;
+		}
 	}
 	fflush(stdout);
 	if ((calls_node || calls_about) && argc < 4)
 		expect(moves > count, "only %lu moves", moves);
+	expect(ran >= argc - 3, "only %d of the named cases exist", ran);
+	/* On the route `there`, calls_verify() has checked each named case. */
+	if (calls_about)
+		expect(moves, "no case has migrated");
 	if (argc > 2 && !strcmp(argv[1], "standing"))
 		calls_stand(NULL);
 	if (getenv("CALLS_MOVES"))

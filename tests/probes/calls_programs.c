@@ -477,11 +477,28 @@ static void asked(void)
 	S("kill", kill(child, SIGKILL), "%x", status_of(child));
 }
 
+/* Returns the user time of a process in milliseconds, as /proc shows it. */
+static long user_ms(pid_t pid)
+{
+	char path[64];
+	FILE *file;
+	long ticks;
+
+	snprintf(path, sizeof(path), "/proc/%d/stat", pid);
+	file = fopen(path, "r");
+	expect(file, "%s", strerror(errno));
+	expect(fscanf(file, "%*d (%*[^)]) %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %ld",
+		      &ticks) == 1, "%s", path);
+	fclose(file);
+	return ticks * 1000 / sysconf(_SC_CLK_TCK);
+}
+
 /* What a process has used until it is killed. */
 static void spent(void)
 {
 	pid_t child = must(fork());
 	struct rusage usage;
+	long seen_ms;
 	int status;
 
 	if (!child) {
@@ -491,10 +508,11 @@ static void spent(void)
 	}
 	while (calls_node && !calls_number(child, "where"))
 		usleep(1000);
-	usleep(400000);
+	while ((seen_ms = user_ms(child)) < 100)
+		usleep(10000);
 	must(kill(child, SIGKILL));
 	S("killed", wait4(child, &status, 0, &usage) == child, "%x %d", status,
-	  usage.ru_utime.tv_sec > 0 || usage.ru_utime.tv_usec > 100000);
+	  usage.ru_utime.tv_sec * 1000 + usage.ru_utime.tv_usec / 1000 >= seen_ms);
 }
 
 /* What it is told of pages of its own. */

@@ -34,30 +34,48 @@ static struct timespec later(clockid_t clock, int64_t nanoseconds)
 	return span(probe_now(clock) + nanoseconds);
 }
 
-static int64_t began;
+/* The durations of the timed calls of this case, in order. */
+static int64_t durations[64];
+static size_t timed;
 
-/* Whether what began @atleast nanoseconds ago took that long and not much longer. */
-static const char *took(int64_t atleast)
+/* Records the duration of a call, and fails if the call returned early or hung. */
+static void took(const char *name, int64_t time, int64_t atleast)
 {
-	int64_t time = probe_now(CLOCK_MONOTONIC) - began;
-
-	return time < atleast ? "too short" : time > atleast + LATE ? "too long" : "right";
+	expect(time >= atleast && time <= atleast + LATE, "%s took %ld ns", name, (long)time);
+	expect(timed < sizeof(durations) / sizeof(*durations), "too many timed calls");
+	durations[timed++] = time;
 }
 
-/* A call that takes some time: its result, and whether it took that long. */
+/* A call that takes at least @time nanoseconds, and its result. */
 #define L(name, time, call)						\
 	do {								\
 		away();							\
-		began = probe_now(CLOCK_MONOTONIC);			\
+		int64_t began = probe_now(CLOCK_MONOTONIC);		\
 		long result_now = (long)(call);				\
 		int error_now = errno;					\
-		const char *took_now = took(time);			\
 									\
+		took(name, probe_now(CLOCK_MONOTONIC) - began, time);	\
 		errno = error_now;					\
 		calls_result(name, result_now);				\
-		printf(" %s", took_now);				\
 		calls_end();						\
 	} while (0)
+
+/*
+ * Checks that the timed calls of this case had the given timeout. A stall of the virtual machine
+ * distorts single calls, whereas a wrong timeout distorts all of them.
+ */
+static void check_timeout(int64_t timeout)
+{
+	size_t early = 0, late = 0;
+
+	for (size_t i = 0; i < timed; i++) {
+		early += durations[i] < timeout * 9 / 10;
+		late += durations[i] >= timeout * 2;
+	}
+	expect(early <= timed / 2, "%zu of %zu calls returned early", early, timed);
+	/* On the route `about`, every duration includes migrations. */
+	expect(calls_about || late < timed, "all %zu calls took twice their timeout", timed);
+}
 
 static void clocks(void)
 {
@@ -431,6 +449,7 @@ static void sockets(void)
 	L("recvmmsg", LEAST, recvmmsg(ends[0], &some, 1, 0, NULL));
 	L("read", LEAST, read(ends[0], area.plain, 10));
 	L("readv", LEAST, readv(ends[0], &vec, 1));
+	check_timeout(limit.tv_usec * 1000);
 	must(write(ends[1], "here", 4));
 	turn();
 	D("there", recv(ends[0], area.plain, 10, 0), area.plain, 10);

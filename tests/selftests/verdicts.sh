@@ -3,13 +3,10 @@
 #
 # verdicts.sh DIR [MS] - inside a node: run the kernel's selftests in DIR; a line for each: directory, name, exit status
 #
-# With MS all processes stand still every so many milliseconds (/proc/hpc/admin/halt). A line on stdin is a test to run;
-# without any, all are run.
+# With MS all processes stand still every so many milliseconds (/proc/hpc/admin/halt).
 cd "$1" || exit 2
-wanted=$(cat)
 [ -z "${2:-}" ] || echo "$(cut -d' ' -f6 /proc/self/stat) $2" >/proc/hpc/admin/halt
 while IFS=: read -r place name; do
-	[ -z "$wanted" ] || echo "$wanted" | grep -qxF "$place $name" || continue
 	case $name in
 	# These set the clock, go on for minutes, or measure how long something takes.
 	adjtick | change_skew | clocksource-switch | freq-step | inconsistency-check | leap* | mqueue-lat | nanosleep | \
