@@ -7,7 +7,7 @@ K ?= lab
 # The name of this command, for others that have to wait for it.
 export OPENMOSIX_TYPED := make $(MAKECMDGOALS), process $(shell echo $$PPID)
 
-.PHONY: help buildroot assemble refresh kernel menuconfig tools deb kunit format demo test test-full test-programs bench check clean distclean
+.PHONY: help buildroot assemble refresh kernel menuconfig tools deb kunit format demo test test-debug test-suites test-full test-programs bench check clean distclean
 .NOTPARALLEL:
 
 help:
@@ -23,7 +23,9 @@ help:
 	@echo '  check       formatting, clippy, shellcheck, and the rules of the house'
 	@echo '  format      let rustfmt write what check asks for'
 	@echo '  test        host tests, fuzzing, KUnit, the lab, and the cluster scenarios'
-	@echo '  test-full   the same, much of it on the debug kernel too, long scenarios, and the comparison with stock'
+	@echo '  test-debug  KUnit and scenarios of every group on the kernel with KASAN and lockdep'
+	@echo '  test-suites test suites that Debian ships, migrated at random moments'
+	@echo '  test-full   all three, the long scenarios, and the comparison with stock'
 	@echo '  test-programs  move many programs of Debian, for which the lab gets a larger disk'
 	@echo '  kunit       only the unit tests inside the kernel'
 	@echo '  bench       measure, beside a reference on the same link'
@@ -64,6 +66,12 @@ demo:
 
 test:
 	@scripts/test
+
+test-debug:
+	@scripts/test debug
+
+test-suites:
+	@scripts/test suites
 
 test-full:
 	@scripts/test --full

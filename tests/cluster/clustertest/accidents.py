@@ -11,16 +11,18 @@ from .kit import probe
 from .scenario import add, same, unmoved
 
 OUTAGE = 90  # seconds: a switch reboots
+BRIEF = 12   # seconds: longer than a control connection survives
 STALL = 20   # seconds: a node is short of memory
 SLEEP = 5    # seconds: what a kernel takes for a test of sleeping
 
-# Reads a file by a mapping, again and again: there is always a page that comes from home.
+# Reads a file by a mapping, until SIGUSR1: there is always a page that comes from home.
 READER = """
-import mmap, sys, time, zlib
-end, found = time.monotonic() + float(sys.argv[2]), set()
+import mmap, signal, sys, zlib
+told, found = sys.argv[2:], set()
+signal.signal(signal.SIGUSR1, lambda *_: told.append("stop"))
 with open(sys.argv[1], "rb") as file:
     print("reads", flush=True)
-    while time.monotonic() < end:
+    while not (told and found):
         with mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
             found.add(zlib.crc32(view))
 print(found)
@@ -28,10 +30,10 @@ print(found)
 FILE = "/usr/lib/x86_64-linux-gnu/libcrypto.so.3"
 
 
-def cut(cluster):
+def cut(seconds, cluster):
     """The network of node 2 is gone for a while."""
     cluster.cut(2)
-    time.sleep(OUTAGE)
+    time.sleep(seconds)
     cluster.heal(2)
 
 
@@ -48,18 +50,18 @@ def sleep(cluster):
         node.write("/sys/power/pm_test", "none")
 
 
-def survived(accident, seconds, cluster):
+def survived(accident, cluster):
     """Processes compute there, wait in read(), fetch pages of a file, and are on their way: all of them go on."""
     home, mover = cluster[1], [probe("memory"), "192"]
     wanted = reference(cluster, mover)
     reader = ["python3", "-c", READER, FILE]
-    read = unmoved(cluster, "accident", lambda: home.run([*reader, "1"]))
+    read = unmoved(cluster, "accident", lambda: home.run([*reader, "stop"]))
     with contextlib.ExitStack() as ends_all:
         jobs = [ends_all.enter_context(home.start([probe(name)])) for name in ("compute", "pipe")]
         for job in jobs:
             job.ready()
             job.move(2)
-        reads = ends_all.enter_context(home.start([*reader, str(seconds + 20)]))
+        reads = ends_all.enter_context(home.start(reader))
         reads.expect("reads")
         reads.move(2)
         moves = ends_all.enter_context(home.start(mover))
@@ -68,6 +70,7 @@ def survived(accident, seconds, cluster):
         copying(moves)
         accident(cluster)
         cluster.whole()
+        home.must(["kill", "-USR1", str(reads.pid)])
         for job in (*jobs, moves):
             job.alive()
         for job in jobs:
@@ -79,7 +82,11 @@ def survived(accident, seconds, cluster):
 
 def register():
     """After them all nodes are there."""
-    for name, accident, seconds, about in (("outage", cut, OUTAGE, "The network is gone"), ("stall", stall, STALL, "A node stands still"),
-                                        ("sleep", sleep, SLEEP, "Each node sleeps")):
+    for name, accident, seconds, about in (
+            ("cable", functools.partial(cut, BRIEF), BRIEF, "The network is gone"),
+            ("outage", functools.partial(cut, OUTAGE), OUTAGE, "The network is gone"),
+            ("stall", stall, STALL, "A node stands still"),
+            ("sleep", sleep, SLEEP, "Each node sleeps")):
         add("accident/" + name, "%s for %d seconds: nobody loses a process" % (about, seconds),
-            functools.partial(survived, accident, seconds))
+            functools.partial(survived, accident), idle=True, long=seconds > BRIEF,
+            alone=name == "outage", debug=name == "cable")

@@ -3,7 +3,7 @@
 
 import contextlib
 import re
-import time
+import statistics
 
 from .failed import Failed, expect
 from .members import ADMIN, switched
@@ -49,10 +49,8 @@ SWAP = "/swap"
 STEPS = 4000000
 # Together less than two processors, so that they are kept wherever there are two.
 QUOTAS = {1: 30, 2: 60, 3: 90}
-# How many of six processes are on nodes as fast as 1, 2 and 3: exactly, or within one process.
-FAIR = ([1, 2, 3], [0, 2, 4], [0, 3, 3], [1, 1, 4])
 JOBS = 8
-TRIES = 3        # for what a slow computer may disturb
+UPDATES = 60  # gossip messages during which a balanced cluster is watched
 
 
 @contextlib.contextmanager
@@ -151,30 +149,29 @@ def quota(cluster):
     with contextlib.ExitStack() as ends_all:
         for number in QUOTAS:
             ends_all.callback(measured, cluster, number, 100)
-        for _ in range(TRIES):
-            for number, percent in QUOTAS.items():
-                measured(cluster, number, percent)
-            told = [int(node.read(ADMIN + "speed")) for _, node in sorted(cluster.nodes.items())]
-            slow, middle, fast = told
-            if 1.5 < middle / slow < 2.6 and 2.2 < fast / slow < 4:
-                break
-        else:
+        told = [statistics.median(measured(cluster, number, percent) for _ in range(5))
+                for number, percent in QUOTAS.items()]
+        if not told[0] < told[1] < told[2]:
             raise Failed("speeds of nodes with quotas of %s: %s" % (sorted(QUOTAS.values()), told))
         for number, speed in enumerate(told, 1):
+            cluster[number].write(ADMIN + "speed", str(speed))
             home.until("/proc/hpc/nodes/%d/speed" % number, "^%d$" % speed, 30)
         ends_all.enter_context(switched(home, balance="on"))
         jobs = ends_all.enter_context(burning(home, 6))
 
-        def shares():
+        def fair():
             at = places(jobs)
-            return [at.count(where) for where in ("0", "2", "3")]
-        until(lambda: fates(jobs), lambda: shares() in FAIR)
+            shares = [at.count(where) for where in ("0", "2", "3")]
+            due = [len(jobs) * speed / sum(told) for speed in told]
+            return shares[0] < shares[2] and all(abs(a - b) < 1.5 for a, b in zip(shares, due))
+        until(lambda: fates(jobs), fair)
 
 
 def measured(cluster, number, percent):
-    """A node gets this part of the time, and measures its speed."""
+    """A node gets this part of the time, and measures its speed; returns the speed."""
     cluster.quota(number, percent)
     cluster[number].write(ADMIN + "speed", "0")
+    return int(cluster[number].read(ADMIN + "speed"))
 
 
 @contextlib.contextmanager
@@ -285,16 +282,21 @@ def ordered(cluster):
             expect("why", False, why(jobs[0])[0]["why"] == "ordered", 1, "echo 2 > goto")
 
 
+def heard(node):
+    """Return the number of gossip messages that a node has received."""
+    return int(re.search(r"heard_messages (\d+)", node.read(ADMIN + "spent")).group(1))
+
+
 def steady(cluster):
     """Once processes have spread they stay where they are, most of the time."""
     with balanced(cluster), burning(cluster[1], 6) as jobs:
         until(lambda: fates(jobs), lambda: all(places(jobs).count(where) in (1, 2, 3) for where in ("0", "2", "3")))
         moves = sum(int(process.proc("nmigs")) for process in jobs)
-        # It is the number of moves in a time that counts here.
-        time.sleep(30)
+        enough = heard(cluster[1]) + UPDATES
+        until(lambda: "too few gossip messages", lambda: heard(cluster[1]) >= enough)
         more = sum(int(process.proc("nmigs")) for process in jobs) - moves
         if more > len(jobs):
-            raise Failed("%d moves of %d processes in 30 s" % (more, len(jobs)), 1)
+            raise Failed("%d moves of %d processes in %d updates" % (more, len(jobs), UPDATES), 1)
 
 
 def tells(cluster):
@@ -444,9 +446,11 @@ def balanced_pair(cluster):
 
 def register():
     """Those that restart a node come last."""
+    single("balance/inherited", inherited, 3)
     for name, run in (("spread", spread), ("speeds", speeds), ("quota", quota), ("obeyed", obeyed),
-                      ("io", io_job), ("ordered", ordered),
-                      ("steady", steady), ("tells", tells), ("inherited", inherited), ("exec", at_exec),
-                      ("usher", usher), ("mid-run", mid_run)):
-        single("balance/" + name, run, 3, alone=True)
-    add("balance/four", "Eight unchanged jobs of a shell run on all of four nodes and have the right results", spread, 4, alone=True)
+                      ("io", io_job), ("ordered", ordered), ("steady", steady), ("tells", tells),
+                      ("exec", at_exec), ("usher", usher), ("mid-run", mid_run)):
+        single("balance/" + name, run, 3, alone=True, debug=run is ordered,
+               long=run in (spread, speeds, quota, steady, mid_run))
+    add("balance/four", "Eight unchanged jobs of a shell run on all of four nodes and have the right results",
+        spread, 4, alone=True, long=True)

@@ -180,4 +180,4 @@ def service(cluster):
 def register():
     """The crash comes last."""
     for name, run in (("service", service), ("split", split), ("crash", crash)):
-        single("busy/" + name, run, 3, alone=True)
+        single("busy/" + name, run, 3, alone=True, long=True, debug=run is service)

@@ -94,8 +94,14 @@ def broken(theme, cluster):
 
 def register():
     """All themes on all routes."""
-    add("calls/waits", "waits for futexes with time limits, moved again and again", waits)
+    add("calls/waits", "waits for futexes with time limits, moved again and again", waits, long=True)
     for theme, what in THEMES.items():
+        cpus = 2 if theme in ("threads", "programs") else 1
         for route, (about, _) in ROUTES.items():
-            add("calls/%s/%s" % (theme, route), "%s: %s" % (what, about), functools.partial(calls, theme, route))
-        add("broken/" + theme, "%s: moved while connections break" % what, functools.partial(broken, theme))
+            add("calls/%s/%s" % (theme, route), "%s: %s" % (what, about),
+                functools.partial(calls, theme, route), cpus=cpus,
+                long=route == "standing" and theme not in ("threads", "signals", "io", "time"),
+                debug=route == "about" and theme in ("threads", "signals", "memory", "ipc"))
+        add("broken/" + theme, "%s: moved while connections break" % what,
+            functools.partial(broken, theme), cpus=cpus, long=theme not in ("io", "threads"),
+            debug=theme == "io")

@@ -168,10 +168,7 @@ def sharing(cluster):
 
 def register():
     """All of them."""
-    single("children/replaced", replaced)
-    single("children/subshells", subshells)
-    single("children/commands", commands)
-    single("children/refused", refused)
-    single("children/borrowed", borrowed)
-    single("children/ordered", ordered, nodes=3)
-    single("children/sharing", sharing, nodes=3)
+    for run in (replaced, subshells, commands, refused, borrowed):
+        single("children/" + run.__name__, run, cpus=2, debug=True)
+    single("children/ordered", ordered, nodes=3, cpus=2)
+    single("children/sharing", sharing, nodes=3, cpus=2, long=True)

@@ -15,9 +15,12 @@ from .place import OMLAB
 class Cluster:
     """One cluster by name. Nodes are numbered from 1."""
 
-    def __init__(self, name, nodes, *, mem=None, debug=False, options=()):
-        self.name, self.size = name, nodes
+    def __init__(self, name, nodes, *, mem=None, debug=False, cpus=1, page_levels=4, options=()):
+        self.name, self.size, self.page_levels = name, nodes, page_levels
+        self.debug = debug
+        self.abandoned = False  # the run was interrupted: the cluster must not boot again
         self.wish = ["--nodes", str(nodes)] + (["--mem", str(mem)] if mem else []) + \
+            ["--cpus", str(cpus), "--page-levels", str(page_levels)] + \
             (["--debug"] if debug else []) + list(options)
         self.nodes = {}
         self.starter = None  # the omlab that brings it up
@@ -44,6 +47,8 @@ class Cluster:
 
     def up(self, talk=True):
         """Build what is missing, and boot; returns when every node sees every other. Omlab has limits for booting."""
+        if self.abandoned:
+            raise Failed("interrupted", command="omlab up")
         self.starter = subprocess.Popen(self.command("up", *self.wish), stdin=subprocess.DEVNULL,
                                         stdout=subprocess.DEVNULL, stderr=None if talk else subprocess.PIPE)
         _, errors = self.starter.communicate()
@@ -139,10 +144,10 @@ class Cluster:
         """Whether a node is "up", "off" or between."""
         return next(node["state"] for node in self.status()["nodes"] if node["node"] == number)
 
-    def reports(self):
+    def reports(self, status=None):
         """Crash reports that were not there when last asked: a list of (node, fingerprint, text)."""
         fresh = []
-        for node in self.status()["nodes"]:
+        for node in (status or self.status())["nodes"]:
             for report in node["reports"]:
                 key = (node["node"], report["text"])
                 if key not in self.seen_reports:

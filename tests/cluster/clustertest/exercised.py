@@ -7,7 +7,7 @@ import functools
 from .failed import Failed
 from .files import DATA, mounted
 from .kit import probe
-from .scenario import add
+from .scenario import add, seed
 
 PORT = 7000
 
@@ -21,7 +21,7 @@ def exercised(count, cluster):
             there = stack.enter_context(cluster[number].start([probe("exerciser"), "serve", path, str(PORT)]))
             there.expect("^ready")
         others = ["%s:%d" % (cluster[number].read("/proc/hpc/nodes/%d/address" % number).strip(), PORT) for number in (1, 3)]
-        run = [probe("exerciser"), "run", "1", str(count), "/mfs/1" + file, *others]
+        run = [probe("exerciser"), "run", str(seed()), str(count), "/mfs/1" + file, *others]
         result = cluster[2].run(run, 3600)
         if result["status"]:
             raise Failed(result["out"] + result["err"], 2, " ".join(run))
@@ -29,6 +29,6 @@ def exercised(count, cluster):
 
 def register():
     """The family."""
-    for name, count in (("some", 5000), ("many", 100000)):
+    for name, count in (("some", 2000), ("many", 100000)):
         add("files/%s/exercised" % name, "%d random operations on one file, by three nodes" % count,
-            functools.partial(exercised, count), 3)
+            functools.partial(exercised, count), 3, cpus=2, long=name == "many")

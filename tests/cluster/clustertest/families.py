@@ -5,6 +5,7 @@ from . import balance
 from .failed import expect
 from .kit import probe
 from .mappings import PROMPTLY
+from .patience import until
 from .scenario import single
 
 # Each child counts in a place of its own until the first byte is set; a line has the parent tell who still does. There is memory
@@ -170,7 +171,7 @@ def named(cluster):
             home.until("/proc/%s/where" % worker, r"^2$", PROMPTLY)
             before = count()
             home.until("/proc/%s/where" % worker, r"^0$", PROMPTLY)
-            expect("does it count on?", True, before < count(), 1, process.command)
+            until(lambda: "the counter is still %d" % count(), lambda old=before: old < count())
         home.write("/proc/%s/goto" % worker, "2")
         home.until("/proc/%s/where" % worker, r"^2$", PROMPTLY)
         process.type("\n")
@@ -266,5 +267,8 @@ def stranger(cluster):
 
 def register():
     """All of them."""
-    for run in (together, born, killed, balanced, named, attached, twice, stranger):
-        single("family/" + run.__name__, run, 3 if run in (together, born) else 2, alone=run is balanced)
+    for run in (together, born, killed, named, attached, twice, stranger):
+        single("family/" + run.__name__, run, 3 if run in (together, born) else 2, cpus=2,
+               debug=run in (born, killed, attached, twice))
+    # Its load is sized for nodes with one processor.
+    single("family/balanced", balanced, alone=True)

@@ -7,14 +7,13 @@ import functools
 from .failed import Failed, expect
 from .kit import probe
 from .lifecycle import TRACER
-from .members import log_says
+from .members import log_says, switched
 from .scenario import add, same, single, unmoved
 
 FAULT = "/proc/hpc/admin/fault"
 PROMPTLY = 60    # seconds until everybody has noticed the end of a process, or of a connection
 SILENCE = 100    # seconds without a sign of a node after which a process is lost
-
-TRIES = 3        # for what a slow computer may be too late for
+SHORT = 10       # the same, for scenarios that shorten the limit
 
 # Points whose fault is that of a link in use: the process may end, as it does when a peer is lost.
 MAY_END = {"send", "receive", "fetch", "call", "depart-committed", "arrive-committed"}
@@ -196,9 +195,18 @@ def restore(cluster, how, node=2):
     cluster.whole()
 
 
+def shortened(run, cluster):
+    """Run a scenario with a short silence limit on the first two nodes."""
+    limit_ms = 1000 * SHORT
+    with switched(cluster[1], silence_ms=limit_ms), switched(cluster[2], silence_ms=limit_ms):
+        run(cluster)
+
+
 def lost(how, cluster):
     """The node that processes are on is lost: they end after a silence that is said, or as soon as it is back."""
-    home, silence = cluster[1], r"\d+" if how == "restart" else r"1\d\d"
+    home = cluster[1]
+    limit = int(home.read("/proc/hpc/admin/silence_ms")) // 1000
+    silence = r"\d+" if how == "restart" else {SHORT: r"[1-9]\d", SILENCE: r"1\d\d"}[limit]
     with contextlib.ExitStack() as ends_all:
         processes = [ends_all.enter_context(home.start([probe(name)])) for name in ("compute", "sleep", "pipe")]
         for process in processes:
@@ -214,7 +222,7 @@ def lost(how, cluster):
             if how == "restart":
                 cluster.start(2)
             for process in processes:
-                status = process.finish(PROMPTLY if how == "restart" else SILENCE + PROMPTLY)["status"]
+                status = process.finish(PROMPTLY if how == "restart" else limit + PROMPTLY)["status"]
                 if status >= 0:
                     raise Failed("it ended with status %d, as if nothing had happened" % status, 1, how)
                 log_says(cluster, 1, r"(?i)openmosix.*\b%d\b.*silent for %s s" % (process.pid, silence), lines)
@@ -363,67 +371,73 @@ def down(cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-def alive_meanwhile(process, source, target):
-    """Ask a target that was just cut off. Whether the process gave a sign of life before there was an answer."""
-    home, record = process.node, "/proc/%d/migration" % process.pid
-    this = r"(?s)^epoch: (?!%s\n).*stage: *prepare.*result: *" % home.read(record).split()[1]
-    home.write("/proc/%d/goto" % process.pid, str(target))
-    home.until(record, this + "(running|failed)")
-    process.alive()
-    meanwhile = "running" in home.read(record)
-    home.until(record, this + "failed", 60)
-    expect("where it is", source, process.where(), 1, process.command)
-    return meanwhile
+# Polls the record of its own migration. It sees the first stage only if it runs during that stage.
+OBSERVER = """
+import re, sys
+print("ready", flush=True)
+sys.stdin.readline()
+print("watching", flush=True)
+while not re.search(r"(?s)stage: *prepare.*result: *running", open("/proc/self/migration").read()):
+    pass
+print("ran meanwhile", flush=True)
+sys.stdin.readline()
+"""
 
 
 def asked(source, cluster):
     """While a target that was just cut off is asked, the process goes on; when it does not answer, it never noticed."""
     target = {"0": 2, "2": 3}[source]
-    with cluster[1].start([probe("compute")]) as process:
-        process.ready()
+    with cluster[1].start(["python3", "-c", OBSERVER], tty=True) as process:
+        process.expect("^ready")
         if source != "0":
             process.move(source)
-        # A slow computer may have noticed by then that the target is gone, which is an answer, too.
-        for _ in range(TRIES):
-            cluster.cut(target)
-            try:
-                if alive_meanwhile(process, source, target):
-                    break
-            finally:
-                restore(cluster, "cut", target)
-        else:
-            raise Failed("it was never alive before the answer", 1, process.command)
+        process.type("\n")
+        process.expect("^watching")
+        cluster.cut(target)
+        try:
+            record = process.try_move(target)["migration"]
+            expect("the migration", ["prepare", "failed", "0"],
+                   [record[name] for name in ("stage", "result", "freeze_us")], 1)
+            process.expect("^ran meanwhile")
+            expect("where it is", source, process.where(), 1)
+        finally:
+            restore(cluster, "cut", target)
         process.move(target)
-        process.alive()
-        expect("exit status", 0, process.finish()["status"], 1, process.command)
+        process.type("\n")
+        expect("exit status", 0, process.finish()["status"], 1)
 
 
 def register():
     """The families. Accidents come after all that needs quiet nodes."""
     for way in WAYS:
-        add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), 3)
-    single("fault/fetch", fetch)
+        add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), 3,
+            debug=way == "third")
+    single("fault/fetch", fetch, debug=True)
     for way in ("there", "back"):
         add("fault/family/%s" % way, "every fault point, processes that share memory going %s" % way,
-            functools.partial(all_points, way, program=("family",)))
+            functools.partial(all_points, way, program=("family",)), cpus=2, long=True)
     for how, about in (("cut", "is cut off"), ("kill", "loses power")):
         add("fault/%s-moving" % how, "the target %s during a move: runs on" % about,
-            functools.partial(broken_off, how, "0"))
+            functools.partial(broken_off, how, "0"), long=True)
         add("fault/%s-moving-on" % how, "the third node %s during a move: runs on at the second" % about,
-            functools.partial(broken_off, how, "2"), 3)
+            functools.partial(broken_off, how, "2"), 3, long=True)
         add("fault/%s-there" % how, "the node %s after the move: ends, nothing left" % about,
-            functools.partial(lost, how))
-        add("fault/%s-home" % how, "the home %s: the guest ends" % about, functools.partial(home_lost, how))
+            functools.partial(lost, how), long=True)
+        add("fault/%s-home" % how, "the home %s: the guest ends" % about, functools.partial(home_lost, how),
+            idle=True, long=how == "cut")
+    add("fault/silent-there", "the node is silent beyond a shortened limit: both halves end",
+        functools.partial(shortened, functools.partial(lost, "cut")), idle=True, debug=True)
     add("fault/restart-there", "the node loses power after the move and is back: ends at once",
-        functools.partial(lost, "restart"))
-    add("fault/asked", "a target that is cut off is asked: the process goes on meanwhile", functools.partial(asked, "0"))
+        functools.partial(lost, "restart"), idle=True)
+    add("fault/asked", "a target that is cut off is asked: the process goes on meanwhile", functools.partial(asked, "0"),
+        idle=True)
     add("fault/asked-on", "the third node is cut off and asked: the process goes on at the second",
-        functools.partial(asked, "2"), 3)
-    single("fault/memory", memory)
+        functools.partial(asked, "2"), 3, idle=True, debug=True)
+    single("fault/memory", memory, long=True)
     for name, point, struck, about in (("fault/masked", "return-memory", 1, "home has no memory"),
                                        ("fault/masked-there", "leave-copy", 2, "it cannot be sent")):
         add(name, "a process in sigsuspend() cannot come home at first, as %s: keeps its mask" % about,
             functools.partial(masked, point, struck))
     single("fault/short", short)
-    single("fault/down", down)
+    single("fault/down", down, long=True)
     single("fault/complete", complete, 3)

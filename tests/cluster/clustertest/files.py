@@ -189,13 +189,17 @@ def register():
     """The family."""
     about = "what one node has finished, the next one sees at once"
     for name, pairs in (("between", PAIRS), ("many/between", itertools.permutations((1, 2, 3), 2))):
-        add("files/" + name, about, functools.partial(between, tuple(pairs)), 3)
-    single("files/privileges", privileges)
-    single("files/own", own)
+        add("files/" + name, about, functools.partial(between, tuple(pairs)), 3, cpus=2,
+            long=pairs is not PAIRS, debug=pairs is PAIRS)
+    single("files/privileges", privileges, cpus=2, debug=True)
+    single("files/own", own, cpus=2)
     for way, (number, options, few, many, about) in WAYS.items():
         for name, step in (("some", few), ("many", many)):
             add(
                 "files/%s/%s" % (name, way),
                 "%s calls on files %s" % (name, about),
                 functools.partial(alike, number, options, ["--part", "1/%d" % step]),
+                cpus=2,
+                long=name == "many",
+                debug=(name, way) == ("some", "other"),
             )

@@ -2,39 +2,38 @@
 """Forged frames: a node that has the key and lies ends its own processes, and nothing else happens."""
 
 import functools
-import os
-import random
 import re
 
 from .failed import Failed
 from .kit import THERE
 from .patience import until
-from .scenario import add
+from .scenario import add, seed
 from .strangers import configure, healthy
 
-SECONDS = 12     # that a storm lasts
+MANY = 8         # times as many rounds in the long tier
 LOST = 48 << 10  # KiB of memory that a node may have less after a storm: caches that are not dropped
 LIAR = 3         # where the kernel part is off, and the forger in its place
 NOBODY = 65534   # who runs what the forger may make any system call of
 
-# What it lies about as a home, towards node 2, and as the target of a process of node 1.
+# What it lies about as a home, towards node 2, and as the target of a process of node 1; each with
+# its number of rounds, or 0 if the storm is a fixed sequence.
 AS_HOME = {
-    "images": "well-formed images that lie",
-    "damage": "images with damage",
-    "phases": "a transaction in another order",
-    "replies": "answers that are none",
-    "notes": "signals and orders that are none",
-    "survivors": "a guest that cannot be killed",
-    "flood": "no end of notes",
-    "lanes": "page lanes, and what is asked on them",
-    "gossip": "what it tells of others",
-    "files": "whose files it may use, and what they are called",
+    "images": (30, "well-formed images that lie"),
+    "damage": (20, "images with damage"),
+    "phases": (8, "a transaction in another order"),
+    "replies": (10, "answers that are none"),
+    "notes": (12, "signals and orders that are none"),
+    "survivors": (0, "a guest that cannot be killed"),
+    "flood": (0, "no end of notes"),
+    "lanes": (6, "page lanes, and what is asked on them"),
+    "gossip": (3, "what it tells of others"),
+    "files": (4, "whose files it may use, and what they are called"),
 }
 AS_TARGET = {
-    "moves": "answers to a move that are none",
-    "calls": "system calls of all numbers",
-    "life": "what a guest says, and its pages",
-    "return": "images that come home",
+    "moves": (4, "answers to a move that are none"),
+    "calls": (1, "system calls of all numbers"),
+    "life": (4, "what a guest says, and its pages"),
+    "return": (6, "images that come home"),
 }
 
 
@@ -59,21 +58,21 @@ def victim(cluster):
         # kill -9 must end it at the end of this block, whatever it was told.
 
 
-def storm(name, cluster):
+def storm(name, rounds, cluster):
     """One storm of lies."""
-    seed = os.environ.get("FORGER_SEED") or str(random.randrange(1 << 32))
-    command = "forger.py %d %s %s  (FORGER_SEED=%s repeats it)" % (LIAR, name, seed, seed)
-    print("# forged/%s: seed %s" % (name, seed), flush=True)
+    arguments = [str(LIAR), name, str(seed()), str(rounds)]
+    command = "forger.py " + " ".join(arguments)
+    print("# forged/%s: OPENMOSIX_SEED=%d" % (name, seed()), flush=True)
     cluster.whole()
     before = {number: available(cluster[number]) for number in (1, 2)}
     others = ["%d=%s" % (number, cluster[1].read("/proc/hpc/nodes/%d/address" % number).strip()) for number in (1, 2)]
     table = cluster[LIAR].read("/proc/hpc/admin/config")
     try:
         cluster[LIAR].write("/proc/hpc/admin/mospe", "0")
-        with cluster[LIAR].start(["python3", THERE + "/forger.py", str(LIAR), name, seed, str(SECONDS)] + others) as forger:
+        with cluster[LIAR].start(["python3", THERE + "/forger.py", *arguments, *others]) as forger:
             cluster[1].until("/proc/hpc/nodes/%d/status" % LIAR, r"^\s*3\s*$", 60)
             while True:
-                said = forger.expect(r"^(next|done)[^\n]*\n", 120).strip()
+                said = forger.expect(r"^(next|done)[^\n]*\n", 300).strip()
                 if said.startswith("done"):
                     break
                 victim(cluster)
@@ -97,7 +96,11 @@ def storm(name, cluster):
 
 def register():
     """The storms."""
-    for name, about in AS_HOME.items():
-        add("forged/home/%s" % name, "a home lies: %s" % about, functools.partial(storm, name), 3)
-    for name, about in AS_TARGET.items():
-        add("forged/target/%s" % name, "a target lies: %s" % about, functools.partial(storm, name), 3)
+    for role, storms in (("home", AS_HOME), ("target", AS_TARGET)):
+        for name, (rounds, what) in storms.items():
+            about = "a %s lies: %s" % (role, what)
+            add("forged/%s/%s" % (role, name), about, functools.partial(storm, name, rounds), 3,
+                long=name == "flood", debug=name in ("images", "files", "return"))
+            if rounds:
+                add("forged/many/%s/%s" % (role, name), about,
+                    functools.partial(storm, name, MANY * rounds), 3, long=True)

@@ -20,11 +20,11 @@ def leftovers(node):
 
 def complaints(cluster):
     """(what is wrong, numbers of the nodes to restart)."""
-    wrong, sick = [], set()
-    for number, fingerprint, text in cluster.reports():
+    wrong, sick, status = [], set(), cluster.status()
+    for number, fingerprint, text in cluster.reports(status):
         sick.add(number)
         wrong.append("crash report on node %d: %s\n%s" % (number, fingerprint, text))
-    for state in cluster.status()["nodes"]:
+    for state in status["nodes"]:
         number = state["node"]
         if state["network"] != "on":
             wrong.append("node %d was left cut off" % number)

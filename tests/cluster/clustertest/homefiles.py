@@ -83,5 +83,5 @@ def changed(cluster):
 
 def register():
     """All of them."""
-    single("homefiles/again", again)
-    single("homefiles/changed", changed)
+    single("homefiles/again", again, cpus=2)
+    single("homefiles/changed", changed, cpus=2, debug=True)

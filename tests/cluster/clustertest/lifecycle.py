@@ -4,7 +4,6 @@
 import contextlib
 import functools
 import re
-import time
 
 from .failed import Failed, expect
 from .kit import probe
@@ -474,11 +473,14 @@ def unpaid(cluster):
         def used():
             process.type("\n")
             return int(process.expect(r"used \d+\r\n", 60).split()[-1])
-        before = used()
-        moves = [process.move(hop)["migration"] for hop in (2, "home", 2, "home")]
-        took, stood = used() - before, 1000 * sum(int(move["freeze_us"]) for move in moves)
-        if took > stood / 4:
-            raise Failed("it paid %d ms for moves of %d ms" % (took // 10**6, stood // 10**6), 1, process.command)
+        shares = {2: [], "home": []}
+        for hop in (2, "home") * 3:
+            before = used()
+            frozen_ns = 1000 * int(process.move(hop)["migration"]["freeze_us"])
+            shares[hop].append((used() - before) / frozen_ns)
+        # A stall of the node inflates one sample; wrong accounting inflates all of a direction.
+        if any(min(samples) > 1 / 4 for samples in shares.values()):
+            raise Failed("shares of the freeze time that it paid: %s" % shares, 1, process.command)
 
 
 def traced_calls(cluster):
@@ -500,43 +502,53 @@ def traced_calls(cluster):
             home.write(tracing + "/trace", "")
 
 
+# Waits for 20 s. A timer reports when half of that has passed. A second timer expires just before a
+# wait that was restarted after the report would end.
+WAITER = """
+import os, select, time
+def timer(seconds):
+    fd = os.timerfd_create(time.CLOCK_MONOTONIC)
+    os.timerfd_settime(fd, initial=seconds)
+    return fd
+half = timer(10)
+if not os.fork():
+    os.read(half, 8)
+    print("half", flush=True)
+    os._exit(0)
+waiter, begin = select.epoll(), time.monotonic()
+waiter.register(timer(29), select.EPOLLIN)
+print("restarted" if waiter.poll(20) else "early" if time.monotonic() - begin < 20 else "expired")
+"""
+
+
 def timeout(cluster):
     """A wait for a time ends at that time, though the process leaves home in the middle of it."""
-    wait, before = 20, 10
-    program = ("import select, time\n"
-               "begin = time.monotonic()\n"
-               "print('ready', flush=True)\n"
-               "select.epoll().poll(%d)\n"
-               "print(time.monotonic() - begin)" % wait)
-    with cluster[1].start(["python3", "-c", program]) as process:
-        process.expect("ready")
-        # That it has waited for some time is what this is about.
-        time.sleep(before)
+    with cluster[1].start(["python3", "-c", WAITER]) as process:
+        process.expect("half")
         process.move(2)
-        waited = float(process.finish()["out"]["text"].split()[-1])
-    # If it began anew when it left it would take this long at least.
-    expect("it waited %d s, and did not begin anew" % wait, True, wait <= waited < before + wait, 1,
-           "waited %.2f s" % waited)
+        expect("how the wait ended", "half\nexpired\n", process.finish()["out"]["text"], 1)
 
 
 def register():
     """The families."""
     for how, about in ENDS.items():
-        add("end/%s" % how, "away from home, it ends by %s" % about, functools.partial(ends, how))
+        add("end/%s" % how, "away from home, it ends by %s" % about, functools.partial(ends, how),
+            debug=how in ("exit", "segv", "term"))
     for name in ("compute", "pipe", "sleep", "tcp", "siginfo", "fork", "robust"):
-        add("kill/%s" % name, "kill -9 at home ends it at once: %s" % name, functools.partial(killed, name), 3)
+        add("kill/%s" % name, "kill -9 at home ends it at once: %s" % name, functools.partial(killed, name), 3,
+            debug=name in ("pipe", "fork", "robust"))
     single("life/freed", freed)
-    single("life/seen", seen, 3)
+    single("life/seen", seen, 3, debug=True)
     single("kill/stopped", stopped, 3)
-    single("kill/moving", moving)
+    single("kill/moving", moving, debug=True)
     single("life/nice", nice, 3)
-    single("life/crossing", crossing)
-    single("life/many", many, 3, alone=True)
-    single("life/state", state, 3)
-    single("life/timeout", timeout)
+    single("life/crossing", crossing, debug=True)
+    single("life/many", many, 3, alone=True, long=True)
+    single("life/state", state, 3, long=True)
+    single("life/timeout", timeout, idle=True)
     single("life/traced", traced_calls)
     single("life/unpaid", unpaid)
-    single("life/stopped/traced", stopped_traced)
+    single("life/stopped/traced", stopped_traced, debug=True)
     single("life/stopped/dumped", stopped_dumped)
     single("life/stopped/home", stopped_home)
     single("life/clock", clock, 3, alone=True)

@@ -6,11 +6,11 @@ import re
 
 from .failed import expect
 from .kit import probe
-from .matrix import ROUTES
 from .scenario import add, same, single, unmoved
 
 PROMPTLY = 30  # seconds
 
+ROUTES = {"there": ("2",), "third": ("2", "3")}
 KINDS = {
     "private": "changes of a file that is mapped privately",
     "nameless": "changes of a file without a name, in memory, that is mapped privately",
@@ -181,8 +181,9 @@ def register():
     """All of them."""
     for kind, about in KINDS.items():
         for route, nodes in (("there", 2), ("third", 3)):
-            add("maps/%s/%s" % (kind, route), about, functools.partial(changes, kind, route), nodes)
-    single("maps/opened", opened)
-    single("maps/memfd", memfd)
-    single("maps/watched", watched)
+            add("maps/%s/%s" % (kind, route), about, functools.partial(changes, kind, route), nodes,
+                long=route == "third" and kind != "private")
+    single("maps/opened", opened, debug=True)
+    single("maps/memfd", memfd, debug=True)
+    single("maps/watched", watched, debug=True)
     single("maps/huge", huge)

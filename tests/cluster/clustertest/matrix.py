@@ -8,9 +8,7 @@ from .kit import probe
 from .scenario import add, same, unmoved
 
 ROUTES = {
-    "there": ("2",),
-    "back": ("2", "home"),
-    "third": ("2", "3"),
+    "round": ("2", "3", "home", "2"),
     "twenty": ("2", "home") * 20,
 }
 
@@ -47,12 +45,8 @@ PROBES = {
     "exec": "exec",
 }
 
-
-def arguments(name, route):
-    """A probe's command line on that route."""
-    if name == "memory":
-        return [probe(name), "64" if route == "twenty" else "512"]
-    return [probe(name)]
+# The probes that have children or share memory.
+PARALLEL = ("shared", "family", "fork", "exec")
 
 
 def travel(home, argv, hops):
@@ -67,9 +61,9 @@ def travel(home, argv, hops):
         return process.finish()
 
 
-def state(name, route, cluster):
+def state(argv, route, cluster):
     """One cell of the matrix."""
-    home, argv = cluster[1], arguments(name, route)
+    home = cluster[1]
     reference = unmoved(cluster, tuple(argv), lambda: travel(home, argv, ()))
     same(home, " ".join(argv), reference, travel(home, argv, ROUTES[route]))
 
@@ -117,9 +111,12 @@ def terminal(route, cluster):
 def register():
     """All cells."""
     for route, hops in ROUTES.items():
-        nodes = 3 if "3" in hops else 2
+        nodes, long = 3 if "3" in hops else 2, route == "twenty"
         for name, about in PROBES.items():
-            add("%s/%s" % (name, route), about, functools.partial(state, name, route), nodes,
-                alone=name == "interrupt")
+            argv = [probe(name), "64"] if name == "memory" else [probe(name)]
+            add("%s/%s" % (name, route), about, functools.partial(state, argv, route), nodes,
+                alone=name == "interrupt", cpus=2 if name in PARALLEL else 1, long=long)
         add("tty/%s" % route, "a terminal: reading, ^C, ^Z and fg, its size",
-            functools.partial(terminal, route), nodes)
+            functools.partial(terminal, route), nodes, long=long)
+    add("memory/large", "half of a node's memory",
+        functools.partial(state, [probe("memory"), "512"], "round"), 3, long=True)

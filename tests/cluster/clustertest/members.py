@@ -340,6 +340,7 @@ def switches(cluster):
                             ("speed", "12345", "fast"), ("decay-interval", "2", "0"), ("slow-decay", "990", "1001"),
                             ("fast-decay", "900", "1001"), ("loadlimit", "300", "-1"), ("llimitmode", "2", "3"),
                             ("cpulimit", "150", "1.5"), ("climitmode", "1", "3"), ("maxguests", "7", "65536"),
+                            ("silence_ms", "50000", "100001"), ("silence_ms", "60000", "1999"),
                             ("balance", "exec", "maybe")):
         with switched(node, **{name: good}):
             expect(name, good, node.read(ADMIN + name).strip(), 1)
@@ -406,4 +407,5 @@ def register():
     for name, run in (("gossip", gossip), ("quiet", quiet), ("join", join), ("init", init), ("conflict", conflict), ("closed", closed),
                       ("block", block), ("expel", expel), ("bring", bring), ("switches", switches),
                       ("split", split), ("crash", crash), ("other", other)):
-        single("member/" + name, run, 3, alone=True)
+        single("member/" + name, run, 3, alone=run in (gossip, other), idle=True,
+               long=run in (crash, other), debug=run in (join, bring, split))

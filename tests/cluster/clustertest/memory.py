@@ -4,7 +4,7 @@
 import contextlib
 import re
 
-from .failed import Failed, Skip, expect
+from .failed import Skip, expect
 from .kit import probe
 from .lifecycle import PROMPTLY
 from .limits import FULL
@@ -133,10 +133,7 @@ def arriving(cluster):
 # Sets a breakpoint in malloc() for all processes, as bpftrace and perf do, and holds it for a while.
 BREAKS = """
 import ctypes, os, re, struct, sys
-try:
-    kind = int(open("/sys/bus/event_source/devices/uprobe/type").read())
-except FileNotFoundError:
-    sys.exit(4)
+kind = int(open("/sys/bus/event_source/devices/uprobe/type").read())
 libc = ctypes.CDLL(None, use_errno=True)
 at = ctypes.cast(libc.malloc, ctypes.c_void_p).value
 for line in open("/proc/self/maps"):
@@ -154,16 +151,13 @@ sys.stdin.readline()
 def broken(cluster):
     """A breakpoint can be set in a library that a process away from home maps; it keeps nobody when it is gone."""
     home = cluster[1]
+    if not cluster.debug and home.list("/sys/bus/event_source/devices/uprobe") is None:
+        raise Skip("this kernel has no uprobes; make test-debug requires them")
     with home.start([probe("compute")]) as process:
         process.ready()
         process.move(2)
         with home.start(["python3", "-c", BREAKS], tty=True) as tracer:
-            try:
-                tracer.expect(r"^set\r\n", 60)
-            except Failed:
-                if tracer.finish()["status"] == 4:
-                    raise Skip("this kernel has no uprobes") from None
-                raise
+            tracer.expect(r"^set\r\n", 60)
             home.until("/proc/%d/where" % process.pid, "^0$", PROMPTLY)
             expect("why it stays", "debug", process.proc("cantmove").strip(), 1, process.command)
             process.alive()
@@ -179,6 +173,6 @@ def register():
     """The family."""
     single("memory/group", group)
     single("memory/calling", calling)
-    single("memory/swapped", swapped, alone=True)
-    single("memory/arriving", arriving)
-    single("memory/broken", broken)
+    single("memory/swapped", swapped, alone=True, long=True)
+    single("memory/arriving", arriving, debug=True)
+    single("memory/broken", broken, debug=True)

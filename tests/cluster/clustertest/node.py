@@ -10,7 +10,7 @@ import queue
 import subprocess
 import threading
 
-from . import kit
+from . import kit, patience
 from .failed import Failed, expect
 
 SLACK = 60  # seconds that an answer may come after the deadline it was given: the node may be slow
@@ -74,6 +74,7 @@ class Node:
     def ask(self, verb, command, seconds, args):
         """One request and its answer; COMMAND is how a report calls it."""
         self.connect()
+        seconds, args = seconds * patience.scale, patience.scaled(args)
         number, box = next(self.numbers), queue.SimpleQueue()
         with self.lock:
             if not self.hand:

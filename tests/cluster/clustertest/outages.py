@@ -9,13 +9,13 @@ from .failed import Failed, expect
 from .files import DATA, mounted
 from .kit import THERE
 from .limits import FULL
+from .patience import until
 from .scenario import add, single
 from .strangers import configure
 
 FILE, SMALL = DATA + "/record", "/var/tmp/small"
 HEARD = 30   # seconds after which nobody waits any more for a node that caches a file
 LOST = 180   # the same for what it has open
-MOMENT = 4   # seconds for which a node is waited for
 
 
 def recording(node):
@@ -47,12 +47,22 @@ def same(cluster):
         expect("the file there", after, there, 2)
 
 
+def retransmitted(node):
+    """Return the number of TCP segments that a node has sent again."""
+    lines = node.read("/proc/net/snmp").splitlines()
+    names, values = (line.split() for line in lines if line.startswith("Tcp:"))
+    return int(values[names.index("RetransSegs")])
+
+
 def cut(cluster):
     """The network between a program and its file is gone for a moment: nothing is lost"""
     with mounted(cluster, 1, 2), recording(cluster[2]) as process:
         cluster.cut(2)
-        time.sleep(MOMENT)
-        cluster.heal(2)
+        try:
+            before = retransmitted(cluster[2])
+            until(lambda: "no segment was lost", lambda: retransmitted(cluster[2]) > before)
+        finally:
+            cluster.heal(2)
         cluster[1].must(["stat", FILE], HEARD)
         word, kept = stopped(process)
         expect("last word", "end", word, 2)
@@ -65,18 +75,33 @@ cd /mfs/1{place}/one; git init -q; mkdir -p a/b; cp /etc/*.conf a; cp /etc/passw
 git add .; git -c user.name=x -c user.email=x commit -qm x; sleep 1; touch .; git status --short; git status --short
 """
 
+# Runs a script, then prints how often the script's processes have sent on a socket.
+COUNT_SENDS = """
+mountpoint -q /sys/kernel/tracing || mount -t tracefs tracefs /sys/kernel/tracing
+trace=/sys/kernel/tracing/instances/sends
+mkdir $trace; trap 'rmdir $trace' EXIT
+echo 1 >$trace/options/event-fork; echo $$ >$trace/set_event_pid
+echo 1 >$trace/events/sock/sock_send_length/enable
+sh -ec "$0"
+awk '/sock_send_length/ { sends++ } END { print sends + 0 }' $trace/trace
+"""
+
+
+def sends(node, script):
+    """Return the lines that a script prints, and the number of its socket sends."""
+    *lines, count = node.must(["sh", "-ec", COUNT_SENDS, script]).splitlines()
+    return lines, int(count)
+
 
 def cached(cluster):
     """What a node has looked at it knows: a second git status asks nobody"""
+    look = "cd %s/one; GIT_OPTIONAL_LOCKS=0 git status --short; cksum a/b/passwd a/*.conf"
     with mounted(cluster, 1, 2):
-        cluster[2].shell(TREE.format(place=DATA))
-        cluster.cut(2)
-        try:
-            look = "cd /mfs/1%s/one && GIT_OPTIONAL_LOCKS=0 git status --short && cat a/b/passwd a/*.conf | wc -c" % DATA
-            cluster[2].must(["sh", "-c", look], MOMENT)
-        finally:
-            cluster.heal(2)
-            cluster.whole()
+        _, cold = sends(cluster[2], TREE.format(place=DATA))
+        expect("requests are counted", True, cold > 0, 2)
+        lines, warm = sends(cluster[2], look % ("/mfs/1" + DATA))
+        expect("requests for cached files", 0, warm, 2)
+        expect("status and checksums", cluster[1].shell(look % DATA).splitlines(), lines, 2)
 
 
 def cut_off(seconds, cluster):
@@ -257,11 +282,12 @@ def register():
     """The family."""
     for seconds in (15, 90):
         add("files/many/cut-%d" % seconds, "the network is gone for %d seconds: a program is told of what is lost" % seconds,
-            functools.partial(cut_off, seconds))
+            functools.partial(cut_off, seconds), cpus=2, long=True)
     singles = {
         "cached": cached, "cut": cut, "full": full, "quota": quota, "frozen": frozen, "broken": broken,
         "unmounted": unmounted, "restarted": restarted, "many/gone": gone, "many/short": short,
     }
     for name, run in singles.items():
-        single("files/" + name, run)
-    single("files/circle", circle, 3)
+        single("files/" + name, run, cpus=2, long=run in (gone, short),
+               debug=run in (full, unmounted, restarted))
+    single("files/circle", circle, 3, cpus=2)

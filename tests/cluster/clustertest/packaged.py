@@ -166,7 +166,9 @@ def register():
     """All of them."""
     for name, (argv, moves, pause) in GROUPS.items():
         add("packaged/" + name, "%s, of several processes, goes from node to node" % name,
-            functools.partial(packaged, functools.partial(family, name, argv, moves, pause=pause)), 3)
+            functools.partial(packaged, functools.partial(family, name, argv, moves, pause=pause)), 3,
+            cpus=2, long=True)
     for name, argv in PROGRAMS.items():
         add("packaged/" + name, "%s, of several threads, goes to node 2 and on to node 3" % name,
-            functools.partial(packaged, functools.partial(single, name, argv, "third")), 3)
+            functools.partial(packaged, functools.partial(single, name, argv, "third")), 3,
+            cpus=2, long=True)

@@ -6,10 +6,24 @@ import time
 from .failed import Failed
 
 LONG = 90  # seconds: enough for nodes that share a busy computer
+DEBUG_SCALE = 4
+
+scale = 1  # the factor for every deadline; the runner raises it for the debug kernel
+
+
+def scaled(args):
+    """Return the arguments of a request to a node, with their deadline scaled."""
+    args = dict(args)
+    if "seconds" in args:
+        args["seconds"] *= scale
+    if "args" in args:
+        args["args"] = scaled(args["args"])
+    return args
 
 
 def until(what, wanted, seconds=LONG):
     """Wait until WANTED() is true; WHAT() is what there was instead."""
+    seconds *= scale
     end = time.monotonic() + seconds
     while True:
         # The computer may stand still between a look and the clock: the last look is one after the end.

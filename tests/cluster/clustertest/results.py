@@ -31,6 +31,11 @@ class Results:
             print("\n".join(["%s %d %s%s" % (word, number, scenario.name, skip)] +
                             ["# " + line for line in rest]), flush=True)
 
+    def note(self, text):
+        """Print a diagnostic line."""
+        with self.lock:
+            print("# " + text, flush=True)
+
     def passed(self, scenario, seconds):
         """As expected."""
         self.line("passed", scenario, seconds)

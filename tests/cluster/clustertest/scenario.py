@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Scenarios: a name, what it shows, and a function that does it with a cluster."""
 
+import functools
+import os
+import random
 from dataclasses import dataclass
 from typing import Callable
 
@@ -17,17 +20,41 @@ class Scenario:
     run: Callable
     nodes: int = 1        # nodes needed at least
     alone: bool = False   # it measures load or time: no other cluster may run beside its own
+    cpus: int = 1         # processors of each node
+    long: bool = False    # `make test` leaves it to `make test-full`
+    debug: bool = False   # it represents its group in `make test-debug`: see plan.py
+    idle: bool = False    # it mostly waits for timeouts, so its cluster needs no core of the host
+    module: str = ""      # the module that registered it
+
+    @property
+    def group(self):
+        """Scenarios of one module whose names begin with the same word form a group."""
+        return self.module, self.name.partition("/")[0]
 
 
-def add(name, about, run, nodes=2, alone=False):
-    """Register a scenario; they run in this order."""
+def add(name, about, run, nodes=2, alone=False, **traits):
+    """Register a scenario; they run in this order. TRAITS are further fields of Scenario."""
     assert name not in ALL, name
-    ALL[name] = Scenario(name, about, run, nodes, alone)
+    ALL[name] = Scenario(name, about, run, nodes, alone, **traits)
 
 
-def single(name, run, nodes=2, alone=False):
+def single(name, run, nodes=2, alone=False, **traits):
     """A scenario of its own: the first line of its documentation says what it shows."""
-    add(name, run.__doc__.strip().split("\n")[0].rstrip("."), run, nodes, alone)
+    add(name, run.__doc__.strip().split("\n")[0].rstrip("."), run, nodes, alone, **traits)
+
+
+def collect(module):
+    """Register the scenarios of a module."""
+    module.register()
+    for one in ALL.values():
+        one.module = one.module or module.__name__
+
+
+@functools.cache
+def seed():
+    """Return the seed of this run: 1, or $OPENMOSIX_SEED, which is a number or `random`."""
+    wish = os.environ.get("OPENMOSIX_SEED") or "1"
+    return random.randrange(1, 1 << 32) if wish == "random" else int(wish)
 
 
 def unmoved(cluster, key, run):

@@ -242,7 +242,8 @@ def clock(cluster):
 def register():
     """All reasons."""
     for reason, passing in REASONS.items():
-        add("stay/%s" % reason, "%s keeps a process at home" % reason, functools.partial(stays, reason, passing))
+        add("stay/%s" % reason, "%s keeps a process at home" % reason, functools.partial(stays, reason, passing),
+            debug=passing)
     single("stay/init", init)
     single("stay/system", system)
     single("stay/guest", guest)

@@ -184,8 +184,9 @@ def leave(cluster):
 def register():
     """The manners."""
     for manner, (_, _, about) in MANNERS.items():
-        add("stranger/%s" % manner, "refused and counted: %s" % about, functools.partial(calls, manner), 3)
+        add("stranger/%s" % manner, "refused and counted: %s" % about, functools.partial(calls, manner), 3,
+            idle=True, debug=manner in ("noise", "traitor", "changed"))
     single("stranger/listener", listener, 3)
-    single("stranger/wrong-key", wrong_key, 3)
+    single("stranger/wrong-key", wrong_key, 3, idle=True)
     single("stranger/rekey", rekey, 3)
-    single("stranger/leave", leave, 3)
+    single("stranger/leave", leave, 3, idle=True)

@@ -112,4 +112,4 @@ def decision(text):
 def register():
     """One for those of processes and nodes, and one for those of guests."""
     single("balance/traces", traces, 3, alone=True)
-    single("balance/guests", guests, 3)
+    single("balance/guests", guests, 3, debug=True)

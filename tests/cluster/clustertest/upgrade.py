@@ -64,6 +64,16 @@ def rolling(cluster):
         cluster.whole()
 
 
+def rebooted(cluster):
+    """A node is drained and rebooted: its guest survives, and can migrate there again."""
+    with jobs(cluster[1], [1]) as (job,):
+        job.move(2)
+        reboot(cluster, 2)
+        job.move(2)
+        right(job)
+
+
 def register():
-    """It builds a kernel."""
-    single("upgrade/rolling", rolling, 3, alone=True)
+    """The rolling upgrade builds a kernel."""
+    single("upgrade/reboot", rebooted, 3, long=True, debug=True)
+    single("upgrade/rolling", rolling, 3, alone=True, long=True)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""A node that holds the key and lies: argv are its id, a storm, a seed, seconds, and ID=ADDRESS of the others.
+"""A node that holds the key and lies: argv are its id, a storm, a seed, rounds, and ID=ADDRESS of the others.
 
 It takes the place of a node whose kernel part is off. The first process that is sent to it is
 recorded, and honestly kept. Prints "ready", "next" when another process may be sent (as a target
@@ -246,18 +246,17 @@ def say(text):
 
 def main():
     """One storm."""
-    me, storm, seed, seconds = int(sys.argv[1]), sys.argv[2], sys.argv[3], float(sys.argv[4])
+    me, storm, seed, rounds = int(sys.argv[1]), sys.argv[2], sys.argv[3], int(sys.argv[4])
     others = dict((int(node), address) for node, address in (one.split("=") for one in sys.argv[5:]))
     forger = Forger(me, seed, others)
     say("ready")
     recorded = forger.model = forger.next()
-    end = time.monotonic() + seconds
     if storm == "files":
-        liar_files.storm(forger, end)
+        liar_files.storm(forger, rounds)
     elif storm in liar_home.STORMS:
-        liar_home.STORMS[storm](forger, recorded, end)
+        liar_home.STORMS[storm](forger, recorded, rounds)
     else:
-        liar_guest.storm(forger, storm, end)
+        liar_guest.storm(forger, storm, rounds)
     recorded.close()
     say("done %s" % " ".join("%s:%d" % item for item in sorted(forger.seen.items())))
     sys.stdout.flush()

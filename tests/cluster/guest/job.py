@@ -15,6 +15,7 @@ import threading
 import time
 
 POLL = 0.005  # seconds between two looks at a condition
+SLOWEST_POLL = 0.05
 KEEP = 1 << 18  # bytes of a stream that travel to the host; of the rest only size and hash
 UNDER_WAY = ("", "-", "none", "running", "moving")
 
@@ -63,9 +64,15 @@ def unlocked():
             lock(True)
 
 
+def pause(start):
+    """Sleep between two polls of a wait that began at START. Long waits poll less often."""
+    time.sleep(min(max(POLL, (time.monotonic() - start) / 20), SLOWEST_POLL))
+
+
 def until(what, condition, seconds):
     """Wait until CONDITION() is true and return its value; it returns (value, what is seen now)."""
-    end = time.monotonic() + seconds
+    start = time.monotonic()
+    end = start + seconds
     while True:
         # The computer may stand still between a look and the clock: the last look is one after the end.
         late = time.monotonic() > end
@@ -74,7 +81,7 @@ def until(what, condition, seconds):
             return value
         if late:
             raise Failed("waited %g s for %s, last seen: %s" % (seconds, what, seen))
-        time.sleep(POLL)
+        pause(start)
 
 
 class Stream:
@@ -233,6 +240,7 @@ class Job:
 
         A move without an end is a failure of the test, however little the caller expects of it.
         """
+        start = time.monotonic()
         while True:
             late = time.monotonic() > end
             now = (self.proc("nmigs"), self.proc("migration"))
@@ -251,7 +259,7 @@ class Job:
             if late:
                 raise Failed("no end of the move: where %s, goto %s, cantmove %r, migration %r" % (
                     where, self.proc("goto"), self.proc("cantmove"), record))
-            time.sleep(POLL)
+            pause(start)
 
     def kill_after(self, to, milliseconds):
         """Ask for a move, and kill it so much later, wherever the move is by then."""

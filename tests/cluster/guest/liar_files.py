@@ -1,9 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Lies of a node that uses files of others: names that nobody has given it, users that it has not, bytes that are none."""
 
-import os
 import struct
-import time
 
 from wire import FILES, LEASES, Over, dial
 
@@ -73,11 +71,11 @@ def rights(forger, client):
     return [root, etc, shadow]
 
 
-def storm(forger, end):
+def storm(forger, rounds):
     """Right operations with wrong parts, as a user who owns nothing."""
     rng, node = forger.rng, 2
     known = rights(forger, Client(forger, node))
-    while time.monotonic() < end:
+    for _ in range(rounds):
         client = Client(forger, node)
         listener = dial(forger.others[node], forger.me, LEASES)
         listener.send("Listen", struct.pack("<Q", client.session))
@@ -87,11 +85,11 @@ def storm(forger, end):
                 numbers = [rng.choice((0, 1, 4095, 4096, 1 << 20, 1 << 32, (1 << 63) - 1, (1 << 64) - 1)) for _ in range(3)]
                 ask = request(rng.randrange(CODES + 2), rng.choice(known), rng.choice(known),
                               rng.choice((0, 1, 2, rng.getrandbits(32))), rng.choice(opened), *numbers[:2])
-                names = [rng.choice((b"", b"x", b"tmp", os.urandom(9).replace(b"\0", b"/"), b"n" * 300)) for _ in range(2)]
+                names = [rng.choice((b"", b"x", b"tmp", rng.randbytes(9).replace(b"\0", b"/"), b"n" * 300)) for _ in range(2)]
                 if rng.randrange(4) == 0:
                     ask = damaged(rng, ask)
                 # It waits for leases that this node does not give back: leave in the middle of it.
-                result, found, number = client.ask(ask, names, os.urandom(rng.choice((0, 8, 32, 5000))), seconds=0.2,
+                result, found, number = client.ask(ask, names, rng.randbytes(rng.choice((0, 8, 32, 5000))), seconds=0.2,
                                                    room=rng.choice((0, 7, 4096, 65537, 1 << 20)), flags=rng.choice((0, 0, 1, 4, 5)))
                 forger.note("done" if result >= 0 else "refused")
                 if number:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Lies of a target: a node that a process was sent to, to the home of that process."""
 
+import itertools
 import struct
 import time
 
@@ -228,11 +229,9 @@ def told(storm, forger):
             yield "Resume", "mutations", mutations
 
 
-def storm(forger, name, end):
-    """Tell lies until the time is over."""
-    for lie in told(name, forger):
-        if time.monotonic() > end:
-            return
+def storm(forger, name, rounds):
+    """Tell so many lies."""
+    for lie in itertools.islice(told(name, forger), rounds):
         arrival = forger.next(lie)
         forger.note("lies")
         arrival.close()

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Lies of a home: to the node where its guest is."""
 
-import os
 import struct
 import time
 
@@ -138,13 +137,11 @@ def attempt(forger, model, frames):
         forger.note("ended")
 
 
-def lying_images(forger, model, end):
+def lying_images(forger, model, rounds):
     """Images that are well-formed and lie."""
     sound(forger, model)
     lies = list(images.forged(images.own(model.frames, BUSY)))
-    for name, frames in forger.rng.sample(lies, len(lies)):
-        if time.monotonic() > end:
-            break
+    for name, frames in forger.rng.sample(lies, len(lies))[:rounds]:
         begun = time.monotonic()
         attempt(forger, model, frames)
         if time.monotonic() - begun > 1:
@@ -152,10 +149,10 @@ def lying_images(forger, model, end):
     sound(forger, model)
 
 
-def damaged_images(forger, model, end):
+def damaged_images(forger, model, rounds):
     """Images with damage, of the recorded program and of our own."""
     sound(forger, model)
-    while time.monotonic() < end:
+    for _ in range(rounds):
         base = forger.rng.choice((model.frames, images.own(model.frames, BUSY), images.own(model.frames, IDLE)))
         attempt(forger, model, images.mutated(base, forger.rng))
     sound(forger, model)
@@ -165,7 +162,7 @@ RESULTS = list(range(-520, -508)) + [-1, -4, -14, -4095, -4096, 0, 1, 64, 1 << 2
     [value if value < 1 << 63 else value - (1 << 64) for value in ODD]
 
 
-def replies(forger, model, end):
+def replies(forger, model, rounds):
     """Answers to calls that are none."""
     rng = forger.rng
 
@@ -173,7 +170,7 @@ def replies(forger, model, end):
         number = struct.unpack_from("<I", payload)[0]
         ways = (
             lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((0, 0, 1, 1 << 8, 2 << 8, 3 << 8, 4 << 8, 5 << 8))),
-            lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((2, 3, 1 << 40, (1 << 64) - 1)), os.urandom(rng.choice(
+            lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((2, 3, 1 << 40, (1 << 64) - 1)), rng.randbytes(rng.choice(
                 (0, 2, 6, 70, PAGE)))),
             lambda: guest.reply(seq, 64, 2, struct.pack("<HI", 1, rng.choice((64, 65, 0xffffffff))) + bytes(64)),
             lambda: guest.reply(seq, 0, blocked=(1 << 64) - 1),
@@ -193,7 +190,7 @@ def replies(forger, model, end):
             lambda: guest.lane.send("NoPage", b"\xff" * 16, seq),
             lambda: guest.reply(seq)))()
 
-    while time.monotonic() < end:
+    for _ in range(rounds):
         try:
             with begin(forger, model) as guest:
                 for _ in range(200):
@@ -216,7 +213,7 @@ def signal(number, handler=CODE, flags=0x04000000, blocked=0, saved=0, has_saved
     return struct.pack("<iii116x4QQQQ", number, 0, code, handler, flags, CODE, (1 << 64) - 1, blocked, saved, has_saved)
 
 
-def notes(forger, model, end):
+def notes(forger, model, rounds):
     """What home says unasked."""
     rng = forger.rng
     everything = (1 << 64) - 1
@@ -235,7 +232,7 @@ def notes(forger, model, end):
         lambda guest: guest.lane.send("Resume"),
         lambda guest: guest.lane.send("Kill"),
         lambda guest: guest.lane.send(rng.choice(("Commit", "Abort", "Call", "Prepare", "ImageStart"))))
-    while time.monotonic() < end:
+    for _ in range(rounds):
         try:
             with begin(forger, model, rng.choice((BUSY, IDLE))) as guest:
                 for _ in range(rng.randrange(1, 12)):
@@ -247,7 +244,7 @@ def notes(forger, model, end):
     sound(forger, model)
 
 
-def survivors(forger, model, _end):
+def survivors(forger, model, _rounds):
     """A guest that should not be able to outlive its link."""
     everything = (1 << 64) - 1
     ignored = struct.pack("<QQQQ", 1, 0, 0, 0)
@@ -267,7 +264,7 @@ def survivors(forger, model, _end):
     forger.note("survivors")
 
 
-def flood(forger, model, _end):
+def flood(forger, model, _rounds):
     """Notes without an end, while the guest waits for an answer, and while it does not."""
     for code in (BUSY, IDLE):
         with begin(forger, model, code) as guest:
@@ -288,11 +285,11 @@ def flood(forger, model, _end):
                 forger.note("ended")
 
 
-def lanes(forger, model, end):
+def lanes(forger, model, rounds):
     """Page lanes: whose they are, and what is asked on them."""
     rng = forger.rng
     with begin(forger, model, IDLE) as guest:
-        for token in (bytes(16), os.urandom(16), guest.token):
+        for token in (bytes(16), rng.randbytes(16), guest.token):
             if guest.join(token):
                 forger.fault("a page lane is taken that says %s" % token.hex())
         # It ends with its guest, even if home does not hang up.
@@ -301,7 +298,7 @@ def lanes(forger, model, end):
             forger.fault("a page lane outlives its guest")
     ranges = [(addr, count) for addr in ODD + (MAPPED, SHARE, STACK_END - PAGE, STACK_END - 17 * PAGE)
               for count in (0, 1, 2, 63, 64, 65, 0xffffffff)]
-    while time.monotonic() < end:
+    for _ in range(rounds):
         try:
             with begin(forger, model, rng.choice((IDLE, BUSY))) as guest:
                 for addr, count in rng.sample(ranges, len(ranges)):
@@ -312,7 +309,7 @@ def lanes(forger, model, end):
                         guest.pages.send("Poke", struct.pack("<QI", addr, count) + bytes(min(count, PAGE)), 1)
                     elif way == 3:
                         size = rng.choice((1, 100, PAGE, PAGE, 2 * PAGE))
-                        guest.pages.send("Poke", struct.pack("<QI", page, size) + os.urandom(size), 1)
+                        guest.pages.send("Poke", struct.pack("<QI", page, size) + rng.randbytes(size), 1)
                     elif way < 6:
                         size = rng.choice((0, 1, count, PAGE, (1 << 64) - 1))
                         guest.pages.send("Peek", struct.pack("<QQ", addr, size), 1)
@@ -331,10 +328,10 @@ def lanes(forger, model, end):
     sound(forger, model)
 
 
-def phases(forger, model, end):
+def phases(forger, model, rounds):
     """The transaction in another order, and at other times."""
     good = images.own(model.frames, IDLE)
-    while time.monotonic() < end:
+    for _ in range(rounds):
         try:
             with Guest(forger, model, good) as guest:
                 forger.rng.choice((
@@ -355,12 +352,12 @@ def phases(forger, model, end):
     sound(forger, model)
 
 
-def gossip(forger, model, end):
+def gossip(forger, model, rounds):
     """The other nodes are suspect, gone, or have left, and nobody can have later news of them."""
     rng = forger.rng
     numbers = (0, 1, forger.life, 0x7fffffff, 0x80000000, 0xfffffffe, 0xffffffff)
     with begin(forger, model, TALKS) as guest:
-        while time.monotonic() < end:
+        for _ in range(rounds):
             for lane in list(forger.links.values()):
                 vectors = [forger.vector(node, address, rng.choice((0, 1, 2, 2, 3, 3)), rng.choice(numbers), rng.choice(numbers))
                            for node, address in forger.others.items()]

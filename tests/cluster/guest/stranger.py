@@ -5,7 +5,7 @@ Prints what became of the last call: "closed" when the node hung up, "answered N
 N bytes first. A node that neither answers nor hangs up in time is an error.
 """
 
-import os
+import random
 import socket
 import struct
 import sys
@@ -15,6 +15,7 @@ from handshake import HELLO, PROOF, Side
 
 PORT = 4660
 PATIENCE = 90
+NOISE = random.Random(1)
 # The record of a frame without a payload: a header of TLS, the frame, its kind, and a tag.
 PING = 5 + 24 + 1 + 16
 
@@ -52,7 +53,7 @@ def scan(call):
 
 def noise(call):
     """Random bytes, many."""
-    call.sendall(os.urandom(65536))
+    call.sendall(NOISE.randbytes(65536))
 
 
 def short(call):
@@ -90,7 +91,7 @@ def traitor(call):
     """The right key, and then random bytes instead of frames."""
     if prove(call, 3) < 96:
         raise SystemExit("the right key was refused")
-    call.sendall(os.urandom(65536))
+    call.sendall(NOISE.randbytes(65536))
 
 
 def spoiled(call, spoil):

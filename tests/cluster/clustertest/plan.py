@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Which scenarios run, and on which cluster. Both follow from their declarations alone."""
+
+from typing import NamedTuple
+
+TIERS = ("all", "quick", "long", "debug")
+
+
+def tier(name, scenarios):
+    """Return the scenarios of a tier, in their order."""
+    if name == "debug":
+        return representatives(scenarios)
+    return [one for one in scenarios if name == "all" or one.long == (name == "long")]
+
+
+def representatives(scenarios):
+    """Return the scenarios for the debug kernel: at least one of every group.
+
+    A group that marks none with `debug` contributes all its quick scenarios, or else its first.
+    """
+    groups, names = {}, set()
+    for one in scenarios:
+        groups.setdefault(one.group, []).append(one)
+    for members in groups.values():
+        marked = [one for one in members if one.debug]
+        names.update(one.name for one in marked or tier("quick", members) or members[:1])
+    return [one for one in scenarios if one.name in names]
+
+
+class Kind(NamedTuple):
+    """A cluster of a run."""
+
+    nodes: int
+    cpus: int
+    idle: bool
+
+    def suffix(self, usual_nodes):
+        """Return the text that distinguishes the name of this cluster."""
+        return (
+            (f"-{self.nodes}" if self.nodes != usual_nodes else "")
+            + (f"-smp{self.cpus}" if self.cpus > 1 else "")
+            + ("-idle" if self.idle else "")
+        )
+
+
+def batches(scenarios, nodes, jobs):
+    """Return two maps from Kind to scenarios: clusters that may share the host, and the others.
+
+    With one job every cluster has the host to itself, so only the hardware separates scenarios.
+    """
+    shared, alone = {}, {}
+    for one in scenarios:
+        shares = jobs > 1 and not one.alone
+        kind = Kind(max(one.nodes, nodes), one.cpus, shares and one.idle and one.cpus == 1)
+        (shared if shares else alone).setdefault(kind, []).append(one)
+    return shared, alone
