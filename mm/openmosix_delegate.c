@@ -18,6 +18,8 @@
 #include <linux/pagemap.h>
 #include <linux/shmem_fs.h>
 
+#include <asm/syscall.h>
+
 #include "openmosix.h"
 
 /* In address_space->flags, never cleared: the file may have delegated mappings. */
@@ -80,6 +82,13 @@ unsigned long openmosix_delegatee(struct address_space *mapping)
 	return mm;
 }
 
+/* Can the current task's operation be restarted with -ERESTARTNOINTR? */
+static bool can_restart(void)
+{
+	return !(current->flags & (PF_KTHREAD | PF_USER_WORKER)) &&
+	       syscall_get_nr(current, task_pt_regs(current)) != __NR_io_uring_enter;
+}
+
 /* The slow half of openmosix_recall_file(). */
 int __openmosix_recall_file(struct inode *inode)
 {
@@ -89,6 +98,15 @@ int __openmosix_recall_file(struct inode *inode)
 	smp_mb();
 	while ((mm = openmosix_delegatee(inode->i_mapping))) {
 		openmosix_recall(mm);
+		if (fatal_signal_pending(current))
+			return -EINTR;
+		if (!can_restart()) {
+			schedule_timeout_killable(HZ / 100);
+			continue;
+		}
+		/* A freeze blocks the writeback, and may wait for the caller's write access. */
+		if (READ_ONCE(inode->i_sb->s_writers.frozen) != SB_UNFROZEN)
+			set_notify_signal(current);
 		/* The caller may be a deputy that has to return home itself. */
 		if (signal_pending(current))
 			return -ERESTARTNOINTR;
@@ -217,27 +235,47 @@ static int store_shmem(struct file *file, pgoff_t index, const void *data)
 	return 0;
 }
 
+struct disk_write {
+	struct work_struct work;
+	struct file *file;
+	const void *data;
+	size_t len;
+	loff_t pos;
+	ssize_t written;
+};
+
+static void disk_write(struct work_struct *work)
+{
+	struct disk_write *write = container_of(work, struct disk_write, work);
+
+	scoped_with_creds(write->file->f_cred)
+		write->written = kernel_write(write->file, write->data, write->len, &write->pos);
+}
+
 static int store_disk(struct file *file, pgoff_t index, const void *data)
 {
-	loff_t pos = (loff_t)index << PAGE_SHIFT;
-	size_t len = clamp(i_size_read(file_inode(file)) - pos, 0, (loff_t)PAGE_SIZE);
+	struct disk_write write = { .file = file, .data = data, .pos = (loff_t)index << PAGE_SHIFT };
 	struct folio *folio;
-	ssize_t written;
 	bool changed;
 
+	write.len = clamp(i_size_read(file_inode(file)) - write.pos, 0, (loff_t)PAGE_SIZE);
 	filemap_invalidate_lock_shared(file->f_mapping);
 	folio = read_mapping_folio(file->f_mapping, index, file);
 	filemap_invalidate_unlock_shared(file->f_mapping);
 	if (IS_ERR(folio))
 		return PTR_ERR(folio);
-	changed = memcmp(page_address(folio_file_page(folio, index)), data, len);
+	changed = memcmp(page_address(folio_file_page(folio, index)), data, write.len);
 	folio_put(folio);
 	if (!changed)
 		return 0;
-	written = kernel_write(file, data, len, &pos);
-	if (written < 0)
-		return written;
-	return written == len ? 0 : -ENOSPC;
+	/* A worker writes, because the process's RLIMIT_FSIZE does not apply to stores. */
+	INIT_WORK_ONSTACK(&write.work, disk_write);
+	queue_work(system_dfl_wq, &write.work);
+	flush_work(&write.work);
+	destroy_work_on_stack(&write.work);
+	if (write.written < 0)
+		return write.written;
+	return write.written == write.len ? 0 : -ENOSPC;
 }
 
 /**

@@ -68,7 +68,8 @@ static bool moves_as_memory(struct vm_area_struct *shared)
 /*
  * Is a small file mapped writable, and open for nothing else? Every other access
  * must pass openmosix_recall_file(), so the file system has to be local and not
- * stacked. Those with multigrain timestamps are local.
+ * stacked. Those with multigrain timestamps are local. Writeback would clear
+ * set-ID bits, which stores do not.
  */
 static bool is_alone(struct vm_area_struct *vma)
 {
@@ -77,7 +78,7 @@ static bool is_alone(struct vm_area_struct *vma)
 	pgoff_t pages = DIV_ROUND_UP(i_size_read(inode), PAGE_SIZE);
 
 	return (vma->vm_flags & VM_SHARED) && S_ISREG(inode->i_mode) &&
-	       is_mgtime(inode) && !(file->f_mode & FMODE_BACKING) &&
+	       is_mgtime(inode) && !(file->f_mode & FMODE_BACKING) && !is_sxid(inode->i_mode) &&
 	       !(file->f_flags & (O_APPEND | O_DIRECT)) && file_count(file) == 1 &&
 	       atomic_read(&inode->i_writecount) == 1 && !atomic_read(&inode->i_readcount) &&
 	       vma_pages(vma) <= MOST_ALONE && vma->vm_pgoff + vma_pages(vma) <= pages;
@@ -214,8 +215,6 @@ bool openmosix_keep_shared(bool gathers)
 {
 	struct mm_struct *mm = current->mm;
 	struct task_struct *thread;
-	/* Stores do not heed that limit, but what writes them back would. */
-	bool limited = rlimit(RLIMIT_FSIZE) != RLIM_INFINITY;
 	struct vm_area_struct *vma;
 	bool leaves = true;
 	bool any = false;
@@ -230,7 +229,7 @@ bool openmosix_keep_shared(bool gathers)
 		shares = openmosix_shares(vma);
 		if (gathers && shares && openmosix_joins(vma)) {
 			vm_flags_set(vma, VM_OPENMOSIX_FAMILY);
-		} else if (shares || (limited && openmosix_is_taken(vma))) {
+		} else if (shares) {
 			vm_flags_set(vma, VM_OPENMOSIX_KEPT);
 			any = true;
 		}

@@ -18,6 +18,7 @@ pub(crate) mod execute;
 mod family;
 mod mapped_files;
 pub(crate) mod memory;
+mod needs_home;
 pub(crate) mod onward;
 pub(crate) mod receive;
 pub(crate) mod serve;

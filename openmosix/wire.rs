@@ -14,8 +14,8 @@
 //!   anything is allocated, and nothing here can panic.
 //! * A frame must be exactly right. Anything unknown, oversized, short, or with something left over is
 //!   [`Malformed`], and the connection it came on is closed.
-//! * A change of any layout changes [`VERSION`] and the golden bytes in
-//!   `tests/host/src/wire_tests/golden.txt`.
+//! * A change of any layout changes [`VERSION`] and the golden bytes: see "Versions" in
+//!   Documentation/openmosix/wire.rst.
 //!
 //! Everything in this module uses `core` only and does not allocate: decoded messages borrow from the
 //! frame they came in, and encoders append to a [`Put`].
@@ -51,7 +51,7 @@ pub(crate) use frame::{
 pub(crate) use hello::Purpose;
 
 /// The protocol that this file and its modules describe.
-pub(crate) const VERSION: u16 = 14;
+pub(crate) const VERSION: u16 = 15;
 
 /// Where nodes listen, as openMosix always did.
 pub(crate) const PORT: u16 = 4660;

@@ -105,7 +105,7 @@ impl Deputy {
             // How much memory it has had at most is told now, or never. The call does not depend on it.
             let _ = serve::look(self, process);
         }
-        // If it could not come home for this call, that is done as well as it can be.
+        // If the return for this call has failed, the call runs here, or fails if that is unsafe.
         let again = self.awaited.swap(false, Ordering::Relaxed);
         self.holding.store(false, Ordering::Relaxed);
         let awaits = !again && self.needs_whole(process, &call);
@@ -113,8 +113,7 @@ impl Deputy {
             self.awaited.store(true, Ordering::Relaxed);
             self.hold();
             (RESTART_ANYHOW, false)
-        } else if again && self.needs_object(&call) {
-            // The call would read stale content, or discard the only copy.
+        } else if again && self.is_wrong_away(process, &call) {
             (i64::from(ENOMEM.to_errno()), false)
         } else if let Err(error) = self.sync_for(process, nr, &args) {
             (
@@ -213,54 +212,6 @@ impl Deputy {
         let nr = u64::from(nr);
         let stays = self.borrows() && syscall::route(nr, args) == Route::Special(Special::Rlimit);
         stays || syscall::is_forwarded(nr, args)
-    }
-
-    /// Has the process to come home for a call that its program makes where it is?
-    fn needs_whole(&self, process: &Process, call: &Call<'_>) -> bool {
-        let shares = !process.is_lonely() || self.borrows();
-        looks_at_pages(call.nr, &call.args)
-            || (shares
-                && (needs_memory(call) || self.needs_object(call) || self.meets_window(call)))
-            || (call.nr == bindings::__NR_clone && !self.can_bear(&call.args))
-    }
-
-    /// Does a call use an object that the family has taken along, by a descriptor, or unmap one that is needed later? A
-    /// message may bring a descriptor to others.
-    fn needs_object(&self, call: &Call<'_>) -> bool {
-        const SENDS: [u32; 2] = [bindings::__NR_sendmsg, bindings::__NR_sendmmsg];
-
-        let [first, second, third, _, fifth, _] = call.args;
-        let is_object = |fd: u64| sys::family::object_user(fd as u32) != 0;
-        match call.nr {
-            bindings::__NR_read
-            | bindings::__NR_pread64
-            | bindings::__NR_readv
-            | bindings::__NR_preadv
-            | bindings::__NR_preadv2
-            | bindings::__NR_write
-            | bindings::__NR_pwrite64
-            | bindings::__NR_writev
-            | bindings::__NR_pwritev
-            | bindings::__NR_pwritev2
-            | bindings::__NR_lseek
-            | bindings::__NR_ftruncate
-            | bindings::__NR_fallocate => is_object(first),
-            bindings::__NR_sendfile => is_object(first) || is_object(second),
-            bindings::__NR_splice | bindings::__NR_copy_file_range => {
-                is_object(first) || is_object(third)
-            }
-            bindings::__NR_mmap if is_object(fifth) => true,
-            nr if SENDS.contains(&nr) => sys::family::next_object_user() != 0,
-            _ => {
-                unmapped_range(call).is_some_and(|(start, len)| sys::family::is_needed(start, len))
-            }
-        }
-    }
-
-    /// Whether a call would unmap a window, which another deputy may be using.
-    fn meets_window(&self, call: &Call<'_>) -> bool {
-        const SPECIAL: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SPECIAL;
-        unmapped_range(call).is_some_and(|(start, len)| self.mm().range_has(start, len, SPECIAL))
     }
 
     /// Does somebody wait who looks at its registers: a tracer, or a core dump? Signals are not seen to before it is
@@ -509,40 +460,4 @@ impl Deputy {
         }
         Ok(true)
     }
-}
-
-/// Does a call need memory that it does not carry with it? At home there are copies then, which other threads do not see.
-fn needs_memory(call: &Call<'_>) -> bool {
-    if call.nr == bindings::__NR_restart_syscall {
-        return signal::restarts_futex(call.args[0]);
-    }
-    call.flags & Call::CARRIED == 0 && syscall::may_touch(u64::from(call.nr), &call.args)
-}
-
-/// Returns the start and length of the range that a call unmaps or replaces.
-fn unmapped_range(call: &Call<'_>) -> Option<(u64, u64)> {
-    let [addr, len, new_len, flags, new_addr, _] = call.args;
-    let has = |flag: u32| flags & u64::from(flag) != 0;
-    match call.nr {
-        bindings::__NR_munmap => Some((addr, len)),
-        bindings::__NR_mmap if has(bindings::MAP_FIXED) => Some((addr, len)),
-        bindings::__NR_mremap if has(bindings::MREMAP_FIXED) => Some((new_addr, new_len)),
-        _ => None,
-    }
-}
-
-/// Does a call look at the pages of the process by a file of `/proc`, or change what such files tell? At home there are
-/// none: it comes home with the call.
-fn looks_at_pages(nr: u32, args: &Args) -> bool {
-    matches!(
-        nr,
-        bindings::__NR_read
-            | bindings::__NR_readv
-            | bindings::__NR_pread64
-            | bindings::__NR_preadv
-            | bindings::__NR_preadv2
-            | bindings::__NR_write
-            | bindings::__NR_writev
-            | bindings::__NR_ioctl
-    ) && sys::task::shows_pages(args[0])
 }

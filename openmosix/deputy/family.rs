@@ -49,7 +49,11 @@ fn fetch(family: &Family) -> Result {
     for task in family.tasks()? {
         let mm = AddressSpace::of(&task);
         let deputy = mm.and_then(|mm| table::first_deputy(&mm)).ok_or(ESRCH)?;
-        deputy.fetch_objects(family, &mut fetched)?;
+        let result = deputy.fetch_objects(family, &mut fetched);
+        if result == Err(ENOSPC) {
+            deputy.note_full(&task);
+        }
+        result?;
     }
     Ok(())
 }

@@ -66,6 +66,7 @@ use kernel::{
     new_spinlock,
     prelude::*,
     sync::{
+        atomic::Atomic,
         Arc,
         Mutex,
         SpinLock, //
@@ -92,6 +93,8 @@ pub(crate) struct PageStream {
     /// The temporary copies in the home address space, which all deputies share.
     #[pin]
     pub(super) loans: Mutex<Loans>,
+    /// When a return first failed on a full file system, in milliseconds since boot, or 0.
+    pub(super) full_since_ms: Atomic<u64>,
     /// Windows of children that have borrowed the memory.
     #[pin]
     left: SpinLock<KVec<LeftWindow>>,
@@ -111,15 +114,16 @@ impl PageStream {
     pub(crate) fn new(stream: Stream, token: Token) -> Result<Arc<Self>> {
         Arc::pin_init(
             pin_init!(Self {
-                stream,
-                token,
-                last <- new_gate!(0, "PageStream::last"),
-                is_over: AtomicBool::new(false),
-                copying <- new_gate!((), "PageStream::copying"),
-                loans <- new_mutex!(Loans::new(), "PageStream::loans"),
-                left <- new_spinlock!(KVec::new(), "PageStream::left"),
-                has_left: AtomicBool::new(false),
-            }),
+                            stream,
+                            token,
+                            last <- new_gate!(0, "PageStream::last"),
+                            is_over: AtomicBool::new(false),
+                            copying <- new_gate!((), "PageStream::copying"),
+                            loans <- new_mutex!(Loans::new(), "PageStream::loans"),
+            full_since_ms: Atomic::new(0),
+                            left <- new_spinlock!(KVec::new(), "PageStream::left"),
+                            has_left: AtomicBool::new(false),
+                        }),
             GFP_KERNEL,
         )
     }

@@ -325,6 +325,9 @@ impl ReturnedParts {
             match self.take(deputy, frame) {
                 // The guest keeps its pages until home has room for them.
                 Err(error) if error == ENOMEM || error == ENOSPC => {
+                    if error == ENOSPC {
+                        deputy.note_full(kernel::current!());
+                    }
                     self.failure = Some(prepare::Reason::Memory)
                 }
                 taken => taken?,

@@ -35,6 +35,7 @@ use crate::{
             self,
             Extent, //
         },
+        machine::now_ms,
         mm::PAGE,
         signal, //
     },
@@ -44,11 +45,16 @@ use crate::{
 use core::ops::Range;
 use kernel::{
     bindings,
-    prelude::*, //
+    prelude::*,
+    sync::atomic::Relaxed,
+    task::Task, //
 };
 
 /// The whole address space.
 const EVERYTHING: Range<u64> = 0..u64::MAX;
+
+/// Milliseconds for which a full file system may keep a process from returning.
+const FULL_MS: u64 = 30_000;
 
 impl Deputy {
     /// Runs the exit protocol for a process that exits or has executed another program.
@@ -114,8 +120,24 @@ impl Deputy {
             _ => return Ok(()),
         };
         let family = process.family();
-        self.dirty_ranges(range)
-            .try_for_each(|(range, _)| self.write_back(family.as_deref(), range, Extent::All))
+        let written = self
+            .dirty_ranges(range)
+            .map(|(range, _)| self.write_back(family.as_deref(), range, Extent::All))
+            .reduce(Result::and);
+        // `sync()` cannot fail.
+        written
+            .filter(|_| nr != bindings::__NR_sync)
+            .unwrap_or(Ok(()))
+    }
+
+    /// Notes that a return has failed for lack of space in a mapped file of `task`'s process. At
+    /// home the store would have ended that process, so it may not block the file for ever.
+    pub(super) fn note_full(&self, task: &Task) {
+        let now_ms = now_ms();
+        let first = self.pages.full_since_ms.cmpxchg(0, now_ms, Relaxed);
+        if first.is_err_and(|since_ms| now_ms.saturating_sub(since_ms) >= FULL_MS) {
+            signal::kill(task);
+        }
     }
 
     /// Returns the parts of `range` in which the guest may hold data that outlives the process.
@@ -136,6 +158,7 @@ impl Deputy {
         mut range: Range<u64>,
         extent: Extent,
     ) -> Result {
+        let mut result = Ok(());
         while !range.is_empty() {
             fault_inject::hit(Point::Writeback)?;
             let _members = family
@@ -149,10 +172,14 @@ impl Deputy {
                 if !range.contains(&addr) {
                     return Err(EPROTO);
                 }
-                retry::on_enomem(Deadline::ms(PATIENCE_MS), || self.mm().put(addr, data))?;
+                match retry::on_enomem(Deadline::ms(PATIENCE_MS), || self.mm().put(addr, data)) {
+                    // Later pages may have their blocks already.
+                    Err(error) if error == ENOSPC => result = Err(error),
+                    stored => stored?,
+                }
                 range.start = addr + PAGE as u64;
             }
         }
-        Ok(())
+        result
     }
 }

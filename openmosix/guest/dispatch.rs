@@ -439,7 +439,7 @@ impl GuestThread {
             self.forget(&stale);
         }
         if let (Some(request), true) = (request, reply.flags & Reply::ANSWERED != 0) {
-            match request.finish(reply.data, &mut User) {
+            match request.finish(reply.result, reply.data, &mut User) {
                 Ok(()) => {}
                 // It was writable when the request was made. A file may have been cut off since.
                 Err(Broken::Fault) => reply.result = FAULT,

@@ -108,6 +108,10 @@ impl GuestThread {
         if command != GLOBAL {
             cpu::call(nr, &[command << 1, 0, 0, 0, 0, 0]);
         }
-        Ok(CallOutcome::Result(cpu::call(nr, args)))
+        // A CPU number of the program is not this node's: fence all CPUs.
+        Ok(CallOutcome::Result(cpu::call(
+            nr,
+            &[command, 0, 0, 0, 0, 0],
+        )))
     }
 }

@@ -103,6 +103,8 @@ impl FirstStep for NewChild {
     fn take(&self) -> Result {
         if self.0.is_some() {
             sys::guest::count_child();
+            // Drop inherited copies of pages that another deputy of the parent was using.
+            AddressSpace::current()?.release();
         }
         let state = state_of(&sys::task::current()).ok_or(ENOMEM);
         let met = state.and_then(|state| newborn::meet_guest(&state, self.0.clone()));

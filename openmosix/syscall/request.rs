@@ -100,6 +100,7 @@ impl From<BadAddress> for Broken {
 /// the headers in `bytes`, and their data fills the rest of `bytes`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Request<'a> {
+    nr: u64,
     params: &'static [Param],
     args: Args,
     bytes: &'a [u8],
@@ -110,6 +111,7 @@ impl<'a> Request<'a> {
     pub(crate) fn parse(nr: u64, args: &Args, bytes: &'a [u8]) -> Result<Self, BadRequest> {
         let params = describe(nr, args).ok_or(BadRequest::Undescribed)?;
         let request = Self {
+            nr,
             params,
             args: *args,
             bytes,
@@ -170,8 +172,13 @@ impl<'a> Request<'a> {
     /// On the guest: writes what came back to where the program wants it.
     ///
     /// Nothing is written if the reply is malformed. Of an in/out argument only the bytes that the
-    /// call changed are written: other threads may have changed the rest meanwhile.
-    pub(crate) fn finish<M: Memory>(&self, reply: &[u8], mem: &mut M) -> Result<(), Broken> {
+    /// call changed or always sets are written: other threads may have changed the rest meanwhile.
+    pub(crate) fn finish<M: Memory>(
+        &self,
+        result: i64,
+        reply: &[u8],
+        mem: &mut M,
+    ) -> Result<(), Broken> {
         let outs = || self.headers().filter(|header| header.dir.writes());
         let count = short_at(reply, 0).ok_or(BadRequest::Length)?;
         if usize::from(count) != outs().count() {
@@ -195,7 +202,10 @@ impl<'a> Request<'a> {
             let end = start.saturating_add(len);
             let bytes = reply.get(start..end).ok_or(BadRequest::Length)?;
             if header.dir.reads() {
-                write_changes(mem, header.addr, sent, bytes)?;
+                write_runs(mem, header.addr, bytes, |at| {
+                    sent.get(at) != bytes.get(at)
+                        || (result >= 0 && header.part == 0 && is_output(self.nr, header.arg, at))
+                })?;
             } else if !bytes.is_empty() {
                 mem.write(header.addr, bytes)?;
             }
@@ -205,22 +215,40 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Writes the runs of `new` that differ from `old` to the buffer at `addr`.
-fn write_changes<M: Memory>(
+/// Whether a successful call sets byte `at` of an in/out argument, even to its old value. These are
+/// the calls that block with a structure of which other threads may use the remaining fields.
+fn is_output(nr: u64, arg: u8, at: usize) -> bool {
+    const POLL: u64 = 7;
+    const RECVMSG: u64 = 47;
+    const WAITID: u64 = 247;
+    const PPOLL: u64 = 271;
+
+    match (nr, arg) {
+        // `revents`.
+        (POLL | PPOLL, 0) => at % 8 >= 6,
+        // `msg_controllen` and `msg_flags`.
+        (RECVMSG, 1) => (40..52).contains(&at),
+        // All but the padding after `si_code`.
+        (WAITID, 2) => !(12..16).contains(&at),
+        _ => false,
+    }
+}
+
+/// Writes those runs of `bytes` to the buffer at `addr` whose offsets are `wanted`.
+fn write_runs<M: Memory>(
     mem: &mut M,
     addr: u64,
-    old: &[u8],
-    new: &[u8],
+    bytes: &[u8],
+    wanted: impl Fn(usize) -> bool,
 ) -> Result<(), BadAddress> {
-    let differs = |at: &usize| old.get(*at) != new.get(*at);
     let mut end = 0;
-    while let Some(start) = (end..new.len()).find(differs) {
-        end = (start..new.len())
-            .find(|at| !differs(at))
-            .unwrap_or(new.len());
+    while let Some(start) = (end..bytes.len()).find(|at| wanted(*at)) {
+        end = (start..bytes.len())
+            .find(|at| !wanted(*at))
+            .unwrap_or(bytes.len());
         mem.write(
             addr.wrapping_add(start as u64),
-            new.get(start..end).ok_or(BadAddress)?,
+            bytes.get(start..end).ok_or(BadAddress)?,
         )?;
     }
     Ok(())

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-/* System calls in a guest's vfork() child, which cannot migrate home to make them. */
+/* System calls in a guest's vfork() child, which shares its parent's memory. */
 #include "integrity.h"
 #include <sys/msg.h>
 #include <sys/ptrace.h>

@@ -123,8 +123,8 @@ def complete(cluster):
     for way in WAYS:
         if way not in REACHED:
             all_points(way, cluster)
-    # children/refused and fault/fetch reach these.
-    unreached = set(points(cluster[1])).difference({"birth", "fetch"}, *REACHED.values())
+    # children/refused, fault/fetch and integrity/* reach these.
+    unreached = set(points(cluster[1])).difference({"birth", "fetch", "writeback"}, *REACHED.values())
     expect("points that no move reached", set(), unreached, 1, "cat " + FAULT)
 
 

@@ -388,7 +388,7 @@ fn select_looks_at_no_more_than_the_table_has() {
     let mut reply = vec![0; placed.reply_len(2, &home).unwrap()];
     placed.reply(2, &home, &mut reply).unwrap();
     let request = Request::parse(number, &args, &sent).unwrap();
-    request.finish(&reply, &mut guest).unwrap();
+    request.finish(0, &reply, &mut guest).unwrap();
     let written = [[2; 8], [1; 8], [0xff; 8]].concat();
     assert_eq!(guest.bytes(low, 24), written);
     // A call that has failed has written to none.

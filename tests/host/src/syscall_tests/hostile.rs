@@ -177,18 +177,18 @@ fn replies_write_only_where_the_call_does() {
     ] {
         let request = Request::parse(0, &args, &sent).unwrap();
         assert!(matches!(
-            request.finish(&bad, &mut guest),
+            request.finish(0, &bad, &mut guest),
             Err(Broken::Malformed(_))
         ));
         assert_eq!(guest, before);
     }
     let request = Request::parse(0, &args, &sent).unwrap();
     let good = reply(1, &[16], &[9; 16]);
-    assert_eq!(request.finish(&good, &mut guest), Ok(()));
+    assert_eq!(request.finish(0, &good, &mut guest), Ok(()));
     assert_eq!(guest.bytes(A, 17), [[9; 16].as_slice(), &[1]].concat());
     // Memory that went away meanwhile.
     assert_eq!(
-        request.finish(&good, &mut Space::default()),
+        request.finish(0, &good, &mut Space::default()),
         Err(Broken::Fault)
     );
 }

@@ -79,7 +79,7 @@ proptest! {
                 prop_assert_eq!(placed.reply(result, &home, &mut reply), Ok(()));
                 if result == -14 {
                     let before = guest.clone();
-                    prop_assert_eq!(request.finish(&reply, &mut guest), Ok(()));
+                    prop_assert_eq!(request.finish(result, &reply, &mut guest), Ok(()));
                     prop_assert_eq!(&guest, &before);
                 }
             }
