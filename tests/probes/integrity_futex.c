@@ -157,6 +157,8 @@ static void requeued(void)
 	const struct wait *wait = choose(waits);
 	struct call call;
 
+	/* A process with one thread would come home for FUTEX_UNLOCK_PI. */
+	start_idle_threads(1);
 	go_away();
 	for (probe_round = 0; probe_round < 4; probe_round++) {
 		install_handler(probe_round & 2 ? SA_RESTART : 0);
@@ -219,13 +221,16 @@ static void home_resident(void)
 
 	must(ftruncate(fd, 256 * PAGE));
 	address = must(mmap(NULL, 256 * PAGE, READ_WRITE, MAP_SHARED, fd, 0));
+	must(close(fd));
 	call = CALL(SYS_futex, (long)address, FUTEX_WAIT_PRIVATE);
 	start_call(&call);
 	await(waiters(address));
-	request_migration(target_node, NULL);
-	/* The restarted wait may bring the process home at once, so count the migrations. */
+	/*
+	 * The wait has read the futex, so requests are refused until the memory counts as idle. The
+	 * restarted wait may bring the process home at once, so check the number of migrations.
+	 */
 	if (target_node)
-		expect(atoi(proc_text(getpid(), "nmigs")), "%s", proc_text(getpid(), "migration"));
+		await((request_migration(target_node, NULL), atoi(proc_text(getpid(), "nmigs"))));
 	await(call.done || futex(address, FUTEX_WAKE, 1, 0, NULL, 0) == 1);
 	expect_equal(finish_call(&call), 0);
 }

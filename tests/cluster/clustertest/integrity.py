@@ -56,7 +56,7 @@ CASES = (
          combine(FILES, "kill"), ("sysv kill", *combine(FILES, "threads", "exec"))),
     Case("files member_dies", "wait() returns only after the killed child's guest has ended"),
     Case("files open_nonblock", "open(O_NONBLOCK) of a guest's mapped file is coherent", FILES),
-    Case("files getfd", "pidfd_getfd() of a guest's mapped file is coherent", FILES),
+    Case("files getfd", "pidfd_getfd() of a guest's mapped file is coherent", ("tmpfs",)),
     Case("files truncated", "truncate() by another process takes effect in a guest", FILES),
     Case("files spawn_opens", "posix_spawn() opens a file that the parent has stored to", FILES),
     Case("files stale_cache", "A new guest reads what was stored since the last one ran", FILES),
@@ -164,7 +164,9 @@ def sweep(filler, batch, cluster):
     expect("stat(), rt_sigreturn() and pause() at home",
            [f"4: returns {-errno.EFAULT}", f"15: wait status {signal.SIGSEGV:#x}",
             f"34: returns {-errno.EINTR}"], [home[4], home[15], home[34]], 1, command)
-    away = run_case(command, cluster)
+    # The child of a parent that died may print after the verdict, so do not rely on its position.
+    with start(cluster, command) as process:
+        away = [line for line in output_of(process).splitlines() if not line.endswith(": right")]
     if away != home:
         raise Failed("\n".join(difflib.unified_diff(home, away, "home", "away", n=0, lineterm="")),
                      1, command)

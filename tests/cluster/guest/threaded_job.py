@@ -22,7 +22,8 @@ def derive(salt):
 
 with open(directory / name, "w+b") as file:
     file.truncate(mmap.PAGESIZE)
-    output = mmap.mmap(file.fileno(), 0)
+    # An open descriptor of a mapped file on disk would keep the process at home.
+    output = mmap.mmap(file.fileno(), 0, trackfd=False)
 signal.signal(signal.SIGALRM, lambda *_: None)
 signal.setitimer(signal.ITIMER_REAL, 0.25, 0.25)
 rounds, keys, was_away = 0, set(), False
