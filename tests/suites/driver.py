@@ -53,6 +53,8 @@ class Migrator:
             self.complete()
         elif self.due is None:
             self.due = time.monotonic() + self.random.uniform(0, 2 * self.interval)
+            # A migration can take seconds under emulation: growing pauses limit their number.
+            self.interval *= 1.5
         elif time.monotonic() >= self.due:
             self.due = None
             self.request(pids[int(self.random.random() * len(pids))])
