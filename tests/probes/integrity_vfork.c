@@ -71,6 +71,7 @@ static void killed(void)
 
 /* The sweep's state, which the vfork() child shares with its parent. */
 static volatile long number;
+static volatile bool completed;
 static long batch_end, filler;
 
 /* Makes a call that may create a process, which exits without touching the shared stack. */
@@ -152,18 +153,23 @@ static long call_reproducibly(long nr)
 	return result < 0 ? result : 1;
 }
 
+/* Stops early after a call that has brought the child home. */
 static void call_rest_of_batch(void)
 {
-	for (; number < batch_end; number++)
+	do
 		printf("%ld: returns %ld\n", number, call_reproducibly(number));
+	while (++number < batch_end && node_of(getpid()) == target_node);
+	completed = true;
 }
 
 static void run_batch(void)
 {
 	while (number < batch_end) {
-		int status = in_vfork_child(call_rest_of_batch);
+		int status;
 
-		if (number < batch_end)
+		completed = false;
+		status = in_vfork_child(call_rest_of_batch);
+		if (!completed)
 			printf("%ld: wait status %#x\n", number++, status);
 		else
 			expect_equal(status, EXITED(0));
