@@ -56,3 +56,22 @@ bool openmosix_restarts_futex(u64 uaddr)
 	return openmosix_restarts_here() && block->futex.uaddr == u64_to_user_ptr(uaddr) &&
 	       (block->futex.flags & FLAGS_HAS_TIMEOUT);
 }
+
+/**
+ * openmosix_futex_waited - for how long has an interrupted FUTEX_WAIT waited in all?
+ * @timeout: user address of its relative timeout
+ *
+ * Only valid if openmosix_restarts_futex().
+ *
+ * Return: nanoseconds.
+ */
+u64 openmosix_futex_waited(u64 timeout)
+{
+	ktime_t end = current->restart_block.futex.time;
+	struct timespec64 time;
+
+	if (end == KTIME_MAX || get_timespec64(&time, u64_to_user_ptr(timeout)) ||
+	    !timespec64_valid(&time))
+		return 0;
+	return max(timespec64_to_ktime(time) - max(end - ktime_get(), 0), 0);
+}

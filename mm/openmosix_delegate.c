@@ -186,7 +186,7 @@ enum openmosix_writeback openmosix_writeback_at(struct mm_struct *mm, unsigned l
 		return OPENMOSIX_WRITEBACK_NONE;
 	if (!has_heir(vma))
 		return OPENMOSIX_WRITEBACK_ALL;
-	return openmosix_is_nameless(vma) ? OPENMOSIX_WRITEBACK_NONE : OPENMOSIX_WRITEBACK_MAPPED;
+	return openmosix_is_nameless(vma) ? OPENMOSIX_WRITEBACK_NONE : OPENMOSIX_WRITEBACK_TOUCHED;
 }
 
 /**

@@ -192,30 +192,17 @@ long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long
 	return run.nr;
 }
 
-static int mapped_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)
-{
-	struct run *run = walk->private;
-
-	return pte_none(ptep_get(pte)) ? !!run->nr : extend_run(run, addr, 1, false);
-}
-
-static const struct mm_walk_ops mapped_ops = {
-	.pte_entry = mapped_pte,
-	.walk_lock = PGWALK_RDLOCK,
-};
-
 /**
  * openmosix_next_shared_run - find pages of shared memory that have content
  * @mm: address space of a guest
  * @addr: where to search from; the start of the run on return
  * @end: where to stop
  * @max: longest run wanted
- * @mapped: only pages in the page tables of @mm
  *
  * Return: the number of pages, 0 at the end.
  */
 unsigned long openmosix_next_shared_run(struct mm_struct *mm, unsigned long *addr,
-					unsigned long end, unsigned long max, bool mapped)
+					unsigned long end, unsigned long max)
 {
 	struct run run = { .max = max };
 	struct vm_area_struct *vma;
@@ -225,11 +212,7 @@ unsigned long openmosix_next_shared_run(struct mm_struct *mm, unsigned long *add
 	for_each_vma_range(vmi, vma, end) {
 		unsigned long from = max(*addr, vma->vm_start), to = min(end, vma->vm_end);
 
-		if (!openmosix_is_shmem(vma) || from >= to)
-			continue;
-		if (mapped)
-			walk_page_range(mm, from, to, &mapped_ops, &run);
-		else
+		if (openmosix_is_shmem(vma) && from < to)
 			shmem_run(vma, from, to, &run);
 		if (run.nr)
 			break;

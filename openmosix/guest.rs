@@ -51,11 +51,14 @@ use crate::{
     },
 };
 use clocks::HomeClocks;
-use core::sync::atomic::{
-    AtomicBool,
-    AtomicU32,
-    AtomicUsize,
-    Ordering, //
+use core::{
+    ops::Range,
+    sync::atomic::{
+        AtomicBool,
+        AtomicU32,
+        AtomicUsize,
+        Ordering, //
+    }, //
 };
 use kernel::{
     alloc::KVec,
@@ -140,6 +143,9 @@ pub(crate) struct Guest {
     keeps: AtomicBool,
     /// Some of it is [shared](objects) with others here.
     joins: AtomicBool,
+    /// Covers all shared memory that the process has accessed on this node.
+    #[pin]
+    touched: SpinLock<Option<Range<u64>>>,
     /// The page stream, which ends with the task.
     #[pin]
     pages: Mutex<PageLink>,
@@ -179,31 +185,32 @@ impl Guest {
         let claim = mm.claim();
         Arc::pin_init(
             pin_init!(Self {
-                origin,
-                token,
-                member,
-                task: crate::sys::task::current(),
-                threads,
-                lines,
-                layout <- new_gate!((), "Guest::layout"),
-                clocks: HomeClocks::new(),
-                realtime_ahead,
-                cpus,
-                cpu_set: AtomicU32::new(0),
-                users: AtomicU32::new(1),
-                standing: AtomicU32::new(0),
-                memory,
-                keeps,
-                joins,
-                pages <- new_mutex!(PageLink::Awaited),
-                claim <- new_mutex!(Some(claim)),
-                grown <- new_mutex!(KVec::new()),
-                stack_pages: AtomicUsize::new(0),
-                since_ms: machine::now_ms(),
-                pushed <- new_spinlock!(None),
-                unheard: AtomicU32::new(0),
-                share: AtomicU32::new(0),
-            }),
+                           origin,
+                           token,
+                           member,
+                           task: crate::sys::task::current(),
+                           threads,
+                           lines,
+                           layout <- new_gate!((), "Guest::layout"),
+                           clocks: HomeClocks::new(),
+                           realtime_ahead,
+                           cpus,
+                           cpu_set: AtomicU32::new(0),
+                           users: AtomicU32::new(1),
+                           standing: AtomicU32::new(0),
+                           memory,
+                           keeps,
+                           joins,
+            touched <- new_spinlock!(None, "Guest::touched"),
+                           pages <- new_mutex!(PageLink::Awaited),
+                           claim <- new_mutex!(Some(claim)),
+                           grown <- new_mutex!(KVec::new()),
+                           stack_pages: AtomicUsize::new(0),
+                           since_ms: machine::now_ms(),
+                           pushed <- new_spinlock!(None),
+                           unheard: AtomicU32::new(0),
+                           share: AtomicU32::new(0),
+                       }),
             GFP_KERNEL,
         )
     }
@@ -241,6 +248,16 @@ impl Guest {
     /// When it came, in milliseconds since boot.
     pub(crate) fn since_ms(&self) -> u64 {
         self.since_ms
+    }
+
+    /// Records a page fault in shared memory, which may map neighbours in the same page table.
+    pub(crate) fn touch(&self, addr: u64) {
+        const TABLE: u64 = 2 << 20;
+
+        let start = addr - addr % TABLE;
+        let mut touched = self.touched.lock();
+        let range = touched.get_or_insert(start..start);
+        *range = range.start.min(start)..range.end.max(start + TABLE);
     }
 
     /// Whether it shares memory with other guests.

@@ -369,6 +369,10 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
         Some(Role::Guest(guest)) if fault.is_mine() && fault.is_kept() => {
             guest.touches_kept(&fault)
         }
+        Some(Role::Guest(thread)) if fault.is_mine() && fault.is_shmem() => {
+            thread.guest().touch(fault.addr());
+            0
+        }
         // Nothing of it is away yet, or any more.
         Some(Role::Local | Role::Guest(_) | Role::NewGuest(_) | Role::Arriving)
             if fault.is_mine() =>

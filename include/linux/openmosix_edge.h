@@ -196,7 +196,7 @@ bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmos
 long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long max,
 			bool objects, bool *blank);
 unsigned long openmosix_next_shared_run(struct mm_struct *mm, unsigned long *addr,
-					unsigned long end, unsigned long max, bool mapped);
+					unsigned long end, unsigned long max);
 long openmosix_get_pages(struct mm_struct *mm, unsigned long addr, unsigned long nr,
 			 struct page **pages);
 long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
@@ -255,7 +255,7 @@ void openmosix_mm_free(struct mm_struct *mm, bool no_huge);
 /** enum openmosix_writeback - the pages of a mapping that return when its process exits */
 enum openmosix_writeback {
 	OPENMOSIX_WRITEBACK_NONE,
-	OPENMOSIX_WRITEBACK_MAPPED,	/* those it touched: another process returns the rest */
+	OPENMOSIX_WRITEBACK_TOUCHED,	/* those it touched: another process returns the rest */
 	OPENMOSIX_WRITEBACK_ALL,
 };
 
@@ -425,6 +425,7 @@ bool openmosix_is_asleep(void);
 bool openmosix_lost_fd(void);
 long openmosix_futex(const u64 *args, s64 realtime_ahead, u64 waited);
 bool openmosix_restarts_futex(u64 uaddr);
+u64 openmosix_futex_waited(u64 timeout);
 bool openmosix_awaits_futex(struct task_struct *task);
 void openmosix_kill(struct task_struct *task);
 void openmosix_consume_kill(void);

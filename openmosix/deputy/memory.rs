@@ -218,7 +218,7 @@ impl PageStream {
         let fetch = pages::FetchShared {
             start: range.start,
             end: range.end,
-            mapped: u64::from(extent == Extent::Mapped),
+            touched: u64::from(extent == Extent::Touched),
         };
         let frame = self.ask(Deadline::ms(IMAGE_STALLS_MS), &fetch)?;
         match frame.kind() {

@@ -35,7 +35,6 @@ use crate::{
     retry,
     sys::{
         self,
-        family::Extent,
         machine,
         mm::{
             AddressSpace,
@@ -165,7 +164,7 @@ fn answer(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) 
     let page = room.first_chunk_mut().ok_or(EINVAL)?;
     match frame.kind() {
         Kind::Terminate => terminate(guest, stream, frame),
-        Kind::FetchShared => fetch_shared(memory, stream, frame, deadline, page),
+        Kind::FetchShared => fetch_shared(guest, memory, stream, frame, deadline, page),
         // The OOM reaper may have emptied the private memory of a guest that has ended.
         Kind::Fetch | Kind::Peek if guest.has_ended() => {
             no_pages(stream, frame.seq(), 0, 1, pages::NoPage::LOST)
@@ -247,22 +246,31 @@ fn terminate(guest: &Guest, stream: &Stream, frame: &Frame) -> Result {
 
 /// Sends the next run of shared memory for writeback.
 fn fetch_shared(
+    guest: &Guest,
     memory: &AddressSpace,
     stream: &Stream,
     frame: &Frame,
     deadline: Deadline,
     page: &mut [u8; PAGE],
 ) -> Result {
-    let pages::FetchShared { start, end, mapped } = frame.read()?;
+    let pages::FetchShared {
+        start,
+        end,
+        touched,
+    } = frame.read()?;
     if start >= end || (start | end) % PAGE as u64 != 0 {
         return Err(EPROTO);
     }
-    let extent = if mapped == 0 {
-        Extent::All
+    let limit = if touched == 0 {
+        Some(start..end)
     } else {
-        Extent::Mapped
+        guest.touched.lock().clone()
     };
-    let Some((addr, count)) = memory.next_shared_run(start..end, extent) else {
+    let range = limit.map(|limit| start.max(limit.start)..end.min(limit.end));
+    let run = range
+        .filter(|range| !range.is_empty())
+        .and_then(|range| memory.next_shared_run(range));
+    let Some((addr, count)) = run else {
         return stream.say(frame.seq(), &pages::Done { len: 0 });
     };
     match copy(memory, stream, addr, count, deadline, page) {

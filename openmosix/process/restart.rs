@@ -21,6 +21,7 @@ use crate::{
             RESTART_BLOCK, //
         },
         guest::Window,
+        machine::now_ns,
         mm::PAGE,
         signal,
         task,
@@ -41,15 +42,11 @@ use crate::{
         },
         Args,
         Memory, //
-    },
+    }, //
 };
 use kernel::{
     bindings,
-    time::{
-        Delta,
-        Instant,
-        Monotonic, //
-    }, //
+    time::Delta, //
 };
 
 /// `-EINTR`.
@@ -85,9 +82,9 @@ enum PartDone {
     /// It has written, or received, so many bytes or messages.
     Part(u64),
     /// It has waited since then.
-    Since(Instant<Monotonic>),
+    Since(WaitStart),
     /// The same, of a call that begins anew after a stop.
-    Restarts(Instant<Monotonic>),
+    Restarts(WaitStart),
     /// It is over: after the move the process was stopped, and a stop ends it with this result.
     Ended(i64),
 }
@@ -103,7 +100,7 @@ impl PartDone {
     }
 
     /// Since when it has waited, if it has.
-    fn begin(self) -> Option<Instant<Monotonic>> {
+    fn begin(self) -> Option<WaitStart> {
         match self {
             PartDone::Since(begin) | PartDone::Restarts(begin) => Some(begin),
             PartDone::Nothing | PartDone::Part(_) | PartDone::Ended(_) => None,
@@ -116,9 +113,24 @@ impl PartDone {
     }
 }
 
+/// When a wait began, in nanoseconds of the monotonic clock. Unlike an `Instant` it may be
+/// negative: the wait may have begun on another node before this one booted.
+#[derive(Clone, Copy)]
+struct WaitStart(i64);
+
+impl WaitStart {
+    fn now() -> Self {
+        Self(now_ns())
+    }
+
+    fn ago(waited: Delta) -> Self {
+        Self(now_ns().saturating_sub(waited.as_nanos()))
+    }
+}
+
 /// How many nanoseconds have passed since then.
-fn nanoseconds_since(begin: Instant<Monotonic>) -> u64 {
-    u64::try_from(begin.elapsed().as_nanos()).unwrap_or(0)
+fn nanoseconds_since(begin: WaitStart) -> u64 {
+    u64::try_from(now_ns().saturating_sub(begin.0)).unwrap_or(0)
 }
 
 /// Has nothing but a kick of ours asked the current task to end its call?
@@ -185,7 +197,7 @@ impl ThreadState {
             // By user mode: made in here, it would begin with the registers of the program that it has replaced.
             _ if result == INTERRUPTED && begins_program(nr) => true,
             _ if result == INTERRUPTED && is_repeatable(nr) => {
-                self.leave_unfinished(nr, args, PartDone::Since(Instant::now() - slept));
+                self.leave_unfinished(nr, args, PartDone::Since(WaitStart::ago(slept)));
                 true
             }
             _ if result == FAULT && without_place(nr, args).is_some() => {
@@ -200,10 +212,13 @@ impl ThreadState {
     /// A kick has ended the program's call, which had slept for so long, and which is made once more in any case. The
     /// time that its file gives it goes on.
     pub(crate) fn restarts(&self, nr: u32, args: &Args, slept: Delta) {
-        if waits_for_futex(nr, args) {
-            self.leave_unfinished(nr, args, PartDone::Since(Instant::now() - slept));
+        if waits_for_futex(nr, args) && signal::restarts_futex(args[0]) {
+            // Unlike `slept`, this includes the time before a stop.
+            self.has_waited(nr, args, signal::futex_waited(args[3]));
+        } else if waits_for_futex(nr, args) {
+            self.leave_unfinished(nr, args, PartDone::Since(WaitStart::ago(slept)));
         } else if Limit::of(nr, args).is_some() || waits_in_queue(nr) {
-            self.leave_unfinished(nr, args, PartDone::Restarts(Instant::now() - slept));
+            self.leave_unfinished(nr, args, PartDone::Restarts(WaitStart::ago(slept)));
         }
     }
 
@@ -225,7 +240,7 @@ impl ThreadState {
             return;
         }
         let waited = Delta::from_nanos(i64::try_from(ns).unwrap_or(i64::MAX));
-        self.leave_unfinished(nr, args, PartDone::Since(Instant::now() - waited));
+        self.leave_unfinished(nr, args, PartDone::Since(WaitStart::ago(waited)));
     }
 
     /// Runs a call in the current task, from where it was ended before, and returns its raw result.
@@ -249,7 +264,7 @@ impl ThreadState {
     pub(crate) fn run_futex(&self, args: &Args, realtime_ahead: i64) -> i64 {
         let nr = bindings::__NR_futex;
         let before = self.take_unfinished(nr, args).begin();
-        let begin = before.unwrap_or_else(Instant::now);
+        let begin = before.unwrap_or_else(WaitStart::now);
         let result = cpu::futex(args, realtime_ahead, before.map_or(0, nanoseconds_since));
         if result != RESTART_BLOCK {
             return result;
@@ -263,7 +278,7 @@ impl ThreadState {
     }
 
     fn run_on(&self, nr: u32, program: &Args, args: &Args, done: PartDone) -> i64 {
-        let begin = done.begin().unwrap_or_else(Instant::now);
+        let begin = done.begin().unwrap_or_else(WaitStart::now);
         match (progress(nr, program), done) {
             (_, PartDone::Ended(result)) => result,
             (Some(Progress::Time), PartDone::Since(begin)) => {
@@ -282,7 +297,7 @@ impl ThreadState {
     }
 
     /// The result of a call that has done nothing but wait since then. The program must not know of a kick.
-    fn not_begun(&self, nr: u32, program: &Args, begin: Instant<Monotonic>, result: i64) -> i64 {
+    fn not_begun(&self, nr: u32, program: &Args, begin: WaitStart, result: i64) -> i64 {
         if !only_kicked() {
             return result;
         }
@@ -320,7 +335,7 @@ impl ThreadState {
 
     /// Goes on with a wait that has begun then. The time that is left has a place of its own: the program's is
     /// not ours to change.
-    fn run_wait_on(&self, nr: u32, program: &Args, args: &Args, begin: Instant<Monotonic>) -> i64 {
+    fn run_wait_on(&self, nr: u32, program: &Args, args: &Args, begin: WaitStart) -> i64 {
         let waited = nanoseconds_since(begin);
         let place = Window::new(PAGE).ok();
         let left = place
@@ -335,7 +350,7 @@ impl ThreadState {
         self.end_wait(nr, program, begin, result)
     }
 
-    fn end_wait(&self, nr: u32, program: &Args, begin: Instant<Monotonic>, result: i64) -> i64 {
+    fn end_wait(&self, nr: u32, program: &Args, begin: WaitStart, result: i64) -> i64 {
         let ended =
             result == INTERRUPTED || (result == RESTART_BLOCK && waits_for_futex(nr, program));
         if !ended || !only_kicked() {
@@ -352,7 +367,7 @@ impl ThreadState {
         program: &Args,
         args: &Args,
         done: u64,
-        begin: Instant<Monotonic>,
+        begin: WaitStart,
     ) -> i64 {
         let (mut part, mut next, mut done) = (nr, *args, done);
         loop {

@@ -40,8 +40,8 @@ pub(crate) const DELEGATED: u32 = KINDS | 1 << bindings::openmosix_vma_kind_OPEN
 /// The pages of a delegated mapping that are written back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Extent {
-    /// The pages that this process has touched. Another process writes back the rest.
-    Mapped,
+    /// At least the pages that this process has touched. Another process writes back the rest.
+    Touched,
     /// All pages with content.
     All,
 }
@@ -51,24 +51,18 @@ impl AddressSpace {
     pub(crate) fn writeback_at(&self, addr: u64) -> Option<Extent> {
         // SAFETY: The reference keeps the address space alive.
         match unsafe { bindings::openmosix_writeback_at(self.as_ptr(), addr as usize) } {
-            bindings::openmosix_writeback_OPENMOSIX_WRITEBACK_MAPPED => Some(Extent::Mapped),
+            bindings::openmosix_writeback_OPENMOSIX_WRITEBACK_TOUCHED => Some(Extent::Touched),
             bindings::openmosix_writeback_OPENMOSIX_WRITEBACK_ALL => Some(Extent::All),
             _ => None,
         }
     }
 
     /// Returns the address and page count of the first run of shared memory in `range`.
-    pub(crate) fn next_shared_run(
-        &self,
-        range: Range<u64>,
-        extent: Extent,
-    ) -> Option<(u64, usize)> {
+    pub(crate) fn next_shared_run(&self, range: Range<u64>) -> Option<(u64, usize)> {
         let (mut addr, end) = (range.start as usize, range.end as usize);
-        let mapped = extent == Extent::Mapped;
         // SAFETY: The reference keeps the address space alive.
-        let count = unsafe {
-            bindings::openmosix_next_shared_run(self.as_ptr(), &mut addr, end, RUN, mapped)
-        };
+        let count =
+            unsafe { bindings::openmosix_next_shared_run(self.as_ptr(), &mut addr, end, RUN) };
         (count > 0).then_some((addr as u64, count))
     }
 

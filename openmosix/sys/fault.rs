@@ -58,6 +58,12 @@ impl PageFault {
         unsafe { bindings::openmosix_is_common(self.vma()) }
     }
 
+    /// Whether the page is in shared memory.
+    pub(crate) fn is_shmem(&self) -> bool {
+        // SAFETY: By the type invariant the mapping is locked.
+        unsafe { bindings::openmosix_is_shmem(self.vma()) }
+    }
+
     /// Is it in memory that is kept at home, away from there?
     pub(crate) fn is_kept(&self) -> bool {
         // SAFETY: By the type invariant the mapping is locked and live.

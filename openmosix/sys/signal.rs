@@ -205,6 +205,9 @@ safe_calls! {
     /// Whether `restart_syscall()` with this first argument register resumes a futex wait.
     restarts_futex = openmosix_restarts_futex(first: u64) -> bool;
 
+    /// Returns the nanoseconds that such a wait has lasted, given the address of its timeout.
+    futex_waited = openmosix_futex_waited(timeout: u64) -> u64;
+
     /// Whether a signal waits whose default action makes a core dump, which looks at the registers.
     dumps_core = openmosix_dumps_core() -> bool;
 

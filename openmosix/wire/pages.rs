@@ -150,8 +150,8 @@ message! {
         start: u64,
         /// First user address after the range.
         end: u64,
-        /// 1 for only the pages that this process has touched, otherwise 0.
-        mapped: u64,
+        /// 1 if pages that this process has never accessed may be left out, otherwise 0.
+        touched: u64,
     }
 
     /// Ends all threads of the guest. The answer is [`Done`] once they have released their robust

@@ -45,6 +45,8 @@ def stall(cluster):
 def sleep(cluster):
     """Each node falls asleep as far as its programs are concerned, and wakes up again."""
     for node in (cluster[1], cluster[2]):
+        # The freezer waits for the migration in progress, which is slow on a loaded host.
+        node.write("/sys/power/pm_freeze_timeout", "100000")
         node.write("/sys/power/pm_test", "freezer")
         node.write("/sys/power/state", "freeze")
         node.write("/sys/power/pm_test", "none")

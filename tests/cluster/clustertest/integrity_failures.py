@@ -38,7 +38,7 @@ CASES = (
     Case("family_poll", "A restarted poll() does not undo another member's store", ("family",)),
     Case("continued_futex", "A timed futex wait migrates after SIGSTOP and SIGCONT"),
     Case("vforks", "Several vfork() children return home with their parent", ("3",)),
-    Case("orphans", "vfork() children return home after their parent was killed", ("1", "2")),
+    Case("orphans", "A vfork() child returns home after its parent was killed", ("1",)),
 )
 LOSE_WRITES = ("full_exit", "full_allocated", "fault_exit")
 

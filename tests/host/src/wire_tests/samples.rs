@@ -236,7 +236,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::FetchShared => encode(&FetchShared {
             start: 0x7fff_0000_0000,
             end: 0x7fff_0001_0000,
-            mapped: 1,
+            touched: 1,
         }),
         Kind::Terminate => encode(&Terminate {}),
         Kind::FetchFile => encode(&FetchFile {
