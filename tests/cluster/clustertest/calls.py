@@ -36,6 +36,12 @@ ROUTES = {
     "about": ("called while moving about", "2"),
     "standing": ("called while standing still again and again", "10"),
 }
+# The themes that `make test` runs on each route.
+QUICK = {
+    "there": THEMES,
+    "about": ("files", "io", "ipc", "memory", "net", "processes", "signals", "threads", "time"),
+    "standing": ("signals", "threads"),
+}
 MOST = 60  # lines of a difference that are shown
 BREAKS = 60  # how often connections break, and get new keys, while a theme runs
 
@@ -100,8 +106,8 @@ def register():
         for route, (about, _) in ROUTES.items():
             add("calls/%s/%s" % (theme, route), "%s: %s" % (what, about),
                 functools.partial(calls, theme, route), cpus=cpus,
-                long=route == "standing" and theme not in ("threads", "signals", "io", "time"),
+                long=theme not in QUICK[route],
                 debug=route == "about" and theme in ("threads", "signals", "memory", "ipc"))
         add("broken/" + theme, "%s: moved while connections break" % what,
-            functools.partial(broken, theme), cpus=cpus, long=theme not in ("io", "threads"),
+            functools.partial(broken, theme), cpus=cpus, long=theme != "io",
             debug=theme == "io")

@@ -99,15 +99,27 @@ def verified(process):
         raise
 
 
+def passing(point, way):
+    """Return the nodes that may pass a fault point on a way. By default, all that take part."""
+    nodes = (1, 2, 3) if way == "third" else (1, 2)
+    if point.startswith(("depart-", "arrive-")) and way == "back":
+        return ()
+    if point.startswith("arrive-"):
+        return nodes[-1:]
+    if point.startswith("depart-") or point in ("call", "return-memory", "writeback"):
+        return (1,)
+    return {"leave-copy": (2,), "birth": ()}.get(point, nodes)
+
+
 def all_points(way, cluster, program=("memory", "4")):
-    """Each point, on each node that takes part: the process goes on, and goes once the fault has passed."""
+    """Each point, on each node that may pass it: the process goes on, and goes once the fault has passed."""
     known = points(cluster[1])
     if not known:
         raise Failed("the kernel has no fault points", 1, "cat " + FAULT)
     failures, reached = [], set()
     # If one of several processes ends by that, the others may wait for it for ever.
     for point in sorted(set(known).difference(MAY_END if program[0] == "family" else ())):
-        for struck in (1, 2, 3) if way == "third" else (1, 2):
+        for struck in passing(point, way):
             try:
                 if strike(point, struck, way, cluster, program):
                     reached.add(point)

@@ -200,6 +200,6 @@ def register():
                 "%s calls on files %s" % (name, about),
                 functools.partial(alike, number, options, ["--part", "1/%d" % step]),
                 cpus=2,
-                long=name == "many",
+                long=name == "many" or way == "own",
                 debug=(name, way) == ("some", "other"),
             )

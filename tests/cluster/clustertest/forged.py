@@ -31,10 +31,11 @@ AS_HOME = {
 }
 AS_TARGET = {
     "moves": (4, "answers to a move that are none"),
-    "calls": (1, "system calls of all numbers"),
+    "calls": (4, "system calls of all numbers"),
     "life": (4, "what a guest says, and its pages"),
     "return": (6, "images that come home"),
 }
+QUICK = ("images", "replies", "lanes", "gossip", "files", "moves", "calls", "return")
 
 
 def available(node):
@@ -100,7 +101,7 @@ def register():
         for name, (rounds, what) in storms.items():
             about = "a %s lies: %s" % (role, what)
             add("forged/%s/%s" % (role, name), about, functools.partial(storm, name, rounds), 3,
-                long=name == "flood", debug=name in ("images", "files", "return"))
+                long=name not in QUICK, debug=name in ("images", "files", "return"))
             if rounds:
                 add("forged/many/%s/%s" % (role, name), about,
                     functools.partial(storm, name, MANY * rounds), 3, long=True)

@@ -474,7 +474,7 @@ def unpaid(cluster):
             process.type("\n")
             return int(process.expect(r"used \d+\r\n", 60).split()[-1])
         shares = {2: [], "home": []}
-        for hop in (2, "home") * 3:
+        for hop in (2, "home") * 2:
             before = used()
             frozen_ns = 1000 * int(process.move(hop)["migration"]["freeze_us"])
             shares[hop].append((used() - before) / frozen_ns)

@@ -251,11 +251,12 @@ def register():
     """All programs."""
     for name, argv in SINGLE.items():
         for route in HOPS:
-            quick = route == "third" and name in ("xz-threads", "python-threads", "python-json")
+            quick = route == "third" and name in ("xz-threads", "python-threads")
             add("program/%s/%s" % (name, route), "%s %s" % (name, ABOUT[route]),
                 functools.partial(single, name, argv, route), 3,
                 cpus=2 if name.endswith("-threads") else 1, long=not quick,
                 debug=quick and name == "xz-threads")
     for name, argv in FAMILIES.items():
         add("program/%s" % name, "%s and all its children go from node to node" % name,
-            functools.partial(family, name, argv, MOVES[name]), 3, cpus=2, long=name == "make")
+            functools.partial(family, name, argv, MOVES[name]), 3, cpus=2,
+            long=name in ("make", "writers"))

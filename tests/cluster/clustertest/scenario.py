@@ -23,7 +23,7 @@ class Scenario:
     cpus: int = 1         # processors of each node
     long: bool = False    # `make test` leaves it to `make test-full`
     debug: bool = False   # it represents its group in `make test-debug`: see plan.py
-    idle: bool = False    # it mostly waits for timeouts, so its cluster needs no core of the host
+    idle: bool = False    # it mostly waits for timeouts, so a busy host hardly slows it down
     module: str = ""      # the module that registered it
 
     @property

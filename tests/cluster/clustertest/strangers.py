@@ -185,7 +185,8 @@ def register():
     """The manners."""
     for manner, (_, _, about) in MANNERS.items():
         add("stranger/%s" % manner, "refused and counted: %s" % about, functools.partial(calls, manner), 3,
-            idle=True, debug=manner in ("noise", "traitor", "changed"))
+            idle=True, long=manner in ("torn", "halted"),
+            debug=manner in ("noise", "traitor", "changed"))
     single("stranger/listener", listener, 3)
     single("stranger/wrong-key", wrong_key, 3, idle=True)
     single("stranger/rekey", rekey, 3)
