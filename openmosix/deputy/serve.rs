@@ -242,6 +242,10 @@ fn answer(deputy: &Deputy, process: &Process, frame: Frame) -> Result<AfterAnswe
         }
         Kind::Masked => {
             signal::set_blocked(frame.read::<life::Masked>()?.blocked);
+            if signal::pending() {
+                // The guest is behind a fast timer: let the program run before the next signal.
+                deputy.leave_undisturbed(now_ms().saturating_sub(u64::from(FAST_PULSE_MS)));
+            }
             Ok(AfterAnswer::Computes)
         }
         Kind::Acts => {

@@ -57,6 +57,9 @@ const PATIENCE: u32 = 6;
 /// The most jiffies until it is looked again: a power of two.
 const LATEST: u32 = 3;
 
+/// Timer signals whose handlers may run back to back before the program gets a turn.
+const TIMER_STREAK: u32 = 4;
+
 impl GuestThread {
     /// Called on the way to user mode, after signals and restarts.
     pub(crate) fn attend(&self, regs: &mut Regs<'_>) {
@@ -102,9 +105,25 @@ impl GuestThread {
         }
         let tell_mask = self.tell_mask.swap(false, Ordering::Relaxed);
         let told = self.paused.swap(false, Ordering::Relaxed);
-        if tell_mask || told {
+        if tell_mask && !told && self.timer_streak.load(Ordering::Relaxed) >= TIMER_STREAK {
+            // The timer is faster than a round trip. Home interrupts the program for the next signal.
+            self.timer_streak.store(0, Ordering::Relaxed);
+            let blocked = signal::blocked();
+            self.line.stream().say(0, &life::Masked { blocked })?;
+        } else if tell_mask || told {
             // Signals that a new mask lets through come before anything else that the program does.
             self.pause(regs)?;
+            if tell_mask
+                && self
+                    .waiting
+                    .lock()
+                    .iter()
+                    .any(signal::Delivery::is_from_timer)
+            {
+                self.timer_streak.fetch_add(1, Ordering::Relaxed);
+            } else {
+                self.timer_streak.store(0, Ordering::Relaxed);
+            }
             if self.has_waiting() {
                 return self.deliver_outside(regs);
             }

@@ -133,7 +133,7 @@ fn attempt(
     let gathered = process.gathered();
     may_leave(process, &mm, gathered.is_some())?;
     let family = match gathered {
-        None if process.uses_familys() => Some(gather::call_others(&mm, to, false)?),
+        None if process.uses_familys() => Some(gather::call_others(&mm, to)?),
         gathered => gathered,
     };
     let all_go_on = |deadline| {

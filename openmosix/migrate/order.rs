@@ -45,6 +45,9 @@ pub(crate) fn give(state: &Arc<TaskState>, order: Order) {
     if tells_itself {
         // A task that tells itself to go expects to be there next.
         process.rests_no_more();
+        if order.to != Destination::Home && !order.at_exec && matches!(state.role(), Role::Local) {
+            process.prepare_own_request();
+        }
     }
     match order.to {
         // There is little to move after an exec, and nothing that could be kept from running.
@@ -99,7 +102,7 @@ fn call_others(state: &TaskState, to: NodeId) -> Result<(), Failure> {
         return Ok(());
     }
     let mm = AddressSpace::of(&process.task()).ok_or("the process has ended")?;
-    gather::call_others(&mm, to, true).map(drop)
+    gather::call_others(&mm, to).map(drop)
 }
 
 /// Bytes of memory that go with a process; none if it has to look by itself whether it may go.

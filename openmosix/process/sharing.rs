@@ -66,6 +66,8 @@ pub(super) struct Sharing {
     often: AtomicU32,
     /// It uses nothing that strangers could get at.
     familys: AtomicBool,
+    /// The same for the accesses before the first sampling period.
+    familys_at_first: AtomicBool,
     /// The number of its family, as far as it was found since then; or 0.
     kin: AtomicUsize,
     /// Until when it is left to compute at home.
@@ -80,6 +82,7 @@ impl Sharing {
             until_ms: AtomicU64::new(0),
             often: AtomicU32::new(0),
             familys: AtomicBool::new(false),
+            familys_at_first: AtomicBool::new(false),
             kin: AtomicUsize::new(0),
             rests_until_ms: AtomicU64::new(0),
             kicked_at: AtomicUsize::new(0),
@@ -191,6 +194,23 @@ impl Process {
         while self.is_sampling() && sleep_ms(LOOK_MS).is_ok() {}
     }
 
+    /// Prepares for a request of the current process to leave home, which is carried out before
+    /// the process returns to user mode. May sleep for the rest of the first sampling period.
+    pub(crate) fn prepare_own_request(&self) {
+        if self.is_sampling() {
+            // The requester touches nothing while it waits, so its earlier accesses decide.
+            let has_family = self.sharing.familys_at_first.load(Ordering::Relaxed)
+                && AddressSpace::current().is_ok_and(|mm| family::relatives(&mm).is_ok());
+            if has_family {
+                self.sharing.uses(SharedUse::Familys, now_ms());
+            } else {
+                self.await_shared_use();
+            }
+        }
+        // The process gathers its family itself.
+        self.awaits_others.store(true, Ordering::Relaxed);
+    }
+
     /// Whether the process has shared memory whose first sampling period is still running.
     pub(super) fn is_sampling(&self) -> bool {
         let mm = AddressSpace::of(&self.task());
@@ -221,6 +241,9 @@ impl Process {
             return SharedUse::Nothing;
         };
         if until == 0 {
+            self.sharing
+                .familys_at_first
+                .store(used == SharedUse::Familys, Ordering::Relaxed);
             // Of the time before the first look nothing is known.
             until_ms.store(now_ms + QUIET_MS, Ordering::Relaxed);
             return SharedUse::Strangers;

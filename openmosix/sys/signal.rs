@@ -88,6 +88,20 @@ pub(crate) struct Delivery {
 }
 
 impl Delivery {
+    /// Whether an interval timer or a POSIX timer has sent the signal.
+    pub(crate) fn is_from_timer(&self) -> bool {
+        let (words, _) = self.info.as_chunks::<4>();
+        let [number, _, code, ..] = words else {
+            return false;
+        };
+        let is_alarm = matches!(
+            u32::from_ne_bytes(*number),
+            bindings::SIGALRM | bindings::SIGVTALRM | bindings::SIGPROF
+        );
+        i32::from_ne_bytes(*code) == bindings::SI_TIMER
+            || (is_alarm && u32::from_ne_bytes(*code) == bindings::SI_KERNEL)
+    }
+
     /// Is there a handler? All that signals do without one is done at home.
     pub(crate) fn has_handler(&self) -> bool {
         let number = self

@@ -73,7 +73,7 @@ message! {
         start: u64,
     }
 
-    /// The program blocks more signals than before, and goes on: home must not let one of these end it. Guest to home.
+    /// The program has changed its signal mask, and continues without an answer. Guest to home.
     pub(crate) struct Masked {
         /// Signals blocked on the guest.
         blocked: u64,
