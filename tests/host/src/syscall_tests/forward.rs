@@ -45,7 +45,9 @@ pub(super) fn forward(
     placed.reply(result, &home, &mut reply).expect("it fits");
 
     let request = Request::parse(nr, args, &sent).expect("as before");
-    request.finish(result, &reply, guest).expect("a reply that fits");
+    request
+        .finish(result, &reply, guest)
+        .expect("a reply that fits");
     Ok(result)
 }
 

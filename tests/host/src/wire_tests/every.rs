@@ -12,7 +12,10 @@ use crate::wire::{
         Acts, Born, ComeHome, Evict, Fault, Grown, Kill, Masked, MemoryAsked, Pause, Paused,
         Recall, Resume, Signal, Stale, Stands, Usage,
     },
-    pages::{Bytes, Done, Fetch, FetchFile, FetchShared, NoPage, Pages, Peek, Poke, Terminate, UsageAsked, Zeros},
+    pages::{
+        Bytes, Done, Fetch, FetchFile, FetchShared, NoPage, Pages, Peek, Poke, Terminate,
+        UsageAsked, Zeros,
+    },
     prepare::{Abort, Clock, ClockAsked, Commit, Committed, Join, Prepare, Ready, Refused},
     Full, Kind, Malformed, Message, Put,
 };

@@ -17,7 +17,10 @@ use crate::wire::{
         Acts, Born, ComeHome, Evict, Fault, Grown, Kill, Masked, MemoryAsked, Pause, Paused,
         Recall, Resume, Signal, Stale, Stands, Usage,
     },
-    pages::{Bytes, Done, Excerpt, Fetch, FetchFile, FetchShared, NoPage, Pages, Peek, Poke, Terminate, UsageAsked, Zeros},
+    pages::{
+        Bytes, Done, Excerpt, Fetch, FetchFile, FetchShared, NoPage, Pages, Peek, Poke, Terminate,
+        UsageAsked, Zeros,
+    },
     prepare::{Abort, Clock, ClockAsked, Commit, Committed, Join, Prepare, Ready, Reason, Refused},
     Kind, Records, Table, PAGE,
 };
