@@ -84,11 +84,7 @@ pub(crate) fn is_forwarded(nr: u64, args: &Args) -> bool {
         Route::Special(Special::Birth) => nr == CLONE,
         Route::Special(special) => !matches!(
             special,
-            Special::SigReturn
-                | Special::SetTidAddress
-                | Special::Clock
-                | Special::Second
-                | Special::Rlimit
+            Special::SigReturn | Special::SetTidAddress | Special::Clock | Special::Second
         ),
     }
 }

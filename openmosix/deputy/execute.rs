@@ -43,9 +43,7 @@ use crate::{
         self,
         Args,
         Placed,
-        Request,
-        Route,
-        Special, //
+        Request, //
     },
     wire::call::{
         Call,
@@ -84,7 +82,7 @@ impl Deputy {
         let seq = frame.seq();
         let call: Call<'_> = frame.read()?;
         let (nr, args) = (call.nr, call.args);
-        if !self.is_asked_for(nr, &args) {
+        if !syscall::is_forwarded(u64::from(nr), &args) {
             return Err(EPROTO);
         }
         let asked = call.data.len();
@@ -205,13 +203,6 @@ impl Deputy {
     /// Is there something to do about where the process is?
     pub(super) fn is_called(&self, process: &Process) -> bool {
         process.is_called() && (!self.borrows() || process.destination() == Some(Destination::Home))
-    }
-
-    /// May the guest ask home for a call?
-    fn is_asked_for(&self, nr: u32, args: &Args) -> bool {
-        let nr = u64::from(nr);
-        let stays = self.borrows() && syscall::route(nr, args) == Route::Special(Special::Rlimit);
-        stays || syscall::is_forwarded(nr, args)
     }
 
     /// Does somebody wait who looks at its registers: a tracer, or a core dump? Signals are not seen to before it is

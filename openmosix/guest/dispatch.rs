@@ -76,19 +76,6 @@ fn mask_after(now: u64, args: &Args) -> Option<u64> {
     }
 }
 
-/// Whether `setrlimit()` or `prlimit64()` sets a limit that the guest's node enforces.
-fn limits_memory(nr: u32, args: &Args) -> bool {
-    let resource = if nr == bindings::__NR_setrlimit {
-        args[0]
-    } else {
-        args[1]
-    };
-    matches!(
-        resource as u32,
-        bindings::RLIMIT_STACK | bindings::RLIMIT_AS
-    )
-}
-
 /// `-EFAULT`.
 const FAULT: i64 = -14;
 
@@ -277,11 +264,6 @@ impl GuestThread {
             Special::Clock => Ok(CallOutcome::Native),
             Special::CpuClock => self.cpu_clock(nr, args, regs),
             Special::Second => self.second(nr, args, regs),
-            // Go restores `RLIMIT_NOFILE` in every child. The parent need not return for that.
-            Special::Rlimit if self.borrows && !limits_memory(nr, args) => {
-                self.forward(nr, args, regs).map(CallOutcome::Result)
-            }
-            Special::Rlimit => Ok(CallOutcome::HomeFirst),
             Special::Birth => self.give_birth(nr, args, regs),
         }
     }

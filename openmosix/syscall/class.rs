@@ -85,8 +85,6 @@ pub(crate) enum Special {
     CpuClock,
     /// The second of the day, which `time()` asks for: home is asked once in each.
     Second,
-    /// `setrlimit`, `prlimit64` with a new limit: the process comes home first.
-    Rlimit,
     /// `exit`, `exit_group`: the process dies at home, and the guest with it.
     Exit,
     /// `clone`, `fork`, `vfork`, `clone3`: a thread or a child is made at home and here. Home is always asked by `clone`.

@@ -32,6 +32,8 @@ pub(crate) enum Choice {
     Personality,
     /// `prlimit64`: asking is for home, but for the stack, whose limits the guest has, too.
     Prlimit,
+    /// The resource in argument 0 of `setrlimit`.
+    Setrlimit,
     /// `get_robust_list`: of oneself, or of another process.
     RobustList,
     /// The flags in argument 2 of `rseq`.
@@ -60,7 +62,8 @@ impl Choice {
                 Route::Guest
             }
             Self::Prlimit if register(args, 2) == 0 => Route::Home,
-            Self::Prlimit => Route::Special(Special::Rlimit),
+            Self::Prlimit => set_limit(register(args, 1)),
+            Self::Setrlimit => set_limit(register(args, 0)),
             Self::RobustList if int(register(args, 0)) == 0 => Route::Guest,
             Self::RobustList => Route::HomeFirst,
             Self::Rseq => rseq(register(args, 2)),
@@ -72,6 +75,16 @@ impl Choice {
 
 /// `RLIMIT_STACK`.
 const STACK: u64 = 3;
+
+/// Home enforces all limits but those of the stack and the address space, which travel in the image.
+fn set_limit(resource: u64) -> Route {
+    const ADDRESS_SPACE: u64 = 9;
+
+    match u64::from(int(resource)) {
+        STACK | ADDRESS_SPACE => Route::HomeFirst,
+        _ => Route::Home,
+    }
+}
 
 /// A register that the kernel declares as `int`.
 fn int(register: u64) -> u32 {

@@ -47,7 +47,7 @@ pub(super) const CALLS: &[Entry] = &[
     call(
         160,
         "setrlimit",
-        special(Special::Rlimit),
+        depends(Choice::Setrlimit),
         &[V, get(size(16))],
     ),
     call(

@@ -114,10 +114,10 @@ fn asking_is_not_changing() {
     assert_eq!(to("prlimit64", [0, 3, 0, 1, 0, 0]), Route::Guest);
     assert_eq!(to("prlimit64", [1, 3, 0, 1, 0, 0]), Route::Home);
     assert_eq!(to("prlimit64", [0, 7, 0, 1, 0, 0]), Route::Home);
-    assert_eq!(
-        to("prlimit64", [0, 3, 1, 0, 0, 0]),
-        Route::Special(Special::Rlimit)
-    );
+    assert_eq!(to("prlimit64", [0, 3, 1, 0, 0, 0]), Route::HomeFirst);
+    assert_eq!(to("prlimit64", [0, 7, 1, 0, 0, 0]), Route::Home);
+    assert_eq!(to("setrlimit", [9, 1, 0, 0, 0, 0]), Route::HomeFirst);
+    assert_eq!(to("setrlimit", [7, 1, 0, 0, 0, 0]), Route::Home);
     assert_eq!(to("get_robust_list", [0, 1, 1, 0, 0, 0]), Route::Guest);
     assert_eq!(to("get_robust_list", [7, 1, 1, 0, 0, 0]), Route::HomeFirst);
     assert_eq!(to("rseq", [1, 32, 0, 5, 0, 0]), Route::Guest);
