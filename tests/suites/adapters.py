@@ -7,12 +7,14 @@ An adapter has these members:
     start(case, node)        runs the case in the calling process, on NODE unless that is 0
     STARTED                  output that marks the end of the program's initialisation
     workers(pids, first)     the processes that execute the case; FIRST is the driver's child
+    STOP                     the signal that ends a migrated case, if it does not end by itself
     verdicts(case, output)   the suite's verdicts: a dictionary with "pass", "fail" or "skip"
 """
 
 import os
 import re
 import resource
+import signal
 import subprocess
 import sys
 import unittest
@@ -31,24 +33,27 @@ def execute(argv, node):
 
 
 class Adapter:
+    STOP = None
+
     def workers(self, pids, first):
         return pids
 
 
 class StressNg(Adapter):
     STARTED = b"dispatching hogs"
+    STOP = signal.SIGALRM
 
     def cases(self):
         return list(STRESSORS)
 
     def start(self, case, node):
-        operations, options = STRESSORS[case]
         # stress-ng locks some of its pages if it may, and locked memory is a stay reason.
         resource.setrlimit(resource.RLIMIT_MEMLOCK, (0, 0))
         os.environ["LD_LIBRARY_PATH"] = f"{ROOT}/lib/stress-ng"
         # Without --oomable, stress-ng silently replaces a worker that was killed.
-        execute([f"{ROOT}/bin/stress-ng", f"--{case}", "1", f"--{case}-ops", str(operations),
-                 *options.split(), "--verify", "--oomable", "--metrics-brief", "--seed", "1"], node)
+        execute([f"{ROOT}/bin/stress-ng", f"--{case}", "1", "--timeout", "1h" if node else "1",
+                 *STRESSORS[case].split(), "--verify", "--oomable", "--metrics-brief",
+                 "--seed", "1"], 0)
 
     def workers(self, pids, first):
         return [pid for pid in pids if pid != first]
@@ -58,7 +63,7 @@ class StressNg(Adapter):
             return {case: "skip"}
         count = re.search(rf"metrc: \[\d+\] {case} +(\d+) ", output)
         verified = "] passed: 1" in output and "stress-ng: fail:" not in output
-        complete = count and int(count[1]) >= max(STRESSORS[case][0], 1)
+        complete = count and int(count[1]) > 0
         return {case: "pass" if verified else "fail", "operations": "pass" if complete else "fail"}
 
 

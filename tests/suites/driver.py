@@ -22,6 +22,8 @@ import adapters
 
 SAMPLE_SECONDS = 0.03
 MAX_OUTPUT = 16384
+# An endless case is stopped after so many migrations and samples away from home, or requests.
+ENOUGH_MIGRATIONS, ENOUGH_SAMPLES, MAX_REQUESTS = 2, 30, 5
 
 
 def proc(pid, name):
@@ -59,7 +61,14 @@ class Migrator:
             self.due = None
             self.request(pids[int(self.random.random() * len(pids))])
 
+    def has_enough(self):
+        return not self.pending and (
+            self.counts["requests"] >= MAX_REQUESTS
+            or (self.counts["migrations"] >= ENOUGH_MIGRATIONS
+                and self.counts["away"] >= ENOUGH_SAMPLES))
+
     def request(self, pid):
+        self.counts["requests"] += 1
         where, before = proc(pid, "where"), proc(pid, "nmigs")
         target = self.random.choice([node for node in (0, *self.nodes) if str(node) != where])
         # The files of an exiting or non-dumpable process belong to root.
@@ -112,7 +121,7 @@ def run(adapter, cgroup, case, timeout, seed=0, nodes=(), interval=0):
     start, output, status = time.monotonic(), bytearray(), None
     first, pipe = spawn(adapter, cgroup, case, migrator.first_node, directory)
     pidfd = os.pidfd_open(first)
-    watched, next_sample = [pipe, pidfd], start
+    watched, next_sample, stopped = [pipe, pidfd], start, False
     while (watched or members(cgroup)) and time.monotonic() < start + timeout:
         ready = select.select(watched, [], [], SAMPLE_SECONDS)[0]
         if pipe in ready:
@@ -123,12 +132,14 @@ def run(adapter, cgroup, case, timeout, seed=0, nodes=(), interval=0):
             watched.remove(pidfd)
             status = os.waitstatus_to_exitcode(os.waitpid(first, 0)[1])
             (cgroup / "cgroup.kill").write_text("1")
-        running = status is None and adapter.STARTED in output
+        running = status is None and not stopped and adapter.STARTED in output
         if nodes and running and time.monotonic() >= next_sample:
             next_sample = time.monotonic() + SAMPLE_SECONDS
             if pids := adapter.workers(members(cgroup), first):
                 migrator.sample(pids)
                 migrator.step(pids)
+            if stopped := bool(adapter.STOP and migrator.has_enough()):
+                os.kill(first, adapter.STOP)
     os.close(pidfd)
     pids, text = members(cgroup), output.decode(errors="replace")
     hung = bool(watched or pids)
