@@ -275,6 +275,8 @@ pub(crate) extern "C" fn __openmosix_exec(secure: bool) {
         let changes_hands = secure || !sys::task::is_dumpable();
         state.process().exec(changes_hands);
         state.process().vfork().complete();
+        // A request that waited for this `execve()` is due now.
+        sys::task::raise_resume();
     }
     if !placement::is_at_exec() {
         return;
