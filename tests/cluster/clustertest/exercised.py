@@ -1,34 +1,211 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""One file, changed and read by several nodes in turn, in random ways: everyone finds what the last one has left."""
+"""Three nodes change common files concurrently, under failures. No acknowledged write is lost.
 
+A run consists of phases. Each starts tests/probes/exerciser.c on every node in a new directory,
+applies one disturbance, and compares the files with the logs of acknowledged writes. The seed
+determines the operations and the victims, but not the interleaving.
+"""
+
+import collections
 import contextlib
+import fcntl
 import functools
+import random
 
-from .failed import Failed
-from .files import DATA, mounted
+from . import fileops
+from .failed import Failed, expect
+from .fileops import DISK, Driven, actors, disconnected, seen_from
 from .kit import probe
+from .members import switched
+from .outages import LOST, retransmitted
+from .patience import until
 from .scenario import add, seed
 
-PORT = 7000
+NODES = (1, 2, 3)
+LOG = "/tmp/exerciser-%d.log"
 
 
-def exercised(count, cluster):
-    """A program on the file's own node, and one on each of two others."""
-    file = DATA + "/exercised"
-    with mounted(cluster, 1, 2, 3), contextlib.ExitStack() as stack:
-        cluster[1].shell("touch " + file)
-        for number, path in ((1, file), (3, "/mfs/1" + file)):
-            there = stack.enter_context(cluster[number].start([probe("exerciser"), "serve", path, str(PORT)]))
-            there.expect("^ready")
-        others = ["%s:%d" % (cluster[number].read("/proc/hpc/nodes/%d/address" % number).strip(), PORT) for number in (1, 3)]
-        run = [probe("exerciser"), "run", str(seed()), str(count), "/mfs/1" + file, *others]
-        result = cluster[2].run(run, 3600)
-        if result["status"]:
-            raise Failed(result["out"] + result["err"], 2, " ".join(run))
+def rows(text):
+    """Parse the complete lines of a log or a dump."""
+    for line in text.split("\n")[:-1]:
+        workload, first, second = line.split()
+        yield workload, int(first), int(second)
+
+
+def violations(logs, dump):
+    """Yield the contradictions between the nodes' logs and the final state of the files."""
+    acked, found = collections.defaultdict(list), collections.defaultdict(list)
+    for node, log in logs.items():
+        for workload, first, last in rows(log):
+            acked[workload, node] += range(first, last + 1)
+    for workload, node, value in rows(dump):
+        found[workload, node].append(value)
+
+    turns = collections.Counter(turn for node in logs for turn in acked["turns", node])
+    for turn, count in turns.items():
+        if count > 1:
+            yield f"turn {turn} was acknowledged {count} times"
+        if turn > found["turns", 0][0]:
+            yield f"turn {turn} is lost"
+    # A failed append may leave a hole, which reads as record 0 of node 0.
+    if any(found["appends", 0]) or any(node not in (0, *logs) for _, node in found):
+        yield "there are records that no node wrote"
+    for node in logs:
+        slots, records = found["stores", node], found["appends", node]
+        for step in acked["stores", node][-len(slots):]:
+            value = slots[step % len(slots)]
+            if value < step or (value - step) % len(slots):
+                yield f"store {step} of node {node} is lost: found {value}"
+        confirmed = set(acked["appends", node])
+        if missing := confirmed.difference(records):
+            yield f"records of node {node} are lost: {sorted(missing)}"
+        elif len(records) != len(set(records)):
+            yield f"a record of node {node} was appended twice"
+        elif [record for record in records if record in confirmed] != acked["appends", node]:
+            yield f"the records of node {node} are out of order"
+        version = max(acked["renames", node], default=0)
+        if found["renames", node][0] < version:
+            yield f"version {version} of node {node} is lost"
+
+
+class Phase:
+    """The exercisers of one phase."""
+
+    def __init__(self, cluster, number, rounds):
+        self.cluster, self.seed, self.rounds = cluster, number, rounds
+        self.victim = random.Random(number).choice(NODES[1:])
+        self.path = f"{DISK}/phase-{number}"
+        self.running, self.logs = {}, {}
+
+    def argv(self, verb, node, *more):
+        """Return a command line of the exerciser."""
+        return [probe("exerciser"), verb, seen_from(node, self.path), str(self.seed), *more]
+
+    def command(self, *words):
+        """Run a command on all exercisers concurrently, and return the results."""
+        for exerciser in self.running.values():
+            exerciser.send(*words)
+        return [exerciser.result(LOST) for exerciser in self.running.values()]
+
+    def progress(self):
+        """Wait until every workload has advanced on every node."""
+        self.command("progress", self.rounds)
+
+    def retire(self, node):
+        """Collect the log of a node that has finished, or is about to lose power."""
+        del self.running[node]
+        self.logs[node] = self.cluster[node].read(LOG % node)
+
+    def run(self, disturb, policy):
+        """Run the workloads before, during and after a disturbance, and check the outcome."""
+        self.cluster[1].must(self.argv("init", 1))
+        with contextlib.ExitStack() as stack:
+            for node in NODES:
+                argv = self.argv("run", node, str(node), policy, LOG % node)
+                process = stack.enter_context(self.cluster[node].start(argv, tty=True))
+                self.running[node] = Driven(process)
+            self.progress()
+            disturb(self)
+            self.progress()
+            self.command("stop")
+            for node in list(self.running):
+                self.retire(node)
+        dumps = {node: self.cluster[node].must(self.argv("dump", node)) for node in NODES}
+        for node, dump in dumps.items():
+            if wrong := list(violations(self.logs, dump)):
+                raise Failed("\n".join(wrong[:20]), node)
+            expect("the node sees the same files as the server", True, dump == dumps[1], node)
+
+
+def kills(phase):
+    """Workers are killed at random points."""
+    phase.command("kill", 2 * phase.rounds)
+
+
+def faults(phase):
+    """The server drops replies and refuses writebacks."""
+    for point in ("file-reply", "file-writeback"):
+        with fileops.injected(phase.cluster[1], point, 3):
+            phase.progress()
+
+
+def full_disk(phase):
+    """The disk is full until every node has seen an error."""
+    def noticed():
+        # The workloads free space, so fill it repeatedly.
+        fileops.fill_disk(phase.cluster[1])
+        return all(phase.command("errors"))
+    until(lambda: f"errors by node: {phase.command('errors')}", noticed)
+    fileops.free_disk(phase.cluster[1])
+
+
+def short_outage(phase):
+    """A client is disconnected until packets have been lost."""
+    client = phase.cluster[phase.victim]
+    with disconnected(phase.cluster, phase.victim):
+        before = retransmitted(client)
+        until(lambda: "no segment was lost", lambda: retransmitted(client) > before)
+
+
+def revocation(phase):
+    """A client is disconnected until the server revokes its leases."""
+    with actors(phase.cluster, 1, phase.victim, path=phase.path) as (server, client):
+        client.dirty("sentinel", "data")
+        with disconnected(phase.cluster, phase.victim):
+            for name in ("sentinel", "data", "turn", "slots", "records"):
+                server.attempt("size", name)
+
+
+def expiry(phase):
+    """A client is disconnected until it loses its session and locks."""
+    cluster = phase.cluster
+    with (switched(cluster[1], silence_ms=10000),
+          actors(cluster, 1, phase.victim, path=phase.path) as (server, client)):
+        client("flock", client.open("sentinel"), fcntl.LOCK_EX)
+        with disconnected(cluster, phase.victim):
+            server.send("flock", server.open("sentinel"), fcntl.LOCK_EX)
+            server.returns(0, LOST)
+            phase.running[1]("progress", phase.rounds)
+
+
+def client_reboot(phase):
+    """A client loses power."""
+    with disconnected(phase.cluster, phase.victim):
+        phase.retire(phase.victim)
+        fileops.reboot(phase.cluster, phase.victim)
+    fileops.await_server(phase.cluster[phase.victim])
+
+
+def server_reboot(phase):
+    """The server loses power."""
+    with disconnected(phase.cluster, 2, 3):
+        phase.retire(1)
+        fileops.reboot_server(phase.cluster)
+
+
+# Disturbances, each with the exerciser's policy for errors and acknowledgments.
+SHORT = ((kills, "strict"), (full_disk, "space"), (short_outage, "outage"))
+ALL = (*SHORT, (faults, "strict"), (revocation, "outage"), (expiry, "outage"),
+       (client_reboot, "outage"), (server_reboot, "crash"))
+
+
+def exercised(phases, rounds, cluster):
+    """Run the phases on one disk."""
+    with fileops.exported(cluster, 2, 3):
+        for number, (disturb, policy) in enumerate(phases, seed()):
+            try:
+                Phase(cluster, number, rounds).run(disturb, policy)
+            except Failed as error:
+                error.text = f"{disturb.__name__}, OPENMOSIX_SEED={seed()}: {error.text}"
+                raise
 
 
 def register():
-    """The family."""
-    for name, count in (("some", 2000), ("many", 100000)):
-        add("files/%s/exercised" % name, "%d random operations on one file, by three nodes" % count,
-            functools.partial(exercised, count), 3, cpus=2, long=name == "many")
+    """Register the scenarios."""
+    about = "no acknowledged write of three nodes is lost: "
+    add("files/some/exercised", about + "signals, a full disk, an outage",
+        functools.partial(exercised, SHORT, 4), 3, cpus=2)
+    add("files/many/exercised", about + "also revoked leases, expired sessions and reboots",
+        functools.partial(exercised, ALL, 8), 3, cpus=2, long=True, debug=True)
+    add("files/many/contended", about + "a long run in which no call may fail",
+        functools.partial(exercised, ((kills, "strict"),) * 2, 60), 3, cpus=2, long=True)

@@ -228,15 +228,14 @@ def frozen(cluster):
 
 
 def restarted(cluster):
-    """openMosix begins anew on a file's node: the program that wrote is told, and what fsync() has promised is there"""
+    """Switching openMosix off and on at the server does not disturb a writer"""
     with mounted(cluster, 1, 2), recording(cluster[2]) as process:
         table = cluster[1].read("/proc/hpc/admin/config").splitlines()
         cluster[1].write("/proc/hpc/admin/mospe", "0")
         configure(cluster[1], lambda lines: table + lines)
         cluster.whole()
         word, kept = stopped(process)
-        if word not in ("end", "error EIO", "error EBADF"):
-            raise Failed("last word: " + word, 2, process.command)
+        expect("last word", "end", word, 2)
         has(cluster[1], kept)
         same(cluster)
 

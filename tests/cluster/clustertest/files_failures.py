@@ -1,0 +1,278 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""oMFS under failures: data reaches the server, or the writer gets an error."""
+
+import os
+import signal
+import time
+from fcntl import LOCK_EX, LOCK_NB
+
+from . import fileops
+from .failed import expect
+from .faults import FAULT
+from .fileops import CREATE, DISK, MIB, actors, disconnected, exported, injected, seen_from
+from .files import DATA, mounted
+from .files_sharing import PAGE, check_handles, make_handles
+from .members import switched
+from .outages import HEARD, LOST
+from .patience import LONG
+from .scenario import single
+
+FIFREEZE = 0xC0045877
+OUTAGE = 90  # seconds; migrated processes survive this
+
+
+def no_space(cluster):
+    """write(), close(), mv and mapped stores report a full disk or an exceeded quota"""
+    options = "size=24M,mode=1777,usrquota,usrquota_block_hardlimit=1M"
+    with exported(cluster, 2, tmpfs=options), actors(cluster, 1, 2, 2) as (server, client, user):
+        user("setuid", 1000)
+        fd = user.open("over-quota")
+        results = {user.attempt("fill", fd, 2 * MIB), user.attempt("close", fd)}
+        expect("errors of write() and close()", {"EDQUOT"}, results - {0}, 2)
+
+        # The disk fills up behind a client that caches writes.
+        fd = client.dirty("late", "x")
+        fileops.fill_disk(cluster[1])
+        results = {client.attempt("fill", fd, MIB), client.attempt("close", fd)}
+        expect("errors of write() and close()", {"ENOSPC"}, results - {0}, 2)
+
+        client("write", client.open("through"), "data", gives="ENOSPC")
+        sparse = client.map("sparse", PAGE)
+        client("store", sparse, 0, "data", gives="SIGBUS")
+
+        # mv finds room for only a part of the file.
+        server("unlink", "over-quota")
+        source = DATA + "/original"
+        fd = client.open(source)
+        client("fill", fd, 3 * MIB)
+        result = cluster[2].run(["mv", source, seen_from(2)])
+        expect(f"mv reports the full disk: {result}", (1, True),
+               (result["status"], "No space left" in result["err"]), 2)
+        client("size", source, gives=3 * MIB)
+
+        fileops.free_disk(cluster[1])
+        client("store", sparse, 0, "data")
+        server("pread", server.open("sparse"), 0, 4, gives="data")
+
+
+def retries(cluster):
+    """A request whose reply is lost executes once; a refused writeback is repeated"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
+        with injected(cluster[1], "file-reply"):
+            client("close", client.open("a", CREATE | os.O_EXCL))
+        for call in (("rename", "a", "b"), ("link", "b", "c"), ("unlink", "b"), ("mkdir", "d")):
+            with injected(cluster[1], "file-reply"):
+                client(*call)
+        local, remote = (actor.open("log", CREATE | os.O_APPEND) for actor in (server, client))
+        server("write", local, "a")
+        with injected(cluster[1], "file-reply"):
+            client("write", remote, "b")
+            client("fsync", remote)
+        server("cat", "log", gives="ab")
+
+        for flush in ("fsync", "close", "recall"):
+            with injected(cluster[1], "file-writeback", 2):
+                fd = client.dirty(flush, "kept")
+                if flush != "recall":
+                    client(flush, fd)
+                server("cat", flush, gives="kept")
+
+
+def busy_replay(cluster):
+    """Appends execute once although replies are lost among many other requests"""
+    turns, appends = 10, 100
+    # On so small a disk the client writes through: every append is a request.
+    with exported(cluster, 2, tmpfs="size=4M"), actors(cluster, 1, 2, 2, 2, 2) as (server, *rest):
+        writers = {actor: actor.open(f"log{index}", CREATE | os.O_APPEND)
+                   for index, actor in enumerate(rest)}
+        for _ in range(turns):
+            with injected(cluster[1], "file-reply", 2):
+                for writer, fd in writers.items():
+                    writer.send("repeat", appends, "write", fd, "x")
+                for writer in writers:
+                    writer.returns(0)
+        for index in range(len(writers)):
+            server("size", f"log{index}", gives=turns * appends)
+
+
+def synced(cluster):
+    """sync() and syncfs() on a client reach the server's disk"""
+    with exported(cluster, 2):
+        for call in ("syncfs", "sync"):
+            with actors(cluster, 2) as (client,):
+                client("put", call + "-closed", "kept")
+                client(call, client.dirty(call + "-open", "kept"))
+                fileops.stop_disk(cluster)
+            fileops.unmount_disk(cluster[1])
+            fileops.mount_disk(cluster[1])
+            for name in (call + "-closed", call + "-open"):
+                expect(name + " after a power failure", "kept", cluster[1].read(f"{DISK}/{name}"))
+
+
+def freeze_during_recall(cluster):
+    """unlink, a freeze and the writeback that unlink waits for do not deadlock"""
+    refusals = 1000000
+    with exported(cluster, 2), actors(cluster, 1, 1, 2) as (remover, freezer, client):
+        root = freezer.open(".", os.O_RDONLY)
+        try:
+            with fileops.armed(cluster[1], "file-writeback", refusals):
+                fd = client.dirty("file", "kept")
+                remover.begin("unlink", "file")
+                cluster[1].until(FAULT, rf"^file-writeback\s+(?!{refusals})\d", LONG)
+                freezer.begin("ioctl", root, FIFREEZE)
+            freezer.returns(0)
+        finally:
+            cluster[1].run(["fsfreeze", "-u", DISK])
+        remover.returns(0)
+        client("fsync", fd)
+        client("pread", fd, 0, 9, gives="kept")
+
+
+def killed(cluster):
+    """SIGKILL ends every kind of wait while the server is unreachable"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, *[2] * 7, path=DATA) as (server, *victims):
+        holder, locker, syncer, closer, reader, loader, creator = victims
+        holder("flock", holder.dirty("locked", "data"), LOCK_EX)
+        locker.begin("flock", locker.open("locked"), LOCK_EX)
+        server("fill", server.open("uncached"), MIB)
+        waits = {
+            syncer: ("fsync", syncer.dirty("synced", "data")),
+            closer: ("close", closer.dirty("closed", "data")),
+            reader: ("pread", reader.open("uncached"), MIB // 2, 1),
+            loader: ("load", loader.map("uncached"), MIB - 1, 1),
+            creator: ("mkdir", "new"),
+        }
+        with disconnected(cluster, 2):
+            for victim, call in waits.items():
+                victim.begin(*call)
+            cluster[2].must(["kill", "-9", *(str(victim.process.pid) for victim in victims)])
+            for victim in victims:
+                expect("status", -signal.SIGKILL, victim.process.finish(HEARD)["status"], 2,
+                       victim.command)
+        server("flock", server.open("locked"), LOCK_EX)
+        for name in ("locked", "synced", "closed"):
+            server("cat", name, gives="data")
+
+
+def revoked(cluster):
+    """A silent client loses only the files that others use, and its writers get errors"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
+        for name in ("replaced", "written", "mapped", "clean"):
+            server("put", name, "old")
+        client("put", "closed", "new")
+        client.dirty("temporary", "new")
+        client("rename", "temporary", "replaced")
+        client.dirty("source", "new")
+        client("link", "source", "linked")
+        clean = client.dirty("clean", "new")
+        client("fsync", clean)
+        unused, mapped = client.dirty("unused", "new"), client.map("mapped")
+        # Refuse background writeback, so that the data is certain to be dirty at the cut.
+        with fileops.armed(cluster[1], "file-writeback", 1000000):
+            written = client.dirty("written", "new")
+            client("store", mapped, 0, "new")
+            with disconnected(cluster, 2):
+                for name in ("replaced", "linked", "closed", "clean"):
+                    server("cat", name, gives="new")
+                for name in ("written", "mapped"):
+                    server("cat", name, gives="old")
+                server("put", "written", "server")
+        for fd in (written, mapped, written):
+            client("fsync", fd, gives="EIO")
+        client("write", written, "more", gives="EIO")
+        client("store", mapped, 0, "bad", gives="SIGBUS")
+        client("cat", "written", gives="server")
+        client("put", "written", "again")
+        server("cat", "written", gives="again")
+        server("cat", "mapped", gives="old")
+        for name, fd in (("unused", unused), ("clean", clean)):
+            client("write", fd, "er")
+            client("close", fd)
+            server("cat", name, gives="newer")
+
+
+def long_outage(cluster):
+    """An outage of 90 seconds loses no dirty data and no lock"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, 2, path=DATA) as (server, client, waiter):
+        files = {name: client.dirty(name, name) for name in (f"file{n}" for n in range(12))}
+        client("flock", files["file0"], LOCK_EX)
+        mapped = client.map("mapped", 4)
+        client("store", mapped, 0, "kept")
+        waiting = waiter.dirty("waiting", "kept")
+        with disconnected(cluster, 2):
+            waiter.send("fsync", waiting)
+            time.sleep(OUTAGE)
+        waiter.returns(0)
+        client("msync", mapped)
+        server("flock", server.open("file0"), LOCK_EX | LOCK_NB, gives="EAGAIN")
+        for name, fd in files.items():
+            client("fsync", fd)
+            server("cat", name, gives=name)
+        for name in ("mapped", "waiting"):
+            server("cat", name, gives="kept")
+
+
+def expired(cluster):
+    """A client that lost its session and lock cannot overwrite the next holder's data"""
+    with (switched(cluster[1], silence_ms=10000), mounted(cluster, 1, 2),
+          actors(cluster, 1, 2, path=DATA) as (server, client)):
+        server("put", "constant", "kept")
+        reader = client.open("constant", os.O_RDONLY)
+        client("flock", client.open("lock"), LOCK_EX)
+        writer = client.dirty("guarded", "client")
+        with disconnected(cluster, 2):
+            server.send("flock", server.open("lock"), LOCK_EX)
+            server.returns(0, LOST)
+            server("put", "guarded", "server")
+        fileops.await_server(cluster[2])
+        client("fsync", writer, gives="EIO")
+        client("write", writer, "stale", gives="EIO")
+        client("pread", reader, 0, 9, gives="kept")
+        for actor in (client, server):
+            actor("cat", "guarded", gives="server")
+
+
+def server_reboot(cluster):
+    """After a server reboot, descriptors continue unless writes or locks may be lost"""
+    with exported(cluster, 2, 3), actors(cluster, 2, 2, 3) as (client, waiter, locker):
+        saved = make_handles(client)
+        root = client.open(".", os.O_RDONLY)
+        reader = client.open("outer/inner/file", os.O_RDONLY)
+        clean, unsynced = client.dirty("clean", "old"), client.open("unsynced")
+        client("fsync", clean)
+        locker("flock", locker.open("lock"), LOCK_EX)
+        guarded = locker.dirty("guarded", "old")
+        locker("fsync", guarded)
+        client("syncfs", root)
+        client("write", unsynced, "data")
+        client("put", "closed", "data")
+        with disconnected(cluster, 2, 3):
+            waiter.begin("mkdir", "outer/in-flight")
+            fileops.reboot_server(cluster)
+        waiter.returns("EIO", LOST)
+        for number in (2, 3):
+            fileops.await_server(cluster[number])
+
+        client("syncfs", root, gives="EIO")
+        client("syncfs", root)
+        client("pread", reader, 0, 9, gives="kept")
+        check_handles(client, *saved)
+        client("write", clean, "er")
+        client("fsync", clean)
+        locker("cat", "clean", gives="older")
+        client("fsync", unsynced, gives="EIO")
+        locker("write", guarded, "stale", gives="EIO")
+        client("cat", "guarded", gives="old")
+        client("flock", client.open("lock"), LOCK_EX | LOCK_NB)
+
+
+def register():
+    """Register the scenarios."""
+    quick = {"no-space": no_space, "retries": retries, "sync": synced, "killed": killed,
+             "freeze-recall": freeze_during_recall}
+    for name, run in quick.items():
+        single("files/" + name, run, cpus=2, debug=run in (retries, killed))
+    long = {"replay": busy_replay, "revoked": revoked, "outage": long_outage, "expired": expired,
+            "reboot": server_reboot}
+    for name, run in long.items():
+        single("files/many/" + name, run, 3, cpus=2, long=True)

@@ -1,0 +1,327 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""oMFS with several users of one file: mappings, databases, names and handles."""
+
+import contextlib
+import functools
+import mmap
+import os
+
+from . import fileops
+from .failed import expect
+from .fileops import DISK, MIB, actors, exported, seen_from
+from .files import DATA, mounted
+from .outages import LOST
+from .scenario import add, single
+
+PAGE = 4096
+
+
+def shared_counter(nodes):
+    """All nodes increment one word atomically, and store to words of their own next to it."""
+    rounds, increments = 20, 2000
+    fds = [actor.map("counter", PAGE) for actor in nodes]
+    for actor, fd in zip(nodes, fds, strict=True):
+        actor.send("count", fd, actor.node.number, rounds, increments)
+    for actor in nodes:
+        actor.returns(len(nodes) * rounds * increments)
+
+
+def descriptor_and_mapping(server, client):
+    """The server uses a descriptor that it opened before the client mapped the file."""
+    fd = server.dirty("mixed", "------")
+    mapped = client.map("mixed", 2 * PAGE)
+    client("store", mapped, 0, "a")
+    server("pwrite", fd, 1, "b")
+    client("store", mapped, 2, "c")
+    server("pread", fd, 0, 6, gives="abc---")
+    server("pwrite", fd, 3, "d")
+    client("load", mapped, 0, 6, gives="abcd--")
+    client("store", mapped, PAGE, "x")
+    client("store", mapped, 0, "A")
+    server("ftruncate", fd, 2)
+    client("load", mapped, PAGE, 1, gives="SIGBUS")
+    server("ftruncate", fd, 2 * PAGE)
+    client("load", mapped, 0, 6, gives="Ab....")
+    client("msync", mapped)
+    server("pread", fd, PAGE, 1, gives=".")
+
+
+def read_only_fault_first(server, client):
+    """A store is written back although a read-only mapping faulted the page in."""
+    fd = server.dirty("twice", "old")
+    reader = client.open("twice", os.O_RDONLY)
+    client("mmap", reader, mmap.PROT_READ)
+    client("load", reader, 0, 3, gives="old")
+    writer = client.map("twice")
+    client("close", writer)
+    client("store", writer, 0, "new")
+    client("msync", writer)
+    server("pread", fd, 0, 3, gives="new")
+
+
+def mappings(tmpfs, cluster):
+    """Run the mapping steps on one file system."""
+    with exported(cluster, 2, 3, tmpfs=tmpfs), actors(cluster, 1, 2, 3) as nodes:
+        shared_counter(nodes)
+        descriptor_and_mapping(*nodes[:2])
+        read_only_fault_first(*nodes[:2])
+
+
+# A writer opens the database, waits for the start signal, and confirms each commit on stdout.
+WRITER = r"""
+{{
+    echo '.timeout 600000'
+    echo "select 'ready' from total;"
+    read -r start
+    for row in $(seq {rows}); do
+        echo "begin immediate; insert into entry values ({node}, $row, randomblob(700));"
+        echo "update total set n = n + 1; commit; select 'confirmed {node} $row';"
+    done
+}} | sqlite3 -bail {path}
+"""
+SCHEMA = """
+create table entry(node, number, payload); create index by_payload on entry(payload);
+create table total(n); insert into total values (0);
+"""
+REPORT = """
+pragma integrity_check; select n from total;
+select 'confirmed ' || node || ' ' || number from entry order by node, number;
+"""
+
+
+def database(cluster, mode, rows):
+    """Three nodes commit to one database concurrently."""
+    paths = {node: seen_from(node, f"{DATA}/{mode}.db") for node in (1, 2, 3)}
+    created = cluster[1].must(["sqlite3", paths[1], f"pragma journal_mode={mode};" + SCHEMA])
+    expect("journal mode", mode, created.strip(), 1)
+    confirmed = []
+    with contextlib.ExitStack() as stack:
+        writers = []
+        for node, path in paths.items():
+            script = WRITER.format(node=node, path=path, rows=rows)
+            writers.append(stack.enter_context(cluster[node].start(["sh", "-c", script], tty=True)))
+            writers[-1].expect("^ready")
+        for writer in writers:
+            writer.type("\n")
+        for writer in writers:
+            result = writer.finish(600)
+            lines = result["out"]["text"].splitlines()
+            expect(f"{mode}: status after {lines[-3:]}", 0, result["status"], writer.node.number)
+            confirmed += [line for line in lines if line.startswith("confirmed")]
+    for node, path in paths.items():
+        expect(f"{mode}: integrity, total and rows", ["ok", str(3 * rows), *confirmed],
+               cluster[node].must(["sqlite3", "-cmd", ".timeout 60000", path, REPORT]).splitlines(),
+               node)
+
+
+def sqlite(rows, cluster):
+    """Run the writers in both journal modes."""
+    with mounted(cluster, 1, 2, 3):
+        for mode in ("delete", "wal"):
+            database(cluster, mode, rows)
+
+
+def replaced_symlink(server, client):
+    """A symbolic link that is being replaced always resolves."""
+    server("put", "target", "data")
+    server("relink", "target", "link")
+    server.begin("until", "done", "relink", "target", "link")
+    for _ in range(6):
+        client("repeat", 25, "cat", "link")
+    client("mkdir", "done")
+    server.returns(0)
+
+
+def fresh_programs(server, client):
+    """A program that a client has written and closed runs without ETXTBSY."""
+    each = "cd %s; for i in $(seq 10); do %s; done"
+    write = "echo '#!/bin/true' >program$i"
+    client.node.shell(each % (seen_from(2, DATA), write) + "; chmod +x program*")
+    server.node.shell(each % (DATA, "./program$i"))
+    client.node.shell(f"cd {seen_from(2, DATA)}; cp /bin/true copy; ./copy; cp /bin/true copy")
+    server.node.must([DATA + "/copy"])
+
+
+def bound_socket(server, client):
+    """bind() on the server invalidates a client's cached directory."""
+    directory = seen_from(2, DATA + "/one")
+    expect("entries", [], client.node.list(directory), 2)
+    client("size", "one/socket", gives="ENOENT")
+    server("bind", "one/socket")
+    client("size", "one/socket")
+    expect("entries", ["socket"], client.node.list(directory), 2)
+
+
+def signalled_server(server, client):
+    """Signals do not disturb a server process that waits for a lease."""
+    fd = client.open("growing")
+    server("timer", 5000)
+    for turn in range(1, 4):
+        client("fill", fd, MIB)
+        server("size", "growing", gives=turn * MIB)
+        client("size", f"two/{turn}", gives="ENOENT")
+        server("mkdir", f"two/{turn}")
+    server("timer", 0)
+
+
+def rights_at_open(server, client):
+    """A descriptor keeps its access after chmod, even if the open was served from the cache."""
+    server("chmod", ".", 0o777)
+    client("fork")
+    client("setuid", 1000)
+    for name, changer in (("by-server", server), ("by-client", client)):
+        client("put", name, "old")
+        client("cat", name, gives="old")
+        reader, writer = client.open(name, os.O_RDONLY), client.open(name, os.O_WRONLY)
+        changer("chmod", name, 0)
+        server("put", name, "other")
+        client("cat", name, gives="EACCES")
+        client("pread", reader, 0, 9, gives="other")
+        client("write", writer, "OT")
+        client("close", writer)
+        server("cat", name, gives="OTher")
+    client("exit")
+
+
+def truncate_during_writeback(server, client):
+    """Data that was truncated away does not come back."""
+    for turn in range(3):
+        fd = client.open(f"truncated{turn}")
+        # No pause between the two calls: writeback must still be in flight.
+        client("fill_truncate", fd, 8 * MIB)
+        client("pwrite", fd, 0, "new")
+        client("fsync", fd)
+        client("close", fd)
+        server("cat", f"truncated{turn}", gives="new")
+
+
+def races(cluster):
+    """Caching is invisible to symlink replacement, exec, bind, signals, chmod and truncate"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as pair:
+        for step in (replaced_symlink, fresh_programs, bound_socket, signalled_server,
+                     rights_at_open, truncate_during_writeback):
+            step(*pair)
+
+
+def make_handles(client):
+    """Create a file in a directory, and return the handles of both."""
+    client("mkdir", "outer")
+    client("mkdir", "outer/inner")
+    client("put", "outer/inner/file", "kept")
+    found = [client.attempt("handle", path) for path in ("outer/inner/file", "outer/inner")]
+    expect("errors of name_to_handle_at()", [], [one for one in found if one.isupper()], 2)
+    return found
+
+
+def check_handles(client, file, directory):
+    """Open the handles of make_handles()."""
+    fd = client.descriptor("open_handle", file)
+    client("pread", fd, 0, 9, gives="kept")
+    client("close", fd)
+    fd = client.descriptor("open_handle", directory)
+    client("fchdir", fd)
+    client("close", fd)
+    client("cat", "file", gives="kept")
+    client("chdir", "../..")
+
+
+def handles(cluster):
+    """The server can unmount a cached disk; handles and working directories survive that"""
+    server = cluster[1]
+    with exported(cluster, 2):
+        with actors(cluster, 2) as (client,):
+            saved = make_handles(client)
+            check_handles(client, *saved)
+            for number in (2, 1):
+                cluster[number].write("/proc/sys/vm/drop_caches", "2")
+            check_handles(client, *saved)
+
+            client("put", "written", "one")
+            server.must(["mount", "-o", "remount,ro", DISK])
+            client("put", "written", "lost", gives="EROFS")
+            client("cat", "written", gives="one")
+            server.must(["mount", "-o", "remount,rw", DISK])
+
+            client("put", "written", "two")
+            server.must(["umount", DISK])
+            fileops.mount_disk(server)
+            client("cat", "written", gives="two")
+            check_handles(client, *saved)
+        cluster[2].shell("umount -R /mfs; mount -t mfs mfs /mfs")
+        with actors(cluster, 2) as (client,):
+            check_handles(client, *saved)
+            client("unlink", "outer/inner/file")
+            cluster[2].write("/proc/sys/vm/drop_caches", "2")
+            client("open_handle", saved[0], gives="ESTALE")
+
+
+def unmount_race(cluster):
+    """A client unmounts /mfs while the server recalls its leases"""
+    path = seen_from(2, DATA + "/busy")
+    with mounted(cluster, 1, 2), actors(cluster, 1, 1, path=DATA) as (writer, server):
+        writer("put", "busy", "data")
+        writer.begin("until", "done", "put", "busy", "data")
+        cluster[2].shell(f"""for i in $(seq 20); do
+            cat {path}; echo more >>{path}; umount -R /mfs; mount -t mfs mfs /mfs
+        done""", LOST)
+        server("mkdir", "done")
+        writer.returns(0)
+
+
+def magic_links(cluster):
+    """here, home, magic, lastexec and selected follow the process"""
+    names = ("here", "home", "magic", "lastexec", "selected")
+    selected = "/proc/self/selected"
+    with mounted(cluster, 1, 2, 3), actors(cluster, 1, path=DATA) as (actor,):
+        def links(**away):
+            for name in names:
+                actor("readlink", "/mfs/" + name, gives=str(away.get(name, 1)))
+
+        listed = [name for name in cluster[1].list("/mfs") if not name.isdigit()]
+        expect("links in /mfs", sorted(names), listed, 1)
+        links()
+        actor("cat", selected, gives="0.")
+        actor("put", selected, 3)
+        for garbage in ("x", "-1", "2x"):
+            actor("put", selected, garbage, gives="EINVAL")
+        actor("cat", selected, gives="3.")
+        actor("put", f"/mfs/selected{DATA}/chosen", "three")
+        expect("the file on the selected node", "three", cluster[3].read(DATA + "/chosen"), 3)
+
+        actor.process.move(2)
+        links(here=2, selected=3)
+        actor("exec")
+        links(here=2, lastexec=2, selected=3)
+        actor("put", f"/mfs/magic{DATA}/temporary", "two")
+        expect("the file on the creating node", "two", cluster[2].read(DATA + "/temporary"), 2)
+
+        # Failed calls change nothing, and a child inherits the links.
+        actor.process.move(3)
+        actor("exec", "/missing", gives="ENOENT")
+        actor("put", "/mfs/magic/missing/file", "x", gives="ENOENT")
+        actor("cat", f"/mfs/magic{DATA}/temporary", gives="two")
+        actor.process.move("home")
+        actor("fork")
+        actor("readlink", "/mfs/magic", gives="2")
+        actor("readlink", "/mfs/selected", gives="3")
+        actor("put", selected, 0)
+        actor("readlink", "/mfs/selected", gives="1")
+        actor("exit")
+        links(magic=2, lastexec=2, selected=3)
+        actor("exec")
+        actor("put", f"/mfs/magic{DATA}/temporary", "one")
+        links(selected=3)
+
+
+def register():
+    """Register the scenarios."""
+    for name, tmpfs in (("ext4", None), ("tmpfs", "size=64M")):
+        add("files/mapped/" + name, f"shared mappings of a file on {name} are coherent",
+            functools.partial(mappings, tmpfs), 3, cpus=2, debug=not tmpfs)
+    for name, rows in (("some", 10), ("many", 200)):
+        add(f"files/{name}/sqlite", "SQLite keeps the commits of three nodes in both journal modes",
+            functools.partial(sqlite, rows), 3, cpus=2, long=name == "many")
+    single("files/races", races, cpus=2)
+    single("files/handles", handles, cpus=2, debug=True)
+    single("files/magic", magic_links, 3, cpus=2)
+    single("files/many/unmount-race", unmount_race, cpus=2, long=True, debug=True)
