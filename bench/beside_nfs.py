@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from clustertest.failed import Failed
+from clustertest.strangers import anew
 
 if TYPE_CHECKING:
     from clustertest.cluster import Cluster
@@ -25,7 +26,11 @@ READ = "dd if={0}/large of=/dev/null bs=1M"
 SOURCE = ("bench", "fs", "openmosix", "tests", "tools")  # a source tree: a part of this one
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
-FIGURES = (*("files_postmark_%d" % block for block in BLOCKS), "files_tree", "files_stream", "files_own")
+# Workloads that also run on NFS, with the block size of those that have one.
+COMPARED = {**{"files_postmark_%d" % block: block for block in BLOCKS}, "files_tree": 0}
+# Suffix of a figure: the oMFS side and the NFS side. NFS is never encrypted.
+PAIRS = {"": ("plain", "async"), "_encrypted": ("encrypted", "async"), "_sync": ("plain", "sync")}
+FIGURES = (*(name + suffix for name in COMPARED for suffix in PAIRS), "files_stream", "files_own")
 
 # Flags of an export: any port, no check of subtrees, a number for the file system; and what async adds.
 SYNC, ASYNC = 0x2402, 0x2412
@@ -91,9 +96,19 @@ class Files:
             self.user.shell("umount %s" % NFS)
             self.owner.shell("echo 0 > /proc/fs/nfsd/threads")
 
+    def set_plain(self, plain: bool) -> None:
+        """Switch encryption off or on. This affects only new connections, so both nodes rejoin."""
+        setting, value = "/proc/hpc/admin/plain", str(int(plain))
+        if self.user.read(setting).strip() != value:
+            for node in (self.user, self.owner):
+                node.write(setting, value)
+                anew(node)
+        self.user.until("/proc/hpc/nodes/2/plain", f"^{value}$")
+
     @contextlib.contextmanager
-    def mfs(self) -> Iterator[str]:
+    def mfs(self, plain: bool = False) -> Iterator[str]:
         """The files by oMFS."""
+        self.set_plain(plain)
         for node in (self.user, self.owner):
             node.shell("mkdir -p /mfs; mount -t mfs mfs /mfs; echo no_root_squash > /proc/hpc/admin/export")
         try:
@@ -127,13 +142,34 @@ class Files:
         work = WORK.format(place=place)
         return self.least(times, lambda: float(self.user.shell(work, 900).splitlines()[-1]) / 1e9)
 
-    def figures(self, place: str, times: int = TIMES) -> dict[str, float]:
-        """Seconds of all that is measured by NFS, too."""
-        found = {"files_postmark_%d" % block: self.small(self.user, place, block, times) for block in BLOCKS
-                 if self.bench.wants("files_postmark_%d" % block)}
-        if self.bench.wants("files_tree"):
-            found["files_tree"] = self.tree(place, min(times, 2))
-        return found
+    def side(self, name: str) -> contextlib.AbstractContextManager[str]:
+        """Mount one side of a comparison."""
+        if name in ("async", "sync"):
+            return self.nfs(SYNC if name == "sync" else ASYNC)
+        return self.mfs(plain=name == "plain")
+
+    def compare(self) -> None:
+        """Measure oMFS and NFS in alternation, so that a change in host load affects both."""
+        wanted = [(name, suffix) for name in COMPARED for suffix in PAIRS
+                  if self.bench.wants(name + suffix)]
+        samples: dict[str, dict[str, list[float]]] = {}
+        for name, suffix in wanted:
+            for side in PAIRS[suffix]:
+                samples.setdefault(side, {})[name] = []
+        if any(name == "files_tree" for name, _ in wanted):
+            self.pack()
+        for turn in range(TIMES if self.bench.scale == 1 else 1):
+            for side in list(samples)[::-1 if turn % 2 else 1]:
+                # A synchronous export takes minutes, so one sample is enough.
+                if side == "sync" and turn:
+                    continue
+                with self.side(side) as place:
+                    for name, seconds in samples[side].items():
+                        seconds.append(self.tree(place, 1) if name == "files_tree"
+                                       else self.small(self.user, place, COMPARED[name], 1))
+        for name, suffix in wanted:
+            value, reference = (min(samples[side][name]) for side in PAIRS[suffix])
+            self.bench.result(name + suffix, value, reference, "s")
 
     def rate(self, node: "Node", copy: str, place: str) -> float:
         """Megabytes a second at which a node copies a large file."""
@@ -164,16 +200,9 @@ class Files:
     def all(self) -> None:
         """All figures about files."""
         self.owner.shell("mkdir -p " + DATA)
-        if self.bench.wants("files_tree"):
-            self.pack()
         with self.mfs() as place:
-            found = self.figures(place)
             self.stream(place)
             self.own()
-        # Waiting for the disk takes minutes, beside which chance is small.
-        for flags, name, times in ((ASYNC, "", TIMES), (SYNC, "_sync", 1)) if found else ():
-            with self.nfs(flags) as place:
-                for figure, seconds in self.figures(place, times).items():
-                    self.bench.result(figure + name, found[figure], seconds, "s")
+        self.compare()
         if not self.owner.list(DATA) == []:
             raise Failed("files are left", 2, "ls " + DATA)
