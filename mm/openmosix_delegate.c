@@ -82,8 +82,8 @@ unsigned long openmosix_delegatee(struct address_space *mapping)
 	return mm;
 }
 
-/* Can the current task's operation be restarted with -ERESTARTNOINTR? */
-static bool can_restart(void)
+/** openmosix_can_restart - may the current task's operation fail with -ERESTARTNOINTR? */
+bool openmosix_can_restart(void)
 {
 	return !(current->flags & (PF_KTHREAD | PF_USER_WORKER)) &&
 	       syscall_get_nr(current, task_pt_regs(current)) != __NR_io_uring_enter;
@@ -100,7 +100,7 @@ int __openmosix_recall_file(struct inode *inode)
 		openmosix_recall(mm);
 		if (fatal_signal_pending(current))
 			return -EINTR;
-		if (!can_restart()) {
+		if (!openmosix_can_restart()) {
 			schedule_timeout_killable(HZ / 100);
 			continue;
 		}

@@ -74,6 +74,10 @@ points! {
     Call = "call";
     /// Home writes back pages of a delegated mapping.
     Writeback = "writeback";
+    /// The file server drops the connection instead of replying to a change.
+    FileReply = "file-reply";
+    /// The file server is short of memory for a client's writeback.
+    FileWriteback = "file-writeback";
 }
 
 #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]

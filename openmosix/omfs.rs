@@ -2,76 +2,116 @@
 
 //! oMFS: the files of every node, on every node.
 //!
-//! The file system itself is in `fs/mfs/`: its tables for the VFS, and the operations that a node does for others. Here
-//! is what lies between two nodes: a [`client`] has operations done elsewhere, the [`server`] does those of others, for
-//! whom and how the administrator has said ([`mod@export`]).
+//! The [`client`] keeps leases, open files and sessions for the VFS tables in `fs/mfs/client/`. The
+//! [`server`] executes the requests of other nodes, within the policy of [`mod@export`].
+//!
+//! See Documentation/openmosix/leases.rst.
 
 mod client;
 pub(crate) mod export;
+mod monitor;
+mod replay;
 mod server;
 
 use crate::{
     cluster,
-    link::Connection,
-    sys::{
-        self,
-        files::{
-            FileCall,
-            FileNodes, //
+    lease::{
+        LeaseId,
+        LeaseMode, //
+    },
+    link::{
+        silence,
+        Connection, //
+    },
+    sys::mfs::{
+        call::FileCall,
+        entry::{
+            FileSystem,
+            Omfs, //
+        },
+        inode::{
+            MfsFile,
+            MfsInode,
+            WeakInode, //
+        },
+        vfs::{
+            self,
+            VfsFile,
+            VfsInode,
+            VfsPath,
+            VfsSuper, //
         },
     },
     wire::id::NodeId, //
 };
+use client::{
+    cache::InodeCache,
+    open::OpenFile,
+    session::FileServer, //
+};
 use kernel::{
     prelude::*,
-    sync::Arc, //
+    sync::{
+        Arc,
+        SetOnce, //
+    },
 };
 
-/// Tells where the current process computes: a node, 0 at home.
+/// How long the server holds a poll when it has no recall to send. Each poll renews the term.
+const POLL_WAIT_MS: u32 = 2_000;
+
+/// The maximum number of recalls in one reply.
+const RECALL_BATCH: usize = 16;
+
+/// Returns the silence after which both sides end a session. Files outlast any outage that migrated
+/// processes survive.
+fn session_timeout_ms() -> u64 {
+    u64::from(silence::limit_ms()) + 20_000
+}
+
+/// Returns the node on which the current process runs, or 0 at home.
 pub(crate) type Whereabouts = fn() -> u16;
 
-struct Nodes {
-    whereabouts: Whereabouts,
-}
+static WHEREABOUTS: SetOnce<Whereabouts> = SetOnce::new();
 
-/// Makes ready.
+/// Initialises oMFS.
 pub(crate) fn start(whereabouts: Whereabouts) -> Result {
-    client::start()?;
+    WHEREABOUTS.populate(whereabouts);
+    client::session::start()?;
     server::start()?;
-    export::start()?;
-    let nodes = KBox::new(Nodes { whereabouts }, GFP_KERNEL)?;
-    sys::files::start(KBox::leak(nodes));
-    Ok(())
+    export::start()
 }
 
-/// Takes a connection on which another node, or this one, uses files of this one.
+/// Serves a connection on which a node uses the files of this one.
 pub(crate) fn incoming(connection: Arc<Connection>, from: NodeId) {
     server::incoming(connection, from);
 }
 
-/// Follows the configuration: objects have other names in another cluster.
+/// Derives the key for object names from the cluster's configuration.
 pub(crate) fn refresh() {
-    let Some(seal) = cluster::seal_of_names() else {
-        return;
-    };
-    let mut key = [0; 2];
-    for (part, bytes) in key.iter_mut().zip(seal.chunks_exact(8)) {
-        *part = bytes.try_into().map_or(0, u64::from_le_bytes);
+    if let Some(key) = cluster::seal_of_names().and_then(|seal| seal.first_chunk().copied()) {
+        let key = u128::from_le_bytes(key);
+        vfs::set_secret(key as u64, (key >> 64) as u64);
     }
-    sys::files::set_secret(key);
 }
 
-impl FileNodes for Nodes {
-    fn ask(&self, node: u16, call: &mut FileCall<'_>) {
-        let asked = NodeId::new(node)
-            .ok_or(EINVAL)
-            .and_then(|node| client::ask(node, call));
-        if let Err(error) = asked {
-            call.fail(error);
+impl FileSystem for Omfs {
+    type Server = FileServer;
+    type InodeState = Arc<InodeCache>;
+    type FileState = OpenFile;
+
+    fn own_node() -> u16 {
+        cluster::id_self().map_or(0, NodeId::get)
+    }
+
+    fn current_node() -> u16 {
+        match WHEREABOUTS.copy().map_or(0, |whereabouts| whereabouts()) {
+            0 => Self::own_node(),
+            node => node,
         }
     }
 
-    fn next(&self, after: u16) -> u16 {
+    fn next_node(after: u16) -> u16 {
         let mut next = 0;
         let _ = cluster::each(|node, _| {
             let node = node.get();
@@ -83,24 +123,108 @@ impl FileNodes for Nodes {
         next
     }
 
-    fn own(&self) -> u16 {
-        cluster::id_self().map_or(0, NodeId::get)
-    }
-
-    fn trusts(&self, node: u16) -> bool {
+    fn trusts(node: u16) -> bool {
         NodeId::new(node).is_some_and(|node| export::trusts(node, cluster::id_self()))
     }
 
-    fn listen(&self, node: u16) {
-        if let Some(node) = NodeId::new(node) {
-            client::listen(node);
-        }
+    fn get_server(node: u16, local: bool) -> Result<&'static FileServer> {
+        FileServer::mount(NodeId::new(node).ok_or(EINVAL)?, local)
     }
 
-    fn here(&self) -> u16 {
-        match (self.whereabouts)() {
-            0 => self.own(),
-            node => node,
-        }
+    fn put_server(server: &'static FileServer) {
+        server.unmount();
+    }
+
+    fn server_time(server: &'static FileServer) -> i64 {
+        server.real_time()
+    }
+
+    fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<i64> {
+        client::call(server, call)
+    }
+
+    fn adopt(inode: &MfsInode, call: &mut FileCall<'_>) {
+        client::adopt_found(inode.state().server, Some(inode), call);
+    }
+
+    fn discard(server: &'static FileServer, call: &mut FileCall<'_>) {
+        client::adopt_found(server, None, call);
+    }
+
+    fn new_inode(server: &'static FileServer, inode: WeakInode) -> Result<Arc<InodeCache>> {
+        InodeCache::new(server, inode)
+    }
+
+    fn evict(inode: &MfsInode) {
+        inode.state().end_return(inode);
+    }
+
+    fn lease(inode: &MfsInode, write: bool) -> Option<LeaseId> {
+        inode.state().usable(LeaseMode::new(write))
+    }
+
+    fn writeback_lease(inode: &MfsInode) -> Option<LeaseId> {
+        inode.state().writeback_lease()
+    }
+
+    fn has_attributes(inode: &MfsInode) -> bool {
+        inode.state().has_attributes()
+    }
+
+    fn wait_responsive(inode: &MfsInode) -> Result<i64> {
+        inode.state().wait_responsive().and(Ok(0))
+    }
+
+    fn pin_lease(inode: &MfsInode) -> Option<LeaseId> {
+        inode.state().pin()
+    }
+
+    fn unpin_lease(inode: &MfsInode) {
+        inode.state().unpin();
+    }
+
+    fn return_lease(inode: &MfsInode, lease: LeaseId) {
+        inode.state().return_soon(lease);
+    }
+
+    fn fault_done(inode: &MfsInode) {
+        inode.state().fault_done();
+    }
+
+    fn note_loss(inode: &MfsInode) {
+        inode.state().note_loss();
+    }
+
+    fn open(inode: &MfsInode, flags: u32, lease: LeaseId) -> Result<Pin<KBox<OpenFile>>> {
+        OpenFile::open(inode, flags, lease)
+    }
+
+    fn open_created(inode: &MfsInode, call: &mut FileCall<'_>) -> Result<Pin<KBox<OpenFile>>> {
+        let handle = client::adopt_found(inode.state().server, Some(inode), call).ok_or(EIO)?;
+        OpenFile::new(inode, call.request().flags, &handle)
+    }
+
+    fn close(state: Pin<KBox<OpenFile>>) {
+        OpenFile::close(state);
+    }
+
+    fn is_intact(file: &MfsFile) -> bool {
+        file.state().check(false).is_ok()
+    }
+
+    fn acquire_lease(file: &MfsFile, write: bool, required: bool) -> Result<i64> {
+        client::acquire_lease(file, LeaseMode::new(write), required).map(|lease| lease as i64)
+    }
+
+    fn local_file(file: &MfsFile) -> Option<Arc<VfsFile>> {
+        file.state().local_file()
+    }
+
+    fn admit(inode: &VfsInode, write: bool, counted: bool, wait_ms: u32) -> bool {
+        server::leases::admit(inode, LeaseMode::new(write), counted, wait_ms)
+    }
+
+    fn vacate(sb: &VfsSuper, mount: Option<&VfsPath>) {
+        server::session::vacate(sb, mount);
     }
 }

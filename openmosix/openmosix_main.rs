@@ -23,6 +23,7 @@
 //! limits       time limits that depend on each other
 //! error        errors and buffers of pure code in the kernel
 //! sys          safe wrappers of C
+//! lease        [pure] the right of a node to cache a file
 //! syscall      [pure] the table of system calls, and how their arguments travel
 //! wire         [pure] messages
 //! ```
@@ -41,6 +42,8 @@ mod guest;
 mod halt_often;
 mod hooks;
 mod image;
+#[cfg(CONFIG_OPENMOSIX_MFS)]
+mod lease;
 mod limits;
 mod link;
 mod migrate;
@@ -112,7 +115,7 @@ fn start() -> Result {
 /// Takes a connection of another node.
 fn incoming(connection: Arc<Connection>, purpose: Purpose, from: NodeId) {
     #[cfg(CONFIG_OPENMOSIX_MFS)]
-    if matches!(purpose, Purpose::Files | Purpose::Leases) {
+    if purpose == Purpose::Files {
         return omfs::incoming(connection, from);
     }
     migrate::incoming(connection, purpose, from);

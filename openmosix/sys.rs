@@ -22,14 +22,14 @@ pub(crate) mod cpu;
 pub(crate) mod crypto;
 pub(crate) mod family;
 pub(crate) mod fault;
-#[cfg(CONFIG_OPENMOSIX_MFS)]
-pub(crate) mod files;
 pub(crate) mod fsnotify;
 pub(crate) mod guest;
 pub(crate) mod killable_mutex;
 mod layout;
 pub(crate) mod listener;
 pub(crate) mod machine;
+#[cfg(CONFIG_OPENMOSIX_MFS)]
+pub(crate) mod mfs;
 pub(crate) mod mm;
 pub(crate) mod pages;
 pub(crate) mod proc;

@@ -24,6 +24,7 @@ pub(crate) mod call;
 pub(crate) mod changes;
 pub(crate) mod codec;
 pub(crate) mod control;
+pub(crate) mod file_ops;
 pub(crate) mod files;
 pub(crate) mod frame;
 pub(crate) mod gossip;
@@ -51,7 +52,7 @@ pub(crate) use frame::{
 pub(crate) use hello::Purpose;
 
 /// The protocol that this file and its modules describe.
-pub(crate) const VERSION: u16 = 15;
+pub(crate) const VERSION: u16 = 16;
 
 /// Where nodes listen, as openMosix always did.
 pub(crate) const PORT: u16 = 4660;

@@ -1,3 +1,4 @@
 # SPDX-License-Identifier: GPL-2.0-only
-obj-y += ask.o attr.o dir.o file.o inode.o lease.o list.o loose.o lock.o nodes.o own.o pages.o servers.o super.o
-obj-y += attributes.o content.o grants.o locks.o opens.o operations.o place.o serve.o
+obj-y += $(addprefix client/, attr.o dir.o export.o file.o inode.o links.o list.o lock.o mmap.o \
+			      nodes.o own.o pages.o super.o)
+obj-y += $(addprefix server/, attributes.o files.o hooks.o locks.o names.o objects.o task.o)

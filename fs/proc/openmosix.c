@@ -143,6 +143,44 @@ static ssize_t name##_write(struct file *file, const char __user *from,		\
 }										\
 OPENMOSIX_FILE(name, what, .write = name##_write)
 
+#ifdef CONFIG_OPENMOSIX_MFS
+static ssize_t selected_read(struct file *file, char __user *to, size_t len, loff_t *pos)
+{
+	struct task_struct *task __free(put_task) = get_standing(file_inode(file));
+	char text[8];
+
+	if (!task)
+		return -ESRCH;
+	return simple_read_from_buffer(to, len, pos, text,
+				       scnprintf(text, sizeof(text), "%u\n", mfs_selected(task)));
+}
+
+static ssize_t selected_write(struct file *file, const char __user *from, size_t len, loff_t *pos)
+{
+	struct task_struct *task __free(put_task) = get_standing(file_inode(file));
+	char text[32] = {};
+	u16 node;
+
+	if (!task)
+		return -ESRCH;
+	if (!may_steer(file, task))
+		return -EPERM;
+	if (len < sizeof(text) && copy_from_user(text, from, len))
+		return -EFAULT;
+	if (kstrtou16(strim(text), 10, &node))
+		return -EINVAL;
+	mfs_select(task, node);
+	return len;
+}
+
+/* The target of /mfs/selected. */
+const struct file_operations openmosix_selected_fops = {
+	.read = selected_read,
+	.write = selected_write,
+	.llseek = generic_file_llseek,
+};
+#endif
+
 OPENMOSIX_FILE(where, OPENMOSIX_FILE_WHERE);
 OPENMOSIX_FILE(cantmove, OPENMOSIX_FILE_CANTMOVE);
 OPENMOSIX_FILE(nmigs, OPENMOSIX_FILE_NMIGS);

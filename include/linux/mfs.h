@@ -1,113 +1,100 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * The border of oMFS: fs/mfs/ has the tables of the VFS, openmosix/omfs/ has
- * the links between nodes.
+ * The interface between the C and Rust parts of oMFS.
  *
- * A client describes an operation in a struct mfs_call and gives it to
- * mfs_ask(), which has it done where the file is. There mfs_serve() does it by
- * the VFS and fills in the answer. What travels is struct mfs_request and struct
- * mfs_answer as they are, little endian and without padding, with the names and
- * the data behind them. A change of either changes the protocol's version.
+ * fs/mfs/client/ implements the VFS tables and passes each operation to openmosix/omfs/client/,
+ * which owns leases, open files and retries. On the file's node openmosix/omfs/server/ validates
+ * and dispatches the request, and calls the VFS through fs/mfs/server/.
+ *
+ * The structures from mfs_times to mfs_lock mirror the records of openmosix/wire/files.rs. A
+ * change to any structure that travels requires a new protocol version.
  */
 #ifndef _LINUX_MFS_H
 #define _LINUX_MFS_H
 
-#include <linux/bits.h>
-#include <linux/types.h>
+#include <linux/path.h>
+#include <linux/time64.h>
+#include <linux/uio.h>
 
+struct cred;
 struct file;
-struct kvec;
+struct inode;
 struct page;
+struct super_block;
 
-/* The most bytes of data in one operation. */
+/* The maximum size of the data in one operation. */
 #define MFS_DATA	(1 << 20)
 
-/** enum mfs_code - the operations; the fields of struct mfs_request that each uses */
+/** enum mfs_code - the operations that C sends, and the request fields that each uses */
 enum mfs_code {
-	MFS_ROOT = 1,		/* the root directory of the node */
+	MFS_ROOT = 1,		/* finds the node's root directory */
 	MFS_LOOKUP,		/* at, name */
-	MFS_GETATTR,		/* at, flags: MFS_USED */
+	MFS_GETATTR,		/* at, flags: update atime */
 	MFS_ACCESS,		/* at, flags: MAY_* */
 	MFS_READLINK,		/* at */
-	MFS_STATFS,		/* at; the answer has struct mfs_statfs as data */
-	MFS_OPEN,		/* at, flags: O_* */
-	MFS_CREATE,		/* at, name, flags, mode: a file, which is made if it is not there */
-	MFS_TMPFILE,		/* at, flags, mode */
-	MFS_CLOSE,		/* open, flags: MFS_LEASE_ONLY */
-	MFS_READ,		/* open, pos, len */
-	MFS_WRITE,		/* open, pos, data, flags: MFS_APPEND, MFS_DSYNC; by a lease, as MFS_STAMP */
-	MFS_READDIR,		/* open, pos, len; the answer has records of struct mfs_entry */
-	MFS_FSYNC,		/* open, pos, len, flags: data only */
-	MFS_SEEK,		/* open, pos, flags: SEEK_DATA or SEEK_HOLE */
-	MFS_FALLOCATE,		/* open, pos, len, flags: its mode */
-	MFS_COPY,		/* open, pos, open2, pos2, len */
-	MFS_CLONE,		/* open, pos, open2, pos2, len, flags: REMAP_FILE_* */
-	MFS_LOCK,		/* open, flags: MFS_LOCK_*; data and answer: struct mfs_lock */
+	MFS_STATFS,		/* at; returns struct mfs_statfs */
+	MFS_CREATE = 8,		/* at, name, flags: O_*, mode; the result is 1 for a new file */
+	MFS_TMPFILE,		/* at, flags: O_*, mode */
+	MFS_READ = 11,		/* handle, pos */
+	MFS_WRITE,		/* handle, pos, data, flags: RWF_APPEND, RWF_DSYNC, RWF_SYNC */
+	MFS_READDIR,		/* handle, pos; returns records of struct mfs_entry */
+	MFS_FSYNC,		/* handle, pos, len: last byte, flags: data only */
+	MFS_SEEK,		/* handle, pos, flags: SEEK_DATA or SEEK_HOLE */
+	MFS_FALLOCATE,		/* handle, pos, len, flags: FALLOC_FL_* */
+	MFS_COPY,		/* to handle at pos, from handle2 at pos2, len */
+	MFS_CLONE,		/* as MFS_COPY, flags: may shorten */
+	MFS_LOCK,		/* handle, flags: MFS_LOCK_*, data: struct mfs_lock */
 	MFS_MKDIR,		/* at, name, mode */
 	MFS_MKNOD,		/* at, name, mode, rdev */
-	MFS_SYMLINK,		/* at, name, data: the target */
-	MFS_LINK,		/* to: the file, at, name */
-	MFS_UNLINK,		/* at, name, open: a lease on the file, which ends with its last name */
-	MFS_RMDIR,		/* at, name, open: as in MFS_UNLINK */
+	MFS_SYMLINK,		/* at, name, name2: the target */
+	MFS_LINK,		/* at, name, to: the file */
+	MFS_UNLINK,		/* at, name */
+	MFS_RMDIR,		/* at, name */
 	MFS_RENAME,		/* at, name, to, name2, flags: RENAME_* */
 	MFS_CHMOD,		/* at, mode */
-	MFS_CHOWN,		/* at, uid, gid; -1 is none */
-	MFS_UTIMES,		/* at, atime, mtime; nanoseconds may be UTIME_NOW and UTIME_OMIT */
-	MFS_TRUNCATE,		/* at, or open, len */
-	MFS_GETXATTR,		/* at, name, len */
+	MFS_CHOWN,		/* at, uid, gid */
+	MFS_UTIMES,		/* at, times: as for utimensat() */
+	MFS_TRUNCATE,		/* at or handle, len */
+	MFS_GETXATTR,		/* at, name */
 	MFS_SETXATTR,		/* at, name, data, flags: XATTR_* */
 	MFS_REMOVEXATTR,	/* at, name */
-	MFS_LISTXATTR,		/* at, len */
-	MFS_GETFLAGS,		/* at; the answer has struct mfs_flags as data */
+	MFS_LISTXATTR,		/* at */
+	MFS_GETFLAGS,		/* at; returns struct mfs_flags */
 	MFS_SETFLAGS,		/* at, data: struct mfs_flags */
-	MFS_LEASE,		/* at, flags: MFS_EXCLUSIVE, MFS_INSIST */
-	MFS_RENEW,		/* I am here */
-	MFS_STAMP,		/* open: a lease, atime, mtime, len: ctime in nanoseconds */
-	MFS_CODES
+	MFS_SYNCFS = 42,	/* at */
+	MFS_PARENT,		/* at */
 };
-
-/* Flag of MFS_GETATTR: the client has read the file from its cache. */
-#define MFS_USED	0x1
-
-/* Flag of MFS_CLOSE: a file that was opened as such stays open. */
-#define MFS_LEASE_ONLY	0x1
-
-/* The result of MFS_CREATE, if the file was not there. */
-#define MFS_CREATED	1
-
-/* Flags of MFS_WRITE. */
-#define MFS_APPEND	0x1	/* at the end, wherever that is */
-#define MFS_DSYNC	0x2	/* the data is on the disk before the answer comes */
 
 /* Flags of MFS_LOCK. */
 #define MFS_LOCK_TEST	0x1
 #define MFS_LOCK_WAIT	0x2
-#define MFS_LOCK_FLOCK	0x4	/* flock(): of the open file */
+#define MFS_LOCK_FLOCK	0x4
 #define MFS_LOCK_OFD	0x8
 
-/* Flags of MFS_LEASE. */
-#define MFS_EXCLUSIVE	0x1	/* to write */
-#define MFS_INSIST	0x2	/* also if others want the file, too */
+/* The significant bits of a lock owner. */
+#define MFS_OWNER	0x7fffffffffffULL
 
-/* Leases that would be welcome with the answer. */
-#define MFS_WANT_FILE	0x1	/* on what is found or made */
-#define MFS_WANT_DIR	0x2	/* on the directory @at */
+/* Request options; see openmosix/wire/files.rs. */
+#define MFS_UNDER_LEASE	0x4
+#define MFS_RETAIN	0x8
 
-/*
- * Seconds after which a client uses its leases no more, from when it has sent the last
- * operation that was answered.
- */
-#define MFS_LEASE_S	10
-
-/* The bits that the owner of a lock may have. */
-#define MFS_OWNER	GENMASK_ULL(46, 0)
+/* Flags of struct mfs_attr. */
+#define MFS_HAS_BTIME	0x001
+#define MFS_HAS_ACL	0x002	/* the mode alone does not determine permissions */
+#define MFS_SQUASHED	0x004	/* the server maps the client's root to nobody */
+#define MFS_HAS_CAPS	0x008	/* the file has capabilities */
+#define MFS_NO_CAPS	0x010	/* the file system does not support file capabilities */
+#define MFS_NOSUID	0x020
+#define MFS_NOEXEC	0x040
+#define MFS_NOATIME	0x080
+#define MFS_INCOHERENT	0x100	/* the server cannot keep shared writable mappings coherent */
 
 /**
- * struct mfs_object - a file, directory or link of a node
- * @mac: of all that follows, with a secret of that node: nobody can make one up
- * @fs: the mount on which it was found
- * @kind: type and length of @id, as exportfs has them
- * @id: what the file system calls it
+ * struct mfs_object - the persistent name of a file
+ * @mac: authenticates the other fields with a secret of the server
+ * @fs: identifies the mount
+ * @kind: exportfs type and length of @id
+ * @id: the exportfs handle
  */
 struct mfs_object {
 	u64 mac;
@@ -116,61 +103,36 @@ struct mfs_object {
 	u32 id[11];
 };
 
-/* Flags of struct mfs_attr. */
-#define MFS_HAS_BTIME	0x1
-#define MFS_HAS_ACL	0x2	/* the mode does not say all about who may do what */
-#define MFS_SQUASHED	0x4	/* root of the client is nobody here */
-#define MFS_HAS_CAPS	0x8	/* a program that gives capabilities to whom runs it */
-#define MFS_NO_CAPS	0x10	/* its file system has no programs of that kind */
-#define MFS_NOSUID	0x20	/* programs of this mount give no privileges */
-#define MFS_NOEXEC	0x40	/* and cannot be run */
-#define MFS_NOATIME	0x80	/* its time of access is not kept */
+struct mfs_times {
+	struct timespec64 atime;
+	struct timespec64 mtime;
+	struct timespec64 ctime;
+};
 
-/** struct mfs_attr - what stat() tells; @mode is 0 if nothing is told */
 struct mfs_attr {
 	u64 ino;
 	u64 size;
 	u64 blocks;
-	u64 change;
-	s64 atime;
-	s64 mtime;
-	s64 ctime;
-	s64 btime;
-	u32 atime_ns;
-	u32 mtime_ns;
-	u32 ctime_ns;
-	u32 btime_ns;
+	struct mfs_times times;
+	struct timespec64 btime;
 	u32 mode;
 	u32 nlink;
 	u32 uid;
 	u32 gid;
 	u32 rdev;
 	u32 blksize;
-	u32 attributes;		/* STATX_ATTR_* */
-	u32 flags;		/* MFS_HAS_* */
+	u32 attributes;
+	u32 flags;
 };
 
-/**
- * struct mfs_grant - a lease: the right to cache a file
- * @lease: the number of an open file, for which it can be used; closing that gives it back
- * @type: F_RDLCK, or F_WRLCK to cache what is written, too
- * @asked: by the client's clock, when it sent the operation; not told by the server
- */
-struct mfs_grant {
-	u64 lease;
-	u32 type;
-	u32 asked;
-};
-
-/** struct mfs_request - an operation; enum mfs_code tells who uses what */
 struct mfs_request {
 	u16 code;
 	u16 umask;
 	u32 flags;
 	struct mfs_object at;
 	struct mfs_object to;
-	u64 open;
-	u64 open2;
+	u64 handle;
+	u64 handle2;
 	u64 pos;
 	u64 pos2;
 	u64 len;
@@ -178,42 +140,39 @@ struct mfs_request {
 	u32 rdev;
 	u32 uid;
 	u32 gid;
-	s64 atime;
-	s64 mtime;
-	u32 atime_ns;
-	u32 mtime_ns;
-	u32 wants;		/* MFS_WANT_* */
-	u32 spare;
+	struct mfs_times times;
+	u64 options;
+	/* Used by Rust only. */
+	u64 exempt[4];
+	u64 release[8];
 };
 
-/**
- * struct mfs_answer - what has become of it
- * @result: not negative, or an error
- * @open: the number of a file that was opened
- * @pos: where the next byte or entry is; after MFS_UNLINK and MFS_RMDIR, how many have that open or
- *	are about to: if nobody does, its lease is gone, too
- * @object: what was found or made
- * @now: its attributes, or those of @at, after the operation
- * @dir: those of the directory @at, where a name was used
- * @grant: a lease on @object, or on @at
- * @dir_grant: a lease on that directory
- * @era: another number than before if the node has forgotten leases
- * @time: by the clock of the file's node, in nanoseconds
- */
-struct mfs_answer {
+struct mfs_description {
+	struct mfs_attr attr;
+	u64 handle;
+	u64 lease;
+};
+
+struct mfs_reply {
 	s64 result;
-	u64 open;
 	u64 pos;
-	struct mfs_object object;
-	struct mfs_attr now;
-	struct mfs_attr dir;
-	struct mfs_grant grant;
-	struct mfs_grant dir_grant;
-	u64 era;
+	u64 ticket;
 	s64 time;
+	struct mfs_object object;
+	struct mfs_description target;
+	struct mfs_description found;
 };
 
-/** struct mfs_entry - an entry of a directory; its name follows, filled up to 8 bytes */
+/* @pid is negative if the process belongs to another node than the reader. */
+struct mfs_lock {
+	u64 owner;
+	u64 start;
+	u64 end;
+	s32 pid;
+	u32 kind;
+};
+
+/* A directory entry. Its name follows, padded to 8 bytes. */
 struct mfs_entry {
 	u64 ino;
 	u64 pos;
@@ -221,7 +180,6 @@ struct mfs_entry {
 	u32 len;
 };
 
-/** struct mfs_statfs - what statfs() tells */
 struct mfs_statfs {
 	u64 blocks;
 	u64 bfree;
@@ -232,23 +190,10 @@ struct mfs_statfs {
 	u32 frsize;
 	u32 namelen;
 	u32 flags;
-	u64 maxbytes;		/* of a file */
+	u64 maxbytes;
 };
 
-/**
- * struct mfs_lock - a lock of a part of a file
- * @owner: whose it is, unique on its node
- * @pid: its process, for people; negative if that is not one of the client's node
- */
-struct mfs_lock {
-	u64 owner;
-	u64 start;
-	u64 end;
-	s32 pid;
-	u32 type;
-};
-
-/** struct mfs_flags - what chattr changes */
+/* The attributes of chattr(1). */
 struct mfs_flags {
 	u32 flags;
 	u32 xflags;
@@ -260,12 +205,8 @@ struct mfs_flags {
 	u32 has_xflags;
 };
 
-/**
- * struct mfs_who - the user for whom a node asks
- * @caps: capabilities; none but those over files count
- * @groups: @count numbers
- */
-struct mfs_who {
+/* The identity under which an operation runs. @groups has @count elements. */
+struct mfs_user {
 	u32 uid;
 	u32 gid;
 	u64 caps;
@@ -274,72 +215,150 @@ struct mfs_who {
 };
 
 /**
- * struct mfs_call - an operation on its way through this node
- * @ask: the operation
- * @name: an entry of @ask.at, or an extended attribute; or NULL
- * @name2: an entry of @ask.to, or NULL
- * @data: @size bytes that go with it
- * @into: room for @room bytes that come back; @got of them have come
- * @parts: @count pieces in place of one of both
- * @pages: room for whole pages that come back in place of @into; @nr of them have come
- * @waits: it may last for as long as others like, until a signal comes
- * @who: the user for whom another node does it
- * @answer: what has become of it
+ * struct mfs_call - an operation of the client
+ * @request: its parameters
+ * @inodes: the files that it affects, or NULL. The first supplies @request.at, the second
+ *	@request.to. The caller keeps their caches right, so their leases are not recalled.
+ * @surrender: a file whose lease is returned first, or NULL
+ * @files: supply @request.handle and @request.handle2, or NULL
+ * @cred: the caller, or NULL for the current task
+ * @name: an entry of @request.at or an extended attribute, or NULL
+ * @name2: an entry of @request.to or the target of a symlink, or NULL
+ * @data: the data to send, or the buffer for the reply's data
+ * @parts: @count segments that replace @data
+ * @size: the number of bytes to send
+ * @room: the number of bytes to receive at most
+ * @generation: output: the session that answered
+ * @modified: output: the operation has modified the file system
+ * @lease: output: a lease on the first inode that covers the result, or 0
+ * @reply: output
  */
 struct mfs_call {
-	struct mfs_request ask;
+	struct mfs_request request;
+	struct inode *inodes[4];
+	struct inode *surrender;
+	struct file *files[2];
+	const struct cred *cred;
 	const char *name;
 	const char *name2;
-	const void *data;
-	size_t size;
-	void *into;
-	size_t room;
-	size_t got;
+	void *data;
 	const struct kvec *parts;
-	unsigned int count;
-	unsigned int nr;
-	struct page **pages;
-	bool waits;
-	struct mfs_who who;
-	struct mfs_answer answer;
+	size_t count;
+	size_t size;
+	size_t room;
+	u32 generation;
+	bool modified;
+	u64 lease;
+	struct mfs_reply reply;
 };
 
-struct cred;
-struct mfs_client;
-
-/* fs/mfs/place.c */
-void mfs_set_secret(const u64 key[2]);
-u64 mfs_forged(void);
-
-/* fs/mfs/opens.c */
-
-struct mfs_client *mfs_new_client(u16 node);
-void mfs_drop_client(struct mfs_client *client);
-bool mfs_has_opens(struct mfs_client *client);
-
-/* fs/mfs/grants.c */
-void mfs_set_teller(struct mfs_client *client, bool tells);
-u64 mfs_next_wanted(struct mfs_client *client);
-bool mfs_is_wanted(struct mfs_client *client);
-
-/* fs/mfs/lease.c */
-void mfs_wanted(u16 node, u64 lease);
-bool mfs_is_mounted(u16 node);
-
-/* fs/mfs/serve.c */
-const struct cred *mfs_new_cred(const struct mfs_who *who);
-void mfs_serve(struct mfs_client *client, const struct cred *cred, bool read_only, bool squash,
-	       struct mfs_call *call);
-bool mfs_changes(u16 code);
-bool mfs_is_once(u16 code);
-void mfs_forget_kick(void);
-
-/* openmosix/sys/files.rs */
-void mfs_ask(u16 node, struct mfs_call *call);
-u16 mfs_next_node(u16 after);
+/* Implemented in Rust, and documented in openmosix/sys/mfs/entry.rs. */
 u16 mfs_self(void);
 u16 mfs_here(void);
+u16 mfs_next_node(u16 after);
 bool mfs_trusts(u16 node);
-void mfs_listen(u16 node);
+const void *mfs_get_server(u16 node, bool local);
+void mfs_put_server(const void *server);
+s64 mfs_server_time(const void *server);
+long mfs_call(const void *server, struct mfs_call *call);
+void mfs_discard(const void *server, struct mfs_call *call);
+void *mfs_new_inode_state(const void *server, struct inode *inode);
+void mfs_evict_inode_state(struct inode *inode);
+void mfs_free_inode_state(void *state);
+void mfs_adopt(struct inode *inode, struct mfs_call *call);
+u64 mfs_lease(struct inode *inode, bool write);
+u64 mfs_writeback_lease(struct inode *inode);
+bool mfs_has_attributes(struct inode *inode);
+long mfs_wait_responsive(struct inode *inode);
+u64 mfs_pin_lease(struct inode *inode);
+void mfs_unpin_lease(struct inode *inode);
+void mfs_return_lease(struct inode *inode, u64 lease);
+void mfs_fault_done(struct inode *inode);
+void mfs_note_loss(struct inode *inode);
+void *mfs_open(struct inode *inode, u32 flags, u64 lease);
+void *mfs_open_created(struct inode *inode, struct mfs_call *call);
+void mfs_close(void *state);
+bool mfs_is_intact(struct file *file);
+long mfs_acquire_lease(struct file *file, bool write, bool required);
+struct file *mfs_local_file(struct file *file);
+bool mfs_admit(struct inode *inode, bool write, bool counted, u32 wait_ms);
+void mfs_vacate(struct super_block *sb, const struct path *mount);
+
+/* fs/mfs/client/, for Rust. */
+void *mfs_inode_state(struct inode *inode);
+void *mfs_file_state(struct file *file);
+const struct mfs_object *mfs_inode_object(struct inode *inode);
+bool mfs_grab_inode(struct inode *inode);
+void mfs_put_inode(struct inode *inode);
+void mfs_get_user(const struct cred *cred, struct mfs_user *user);
+void mfs_set_attributes(struct inode *inode, const struct mfs_attr *attr, bool delegated);
+bool mfs_take_times(struct inode *inode, struct mfs_times *times);
+void mfs_break_user_leases(struct inode *inode, bool wait);
+void mfs_unmap(struct inode *inode);
+long mfs_invalidate(struct inode *inode);
+u64 mfs_lease_clock(void);
+
+/* fs/mfs/server/, for Rust. Functions that return long return a negative error on failure. */
+void mfs_vfs_set_secret(u64 low, u64 high);
+long mfs_vfs_root(struct path *root);
+long mfs_vfs_decode(const struct mfs_object *object, struct path *path);
+long mfs_vfs_encode(const struct path *path, struct mfs_object *object);
+
+long mfs_vfs_lookup(const struct path *dir, const char *name, struct path *found);
+long mfs_vfs_parent(const struct path *dir, struct path *found);
+long mfs_vfs_create(const struct path *dir, const char *name, u32 flags, u32 mode, u16 umask,
+		    struct file **file);
+long mfs_vfs_tmpfile(const struct path *dir, u32 flags, u32 mode, u16 umask, struct file **file);
+long mfs_vfs_mkdir(const struct path *dir, const char *name, u32 mode, u16 umask);
+long mfs_vfs_mknod(const struct path *dir, const char *name, u32 mode, u16 umask, u32 rdev);
+long mfs_vfs_symlink(const struct path *dir, const char *name, const char *target);
+long mfs_vfs_link(const struct path *dir, const char *name, const struct path *file);
+long mfs_vfs_remove(const struct path *dir, const char *name, bool directory);
+long mfs_vfs_rename(const struct path *dir, const char *name, const struct path *new_dir,
+		    const char *new_name, u32 flags);
+
+long mfs_vfs_getattr(const struct path *path, struct mfs_attr *attr);
+long mfs_vfs_access(const struct path *path, u32 mask, bool read_only);
+long mfs_vfs_readlink(const struct path *path, struct kvec buffer);
+long mfs_vfs_statfs(const struct path *path, struct kvec buffer);
+long mfs_vfs_syncfs(const struct path *path);
+long mfs_vfs_chmod(const struct path *path, u32 mode);
+long mfs_vfs_chown(const struct path *path, u32 uid, u32 gid);
+long mfs_vfs_utimes(const struct path *path, const struct mfs_times *times);
+long mfs_vfs_getxattr(const struct path *path, const char *name, struct kvec buffer);
+long mfs_vfs_setxattr(const struct path *path, const char *name, struct kvec value, u32 flags);
+long mfs_vfs_removexattr(const struct path *path, const char *name);
+long mfs_vfs_listxattr(const struct path *path, struct kvec buffer);
+long mfs_vfs_getflags(const struct path *path, struct kvec buffer);
+long mfs_vfs_setflags(const struct path *path, struct kvec data);
+
+long mfs_vfs_open(const struct path *path, u32 flags, struct file **file);
+long mfs_vfs_reopen(const struct path *path, bool write, bool wait, struct file **file);
+void mfs_vfs_close(struct file *file);
+const struct path *mfs_vfs_path(struct file *file);
+bool mfs_vfs_permits(struct file *file, bool write);
+long mfs_vfs_read(struct file *file, s64 pos, struct kvec buffer);
+long mfs_vfs_read_pages(struct file *file, s64 pos, size_t len, struct page **pages);
+long mfs_vfs_write(struct file *file, s64 *pos, struct kvec data, u32 flags);
+long mfs_vfs_readdir(struct file *file, s64 *pos, struct kvec buffer);
+long mfs_vfs_ftruncate(struct file *file, s64 size);
+long mfs_vfs_fallocate(struct file *file, u32 mode, s64 pos, s64 len);
+long mfs_vfs_lock(struct file *file, u16 node, struct mfs_lock *lock, u32 flags);
+void mfs_vfs_delegate_times(struct file *file, bool delegated);
+void mfs_vfs_set_times(struct file *file, const struct mfs_times *times);
+
+struct inode *mfs_vfs_inode(const struct path *path);
+bool mfs_vfs_is_directory(struct inode *inode);
+bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required);
+void mfs_vfs_mark_leased(struct inode *inode, bool leased);
+bool mfs_vfs_is_idle(struct inode *inode);
+bool mfs_vfs_has_other_opens(struct inode *inode, bool write, u32 readers, u32 writers);
+bool mfs_vfs_unmap(struct file *file, bool write);
+bool mfs_vfs_pins_mount(const struct path *path, struct super_block *sb, const struct path *mount);
+const struct cred *mfs_vfs_new_cred(const struct mfs_user *user);
+const struct cred *mfs_vfs_begin_serving(const struct cred *cred);
+void mfs_vfs_end_serving(const struct cred *previous);
+const void **mfs_vfs_exemption(void);
+void mfs_vfs_clear_kick(void);
 
 #endif /* _LINUX_MFS_H */

@@ -23,6 +23,23 @@ struct kernel_siginfo;
 struct pt_regs;
 struct vfsmount;
 
+#ifdef CONFIG_OPENMOSIX_MFS
+struct open_flags;
+
+/* do_file_open() for open() and creat(): the target of /mfs/magic depends on O_CREAT. */
+struct file *openmosix_file_open(int dfd, struct filename *name, const struct open_flags *op);
+void mfs_note_exec(void);
+u16 mfs_selected(const struct task_struct *task);
+void mfs_select(struct task_struct *task, u16 node);
+
+extern const struct file_operations openmosix_selected_fops;
+#define OPENMOSIX_PROC_MFS	REG("selected", S_IRUGO|S_IWUSR, openmosix_selected_fops),
+#else
+#define openmosix_file_open	do_file_open
+#define OPENMOSIX_PROC_MFS
+static __always_inline void mfs_note_exec(void) { }
+#endif
+
 #ifdef CONFIG_OPENMOSIX
 
 DECLARE_STATIC_KEY_FALSE(openmosix_active);
@@ -115,8 +132,10 @@ static __always_inline void openmosix_forked(struct task_struct *child)
  */
 static __always_inline void openmosix_exec(bool secure)
 {
-	if (static_branch_unlikely(&openmosix_active))
+	if (static_branch_unlikely(&openmosix_active)) {
+		mfs_note_exec();
 		__openmosix_exec(secure);
+	}
 }
 
 /**
@@ -240,42 +259,8 @@ extern const struct file_operations openmosix_mignodes_fops;
 extern const struct file_operations openmosix_migpolicy_fops;
 
 #ifdef CONFIG_OPENMOSIX_MFS
-unsigned int __openmosix_open_flags(struct file *file);
-void __openmosix_stat(struct inode *inode);
 int __openmosix_mount_flags(const struct vfsmount *mnt);
 #endif
-
-/**
- * openmosix_open_flags - the flags by which an open breaks leases
- * @file: the file that is being opened
- *
- * Programs that open files without blocking expect that of devices. They wait
- * for another node that has the file cached, as they wait for a disk.
- *
- * Context: process context, may sleep.
- */
-static __always_inline unsigned int openmosix_open_flags(struct file *file)
-{
-#ifdef CONFIG_OPENMOSIX_MFS
-	if (static_branch_unlikely(&openmosix_active) && file->f_flags & O_NONBLOCK)
-		return __openmosix_open_flags(file);
-#endif
-	return file->f_flags;
-}
-
-/**
- * openmosix_stat - have a file written back whose size and times are asked for
- * @inode: the file, which another node may have cached
- *
- * Context: process context, may sleep; no lock that writing the file needs.
- */
-static __always_inline void openmosix_stat(struct inode *inode)
-{
-#ifdef CONFIG_OPENMOSIX_MFS
-	if (static_branch_unlikely(&openmosix_active) && S_ISREG(inode->i_mode))
-		__openmosix_stat(inode);
-#endif
-}
 
 /**
  * openmosix_recall_file - wait until no guest has a copy of a file's shared pages
@@ -323,6 +308,7 @@ static __always_inline int openmosix_mount_flags(const struct vfsmount *mnt)
 
 /* The files of /proc/PID, in the words of fs/proc/base.c. */
 #define OPENMOSIX_PROC_PID						\
+	OPENMOSIX_PROC_MFS						\
 	REG("where",	 S_IRUGO,	  openmosix_where_fops),	\
 	REG("goto",	 S_IRUGO|S_IWUSR, openmosix_goto_fops),		\
 	REG("migrate",	 S_IRUGO|S_IWUSR, openmosix_goto_fops),		\
@@ -359,11 +345,6 @@ static __always_inline bool openmosix_leave_signals(void)
 {
 	return false;
 }
-static __always_inline unsigned int openmosix_open_flags(struct file *file)
-{
-	return file->f_flags;
-}
-static __always_inline void openmosix_stat(struct inode *inode) { }
 static __always_inline int openmosix_recall_file(struct inode *inode)
 {
 	return 0;

@@ -240,6 +240,7 @@ int openmosix_read_special(struct vm_area_struct *vma, unsigned long addr, void 
 bool openmosix_is_shmem(const struct vm_area_struct *vma);
 bool openmosix_is_common(const struct vm_area_struct *vma);
 bool openmosix_is_kept(const struct vm_area_struct *vma);
+bool openmosix_can_restart(void);
 void openmosix_unlock_fault(struct vm_fault *vmf);
 bool openmosix_is_probe(const struct vm_fault *vmf);
 void openmosix_forget_probes(struct mm_struct *mm);

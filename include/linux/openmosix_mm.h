@@ -13,6 +13,28 @@
 #include <linux/mm.h>
 #include <linux/openmosix.h>
 
+#ifdef CONFIG_OPENMOSIX_MFS
+vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
+				 struct file **counted);
+void openmosix_end_fault(struct file *counted);
+
+/* Evaluates @fault after recalling conflicting leases on the mapped file; see openmosix_fs.h. */
+#define openmosix_guard_fault(vma, flags, fault) ({				\
+	struct file *__counted = NULL;						\
+	vm_fault_t __ret = 0;							\
+										\
+	if (static_branch_unlikely(&openmosix_active) && (vma)->vm_file)	\
+		__ret = openmosix_begin_fault(vma, flags, &__counted);		\
+	if (!__ret)								\
+		__ret = (fault);						\
+	if (__counted)								\
+		openmosix_end_fault(__counted);					\
+	__ret;									\
+})
+#else
+#define openmosix_guard_fault(vma, flags, fault)	(fault)
+#endif
+
 #ifdef CONFIG_OPENMOSIX
 
 vm_fault_t __openmosix_fault(struct vm_fault *vmf);

@@ -244,10 +244,7 @@ pub(super) fn has_link(ip: Ip, id: Option<NodeId>) -> bool {
 /// Whether somebody with the key at this address may be this node, and for what.
 fn admits(id: NodeId, from: Ip, purpose: Purpose) -> Result<(), Refusal> {
     // A node may use its own files by the network, too.
-    if matches!(purpose, Purpose::Files | Purpose::Leases)
-        && id_self() == Some(id)
-        && ip(id) == Some(from)
-    {
+    if purpose == Purpose::Files && id_self() == Some(id) && ip(id) == Some(from) {
         return Ok(());
     }
     let by_map = with_config(|config| {

@@ -190,7 +190,7 @@ pub(super) fn admit(connection: Arc<Connection>) {
             // It hears of a failure by the end of the link.
             let _ = directory().and_then(|directory| directory.joined(connection));
         }
-        Purpose::Process | Purpose::Pages | Purpose::Files | Purpose::Leases => {
+        Purpose::Process | Purpose::Pages | Purpose::Files => {
             if let Some(handler) = HANDLER.as_ref() {
                 handler(connection, purpose, from);
             }

@@ -1,352 +1,273 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Operations that this node has done by others.
+//! The file client: sends operations, and keeps the caches of the affected files consistent.
 //!
-//! Each takes a file lane for itself, a connection that is kept for the next one. If a lane breaks, the operation is
-//! asked for again on another one, by the same number: the server knows what it has done.
+//! Every wait is killable. A killed task leaves its request to a worker, which withdraws it. Until
+//! then no later change to the same file is sent, and the task's locks stay in place.
+//!
+//! # Lock order
+//!
+//! `OpenFile::handles` or `InodeCache::state`, then `RemoteHandles::table` or `i_lock`. All are
+//! spinlocks, because eviction takes them during memory reclaim.
 
+pub(super) mod cache;
+mod handles;
+mod lanes;
+pub(super) mod open;
+pub(super) mod session;
+
+use super::monitor::is_dying;
 use crate::{
-    error::Growing,
-    limits::PATIENCE_MS,
-    link::{
-        Connection,
-        Deadline,
-        Kind,
-        Purpose,
-        Wait, //
+    lease::{
+        LeaseId,
+        LeaseMode, //
     },
     sys::{
-        self,
-        crypto,
-        files::{
-            self,
-            FileCall, //
-        },
-        pages::{
-            Held,
-            NewPages, //
+        mfs::{
+            call::FileCall,
+            checked,
+            inode::{
+                MfsFile,
+                MfsInode, //
+            },
         },
         wait::sleep_ms,
         workqueue, //
     },
     wire::{
+        file_ops::{
+            flag,
+            OpCode,
+            F_UNLCK, //
+        },
         files::{
-            Listen,
-            Operation,
-            Outcome,
-            Wanted, //
+            level,
+            option,
+            FileDescription,
+            FileReply,
+            HandleRelease,
+            RangeLock, //
         },
-        id::NodeId,
-        Message,
-        PAGE, //
     },
 };
+use handles::HandleRef;
 use kernel::{
-    new_mutex,
-    prelude::*,
-    sync::{
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
-        Arc,
-        Mutex,
-        SetOnce, //
-    },
+    fs::file::flags::O_ACCMODE,
+    prelude::*, //
 };
+use lanes::RequestId;
+use session::FileServer;
 
-/// Milliseconds that making a lane may take.
-const DIAL_MS: u32 = 3_000;
+/// The pause before a required lease is requested again.
+const RETRY_MS: u32 = 10;
 
-/// Milliseconds for which a node that has gone is called again.
-const OUTAGE_MS: u32 = 60_000;
-
-/// Milliseconds for which a killed task waits for a change that it has begun: nobody may see the file as it was before.
-const DYING_MS: u32 = 2_000;
-
-/// Milliseconds between two such calls.
-const AGAIN_MS: u32 = 250;
-
-/// Milliseconds between two looks whether there is still something to hear of a node.
-const LISTEN_MS: u32 = 1_000;
-
-/// Lanes to one node that are kept while nobody uses them.
-const KEPT: usize = 8;
-
-/// See the module.
-#[pin_data]
-struct FileLanes {
-    /// This node, since openMosix began here.
-    session: u64,
-    /// The number of the last operation.
-    last: Atomic<u64>,
-    /// Those that nobody uses now; the last one was used last. Held for moments.
-    #[pin]
-    idle: Mutex<KVVec<Arc<Connection>>>,
-    /// Nodes that have gone, and how long each is called: as long for all that wait for it. Held for moments.
-    #[pin]
-    gone: Mutex<KVVec<(NodeId, Deadline)>>,
-}
-
-static LANES: SetOnce<Pin<KBox<FileLanes>>> = SetOnce::new();
-
-/// Makes ready.
-pub(super) fn start() -> Result {
-    let lanes = KBox::pin_init(
-        pin_init!(FileLanes {
-            session: u64::from_le_bytes(crypto::random()),
-            last: Atomic::new(0),
-            idle <- new_mutex!(KVVec::new(), "FileLanes::idle"),
-            gone <- new_mutex!(KVVec::new(), "FileLanes::gone"),
-        }),
-        GFP_KERNEL,
-    )?;
-    LANES.populate(lanes);
-    Ok(())
-}
-
-impl FileLanes {
-    /// Takes a lane to a node, or makes one. The one that was used last is the fastest.
-    fn take(&self, to: NodeId) -> Result<Arc<Connection>> {
-        loop {
-            let found = {
-                let mut idle = self.idle.lock();
-                let place = idle.iter().rposition(|lane| lane.peer() == to);
-                place.and_then(|place| idle.remove(place).ok())
-            };
-            match found {
-                // One that the server has closed meanwhile is at its end.
-                Some(lane) if lane.is_readable() || lane.is_worn() => drop(lane),
-                Some(lane) => return Ok(lane),
-                None => return Connection::dial(to, Purpose::Files, DIAL_MS),
-            }
+/// Executes an operation for C.
+pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<i64> {
+    if let (true, [Some(file), _]) = (call.request().is(OpCode::Lock), call.files()) {
+        let lock = RangeLock::parse(call.data().next().unwrap_or_default())?;
+        let flags = call.request().flags;
+        if lock.kind == F_UNLCK && flags & flag::LOCK_TEST == 0 {
+            return file.state().unlock(lock, flags).and(Ok(0));
         }
     }
-
-    /// How long a node is called that cannot be reached.
-    fn gone(&self, node: NodeId) -> Deadline {
-        let mut gone = self.gone.lock();
-        if let Some((_, until)) = gone.iter().find(|(other, _)| *other == node) {
-            return *until;
-        }
-        let until = Deadline::ms(OUTAGE_MS);
-        // Without memory each operation has a time of its own.
-        let _ = gone.push((node, until), GFP_KERNEL);
-        until
-    }
-
-    /// Keeps a lane for the next operation: its node is there.
-    fn keep(&self, lane: Arc<Connection>) {
-        let node = lane.peer();
-        self.gone.lock().retain(|(other, _)| *other != node);
-        let mut idle = self.idle.lock();
-        if idle.iter().filter(|other| other.peer() == node).count() < KEPT {
-            // Without memory it is closed.
-            let _ = idle.push(lane, GFP_KERNEL);
-        }
-    }
+    execute(server, call)?;
+    Ok(call.reply().result)
 }
 
-/// Has an operation done by a node.
-///
-/// A node that cannot be reached is called again for a while. Only the first question for its files fails at once.
-pub(super) fn ask(node: NodeId, call: &mut FileCall<'_>) -> Result {
-    let lanes = LANES.as_ref().ok_or(ENODEV)?;
-    let id = lanes.last.fetch_add(1, Relaxed);
-    let mut until = None;
-    // Whether it may have been done.
-    let mut sent = false;
+/// Executes an operation, and returns the handle that it has opened on its target.
+fn execute(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Option<HandleRef>> {
+    let [file, file2] = call.files();
     loop {
-        let error = match lanes.take(node) {
-            Ok(lane) => match exchange(&lane, lanes.session, id, sent, call) {
-                Ok(()) => {
-                    lanes.keep(lane);
-                    return Ok(());
-                }
-                // The lane is in the middle of something.
-                Err(error) => {
-                    sent = true;
-                    error
-                }
-            },
-            Err(error) if !sent && files::is_first(&call.request()) => return Err(error),
-            Err(error) => error,
+        *call.reply_mut() = FileReply::default();
+        let handle = file
+            .map(|file| file.state().handle_for(file, call.request()))
+            .transpose()?;
+        let handle2 = file2.map(|file| file.state().handle(file)).transpose()?;
+        if let Some(handle) = &handle {
+            call.request_mut().handle = handle.id();
+            call.request_mut().handle2 = handle2.as_ref().map_or(0, HandleRef::id);
+        }
+        let opened = send(server, call)?;
+        let Err(error) = checked(call.reply().result) else {
+            return Ok(opened);
         };
-        if error == EINTR || error == ENOMEM {
-            return Err(error);
-        }
-        if until.get_or_insert_with(|| lanes.gone(node)).is_over() {
-            return Err(EIO);
-        }
-        sleep_ms(AGAIN_MS)?;
-    }
-}
-
-/// Sends an operation, and waits for what becomes of it.
-fn exchange(
-    lane: &Arc<Connection>,
-    session: u64,
-    id: u64,
-    again: bool,
-    call: &mut FileCall<'_>,
-) -> Result {
-    let mut pages = call.pages()?;
-    send(lane, session, id, again, call, &mut pages)?;
-    let mut there = NewPages::of(if call.room() > 0 { pages } else { Held::none() });
-    let mut payload = KVVec::new();
-    let mut wait = if call.waits() {
-        Wait::Interruptible
-    } else {
-        Wait::Killable
-    };
-    let mut until = Deadline::NEVER;
-    loop {
-        // The kernel of a node that is there answers, whatever the operation waits for.
-        let header = match lane.recv_there(wait, until, &mut payload, &mut there) {
-            Err(error) if error == ERESTARTSYS => {
-                lane.send(Kind::Cancel, 0, id, &[])?;
-                wait = Wait::Killable;
-                continue;
-            }
-            // The task is killed.
-            Err(error)
-                if error == EINTR
-                    && !call.waits()
-                    && wait != Wait::Surely
-                    && files::changes(&call.request()) =>
-            {
-                (wait, until) = (Wait::Surely, Deadline::ms(DYING_MS));
-                continue;
-            }
-            // Its wait for others ends with the lane.
-            Err(error) if (error == EINTR || error == ETIMEDOUT) && !call.waits() => {
-                let lane = lane.clone();
-                // Without memory the lane just ends.
-                let _ = workqueue::spawn(move || {
-                    let _ = settle(lane, session, id);
-                });
-                return Err(EINTR);
-            }
-            received => received?,
-        };
-        if header.kind == Kind::Outcome && header.seq == id {
-            let outcome = Outcome::decode(&payload).map_err(|_| EPROTO)?;
-            match there.count() {
-                0 => call.answer(&outcome.answer, outcome.data),
-                count => call.answer_there(&outcome.answer, count * PAGE),
-            }
-            return Ok(());
+        adopt_found(server, None, call);
+        let is_stale = [handle, handle2].iter().flatten().any(HandleRef::is_stale);
+        match error {
+            // The session has ended. The next round reopens the files, or fails.
+            _ if error == EBADF && is_stale => {}
+            _ if error == EBADF => return Err(EIO),
+            // A broken lane has cancelled the wait for a lock, not a signal.
+            _ if error == ERESTARTSYS && !current!().signal_pending() => {}
+            _ => return Err(error),
         }
     }
 }
 
-/// Waits for the outcome of an operation whose task was killed: a file that it has opened is closed.
-fn settle(lane: Arc<Connection>, session: u64, id: u64) -> Result {
-    let mut payload = KVVec::new();
-    let closing = loop {
-        let header = lane.recv(Wait::Killable, Deadline::ms(OUTAGE_MS), &mut payload)?;
-        if header.kind == Kind::Outcome && header.seq == id {
-            let outcome = Outcome::decode(&payload).map_err(|_| EPROTO)?;
-            break files::closing(&outcome.answer);
-        }
-    };
-    if let Some(request) = closing {
-        let operation = Operation {
-            session,
-            flags: 0,
-            room: 0,
-            uid: 0,
-            gid: 0,
-            caps: 0,
-            groups: 0,
-            name: 0,
-            name2: 0,
-            request,
-            rest: &[],
-        };
-        let mut head = KVVec::new();
-        operation.encode(&mut Growing(&mut head))?;
-        lane.send(Kind::Operation, 0, id, &[&head])?;
-        lane.recv(Wait::Killable, Deadline::ms(OUTAGE_MS), &mut payload)?;
+/// Sends an operation once and applies the reply to its inodes.
+fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Option<HandleRef>> {
+    let inodes = call.inodes();
+    let [target, second, ..] = inodes;
+    for inode in inodes.iter().flatten() {
+        inode.state().prepare(call.request())?;
     }
-    if let Some(lanes) = LANES.as_ref() {
-        lanes.keep(lane);
+    let mut identity = RequestId::new(server, call.request())?;
+    let surrendered = call.surrender();
+    let returned = surrendered
+        .map(|inode| inode.state().surrender(inode))
+        .transpose()?
+        .flatten();
+    if let [Some(file), _] = call.files() {
+        // Returning a lease may have revealed a loss.
+        file.state().check(call.request().is(OpCode::Fsync))?;
     }
-    Ok(())
-}
 
-fn send(
-    lane: &Connection,
-    session: u64,
-    id: u64,
-    again: bool,
-    call: &FileCall<'_>,
-    pages: &mut Held,
-) -> Result {
-    let user = call.user();
-    let [name, name2] = call.names();
-    let mut head = KVVec::new();
-    let in_pages = pages.count() > 0;
-    let flag = |is_so, flag| if is_so { flag } else { 0 };
-    let operation = Operation {
-        session,
-        flags: flag(again, Operation::AGAIN)
-            | flag(call.waits(), Operation::WAITS)
-            | flag(in_pages && call.room() > 0, Operation::PAGES),
-        room: call.room() as u32,
-        uid: user.uid,
-        gid: user.gid,
-        caps: user.caps,
-        groups: user.groups.len() as u32,
-        name: u16::try_from(name.len()).map_err(|_| ENAMETOOLONG)?,
-        name2: u16::try_from(name2.len()).map_err(|_| ENAMETOOLONG)?,
-        request: call.request(),
-        rest: &[],
-    };
-    operation.encode(&mut Growing(&mut head))?;
-    for group in user.groups {
-        head.extend_from_slice(&group.to_le_bytes(), GFP_KERNEL)?;
-    }
-    let mut parts = KVec::new();
-    for part in [&head, name, name2] {
-        parts.push(part, GFP_KERNEL)?;
-    }
-    if in_pages && call.room() == 0 {
-        let deadline = Deadline::ms(PATIENCE_MS);
-        let pages = core::mem::replace(pages, Held::none());
-        return lane.send_with(deadline, Kind::Operation, 0, id, &parts, pages);
-    }
-    call.data(&mut parts)?;
-    lane.send(Kind::Operation, 0, id, &parts)
-}
-
-/// Hears which leases a node wants back, as long as a file system of it is mounted.
-pub(super) fn listen(node: NodeId) {
-    let begun = workqueue::spawn_link(move || {
-        while sys::files::is_mounted(node.get()) {
-            // The node is away, or openMosix is off: leases end by themselves.
-            let _ = hear(node);
-            if sleep_ms(LISTEN_MS).is_err() {
-                return;
-            }
-        }
+    let request = call.request_mut();
+    request.at = target.map_or(request.at, MfsInode::object);
+    request.to = second.map_or(request.to, MfsInode::object);
+    request.release = returned
+        .as_ref()
+        .map_or_else(HandleRelease::default, HandleRef::to_release);
+    request.exempt = inodes.map(|inode| {
+        // The server recalls every lease that is not listed, including this node's own.
+        let inode =
+            inode.filter(|inode| !surrendered.is_some_and(|other| core::ptr::eq(*inode, other)));
+        inode
+            .filter(|_| !request.touches_content())
+            .and_then(|inode| inode.state().usable(LeaseMode::Read))
+            .unwrap_or(0)
     });
-    if begun.is_err() {
-        pr_warn!("no memory to cache files of node {node}\n");
+    if request.wants(option::UNDER_LEASE) {
+        request.exempt[0] = request.handle;
+    }
+    request.options &= !option::LEASE_TARGET;
+    if [OpCode::Lookup, OpCode::Create, OpCode::Mkdir, OpCode::Open]
+        .iter()
+        .any(|code| request.is(*code))
+    {
+        request.options |= option::LEASE_FOUND;
+        if target.is_some_and(|inode| !inode.state().has_lease()) {
+            request.options |= option::LEASE_TARGET;
+        }
+    }
+
+    let begun = inodes.map(|inode| inode.map(|inode| inode.state().begin_call(call.request())));
+    let result = server.transmit(call, &mut identity);
+    for (index, pending) in begun.into_iter().enumerate() {
+        if let Some(pending) = pending {
+            pending.finish(result.is_ok().then_some(call), index == 0);
+        }
+    }
+    if let Err(error) = result {
+        drop(returned);
+        if identity.is_in_doubt() {
+            abandon(server, call, identity);
+        }
+        return Err(error);
+    }
+    if let Some(returned) = returned {
+        returned.confirm(&call.request().release);
+    }
+    let handle = adopt(server, target, call, &call.reply().target);
+    let granted = handle.as_ref().filter(|_| call.reply().target.lease != 0);
+    call.set_covering_lease(granted.map_or(call.request().exempt[0], HandleRef::id));
+    Ok(handle)
+}
+
+/// Applies one description of a reply to `inode`. Dropping the result releases an unused handle.
+fn adopt(
+    server: &'static FileServer,
+    inode: Option<&MfsInode>,
+    call: &FileCall<'_>,
+    file: &FileDescription,
+) -> Option<HandleRef> {
+    let request = call.request();
+    let writable = match file.lease {
+        0 if request.is(OpCode::Open) => request.flags & O_ACCMODE != 0,
+        0 => !request.is(OpCode::Duplicate),
+        lease => lease == level::WRITE.into(),
+    };
+    let handle = HandleRef::register(server, call.generation(), file, writable);
+    if let Some(inode) = inode {
+        inode.state().learn(
+            inode,
+            call,
+            &file.attr,
+            handle.as_ref().filter(|_| file.lease != 0),
+        );
+    }
+    handle
+}
+
+/// Like [`adopt`], for the file that the operation has found. A second call finds no handle.
+pub(super) fn adopt_found(
+    server: &'static FileServer,
+    inode: Option<&MfsInode>,
+    call: &mut FileCall<'_>,
+) -> Option<HandleRef> {
+    let handle = adopt(server, inode, call, &call.reply().found);
+    call.reply_mut().found.handle = 0;
+    handle
+}
+
+/// Has a worker withdraw the request of a killed task, which the server may still execute.
+fn abandon(server: &'static FileServer, call: &FileCall<'_>, mut identity: RequestId) {
+    let request = call.request();
+    let under_lease = request.wants(option::UNDER_LEASE);
+    let barrier = (request.modifies() || request.is(OpCode::Lock)).then(|| server.delay_unlocks());
+    let changes = call.inodes().map(|inode| {
+        let inode = inode.filter(|_| request.modifies())?.grab()?;
+        Some(cache::AbandonedChange::new(inode, under_lease))
+    });
+    let (generation, has_effects) = (server.term().generation, barrier.is_some());
+    let spawned = workqueue::spawn(move || {
+        let mut call = FileCall::new(OpCode::Withdraw, 0);
+        if server.transmit(&mut call, &mut identity).is_ok() {
+            adopt(server, None, &call, &call.reply().target);
+            adopt_found(server, None, &mut call);
+        }
+        drop((changes, barrier));
+    });
+    if spawned.is_err() {
+        server.end_session(generation, "out of memory");
+    } else if has_effects && is_dying() {
+        server.linger_for_abandoned();
     }
 }
 
-fn hear(node: NodeId) -> Result {
-    let session = LANES.as_ref().ok_or(ENODEV)?.session;
-    let connection = Connection::dial(node, Purpose::Leases, DIAL_MS)?;
-    connection.send_message(0, 0, &Listen { session }, &[])?;
-    let mut payload = KVVec::new();
+/// Returns a lease under which the cache of `file` may be used for `mode`.
+///
+/// A `required` lease takes the file away from its other users. Mappings need one.
+pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> Result<LeaseId> {
+    let (inode, mut asked) = (file.inode(), false);
+    let cache = inode.state();
     loop {
-        let wait = Deadline::ms(LISTEN_MS);
-        match connection.recv(Wait::Killable, wait, &mut payload) {
-            Ok(_) => sys::files::wanted(node.get(), Wanted::decode(&payload)?.lease),
-            Err(error) if error == ETIMEDOUT && sys::files::is_mounted(node.get()) => (),
-            Err(error) => return Err(error),
+        let lease = cache.usable(mode);
+        file.state().check(false)?;
+        match lease {
+            Some(lease) => return Ok(lease),
+            None if asked && !required => return Err(EAGAIN),
+            None if asked => sleep_ms(RETRY_MS)?,
+            None => {}
+        }
+        let Some(_request) = cache.begin_request(mode, required)? else {
+            continue;
+        };
+        let write = if mode == LeaseMode::Write {
+            flag::LEASE_WRITE
+        } else {
+            0
+        };
+        let mut call = FileCall::new(
+            OpCode::Lease,
+            write | if required { flag::LEASE_REQUIRED } else { 0 },
+        );
+        call.set_inode(inode, true);
+        call.set_file(file);
+        asked = true;
+        match execute(cache.server, &mut call) {
+            Err(error) if error == EINTR || (required && error != EAGAIN) => return Err(error),
+            _ => {}
         }
     }
 }

@@ -11,10 +11,7 @@ use crate::{
         },
         rules::Mask, //
     },
-    sys::files::{
-        self,
-        ServedRights, //
-    },
+    omfs::server::session::recall_all,
     wire::id::NodeId, //
 };
 use kernel::{
@@ -34,6 +31,14 @@ use kernel::{
 
 /// The user whom root of another node is taken for: nobody, as everywhere.
 pub(super) const NOBODY: u32 = 65_534;
+
+/// The rights of a node over the files of this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ServedRights {
+    pub(super) read_only: bool,
+    /// Its root is mapped to [`NOBODY`].
+    pub(super) squash: bool,
+}
 
 /// The policy of this node.
 struct ExportPolicy {
@@ -77,21 +82,24 @@ pub(super) fn start() -> Result {
 /// Operations of nodes that see nothing here.
 static CLOSED: Atomic<u64> = Atomic::new(0);
 
-/// Returns the rights of a node, if it has any. This one does as it likes.
-pub(super) fn rights(node: NodeId, own: Option<NodeId>) -> Option<ServedRights> {
-    let rights = granted(node, own);
-    if rights.is_none() {
-        CLOSED.add(1, Relaxed);
-    }
-    rights
+/// Object names that failed authentication.
+static FORGED: Atomic<u64> = Atomic::new(0);
+
+pub(super) fn count_closed() {
+    CLOSED.add(1, Relaxed);
+}
+
+pub(super) fn count_forged() {
+    FORGED.add(1, Relaxed);
 }
 
 /// Whether root of a node is root here.
 pub(super) fn trusts(node: NodeId, own: Option<NodeId>) -> bool {
-    granted(node, own).is_some_and(|rights| !rights.squash)
+    rights(node, own).is_some_and(|rights| !rights.squash)
 }
 
-fn granted(node: NodeId, own: Option<NodeId>) -> Option<ServedRights> {
+/// Returns the rights of a node, if it has any. This node has all rights.
+pub(super) fn rights(node: NodeId, own: Option<NodeId>) -> Option<ServedRights> {
     if own == Some(node) {
         return Some(ServedRights {
             read_only: false,
@@ -115,6 +123,7 @@ pub(crate) fn close(closed: bool) {
     if let Some(export) = EXPORT.as_ref() {
         export.policy.lock().closed = closed;
     }
+    recall_all();
 }
 
 /// Reads a policy: `rw` or `ro`, `root_squash` or `no_root_squash`, and nodes if it is not for all, as in `ro 1,3-5`.
@@ -145,6 +154,7 @@ pub(crate) fn write(text: &[u8]) -> Result {
     let old = core::mem::replace(&mut policy.nodes, nodes);
     drop(policy);
     drop(old);
+    recall_all();
     Ok(())
 }
 
@@ -163,7 +173,7 @@ pub(crate) fn show(to: &SeqFile) -> Result {
 
 /// Shows how often another node was refused, by reason.
 pub(crate) fn show_refused(to: &SeqFile) -> Result {
-    seq_print!(to, "forged {}\n", files::forged());
+    seq_print!(to, "forged {}\n", FORGED.load(Relaxed));
     seq_print!(to, "closed {}\n", CLOSED.load(Relaxed));
     Ok(())
 }

@@ -1,92 +1,216 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Operations on files of another node.
+//! Operations on the files of another node.
 //!
 //! ```text
 //! client                    server
 //!   Operation      ────▶
+//!   Cancel         ────▶          optional, while the operation waits for a lock
 //!                  ◀────    Outcome
-//!   Cancel         ────▶          while the operation waits for a lock; the outcome comes all the same
 //! ```
 //!
-//! On a connection of its own the server says which leases it wants back:
-//!
-//! ```text
-//!   Listen         ────▶          once
-//!                  ◀────    Wanted      each time
-//! ```
-//!
-//! A connection for operations is a *file lane*: it carries one at a time. The operation itself and its answer are
-//! structures of C, `struct mfs_request` and `struct mfs_answer` in `include/linux/mfs.h`: numbers, little endian and
-//! without padding, which the code that uses them checks.
+//! A connection for these messages is a *lane*. It carries one operation at a time. The records
+//! have the layout of their counterparts in `include/linux/mfs.h`, which lists the fields that each
+//! operation uses. [`super::file_ops`] validates them.
 
 use super::codec::{
     message,
+    record,
+    Field,
     Malformed,
     Reader,
     Records, //
 };
 use core::ffi::CStr;
 
-/// Bytes of an operation.
-pub(crate) const REQUEST: usize = 224;
+/// The size of a [`FileReply`].
+pub(crate) const ANSWER: usize = <FileReply as Field<'static>>::MIN;
 
-/// Bytes of its answer.
-pub(crate) const ANSWER: usize = 360;
-
-/// The most groups that a user can be in.
+/// The maximum number of supplementary groups.
 pub(crate) const GROUPS: usize = 1 << 16;
 
-/// The most bytes of a name.
+/// The maximum size of a name.
 pub(crate) const NAME: usize = 4096;
 
-message! {
-    /// Give up waiting.
-    pub(crate) struct Cancel {
+/// The number of replay slots of a session.
+pub(crate) const SLOTS: usize = 4096;
+
+/// The persistent, authenticated name of a file. Only its server interprets it.
+pub(crate) type ObjectName = [u64; 8];
+
+/// Declares records that C shares.
+macro_rules! shared_records {
+    ( $( $(#[$meta:meta])* pub(crate) struct $name:ident { $($fields:tt)* } )* ) => { $(
+        record! {
+            $(#[$meta])*
+            #[derive(Default)]
+            #[repr(C)]
+            pub(crate) struct $name { $($fields)* }
+        }
+
+        const _: () = assert!(size_of::<$name>() == <$name as Field<'static>>::MIN, "padding");
+    )* };
+}
+
+shared_records! {
+    /// A timestamp, as `struct timespec64`.
+    pub(crate) struct FileTime {
+        seconds: i64,
+        nanoseconds: i64,
     }
 
-    /// Tell me which leases you want back.
-    pub(crate) struct Listen {
-        /// The client since openMosix began there, as in [`Operation`].
-        session: u64,
+    /// The timestamps that a write lease delegates to its holder.
+    pub(crate) struct FileTimes {
+        atime: FileTime,
+        mtime: FileTime,
+        ctime: FileTime,
     }
 
-    /// Give this lease back.
-    pub(crate) struct Wanted {
-        /// The lease.
+    /// The result of `statx()`. Absent if `mode` is zero.
+    pub(crate) struct FileAttributes {
+        ino: u64,
+        size: u64,
+        blocks: u64,
+        times: FileTimes,
+        btime: FileTime,
+        mode: u32,
+        nlink: u32,
+        uid: u32,
+        gid: u32,
+        rdev: u32,
+        blksize: u32,
+        attributes: u32,
+        flags: u32,
+    }
+
+    /// Ends the lease on a handle and reduces the handle's access. Idempotent.
+    pub(crate) struct HandleRelease {
+        /// Zero if there is nothing to release.
+        handle: u64,
+        /// The access that remains, a [`level`].
+        keep: u32,
+        /// Non-zero if the server has to store `times`.
+        has_times: u32,
+        times: FileTimes,
+    }
+
+    /// The parameters of an operation.
+    pub(crate) struct FileRequest {
+        code: u16,
+        umask: u16,
+        flags: u32,
+        at: ObjectName,
+        to: ObjectName,
+        handle: u64,
+        handle2: u64,
+        pos: u64,
+        pos2: u64,
+        len: u64,
+        mode: u32,
+        rdev: u32,
+        uid: u32,
+        gid: u32,
+        times: FileTimes,
+        /// A set of [`option`] bits.
+        options: u64,
+        /// Leases of the client that the operation does not recall.
+        exempt: [u64; 4],
+        /// Processed before the operation, whatever its result.
+        release: HandleRelease,
+    }
+
+    /// The state of one file after an operation.
+    pub(crate) struct FileDescription {
+        attr: FileAttributes,
+        /// A new handle that the client has to release, or zero.
+        handle: u64,
+        /// The lease on that handle, a [`level`]. It has the handle's number.
         lease: u64,
     }
 
-    /// Do this with a file of yours.
+    /// The result of an operation.
+    pub(crate) struct FileReply {
+        /// A non-negative result or a negative error number.
+        result: i64,
+        pos: u64,
+        /// Increases with each reply of the server.
+        ticket: u64,
+        /// The server's real time, in nanoseconds.
+        time: i64,
+        /// The name of `found`.
+        object: ObjectName,
+        /// The file that `at` or `handle` refers to.
+        target: FileDescription,
+        /// The file that the operation found or created.
+        found: FileDescription,
+    }
+
+    /// A byte-range lock.
+    pub(crate) struct RangeLock {
+        owner: u64,
+        start: u64,
+        end: u64,
+        pid: i32,
+        kind: u32,
+    }
+}
+
+/// Levels of access.
+pub(crate) mod level {
+    pub(crate) const NONE: u32 = 0;
+    pub(crate) const READ: u32 = 1;
+    pub(crate) const WRITE: u32 = 2;
+}
+
+/// Bits of [`FileRequest::options`].
+pub(crate) mod option {
+    /// The client would like a lease on the target.
+    pub(crate) const LEASE_TARGET: u64 = 1;
+    /// The client would like a lease on the file that is found or created.
+    pub(crate) const LEASE_FOUND: u64 = 2;
+    /// The operation fills or writes back the cache, and fails unless `handle` still has its lease.
+    pub(crate) const UNDER_LEASE: u64 = 4;
+    /// The server keeps the file that is found accessible for some seconds, even without a name.
+    pub(crate) const RETAIN: u64 = 8;
+}
+
+message! {
+    /// Ends the wait for a lock.
+    pub(crate) struct Cancel {
+    }
+
+    /// A request. The frame's sequence number identifies it within its slot.
     pub(crate) struct Operation<'a> {
-        /// The client since openMosix began there.
+        /// Chosen by the client. Each new session has the next number.
         session: u64,
         /// A set of `Operation::…` bits.
-        flags: u32,
-        /// Bytes of data that the answer may have; at most [`BULK`](super::BULK).
+        flags: u16,
+        /// The replay slot, if the operation needs one.
+        slot: u16,
+        /// The maximum size of the reply's data; at most [`BULK`](super::BULK).
         room: u32,
-        /// The user for whom it is done.
+        /// The caller's user.
         uid: u32,
-        /// The group of that user.
+        /// The caller's group.
         gid: u32,
-        /// The capabilities of that user.
+        /// The caller's capabilities.
         caps: u64,
-        /// How many other groups there are in `rest`, four bytes each.
+        /// The number of supplementary groups in `rest`, four bytes each.
         groups: u32,
-        /// Bytes of the first name behind them, with a zero at the end; 0 if there is none.
+        /// The size of the first name, including its terminator; zero if there is none.
         name: u16,
-        /// The same of the second name.
+        /// The size of the second name.
         name2: u16,
-        /// `struct mfs_request`.
-        request: [u8; REQUEST],
-        /// Groups, names, and data.
+        /// The parameters.
+        request: FileRequest,
+        /// Groups, names and data.
         rest: &'a [u8],
     }
 
-    /// This is what has become of it.
+    /// The reply to an [`Operation`].
     pub(crate) struct Outcome<'a> {
-        /// `struct mfs_answer`.
-        answer: [u8; ANSWER],
+        /// The result.
+        reply: FileReply,
         /// Data.
         data: &'a [u8],
     }
@@ -106,17 +230,13 @@ pub(crate) struct OperationParts<'a> {
 }
 
 impl<'a> Operation<'a> {
-    /// It may have been done already, by an operation with the same number whose outcome did not arrive.
-    pub(crate) const AGAIN: u32 = 1;
-    /// It may wait for others for as long as it likes, until `Cancel`.
-    pub(crate) const WAITS: u32 = 2;
-    /// The data of the answer is to be whole pages: the last one is filled up with zeros.
-    pub(crate) const PAGES: u32 = 4;
+    /// The reply's data consists of whole pages; the last one is padded with zeros.
+    pub(crate) const PAGES: u16 = 1;
 
     /// Takes `rest` apart.
     pub(crate) fn parts(&self) -> Result<OperationParts<'a>, Malformed> {
         let groups = self.groups as usize;
-        if groups > GROUPS || self.room as usize > super::BULK {
+        if groups > GROUPS || self.room as usize > super::BULK || usize::from(self.slot) >= SLOTS {
             return Err(Malformed);
         }
         let mut from = Reader::new(self.rest);

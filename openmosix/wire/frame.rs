@@ -204,10 +204,6 @@ kinds! {
     Outcome = 0x0081, max BULK + FIELDS;
     /// Give up waiting for a lock.
     Cancel = 0x0082, max 0;
-    /// Tell me which leases you want back.
-    Listen = 0x0083, max 8;
-    /// Give this one back.
-    Wanted = 0x0084, max 8;
 }
 
 /// The bytes before each payload.

@@ -52,8 +52,6 @@ pub(crate) enum Purpose {
     Pages = 3,
     /// Operations on files of the node that is called.
     Files = 4,
-    /// Leases that the node that is called wants back.
-    Leases = 5,
     /// Goes on with a connection that has broken.
     Resume = 6,
 }
@@ -65,7 +63,6 @@ impl Purpose {
             2 => Some(Self::Process),
             3 => Some(Self::Pages),
             4 => Some(Self::Files),
-            5 => Some(Self::Leases),
             6 => Some(Self::Resume),
             _ => None,
         }

@@ -1,0 +1,379 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/* Names of files of a node: looking them up, making, moving and removing them. */
+#include <linux/namei.h>
+#include <linux/pagemap.h>
+
+#include "mfs.h"
+
+/*
+ * A dentry's d_time is the lease on its directory under which it was found or made. The dentry is
+ * valid for as long as that lease is.
+ */
+
+static long look_up(struct inode *dir, const char *name, unsigned int flags, struct mfs_call *call)
+{
+	/* The VFS retries only once after ESTALE, so the file must not vanish a second time. */
+	*call = (struct mfs_call){
+		.request = { .code = MFS_LOOKUP, .options = flags & LOOKUP_REVAL ? MFS_RETAIN : 0 },
+		.name = name,
+	};
+	return mfs_do(dir, call);
+}
+
+static noinline int look_up_again(struct inode *dir, const struct qstr *name, struct dentry *dentry,
+				  unsigned int flags)
+{
+	char *entry __free(kfree) = kmemdup_nul(name->name, name->len, GFP_KERNEL);
+	struct inode *inode = d_inode(dentry);
+	struct mfs_call call;
+	long error = entry ? look_up(dir, entry, flags, &call) : -ENOMEM;
+
+	if (error && error != -ENOENT)
+		return error;
+	if (error ? !!inode : !inode || !mfs_is_inode(inode, &call.reply.object)) {
+		mfs_discard(mfs_super(dir->i_sb)->server, &call);
+		return 0;
+	}
+	if (inode) {
+		WRITE_ONCE(mfs_inode(inode)->object.mac, call.reply.object.mac);
+		mfs_adopt(inode, &call);
+	}
+	WRITE_ONCE(dentry->d_time, call.lease);
+	return 1;
+}
+
+static int revalidate(struct inode *dir, const struct qstr *name, struct dentry *dentry,
+		      unsigned int flags)
+{
+	struct inode *inode = d_inode_rcu(dentry);
+	u64 lease = READ_ONCE(dentry->d_time);
+
+	if (lease && lease == mfs_lease(dir, false) && !(flags & LOOKUP_REVAL))
+		return 1;
+	/* umount works without the file's node, and does not lose what it goes to by going there. */
+	if (inode && flags & LOOKUP_MOUNTPOINT)
+		return 1;
+	if (flags & LOOKUP_RCU)
+		return -ECHILD;
+	/* Making it will tell whether there is one. */
+	if (!inode && flags & LOOKUP_EXCL)
+		return 1;
+	return look_up_again(dir, name, dentry, flags);
+}
+
+const struct dentry_operations mfs_dentry_operations = {
+	.d_revalidate = revalidate,
+	.d_automount = mfs_automount,
+};
+
+/* Returns the inode of the file that @call has found. With @opened, the call has also opened it. */
+static struct inode *found_inode(struct inode *dir, struct mfs_call *call, void **opened)
+{
+	struct inode *inode = mfs_get_inode(dir->i_sb, &call->reply.object, &call->reply.found.attr);
+
+	if (IS_ERR(inode))
+		mfs_discard(mfs_super(dir->i_sb)->server, call);
+	else if (opened)
+		*opened = mfs_open_created(inode, call);
+	else
+		mfs_adopt(inode, call);
+	return inode;
+}
+
+static struct dentry *splice(struct inode *inode, struct dentry *dentry, u64 lease)
+{
+	struct dentry *alias;
+
+	dentry->d_time = 0;
+	alias = d_splice_alias(inode, dentry);
+	if (!IS_ERR(alias))
+		WRITE_ONCE((alias ?: dentry)->d_time, lease);
+	return alias;
+}
+
+static struct dentry *lookup(struct inode *dir, struct dentry *dentry, unsigned int flags)
+{
+	struct mfs_call call;
+	long error;
+
+	if (dentry->d_name.len > NAME_MAX)
+		return ERR_PTR(-ENAMETOOLONG);
+	if (flags & LOOKUP_EXCL)
+		return splice(NULL, dentry, 0);
+	error = look_up(dir, dentry->d_name.name, flags, &call);
+	if (error && error != -ENOENT)
+		return ERR_PTR(error);
+	return splice(error ? NULL : found_inode(dir, &call, NULL), dentry, call.lease);
+}
+
+/* Changes the entry @dentry of @dir. */
+static long change_entry(struct inode *dir, struct dentry *dentry, struct mfs_call *call)
+{
+	long result;
+
+	call->name = dentry->d_name.name;
+	result = mfs_do(dir, call);
+	mfs_forget_listing(dir);
+	return result;
+}
+
+/* Creates an entry. Returns NULL, the existing alias of a directory, or an error. */
+static struct dentry *make(struct inode *dir, struct dentry *dentry, struct mfs_call *call)
+{
+	long error = change_entry(dir, dentry, call);
+
+	if (error)
+		return ERR_PTR(error);
+	d_drop(dentry);
+	/* Another node has already removed the entry. Only bind() needs its inode. */
+	if (!call->reply.found.attr.mode)
+		return S_ISSOCK(call->request.mode) ? ERR_PTR(-ENOENT) : NULL;
+	return splice(found_inode(dir, call, NULL), dentry, call->lease);
+}
+
+/* The same for what is no directory, and so has no other dentry. */
+static int make_file(struct inode *dir, struct dentry *dentry, struct mfs_call *call)
+{
+	struct dentry *made = make(dir, dentry, call);
+
+	if (!IS_ERR(made))
+		dput(made);
+	return PTR_ERR_OR_ZERO(made);
+}
+
+static int create(struct mnt_idmap *idmap, struct inode *dir, struct dentry *dentry, umode_t mode)
+{
+	struct mfs_call call = { .request = { .code = MFS_MKNOD, .mode = mode } };
+
+	return make_file(dir, dentry, &call);
+}
+
+static struct dentry *mkdir(struct mnt_idmap *idmap, struct inode *dir, struct dentry *dentry,
+			    umode_t mode)
+{
+	struct mfs_call call = { .request = { .code = MFS_MKDIR, .mode = mode & ~S_IFMT } };
+
+	return make(dir, dentry, &call);
+}
+
+static int mknod(struct mnt_idmap *idmap, struct inode *dir, struct dentry *dentry, umode_t mode,
+		 dev_t rdev)
+{
+	struct mfs_call call = {
+		.request = { .code = MFS_MKNOD, .mode = mode, .rdev = new_encode_dev(rdev) },
+	};
+
+	return make_file(dir, dentry, &call);
+}
+
+static int symlink(struct mnt_idmap *idmap, struct inode *dir, struct dentry *dentry, const char *target)
+{
+	struct mfs_call call = { .request.code = MFS_SYMLINK, .name2 = target };
+
+	return make_file(dir, dentry, &call);
+}
+
+/* A file must not get a new name before the server has its content, or after losing some of it. */
+static int write_back_source(struct inode *inode)
+{
+	errseq_t since = filemap_sample_wb_err(inode->i_mapping);
+
+	return mfs_write_back(inode, 0, LLONG_MAX) ?:
+	       errseq_check_and_advance(&inode->i_mapping->wb_err, &since);
+}
+
+static int link(struct dentry *old, struct inode *dir, struct dentry *dentry)
+{
+	struct inode *inode = d_inode(old);
+	struct mfs_call call = { .request.code = MFS_LINK, .inodes[1] = inode };
+	long error = write_back_source(inode) ?: change_entry(dir, dentry, &call);
+
+	if (error)
+		return error;
+	mfs_changed(inode);
+	scoped_guard(spinlock, &inode->i_lock)
+		set_nlink(inode, inode->i_nlink + 1);
+	ihold(inode);
+	d_instantiate(dentry, inode);
+	WRITE_ONCE(dentry->d_time, call.lease);
+	return 0;
+}
+
+/* Prepares @call to remove @victim. An unused file returns its lease in the same request. */
+static void set_victim(struct mfs_call *call, struct dentry *victim)
+{
+	struct inode *inode = d_inode(victim);
+
+	call->inodes[3] = inode;
+	if (inode && (d_is_dir(victim) || (d_count(victim) == 1 && inode->i_nlink == 1)))
+		call->surrender = inode;
+}
+
+static void lose_name(struct inode *inode)
+{
+	mfs_changed(inode);
+	guard(spinlock)(&inode->i_lock);
+	if (S_ISDIR(inode->i_mode))
+		clear_nlink(inode);
+	else if (inode->i_nlink)
+		drop_nlink(inode);
+}
+
+static int remove(struct inode *dir, struct dentry *dentry)
+{
+	struct mfs_call call = { .request.code = d_is_dir(dentry) ? MFS_RMDIR : MFS_UNLINK };
+	long error;
+
+	set_victim(&call, dentry);
+	error = change_entry(dir, dentry, &call);
+	if (!error)
+		lose_name(d_inode(dentry));
+	return error;
+}
+
+static int rename(struct mnt_idmap *idmap, struct inode *dir, struct dentry *dentry, struct inode *to,
+		  struct dentry *target, unsigned int flags)
+{
+	struct inode *source = d_inode(dentry), *victim = d_inode(target);
+	struct mfs_call call = {
+		.request = { .code = MFS_RENAME, .flags = flags },
+		.inodes = { dir, to, source, victim },
+		.name2 = target->d_name.name,
+	};
+	u64 lease = mfs_lease(to, false);
+	long error = write_back_source(source);
+
+	if (flags & RENAME_EXCHANGE)
+		error = error ?: write_back_source(victim);
+	else
+		set_victim(&call, target);
+	error = error ?: change_entry(dir, dentry, &call);
+	mfs_forget_listing(to);
+	if (error)
+		return error;
+	mfs_changed(source);
+	if (flags & RENAME_EXCHANGE)
+		mfs_changed(victim);
+	else if (victim)
+		lose_name(victim);
+	if (S_ISDIR(source->i_mode))
+		mfs_forget_listing(source);
+	/* The VFS moves the dentries next. One that was not leased may have named another file. */
+	WRITE_ONCE(dentry->d_time, call.lease && dentry->d_time == call.lease ? lease : 0);
+	WRITE_ONCE(target->d_time, 0);
+	return 0;
+}
+
+static int attach_created(struct inode *inode, struct file *file)
+{
+	return mfs_attach_file(file, xchg(&file->private_data, NULL));
+}
+
+/* Completes the open of a created file, and consumes @opened. */
+static int open_created(struct file *file, struct dentry *dentry, void *opened)
+{
+	int error;
+
+	if (IS_ERR(opened))
+		return PTR_ERR(opened);
+	file->private_data = opened;
+	error = finish_open(file, dentry, attach_created);
+	if (file->private_data == opened)
+		mfs_close(opened);
+	return error;
+}
+
+/* Is there something else than a regular file, or perhaps one that can be used but not made? */
+static bool is_none_to_make(int error)
+{
+	return error == -ELOOP || error == -EFTYPE || error == -EISDIR || error == -EROFS;
+}
+
+/* ->atomic_open() is not told about LOOKUP_REVAL. Assume it shortly after any ESTALE. */
+static unsigned int lookup_flags(struct inode *dir)
+{
+	return READ_ONCE(mfs_super(dir->i_sb)->stale_until) - jiffies <= HZ ? LOOKUP_REVAL : 0;
+}
+
+static int atomic_open(struct inode *dir, struct dentry *dentry, struct file *file, unsigned int flags,
+		       umode_t mode)
+{
+	struct mfs_call call = {
+		.request = { .code = MFS_CREATE, .flags = file->f_flags, .mode = mode & ~S_IFMT },
+	};
+	struct dentry *found;
+	struct inode *inode;
+	void *opened;
+	long error;
+
+	/* What is there is opened by its dentry, mostly without its node. */
+	if (!(flags & O_CREAT))
+		return finish_no_open(file, d_in_lookup(dentry) ? lookup(dir, dentry, lookup_flags(dir)) : NULL);
+	/* Asking first whether it is there would be one more way to its node. */
+	error = change_entry(dir, dentry, &call);
+	if (!(flags & O_EXCL) && is_none_to_make(error)) {
+		/* Another node was faster: look again. */
+		if (!d_in_lookup(dentry))
+			return -ESTALE;
+		found = lookup(dir, dentry, LOOKUP_REVAL);
+		if (IS_ERR(found) || d_really_is_positive(found ?: dentry))
+			return finish_no_open(file, found);
+	}
+	if (error < 0)
+		return error;
+	inode = found_inode(dir, &call, &opened);
+	if (IS_ERR(inode))
+		return PTR_ERR(inode);
+	d_drop(dentry);
+	/* A regular file has no alias to return. */
+	splice(inode, dentry, call.lease);
+	if (call.reply.result)
+		file->f_mode |= FMODE_CREATED;
+	return open_created(file, dentry, opened);
+}
+
+static int tmpfile(struct mnt_idmap *idmap, struct inode *dir, struct file *file, umode_t mode)
+{
+	struct mfs_call call = {
+		.request = {
+			.code = MFS_TMPFILE,
+			.flags = file->f_flags,
+			.mode = mode & ~S_IFMT,
+		},
+	};
+	long error = mfs_do(dir, &call);
+	struct inode *inode;
+	void *opened;
+
+	if (error < 0)
+		return error;
+	inode = found_inode(dir, &call, &opened);
+	if (IS_ERR(inode))
+		return PTR_ERR(inode);
+	d_instantiate(file->f_path.dentry, inode);
+	return open_created(file, file->f_path.dentry, opened);
+}
+
+const struct inode_operations mfs_dir_inode_operations = {
+	.lookup = lookup,
+	.atomic_open = atomic_open,
+	.create = create,
+	.tmpfile = tmpfile,
+	.link = link,
+	.unlink = remove,
+	.symlink = symlink,
+	.mkdir = mkdir,
+	.rmdir = remove,
+	.mknod = mknod,
+	.rename = rename,
+	.permission = mfs_permission,
+	.getattr = mfs_getattr,
+	.update_time = mfs_update_time,
+	.setattr = mfs_setattr,
+	.listxattr = mfs_listxattr,
+	.get_inode_acl = mfs_no_acl,
+	.get_acl = mfs_get_acl,
+	.set_acl = mfs_set_acl,
+	.fileattr_get = mfs_fileattr_get,
+	.fileattr_set = mfs_fileattr_set,
+};

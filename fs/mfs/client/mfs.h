@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: GPL-2.0-only */
+/* The VFS side of the oMFS client. */
+#ifndef _MFS_CLIENT_H
+#define _MFS_CLIENT_H
+
+#include <linux/fs.h>
+#include <linux/mfs.h>
+#include <linux/workqueue.h>
+
+/**
+ * struct mfs_super - a file system of a node, or the directory of all nodes
+ * @node: the node; 0 for the directory of all
+ * @wire: use the network even if @node is this node
+ * @local: this node's server is called directly
+ * @server: from mfs_get_server()
+ * @root: the root directory
+ * @attr: its attributes at mount time
+ * @maxbytes: the maximum file size
+ * @sb: the superblock
+ * @release: drops the last active reference on behalf of a worker
+ * @stale_until: one second after the last ESTALE, in jiffies
+ * @lock: protects the following fields
+ * @changes: counts the modifications by this node
+ * @synced: the value of @changes that has reached the server's disk
+ * @generation: the session of the oldest modification after @synced
+ */
+struct mfs_super {
+	u16 node;
+	bool wire;
+	bool local;
+	const void *server;
+	struct mfs_object root;
+	struct mfs_attr attr;
+	u64 maxbytes;
+	struct super_block *sb;
+	struct work_struct release;
+	unsigned long stale_until;
+	spinlock_t lock;
+	u64 changes;
+	u64 synced;
+	u32 generation;
+};
+
+/**
+ * struct mfs_inode - a file of a node; i_lock protects the fields, i_private has the Rust state
+ * @object: the server's name for it
+ * @attr: the newest attributes from the server
+ * @touched: the server does not have the current timestamps
+ * @writer: the last user who dirtied the cache; writeback is subject to that user's limits
+ * @listing: all entries of a directory, or NULL
+ * @flush: see mfs_write_back_detached()
+ * @inode: the VFS inode
+ */
+struct mfs_inode {
+	struct mfs_object object;
+	struct mfs_attr attr;
+	bool touched;
+	const struct cred *writer;
+	struct mfs_listing *listing;
+	struct work_struct flush;
+	struct inode inode;
+};
+
+/**
+ * struct mfs_listing - entries of a directory
+ * @users: references
+ * @lease: the lease under which they were read
+ * @end: the position that follows them
+ * @whole: there are no other entries
+ * @size: the size of @data
+ * @data: records of struct mfs_entry
+ */
+struct mfs_listing {
+	refcount_t users;
+	u64 lease;
+	loff_t end;
+	bool whole;
+	size_t size;
+	char data[];
+};
+
+/**
+ * struct mfs_file - an open file
+ * @state: from mfs_open()
+ * @local: the underlying file, if the server is local
+ * @since: the mapping's error state at open, or at the last report by fsync() or write()
+ * @listing: the directory entries that were read last
+ * @next: the offset of the first entry that has not been returned
+ */
+struct mfs_file {
+	void *state;
+	struct file *local;
+	errseq_t since;
+	struct mfs_listing *listing;
+	size_t next;
+};
+
+static inline struct mfs_super *mfs_super(const struct super_block *sb)
+{
+	return sb->s_fs_info;
+}
+
+static inline struct mfs_inode *mfs_inode(const struct inode *inode)
+{
+	return container_of(inode, struct mfs_inode, inode);
+}
+
+static inline struct mfs_file *mfs_file(const struct file *file)
+{
+	return file->private_data;
+}
+
+/* Is there data that the server has not acknowledged? */
+static inline bool mfs_is_dirty(struct inode *inode)
+{
+	return mapping_tagged(inode->i_mapping, PAGECACHE_TAG_DIRTY) ||
+	       mapping_tagged(inode->i_mapping, PAGECACHE_TAG_WRITEBACK);
+}
+
+/* attr.c */
+void mfs_changed(struct inode *inode);
+void mfs_write_for(struct inode *inode, const struct file *file);
+void mfs_get_times(struct inode *inode, struct mfs_times *times);
+int mfs_refresh(struct inode *inode);
+u64 mfs_allows(struct inode *inode, int mask);
+int mfs_permission(struct mnt_idmap *idmap, struct inode *inode, int mask);
+int mfs_update_time(struct inode *inode, enum fs_update_time type, unsigned int flags);
+int mfs_getattr(struct mnt_idmap *idmap, const struct path *path, struct kstat *stat, u32 mask,
+		unsigned int flags);
+int mfs_setattr(struct mnt_idmap *idmap, struct dentry *dentry, struct iattr *attr);
+
+/* dir.c */
+extern const struct dentry_operations mfs_dentry_operations;
+extern const struct inode_operations mfs_dir_inode_operations;
+
+/* export.c */
+extern const struct export_operations mfs_export_operations;
+
+/* file.c */
+extern const struct file_operations mfs_file_operations;
+extern const struct file_operations mfs_dir_operations;
+int mfs_attach_file(struct file *file, void *state);
+
+/* inode.c */
+extern const struct xattr_handler * const mfs_xattr_handlers[];
+struct inode *mfs_get_inode(struct super_block *sb, const struct mfs_object *object,
+			    const struct mfs_attr *attr);
+bool mfs_is_inode(struct inode *inode, const struct mfs_object *object);
+ssize_t mfs_listxattr(struct dentry *dentry, char *list, size_t size);
+struct posix_acl *mfs_no_acl(struct inode *inode, int type, bool rcu);
+struct posix_acl *mfs_get_acl(struct mnt_idmap *idmap, struct dentry *dentry, int type);
+int mfs_set_acl(struct mnt_idmap *idmap, struct dentry *dentry, struct posix_acl *acl, int type);
+int mfs_fileattr_get(struct dentry *dentry, struct file_kattr *attr);
+int mfs_fileattr_set(struct mnt_idmap *idmap, struct dentry *dentry, struct file_kattr *attr);
+
+/* links.c */
+u16 mfs_follow_magic(void);
+u16 mfs_follow_lastexec(void);
+u16 mfs_follow_selected(void);
+
+/* list.c */
+void mfs_put_listing(struct mfs_listing *listing);
+void mfs_forget_listing(struct inode *inode);
+int mfs_iterate(struct file *file, struct dir_context *context);
+loff_t mfs_llseek_dir(struct file *file, loff_t pos, int whence);
+
+/* lock.c */
+int mfs_lock(struct file *file, int cmd, struct file_lock *lock);
+int mfs_flock(struct file *file, int cmd, struct file_lock *lock);
+int mfs_setlease(struct file *file, int arg, struct file_lease **lease, void **priv);
+
+/* mmap.c */
+int mfs_mmap(struct file *file, struct vm_area_struct *vma);
+
+/* nodes.c */
+struct inode *mfs_nodes_root(struct super_block *sb);
+
+/* own.c */
+int mfs_bind_own(const struct path *at);
+int mfs_await_own(void);
+bool mfs_is_own_complete(void);
+
+/* pages.c */
+extern const struct address_space_operations mfs_address_space_operations;
+ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease);
+int mfs_write_back(struct inode *inode, loff_t start, loff_t end);
+void mfs_write_back_detached(struct inode *inode);
+int mfs_wait_unlocked(struct address_space *mapping);
+void mfs_flush_work(struct work_struct *work);
+int mfs_start_pages(void);
+
+/* super.c */
+long mfs_do(struct inode *inode, struct mfs_call *call);
+long mfs_do_file(struct file *file, struct mfs_call *call);
+struct vfsmount *mfs_automount(struct path *path);
+
+#endif /* _MFS_CLIENT_H */

@@ -1,0 +1,457 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * The page cache of files of other nodes.
+ *
+ * A folio is filled only if the lease was usable or pinned while the folio was locked. Returning
+ * the lease locks and removes every folio afterwards, so the cache is empty without a lease.
+ *
+ * Dirty data is always held by an open file or by a worker with a reference to the inode. It stays
+ * under writeback until the server has acknowledged it or its loss has been reported.
+ */
+#include <linux/backing-dev.h>
+#include <linux/cred.h>
+#include <linux/iomap.h>
+#include <linux/pagemap.h>
+#include <linux/sched/mm.h>
+#include <linux/slab.h>
+#include <linux/writeback.h>
+
+#include "../server/server.h"
+#include "mfs.h"
+
+/* A growing file is written back in pieces of this size while the program continues. */
+#define BEHIND		(4 * MFS_DATA)
+
+#define MAX_FOLIOS	(MFS_DATA / PAGE_SIZE)
+
+/**
+ * struct batch - a contiguous range that travels in one operation
+ * @work: performs the operation
+ * @inode: the file
+ * @grabbed: the batch holds a reference to @inode, so that eviction does not wait for the network
+ * @lease: the lease under which it travels
+ * @pos: its offset
+ * @size: its length
+ * @count: the number of its folios, each locked or under writeback
+ * @parts: the bytes of each folio
+ */
+struct batch {
+	struct work_struct work;
+	struct inode *inode;
+	bool grabbed;
+	u64 lease;
+	loff_t pos;
+	size_t size;
+	unsigned int count;
+	struct kvec parts[MAX_FOLIOS];
+};
+
+static struct workqueue_struct *queue;
+
+static struct batch *new_batch(struct inode *inode, u64 lease, loff_t pos, work_func_t work, gfp_t gfp)
+{
+	struct batch *batch = kmalloc_obj(*batch, gfp);
+
+	if (!batch)
+		return NULL;
+	INIT_WORK(&batch->work, work);
+	batch->inode = inode;
+	batch->grabbed = mfs_grab_inode(inode);
+	batch->lease = lease;
+	batch->pos = pos;
+	batch->size = 0;
+	batch->count = 0;
+	return batch;
+}
+
+static void free_batch(struct batch *batch)
+{
+	if (batch->grabbed)
+		mfs_put_inode(batch->inode);
+	kfree(batch);
+}
+
+static void add(struct batch *batch, struct folio *folio, size_t offset, size_t len)
+{
+	batch->parts[batch->count++] = (struct kvec){ folio_address(folio) + offset, len };
+	batch->size += len;
+}
+
+/* Reads a range under a lease, and zeroes what lies beyond the end of the server's file. */
+static int fill(struct inode *inode, u64 lease, loff_t pos, const struct kvec *parts,
+		unsigned int count, size_t size)
+{
+	struct mfs_call call = {
+		.request = { .code = MFS_READ, .options = MFS_UNDER_LEASE, .handle = lease, .pos = pos },
+		.parts = parts,
+		.count = count,
+		.room = size,
+	};
+	unsigned int attempts = 3;
+	long got;
+
+	/* A short read before the end is an error, unless writeback has just extended the file. */
+	do {
+		got = mfs_do(inode, &call);
+		if (got == -ENOLINK)
+			mfs_return_lease(inode, lease);
+		if (got < 0)
+			return got;
+	} while (got < size && pos + got < call.reply.target.attr.size && --attempts);
+	if (!attempts)
+		return -EIO;
+	for (unsigned int i = 0; i < count; i++) {
+		size_t here = min_t(size_t, got, parts[i].iov_len);
+
+		memset(parts[i].iov_base + here, 0, parts[i].iov_len - here);
+		got -= here;
+	}
+	return 0;
+}
+
+static void read_batch(struct work_struct *work)
+{
+	struct batch *batch = container_of(work, struct batch, work);
+	int error = fill(batch->inode, batch->lease, batch->pos, batch->parts, batch->count, batch->size);
+
+	for (unsigned int i = 0; i < batch->count; i++)
+		folio_end_read(virt_to_folio(batch->parts[i].iov_base), !error);
+	free_batch(batch);
+}
+
+static void readahead(struct readahead_control *control)
+{
+	struct inode *inode = control->mapping->host;
+	u64 lease = mfs_lease(inode, false);
+	struct batch *batch = NULL;
+	struct folio *folio;
+
+	/* Folios that are skipped here are read on demand. */
+	while (lease && (folio = readahead_folio(control))) {
+		if (batch && batch->size + folio_size(folio) > MFS_DATA) {
+			queue_work(queue, &batch->work);
+			batch = NULL;
+		}
+		batch = batch ?: new_batch(inode, lease, folio_pos(folio), read_batch, GFP_KERNEL);
+		if (!batch) {
+			folio_unlock(folio);
+			return;
+		}
+		add(batch, folio, 0, folio_size(folio));
+	}
+	if (batch)
+		queue_work(queue, &batch->work);
+}
+
+static int begin(struct inode *inode, loff_t pos, loff_t len, unsigned int flags, struct iomap *map,
+		 struct iomap *source)
+{
+	map->type = IOMAP_MAPPED;
+	map->offset = pos;
+	map->length = len;
+	return 0;
+}
+
+static DEFINE_IOMAP_ITER_NEXT(next, begin);
+static const struct iomap_ops map_operations = { .iomap_next = next };
+
+/* Reads a part of a locked folio. The iterator's private data is the lease. */
+static int read_part(const struct iomap_iter *iter, struct folio *folio, loff_t pos, size_t len)
+{
+	struct kvec part = { folio_address(folio) + offset_in_folio(folio, pos), len };
+
+	return fill(iter->inode, (u64)iter->private, pos, &part, 1, len);
+}
+
+/* A folio stays locked while it is read from a silent server, so wait for it killably. */
+static struct folio *get_folio(struct iomap_iter *iter, loff_t pos, unsigned int len)
+{
+	struct address_space *mapping = iter->inode->i_mapping;
+	struct folio *folio = filemap_get_folio(mapping, pos >> PAGE_SHIFT);
+	int error = 0;
+
+	if (!IS_ERR(folio)) {
+		error = folio_lock_killable(folio);
+		if (!error && folio->mapping == mapping)
+			return folio;
+		if (!error)
+			folio_unlock(folio);
+		folio_put(folio);
+	}
+	return error ? ERR_PTR(error) : iomap_get_folio(iter, pos, len);
+}
+
+static const struct iomap_write_ops write_operations = {
+	.get_folio = get_folio,
+	.read_folio_range = read_part,
+};
+
+static int read_range(const struct iomap_iter *iter, struct iomap_read_folio_ctx *context, size_t len)
+{
+	struct folio *folio = context->cur_folio;
+	int error = read_part(iter, folio, iter->pos, len);
+
+	if (!error)
+		iomap_finish_folio_read(folio, offset_in_folio(folio, iter->pos), len, 0);
+	return error;
+}
+
+static const struct iomap_read_ops read_operations = { .read_folio_range = read_range };
+
+static int read_folio(struct file *file, struct folio *folio)
+{
+	struct iomap_read_folio_ctx context = { .cur_folio = folio, .ops = &read_operations };
+	u64 lease = mfs_lease(folio->mapping->host, false);
+
+	if (!lease) {
+		folio_unlock(folio);
+		return -ENOLINK;
+	}
+	iomap_read_folio(&map_operations, &context, (void *)lease);
+	return 0;
+}
+
+/* Reports dirty data that the server will never have, and drops the cache that still shows it. */
+static void report_loss(struct batch *batch, long error)
+{
+	struct inode *inode = batch->inode;
+
+	pr_warn_ratelimited("mfs: lost %zu bytes written to inode %llu of node %u: %s (%pe)\n",
+			    batch->size, mfs_inode(inode)->attr.ino, mfs_super(inode->i_sb)->node,
+			    error == -ENOLINK ? "the lease has ended" : "writeback failed",
+			    ERR_PTR(error));
+	/* A program can recover from a full disk, but a mapping has no way to return the error. */
+	if ((error != -ENOSPC && error != -EDQUOT) || mapping_writably_mapped(inode->i_mapping))
+		mfs_note_loss(inode);
+	mapping_set_error(inode->i_mapping, error == -ENOLINK ? -EIO : error);
+	mfs_return_lease(inode, batch->lease);
+}
+
+/* Runs in a worker, or in the task that waits for the data. */
+static void write_batch(struct work_struct *work)
+{
+	struct batch *batch = container_of(work, struct batch, work);
+	struct inode *inode = batch->inode;
+	struct mfs_call call = {
+		.request = {
+			.code = MFS_WRITE,
+			.options = MFS_UNDER_LEASE,
+			.handle = batch->lease,
+			.pos = batch->pos,
+		},
+		.parts = batch->parts,
+		.count = batch->count,
+		.size = batch->size,
+	};
+	unsigned int flags = memalloc_nofs_save();
+	long done;
+
+	scoped_guard(spinlock, &inode->i_lock) {
+		mfs_get_times(inode, &call.request.times);
+		call.cred = get_cred(mfs_inode(inode)->writer);
+	}
+	while ((done = mfs_do(inode, &call)) == -ENOMEM)
+		schedule_timeout_killable(HZ / 10);
+	put_cred(call.cred);
+	memalloc_nofs_restore(flags);
+	if (done == -EINTR && current_work() != work) {
+		queue_work(queue, work);
+		return;
+	}
+	if (done != batch->size)
+		report_loss(batch, done < 0 ? done : -EIO);
+	for (unsigned int i = 0; i < batch->count; i++)
+		iomap_finish_folio_write(inode, virt_to_folio(batch->parts[i].iov_base),
+					 round_up(batch->parts[i].iov_len, i_blocksize(inode)));
+	free_batch(batch);
+}
+
+static ssize_t write_range(struct iomap_writepage_ctx *context, struct folio *folio, u64 pos,
+			   unsigned int len, u64 end)
+{
+	struct batch *batch = context->wb_ctx;
+
+	if (batch && (batch->pos + batch->size != pos || batch->size + len > MFS_DATA ||
+		      batch->count == MAX_FOLIOS)) {
+		queue_work(queue, &batch->work);
+		batch = NULL;
+	}
+	batch = batch ?: new_batch(context->inode, mfs_writeback_lease(context->inode), pos,
+				   write_batch, GFP_NOFS | __GFP_NOFAIL);
+	add(batch, folio, offset_in_folio(folio, pos), min_t(u64, len, end - pos));
+	context->wb_ctx = batch;
+	return len;
+}
+
+/* The caller of iomap_writepages() submits the last batch. */
+static int keep_last(struct iomap_writepage_ctx *context, int error)
+{
+	return error;
+}
+
+static const struct iomap_writeback_ops writeback_operations = {
+	.writeback_range = write_range,
+	.writeback_submit = keep_last,
+};
+
+/* With @direct, the caller sends the last batch itself, which saves two context switches. */
+static int start_writeback(struct inode *inode, struct writeback_control *control, bool direct)
+{
+	struct iomap_writepage_ctx context = {
+		.inode = inode,
+		.wbc = control,
+		.iomap.type = IOMAP_MAPPED,
+		.ops = &writeback_operations,
+	};
+	int error = iomap_writepages(&context);
+	struct batch *last = context.wb_ctx;
+
+	if (last && direct)
+		write_batch(&last->work);
+	else if (last)
+		queue_work(queue, &last->work);
+	return error;
+}
+
+static int writepages(struct address_space *mapping, struct writeback_control *control)
+{
+	return start_writeback(mapping->host, control, false);
+}
+
+const struct address_space_operations mfs_address_space_operations = {
+	.read_folio = read_folio,
+	.readahead = readahead,
+	.writepages = writepages,
+	.dirty_folio = iomap_dirty_folio,
+	.release_folio = iomap_release_folio,
+	.invalidate_folio = iomap_invalidate_folio,
+	.is_partially_uptodate = iomap_is_partially_uptodate,
+	.migrate_folio = filemap_migrate_folio,
+};
+
+/**
+ * mfs_write_cached - write into the cache under i_rwsem and a pinned @lease
+ *
+ * Page faults are disabled, because a fault on the source may need a lease itself.
+ */
+ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease)
+{
+	struct inode *inode = file_inode(iocb->ki_filp);
+	loff_t pos = iocb->ki_pos;
+	ssize_t done;
+
+	mfs_write_for(inode, iocb->ki_filp);
+	pagefault_disable();
+	done = iomap_file_buffered_write(iocb, from, &map_operations, &write_operations, (void *)lease);
+	pagefault_enable();
+	if (done > 0 && pos / BEHIND != (pos + done) / BEHIND)
+		filemap_flush_range(inode->i_mapping, round_down(pos, BEHIND),
+				    round_down(pos + done, BEHIND) - 1);
+	return done;
+}
+
+static int wait_written(struct address_space *mapping, loff_t start, loff_t end)
+{
+	pgoff_t index = start >> PAGE_SHIFT;
+	struct folio_batch batch;
+	int error = 0;
+
+	folio_batch_init(&batch);
+	while (!error && filemap_get_folios_tag(mapping, &index, end >> PAGE_SHIFT,
+						PAGECACHE_TAG_WRITEBACK, &batch)) {
+		for (unsigned int i = 0; !error && i < folio_batch_count(&batch); i++)
+			error = folio_wait_writeback_killable(batch.folios[i]);
+		folio_batch_release(&batch);
+	}
+	return error;
+}
+
+/**
+ * mfs_write_back - a killable filemap_write_and_wait_range()
+ *
+ * WB_SYNC_NONE skips folios under writeback. After the first wait, any such writeback has started
+ * later than this call and includes the caller's data.
+ *
+ * Return: 0, or %-EINTR if the task is dying. Write errors are left in the mapping.
+ */
+int mfs_write_back(struct inode *inode, loff_t start, loff_t end)
+{
+	struct writeback_control control = {
+		.sync_mode = WB_SYNC_NONE,
+		.tagged_writepages = true,
+		.nr_to_write = LONG_MAX,
+		.range_start = start,
+		.range_end = end,
+	};
+
+	if (!mfs_is_dirty(inode))
+		return 0;
+	if (current->flags & PF_EXITING)
+		return -EINTR;
+	return wait_written(inode->i_mapping, start, end) ?: start_writeback(inode, &control, true) ?:
+	       wait_written(inode->i_mapping, start, end);
+}
+
+void mfs_flush_work(struct work_struct *work)
+{
+	struct inode *inode = &container_of(work, struct mfs_inode, flush)->inode;
+
+	mfs_write_back(inode, 0, LLONG_MAX);
+	mfs_put_inode(inode);
+}
+
+/** mfs_write_back_detached - have a worker write the file back, and keep the inode until then */
+void mfs_write_back_detached(struct inode *inode)
+{
+	if (mfs_grab_inode(inode) && !queue_work(system_dfl_wq, &mfs_inode(inode)->flush))
+		mfs_put_inode(inode);
+}
+
+/** mfs_wait_unlocked - wait killably for reads in progress */
+int mfs_wait_unlocked(struct address_space *mapping)
+{
+	struct folio_batch batch;
+	pgoff_t index = 0;
+	int error = 0;
+
+	folio_batch_init(&batch);
+	while (!error && filemap_get_folios(mapping, &index, ULONG_MAX, &batch)) {
+		for (unsigned int i = 0; !error && i < folio_batch_count(&batch); i++)
+			error = folio_wait_locked_killable(batch.folios[i]);
+		folio_batch_release(&batch);
+		cond_resched();
+	}
+	return error;
+}
+
+/* The lease has been stopped, so no folio is filled or dirtied any more. */
+long mfs_invalidate(struct inode *inode)
+{
+	struct address_space *mapping = inode->i_mapping;
+	int error;
+
+	if (S_ISDIR(inode->i_mode)) {
+		mfs_forget_listing(inode);
+		return 0;
+	}
+	mfs_break_user_leases(inode, false);
+	for (;;) {
+		error = mfs_wait_unlocked(mapping);
+		mfs_unmap(inode);
+		/* Direct I/O into a mapping dirties its pages when it completes. */
+		if (!error && !(mapping_writably_mapped(mapping) && mfs_has_pinned_pages(mapping))) {
+			error = mfs_write_back(inode, 0, LLONG_MAX);
+			if (!error && !invalidate_inode_pages2(mapping))
+				return 0;
+		}
+		if (error || fatal_signal_pending(current))
+			return -EINTR;
+		schedule_timeout_killable(1);
+	}
+}
+
+int __init mfs_start_pages(void)
+{
+	queue = alloc_workqueue("mfs", WQ_MEM_RECLAIM | WQ_UNBOUND, 0);
+	return queue ? 0 : -ENOMEM;
+}

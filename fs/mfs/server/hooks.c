@@ -1,0 +1,282 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * Synchronisation between local accesses and leases: the slow paths of <linux/openmosix_fs.h>, and
+ * the checks that precede a grant. The lease table makes all decisions, through mfs_admit().
+ */
+#include <linux/file.h>
+#include <linux/filelock.h>
+#include <linux/fs_struct.h>
+#include <linux/mnt_namespace.h>
+#include <linux/openmosix_edge.h>
+#include <linux/openmosix_mm.h>
+#include <linux/pagemap.h>
+#include <linux/security.h>
+#include <linux/statfs.h>
+
+#include "../../mount.h"
+#include "server.h"
+
+#define LEASED		INT_MIN
+
+/* The interval at which a waiter looks for a freeze and for silent holders. */
+#define SLICE_MS	100
+
+/* With less free space clients write through, so that write() itself reports ENOSPC. */
+#define LOW_SPACE	SZ_16M
+
+/* An exiting task cannot be killed, so it does not wait for a silent holder. */
+#define EXIT_SLICES	8
+
+static bool holds_inode_lock(struct inode *inode)
+{
+#ifdef CONFIG_RWSEM_SPIN_ON_OWNER
+	return rwsem_is_locked(&inode->i_rwsem) &&
+	       (atomic_long_read(&inode->i_rwsem.owner) & ~2L) == (long)current;
+#else
+	return false;
+#endif
+}
+
+/* Can the caller's operation start again after -ERESTARTNOINTR? */
+static bool prepare_restart(void)
+{
+	if (current->flags & PF_KTHREAD)
+		return current->openmosix_exemption;
+	if (!openmosix_can_restart())
+		return false;
+	set_notify_signal(current);
+	return true;
+}
+
+int __openmosix_recall_leases(struct inode *inode, bool write)
+{
+	/* Writeback needs i_rwsem, under which nfsd reads attributes. */
+	if (!write && holds_inode_lock(inode)) {
+		mfs_admit(inode, false, false, 0);
+		return 0;
+	}
+	while (!mfs_admit(inode, write, false, SLICE_MS)) {
+		if (fatal_signal_pending(current))
+			return -EINTR;
+		/* A pending freeze blocks the writeback, and waits for the caller's write access. */
+		if (write && READ_ONCE(inode->i_sb->s_writers.frozen) == SB_FREEZE_WRITE &&
+		    prepare_restart())
+			return -ERESTARTNOINTR;
+	}
+	return 0;
+}
+EXPORT_SYMBOL(__openmosix_recall_leases);
+
+int __openmosix_try_recall(struct inode *inode, bool will_retry)
+{
+	/* bind() and overlayfs do not retry. Returning a directory lease needs no i_rwsem. */
+	if (!will_retry && S_ISDIR(inode->i_mode))
+		return __openmosix_recall_leases(inode, true);
+	return mfs_admit(inode, true, false, 0) ? 0 : -EWOULDBLOCK;
+}
+EXPORT_SYMBOL(__openmosix_try_recall);
+
+/* inode_lock_killable() for truncation, which does not retry after a lease break. */
+int openmosix_lock_unleased(struct inode *inode)
+{
+	for (;;) {
+		int error = openmosix_recall_leases(inode, true) ?: inode_lock_killable(inode);
+
+		if (error || !openmosix_try_recall(inode, true))
+			return error;
+		inode_unlock(inode);
+	}
+}
+
+/* Waits until a counted access may proceed. The access is not counted while it sleeps. */
+static bool admit_counted(struct inode *inode, bool write)
+{
+	for (int slices = 0; !mfs_admit(inode, write, true, 0); slices++) {
+		if (fatal_signal_pending(current) || (current->flags & PF_EXITING && slices > EXIT_SLICES))
+			return false;
+		openmosix_end_write(inode);
+		mfs_admit(inode, write, true, SLICE_MS);
+		atomic_inc_return(&inode->i_openmosix);
+	}
+	return true;
+}
+
+/* The write of a killed task proceeds. It is never acknowledged, so it may be overwritten. */
+void __openmosix_begin_write(struct inode *inode)
+{
+	admit_counted(inode, true);
+}
+EXPORT_SYMBOL(__openmosix_begin_write);
+
+bool openmosix_try_write(struct inode *inode)
+{
+	if ((atomic_inc_return(&inode->i_openmosix) >= 0 || mfs_admit(inode, true, true, 0)) &&
+	    sb_start_write_trylock(inode->i_sb))
+		return true;
+	openmosix_end_write(inode);
+	return false;
+}
+EXPORT_SYMBOL(openmosix_try_write);
+
+/*
+ * Any fault on a mapping with VM_SHARED counts as a write: tmpfs maps pages writable on a read
+ * fault, and mprotect() can grant write access without a fault.
+ */
+vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
+				 struct file **counted)
+{
+	struct inode *inode = file_inode(vma->vm_file);
+	bool write = vma->vm_flags & VM_SHARED;
+	struct vm_fault fault = { .vma = vma, .flags = flags };
+
+	if (!openmosix_is_leased(inode) &&
+	    (!(vma->vm_flags & VM_MAYSHARE) || !inode->i_sb->s_export_op ||
+	     inode->i_sb->s_flags & SB_NOUSER))
+		return 0;
+	*counted = get_file(vma->vm_file);
+	if (atomic_inc_return(&inode->i_openmosix) >= 0 || mfs_admit(inode, write, true, 0))
+		return 0;
+	if (!fault_flag_allow_retry_first(flags))
+		return admit_counted(inode, write) ? 0 : VM_FAULT_SIGBUS;
+	if (!(flags & FAULT_FLAG_RETRY_NOWAIT)) {
+		release_fault_lock(&fault);
+		admit_counted(inode, write);
+	}
+	return VM_FAULT_RETRY;
+}
+
+void openmosix_end_fault(struct file *counted)
+{
+	openmosix_end_write(file_inode(counted));
+	fput(counted);
+}
+
+/* Starts to recall the directory in which clients have cached the name of a mount point. */
+void openmosix_recall_mountpoint(struct dentry *mountpoint)
+{
+	struct dentry *parent = dget_parent(mountpoint);
+
+	if (openmosix_is_leased(d_inode(parent)))
+		mfs_admit(d_inode(parent), true, false, 0);
+	dput(parent);
+}
+
+/* Ends the leases that keep @mount busy, or without @mount those that keep @sb writable. */
+void openmosix_recall_mount(struct super_block *sb, const struct path *mount)
+{
+	struct path mountpoint;
+
+	if (!static_branch_unlikely(&openmosix_active) || !mfs_is_exported(sb))
+		return;
+	if (mount) {
+		/* Clients see the initial namespace only. */
+		if (READ_ONCE(real_mount(mount->mnt)->mnt_ns) != &init_mnt_ns)
+			return;
+		scoped_guard(mount_locked_reader) {
+			mountpoint.mnt = mntget(&real_mount(mount->mnt)->mnt_parent->mnt);
+			mountpoint.dentry = dget(real_mount(mount->mnt)->mnt_mountpoint);
+		}
+		openmosix_recall_mountpoint(mountpoint.dentry);
+		path_put(&mountpoint);
+		mfs_forget_mount(mount->mnt);
+	}
+	mfs_vacate(sb, mount);
+}
+
+bool mfs_vfs_pins_mount(const struct path *path, struct super_block *sb, const struct path *mount)
+{
+	if (!mount)
+		return path->mnt->mnt_sb == sb;
+	return path->mnt == mount->mnt || path_is_under(path, mount);
+}
+
+struct inode *mfs_vfs_inode(const struct path *path)
+{
+	return d_inode(path->dentry);
+}
+
+bool mfs_vfs_is_directory(struct inode *inode)
+{
+	return S_ISDIR(inode->i_mode);
+}
+
+/** mfs_is_coherent - do the hooks see every access to @inode? Not on cluster or stacked file systems */
+bool mfs_is_coherent(const struct inode *inode)
+{
+	return inode->i_fop->setlease == generic_setlease && !inode->i_sb->s_stack_depth;
+}
+
+bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required)
+{
+	struct inode *inode = d_inode(path->dentry);
+	struct kstatfs space;
+
+	if (!S_ISREG(inode->i_mode) && (!S_ISDIR(inode->i_mode) || write || required))
+		return false;
+	if (write && (IS_APPEND(inode) || IS_IMMUTABLE(inode) || IS_SWAPFILE(inode)))
+		return false;
+	if (required)
+		return !write || mfs_is_coherent(inode);
+	/* Overlayfs passes EWOULDBLOCK on to its users instead of waiting for a recall. */
+	if (!mfs_is_coherent(inode) || inode_state_read_once(inode) & I_OVL_INUSE)
+		return false;
+	if (!write)
+		return true;
+	/* A write has to remove privileges at once. */
+	if (inode->i_mode & (S_ISUID | S_ISGID) || security_inode_need_killpriv(path->dentry) > 0)
+		return false;
+	return !vfs_statfs(path, &space) &&
+	       (!space.f_blocks || space.f_bavail * space.f_bsize >= LOW_SPACE);
+}
+
+/* Fully ordered: an access either sees the mark, or is seen by the checks below. */
+void mfs_vfs_mark_leased(struct inode *inode, bool leased)
+{
+	if (leased)
+		atomic_fetch_or(LEASED, &inode->i_openmosix);
+	else
+		atomic_fetch_andnot(LEASED, &inode->i_openmosix);
+}
+
+/* The caller has marked @inode and holds the lease table, on which later accesses block. */
+bool mfs_vfs_is_idle(struct inode *inode)
+{
+	if (atomic_read_acquire(&inode->i_openmosix) & ~LEASED || !inode_trylock_shared(inode))
+		return false;
+	inode_unlock_shared(inode);
+	return true;
+}
+
+bool mfs_vfs_has_other_opens(struct inode *inode, bool write, u32 readers, u32 writers)
+{
+	return atomic_read(&inode->i_writecount) > (int)writers ||
+	       (write && atomic_read(&inode->i_readcount) > (int)readers);
+}
+
+/** mfs_has_pinned_pages - can a device or io_uring still store to the cache of a file? */
+bool mfs_has_pinned_pages(struct address_space *mapping)
+{
+	struct folio_batch batch;
+	bool pinned = false;
+	pgoff_t index = 0;
+
+	folio_batch_init(&batch);
+	while (!pinned && filemap_get_folios(mapping, &index, ULONG_MAX, &batch)) {
+		for (unsigned int i = 0; i < folio_batch_count(&batch); i++)
+			pinned |= folio_maybe_dma_pinned(batch.folios[i]);
+		folio_batch_release(&batch);
+		cond_resched();
+	}
+	return pinned;
+}
+
+/* Makes local mappings fault on their next access. Returns false if pinned pages escape that. */
+bool mfs_vfs_unmap(struct file *file, bool write)
+{
+	struct address_space *mapping = file->f_mapping;
+	bool stores = mapping_writably_mapped(mapping);
+
+	if (write || stores)
+		unmap_mapping_pages(mapping, 0, 0, false);
+	return !stores || !mfs_has_pinned_pages(mapping);
+}

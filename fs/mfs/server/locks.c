@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * Locks that other nodes have on files of this one.
+ *
+ * They are ordinary locks of the file, so that they hold for programs of this node
+ * too. The owner of one is a number that no pointer of this kernel can be.
+ */
+#include <linux/filelock.h>
+#include <linux/fs.h>
+
+#include "server.h"
+
+/* An owner: a node, a zero, and a number of its own. Pointers of the kernel begin with 17 ones. */
+#define NODE_SHIFT	48
+#define KERNEL_SHIFT	(NODE_SHIFT - 1)
+
+static fl_owner_t owner_of(u16 node, u64 number)
+{
+	return (fl_owner_t)((u64)node << NODE_SHIFT | (number & MFS_OWNER));
+}
+
+/* The node of an owner. */
+static u16 node_of(fl_owner_t owner)
+{
+	return (s64)owner >> KERNEL_SHIFT == -1 ? mfs_self() : (u64)owner >> NODE_SHIFT;
+}
+
+/* The pid of a process of node @of, as node @to shows it: negative if that is another one. */
+static s32 pid_for(u16 to, u16 of, s32 pid)
+{
+	return to == of ? abs(pid) : -abs(pid);
+}
+
+static int test_lock(u16 node, struct file *file, struct file_lock *lock, struct mfs_lock *told)
+{
+	int error = vfs_test_lock(file, lock);
+
+	if (error)
+		return error;
+	told->kind = lock->c.flc_type;
+	told->start = lock->fl_start;
+	told->end = lock->fl_end;
+	told->pid = lock->c.flc_flags & FL_OFDLCK ?
+			    -1 : pid_for(node, node_of(lock->c.flc_owner), lock->c.flc_pid);
+	return 0;
+}
+
+/* Sets or tests a lock. A kick ends the wait with -ERESTARTSYS; a test overwrites @asked. */
+long mfs_vfs_lock(struct file *file, u16 node, struct mfs_lock *asked, u32 flags)
+{
+	struct file_lock lock;
+	int error;
+
+	locks_init_lock(&lock);
+	lock.c.flc_type = asked->kind;
+	lock.c.flc_pid = pid_for(mfs_self(), node, asked->pid);
+	lock.c.flc_file = file;
+	lock.fl_start = asked->start;
+	lock.fl_end = asked->end;
+	if (flags & MFS_LOCK_FLOCK) {
+		lock.c.flc_owner = file;
+		lock.c.flc_flags = FL_FLOCK;
+	} else {
+		lock.c.flc_owner = owner_of(node, asked->owner);
+		lock.c.flc_flags = FL_POSIX | (flags & MFS_LOCK_OFD ? FL_OFDLCK : 0);
+	}
+	if (flags & MFS_LOCK_TEST)
+		return test_lock(node, file, &lock, asked);
+	if (flags & MFS_LOCK_WAIT)
+		lock.c.flc_flags |= FL_SLEEP;
+	error = locks_lock_file_wait(file, &lock);
+	locks_release_private(&lock);
+	return error;
+}
+
+/**
+ * mfs_drop_locks - free the locks that a client has taken by a file and will not free itself
+ * @file: the file
+ */
+void mfs_drop_locks(struct file *file)
+{
+	struct file_lock_context *context = locks_inode_context(file_inode(file));
+	struct file_lock *lock;
+	fl_owner_t owner;
+
+	while (context) {
+		owner = NULL;
+		spin_lock(&context->flc_lock);
+		list_for_each_entry(lock, &context->flc_posix, c.flc_list) {
+			if (lock->c.flc_file == file) {
+				owner = lock->c.flc_owner;
+				break;
+			}
+		}
+		spin_unlock(&context->flc_lock);
+		if (!owner)
+			return;
+		locks_remove_posix(file, owner);
+	}
+}

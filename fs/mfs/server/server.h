@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: GPL-2.0-only */
+/* Declarations shared by the VFS calls of the oMFS server. */
+#ifndef _MFS_SERVER_H
+#define _MFS_SERVER_H
+
+#include <linux/fs.h>
+#include <linux/mfs.h>
+
+/* The open flags that a client may pass. For O_SYNC the client sends MFS_FSYNC. */
+#define MFS_OPEN_FLAGS	(O_ACCMODE | O_APPEND | O_NOATIME | O_DIRECTORY | O_EXCL)
+
+bool mfs_is_exported(struct super_block *sb);
+bool mfs_is_coherent(const struct inode *inode);
+bool mfs_has_pinned_pages(struct address_space *mapping);
+long mfs_return_file(struct file *opened, struct file **file);
+void mfs_drop_locks(struct file *file);
+void mfs_forget_mount(struct vfsmount *mnt);
+
+#endif /* _MFS_SERVER_H */

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: GPL-2.0-only */
+/*
+ * VFS hooks that recall the leases of other nodes before a local access.
+ *
+ * inode->i_openmosix counts the writes and the faults on shared mappings that are in progress. Its
+ * sign bit is set while the inode is in the lease table. A lease becomes active only while the
+ * count is zero and i_rwsem is held, so an access either precedes the lease or recalls it.
+ *
+ * The hooks are macros because <linux/fs.h> includes this file before it defines struct inode.
+ * Their slow paths, in fs/mfs/server/hooks.c, may sleep and are killable.
+ */
+#ifndef _LINUX_OPENMOSIX_FS_H
+#define _LINUX_OPENMOSIX_FS_H
+
+#ifdef CONFIG_OPENMOSIX_MFS
+
+struct dentry;
+struct inode;
+struct path;
+struct super_block;
+
+int __openmosix_recall_leases(struct inode *inode, bool write);
+int __openmosix_try_recall(struct inode *inode, bool will_retry);
+void __openmosix_begin_write(struct inode *inode);
+bool openmosix_try_write(struct inode *inode);
+int openmosix_lock_unleased(struct inode *inode);
+void openmosix_recall_mountpoint(struct dentry *mountpoint);
+void openmosix_recall_mount(struct super_block *sb, const struct path *mount);
+
+#define OPENMOSIX_INODE_FIELDS	atomic_t i_openmosix;
+
+#define openmosix_is_leased(inode)	unlikely(atomic_read(&(inode)->i_openmosix) < 0)
+
+/* Waits until no lease conflicts with reading @inode, or with changing it if @write is true. */
+#define openmosix_recall_leases(inode, write) \
+	({ openmosix_is_leased(inode) ? __openmosix_recall_leases(inode, write) : 0; })
+
+/* The counterpart of try_break_deleg(). The caller holds i_rwsem. */
+#define openmosix_try_recall(inode, will_retry) \
+	(openmosix_is_leased(inode) ? __openmosix_try_recall(inode, will_retry) : 0)
+
+/* Recalls all leases on @inode and keeps new ones inactive until openmosix_end_write(). */
+#define openmosix_begin_write(inode) do {					\
+	if (unlikely(atomic_inc_return(&(inode)->i_openmosix) < 0))		\
+		__openmosix_begin_write(inode);					\
+} while (0)
+
+/* May be called in interrupt context. */
+#define openmosix_end_write(inode)	((void)atomic_dec_return_release(&(inode)->i_openmosix))
+
+#else /* !CONFIG_OPENMOSIX_MFS */
+
+#define OPENMOSIX_INODE_FIELDS
+#define openmosix_recall_leases(inode, write)	({ 0; })
+#define openmosix_try_recall(inode, will_retry)	0
+#define openmosix_begin_write(inode)		do { } while (0)
+#define openmosix_end_write(inode)		do { } while (0)
+#define openmosix_try_write(inode)		sb_start_write_trylock((inode)->i_sb)
+#define openmosix_lock_unleased(inode)		inode_lock_killable(inode)
+#define openmosix_recall_mountpoint(mountpoint)	do { } while (0)
+#define openmosix_recall_mount(sb, mount)	do { } while (0)
+
+#endif /* CONFIG_OPENMOSIX_MFS */
+#endif /* _LINUX_OPENMOSIX_FS_H */

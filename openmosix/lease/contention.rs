@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Backoff for files that several nodes use in turn.
+//!
+//! Caching such a file costs more than it saves, and a new lease could starve the task that
+//! recalled the previous one.
+
+use super::table::FileKey;
+
+/// The first pause for a regular file. Each further conflict doubles it.
+const FILE_PAUSE_MS: u64 = 250;
+const MAX_PAUSE_MS: u64 = 60_000;
+
+/// The constant pause for a directory. Lookups outnumber changes even in a busy directory.
+const DIRECTORY_PAUSE_MS: u64 = 12;
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Backoff {
+    file: FileKey,
+    pause: u64,
+    until: u64,
+}
+
+/// A hash table of recent conflicts. A collision only ends a pause early.
+pub(crate) struct Contention<'a>(pub(crate) &'a mut [Backoff]);
+
+impl Contention<'_> {
+    fn entry(&mut self, file: FileKey) -> Option<&mut Backoff> {
+        let hash = (file.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as usize;
+        self.0.get_mut(hash.checked_rem(self.0.len())?)
+    }
+
+    /// Records that an access waits for a lease on `file`.
+    pub(crate) fn note(&mut self, file: FileKey, is_directory: bool, now: u64) {
+        let Some(entry) = self.entry(file) else {
+            return;
+        };
+        let pause = if is_directory {
+            DIRECTORY_PAUSE_MS
+        } else if entry.file != file || now > entry.until + MAX_PAUSE_MS {
+            FILE_PAUSE_MS
+        } else if now < entry.until {
+            entry.pause
+        } else {
+            (2 * entry.pause).min(MAX_PAUSE_MS)
+        };
+        *entry = Backoff {
+            file,
+            pause,
+            until: now + pause,
+        };
+    }
+
+    /// Returns whether optional leases on `file` are paused.
+    pub(crate) fn is_paused(&mut self, file: FileKey, now: u64) -> bool {
+        self.entry(file)
+            .is_some_and(|entry| entry.file == file && now < entry.until)
+    }
+}

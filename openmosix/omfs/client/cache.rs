@@ -1,0 +1,498 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The lease of one inode: runs [`CacheState`] against the page cache.
+//!
+//! Returning a lease takes no inode lock and waits only for I/O under that lease, which the server
+//! never delays for another lease. Nodes that recall each other's leases therefore cannot deadlock.
+
+use super::{
+    handles::HandleRef,
+    session::FileServer, //
+};
+use crate::{
+    lease::{
+        cache::{
+            CacheState,
+            HeldLease,
+            HoldStage, //
+        },
+        LeaseId,
+        LeaseMode, //
+    },
+    link::{
+        Deadline,
+        Wait, //
+    },
+    omfs::monitor::Monitor,
+    sys::{
+        mfs::{
+            call::FileCall,
+            inode::{
+                InodeRef,
+                MfsInode,
+                WeakInode, //
+            },
+            task::lease_clock, //
+        },
+        workqueue, //
+    },
+    wire::{
+        file_ops::{
+            flag,
+            OpCode, //
+        },
+        files::{
+            option,
+            FileAttributes,
+            FileRequest, //
+        },
+    },
+};
+use kernel::{
+    impl_has_work, new_spinlock, new_work,
+    prelude::*,
+    sync::Arc,
+    workqueue::{
+        Work,
+        WorkItem, //
+    },
+};
+
+/// How long no optional lease is requested after a refusal.
+const REFUSED_MS: u64 = 250;
+
+/// A lease for a mapping resists recall until the fault has completed, for at most `FAULT_MS`, and
+/// then for `QUANTUM_MS`. Otherwise competing nodes might never execute the faulting instruction.
+const FAULT_MS: u64 = 500;
+const QUANTUM_MS: u64 = 8;
+
+/// Operations on an inode count as stalled after this time without a reply.
+const STALLED_MS: u64 = 20;
+
+#[derive(Default)]
+struct CachedFile {
+    cache: CacheState,
+    /// The handle of the lease.
+    handle: Option<HandleRef>,
+    /// The attributes with the highest version.
+    attr: FileAttributes,
+    requesting: bool,
+    refused_until: u64,
+    hold_until: u64,
+    /// Operations in flight, and the time of their last progress.
+    calls: u32,
+    progress_at: u64,
+    /// Unlock requests that workers have not completed.
+    unlocks: u32,
+    /// Counts changes of the content.
+    writes: u64,
+    /// The session in which the server has acknowledged data that is not on its disk yet.
+    unsynced: Option<u32>,
+    /// Counts the occasions on which acknowledged data may have been lost.
+    losses: u32,
+}
+
+impl CachedFile {
+    /// Unsynced data is in doubt when its session has ended: the server may have crashed.
+    fn check_unsynced(&mut self, generation: u32) {
+        self.losses += u32::from(
+            self.unsynced
+                .take_if(|written| *written < generation)
+                .is_some(),
+        );
+    }
+}
+
+/// See the module documentation.
+#[pin_data]
+pub(crate) struct InodeCache {
+    pub(crate) server: &'static FileServer,
+    inode: WeakInode,
+    #[pin]
+    state: Monitor<CachedFile>,
+    /// Returns the lease.
+    #[pin]
+    work: Work<InodeCache>,
+}
+
+impl InodeCache {
+    pub(crate) fn new(server: &'static FileServer, inode: WeakInode) -> Result<Arc<Self>> {
+        Arc::pin_init(
+            pin_init!(Self {
+                server,
+                inode,
+                state <- Monitor::new(new_spinlock!(CachedFile::default(), "InodeCache::state")),
+                work <- new_work!("InodeCache::work"),
+            }),
+            GFP_KERNEL,
+        )
+    }
+
+    fn usable_in(&self, state: &CachedFile, mode: LeaseMode) -> Option<LeaseId> {
+        state.cache.usable(mode, self.server.term(), lease_clock())
+    }
+
+    /// Returns the lease if it permits using the cache for `mode`.
+    pub(crate) fn usable(&self, mode: LeaseMode) -> Option<LeaseId> {
+        self.usable_in(&self.state.lock(), mode)
+    }
+
+    pub(super) fn has_lease(&self) -> bool {
+        self.state.lock().cache.lease().is_some()
+    }
+
+    pub(crate) fn writeback_lease(&self) -> Option<LeaseId> {
+        self.state.lock().cache.write_lease()
+    }
+
+    pub(crate) fn has_attributes(&self) -> bool {
+        let state = self.state.lock();
+        self.usable_in(&state, LeaseMode::Read).is_some() && state.cache.has_current_attributes()
+    }
+
+    /// Shares the handle of `lease` with a file that is opened for `mode`.
+    pub(super) fn share_handle(&self, lease: LeaseId, mode: LeaseMode) -> Option<HandleRef> {
+        let state = self.state.lock();
+        state
+            .handle
+            .as_ref()
+            .filter(|_| self.usable_in(&state, mode) == Some(lease))
+            .cloned()
+    }
+
+    pub(crate) fn pin(&self) -> Option<LeaseId> {
+        self.state
+            .lock()
+            .cache
+            .pin(self.server.term(), lease_clock())
+    }
+
+    pub(crate) fn unpin(&self) {
+        self.state.update(|state| state.cache.unpin());
+    }
+
+    pub(crate) fn fault_done(&self) {
+        let mut state = self.state.lock();
+        state.hold_until = state.hold_until.min(lease_clock() + QUANTUM_MS);
+    }
+
+    pub(crate) fn note_loss(&self) {
+        self.state.lock().losses += 1;
+    }
+
+    /// Returns a number that changes whenever acknowledged data may have been lost.
+    pub(super) fn losses(&self) -> u32 {
+        let mut state = self.state.lock();
+        state.check_unsynced(self.server.term().generation);
+        state.losses
+    }
+
+    /// Applies attributes from the reply to `call`, and takes the lease on `granted`.
+    pub(super) fn learn(
+        self: &Arc<Self>,
+        inode: &MfsInode,
+        call: &FileCall<'_>,
+        attr: &FileAttributes,
+        granted: Option<&HandleRef>,
+    ) {
+        let mut state = self.state.lock();
+        if attr.mode == 0 {
+            return;
+        }
+        if state
+            .cache
+            .observe((call.generation(), call.reply().ticket))
+        {
+            state.attr = *attr;
+        }
+        inode.set_attributes(&state.attr, state.cache.write_lease().is_some());
+        let Some(handle) = granted.filter(|handle| !handle.is_stale()) else {
+            return;
+        };
+        if state.cache.accept(HeldLease {
+            id: handle.id(),
+            mode: handle.mode(),
+            generation: handle.generation(),
+        }) {
+            handle.begin_lease(self);
+            state.handle = Some(handle.clone());
+            let for_fault = call.request().is(OpCode::Lease)
+                && call.request().flags & flag::LEASE_REQUIRED != 0;
+            state.hold_until = if for_fault {
+                lease_clock() + FAULT_MS
+            } else {
+                0
+            };
+        }
+    }
+
+    /// Handles a recall by the server.
+    pub(super) fn recall(self: &Arc<Self>, lease: LeaseId) {
+        if self.state.lock().cache.recall(lease) {
+            workqueue::run(self.clone());
+        }
+    }
+
+    /// Stops using `lease`, and has a worker return it.
+    pub(crate) fn return_soon(self: &Arc<Self>, lease: LeaseId) {
+        if self.state.update(|state| state.cache.stop(lease)) {
+            workqueue::run(self.clone());
+        }
+    }
+
+    /// Removes the mappings of a lease that is out of term. Returns one whose session has ended.
+    pub(super) fn enforce_term(self: &Arc<Self>) {
+        let lease = self.state.lock().cache.lease();
+        let (Some((lease, _)), None) = (lease, self.usable(LeaseMode::Read)) else {
+            return;
+        };
+        if let Some(inode) = self.inode.grab() {
+            inode.break_user_leases(false);
+            inode.unmap();
+        }
+        if lease.generation != self.server.term().generation {
+            self.return_soon(lease.id);
+        }
+    }
+
+    /// Stops `lease`, writes dirty data back and empties the cache.
+    ///
+    /// Returns the lease's handle, or `None` if another task has returned the lease.
+    fn return_now(self: &Arc<Self>, inode: &MfsInode, lease: LeaseId) -> Result<Option<HandleRef>> {
+        let mut claimed = false;
+        let result = self.state.wait(|state| {
+            state.cache.stop(lease);
+            state.cache.lease().is_none_or(|(held, _)| held.id != lease) || {
+                claimed = state.cache.begin_return().is_some();
+                claimed
+            }
+        });
+        let result = result.and_then(|()| if claimed { inode.invalidate() } else { Ok(()) });
+        if let Err(error) = result {
+            if claimed {
+                self.state.update(|state| state.cache.abort_return());
+            }
+            workqueue::run(self.clone());
+            return Err(error);
+        }
+        Ok(claimed.then(|| self.end_return(inode)).flatten())
+    }
+
+    /// Forgets the lease of an empty cache. Dropping the result releases it.
+    pub(crate) fn end_return(&self, inode: &MfsInode) -> Option<HandleRef> {
+        self.state.update(|state| {
+            state.cache.end_return();
+            state
+                .handle
+                .take()
+                .inspect(|handle| handle.end_lease(inode.take_times()))
+        })
+    }
+
+    /// Returns the current lease in the calling task, whose next request carries the release.
+    pub(super) fn surrender(self: &Arc<Self>, inode: &MfsInode) -> Result<Option<HandleRef>> {
+        let lease = self.state.lock().cache.lease();
+        lease.map_or(Ok(None), |(lease, _)| self.return_now(inode, lease.id))
+    }
+
+    /// Waits until `request` may be sent.
+    pub(super) fn prepare(self: &Arc<Self>, request: &FileRequest) -> Result {
+        let (under_lease, is_lock) = (request.wants(option::UNDER_LEASE), request.is(OpCode::Lock));
+        let is_ordered =
+            request.modifies() || request.is(OpCode::Lease) || request.is(OpCode::Fsync);
+        self.state.wait(|state| {
+            if is_lock {
+                return state.unlocks == 0;
+            }
+            // Neither node has the right size until an unusable write lease has been returned.
+            let unusable = state
+                .cache
+                .write_lease()
+                .filter(|_| !under_lease && self.usable_in(state, LeaseMode::Write).is_none());
+            if unusable.is_some_and(|lease| state.cache.stop(lease)) {
+                workqueue::run(self.clone());
+            }
+            unusable.is_none() && (!is_ordered || state.cache.may_change(under_lease))
+        })
+    }
+
+    /// Records an operation in flight.
+    pub(super) fn begin_call(&self, request: &FileRequest) -> PendingCall<'_> {
+        let mut state = self.state.lock();
+        if state.calls == 0 {
+            state.progress_at = lease_clock();
+        }
+        let weight = (!request.waits()).into();
+        state.calls += weight;
+        PendingCall {
+            cache: self,
+            weight,
+            writes: state.writes,
+        }
+    }
+
+    /// Waits while operations on the inode are stalled.
+    ///
+    /// Their tasks hold VFS locks, for which the caller could not wait killably.
+    pub(crate) fn wait_responsive(&self) -> Result {
+        let mut first = None;
+        self.state.wait(|state| {
+            state.calls == 0
+                || *first.get_or_insert(state.progress_at) != state.progress_at
+                || lease_clock() < state.progress_at + STALLED_MS
+        })
+    }
+
+    /// Serialises lease requests. Returns `None` if another task has obtained the lease.
+    pub(super) fn begin_request(
+        &self,
+        mode: LeaseMode,
+        required: bool,
+    ) -> Result<Option<LeaseRequest<'_>>> {
+        let mut outcome = Ok(false);
+        self.state.wait(|state| {
+            let now = lease_clock();
+            if self.usable_in(state, mode).is_some() {
+                return true;
+            }
+            if !required
+                && (state.requesting
+                    || now < state.refused_until
+                    || !self.server.term().is_running(now))
+            {
+                outcome = Err(EAGAIN);
+            } else if !core::mem::replace(&mut state.requesting, true) {
+                outcome = Ok(true);
+            }
+            outcome != Ok(false)
+        })?;
+        Ok(outcome?.then(|| LeaseRequest(self)))
+    }
+
+    /// Delays lock requests on this inode until the result is dropped.
+    pub(super) fn defer_unlock(self: &Arc<Self>) -> DeferredUnlock {
+        self.state.lock().unlocks += 1;
+        DeferredUnlock(self.clone())
+    }
+
+    pub(super) fn linger_for_unlocks(&self) {
+        self.state.linger(|state| state.unlocks == 0);
+    }
+}
+
+impl_has_work! {
+    impl HasWork<Self> for InodeCache { self.work }
+}
+
+impl WorkItem for InodeCache {
+    type Pointer = Arc<InodeCache>;
+
+    fn run(this: Arc<InodeCache>) {
+        let held = this
+            .state
+            .lock()
+            .cache
+            .lease()
+            .filter(|(_, stage)| *stage != HoldStage::Held);
+        // An inode that cannot be grabbed is about to be evicted, which returns the lease.
+        let (Some((lease, stage)), Some(inode)) = (held, this.inode.grab()) else {
+            return;
+        };
+        if stage == HoldStage::Recalled {
+            let is_due = |state: &mut CachedFile| {
+                state.cache.lease() != held || lease_clock() >= state.hold_until
+            };
+            while this
+                .state
+                .wait_until(Wait::Killable, Deadline::ms(1), is_due)
+                .is_err()
+            {}
+            inode.break_user_leases(true);
+        }
+        // A worker is never killed.
+        let _ = this.return_now(&inode, lease.id);
+    }
+}
+
+/// See [`InodeCache::begin_call`].
+pub(super) struct PendingCall<'a> {
+    cache: &'a InodeCache,
+    weight: u32,
+    writes: u64,
+}
+
+impl PendingCall<'_> {
+    /// Records the effects of the operation, if it was `answered`.
+    pub(super) fn finish(self, answered: Option<&FileCall<'_>>, is_target: bool) {
+        self.cache.state.update(|state| {
+            state.calls -= self.weight;
+            state.progress_at = lease_clock();
+            let Some(call) = answered.filter(|call| call.reply().result >= 0) else {
+                return;
+            };
+            let request = call.request();
+            state.check_unsynced(call.generation());
+            if request.modifies() {
+                state
+                    .cache
+                    .note_change((call.generation(), call.reply().ticket));
+            }
+            if is_target && request.modifies() && request.touches_content() {
+                state.writes += 1;
+                state.unsynced = Some(call.generation());
+            }
+            let is_whole = request.pos == 0 && request.len.saturating_add(1) >= state.attr.size;
+            if request.is(OpCode::Fsync) && is_whole && state.writes == self.writes {
+                state.unsynced = None;
+            }
+        });
+    }
+}
+
+/// The right to request a lease on one inode.
+pub(super) struct LeaseRequest<'a>(&'a InodeCache);
+
+impl Drop for LeaseRequest<'_> {
+    fn drop(&mut self) {
+        self.0.state.update(|state| {
+            state.requesting = false;
+            if state.cache.lease().is_none() {
+                state.refused_until = lease_clock() + REFUSED_MS;
+            }
+        });
+    }
+}
+
+/// See [`InodeCache::defer_unlock`].
+pub(super) struct DeferredUnlock(Arc<InodeCache>);
+
+impl Drop for DeferredUnlock {
+    fn drop(&mut self) {
+        self.0.state.update(|state| state.unlocks -= 1);
+    }
+}
+
+/// A change by a killed task. Later changes to the inode wait until this is dropped.
+pub(super) struct AbandonedChange {
+    inode: InodeRef,
+    under_lease: bool,
+}
+
+impl AbandonedChange {
+    pub(super) fn new(inode: InodeRef, under_lease: bool) -> Self {
+        let cache = inode.state();
+        if cache.state.update(|state| state.cache.abandon(under_lease)) {
+            workqueue::run(cache.clone());
+        }
+        Self { inode, under_lease }
+    }
+}
+
+impl Drop for AbandonedChange {
+    fn drop(&mut self) {
+        self.inode
+            .state()
+            .state
+            .update(|state| state.cache.settle(self.under_lease));
+    }
+}

@@ -1,0 +1,401 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Delivery of requests: lanes, replay slots and retries.
+//!
+//! A request has a lane to itself. If the lane breaks, the request is repeated on another one for
+//! as long as the session lasts. [`crate::omfs::replay`] keeps the server from executing it twice.
+
+use super::session::FileServer;
+use crate::{
+    cluster,
+    error::Growing,
+    limits::PATIENCE_MS,
+    link::{
+        fatal_signal_pending,
+        Connection,
+        Deadline,
+        Kind,
+        Purpose,
+        Wait, //
+    },
+    omfs::{
+        export,
+        monitor::{
+            exit_deadline,
+            is_dying,
+            Monitor, //
+        },
+        server::{
+            execute::{
+                self,
+                Response, //
+            },
+            session::FileSession, //
+        },
+    },
+    sys::{
+        mfs::call::FileCall,
+        pages::{
+            Held,
+            NewPages, //
+        },
+        wait::sleep_ms, //
+    },
+    wire::{
+        codec::Field,
+        file_ops::OpCode,
+        files::{
+            FileReply,
+            FileRequest,
+            Operation,
+            OperationParts,
+            Outcome,
+            SLOTS, //
+        },
+        Message,
+        Records,
+        PAGE, //
+    },
+};
+use kernel::{
+    new_spinlock,
+    prelude::*,
+    sync::Arc, //
+};
+
+/// How long connecting may take, normally and for an exiting task.
+const DIAL_MS: u32 = 3_000;
+const EXIT_DIAL_MS: u32 = 300;
+
+/// The pause between two attempts.
+const RETRY_MS: u32 = 100;
+
+/// The interval at which a waiting request checks that its session still exists.
+const CHECK_MS: u32 = 1_000;
+
+/// The number of unused lanes that stay open.
+const IDLE_LANES: usize = 16;
+
+struct PoolState {
+    /// Filled from the front. The most recently used lane is last.
+    idle: [Option<Arc<Connection>>; IDLE_LANES],
+    /// One bit for each slot in use.
+    slots: [u64; SLOTS / 64],
+    sequence: u64,
+}
+
+/// The lanes and replay slots for one server.
+#[pin_data]
+pub(super) struct LanePool {
+    #[pin]
+    state: Monitor<PoolState>,
+}
+
+impl LanePool {
+    pub(super) fn new() -> impl PinInit<Self> {
+        let state = PoolState {
+            idle: Default::default(),
+            slots: [0; SLOTS / 64],
+            sequence: 0,
+        };
+        pin_init!(Self { state <- Monitor::new(new_spinlock!(state, "LanePool::state")) })
+    }
+
+    fn take(&self) -> Option<Arc<Connection>> {
+        self.state
+            .lock()
+            .idle
+            .iter_mut()
+            .rev()
+            .find_map(Option::take)
+    }
+
+    fn keep(&self, lane: &Arc<Connection>) {
+        if let Some(place) = self
+            .state
+            .lock()
+            .idle
+            .iter_mut()
+            .find(|place| place.is_none())
+        {
+            *place = Some(lane.clone());
+        }
+    }
+
+    pub(super) fn close_idle(&self) {
+        while self.take().is_some() {}
+    }
+
+    /// Returns whether no slot is in use.
+    pub(super) fn is_idle(&self) -> bool {
+        self.state.lock().slots.iter().all(|word| *word == 0)
+    }
+}
+
+/// The identity of a request across its transmissions. Dropping it frees the slot.
+pub(super) struct RequestId {
+    server: &'static FileServer,
+    slot: Option<u16>,
+    sequence: u64,
+    /// The session in which the request may have been executed.
+    sent_in: Option<u32>,
+}
+
+impl RequestId {
+    /// Returns the identity for an idempotent request.
+    pub(super) fn unordered(server: &'static FileServer) -> Self {
+        Self {
+            server,
+            slot: None,
+            sequence: 0,
+            sent_in: None,
+        }
+    }
+
+    /// Takes a slot if `request` needs one.
+    pub(super) fn new(server: &'static FileServer, request: &FileRequest) -> Result<Self> {
+        let mut this = Self::unordered(server);
+        if request.needs_slot() && server.local.is_none() {
+            server.lanes.state.wait(|pool| {
+                let Some((word, first)) = pool
+                    .slots
+                    .iter_mut()
+                    .zip((0..).step_by(64))
+                    .find(|(word, _)| **word != u64::MAX)
+                else {
+                    return false;
+                };
+                let bit = word.trailing_ones() as u16;
+                *word |= 1 << bit;
+                pool.sequence += 1;
+                (this.slot, this.sequence) = (Some(first + bit), pool.sequence);
+                true
+            })?;
+        }
+        Ok(this)
+    }
+
+    /// Returns whether an unanswered request may still have effects in the current session.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.slot.is_some() && self.sent_in == Some(self.server.term().generation)
+    }
+}
+
+impl Drop for RequestId {
+    fn drop(&mut self) {
+        if let Some(slot) = self.slot {
+            self.server.lanes.state.update(|pool| {
+                if let Some(word) = pool.slots.get_mut(usize::from(slot / 64)) {
+                    *word &= !(1 << (slot % 64));
+                }
+            });
+        }
+    }
+}
+
+impl FileServer {
+    pub(super) fn dial(&self) -> Result<Arc<Connection>> {
+        Connection::dial(
+            self.node,
+            Purpose::Files,
+            if is_dying() { EXIT_DIAL_MS } else { DIAL_MS },
+        )
+    }
+
+    /// Returns a lane and the generation of an established session.
+    fn connect(&'static self, limit: Deadline) -> Result<(Arc<Connection>, u32)> {
+        // An idle lane is readable only if the server has closed it.
+        let idle = core::iter::from_fn(|| self.lanes.take())
+            .find(|lane| !lane.is_readable() && !lane.is_worn());
+        let lane = idle.map_or_else(|| self.dial(), Ok)?;
+        self.establish(&lane, limit)
+            .map(|generation| (lane, generation))
+    }
+
+    /// Delivers a request and stores its reply in `call`.
+    ///
+    /// Fails with `EINTR` if the task is killed. Fails with `EIO` if the server is unreachable and
+    /// there is no session, or if the session has ended while a change was unanswered.
+    pub(super) fn transmit(
+        &'static self,
+        call: &mut FileCall<'_>,
+        identity: &mut RequestId,
+    ) -> Result {
+        if let Some(session) = &self.local {
+            return self.call_local(session, call);
+        }
+        let limit = exit_deadline();
+        let is_repeatable = !call.request().modifies() && !call.request().is(OpCode::Withdraw);
+        loop {
+            if fatal_signal_pending() || limit.is_over() {
+                return Err(EINTR);
+            }
+            match self.connect(limit) {
+                Ok((lane, generation)) => {
+                    if !is_repeatable && identity.sent_in.is_some_and(|sent| sent != generation) {
+                        return Err(EIO);
+                    }
+                    match self.exchange(&lane, generation, call, identity, limit) {
+                        Ok(()) if call.reply().result == FileReply::NO_SESSION => {}
+                        Ok(()) => {
+                            self.lanes.keep(&lane);
+                            return Ok(());
+                        }
+                        Err(error) if error == EPROTO || error == EMSGSIZE => {
+                            self.end_session(generation, "protocol error");
+                            return Err(EIO);
+                        }
+                        Err(_) => identity.sent_in = Some(generation),
+                    }
+                }
+                Err(error) if error == EINTR || self.is_established() => {}
+                Err(error) => {
+                    return Err(if call.request().is(OpCode::Root) {
+                        error
+                    } else {
+                        EIO
+                    })
+                }
+            }
+            sleep_ms(RETRY_MS)?;
+        }
+    }
+
+    #[inline(never)]
+    fn call_local(&self, session: &FileSession, call: &mut FileCall<'_>) -> Result {
+        // The mount predates a change of this node's number.
+        if cluster::id_self().is_some_and(|own| own != self.node)
+            && !call.request().is(OpCode::Release)
+        {
+            return Err(ESTALE);
+        }
+        let [name, name2] = call.names();
+        let parts = OperationParts {
+            groups: Records::new(&[])?,
+            name,
+            name2,
+            data: call.data().next().unwrap_or_default(),
+        };
+        let mut response = Response::new(call.room(), false);
+        execute::run(
+            session,
+            export::rights(self.node, Some(self.node)),
+            call.request(),
+            &parts,
+            &mut response,
+        );
+        call.complete(self.term().generation, &response.reply, &response.data);
+        Ok(())
+    }
+
+    /// Sends a request once and waits for its reply. After an error the lane is unusable.
+    pub(super) fn exchange(
+        &self,
+        lane: &Connection,
+        generation: u32,
+        call: &mut FileCall<'_>,
+        identity: &RequestId,
+        limit: Deadline,
+    ) -> Result {
+        let mut pages = NewPages::of(self.send_request(lane, generation, call, identity, limit)?);
+        let mut payload = KVVec::new();
+        // An idle poller must not count towards the load average.
+        let is_long = call.request().waits() || call.request().is(OpCode::Poll);
+        let mut wait = if is_long {
+            Wait::Interruptible
+        } else {
+            Wait::Killable
+        };
+        let header = loop {
+            match lane.recv_there(
+                wait,
+                Deadline::ms(CHECK_MS).min(limit),
+                &mut payload,
+                &mut pages,
+            ) {
+                Err(error) if error == ERESTARTSYS => {
+                    lane.send(Kind::Cancel, 0, identity.sequence, &[])?;
+                    wait = Wait::Killable;
+                }
+                Err(error)
+                    if error == ETIMEDOUT
+                        && !limit.is_over()
+                        && self.term().generation == generation => {}
+                received => break received?,
+            }
+        };
+        if header.kind != Kind::Outcome || header.seq != identity.sequence {
+            return Err(EPROTO);
+        }
+        let Outcome { reply, data } = &Outcome::decode(&payload)?;
+        let received = match pages.count() {
+            0 => data.len(),
+            count => (count * PAGE).min(reply.result as usize),
+        };
+        reply.check(call.request(), call.size(), call.room(), received)?;
+        self.note_reply(reply, identity.sent_in.is_none());
+        if reply.result == FileReply::NO_SESSION {
+            self.end_session(generation, "the node has restarted or has expired it");
+        }
+        call.complete(generation, reply, data);
+        Ok(())
+    }
+
+    /// Returns the pages into which the reply's data is to be received.
+    #[inline(never)]
+    fn send_request(
+        &self,
+        lane: &Connection,
+        generation: u32,
+        call: &FileCall<'_>,
+        identity: &RequestId,
+        limit: Deadline,
+    ) -> Result<Held> {
+        let (outgoing, incoming) = match call.pages()? {
+            pages if call.room() > 0 => (Held::none(), pages),
+            pages => (pages, Held::none()),
+        };
+        let [name, name2] = call
+            .names()
+            .map(|name| name.map_or(&[][..], CStr::to_bytes_with_nul));
+        let mut head = KVVec::with_capacity(size_of::<Operation<'_>>() + 64, GFP_KERNEL)?;
+        call.with_user(|user| {
+            let to = &mut Growing(&mut head);
+            Operation {
+                session: self.session_id(generation),
+                flags: if incoming.count() > 0 {
+                    Operation::PAGES
+                } else {
+                    0
+                },
+                slot: identity.slot.unwrap_or(0),
+                room: call.room() as u32,
+                uid: user.uid,
+                gid: user.gid,
+                caps: user.caps,
+                groups: user.groups.len() as u32,
+                name: name.len() as u16,
+                name2: name2.len() as u16,
+                request: *call.request(),
+                rest: &[],
+            }
+            .encode(to)?;
+            user.groups.iter().try_for_each(|group| group.put(to))
+        })?;
+        let mut parts = KVec::with_capacity(8, GFP_KERNEL)?;
+        parts.extend_from_slice(&[&head, name, name2], GFP_KERNEL)?;
+        for part in call.data().filter(|_| outgoing.count() == 0) {
+            parts.push(part, GFP_KERNEL)?;
+        }
+        let deadline = Deadline::ms(PATIENCE_MS).min(limit);
+        lane.send_with(
+            deadline,
+            Kind::Operation,
+            0,
+            identity.sequence,
+            &parts,
+            outgoing,
+        )?;
+        Ok(incoming)
+    }
+}

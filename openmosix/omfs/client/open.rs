@@ -1,0 +1,252 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Open files: their handles, their locks, and recovery after the end of a session.
+//!
+//! A file is reopened in a new session unless continuing could corrupt data. It fails with `EIO`
+//! instead if it had locks, or if it is open for writing and either its data or any lock of this
+//! node may have been lost. A lock on one file often protects another.
+
+use super::{
+    cache::InodeCache,
+    execute,
+    handles::HandleRef,
+    lanes::RequestId, //
+};
+use crate::{
+    error::Growing,
+    lease::{
+        LeaseId,
+        LeaseMode, //
+    },
+    omfs::monitor::is_dying,
+    sys::{
+        mfs::{
+            call::FileCall,
+            checked,
+            inode::{
+                MfsFile,
+                MfsInode, //
+            },
+            vfs::VfsFile,
+            OPEN_EXEC, //
+        },
+        workqueue, //
+    },
+    wire::{
+        codec::Field,
+        file_ops::{
+            flag,
+            OpCode, //
+        },
+        files::{
+            FileRequest,
+            RangeLock, //
+        },
+    },
+};
+use kernel::{
+    cred::Credential,
+    fs::file::flags::{
+        O_ACCMODE,
+        O_NOATIME, //
+    },
+    new_spinlock,
+    prelude::*,
+    sync::{
+        Arc,
+        SpinLock, //
+    },
+};
+
+struct FileHandles {
+    /// May be shared with a lease and with other files.
+    io: HandleRef,
+    /// A handle of this file alone, which owns its locks at the server.
+    locks: Option<HandleRef>,
+}
+
+/// See the module documentation.
+#[pin_data]
+pub(crate) struct OpenFile {
+    cache: Arc<InodeCache>,
+    flags: u32,
+    /// [`InodeCache::losses`] at the time of the open.
+    losses: u32,
+    #[pin]
+    handles: SpinLock<FileHandles>,
+}
+
+fn is_writable(flags: u32) -> bool {
+    flags & O_ACCMODE != 0
+}
+
+#[inline(never)]
+fn open_at_server(inode: &MfsInode, flags: u32, cred: Option<&Credential>) -> Result<HandleRef> {
+    let cache = inode.state();
+    // A writer exchanges a read lease for a write lease, and `execve()` excludes all writers.
+    let surrender = match cache.usable(LeaseMode::Write) {
+        Some(_) => flags & OPEN_EXEC != 0,
+        None => is_writable(flags),
+    };
+    let mut call = FileCall::new(OpCode::Open, flags);
+    call.set_inode(inode, surrender);
+    if let Some(cred) = cred {
+        call.set_cred(cred);
+    }
+    execute(cache.server, &mut call)?.ok_or(EIO)
+}
+
+impl OpenFile {
+    /// Creates the state for a file that is open at the server as `handle`.
+    pub(crate) fn new(inode: &MfsInode, flags: u32, handle: &HandleRef) -> Result<Pin<KBox<Self>>> {
+        let handles = FileHandles {
+            io: handle.share(is_writable(flags)),
+            locks: None,
+        };
+        KBox::pin_init(
+            pin_init!(Self {
+                cache: inode.state().clone(),
+                flags,
+                losses: inode.state().losses(),
+                handles <- new_spinlock!(handles, "OpenFile::handles"),
+            }),
+            GFP_KERNEL,
+        )
+    }
+
+    /// Opens a file. No request is needed if permission was checked under a sufficient `lease`.
+    pub(crate) fn open(inode: &MfsInode, flags: u32, lease: LeaseId) -> Result<Pin<KBox<Self>>> {
+        let mode = LeaseMode::new(is_writable(flags));
+        let shared =
+            (flags & (OPEN_EXEC | O_NOATIME) == 0).then(|| inode.state().share_handle(lease, mode));
+        let handle = shared
+            .flatten()
+            .map_or_else(|| open_at_server(inode, flags, None), Ok)?;
+        Self::new(inode, flags, &handle)
+    }
+
+    /// Closes the file. The release continues in the background if the server is slow.
+    pub(crate) fn close(this: Pin<KBox<Self>>) {
+        let server = this.cache.server;
+        let queued = server.handles.queued();
+        let locks = this.handles.lock().locks.take();
+        if let Some(locks) = locks {
+            server.count_lockers(locks.generation(), -1);
+            if server.has_abandoned() {
+                // Closing the handle releases its locks. Without memory that happens early.
+                let _ = workqueue::spawn(move || drop((server.wait_for_abandoned(), locks)));
+            }
+        }
+        drop(this);
+        if server.handles.queued() != queued {
+            server.handles.wait_released();
+        }
+    }
+
+    /// Fails if the file must not be used any more. `fsync()` reports losses to readers too.
+    pub(crate) fn check(&self, for_fsync: bool) -> Result {
+        let writable = is_writable(self.flags);
+        let lost_data = (writable || for_fsync) && self.cache.losses() != self.losses;
+        let handles = self.handles.lock();
+        let lost_locks = handles.locks.as_ref().is_some_and(HandleRef::is_stale)
+            || (writable && self.cache.server.has_lost_locks(handles.io.generation()));
+        if lost_data || lost_locks {
+            Err(EIO)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the handle for I/O, after reopening `file` if its session has ended.
+    pub(super) fn handle(&self, file: &MfsFile) -> Result<HandleRef> {
+        let handle = self.handles.lock().io.clone();
+        if !handle.is_stale() {
+            return Ok(handle);
+        }
+        self.check(false)?;
+        let handle = open_at_server(file.inode(), self.flags, Some(file.cred()))?;
+        self.check(false)?;
+        self.handles.lock().io = handle.share(is_writable(self.flags));
+        Ok(handle)
+    }
+
+    /// Returns the handle through which `request` is sent.
+    pub(super) fn handle_for(&self, file: &MfsFile, request: &FileRequest) -> Result<HandleRef> {
+        if request.is(OpCode::Lock) && request.flags & flag::LOCK_TEST == 0 {
+            self.lock_handle(file)
+        } else {
+            self.handle(file)
+        }
+    }
+
+    #[inline(never)]
+    fn lock_handle(&self, file: &MfsFile) -> Result<HandleRef> {
+        if let Some(locks) = &self.handles.lock().locks {
+            return Ok(locks.clone());
+        }
+        let mut call = FileCall::new(OpCode::Duplicate, 0);
+        call.set_file(file);
+        let new = execute(self.cache.server, &mut call)?.ok_or(EIO)?;
+        let mut handles = self.handles.lock();
+        let locks = handles.locks.get_or_insert_with(|| {
+            self.cache.server.count_lockers(new.generation(), 1);
+            new
+        });
+        Ok(locks.clone())
+    }
+
+    /// Releases a lock. A dying task leaves that to a worker, which waits for its last changes.
+    pub(super) fn unlock(&self, lock: RangeLock, flags: u32) -> Result {
+        let server = self.cache.server;
+        let handle = match &*self.handles.lock() {
+            FileHandles {
+                locks: Some(locks), ..
+            } => locks.clone(),
+            // Closing any descriptor releases the POSIX locks that were taken through others.
+            FileHandles { io, .. } if flags & flag::LOCK_FLOCK == 0 => io.clone(),
+            _ => return Ok(()),
+        };
+        let mut data = KVVec::new();
+        lock.put(&mut Growing(&mut data))?;
+        let mut identity = None;
+        let mut send = move || {
+            if handle.is_stale() {
+                return Ok(());
+            }
+            let mut call = FileCall::new(OpCode::Lock, flags & !flag::LOCK_WAIT);
+            call.request_mut().handle = handle.id();
+            call.set_data(&data);
+            // The worker repeats an interrupted request under the same identity.
+            let identity = match &mut identity {
+                Some(identity) => identity,
+                none => none.insert(RequestId::new(server, call.request())?),
+            };
+            let result = server
+                .transmit(&mut call, identity)
+                .and_then(|()| checked(call.reply().result));
+            result
+                .map(drop)
+                .or_else(|error| handle.is_stale().then_some(()).ok_or(error))
+        };
+        if !is_dying() || server.local.is_some() {
+            match send() {
+                Err(error) if error == EINTR => {}
+                result => return result,
+            }
+        }
+        let deferred = self.cache.defer_unlock();
+        workqueue::spawn(move || {
+            let _ = server.wait_for_abandoned().and_then(|()| send());
+            drop((send, deferred));
+        })?;
+        self.cache.linger_for_unlocks();
+        Ok(())
+    }
+
+    /// Returns the underlying file if the server is local.
+    pub(crate) fn local_file(&self) -> Option<Arc<VfsFile>> {
+        let session = self.cache.server.local.as_ref()?;
+        let id = self.handles.lock().io.id();
+        session.handles.get(id).ok().map(|(file, _)| file)
+    }
+}

@@ -1,0 +1,216 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The files that one client has open.
+//!
+//! A handle is an open file, with at most one lease that has the handle's number. Its access only
+//! ever decreases, so releases may be repeated and may arrive in any order.
+
+use super::leases::{
+    self,
+    LeaseGuard, //
+};
+use crate::{
+    lease::{
+        table::HolderId,
+        LeaseMode, //
+    },
+    sys::{
+        mfs::{
+            task::Exemption,
+            vfs::{
+                self,
+                VfsFile,
+                VfsPath,
+                VfsSuper, //
+            },
+        },
+        wait::Deadline, //
+    },
+    wire::files::{
+        level,
+        HandleRelease, //
+    },
+};
+use kernel::{
+    new_mutex,
+    prelude::*,
+    rbtree::{
+        RBTree,
+        RBTreeNode, //
+    },
+    sync::{
+        Arc,
+        Mutex, //
+    },
+};
+
+const MAX_HANDLES: u32 = 1 << 20;
+
+/// How long, and how many, files are kept for a client that has repeated a lookup after `ESTALE`.
+const RETAIN_MS: u32 = 5_000;
+const MAX_RETAINED: usize = 256;
+
+/// Opens `path` without a permission check and without recalling leases.
+pub(super) fn reopen(path: &VfsPath, write: bool, wait: bool) -> Result<Arc<VfsFile>> {
+    let exemption = Exemption {
+        all: true,
+        ..Exemption::default()
+    };
+    let (file, _) = exemption.scope(|| vfs::reopen(path, write, wait))?;
+    Ok(Arc::new(file, GFP_KERNEL)?)
+}
+
+/// The file is closed before the lease ends: a waiting `execve()` would fail with `ETXTBSY`.
+pub(super) struct ServedHandle {
+    /// `None` after the lease of a silent client was revoked for an unmount.
+    pub(super) file: Option<Arc<VfsFile>>,
+    pub(super) lease: Option<LeaseGuard>,
+    /// Read permission has not been checked, so each read has to check it.
+    pub(super) unchecked: bool,
+}
+
+#[derive(Default)]
+struct HandleSet {
+    open: RBTree<u64, ServedHandle>,
+    count: u32,
+    /// Releases that are still closing their file.
+    releasing: u32,
+    retained: KVec<(VfsPath, Deadline)>,
+}
+
+/// See the module documentation. Files are closed outside the lock.
+#[pin_data(PinnedDrop)]
+pub(crate) struct ServedHandles {
+    holder: HolderId,
+    #[pin]
+    set: Mutex<HandleSet>,
+}
+
+impl ServedHandles {
+    pub(super) fn new(holder: HolderId) -> impl PinInit<Self> {
+        pin_init!(Self { holder, set <- new_mutex!(HandleSet::default(), "ServedHandles::set") })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.set.lock().count == 0
+    }
+
+    pub(super) fn insert(&self, id: u64, handle: ServedHandle) -> Result {
+        let node = RBTreeNode::new(id, handle, GFP_KERNEL)?;
+        let mut set = self.set.lock();
+        if set.count >= MAX_HANDLES {
+            return Err(ENFILE);
+        }
+        set.count += 1;
+        set.open.insert(node);
+        Ok(())
+    }
+
+    /// Returns the file of a handle, and [`ServedHandle::unchecked`].
+    pub(crate) fn get(&self, id: u64) -> Result<(Arc<VfsFile>, bool)> {
+        let set = self.set.lock();
+        let handle = set.open.get(&id).ok_or(EBADF)?;
+        Ok((handle.file.clone().ok_or(EBADF)?, handle.unchecked))
+    }
+
+    /// Ends the lease of a handle, and closes or downgrades its file.
+    pub(super) fn release(&self, release: &HandleRelease) {
+        let id = release.handle;
+        let mut read_only = None;
+        if let Some((file, _)) = self
+            .get(id)
+            .ok()
+            .filter(|(file, _)| vfs::permits(file, true))
+        {
+            if release.has_times != 0 {
+                // The times of a revoked lease are obsolete.
+                let _ = leases::under_lease(self.holder, id, LeaseMode::Write, || {
+                    vfs::set_times(&file, &release.times);
+                    Ok(0)
+                });
+            }
+            vfs::delegate_times(&file, false);
+            if release.keep == level::READ && vfs::permits(&file, false) {
+                read_only = reopen(file.path(), false, false).ok();
+            }
+        }
+        let mut set = self.set.lock();
+        let Some(handle) = set.open.get_mut(&id) else {
+            return;
+        };
+        let lease = handle.lease.take();
+        let replaced = read_only.and_then(|file| handle.file.replace(file));
+        let closed = (release.keep == level::NONE).then(|| set.open.remove(&id));
+        set.count -= u32::from(closed.is_some());
+        set.releasing += 1;
+        drop(set);
+        drop((replaced, closed, lease));
+        self.set.lock().releasing -= 1;
+    }
+
+    /// Keeps a file accessible for a while, even if it loses its last name.
+    pub(super) fn retain(&self, path: &VfsPath) {
+        let entry = (path.clone(), Deadline::ms(RETAIN_MS));
+        let mut set = self.set.lock();
+        let oldest = (set.retained.len() >= MAX_RETAINED).then(|| set.retained.remove(0));
+        // Without memory the client may see `ESTALE`.
+        let _ = set.retained.push(entry, GFP_NOWAIT);
+        drop(set);
+        drop(oldest);
+    }
+
+    fn drop_retained(&self, mut which: impl FnMut(&(VfsPath, Deadline)) -> bool) {
+        let next = || {
+            let mut set = self.set.lock();
+            let index = set.retained.iter().position(&mut which)?;
+            set.retained.remove(index).ok()
+        };
+        core::iter::from_fn(next).for_each(drop);
+    }
+
+    pub(super) fn expire_retained(&self) {
+        self.drop_retained(|(_, until)| until.is_over());
+    }
+
+    pub(super) fn recall_all(&self) {
+        let set = self.set.lock();
+        set.open
+            .values()
+            .filter_map(|handle| handle.lease.as_ref())
+            .for_each(LeaseGuard::recall);
+    }
+
+    /// Reclaims the leases older than `before` that block an unmount, or without `mount`, a
+    /// read-only remount. Returns true if none is left.
+    pub(super) fn vacate(&self, sb: &VfsSuper, mount: Option<&VfsPath>, before: u64) -> bool {
+        self.drop_retained(|(path, _)| vfs::pins_mount(path, sb, mount));
+        let mut revoked = KVec::new();
+        let mut set = self.set.lock();
+        let mut vacated = set.releasing == 0;
+        for (_, handle) in set.open.iter_mut().take_while(|(id, _)| **id < before) {
+            let (Some(file), Some(lease)) = (&handle.file, &mut handle.lease) else {
+                continue;
+            };
+            if !(mount.is_some() || lease.is_write()) || !vfs::pins_mount(file.path(), sb, mount) {
+                continue;
+            }
+            vacated = false;
+            if revoked.reserve(1, GFP_NOWAIT).is_err() {
+                break;
+            }
+            if let Some(path) = lease.reclaim() {
+                let _ = revoked.push_within_capacity((handle.file.take(), path));
+            }
+        }
+        vacated
+    }
+}
+
+#[pinned_drop]
+impl PinnedDrop for ServedHandles {
+    fn drop(self: Pin<&mut Self>) {
+        let set = core::mem::take(&mut *self.set.lock());
+        drop(set);
+        leases::remove_holder(self.holder);
+    }
+}

@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The server's state for one client.
+//!
+//! A session ends when its client begins a new one or has been silent for too long. Its files,
+//! leases and locks are released when the last running operation has dropped its reference.
+
+use super::{
+    handles::ServedHandles,
+    leases, //
+};
+use crate::{
+    lease::table::HolderId,
+    link::Connection,
+    omfs::{
+        replay::{
+            ReplaySlot,
+            SlotVerdict, //
+        },
+        session_timeout_ms, //
+    },
+    sys::{
+        machine::now_ms,
+        mfs::vfs::{
+            VfsPath,
+            VfsSuper, //
+        },
+        wait::sleep_ms,
+        workqueue, //
+    },
+    wire::{
+        files::FileReply,
+        id::NodeId, //
+    },
+};
+use kernel::{
+    impl_has_delayed_work, new_delayed_work, new_mutex,
+    prelude::*,
+    sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
+        Arc,
+        Mutex,
+        SetOnce, //
+    },
+    workqueue::{
+        DelayedWork,
+        WorkItem, //
+    },
+};
+
+/// The interval between two checks for expiry.
+const CHECK_MS: u32 = 1_000;
+
+/// The polling interval on rare paths: a duplicate of a running request, and unmounting.
+const POLL_MS: u32 = 10;
+
+#[derive(Default)]
+struct SessionSlot {
+    replay: ReplaySlot<FileReply>,
+    /// The lane of the running request.
+    lane: Option<Arc<Connection>>,
+}
+
+/// See the module documentation.
+#[pin_data]
+pub(crate) struct FileSession {
+    pub(super) node: NodeId,
+    /// Chosen by the client.
+    id: u64,
+    /// Zero for a local client, which gets no leases.
+    pub(super) holder: HolderId,
+    closed: Atomic<bool>,
+    #[pin]
+    pub(crate) handles: ServedHandles,
+    #[pin]
+    slots: Mutex<KVVec<SessionSlot>>,
+    #[pin]
+    expiry: DelayedWork<FileSession>,
+}
+
+type SessionList = Mutex<KVVec<Arc<FileSession>>>;
+
+static SESSIONS: SetOnce<Pin<KBox<SessionList>>> = SetOnce::new();
+
+pub(super) fn start() -> Result {
+    SESSIONS.populate(KBox::pin_init(
+        new_mutex!(KVVec::new(), "SESSIONS"),
+        GFP_KERNEL,
+    )?);
+    Ok(())
+}
+
+fn sessions() -> Result<&'static SessionList> {
+    Ok(SESSIONS.as_ref().ok_or(ENODEV)?)
+}
+
+/// Iterates over the sessions without holding the list's lock.
+fn all() -> impl Iterator<Item = Arc<FileSession>> {
+    let mut last = 0;
+    core::iter::from_fn(move || {
+        let next = sessions()
+            .ok()?
+            .lock()
+            .iter()
+            .find(|session| session.holder > last)?
+            .clone();
+        last = next.holder;
+        Some(next)
+    })
+}
+
+/// Recalls all leases, so that a new export policy applies to cached files too.
+pub(crate) fn recall_all() {
+    all().for_each(|session| session.handles.recall_all());
+}
+
+/// Ends all leases below `mount`, or without one, the write leases on `sb`. Killable.
+pub(crate) fn vacate(sb: &VfsSuper, mount: Option<&VfsPath>) {
+    // A client that keeps using the mount must not delay the caller indefinitely.
+    let before = leases::next_id();
+    while all()
+        .filter(|session| !session.handles.vacate(sb, mount, before))
+        .count()
+        > 0
+    {
+        if sleep_ms(POLL_MS).is_err() {
+            return;
+        }
+    }
+}
+
+impl FileSession {
+    fn new(node: NodeId, id: u64, holder: HolderId) -> Result<Arc<Self>> {
+        Arc::pin_init(
+            pin_init!(Self {
+                node,
+                id,
+                holder,
+                closed: Atomic::new(false),
+                handles <- ServedHandles::new(*holder),
+                slots <- new_mutex!(KVVec::new(), "FileSession::slots"),
+                expiry <- new_delayed_work!("FileSession::expiry"),
+            }),
+            GFP_KERNEL,
+        )
+    }
+
+    /// Creates the permanent session in which this node uses its own files.
+    pub(crate) fn local(node: NodeId) -> Result<Arc<Self>> {
+        Self::new(node, 0, 0)
+    }
+
+    /// Finds a session. With `create`, a new one replaces the node's previous session.
+    pub(super) fn find(node: NodeId, id: u64, create: bool) -> Result<Option<Arc<Self>>> {
+        let mut list = sessions()?.lock();
+        let current = list.iter().find(|session| session.node == node).cloned();
+        match &current {
+            Some(session) if session.id == id => return Ok(current),
+            // A delayed request from an earlier session of the same boot.
+            Some(session) if session.id.wrapping_sub(id) <= u32::MAX.into() => return Ok(None),
+            _ if !create => return Ok(None),
+            _ => {}
+        }
+        let new = Self::new(node, id, leases::next_id())?;
+        leases::add_holder(new.holder)?;
+        list.reserve(1, GFP_KERNEL)?;
+        list.retain(|session| session.node != node);
+        list.push(new.clone(), GFP_KERNEL)?;
+        drop(list);
+        workqueue::run_after(new.clone(), CHECK_MS);
+        if let Some(previous) = current {
+            previous.close();
+            workqueue::run_now(previous);
+        }
+        Ok(Some(new))
+    }
+
+    /// Interrupts the operations that wait on behalf of the client.
+    fn close(&self) {
+        self.closed.store(true, Relaxed);
+        for lane in self
+            .slots
+            .lock()
+            .iter()
+            .filter_map(|slot| slot.lane.as_ref())
+        {
+            lane.shutdown();
+        }
+        leases::wake_waiters();
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.closed.load(Relaxed)
+    }
+
+    /// Claims a slot. Returns false, with the earlier `reply`, if the request has been executed.
+    pub(super) fn begin(
+        &self,
+        index: u16,
+        sequence: u64,
+        lane: &Arc<Connection>,
+        reply: &mut FileReply,
+    ) -> Result<bool> {
+        loop {
+            let mut slots = self.slots.lock();
+            if self.is_closed() {
+                return Err(ECONNRESET);
+            }
+            while slots.len() <= index.into() {
+                slots.push(SessionSlot::default(), GFP_KERNEL)?;
+            }
+            let slot = slots.get_mut(usize::from(index)).ok_or(EPROTO)?;
+            match slot.replay.begin(sequence) {
+                SlotVerdict::Execute => {
+                    slot.lane = Some(lane.clone());
+                    return Ok(true);
+                }
+                SlotVerdict::Replay(earlier) => {
+                    *reply = *earlier;
+                    return Ok(false);
+                }
+                SlotVerdict::Obsolete => return Err(EPROTO),
+                // The client has given up the other lane. Ending it cancels a wait for a lock.
+                SlotVerdict::Busy => slot.lane.take().inspect(|other| other.shutdown()),
+            };
+            drop(slots);
+            sleep_ms(POLL_MS)?;
+        }
+    }
+
+    /// Stores the reply to the request that has claimed a slot.
+    pub(super) fn complete(&self, index: u16, reply: &FileReply) {
+        if let Some(slot) = self.slots.lock().get_mut(usize::from(index)) {
+            slot.replay.complete(*reply);
+            slot.lane = None;
+        }
+    }
+}
+
+impl_has_delayed_work! {
+    impl HasDelayedWork<Self> for FileSession { self.expiry }
+}
+
+impl WorkItem for FileSession {
+    type Pointer = Arc<FileSession>;
+
+    fn run(session: Arc<FileSession>) {
+        session.handles.expire_retained();
+        if session.is_closed() {
+            return;
+        }
+        if now_ms() < leases::heard_at(session.holder) + session_timeout_ms() {
+            return workqueue::run_after(session, CHECK_MS);
+        }
+        if !session.handles.is_empty() {
+            pr_warn!(
+                "node {} is silent: closing its files and releasing its locks\n",
+                session.node
+            );
+        }
+        if let Ok(list) = sessions() {
+            list.lock().retain(|other| !Arc::ptr_eq(other, &session));
+        }
+        session.close();
+    }
+}

@@ -1,0 +1,334 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! VFS operations on the files of this node, with the credentials of the current task.
+
+use super::{
+    checked,
+    Mirror, //
+};
+use crate::{
+    lease::table::FileKey,
+    sys::pages::Held,
+    wire::{
+        files::{
+            FileAttributes,
+            FileTimes,
+            ObjectName,
+            RangeLock, //
+        },
+        PAGE, //
+    },
+};
+use core::ptr::{
+    self,
+    NonNull, //
+};
+use kernel::{
+    bindings,
+    prelude::*,
+    types::Opaque, //
+};
+
+/// A mount and a positive dentry.
+///
+/// # Invariants
+///
+/// The path holds a reference to both.
+#[repr(transparent)]
+pub(crate) struct VfsPath(bindings::path);
+
+// SAFETY: Any task may use and put a path.
+unsafe impl Send for VfsPath {}
+// SAFETY: A path is immutable.
+unsafe impl Sync for VfsPath {}
+
+impl VfsPath {
+    /// Returns the inode.
+    pub(crate) fn inode(&self) -> &VfsInode {
+        // SAFETY: The dentry keeps its inode while the path has a reference to it.
+        unsafe { &*bindings::mfs_vfs_inode(&self.0).cast() }
+    }
+}
+
+impl Clone for VfsPath {
+    fn clone(&self) -> Self {
+        // SAFETY: By the type invariant.
+        unsafe { bindings::path_get(&self.0) };
+        Self(self.0)
+    }
+}
+
+impl Drop for VfsPath {
+    fn drop(&mut self) {
+        // SAFETY: By the type invariant.
+        unsafe { bindings::path_put(&self.0) };
+    }
+}
+
+/// An inode of any file system.
+#[repr(transparent)]
+pub(crate) struct VfsInode(Opaque<bindings::inode>);
+
+impl VfsInode {
+    /// Returns a number that identifies the inode while it is in use.
+    pub(crate) fn key(&self) -> FileKey {
+        self.0.get() as FileKey
+    }
+
+    /// Returns a hash that differs for a later file at the same address.
+    pub(crate) fn fingerprint(&self) -> FileKey {
+        // SAFETY: The inode is valid. Any value of the field will do.
+        let generation = unsafe { (&raw const (*self.0.get()).i_generation).read_volatile() };
+        self.key() ^ (u64::from(generation) << 32)
+    }
+}
+
+/// A file that is open on behalf of a client. Dropping it releases the locks taken through it.
+///
+/// # Invariants
+///
+/// It owns the reference that a function of `fs/mfs/server/` has returned.
+pub(crate) struct VfsFile(NonNull<bindings::file>);
+
+// SAFETY: The file is in no descriptor table, so any task may use and close it.
+unsafe impl Send for VfsFile {}
+// SAFETY: The VFS synchronises operations on a file.
+unsafe impl Sync for VfsFile {}
+
+impl VfsFile {
+    /// Returns the path by which the file was opened.
+    pub(crate) fn path(&self) -> &VfsPath {
+        // SAFETY: An open file keeps its path, and `VfsPath` is transparent.
+        unsafe { &*bindings::mfs_vfs_path(self.as_ptr()).cast() }
+    }
+
+    pub(super) fn as_ptr(&self) -> *mut bindings::file {
+        self.0.as_ptr()
+    }
+
+    /// Reads up to `len` bytes without copying. Returns their number and their pages.
+    pub(crate) fn read_pages(&self, pos: i64, len: usize) -> Result<(i64, Held)> {
+        let mut done = 0;
+        // SAFETY: The function reads at most `len` bytes, and stores one referenced page for each
+        // page of the bytes that it reports.
+        let pages = unsafe {
+            Held::get(len.div_ceil(PAGE), |pages| {
+                done = bindings::mfs_vfs_read_pages(self.as_ptr(), pos, len, pages);
+                usize::try_from(done).map_or(done, |bytes| bytes.div_ceil(PAGE) as isize)
+            })
+        }?;
+        Ok((done as i64, pages))
+    }
+
+    /// Shares `len` bytes of `source` with this file.
+    pub(crate) fn clone_range(
+        &self,
+        pos: i64,
+        source: &Self,
+        source_pos: i64,
+        len: i64,
+        may_shorten: bool,
+    ) -> Result<i64> {
+        let flags = if may_shorten {
+            bindings::REMAP_FILE_CAN_SHORTEN
+        } else {
+            0
+        };
+        // SAFETY: Both files are open, and the function checks the ranges.
+        checked(unsafe {
+            bindings::vfs_clone_file_range(
+                source.as_ptr(),
+                source_pos,
+                self.as_ptr(),
+                pos,
+                len,
+                flags,
+            )
+        })
+    }
+}
+
+impl Drop for VfsFile {
+    fn drop(&mut self) {
+        // SAFETY: By the type invariant.
+        unsafe { bindings::mfs_vfs_close(self.as_ptr()) };
+    }
+}
+
+/// A superblock of any file system.
+#[repr(transparent)]
+pub(crate) struct VfsSuper(Opaque<bindings::super_block>);
+
+/// Converts an argument for C. Pointers stay valid for the lifetime in `Self`.
+trait VfsArgument {
+    type Raw;
+
+    fn raw(self) -> Self::Raw;
+}
+
+macro_rules! arguments {
+    ( $( $type:ty => $raw:ty, |$value:ident| $convert:expr; )* ) => { $(
+        impl VfsArgument for $type {
+            type Raw = $raw;
+
+            fn raw(self) -> $raw {
+                let $value = self;
+                $convert
+            }
+        }
+    )* };
+}
+
+fn kvec(base: *mut u8, len: usize) -> bindings::kvec {
+    bindings::kvec {
+        iov_base: base.cast(),
+        iov_len: len,
+    }
+}
+
+arguments! {
+    bool => bool, |value| value;
+    u16 => u16, |value| value;
+    u32 => u32, |value| value;
+    i32 => i32, |value| value;
+    u64 => u64, |value| value;
+    i64 => i64, |value| value;
+    usize => usize, |value| value;
+    &mut i64 => *mut i64, |value| value;
+    &CStr => *const c_char, |name| name.as_char_ptr();
+    &[u8] => bindings::kvec, |data| kvec(data.as_ptr().cast_mut(), data.len());
+    // A null buffer asks the attribute functions for the size.
+    &mut [u8] => bindings::kvec, |buffer| match buffer.len() {
+        0 => kvec(ptr::null_mut(), 0),
+        len => kvec(buffer.as_mut_ptr(), len),
+    };
+    &VfsPath => *const bindings::path, |path| &path.0;
+    Option<&VfsPath> => *const bindings::path, |path| path.map_or(ptr::null(), |path| &path.0);
+    &VfsFile => *mut bindings::file, |file| file.as_ptr();
+    &VfsInode => *mut bindings::inode, |inode| inode.0.get();
+    &VfsSuper => *mut bindings::super_block, |sb| sb.0.get();
+}
+
+impl<T: Mirror> VfsArgument for &T {
+    type Raw = *const T::C;
+
+    fn raw(self) -> Self::Raw {
+        ptr::from_ref(self).cast()
+    }
+}
+
+impl<T: Mirror> VfsArgument for &mut T {
+    type Raw = *mut T::C;
+
+    fn raw(self) -> Self::Raw {
+        ptr::from_mut(self).cast()
+    }
+}
+
+/// Wraps C functions that accept any valid arguments, keep no pointer to them, and write only
+/// through those that are declared `&mut`. A function that yields a `path` or a `file` stores it
+/// through one more argument, with a reference, if it succeeds.
+macro_rules! vfs_calls {
+    ( $( $(#[$meta:meta])* $name:ident = $c:ident($($arg:ident: $type:ty),*) -> $kind:tt; )* ) => { $(
+        $(#[$meta])*
+        pub(crate) fn $name($($arg: $type),*) -> vfs_calls!(@type $kind) {
+            // SAFETY: The argument types guarantee what the listed functions require.
+            unsafe { vfs_calls!(@call $kind $c $($arg)*) }
+        }
+    )* };
+
+    (@type count) => { Result<i64> };
+    (@type path) => { Result<VfsPath> };
+    (@type file) => { Result<(VfsFile, i64)> };
+    (@type $plain:ty) => { $plain };
+
+    (@call count $c:ident $($arg:ident)*) => {
+        checked(bindings::$c($($arg.raw()),*).try_into().map_err(|_| EOVERFLOW)?)
+    };
+    (@call path $c:ident $($arg:ident)*) => {{
+        let mut path = bindings::path::default();
+        checked(bindings::$c($($arg.raw(),)* &mut path) as i64).map(|_| VfsPath(path))
+    }};
+    (@call file $c:ident $($arg:ident)*) => {{
+        let mut file = ptr::null_mut();
+        let result = checked(bindings::$c($($arg.raw(),)* &mut file) as i64)?;
+        Ok((VfsFile(NonNull::new(file).ok_or(EIO)?), result))
+    }};
+    (@call $plain:tt $c:ident $($arg:ident)*) => { bindings::$c($($arg.raw()),*) };
+}
+
+vfs_calls! {
+    /// Sets the key that authenticates object names.
+    set_secret = mfs_vfs_set_secret(low: u64, high: u64) -> ();
+    root = mfs_vfs_root() -> path;
+    /// Fails with `EKEYREJECTED` for a forged name, and with `ESTALE` if the file is gone.
+    decode = mfs_vfs_decode(object: &ObjectName) -> path;
+    encode = mfs_vfs_encode(path: &VfsPath, object: &mut ObjectName) -> count;
+
+    lookup = mfs_vfs_lookup(dir: &VfsPath, name: &CStr) -> path;
+    parent = mfs_vfs_parent(dir: &VfsPath) -> path;
+    /// The result is 1 if the file is new.
+    create = mfs_vfs_create(dir: &VfsPath, name: &CStr, flags: u32, mode: u32, umask: u16) -> file;
+    tmpfile = mfs_vfs_tmpfile(dir: &VfsPath, flags: u32, mode: u32, umask: u16) -> file;
+    mkdir = mfs_vfs_mkdir(dir: &VfsPath, name: &CStr, mode: u32, umask: u16) -> count;
+    mknod = mfs_vfs_mknod(dir: &VfsPath, name: &CStr, mode: u32, umask: u16, rdev: u32) -> count;
+    symlink = mfs_vfs_symlink(dir: &VfsPath, name: &CStr, target: &CStr) -> count;
+    link = mfs_vfs_link(dir: &VfsPath, name: &CStr, file: &VfsPath) -> count;
+    remove = mfs_vfs_remove(dir: &VfsPath, name: &CStr, directory: bool) -> count;
+    rename = mfs_vfs_rename(
+        dir: &VfsPath, name: &CStr, new_dir: &VfsPath, new_name: &CStr, flags: u32
+    ) -> count;
+
+    getattr = mfs_vfs_getattr(path: &VfsPath, attr: &mut FileAttributes) -> count;
+    touch_atime = touch_atime(path: &VfsPath) -> ();
+    access = mfs_vfs_access(path: &VfsPath, mask: u32, read_only: bool) -> count;
+    readlink = mfs_vfs_readlink(path: &VfsPath, buffer: &mut [u8]) -> count;
+    statfs = mfs_vfs_statfs(path: &VfsPath, buffer: &mut [u8]) -> count;
+    syncfs = mfs_vfs_syncfs(path: &VfsPath) -> count;
+    chmod = mfs_vfs_chmod(path: &VfsPath, mode: u32) -> count;
+    chown = mfs_vfs_chown(path: &VfsPath, uid: u32, gid: u32) -> count;
+    utimes = mfs_vfs_utimes(path: &VfsPath, times: &FileTimes) -> count;
+    truncate = vfs_truncate(path: &VfsPath, size: i64) -> count;
+    getxattr = mfs_vfs_getxattr(path: &VfsPath, name: &CStr, buffer: &mut [u8]) -> count;
+    setxattr = mfs_vfs_setxattr(path: &VfsPath, name: &CStr, value: &[u8], flags: u32) -> count;
+    removexattr = mfs_vfs_removexattr(path: &VfsPath, name: &CStr) -> count;
+    listxattr = mfs_vfs_listxattr(path: &VfsPath, buffer: &mut [u8]) -> count;
+    getflags = mfs_vfs_getflags(path: &VfsPath, buffer: &mut [u8]) -> count;
+    setflags = mfs_vfs_setflags(path: &VfsPath, data: &[u8]) -> count;
+
+    open = mfs_vfs_open(path: &VfsPath, flags: u32) -> file;
+    /// Opens without a permission check. `wait` applies to the leases of local programs.
+    reopen = mfs_vfs_reopen(path: &VfsPath, write: bool, wait: bool) -> file;
+    /// Returns whether the file is open for writing, or for reading if `write` is false.
+    permits = mfs_vfs_permits(file: &VfsFile, write: bool) -> bool;
+    read = mfs_vfs_read(file: &VfsFile, pos: i64, buffer: &mut [u8]) -> count;
+    write = mfs_vfs_write(file: &VfsFile, pos: &mut i64, data: &[u8], flags: u32) -> count;
+    readdir = mfs_vfs_readdir(file: &VfsFile, pos: &mut i64, buffer: &mut [u8]) -> count;
+    seek = vfs_llseek(file: &VfsFile, pos: i64, whence: i32) -> count;
+    fsync = vfs_fsync_range(file: &VfsFile, start: i64, end: i64, data_only: i32) -> count;
+    ftruncate = mfs_vfs_ftruncate(file: &VfsFile, size: i64) -> count;
+    fallocate = mfs_vfs_fallocate(file: &VfsFile, mode: u32, pos: i64, len: i64) -> count;
+    copy = vfs_copy_file_range(
+        source: &VfsFile, source_pos: i64, file: &VfsFile, pos: i64, len: usize, flags: u32
+    ) -> count;
+    /// Sets a lock, or overwrites `lock` with the result of a test.
+    lock = mfs_vfs_lock(file: &VfsFile, node: u16, lock: &mut RangeLock, flags: u32) -> count;
+    /// Selects whether writes leave the timestamps to [`set_times`].
+    delegate_times = mfs_vfs_delegate_times(file: &VfsFile, delegated: bool) -> ();
+    set_times = mfs_vfs_set_times(file: &VfsFile, times: &FileTimes) -> ();
+
+    is_directory = mfs_vfs_is_directory(inode: &VfsInode) -> bool;
+    is_leasable = mfs_vfs_is_leasable(path: &VfsPath, write: bool, required: bool) -> bool;
+    /// Selects whether local accesses consult the lease table.
+    mark_leased = mfs_vfs_mark_leased(inode: &VfsInode, leased: bool) -> ();
+    /// Returns whether no change to the inode is in progress.
+    is_idle = mfs_vfs_is_idle(inode: &VfsInode) -> bool;
+    /// Returns whether more than the given numbers of opens conflict with a lease.
+    has_other_opens = mfs_vfs_has_other_opens(
+        inode: &VfsInode, write: bool, readers: u32, writers: u32
+    ) -> bool;
+    /// Removes local mappings that conflict with a lease. Returns false if pages are pinned.
+    unmap = mfs_vfs_unmap(file: &VfsFile, write: bool) -> bool;
+    /// Returns whether `path` is below `mount`, or without one, whether it is on `sb`.
+    pins_mount = mfs_vfs_pins_mount(path: &VfsPath, sb: &VfsSuper, mount: Option<&VfsPath>) -> bool;
+}

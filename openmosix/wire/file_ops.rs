@@ -1,0 +1,598 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Validation of file requests and replies.
+//!
+//! The server executes only a [`FileOp`], and the client uses only replies that have passed
+//! [`FileReply::check`].
+
+use super::{
+    codec::{
+        Reader,
+        Records, //
+    },
+    files::{
+        level,
+        option,
+        FileDescription,
+        FileReply,
+        FileRequest,
+        FileTime,
+        FileTimes,
+        HandleRelease,
+        OperationParts,
+        RangeLock, //
+    },
+    Malformed, //
+};
+use core::ffi::CStr;
+
+const NAME_MAX: usize = 255;
+const XATTR_SIZE_MAX: usize = 1 << 16;
+const UTIME_OMIT: i64 = (1 << 30) - 2;
+const UTIME_NOW: i64 = (1 << 30) - 1;
+const SEEK_DATA: u32 = 3;
+const SEEK_HOLE: u32 = 4;
+const O_ACCMODE: u32 = 3;
+
+/// [`RangeLock::kind`] of an unlock request.
+pub(crate) const F_UNLCK: u32 = 2;
+
+/// The size of `struct mfs_flags`.
+pub(crate) const FILE_FLAGS: usize = 32;
+
+/// Values of [`FileRequest::flags`].
+pub(crate) mod flag {
+    pub(crate) const LOCK_TEST: u32 = 1;
+    pub(crate) const LOCK_WAIT: u32 = 2;
+    pub(crate) const LOCK_FLOCK: u32 = 4;
+    pub(crate) const LEASE_WRITE: u32 = 1;
+    /// Recall conflicting leases instead of refusing.
+    pub(crate) const LEASE_REQUIRED: u32 = 2;
+    /// Wait for a recall before replying.
+    pub(crate) const POLL_WAIT: u32 = 1;
+}
+
+/// The operation modifies the file system.
+const MODIFIES: u8 = 1;
+/// The operation changes the state of the session.
+const STATEFUL: u8 = 2;
+/// The operation reads or writes file content, which the client's own cache must not bypass.
+const CONTENT: u8 = 4;
+
+macro_rules! op_codes {
+    ( $( $name:ident = $number:literal, $properties:expr; )* ) => {
+        /// [`FileRequest::code`]; `enum mfs_code` in C.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum OpCode {
+            $( $name = $number, )*
+        }
+
+        impl OpCode {
+            /// Decodes an operation code.
+            pub(crate) fn new(code: u16) -> Option<Self> {
+                match code {
+                    $( $number => Some(Self::$name), )*
+                    _ => None,
+                }
+            }
+
+            fn has(self, properties: u8) -> bool {
+                let own: u8 = match self {
+                    $( Self::$name => $properties, )*
+                };
+                own & properties != 0
+            }
+        }
+    };
+}
+
+op_codes! {
+    Root = 1, 0;
+    Lookup = 2, STATEFUL;
+    Getattr = 3, 0;
+    Access = 4, 0;
+    Readlink = 5, 0;
+    Statfs = 6, 0;
+    Open = 7, STATEFUL;
+    Create = 8, MODIFIES;
+    Tmpfile = 9, MODIFIES;
+    Release = 10, 0;
+    Read = 11, CONTENT;
+    Write = 12, MODIFIES | CONTENT;
+    Readdir = 13, 0;
+    Fsync = 14, STATEFUL;
+    Seek = 15, CONTENT;
+    Fallocate = 16, MODIFIES | CONTENT;
+    Copy = 17, MODIFIES | CONTENT;
+    Clone = 18, MODIFIES | CONTENT;
+    Lock = 19, STATEFUL;
+    Mkdir = 20, MODIFIES;
+    Mknod = 21, MODIFIES;
+    Symlink = 22, MODIFIES;
+    Link = 23, MODIFIES;
+    Unlink = 24, MODIFIES;
+    Rmdir = 25, MODIFIES;
+    Rename = 26, MODIFIES;
+    Chmod = 27, MODIFIES;
+    Chown = 28, MODIFIES;
+    Utimes = 29, MODIFIES;
+    Truncate = 30, MODIFIES | CONTENT;
+    Getxattr = 31, 0;
+    Setxattr = 32, MODIFIES;
+    Removexattr = 33, MODIFIES;
+    Listxattr = 34, 0;
+    Getflags = 35, 0;
+    Setflags = 36, MODIFIES;
+    Lease = 37, STATEFUL;
+    Poll = 38, 0;
+    Hello = 39, 0;
+    Withdraw = 40, STATEFUL;
+    Duplicate = 41, STATEFUL;
+    Syncfs = 42, STATEFUL;
+    Parent = 43, 0;
+}
+
+/// The reason why a request is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BadRequest {
+    UnknownCode,
+    InvalidArgument,
+    NameTooLong,
+}
+
+impl From<Malformed> for BadRequest {
+    fn from(_: Malformed) -> Self {
+        Self::InvalidArgument
+    }
+}
+
+/// A validated request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum FileOp<'a> {
+    /// Does nothing. It opens a session, or withdraws a request.
+    Nothing,
+    Poll {
+        wait: bool,
+    },
+    Release(Records<'a, HandleRelease>),
+    Root,
+    /// Acts on the object `at`.
+    Object(ObjectOp<'a>),
+    /// Acts on one name in the directory `at`.
+    Entry(&'a CStr, EntryOp<'a>),
+    /// Acts on the open file `handle`.
+    Handle(HandleOp<'a>),
+}
+
+/// See [`FileOp::Object`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ObjectOp<'a> {
+    Getattr {
+        accessed: bool,
+    },
+    Access {
+        mask: u32,
+    },
+    Readlink,
+    Statfs,
+    Syncfs,
+    Parent,
+    Open {
+        flags: u32,
+    },
+    Tmpfile {
+        flags: u32,
+        mode: u32,
+    },
+    Chmod {
+        mode: u32,
+    },
+    Chown {
+        uid: u32,
+        gid: u32,
+    },
+    Utimes(&'a FileTimes),
+    Truncate {
+        size: i64,
+    },
+    Getxattr(&'a CStr),
+    Setxattr {
+        name: &'a CStr,
+        value: &'a [u8],
+        flags: u32,
+    },
+    Removexattr(&'a CStr),
+    Listxattr,
+    Getflags,
+    Setflags(&'a [u8; FILE_FLAGS]),
+}
+
+/// See [`FileOp::Entry`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum EntryOp<'a> {
+    Lookup,
+    Create {
+        flags: u32,
+        mode: u32,
+    },
+    Mkdir {
+        mode: u32,
+    },
+    Mknod {
+        mode: u32,
+        rdev: u32,
+    },
+    Symlink {
+        target: &'a CStr,
+    },
+    /// Links the object `to`.
+    Link,
+    Remove {
+        directory: bool,
+    },
+    /// Moves the entry into the directory `to`.
+    Rename {
+        new_name: &'a CStr,
+        flags: u32,
+    },
+}
+
+/// See [`FileOp::Handle`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum HandleOp<'a> {
+    Read {
+        pos: i64,
+    },
+    Write {
+        pos: i64,
+        data: &'a [u8],
+        flags: u32,
+    },
+    Readdir {
+        pos: i64,
+    },
+    Fsync {
+        start: i64,
+        end: i64,
+        data_only: bool,
+    },
+    Seek {
+        pos: i64,
+        whence: u32,
+    },
+    Truncate {
+        size: i64,
+    },
+    Fallocate {
+        mode: u32,
+        pos: i64,
+        len: i64,
+    },
+    /// Copies from `handle2`.
+    Copy {
+        pos: i64,
+        source_pos: i64,
+        len: i64,
+    },
+    /// Clones from `handle2`.
+    Clone {
+        pos: i64,
+        source_pos: i64,
+        len: i64,
+        may_shorten: bool,
+    },
+    Lock {
+        lock: RangeLock,
+        flags: u32,
+    },
+    Lease {
+        write: bool,
+        required: bool,
+    },
+    Duplicate,
+}
+
+fn ensure(condition: bool) -> Result<(), Malformed> {
+    condition.then_some(()).ok_or(Malformed)
+}
+
+fn offset(value: u64) -> Result<i64, Malformed> {
+    value.try_into().map_err(|_| Malformed)
+}
+
+fn short_name(name: Option<&CStr>) -> Result<&CStr, BadRequest> {
+    match name.filter(|name| !name.is_empty()).ok_or(Malformed)? {
+        name if name.count_bytes() > NAME_MAX => Err(BadRequest::NameTooLong),
+        name => Ok(name),
+    }
+}
+
+/// Accepts a single path component that stays within its directory.
+fn entry_name(name: Option<&CStr>) -> Result<&CStr, BadRequest> {
+    let bytes = name.ok_or(Malformed)?.to_bytes();
+    ensure(!matches!(bytes, b"." | b"..") && !bytes.contains(&b'/'))?;
+    short_name(name)
+}
+
+impl FileTime {
+    fn is_valid(&self) -> bool {
+        (0..1_000_000_000).contains(&self.nanoseconds)
+    }
+}
+
+impl FileTimes {
+    fn are_valid(&self) -> bool {
+        self.atime.is_valid() && self.mtime.is_valid() && self.ctime.is_valid()
+    }
+}
+
+impl HandleRelease {
+    /// Validates the record.
+    pub(crate) fn check(&self) -> Result<(), Malformed> {
+        ensure(self.keep <= level::WRITE && self.times.are_valid())
+    }
+}
+
+impl RangeLock {
+    /// Decodes and validates a lock.
+    pub(crate) fn parse(data: &[u8]) -> Result<Self, Malformed> {
+        let mut from = Reader::new(data);
+        let lock: Self = from.get()?;
+        from.end()?;
+        ensure(lock.kind <= F_UNLCK && lock.pid != i32::MIN)?;
+        ensure(offset(lock.start)? <= offset(lock.end)?)?;
+        Ok(lock)
+    }
+}
+
+impl FileRequest {
+    /// Returns whether this is the operation `code`.
+    pub(crate) fn is(&self, code: OpCode) -> bool {
+        self.code == code as u16
+    }
+
+    fn has(&self, properties: u8) -> bool {
+        OpCode::new(self.code).is_some_and(|code| code.has(properties))
+    }
+
+    /// Returns whether the operation modifies the file system.
+    pub(crate) fn modifies(&self) -> bool {
+        self.has(MODIFIES)
+    }
+
+    /// Returns whether a read-only export refuses the operation.
+    pub(crate) fn needs_write_access(&self) -> bool {
+        self.modifies()
+            || (self.is(OpCode::Open) && self.flags & O_ACCMODE != 0)
+            || (self.is(OpCode::Lease) && self.flags & flag::LEASE_WRITE != 0)
+    }
+
+    /// Returns whether the operation reads or writes file content.
+    pub(crate) fn touches_content(&self) -> bool {
+        self.has(CONTENT)
+    }
+
+    /// Returns whether the operation must be executed at most once. Its reply carries no data.
+    pub(crate) fn needs_slot(&self) -> bool {
+        self.has(MODIFIES | STATEFUL)
+            && !(self.is(OpCode::Lock) && self.flags & flag::LOCK_TEST != 0)
+    }
+
+    /// Returns whether the operation waits for a lock until it is cancelled.
+    pub(crate) fn waits(&self) -> bool {
+        self.is(OpCode::Lock) && self.flags & flag::LOCK_WAIT != 0
+    }
+
+    /// Returns whether one of the [`option`] bits is set.
+    pub(crate) fn wants(&self, option: u64) -> bool {
+        self.options & option != 0
+    }
+
+    /// Validates the request together with its names and data.
+    pub(crate) fn parse<'a>(
+        &'a self,
+        parts: &OperationParts<'a>,
+    ) -> Result<FileOp<'a>, BadRequest> {
+        use FileOp::{Handle, Object};
+
+        let &Self {
+            flags,
+            uid,
+            gid,
+            rdev,
+            ..
+        } = self;
+        let mode = self.mode & 0o177_777;
+        let (pos, source_pos, len) = (offset(self.pos), offset(self.pos2), offset(self.len));
+        let entry = |op| Ok::<_, BadRequest>(FileOp::Entry(entry_name(parts.name)?, op));
+        if self.wants(option::UNDER_LEASE) {
+            ensure(self.touches_content() && self.handle != 0 && self.times.are_valid())?;
+        }
+        Ok(
+            match OpCode::new(self.code).ok_or(BadRequest::UnknownCode)? {
+                OpCode::Hello | OpCode::Withdraw => FileOp::Nothing,
+                OpCode::Poll => FileOp::Poll {
+                    wait: flags & flag::POLL_WAIT != 0,
+                },
+                OpCode::Release => {
+                    let releases = Records::<HandleRelease>::new(parts.data)?;
+                    releases.iter().try_for_each(|release| release?.check())?;
+                    FileOp::Release(releases)
+                }
+                OpCode::Root => FileOp::Root,
+
+                OpCode::Getattr => Object(ObjectOp::Getattr {
+                    accessed: flags != 0,
+                }),
+                OpCode::Access => Object(ObjectOp::Access { mask: flags }),
+                OpCode::Readlink => Object(ObjectOp::Readlink),
+                OpCode::Statfs => Object(ObjectOp::Statfs),
+                OpCode::Syncfs => Object(ObjectOp::Syncfs),
+                OpCode::Parent => Object(ObjectOp::Parent),
+                OpCode::Open => Object(ObjectOp::Open { flags }),
+                OpCode::Tmpfile => Object(ObjectOp::Tmpfile { flags, mode }),
+                OpCode::Chmod => Object(ObjectOp::Chmod { mode }),
+                OpCode::Chown => Object(ObjectOp::Chown { uid, gid }),
+                OpCode::Utimes => {
+                    for time in [self.times.atime, self.times.mtime] {
+                        ensure(
+                            time.is_valid() || matches!(time.nanoseconds, UTIME_NOW | UTIME_OMIT),
+                        )?;
+                    }
+                    Object(ObjectOp::Utimes(&self.times))
+                }
+                OpCode::Truncate if self.handle == 0 => Object(ObjectOp::Truncate { size: len? }),
+                OpCode::Getxattr => Object(ObjectOp::Getxattr(short_name(parts.name)?)),
+                OpCode::Setxattr => {
+                    // XATTR_CREATE and XATTR_REPLACE are the only flags.
+                    ensure(parts.data.len() <= XATTR_SIZE_MAX && flags <= 3)?;
+                    Object(ObjectOp::Setxattr {
+                        name: short_name(parts.name)?,
+                        value: parts.data,
+                        flags,
+                    })
+                }
+                OpCode::Removexattr => Object(ObjectOp::Removexattr(short_name(parts.name)?)),
+                OpCode::Listxattr => Object(ObjectOp::Listxattr),
+                OpCode::Getflags => Object(ObjectOp::Getflags),
+                OpCode::Setflags => Object(ObjectOp::Setflags(
+                    parts.data.try_into().map_err(|_| Malformed)?,
+                )),
+
+                OpCode::Lookup => entry(EntryOp::Lookup)?,
+                OpCode::Create => entry(EntryOp::Create { flags, mode })?,
+                OpCode::Mkdir => entry(EntryOp::Mkdir { mode })?,
+                OpCode::Mknod => entry(EntryOp::Mknod { mode, rdev })?,
+                OpCode::Symlink => entry(EntryOp::Symlink {
+                    target: parts
+                        .name2
+                        .filter(|name| !name.is_empty())
+                        .ok_or(Malformed)?,
+                })?,
+                OpCode::Link => entry(EntryOp::Link)?,
+                OpCode::Unlink => entry(EntryOp::Remove { directory: false })?,
+                OpCode::Rmdir => entry(EntryOp::Remove { directory: true })?,
+                OpCode::Rename => entry(EntryOp::Rename {
+                    new_name: entry_name(parts.name2)?,
+                    flags,
+                })?,
+
+                OpCode::Read => Handle(HandleOp::Read { pos: pos? }),
+                OpCode::Write => Handle(HandleOp::Write {
+                    pos: pos?,
+                    data: parts.data,
+                    flags,
+                }),
+                OpCode::Readdir => Handle(HandleOp::Readdir { pos: pos? }),
+                OpCode::Fsync => Handle(HandleOp::Fsync {
+                    start: pos?,
+                    end: len?,
+                    data_only: flags != 0,
+                }),
+                OpCode::Seek => {
+                    ensure(matches!(flags, SEEK_DATA | SEEK_HOLE))?;
+                    // A negative position is valid here, and yields ENXIO.
+                    Handle(HandleOp::Seek {
+                        pos: self.pos as i64,
+                        whence: flags,
+                    })
+                }
+                OpCode::Truncate => Handle(HandleOp::Truncate { size: len? }),
+                OpCode::Fallocate => Handle(HandleOp::Fallocate {
+                    mode: flags,
+                    pos: pos?,
+                    len: len?,
+                }),
+                OpCode::Copy => Handle(HandleOp::Copy {
+                    pos: pos?,
+                    source_pos: source_pos?,
+                    len: len?,
+                }),
+                OpCode::Clone => Handle(HandleOp::Clone {
+                    pos: pos?,
+                    source_pos: source_pos?,
+                    len: len?,
+                    may_shorten: flags != 0,
+                }),
+                OpCode::Lock => {
+                    ensure(flags & flag::LOCK_TEST == 0 || flags & flag::LOCK_FLOCK == 0)?;
+                    Handle(HandleOp::Lock {
+                        lock: RangeLock::parse(parts.data)?,
+                        flags,
+                    })
+                }
+                OpCode::Lease => Handle(HandleOp::Lease {
+                    write: flags & flag::LEASE_WRITE != 0,
+                    required: flags & flag::LEASE_REQUIRED != 0,
+                }),
+                OpCode::Duplicate => Handle(HandleOp::Duplicate),
+            },
+        )
+    }
+}
+
+impl FileDescription {
+    fn check(&self) -> Result<(), Malformed> {
+        let attr = &self.attr;
+        let max_lease = match attr.mode >> 12 {
+            0o10 => level::WRITE,
+            0o04 => level::READ,
+            0o01 | 0o02 | 0o06 | 0o12 | 0o14 => level::NONE,
+            0 if attr.mode == 0 => level::NONE,
+            _ => return Err(Malformed),
+        };
+        offset(attr.size)?;
+        offset(self.handle)?;
+        ensure(attr.times.are_valid() && attr.btime.is_valid())?;
+        ensure(self.lease <= max_lease.into() && (self.lease == 0 || self.handle != 0))
+    }
+}
+
+impl FileReply {
+    /// The result if the server does not know the session. It is not an error number.
+    pub(crate) const NO_SESSION: i64 = -4096;
+
+    /// The result of a lock request whose wait was cancelled: `-ERESTARTSYS`.
+    pub(crate) const CANCELLED: i64 = -512;
+
+    /// Validates the reply to `request`, which carried `sent` bytes of data and had `room` for the
+    /// reply's `received` bytes.
+    pub(crate) fn check(
+        &self,
+        request: &FileRequest,
+        sent: usize,
+        room: usize,
+        received: usize,
+    ) -> Result<(), Malformed> {
+        self.target.check()?;
+        self.found.check()?;
+        offset(self.pos)?;
+        ensure(received <= room && self.time >= 0)?;
+        let code = OpCode::new(request.code).ok_or(Malformed)?;
+        let Ok(result) = usize::try_from(self.result) else {
+            return ensure(match self.result {
+                Self::CANCELLED => request.waits() || code == OpCode::Withdraw,
+                Self::NO_SESSION | -511..=-1 => true,
+                _ => false,
+            });
+        };
+        ensure(match code {
+            OpCode::Getxattr | OpCode::Listxattr if room == 0 => result <= i32::MAX as usize,
+            OpCode::Getxattr
+            | OpCode::Listxattr
+            | OpCode::Read
+            | OpCode::Readdir
+            | OpCode::Readlink => result == received,
+            OpCode::Statfs | OpCode::Getflags | OpCode::Lock => result == room && received == room,
+            OpCode::Write => result <= sent,
+            OpCode::Copy => result as u64 <= request.len,
+            OpCode::Seek | OpCode::Clone | OpCode::Poll | OpCode::Withdraw => true,
+            OpCode::Create | OpCode::Tmpfile => {
+                self.found.handle != 0 && self.found.attr.mode >> 12 == 0o10
+            }
+            OpCode::Open | OpCode::Duplicate => result == 0 && self.target.handle != 0,
+            OpCode::Root | OpCode::Parent => result == 0 && self.found.attr.mode >> 12 == 0o04,
+            _ => result == 0,
+        })
+    }
+}
