@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! A model of the leases of oMFS, and a search through all that can happen in it.
+//! Tests of `openmosix/lease/` and `openmosix/omfs/replay.rs`.
 //!
-//! It is made after `fs/mfs`: what happens there under one lock is one step here, and between two steps anything else
-//! may happen. Each [rule](rules::Rules) of the protocol can be left out, to see what goes wrong without it.
+//! The search runs the kernel's `LeaseTable`, `CacheState`, `Term` and `ReplaySlot`. [`world`]
+//! simulates the network, the clock and the files. [`client`] and [`server`] stand in for the
+//! callers in `openmosix/omfs/`, which need the kernel, and must make the same calls in the same
+//! order.
 
 #![allow(
     clippy::expect_used,
@@ -13,11 +15,12 @@
     reason = "a test fails by panicking"
 )]
 
-mod cache;
 mod client;
-mod program;
-mod proofs;
-mod rules;
+mod contention;
+mod holder;
+mod map;
+mod scenarios;
 mod search;
 mod server;
-mod state;
+mod table;
+mod world;

@@ -13,6 +13,7 @@
 #[path = "../../../openmosix"]
 mod pure {
     pub(crate) mod balance;
+    pub(crate) mod lease;
     pub(crate) mod syscall;
     pub(crate) mod wire;
 }
@@ -22,13 +23,18 @@ mod cluster {
     pub(crate) mod map;
 }
 
+#[path = "../../../openmosix/omfs"]
+mod omfs {
+    pub(crate) mod replay;
+}
+
 #[path = "../../../openmosix/process"]
 mod process {
     pub(crate) mod halt;
     pub(crate) mod steps;
 }
 
-pub(crate) use pure::{balance, syscall, wire};
+pub(crate) use pure::{balance, lease, syscall, wire};
 
 #[cfg(test)]
 mod balance_tests;

@@ -12,6 +12,8 @@
 
 mod changes;
 pub(crate) mod every;
+mod file_input;
+mod file_ops;
 mod files;
 mod frames;
 mod golden;

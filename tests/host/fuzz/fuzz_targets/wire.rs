@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Any bytes as a hello, as a frame, as the arguments of a system call, and as lines of a configuration.
+//! Any bytes as a hello, as a frame, as the arguments of a system call, as a file request or
+//! reply, and as lines of a configuration.
 
 #![no_main]
 #![allow(
@@ -24,6 +25,9 @@ mod cluster {
 
 #[path = "../../src/wire_tests/every.rs"]
 mod every;
+
+#[path = "../../src/wire_tests/file_input.rs"]
+mod file_input;
 
 use cluster::map::lines;
 use pure::{syscall, wire};
@@ -59,6 +63,8 @@ fn one(data: &[u8]) {
             let _ = line;
         }),
         Some((2, rest)) => request(rest).unwrap_or(()),
+        Some((3, rest)) => file_input::request(rest).unwrap_or(()),
+        Some((4, rest)) => file_input::reply(rest).unwrap_or(()),
         Some((_, rest)) => {
             let Some((bytes, payload)) = rest.split_first_chunk() else {
                 return;

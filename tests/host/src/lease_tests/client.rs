@@ -1,298 +1,453 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! What programs of a client do, as `file.c`, `dir.c` and `pages.c` do it.
+//! Calls `CacheState` and `Term` as the client does.
 
 use super::{
-    rules::Rules,
-    state::{Ask, Code, Deed, Fault, Kind, Open, Phase, Stage, State, Task},
+    server::SLOTS,
+    world::{
+        ensure, holder_id, Action, Changes, GrantKind, Message, Op, Reply, Request, Verdict, World,
+        FILES,
+    },
 };
+use crate::lease::{
+    cache::{CacheState, HeldLease, HoldStage, ReplyVersion},
+    LeaseId, LeaseMode, Term, TERM_MS,
+};
+use std::mem::take;
 
-impl State {
-    /// Has a program of a client begin something; returns whether it can.
-    pub(super) fn begin(&mut self, client: usize, task: usize, deed: Deed, object: usize) -> bool {
-        let it = &mut self.clients[client];
-        // Programs are alike: the next one begins only if the others are busy.
-        let next = it.tasks.iter().position(|it| it.deed == Deed::Nothing);
-        if it.budget == 0 || next != Some(task) {
-            return false;
+/// The age at which a poll without recalls is answered.
+const POLL_MS: u64 = TERM_MS * 2 / 5;
+
+#[derive(Clone, Copy, Default, Hash)]
+pub(super) struct Inode {
+    pub(super) state: CacheState,
+    pub(super) page: Option<Changes>,
+    pub(super) dirty: Changes,
+    pub(super) attributes: Changes,
+    /// The page is being filled or written back.
+    locked: bool,
+}
+
+impl Inode {
+    fn observe(&mut self, generation: u32, attributes: Changes) -> ReplyVersion {
+        // The number of changes orders replies as the server's ticket does, with fewer states.
+        let version = (generation, attributes.count_ones().into());
+        if self.state.observe(version) {
+            self.attributes = attributes;
         }
-        let others = || {
-            it.tasks.iter().filter(|it| {
-                it.deed != Deed::Nothing && !it.killed && usize::from(it.object) == object
+        version
+    }
+}
+
+#[derive(Clone, Copy, Hash)]
+enum Caller {
+    Task(usize),
+    /// The worker that returns a lease.
+    Worker,
+    Killed,
+}
+
+/// The progress of the long poll, of which each client has one in flight.
+#[derive(Clone, Copy, Hash)]
+enum Poll {
+    Sent {
+        wait: bool,
+    },
+    Waiting {
+        renewed: bool,
+    },
+    Answered {
+        renewed: bool,
+        recalls: [LeaseId; 3],
+    },
+}
+
+#[derive(Clone, Hash)]
+pub(super) struct Client {
+    /// False for a client without programs, whose polls would only multiply the states.
+    pub(super) is_mounted: bool,
+    pub(super) term: Term,
+    pub(super) inodes: [Inode; FILES],
+    calls: [Option<(Request, Caller)>; SLOTS],
+    sequences: [u64; SLOTS],
+    poll: Poll,
+    /// The session and the time in which the poll was sent.
+    poll_sent: (u32, u64),
+}
+
+impl Request {
+    /// For a change, returns whether it is made under a lease.
+    fn change_under_lease(&self) -> Option<bool> {
+        match self.action {
+            Action::Writeback(..) => Some(true),
+            Action::Write(_) | Action::Chmod { .. } => Some(false),
+            _ => None,
+        }
+    }
+
+    fn locks_page(&self) -> bool {
+        matches!(self.action, Action::Fill(_) | Action::Writeback(..))
+    }
+
+    fn withdrawal(self) -> Self {
+        Self {
+            action: Action::Withdraw,
+            ..self
+        }
+    }
+}
+
+impl Client {
+    pub(super) fn new() -> Self {
+        Self {
+            is_mounted: false,
+            term: Term::new(0),
+            inodes: Default::default(),
+            calls: [None; SLOTS],
+            sequences: [0; SLOTS],
+            poll: Poll::Sent { wait: false },
+            poll_sent: (1, 0),
+        }
+    }
+
+    pub(super) fn must_return(&self, file: usize) -> bool {
+        self.inodes[file]
+            .state
+            .lease()
+            .is_some_and(|(lease, stage)| {
+                stage != HoldStage::Held || lease.generation != self.term.generation
             })
-        };
-        let is_open = it.inodes[object].open != Open::Not;
-        let can = match deed {
-            Deed::Open => !others().any(|it| it.deed == Deed::Close),
-            Deed::Read => is_open && !others().any(|it| it.deed == Deed::Close),
-            // One at a time.
-            Deed::Write => {
-                is_open && !others().any(|it| matches!(it.deed, Deed::Close | Deed::Write))
-            }
-            Deed::Close => is_open && others().next().is_none(),
-            _ => !self.objects[object].removed && !others().any(|it| it.deed == Deed::Unlink),
-        };
-        if can {
-            it.budget -= 1;
-            it.tasks[task] = Task {
-                deed,
-                object: object as u8,
-                stage: match deed {
-                    Deed::Read | Deed::Write => Stage::Caches,
-                    Deed::Unlink => Stage::OpensThere,
-                    _ => Stage::Begins,
-                },
-                floor: self.objects[object].ended,
-                ..Task::default()
-            };
-        }
-        can
     }
 
-    /// Goes on with a program of a client; returns whether there was anything to do.
-    pub(super) fn go_on(&mut self, client: usize, task: usize, rules: &Rules) -> bool {
-        let it = &mut self.clients[client];
-        let now = it.tasks[task];
-        let object = usize::from(now.object);
-        if now.deed == Deed::Nothing {
-            return false;
-        }
-        if now.ask.code != Code::None {
-            if now.ask.phase != Phase::Answered || it.cut {
-                return false;
-            }
-            it.tasks[task].ask = Ask::default();
-            it.heard(&now.ask);
-            if now.killed {
-                if rules.changes_outlive_programs {
-                    it.learn(object, &now.ask, rules);
-                }
-                self.done(client, task);
-                return true;
-            }
-            return self.answered(client, task, rules, &now.ask);
-        }
-        // Who opens a file at its node keeps it from being closed meanwhile.
-        let opens = |(at, ask): (usize, &Ask)| at == object && ask.code == Code::Open;
-        if now.deed == Deed::Close && it.asks().any(opens) {
-            return false;
-        }
-        let leased = it.may(object, Kind::Read, rules);
-        let inode = &mut it.inodes[object];
-        let mut next = |stage| it.tasks[task].stage = stage;
-        match now.stage {
-            Stage::Begins => match now.deed {
-                Deed::Open => {
-                    next(Stage::Looks);
-                    self.send(client, task, Code::Look, 0);
-                }
-                Deed::Close if inode.open == Open::There => {
-                    next(Stage::There);
-                    self.send(client, task, Code::Close, 0);
-                }
-                _ => {
-                    inode.open = Open::Not;
-                    self.done(client, task);
-                }
-            },
-            Stage::Opens => {
-                if inode.taking != 0 {
-                    return false;
-                }
-                if inode.open != Open::Not {
-                    self.done(client, task);
-                } else if leased {
-                    inode.open = Open::Here;
-                    next(Stage::Opened);
-                } else {
-                    next(Stage::OpensThere);
-                }
-            }
-            Stage::Opened if leased => self.done(client, task),
-            Stage::Opened => next(Stage::OpensThere),
-            Stage::Caches | Stage::CachesLast => return self.cache(client, task, rules),
-            Stage::GoesThere if inode.lease | inode.ending != 0 => {
-                if !inode.is_free() {
-                    return false;
-                }
-                inode.begin(Kind::None, task);
-                next(Stage::GivesBack);
-            }
-            Stage::GoesThere | Stage::OpensThere => self.there(client, task),
-            _ => return false,
-        }
-        true
+    pub(super) fn is_at_rest(&self, now: u64) -> bool {
+        self.calls.iter().all(Option::is_none)
+            && !(0..FILES).any(|file| self.must_return(file))
+            && (!self.is_mounted || self.term.is_running(now))
     }
 
-    /// Kills a program that waits for the server; returns whether there is one.
-    pub(super) fn kill(&mut self, client: usize, task: usize) -> bool {
-        let it = &mut self.clients[client].tasks[task];
-        // Others wait for the page that it reads, and for what it opens or closes.
-        let can = self.kills > 0 && !it.killed && matches!(it.stage, Stage::Looks | Stage::There);
-        if can && it.deed != Deed::Close {
-            self.kills -= 1;
-            it.killed = true;
-            return true;
-        }
-        false
+    pub(super) fn callers(&self) -> impl Iterator<Item = usize> + '_ {
+        self.calls.iter().filter_map(|call| match call {
+            Some((_, Caller::Task(task))) => Some(*task),
+            _ => None,
+        })
     }
 
-    /// Reads or writes by the cache, if there is a lease or one can be got.
-    fn cache(&mut self, client: usize, task: usize, rules: &Rules) -> bool {
-        let it = &mut self.clients[client];
-        let now = it.tasks[task];
-        let object = usize::from(now.object);
-        let kind = if now.deed == Deed::Write {
-            Kind::Write
-        } else {
-            Kind::Read
+    pub(super) fn awaits(&self, request: Request) -> bool {
+        match self.calls[request.slot] {
+            Some((sent, Caller::Killed)) => request == sent.withdrawal(),
+            Some((sent, _)) => request == sent,
+            None => false,
+        }
+    }
+}
+
+impl World {
+    pub(super) fn replace_session(&mut self, node: usize, lost: u32) {
+        if self.clients[node].term.generation == lost {
+            self.clients[node].term = Term::new(lost + 1);
+            self.server.open_session(node, lost + 1, self.now);
+        }
+    }
+
+    /// Sends a request, unless it has to wait for the page, a slot or an abandoned change.
+    fn call(&mut self, node: usize, file: usize, action: Action, caller: Caller) {
+        let client = &mut self.clients[node];
+        let inode = &mut client.inodes[file];
+        let Some(slot) = client.calls.iter().position(Option::is_none) else {
+            return;
         };
-        let may = it.may(object, kind, rules);
-        let inode = &mut it.inodes[object];
-        if !may {
-            if now.stage == Stage::CachesLast {
-                it.tasks[task].stage = Stage::GoesThere;
-                return true;
+        let mut request = Request {
+            node,
+            generation: client.term.generation,
+            slot,
+            sequence: client.sequences[slot] + 1,
+            file,
+            action,
+        };
+        if request
+            .change_under_lease()
+            .is_some_and(|under_lease| !inode.state.may_change(under_lease))
+        {
+            return;
+        }
+        if request.locks_page() {
+            if inode.locked {
+                return;
             }
-            if !inode.is_free() {
-                return false;
-            }
-            inode.begin(kind, task);
-            it.tasks[task].stage = Stage::Leases;
-        } else if inode.locked {
-            return false;
-        } else if kind == Kind::Write {
-            let file = &mut self.objects[object];
-            file.last += 1;
-            inode.page = file.last;
-            inode.dirty = true;
-            let number = file.last;
-            self.wrote(object, number);
-            self.done(client, task);
-        } else if inode.page != 0 {
-            // What is beyond the size that is known does not exist for a reader.
-            let seen = if inode.exclusive {
-                inode.page
-            } else {
-                inode.page.min(inode.told)
-            };
-            self.read(client, task, seen);
-        } else {
             inode.locked = true;
-            let lease = inode.lease;
-            it.tasks[task].stage = Stage::Fills;
-            self.send(client, task, Code::Read, lease);
+            request.generation = inode.state.lease().unwrap().0.generation;
         }
-        true
+        client.sequences[slot] = request.sequence;
+        client.calls[slot] = Some((request, caller));
+        if let Caller::Task(task) = caller {
+            self.tasks[task].waiting = true;
+        }
+        self.network.push(Message::Request(request));
     }
 
-    /// Goes by the file's node.
-    fn there(&mut self, client: usize, task: usize) {
-        let it = &mut self.clients[client];
-        let now = it.tasks[task];
-        let open = it.inodes[usize::from(now.object)].open;
-        if open == Open::Not && matches!(now.deed, Deed::Read | Deed::Write) {
-            // The program was told that its file is lost.
-            return self.done(client, task);
+    fn release(&mut self, node: usize, file: usize, lease: HeldLease) {
+        self.network.push(Message::Request(Request {
+            node,
+            generation: lease.generation,
+            slot: 0,
+            sequence: 0,
+            file,
+            action: Action::Release(lease.id),
+        }));
+    }
+
+    pub(super) fn run_remote(
+        &mut self,
+        task: usize,
+        node: usize,
+        op: Op,
+        file: usize,
+        change: Changes,
+    ) -> Verdict {
+        if self.tasks[task].pinned {
+            return self.write_cached(task, node, file, change);
         }
-        let code = match now.deed {
-            _ if open == Open::Here => Code::Open,
-            Deed::Open => Code::Open,
-            Deed::Read => Code::Read,
-            Deed::Write => Code::Write,
-            _ => Code::Unlink,
+        let term = self.clients[node].term;
+        let inode = &mut self.clients[node].inodes[file];
+        let is_write = matches!(op, Op::Write | Op::Store);
+        if is_write && inode.state.pin(term, self.now).is_some() {
+            self.tasks[task].pinned = true;
+            return Ok(());
+        }
+        let mode = LeaseMode::new(is_write);
+        let may_ask = inode.state.lease().is_none() && !self.tasks[task].asked;
+        let action = match (op, inode.state.usable(mode, term, self.now)) {
+            (Op::Read, Some(id)) if inode.page.is_none() => Action::Fill(id),
+            (Op::Fsync, _) if inode.dirty != 0 => {
+                Action::Writeback(inode.state.write_lease().unwrap(), inode.page.unwrap())
+            }
+            // `check` verifies every usable cache in every state.
+            (Op::Read | Op::Stat | Op::Rename, Some(_)) | (Op::Fsync, _) => {
+                self.finish_op(task);
+                return Ok(());
+            }
+            (Op::Read | Op::Stat | Op::Write, _) if may_ask => Action::Lease {
+                mode,
+                kind: GrantKind::Optional,
+            },
+            (Op::Rename, _) if may_ask => Action::Lease {
+                mode,
+                kind: GrantKind::Blocking,
+            },
+            (Op::Read | Op::Stat | Op::Rename, _) => Action::Read,
+            (Op::Write | Op::DirectWrite, _) => Action::Write(change),
+            (Op::Chmod, usable) => Action::Chmod {
+                change,
+                exempt: usable.unwrap_or(0),
+            },
+            (Op::Store, _) => {
+                if inode.state.write_lease().is_some()
+                    || !inode.state.may_change(false)
+                    || !term.is_running(self.now)
+                {
+                    return Ok(());
+                }
+                Action::Lease {
+                    mode,
+                    kind: GrantKind::Required,
+                }
+            }
         };
-        it.tasks[task].stage = if code == Code::Open {
-            Stage::OpensThere
+        self.call(node, file, action, Caller::Task(task));
+        Ok(())
+    }
+
+    fn write_cached(&mut self, task: usize, node: usize, file: usize, change: Changes) -> Verdict {
+        let inode = &mut self.clients[node].inodes[file];
+        let id = inode
+            .state
+            .write_lease()
+            .ok_or("cached write without a write lease")?;
+        match &mut inode.page {
+            None => self.call(node, file, Action::Fill(id), Caller::Task(task)),
+            Some(page) => {
+                *page |= change;
+                inode.dirty |= change;
+                self.history[file].acknowledged |= change;
+                self.leave(task, node, file);
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the current operation of `task`, whatever its result.
+    fn leave(&mut self, task: usize, node: usize, file: usize) {
+        if self.tasks[task].pinned {
+            self.clients[node].inodes[file].state.unpin();
+        }
+        self.finish_op(task);
+    }
+
+    pub(super) fn return_lease(&mut self, node: usize, file: usize) {
+        let inode = &mut self.clients[node].inodes[file];
+        let (lease, stage) = inode.state.lease().unwrap();
+        if stage != HoldStage::Returning {
+            inode.state.stop(lease.id);
+            inode.state.begin_return();
+        } else if inode.dirty != 0 {
+            let action = Action::Writeback(lease.id, inode.page.unwrap());
+            self.call(node, file, action, Caller::Worker);
+        } else if !inode.locked {
+            inode.page = None;
+            inode.state.end_return();
+            self.release(node, file, lease);
+        }
+    }
+
+    /// Kills a task that waits for a reply. Its successor runs the rest of the program.
+    pub(super) fn kill(&mut self, node: usize, task: usize) {
+        let client = &mut self.clients[node];
+        let call = client
+            .calls
+            .iter_mut()
+            .find(|call| matches!(call, Some((_, Caller::Task(own))) if *own == task))
+            .unwrap();
+        let (request, _) = call.take().unwrap();
+        let inode = &mut client.inodes[request.file];
+        inode.locked &= !request.locks_page();
+        if let Some(under_lease) = request.change_under_lease() {
+            inode.state.abandon(under_lease);
+        }
+        if request.needs_slot() {
+            *call = Some((request, Caller::Killed));
+            self.network.push(Message::Request(request.withdrawal()));
+        }
+        self.close_lanes(request);
+        self.leave(task, node, request.file);
+    }
+
+    /// Discards the replies to a request that the client has finished with.
+    fn close_lanes(&mut self, request: Request) {
+        self.network
+            .retain(|message| !matches!(message, Message::Reply(to, _) if *to == request));
+    }
+
+    pub(super) fn receive_reply(&mut self, request: Request, reply: Reply) -> Verdict {
+        let Request {
+            node,
+            generation,
+            slot,
+            file,
+            ..
+        } = request;
+        self.close_lanes(request);
+        if reply == Reply::NoSession {
+            self.replace_session(node, generation);
+        }
+        let client = &mut self.clients[node];
+        let (request, caller) = client.calls[slot].take().unwrap();
+        let inode = &mut client.inodes[file];
+        if let Action::Lease { mode, kind } = request.action {
+            let mut accepted = false;
+            if let Reply::Granted { id, attributes } = reply {
+                let lease = HeldLease {
+                    id,
+                    mode,
+                    generation,
+                };
+                accepted = matches!(caller, Caller::Task(_)) && inode.state.accept(lease);
+                if accepted {
+                    inode.observe(generation, attributes);
+                } else {
+                    self.release(node, file, lease);
+                }
+            }
+            if let Caller::Task(task) = caller {
+                let (task, client) = (&mut self.tasks[task], &mut self.clients[node]);
+                (task.waiting, task.asked) = (false, true);
+                // The delay between recall and stop lets a fault use the lease that it waited for.
+                task.pinned = accepted
+                    && kind == GrantKind::Required
+                    && client.inodes[file]
+                        .state
+                        .pin(client.term, self.now)
+                        .is_some();
+            }
+            return Ok(());
+        }
+        if matches!(caller, Caller::Killed) {
+            inode.state.settle(request.change_under_lease().unwrap());
+            return Ok(());
+        }
+        inode.locked &= !request.locks_page();
+        match (request.action, reply) {
+            (Action::Fill(_), Reply::Page(page)) => inode.page = Some(page),
+            (Action::Writeback(_, page), Reply::Done) => inode.dirty &= !page,
+            (Action::Fill(id) | Action::Writeback(id, _), _) => {
+                let history = &mut self.history[file];
+                ensure(
+                    inode.dirty == 0 || reply == Reply::NoSession || history.needed_by != 1 << node,
+                    "a write is lost although no other node needed the file",
+                )?;
+                history.reported_lost |= take(&mut inode.dirty);
+                inode.state.stop(id);
+            }
+            (_, Reply::Attributes(attributes)) => {
+                let version = inode.observe(generation, attributes);
+                inode.state.note_change(version);
+                self.acknowledge(request);
+            }
+            (_, Reply::Done) => self.acknowledge(request),
+            _ => {}
+        }
+        match (caller, reply) {
+            (Caller::Task(task), Reply::Page(_)) => self.tasks[task].waiting = false,
+            (Caller::Task(task), _) => self.leave(task, node, file),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Moves the poll of `node` one step along its round trip.
+    pub(super) fn poll(&mut self, node: usize) {
+        let (generation, sent) = self.clients[node].poll_sent;
+        let holder = holder_id(node, generation);
+        let (renewed, wait) = match self.clients[node].poll {
+            Poll::Answered { renewed, recalls } => {
+                let client = &mut self.clients[node];
+                for inode in &mut client.inodes {
+                    for id in recalls {
+                        inode.state.recall(id);
+                    }
+                }
+                if renewed {
+                    client.term.renew(generation, sent);
+                }
+                return self.send_poll(node);
+            }
+            _ if !self.server.has_session(node, generation) => {
+                self.replace_session(node, generation);
+                return self.send_poll(node);
+            }
+            Poll::Sent { wait } => {
+                self.server.table.hear(holder, self.now);
+                let renewed = self.server.table.renew(holder, self.now);
+                (renewed, wait || !renewed)
+            }
+            Poll::Waiting { renewed } => (renewed, true),
+        };
+        let mut recalls = [0; 3];
+        let (count, _) = self
+            .server
+            .table
+            .due_recalls(holder, self.now, &mut recalls);
+        self.clients[node].poll = if wait && count == 0 && self.now < sent + POLL_MS {
+            Poll::Waiting { renewed }
         } else {
-            Stage::There
-        };
-        self.send(client, task, code, 0);
-    }
-
-    /// Goes on after an answer.
-    fn answered(&mut self, client: usize, task: usize, rules: &Rules, ask: &Ask) -> bool {
-        let it = &mut self.clients[client];
-        let now = it.tasks[task];
-        let object = usize::from(now.object);
-        match now.stage {
-            Stage::Looks if ask.failed => self.done(client, task),
-            Stage::Looks => {
-                it.learn(object, ask, rules);
-                it.accept(object, ask, rules);
-                it.tasks[task].stage = Stage::Opens;
-            }
-            Stage::Fills => {
-                let good = !ask.failed && it.may(object, Kind::Read, rules);
-                let inode = &mut it.inodes[object];
-                inode.locked = false;
-                if good && inode.lease == ask.lease {
-                    inode.page = ask.data;
-                    self.read(client, task, ask.data);
-                } else {
-                    it.tasks[task].stage = Stage::GoesThere;
-                }
-            }
-            Stage::OpensThere => {
-                let inode = &mut it.inodes[object];
-                // Whether another program has opened it before is not this one's business.
-                let was = now.deed != Deed::Open && inode.open == Open::Here;
-                let lost = ask.failed && was && !inode.forsaken;
-                if !ask.failed {
-                    inode.open = Open::There;
-                } else if was {
-                    it.lose(object);
-                }
-                if now.deed == Deed::Open || ask.failed {
-                    self.done(client, task);
-                }
-                if lost {
-                    self.fail(Fault::LostFile);
-                }
-            }
-            _ => {
-                match now.deed {
-                    Deed::Close => it.inodes[object].open = Open::Not,
-                    Deed::Unlink => (),
-                    _ => it.learn(object, ask, rules),
-                }
-                if ask.failed && now.deed != Deed::Unlink {
-                    self.fail(Fault::LostFile);
-                }
-                if now.deed == Deed::Write {
-                    self.wrote(object, ask.data);
-                }
-                if now.deed == Deed::Read {
-                    self.read(client, task, ask.data);
-                } else {
-                    self.done(client, task);
-                }
-            }
-        }
-        true
-    }
-
-    fn send(&mut self, client: usize, task: usize, code: Code, lease: u8) {
-        let it = &mut self.clients[client];
-        it.tasks[task].ask = Ask {
-            lease,
-            kind: Kind::Read,
-            ..it.ask(code)
+            Poll::Answered { renewed, recalls }
         };
     }
 
-    /// Ends a read, which has to have seen all writes that had ended before.
-    fn read(&mut self, client: usize, task: usize, seen: u8) {
-        if seen < self.clients[client].tasks[task].floor {
-            self.fail(Fault::OldData);
-        }
-        // Nobody reads anything older from now on.
-        let object = self.clients[client].tasks[task].object;
-        self.wrote(object.into(), seen);
-        self.done(client, task);
-    }
-
-    fn done(&mut self, client: usize, task: usize) {
-        self.clients[client].tasks[task] = Task::default();
+    fn send_poll(&mut self, node: usize) {
+        let client = &mut self.clients[node];
+        client.poll = Poll::Sent {
+            wait: client.term.is_running(self.now),
+        };
+        client.poll_sent = (client.term.generation, self.now);
     }
 }

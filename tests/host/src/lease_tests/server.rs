@@ -1,244 +1,338 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The server: what it does for clients, as `serve.c` and `grants.c` do.
+//! Calls `LeaseTable` and `ReplaySlot` as the server does. A step is one critical section.
 
 use super::{
-    rules::Rules,
-    state::{Ask, Code, Deed, Kind, Lease, Local, Phase, State, LEASES, OBJECTS, TASKS},
+    map::Table,
+    world::{
+        ensure, holder_id, Action, Changes, GrantKind, Message, Op, Reply, Request, Verdict, World,
+        CLIENTS, FILES, SERVER,
+    },
 };
+use crate::{
+    lease::{
+        table::{FileAccess, LeaseClaim},
+        LeaseId, LeaseMode,
+    },
+    omfs::replay::{ReplaySlot, SlotVerdict},
+};
+use std::mem::take;
 
-/// Operations of a client that may be on their way: one of each task, and one for each file.
-pub(super) const SLOTS: usize = TASKS + OBJECTS;
+pub(super) const SLOTS: usize = 4;
 
-impl State {
-    /// Whether others have a lease on a file that excludes such a use.
-    pub(super) fn is_leased(&self, object: usize, by: Option<usize>, kind: Kind) -> bool {
-        self.clients.iter().enumerate().any(|(at, client)| {
-            let excludes = |lease: &Lease| {
-                usize::from(lease.object) == object
-                    && (lease.kind == Kind::Write
-                        || lease.kind == Kind::Read && kind == Kind::Write)
-            };
-            by != Some(at) && client.leases.iter().any(excludes)
-        })
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Phase {
+    Start,
+    Queued(LeaseId),
+    Draining(LeaseId),
+    /// The attributes have been read, and the lease awaits `confirm`.
+    Unconfirmed(LeaseId, Changes),
+    /// Admitted, or between `begin_use` and `end_use`.
+    Running,
+}
 
-    /// Wants those leases back. A reader and a writer each say so once.
-    pub(super) fn want_back(&mut self, object: usize, by: Option<usize>, kind: Kind) {
-        for (at, client) in self.clients.iter_mut().enumerate() {
-            if by == Some(at) {
-                continue;
-            }
-            for (number, lease) in client.leases.iter_mut().enumerate() {
-                let excludes = lease.kind == Kind::Write || kind == Kind::Write;
-                if usize::from(lease.object) == object
-                    && lease.kind != Kind::None
-                    && excludes
-                    && lease.wanted < kind
-                {
-                    lease.wanted = kind;
-                    client.wanted |= u8::from(!client.cut) << number;
-                }
-            }
-        }
-    }
+/// A request in progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Job(Request, Phase);
 
-    /// Whether a file is still there, with or without a name.
-    fn exists(&self, object: usize) -> bool {
-        let held = |lease: &Lease| usize::from(lease.object) == object && lease.kind != Kind::None;
-        !self.objects[object].removed
-            || self.local == Local::Holds && usize::from(self.object) == object
-            || self
-                .clients
-                .iter()
-                .any(|client| client.opens[object] || client.leases.iter().any(held))
-    }
+enum Progress {
+    Continue(Phase),
+    Complete(Reply),
+}
 
-    /// Whether something keeps a client from getting a lease on a file.
-    fn is_refused(&self, object: usize, kind: Kind, rules: &Rules) -> bool {
-        // Programs of the server that have it open, or wait for that.
-        let local = self.local != Local::Idle && usize::from(self.object) == object;
-        if local && (self.deed == Deed::Write || self.deed == Deed::Read && kind == Kind::Write) {
-            return true;
-        }
-        if rules.waiters_keep_leases_off
-            && local
-            && self.deed == Deed::Unlink
-            && self.local == Local::Waits
-        {
-            return true;
-        }
-        for client in &self.clients {
-            for (_, ask) in client.asks().filter(|(at, _)| *at == object) {
-                let waits = ask.phase == Phase::Waits;
-                let use_of = match ask.code {
-                    Code::Write if rules.operations_keep_leases_off => Kind::Write,
-                    Code::Read if rules.operations_keep_leases_off => Kind::Read,
-                    Code::Open | Code::Look | Code::Lease if waits => ask.kind,
-                    Code::Unlink if waits && rules.waiters_keep_leases_off => Kind::Write,
-                    _ => Kind::None,
-                };
-                let now = waits || ask.phase == Phase::Runs;
-                if now && (use_of == Kind::Write || use_of == Kind::Read && kind == Kind::Write) {
-                    return true;
-                }
-            }
-            for lease in &client.leases {
-                if usize::from(lease.object) == object
-                    && lease.kind != Kind::None
-                    && (kind == Kind::Write
-                        || lease.wanted == Kind::Write
-                        || lease.kind == Kind::Write && rules.writers_keep_leases_off)
-                {
-                    return true;
-                }
-            }
-        }
-        false
-    }
+#[derive(Clone, Default, Hash)]
+struct Session {
+    generation: u32,
+    slots: [ReplaySlot<Reply>; SLOTS],
+    /// The sequence numbers that each slot has executed, as a bit set.
+    executed: [u32; SLOTS],
+}
 
-    /// Gives a client a lease, if nothing is against it; returns its number or 0.
-    fn offer(&mut self, client: usize, object: usize, kind: Kind, rules: &Rules) -> u8 {
-        if self.is_refused(object, kind, rules) {
-            return 0;
-        }
-        let in_use = if rules.numbers_are_new {
-            self.clients[client].in_use()
-        } else {
-            self.clients[client].leased()
-        };
-        let Some(number) = (1..=LEASES).find(|number| in_use & 1 << number == 0) else {
-            return 0;
-        };
-        self.clients[client].leases[usize::from(number)] = Lease {
-            kind,
-            object: object as u8,
-            wanted: Kind::None,
-        };
-        number
-    }
+#[derive(Clone, Default, Hash)]
+pub(super) struct Server {
+    pub(super) table: Table,
+    pub(super) jobs: Vec<Job>,
+    pub(super) pages: [Changes; FILES],
+    attributes: [Changes; FILES],
+    sessions: [Session; CLIENTS],
+    last_lease: LeaseId,
+}
 
-    /// The operation of a client in one of the [`SLOTS`], and its file.
-    pub(super) fn ask_of(&self, client: usize, slot: usize) -> (usize, Ask) {
-        let client = &self.clients[client];
-        match client.tasks.get(slot) {
-            Some(task) => (task.object.into(), task.ask),
-            None => (slot - TASKS, client.inodes[slot - TASKS].ask),
-        }
-    }
-
-    /// Goes on with an operation of a client; returns whether there was anything to do.
-    pub(super) fn serve(&mut self, client: usize, slot: usize, rules: &Rules) -> bool {
-        let (object, mut ask) = self.ask_of(client, slot);
-        let cut = self.clients[client].cut;
-        if ask.code == Code::None || ask.phase == Phase::Answered {
-            return false;
-        }
-        match ask.phase {
-            Phase::Sent if cut => return false,
-            Phase::Sent => self.receive(client, object, &mut ask),
-            Phase::Waits if self.is_leased(object, Some(client), use_of(&ask)) => return false,
-            Phase::Waits => ask.phase = Phase::Runs,
-            Phase::Runs => self.run(client, object, &mut ask, rules),
-            _ => {
-                if rules.leased_before_told {
-                    ask.told = self.objects[object].data;
-                } else {
-                    ask.grant = self.offer(client, object, ask.kind, rules);
-                }
-                ask.phase = Phase::Answered;
-            }
-        }
-        let it = &mut self.clients[client];
-        match it.tasks.get_mut(slot) {
-            Some(task) => task.ask = ask,
-            None => it.inodes[slot - TASKS].ask = ask,
-        }
-        true
-    }
-
-    /// Takes an operation: others may have to give back their leases for it.
-    fn receive(&mut self, client: usize, object: usize, ask: &mut Ask) {
-        let exists = self.exists(object);
-        let it = &mut self.clients[client];
-        let by = usize::from(ask.lease);
-        ask.phase = Phase::Answered;
-        match ask.code {
-            Code::GiveBack => {
-                it.leases[by] = Lease::default();
-                return;
-            }
-            Code::Close => {
-                it.opens[object] = false;
-                return;
-            }
-            Code::Lease => {
-                it.leases[by] = Lease::default();
-                ask.failed = !exists;
-            }
-            Code::Read | Code::Write => {
-                ask.failed = if by == 0 {
-                    !it.opens[object]
-                } else {
-                    it.leases[by].kind == Kind::None
-                }
-            }
-            Code::Look => ask.failed = self.objects[object].removed,
-            _ => ask.failed = !exists,
-        }
-        if ask.failed {
-            return;
-        }
-        let kind = use_of(ask);
-        self.want_back(object, Some(client), kind);
-        ask.phase = if self.is_leased(object, Some(client), kind) {
-            Phase::Waits
-        } else {
-            Phase::Runs
-        };
-    }
-
-    /// Does an operation.
-    fn run(&mut self, client: usize, object: usize, ask: &mut Ask, rules: &Rules) {
-        let leased = self.is_leased(object, Some(client), Kind::Write);
-        let file = &mut self.objects[object];
-        ask.phase = Phase::Answered;
-        match ask.code {
-            Code::Look | Code::Lease => {
-                ask.phase = Phase::Granted;
-                if rules.leased_before_told {
-                    ask.grant = self.offer(client, object, ask.kind, rules);
-                } else {
-                    ask.told = file.data;
-                }
-                return;
-            }
-            Code::Open => self.clients[client].opens[object] = true,
-            Code::Write => {
-                // What is written back has its number already.
-                if ask.lease == 0 {
-                    file.last += 1;
-                    ask.data = file.last;
-                }
-                file.data = ask.data;
-            }
-            Code::Read => ask.data = file.data,
-            // No lease may have come since the last look.
-            _ if leased => {
-                self.want_back(object, Some(client), Kind::Write);
-                ask.phase = Phase::Waits;
-            }
-            _ => file.removed = true,
-        }
-        ask.told = self.objects[object].data;
+impl Request {
+    pub(super) fn needs_slot(&self) -> bool {
+        !matches!(
+            self.action,
+            Action::Read | Action::Fill(_) | Action::Release(_)
+        )
     }
 }
 
-/// How an operation uses its file, so that others have to give back their leases.
-fn use_of(ask: &Ask) -> Kind {
-    match ask.code {
-        Code::Write | Code::Unlink => Kind::Write,
-        Code::Lease | Code::Open => ask.kind,
-        _ => Kind::Read,
+impl Server {
+    pub(super) fn open_session(&mut self, node: usize, generation: u32, now: u64) {
+        self.sessions[node] = Session {
+            generation,
+            ..Session::default()
+        };
+        self.table
+            .add_holder(holder_id(node, generation), now)
+            .unwrap();
+    }
+
+    pub(super) fn has_session(&self, node: usize, generation: u32) -> bool {
+        self.sessions[node].generation == generation
+    }
+
+    fn running(&self, file: usize) -> impl Iterator<Item = Action> + '_ {
+        self.jobs
+            .iter()
+            .filter(move |Job(request, phase)| request.file == file && *phase == Phase::Running)
+            .map(|job| job.0.action)
+    }
+
+    pub(super) fn is_writing(&self, file: usize) -> bool {
+        self.running(file)
+            .any(|action| matches!(action, Action::Write(_)))
+    }
+
+    fn grant(
+        &mut self,
+        Job(request, phase): Job,
+        mode: LeaseMode,
+        kind: GrantKind,
+        now: u64,
+    ) -> Progress {
+        let Request {
+            node,
+            generation,
+            file,
+            ..
+        } = request;
+        let claim = |id| LeaseClaim {
+            file: file as u64,
+            holder: holder_id(node, generation),
+            id,
+            mode,
+        };
+        let is_drained = !self
+            .running(file)
+            .any(|action| matches!(action, Action::Write(_) | Action::Chmod { .. }));
+        Progress::Continue(match phase {
+            Phase::Start => {
+                let id = self.last_lease + 1;
+                let next = if kind == GrantKind::Required {
+                    self.table.enqueue(claim(id)).unwrap();
+                    Phase::Queued(id)
+                } else if is_drained && self.table.offer(claim(id)) {
+                    self.table.activate_tentatively(claim(id));
+                    Phase::Unconfirmed(id, self.attributes[file])
+                } else {
+                    return Progress::Complete(Reply::Refused);
+                };
+                self.last_lease = id;
+                next
+            }
+            Phase::Queued(id) if self.table.advance(claim(id), now) => Phase::Draining(id),
+            Phase::Draining(id) if is_drained => {
+                self.table.activate(claim(id), now);
+                Phase::Unconfirmed(id, self.attributes[file])
+            }
+            Phase::Draining(id) => {
+                self.table.requeue(claim(id));
+                Phase::Queued(id)
+            }
+            Phase::Unconfirmed(id, attributes) => {
+                let other = FileAccess {
+                    file: ((file + 1) % FILES) as u64,
+                    mode: LeaseMode::Write,
+                    counted: false,
+                    holder: claim(id).holder,
+                    exempt: &[id],
+                };
+                if kind == GrantKind::Blocking && !self.table.admit(&other, now) {
+                    return Progress::Continue(phase);
+                }
+                if self.table.confirm(claim(id), now) {
+                    return Progress::Complete(Reply::Granted { id, attributes });
+                }
+                self.table.release(claim(id).holder, id);
+                return Progress::Complete(Reply::Refused);
+            }
+            _ => phase,
+        })
+    }
+
+    /// Begins an access. Returns `None` if it takes effect in this step.
+    fn begin(&mut self, request: Request, now: u64) -> Option<Progress> {
+        let holder = holder_id(request.node, request.generation);
+        let mode = LeaseMode::new(!matches!(request.action, Action::Read | Action::Fill(_)));
+        let counted = mode == LeaseMode::Write;
+        let mut admit = |exempt| {
+            self.table.admit(
+                &FileAccess {
+                    file: request.file as u64,
+                    mode,
+                    counted,
+                    holder,
+                    exempt: &[exempt],
+                },
+                now,
+            )
+        };
+        let admitted = match request.action {
+            Action::Read | Action::Write(_) => admit(0),
+            Action::Chmod { exempt, .. } => admit(exempt),
+            Action::Fill(id) | Action::Writeback(id, _) => {
+                if !self.table.begin_use(holder, id, mode) {
+                    return Some(Progress::Complete(Reply::Refused));
+                }
+                true
+            }
+            _ => return None,
+        };
+        if admitted {
+            counted.then_some(Progress::Continue(Phase::Running))
+        } else {
+            Some(Progress::Continue(Phase::Start))
+        }
+    }
+}
+
+impl World {
+    pub(super) fn run_local(
+        &mut self,
+        task: usize,
+        op: Op,
+        file: usize,
+        change: Changes,
+    ) -> Verdict {
+        let action = match op {
+            Op::Read | Op::Stat | Op::Fsync => Action::Read,
+            Op::Write | Op::DirectWrite | Op::Store => Action::Write(change),
+            Op::Chmod | Op::Rename => Action::Chmod { change, exempt: 0 },
+        };
+        self.tasks[task].waiting = true;
+        self.serve(Job(
+            Request {
+                node: SERVER,
+                generation: 0,
+                slot: task,
+                sequence: 0,
+                file,
+                action,
+            },
+            Phase::Start,
+        ))
+    }
+
+    pub(super) fn receive_request(&mut self, request: Request) -> Verdict {
+        let Request {
+            node,
+            generation,
+            slot,
+            sequence,
+            ..
+        } = request;
+        if !self.server.has_session(node, generation) {
+            self.reply(request, Reply::NoSession);
+            return Ok(());
+        }
+        self.server
+            .table
+            .hear(holder_id(node, generation), self.now);
+        if !request.needs_slot() {
+            return self.serve(Job(request, Phase::Start));
+        }
+        let session = &mut self.server.sessions[node];
+        match session.slots[slot].begin(sequence) {
+            SlotVerdict::Execute => {
+                ensure(
+                    session.executed[slot] & 1 << sequence == 0,
+                    "a request is executed twice",
+                )?;
+                session.executed[slot] |= 1 << sequence;
+                self.serve(Job(request, Phase::Start))?;
+            }
+            SlotVerdict::Replay(&reply) => self.reply(request, reply),
+            SlotVerdict::Busy => self.network.push(Message::Request(request)),
+            SlotVerdict::Obsolete => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn serve(&mut self, job: Job) -> Verdict {
+        let Job(request, phase) = job;
+        self.history[request.file].needed_by |= 1 << request.node;
+        let progress = match request.action {
+            Action::Lease { mode, kind } => Some(self.server.grant(job, mode, kind, self.now)),
+            _ if phase == Phase::Start => self.server.begin(request, self.now),
+            _ => None,
+        };
+        let reply = match progress {
+            Some(Progress::Continue(phase)) => {
+                self.server.jobs.push(Job(request, phase));
+                return Ok(());
+            }
+            Some(Progress::Complete(reply)) => reply,
+            None => self.execute(request)?,
+        };
+        if request.node == SERVER {
+            self.acknowledge(request);
+        } else if request.needs_slot() {
+            self.server.sessions[request.node].slots[request.slot].complete(reply);
+        }
+        self.reply(request, reply);
+        Ok(())
+    }
+
+    fn execute(&mut self, request: Request) -> Result<Reply, &'static str> {
+        let (file, holder) = (request.file, holder_id(request.node, request.generation));
+        match request.action {
+            Action::Read => self.check_read(file, self.server.pages[file])?,
+            Action::Write(change) => {
+                self.check_order(file, change)?;
+                self.server.pages[file] |= change;
+            }
+            Action::Chmod { change, .. } => {
+                self.server.attributes[file] |= change;
+                return Ok(Reply::Attributes(self.server.attributes[file]));
+            }
+            Action::Fill(id) => {
+                self.server.table.end_use(holder, id, self.now);
+                return Ok(Reply::Page(self.server.pages[file]));
+            }
+            Action::Writeback(id, page) => {
+                self.server.pages[file] = page;
+                self.server.table.end_use(holder, id, self.now);
+            }
+            Action::Release(id) => self.server.table.release(holder, id),
+            Action::Withdraw | Action::Lease { .. } => {}
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Records that a program has seen its uncached change succeed.
+    pub(super) fn acknowledge(&mut self, request: Request) {
+        let history = &mut self.history[request.file];
+        match request.action {
+            Action::Write(change) => history.acknowledged |= change,
+            Action::Chmod { change, .. } => history.acknowledged_attributes |= change,
+            _ => {}
+        }
+    }
+
+    fn reply(&mut self, request: Request, reply: Reply) {
+        if request.node == SERVER {
+            self.finish_op(request.slot);
+        } else if self.clients[request.node].awaits(request) {
+            self.network.push(Message::Reply(request, reply));
+        }
+    }
+
+    pub(super) fn restart(&mut self) {
+        self.server.table = Table::default();
+        self.server.sessions = Default::default();
+        for Job(request, _) in take(&mut self.server.jobs) {
+            self.reply(request, Reply::NoSession);
+        }
     }
 }

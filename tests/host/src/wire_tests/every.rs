@@ -5,7 +5,7 @@
 use crate::wire::{
     call::{Call, Reply},
     control::{Free, HostName, Leave, Ping, Pong},
-    files::{Cancel, Listen, Operation, Outcome, Wanted},
+    files::{Cancel, Operation, Outcome},
     gossip::Gossip,
     image::{Cpu, ImageEnd, ImageStart, Installed, Mm, Signals, Task, Thread, Vmas},
     life::{
@@ -147,7 +147,5 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::Operation => again::<Operation<'_>>(payload),
         Kind::Outcome => again::<Outcome<'_>>(payload),
         Kind::Cancel => again::<Cancel>(payload),
-        Kind::Listen => again::<Listen>(payload),
-        Kind::Wanted => again::<Wanted>(payload),
     }
 }

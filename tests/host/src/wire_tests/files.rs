@@ -3,7 +3,7 @@
 //! The parts of variable length of an operation on files.
 
 use crate::wire::{
-    files::{Operation, GROUPS, NAME, REQUEST},
+    files::{FileRequest, Operation, GROUPS, NAME, SLOTS},
     Malformed, BULK,
 };
 use proptest::prelude::*;
@@ -12,6 +12,7 @@ fn operation(groups: u32, name: u16, name2: u16, rest: &[u8]) -> Operation<'_> {
     Operation {
         session: 1,
         flags: 0,
+        slot: 0,
         room: 0,
         uid: 0,
         gid: 0,
@@ -19,7 +20,7 @@ fn operation(groups: u32, name: u16, name2: u16, rest: &[u8]) -> Operation<'_> {
         groups,
         name,
         name2,
-        request: [0; REQUEST],
+        request: FileRequest::default(),
         rest,
     }
 }
@@ -75,6 +76,17 @@ fn more_than_there_may_be_is_refused() {
         ..operation(0, 0, 0, b"")
     };
     assert_eq!(greedy.parts(), Err(Malformed));
+}
+
+#[test]
+fn slots_are_bounded() {
+    for slot in [SLOTS - 1, SLOTS] {
+        let operation = Operation {
+            slot: slot as u16,
+            ..operation(0, 0, 0, b"")
+        };
+        assert_eq!(operation.parts().is_ok(), slot < SLOTS);
+    }
 }
 
 proptest! {

@@ -19,7 +19,7 @@ const HELLO: Hello = Hello {
 
 #[test]
 fn golden_hello() {
-    let golden = hex("6f70656e4d6f7369 0f00 0302 02000000 0807060504030201
+    let golden = hex("6f70656e4d6f7369 1000 0302 02000000 0807060504030201
          eeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee 0d0c0b0a 00000000");
     assert_eq!(HELLO.encode().to_vec(), golden);
 }
@@ -31,7 +31,6 @@ fn hellos_come_back() {
         Purpose::Process,
         Purpose::Pages,
         Purpose::Files,
-        Purpose::Leases,
         Purpose::Resume,
     ] {
         let hello = Hello { purpose, ..HELLO };
@@ -52,7 +51,7 @@ fn another_version_is_told_apart_from_noise() {
 fn node_zero_and_unknown_purposes_are_refused() {
     let nobody = Hello { node: 0, ..HELLO };
     assert_eq!(Hello::decode(&nobody.encode()), Err(Unfit::Malformed));
-    for purpose in (0..=0x2_0000_u32).filter(|purpose| !(1..=6).contains(purpose)) {
+    for purpose in (0..=0x2_0000_u32).filter(|purpose| !matches!(purpose, 1..=4 | 6)) {
         let mut bytes = HELLO.encode();
         bytes[12..16].copy_from_slice(&purpose.to_le_bytes());
         assert_eq!(

@@ -7,7 +7,10 @@ use crate::wire::{
     call::{Call, Reply},
     changes::{put, Changes},
     control::{Free, HostName, Leave, Ping, Pong},
-    files::{Cancel, Listen, Operation, Outcome, Wanted},
+    files::{
+        Cancel, FileAttributes, FileDescription, FileReply, FileRequest, FileTime, FileTimes,
+        HandleRelease, Operation, Outcome,
+    },
     gossip::Gossip,
     image::{
         Cpu, ImageEnd, ImageStart, Installed, Mm, Signals, Task, TaskRecord, Thread, Vmas,
@@ -32,6 +35,84 @@ fn count(from: u8, n: usize) -> Vec<u8> {
 
 fn array<const N: usize>(from: u8) -> [u8; N] {
     count(from, N).try_into().unwrap()
+}
+
+fn time(seconds: i64) -> FileTime {
+    FileTime {
+        seconds,
+        nanoseconds: seconds + 1,
+    }
+}
+
+fn times(from: i64) -> FileTimes {
+    FileTimes {
+        atime: time(from),
+        mtime: time(from + 2),
+        ctime: time(from + 4),
+    }
+}
+
+fn file_request() -> FileRequest {
+    FileRequest {
+        code: 1,
+        umask: 2,
+        flags: 3,
+        at: [4; 8],
+        to: [5; 8],
+        handle: 6,
+        handle2: 7,
+        pos: 8,
+        pos2: 9,
+        len: 10,
+        mode: 11,
+        rdev: 12,
+        uid: 13,
+        gid: 14,
+        times: times(20),
+        options: 15,
+        exempt: [16; 4],
+        release: HandleRelease {
+            handle: 17,
+            keep: 18,
+            has_times: 19,
+            times: times(30),
+        },
+    }
+}
+
+fn file_reply() -> FileReply {
+    let attr = FileAttributes {
+        ino: 1,
+        size: 2,
+        blocks: 3,
+        times: times(20),
+        btime: time(30),
+        mode: 4,
+        nlink: 5,
+        uid: 6,
+        gid: 7,
+        rdev: 8,
+        blksize: 9,
+        attributes: 10,
+        flags: 11,
+    };
+    FileReply {
+        result: -1,
+        pos: 12,
+        ticket: 13,
+        time: 14,
+        object: [15; 8],
+        target: FileDescription {
+            attr,
+            handle: 16,
+            lease: 17,
+        },
+        found: FileDescription {
+            attr,
+            handle: 18,
+            lease: 19,
+        },
+    }
 }
 
 fn task() -> TaskRecord {
@@ -273,7 +354,8 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::UsageAsked => encode(&UsageAsked { nice: -5, id: 6 }),
         Kind::Operation => encode(&Operation {
             session: 0x0102_0304_0506_0708,
-            flags: Operation::AGAIN,
+            flags: Operation::PAGES,
+            slot: 0x0203,
             room: 0x1000,
             uid: 1000,
             gid: 1001,
@@ -281,19 +363,13 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             groups: 2,
             name: 4,
             name2: 0,
-            request: array(0x40),
+            request: file_request(),
             rest: b"\x01\0\0\0\x02\0\0\0abc\0data",
         }),
         Kind::Outcome => encode(&Outcome {
-            answer: array(0x50),
+            reply: file_reply(),
             data: b"root",
         }),
         Kind::Cancel => encode(&Cancel {}),
-        Kind::Listen => encode(&Listen {
-            session: 0x2122_2324_2526_2728,
-        }),
-        Kind::Wanted => encode(&Wanted {
-            lease: 0x3132_3334_3536_3738,
-        }),
     }
 }
