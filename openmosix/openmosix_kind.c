@@ -16,7 +16,7 @@
  * The version of the format of process images and forwarded calls. Host tests
  * read this line; see "Versions" in Documentation/openmosix/wire.rst.
  */
-static const u32 format = 2;
+static const u32 format = 3;
 
 /* Bits of CPUID for instructions of programs, as against devices, power and virtual machines. */
 static const struct {

@@ -3,10 +3,10 @@
 
 import struct
 
-from wire import FILES, LEASES, Over, dial
+from wire import FILES, Over, dial
 
 NOBODY = 65534
-ROOT, LOOKUP, GETATTR, OPEN, READ, MKNOD, RENAME, CODES = 1, 2, 3, 7, 11, 21, 26, 40  # enum mfs_code
+ROOT, LOOKUP, GETATTR, OPEN, READ, MKNOD, RENAME, HELLO, CODES = 1, 2, 3, 7, 11, 21, 26, 39, 44  # OpCode
 ESTALE, EACCES, EINVAL, EBADF, ENOTDIR = -116, -13, -22, -9, -20
 OBJECT = 64                     # bytes of struct mfs_object
 
@@ -17,21 +17,22 @@ class Client:
     def __init__(self, forger, node):
         self.lane = dial(forger.others[node], forger.me, FILES)
         self.session, self.seq = forger.rng.getrandbits(64), 0
+        self.ask(request(HELLO))
 
     def ask(self, request, names=(b"", b""), data=b"", user=NOBODY, room=4096, flags=0, caps=0, seconds=20):
         """An operation: its result, the object that it tells of, and the number of what it has opened."""
         self.seq += 1
         names = [name and name + b"\0" for name in names]
-        head = struct.pack("<QIIIIQIHH", self.session, flags, room, user, user, caps, 0, *map(len, names))
+        head = struct.pack("<QHHIIIQIHH", self.session, flags, self.seq % 4, room, user, user, caps, 0, *map(len, names))
         self.lane.send("Operation", head + request + b"".join(names) + data, self.seq)
         _, payload, _ = self.lane.until("Outcome", seconds=seconds)
-        result, opened = struct.unpack_from("<qQ", payload)
-        return result, payload[24:24 + OBJECT], opened
+        result, found, target_handle, found_handle = struct.unpack_from("<q24x64s120xQ128xQ", payload)
+        return result, found, target_handle or found_handle
 
 
-def request(code, at=bytes(OBJECT), to=bytes(OBJECT), flags=0, opened=0, pos=0, size=0):
+def request(code, at=bytes(OBJECT), to=bytes(OBJECT), flags=0, opened=0, pos=0, size=0, options=0):
     """struct mfs_request."""
-    return struct.pack("<HHI", code, 0, flags) + at + to + struct.pack("<5Q", opened, 0, pos, 0, size) + bytes(48)
+    return struct.pack("<HHI", code, 0, flags) + at + to + struct.pack("<5Q64xQ96x", opened, 0, pos, 0, size, options)
 
 
 def damaged(rng, old):
@@ -77,20 +78,19 @@ def storm(forger, rounds):
     known = rights(forger, Client(forger, node))
     for _ in range(rounds):
         client = Client(forger, node)
-        listener = dial(forger.others[node], forger.me, LEASES)
-        listener.send("Listen", struct.pack("<Q", client.session))
         opened = [rng.getrandbits(64)]
         try:
             for _ in range(200):
                 numbers = [rng.choice((0, 1, 4095, 4096, 1 << 20, 1 << 32, (1 << 63) - 1, (1 << 64) - 1)) for _ in range(3)]
                 ask = request(rng.randrange(CODES + 2), rng.choice(known), rng.choice(known),
-                              rng.choice((0, 1, 2, rng.getrandbits(32))), rng.choice(opened), *numbers[:2])
+                              rng.choice((0, 1, 2, rng.getrandbits(32))), rng.choice(opened), *numbers[:2],
+                              options=rng.choice((0, 0, 3, 4, 11)))
                 names = [rng.choice((b"", b"x", b"tmp", rng.randbytes(9).replace(b"\0", b"/"), b"n" * 300)) for _ in range(2)]
                 if rng.randrange(4) == 0:
                     ask = damaged(rng, ask)
                 # It waits for leases that this node does not give back: leave in the middle of it.
                 result, found, number = client.ask(ask, names, rng.randbytes(rng.choice((0, 8, 32, 5000))), seconds=0.2,
-                                                   room=rng.choice((0, 7, 4096, 65537, 1 << 20)), flags=rng.choice((0, 0, 1, 4, 5)))
+                                                   room=rng.choice((0, 7, 4096, 65537, 1 << 20)), flags=rng.choice((0, 0, 1)))
                 forger.note("done" if result >= 0 else "refused")
                 if number:
                     opened.append(number)
@@ -98,7 +98,6 @@ def storm(forger, rounds):
                     known = [*known[-20:], found]
         except (Over, OSError):
             forger.note("ended")
-        listener.close()
         client.lane.close()
     # The node serves others as before.
     rights(forger, Client(forger, node))

@@ -7,7 +7,7 @@ import struct
 from handshake import HELLO, PROOF, Side
 from stranger import PORT, read_all
 
-CONTROL, PROCESS, PAGES, FILES, LEASES = 1, 2, 3, 4, 5
+CONTROL, PROCESS, PAGES, FILES = 1, 2, 3, 4
 PAGE = 4096
 
 KINDS = {
@@ -21,7 +21,7 @@ KINDS = {
     "Fault": 0x4c, "Evict": 0x4d, "Masked": 0x4e, "Stands": 0x4f, "MemoryAsked": 0x50, "Born": 0x51, "Acts": 0x52,
     "Fetch": 0x60, "NoPage": 0x61, "Peek": 0x62, "Bytes": 0x63, "Poke": 0x64, "Done": 0x65,
     "UsageAsked": 0x66, "FetchFile": 0x67,
-    "Operation": 0x80, "Outcome": 0x81, "Cancel": 0x82, "Listen": 0x83, "Wanted": 0x84,
+    "Operation": 0x80, "Outcome": 0x81, "Cancel": 0x82,
 }
 NAMES = {number: name for name, number in KINDS.items()}
 
