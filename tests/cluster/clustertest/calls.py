@@ -107,7 +107,7 @@ def register():
             add("calls/%s/%s" % (theme, route), "%s: %s" % (what, about),
                 functools.partial(calls, theme, route), cpus=cpus,
                 long=theme not in QUICK[route],
-                debug=route == "about" and theme in ("threads", "signals", "memory", "ipc"))
+                debug=route == "about" and theme in ("threads", "memory"))
         add("broken/" + theme, "%s: moved while connections break" % what,
             functools.partial(broken, theme), cpus=cpus, long=theme != "io",
             debug=theme == "io")

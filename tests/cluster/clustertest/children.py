@@ -169,6 +169,6 @@ def sharing(cluster):
 def register():
     """All of them."""
     for run in (replaced, subshells, commands, refused, borrowed):
-        single("children/" + run.__name__, run, cpus=2, debug=True)
+        single("children/" + run.__name__, run, cpus=2, debug=run in (replaced, borrowed))
     single("children/ordered", ordered, nodes=3, cpus=2)
     single("children/sharing", sharing, nodes=3, cpus=2, long=True)

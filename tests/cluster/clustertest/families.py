@@ -269,6 +269,6 @@ def register():
     """All of them."""
     for run in (together, born, killed, named, attached, twice, stranger):
         single("family/" + run.__name__, run, 3 if run in (together, born) else 2, cpus=2,
-               debug=run in (born, killed, attached, twice))
+               debug=run in (killed, attached))
     # Its load is sized for nodes with one processor.
     single("family/balanced", balanced, alone=True)

@@ -443,13 +443,13 @@ def register():
         add("fault/%s-home" % how, "the home %s: the guest ends" % about, functools.partial(home_lost, how),
             idle=True, long=how == "cut")
     add("fault/silent-there", "the node is silent beyond a shortened limit: both halves end",
-        functools.partial(shortened, functools.partial(lost, "cut")), idle=True, debug=True)
+        functools.partial(shortened, functools.partial(lost, "cut")), idle=True)
     add("fault/restart-there", "the node loses power after the move and is back: ends at once",
         functools.partial(lost, "restart"), idle=True)
     add("fault/asked", "a target that is cut off is asked: the process goes on meanwhile", functools.partial(asked, "0"),
         idle=True)
     add("fault/asked-on", "the third node is cut off and asked: the process goes on at the second",
-        functools.partial(asked, "2"), 3, idle=True, debug=True)
+        functools.partial(asked, "2"), 3, idle=True)
     single("fault/memory", memory, long=True)
     for name, point, struck, about in (("fault/masked", "return-memory", 1, "home has no memory"),
                                        ("fault/masked-there", "leave-copy", 2, "it cannot be sent")):

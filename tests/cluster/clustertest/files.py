@@ -191,7 +191,7 @@ def register():
     for name, pairs in (("between", PAIRS), ("many/between", itertools.permutations((1, 2, 3), 2))):
         add("files/" + name, about, functools.partial(between, tuple(pairs)), 3, cpus=2,
             long=pairs is not PAIRS, debug=pairs is PAIRS)
-    single("files/privileges", privileges, cpus=2, debug=True)
+    single("files/privileges", privileges, cpus=2)
     single("files/own", own, cpus=2)
     for way, (number, options, few, many, about) in WAYS.items():
         for name, step in (("some", few), ("many", many)):
@@ -201,5 +201,4 @@ def register():
                 functools.partial(alike, number, options, ["--part", "1/%d" % step]),
                 cpus=2,
                 long=name == "many" or way == "own",
-                debug=(name, way) == ("some", "other"),
             )

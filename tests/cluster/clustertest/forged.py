@@ -101,7 +101,7 @@ def register():
         for name, (rounds, what) in storms.items():
             about = "a %s lies: %s" % (role, what)
             add("forged/%s/%s" % (role, name), about, functools.partial(storm, name, rounds), 3,
-                long=name not in QUICK, debug=name in ("images", "files", "return"))
+                long=name not in QUICK, debug=name == "files")
             if rounds:
                 add("forged/many/%s/%s" % (role, name), about,
                     functools.partial(storm, name, MANY * rounds), 3, long=True)

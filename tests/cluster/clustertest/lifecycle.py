@@ -533,12 +533,12 @@ def register():
     """The families."""
     for how, about in ENDS.items():
         add("end/%s" % how, "away from home, it ends by %s" % about, functools.partial(ends, how),
-            debug=how in ("exit", "segv", "term"))
+            debug=how == "segv")
     for name in ("compute", "pipe", "sleep", "tcp", "siginfo", "fork", "robust"):
         add("kill/%s" % name, "kill -9 at home ends it at once: %s" % name, functools.partial(killed, name), 3,
-            debug=name in ("pipe", "fork", "robust"))
+            debug=name == "robust")
     single("life/freed", freed)
-    single("life/seen", seen, 3, debug=True)
+    single("life/seen", seen, 3)
     single("kill/stopped", stopped, 3)
     single("kill/moving", moving, debug=True)
     single("life/nice", nice, 3)

@@ -144,4 +144,4 @@ def register():
     single("life/looked-at/moving", looked_at_moving, 3)
     for how, about in (("read", "reads its memory"), ("write", "writes to its memory"), ("vm", "copies from it")):
         add("life/looked-at/%s" % how, "somebody %s while it is away" % about, functools.partial(looked_at, how),
-            debug=True)
+            debug=how == "write")

@@ -183,7 +183,7 @@ def register():
         for route, nodes in (("there", 2), ("third", 3)):
             add("maps/%s/%s" % (kind, route), about, functools.partial(changes, kind, route), nodes,
                 long=route == "third" and kind != "private")
-    single("maps/opened", opened, debug=True)
+    single("maps/opened", opened)
     single("maps/memfd", memfd, debug=True)
     single("maps/watched", watched, debug=True)
     single("maps/huge", huge)

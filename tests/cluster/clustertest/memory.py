@@ -174,5 +174,5 @@ def register():
     single("memory/group", group)
     single("memory/calling", calling)
     single("memory/swapped", swapped, alone=True, long=True)
-    single("memory/arriving", arriving, debug=True)
+    single("memory/arriving", arriving)
     single("memory/broken", broken, debug=True)

@@ -172,4 +172,4 @@ def register():
             functools.partial(kept, touch), cpus=2, debug=name == "write")
     single("shared/ordered", ordered, cpus=2)
     single("shared/taken", taken, cpus=2, debug=True)
-    single("shared/made", made, cpus=2, debug=True)
+    single("shared/made", made, cpus=2)

@@ -243,7 +243,7 @@ def register():
     """All reasons."""
     for reason, passing in REASONS.items():
         add("stay/%s" % reason, "%s keeps a process at home" % reason, functools.partial(stays, reason, passing),
-            debug=passing)
+            debug=reason in ("monkey", "io_uring", "ptrace"))
     single("stay/init", init)
     single("stay/system", system)
     single("stay/guest", guest)
