@@ -11,6 +11,7 @@
  */
 #include <linux/file.h>
 #include <linux/fs.h>
+#include <linux/fsnotify.h>
 #include <linux/fsnotify_backend.h>
 #include <linux/mm.h>
 #include <linux/openmosix_edge.h>
@@ -20,11 +21,14 @@
 #include <linux/slab.h>
 #include <linux/workqueue.h>
 
+/* Sent by openmosix_watch_invalidate(). User space cannot select this event on an inode. */
+#define WATCH_STALE	FS_MNT_DETACH
+
 /*
  * Stores through a mapping make no event: of those one hears when the file is
  * opened for writing, and when it is closed.
  */
-#define WATCH_EVENTS	(FS_MODIFY | FS_OPEN | FS_CLOSE_WRITE)
+#define WATCH_EVENTS	(FS_MODIFY | FS_OPEN | FS_CLOSE_WRITE | WATCH_STALE)
 /* Marks of files that are not mapped any more are looked for from so many on. */
 #define WATCH_MANY	64U
 
@@ -106,7 +110,7 @@ static int watch_event(struct fsnotify_mark *mark, u32 mask, struct inode *inode
 		       struct inode *dir, const struct qstr *name, u32 cookie)
 {
 	struct watched_file *file = container_of(mark, struct watched_file, mark);
-	bool changed = mask & (FS_MODIFY | FS_CLOSE_WRITE);
+	bool changed = mask & (FS_MODIFY | FS_CLOSE_WRITE | WATCH_STALE);
 	struct openmosix_watch *watch = file->watch;
 	bool open = inode_is_open_for_write(inode);
 
@@ -120,6 +124,15 @@ static int watch_event(struct fsnotify_mark *mark, u32 mask, struct inode *inode
 	watch->open |= open;
 	tell_owner_locked(watch);
 	return 0;
+}
+
+/**
+ * openmosix_watch_invalidate - make guests drop their pages of a file
+ * @inode: a file that another node is about to change
+ */
+void openmosix_watch_invalidate(struct inode *inode)
+{
+	fsnotify_inode(inode, WATCH_STALE);
 }
 
 /* It is not watched any more: its file system has done that, or we. */

@@ -10,8 +10,10 @@
 #include <linux/leafops.h>
 #include <linux/mm.h>
 #include <linux/openmosix_edge.h>
+#include <linux/openmosix_mm.h>
 #include <linux/pagemap.h>
 #include <linux/pagewalk.h>
+#include <linux/sched/signal.h>
 #include <linux/shmem_fs.h>
 #include <linux/swapops.h>
 
@@ -54,8 +56,15 @@ int openmosix_find_page(struct vm_area_struct *vma, unsigned long addr, enum fau
 		.real_address = addr,
 		.flags = flags,
 	};
-	vm_fault_t ret = vma->vm_ops->fault(&vmf);
+	/* Only these mappings install their own entries and then return VM_FAULT_NOPAGE. */
+	bool installs = vma_is_dax(vma) || (vma->vm_flags & (VM_IO | VM_PFNMAP | VM_MIXEDMAP));
+	vm_fault_t ret;
 
+	/* For the others it means "try again": oMFS has just obtained a lease, for example. */
+	do {
+		cond_resched();
+		ret = openmosix_guard_fault(vma, flags, vma->vm_ops->fault(&vmf));
+	} while (ret == VM_FAULT_NOPAGE && !installs && !fatal_signal_pending(current));
 	if (ret & VM_FAULT_OOM)
 		return -ENOMEM;
 	if (ret & (VM_FAULT_ERROR | VM_FAULT_NOPAGE | VM_FAULT_RETRY))

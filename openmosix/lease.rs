@@ -21,6 +21,9 @@ pub(crate) const TERM_MS: u64 = 10_000;
 /// drift and the time that the holder needs to unmap pages.
 pub(crate) const REVOKE_MS: u64 = TERM_MS + 2_000;
 
+/// The silence after which a session ends, with all its leases.
+pub(crate) const SESSION_MS: u64 = 120_000;
+
 /// Identifies a lease. Identifiers increase, are never reused and are never zero.
 pub(crate) type LeaseId = u64;
 

@@ -17,8 +17,10 @@ use crate::{
     cluster,
     lease::{
         LeaseId,
-        LeaseMode, //
+        LeaseMode,
+        SESSION_MS, //
     },
+    limits::SILENCE_MS,
     link::{
         silence,
         Connection, //
@@ -66,7 +68,7 @@ const RECALL_BATCH: usize = 16;
 /// Returns the silence after which both sides end a session. Files outlast any outage that migrated
 /// processes survive.
 fn session_timeout_ms() -> u64 {
-    u64::from(silence::limit_ms()) + 20_000
+    u64::from(silence::limit_ms()) + (SESSION_MS - u64::from(SILENCE_MS))
 }
 
 /// Returns the node on which the current process runs, or 0 at home.

@@ -296,6 +296,7 @@ bool mfs_take_times(struct inode *inode, struct mfs_times *times);
 void mfs_break_user_leases(struct inode *inode, bool wait);
 void mfs_unmap(struct inode *inode);
 long mfs_invalidate(struct inode *inode);
+void mfs_write_back_all(void);
 u64 mfs_lease_clock(void);
 
 /* fs/mfs/server/, for Rust. Functions that return long return a negative error on failure. */

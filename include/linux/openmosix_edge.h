@@ -305,6 +305,7 @@ void openmosix_leave_error(unsigned int fd, int error, bool any);
 
 /* kernel/openmosix_watch.c */
 int openmosix_watch_start(void);
+void openmosix_watch_invalidate(struct inode *inode);
 struct openmosix_watch *openmosix_watch_new(void);
 void openmosix_watch_end(struct openmosix_watch *watch);
 int openmosix_watch_range(struct openmosix_watch *watch, struct mm_struct *mm,

@@ -14,18 +14,21 @@
 
 #ifdef CONFIG_OPENMOSIX_MFS
 
-struct dentry;
+struct file;
 struct inode;
 struct path;
 struct super_block;
+struct vfsmount;
 
 int __openmosix_recall_leases(struct inode *inode, bool write);
 int __openmosix_try_recall(struct inode *inode, bool will_retry);
 void __openmosix_begin_write(struct inode *inode);
 bool openmosix_try_write(struct inode *inode);
 int openmosix_lock_unleased(struct inode *inode);
-void openmosix_recall_mountpoint(struct dentry *mountpoint);
+void openmosix_recall_mountpoint(struct vfsmount *mnt);
 void openmosix_recall_mount(struct super_block *sb, const struct path *mount);
+void openmosix_recall_writers(const struct path *mount, unsigned int mnt_flags);
+unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, unsigned int flags);
 
 #define OPENMOSIX_INODE_FIELDS	atomic_t i_openmosix;
 
@@ -39,6 +42,16 @@ void openmosix_recall_mount(struct super_block *sb, const struct path *mount);
 #define openmosix_try_recall(inode, will_retry) \
 	(openmosix_is_leased(inode) ? __openmosix_try_recall(inode, will_retry) : 0)
 
+/* Recalls the leases on a directory that is about to be removed. They would delay its eviction. */
+#define openmosix_recall_victim(inode, di) \
+	(openmosix_is_leased(inode) ? try_break_deleg(inode, 0, di) : 0)
+
+/* openmosix_lock_unleased() for callers that cannot fail. A killed task only starts the recall. */
+#define openmosix_inode_lock(inode) do {					\
+	if (openmosix_lock_unleased(inode))					\
+		inode_lock(inode);						\
+} while (0)
+
 /* Recalls all leases on @inode and keeps new ones inactive until openmosix_end_write(). */
 #define openmosix_begin_write(inode) do {					\
 	if (unlikely(atomic_inc_return(&(inode)->i_openmosix) < 0))		\
@@ -51,13 +64,18 @@ void openmosix_recall_mount(struct super_block *sb, const struct path *mount);
 #else /* !CONFIG_OPENMOSIX_MFS */
 
 #define OPENMOSIX_INODE_FIELDS
+#define openmosix_is_leased(inode)		false
 #define openmosix_recall_leases(inode, write)	({ 0; })
 #define openmosix_try_recall(inode, will_retry)	0
+#define openmosix_recall_victim(inode, di)	0
+#define openmosix_inode_lock(inode)		inode_lock(inode)
 #define openmosix_begin_write(inode)		do { } while (0)
 #define openmosix_end_write(inode)		do { } while (0)
 #define openmosix_try_write(inode)		sb_start_write_trylock((inode)->i_sb)
 #define openmosix_lock_unleased(inode)		inode_lock_killable(inode)
-#define openmosix_recall_mountpoint(mountpoint)	do { } while (0)
+#define openmosix_recall_mountpoint(mnt)	do { } while (0)
+#define openmosix_recall_writers(mount, flags)	do { } while (0)
+#define openmosix_sync_range(file, start, end, flags)	(flags)
 #define openmosix_recall_mount(sb, mount)	do { } while (0)
 
 #endif /* CONFIG_OPENMOSIX_MFS */

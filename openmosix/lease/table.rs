@@ -18,7 +18,8 @@
 use super::{
     LeaseId,
     LeaseMode,
-    REVOKE_MS, //
+    REVOKE_MS,
+    SESSION_MS, //
 };
 use crate::wire::Full;
 use core::hash::Hash;
@@ -268,7 +269,7 @@ impl<M: MapFamily> LeaseTable<M> {
                 blocked |= match other.stage {
                     GrantStage::Queued { .. } => id < claim.id,
                     GrantStage::Draining | GrantStage::Tentative => true,
-                    GrantStage::Active => !self.reclaim(other.holder, id, now),
+                    GrantStage::Active => !self.reclaim_for(claim.holder, other.holder, id, now),
                 };
             }
         }
@@ -350,7 +351,9 @@ impl<M: MapFamily> LeaseTable<M> {
                 GrantStage::Queued { .. } => {}
                 GrantStage::Draining => blocked |= access.counted,
                 GrantStage::Tentative => self.release(lease.holder, id),
-                GrantStage::Active => blocked |= !self.reclaim(lease.holder, id, now),
+                GrantStage::Active => {
+                    blocked |= !self.reclaim_for(access.holder, lease.holder, id, now)
+                }
             }
         }
         !blocked
@@ -367,6 +370,19 @@ impl<M: MapFamily> LeaseTable<M> {
             };
             self.has_news |= self.recalls.insert((holder, id), recall).is_ok();
         }
+    }
+
+    /// A holder's own request must not cost it a lease in an outage that its session survives.
+    fn reclaim_for(&mut self, waiter: HolderId, holder: HolderId, id: LeaseId, now: u64) -> bool {
+        if waiter == holder
+            && self
+                .heard_at(holder)
+                .is_some_and(|heard| now < heard + SESSION_MS)
+        {
+            self.recall(holder, id, now);
+            return false;
+        }
+        self.reclaim(holder, id, now)
     }
 
     /// Recalls a lease, and revokes it if its holder does not respond. Returns true if it is gone.
@@ -447,8 +463,7 @@ impl<M: MapFamily> LeaseTable<M> {
         due: &mut [LeaseId],
     ) -> (usize, u64) {
         let (mut count, mut next, mut after) = (0, u64::MAX, 0);
-        // Only the oldest recalls are considered, which limits the holder's concurrent work.
-        for _ in 0..due.len() {
+        while count < due.len() {
             let Some((id, _)) = self.recalls.next_in(holder, after) else {
                 break;
             };

@@ -61,12 +61,19 @@ use session::FileServer;
 /// The pause before a required lease is requested again.
 const RETRY_MS: u32 = 10;
 
+/// How often the server may refuse a required lease. Each refusal takes it about a second.
+const MAX_REFUSALS: u32 = 30;
+
 /// Executes an operation for C.
 pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<i64> {
     if let (true, [Some(file), _]) = (call.request().is(OpCode::Lock), call.files()) {
         let lock = RangeLock::parse(call.data().next().unwrap_or_default())?;
         let flags = call.request().flags;
         if lock.kind == F_UNLCK && flags & flag::LOCK_TEST == 0 {
+            // Closing a file of an earlier session also releases the locks of the current one.
+            if flags & flag::LOCK_FLOCK == 0 && !is_dying() {
+                let _ = file.state().handle(file);
+            }
             return file.state().unlock(lock, flags).and(Ok(0));
         }
     }
@@ -107,7 +114,16 @@ fn execute(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Optio
 /// Sends an operation once and applies the reply to its inodes.
 fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Option<HandleRef>> {
     let inodes = call.inodes();
-    let [target, second, ..] = inodes;
+    let [target, second, third, _] = inodes;
+    let committed = match OpCode::new(call.request().code) {
+        Some(OpCode::Fsync) => target,
+        Some(OpCode::Link) => second,
+        Some(OpCode::Rename) => third,
+        _ => None,
+    };
+    if committed.is_some_and(|inode| inode.state().take_damage()) {
+        return Err(EIO);
+    }
     for inode in inodes.iter().flatten() {
         inode.state().prepare(call.request())?;
     }
@@ -239,7 +255,7 @@ fn abandon(server: &'static FileServer, call: &FileCall<'_>, mut identity: Reque
 ///
 /// A `required` lease takes the file away from its other users. Mappings need one.
 pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> Result<LeaseId> {
-    let (inode, mut asked) = (file.inode(), false);
+    let (inode, mut asked, mut refusals) = (file.inode(), false, 0);
     let cache = inode.state();
     loop {
         let lease = cache.usable(mode);
@@ -267,7 +283,9 @@ pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> 
         asked = true;
         match execute(cache.server, &mut call) {
             Err(error) if error == EINTR || (required && error != EAGAIN) => return Err(error),
-            _ => {}
+            Err(_) if refusals == MAX_REFUSALS => return Err(EBUSY),
+            Err(_) => refusals += 1,
+            Ok(_) => {}
         }
     }
 }

@@ -5,6 +5,7 @@
 //! Each lane has its own thread, so an operation that waits for a lease or a lock delays no other.
 //! The lanes of a client share one [`FileSession`].
 
+mod described;
 pub(super) mod execute;
 mod handles;
 pub(super) mod leases;

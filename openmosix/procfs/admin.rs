@@ -90,6 +90,11 @@ fn switch_off(_: &(), text: &[u8]) -> Result {
     if text.trim_ascii() != b"0" {
         return Err(EINVAL);
     }
+    // Programs that have exited may have left dirty data, for which unmounting does not wait.
+    #[cfg(CONFIG_OPENMOSIX_MFS)]
+    if cluster::id_self().is_some() {
+        crate::sys::mfs::write_back_all();
+    }
     reconfigure(|| {
         cluster::gossip::farewell();
         cluster::off();

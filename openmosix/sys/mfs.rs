@@ -92,6 +92,12 @@ pub(crate) const SQUASHED: u32 = bindings::MFS_SQUASHED;
 /// In open flags: the file is opened by `execve()`.
 pub(crate) const OPEN_EXEC: u32 = 1 << 5;
 
+/// Waits until the servers have all dirty data of this node, or until the task is killed.
+pub(crate) fn write_back_all() {
+    // SAFETY: The function has no preconditions.
+    unsafe { bindings::mfs_write_back_all() }
+}
+
 /// Converts a C result that is a non-negative value or a negative error number.
 pub(crate) fn checked(result: i64) -> Result<i64> {
     if result < 0 {

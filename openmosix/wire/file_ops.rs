@@ -134,13 +134,13 @@ op_codes! {
 
 /// The reason why a request is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BadRequest {
+pub(crate) enum InvalidFileRequest {
     UnknownCode,
     InvalidArgument,
     NameTooLong,
 }
 
-impl From<Malformed> for BadRequest {
+impl From<Malformed> for InvalidFileRequest {
     fn from(_: Malformed) -> Self {
         Self::InvalidArgument
     }
@@ -300,15 +300,15 @@ fn offset(value: u64) -> Result<i64, Malformed> {
     value.try_into().map_err(|_| Malformed)
 }
 
-fn short_name(name: Option<&CStr>) -> Result<&CStr, BadRequest> {
+fn short_name(name: Option<&CStr>) -> Result<&CStr, InvalidFileRequest> {
     match name.filter(|name| !name.is_empty()).ok_or(Malformed)? {
-        name if name.count_bytes() > NAME_MAX => Err(BadRequest::NameTooLong),
+        name if name.count_bytes() > NAME_MAX => Err(InvalidFileRequest::NameTooLong),
         name => Ok(name),
     }
 }
 
 /// Accepts a single path component that stays within its directory.
-fn entry_name(name: Option<&CStr>) -> Result<&CStr, BadRequest> {
+fn entry_name(name: Option<&CStr>) -> Result<&CStr, InvalidFileRequest> {
     let bytes = name.ok_or(Malformed)?.to_bytes();
     ensure(!matches!(bytes, b"." | b"..") && !bytes.contains(&b'/'))?;
     short_name(name)
@@ -392,7 +392,7 @@ impl FileRequest {
     pub(crate) fn parse<'a>(
         &'a self,
         parts: &OperationParts<'a>,
-    ) -> Result<FileOp<'a>, BadRequest> {
+    ) -> Result<FileOp<'a>, InvalidFileRequest> {
         use FileOp::{Handle, Object};
 
         let &Self {
@@ -404,12 +404,12 @@ impl FileRequest {
         } = self;
         let mode = self.mode & 0o177_777;
         let (pos, source_pos, len) = (offset(self.pos), offset(self.pos2), offset(self.len));
-        let entry = |op| Ok::<_, BadRequest>(FileOp::Entry(entry_name(parts.name)?, op));
+        let entry = |op| Ok::<_, InvalidFileRequest>(FileOp::Entry(entry_name(parts.name)?, op));
         if self.wants(option::UNDER_LEASE) {
             ensure(self.touches_content() && self.handle != 0 && self.times.are_valid())?;
         }
         Ok(
-            match OpCode::new(self.code).ok_or(BadRequest::UnknownCode)? {
+            match OpCode::new(self.code).ok_or(InvalidFileRequest::UnknownCode)? {
                 OpCode::Hello | OpCode::Withdraw => FileOp::Nothing,
                 OpCode::Poll => FileOp::Poll {
                     wait: flags & flag::POLL_WAIT != 0,

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/inotify.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -27,7 +28,7 @@
 
 #define MAX_ARGS	5
 #define MAX_FDS		256
-#define MAP_SIZE	(1 << 20)
+#define MAP_SIZE	(4 << 20)
 #define NODES		3
 
 static char *program, *mappings[MAX_FDS], text[1024];
@@ -64,6 +65,15 @@ static long fill(int fd, size_t len)
 			return -1;
 		len -= done;
 	}
+	return 0;
+}
+
+/* Write a byte to every second page, so that each needs its own request. */
+static long scatter(int fd, long pages)
+{
+	while (pages--)
+		if (pwrite(fd, "x", 1, pages * 2 * getpagesize()) < 0)
+			return -1;
 	return 0;
 }
 
@@ -139,6 +149,24 @@ static long bind_socket(const char *path)
 	return close(fd) ?: result;
 }
 
+static long watch(const char *path, unsigned int mask)
+{
+	int fd = inotify_init();
+
+	return fd < 0 || inotify_add_watch(fd, path, mask) < 0 ? -1 : fd;
+}
+
+/* Wait for an event of watch(), and return its mask. */
+static long next_event(int fd)
+{
+	struct inotify_event event;
+
+	if (read(fd, text, sizeof(text)) < 0)
+		return -1;
+	memcpy(&event, text, sizeof(event));
+	return event.mask;
+}
+
 /* The child answers "fork" and the following commands. The parent answers its "exit". */
 static long fork_and_wait(void)
 {
@@ -185,17 +213,22 @@ static long execute(char **arg)
 	OP("pwrite", pwrite(a, arg[3], strlen(arg[3]), b) == (long)strlen(arg[3]) ? 0 : -1);
 	OP("pread", text_len = pread(a, text, len, b));
 	OP("fill", fill(a, b));
+	OP("scatter", scatter(a, b));
 	OP("fill_truncate", fill(a, b) ?: ftruncate(a, 0));
 	OP("ftruncate", ftruncate(a, b));
 	OP("fsync", fsync(a));
+	OP("sync_range", sync_file_range(a, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER));
 	OP("syncfs", syncfs(a));
 	OP("sync", (sync(), 0));
 	OP("flock", flock(a, b));
+	OP("lockf", lockf(a, b, 0));
+	OP("fcntl", fcntl(a, b, c));
 	OP("ioctl", ioctl(a, b, &c));
 	OP("fchdir", fchdir(a));
 
-	OP("mmap", (*mapping(a) = mmap(NULL, MAP_SIZE, b, MAP_SHARED, a, 0)) == MAP_FAILED ?
+	OP("mmap", (*mapping(a) = mmap(NULL, MAP_SIZE, b, c ?: MAP_SHARED, a, 0)) == MAP_FAILED ?
 	   -1 : 0);
+	OP("write_mapped", write(a, *mapping(b), c));
 	OP("munmap", munmap(*mapping(a), MAP_SIZE));
 	OP("msync", msync(*mapping(a), MAP_SIZE, MS_SYNC));
 	OP("store", (memcpy(*mapping(a) + b, arg[3], strlen(arg[3])), 0));
@@ -215,6 +248,8 @@ static long execute(char **arg)
 	OP("relink", symlink(arg[1], "new-link") ?: rename("new-link", arg[2]));
 	OP("readlink", text_len = readlink(arg[1], text, sizeof(text)));
 	OP("bind", bind_socket(arg[1]));
+	OP("watch", watch(arg[1], b));
+	OP("event", next_event(a));
 	OP("handle", encode_handle(arg[1]));
 	OP("open_handle", open_handle(arg[1]));
 

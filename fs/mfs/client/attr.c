@@ -352,8 +352,13 @@ int mfs_setattr(struct mnt_idmap *idmap, struct dentry *dentry, struct iattr *at
 	long error;
 
 	/* Each system call changes one attribute. The server applies the side effects. */
-	if (attr->ia_valid & ATTR_SIZE)
-		return inode_newsize_ok(inode, attr->ia_size) ?: truncate(inode, attr);
+	if (attr->ia_valid & ATTR_SIZE) {
+		error = inode_newsize_ok(inode, attr->ia_size) ?: truncate(inode, attr);
+		/* An empty file has no lost data. */
+		if (!error && !attr->ia_size)
+			WRITE_ONCE(mfs_inode(inode)->unreported, 0);
+		return error;
+	}
 	if (mfs_pin_lease(inode)) {
 		bool done = set_times(inode, attr) || keep_owner(dentry, attr);
 

@@ -10,11 +10,14 @@
  * valid for as long as that lease is.
  */
 
-static long look_up(struct inode *dir, const char *name, unsigned int flags, struct mfs_call *call)
+/* @known is the file that the name had before, or NULL. Its lease is not recalled. */
+static long look_up(struct inode *dir, const char *name, struct inode *known, unsigned int flags,
+		    struct mfs_call *call)
 {
 	/* The VFS retries only once after ESTALE, so the file must not vanish a second time. */
 	*call = (struct mfs_call){
 		.request = { .code = MFS_LOOKUP, .options = flags & LOOKUP_REVAL ? MFS_RETAIN : 0 },
+		.inodes[2] = known,
 		.name = name,
 	};
 	return mfs_do(dir, call);
@@ -26,7 +29,7 @@ static noinline int look_up_again(struct inode *dir, const struct qstr *name, st
 	char *entry __free(kfree) = kmemdup_nul(name->name, name->len, GFP_KERNEL);
 	struct inode *inode = d_inode(dentry);
 	struct mfs_call call;
-	long error = entry ? look_up(dir, entry, flags, &call) : -ENOMEM;
+	long error = entry ? look_up(dir, entry, inode, flags, &call) : -ENOMEM;
 
 	if (error && error != -ENOENT)
 		return error;
@@ -42,13 +45,27 @@ static noinline int look_up_again(struct inode *dir, const struct qstr *name, st
 	return 1;
 }
 
+/* An exclusive creation needs no lookup, unless the VFS would refuse it and thus hide EEXIST. */
+static bool can_skip_lookup(struct inode *dir, unsigned int flags)
+{
+	return flags & LOOKUP_EXCL &&
+	       !mfs_permission(&nop_mnt_idmap, dir, MAY_WRITE | MAY_EXEC | MAY_NOT_BLOCK);
+}
+
+/* The VFS refuses changes to an append-only file without asking, so that flag must be current. */
+static bool needs_attributes(struct inode *inode)
+{
+	return inode && IS_APPEND(inode) && !mfs_has_attributes(inode);
+}
+
 static int revalidate(struct inode *dir, const struct qstr *name, struct dentry *dentry,
 		      unsigned int flags)
 {
 	struct inode *inode = d_inode_rcu(dentry);
 	u64 lease = READ_ONCE(dentry->d_time);
 
-	if (lease && lease == mfs_lease(dir, false) && !(flags & LOOKUP_REVAL))
+	if (lease && lease == mfs_lease(dir, false) && !(flags & LOOKUP_REVAL) &&
+	    !needs_attributes(inode))
 		return 1;
 	/* umount works without the file's node, and does not lose what it goes to by going there. */
 	if (inode && flags & LOOKUP_MOUNTPOINT)
@@ -56,7 +73,7 @@ static int revalidate(struct inode *dir, const struct qstr *name, struct dentry 
 	if (flags & LOOKUP_RCU)
 		return -ECHILD;
 	/* Making it will tell whether there is one. */
-	if (!inode && flags & LOOKUP_EXCL)
+	if (!inode && can_skip_lookup(dir, flags))
 		return 1;
 	return look_up_again(dir, name, dentry, flags);
 }
@@ -98,9 +115,9 @@ static struct dentry *lookup(struct inode *dir, struct dentry *dentry, unsigned 
 
 	if (dentry->d_name.len > NAME_MAX)
 		return ERR_PTR(-ENAMETOOLONG);
-	if (flags & LOOKUP_EXCL)
+	if (can_skip_lookup(dir, flags))
 		return splice(NULL, dentry, 0);
-	error = look_up(dir, dentry->d_name.name, flags, &call);
+	error = look_up(dir, dentry->d_name.name, NULL, flags, &call);
 	if (error && error != -ENOENT)
 		return ERR_PTR(error);
 	return splice(error ? NULL : found_inode(dir, &call, NULL), dentry, call.lease);
@@ -179,7 +196,8 @@ static int write_back_source(struct inode *inode)
 	errseq_t since = filemap_sample_wb_err(inode->i_mapping);
 
 	return mfs_write_back(inode, 0, LLONG_MAX) ?:
-	       errseq_check_and_advance(&inode->i_mapping->wb_err, &since);
+	       errseq_check_and_advance(&inode->i_mapping->wb_err, &since) ?:
+	       xchg(&mfs_inode(inode)->unreported, 0);
 }
 
 static int link(struct dentry *old, struct inode *dir, struct dentry *dentry)

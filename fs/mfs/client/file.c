@@ -25,6 +25,14 @@ static int take_error(struct file *file)
 	return errseq_check_and_advance(errors, &mfs_file(file)->since);
 }
 
+static void reset_errors(struct file *file)
+{
+	if (file->f_mode & FMODE_WRITE) {
+		take_error(file);
+		WRITE_ONCE(mfs_file(file)->synced, READ_ONCE(mfs_file(file)->since));
+	}
+}
+
 /** mfs_attach_file - complete an open; consumes @state, which may be an error pointer */
 int mfs_attach_file(struct file *file, void *state)
 {
@@ -41,9 +49,11 @@ int mfs_attach_file(struct file *file, void *state)
 	file->private_data = mfs;
 	mfs->local = mfs_local_file(file);
 	file->f_mode |= FMODE_CAN_ODIRECT;
+	if (file->f_mode & FMODE_WRITE && !file->f_wb_err)
+		cmpxchg(&mfs_inode(file_inode(file))->unreported, 0,
+			filemap_check_wb_err(file->f_mapping, 0));
 	/* Earlier errors are not this writer's. fsync() still reports them, through f_wb_err. */
-	if (file->f_mode & FMODE_WRITE)
-		take_error(file);
+	reset_errors(file);
 	return 0;
 }
 
@@ -57,7 +67,7 @@ static int open_file(struct inode *inode, struct file *file)
 /* After a successful close() the server has the data, so a full disk cannot lose it later. */
 static int flush(struct file *file, fl_owner_t owner)
 {
-	errseq_t since = READ_ONCE(mfs_file(file)->since);
+	errseq_t since = READ_ONCE(mfs_file(file)->synced);
 
 	if (!(file->f_mode & FMODE_WRITE))
 		return 0;
@@ -250,9 +260,20 @@ static int fsync(struct file *file, loff_t start, loff_t end, int datasync)
 	/* The server reports a disk error once per handle, and open files share handles. */
 	if (error && call.reply.result == error && error != -EINVAL)
 		mapping_set_error(file->f_mapping, error);
-	if (file->f_mode & FMODE_WRITE)
-		take_error(file);
+	reset_errors(file);
 	return file_check_and_advance_wb_err(file) ?: error;
+}
+
+/*
+ * Replaces the waits of sync_file_range(), which are not killable. Returns the flags that are left.
+ * A write error stays pending for write(), fsync() and close().
+ */
+unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, unsigned int flags)
+{
+	if (file->f_op != &mfs_file_operations || !(flags & ~SYNC_FILE_RANGE_WRITE))
+		return flags;
+	mfs_write_back(file_inode(file), start, end);
+	return 0;
 }
 
 static long fallocate(struct file *file, int mode, loff_t pos, loff_t len)

@@ -54,12 +54,25 @@ static int set(struct file *file, struct file_lock *lock, u32 flags)
 		error = locks_lock_file_wait(file, lock);
 		return error ?: ask(file, lock, flags, NULL);
 	}
+	/* The server drops the old flock() before it converts it, even if that fails or waits. */
+	if (flags & MFS_LOCK_FLOCK) {
+		lock->c.flc_type = F_UNLCK;
+		locks_lock_file_wait(file, lock);
+		lock->c.flc_type = type;
+	}
 	error = ask(file, lock, flags, NULL);
 	/* The server may yet grant a POSIX lock to a killed process. Other locks end with the file. */
 	if (error && !(error == -EINTR && lock->c.flc_owner == current->files &&
 		       current->signal->flags & SIGNAL_GROUP_EXIT))
 		return error;
+	/*
+	 * The copy of a POSIX lock is always shared. An exclusive one would outlast a downgrade at the
+	 * server, and refuse a lock that the server has granted since.
+	 */
+	if (!(flags & MFS_LOCK_FLOCK))
+		lock->c.flc_type = F_RDLCK;
 	error = error ?: locks_lock_file_wait(file, lock);
+	lock->c.flc_type = type;
 	if (error) {
 		lock->c.flc_type = F_UNLCK;
 		ask(file, lock, flags & ~MFS_LOCK_WAIT, NULL);

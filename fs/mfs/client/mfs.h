@@ -18,6 +18,8 @@
  * @maxbytes: the maximum file size
  * @sb: the superblock
  * @release: drops the last active reference on behalf of a worker
+ * @reads: runs readahead
+ * @writes: runs writeback
  * @stale_until: one second after the last ESTALE, in jiffies
  * @lock: protects the following fields
  * @changes: counts the modifications by this node
@@ -34,6 +36,8 @@ struct mfs_super {
 	u64 maxbytes;
 	struct super_block *sb;
 	struct work_struct release;
+	struct workqueue_struct *reads;
+	struct workqueue_struct *writes;
 	unsigned long stale_until;
 	spinlock_t lock;
 	u64 changes;
@@ -46,6 +50,7 @@ struct mfs_super {
  * @object: the server's name for it
  * @attr: the newest attributes from the server
  * @touched: the server does not have the current timestamps
+ * @unreported: a writeback error that an open has marked as seen, without reporting it
  * @writer: the last user who dirtied the cache; writeback is subject to that user's limits
  * @listing: all entries of a directory, or NULL
  * @flush: see mfs_write_back_detached()
@@ -55,6 +60,7 @@ struct mfs_inode {
 	struct mfs_object object;
 	struct mfs_attr attr;
 	bool touched;
+	int unreported;
 	const struct cred *writer;
 	struct mfs_listing *listing;
 	struct work_struct flush;
@@ -83,13 +89,15 @@ struct mfs_listing {
  * struct mfs_file - an open file
  * @state: from mfs_open()
  * @local: the underlying file, if the server is local
- * @since: the mapping's error state at open, or at the last report by fsync() or write()
+ * @synced: the mapping's error state at open or at the last fsync(); close() reports changes
+ * @since: the same, or at the last report by write()
  * @listing: the directory entries that were read last
  * @next: the offset of the first entry that has not been returned
  */
 struct mfs_file {
 	void *state;
 	struct file *local;
+	errseq_t synced;
 	errseq_t since;
 	struct mfs_listing *listing;
 	size_t next;
@@ -187,7 +195,7 @@ int mfs_write_back(struct inode *inode, loff_t start, loff_t end);
 void mfs_write_back_detached(struct inode *inode);
 int mfs_wait_unlocked(struct address_space *mapping);
 void mfs_flush_work(struct work_struct *work);
-int mfs_start_pages(void);
+int mfs_start_pages(struct mfs_super *super);
 
 /* super.c */
 long mfs_do(struct inode *inode, struct mfs_call *call);

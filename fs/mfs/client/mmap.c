@@ -9,6 +9,7 @@
 #include <linux/falloc.h>
 #include <linux/file.h>
 #include <linux/mm.h>
+#include <linux/openmosix_edge.h>
 #include <linux/pagemap.h>
 
 #include "mfs.h"
@@ -22,7 +23,7 @@ static u64 usable_lease(struct file *file, bool write)
 
 static void log_refusal(struct file *file, long error)
 {
-	const char *cause = error == -EBUSY ? "its node has pinned pages of it for I/O" :
+	const char *cause = error == -EBUSY ? "I/O on its node does not finish" :
 			    error == -ENODEV ? "its node cannot keep a shared mapping coherent" :
 			    error == -EIO ? "data or locks were lost, or its node is unreachable" :
 			    "its node refuses the access";
@@ -176,6 +177,8 @@ int mfs_mmap(struct file *file, struct vm_area_struct *vma)
 
 void mfs_unmap(struct inode *inode)
 {
-	if (S_ISREG(inode->i_mode))
-		unmap_mapping_pages(inode->i_mapping, 0, 0, false);
+	if (!S_ISREG(inode->i_mode))
+		return;
+	unmap_mapping_pages(inode->i_mapping, 0, 0, false);
+	openmosix_watch_invalidate(inode);
 }

@@ -24,6 +24,9 @@
 
 #define MAX_FOLIOS	(MFS_DATA / PAGE_SIZE)
 
+/* Batches in flight in each direction. Each needs a lane, and only IDLE_LANES are reused. */
+#define MAX_BATCHES	8
+
 /**
  * struct batch - a contiguous range that travels in one operation
  * @work: performs the operation
@@ -46,7 +49,7 @@ struct batch {
 	struct kvec parts[MAX_FOLIOS];
 };
 
-static struct workqueue_struct *queue;
+static void read_batch(struct work_struct *work);
 
 static struct batch *new_batch(struct inode *inode, u64 lease, loff_t pos, work_func_t work, gfp_t gfp)
 {
@@ -69,6 +72,13 @@ static void free_batch(struct batch *batch)
 	if (batch->grabbed)
 		mfs_put_inode(batch->inode);
 	kfree(batch);
+}
+
+static void submit(struct batch *batch)
+{
+	struct mfs_super *super = mfs_super(batch->inode->i_sb);
+
+	queue_work(batch->work.func == read_batch ? super->reads : super->writes, &batch->work);
 }
 
 static void add(struct batch *batch, struct folio *folio, size_t offset, size_t len)
@@ -129,7 +139,7 @@ static void readahead(struct readahead_control *control)
 	/* Folios that are skipped here are read on demand. */
 	while (lease && (folio = readahead_folio(control))) {
 		if (batch && batch->size + folio_size(folio) > MFS_DATA) {
-			queue_work(queue, &batch->work);
+			submit(batch);
 			batch = NULL;
 		}
 		batch = batch ?: new_batch(inode, lease, folio_pos(folio), read_batch, GFP_KERNEL);
@@ -140,7 +150,7 @@ static void readahead(struct readahead_control *control)
 		add(batch, folio, 0, folio_size(folio));
 	}
 	if (batch)
-		queue_work(queue, &batch->work);
+		submit(batch);
 }
 
 static int begin(struct inode *inode, loff_t pos, loff_t len, unsigned int flags, struct iomap *map,
@@ -255,7 +265,7 @@ static void write_batch(struct work_struct *work)
 	put_cred(call.cred);
 	memalloc_nofs_restore(flags);
 	if (done == -EINTR && current_work() != work) {
-		queue_work(queue, work);
+		submit(batch);
 		return;
 	}
 	if (done != batch->size)
@@ -273,7 +283,7 @@ static ssize_t write_range(struct iomap_writepage_ctx *context, struct folio *fo
 
 	if (batch && (batch->pos + batch->size != pos || batch->size + len > MFS_DATA ||
 		      batch->count == MAX_FOLIOS)) {
-		queue_work(queue, &batch->work);
+		submit(batch);
 		batch = NULL;
 	}
 	batch = batch ?: new_batch(context->inode, mfs_writeback_lease(context->inode), pos,
@@ -309,7 +319,7 @@ static int start_writeback(struct inode *inode, struct writeback_control *contro
 	if (last && direct)
 		write_batch(&last->work);
 	else if (last)
-		queue_work(queue, &last->work);
+		submit(last);
 	return error;
 }
 
@@ -329,6 +339,29 @@ const struct address_space_operations mfs_address_space_operations = {
 	.migrate_folio = filemap_migrate_folio,
 };
 
+/* A mapping may have stored bytes beyond the end of the file. They must not appear in a hole. */
+static int zero_tail(struct inode *inode, loff_t end)
+{
+	loff_t size = i_size_read(inode);
+	struct folio *folio;
+	int error;
+
+	if (end <= size)
+		return 0;
+	folio = filemap_get_folio(inode->i_mapping, size >> PAGE_SHIFT);
+	if (IS_ERR(folio))
+		return 0;
+	error = folio_lock_killable(folio);
+	if (!error) {
+		if (folio->mapping == inode->i_mapping && folio_test_dirty(folio))
+			folio_zero_segment(folio, offset_in_folio(folio, size),
+					   min_t(loff_t, end - folio_pos(folio), folio_size(folio)));
+		folio_unlock(folio);
+	}
+	folio_put(folio);
+	return error;
+}
+
 /**
  * mfs_write_cached - write into the cache under i_rwsem and a pinned @lease
  *
@@ -338,8 +371,10 @@ ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease)
 {
 	struct inode *inode = file_inode(iocb->ki_filp);
 	loff_t pos = iocb->ki_pos;
-	ssize_t done;
+	ssize_t done = zero_tail(inode, pos);
 
+	if (done)
+		return done;
 	mfs_write_for(inode, iocb->ki_filp);
 	pagefault_disable();
 	done = iomap_file_buffered_write(iocb, from, &map_operations, &write_operations, (void *)lease);
@@ -450,8 +485,10 @@ long mfs_invalidate(struct inode *inode)
 	}
 }
 
-int __init mfs_start_pages(void)
+/* Each file system has its own queues, so that a silent or frozen one does not stall the others. */
+int mfs_start_pages(struct mfs_super *super)
 {
-	queue = alloc_workqueue("mfs", WQ_MEM_RECLAIM | WQ_UNBOUND, 0);
-	return queue ? 0 : -ENOMEM;
+	super->reads = alloc_workqueue("mfs_read", WQ_UNBOUND, MAX_BATCHES);
+	super->writes = alloc_workqueue("mfs_write", WQ_MEM_RECLAIM | WQ_UNBOUND, MAX_BATCHES);
+	return super->reads && super->writes ? 0 : -ENOMEM;
 }

@@ -139,7 +139,7 @@ long mfs_do_file(struct file *file, struct mfs_call *call)
 	return mfs_do(file_inode(file), call);
 }
 
-static int write_back_all(struct super_block *sb)
+static int write_back_super(struct super_block *sb)
 {
 	struct inode *inode, *previous = NULL;
 	int error = 0;
@@ -169,7 +169,7 @@ static int sync_fs(struct super_block *sb, int wait)
 	/* At unmount the server already has all data. */
 	if (!wait || !super->node || !atomic_read(&sb->s_active))
 		return 0;
-	error = write_back_all(sb);
+	error = write_back_super(sb);
 	changes = READ_ONCE(super->changes);
 	if (error || (changes == READ_ONCE(super->synced) && !super->local))
 		return error;
@@ -260,7 +260,7 @@ static int fill(struct super_block *sb, struct fs_context *fc)
 		sb->s_xattr = mfs_xattr_handlers;
 		sb->s_export_op = &mfs_export_operations;
 		sb->s_maxbytes = min_t(u64, super->maxbytes, MAX_LFS_FILESIZE);
-		error = super_setup_bdi(sb);
+		error = mfs_start_pages(super) ?: super_setup_bdi(sb);
 		if (error)
 			return error;
 		sb->s_bdi->ra_pages = READAHEAD;
@@ -354,6 +354,10 @@ static void kill(struct super_block *sb)
 	struct mfs_super *super = mfs_super(sb);
 
 	kill_anon_super(sb);
+	if (super->reads)
+		destroy_workqueue(super->reads);
+	if (super->writes)
+		destroy_workqueue(super->writes);
 	free_super(super);
 }
 
@@ -365,6 +369,17 @@ static struct file_system_type type = {
 	.kill_sb = kill,
 };
 MODULE_ALIAS_FS("mfs");
+
+static void write_back_one(struct super_block *sb, void *unused)
+{
+	write_back_super(sb);
+}
+
+/** mfs_write_back_all - send all dirty data to the servers, also of unmounted file systems */
+void mfs_write_back_all(void)
+{
+	iterate_supers_type(&type, write_back_one, NULL);
+}
 
 static void expire(struct work_struct *work)
 {
@@ -453,7 +468,7 @@ static int __init start(void)
 {
 	inodes = kmem_cache_create("mfs_inode", sizeof(struct mfs_inode), 0,
 				   SLAB_RECLAIM_ACCOUNT | SLAB_ACCOUNT, init_once);
-	if (!inodes || mfs_start_pages())
+	if (!inodes)
 		return -ENOMEM;
 	return register_filesystem(&type);
 }

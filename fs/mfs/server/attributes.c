@@ -225,6 +225,5 @@ long mfs_vfs_setflags(const struct path *path, struct kvec data)
 	attr.fsx_extsize = flags.extsize;
 	attr.fsx_projid = flags.projid;
 	attr.fsx_cowextsize = flags.cowextsize;
-	return openmosix_recall_leases(d_inode(path->dentry), true) ?:
-	       with_write_access(path, vfs_fileattr_set(mnt_idmap(path->mnt), path->dentry, &attr));
+	return with_write_access(path, vfs_fileattr_set(mnt_idmap(path->mnt), path->dentry, &attr));
 }

@@ -62,9 +62,42 @@ long mfs_vfs_reopen(const struct path *path, bool write, bool wait, struct file 
 				       dentry_open_nonotify(path, flags, current_cred()), file);
 }
 
+struct deferred_put {
+	struct work_struct work;
+	struct path path;
+};
+
+static void put_after_thaw(struct work_struct *work)
+{
+	struct deferred_put *put = container_of(work, struct deferred_put, work);
+
+	while (READ_ONCE(put->path.mnt->mnt_sb->s_writers.frozen) != SB_UNFROZEN)
+		schedule_timeout_idle(HZ / 10);
+	path_put(&put->path);
+	kfree(put);
+}
+
+/* Evicting an unlinked file waits for a thaw, which would delay all releases of the client. */
+static void defer_eviction(struct file *file)
+{
+	struct inode *inode = file_inode(file);
+	struct deferred_put *put;
+
+	if (inode->i_nlink || READ_ONCE(inode->i_sb->s_writers.frozen) == SB_UNFROZEN)
+		return;
+	put = kmalloc_obj(*put);
+	if (!put)
+		return;
+	put->path = file->f_path;
+	path_get(&put->path);
+	INIT_WORK(&put->work, put_after_thaw);
+	queue_work(system_dfl_wq, &put->work);
+}
+
 /* Closes synchronously: a deferred close would cause ETXTBSY or EBUSY for the next user. */
 void mfs_vfs_close(struct file *file)
 {
+	defer_eviction(file);
 	mfs_drop_locks(file);
 	if (file->f_flags & __FMODE_EXEC)
 		exe_file_allow_write_access(file);

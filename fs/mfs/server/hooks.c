@@ -5,8 +5,9 @@
  */
 #include <linux/file.h>
 #include <linux/filelock.h>
-#include <linux/fs_struct.h>
+#include <linux/fsnotify_backend.h>
 #include <linux/mnt_namespace.h>
+#include <linux/namei.h>
 #include <linux/openmosix_edge.h>
 #include <linux/openmosix_mm.h>
 #include <linux/pagemap.h>
@@ -26,6 +27,9 @@
 
 /* An exiting task cannot be killed, so it does not wait for a silent holder. */
 #define EXIT_SLICES	8
+
+/* How long a fault waits for a recall that its own task may be blocking. */
+#define DEADLOCK_SLICES	20
 
 static bool holds_inode_lock(struct inode *inode)
 {
@@ -88,10 +92,26 @@ int openmosix_lock_unleased(struct inode *inode)
 	}
 }
 
-/* Waits until a counted access may proceed. The access is not counted while it sleeps. */
-static bool admit_counted(struct inode *inode, bool write)
+/* Does a reader of @inode hold i_rwsem while a writer, such as the holder's writeback, waits? */
+static bool reader_blocks_writer(struct inode *inode)
 {
-	for (int slices = 0; !mfs_admit(inode, write, true, 0); slices++) {
+	return rwsem_is_contended(&inode->i_rwsem) && atomic_long_read(&inode->i_rwsem.owner) & 1;
+}
+
+/*
+ * Waits until a counted access may proceed. The access is not counted while it sleeps.
+ *
+ * A fault @in_call may come from a read of the same file, whose i_rwsem blocks the recall.
+ */
+static bool admit_counted(struct inode *inode, bool write, bool in_call)
+{
+	for (int slices = 0, blocked = 0; !mfs_admit(inode, write, true, 0); slices++) {
+		blocked = in_call && reader_blocks_writer(inode) ? blocked + 1 : 0;
+		if (blocked > DEADLOCK_SLICES) {
+			pr_warn_ratelimited("mfs: process %d reads a file into its own mapping while another node writes it\n",
+					    current->tgid);
+			return false;
+		}
 		if (fatal_signal_pending(current) || (current->flags & PF_EXITING && slices > EXIT_SLICES))
 			return false;
 		openmosix_end_write(inode);
@@ -104,7 +124,7 @@ static bool admit_counted(struct inode *inode, bool write)
 /* The write of a killed task proceeds. It is never acknowledged, so it may be overwritten. */
 void __openmosix_begin_write(struct inode *inode)
 {
-	admit_counted(inode, true);
+	admit_counted(inode, true, false);
 }
 EXPORT_SYMBOL(__openmosix_begin_write);
 
@@ -126,7 +146,7 @@ vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
 				 struct file **counted)
 {
 	struct inode *inode = file_inode(vma->vm_file);
-	bool write = vma->vm_flags & VM_SHARED;
+	bool write = vma->vm_flags & VM_SHARED, in_call = !(flags & FAULT_FLAG_USER);
 	struct vm_fault fault = { .vma = vma, .flags = flags };
 
 	if (!openmosix_is_leased(inode) &&
@@ -137,10 +157,10 @@ vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
 	if (atomic_inc_return(&inode->i_openmosix) >= 0 || mfs_admit(inode, write, true, 0))
 		return 0;
 	if (!fault_flag_allow_retry_first(flags))
-		return admit_counted(inode, write) ? 0 : VM_FAULT_SIGBUS;
+		return admit_counted(inode, write, in_call) ? 0 : VM_FAULT_SIGBUS;
 	if (!(flags & FAULT_FLAG_RETRY_NOWAIT)) {
 		release_fault_lock(&fault);
-		admit_counted(inode, write);
+		admit_counted(inode, write, in_call);
 	}
 	return VM_FAULT_RETRY;
 }
@@ -151,43 +171,53 @@ void openmosix_end_fault(struct file *counted)
 	fput(counted);
 }
 
-/* Starts to recall the directory in which clients have cached the name of a mount point. */
-void openmosix_recall_mountpoint(struct dentry *mountpoint)
+/* Starts to recall the directory in which clients have cached the name of @mnt's mount point. */
+void openmosix_recall_mountpoint(struct vfsmount *mnt)
 {
-	struct dentry *parent = dget_parent(mountpoint);
+	struct path at = { .mnt = mnt, .dentry = mnt->mnt_root };
+	struct dentry *parent;
 
+	if (!static_branch_unlikely(&openmosix_active) || !mnt_has_parent(real_mount(mnt)))
+		return;
+	path_get(&at);
+	/* The name of a mount's root belongs to the lowest mount at that place. */
+	while (at.dentry == at.mnt->mnt_root && follow_up(&at))
+		;
+	parent = dget_parent(at.dentry);
 	if (openmosix_is_leased(d_inode(parent)))
 		mfs_admit(d_inode(parent), true, false, 0);
 	dput(parent);
+	path_put(&at);
 }
 
 /* Ends the leases that keep @mount busy, or without @mount those that keep @sb writable. */
 void openmosix_recall_mount(struct super_block *sb, const struct path *mount)
 {
-	struct path mountpoint;
-
 	if (!static_branch_unlikely(&openmosix_active) || !mfs_is_exported(sb))
 		return;
 	if (mount) {
 		/* Clients see the initial namespace only. */
 		if (READ_ONCE(real_mount(mount->mnt)->mnt_ns) != &init_mnt_ns)
 			return;
-		scoped_guard(mount_locked_reader) {
-			mountpoint.mnt = mntget(&real_mount(mount->mnt)->mnt_parent->mnt);
-			mountpoint.dentry = dget(real_mount(mount->mnt)->mnt_mountpoint);
-		}
-		openmosix_recall_mountpoint(mountpoint.dentry);
-		path_put(&mountpoint);
+		openmosix_recall_mountpoint(mount->mnt);
 		mfs_forget_mount(mount->mnt);
 	}
 	mfs_vacate(sb, mount);
+}
+
+/* Ends the write leases that would keep @mount from getting MNT_READONLY. */
+void openmosix_recall_writers(const struct path *mount, unsigned int mnt_flags)
+{
+	if (mnt_flags & MNT_READONLY && READ_ONCE(real_mount(mount->mnt)->mnt_ns) == &init_mnt_ns)
+		openmosix_recall_mount(mount->mnt->mnt_sb, NULL);
 }
 
 bool mfs_vfs_pins_mount(const struct path *path, struct super_block *sb, const struct path *mount)
 {
 	if (!mount)
 		return path->mnt->mnt_sb == sb;
-	return path->mnt == mount->mnt || path_is_under(path, mount);
+	/* An unmount propagates to copies of the mount, which have the same root. */
+	return path->mnt->mnt_root == mount->mnt->mnt_root || path_is_under(path, mount);
 }
 
 struct inode *mfs_vfs_inode(const struct path *path)
@@ -206,6 +236,37 @@ bool mfs_is_coherent(const struct inode *inode)
 	return inode->i_fop->setlease == generic_setlease && !inode->i_sb->s_stack_depth;
 }
 
+static bool is_in_overlay_layer(struct dentry *dentry)
+{
+	guard(rcu)();
+	for (;; dentry = READ_ONCE(dentry->d_parent)) {
+		struct inode *inode = d_inode_rcu(dentry);
+
+		if (inode && inode_state_read_once(inode) & I_OVL_INUSE)
+			return true;
+		if (IS_ROOT(dentry))
+			return false;
+	}
+}
+
+/* A write lease keeps the file open, which would delay IN_CLOSE_WRITE. */
+static bool is_close_watched(struct dentry *dentry)
+{
+	struct dentry *parent = dget_parent(dentry);
+	u32 mask = READ_ONCE(d_inode(parent)->i_fsnotify_mask);
+
+	dput(parent);
+	return (mask | READ_ONCE(d_inode(dentry)->i_fsnotify_mask)) & FS_CLOSE_WRITE;
+}
+
+/* Opening the file for an optional lease would break the lease of a local program. */
+static bool has_local_lease(struct inode *inode)
+{
+	struct file_lock_context *context = locks_inode_context(inode);
+
+	return context && !list_empty_careful(&context->flc_lease);
+}
+
 bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required)
 {
 	struct inode *inode = d_inode(path->dentry);
@@ -218,14 +279,17 @@ bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required)
 	if (required)
 		return !write || mfs_is_coherent(inode);
 	/* Overlayfs passes EWOULDBLOCK on to its users instead of waiting for a recall. */
-	if (!mfs_is_coherent(inode) || inode_state_read_once(inode) & I_OVL_INUSE)
+	if (!mfs_is_coherent(inode) || is_in_overlay_layer(path->dentry) || has_local_lease(inode))
 		return false;
 	if (!write)
 		return true;
+	/* Readers of a frozen file system must not wait for writeback, which waits for the thaw. */
+	if (READ_ONCE(inode->i_sb->s_writers.frozen) != SB_UNFROZEN)
+		return false;
 	/* A write has to remove privileges at once. */
 	if (inode->i_mode & (S_ISUID | S_ISGID) || security_inode_need_killpriv(path->dentry) > 0)
 		return false;
-	return !vfs_statfs(path, &space) &&
+	return !is_close_watched(path->dentry) && !vfs_statfs(path, &space) &&
 	       (!space.f_blocks || space.f_bavail * space.f_bsize >= LOW_SPACE);
 }
 
@@ -278,5 +342,7 @@ bool mfs_vfs_unmap(struct file *file, bool write)
 
 	if (write || stores)
 		unmap_mapping_pages(mapping, 0, 0, false);
+	if (write)
+		openmosix_watch_invalidate(file_inode(file));
 	return !stores || !mfs_has_pinned_pages(mapping);
 }

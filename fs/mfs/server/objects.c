@@ -6,6 +6,7 @@
  * the file system's UUID, the mount's root and its path, so it survives a reboot or a remount at
  * the same place. An object pins nothing.
  */
+#include <linux/cred.h>
 #include <linux/exportfs.h>
 #include <linux/fs.h>
 #include <linux/fs_struct.h>
@@ -124,7 +125,7 @@ static struct mount *next_mount(struct mount *mount, struct mount *root)
 	return list_entry(next, struct mount, mnt_child);
 }
 
-/* The mount with that id, if it is still there; with a reference. */
+/* Returns a reference to the mount with that id. Stacked bind mounts share one: the top wins. */
 static struct vfsmount *get_mount(u64 id)
 {
 	struct vfsmount *found = NULL;
@@ -135,11 +136,12 @@ static struct vfsmount *get_mount(u64 id)
 	top = real_mount(root.mnt);
 	scoped_guard(mount_locked_reader) {
 		for (mount = top; mount; mount = next_mount(mount, top)) {
-			if (id == ROOT_FS || xa_to_value(xa_load(&mount_ids, mount->mnt_id_unique)) == id) {
-				found = mntget(&mount->mnt);
+			if (id == ROOT_FS || xa_to_value(xa_load(&mount_ids, mount->mnt_id_unique)) == id)
+				found = &mount->mnt;
+			if (id == ROOT_FS)
 				break;
-			}
 		}
+		mntget(found);
 	}
 	path_put(&root);
 	return found;
@@ -166,8 +168,10 @@ long mfs_vfs_decode(const struct mfs_object *object, struct path *path)
 	}
 	if (!mnt)
 		return -ESTALE;
-	dentry = exportfs_decode_fh_raw(mnt, (struct fid *)copy.id, copy.kind >> 16,
-					copy.kind & 0xffff, 0, any_name, NULL);
+	/* Reconnecting a directory searches its ancestors, which the caller need not be allowed to. */
+	scoped_with_kernel_creds()
+		dentry = exportfs_decode_fh_raw(mnt, (struct fid *)copy.id, copy.kind >> 16,
+						copy.kind & 0xffff, 0, any_name, NULL);
 	if (IS_ERR_OR_NULL(dentry)) {
 		mntput(mnt);
 		return dentry == ERR_PTR(-ENOMEM) ? -ENOMEM : -ESTALE;

@@ -49,6 +49,10 @@ use crate::{
     },
 };
 use kernel::{
+    bindings::{
+        S_IFDIR,
+        S_IFMT, //
+    },
     impl_has_work, new_spinlock, new_work,
     prelude::*,
     sync::Arc,
@@ -90,16 +94,27 @@ struct CachedFile {
     unsynced: Option<u32>,
     /// Counts the occasions on which acknowledged data may have been lost.
     losses: u32,
+    /// The size before a session with unsynced data ended, until it has been compared.
+    expected_size: Option<u64>,
+    /// The file is shorter than before that session ended.
+    damaged: bool,
 }
 
 impl CachedFile {
     /// Unsynced data is in doubt when its session has ended: the server may have crashed.
     fn check_unsynced(&mut self, generation: u32) {
-        self.losses += u32::from(
-            self.unsynced
-                .take_if(|written| *written < generation)
-                .is_some(),
-        );
+        if self
+            .unsynced
+            .take_if(|written| *written < generation)
+            .is_some()
+        {
+            self.losses += 1;
+            self.expected_size = (!self.is_directory()).then_some(self.attr.size);
+        }
+    }
+
+    fn is_directory(&self) -> bool {
+        self.attr.mode & S_IFMT == S_IFDIR
     }
 }
 
@@ -180,6 +195,12 @@ impl InodeCache {
         self.state.lock().losses += 1;
     }
 
+    /// Reports once that a crash of the server has truncated the file. It must not replace another
+    /// file or count as synced, even if its writer has closed it.
+    pub(super) fn take_damage(&self) -> bool {
+        core::mem::take(&mut self.state.lock().damaged)
+    }
+
     /// Returns a number that changes whenever acknowledged data may have been lost.
     pub(super) fn losses(&self) -> u32 {
         let mut state = self.state.lock();
@@ -203,6 +224,11 @@ impl InodeCache {
             .cache
             .observe((call.generation(), call.reply().ticket))
         {
+            state.check_unsynced(call.generation());
+            state.damaged |= state
+                .expected_size
+                .take()
+                .is_some_and(|size| attr.size < size);
             state.attr = *attr;
         }
         inode.set_attributes(&state.attr, state.cache.write_lease().is_some());
@@ -437,7 +463,12 @@ impl PendingCall<'_> {
                     .cache
                     .note_change((call.generation(), call.reply().ticket));
             }
-            if is_target && request.modifies() && request.touches_content() {
+            if request.is(OpCode::Truncate) {
+                (state.expected_size, state.damaged) = (None, false);
+            }
+            if request.modifies()
+                && (state.is_directory() || (is_target && request.touches_content()))
+            {
                 state.writes += 1;
                 state.unsynced = Some(call.generation());
             }

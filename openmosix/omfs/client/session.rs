@@ -8,8 +8,8 @@
 use super::{
     handles::RemoteHandles,
     lanes::{
-        RequestId,
         LanePool, //
+        RequestId,
     },
 };
 use crate::{

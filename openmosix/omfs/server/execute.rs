@@ -3,6 +3,7 @@
 //! Dispatch of one request to the VFS.
 
 use super::{
+    described::DescribedFile,
     handles::{
         reopen,
         ServedHandle, //
@@ -37,7 +38,6 @@ use crate::{
                 VfsFile,
                 VfsPath, //
             },
-            OPEN_EXEC,
             SQUASHED, //
         },
         pages::Held, //
@@ -46,40 +46,48 @@ use crate::{
         codec::Field,
         file_ops::{
             flag,
-            BadRequest,
             EntryOp,
             FileOp,
             HandleOp,
-            ObjectOp, //
+            InvalidFileRequest,
+            ObjectOp,
+            F_UNLCK, //
         },
         files::{
-            level,
             option,
             FileDescription,
             FileReply,
             FileRequest,
             ObjectName,
-            OperationParts, //
+            OperationParts,
+            RangeLock, //
         },
     },
 };
 use kernel::{
-    bindings::{
-        MAY_EXEC,
-        MAY_READ, //
-    },
+    bindings::MAY_READ,
     fs::file::flags::{
         O_ACCMODE,
-        O_NOATIME,
         O_RDWR,
         O_WRONLY, //
     },
     prelude::*,
-    sync::Arc, //
+    sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
+        Arc, //
+    },
 };
 
 /// How long a poll waits if the term could not be renewed.
 const BLOCKED_POLL_MS: u32 = 100;
+
+/// How many requests may wait for a lock. Each occupies a worker, and unlocking needs one too.
+const MAX_LOCK_WAITERS: u32 = 1024;
+
+static LOCK_WAITERS: Atomic<u32> = Atomic::new(0);
 
 /// A reply and its data.
 pub(crate) struct Response {
@@ -109,90 +117,6 @@ impl Response {
         data.truncate(len as usize);
         self.data = data;
         Ok(len)
-    }
-}
-
-/// A file that the reply describes.
-struct DescribedFile {
-    /// The number of the handle, reserved so that the operation is exempt from its own new lease.
-    id: u64,
-    path: Option<VfsPath>,
-    handle: Option<ServedHandle>,
-    /// The client has opened the file, so it needs the handle even without a lease.
-    opened: bool,
-}
-
-impl DescribedFile {
-    fn new() -> Self {
-        Self {
-            id: leases::next_id(),
-            path: None,
-            handle: None,
-            opened: false,
-        }
-    }
-
-    /// Tries to lease a file that the client has only looked up.
-    fn offer(&mut self, session: &FileSession, path: &VfsPath) {
-        let is_directory = vfs::is_directory(path.inode());
-        let mask = if is_directory { MAY_EXEC } else { MAY_READ };
-        self.handle = None;
-        if !leases::may_offer(path, LeaseMode::Read) || vfs::access(path, mask, false).is_err() {
-            return;
-        }
-        if let Ok(file) = reopen(path, false, false) {
-            let lease = LeaseGuard::offer(session.holder, self.id, &file, None);
-            self.handle = Some(ServedHandle {
-                file: Some(file),
-                lease,
-                unchecked: is_directory,
-            });
-        }
-    }
-
-    /// Records a file that the client has opened with `flags`, and leases it if `wanted`.
-    fn open(&mut self, session: &FileSession, file: VfsFile, flags: u32, wanted: bool) -> Result {
-        let file = Arc::new(file, GFP_KERNEL)?;
-        // Later opens share a leased handle, so it must not have special behaviour.
-        let leasable = wanted
-            && flags & (OPEN_EXEC | O_NOATIME) == 0
-            && vfs::permits(&file, false)
-            && leases::may_offer(file.path(), LeaseMode::new(vfs::permits(&file, true)));
-        let lease = leasable
-            .then(|| LeaseGuard::offer(session.holder, self.id, &file, None))
-            .flatten();
-        self.handle = Some(ServedHandle {
-            file: Some(file),
-            lease,
-            unchecked: false,
-        });
-        self.opened = true;
-        Ok(())
-    }
-
-    /// Hands the handle and its lease over to the client.
-    fn publish(&mut self, session: &FileSession, to: &mut FileDescription) -> Result {
-        let Some(mut handle) = self.handle.take() else {
-            return Ok(());
-        };
-        handle
-            .lease
-            .take_if(|lease| to.attr.mode == 0 || !lease.confirm());
-        let lease = match (&handle.lease, &handle.file) {
-            (Some(lease), Some(file)) if lease.is_write() => {
-                vfs::delegate_times(file, true);
-                level::WRITE
-            }
-            (Some(_), _) => level::READ,
-            _ if self.opened => level::NONE,
-            _ => return Ok(()),
-        };
-        match session.handles.insert(self.id, handle) {
-            Ok(()) => (to.handle, to.lease) = (self.id, lease.into()),
-            Err(error) if self.opened => return Err(error),
-            Err(_) => {}
-        }
-        Ok(())
     }
 }
 
@@ -261,13 +185,29 @@ fn resolve(object: &ObjectName) -> Result<VfsPath> {
     })
 }
 
+/// Sets or tests a lock. Fails with `ENOLCK` instead of waiting beyond [`MAX_LOCK_WAITERS`].
+fn set_lock(session: &FileSession, file: &VfsFile, lock: &mut RangeLock, flags: u32) -> Result {
+    let mut attempt = |flags| vfs::lock(file, session.node.get(), lock, flags).map(drop);
+    if flags & flag::LOCK_WAIT == 0 || session.holder == 0 {
+        return attempt(flags);
+    }
+    let result = if LOCK_WAITERS.fetch_add(1, Relaxed) < MAX_LOCK_WAITERS {
+        attempt(flags)
+    } else {
+        attempt(flags & !flag::LOCK_WAIT)
+            .map_err(|error| if error == EAGAIN { ENOLCK } else { error })
+    };
+    LOCK_WAITERS.fetch_sub(1, Relaxed);
+    result
+}
+
 impl Execution<'_> {
     fn dispatch(&mut self, parts: &OperationParts<'_>) -> Result<i64> {
         let request = self.request;
         let op = request.parse(parts).map_err(|cause| match cause {
-            BadRequest::UnknownCode => EOPNOTSUPP,
-            BadRequest::InvalidArgument => EINVAL,
-            BadRequest::NameTooLong => ENAMETOOLONG,
+            InvalidFileRequest::UnknownCode => EOPNOTSUPP,
+            InvalidFileRequest::InvalidArgument => EINVAL,
+            InvalidFileRequest::NameTooLong => ENAMETOOLONG,
         })?;
         match op {
             FileOp::Nothing => Ok(0),
@@ -278,6 +218,16 @@ impl Execution<'_> {
                     .flatten()
                     .for_each(|release| self.session.handles.release(&release));
                 Ok(0)
+            }
+            // A new policy recalls all leases. Their writeback and unlocking must still succeed.
+            FileOp::Handle(op) if request.wants(option::UNDER_LEASE) => {
+                let mode = LeaseMode::new(request.modifies());
+                leases::under_lease(self.session.holder, request.handle, mode, || {
+                    self.on_handle(op)
+                })
+            }
+            FileOp::Handle(op @ HandleOp::Lock { lock, .. }) if lock.kind == F_UNLCK => {
+                self.on_handle(op)
             }
             _ if self.rights.is_none() => {
                 export::count_closed();
@@ -300,12 +250,6 @@ impl Execution<'_> {
                 let result = self.on_entry(&dir, name, op);
                 self.target.path = Some(dir);
                 result
-            }
-            FileOp::Handle(op) if request.wants(option::UNDER_LEASE) => {
-                let mode = LeaseMode::new(request.modifies());
-                leases::under_lease(self.session.holder, request.handle, mode, || {
-                    self.on_handle(op)
-                })
             }
             FileOp::Handle(op) => self.on_handle(op),
         }
@@ -527,7 +471,7 @@ impl Execution<'_> {
                 may_shorten,
             ),
             HandleOp::Lock { mut lock, flags } => {
-                vfs::lock(&file, self.session.node.get(), &mut lock, flags)?;
+                set_lock(self.session, &file, &mut lock, flags)?;
                 if flags & flag::LOCK_TEST != 0 {
                     lock.put(&mut Growing(&mut response.data))?;
                 }
@@ -536,7 +480,7 @@ impl Execution<'_> {
             HandleOp::Duplicate => {
                 let copy = reopen(file.path(), false, true)?;
                 self.target.handle = Some(ServedHandle {
-                    file: Some(copy),
+                    file: copy,
                     lease: None,
                     unchecked: true,
                 });
@@ -587,7 +531,7 @@ impl Execution<'_> {
             LeaseGuard::offer(session.holder, id, &file, Some(via)).ok_or(EAGAIN)?
         };
         self.target.handle = Some(ServedHandle {
-            file: Some(file),
+            file,
             lease: Some(lease),
             unchecked: false,
         });

@@ -50,20 +50,25 @@ const MAX_HANDLES: u32 = 1 << 20;
 const RETAIN_MS: u32 = 5_000;
 const MAX_RETAINED: usize = 256;
 
-/// Opens `path` without a permission check and without recalling leases.
-pub(super) fn reopen(path: &VfsPath, write: bool, wait: bool) -> Result<Arc<VfsFile>> {
+/// Runs `work`, which opens or closes files. IMA reads the attributes of a file that is closed,
+/// and would wait for the lease that ends afterwards.
+fn without_recalls<T>(work: impl FnOnce() -> T) -> T {
     let exemption = Exemption {
         all: true,
         ..Exemption::default()
     };
-    let (file, _) = exemption.scope(|| vfs::reopen(path, write, wait))?;
+    exemption.scope(work)
+}
+
+/// Opens `path` without a permission check and without recalling leases.
+pub(super) fn reopen(path: &VfsPath, write: bool, wait: bool) -> Result<Arc<VfsFile>> {
+    let (file, _) = without_recalls(|| vfs::reopen(path, write, wait))?;
     Ok(Arc::new(file, GFP_KERNEL)?)
 }
 
 /// The file is closed before the lease ends: a waiting `execve()` would fail with `ETXTBSY`.
 pub(super) struct ServedHandle {
-    /// `None` after the lease of a silent client was revoked for an unmount.
-    pub(super) file: Option<Arc<VfsFile>>,
+    pub(super) file: Arc<VfsFile>,
     pub(super) lease: Option<LeaseGuard>,
     /// Read permission has not been checked, so each read has to check it.
     pub(super) unchecked: bool,
@@ -110,7 +115,7 @@ impl ServedHandles {
     pub(crate) fn get(&self, id: u64) -> Result<(Arc<VfsFile>, bool)> {
         let set = self.set.lock();
         let handle = set.open.get(&id).ok_or(EBADF)?;
-        Ok((handle.file.clone().ok_or(EBADF)?, handle.unchecked))
+        Ok((handle.file.clone(), handle.unchecked))
     }
 
     /// Ends the lease of a handle, and closes or downgrades its file.
@@ -139,12 +144,12 @@ impl ServedHandles {
             return;
         };
         let lease = handle.lease.take();
-        let replaced = read_only.and_then(|file| handle.file.replace(file));
+        let replaced = read_only.map(|file| core::mem::replace(&mut handle.file, file));
         let closed = (release.keep == level::NONE).then(|| set.open.remove(&id));
         set.count -= u32::from(closed.is_some());
         set.releasing += 1;
         drop(set);
-        drop((replaced, closed, lease));
+        without_recalls(|| drop((replaced, closed, lease)));
         self.set.lock().releasing -= 1;
     }
 
@@ -180,26 +185,20 @@ impl ServedHandles {
             .for_each(LeaseGuard::recall);
     }
 
-    /// Reclaims the leases older than `before` that block an unmount, or without `mount`, a
+    /// Recalls the leases older than `before` that block an unmount, or without `mount`, a
     /// read-only remount. Returns true if none is left.
     pub(super) fn vacate(&self, sb: &VfsSuper, mount: Option<&VfsPath>, before: u64) -> bool {
         self.drop_retained(|(path, _)| vfs::pins_mount(path, sb, mount));
-        let mut revoked = KVec::new();
-        let mut set = self.set.lock();
+        let set = self.set.lock();
         let mut vacated = set.releasing == 0;
-        for (_, handle) in set.open.iter_mut().take_while(|(id, _)| **id < before) {
-            let (Some(file), Some(lease)) = (&handle.file, &mut handle.lease) else {
-                continue;
-            };
-            if !(mount.is_some() || lease.is_write()) || !vfs::pins_mount(file.path(), sb, mount) {
-                continue;
-            }
-            vacated = false;
-            if revoked.reserve(1, GFP_NOWAIT).is_err() {
-                break;
-            }
-            if let Some(path) = lease.reclaim() {
-                let _ = revoked.push_within_capacity((handle.file.take(), path));
+        for (_, handle) in set.open.iter().take_while(|(id, _)| **id < before) {
+            let lease = handle
+                .lease
+                .as_ref()
+                .filter(|lease| mount.is_some() || lease.is_write());
+            if let Some(lease) = lease.filter(|_| vfs::pins_mount(handle.file.path(), sb, mount)) {
+                lease.recall();
+                vacated = false;
             }
         }
         vacated
@@ -210,7 +209,7 @@ impl ServedHandles {
 impl PinnedDrop for ServedHandles {
     fn drop(self: Pin<&mut Self>) {
         let set = core::mem::take(&mut *self.set.lock());
-        drop(set);
+        without_recalls(|| drop(set));
         leases::remove_holder(self.holder);
     }
 }

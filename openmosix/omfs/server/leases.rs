@@ -246,7 +246,11 @@ pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, counted: bool, ms: u32) -
     all || wait_for(Wait::Killable, ms, |state, now| {
         let admitted = state.table.admit(&access, now);
         if !admitted {
-            Contention(&mut state.backoffs).note(inode.fingerprint(), vfs::is_directory(inode), now);
+            Contention(&mut state.backoffs).note(
+                inode.fingerprint(),
+                vfs::is_directory(inode),
+                now,
+            );
         }
         admitted
     })
@@ -277,7 +281,7 @@ pub(super) fn may_offer(path: &VfsPath, mode: LeaseMode) -> bool {
 pub(super) struct LeaseGuard {
     claim: LeaseClaim,
     /// Keeps the inode, and with it the table's key, alive.
-    path: Option<VfsPath>,
+    path: VfsPath,
 }
 
 impl LeaseGuard {
@@ -292,7 +296,7 @@ impl LeaseGuard {
         };
         Self {
             claim,
-            path: Some(file.path().clone()),
+            path: file.path().clone(),
         }
     }
 
@@ -368,32 +372,14 @@ impl LeaseGuard {
     pub(super) fn recall(&self) {
         locked(|state, now| state.table.recall(self.claim.holder, self.claim.id, now));
     }
-
-    /// Recalls the lease. Once it has been revoked, gives up the reference to the file.
-    pub(super) fn reclaim(&mut self) -> Option<VfsPath> {
-        locked(|state, now| {
-            state
-                .table
-                .reclaim(self.claim.holder, self.claim.id, now)
-                .then(|| self.detach(state))?
-        })
-    }
-
-    fn detach(&mut self, state: &LeaseState) -> Option<VfsPath> {
-        let leased = state.table.has_leases(self.claim.file);
-        self.path
-            .take()
-            .inspect(|path| vfs::mark_leased(path.inode(), leased))
-    }
 }
 
 impl Drop for LeaseGuard {
     fn drop(&mut self) {
-        // The path is put outside the lock, because that may evict the inode.
-        drop(locked(|state, _| {
+        locked(|state, _| {
             state.table.release(self.claim.holder, self.claim.id);
-            self.detach(state)
-        }));
+            vfs::mark_leased(self.path.inode(), state.table.has_leases(self.claim.file));
+        });
     }
 }
 

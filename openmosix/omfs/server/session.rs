@@ -10,7 +10,13 @@ use super::{
     leases, //
 };
 use crate::{
-    lease::table::HolderId,
+    lease::{
+        table::{
+            HolderId,
+            OVERDUE_MS, //
+        },
+        REVOKE_MS, //
+    },
     link::Connection,
     omfs::{
         replay::{
@@ -121,11 +127,13 @@ pub(crate) fn recall_all() {
 pub(crate) fn vacate(sb: &VfsSuper, mount: Option<&VfsPath>) {
     // A client that keeps using the mount must not delay the caller indefinitely.
     let before = leases::next_id();
-    while all()
-        .filter(|session| !session.handles.vacate(sb, mount, before))
-        .count()
-        > 0
-    {
+    let end = now_ms() + OVERDUE_MS;
+    // A silent client may have the files open and dirty, so the mount stays busy for it.
+    let is_pending = |session: &Arc<FileSession>| {
+        !session.handles.vacate(sb, mount, before)
+            && now_ms() < end.min(leases::heard_at(session.holder) + REVOKE_MS)
+    };
+    while all().filter(is_pending).count() > 0 {
         if sleep_ms(POLL_MS).is_err() {
             return;
         }

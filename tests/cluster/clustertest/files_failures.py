@@ -16,6 +16,7 @@ from .members import switched
 from .outages import HEARD, LOST
 from .patience import LONG
 from .scenario import single
+from .strangers import configure
 
 FIFREEZE = 0xC0045877
 OUTAGE = 90  # seconds; migrated processes survive this
@@ -130,13 +131,14 @@ def freeze_during_recall(cluster):
 
 def killed(cluster):
     """SIGKILL ends every kind of wait while the server is unreachable"""
-    with mounted(cluster, 1, 2), actors(cluster, 1, *[2] * 7, path=DATA) as (server, *victims):
-        holder, locker, syncer, closer, reader, loader, creator = victims
+    with mounted(cluster, 1, 2), actors(cluster, 1, *[2] * 8, path=DATA) as (server, *victims):
+        holder, locker, syncer, ranger, closer, reader, loader, creator = victims
         holder("flock", holder.dirty("locked", "data"), LOCK_EX)
         locker.begin("flock", locker.open("locked"), LOCK_EX)
         server("fill", server.open("uncached"), MIB)
         waits = {
             syncer: ("fsync", syncer.dirty("synced", "data")),
+            ranger: ("sync_range", ranger.dirty("range", "data")),
             closer: ("close", closer.dirty("closed", "data")),
             reader: ("pread", reader.open("uncached"), MIB // 2, 1),
             loader: ("load", loader.map("uncached"), MIB - 1, 1),
@@ -150,7 +152,7 @@ def killed(cluster):
                 expect("status", -signal.SIGKILL, victim.process.finish(HEARD)["status"], 2,
                        victim.command)
         server("flock", server.open("locked"), LOCK_EX)
-        for name in ("locked", "synced", "closed"):
+        for name in ("locked", "synced", "range", "closed"):
             server("cat", name, gives="data")
 
 
@@ -191,6 +193,58 @@ def revoked(cluster):
             server("cat", name, gives="newer")
 
 
+def unreported_loss(cluster):
+    """A file whose writer has exited and lost data does not replace another file"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, 2, path=DATA) as (server, client, writer):
+        server("put", "document", "old")
+        with fileops.armed(cluster[1], "file-writeback", 1000000):
+            writer.dirty("temporary", "first")
+            with disconnected(cluster, 2):
+                cluster[2].must(["kill", "-9", str(writer.process.pid)])
+                writer.process.finish(HEARD)
+                server("size", "temporary", gives=0)
+        fd = client.open("temporary", os.O_WRONLY | os.O_APPEND)
+        client("write", fd, "second")
+        client("close", fd)
+        client("rename", "temporary", "document", gives="EIO")
+        server("cat", "document", gives="old")
+
+
+def switched_off(cluster):
+    """Switching openMosix off on a client waits for the dirty data of programs that have exited"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, 2, path=DATA) as (server, admin, writer):
+        table = cluster[2].read("/proc/hpc/admin/config").splitlines()
+        admin("chdir", "/")
+        try:
+            with fileops.armed(cluster[1], "file-writeback", 1000000):
+                writer("store", writer.map("file", 4), 0, "kept")
+                writer.send("exit")
+                writer.process.finish(HEARD)
+                admin.begin("put", "/proc/hpc/admin/mospe", 0)
+            admin.returns(0)
+            server("cat", "file", gives="kept")
+        finally:
+            configure(cluster[2], lambda lines: table + lines)
+            cluster.whole()
+
+
+def independent_queues(cluster):
+    """Writeback that one server delays neither stalls another server nor opens many connections"""
+    def connections():
+        return len(cluster[2].must(["ss", "-Htn", "state", "established"]).splitlines())
+
+    with mounted(cluster, 1, 2, 3), actors(cluster, 2, 2, path=DATA) as (stalled, other):
+        before = connections()
+        with fileops.armed(cluster[1], "file-writeback", 1000000):
+            fd = stalled.open("scattered")
+            stalled("scatter", fd, 1100)
+            stalled.begin("fsync", fd)
+            other("fill", other.open(f"/mfs/3{DATA}/large"), 2 * MIB)
+            cluster[3].shell(f"head -c 2M /dev/zero | tr '\\0' x | cmp - {DATA}/large")
+            expect("fewer than 40 new connections", True, connections() - before < 40, 2)
+        stalled.returns(0)
+
+
 def long_outage(cluster):
     """An outage of 90 seconds loses no dirty data and no lock"""
     with mounted(cluster, 1, 2), actors(cluster, 1, 2, 2, path=DATA) as (server, client, waiter):
@@ -218,6 +272,8 @@ def expired(cluster):
           actors(cluster, 1, 2, path=DATA) as (server, client)):
         server("put", "constant", "kept")
         reader = client.open("constant", os.O_RDONLY)
+        server("put", "posix", "data")
+        earlier = client.open("posix", os.O_RDONLY)
         client("flock", client.open("lock"), LOCK_EX)
         writer = client.dirty("guarded", "client")
         with disconnected(cluster, 2):
@@ -230,6 +286,11 @@ def expired(cluster):
         client("pread", reader, 0, 9, gives="kept")
         for actor in (client, server):
             actor("cat", "guarded", gives="server")
+
+        # Closing a descriptor of the earlier session releases the POSIX locks of the new one.
+        client("lockf", client.open("posix"), os.F_LOCK)
+        client("close", earlier)
+        server("lockf", server.open("posix"), os.F_TLOCK)
 
 
 def server_reboot(cluster):
@@ -249,7 +310,10 @@ def server_reboot(cluster):
         with disconnected(cluster, 2, 3):
             waiter.begin("mkdir", "outer/in-flight")
             fileops.reboot_server(cluster)
-        waiter.returns("EIO", LOST)
+        # The request fails if it was sent to the old kernel, and succeeds if it had to connect.
+        result = waiter.result(LOST)
+        made = "in-flight" in cluster[1].list(DISK + "/outer")
+        expect("mkdir() across a reboot", 0 if made else "EIO", result, 2)
         for number in (2, 3):
             fileops.await_server(cluster[number])
 
@@ -266,13 +330,28 @@ def server_reboot(cluster):
         client("flock", client.open("lock"), LOCK_EX | LOCK_NB)
 
 
+def truncated_by_crash(cluster):
+    """A closed file that a server crash has truncated does not replace another file"""
+    with exported(cluster, 2, 3), actors(cluster, 2) as (client,):
+        client("put", "document", "old")
+        client("close", client.open("temporary"))
+        client("sync")
+        client("close", client.dirty("temporary", "new"))
+        with disconnected(cluster, 2, 3):
+            fileops.reboot_server(cluster)
+        fileops.await_server(cluster[2])
+        client("rename", "temporary", "document", gives="EIO")
+        client("cat", "document", gives="old")
+
+
 def register():
     """Register the scenarios."""
     quick = {"no-space": no_space, "retries": retries, "sync": synced, "killed": killed,
-             "freeze-recall": freeze_during_recall}
+             "freeze-recall": freeze_during_recall, "switched-off": switched_off}
     for name, run in quick.items():
-        single("files/" + name, run, cpus=2, debug=run in (retries, killed))
+        single("files/" + name, run, cpus=2, debug=run in (retries, killed, switched_off))
     long = {"replay": busy_replay, "revoked": revoked, "outage": long_outage, "expired": expired,
-            "reboot": server_reboot}
+            "reboot": server_reboot, "truncated": truncated_by_crash,
+            "unreported": unreported_loss, "queues": independent_queues}
     for name, run in long.items():
         single("files/many/" + name, run, 3, cpus=2, long=True)

@@ -5,12 +5,14 @@ import contextlib
 import functools
 import mmap
 import os
+from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, LOCK_UN
 
 from . import fileops
 from .failed import expect
 from .fileops import DISK, MIB, actors, exported, seen_from
 from .files import DATA, mounted
 from .outages import LOST
+from .patience import until
 from .scenario import add, single
 
 PAGE = 4096
@@ -59,12 +61,49 @@ def read_only_fault_first(server, client):
     server("pread", fd, 0, 3, gives="new")
 
 
+def store_beyond_end(server, client):
+    """A store beyond the end of the file does not appear in a hole that a later write makes."""
+    fd = client.map("tail", 100)
+    client("store", fd, 200, "x")
+    client("pwrite", fd, 3 * PAGE, "end")
+    client("pread", fd, 200, 1, gives=".")
+    server("pread", server.open("tail"), 200, 1, gives=".")
+
+
 def mappings(tmpfs, cluster):
     """Run the mapping steps on one file system."""
     with exported(cluster, 2, 3, tmpfs=tmpfs), actors(cluster, 1, 2, 3) as nodes:
         shared_counter(nodes)
         descriptor_and_mapping(*nodes[:2])
         read_only_fault_first(*nodes[:2])
+        store_beyond_end(*nodes[:2])
+
+
+def migrated_mappings(cluster):
+    """A migrated process sees what other nodes write to a file that it maps"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
+        for home, writer in ((2, server), (1, client)):
+            for flags in (mmap.MAP_PRIVATE, mmap.MAP_SHARED):
+                name = f"file-{home}-{flags}"
+                cluster[1].shell(f"head -c 4M /dev/zero >{DATA}/{name}")
+                with actors(cluster, home, path=DATA) as (reader,):
+                    fd = reader.open(name, os.O_RDONLY)
+                    reader("mmap", fd, mmap.PROT_READ, flags)
+                    reader.process.move(3)
+                    reader("load", fd, 0, 3, gives="...")
+                    mapped = writer.map(name)
+                    writer("store", mapped, 0, "new")
+                    until(lambda: "the old content", functools.partial(has_loaded, reader, fd))
+                    # The argument is too large to travel with the call, so the deputy faults.
+                    writer("store", mapped, 2 * MIB, "far")
+                    copy = reader.open(DATA + "/copy")
+                    reader("write_mapped", copy, fd, 4 * MIB, gives=4 * MIB)
+                    reader("pread", copy, 0, 3, gives="new")
+
+
+def has_loaded(reader, fd):
+    """Return whether the mapping shows the store. Home invalidates a guest's pages asynchronously."""
+    return reader.attempt("load", fd, 0, 3) == "new"
 
 
 # A writer opens the database, waits for the start signal, and confirms each commit on stdout.
@@ -183,6 +222,15 @@ def rights_at_open(server, client):
     client("exit")
 
 
+def existing_name(server, client):
+    """mkdir() reports an existing name, even if it is not cached and the parent is read-only."""
+    server("mkdir", "one/taken")
+    client("fork")
+    client("setuid", 1000)
+    client("mkdir", "one/taken", gives="EEXIST")
+    client("exit")
+
+
 def truncate_during_writeback(server, client):
     """Data that was truncated away does not come back."""
     for turn in range(3):
@@ -199,8 +247,19 @@ def races(cluster):
     """Caching is invisible to symlink replacement, exec, bind, signals, chmod and truncate"""
     with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as pair:
         for step in (replaced_symlink, fresh_programs, bound_socket, signalled_server,
-                     rights_at_open, truncate_during_writeback):
+                     rights_at_open, existing_name, truncate_during_writeback):
             step(*pair)
+
+
+def failed_conversion(cluster):
+    """A failed flock() conversion releases the old lock on both nodes, as on a local file"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, 2, path=DATA) as (server, first, second):
+        local, remote = server.open("lock"), first.open("lock")
+        server("flock", local, LOCK_SH)
+        first("flock", remote, LOCK_SH)
+        first("flock", remote, LOCK_EX | LOCK_NB, gives="EAGAIN")
+        server("flock", local, LOCK_UN)
+        second("flock", second.open("lock"), LOCK_EX | LOCK_NB)
 
 
 def make_handles(client):
@@ -321,7 +380,9 @@ def register():
     for name, rows in (("some", 10), ("many", 200)):
         add(f"files/{name}/sqlite", "SQLite keeps the commits of three nodes in both journal modes",
             functools.partial(sqlite, rows), 3, cpus=2, long=name == "many")
+    single("files/mapped/migrated", migrated_mappings, 3, cpus=2, debug=True)
     single("files/races", races, cpus=2)
+    single("files/conversion", failed_conversion, cpus=2)
     single("files/handles", handles, cpus=2, debug=True)
     single("files/magic", magic_links, 3, cpus=2)
     single("files/many/unmount-race", unmount_race, cpus=2, long=True, debug=True)
