@@ -318,6 +318,10 @@ void openmosix_consume_kill(void)
 void openmosix_fail_exit(u32 sig)
 {
 	guard(spinlock_irq)(&current->sighand->siglock);
-	if (!(current->signal->group_exit_code & 0x7f))
-		current->signal->group_exit_code = sig;
+	if (current->signal->group_exit_code & 0x7f)
+		return;
+	current->signal->group_exit_code = sig;
+	/* SIGCHLD and pidfds report the code of a task; see openmosix_exit(). */
+	current->exit_code = sig;
+	current->group_leader->exit_code = sig;
 }

@@ -137,7 +137,7 @@ impl Inner {
             return None;
         };
         let order = *order;
-        let awaited = reservation.as_ref().is_some_and(|it| it.holds());
+        let awaited = reservation.as_ref().is_some_and(|it| it.is_recent());
         if awaited || self.orders.moving.is_some() || !self.placing.is_late() {
             return None;
         }

@@ -7,7 +7,9 @@
  */
 #include <linux/file.h>
 #include <linux/fs.h>
+#include <linux/magic.h>
 #include <linux/openmosix_edge.h>
+#include <linux/sched/signal.h>
 #include <linux/seq_file.h>
 #include <linux/slab.h>
 #include <linux/string.h>
@@ -33,11 +35,25 @@ static bool tells_of_pages(const struct file_operations *ops)
 		ops == &proc_pid_smaps_operations || ops == &proc_pid_smaps_rollup_operations);
 }
 
+/*
+ * These files access memory under mmap_lock, so their copies of the guest's pages
+ * cannot be fetched again after another deputy has returned them.
+ */
+static bool accesses_memory(const struct file *file)
+{
+	static const char *const names[] = { "cmdline", "environ", "mem" };
+	const struct dentry *dentry = file->f_path.dentry;
+
+	return dentry->d_sb->s_magic == PROC_SUPER_MAGIC && proc_pid(file_inode(file)) &&
+	       match_string(names, ARRAY_SIZE(names), dentry->d_name.name) >= 0;
+}
+
 /**
  * openmosix_shows_pages - does a file tell of the pages of the current process?
  * @fd: of the current task
  *
  * So do smaps, smaps_rollup, numa_maps and pagemap; clear_refs changes that.
+ * In a process with threads, cmdline, environ and mem count as well.
  */
 bool openmosix_shows_pages(unsigned int fd)
 {
@@ -45,7 +61,10 @@ bool openmosix_shows_pages(unsigned int fd)
 	struct task_struct *task;
 	bool own;
 
-	if (fd_empty(f) || !tells_of_pages(fd_file(f)->f_op))
+	if (fd_empty(f))
+		return false;
+	if (!tells_of_pages(fd_file(f)->f_op) &&
+	    (thread_group_empty(current) || !accesses_memory(fd_file(f))))
 		return false;
 	task = get_proc_task(file_inode(fd_file(f)));
 	if (!task)

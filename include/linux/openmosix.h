@@ -141,15 +141,20 @@ static __always_inline void openmosix_exec(bool secure)
 /**
  * openmosix_exit - the current task dies: tell its other half and let go
  * @task: current
+ * @code: its exit code
  *
  * Context: process context, may sleep, no locks held, memory and files still
  * there, PF_EXITING set. Whether there is anything to let go of, only the
  * task's alloc_lock tells: somebody may just be giving it a state.
+ * Return: @code, or the signal that reports a failed writeback.
  */
-static __always_inline void openmosix_exit(struct task_struct *task)
+static __always_inline long openmosix_exit(struct task_struct *task, long code)
 {
-	if (static_branch_unlikely(&openmosix_active))
-		__openmosix_exit(task);
+	if (!static_branch_unlikely(&openmosix_active))
+		return code;
+	task->exit_code = code;
+	__openmosix_exit(task);
+	return task->exit_code;
 }
 
 /**
@@ -334,7 +339,10 @@ static __always_inline void openmosix_resume(struct pt_regs *regs) { }
 static __always_inline void openmosix_fork(struct task_struct *child) { }
 static __always_inline void openmosix_forked(struct task_struct *child) { }
 static __always_inline void openmosix_exec(bool secure) { }
-static __always_inline void openmosix_exit(struct task_struct *task) { }
+static __always_inline long openmosix_exit(struct task_struct *task, long code)
+{
+	return code;
+}
 static __always_inline bool openmosix_force_sig(struct kernel_siginfo *info,
 						struct task_struct *task, bool fatal)
 {

@@ -119,6 +119,9 @@ fn looks_at_pages(nr: u32, args: &Args) -> bool {
             | bindings::__NR_preadv2
             | bindings::__NR_write
             | bindings::__NR_writev
+            | bindings::__NR_pwrite64
+            | bindings::__NR_pwritev
+            | bindings::__NR_pwritev2
             | bindings::__NR_ioctl
     ) && sys::task::shows_pages(args[0])
 }

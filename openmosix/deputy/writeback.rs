@@ -56,6 +56,17 @@ const EVERYTHING: Range<u64> = 0..u64::MAX;
 /// Milliseconds for which a full file system may keep a process from returning.
 const FULL_MS: u64 = 30_000;
 
+/// Returns whether a call sets the times of a file, which a later writeback would overwrite.
+fn sets_times(nr: u32) -> bool {
+    matches!(
+        nr,
+        bindings::__NR_utime
+            | bindings::__NR_utimes
+            | bindings::__NR_futimesat
+            | bindings::__NR_utimensat
+    )
+}
+
 impl Deputy {
     /// Runs the exit protocol for a process that exits or has executed another program.
     ///
@@ -117,6 +128,7 @@ impl Deputy {
                 EVERYTHING
             }
             bindings::__NR_sync | bindings::__NR_syncfs => EVERYTHING,
+            _ if sets_times(nr) => EVERYTHING,
             _ => return Ok(()),
         };
         let family = process.family();
@@ -124,9 +136,9 @@ impl Deputy {
             .dirty_ranges(range)
             .map(|(range, _)| self.write_back(family.as_deref(), range, Extent::All))
             .reduce(Result::and);
-        // `sync()` cannot fail.
+        // `sync()` cannot fail, and the calls that set times do not report failed stores.
         written
-            .filter(|_| nr != bindings::__NR_sync)
+            .filter(|_| nr != bindings::__NR_sync && !sets_times(nr))
             .unwrap_or(Ok(()))
     }
 

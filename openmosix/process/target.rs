@@ -293,9 +293,13 @@ impl Reservation {
         Ok(KBox::new(reservation, GFP_KERNEL)?)
     }
 
-    /// Whether the target still waits for the process, as far as is known. Does not sleep.
+    /// Whether the target still waits for the process, as far as is known. May sleep.
     pub(crate) fn holds(&self) -> bool {
+        self.is_recent() && self.target.stream.connection().is_open()
+    }
+
+    /// Returns whether the reservation has not timed out. Does not sleep.
+    pub(super) fn is_recent(&self) -> bool {
         self.since.elapsed().as_millis() < i64::from(limits::RESERVED_MS)
-            && self.target.stream.connection().is_open()
     }
 }

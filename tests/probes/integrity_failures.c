@@ -179,10 +179,19 @@ static void full_exit(void)
 
 static void full_allocated(void)
 {
+	siginfo_t info;
+	sigset_t set;
+
 	create();
 	start_writer();
 	fill_file_system();
+	sigemptyset(&set);
+	sigaddset(&set, SIGCHLD);
+	must(sigprocmask(SIG_BLOCK, &set, NULL));
 	send_byte(channel);
+	must(sigwaitinfo(&set, &info));
+	expect_equal(info.si_code, CLD_KILLED);
+	expect_equal(info.si_status, SIGBUS);
 	expect_equal(wait_status(child), SIGBUS);
 	expect_equal(count_in_file(path, NEW), size - PAGE);
 }
@@ -339,6 +348,23 @@ static void size_limit(void)
 	must(prlimit(child, RLIMIT_FSIZE, &(struct rlimit){ PAGE, PAGE }, NULL));
 	send_byte(channel);
 	expect_stored(EXITED(0));
+}
+
+static void set_times(void)
+{
+	const struct timespec times[] = { { .tv_sec = 1000 }, { .tv_sec = 1000 } };
+	struct stat status;
+
+	create();
+	if (in_child()) {
+		store_away();
+		must(utimensat(AT_FDCWD, path, times, 0));
+		expect_away();
+		exit(0);
+	}
+	expect_stored(EXITED(0));
+	must(stat(path, &status));
+	expect_equal(status.st_mtime, times[1].tv_sec);
 }
 
 static void stop_child(void)
@@ -569,4 +595,5 @@ CASES(NAMED(full_exit), NAMED(full_allocated), NAMED(full_msync), NAMED(full_syn
       NAMED(full_return), NAMED(fault_exit), NAMED(fault_exec), NAMED(fault_survived),
       NAMED(guest_killed), NAMED(outage), NAMED(node_lost), NAMED(member_exit), NAMED(size_limit),
       NAMED(second_writer), NAMED(killed_returning), NAMED(large_call), NAMED(two_polls),
-      NAMED(family_poll), NAMED(continued_futex), NAMED(vforks), NAMED(orphans))
+      NAMED(family_poll), NAMED(continued_futex), NAMED(vforks), NAMED(orphans),
+      NAMED(set_times))

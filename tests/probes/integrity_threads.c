@@ -182,6 +182,46 @@ static void closed_fd(void)
 	go_away();
 }
 
+static void same_fd(void)
+{
+	struct call call;
+	char byte = 0;
+
+	must(pipe(ends));
+	call = CALL(SYS_read, ends[0], (long)&byte, 1);
+	go_away();
+	block(&call);
+	must(dup2(must(dup(ends[0])), ends[0]));
+	go_home();
+	expect_equal(unblock(&call), 1);
+}
+
+static void *call_until_stopped(void *unused)
+{
+	while (!stop)
+		syscall(SYS_getppid);
+	return unused;
+}
+
+static void own_memory(void)
+{
+	static char text[3 * PAGE], copy[3 * PAGE];
+	int fd = must(open("/proc/self/mem", O_RDONLY));
+	pthread_t callers[3];
+
+	memset(text, 'x', sizeof(text));
+	for (size_t i = 0; i < ARRAY_SIZE(callers); i++)
+		callers[i] = start_thread(call_until_stopped, NULL);
+	go_away();
+	for (probe_round = 0; probe_round < 400; probe_round++) {
+		expect_equal(or_errno(pread(fd, copy, sizeof(copy), (long)text)), sizeof(copy));
+		expect_equal(memcmp(copy, text, sizeof(text)), 0);
+	}
+	stop = true;
+	for (size_t i = 0; i < ARRAY_SIZE(callers); i++)
+		join_thread(callers[i]);
+}
+
 static void *read_until_stopped(void *memory)
 {
 	volatile char *byte = memory, first = *byte;
@@ -279,4 +319,4 @@ static void resident(void)
 }
 
 CASES(NAMED(argument), NAMED(closed_fd), NAMED(map_fixed), NAMED(unknown_call),
-      NAMED(many_threads), NAMED(loaded_home), NAMED(resident))
+      NAMED(many_threads), NAMED(loaded_home), NAMED(resident), NAMED(same_fd), NAMED(own_memory))

@@ -71,6 +71,8 @@ CASES = (
     Case("threads argument", "A blocked call overwrites only what Linux writes of its arguments",
          ("poll", "ppoll", "recvmsg", "read", "epoll_wait", "waitid", "nanosleep")),
     Case("threads closed_fd", "A blocked read() keeps its file when the descriptor is reused"),
+    Case("threads same_fd", "A blocked read() survives dup2() of the same file and a return"),
+    Case("threads own_memory", "A thread reads /proc/self/mem while other threads make calls"),
     Case("threads map_fixed", "mmap(MAP_FIXED) is atomic for a thread that reads the range"),
     Case("threads unknown_call", "Unknown system call numbers fail with ENOSYS"),
     Case("threads many_threads", "A process with 1,000 threads migrates and returns", (), ("",)),
@@ -223,17 +225,22 @@ def name_of(command):
     return f"integrity/{group}/{'-'.join(words)}"
 
 
+# The scenarios that run on the debug kernel.
+DEBUG = ("read-only-tmpfs-threads", "stores-disk-exec", "member-dies", "truncated-disk",
+         "signalled-lock-pi", "closed-fd", "map-fixed", "vfork/rlimit", "vfork/killed")
+
+
 def register():
     """Register all scenarios of this module."""
     for case in CASES:
         for variant in case.quick + case.long:
             command = f"{case.command} {variant}"
             add(name_of(command), case.about, partial(run_case, command), cpus=2,
-                long=variant in case.long)
+                long=variant in case.long, debug=name_of(command).endswith(DEBUG))
     for kind in OBJECTS:
         add("integrity/files/guest-killed-" + kind,
             "A guest that is killed on its node loses at most its stores since msync()",
-            partial(guest_killed, kind), cpus=2)
+            partial(guest_killed, kind), cpus=2, debug=kind == "disk")
     for name, filler, batch in (("invalid", -1, 64), ("zeros", 0, 1)):
         add("integrity/vfork/sweep-" + name,
             f"Every system call with all arguments {filler} gives a vfork() child home's result",

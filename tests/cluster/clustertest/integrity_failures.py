@@ -28,6 +28,7 @@ CASES = (
          ("family",)),
     Case("member_exit", "A member's exit writes back pages that left its page tables", ("family",)),
     Case("size_limit", "RLIMIT_FSIZE does not apply to a guest's stores", ("disk",)),
+    Case("set_times", "Writeback does not overwrite the times that the process has set", ("disk",)),
     Case("second_writer", "A second writer recalls a stopped guest, and keeps its own stores",
          ("disk",), ("family",)),
     Case("killed_returning", "SIGKILL or exit() during a return loses no store",
@@ -107,13 +108,17 @@ def node_lost(cluster):
         finish(process)
 
 
+# The scenarios that run on the debug kernel.
+DEBUG = ("full-exit-small", "full-return-family", "second-writer-disk", "vforks-3")
+
+
 def register():
     """Register all scenarios of this module."""
     for case in CASES:
         for variant in case.quick + case.long:
             command = f"failures {case.command} {variant}"
             add(name_of(command), case.about, partial(run, command, case.command in LOSE_WRITES),
-                cpus=2, long=variant in case.long)
-    single("integrity/failures/guest-killed", guest_killed, cpus=2)
+                cpus=2, long=variant in case.long, debug=name_of(command).endswith(DEBUG))
+    single("integrity/failures/guest-killed", guest_killed, cpus=2, debug=True)
     single("integrity/failures/outage", outage, cpus=2)
     single("integrity/failures/node-lost", node_lost, cpus=2, long=True)
