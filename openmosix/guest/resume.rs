@@ -60,6 +60,10 @@ const LATEST: u32 = 3;
 /// Timer signals whose handlers may run back to back before the program gets a turn.
 const TIMER_STREAK: u32 = 4;
 
+/// The value of the streak during that turn. The turn lasts until the next signal is delivered, so
+/// that the handlers of several timers, which are nested, can all return.
+const TIMER_TURN: u32 = u32::MAX;
+
 impl GuestThread {
     /// Called on the way to user mode, after signals and restarts.
     pub(crate) fn attend(&self, regs: &mut Regs<'_>) {
@@ -107,7 +111,7 @@ impl GuestThread {
         let told = self.paused.swap(false, Ordering::Relaxed);
         if tell_mask && !told && self.timer_streak.load(Ordering::Relaxed) >= TIMER_STREAK {
             // The timer is faster than a round trip. Home interrupts the program for the next signal.
-            self.timer_streak.store(0, Ordering::Relaxed);
+            self.timer_streak.store(TIMER_TURN, Ordering::Relaxed);
             let blocked = signal::blocked();
             self.line.stream().say(0, &life::Masked { blocked })?;
         } else if tell_mask || told {
@@ -300,6 +304,9 @@ impl GuestThread {
             }
             waiting.remove(0).map_err(|_| EINVAL)?
         };
+        if self.timer_streak.load(Ordering::Relaxed) == TIMER_TURN {
+            self.timer_streak.store(0, Ordering::Relaxed);
+        }
         image::signals::deliver(&next)?;
         // Another thread may discard the signal; a restart code must be resolved regardless.
         signal::raise_restart();

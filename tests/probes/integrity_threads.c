@@ -196,6 +196,34 @@ static void same_fd(void)
 	expect_equal(unblock(&call), 1);
 }
 
+static atomic_int ticks[2];
+
+static void count_tick(int sig)
+{
+	ticks[sig == SIGUSR2]++;
+}
+
+/* Both timers are faster than a round trip, so their handlers nest. */
+static void fast_timers(void)
+{
+	const struct itimerspec period = { { .tv_nsec = 400000 }, { .tv_nsec = 400000 } };
+	timer_t timers[2];
+
+	go_away();
+	for (int i = 0; i < 2; i++) {
+		struct sigevent event = { .sigev_signo = i ? SIGUSR2 : SIGUSR1 };
+
+		signal(event.sigev_signo, count_tick);
+		must(timer_create(CLOCK_MONOTONIC, &event, &timers[i]));
+		must(timer_settime(timers[i], 0, &period, NULL));
+	}
+	while (ticks[0] < 10 || ticks[1] < 10)
+		;
+	for (int i = 0; i < 2; i++)
+		must(timer_delete(timers[i]));
+	expect_away();
+}
+
 static void *call_until_stopped(void *unused)
 {
 	while (!stop)
@@ -319,4 +347,5 @@ static void resident(void)
 }
 
 CASES(NAMED(argument), NAMED(closed_fd), NAMED(map_fixed), NAMED(unknown_call),
-      NAMED(many_threads), NAMED(loaded_home), NAMED(resident), NAMED(same_fd), NAMED(own_memory))
+      NAMED(many_threads), NAMED(loaded_home), NAMED(resident), NAMED(same_fd), NAMED(own_memory),
+      NAMED(fast_timers))

@@ -72,6 +72,7 @@ CASES = (
          ("poll", "ppoll", "recvmsg", "read", "epoll_wait", "waitid", "nanosleep")),
     Case("threads closed_fd", "A blocked read() keeps its file when the descriptor is reused"),
     Case("threads same_fd", "A blocked read() survives dup2() of the same file and a return"),
+    Case("threads fast_timers", "A program continues under two timers faster than a round trip"),
     Case("threads own_memory", "A thread reads /proc/self/mem while other threads make calls"),
     Case("threads map_fixed", "mmap(MAP_FIXED) is atomic for a thread that reads the range"),
     Case("threads unknown_call", "Unknown system call numbers fail with ENOSYS"),
