@@ -28,7 +28,7 @@
 
 #define MAX_ARGS	5
 #define MAX_FDS		256
-#define MAP_SIZE	(4 << 20)
+#define MAP_SIZE	(2 << 20)
 #define NODES		3
 
 static char *program, *mappings[MAX_FDS], text[1024];

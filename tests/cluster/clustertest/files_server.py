@@ -146,6 +146,7 @@ def mount_changes(cluster):
         admin("mount -t tmpfs shared c/sub; printf shared >c/sub/name")
         client("cat", "copy/sub/name", gives="shared")
         admin("umount c/sub")
+        sees(client, "copy/sub/name", "ENOENT")
 
 
 def unsearchable_parent(cluster):

@@ -85,7 +85,7 @@ def migrated_mappings(cluster):
         for home, writer in ((2, server), (1, client)):
             for flags in (mmap.MAP_PRIVATE, mmap.MAP_SHARED):
                 name = f"file-{home}-{flags}"
-                cluster[1].shell(f"head -c 4M /dev/zero >{DATA}/{name}")
+                cluster[1].shell(f"truncate -s 2M {DATA}/{name}")
                 with actors(cluster, home, path=DATA) as (reader,):
                     fd = reader.open(name, os.O_RDONLY)
                     reader("mmap", fd, mmap.PROT_READ, flags)
@@ -94,11 +94,16 @@ def migrated_mappings(cluster):
                     mapped = writer.map(name)
                     writer("store", mapped, 0, "new")
                     until(lambda: "the old content", functools.partial(has_loaded, reader, fd))
-                    # The argument is too large to travel with the call, so the deputy faults.
-                    writer("store", mapped, 2 * MIB, "far")
-                    copy = reader.open(DATA + "/copy")
-                    reader("write_mapped", copy, fd, 4 * MIB, gives=4 * MIB)
-                    reader("pread", copy, 0, 3, gives="new")
+                    if flags == mmap.MAP_PRIVATE:
+                        writer("store", mapped, MIB, "far")
+                        deputy_faults(reader, fd)
+
+
+def deputy_faults(reader, fd):
+    """Write a mapping that is too large to travel with the call."""
+    copy = reader.open(DATA + "/copy")
+    reader("write_mapped", copy, fd, 2 * MIB, gives=2 * MIB)
+    reader("pread", copy, 0, 3, gives="new")
 
 
 def has_loaded(reader, fd):
@@ -380,7 +385,7 @@ def register():
     for name, rows in (("some", 10), ("many", 200)):
         add(f"files/{name}/sqlite", "SQLite keeps the commits of three nodes in both journal modes",
             functools.partial(sqlite, rows), 3, cpus=2, long=name == "many")
-    single("files/mapped/migrated", migrated_mappings, 3, cpus=2, debug=True)
+    single("files/mapped/migrated", migrated_mappings, 3, cpus=2)
     single("files/races", races, cpus=2)
     single("files/conversion", failed_conversion, cpus=2)
     single("files/handles", handles, cpus=2, debug=True)
