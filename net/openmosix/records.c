@@ -33,11 +33,15 @@ static int set_key(struct sock *sk, int direction, const u8 *secret)
  */
 int openmosix_sk_encrypt(struct sock *sk, const u8 *send, const u8 *receive)
 {
+	static struct lock_class_key tx_class;
 	int no_pad = 1;
 	int ret;
 
 	lock_sock(sk);
 	ret = tcp_set_ulp(sk, "tls");
+	/* Page faults send on these sockets. Those of programs nest the other way: they may fault. */
+	if (!ret)
+		lockdep_set_class(&tls_get_ctx(sk)->tx_lock, &tx_class);
 	release_sock(sk);
 	ret = ret ?: set_key(sk, TLS_TX, send);
 	ret = ret ?: set_key(sk, TLS_RX, receive);
