@@ -18,7 +18,7 @@ from .fileops import DISK, Driven, actors, disconnected, seen_from
 from .kit import probe
 from .members import switched
 from .outages import LOST, retransmitted
-from .patience import until
+from .patience import DEBUG_SCALE, until
 from .scenario import add, seed
 
 NODES = (1, 2, 3)
@@ -191,6 +191,8 @@ ALL = (*SHORT, (faults, "strict"), (revocation, "outage"), (expiry, "outage"),
 
 def exercised(phases, rounds, cluster):
     """Run the phases on one disk."""
+    if cluster.debug:
+        rounds = max(rounds // DEBUG_SCALE, 1)
     with fileops.exported(cluster, 2, 3):
         for number, (disturb, policy) in enumerate(phases, seed()):
             try:
@@ -206,6 +208,6 @@ def register():
     add("files/some/exercised", about + "signals, a full disk, an outage",
         functools.partial(exercised, SHORT, 4), 3, cpus=2)
     add("files/many/exercised", about + "also revoked leases, expired sessions and reboots",
-        functools.partial(exercised, ALL, 8), 3, cpus=2, long=True, debug=True)
+        functools.partial(exercised, ALL, 8), 3, cpus=2, long=True)
     add("files/many/contended", about + "a long run in which no call may fail",
         functools.partial(exercised, ((kills, "strict"),) * 2, 60), 3, cpus=2, long=True)

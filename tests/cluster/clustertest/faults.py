@@ -427,8 +427,7 @@ def asked(source, cluster):
 def register():
     """The families. Accidents come after all that needs quiet nodes."""
     for way in WAYS:
-        add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), 3,
-            debug=way == "third")
+        add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), 3)
     single("fault/fetch", fetch, debug=True)
     for way in ("there", "back"):
         add("fault/family/%s" % way, "every fault point, processes that share memory going %s" % way,

@@ -134,7 +134,8 @@ def arriving(cluster):
 BREAKS = """
 import ctypes, os, re, struct, sys
 kind = int(open("/sys/bus/event_source/devices/uprobe/type").read())
-libc = ctypes.CDLL(None, use_errno=True)
+# By name: the global symbol may be a stub in the interpreter, which the probe does not map.
+libc = ctypes.CDLL("libc.so.6", use_errno=True)
 at = ctypes.cast(libc.malloc, ctypes.c_void_p).value
 for line in open("/proc/self/maps"):
     start, end, offset, name = re.match(r"(\\w+)-(\\w+) \\S+ (\\w+) \\S+ \\S+ *(.*)", line).groups()
