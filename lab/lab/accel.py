@@ -2,6 +2,7 @@
 """KVM or TCG: decided by a guest that really boots, as /dev/kvm proves nothing."""
 
 import os
+import re
 import subprocess
 import time
 
@@ -19,6 +20,16 @@ def options(accel, without=()):
     if accel == "kvm":
         return ["-accel", "kvm", "-cpu", "host" + lacks]
     return ["-accel", "tcg,thread=multi", "-cpu", "max" + SLOW + lacks]
+
+
+def clock_argument(accel: str, cpuinfo: str) -> str:
+    """Return the kernel argument that states the TSC's frequency, given the host's /proc/cpuinfo.
+
+    TCG passes the host's TSC through, and a guest's own calibration can be wrong by a factor of 90
+    on a busy host. On x86, BogoMIPS are twice the TSC's frequency in MHz.
+    """
+    found = re.search(r"(?m)^bogomips\s*: ([\d.]+)$", cpuinfo)
+    return " tsc_early_khz=%d" % round(float(found[1]) * 500) if found and accel == "tcg" else ""
 
 
 def boots(kernel):

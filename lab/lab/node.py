@@ -43,6 +43,8 @@ class Node:
         """QEMU's command line, with the descriptor of its CHANNEL to the agent, and its end of the network's CABLE."""
         config = self.config
         append = APPEND % (self.number, config["accel"])
+        with open("/proc/cpuinfo", encoding="utf-8") as cpuinfo:
+            append += accel.clock_argument(config["accel"], cpuinfo.read())
         if config["page_levels"] == 4:
             append += " no5lvl"
         qemu = ["qemu-system-x86_64", "-name", "node%d" % self.number, "-nodefaults", "-no-user-config",

@@ -61,5 +61,13 @@ class Choice(unittest.TestCase):
         self.assertEqual(self.runs(), 0)
 
 
+class Clock(unittest.TestCase):
+    def test_only_emulated_guests_get_the_frequency(self):
+        cpuinfo = "cpu MHz\t\t: 1200.000\nbogomips\t: 5192.28\n"
+        self.assertEqual(accel.clock_argument("tcg", cpuinfo), " tsc_early_khz=2596140")
+        self.assertEqual(accel.clock_argument("kvm", cpuinfo), "")
+        self.assertEqual(accel.clock_argument("tcg", "BogoMIPS\t: 50.00\n"), "")
+
+
 if __name__ == "__main__":
     unittest.main()
