@@ -142,8 +142,11 @@ macro_rules! entry_points {
             /// Each argument is valid for the type that the method of [`FileSystem`] declares.
             #[export]
             unsafe extern "C" fn $c($($arg: <$type as FromC>::Raw),*) $(-> <$out as IntoC>::Raw)? {
-                // SAFETY: By the safety requirements.
-                Omfs::$name($(unsafe { FromC::from_c($arg) }),*).into_c()
+                $(
+                    // SAFETY: By the safety requirements.
+                    let $arg = unsafe { FromC::from_c($arg) };
+                )*
+                Omfs::$name($($arg),*).into_c()
             }
         )*
     };
