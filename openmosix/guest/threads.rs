@@ -36,6 +36,9 @@ use kernel::{
     task::Task, //
 };
 
+/// How long home may take to end a stream after a refusal.
+const REFUSAL_MS: u32 = 2_000;
+
 struct GuestTask {
     /// Its id at home.
     id: u32,
@@ -128,6 +131,9 @@ impl GuestThreads {
         let reason = Reason::Failed as u16;
         // If this does not arrive, the end of the stream comes.
         let _ = stream.say(0, &Refused { reason, text: &[] });
+        // Closing a socket with unread frames resets it, and home would lose the refusal.
+        let deadline = Deadline::ms(REFUSAL_MS);
+        while stream.hear(Wait::Killable, deadline).is_ok() {}
     }
 
     /// Home calls one of them.
