@@ -160,7 +160,7 @@ def unsearchable_parent(cluster):
         client("cat", "file", gives="kept")
 
 
-# Starts waiters one by one until one is refused, and prints their number and the error.
+# Starts one thread for each lock request, reports the first refusal, and then prints all errors.
 WAITERS = """
 import errno, fcntl, os, sys, threading, time
 threading.stack_size(1 << 18)
