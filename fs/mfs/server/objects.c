@@ -13,6 +13,7 @@
 #include <linux/magic.h>
 #include <linux/mount.h>
 #include <linux/namei.h>
+#include <linux/sched/mm.h>
 #include <linux/siphash.h>
 
 #include "../../internal.h"
@@ -21,6 +22,8 @@
 
 /* The root file system: it has the same number each time that this node starts. */
 #define ROOT_FS		1
+
+#define DECODE_TIMEOUT	(30 * HZ)
 
 static siphash_key_t secret;
 
@@ -152,6 +155,24 @@ static int any_name(void *context, struct dentry *dentry)
 	return 1;
 }
 
+/*
+ * iget_locked() fails while a new file is being created with the same inode number, and ext4 reports
+ * that as -ENOMEM. A retry distinguishes the stale handle from a real shortage.
+ */
+static struct dentry *decode_handle(struct vfsmount *mnt, struct mfs_object *object)
+{
+	unsigned long deadline = jiffies + DECODE_TIMEOUT;
+	struct dentry *dentry;
+
+	for (;;) {
+		dentry = exportfs_decode_fh_raw(mnt, (struct fid *)object->id, object->kind >> 16,
+						object->kind & 0xffff, 0, any_name, NULL);
+		if (dentry != ERR_PTR(-ENOMEM) || time_after(jiffies, deadline))
+			return dentry;
+		memalloc_retry_wait(GFP_KERNEL);
+	}
+}
+
 /* Returns -EKEYREJECTED for a forged object, and -ESTALE if the file is gone. */
 long mfs_vfs_decode(const struct mfs_object *object, struct path *path)
 {
@@ -170,8 +191,7 @@ long mfs_vfs_decode(const struct mfs_object *object, struct path *path)
 		return -ESTALE;
 	/* Reconnecting a directory searches its ancestors, which the caller need not be allowed to. */
 	scoped_with_kernel_creds()
-		dentry = exportfs_decode_fh_raw(mnt, (struct fid *)copy.id, copy.kind >> 16,
-						copy.kind & 0xffff, 0, any_name, NULL);
+		dentry = decode_handle(mnt, &copy);
 	if (IS_ERR_OR_NULL(dentry)) {
 		mntput(mnt);
 		return dentry == ERR_PTR(-ENOMEM) ? -ENOMEM : -ESTALE;

@@ -176,6 +176,18 @@ def replaced_symlink(server, client):
     server.returns(0)
 
 
+def reused_inode(server, client):
+    """A deleted file is stale at every moment, even while a new file takes its inode number."""
+    client("put", "deleted", "data")
+    fd = client.open("deleted", os.O_PATH)
+    server("unlink", "deleted")
+    server.send("repeat", 3000, "relink", "target", "link")
+    for _ in range(60):
+        client("cat", f"/proc/self/fd/{fd}", gives="ESTALE")
+    server.returns(0)
+    client("close", fd)
+
+
 def fresh_programs(server, client):
     """A program that a client has written and closed runs without ETXTBSY."""
     each = "cd %s; for i in $(seq 10); do %s; done"
@@ -251,8 +263,8 @@ def truncate_during_writeback(server, client):
 def races(cluster):
     """Caching is invisible to symlink replacement, exec, bind, signals, chmod and truncate"""
     with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as pair:
-        for step in (replaced_symlink, fresh_programs, bound_socket, signalled_server,
-                     rights_at_open, existing_name, truncate_during_writeback):
+        for step in (replaced_symlink, reused_inode, fresh_programs, bound_socket,
+                     signalled_server, rights_at_open, existing_name, truncate_during_writeback):
             step(*pair)
 
 
