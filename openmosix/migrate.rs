@@ -184,7 +184,7 @@ fn at_home(state: &TaskState, regs: &mut Regs<'_>) -> NextStep {
         if goes {
             gather::await_others(process);
         } else if stands_for_all && process.has_order() {
-            process.kick_after_rest();
+            process.kick_after(process.rest_ms());
         }
         match goes.then(|| process.take_order()).flatten() {
             Some((Destination::Node(to), agreed)) if Some(to) != cluster::id_self() => {

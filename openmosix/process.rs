@@ -367,7 +367,7 @@ impl Process {
     /// Whether the current thread has something to do about where the process is: it stands for all and there is an order, or
     /// all come home.
     pub(crate) fn is_called(&self) -> bool {
-        let has_to_go = || self.has_order() && !self.rests_with_family();
+        let has_to_go = || self.has_order() && self.family_rest_ms() == 0;
         self.comes_home() || (sys::task::is_current(&self.task()) && has_to_go())
     }
 

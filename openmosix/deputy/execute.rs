@@ -358,6 +358,7 @@ impl Deputy {
         let connection = self.stream.connection();
         signal::forget_kick();
         connection.notify(Some(sys::task::current().into()));
+        process.kick_after_family_rest();
         // An event before this has woken nobody: mostly it is the end of the guest.
         if self.is_called(process) || connection.is_readable() {
             sys::task::kick(&sys::task::current());

@@ -256,9 +256,10 @@ impl Family {
         }
     }
 
-    /// Are they left to compute for a while? Each move stops all of them.
-    fn rests(&self) -> bool {
-        now_ms() < self.rests_until_ms.load(Ordering::Relaxed)
+    /// Returns the milliseconds for which the family must yet run before it migrates again.
+    fn rest_ms(&self) -> u32 {
+        let until_ms = self.rests_until_ms.load(Ordering::Relaxed);
+        u32::try_from(until_ms.saturating_sub(now_ms())).unwrap_or(0)
     }
 
     /// One of them does not leave: so nobody does, unless they have left.
@@ -347,10 +348,12 @@ impl Process {
         self.bond.lock().as_ref().is_some_and(called)
     }
 
-    /// Is it to go on, and its family rests yet?
-    pub(super) fn rests_with_family(&self) -> bool {
-        self.family().is_some_and(|family| family.rests())
-            && !matches!(self.destination(), Some(Destination::Home))
+    /// Returns the milliseconds for which the family's rest defers the order. A recall never waits.
+    pub(super) fn family_rest_ms(&self) -> u32 {
+        let deferring = |_: &Arc<Family>| self.destination() != Some(Destination::Home);
+        self.family()
+            .filter(deferring)
+            .map_or(0, |family| family.rest_ms())
     }
 
     /// Does its family come home?

@@ -18,6 +18,7 @@ use crate::sys::{
         SharedUse, //
     },
     task::{
+        is_current,
         kick_later,
         Jiffy, //
     },
@@ -170,6 +171,10 @@ impl Process {
     /// The process need not be left at home any longer.
     pub(crate) fn rests_no_more(&self) {
         self.sharing.rests_until_ms.store(0, Ordering::Relaxed);
+        // The scheduled kick may be for a thread that has exited.
+        self.sharing
+            .kicked_at
+            .store(Jiffy::now().0, Ordering::Relaxed);
     }
 
     /// Milliseconds for which it is yet to be left at home.
@@ -178,11 +183,20 @@ impl Process {
         u32::try_from(until_ms.saturating_sub(now_ms())).unwrap_or(0)
     }
 
-    /// Has the current thread look at its orders again later, when the process need not be left at home any longer.
-    pub(crate) fn kick_after_rest(&self) {
+    /// Schedules a kick of the current deputy for the end of its family's rest, if that defers an
+    /// order. A deputy that blocks in a call would otherwise never see the order.
+    pub(crate) fn kick_after_family_rest(&self) {
+        let rest_ms = self.family_rest_ms();
+        if rest_ms > 0 && self.has_order() && is_current(&self.task()) {
+            self.kick_after(rest_ms);
+        }
+    }
+
+    /// Schedules a kick of the current thread in `ms` milliseconds, unless one is scheduled.
+    pub(crate) fn kick_after(&self, ms: u32) {
         let kicked_at = &self.sharing.kicked_at;
         if !Jiffy(kicked_at.load(Ordering::Relaxed)).is_ahead() {
-            let at = kick_later(msecs_to_jiffies(self.rest_ms()));
+            let at = kick_later(msecs_to_jiffies(ms));
             kicked_at.store(at.0, Ordering::Relaxed);
         }
     }
