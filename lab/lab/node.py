@@ -54,7 +54,8 @@ class Node:
                 "-device", "virtio-rng-pci",
                 "-chardev", "file,id=console,append=on,path=node%d.console" % self.number,
                 "-serial", "chardev:console",
-                "-device", "virtio-serial-pci",
+                # QEMU's main loop polls two descriptors for every port, and the default is 31 ports.
+                "-device", "virtio-serial-pci,max_ports=2",
                 "-chardev", "socket,id=agent,fd=%d" % channel,
                 "-device", "virtserialport,chardev=agent,name=org.openmosix.lab",
                 "-netdev", cable + ",id=net",
