@@ -17,6 +17,7 @@
 
 /* Longer than a call here may take by the moves that come with it. */
 #define LATE (15 * SECOND)
+#define SAMPLES 20
 
 static struct timespec span(int64_t nanoseconds)
 {
@@ -34,16 +35,10 @@ static struct timespec later(clockid_t clock, int64_t nanoseconds)
 	return span(probe_now(clock) + nanoseconds);
 }
 
-/* The durations of the timed calls of this case, in order. */
-static int64_t durations[64];
-static size_t timed;
-
-/* Records the duration of a call, and fails if the call returned early or hung. */
+/* Fails if a call returned early or hung. */
 static void took(const char *name, int64_t time, int64_t atleast)
 {
 	expect(time >= atleast && time <= atleast + LATE, "%s took %ld ns", name, (long)time);
-	expect(timed < sizeof(durations) / sizeof(*durations), "too many timed calls");
-	durations[timed++] = time;
 }
 
 /* A call that takes at least @time nanoseconds, and its result. */
@@ -61,21 +56,33 @@ static void took(const char *name, int64_t time, int64_t atleast)
 	} while (0)
 
 /*
- * Checks that the timed calls of this case had the given timeout. A stall of the virtual machine
- * distorts single calls, whereas a wrong timeout distorts all of them.
+ * Returns whether a sample shows that a call has the given timeout. A stall of the virtual machine
+ * distorts single samples, whereas a wrong timeout distorts all of them.
  */
-static void check_timeout(int64_t timeout)
+static bool shows_timeout(const char *name, int sample, int64_t time, int64_t timeout)
 {
-	size_t early = 0, late = 0;
-
-	for (size_t i = 0; i < timed; i++) {
-		early += durations[i] < timeout * 9 / 10;
-		late += durations[i] >= timeout * 2;
-	}
-	expect(early <= timed / 2, "%zu of %zu calls returned early", early, timed);
 	/* On the route `about`, every duration includes migrations. */
-	expect(calls_about || late < timed, "all %zu calls took twice their timeout", timed);
+	bool right = time >= timeout * 9 / 10 && time < (calls_about ? LATE : timeout * 2);
+
+	expect(right || sample < SAMPLES, "%s took %ld ns in its last sample", name, (long)time);
+	return right;
 }
+
+/* A call that ends by a timeout of @timeout nanoseconds, and its result. */
+#define TIMED_OUT(name, timeout, call)						\
+	for (int sample = 1;; sample++) {					\
+		away();								\
+		int64_t began = probe_now(CLOCK_MONOTONIC);			\
+		long result_now = (long)(call);					\
+		int error_now = errno;						\
+										\
+		if (shows_timeout(name, sample, probe_now(CLOCK_MONOTONIC) - began, timeout)) { \
+			errno = error_now;					\
+			calls_result(name, result_now);				\
+			calls_end();						\
+			break;							\
+		}								\
+	}
 
 static void clocks(void)
 {
@@ -206,6 +213,12 @@ static void handle(int number, int flags)
 	must(sigaction(number, &(struct sigaction){ .sa_handler = counter, .sa_flags = flags }, NULL));
 }
 
+/* The remaining time includes the timer slack, so an early signal leaves more than was requested. */
+static bool is_rest_of(const struct timespec *rest, const struct timespec *request)
+{
+	return length(rest) > length(request) - LATE && length(rest) < length(request) + MILLISECOND;
+}
+
 static void sleeps(void)
 {
 	static const clockid_t all[] = { CLOCK_REALTIME, CLOCK_MONOTONIC, CLOCK_BOOTTIME, CLOCK_TAI };
@@ -237,9 +250,11 @@ static void sleeps(void)
 	T("clock bad", syscall(SYS_clock_nanosleep, CLOCK_MONOTONIC, 0, NEVER, NULL));
 	handle(SIGALRM, SA_RESTART);
 	must(setitimer(ITIMER_REAL, &often, NULL));
-	S("interrupted", syscall(SYS_nanosleep, &much, &rest), "%d", length(&rest) > 0 && length(&rest) < length(&much));
+	rest = span(0);
+	S("interrupted", syscall(SYS_nanosleep, &much, &rest), "%d", is_rest_of(&rest, &much));
+	rest = span(0);
 	S("interrupted", syscall(SYS_clock_nanosleep, CLOCK_BOOTTIME, 0, &much, &rest), "%d",
-	  length(&rest) > 0 && length(&rest) < length(&much));
+	  is_rest_of(&rest, &much));
 	moment = later(CLOCK_MONOTONIC, length(&much));
 	S("absolute", syscall(SYS_clock_nanosleep, CLOCK_MONOTONIC, TIMER_ABSTIME, &moment, NULL), "%d", count > 2);
 	must(setitimer(ITIMER_REAL, &never, NULL));
@@ -430,8 +445,8 @@ static void intervals(void)
  */
 static void sockets(void)
 {
-	enum { LEAST = 100 * MILLISECOND };
-	struct timeval limit = { 0, 200000 };
+	enum { LIMIT = 200 * MILLISECOND };
+	struct timeval limit = { 0, LIMIT / 1000 };
 	int listener = must(socket(AF_INET, SOCK_STREAM, 0)), ends[2];
 	struct iovec vec = { area.plain, 10 };
 	struct msghdr msg = { .msg_iov = &vec, .msg_iovlen = 1 };
@@ -441,15 +456,14 @@ static void sockets(void)
 	must(socketpair(AF_UNIX, SOCK_STREAM, 0, ends));
 	must(setsockopt(listener, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)));
 	must(setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)));
-	L("accept", LEAST, accept(listener, NULL, NULL));
-	L("receive", LEAST, recv(ends[0], area.plain, 10, 0));
-	L("receive all", LEAST, recv(ends[0], area.plain, 10, MSG_WAITALL));
-	L("peek", LEAST, recv(ends[0], area.plain, 10, MSG_PEEK));
-	L("recvmsg", LEAST, recvmsg(ends[0], &msg, 0));
-	L("recvmmsg", LEAST, recvmmsg(ends[0], &some, 1, 0, NULL));
-	L("read", LEAST, read(ends[0], area.plain, 10));
-	L("readv", LEAST, readv(ends[0], &vec, 1));
-	check_timeout(limit.tv_usec * 1000);
+	TIMED_OUT("accept", LIMIT, accept(listener, NULL, NULL));
+	TIMED_OUT("receive", LIMIT, recv(ends[0], area.plain, 10, 0));
+	TIMED_OUT("receive all", LIMIT, recv(ends[0], area.plain, 10, MSG_WAITALL));
+	TIMED_OUT("peek", LIMIT, recv(ends[0], area.plain, 10, MSG_PEEK));
+	TIMED_OUT("recvmsg", LIMIT, recvmsg(ends[0], &msg, 0));
+	TIMED_OUT("recvmmsg", LIMIT, recvmmsg(ends[0], &some, 1, 0, NULL));
+	TIMED_OUT("read", LIMIT, read(ends[0], area.plain, 10));
+	TIMED_OUT("readv", LIMIT, readv(ends[0], &vec, 1));
 	must(write(ends[1], "here", 4));
 	turn();
 	D("there", recv(ends[0], area.plain, 10, 0), area.plain, 10);

@@ -43,6 +43,9 @@ STRESSORS = {
     "msg": "",
 }
 
+# Cases that measure the timers' latency first, and skip themselves on a busy host.
+MAY_SKIP = "python/signal/StressTest.test_stress_delivery_*"
+
 # Glob: the wall-clock limit that the case asserts, which a migration under emulation can exceed.
 EXCLUDED = {
     "python/threading/ConditionTests.test_waitfor_timeout": "a wait must end within 1 s",

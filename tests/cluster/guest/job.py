@@ -277,6 +277,9 @@ class Job:
             except subprocess.TimeoutExpired:
                 pass
             record = self.move(hop, seconds)
+            if record["why"].startswith("the process ended"):
+                # A zombie leader cannot be reaped until its other threads have exited.
+                self.process.wait(seconds)
             if self.process.poll() is not None:
                 break
             moves.append(record)
