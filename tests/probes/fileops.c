@@ -221,7 +221,7 @@ static long execute(char **arg)
 	OP("syncfs", syncfs(a));
 	OP("sync", (sync(), 0));
 	OP("flock", flock(a, b));
-	OP("lockf", lockf(a, b, 0));
+	OP("lockf", lockf(a, b, c));
 	OP("fcntl", fcntl(a, b, c));
 	OP("ioctl", ioctl(a, b, &c));
 	OP("fchdir", fchdir(a));

@@ -94,6 +94,7 @@ def migrated_mappings(cluster):
                     mapped = writer.map(name)
                     writer("store", mapped, 0, "new")
                     until(lambda: "the old content", functools.partial(has_loaded, reader, fd))
+                    expect("the reader's node", "3", reader.process.where(), home)
                     if flags == mmap.MAP_PRIVATE:
                         writer("store", mapped, MIB, "far")
                         deputy_faults(reader, fd)
@@ -279,6 +280,19 @@ def failed_conversion(cluster):
         second("flock", second.open("lock"), LOCK_EX | LOCK_NB)
 
 
+def refused_lock(cluster):
+    """A refused F_SETLK leaves the caller's other locks in place"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
+        local, remote = server.open("ranges"), client.open("ranges")
+        server("lockf", local, os.F_TLOCK, 10)
+        client("write", remote, "x" * 20)
+        client("lockf", remote, os.F_TLOCK, -10)
+        client("lockf", remote, os.F_TLOCK, -20, gives="EAGAIN")
+        server("lockf", local, os.F_TLOCK, 20, gives="EAGAIN")
+        client("close", remote)
+        server("lockf", local, os.F_TLOCK, 20)
+
+
 def make_handles(client):
     """Create a file in a directory, and return the handles of both."""
     client("mkdir", "outer")
@@ -393,13 +407,14 @@ def register():
     """Register the scenarios."""
     for name, tmpfs in (("ext4", None), ("tmpfs", "size=64M")):
         add("files/mapped/" + name, f"shared mappings of a file on {name} are coherent",
-            functools.partial(mappings, tmpfs), 3, cpus=2, debug=not tmpfs)
+            functools.partial(mappings, tmpfs), 3, cpus=2, slow=bool(tmpfs), debug=not tmpfs)
     for name, rows in (("some", 10), ("many", 200)):
         add(f"files/{name}/sqlite", "SQLite keeps the commits of three nodes in both journal modes",
-            functools.partial(sqlite, rows), 3, cpus=2, long=name == "many")
+            functools.partial(sqlite, rows), 3, cpus=2, slow=True, long=name == "many")
     single("files/mapped/migrated", migrated_mappings, 3, cpus=2)
     single("files/races", races, cpus=2)
     single("files/conversion", failed_conversion, cpus=2)
+    single("files/refused-lock", refused_lock, cpus=2)
     single("files/handles", handles, cpus=2, debug=True)
     single("files/magic", magic_links, 3, cpus=2)
     single("files/many/unmount-race", unmount_race, cpus=2, long=True, debug=True)
