@@ -25,7 +25,7 @@ help:
 	@echo '  test        host tests, fuzzing, KUnit, the lab, and the cluster scenarios'
 	@echo '  test-debug  KUnit and scenarios of every group on the kernel with KASAN and lockdep'
 	@echo '  test-suites test suites that Debian ships, migrated at random moments'
-	@echo '  test-full   all three, the long scenarios, and the comparison with stock'
+	@echo '  test-full   all three, the slow and long scenarios, and the comparison with stock'
 	@echo '  test-programs  move many programs of Debian, for which the lab gets a larger disk'
 	@echo '  kunit       only the unit tests inside the kernel'
 	@echo '  bench       measure, beside a reference on the same link'

@@ -20,10 +20,11 @@ def names(scenarios):
 
 
 class Plan(unittest.TestCase):
-    def test_a_scenario_is_either_quick_or_long(self):
-        both = [scenario("a"), scenario("b", long=True)]
-        found = [names(plan.tier(tier, both)) for tier in ("quick", "long", "all")]
-        self.assertEqual(found, ["a", "b", "a b"])
+    def test_a_scenario_is_quick_slow_or_long(self):
+        every = [scenario("a"), scenario("b", slow=True), scenario("c", long=True),
+                 scenario("d", slow=True, long=True)]
+        found = [names(plan.tier(tier, every)) for tier in ("quick", "slow", "long", "all")]
+        self.assertEqual(found, ["a", "b", "c d", "a b c d"])
 
     def test_every_group_runs_on_the_debug_kernel(self):
         scenarios = [

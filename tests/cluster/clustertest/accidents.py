@@ -91,4 +91,4 @@ def register():
             ("sleep", sleep, SLEEP, "Each node sleeps")):
         add("accident/" + name, "%s for %d seconds: nobody loses a process" % (about, seconds),
             functools.partial(survived, accident), idle=True, long=seconds > BRIEF,
-            alone=name == "outage", debug=name == "cable")
+            slow=name == "sleep", alone=name == "outage", debug=name == "cable")

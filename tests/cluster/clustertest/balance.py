@@ -450,7 +450,7 @@ def register():
     for name, run in (("spread", spread), ("speeds", speeds), ("quota", quota), ("obeyed", obeyed),
                       ("io", io_job), ("ordered", ordered), ("steady", steady), ("tells", tells),
                       ("exec", at_exec), ("usher", usher), ("mid-run", mid_run)):
-        single("balance/" + name, run, 3, alone=True, debug=run is ordered,
+        single("balance/" + name, run, 3, alone=True, debug=run is ordered, slow=run is usher,
                long=run in (spread, speeds, quota, io_job, steady, mid_run))
     add("balance/four", "Eight unchanged jobs of a shell run on all of four nodes and have the right results",
         spread, 4, alone=True, long=True)

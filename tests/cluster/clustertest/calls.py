@@ -36,8 +36,14 @@ ROUTES = {
     "about": ("called while moving about", "2"),
     "standing": ("called while standing still again and again", "10"),
 }
-# The themes that `make test` runs on each route.
+# The themes of the quick tier on each route.
 QUICK = {
+    "there": ("limits", "signals"),
+    "about": ("files", "io", "ipc", "memory", "net", "processes", "threads", "time"),
+    "standing": ("signals", "threads"),
+}
+# The themes that are not long.
+REGULAR = {
     "there": THEMES,
     "about": ("files", "io", "ipc", "memory", "net", "processes", "signals", "threads", "time"),
     "standing": ("signals", "threads"),
@@ -106,7 +112,7 @@ def register():
         for route, (about, _) in ROUTES.items():
             add("calls/%s/%s" % (theme, route), "%s: %s" % (what, about),
                 functools.partial(calls, theme, route), cpus=cpus,
-                long=theme not in QUICK[route],
+                slow=theme not in QUICK[route], long=theme not in REGULAR[route],
                 debug=route == "about" and theme in ("threads", "memory"))
         add("broken/" + theme, "%s: moved while connections break" % what,
             functools.partial(broken, theme), cpus=cpus, long=theme != "io",

@@ -170,5 +170,5 @@ def register():
     """All of them."""
     for run in (replaced, subshells, commands, refused, borrowed):
         single("children/" + run.__name__, run, cpus=2, debug=run in (replaced, borrowed))
-    single("children/ordered", ordered, nodes=3, cpus=2)
+    single("children/ordered", ordered, nodes=3, cpus=2, slow=True)
     single("children/sharing", sharing, nodes=3, cpus=2, long=True)

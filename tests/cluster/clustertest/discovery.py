@@ -163,7 +163,8 @@ def register():
     """Both protocols; the key is the same for both."""
     for protocol, name in (("ip4", "IPv4"), ("ip6", "IPv6")):
         add("discovery/%s" % protocol, "Nodes without a map find each other over %s" % name,
-            functools.partial(found, protocol), 3, idle=True, debug=protocol == "ip6")
-    single("discovery/without-ipv4", without_ipv4, 3, idle=True)
-    single("discovery/mixed", mixed, 3, idle=True)
+            functools.partial(found, protocol), 3, idle=True, slow=protocol == "ip6",
+            debug=protocol == "ip6")
+    single("discovery/without-ipv4", without_ipv4, 3, idle=True, slow=True)
+    single("discovery/mixed", mixed, 3, idle=True, slow=True)
     single("discovery/key", other_key, 3, idle=True)

@@ -116,9 +116,22 @@ def killed(cluster):
         family.end(-15, -9, 0)
 
 
+def resting(cluster):
+    """An order that arrives while the family rests is carried out, although its process is blocked."""
+    home = cluster[1]
+    with Counters(home) as family:
+        parent = family.process.pid
+        home.shell(f"""echo 2 >/proc/{family.children[0]}/goto
+            until read -r node </proc/{parent}/where && [ "$node" = 2 ]; do :; done
+            echo 3 >/proc/{parent}/goto""")
+        family.are(3, parent)
+        family.count(1, 2, 3)
+        family.end(0, 0, 0)
+
+
 def balanced(cluster):
     """The balancer sends them as one, if others have to stay where they are."""
-    with balance.balanced(cluster), balance.burning(cluster[1], 2, "echo 1 >/proc/$$/lock;"), Counters(cluster[1]) as family:
+    with balance.balanced(cluster), balance.burning(cluster[1], 4, "echo 1 >/proc/$$/lock;"), Counters(cluster[1]) as family:
         family.are("[23]", *family.children)
         family.are(cluster[1].read("/proc/%d/where" % family.children[0]).strip(), *family.children)
         family.count(1, 2, 3)
@@ -267,8 +280,7 @@ def stranger(cluster):
 
 def register():
     """All of them."""
-    for run in (together, born, killed, named, attached, twice, stranger):
-        single("family/" + run.__name__, run, 3 if run in (together, born) else 2, cpus=2,
-               debug=run in (killed, attached))
-    # Its load is sized for nodes with one processor.
-    single("family/balanced", balanced, alone=True)
+    for run in (together, born, killed, resting, named, attached, twice, stranger):
+        single("family/" + run.__name__, run, 3 if run in (together, born, resting) else 2, cpus=2,
+               slow=run in (born, named), debug=run in (killed, attached))
+    single("family/balanced", balanced, alone=True, cpus=2)

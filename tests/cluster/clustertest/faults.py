@@ -427,7 +427,8 @@ def asked(source, cluster):
 def register():
     """The families. Accidents come after all that needs quiet nodes."""
     for way in WAYS:
-        add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), 3)
+        add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), 3,
+            slow=True)
     single("fault/fetch", fetch, debug=True)
     for way in ("there", "back"):
         add("fault/family/%s" % way, "every fault point, processes that share memory going %s" % way,
@@ -440,7 +441,7 @@ def register():
         add("fault/%s-there" % how, "the node %s after the move: ends, nothing left" % about,
             functools.partial(lost, how), long=True)
         add("fault/%s-home" % how, "the home %s: the guest ends" % about, functools.partial(home_lost, how),
-            idle=True, long=how == "cut")
+            idle=True, slow=True, long=how == "cut")
     add("fault/silent-there", "the node is silent beyond a shortened limit: both halves end",
         functools.partial(shortened, functools.partial(lost, "cut")), idle=True)
     add("fault/restart-there", "the node loses power after the move and is back: ends at once",
@@ -448,12 +449,12 @@ def register():
     add("fault/asked", "a target that is cut off is asked: the process goes on meanwhile", functools.partial(asked, "0"),
         idle=True)
     add("fault/asked-on", "the third node is cut off and asked: the process goes on at the second",
-        functools.partial(asked, "2"), 3, idle=True)
+        functools.partial(asked, "2"), 3, idle=True, slow=True)
     single("fault/memory", memory, long=True)
     for name, point, struck, about in (("fault/masked", "return-memory", 1, "home has no memory"),
                                        ("fault/masked-there", "leave-copy", 2, "it cannot be sent")):
         add(name, "a process in sigsuspend() cannot come home at first, as %s: keeps its mask" % about,
-            functools.partial(masked, point, struck))
+            functools.partial(masked, point, struck), slow=struck == 2)
     single("fault/short", short)
     single("fault/down", down, long=True)
-    single("fault/complete", complete, 3)
+    single("fault/complete", complete, 3, slow=True)

@@ -192,7 +192,7 @@ def register():
         add("files/" + name, about, functools.partial(between, tuple(pairs)), 3, cpus=2,
             long=pairs is not PAIRS, debug=pairs is PAIRS)
     single("files/privileges", privileges, cpus=2)
-    single("files/own", own, cpus=2)
+    single("files/own", own, cpus=2, slow=True)
     for way, (number, options, few, many, about) in WAYS.items():
         for name, step in (("some", few), ("many", many)):
             add(
@@ -200,5 +200,6 @@ def register():
                 "%s calls on files %s" % (name, about),
                 functools.partial(alike, number, options, ["--part", "1/%d" % step]),
                 cpus=2,
+                slow=way == "wire",
                 long=name == "many" or way == "own",
             )

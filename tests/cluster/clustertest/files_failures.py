@@ -349,7 +349,8 @@ def register():
     quick = {"no-space": no_space, "retries": retries, "sync": synced, "killed": killed,
              "freeze-recall": freeze_during_recall, "switched-off": switched_off}
     for name, run in quick.items():
-        single("files/" + name, run, cpus=2, debug=run in (retries, killed, switched_off))
+        single("files/" + name, run, cpus=2, slow=run is switched_off,
+               debug=run in (retries, killed, switched_off))
     long = {"replay": busy_replay, "revoked": revoked, "outage": long_outage, "expired": expired,
             "reboot": server_reboot, "truncated": truncated_by_crash,
             "unreported": unreported_loss, "queues": independent_queues}

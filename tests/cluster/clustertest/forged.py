@@ -35,7 +35,8 @@ AS_TARGET = {
     "life": (4, "what a guest says, and its pages"),
     "return": (6, "images that come home"),
 }
-QUICK = ("images", "replies", "lanes", "gossip", "files", "moves", "calls", "return")
+QUICK = ("images", "files", "calls")
+SLOW = ("replies", "lanes", "gossip", "moves", "return")
 
 
 def available(node):
@@ -101,7 +102,7 @@ def register():
         for name, (rounds, what) in storms.items():
             about = "a %s lies: %s" % (role, what)
             add("forged/%s/%s" % (role, name), about, functools.partial(storm, name, rounds), 3,
-                long=name not in QUICK, debug=name == "files")
+                slow=name not in QUICK, long=name not in QUICK + SLOW, debug=name == "files")
             if rounds:
                 add("forged/many/%s/%s" % (role, name), about,
                     functools.partial(storm, name, MANY * rounds), 3, long=True)

@@ -84,4 +84,4 @@ def changed(cluster):
 def register():
     """All of them."""
     single("homefiles/again", again, cpus=2)
-    single("homefiles/changed", changed, cpus=2, debug=True)
+    single("homefiles/changed", changed, cpus=2, slow=True, debug=True)

@@ -245,7 +245,7 @@ def register():
     for name, filler, batch in (("invalid", -1, 64), ("zeros", 0, 1)):
         add("integrity/vfork/sweep-" + name,
             f"Every system call with all arguments {filler} gives a vfork() child home's result",
-            partial(sweep, filler, batch), cpus=2, long=batch == 1)
+            partial(sweep, filler, batch), cpus=2, slow=True, long=batch == 1)
     single("integrity/futex/timed-waits", timed_waits, cpus=2)
     single("integrity/files/power-off", power_off, cpus=2, long=True)
     single("integrity/threads/larger-node", larger_node, long=True)

@@ -195,4 +195,4 @@ def register():
     """The family."""
     for name, run in (("guests", guests), ("local", local), ("door", door), ("memory", full), ("crowd", crowded)):
         single("limits/" + name, run, 3, alone=True, long=run in (door, full, crowded),
-               debug=run is guests)
+               slow=run is local, debug=run is guests)

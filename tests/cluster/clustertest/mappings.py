@@ -182,8 +182,8 @@ def register():
     for kind, about in KINDS.items():
         for route, nodes in (("there", 2), ("third", 3)):
             add("maps/%s/%s" % (kind, route), about, functools.partial(changes, kind, route), nodes,
-                long=route == "third" and kind != "private")
+                slow=(kind, route) != ("shared", "there"), long=route == "third" and kind != "private")
     single("maps/opened", opened)
     single("maps/memfd", memfd, debug=True)
     single("maps/watched", watched, debug=True)
-    single("maps/huge", huge)
+    single("maps/huge", huge, slow=True)

@@ -47,6 +47,8 @@ PROBES = {
 
 # The probes that have children or share memory.
 PARALLEL = ("shared", "family", "fork", "exec")
+# The probes that `make test` has no time for.
+SLOW = ("parts", "barrier", "asking", "cputime", "append", "model", "whole", "stack")
 
 
 def travel(home, argv, hops):
@@ -115,7 +117,8 @@ def register():
         for name, about in PROBES.items():
             argv = [probe(name), "64"] if name == "memory" else [probe(name)]
             add("%s/%s" % (name, route), about, functools.partial(state, argv, route), nodes,
-                alone=name == "interrupt", cpus=2 if name in PARALLEL else 1, long=long)
+                alone=name == "interrupt", cpus=2 if name in PARALLEL else 1, slow=name in SLOW,
+                long=long)
         add("tty/%s" % route, "a terminal: reading, ^C, ^Z and fg, its size",
             functools.partial(terminal, route), nodes, long=long)
     add("memory/large", "half of a node's memory",

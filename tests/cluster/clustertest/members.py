@@ -408,4 +408,4 @@ def register():
                       ("block", block), ("expel", expel), ("bring", bring), ("switches", switches),
                       ("split", split), ("crash", crash), ("other", other)):
         single("member/" + name, run, 3, alone=run in (gossip, other), idle=True,
-               long=run in (crash, other), debug=run is bring)
+               slow=run in (expel, switches, split), long=run in (crash, other), debug=run is bring)

@@ -173,7 +173,7 @@ def broken(cluster):
 def register():
     """The family."""
     single("memory/group", group)
-    single("memory/calling", calling)
+    single("memory/calling", calling, slow=True)
     single("memory/swapped", swapped, alone=True, long=True)
     single("memory/arriving", arriving)
     single("memory/broken", broken, debug=True)

@@ -288,5 +288,5 @@ def register():
     }
     for name, run in singles.items():
         single("files/" + name, run, cpus=2, long=run in (gone, short),
-               debug=run in (full, unmounted))
-    single("files/circle", circle, 3, cpus=2)
+               slow=run is cached, debug=run in (full, unmounted))
+    single("files/circle", circle, 3, cpus=2, slow=True)

@@ -3,14 +3,14 @@
 
 from typing import NamedTuple
 
-TIERS = ("all", "quick", "long", "debug")
+TIERS = ("all", "quick", "slow", "long", "debug")
 
 
 def tier(name, scenarios):
     """Return the scenarios of a tier, in their order."""
     if name == "debug":
         return representatives(scenarios)
-    return [one for one in scenarios if name == "all" or one.long == (name == "long")]
+    return [one for one in scenarios if name in ("all", one.tier)]
 
 
 def representatives(scenarios):

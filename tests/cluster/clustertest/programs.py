@@ -143,7 +143,7 @@ print(len(found), hashlib.sha256(repr(sorted(found.items())).encode()).hexdigest
 # Name: command line. They have to work long enough to be moved about.
 SINGLE = {
     "xz-threads": ["xz", "-T3", "-6", "--block-size=300KiB", "-c", TEXT],
-    "zstd-threads": ["zstd", "-T3", "-12", "-c", LONG],
+    "zstd-threads": ["zstd", "-T3", "-12", "-c", *[LONG] * 3],
     "python-threads": ["python3", "-c", THREADS, TEXT],
     "xz": ["xz", "-T1", "-9", "-c", TEXT],
     "gzip": ["gzip", "-9", "-n", "-c", LONG],
@@ -255,8 +255,8 @@ def register():
             add("program/%s/%s" % (name, route), "%s %s" % (name, ABOUT[route]),
                 functools.partial(single, name, argv, route), 3,
                 cpus=2 if name.endswith("-threads") else 1, long=not quick,
-                debug=quick and name == "xz-threads")
+                slow=name != "xz-threads", debug=quick and name == "xz-threads")
     for name, argv in FAMILIES.items():
         add("program/%s" % name, "%s and all its children go from node to node" % name,
             functools.partial(family, name, argv, MOVES[name]), 3, cpus=2,
-            long=name in ("make", "writers"))
+            slow=True, long=name in ("make", "writers"))

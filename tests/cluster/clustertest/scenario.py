@@ -21,10 +21,16 @@ class Scenario:
     nodes: int = 1        # nodes needed at least
     alone: bool = False   # it measures load or time: no other cluster may run beside its own
     cpus: int = 1         # processors of each node
-    long: bool = False    # `make test` leaves it to `make test-full`
+    slow: bool = False    # `make test` leaves it to `.ci/run`
+    long: bool = False    # both leave it to `make test-full`
     debug: bool = False   # it represents its group in `make test-debug`: see plan.py
     idle: bool = False    # it mostly waits for timeouts, so a busy host hardly slows it down
     module: str = ""      # the module that registered it
+
+    @property
+    def tier(self):
+        """One of quick, slow and long."""
+        return "long" if self.long else "slow" if self.slow else "quick"
 
     @property
     def group(self):

@@ -169,7 +169,7 @@ def register():
     """All of them."""
     for name, touch in TOUCHES.items():
         add("shared/kept/" + name, "memory that is shared with a child comes into play by a " + name,
-            functools.partial(kept, touch), cpus=2, debug=name == "write")
+            functools.partial(kept, touch), cpus=2, slow=name == "clock", debug=name == "write")
     single("shared/ordered", ordered, cpus=2)
     single("shared/taken", taken, cpus=2, debug=True)
     single("shared/made", made, cpus=2)

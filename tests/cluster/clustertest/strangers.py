@@ -186,8 +186,8 @@ def register():
     for manner, (_, _, about) in MANNERS.items():
         add("stranger/%s" % manner, "refused and counted: %s" % about, functools.partial(calls, manner), 3,
             idle=True, long=manner in ("torn", "halted"),
-            debug=manner == "traitor")
+            slow=manner in ("scan", "short", "repeated", "left_out"), debug=manner == "traitor")
     single("stranger/listener", listener, 3)
     single("stranger/wrong-key", wrong_key, 3, idle=True)
-    single("stranger/rekey", rekey, 3)
+    single("stranger/rekey", rekey, 3, slow=True)
     single("stranger/leave", leave, 3, idle=True)

@@ -129,4 +129,4 @@ def samples(cluster):
 def register():
     """The family."""
     for name, run in (("tell", tells), ("begin", begins), ("samples", samples)):
-        single("tools/" + name, run, debug=run is begins)
+        single("tools/" + name, run, slow=run is samples, debug=run is begins)

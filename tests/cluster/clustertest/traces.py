@@ -111,5 +111,5 @@ def decision(text):
 
 def register():
     """One for those of processes and nodes, and one for those of guests."""
-    single("balance/traces", traces, 3, alone=True)
+    single("balance/traces", traces, 3, alone=True, slow=True)
     single("balance/guests", guests, 3, debug=True)
