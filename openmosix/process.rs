@@ -226,6 +226,7 @@ impl Process {
             }
         }
         // The orders are the other one's business, at once: a later kick would have been for the one that has ended.
+        self.forget_scheduled_kick();
         if self.destination().is_some() {
             self.rests_no_more();
             self.kick();
@@ -242,10 +243,18 @@ impl Process {
     /// Wakes a process that job control has stopped if its next order is to return home.
     ///
     /// The process stops again as soon as it is home. Any other order waits for `SIGCONT`: carrying it out would let the
-    /// program run for a moment.
+    /// program run for a moment. A later recall therefore replaces such an order.
     fn wake_stopped_for_recall(&self) {
         let exec_id = sys::task::exec_id(&self.task());
-        let due = self.inner.lock().due(exec_id);
+        let is_stopped = sys::task::is_stopped(&self.task());
+        let due = {
+            let mut inner = self.inner.lock();
+            // The balancer withdraws its own orders.
+            if is_stopped && inner.placing.sent.is_none() {
+                inner.orders.promote_recall();
+            }
+            inner.due(exec_id)
+        };
         if due.is_some_and(|order| order.to == Destination::Home) {
             sys::task::unstop(&self.task());
         }

@@ -184,6 +184,14 @@ impl Orders {
         Some((order, reservation))
     }
 
+    /// Lets a queued recall replace the order before it. The task that carries out the recall drops
+    /// the reservation.
+    pub(super) fn promote_recall(&mut self) {
+        if let Pending::Ready(order, _) = &mut self.pending {
+            *order = self.queued.take_if(|it| it.is_home()).unwrap_or(*order);
+        }
+    }
+
     /// Withdraws the order behind the next one, unless it just leads home.
     pub(super) fn withdraw_queued(&mut self) {
         self.queued = self.queued.filter(|order| order.is_home());

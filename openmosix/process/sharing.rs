@@ -171,7 +171,10 @@ impl Process {
     /// The process need not be left at home any longer.
     pub(crate) fn rests_no_more(&self) {
         self.sharing.rests_until_ms.store(0, Ordering::Relaxed);
-        // The scheduled kick may be for a thread that has exited.
+    }
+
+    /// Lets [`Self::kick_after`] schedule a new kick, because the last one was for another thread.
+    pub(super) fn forget_scheduled_kick(&self) {
         self.sharing
             .kicked_at
             .store(Jiffy::now().0, Ordering::Relaxed);

@@ -14,6 +14,7 @@
 #include <linux/mount.h>
 #include <linux/namei.h>
 #include <linux/sched/mm.h>
+#include <linux/sched/signal.h>
 #include <linux/siphash.h>
 
 #include "../../internal.h"
@@ -167,7 +168,8 @@ static struct dentry *decode_handle(struct vfsmount *mnt, struct mfs_object *obj
 	for (;;) {
 		dentry = exportfs_decode_fh_raw(mnt, (struct fid *)object->id, object->kind >> 16,
 						object->kind & 0xffff, 0, any_name, NULL);
-		if (dentry != ERR_PTR(-ENOMEM) || time_after(jiffies, deadline))
+		if (dentry != ERR_PTR(-ENOMEM) || time_after(jiffies, deadline) ||
+		    fatal_signal_pending(current))
 			return dentry;
 		memalloc_retry_wait(GFP_KERNEL);
 	}

@@ -426,6 +426,20 @@ def stopped_home(cluster):
         expect("exit status", 0, parent.finish(PROMPTLY)["status"], 1, parent.command)
 
 
+def stopped_recalled(cluster):
+    """A recall of a stopped process replaces an earlier order, which would wait for SIGCONT."""
+    home = cluster[1]
+    with stopped_away(cluster) as process:
+        goto = "/proc/%d/goto" % process.pid
+        home.write(goto, "3")
+        home.write(goto, "home")
+        home.until("/proc/%d/where" % process.pid, "^0$", PROMPTLY)
+        home.until("/proc/%d/status" % process.pid, r"(?m)^State:\s*T", PROMPTLY)
+        home.must(["kill", "-CONT", str(process.pid)])
+        process.move(3)
+        expect("migrations", "3", process.proc("nmigs"), 1, process.command)
+
+
 def stopped_dumped(cluster):
     """A signal that ends a process with a core dump, which came while it was stopped away, dumps what it was in."""
     home, pattern = cluster[1], "/proc/sys/kernel/core_pattern"
@@ -551,6 +565,7 @@ def register():
     single("life/stopped/traced", stopped_traced, debug=True)
     single("life/stopped/dumped", stopped_dumped)
     single("life/stopped/home", stopped_home)
+    single("life/stopped/recalled", stopped_recalled, 3)
     single("life/clock", clock, 3, alone=True)
     single("life/privileged", privileged)
     single("life/privileged/race", privileged_race)
