@@ -45,13 +45,15 @@ use crate::{
             new_gate,
             KillableMutex, //
         },
-        mm::AddressSpace, //
+        mm::AddressSpace,
+        wait::sleep_ms, //
     },
     wire::id::NodeId, //
 };
 use kernel::{
     prelude::*,
     sync::{
+        aref::ARef,
         Arc,
         SetOnce, //
     },
@@ -63,6 +65,10 @@ const RETURN_MS: u32 = 2_000;
 
 /// Milliseconds to wait for others who find their families.
 const TURN_MS: u32 = 10_000;
+
+/// The most milliseconds that a member's fork or exit may delay the search, and the polling interval.
+const SETTLE_MS: u32 = 1_000;
+const SETTLE_STEP_MS: u32 = 5;
 
 /// Begins to know a process and its threads.
 pub(crate) type Introducer = fn(&Task) -> Result<Arc<Process>>;
@@ -122,6 +128,18 @@ pub(super) fn call_others(mm: &AddressSpace, to: NodeId) -> Result<Arc<Family>, 
     }
 }
 
+/// Like [`family::relatives`], but waits for members that fork or exit: while their mappings are
+/// being copied or removed, the object seems to have a user outside the family.
+fn settled_relatives(mm: &AddressSpace) -> Result<KVec<(ARef<Task>, AddressSpace)>, Failure> {
+    let deadline = Deadline::ms(SETTLE_MS);
+    loop {
+        let relatives = family::relatives(mm);
+        if relatives.is_ok() || deadline.is_over() || sleep_ms(SETTLE_STEP_MS).is_err() {
+            return relatives;
+        }
+    }
+}
+
 /// Finds all who share memory with a process, which comes first.
 fn find_members(family: &Arc<Family>, mm: &AddressSpace) -> Result<(), Failure> {
     let gathering = GATHERING.as_ref().ok_or("not ready")?;
@@ -130,7 +148,7 @@ fn find_members(family: &Arc<Family>, mm: &AddressSpace) -> Result<(), Failure> 
     let _one = gathering.turn.enter(Wait::Killable, turn).map_err(words)?;
     // Children of members are members. Some may have been born before their parents were.
     for _ in 0..2 {
-        for (task, its) in family::relatives(mm)? {
+        for (task, its) in settled_relatives(mm)? {
             let added = deputy::table::bring_one(&its, &task, Deadline::ms(RETURN_MS))
                 .and_then(|()| (gathering.introduce)(&task))
                 .and_then(|member| family.add(&member));

@@ -94,7 +94,9 @@ def migrated_mappings(cluster):
                     mapped = writer.map(name)
                     writer("store", mapped, 0, "new")
                     until(lambda: "the old content", functools.partial(has_loaded, reader, fd))
-                    expect("the reader's node", "3", reader.process.where(), home)
+                    # If home is the server, the writer's open file recalls the reader instead.
+                    if home == 2:
+                        expect("the reader's node", "3", reader.process.where(), home)
                     if flags == mmap.MAP_PRIVATE:
                         writer("store", mapped, MIB, "far")
                         deputy_faults(reader, fd)
