@@ -8,14 +8,18 @@ from .failed import Failed
 LEAVE = 60  # seconds that guests have to be gone after their process
 
 
-def leftovers(node):
-    """Guests that stay on a node although nothing runs any more."""
+def leftovers(cluster, node):
+    """Guests that stay on a node although nothing runs any more, with their stacks and their deputies'."""
     try:
         node.until("/proc/hpc/remote", r"^\s*$", LEAVE)
         return None
     except Failed:
         names = {pid: (node.read("/proc/hpc/remote/%s/identity" % pid) or "").strip() for pid in node.guests()}
-        return "guests left on node %d: %s" % (node.number, names) if names else None
+        if not names:
+            return None
+        deputies = [name.split()[0] for name in names.values() if name]
+        stacks = [line for number in cluster.nodes for line in cluster[number].stacks(*deputies)]
+        return "\n".join(["guests left on node %d: %s" % (node.number, names), *stacks])
 
 
 def complaints(cluster):
@@ -34,7 +38,7 @@ def complaints(cluster):
             wrong.append("node %d is %s" % (number, state["state"]))
         elif number not in sick:
             try:
-                left = leftovers(cluster[number])
+                left = leftovers(cluster, cluster[number])
             except Failed as error:
                 left = "node %d does not answer: %s" % (number, error)
             if left:

@@ -6,6 +6,7 @@ another one acts. A request is {"id", "do", "args"}, an answer {"id", "value"} o
 {"id", "failed": text}. All polling for conditions happens here, next to what is polled.
 """
 
+import ctypes
 import json
 import os
 import re
@@ -17,7 +18,7 @@ import traceback
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from job import POLL, Failed, Job, lock, read, unlocked, until, write  # noqa: E402
+from job import POLL, Failed, Job, read, until, write  # noqa: E402
 import swarm  # noqa: E402
 
 
@@ -58,9 +59,8 @@ class Hand:
     def run(self, argv, stdin=None, seconds=60, cwd=None):
         """Run a command to its end."""
         try:
-            with unlocked():
-                process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                           stderr=subprocess.PIPE, cwd=cwd)
+            process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                       stderr=subprocess.PIPE, cwd=cwd)
             out, err = process.communicate((stdin or "").encode("latin-1"), seconds)
         except subprocess.TimeoutExpired:
             process.kill()
@@ -104,9 +104,20 @@ class Hand:
         return swarm.drive(self.jobs[job], nodes, seconds, pause)
 
 
+def stay_home() -> None:
+    """Keep the balancer from migrating this process, but not its children.
+
+    Children would inherit /proc/self/lock. They do not inherit locked memory, which is a stay reason.
+    """
+    libc = ctypes.CDLL(None, use_errno=True)
+    address = ctypes.cast(libc.mlock, ctypes.c_void_p)  # any page that stays mapped
+    if libc.mlock(address, ctypes.c_size_t(1)) != 0:
+        raise OSError(ctypes.get_errno(), "mlock")
+
+
 def main():
     """Serve until the host hangs up; then leave nothing behind."""
-    lock(True)
+    stay_home()
     hand, speaking = Hand(), threading.Lock()
 
     def serve(request):
