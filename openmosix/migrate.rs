@@ -186,7 +186,9 @@ fn at_home(state: &TaskState, regs: &mut Regs<'_>) -> NextStep {
         } else if stands_for_all && process.has_order() {
             process.kick_after(process.rest_ms());
         }
-        match goes.then(|| process.take_order()).flatten() {
+        let order = goes.then(|| process.take_order()).flatten();
+        let had_order = order.is_some();
+        match order {
             Some((Destination::Node(to), agreed)) if Some(to) != cluster::id_self() => {
                 if let Some(deputy) = depart::depart(state, to, agreed, regs) {
                     return NextStep::Live(deputy);
@@ -194,6 +196,10 @@ fn at_home(state: &TaskState, regs: &mut Regs<'_>) -> NextStep {
             }
             Some(_) => process.stays(),
             None => {}
+        }
+        if had_order && process.has_order() {
+            // No further kick comes for an order that was queued behind that one.
+            continue;
         }
         process.await_rejoined(thread, || process.is_halting());
         if process.is_halting() {

@@ -85,6 +85,9 @@ const OTHER_PRIVILEGES: &str = "the program has other privileges";
 /// Why what the balancer has ordered is taken back: it is stopped, frozen, or in a call that nothing disturbs.
 const LATE: &str = "the process is stopped, or busy";
 
+/// Why the order of a stopped process is dropped.
+const RECALLED: &str = "the process was recalled";
+
 /// An order to be carried out now: where it goes, and the node that has agreed to take it, if one was asked.
 pub(crate) type Due = (Destination, Option<KBox<Reservation>>);
 
@@ -243,20 +246,38 @@ impl Process {
     /// Wakes a process that job control has stopped if its next order is to return home.
     ///
     /// The process stops again as soon as it is home. Any other order waits for `SIGCONT`: carrying it out would let the
-    /// program run for a moment. A later recall therefore replaces such an order.
+    /// program run for a moment.
     fn wake_stopped_for_recall(&self) {
         let exec_id = sys::task::exec_id(&self.task());
-        let is_stopped = sys::task::is_stopped(&self.task());
-        let due = {
-            let mut inner = self.inner.lock();
-            // The balancer withdraws its own orders.
-            if is_stopped && inner.placing.sent.is_none() {
-                inner.orders.promote_recall();
-            }
-            inner.due(exec_id)
-        };
+        let due = self.inner.lock().due(exec_id);
         if due.is_some_and(|order| order.to == Destination::Home) {
             sys::task::unstop(&self.task());
+        }
+    }
+
+    /// Lets a recall of a stopped process replace an order that would wait for `SIGCONT`. May sleep.
+    fn promote_recall(&self) {
+        if !sys::task::is_stopped(&self.task()) {
+            return;
+        }
+        let mut inner = self.inner.lock();
+        // The balancer withdraws its own orders.
+        if inner.placing.sent.is_some() {
+            return;
+        }
+        let replaced = inner.orders.promote_recall();
+        if let Some(reservation) = &replaced {
+            inner.record = reservation.timer.clone().failed(RECALLED);
+        }
+        drop(inner);
+        self.cancel(replaced);
+    }
+
+    /// Releases the reservation of a dropped order, and the family that was gathered for it. May sleep.
+    fn cancel(&self, reservation: Option<KBox<Reservation>>) {
+        // Dropping the reservation closes its connection, which tells the target.
+        if reservation.is_some() {
+            self.disband_gathered();
         }
     }
 
@@ -275,6 +296,7 @@ impl Process {
             recalled
         };
         report(recalled);
+        self.promote_recall();
         self.kick();
     }
 
@@ -329,8 +351,8 @@ impl Process {
             }
             unwanted
         };
-        // The target hears of it by the end of the connection.
-        drop(unwanted);
+        self.cancel(unwanted);
+        self.promote_recall();
         self.kick();
     }
 
@@ -338,8 +360,7 @@ impl Process {
     fn give_up(&self) {
         let given_up = self.inner.lock().give_up();
         if let Some((sent, reservation)) = given_up {
-            // The target hears of it by the end of the connection.
-            drop(reservation);
+            self.cancel(reservation);
             report(Some((sent, MoveEnd::Withdrawn)));
         }
     }

@@ -130,10 +130,10 @@ fn attempt(
 
     // Step 1: may it come? Mostly that has been asked before. From here on, the watch notices changes of its files.
     let files = FileWatch::new(&mm).map_err(words)?;
-    let gathered = process.gathered();
+    let gathered = process.gathered(to);
     may_leave(process, &mm, gathered.is_some())?;
     let family = match gathered {
-        None if process.uses_familys() => Some(gather::call_others(&mm, to)?),
+        None if process.uses_familys() => Some(gather::call_others(process, &mm, to)?),
         gathered => gathered,
     };
     let all_go_on = |deadline| {

@@ -113,12 +113,16 @@ pub(super) fn await_others(process: &Process) {
 
 /// Calls those who share memory with a process, which has that address space, to go to a node with it. That node
 /// is asked before they notice.
-pub(super) fn call_others(mm: &AddressSpace, to: NodeId) -> Result<Arc<Family>, Failure> {
+pub(super) fn call_others(
+    process: &Process,
+    mm: &AddressSpace,
+    to: NodeId,
+) -> Result<Arc<Family>, Failure> {
     let family = Family::new(to).map_err(words)?;
     let called = find_members(&family, mm).and_then(|()| ask_for_all(&family));
     match called {
         Ok(()) => {
-            family.call_along();
+            family.call_along(process);
             Ok(family)
         }
         Err(failure) => {

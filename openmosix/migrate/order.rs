@@ -102,7 +102,7 @@ fn call_others(state: &TaskState, to: NodeId) -> Result<(), Failure> {
         return Ok(());
     }
     let mm = AddressSpace::of(&process.task()).ok_or("the process has ended")?;
-    gather::call_others(&mm, to).map(drop)
+    gather::call_others(process, &mm, to).map(drop)
 }
 
 /// Bytes of memory that go with a process; none if it has to look by itself whether it may go.

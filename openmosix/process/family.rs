@@ -205,11 +205,12 @@ impl Family {
         self.member(0)?.offer()
     }
 
-    /// Has them follow the first one, which goes by an order of its own.
-    pub(crate) fn call_along(&self) {
+    /// Makes the other members follow `leader`, which has an order of its own.
+    pub(crate) fn call_along(&self, leader: &Process) {
         let mut members = self.members.lock();
         members.called = true;
-        for member in members.list.iter().skip(1) {
+        let follows = |member: &&Arc<Process>| !core::ptr::eq::<Process>(&***member, leader);
+        for member in members.list.iter().filter(follows) {
             if let Some(bond) = &mut *member.bond.lock() {
                 bond.state = BondState::Called;
             }
@@ -308,9 +309,17 @@ impl Process {
         self.bond.lock().as_ref().map(|bond| bond.family.clone())
     }
 
-    /// The family with which it leaves home now. One that could not is forgotten.
-    pub(crate) fn gathered(&self) -> Option<Arc<Family>> {
+    /// Returns the family with which the process now leaves home for `to`, unless that has failed.
+    ///
+    /// A family that was gathered for another node fails here: members on different nodes would each
+    /// have their own copy of the shared memory.
+    pub(crate) fn gathered(&self, to: NodeId) -> Option<Arc<Family>> {
         let family = self.family()?;
+        if family.to != to {
+            family.fail();
+            self.leave(&family);
+            return None;
+        }
         if family.steps.lock().has_failed() {
             self.leave(&family);
             return None;
@@ -319,6 +328,15 @@ impl Process {
             bond.state = BondState::Goes;
         }
         Some(family)
+    }
+
+    /// Fails the departure of the process's family if the process has not been called to follow it.
+    pub(super) fn disband_gathered(&self) {
+        let family = match &*self.bond.lock() {
+            Some(bond) if bond.state == BondState::Gathered => bond.family.clone(),
+            _ => return,
+        };
+        family.fail();
     }
 
     /// The family that it has yet to follow, and its place there; it does so now.

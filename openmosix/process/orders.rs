@@ -184,12 +184,10 @@ impl Orders {
         Some((order, reservation))
     }
 
-    /// Lets a queued recall replace the order before it. The task that carries out the recall drops
-    /// the reservation.
-    pub(super) fn promote_recall(&mut self) {
-        if let Pending::Ready(order, _) = &mut self.pending {
-            *order = self.queued.take_if(|it| it.is_home()).unwrap_or(*order);
-        }
+    /// Lets a queued recall replace the order before it, and returns that order's reservation.
+    pub(super) fn promote_recall(&mut self) -> Option<KBox<Reservation>> {
+        let is_due = !self.is_asking() && self.queued.is_some_and(Order::is_home);
+        is_due.then(|| self.advance())?
     }
 
     /// Withdraws the order behind the next one, unless it just leads home.
@@ -273,6 +271,21 @@ mod tests {
         assert!(orders.withdraw().is_none());
         assert_eq!(orders.came_home(), Some(Order::HOME));
         assert!(orders.next().is_none());
+        Ok(())
+    }
+
+    #[test]
+    fn a_promoted_recall_can_be_replaced() -> Result {
+        let mut orders = Orders::default();
+        orders.set(to(2)?, false);
+        orders.ask();
+        orders.set(Order::HOME, false);
+        orders.promote_recall();
+        assert!(orders.is_asking());
+        orders.accepted(None);
+        orders.promote_recall();
+        assert_eq!(orders.due(false), Some(Order::HOME));
+        assert!(orders.set(to(3)?, false));
         Ok(())
     }
 

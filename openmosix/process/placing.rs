@@ -318,7 +318,7 @@ impl Process {
             inner.placing.rules.character.exec();
             changes_hands.then(|| inner.forget_orders())
         };
-        drop(forgotten);
+        self.cancel(forgotten.flatten());
     }
 
     /// A child begins on the node of its parent, which is away.

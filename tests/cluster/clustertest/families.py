@@ -278,8 +278,64 @@ def stranger(cluster):
         expect("where it is", "0", process.where(), 1, process.command)
 
 
+def redirected(cluster):
+    """A stopped family that is ordered to one node, recalled and ordered to another moves there as a whole."""
+    home = cluster[1]
+    with Counters(home) as family:
+        first = family.children[0]
+        members = [family.process.pid, *family.children]
+        # A family that has migrated is known to use its memory, also while it is stopped.
+        family.go(0, 2)
+        family.go(0, 0)
+        home.must(["kill", "-STOP", *map(str, members)])
+        home.until(f"/proc/{first}/status", r"^State:\s*T", PROMPTLY)
+        home.shell(f"echo 3 >/proc/{first}/goto; echo home >/proc/{first}/goto")
+        home.until(f"/proc/{first}/migration", "^reason: the process was recalled$", PROMPTLY)
+        home.shell(f"echo 2 >/proc/{first}/goto; kill -CONT {' '.join(map(str, members))}")
+        family.are(2, *members)
+        family.count(1, 2, 3)
+        family.end(0, 0, 0)
+
+
+# Two members order themselves to different nodes, the second while the first gathers the family.
+RIVALS = """
+import mmap, os, time
+PAGES = range(4096, 1 << 16, 4096)
+memory = mmap.mmap(-1, 1 << 16)
+for page in PAGES:
+    memory[page] = 7
+child = os.fork()
+mine, other = (0, 1) if child else (1, 0)
+def meet():
+    memory[mine] += 1
+    end = time.monotonic() + 40
+    while memory[other] < memory[mine]:
+        assert time.monotonic() < end, "the other member's store is lost"
+        time.sleep(0.001)
+    assert all(memory[page] == 7 for page in PAGES), "a page has lost its content"
+def go(node):
+    with open("/proc/self/goto", "w") as goto:
+        goto.write(node)
+for delay in (0.01, 0.03, 0.1, 0.2):
+    meet()
+    time.sleep(0 if child else delay)
+    go("3" if child else "2")
+    meet()
+    go("home")
+meet()
+assert not child or os.waitpid(child, 0)[1] == 0
+"""
+
+
+def rivals(cluster):
+    """Members with orders to different nodes keep sharing their memory."""
+    cluster[1].must(["python3", "-c", RIVALS], 200)
+
+
 def register():
     """All of them."""
+    for run in (redirected, rivals):
+        single("family/" + run.__name__, run, 3, cpus=2, debug=True)
     for run in (together, born, killed, resting, named, attached, twice, stranger):
         single("family/" + run.__name__, run, 3 if run in (together, born, resting) else 2, cpus=2,
                slow=run in (born, named), debug=run in (killed, attached))

@@ -6,7 +6,7 @@ import functools
 
 from .failed import Failed, expect
 from .kit import probe
-from .lifecycle import TRACER
+from .lifecycle import NR_CLOCK_NANOSLEEP, TRACER
 from .members import log_says, switched
 from .scenario import add, same, single, unmoved
 
@@ -424,12 +424,28 @@ def asked(source, cluster):
         expect("exit status", 0, process.finish()["status"], 1)
 
 
+def queued(cluster):
+    """An order that is queued behind a failing one is carried out, although the process is blocked."""
+    home = cluster[1]
+    with home.start(["sleep", "1000"]) as process:
+        pid = process.pid
+        home.until(f"/proc/{pid}/syscall", f"^{NR_CLOCK_NANOSLEEP} ")
+        home.must(["kill", "-STOP", str(pid)])
+        home.until(f"/proc/{pid}/status", r"^State:\s*T", PROMPTLY)
+        home.shell(f"echo 3 >/proc/{pid}/goto; echo 2 >/proc/{pid}/goto")
+        home.write(FAULT, "depart-copy")
+        home.must(["kill", "-CONT", str(pid)])
+        home.until(f"/proc/{pid}/where", "^2$", PROMPTLY)
+        expect("migrations", "1", process.proc("nmigs"), 1, process.command)
+
+
 def register():
     """The families. Accidents come after all that needs quiet nodes."""
     for way in WAYS:
         add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), 3,
             slow=True)
     single("fault/fetch", fetch, debug=True)
+    single("fault/queued", queued, 3)
     for way in ("there", "back"):
         add("fault/family/%s" % way, "every fault point, processes that share memory going %s" % way,
             functools.partial(all_points, way, program=("family",)), cpus=2, long=True)
