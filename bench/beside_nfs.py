@@ -17,8 +17,10 @@ if TYPE_CHECKING:
 
 MEASURE = "/tmp/measure"
 DATA = "/var/tmp/bench"
+EXPORTED = "/var/tmp/exported"  # beside DATA, so that NFS recalls no lease of oMFS
 NFS = "/tmp/nfs"
 TIMES = 3
+FILES = 100                 # of a postmark sample
 BLOCKS = (64, 1024, 16384)
 STREAM = 256                # MiB of the large file
 WRITE = "dd if=/dev/zero of={0}/large bs=1M count={1} conv=fsync"
@@ -28,12 +30,13 @@ TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 # Workloads that also run on NFS, with the block size of those that have one.
 COMPARED = {**{"files_postmark_%d" % block: block for block in BLOCKS}, "files_tree": 0}
-# Suffix of a figure: the oMFS side and the NFS side. NFS is never encrypted.
-PAIRS = {"": ("plain", "async"), "_encrypted": ("encrypted", "async"), "_sync": ("plain", "sync")}
-FIGURES = (*(name + suffix for name in COMPARED for suffix in PAIRS), "files_stream", "files_own")
-
 # Flags of an export: any port, no check of subtrees, a number for the file system; and what async adds.
 SYNC, ASYNC = 0x2402, 0x2412
+
+# Suffix of a figure: whether oMFS is plain, the flags of the NFS export, and the samples of each side.
+# NFS is never encrypted.
+PAIRS = {"": (True, ASYNC, 4), "_encrypted": (False, ASYNC, 2), "_sync": (True, SYNC, 1)}
+FIGURES = (*(name + suffix for name in COMPARED for suffix in PAIRS), "files_stream", "files_own")
 
 # The kernel asks mountd for these, and waits; here they are told before.
 SERVE = r"""
@@ -85,7 +88,7 @@ class Files:
     def nfs(self, flags: int) -> Iterator[str]:
         """The files by NFS 4.2."""
         addresses = [self.user.read("/proc/hpc/nodes/%d/address" % number).strip() for number in (1, 2)]
-        self.owner.shell(SERVE.format(client=addresses[0], data=DATA, flags=flags))
+        self.owner.shell(SERVE.format(client=addresses[0], data=EXPORTED, flags=flags))
         self.user.shell("mkdir -p {1}; mount -i -t nfs4 -o vers=4.2,proto=tcp,addr={0},clientaddr={2} {0}:/ {1}".format(
             addresses[1], NFS, addresses[0]))
         try:
@@ -106,7 +109,7 @@ class Files:
         self.user.until("/proc/hpc/nodes/2/plain", f"^{value}$")
 
     @contextlib.contextmanager
-    def mfs(self, plain: bool = False) -> Iterator[str]:
+    def mfs(self, plain: bool) -> Iterator[str]:
         """The files by oMFS."""
         self.set_plain(plain)
         for node in (self.user, self.owner):
@@ -117,9 +120,9 @@ class Files:
             for node in (self.user, self.owner):
                 node.shell("umount -R /mfs; echo root_squash > /proc/hpc/admin/export")
 
-    def small(self, node: "Node", place: str, block: int, times: int = TIMES) -> float:
+    def small(self, node: "Node", place: str, block: int, files: int, times: int) -> float:
         """Seconds of a program that makes, reads, extends and removes small files."""
-        argv = [MEASURE, "small", place, str(block), str(600 // self.bench.scale)]
+        argv = [MEASURE, "small", place, str(block), str(files)]
         return self.least(times, lambda: float(node.must(argv, 900)) / 1e9)
 
     def least(self, times: int, seconds: Callable[[], float]) -> float:
@@ -137,39 +140,34 @@ class Files:
             self.cluster.omlab("push", 1, archive.name, "/tmp/source.tar")
         self.user.shell(PACK)
 
-    def tree(self, place: str, times: int) -> float:
+    def tree(self, place: str) -> float:
         """Seconds for a source tree."""
         work = WORK.format(place=place)
-        return self.least(times, lambda: float(self.user.shell(work, 900).splitlines()[-1]) / 1e9)
+        return self.least(1, lambda: float(self.user.shell(work, 900).splitlines()[-1]) / 1e9)
 
-    def side(self, name: str) -> contextlib.AbstractContextManager[str]:
-        """Mount one side of a comparison."""
-        if name in ("async", "sync"):
-            return self.nfs(SYNC if name == "sync" else ASYNC)
-        return self.mfs(plain=name == "plain")
+    def sample(self, name: str, place: str) -> float:
+        """Run one workload of COMPARED once, and return its seconds."""
+        if name == "files_tree":
+            return self.tree(place)
+        return self.small(self.user, place, COMPARED[name], FILES, 1)
 
-    def compare(self) -> None:
-        """Measure oMFS and NFS in alternation, so that a change in host load affects both."""
-        wanted = [(name, suffix) for name in COMPARED for suffix in PAIRS
-                  if self.bench.wants(name + suffix)]
-        samples: dict[str, dict[str, list[float]]] = {}
-        for name, suffix in wanted:
-            for side in PAIRS[suffix]:
-                samples.setdefault(side, {})[name] = []
-        if any(name == "files_tree" for name, _ in wanted):
-            self.pack()
-        for turn in range(TIMES if self.bench.scale == 1 else 1):
-            for side in list(samples)[::-1 if turn % 2 else 1]:
-                # A synchronous export takes minutes, so one sample is enough.
-                if side == "sync" and turn:
-                    continue
-                with self.side(side) as place:
-                    for name, seconds in samples[side].items():
-                        seconds.append(self.tree(place, 1) if name == "files_tree"
-                                       else self.small(self.user, place, COMPARED[name], 1))
-        for name, suffix in wanted:
-            value, reference = (min(samples[side][name]) for side in PAIRS[suffix])
-            self.bench.result(name + suffix, value, reference, "s")
+    def compare(self, suffix: str) -> None:
+        """Measure oMFS and NFS in alternation, and report the mean time of each.
+
+        The host's speed changes within seconds, so the best samples of the two sides are not comparable.
+        """
+        names = [name for name in COMPARED if self.bench.wants(name + suffix)]
+        if not names:
+            return
+        plain, flags, turns = PAIRS[suffix]
+        turns = max(turns // self.bench.scale, 1)
+        with self.mfs(plain) as ours, self.nfs(flags) as theirs:
+            for name in names:
+                seconds = {ours: 0.0, theirs: 0.0}
+                for turn in range(turns):
+                    for place in (theirs, ours) if turn % 2 else (ours, theirs):
+                        seconds[place] += self.sample(name, place) / turns
+                self.bench.result(name + suffix, seconds[ours], seconds[theirs], "s")
 
     def rate(self, node: "Node", copy: str, place: str) -> float:
         """Megabytes a second at which a node copies a large file."""
@@ -180,7 +178,7 @@ class Files:
             times.append(float(node.shell(script, 900)) / 1e9)
         return STREAM * 2**20 / 1e6 / min(times)
 
-    def stream(self, place: str) -> None:
+    def stream(self, place: str, suffix: str) -> None:
         """One large file, written and read, beside as many bytes by the plain connection, and written to the disk there."""
         if not self.bench.wants("files_stream"):
             return
@@ -188,21 +186,27 @@ class Files:
         disk = self.rate(self.owner, WRITE, DATA)
         self.user.shell("rm %s/large" % place)
         plain = STREAM * 2**20 / 1e6 / self.bench.stream(STREAM)
-        self.bench.result("files_stream_write", written, plain, "MB/s")
-        self.bench.result("files_stream_disk", written, disk, "MB/s")
-        self.bench.result("files_stream_read", read, plain, "MB/s")
+        self.bench.result("files_stream_write" + suffix, written, plain, "MB/s")
+        self.bench.result("files_stream_disk" + suffix, written, disk, "MB/s")
+        self.bench.result("files_stream_read" + suffix, read, plain, "MB/s")
 
     def own(self) -> None:
         """Files of the node itself, with /mfs in their name and without."""
         if self.bench.wants("files_own"):
-            self.bench.result("files_own", self.small(self.owner, "/mfs/2" + DATA, 1024), self.small(self.owner, DATA, 1024), "s")
+            value, reference = (self.small(self.owner, place, 1024, 600 // self.bench.scale, TIMES)
+                                for place in ("/mfs/2" + DATA, DATA))
+            self.bench.result("files_own", value, reference, "s")
 
     def all(self) -> None:
         """All figures about files."""
-        self.owner.shell("mkdir -p " + DATA)
-        with self.mfs() as place:
-            self.stream(place)
+        self.owner.shell(f"mkdir -p {DATA} {EXPORTED}")
+        with self.mfs(plain=False) as place:
+            self.stream(place, "_encrypted")
+        with self.mfs(plain=True) as place:
+            self.stream(place, "")
             self.own()
-        self.compare()
+        self.pack()
+        for suffix in PAIRS:
+            self.compare(suffix)
         if not self.owner.list(DATA) == []:
             raise Failed("files are left", 2, "ls " + DATA)
