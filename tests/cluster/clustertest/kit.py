@@ -23,13 +23,14 @@ def make():
                           cwd=TOP, stdin=subprocess.DEVNULL, capture_output=True, check=False)
     if done.returncode:
         raise Failed(done.stderr.decode("utf-8", "replace"), command="make -C tests/probes")
-    with tarfile.open(ARCHIVE + ".new", "w") as archive:
+    partial = f"{ARCHIVE}.{os.getpid()}"  # several runners may start at once
+    with tarfile.open(partial, "w") as archive:
         for path in sorted(glob.glob(os.path.join(GUEST, "*.py"))):
             archive.add(path, os.path.basename(path))
         for path in sorted(glob.glob(os.path.join(PROBES, "*.c"))):
             name = "probe-" + os.path.basename(path)[:-2]
             archive.add(os.path.join(BUILT, name), name)
-    os.rename(ARCHIVE + ".new", ARCHIVE)
+    os.rename(partial, ARCHIVE)
 
 
 def install(cluster, number):
