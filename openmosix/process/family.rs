@@ -265,9 +265,15 @@ impl Family {
 
     /// One of them does not leave: so nobody does, unless they have left.
     pub(crate) fn fail(&self) {
-        self.steps.lock().fail();
-        self.changes.wake_all();
-        self.release();
+        let has_failed = {
+            let mut steps = self.steps.lock();
+            steps.fail();
+            steps.has_failed()
+        };
+        if has_failed {
+            self.changes.wake_all();
+            self.release();
+        }
     }
 
     /// Has all come home, who are away.

@@ -297,9 +297,9 @@ def redirected(cluster):
         family.end(0, 0, 0)
 
 
-# Two members order themselves to different nodes, the second while the first gathers the family.
-RIVALS = """
-import mmap, os, time
+# Two members that give their own orders. meet() checks that they still share their memory.
+PAIR = """
+import mmap, os, sys, time
 PAGES = range(4096, 1 << 16, 4096)
 memory = mmap.mmap(-1, 1 << 16)
 for page in PAGES:
@@ -316,6 +316,10 @@ def meet():
 def go(node):
     with open("/proc/self/goto", "w") as goto:
         goto.write(node)
+"""
+
+# The second order comes while the first member gathers the family.
+RIVALS = PAIR + """
 for delay in (0.01, 0.03, 0.1, 0.2):
     meet()
     time.sleep(0 if child else delay)
@@ -327,6 +331,36 @@ assert not child or os.waitpid(child, 0)[1] == 0
 """
 
 
+LEADER = PAIR + """
+meet()
+if child:
+    go("2")
+meet()
+if child:
+    print("away", flush=True)
+    sys.stdin.readline()
+meet()
+assert not child or os.waitpid(child, 0)[1] == 0
+"""
+
+
+def recalled(cluster):
+    """A stopped family returns as a whole when a recall replaces the order of the member that gathered it."""
+    home = cluster[1]
+    with home.start(["python3", "-c", LEADER], tty=True) as process:
+        process.expect(r"^away\r\n", PROMPTLY)
+        members = [str(process.pid), home.shell(f"pgrep -P {process.pid}").strip()]
+        expect("where it is", "2", process.where(), 1, process.command)
+        home.must(["kill", "-STOP", *members])
+        home.until(f"/proc/{process.pid}/status", r"^State:\s*T", PROMPTLY)
+        home.shell(f"echo 3 >/proc/{process.pid}/goto; echo home >/proc/{process.pid}/goto")
+        for pid in members:
+            home.until(f"/proc/{pid}/where", "^0$", PROMPTLY)
+        home.must(["kill", "-CONT", *members])
+        process.type("\n")
+        expect("exit status", 0, process.finish()["status"], 1, process.command)
+
+
 def rivals(cluster):
     """Members with orders to different nodes keep sharing their memory."""
     cluster[1].must(["python3", "-c", RIVALS], 200)
@@ -334,7 +368,7 @@ def rivals(cluster):
 
 def register():
     """All of them."""
-    for run in (redirected, rivals):
+    for run in (redirected, recalled, rivals):
         single("family/" + run.__name__, run, 3, cpus=2, debug=True)
     for run in (together, born, killed, resting, named, attached, twice, stranger):
         single("family/" + run.__name__, run, 3 if run in (together, born, resting) else 2, cpus=2,
