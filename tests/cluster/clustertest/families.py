@@ -2,7 +2,7 @@
 """Processes that share memory and use it all the time: they move together, and accidents of one are none of the others'."""
 
 from . import balance
-from .failed import expect
+from .failed import Failed, expect
 from .kit import probe
 from .mappings import PROMPTLY
 from .patience import until
@@ -65,8 +65,14 @@ class Counters:
 
     def are(self, node, *members):
         """Where some of them have to be."""
-        for pid in members:
-            self.home.until("/proc/%d/where" % pid, r"^%s$" % node, 90)
+        try:
+            for pid in members:
+                self.home.until("/proc/%d/where" % pid, r"^%s$" % node, 90)
+        except Failed as error:
+            for pid in (self.process.pid, *self.children):
+                record = self.home.read(f"/proc/{pid}/migration") or ""
+                error.text += f"\nlast migration of {pid}: {' '.join(record.split())}"
+            raise
 
     def count(self, *places):
         """Who has to count yet."""
