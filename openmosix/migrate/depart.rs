@@ -133,7 +133,8 @@ fn attempt(
     let gathered = process.gathered(to);
     may_leave(process, &mm, gathered.is_some())?;
     let family = match gathered {
-        None if process.uses_familys() => Some(gather::call_others(process, &mm, to)?),
+        // The finding on which `may_leave()` relied may have expired since.
+        None if process.still_uses_familys(&mm) => Some(gather::call_others(process, &mm, to)?),
         gathered => gathered,
     };
     let all_go_on = |deadline| {

@@ -152,6 +152,11 @@ impl Process {
         now_ms() < until_ms.load(Ordering::Relaxed) && familys.load(Ordering::Relaxed)
     }
 
+    /// Like [`Self::uses_familys`], but samples `mm` again if the latest finding has expired.
+    pub(crate) fn still_uses_familys(&self, mm: &AddressSpace) -> bool {
+        self.sharing.familys.load(Ordering::Relaxed) && self.shared_use(mm) == SharedUse::Familys
+    }
+
     /// It has just come home with its family, whose memory it has used there; they stood still for so long.
     pub(crate) fn has_used_familys(&self, stood_ms: u64) {
         let now_ms = now_ms();
