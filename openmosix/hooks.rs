@@ -5,7 +5,7 @@
 //! C headers: [`include/linux/openmosix.h`](srctree/include/linux/openmosix.h),
 //! [`include/linux/openmosix_mm.h`](srctree/include/linux/openmosix_mm.h) and
 //! [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h). The context of each hook is
-//! told there and in Documentation/openmosix/hooks.rst.
+//! told there and in Documentation/openmosix/internals/hooks.rst.
 //!
 //! A task's `openmosix` pointer owns one reference on its [`TaskState`]. It is set and taken away under the
 //! task's `alloc_lock`; the task itself may read it without, because it is taken away only at its exit. There

@@ -8,7 +8,7 @@
 //! This module uses `core` only and never blocks. Callers provide locks, storage and the time, in
 //! milliseconds. `tests/host/src/lease_tests/` searches the interleavings of this code.
 //!
-//! See Documentation/openmosix/leases.rst.
+//! See Documentation/openmosix/internals/leases.rst.
 
 pub(crate) mod cache;
 pub(crate) mod contention;

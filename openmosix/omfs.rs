@@ -5,7 +5,7 @@
 //! The [`client`] keeps leases, open files and sessions for the VFS tables in `fs/mfs/client/`. The
 //! [`server`] executes the requests of other nodes, within the policy of [`mod@export`].
 //!
-//! See Documentation/openmosix/leases.rst.
+//! See Documentation/openmosix/internals/leases.rst.
 
 mod client;
 pub(crate) mod export;

@@ -14,7 +14,7 @@
 
 /*
  * The version of the format of process images and forwarded calls. Host tests
- * read this line; see "Versions" in Documentation/openmosix/wire.rst.
+ * read this line; see "Versions" in Documentation/openmosix/internals/wire.rst.
  */
 static const u32 format = 3;
 

@@ -30,7 +30,7 @@
 //!
 //! A module uses only those below it in this list; `make check` holds it to that.
 //!
-//! See Documentation/openmosix/architecture.rst.
+//! See Documentation/openmosix/internals/architecture.rst.
 
 mod balance;
 mod cluster;

@@ -8,7 +8,7 @@
 //! carries out what others only order. Which half of a process a task is, is told by [`crate::migrate::task_state`].
 //!
 //! Locks: `Process::inner`, a spinlock under which nothing sleeps. See
-//! Documentation/openmosix/locking.rst.
+//! Documentation/openmosix/internals/locking.rst.
 
 pub(crate) mod clock;
 pub(crate) mod family;

@@ -17,7 +17,7 @@
 //! A call without a description, or one whose arguments do not fit one ([`marshal::Fallback`]), travels with
 //! its original pointers, and home fetches the pages that it touches.
 //!
-//! See Documentation/openmosix/syscalls.rst.
+//! See Documentation/openmosix/internals/syscalls.rst.
 
 pub(crate) mod birth;
 pub(crate) mod class;

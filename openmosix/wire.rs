@@ -15,7 +15,7 @@
 //! * A frame must be exactly right. Anything unknown, oversized, short, or with something left over is
 //!   [`Malformed`], and the connection it came on is closed.
 //! * A change of any layout changes [`VERSION`] and the golden bytes: see "Versions" in
-//!   Documentation/openmosix/wire.rst.
+//!   Documentation/openmosix/internals/wire.rst.
 //!
 //! Everything in this module uses `core` only and does not allocate: decoded messages borrow from the
 //! frame they came in, and encoders append to a [`Put`].

@@ -129,7 +129,7 @@ def rule_told(top):
     count = count_added(top)
     told = {
         "README.md": f"{count} lines, of {BUDGET}",
-        "Documentation/openmosix/hooks.rst": f"add {BUDGET} lines, of which they add {count};",
+        "Documentation/openmosix/internals/hooks.rst": f"add {BUDGET} lines, of which they add {count};",
     }
     for page, words in told.items():
         text = " ".join(lines(top, page))

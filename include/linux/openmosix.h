@@ -6,10 +6,10 @@
  * Every hook is one unconditional statement at its call site. The inline half
  * tests a static key that is off until the node is configured, and then
  * whether the task (or address space) belongs to a migrated process; the slow
- * half is in openmosix/hooks.rs, or in kernel/openmosix_signal.c if it only looks
+ * half is in openmosix/hooks.rs, or in kernel/openmosix/signal.c if it only looks
  * at what the kernel has. Without CONFIG_OPENMOSIX every hook is empty.
  *
- * Documentation/openmosix/hooks.rst tells the context of each.
+ * Documentation/openmosix/internals/hooks.rst tells the context of each.
  */
 #ifndef _LINUX_OPENMOSIX_H
 #define _LINUX_OPENMOSIX_H

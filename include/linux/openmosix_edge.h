@@ -191,7 +191,7 @@ struct openmosix_area {
 
 struct openmosix_watch;
 
-/* mm/openmosix_{look,pages,shared,size,vma}.c */
+/* mm/openmosix/{look,pages,shared,size,vma}.c */
 bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmosix_vma *out);
 long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long max,
 			bool objects, bool *blank);
@@ -260,12 +260,12 @@ enum openmosix_writeback {
 	OPENMOSIX_WRITEBACK_ALL,
 };
 
-/* mm/openmosix_delegate.c */
+/* mm/openmosix/delegate.c */
 enum openmosix_writeback openmosix_writeback_at(struct mm_struct *mm, unsigned long addr);
 bool openmosix_is_needed(unsigned long start, unsigned long len);
 void openmosix_end_delegation(struct mm_struct *mm);
 
-/* mm/openmosix_family.c */
+/* mm/openmosix/family.c */
 bool openmosix_joins(struct vm_area_struct *vma);
 void openmosix_describe_object(const struct vm_area_struct *vma, struct openmosix_vma *out);
 bool openmosix_is_gathered(struct task_struct *const *family, u32 nr);
@@ -303,7 +303,7 @@ void openmosix_sk_defer_accept(struct sock *sk, u8 answers);
 unsigned int openmosix_sk_silence_ms(struct sock *sk);
 void openmosix_leave_error(unsigned int fd, int error, bool any);
 
-/* kernel/openmosix_watch.c */
+/* kernel/openmosix/watch.c */
 int openmosix_watch_start(void);
 void openmosix_watch_invalidate(struct inode *inode);
 struct openmosix_watch *openmosix_watch_new(void);
@@ -387,7 +387,7 @@ struct openmosix_used {
 /* What openmosix_kick is in a deputy that was stopped, and woken to see to an order. */
 #define OPENMOSIX_UNSTOPPED U64_MAX
 
-/* kernel/openmosix_ids.c */
+/* kernel/openmosix/ids.c */
 struct nsproxy *openmosix_new_ids(void);
 void openmosix_put_ids(struct nsproxy *ids);
 int openmosix_start_guest(struct nsproxy *ids, pid_t id, int (*fn)(void *), void *arg);
@@ -401,14 +401,14 @@ int openmosix_clone_guest(pid_t id, const u64 *args);
 u32 openmosix_thread_ids(struct task_struct *process, u32 *ids, u32 room);
 u32 openmosix_id(struct task_struct *task, u64 *namespace);
 
-/* kernel/openmosix_files.c */
+/* kernel/openmosix/home_file.c */
 struct file *openmosix_start_home_files(void);
 void openmosix_name_excerpt(struct vm_area_struct *vma, struct openmosix_excerpt *excerpt);
 u64 openmosix_name_file(const struct file *file);
 struct file *openmosix_home_file(u16 node, const struct openmosix_excerpt *excerpt);
 void openmosix_forget_files(unsigned long start, unsigned long len);
 
-/* kernel/openmosix_{futex,guest,kick,sched,signal,task,usage}.c */
+/* kernel/openmosix/{futex,guest,kick,sched,signal,task,usage}.c */
 int openmosix_guest_start(void);
 void openmosix_activate(void);
 int openmosix_become_guest(void);

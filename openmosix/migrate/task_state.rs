@@ -8,7 +8,7 @@
 //! the task exits. Only the task itself changes its role.
 //!
 //! Locks: `TaskState::role`, a spinlock under which nothing sleeps. See
-//! Documentation/openmosix/locking.rst.
+//! Documentation/openmosix/internals/locking.rst.
 
 use crate::{
     deputy::Deputy,

@@ -6,7 +6,7 @@
 //! it will need. The one decides whether they have left.
 //!
 //! Locks: `Party::streams` and `Party::state`, spinlocks under which nothing sleeps. See
-//! Documentation/openmosix/locking.rst.
+//! Documentation/openmosix/internals/locking.rst.
 
 use super::target::{
     Failure,

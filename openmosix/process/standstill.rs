@@ -6,7 +6,7 @@
 //! them without changing the futex expects to find them.
 //!
 //! Locks: `Standstill::halt`, a spinlock under which nothing sleeps. See
-//! Documentation/openmosix/locking.rst.
+//! Documentation/openmosix/internals/locking.rst.
 
 use super::{
     halt::{

@@ -3,7 +3,7 @@
 //! One thread of a process: what openMosix knows of it alone.
 //!
 //! Locks: `ThreadState::unfinished`, a spinlock under which nothing sleeps. See
-//! Documentation/openmosix/locking.rst.
+//! Documentation/openmosix/internals/locking.rst.
 
 use super::{
     restart::Unfinished,

@@ -3,7 +3,7 @@
 //! A sleeping lock whose waiters can be killed and have a deadline.
 //!
 //! It is what may be held across the network: [`kernel::sync::Mutex`] has waiters that neither signals nor
-//! time can end. Documentation/openmosix/locking.rst lists its users.
+//! time can end. Documentation/openmosix/internals/locking.rst lists its users.
 
 use core::{
     cell::UnsafeCell,

@@ -33,7 +33,7 @@ All patches may add 150 lines, of which they add 1; of these ``010-fork`` adds
 """
 GOOD = {
     "README.md": README,
-    "Documentation/openmosix/hooks.rst": HOOKS,
+    "Documentation/openmosix/internals/hooks.rst": HOOKS,
     "patches/series": "# SPDX-License-Identifier: GPL-2.0-only\n010-fork.patch\n",
     "patches/010-fork.patch": PATCH,
     "openmosix/hooks.rs": SPDX + "// SAFETY: By contract.\n#[allow(x)]\nlet a =\n    unsafe { b() };\n",
@@ -88,7 +88,7 @@ class Rules(unittest.TestCase):
             self.fails("headers", field.strip(), {"patches/010-fork.patch": PATCH.replace(field, "X: ")})
 
     def test_told(self):
-        hooks = "Documentation/openmosix/hooks.rst"
+        hooks = "Documentation/openmosix/internals/hooks.rst"
         self.fails("told", "1 lines", {"README.md": README.replace("1 lines", "2 lines")})
         self.fails("told", "they add 1", {hooks: HOOKS.replace("add 1;", "add 2;")})
         self.fails("told", "010-fork", {"README.md": README.replace("`010-fork`", "`020-fork`")})

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""How two nodes prove the cluster key to each other and encrypt what follows: see Documentation/openmosix/wire.rst."""
+"""How two nodes prove the cluster key to each other and encrypt what follows: see Documentation/openmosix/internals/wire.rst."""
 
 import hashlib
 import hmac

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""The protocol of openMosix as a peer speaks it: see Documentation/openmosix/wire.rst."""
+"""The protocol of openMosix as a peer speaks it: see Documentation/openmosix/internals/wire.rst."""
 
 import socket
 import struct

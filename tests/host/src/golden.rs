@@ -2,7 +2,7 @@
 
 //! Golden files, whose contents may change only together with the versions in their header.
 //!
-//! See "Versions" in Documentation/openmosix/wire.rst.
+//! See "Versions" in Documentation/openmosix/internals/wire.rst.
 
 #![allow(
     clippy::expect_used,
@@ -71,7 +71,7 @@ pub(crate) fn check(file: &str, versions: &[Version], lines: &[String]) {
     let stale = stale_versions(&recorded, versions, lines).join(" and the ");
     assert!(
         stale.is_empty(),
-        "{file} differs: increment the {stale} (\"Versions\" in Documentation/openmosix/wire.rst)"
+        "{file} differs: increment the {stale} (\"Versions\" in Documentation/openmosix/internals/wire.rst)"
     );
     assert!(
         env::var("OPENMOSIX_GOLDEN").is_ok_and(|value| value == "update"),

@@ -2,10 +2,10 @@
 /*
  * Looking at pages of migrated processes: copies of them, and changes of
  * single bytes. Nothing is mapped by that. The functions that place
- * and free pages are in mm/openmosix_pages.c.
+ * and free pages are in mm/openmosix/pages.c.
  *
  * All take mmap_lock themselves and hold no lock on return, but for
- * those that mm/openmosix.h declares, whose caller has it.
+ * those that mm/openmosix/internal.h declares, whose caller has it.
  */
 #include <linux/leafops.h>
 #include <linux/mm.h>
@@ -17,8 +17,8 @@
 #include <linux/shmem_fs.h>
 #include <linux/swapops.h>
 
+#include "../internal.h"
 #include "internal.h"
-#include "openmosix.h"
 
 /* Does an entry of a page table stand for content of the process's own? */
 bool openmosix_is_own(struct vm_area_struct *vma, unsigned long addr, pte_t pte)

@@ -18,7 +18,7 @@
 #include <linux/vtime.h>
 #include <uapi/linux/sched/types.h>
 
-#include "sched/sched.h"
+#include "../sched/sched.h"
 
 /**
  * openmosix_account - charge time that the guest computed to the deputy

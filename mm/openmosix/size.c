@@ -9,7 +9,7 @@
 #include <linux/shmem_fs.h>
 #include <linux/swap.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 /* How often a control group is searched for pages that it can do without. */
 #define TRIES	16

@@ -4,7 +4,7 @@
  *
  * An object is an inode of shared memory: with or without a name, or with the id
  * of shmget(). It goes along if all who map it or have it open move together.
- * Its mappings are then delegated: see mm/openmosix_delegate.c.
+ * Its mappings are then delegated: see mm/openmosix/delegate.c.
  */
 #include <linux/dcache.h>
 #include <linux/fdtable.h>
@@ -17,7 +17,7 @@
 #include <linux/sched/signal.h>
 #include <linux/shmem_fs.h>
 
-#include "openmosix.h"
+#include "internal.h"
 
 /* Open files of an object that are looked at, at most. */
 #define HOLDERS	512

@@ -7,7 +7,7 @@
  * that others may use is kept at home: the guest has a mapping without pages
  * there, and comes home when its program touches that. So such memory keeps a
  * process from moving only while the program uses it. What only a family can get
- * at goes along with all of it: mm/openmosix_family.c.
+ * at goes along with all of it: mm/openmosix/family.c.
  *
  * All take mmap_lock themselves, but for those whose argument is a mapping.
  */
@@ -23,7 +23,7 @@
 
 #include <asm/tlbflush.h>
 
-#include "openmosix.h"
+#include "internal.h"
 
 /* Pages of a file that goes along, at most. */
 #define MOST_ALONE	64

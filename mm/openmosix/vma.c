@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
  * Mappings of processes that migrate: of what kind they are, and what keeps
- * them from moving. Their pages are in mm/openmosix_pages.c.
+ * them from moving. Their pages are in mm/openmosix/pages.c.
  *
  * All take mmap_lock for reading themselves, but for those whose argument is a
  * mapping, which leave that to their caller, those that look at held pages or
@@ -22,8 +22,8 @@
 #include <linux/uprobes.h>
 #include <linux/userfaultfd_k.h>
 
+#include "../internal.h"
 #include "internal.h"
-#include "openmosix.h"
 
 /* The most mappings that one call splits off, or makes. */
 #define OPENMOSIX_SPLITS	8

@@ -20,7 +20,7 @@
 
 #include <asm/syscall.h>
 
-#include "openmosix.h"
+#include "internal.h"
 
 /* In address_space->flags, never cleared: the file may have delegated mappings. */
 #define AS_OPENMOSIX_DELEGATED	(BITS_PER_LONG - 1)

@@ -3,7 +3,7 @@
  * Page tables of migrated processes.
  *
  * Home keeps the layout of the address space and the guest keeps the pages
- * (Documentation/openmosix/migration.rst). These functions walk, fill and empty
+ * (Documentation/openmosix/internals/migration.rst). These functions walk, fill and empty
  * page tables; what is done when, is decided in openmosix/.
  *
  * All take mmap_lock for reading themselves and hold no lock on return.
@@ -24,8 +24,8 @@
 
 #include <asm/tlb.h>
 
+#include "../internal.h"
 #include "internal.h"
-#include "openmosix.h"
 
 /* The node kills nobody for it: without memory a move fails, and all else waits. */
 #define GFP_PAGE	(GFP_HIGHUSER_MOVABLE | __GFP_NORETRY | __GFP_NOWARN)

@@ -4,7 +4,7 @@
  *
  * A guest arrives as a binary format: exec already builds an address space
  * correctly. Its file mappings are those of files that stand for home's
- * (kernel/openmosix_files.c).
+ * (kernel/openmosix/home_file.c).
  */
 #include <linux/binfmts.h>
 #include <linux/cred.h>

@@ -6,7 +6,7 @@
 #include <linux/openmosix_edge.h>
 #include <linux/time_namespace.h>
 
-#include "futex/futex.h"
+#include "../futex/futex.h"
 
 /**
  * openmosix_futex - run futex() in the current guest

@@ -1,0 +1,3 @@
+# SPDX-License-Identifier: GPL-2.0-only
+
+obj-y += access.o delegate.o family.o pages.o shared.o size.o vma.o
