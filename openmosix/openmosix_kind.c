@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Two nodes exchange processes if they share the format of images and calls,
- * the places of functions in the vDSO, and the processor's instructions.
+ * Node compatibility. Two nodes can exchange processes if they have the same format for images and
+ * system calls, the same vDSO function offsets, and the same instruction set.
  */
 #include <linux/elf.h>
 #include <linux/hash.h>
@@ -18,12 +18,13 @@
  */
 static const u32 format = 3;
 
-/* Bits of CPUID for instructions of programs, as against devices, power and virtual machines. */
+/* CPUID bits for user instructions, excluding device, power and virtualization features. */
 static const struct {
 	u8 word;
 	u32 bits;
 } instructions[] = {
-	{ CPUID_1_EDX, 0x07888911 },		/* FPU, TSC, CX8, SEP, CMOV, CLFLUSH, MMX, FXSR, SSE, SSE2 */
+	/* FPU, TSC, CX8, SEP, CMOV, CLFLUSH, MMX, FXSR, SSE, SSE2 */
+	{ CPUID_1_EDX, 0x07888911 },
 	{ CPUID_1_ECX, 0x7ed83203 },		/* SSE3 to SSE4.2, FMA, AES, XSAVE, AVX, RDRAND … */
 	{ CPUID_7_0_EBX, 0xfdaf0b39 },		/* FSGSBASE, BMI, AVX2, AVX-512, SHA … */
 	{ CPUID_7_ECX, 0x1a405f7b },		/* VBMI, PKU, GFNI, VAES, RDPID, MOVDIRI … */
@@ -35,23 +36,24 @@ static const struct {
 };
 
 /**
- * openmosix_cpu_features - a number that processors with equal instructions share
+ * openmosix_cpu_features - hash the instruction set of this node's CPUs
  *
- * A program may use at any time what it found at its start.
+ * A program may use any instruction that it detected at startup, at any later time.
  */
 u64 openmosix_cpu_features(void)
 {
 	u64 mix = 0;
 
 	for (int i = 0; i < ARRAY_SIZE(instructions); i++) {
-		u32 bits = boot_cpu_data.x86_capability[instructions[i].word] & instructions[i].bits;
+		u32 bits = boot_cpu_data.x86_capability[instructions[i].word] &
+			   instructions[i].bits;
 
 		mix = (mix ^ bits) * GOLDEN_RATIO_64;
 	}
 	return mix;
 }
 
-/* Where the functions of the vDSO are: programs keep pointers to them. */
+/* Hash the offsets of the vDSO functions, because programs keep pointers to them. */
 static void hash_vdso(struct sha256_ctx *hash)
 {
 	const void *image = vdso64_image.data;
@@ -71,17 +73,17 @@ static void hash_vdso(struct sha256_ctx *hash)
 				len = entry->d_un.d_val;
 		}
 	}
-	/* The linker puts the names behind the symbols. */
+	/* The linker places the string table after the symbol table. */
 	if (!WARN_ON_ONCE(!symbols || names < symbols || names + len > vdso64_image.size))
 		sha256_update(hash, image + symbols, names + len - symbols);
 }
 
 /**
- * openmosix_kind - a hash that kernels share which can exchange processes
- * @out: a SHA-256
+ * openmosix_kind - compute a hash that is equal on kernels that can exchange processes
+ * @out: buffer for a SHA-256 digest
  *
- * Another build of the same release does; so does the next stable release,
- * unless it moves functions of the vDSO.
+ * Builds of the same release have the same hash. So do later stable releases, unless they move vDSO
+ * functions.
  */
 void openmosix_kind(u8 *out)
 {

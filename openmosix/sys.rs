@@ -1,17 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Edges to C that the kernel crate does not wrap yet.
+//! Wrappers for C interfaces that the `kernel` crate does not cover yet.
 //!
-//! With [`crate::hooks`] the only place of unsafe code: each module offers a safe interface to one part of
-//! the kernel.
+//! Unsafe code is confined to these modules and [`crate::hooks`]. Each module provides a safe
+//! interface to one part of the kernel.
 
-/// Wraps functions of C that are safe to call: from any task that may sleep, with any arguments. They look at nothing but
-/// `current` and constants, and check user addresses themselves.
+/// Wraps C functions that are safe to call with any arguments from any task that may sleep.
+///
+/// The functions must access only `current` and constants, and must validate user addresses.
 macro_rules! safe_calls {
-    ( $( $(#[$meta:meta])* $name:ident = $c:ident($($arg:ident: $type:ty),*) $(-> $result:ty)?; )* ) => { $(
+    ( $(
+        $(#[$meta:meta])*
+        $name:ident = $c:ident($($arg:ident: $type:ty),*) $(-> $result:ty)?;
+    )* ) => { $(
         $(#[$meta])*
         pub(crate) fn $name($($arg: $type),*) $(-> $result)? {
-            // SAFETY: Only functions without requirements are listed.
+            // SAFETY: Only functions without safety requirements are listed.
             unsafe { kernel::bindings::$c($($arg),*) }
         }
     )* };
@@ -44,8 +48,8 @@ pub(crate) mod wait;
 pub(crate) mod watcher;
 pub(crate) mod workqueue;
 
-/// Turns the hooks on, for good: with the first configuration.
+/// Enables the hooks permanently. Called when the node is first configured.
 pub(crate) fn activate() {
-    // SAFETY: Acts on a static key of ours.
+    // SAFETY: Only enables the openMosix static key.
     unsafe { kernel::bindings::openmosix_activate() };
 }

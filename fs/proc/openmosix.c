@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The files of openMosix in /proc/PID: where a process is, why, and where it
- * may go. And what Linux itself tells there of address spaces.
+ * The openMosix files in /proc/PID, which show and control the placement of a process, and helpers
+ * for the standard /proc files that describe an address space.
  *
- * Their content is made in openmosix/procfs/pid.rs.
+ * The file contents are generated in openmosix/procfs/pid.rs.
  */
 #include <linux/file.h>
 #include <linux/fs.h>
@@ -17,8 +17,8 @@
 #include "internal.h"
 
 /**
- * openmosix_get_statm - what /proc/PID/statm tells of an address space
- * @mm: one with users
+ * openmosix_get_statm - get the /proc/PID/statm values of an address space
+ * @mm: address space; the caller holds an mm_users reference
  * @out: filled in
  */
 void openmosix_get_statm(struct mm_struct *mm, struct openmosix_statm *out)
@@ -26,7 +26,7 @@ void openmosix_get_statm(struct mm_struct *mm, struct openmosix_statm *out)
 	out->size = task_statm(mm, &out->shared, &out->text, &out->data, &out->resident);
 }
 
-static bool tells_of_pages(const struct file_operations *ops)
+static bool exposes_pages(const struct file_operations *ops)
 {
 	if (IS_ENABLED(CONFIG_NUMA) && ops == &proc_pid_numa_maps_operations)
 		return true;
@@ -49,11 +49,11 @@ static bool accesses_memory(const struct file *file)
 }
 
 /**
- * openmosix_shows_pages - does a file tell of the pages of the current process?
- * @fd: of the current task
+ * openmosix_shows_pages - check whether a /proc file exposes the current process's pages
+ * @fd: file descriptor of the current task
  *
- * So do smaps, smaps_rollup, numa_maps and pagemap; clear_refs changes that.
- * In a process with threads, cmdline, environ and mem count as well.
+ * Matches smaps, smaps_rollup, numa_maps, pagemap and clear_refs. In a multithreaded process,
+ * cmdline, environ and mem match as well.
  */
 bool openmosix_shows_pages(unsigned int fd)
 {
@@ -63,7 +63,7 @@ bool openmosix_shows_pages(unsigned int fd)
 
 	if (fd_empty(f))
 		return false;
-	if (!tells_of_pages(fd_file(f)->f_op) &&
+	if (!exposes_pages(fd_file(f)->f_op) &&
 	    (thread_group_empty(current) || !accesses_memory(fd_file(f))))
 		return false;
 	task = get_proc_task(file_inode(fd_file(f)));
@@ -74,21 +74,21 @@ bool openmosix_shows_pages(unsigned int fd)
 	return own;
 }
 
-/* The task of a process, with a reference: its first thread, or another one when that has ended. */
-static struct task_struct *get_standing(const struct inode *inode)
+/* Return the leader with a reference, or another live thread if the leader has exited. */
+static struct task_struct *get_live_thread(const struct inode *inode)
 {
 	struct task_struct *task = get_proc_task(inode);
-	struct task_struct *standing = task ? openmosix_standing(task) : NULL;
+	struct task_struct *live = task ? openmosix_live_thread(task) : NULL;
 
-	if (!standing)
+	if (!live)
 		return task;
 	put_task_struct(task);
-	return standing;
+	return live;
 }
 
 static int show(struct seq_file *m, u32 what)
 {
-	struct task_struct *task = get_standing(m->private);
+	struct task_struct *task = get_live_thread(m->private);
 	int ret;
 
 	if (!task)
@@ -99,11 +99,11 @@ static int show(struct seq_file *m, u32 what)
 }
 
 /*
- * The file may have been opened before the task began a program that is not its
- * owner's to steer; and who writes may have been handed it, as what it tells its
- * errors to.
+ * Check the opener's credentials against the task's current owner. The task may have executed a
+ * privileged program since the open, and a privileged writer may have been handed the file, for
+ * example as its stderr.
  */
-static bool may_steer(const struct file *file, struct task_struct *task)
+static bool may_control(const struct file *file, struct task_struct *task)
 {
 	kuid_t uid;
 	kgid_t gid;
@@ -113,8 +113,8 @@ static bool may_steer(const struct file *file, struct task_struct *task)
 	       file_ns_capable(file, &init_user_ns, CAP_SYS_ADMIN);
 }
 
-/* The longest text: a mask of all nodes. */
-#define OPENMOSIX_TEXT	(20 << 10)
+/* Maximum length of a write: a mask of all nodes. */
+#define MAX_WRITE_LEN	(20 << 10)
 
 static ssize_t write(struct file *file, const char __user *from, size_t len, u32 what)
 {
@@ -122,15 +122,15 @@ static ssize_t write(struct file *file, const char __user *from, size_t len, u32
 	char *text;
 	int ret;
 
-	if (len > OPENMOSIX_TEXT)
+	if (len > MAX_WRITE_LEN)
 		return -EINVAL;
 	text = memdup_user_nul(from, len);
 	if (IS_ERR(text))
 		return PTR_ERR(text);
-	task = get_standing(file_inode(file));
+	task = get_live_thread(file_inode(file));
 	ret = -ESRCH;
 	if (task) {
-		ret = may_steer(file, task) ? openmosix_write(task, what, text, len) : -EPERM;
+		ret = may_control(file, task) ? openmosix_write(task, what, text, len) : -EPERM;
 		put_task_struct(task);
 	}
 	kfree(text);
@@ -165,7 +165,7 @@ OPENMOSIX_FILE(name, what, .write = name##_write)
 #ifdef CONFIG_OPENMOSIX_MFS
 static ssize_t selected_read(struct file *file, char __user *to, size_t len, loff_t *pos)
 {
-	struct task_struct *task __free(put_task) = get_standing(file_inode(file));
+	struct task_struct *task __free(put_task) = get_live_thread(file_inode(file));
 	char text[8];
 
 	if (!task)
@@ -176,13 +176,13 @@ static ssize_t selected_read(struct file *file, char __user *to, size_t len, lof
 
 static ssize_t selected_write(struct file *file, const char __user *from, size_t len, loff_t *pos)
 {
-	struct task_struct *task __free(put_task) = get_standing(file_inode(file));
+	struct task_struct *task __free(put_task) = get_live_thread(file_inode(file));
 	char text[32] = {};
 	u16 node;
 
 	if (!task)
 		return -ESRCH;
-	if (!may_steer(file, task))
+	if (!may_control(file, task))
 		return -EPERM;
 	if (len < sizeof(text) && copy_from_user(text, from, len))
 		return -EFAULT;

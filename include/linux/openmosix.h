@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * What openMosix offers the rest of the kernel: its hook surface, with
- * <linux/openmosix_mm.h> for memory.
+ * The hooks through which the kernel calls openMosix. The memory management hooks are in
+ * <linux/openmosix_mm.h>.
  *
- * Every hook is one unconditional statement at its call site. The inline half
- * tests a static key that is off until the node is configured, and then
- * whether the task (or address space) belongs to a migrated process; the slow
- * half is in openmosix/hooks.rs, or in kernel/openmosix/signal.c if it only looks
- * at what the kernel has. Without CONFIG_OPENMOSIX every hook is empty.
+ * Every hook is one unconditional statement at its call site. The inline fast path tests a static
+ * key that is off until the node is configured, and then whether the task or address space belongs
+ * to a migrated process. The slow path is in openmosix/hooks.rs, or in C if it needs only core
+ * kernel state. Without CONFIG_OPENMOSIX every hook is empty.
  *
- * Documentation/openmosix/internals/hooks.rst tells the context of each.
+ * Documentation/openmosix/internals/hooks.rst describes the context of each hook.
  */
 #ifndef _LINUX_OPENMOSIX_H
 #define _LINUX_OPENMOSIX_H
@@ -60,9 +59,9 @@ int __openmosix_recall_file(struct inode *inode);
 void __openmosix_close_fd(unsigned int fd);
 
 /**
- * openmosix_syscall - let a guest's system call be resolved where it belongs
+ * openmosix_syscall - intercept a guest's system call, to run it locally or on the home node
  * @regs: the caller's registers
- * @work: its syscall work bits
+ * @work: the caller's syscall work bits
  *
  * Context: process context, may sleep, no locks held, first thing at entry.
  * Return: true when the call is done and @regs holds its result.
@@ -73,12 +72,12 @@ static __always_inline bool openmosix_syscall(struct pt_regs *regs, unsigned lon
 }
 
 /**
- * openmosix_resume - the one place where a process leaves, comes and returns
- * @regs: user registers of the current task; NULL before it enters a virtual
- * machine, where it does none of this
+ * openmosix_resume - the only point at which a process departs, arrives or returns home
+ * @regs: user registers of the current task; NULL before entry to a virtual machine, where no
+ *	migration takes place
  *
- * Context: process context, may sleep, no locks held, at the return to user
- * mode. A deputy lives inside this call.
+ * Context: process context, may sleep, no locks held, at the return to user mode. A deputy runs
+ * entirely inside this call.
  */
 static __always_inline void openmosix_resume(struct pt_regs *regs)
 {
@@ -95,7 +94,7 @@ static __always_inline void openmosix_resume(struct pt_regs *regs)
 }
 
 /**
- * openmosix_fork - a child starts with no openMosix state
+ * openmosix_fork - reset the openMosix state of a new task
  * @child: the new task, not yet visible
  *
  * Context: process context, copy_process().
@@ -113,7 +112,7 @@ static __always_inline void openmosix_fork(struct task_struct *child)
 }
 
 /**
- * openmosix_forked - a child is bound by the same rules as its parent, and a thread is known as its process is
+ * openmosix_forked - let a child inherit its parent's settings, or register a new thread
  * @child: the new task, visible and not running yet
  *
  * Context: process context, may sleep, no locks held, end of copy_process().
@@ -125,8 +124,8 @@ static __always_inline void openmosix_forked(struct task_struct *child)
 }
 
 /**
- * openmosix_exec - the current task begins another program
- * @secure: which has privileges of its own
+ * openmosix_exec - notify openMosix that the current task has executed a new program
+ * @secure: the exec gained privileges
  *
  * Context: process context, may sleep, no locks held, execve() has succeeded.
  */
@@ -139,13 +138,13 @@ static __always_inline void openmosix_exec(bool secure)
 }
 
 /**
- * openmosix_exit - the current task dies: tell its other half and let go
+ * openmosix_exit - notify the peer of an exiting task and release the task's state
  * @task: current
- * @code: its exit code
+ * @code: the exit code
  *
- * Context: process context, may sleep, no locks held, memory and files still
- * there, PF_EXITING set. Whether there is anything to let go of, only the
- * task's alloc_lock tells: somebody may just be giving it a state.
+ * Context: process context, may sleep, no locks held, mm and files still attached, PF_EXITING set.
+ * The slow path must test for state under alloc_lock, because another task may be attaching state
+ * concurrently.
  * Return: @code, or the signal that reports a failed writeback.
  */
 static __always_inline long openmosix_exit(struct task_struct *task, long code)
@@ -158,10 +157,10 @@ static __always_inline long openmosix_exit(struct task_struct *task, long code)
 }
 
 /**
- * openmosix_force_sig - a guest's own fault that no handler takes is home's
+ * openmosix_force_sig - forward a guest's unhandled synchronous signal to the home node
  * @info: the signal
- * @task: the task that caused it
- * @fatal: its handler is not asked, as its frame cannot be made
+ * @task: the task that caused the signal
+ * @fatal: bypass the handler, because the signal frame cannot be built
  *
  * Context: any; takes no sleeping lock.
  * Return: true when the signal was taken over and must not be queued here.
@@ -174,7 +173,7 @@ static __always_inline bool openmosix_force_sig(struct kernel_siginfo *info,
 }
 
 /**
- * openmosix_stopped - the current task was stopped, and goes on
+ * openmosix_stopped - notify openMosix that the current task resumes after a stop
  *
  * Context: process context, no locks held.
  */
@@ -185,15 +184,14 @@ static __always_inline void openmosix_stopped(void)
 }
 
 /**
- * openmosix_leave_signals - has a deputy to be whole before it takes a signal
- * or a trap?
+ * openmosix_leave_signals - check whether a deputy must return home before a signal or trap
  *
- * A tracer and a core dump look at the registers, which its guest has. It may
- * have been stopped in get_signal() when they came, or an order home did.
+ * A tracer or a core dump needs the registers, which the guest holds. The deputy may have been
+ * stopped inside get_signal() when the tracer, the signal or a request to return home arrived.
  *
  * Context: get_signal(), siglock held.
- * Return: true when get_signal() is to return as if nothing were left; it is
- * called again at home.
+ * Return: true if get_signal() must return as if no signal were pending. get_signal() runs again
+ * after the return home.
  */
 static __always_inline bool openmosix_leave_signals(void)
 {
@@ -202,13 +200,13 @@ static __always_inline bool openmosix_leave_signals(void)
 }
 
 /**
- * openmosix_state - the state in which others see a task
- * @task: any
- * @index: that in which it is, as task_state_index() has it
+ * openmosix_state - get the task state to report to user space
+ * @task: any task
+ * @index: the actual state, from task_state_index()
  *
  * A deputy outside a system call shows the state of its guest.
  *
- * Context: any; a momentary answer.
+ * Context: any; the result is a racy snapshot.
  * Return: the index to show.
  */
 static __always_inline unsigned int openmosix_state(struct task_struct *task, unsigned int index)
@@ -222,12 +220,12 @@ static __always_inline unsigned int openmosix_state(struct task_struct *task, un
 }
 
 /**
- * openmosix_computes - does the program of a task compute elsewhere, or move?
- * @task: any
+ * openmosix_computes - check whether a task is running remotely or is migrating
+ * @task: any task
  *
- * Then it waits for nothing in the kernel, whatever the task at home does.
+ * If so, the program is not blocked in the kernel, regardless of the deputy's state.
  *
- * Context: any; a momentary answer.
+ * Context: any; the result is a racy snapshot.
  */
 static __always_inline bool openmosix_computes(struct task_struct *task)
 {
@@ -236,12 +234,12 @@ static __always_inline bool openmosix_computes(struct task_struct *task)
 }
 
 /**
- * openmosix_cpu - the number of the processor that a task is told
+ * openmosix_cpu - get the CPU number to report to a task
  * @task: current
  *
- * A guest's program has counted those of its home, and may have a place in memory
- * for each. Several processors may have the same number here: it is the only
- * thread that uses these places.
+ * A guest's program has counted the CPUs of its home node and may have sized per-CPU data
+ * accordingly. Several local CPUs can map to the same number. That is safe with a single thread;
+ * openmosix_confine() covers multithreaded guests.
  *
  * Context: any.
  */
@@ -296,11 +294,11 @@ static __always_inline void openmosix_close_fd(struct file *file, unsigned int f
 }
 
 /**
- * openmosix_mount_flags - limits on the programs of an automounted file system
- * @mnt: of any type
+ * openmosix_mount_flags - get the restrictions on programs in an automounted file system
+ * @mnt: a mount of any type
  *
  * Context: process context.
- * Return: MNT_* flags beside those of the mount above.
+ * Return: MNT_* flags to add to those of the parent mount.
  */
 static __always_inline int openmosix_mount_flags(const struct vfsmount *mnt)
 {
@@ -311,7 +309,7 @@ static __always_inline int openmosix_mount_flags(const struct vfsmount *mnt)
 #endif
 }
 
-/* The files of /proc/PID, in the words of fs/proc/base.c. */
+/* Entries for the /proc/PID table in fs/proc/base.c. */
 #define OPENMOSIX_PROC_PID						\
 	OPENMOSIX_PROC_MFS						\
 	REG("where",	 S_IRUGO,	  openmosix_where_fops),	\

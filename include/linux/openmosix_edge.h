@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * What C offers openMosix, read by bindgen: the functions of
- * the openmosix files in mm/, kernel/ and arch/x86/kernel/, which
- * do what Rust cannot express (page tables, VFS tables, register access), and
- * the kernel's own headers that openmosix/sys/ wraps.
+ * The C interface that openMosix's Rust code uses through bindgen. It declares the functions that
+ * Rust cannot express (page tables, VFS tables, register access), implemented in mm/, kernel/ and
+ * arch/x86/kernel/, and includes the kernel headers that openmosix/sys/ wraps.
  *
- * The other direction is <linux/openmosix.h>.
+ * Calls from the kernel into openMosix are declared in <linux/openmosix.h>.
  */
 #ifndef _LINUX_OPENMOSIX_EDGE_H
 #define _LINUX_OPENMOSIX_EDGE_H
@@ -45,8 +44,8 @@
 
 #ifdef CONFIG_OPENMOSIX
 /*
- * Where C has the fields that Rust reaches into. bindgen gets some structures
- * wrong; openmosix/sys/layout.rs compares.
+ * C offsets of the fields that Rust accesses directly. bindgen lays out some structures
+ * incorrectly, so openmosix/sys/layout.rs checks against these values.
  */
 enum openmosix_at {
 	OPENMOSIX_AT_TASK_OPENMOSIX = offsetof(struct task_struct, openmosix),
@@ -70,7 +69,7 @@ enum openmosix_at {
 };
 #endif
 
-/* Why a process may not move now; the names are in openmosix/process/stay.rs. */
+/* Stay reasons: why a process cannot migrate now. openmosix/process/stay.rs names them. */
 #define OPENMOSIX_STAY_MONKEY		0x1	/* shared file mapping */
 #define OPENMOSIX_STAY_MMAP_DEV		0x2	/* maps a device */
 #define OPENMOSIX_STAY_MLOCK		0x4	/* locked memory */
@@ -88,39 +87,42 @@ enum openmosix_at {
 #define OPENMOSIX_STAY_LDT		0x4000
 #define OPENMOSIX_STAY_DIRECT_IO	0x8000	/* I/O privilege */
 #define OPENMOSIX_STAY_SHSTK		0x10000	/* shadow stack */
-#define OPENMOSIX_STAY_DEBUG		0x20000	/* breakpoints, traps, what is asked of processors */
+#define OPENMOSIX_STAY_DEBUG		0x20000	/* breakpoints, traps, CPU controls */
 #define OPENMOSIX_STAY_SYSTEM		0x40000	/* kernel thread */
 #define OPENMOSIX_STAY_INIT		0x80000
-#define OPENMOSIX_STAY_GUEST		0x100000	/* a guest of this node: steer it at its home */
-#define OPENMOSIX_STAY_TIME_NS		0x200000	/* lives in a time namespace */
+#define OPENMOSIX_STAY_GUEST		0x100000	/* a guest; controlled by its home node */
+#define OPENMOSIX_STAY_TIME_NS		0x200000	/* in a time namespace */
 #define OPENMOSIX_STAY_PKEY		0x400000	/* memory with a protection key */
-#define OPENMOSIX_STAY_PERF		0x800000	/* it is counted by perf_event_open() */
+#define OPENMOSIX_STAY_PERF		0x800000	/* monitored by perf_event_open() */
 #define OPENMOSIX_STAY_MSEAL		0x1000000	/* sealed memory */
-#define OPENMOSIX_STAY_PINNED		0x2000000	/* a driver keeps hold of its memory */
-#define OPENMOSIX_STAY_AMX		0x4000000	/* may use tiles */
+#define OPENMOSIX_STAY_PINNED		0x2000000	/* memory pinned by a driver */
+#define OPENMOSIX_STAY_AMX		0x4000000	/* may use AMX tiles */
 #define OPENMOSIX_STAY_LAM		0x8000000	/* uses tagged addresses */
 #define OPENMOSIX_STAY_NBD		0x10000000	/* runs a network block device */
 #define OPENMOSIX_STAY_CLOSED_FD	0x20000000	/* blocked on a closed descriptor */
 
-/** enum openmosix_vma_kind - where the pages of a mapping come from */
+/**
+ * enum openmosix_vma_kind - how a mapping is backed
+ */
 enum openmosix_vma_kind {
-	OPENMOSIX_VMA_ANON = 1,	/* private memory: what is not there is zero */
-	OPENMOSIX_VMA_FILE,	/* private file mapping: home has what was not written */
-	OPENMOSIX_VMA_SHARED,	/* shared, read-only file mapping: as above, never written */
-	OPENMOSIX_VMA_SHMEM,	/* shared memory with a single mapper: moves as memory */
-	OPENMOSIX_VMA_SPECIAL,	/* the vDSO and its data: each node has its own */
-	OPENMOSIX_VMA_PART,	/* of shared memory that goes on elsewhere, or did */
-	OPENMOSIX_VMA_DROPPABLE,	/* private memory that is dropped in place of going to swap */
-	OPENMOSIX_VMA_KEPT,	/* shared with others: kept at home, whoever touches it comes there */
-	OPENMOSIX_VMA_FAMILY,	/* shared with processes that move together */
-	OPENMOSIX_VMA_FAMILY_PART,	/* the same, in several pieces */
+	OPENMOSIX_VMA_ANON = 1,	/* private memory; absent pages are zero */
+	OPENMOSIX_VMA_FILE,	/* private file mapping; clean pages come from home */
+	OPENMOSIX_VMA_SHARED,	/* read-only shared file mapping; all pages come from home */
+	OPENMOSIX_VMA_SHMEM,	/* shared memory with one user; migrates like private memory */
+	OPENMOSIX_VMA_SPECIAL,	/* the vDSO and its data, provided by each node */
+	OPENMOSIX_VMA_PART,	/* part of a shared object, or a delegated file */
+	OPENMOSIX_VMA_DROPPABLE,	/* private memory that is dropped instead of swapped */
+	OPENMOSIX_VMA_KEPT,	/* home-resident; a fault migrates the process home */
+	OPENMOSIX_VMA_FAMILY,	/* a whole object shared within a family */
+	OPENMOSIX_VMA_FAMILY_PART,	/* part of an object shared within a family */
 };
 
 /**
- * struct openmosix_excerpt - the part of a file of home that a mapping shows
- * @file: names the file, as long as the process maps it
- * @version: names its content, for whoever maps it on that node; 0 if it may change unseen
- * @page: the number of the page with which the mapping begins
+ * struct openmosix_excerpt - file mapping reference: a position in a file on the home node
+ * @file: id of the file, valid while the process maps the file
+ * @version: id of the content, the same for all processes of that home node; 0 if the content can
+ *	change undetected
+ * @page: page offset of the mapping in the file
  */
 struct openmosix_excerpt {
 	u64 file;
@@ -129,19 +131,19 @@ struct openmosix_excerpt {
 };
 
 /**
- * struct openmosix_vma - one mapping
+ * struct openmosix_vma - description of one mapping
  * @start: first address
- * @end: first address behind it
+ * @end: end address, exclusive
  * @prot: PROT_* bits
- * @growsdown: a stack
+ * @growsdown: the mapping is a stack
  * @kind: enum openmosix_vma_kind
  * @may_write: the mapping is shared, and writable now or after mprotect()
  * @stay: OPENMOSIX_STAY_* bits
- * @shares: OPENMOSIX_STAY_* bits that hold while the process uses it
- * @excerpt: of a file, what it shows
- * @object: the number of the object that a family shares there, or 0
- * @offset: of the mapping in it
- * @size: bytes of the object
+ * @shares: OPENMOSIX_STAY_* bits that apply only while the process uses the mapping
+ * @excerpt: for a file mapping, the file mapping reference
+ * @object: id of the family object that is mapped, or 0
+ * @offset: byte offset of the mapping in the object
+ * @size: size of the object in bytes
  */
 struct openmosix_vma {
 	unsigned long start;
@@ -158,28 +160,30 @@ struct openmosix_vma {
 	u64 size;
 };
 
-/** enum openmosix_sharing - what a process has done lately with memory that it shares */
+/**
+ * enum openmosix_sharing - a process's recent use of memory that it shares
+ */
 enum openmosix_sharing {
-	OPENMOSIX_SHARES_NOTHING,	/* there is none */
-	OPENMOSIX_SHARES_QUIETLY,	/* it has not touched it */
-	OPENMOSIX_USES_FAMILYS,	/* it has, but nothing that strangers could get at */
-	OPENMOSIX_USES_SHARED,	/* it has */
+	OPENMOSIX_SHARES_NOTHING,	/* no shared memory */
+	OPENMOSIX_SHARES_IDLE,	/* shared memory was not accessed */
+	OPENMOSIX_USES_FAMILY_ONLY,	/* accessed only memory that a family can migrate */
+	OPENMOSIX_USES_SHARED,	/* accessed other shared memory */
 };
 
 /*
- * Mappings whose pages are kept at home, and those of what a family has taken along. <linux/mm.h> leaves these flags to
- * the processor, which has no use for them.
+ * Flags for home-resident mappings and for mappings delegated to a family. <linux/mm.h> reserves
+ * these bits for the architecture, and x86-64 does not use them.
  */
 #define VM_OPENMOSIX_KEPT	INIT_VM_FLAG(HIGH_ARCH_6)
 #define VM_OPENMOSIX_FAMILY	INIT_VM_FLAG(HIGH_ARCH_4)
 
 /**
- * struct openmosix_area - a mapping of a file to which something has happened
+ * struct openmosix_area - a file mapping affected by file events
  * @start: first address
- * @end: first address behind it
- * @kept: bytes from @start to the end of the last page that the file always had
- * @stay: OPENMOSIX_STAY_* bits: why it must not be mapped away from home any more
- * @changed: what was read of it is stale
+ * @end: end address, exclusive
+ * @kept: bytes from @start to the end of the last page that was never truncated
+ * @stay: OPENMOSIX_STAY_* bits that now require the process to return home
+ * @changed: the guest's cached pages are stale
  */
 struct openmosix_area {
 	unsigned long start;
@@ -191,7 +195,7 @@ struct openmosix_area {
 
 struct openmosix_watch;
 
-/* mm/openmosix/{look,pages,shared,size,vma}.c */
+/* mm/openmosix/{access,pages,shared,size,vma}.c */
 bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmosix_vma *out);
 long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long max,
 			bool objects, bool *blank);
@@ -215,10 +219,10 @@ int openmosix_fresh_page(struct mm_struct *mm, unsigned long addr, void *data);
 int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *data, size_t len);
 bool openmosix_is_held(struct mm_struct *mm, unsigned long addr);
 void openmosix_release(struct mm_struct *mm);
-void openmosix_cut(struct mm_struct *mm, unsigned long start, unsigned long len);
+void openmosix_zap_truncated(struct mm_struct *mm, unsigned long start, unsigned long len);
 unsigned long openmosix_space_pages(void);
-unsigned long openmosix_own_room(struct mm_struct *mm, unsigned long addr);
-bool openmosix_is_crowded(struct mm_struct *mm);
+unsigned long openmosix_private_len(struct mm_struct *mm, unsigned long addr);
+bool openmosix_near_map_limit(struct mm_struct *mm);
 unsigned long openmosix_stack_pages(struct mm_struct *mm);
 bool openmosix_range_has(struct mm_struct *mm, unsigned long start, unsigned long len, u32 kinds);
 bool openmosix_range_writable(unsigned long start, unsigned long len);
@@ -230,16 +234,16 @@ bool openmosix_changes_silently(struct vm_area_struct *vma);
 enum openmosix_sharing openmosix_uses_shared(struct mm_struct *mm);
 bool openmosix_can_share(void);
 bool openmosix_share(void);
-bool openmosix_keep_shared(bool gathers);
-bool openmosix_is_taken(const struct vm_area_struct *vma);
+bool openmosix_mark_shared(bool with_family);
+bool openmosix_is_delegated_file(const struct vm_area_struct *vma);
 void openmosix_mark(unsigned long addr, vm_flags_t flag);
-bool openmosix_keep_new(unsigned long addr);
-void openmosix_unkeep(struct mm_struct *mm);
+bool openmosix_mark_new_shared(unsigned long addr);
+void openmosix_unmark_shared(struct mm_struct *mm);
 bool openmosix_is_special(const struct vm_area_struct *vma);
 int openmosix_read_special(struct vm_area_struct *vma, unsigned long addr, void *data, size_t len);
 bool openmosix_is_shmem(const struct vm_area_struct *vma);
 bool openmosix_is_common(const struct vm_area_struct *vma);
-bool openmosix_is_kept(const struct vm_area_struct *vma);
+bool openmosix_is_home_resident(const struct vm_area_struct *vma);
 bool openmosix_can_restart(void);
 void openmosix_unlock_fault(struct vm_fault *vmf);
 bool openmosix_is_probe(const struct vm_fault *vmf);
@@ -253,10 +257,12 @@ unsigned long openmosix_peak(struct mm_struct *mm);
 bool openmosix_mm_claim(struct mm_struct *mm);
 void openmosix_mm_free(struct mm_struct *mm, bool no_huge);
 
-/** enum openmosix_writeback - the pages of a mapping that return when its process exits */
+/**
+ * enum openmosix_writeback - the pages of a mapping to write back when its process exits
+ */
 enum openmosix_writeback {
 	OPENMOSIX_WRITEBACK_NONE,
-	OPENMOSIX_WRITEBACK_TOUCHED,	/* those it touched: another process returns the rest */
+	OPENMOSIX_WRITEBACK_TOUCHED,	/* accessed pages; another process writes the rest */
 	OPENMOSIX_WRITEBACK_ALL,
 };
 
@@ -266,21 +272,23 @@ bool openmosix_is_needed(unsigned long start, unsigned long len);
 void openmosix_end_delegation(struct mm_struct *mm);
 
 /* mm/openmosix/family.c */
-bool openmosix_joins(struct vm_area_struct *vma);
+bool openmosix_is_family_object(struct vm_area_struct *vma);
 void openmosix_describe_object(const struct vm_area_struct *vma, struct openmosix_vma *out);
-bool openmosix_is_gathered(struct task_struct *const *family, u32 nr);
-bool openmosix_are_theirs(struct mm_struct *mm, struct task_struct *const *family, u32 nr);
-bool openmosix_next_brought(struct vm_area_struct *vma, unsigned long *addr, unsigned long *end);
+bool openmosix_family_is_complete(struct task_struct *const *family, u32 nr);
+bool openmosix_is_family_only(struct mm_struct *mm, struct task_struct *const *family, u32 nr);
+bool openmosix_next_transfer_range(struct vm_area_struct *vma, unsigned long *addr,
+				   unsigned long *end);
 unsigned long openmosix_object_user(unsigned int fd);
 unsigned long openmosix_next_object_user(void);
-bool openmosix_family(struct mm_struct *mm, struct mm_struct **members, unsigned long room,
+bool openmosix_family(struct mm_struct *mm, struct mm_struct **members, unsigned long capacity,
 		      unsigned long *nr);
 struct task_struct *openmosix_user(struct mm_struct *mm);
 struct file *openmosix_new_object(unsigned long size);
 int openmosix_map_object(struct file *object, const struct openmosix_vma *vma);
 
 /* net/openmosix/{pages,records,socket}.c */
-size_t openmosix_hold_parts(struct page **pages, size_t most, const struct kvec *parts, size_t count);
+size_t openmosix_hold_parts(struct page **pages, size_t most, const struct kvec *parts,
+			    size_t count);
 long openmosix_send_pages(struct socket *sock, struct page *const *pages, size_t nr, size_t done);
 long openmosix_recv_pages(struct socket *sock, struct page *const *pages, size_t nr, size_t done);
 long openmosix_recv_nothing(struct socket *sock, size_t len);
@@ -311,19 +319,19 @@ void openmosix_watch_end(struct openmosix_watch *watch);
 int openmosix_watch_range(struct openmosix_watch *watch, struct mm_struct *mm,
 			  unsigned long start, unsigned long end);
 void openmosix_watch_sleep(struct openmosix_watch *watch, bool asleep);
-bool openmosix_watch_has_news(const struct openmosix_watch *watch);
+bool openmosix_watch_has_events(const struct openmosix_watch *watch);
 bool openmosix_watch_is_open(const struct openmosix_watch *watch);
 bool openmosix_watch_take(struct openmosix_watch *watch);
 bool openmosix_watch_next(struct openmosix_watch *watch, struct mm_struct *mm,
 			  unsigned long from, struct openmosix_area *out);
 
 /**
- * struct openmosix_signal - a signal that home decided to deliver
+ * struct openmosix_signal - a signal that the home node has dequeued for delivery
  * @info: siginfo
  * @action: the handler, as user space set it
  * @blocked: mask at the moment of delivery
- * @saved: mask to put back afterwards, if @has_saved (sigsuspend(), ppoll() ...)
- * @has_saved: see @saved
+ * @saved: mask to restore afterwards, if @has_saved (sigsuspend(), ppoll() ...)
+ * @has_saved: @saved is valid
  */
 struct openmosix_signal {
 	struct kernel_siginfo info;
@@ -334,7 +342,7 @@ struct openmosix_signal {
 };
 
 /**
- * struct openmosix_registrations - addresses the kernel writes to by itself
+ * struct openmosix_registrations - user addresses that a task has registered with the kernel
  */
 struct openmosix_registrations {
 	u64 rseq;
@@ -345,24 +353,24 @@ struct openmosix_registrations {
 	u64 altstack;
 	u64 altstack_size;
 	u32 altstack_flags;
-	u32 rseq_cpu;	/* what the kernel last wrote to the rseq area */
+	u32 rseq_cpu;	/* values last written to the rseq area */
 	u32 rseq_cid;
 	u32 rseq_node;
 };
 
 /**
- * struct openmosix_seen - what a process uses
- * @task: its task
+ * struct openmosix_usage - a sample of the resource usage of a process
+ * @task: the sampled task
  * @cpu_ns: CPU time
- * @age_ns: time since it began
- * @calls: calls that read or wrote files, as far as the kernel counts them
- * @bytes: that they read and wrote
- * @resident: bytes of memory that it needs, in swap too; not known of a process that is away
- * @running: how many of its threads run or wait for a processor
- * @privileged: it may do on this node what ordinary users may not
- * @bound: somebody has chosen processors for it, not all that there are
+ * @age_ns: time since the task started
+ * @calls: read and write system calls, as counted by task I/O accounting
+ * @bytes: bytes that those calls transferred
+ * @resident: bytes of memory needed, including swap; not valid for a migrated process
+ * @running: number of runnable threads
+ * @privileged: the process runs as root or has capabilities on this node
+ * @bound: user space has restricted the CPU affinity
  */
-struct openmosix_seen {
+struct openmosix_usage {
 	struct task_struct *task;
 	u64 cpu_ns;
 	u64 age_ns;
@@ -375,16 +383,16 @@ struct openmosix_seen {
 };
 
 /**
- * struct openmosix_used - processor time that a task has used
- * @runtime: nanoseconds in all
- * @stime: in the kernel, by the ticks
+ * struct openmosix_used - a sample of the CPU time of a task
+ * @runtime: total runtime in nanoseconds
+ * @stime: tick-based system time
  */
 struct openmosix_used {
 	u64 runtime;
 	u64 stime;
 };
 
-/* What openmosix_kick is in a deputy that was stopped, and woken to see to an order. */
+/* Value of task->openmosix_kick in a stopped deputy that was woken for a migration request. */
 #define OPENMOSIX_UNSTOPPED U64_MAX
 
 /* kernel/openmosix/ids.c */
@@ -392,21 +400,21 @@ struct nsproxy *openmosix_new_ids(void);
 void openmosix_put_ids(struct nsproxy *ids);
 int openmosix_start_guest(struct nsproxy *ids, pid_t id, int (*fn)(void *), void *arg);
 int openmosix_start_thread(pid_t id, int (*fn)(void *), void *arg);
-bool openmosix_passes_on(bool memory);
+bool openmosix_child_inherits_all(bool memory);
 int openmosix_start_child(u64 flags, int exit_signal, u64 pidfd, int (*fn)(void *), void *arg);
-void openmosix_unborn(void);
+void openmosix_abort_child(void);
 void openmosix_wake_vfork_parent(void);
-void openmosix_count_child(void);
+void openmosix_recount_vm(void);
 int openmosix_clone_guest(pid_t id, const u64 *args);
-u32 openmosix_thread_ids(struct task_struct *process, u32 *ids, u32 room);
+u32 openmosix_thread_ids(struct task_struct *process, u32 *ids, u32 capacity);
 u32 openmosix_id(struct task_struct *task, u64 *namespace);
 
 /* kernel/openmosix/home_file.c */
 struct file *openmosix_start_home_files(void);
-void openmosix_name_excerpt(struct vm_area_struct *vma, struct openmosix_excerpt *excerpt);
-u64 openmosix_name_file(const struct file *file);
+void openmosix_get_file_ref(struct vm_area_struct *vma, struct openmosix_excerpt *excerpt);
+u64 openmosix_file_id(const struct file *file);
 struct file *openmosix_home_file(u16 node, const struct openmosix_excerpt *excerpt);
-void openmosix_forget_files(unsigned long start, unsigned long len);
+void openmosix_invalidate_files(unsigned long start, unsigned long len);
 
 /* kernel/openmosix/{futex,guest,kick,sched,signal,task,usage}.c */
 int openmosix_guest_start(void);
@@ -436,27 +444,27 @@ u64 openmosix_process_cpu_ns(void);
 void openmosix_registrations_get(struct openmosix_registrations *out);
 void openmosix_registrations_clear(void);
 void openmosix_registrations_set(const struct openmosix_registrations *in);
-struct task_struct *openmosix_standing(struct task_struct *task);
+struct task_struct *openmosix_live_thread(struct task_struct *task);
 struct task_struct *openmosix_unknown_thread(struct task_struct *task);
 struct task_struct *openmosix_next_process(pid_t session, pid_t pid);
 u32 openmosix_running(void);
-void openmosix_look(struct task_struct *task, struct openmosix_seen *out);
+void openmosix_sample(struct task_struct *task, struct openmosix_usage *out);
 u32 openmosix_running_threads(struct task_struct *task);
 u32 openmosix_memory_users(struct task_struct *task);
-unsigned long openmosix_walk(struct openmosix_seen *out, unsigned long room, u64 cpu_ns,
+unsigned long openmosix_walk(struct openmosix_usage *out, unsigned long capacity, u64 cpu_ns,
 			     u64 resident);
 void openmosix_account(u64 utime_ns);
-void openmosix_hurry(bool hurries);
+void openmosix_priority_boost(bool boost);
 void openmosix_used(struct openmosix_used *out);
-void openmosix_forgive(const struct openmosix_used *since);
+void openmosix_discount_time(const struct openmosix_used *since);
 void openmosix_after_call(void);
 void openmosix_kick(struct task_struct *task);
-void openmosix_halt(struct task_struct *task);
-void openmosix_halt_threads(struct task_struct *task);
-u32 openmosix_halted_threads(struct task_struct *task);
+void openmosix_quiesce(struct task_struct *task);
+void openmosix_quiesce_threads(struct task_struct *task);
+u32 openmosix_quiesced_threads(struct task_struct *task);
 u32 openmosix_waiting_threads(struct task_struct *task);
-void openmosix_end_waits(struct task_struct *task);
-void openmosix_call_threads(struct task_struct *task);
+void openmosix_interrupt_futex_waits(struct task_struct *task);
+void openmosix_kick_threads(struct task_struct *task);
 void openmosix_forget_kick(void);
 u64 openmosix_take_kick(void);
 void openmosix_intercept(void);
@@ -465,9 +473,9 @@ void openmosix_raise_restart(void);
 bool openmosix_writes_in_parts(unsigned int fd);
 bool openmosix_is_stream(unsigned int fd);
 bool openmosix_is_device(unsigned int fd);
-unsigned int openmosix_fd_room(void);
+unsigned int openmosix_fdtable_size(void);
 u64 openmosix_cpu_time_left(void);
-void openmosix_saw_peak(u64 bytes);
+void openmosix_update_max_rss(u64 bytes);
 bool openmosix_restarts_here(void);
 void openmosix_end_restart(void);
 bool openmosix_next_signal(struct openmosix_signal *out);
@@ -491,10 +499,10 @@ unsigned long openmosix_window(unsigned long len);
 void openmosix_close_window(unsigned long addr, unsigned long len);
 
 /**
- * struct openmosix_trap - what the frames of handlers tell of a task's last trap
- * @number: of the exception
- * @error: its error code
- * @address: of the last page fault
+ * struct openmosix_trap - a task's last trap, as reported in signal frames
+ * @number: exception vector
+ * @error: error code
+ * @address: address of the last page fault
  */
 struct openmosix_trap {
 	u64 number;
@@ -537,12 +545,12 @@ bool openmosix_returns_to_vdso(unsigned long frame);
 void openmosix_call_args(const struct pt_regs *regs, u32 *nr, u64 *args);
 
 /**
- * struct openmosix_statm - an address space, in pages
- * @size: its size
- * @resident: those that are in memory
- * @shared: those of files and of shared memory among them
- * @text: the program's code
- * @data: what it may write to, and its stack
+ * struct openmosix_statm - sizes of an address space, in pages
+ * @size: total size
+ * @resident: resident pages
+ * @shared: resident file and shared memory pages
+ * @text: program code
+ * @data: writable data and stack
  */
 struct openmosix_statm {
 	unsigned long size;
@@ -557,7 +565,8 @@ void openmosix_get_statm(struct mm_struct *mm, struct openmosix_statm *out);
 bool openmosix_shows_pages(unsigned int fd);
 
 /* openmosix/hooks.rs */
-long openmosix_fill(unsigned long addr, const struct openmosix_excerpt *excerpt, struct page **pages,
+long openmosix_fill(unsigned long addr, const struct openmosix_excerpt *excerpt,
+		    struct page **pages,
 		    unsigned long nr);
 void openmosix_recall(unsigned long mm);
 int openmosix_write(struct task_struct *task, u32 what, const char *text, size_t len);

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * The hooks of openMosix in memory management.
+ * The openMosix hooks in memory management.
  *
- * %MMF_OPENMOSIX marks the two address spaces of a migrated process: the one
- * that stayed at home with its deputy, and the one the guest computes in. Home
- * keeps the layout and the guest keeps the pages: at home an empty entry means
- * that the guest may have content there.
+ * %MMF_OPENMOSIX marks both address spaces of a migrated process: the deputy's on the home node,
+ * and the guest's. The home node keeps the layout and the guest keeps the pages, so an empty page
+ * table entry on the home node means that the guest may hold the content.
  */
 #ifndef _LINUX_OPENMOSIX_MM_H
 #define _LINUX_OPENMOSIX_MM_H
@@ -45,12 +44,12 @@ int openmosix_access_unlocked(struct mm_struct *mm, unsigned long addr, void *bu
 			      unsigned int gup_flags);
 
 /**
- * openmosix_fault - fault on a page whose content may be at the peer
+ * openmosix_fault - handle a fault on a page whose content may be on the other node
  * @vmf: the fault, on an empty entry; page table not locked
  *
- * Context: page fault, mmap_lock or VMA lock held for reading; it is dropped
- * before the network is used, as handle_userfault() does.
- * Return: 0 to go on natively, otherwise the result of the fault.
+ * Context: page fault, mmap_lock or VMA lock held for reading. The lock is dropped before network
+ * I/O, as in handle_userfault().
+ * Return: 0 to continue with normal fault handling, otherwise the result of the fault.
  */
 static __always_inline vm_fault_t openmosix_fault(struct vm_fault *vmf)
 {
@@ -61,21 +60,20 @@ static __always_inline vm_fault_t openmosix_fault(struct vm_fault *vmf)
 }
 
 /**
- * openmosix_access - reach the memory of a migrated process from outside
- * @mm: its home address space
- * @addr: where
- * @buf: kernel memory
- * @len: how much
+ * openmosix_access - access the memory of a migrated process from another process
+ * @mm: home address space
+ * @addr: user address
+ * @buf: kernel buffer
+ * @len: number of bytes
  * @gup_flags: %FOLL_WRITE to write
  *
- * Who goes on natively has the lock, without which a process does not begin to
- * depart.
+ * A caller that continues with the normal access holds mmap_lock, which keeps the process from
+ * starting a migration.
  *
- * Context: ptrace, /proc/PID/mem, /proc/PID/cmdline; process_vm_writev(), which
- * only asks, with a @len of 0; may sleep, mmap_lock held for reading; it is
- * dropped before the network is used.
- * Return: -EAGAIN to go on natively, with the lock; otherwise the number of
- * bytes, without it.
+ * Context: ptrace, /proc/PID/mem, /proc/PID/cmdline, and process_vm_writev(), which only probes
+ * with a @len of 0. May sleep. mmap_lock is held for reading, and is dropped before network I/O.
+ * Return: -EAGAIN, with the lock held, to continue with the normal access. Otherwise the number of
+ * bytes copied, with the lock released.
  */
 static __always_inline int openmosix_access(struct mm_struct *mm, unsigned long addr, void *buf,
 					    int len, unsigned int gup_flags)

@@ -43,11 +43,11 @@ long openmosix_futex(const u64 *args, s64 realtime_ahead, u64 waited)
 }
 
 /**
- * openmosix_restarts_futex - would restart_syscall() resume a timed futex wait?
+ * openmosix_restarts_futex - check whether restart_syscall() would resume a timed futex wait
  * @uaddr: the first argument register, which a restart preserves
  *
- * The restart function is static. poll() and the sleeps, which share the union,
- * leave other values in these two fields.
+ * futex_wait_restart() is static, so this function tests the restart block instead. poll() and the
+ * sleep calls, which share the union, leave other values in these two fields.
  */
 bool openmosix_restarts_futex(u64 uaddr)
 {
@@ -58,10 +58,10 @@ bool openmosix_restarts_futex(u64 uaddr)
 }
 
 /**
- * openmosix_futex_waited - for how long has an interrupted FUTEX_WAIT waited in all?
+ * openmosix_futex_waited - get the total time that an interrupted FUTEX_WAIT has waited
  * @timeout: user address of its relative timeout
  *
- * Only valid if openmosix_restarts_futex().
+ * Only valid if openmosix_restarts_futex() returns true.
  *
  * Return: nanoseconds.
  */

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Making guests.
+ * Guest creation.
  *
- * A guest arrives as a binary format: exec already builds an address space
- * correctly. Its file mappings are those of files that stand for home's
- * (kernel/openmosix/home_file.c).
+ * A guest is loaded through a binary format, because exec already builds an address space
+ * correctly. File mappings of a guest are backed by proxies of the home node's files; see
+ * kernel/openmosix/home_file.c.
  */
 #include <linux/binfmts.h>
 #include <linux/cred.h>
@@ -25,8 +25,8 @@
 
 DEFINE_STATIC_KEY_FALSE(openmosix_active);
 
-/* The program of all guests: executing it leaves an empty address space. */
-static struct file *program __ro_after_init;
+/* The executable of every guest. Executing this file leaves an empty address space. */
+static struct file *guest_exe __ro_after_init;
 
 /* ---- the binary format ---- */
 
@@ -34,14 +34,14 @@ static int load_guest(struct linux_binprm *bprm)
 {
 	int ret;
 
-	if (file_inode(bprm->file) != file_inode(program) || !current->openmosix)
+	if (file_inode(bprm->file) != file_inode(guest_exe) || !current->openmosix)
 		return -ENOEXEC;
 	ret = begin_new_exec(bprm);
 	if (ret)
 		return ret;
 	set_personality_64bit();
 	setup_new_exec(bprm);
-	/* The stack that exec made holds nothing: the image brings its own. */
+	/* Unmap the stack that exec created: the process image includes a stack. */
 	ret = vm_munmap(bprm->vma->vm_start, bprm->vma->vm_end - bprm->vma->vm_start);
 	if (ret)
 		return ret;
@@ -55,11 +55,11 @@ static struct linux_binfmt guest_format = {
 };
 
 /**
- * openmosix_join_slice - put the current task into the control group of guests
+ * openmosix_join_slice - move the current task into the cgroup for guests
  *
- * It was born in the root group, where no limit holds, and where one guest
- * would weigh as much as all that the machine's owner runs. The group is the
- * owner's: without it, guests stay where they are.
+ * A guest starts in the root cgroup, where no limits apply and where one guest would weigh as much
+ * as the whole workload of the machine's owner. The administrator creates the cgroup; if it does
+ * not exist, guests remain in the root cgroup.
  */
 void openmosix_join_slice(void)
 {
@@ -73,12 +73,12 @@ void openmosix_join_slice(void)
 		filp_close(procs, NULL);
 	}
 	if (ret < 0)
-		pr_info_once("openMosix: guests run without limits, as there is no control group openmosix.slice (%zd)\n",
+		pr_info_once("openMosix: cannot join openmosix.slice (%zd); guests are unlimited\n",
 			     ret);
 }
 
-/* Have the vDSO of a time namespace make a system call for a clock: home knows what it is. */
-static void ask_home(struct time_namespace *ns, clockid_t clock)
+/* Make the vDSO of @ns fall back to a system call for @clock, which the home node answers. */
+static void force_clock_syscall(struct time_namespace *ns, clockid_t clock)
 {
 	struct vdso_time_data *data = page_address(ns->vvar_page);
 
@@ -87,11 +87,10 @@ static void ask_home(struct time_namespace *ns, clockid_t clock)
 }
 
 /**
- * openmosix_become_guest - replace the current task's nothing by an empty,
- * ordinary user address space
+ * openmosix_become_guest - give the current task an ordinary, empty user address space
  *
- * The kernel executes paths only, and this task lives in an empty root: for
- * the time of the call its root *is* the file.
+ * kernel_execve() accepts only a path, and this task runs in an empty root. The root is therefore
+ * set to the executable itself for the duration of the call.
  */
 int openmosix_become_guest(void)
 {
@@ -105,21 +104,24 @@ int openmosix_become_guest(void)
 	spin_unlock_irq(&current->sighand->siglock);
 
 	get_fs_root(current->fs, &root);
-	set_fs_root(current->fs, &program->f_path);
+	set_fs_root(current->fs, &guest_exe->f_path);
 	ret = kernel_execve("/", argv, envp);
 	set_fs_root(current->fs, &root);
 	path_put(&root);
-	/* Pages arrive one by one, and ownership goes by them from the first one on. */
+	/* Pages arrive individually, and ownership is tracked per base page from the start. */
 	if (!ret)
 		mm_flags_set(MMF_DISABLE_THP_COMPLETELY, current->mm);
-	/* The namespace has given this clock the offset of CLOCK_MONOTONIC, which is adjusted at home and here. */
+	/*
+	 * The namespace applies the CLOCK_MONOTONIC offset to the raw clock too. That offset is
+	 * wrong for the raw clock, because both nodes adjust CLOCK_MONOTONIC.
+	 */
 	if (!ret && current->nsproxy->time_ns != &init_time_ns)
-		ask_home(current->nsproxy->time_ns, CLOCK_MONOTONIC_RAW);
+		force_clock_syscall(current->nsproxy->time_ns, CLOCK_MONOTONIC_RAW);
 	return ret;
 }
 
 /**
- * openmosix_sandbox - take every right on this node from the current task
+ * openmosix_sandbox - drop all privileges of the current task on this node
  */
 int openmosix_sandbox(void)
 {
@@ -153,8 +155,8 @@ out:
 	return -ENOMEM;
 }
 
-/* Can a clock say this? */
-static bool is_time(s64 now, s64 ahead)
+/* Check whether @now + @ahead is a valid clock value. */
+static bool is_valid_time(s64 now, s64 ahead)
 {
 	s64 sum;
 
@@ -162,31 +164,32 @@ static bool is_time(s64 now, s64 ahead)
 }
 
 /**
- * openmosix_set_clocks - let the current task's clocks go on from its home's
- * @monotonic: how far its CLOCK_MONOTONIC is ahead of ours, in nanoseconds
- * @boottime: how far its CLOCK_BOOTTIME is ahead of ours, in nanoseconds
- * @realtime: how far its CLOCK_REALTIME is ahead of ours, in nanoseconds
+ * openmosix_set_clocks - make the current task's clocks continue from those of its home node
+ * @monotonic: the task's CLOCK_MONOTONIC minus this node's, in nanoseconds
+ * @boottime: the task's CLOCK_BOOTTIME minus this node's, in nanoseconds
+ * @realtime: the task's CLOCK_REALTIME minus this node's, in nanoseconds
  *
- * Before openmosix_become_guest(), which enters the new time namespace. The
- * time of day has no offset in a time namespace, but the vDSO adds what its
- * data says for any clock; system calls that ask for it go home. So does the
- * vDSO for what follows home's ticks: the coarse clock, and time(). A file that
- * was written just now is never newer than that. CLOCK_TAI goes home, because
- * the difference to it may be known at one node and not at another.
+ * Must be called before openmosix_become_guest(), which enters the new time namespace.
  *
- * Return: 0, -ERANGE for clocks that /proc/PID/timens_offsets does not allow
- * either, or -errno.
+ * Time namespaces have no CLOCK_REALTIME offset, but the vDSO applies the offset in its data page
+ * to any clock. System calls that read CLOCK_REALTIME are forwarded to the home node. The vDSO
+ * falls back to such a call for the coarse clock and time(), which follow the home node's tick, so
+ * that a file that was just written never has a timestamp in the future. CLOCK_TAI is forwarded
+ * too, because the TAI offset may be set on one node and not on another.
+ *
+ * Return: 0, -ERANGE for offsets that /proc/PID/timens_offsets would also reject, or -errno.
  */
 int openmosix_set_clocks(s64 monotonic, s64 boottime, s64 realtime)
 {
-	struct timespec64 day = ns_to_timespec64(realtime);
-	struct timens_offset offset = { .sec = day.tv_sec, .nsec = day.tv_nsec };
+	struct timespec64 real = ns_to_timespec64(realtime);
+	struct timens_offset offset = { .sec = real.tv_sec, .nsec = real.tv_nsec };
 	struct vdso_time_data *data;
 	struct time_namespace *ns;
 	unsigned int i;
 	int ret;
 
-	if (!is_time(ktime_get(), monotonic) || !is_time(ktime_get_boottime(), boottime))
+	if (!is_valid_time(ktime_get(), monotonic) ||
+	    !is_valid_time(ktime_get_boottime(), boottime))
 		return -ERANGE;
 	ret = ksys_unshare(CLONE_NEWTIME);
 	if (ret)
@@ -197,18 +200,18 @@ int openmosix_set_clocks(s64 monotonic, s64 boottime, s64 realtime)
 	data = page_address(ns->vvar_page);
 	for (i = 0; i < CS_BASES; i++)
 		data->clock_data[i].offset[CLOCK_REALTIME] = offset;
-	ask_home(ns, CLOCK_REALTIME_COARSE);
-	ask_home(ns, CLOCK_TAI);
+	force_clock_syscall(ns, CLOCK_REALTIME_COARSE);
+	force_clock_syscall(ns, CLOCK_TAI);
 	return 0;
 }
 
 /* ---- layout ---- */
 
 /**
- * openmosix_map - make one mapping of the current guest
- * @node: its home
- * @vma: the mapping as it is at home
- * @replace: replace what is mapped there, atomically for other threads
+ * openmosix_map - create one mapping in the current guest
+ * @node: the guest's home node
+ * @vma: description of the mapping on the home node
+ * @replace: replace existing mappings, atomically with respect to other threads
  */
 int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace)
 {
@@ -232,7 +235,7 @@ int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace)
 		flags |= MAP_SHARED | MAP_ANONYMOUS;
 		break;
 	case OPENMOSIX_VMA_PART:
-		/* Of something larger here, too: by that it is known. */
+		/* An object larger than the mapping identifies the mapping as partial. */
 		flags |= MAP_SHARED;
 		file = shmem_kernel_file_setup("dev/zero", len + PAGE_SIZE,
 					       mk_vma_flags(VMA_NORESERVE_BIT));
@@ -250,7 +253,7 @@ int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace)
 	}
 	if (IS_ERR(file))
 		return PTR_ERR(file);
-	/* No other thread may fault on a kept mapping before it has its mark. */
+	/* No other thread may fault on a home-resident mapping before its flag is set. */
 	mmap_write_lock(current->mm);
 	addr = do_mmap(file, vma->start, len, vma->prot, flags, EMPTY_VMA_FLAGS,
 		       offset >> PAGE_SHIFT, &populate, NULL);
@@ -265,11 +268,11 @@ int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace)
 }
 
 /**
- * openmosix_set_brk - where the heap of the current guest begins and ends
- * @start_brk: its first byte
- * @brk: the first byte behind it
+ * openmosix_set_brk - set the heap bounds of the current guest
+ * @start_brk: start of the heap
+ * @brk: end of the heap, exclusive
  *
- * Return: 0, -EINVAL when no heap can be there: brk() relies on them.
+ * Return: 0, or -EINVAL if the bounds are invalid. brk() relies on valid bounds.
  */
 int openmosix_set_brk(unsigned long start_brk, unsigned long brk)
 {
@@ -282,7 +285,9 @@ int openmosix_set_brk(unsigned long start_brk, unsigned long brk)
 	return 0;
 }
 
-/** openmosix_get_brk - where the heap of the current task begins and ends */
+/**
+ * openmosix_get_brk - get the heap bounds of the current task
+ */
 void openmosix_get_brk(unsigned long *start_brk, unsigned long *brk)
 {
 	mmap_read_lock(current->mm);
@@ -291,14 +296,14 @@ void openmosix_get_brk(unsigned long *start_brk, unsigned long *brk)
 	mmap_read_unlock(current->mm);
 }
 
-/* What the window shows before anything is written to it. */
-static struct page *blank;
+/* Backs every page of a window until the first write. */
+static struct page *window_page;
 
 static vm_fault_t window_fault(const struct vm_special_mapping *sm, struct vm_area_struct *vma,
 			       struct vm_fault *vmf)
 {
-	get_page(blank);
-	vmf->page = blank;
+	get_page(window_page);
+	vmf->page = window_page;
 	return 0;
 }
 
@@ -312,7 +317,7 @@ static const struct vm_special_mapping window_mapping = {
 /* Between the heap of a position-independent program and the area of mmap(). */
 #define SPARE_WINDOWS	0x680000000000UL
 
-/* Avoids the holes between the program's mappings, which it may be about to fill. */
+/* Avoid the holes between the program's mappings, which the program may be about to fill. */
 static unsigned long place_window(unsigned long len)
 {
 	struct vm_unmapped_area_info spare = {
@@ -328,13 +333,12 @@ static unsigned long place_window(unsigned long len)
 }
 
 /**
- * openmosix_window - memory of the deputy's own, for the arguments of calls
- * @len: bytes
+ * openmosix_window - map scratch memory in which the deputy places system call arguments
+ * @len: size in bytes
  *
- * The window lies where programs map nothing, and does not count against their
- * limits.
+ * The window is placed where programs map nothing, and does not count against resource limits.
  *
- * Return: its address or -errno as a pointer error.
+ * Return: the address of the window, or -errno (test with IS_ERR_VALUE()).
  */
 unsigned long openmosix_window(unsigned long len)
 {
@@ -356,14 +360,16 @@ unsigned long openmosix_window(unsigned long len)
 	return addr;
 }
 
-/** openmosix_close_window - unmap what openmosix_window() has mapped */
+/**
+ * openmosix_close_window - unmap a window created by openmosix_window()
+ */
 void openmosix_close_window(unsigned long addr, unsigned long len)
 {
 	struct mm_struct *mm = current->mm;
 
 	if (!mm)
 		return;
-	/* The unmapping takes off what openmosix_window() did not leave counted. */
+	/* vm_munmap() subtracts these pages, which openmosix_window() left unaccounted. */
 	mmap_write_lock(mm);
 	vm_stat_account(mm, WINDOW_FLAGS, len >> PAGE_SHIFT);
 	mmap_write_unlock(mm);
@@ -371,12 +377,12 @@ void openmosix_close_window(unsigned long addr, unsigned long len)
 }
 
 /**
- * openmosix_count_child - count the mappings of the current process, a child that was born while its parent was away
+ * openmosix_recount_vm - recompute total_vm in a child forked by a migrated process
  *
- * fork() takes off the mappings that a child does not get, and so the windows of
- * its parent, which openmosix_window() did not leave counted.
+ * fork() subtracts the mappings that the child does not inherit. These include the parent's
+ * windows, which openmosix_window() left unaccounted.
  */
-void openmosix_count_child(void)
+void openmosix_recount_vm(void)
 {
 	struct mm_struct *mm = current->mm;
 	struct vm_area_struct *vma;
@@ -390,30 +396,31 @@ void openmosix_count_child(void)
 	mmap_write_unlock(mm);
 }
 
-/* ---- start ---- */
+/* ---- initialization ---- */
 
-/** openmosix_activate - turn the hooks on, once all is ready */
+/**
+ * openmosix_activate - enable the hooks once initialization is complete
+ */
 void openmosix_activate(void)
 {
 	static_branch_enable(&openmosix_active);
 }
 
 /**
- * openmosix_guest_start - make what all guests of this node need
+ * openmosix_guest_start - initialize the state shared by all guests of this node
  *
- * Context: process context, once, before anything else of openMosix.
- *
- * Return: 0 or -errno: there will be no openMosix then.
+ * Context: process context, once, before any other part of openMosix starts.
+ * Return: 0 or -errno. An error disables openMosix.
  */
 int openmosix_guest_start(void)
 {
-	blank = alloc_page(GFP_KERNEL | __GFP_ZERO);
-	if (!blank)
+	window_page = alloc_page(GFP_KERNEL | __GFP_ZERO);
+	if (!window_page)
 		return -ENOMEM;
-	program = openmosix_start_home_files();
-	if (IS_ERR(program)) {
-		__free_page(blank);
-		return PTR_ERR(program);
+	guest_exe = openmosix_start_home_files();
+	if (IS_ERR(guest_exe)) {
+		__free_page(window_page);
+		return PTR_ERR(guest_exe);
 	}
 	register_binfmt(&guest_format);
 	return 0;

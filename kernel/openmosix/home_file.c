@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Home's files, as guests map them.
+ * Proxies for the home node's files that guests map.
  *
- * A home file is an inode of the guest's node that stands for one of home's.
- * Its pages are read from home when a guest touches them, and stay for the next
- * guest that maps the same file with the same content; memory that is short
- * takes them away. Home tells each guest of changes of what that maps, before it
- * hears of anything that came later (openmosix/deputy/mapped_files.rs).
+ * A home file is an inode on the guest's node that represents a file on the home node. Pages are
+ * fetched on demand and stay cached for the next guest that maps the same version of the file,
+ * until reclaim evicts them. The home node sends a guest the invalidations for its mapped files
+ * before any later message (openmosix/deputy/mapped_files.rs).
  *
- * Nothing is locked while home is asked. A page that was asked for before a
- * change is not kept.
+ * No lock is held during a request to the home node. A page that was requested before an
+ * invalidation is discarded.
  */
 #include <linux/fs.h>
 #include <linux/fs_context.h>
@@ -23,36 +22,36 @@
 #include <linux/siphash.h>
 
 #define OPENMOSIX_FS_MAGIC	0x6f4d6f78
-/* Pages that are asked for at once, a power of two. */
-#define AT_ONCE			32
+/* Maximum number of pages per request. Must be a power of two. */
+#define MAX_FETCH_PAGES			32
 
 /**
- * struct home_inode - a file of home
- * @node: home
+ * struct home_inode - proxy for a file on a home node
+ * @node: the home node
  * @file: as in &struct openmosix_excerpt
- * @version: the same; pages may be newer
- * @changes: how often pages were forgotten
+ * @version: as in &struct openmosix_excerpt; cached pages may be newer
+ * @invalidations: number of invalidations so far
  */
 struct home_inode {
 	u16 node;
 	u64 file;
 	u64 version;
-	atomic_t changes;
+	atomic_t invalidations;
 	struct inode inode;
 };
 
 static struct vfsmount *mount __ro_after_init;
-static struct kmem_cache *inodes __ro_after_init;
+static struct kmem_cache *home_inode_cache __ro_after_init;
 
 static struct home_inode *home_inode(const struct inode *inode)
 {
 	return container_of(inode, struct home_inode, inode);
 }
 
-/* ---- at home: which file, and which content ---- */
+/* ---- home node: file identity and version ---- */
 
-/* So nobody else can tell what a name stands for, and none is used again after a restart. */
-static const siphash_key_t *secret(void)
+/* A per-boot key keeps file ids opaque to other nodes and prevents their reuse after a reboot. */
+static const siphash_key_t *file_id_key(void)
 {
 	static siphash_key_t key;
 
@@ -60,67 +59,70 @@ static const siphash_key_t *secret(void)
 	return &key;
 }
 
-/** openmosix_name_file - a number for a file that is open */
-u64 openmosix_name_file(const struct file *file)
+/**
+ * openmosix_file_id - compute the id of an open file
+ */
+u64 openmosix_file_id(const struct file *file)
 {
 	const struct inode *inode = file_inode(file);
 
-	return siphash_3u64((unsigned long)inode, inode->i_ino, inode->i_sb->s_dev, secret());
+	return siphash_3u64((unsigned long)inode, inode->i_ino, inode->i_sb->s_dev, file_id_key());
 }
 
 /*
- * Does every writer change the ctime? On tmpfs, a store through a mapping to a
- * page that was read first does not.
+ * Check whether every writer updates the ctime. On tmpfs, a store through a mapping does not if the
+ * page was read first.
  */
-static bool shows_changes(const struct inode *inode)
+static bool ctime_is_reliable(const struct inode *inode)
 {
 	return S_ISREG(inode->i_mode) && is_mgtime(inode) && !IS_NOCMTIME(inode) &&
 	       inode->i_sb->s_time_gran == 1 && !shmem_mapping(inode->i_mapping);
 }
 
 /**
- * openmosix_name_excerpt - say what a mapping of a file shows
- * @vma: a mapping of a file, which is watched
+ * openmosix_get_file_ref - build the file mapping reference for a mapping
+ * @vma: a file mapping that is already watched
  * @excerpt: filled in
  */
-void openmosix_name_excerpt(struct vm_area_struct *vma, struct openmosix_excerpt *excerpt)
+void openmosix_get_file_ref(struct vm_area_struct *vma, struct openmosix_excerpt *excerpt)
 {
 	struct inode *inode = file_inode(vma->vm_file);
 	struct kstat stat = {};
 
-	excerpt->file = openmosix_name_file(vma->vm_file);
+	excerpt->file = openmosix_file_id(vma->vm_file);
 	excerpt->page = vma->vm_pgoff;
 	excerpt->version = 0;
-	if (!shows_changes(inode))
+	if (!ctime_is_reliable(inode))
 		return;
 	fill_mg_cmtime(&stat, STATX_CTIME, inode);
-	/* Who writes may have changed the time, and not yet the content. */
+	/* A writer may have updated the ctime but not yet the content. */
 	smp_mb();
 	if (inode_is_open_for_write(inode))
 		return;
 	excerpt->version = siphash_4u64(excerpt->file, inode->i_generation, stat.ctime.tv_sec,
-					stat.ctime.tv_nsec, secret()) | 1;
+					stat.ctime.tv_nsec, file_id_key()) | 1;
 }
 
-/* ---- on the guest's node ---- */
+/* ---- guest node ---- */
 
-static bool is_there(struct address_space *mapping, pgoff_t index)
+static bool is_cached(struct address_space *mapping, pgoff_t index)
 {
 	void *entry = xa_load(&mapping->i_pages, index);
 
 	return entry && !xa_is_value(entry);
 }
 
-/* Keeps a page, unless the file has changed since it was asked for. */
-static int keep(struct address_space *mapping, struct folio *folio, pgoff_t index, int changes)
+/* Add a page to the page cache, unless the file was invalidated since the request. */
+static int cache_page(struct address_space *mapping, struct folio *folio, pgoff_t index,
+		      int invalidations)
 {
 	int ret = filemap_add_folio(mapping, folio, index, mapping_gfp_mask(mapping));
 
 	if (ret)
 		return ret == -EEXIST ? 0 : ret;
-	/* forget() counts first and looks for pages then. */
+	/* Pairs with openmosix_invalidate_files(), which counts before it drops pages. */
 	smp_mb();
-	if (atomic_read(&home_inode(mapping->host)->changes) == changes)
+	if (atomic_read(&home_inode(mapping->host)->invalidations) == invalidations)
 		folio_mark_uptodate(folio);
 	else
 		filemap_remove_folio(folio);
@@ -129,25 +131,26 @@ static int keep(struct address_space *mapping, struct folio *folio, pgoff_t inde
 }
 
 /*
- * Reads the pages from @from up to @end that are not there, of which one is mapped at @addr. 0, or an error if that is
- * not among them.
+ * Fetch the run of uncached pages around @index, which is mapped at @addr, within [@from, @end).
+ * Return 0, or an error if page @index was not fetched.
  */
-static int read_pages(struct address_space *mapping, unsigned long addr, pgoff_t index, pgoff_t from,
+static int read_pages(struct address_space *mapping, unsigned long addr, pgoff_t index,
+		      pgoff_t from,
 		      pgoff_t end)
 {
 	const struct home_inode *home = home_inode(mapping->host);
-	int changes = atomic_read(&home->changes), ret = 0;
+	int invalidations = atomic_read(&home->invalidations), ret = 0;
 	struct openmosix_excerpt excerpt = { .file = home->file };
-	struct page *pages[AT_ONCE];
+	struct page *pages[MAX_FETCH_PAGES];
 	long nr = 0, got, i;
 
 	excerpt.page = index;
-	while (excerpt.page > from && !is_there(mapping, excerpt.page - 1))
+	while (excerpt.page > from && !is_cached(mapping, excerpt.page - 1))
 		excerpt.page--;
-	for (; nr < AT_ONCE && excerpt.page + nr < end; nr++) {
+	for (; nr < MAX_FETCH_PAGES && excerpt.page + nr < end; nr++) {
 		struct folio *folio;
 
-		if (excerpt.page + nr > index && is_there(mapping, excerpt.page + nr))
+		if (excerpt.page + nr > index && is_cached(mapping, excerpt.page + nr))
 			break;
 		folio = filemap_alloc_folio(mapping_gfp_mask(mapping), 0, NULL);
 		if (!folio)
@@ -156,10 +159,12 @@ static int read_pages(struct address_space *mapping, unsigned long addr, pgoff_t
 	}
 	got = -ENOMEM;
 	if (excerpt.page + nr > index)
-		got = openmosix_fill(addr - (index - excerpt.page) * PAGE_SIZE, &excerpt, pages, nr);
+		got = openmosix_fill(addr - (index - excerpt.page) * PAGE_SIZE, &excerpt, pages,
+				     nr);
 	for (i = 0; i < nr; i++) {
 		if (i < got && !ret)
-			ret = keep(mapping, page_folio(pages[i]), excerpt.page + i, changes);
+			ret = cache_page(mapping, page_folio(pages[i]), excerpt.page + i,
+					 invalidations);
 		put_page(pages[i]);
 	}
 	if (got < 0 || ret)
@@ -172,10 +177,10 @@ static vm_fault_t home_fault(struct vm_fault *vmf)
 	struct vm_area_struct *vma = vmf->vma;
 	struct file *file = get_file(vma->vm_file);
 	struct address_space *mapping = file->f_mapping;
-	pgoff_t index = vmf->pgoff, around = round_down(index, AT_ONCE);
-	pgoff_t from = max(vma->vm_pgoff, around);
-	pgoff_t end = min(vma->vm_pgoff + vma_pages(vma), around + AT_ONCE);
-	bool unlocks = fault_flag_allow_retry_first(vmf->flags) &&
+	pgoff_t index = vmf->pgoff, aligned = round_down(index, MAX_FETCH_PAGES);
+	pgoff_t from = max(vma->vm_pgoff, aligned);
+	pgoff_t end = min(vma->vm_pgoff + vma_pages(vma), aligned + MAX_FETCH_PAGES);
+	bool drop_lock = fault_flag_allow_retry_first(vmf->flags) &&
 		       !(vmf->flags & FAULT_FLAG_RETRY_NOWAIT);
 	vm_fault_t result = VM_FAULT_NOPAGE;
 	struct folio *folio;
@@ -187,14 +192,14 @@ static vm_fault_t home_fault(struct vm_fault *vmf)
 		result = VM_FAULT_LOCKED;
 		goto out;
 	}
-	if (unlocks)
+	if (drop_lock)
 		openmosix_unlock_fault(vmf);
 	error = read_pages(mapping, vmf->address, index, from, end);
-	/* Home may have had no memory for all before the one that is wanted. */
+	/* The home node may have run out of memory before it reached the faulting page. */
 	if (error == -EFAULT && from < index)
 		error = read_pages(mapping, vmf->address, index, index, index + 1);
-	/* Who fails hears of it when he has the lock again. */
-	if (unlocks)
+	/* If the lock was dropped, the retried fault reports the error. */
+	if (drop_lock)
 		result = VM_FAULT_RETRY;
 	else if (error == -ENOMEM)
 		result = VM_FAULT_OOM;
@@ -218,7 +223,7 @@ static int home_mmap_prepare(struct vm_area_desc *desc)
 	return 0;
 }
 
-/* exec reads the head of every file. */
+/* exec reads the header of every executable. */
 static ssize_t home_read_iter(struct kiocb *iocb, struct iov_iter *to)
 {
 	return 0;
@@ -229,14 +234,15 @@ static const struct file_operations home_fops = {
 	.mmap_prepare = home_mmap_prepare,
 };
 
-static int is_same(struct inode *inode, void *wanted)
+static int home_inode_test(struct inode *inode, void *wanted)
 {
 	const struct home_inode *one = home_inode(inode), *other = wanted;
 
-	return one->node == other->node && one->file == other->file && one->version == other->version;
+	return one->node == other->node && one->file == other->file &&
+	       one->version == other->version;
 }
 
-static int set_home(struct inode *inode, void *wanted)
+static int home_inode_set(struct inode *inode, void *wanted)
 {
 	const struct home_inode *from = wanted;
 	struct home_inode *home = home_inode(inode);
@@ -248,34 +254,39 @@ static int set_home(struct inode *inode, void *wanted)
 	inode->i_mode = S_IFREG | 0555;
 	inode->i_fop = &home_fops;
 	simple_inode_init_ts(inode);
-	/* Home knows where it ends. */
+	/* Only the home node knows the size; it fails requests beyond the end of the file. */
 	i_size_write(inode, MAX_LFS_FILESIZE);
 	return 0;
 }
 
 /**
- * openmosix_home_file - open the file that stands for one of home's
- * @node: home
- * @excerpt: says which
+ * openmosix_home_file - open the proxy for a file on a home node
+ * @node: the home node
+ * @excerpt: identifies the file and its version
  *
  * Return: the file, or an error.
  */
 struct file *openmosix_home_file(u16 node, const struct openmosix_excerpt *excerpt)
 {
-	struct home_inode wanted = { .node = node, .file = excerpt->file, .version = excerpt->version };
+	struct home_inode wanted = {
+		.node = node,
+		.file = excerpt->file,
+		.version = excerpt->version,
+	};
 	struct super_block *sb = mount->mnt_sb;
 	struct inode *inode;
 	struct file *file;
 
-	/* Where the content may change unseen, each mapping has an inode of its own. */
+	/* If the content can change undetected, each mapping gets a separate inode. */
 	if (excerpt->version)
-		inode = iget5_locked(sb, excerpt->file ^ excerpt->version, is_same, set_home, &wanted);
+		inode = iget5_locked(sb, excerpt->file ^ excerpt->version, home_inode_test,
+				     home_inode_set, &wanted);
 	else
 		inode = new_inode(sb);
 	if (!inode)
 		return ERR_PTR(-ENOMEM);
 	if (!excerpt->version)
-		set_home(inode, &wanted);
+		home_inode_set(inode, &wanted);
 	else if (inode_state_read_once(inode) & I_NEW)
 		unlock_new_inode(inode);
 	file = alloc_file_pseudo(inode, mount, "home", O_RDONLY, &home_fops);
@@ -284,7 +295,7 @@ struct file *openmosix_home_file(u16 node, const struct openmosix_excerpt *excer
 	return file;
 }
 
-/* The next home file that the current guest maps, with a reference. */
+/* Return the next home file that the current guest maps in the range, with a reference. */
 static struct file *next_file(unsigned long *start, unsigned long end)
 {
 	struct mm_struct *mm = current->mm;
@@ -305,44 +316,44 @@ static struct file *next_file(unsigned long *start, unsigned long end)
 }
 
 /**
- * openmosix_forget_files - files have changed that the current guest maps
+ * openmosix_invalidate_files - invalidate the cached pages of files that the current guest maps
  * @start: first address
  * @len: bytes
  */
-void openmosix_forget_files(unsigned long start, unsigned long len)
+void openmosix_invalidate_files(unsigned long start, unsigned long len)
 {
 	unsigned long end = start + len;
 	struct file *file;
 
 	while ((file = next_file(&start, end))) {
-		atomic_inc(&home_inode(file_inode(file))->changes);
-		/* See keep(). */
+		atomic_inc(&home_inode(file_inode(file))->invalidations);
+		/* See cache_page(). */
 		smp_mb__after_atomic();
 		invalidate_inode_pages2(file->f_mapping);
 		fput(file);
 	}
 }
 
-/* ---- start ---- */
+/* ---- initialization ---- */
 
-static struct inode *alloc_home(struct super_block *sb)
+static struct inode *home_alloc_inode(struct super_block *sb)
 {
-	struct home_inode *home = alloc_inode_sb(sb, inodes, GFP_KERNEL);
+	struct home_inode *home = alloc_inode_sb(sb, home_inode_cache, GFP_KERNEL);
 
 	if (!home)
 		return NULL;
-	atomic_set(&home->changes, 0);
+	atomic_set(&home->invalidations, 0);
 	return &home->inode;
 }
 
-static void free_home(struct inode *inode)
+static void home_free_inode(struct inode *inode)
 {
-	kmem_cache_free(inodes, home_inode(inode));
+	kmem_cache_free(home_inode_cache, home_inode(inode));
 }
 
 static const struct super_operations home_sops = {
-	.alloc_inode = alloc_home,
-	.free_inode = free_home,
+	.alloc_inode = home_alloc_inode,
+	.free_inode = home_free_inode,
 	.statfs = simple_statfs,
 };
 
@@ -369,17 +380,17 @@ static void init_once(void *home)
 }
 
 /**
- * openmosix_start_home_files - make ready
+ * openmosix_start_home_files - set up the file system of home files
  *
- * Return: a file that stands for none of home's, or an error.
+ * Return: an empty file that represents no file of any home node, or an ERR_PTR().
  */
 struct file *openmosix_start_home_files(void)
 {
 	static const struct openmosix_excerpt none;
 
-	inodes = kmem_cache_create("openmosix_home_inode", sizeof(struct home_inode), 0,
-				   SLAB_RECLAIM_ACCOUNT | SLAB_ACCOUNT, init_once);
-	if (!inodes)
+	home_inode_cache = kmem_cache_create("openmosix_home_inode", sizeof(struct home_inode), 0,
+					     SLAB_RECLAIM_ACCOUNT | SLAB_ACCOUNT, init_once);
+	if (!home_inode_cache)
 		return ERR_PTR(-ENOMEM);
 	mount = kern_mount(&home_fs_type);
 	return IS_ERR(mount) ? ERR_CAST(mount) : openmosix_home_file(0, &none);

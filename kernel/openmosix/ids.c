@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The ids of guests: each has the one that its program knows.
+ * Guest pids: every guest keeps the pid that it has on its home node.
  *
- * The kernel compares futexes with the id of a task in its own pid namespace.
- * So the guests from a namespace at home have one here, too. No process of it
- * is the first: the id 1 is taken, and orphans go to the init of this node.
+ * The kernel compares futex words with a task's id in the task's own pid namespace. Guests from one
+ * pid namespace on a home node therefore share a pid namespace on this node. That namespace has no
+ * init process: pid 1 is reserved, and orphans are reparented to this node's init.
  */
 #include <linux/delay.h>
 #include <linux/nsfs.h>
@@ -14,15 +14,15 @@
 #include <linux/sched/task.h>
 #include <linux/time_namespace.h>
 
-/* An id may be free at home before the guest that had it is quite gone here. */
+/* The home node may reuse a pid before the guest that had the pid is released on this node. */
 #define OPENMOSIX_ID_TRIES	100
 #define OPENMOSIX_ID_WAIT_MS	10
 
 /**
- * openmosix_new_ids - begin with a pid namespace for guests
+ * openmosix_new_ids - create a pid namespace for guests
  *
- * Context: a worker. Return: what its tasks have as nsproxy, or -errno as a
- * pointer error.
+ * Context: a workqueue worker.
+ * Return: the nsproxy for tasks in the namespace, or an ERR_PTR().
  */
 struct nsproxy *openmosix_new_ids(void)
 {
@@ -43,7 +43,9 @@ struct nsproxy *openmosix_new_ids(void)
 	return ids;
 }
 
-/** openmosix_put_ids - end it; guests that are yet to end keep what they need */
+/**
+ * openmosix_put_ids - release the namespace; exiting guests hold their own references
+ */
 void openmosix_put_ids(struct nsproxy *ids)
 {
 	struct pid_namespace *namespace = ids->pid_ns_for_children;
@@ -73,16 +75,15 @@ static pid_t clone_guest(struct nsproxy *ids, struct kernel_clone_args *args)
 }
 
 /**
- * openmosix_start_guest - make the task that will be a guest
- * @ids: openmosix_new_ids()
- * @id: its id there, or 0 for any
- * @fn: runs in it first; returning 0 enters user mode
- * @arg: for @fn
+ * openmosix_start_guest - create the task that will become a guest
+ * @ids: result of openmosix_new_ids()
+ * @id: the task's pid in that namespace, or 0 for any
+ * @fn: runs first in the new task, which enters user mode if @fn returns 0
+ * @arg: argument of @fn
  *
- * Context: an unbound workqueue's worker. Nobody waits for the task: kthreadd
- * becomes its parent and reaps it.
- *
- * Return: its pid on this node, or -errno.
+ * Context: an unbound workqueue's worker. The caller does not wait for the task: kthreadd becomes
+ * the parent and reaps it.
+ * Return: the task's pid on this node, or -errno.
  */
 int openmosix_start_guest(struct nsproxy *ids, pid_t id, int (*fn)(void *), void *arg)
 {
@@ -107,15 +108,15 @@ int openmosix_start_guest(struct nsproxy *ids, pid_t id, int (*fn)(void *), void
 }
 
 /**
- * openmosix_start_thread - make one more thread of the current process
- * @id: its id if that is a guest, or 0
- * @fn: runs in it first; returning 0 enters user mode
- * @arg: for @fn
+ * openmosix_start_thread - add a thread to the current process
+ * @id: the thread id if the process is a guest, otherwise 0
+ * @fn: runs first in the new thread, which enters user mode if @fn returns 0
+ * @arg: argument of @fn
  *
- * To choose an id is a privilege, which no guest has. The thread has it until
- * it calls openmosix_sandbox().
+ * Choosing an id requires a capability that guests lack. The new thread therefore has kernel
+ * credentials until it calls openmosix_sandbox().
  *
- * Return: its id or -errno.
+ * Return: the thread id, or -errno.
  */
 int openmosix_start_thread(pid_t id, int (*fn)(void *), void *arg)
 {
@@ -135,12 +136,12 @@ int openmosix_start_thread(pid_t id, int (*fn)(void *), void *arg)
 }
 
 /**
- * openmosix_passes_on - would a child of the current process have all that this has?
- * @memory: its memory, too
+ * openmosix_child_inherits_all - check whether a child would inherit all of current's state
+ * @memory: also check the mappings
  *
- * It may be born into other namespaces, or without some of the memory.
+ * A child may be created in different namespaces, or without some of the parent's memory.
  */
-bool openmosix_passes_on(bool memory)
+bool openmosix_child_inherits_all(bool memory)
 {
 	struct nsproxy *namespaces = current->nsproxy;
 	struct mm_struct *mm = current->mm;
@@ -164,14 +165,14 @@ bool openmosix_passes_on(bool memory)
 }
 
 /**
- * openmosix_start_child - make a child of the current process
- * @flags: CLONE_* flags; with CLONE_VM it shares the memory, and CLONE_VFORK has to be there
- * @exit_signal: what its parent gets when it ends
+ * openmosix_start_child - fork the current process
+ * @flags: CLONE_* flags; CLONE_VM requires CLONE_VFORK
+ * @exit_signal: signal that the parent receives when the child exits
  * @pidfd: with CLONE_PIDFD, where to write the descriptor
- * @fn: runs in it first; returning 0 enters user mode
- * @arg: for @fn
+ * @fn: runs first in the child, which enters user mode if @fn returns 0
+ * @arg: argument of @fn
  *
- * Return: its id or -errno.
+ * Return: the child's pid, or -errno.
  */
 int openmosix_start_child(u64 flags, int exit_signal, u64 pidfd, int (*fn)(void *), void *arg)
 {
@@ -189,7 +190,7 @@ int openmosix_start_child(u64 flags, int exit_signal, u64 pidfd, int (*fn)(void 
 		args.flags &= ~CLONE_VFORK;
 		return kernel_clone(&args);
 	}
-	/* As kernel_clone(), but without waiting for it. */
+	/* Like kernel_clone(), but without the vfork wait. */
 	child = copy_process(NULL, 0, NUMA_NO_NODE, &args);
 	if (IS_ERR(child))
 		return PTR_ERR(child);
@@ -198,19 +199,21 @@ int openmosix_start_child(u64 flags, int exit_signal, u64 pidfd, int (*fn)(void 
 	return id;
 }
 
-/** openmosix_unborn - let nobody notice that the current process ends, which has run nothing */
-void openmosix_unborn(void)
+/**
+ * openmosix_abort_child - reap the current process silently on exit, after an aborted fork
+ */
+void openmosix_abort_child(void)
 {
 	current->signal->autoreap = 1;
 }
 
 /**
- * openmosix_clone_guest - make another task of the current guest, as its program asks for it
- * @id: its id
- * @args: flags, stack, where to write the id for the parent and for the child, data of its own
+ * openmosix_clone_guest - clone the current guest on behalf of its program
+ * @id: id of the new task
+ * @args: flags, stack, parent_tid, child_tid and tls
  *
- * As for openmosix_start_thread(), it is not ready for user mode yet. A child
- * is not waited for here, but at home.
+ * As with openmosix_start_thread(), the new task is not yet ready for user mode. The parent waits
+ * for a child on the home node, not on this node.
  *
  * Return: 0 or -errno.
  */
@@ -230,7 +233,9 @@ int openmosix_clone_guest(pid_t id, const u64 *args)
 		return min(kernel_clone(&clone), 0);
 }
 
-/** openmosix_wake_vfork_parent - let the parent of the current guest return from kernel_clone() */
+/**
+ * openmosix_wake_vfork_parent - release the current guest's parent from its vfork wait
+ */
 void openmosix_wake_vfork_parent(void)
 {
 	task_lock(current);
@@ -241,14 +246,14 @@ void openmosix_wake_vfork_parent(void)
 }
 
 /**
- * openmosix_thread_ids - the ids of the threads of a process beside the first one
- * @process: its first one
+ * openmosix_thread_ids - list the thread ids of a process, excluding the leader
+ * @process: the thread group leader
  * @ids: filled in
- * @room: for so many
+ * @capacity: capacity of @ids
  *
- * Return: how many there are; more than @room if there was too little.
+ * Return: the number of threads, which exceeds @capacity if @ids is too small.
  */
-u32 openmosix_thread_ids(struct task_struct *process, u32 *ids, u32 room)
+u32 openmosix_thread_ids(struct task_struct *process, u32 *ids, u32 capacity)
 {
 	struct pid_namespace *own = task_active_pid_ns(process);
 	struct task_struct *thread;
@@ -258,7 +263,7 @@ u32 openmosix_thread_ids(struct task_struct *process, u32 *ids, u32 room)
 	for_each_thread(process, thread) {
 		if (thread == process || thread->flags & (PF_EXITING | PF_USER_WORKER))
 			continue;
-		if (nr < room)
+		if (nr < capacity)
 			ids[nr] = task_pid_nr_ns(thread, own);
 		nr++;
 	}
@@ -266,11 +271,11 @@ u32 openmosix_thread_ids(struct task_struct *process, u32 *ids, u32 room)
 }
 
 /**
- * openmosix_id - the id of a task as its own program knows it
- * @task: any
- * @namespace: set to the number of the pid namespace in which that is
+ * openmosix_id - get the id of a task in its own pid namespace
+ * @task: any task
+ * @namespace: set to the id of that namespace
  *
- * Return: 0 for the first process of a container, whose id no guest can have.
+ * Return: the id, or 0 for the init process of a namespace, whose id no guest can have.
  */
 u32 openmosix_id(struct task_struct *task, u64 *namespace)
 {

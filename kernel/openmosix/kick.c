@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Kicks: a task is to look at its orders and its connection, whatever it does.
+ * Kicks: interrupt a task so that it checks for migration requests and polls its connection.
  */
 #include <linux/hashtable.h>
 #include <linux/openmosix_edge.h>
@@ -15,10 +15,10 @@
 #include <asm/syscall.h>
 
 /*
- * Nanoseconds for which a task that sleeps has not run since it was last given a processor: about those that
- * its system call has slept.
+ * Return the nanoseconds for which a sleeping task has been off the CPU since it was last scheduled
+ * in. This approximates how long its system call has slept.
  */
-static u64 slept(struct task_struct *task)
+static u64 time_asleep(struct task_struct *task)
 {
 	u64 since = local_clock() - READ_ONCE(task->sched_info.last_arrival);
 	u64 ran = READ_ONCE(task->se.sum_exec_runtime) - READ_ONCE(task->se.prev_sum_exec_runtime);
@@ -26,7 +26,7 @@ static u64 slept(struct task_struct *task)
 	return READ_ONCE(task->on_cpu) || (s64)(since - ran) < 0 ? 0 : since - ran;
 }
 
-/* Is @task in a call that may wait for a futex, or was that its last one? */
+/* Check whether the current or most recent system call of @task can wait on a futex. */
 static bool in_futex_call(struct task_struct *task)
 {
 	int nr;
@@ -39,8 +39,8 @@ static bool in_futex_call(struct task_struct *task)
 }
 
 /*
- * Does @task wait for a futex? If it only has to stand still, it does so there: it changes no
- * memory, and who wakes it expects to find it.
+ * Check whether @task is blocked on a futex. Such a task counts as quiesced without being woken:
+ * the task modifies no memory, and a waker expects to find it queued.
  */
 bool openmosix_awaits_futex(struct task_struct *task)
 {
@@ -48,48 +48,48 @@ bool openmosix_awaits_futex(struct task_struct *task)
 }
 
 /*
- * Kick @task once. A call that sleeps ends as by a signal. One that runs must
- * not: some would return a part of what they can, getdents() or getrandom().
+ * Kick @task once. A sleeping system call is interrupted as if by a signal. A running call must not
+ * be, because some calls, such as getdents() and getrandom(), would return short results.
  *
- * Return: whether it may yet go to sleep before it has noticed.
+ * Return: true if the task may still go to sleep before it handles the kick.
  */
 static bool kick_once(struct task_struct *task)
 {
 	unsigned int state;
 
-	/* Nor must the writing of a core be cut short. */
+	/* Do not interrupt an exit or truncate a core dump. */
 	if (READ_ONCE(task->flags) & (PF_EXITING | PF_DUMPCORE))
 		return false;
 	set_notify_resume(task);
-	/* Guests wait for nothing else here, and no page fault of them must look interrupted. */
+	/* Guests block only in futex calls here, and their page faults must not be interrupted. */
 	if (test_task_syscall_work(task, OPENMOSIX) && !in_futex_call(task))
 		return false;
 	state = READ_ONCE(task->__state);
 	if (state & TASK_INTERRUPTIBLE) {
-		WRITE_ONCE(task->openmosix_kick, slept(task) + 1);
+		WRITE_ONCE(task->openmosix_kick, time_asleep(task) + 1);
 		set_notify_signal(task);
-		/* It may have passed the hook before it went to sleep. */
+		/* The task may have passed the resume hook before it went to sleep. */
 		set_notify_resume(task);
 		return false;
 	}
-	/* What is stopped is on its way to user mode. */
+	/* A stopped task is already on the return path to user mode. */
 	return !(state & __TASK_STOPPED);
 }
 
-/* Kicks a task a little later. */
+/* A kick that a timer delivers. */
 struct late_kick {
 	struct timer_list timer;
 	struct task_struct *task;
 	unsigned long delay;
-	/* It is only to stand still. */
-	bool halts;
-	/* In @late_kicks. */
+	/* The task only needs to quiesce, so do not interrupt a futex wait. */
+	bool quiesce_only;
+	/* Entry in late_kicks. */
 	struct hlist_node node;
 };
 
 /*
- * Tasks that were kicked and have yet to notice, each once: it may be long
- * until they do, and others kick them as often as they like.
+ * Tasks with an unhandled kick. Each task has at most one entry, because a kick can stay pending
+ * for a long time and be repeated without limit.
  */
 static DEFINE_HASHTABLE(late_kicks, 6);
 static DEFINE_SPINLOCK(late_kicks_lock);
@@ -118,11 +118,11 @@ static void kick_again(struct timer_list *timer)
 	struct late_kick *kick = timer_container_of(kick, timer, timer);
 
 	scoped_guard(spinlock_irqsave, &late_kicks_lock) {
-		/* It has just been kicked anew, which has set the timer again. */
+		/* A concurrent kick has rearmed the timer. */
 		if (timer_pending(timer))
 			return;
 		if (test_tsk_thread_flag(kick->task, TIF_NOTIFY_RESUME) &&
-		    !(kick->halts && openmosix_awaits_futex(kick->task)) &&
+		    !(kick->quiesce_only && openmosix_awaits_futex(kick->task)) &&
 		    kick_once(kick->task)) {
 			kick->delay = min(2 * kick->delay, HZ / 8UL);
 			mod_timer(timer, jiffies + kick->delay);
@@ -133,8 +133,8 @@ static void kick_again(struct timer_list *timer)
 	free_late_kick(kick);
 }
 
-/* Kicks a task again and again until it has noticed. */
-static bool go_on_kicking(struct task_struct *task, bool halts)
+/* Repeat the kick until @task has handled it. Return false if out of memory. */
+static bool repeat_kick(struct task_struct *task, bool quiesce_only)
 {
 	struct late_kick *kick;
 
@@ -142,66 +142,66 @@ static bool go_on_kicking(struct task_struct *task, bool halts)
 	hash_for_each_possible(late_kicks, kick, node, (unsigned long)task) {
 		if (kick->task == task) {
 			kick->delay = 1;
-			kick->halts &= halts;
+			kick->quiesce_only &= quiesce_only;
 			mod_timer(&kick->timer, jiffies + 1);
 			return true;
 		}
 	}
 	kick = new_late_kick(task, 1, kick_again);
 	if (kick) {
-		kick->halts = halts;
+		kick->quiesce_only = quiesce_only;
 		hash_add(late_kicks, &kick->node, (unsigned long)task);
 	}
 	return kick;
 }
 
 /**
- * openmosix_kick - make a task look at its orders and its connection
- * @task: any
+ * openmosix_kick - make a task check for migration requests and poll its connection
+ * @task: any task
  *
- * A call that sleeps ends as by a signal; if it does not sleep yet, it is
- * looked at again until the task has noticed. Guests wait for futexes only: for
- * all else the way to user mode is enough.
+ * A sleeping system call is interrupted as if by a signal. If the call is not yet sleeping, a timer
+ * repeats the kick until the task has handled it. In a guest, only futex calls are interrupted; for
+ * any other state, the next return to user mode is soon enough.
  *
  * Context: any, softirq included.
  */
 void openmosix_kick(struct task_struct *task)
 {
-	if (kick_once(task) && !go_on_kicking(task, false))
+	if (kick_once(task) && !repeat_kick(task, false))
 		set_notify_signal(task);
 }
 
 /**
- * openmosix_halt - make a task stand still before it is in user mode again
- * @task: any. One that waits for a futex goes on waiting.
+ * openmosix_quiesce - make a task quiesce before it next runs in user mode
+ * @task: any task; a futex wait is not interrupted
  */
-void openmosix_halt(struct task_struct *task)
+void openmosix_quiesce(struct task_struct *task)
 {
 	set_notify_resume(task);
-	if (!openmosix_awaits_futex(task) && kick_once(task) && !go_on_kicking(task, true))
+	if (!openmosix_awaits_futex(task) && kick_once(task) && !repeat_kick(task, true))
 		set_notify_signal(task);
 }
 
 /**
- * openmosix_halt_threads - the same for all threads of a process
- * @task: one of them
+ * openmosix_quiesce_threads - call openmosix_quiesce() on every thread of a process
+ * @task: any thread of the process
  */
-void openmosix_halt_threads(struct task_struct *task)
+void openmosix_quiesce_threads(struct task_struct *task)
 {
 	struct task_struct *thread;
 
 	guard(rcu)();
 	for_each_thread(task, thread) {
 		if (!(READ_ONCE(thread->flags) & (PF_EXITING | PF_USER_WORKER)))
-			openmosix_halt(thread);
+			openmosix_quiesce(thread);
 	}
 }
 
 /**
- * openmosix_halted_threads - how many threads of a process stand still while they wait for a futex?
- * @task: one of them
+ * openmosix_quiesced_threads - count the threads of a process that are quiesced in a futex wait
+ * @task: any thread of the process
  */
-u32 openmosix_halted_threads(struct task_struct *task)
+u32 openmosix_quiesced_threads(struct task_struct *task)
 {
 	struct task_struct *thread;
 	u32 count = 0;
@@ -213,7 +213,9 @@ u32 openmosix_halted_threads(struct task_struct *task)
 	return count;
 }
 
-/** openmosix_waiting_threads - how many threads of the process of @task wait for a futex? */
+/**
+ * openmosix_waiting_threads - count the threads of @task's process that wait on a futex
+ */
 u32 openmosix_waiting_threads(struct task_struct *task)
 {
 	struct task_struct *thread;
@@ -226,10 +228,10 @@ u32 openmosix_waiting_threads(struct task_struct *task)
 }
 
 /**
- * openmosix_end_waits - have the threads of a process that wait for a futex come out of that
- * @task: one of them
+ * openmosix_interrupt_futex_waits - interrupt the futex waits of all threads of a process
+ * @task: any thread of the process
  */
-void openmosix_end_waits(struct task_struct *task)
+void openmosix_interrupt_futex_waits(struct task_struct *task)
 {
 	struct task_struct *thread;
 
@@ -241,10 +243,10 @@ void openmosix_end_waits(struct task_struct *task)
 }
 
 /**
- * openmosix_call_threads - make all threads of a process look at its orders, stopped deputies too
- * @task: one of them
+ * openmosix_kick_threads - kick every thread of a process, including stopped deputies
+ * @task: any thread of the process
  */
-void openmosix_call_threads(struct task_struct *task)
+void openmosix_kick_threads(struct task_struct *task)
 {
 	struct task_struct *thread;
 
@@ -264,12 +266,11 @@ static void kick_now(struct timer_list *timer)
 }
 
 /**
- * openmosix_kick_later - kick the current task again, after it has been in
- * user mode
+ * openmosix_kick_later - kick the current task after a delay that lets it run in user mode
  * @delay: jiffies
  *
- * Return: false if it is kicked at once for want of memory. It comes back here
- * until there is some.
+ * Return: false if allocation failed and the task was kicked immediately. The caller then retries
+ * until memory is available.
  */
 bool openmosix_kick_later(unsigned long delay)
 {
@@ -280,7 +281,9 @@ bool openmosix_kick_later(unsigned long delay)
 	return later;
 }
 
-/** openmosix_forget_kick - let a kick of the current task be over */
+/**
+ * openmosix_forget_kick - clear a pending kick of the current task
+ */
 void openmosix_forget_kick(void)
 {
 	clear_notify_signal();
@@ -289,10 +292,11 @@ void openmosix_forget_kick(void)
 }
 
 /**
- * openmosix_take_kick - has a kick ended what the current task slept in?
+ * openmosix_take_kick - test and clear whether a kick interrupted the current task's sleep
  *
- * Return: 0 if not, or one more than the nanoseconds for which it had slept. That
- * it was stopped is left for openmosix_next_signal().
+ * %OPENMOSIX_UNSTOPPED is left in place for openmosix_next_signal().
+ *
+ * Return: 0 if no kick did, otherwise the nanoseconds slept plus one.
  */
 u64 openmosix_take_kick(void)
 {

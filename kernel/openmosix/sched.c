@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * What the scheduler's own locks are needed for: charging time that was used
- * on another node, and coming before others.
+ * Operations that need the scheduler's internal locks: accounting CPU time used on another node,
+ * and the priority boost during a migration.
  */
 #include <linux/cgroup.h>
 #include <linux/cpuidle.h>
@@ -21,12 +21,12 @@
 #include "../sched/sched.h"
 
 /**
- * openmosix_account - charge time that the guest computed to the deputy
+ * openmosix_account - charge the guest's CPU time to the current deputy
  * @utime_ns: nanoseconds of user time
  *
- * The tick of this processor alone counts user time. Run time is counted by
- * whoever holds the lock of the run queue, from another processor, too; and
- * this was none of the time since the deputy last got a processor.
+ * Only the local tick updates user time, so disabling interrupts is sufficient. Any CPU that holds
+ * the runqueue lock may update the runtime. prev_sum_exec_runtime advances too, because the charged
+ * time is not part of the deputy's current time slice.
  */
 void openmosix_account(u64 utime_ns)
 {
@@ -48,7 +48,7 @@ void openmosix_account(u64 utime_ns)
 }
 
 /**
- * openmosix_used - the processor time that the current task has used so far
+ * openmosix_used - sample the CPU time of the current task
  * @out: filled in
  */
 void openmosix_used(struct openmosix_used *out)
@@ -58,13 +58,13 @@ void openmosix_used(struct openmosix_used *out)
 }
 
 /**
- * openmosix_forgive - forget the time that the current task has used since then
- * @since: what openmosix_used() said
+ * openmosix_discount_time - discount the CPU time that the current task has used since a sample
+ * @since: sample from openmosix_used()
  *
- * A move is the node's work. The program must not come sooner to its limit for
- * being moved, nor see its own clock jump. Control groups pay for it.
+ * Migration is work done for the node. It must not bring the program closer to its CPU limit or
+ * make the program's CPU clock jump. Cgroups are still charged.
  */
-void openmosix_forgive(const struct openmosix_used *since)
+void openmosix_discount_time(const struct openmosix_used *since)
 {
 	u64 runtime = task_sched_runtime(current) - since->runtime;
 	unsigned long flags;
@@ -83,27 +83,27 @@ void openmosix_forgive(const struct openmosix_used *since)
 }
 
 /**
- * openmosix_hurry - have the current task come before others for a while
- * @hurries: false when that is over
+ * openmosix_priority_boost - start or end a priority boost of the current task
+ * @boost: true to start the boost, false to end it
  *
- * It has the weight of the least nice, and its nice value stays what it is:
- * others see that, compare with it, and may change it, which ends the hurry.
+ * The task gets the weight of nice -20, but its nice value is unchanged, because other tasks read
+ * and compare that value. Changing the nice value ends the boost.
  */
-void openmosix_hurry(bool hurries)
+void openmosix_priority_boost(bool boost)
 {
-	const struct load_weight most = {
+	const struct load_weight max_weight = {
 		.weight = scale_load(sched_prio_to_weight[0]),
 		.inv_weight = sched_prio_to_wmult[0],
 	};
 	struct task_struct *task = current;
 
 	guard(task_rq_lock)(task);
-	/* The policy alone says when these run. */
+	/* For these tasks, the policy alone determines when they run. */
 	if (task_has_dl_policy(task) || task_has_rt_policy(task) || task_has_idle_policy(task))
 		return;
 	scoped_guard (sched_change, task, DEQUEUE_SAVE) {
-		if (hurries && task->sched_class->reweight_task)
-			task->sched_class->reweight_task(task_rq(task), task, &most);
+		if (boost && task->sched_class->reweight_task)
+			task->sched_class->reweight_task(task_rq(task), task, &max_weight);
 		else
 			set_load_weight(task, true);
 	}

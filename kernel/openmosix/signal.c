@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Signals of a task that migrated: they queue at home, and have their handlers
- * on the guest's node. Decisions are made in openmosix/.
+ * Signals of migrated tasks. Signals are queued on the home node, and handlers run on the guest's
+ * node. The policy is in openmosix/.
  */
 #include <linux/openmosix.h>
 #include <linux/openmosix_edge.h>
@@ -19,7 +19,7 @@ static sigset_t bits_sigset(u64 bits)
 	return set;
 }
 
-/* Would a signal that waits end the current task with a core dump? The siglock is held. */
+/* Check whether a pending signal would make the current task dump core. Requires siglock. */
 static bool dumps_core(void)
 {
 	sigset_t waiting;
@@ -36,8 +36,7 @@ static bool dumps_core(void)
 }
 
 /**
- * openmosix_dumps_core - does a signal wait for the current task that would
- * end it with a core dump?
+ * openmosix_dumps_core - check whether a pending signal would make the current task dump core
  */
 bool openmosix_dumps_core(void)
 {
@@ -48,13 +47,13 @@ bool openmosix_dumps_core(void)
 }
 
 /**
- * openmosix_unstop - have a deputy that is stopped see to an order
- * @task: any; nothing happens if it is no deputy, or not stopped
+ * openmosix_unstop - wake a stopped deputy so that it handles a migration request
+ * @task: any task; ignored unless it is a stopped deputy
  *
- * It is told to stop as by __ptrace_unlink(): it does so when it looks at
- * signals the next time, and nobody hears of it once more.
+ * The stop is rearmed as in __ptrace_unlink(): the task stops again when it next checks for
+ * signals, and the parent is not notified a second time.
  *
- * Context: any but under siglock.
+ * Context: any, but siglock must not be held.
  */
 void openmosix_unstop(struct task_struct *task)
 {
@@ -70,32 +69,34 @@ void openmosix_unstop(struct task_struct *task)
 	unlock_task_sighand(task, &flags);
 }
 
-/** openmosix_is_stopped - has job control stopped a task? */
+/**
+ * openmosix_is_stopped - check whether job control has stopped a task
+ */
 bool openmosix_is_stopped(struct task_struct *task)
 {
 	return READ_ONCE(task->jobctl) & JOBCTL_STOPPED;
 }
 
-/* The slow half of openmosix_leave_signals(). */
+/* Slow path of openmosix_leave_signals(). */
 bool __openmosix_leave_signals(void)
 {
 	if (!current->ptrace && !dumps_core() &&
 	    READ_ONCE(current->openmosix_kick) != OPENMOSIX_UNSTOPPED)
 		return false;
-	/* Signals that came while the task was stopped have not told it so. */
+	/* Signals that arrived while the task was stopped did not set TIF_SIGPENDING. */
 	recalc_sigpending();
 	return true;
 }
 
 /**
- * openmosix_next_signal - the next signal whose handler the guest must run
+ * openmosix_next_signal - dequeue the next signal whose handler the guest must run
  * @out: filled in
  *
- * Default actions happen in here: stop, kill. A core dump and a trap for a
- * tracer do not: the registers have to be home before.
+ * The default actions stop and kill are taken here. Core dumps and ptrace stops are not, because
+ * the registers must return to the home node first.
  *
- * Return: false when none is left; a temporary mask is put back then. False,
- * too, if the process has to be whole first; all is left as it is then.
+ * Return: true if a signal was dequeued. False if no signal is left, in which case a temporary mask
+ * is restored, or if the process must return home first, in which case nothing changes.
  */
 bool openmosix_next_signal(struct openmosix_signal *out)
 {
@@ -104,9 +105,10 @@ bool openmosix_next_signal(struct openmosix_signal *out)
 
 	memset(out, 0, sizeof(*out));
 	found = get_signal(&ksig);
-	unstopped = cmpxchg(&current->openmosix_kick, OPENMOSIX_UNSTOPPED, 0) == OPENMOSIX_UNSTOPPED;
+	unstopped = cmpxchg(&current->openmosix_kick, OPENMOSIX_UNSTOPPED,
+			    0) == OPENMOSIX_UNSTOPPED;
 	if (!found) {
-		/* If it was left early: at home it is frozen again, if it has to be. */
+		/* get_signal() may have returned early. The task refreezes at home if required. */
 		if (cgroup_task_frozen(current))
 			cgroup_leave_frozen(false);
 		if (!current->ptrace && !openmosix_dumps_core() && !unstopped)
@@ -123,7 +125,7 @@ bool openmosix_next_signal(struct openmosix_signal *out)
 	return true;
 }
 
-/* As sigaction() takes it from user space: nobody handles SIGKILL or SIGSTOP, or blocks them. */
+/* Sanitize like sigaction(): SIGKILL and SIGSTOP can be neither handled nor blocked. */
 static void store_action(int sig, const struct sigaction *in)
 {
 	struct sigaction *action = &current->sighand->action[sig - 1].sa;
@@ -135,7 +137,7 @@ static void store_action(int sig, const struct sigaction *in)
 	sigdelsetmask(&action->sa_mask, sigmask(SIGKILL) | sigmask(SIGSTOP));
 }
 
-/* How many signals of this number wait for the current task with their siginfo? The siglock is held. */
+/* Count the siginfo entries for @sig in the current task's queue. Requires siglock. */
 static unsigned int count_queued(int sig)
 {
 	struct sigqueue *queued;
@@ -147,14 +149,14 @@ static unsigned int count_queued(int sig)
 }
 
 /*
- * Queues a signal that was queued before, at home: no limit keeps it from that
- * any more, and it keeps its siginfo. Whoever reads the limit takes the
- * alloc_lock or the siglock, which are both held.
+ * Requeue a signal that was already queued on the home node. RLIMIT_SIGPENDING is lifted
+ * temporarily so that the signal keeps its siginfo. Readers of the limit take alloc_lock or
+ * siglock, and the caller holds both.
  */
-static int queue_again(int sig, struct kernel_siginfo *info)
+static int requeue_signal(int sig, struct kernel_siginfo *info)
 {
 	struct rlimit *limit = current->signal->rlim + RLIMIT_SIGPENDING;
-	bool waits = sigismember(&current->pending.signal, sig);
+	bool was_pending = sigismember(&current->pending.signal, sig);
 	unsigned int before = count_queued(sig);
 	unsigned long soft = limit->rlim_cur;
 
@@ -162,26 +164,25 @@ static int queue_again(int sig, struct kernel_siginfo *info)
 	send_signal_locked(sig, info, current, PIDTYPE_PID);
 	WRITE_ONCE(limit->rlim_cur, soft);
 	if (count_queued(sig) > before) {
-		/* Those that wait came after it. */
+		/* This signal is older than all queued signals. */
 		list_move(current->pending.list.prev, &current->pending.list);
 		return 0;
 	}
-	if (waits && sig < SIGRTMIN)
+	if (was_pending && sig < SIGRTMIN)
 		return 0;
-	if (!waits)
+	if (!was_pending)
 		sigdelset(&current->pending.signal, sig);
 	return -ENOMEM;
 }
 
 /**
  * openmosix_deliver_signal - queue a signal to the current task
- * @in: as home sent it, or as the guest brings it back
+ * @in: the signal, as sent by the home node or returned by the guest
  *
- * It comes before all others that are queued, so the last one has to be queued first.
+ * The signal goes to the head of the queue, so callers must queue several signals in reverse order.
+ * The regular signal code builds the frame on return to user mode.
  *
- * Its frame is made by the ordinary code when the task returns to user mode.
- *
- * Return: 0, or -ENOMEM if it has to be tried again.
+ * Return: 0, or -ENOMEM if the caller must retry.
  */
 int openmosix_deliver_signal(const struct openmosix_signal *in)
 {
@@ -201,7 +202,7 @@ int openmosix_deliver_signal(const struct openmosix_signal *in)
 	task_lock(current->group_leader);
 	spin_lock_irq(&current->sighand->siglock);
 	store_action(sig, &in->action);
-	ret = queue_again(sig, &info);
+	ret = requeue_signal(sig, &info);
 	recalc_sigpending();
 	spin_unlock_irq(&current->sighand->siglock);
 	task_unlock(current->group_leader);
@@ -209,10 +210,9 @@ int openmosix_deliver_signal(const struct openmosix_signal *in)
 }
 
 /**
- * openmosix_blocked - the signals that the current task blocks
+ * openmosix_blocked - get the signal mask of the current task
  *
- * Not those of a mask that only holds for a call: whoever goes on with that
- * call puts its mask in place again.
+ * A system call's temporary mask is ignored, because the restarted call installs that mask again.
  */
 u64 openmosix_blocked(void)
 {
@@ -220,24 +220,26 @@ u64 openmosix_blocked(void)
 }
 
 /**
- * openmosix_is_quiet - will the current task get no signal but one that somebody has yet to send?
+ * openmosix_is_quiet - check that the current task has no pending signals and no timers
  *
- * None waits, blocked or not, and no timer of its process is set.
+ * Blocked signals count as pending. If the result is true, the task receives only signals that have
+ * yet to be sent.
  */
 bool openmosix_is_quiet(void)
 {
 	struct signal_struct *signal = current->signal;
 
 	guard(spinlock_irq)(&current->sighand->siglock);
-	return sigisemptyset(&current->pending.signal) && sigisemptyset(&signal->shared_pending.signal) &&
+	return sigisemptyset(&current->pending.signal) &&
+	       sigisemptyset(&signal->shared_pending.signal) &&
 	       hlist_empty(&signal->posix_timers) && !hrtimer_active(&signal->real_timer) &&
 	       !READ_ONCE(signal->posix_cputimers.timers_active);
 }
 
 /**
- * openmosix_set_blocked - have the current task block exactly these signals
+ * openmosix_set_blocked - set the signal mask of the current task
  *
- * If there was a mask for a call, that is over.
+ * Discards the temporary mask of a system call, if any.
  */
 void openmosix_set_blocked(u64 blocked)
 {
@@ -247,19 +249,25 @@ void openmosix_set_blocked(u64 blocked)
 	set_current_blocked(&set);
 }
 
-/** openmosix_has_call_mask - is there a mask that only holds for the call that was interrupted? */
+/**
+ * openmosix_has_call_mask - check whether the interrupted call installed a temporary mask
+ */
 bool openmosix_has_call_mask(void)
 {
 	return test_restore_sigmask();
 }
 
-/** openmosix_end_call_mask - put back the mask that it has replaced */
+/**
+ * openmosix_end_call_mask - restore the signal mask that a temporary mask replaced
+ */
 void openmosix_end_call_mask(void)
 {
 	restore_saved_sigmask();
 }
 
-/** openmosix_get_action - what signal @sig, 1 to 64, does to the current task */
+/**
+ * openmosix_get_action - get the current task's action for signal @sig (1 to 64)
+ */
 void openmosix_get_action(int sig, struct sigaction *out)
 {
 	spin_lock_irq(&current->sighand->siglock);
@@ -267,7 +275,9 @@ void openmosix_get_action(int sig, struct sigaction *out)
 	spin_unlock_irq(&current->sighand->siglock);
 }
 
-/** openmosix_set_action - set what signal @sig, 1 to 64, does to the current task */
+/**
+ * openmosix_set_action - set the current task's action for signal @sig (1 to 64)
+ */
 void openmosix_set_action(int sig, const struct sigaction *in)
 {
 	spin_lock_irq(&current->sighand->siglock);
@@ -276,10 +286,10 @@ void openmosix_set_action(int sig, const struct sigaction *in)
 }
 
 /**
- * openmosix_handled - would a forced signal run a handler of the current task?
- * @sig: its number
+ * openmosix_handled - check whether a forced signal would run a handler in the current task
+ * @sig: signal number
  *
- * One that runs once is home's to run, which has to forget it.
+ * SA_ONESHOT handlers are excluded: the home node must deliver the signal to reset the action.
  */
 bool openmosix_handled(int sig)
 {
@@ -321,7 +331,7 @@ void openmosix_fail_exit(u32 sig)
 	if (current->signal->group_exit_code & 0x7f)
 		return;
 	current->signal->group_exit_code = sig;
-	/* SIGCHLD and pidfds report the code of a task; see openmosix_exit(). */
+	/* SIGCHLD and pidfds report the per-task exit code; see openmosix_exit(). */
 	current->exit_code = sig;
 	current->group_leader->exit_code = sig;
 }

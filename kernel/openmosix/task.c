@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The parts of a task that openMosix reads and sets: what it has registered
- * with the kernel, what keeps it from moving, and its work. Its signals are in
- * openmosix_signal.c. Decisions are made in openmosix/.
+ * Task state that openMosix reads and sets: user addresses registered with the kernel, stay
+ * reasons, and system call state. Signals are handled in signal.c. The policy is in openmosix/.
  */
 #include <linux/cgroup.h>
 #include <linux/cpuset.h>
@@ -26,9 +25,11 @@
 
 #include <asm/syscall.h>
 
-/* ---- what a task has registered with the kernel ---- */
+/* ---- registered user addresses ---- */
 
-/** openmosix_registrations_get - read those of the current task */
+/**
+ * openmosix_registrations_get - read the registered user addresses of the current task
+ */
 void openmosix_registrations_get(struct openmosix_registrations *out)
 {
 	memset(out, 0, sizeof(*out));
@@ -50,19 +51,21 @@ void openmosix_registrations_get(struct openmosix_registrations *out)
 }
 
 /**
- * openmosix_registrations_clear - the deputy has none: its memory is away
+ * openmosix_registrations_clear - clear the registrations of a deputy, whose memory is remote
  *
- * But for the list of robust futexes, which others may ask for.
+ * The robust futex list is kept, because other tasks can query it.
  */
 void openmosix_registrations_clear(void)
 {
 	rseq_reset(current);
 	current->clear_child_tid = NULL;
-	/* /proc/PID/syscall: it is in the calls that it does for its guest, and in no other. */
+	/* /proc/PID/syscall must show only the calls that the deputy runs for its guest. */
 	task_pt_regs(current)->orig_ax = -1;
 }
 
-/** openmosix_registrations_set - make those of a process the current task's */
+/**
+ * openmosix_registrations_set - install registered user addresses in the current task
+ */
 void openmosix_registrations_set(const struct openmosix_registrations *in)
 {
 #ifdef CONFIG_RSEQ
@@ -75,7 +78,7 @@ void openmosix_registrations_set(const struct openmosix_registrations *in)
 		current->rseq.ids.mm_cid = in->rseq_cid;
 		current->rseq.ids.node_id = in->rseq_node;
 		current->rseq.event.has_rseq = in->rseq_len > 32 ? 2 : 1;
-		/* It may stop inside a critical section: have that checked. */
+		/* The task may have been stopped in a critical section: force a check. */
 		current->rseq.event.user_irq = true;
 		rseq_force_update();
 	}
@@ -89,10 +92,10 @@ void openmosix_registrations_set(const struct openmosix_registrations *in)
 	current->sas_ss_flags = in->altstack_flags;
 }
 
-/* ---- may it move? ---- */
+/* ---- stay reasons ---- */
 
-/* What goes while others look: rings of io_uring, and what perf_event_open() counts. */
-static u32 fleeting_stay(struct task_struct *task)
+/* Stay reasons from state that can be freed concurrently: io_uring and perf contexts. */
+static u32 rcu_state_stay(struct task_struct *task)
 {
 	u32 stay = 0;
 
@@ -113,8 +116,8 @@ static u32 fleeting_stay(struct task_struct *task)
 }
 
 /*
- * The client of a network block device sleeps in one call as long as there is
- * the device, which is cut off when that ends.
+ * An NBD client sleeps in NBD_DO_IT for the lifetime of the device. Interrupting the call
+ * disconnects the device.
  */
 static u32 call_stay(struct task_struct *task)
 {
@@ -134,7 +137,7 @@ static u32 call_stay(struct task_struct *task)
 	return stay;
 }
 
-/* Is @task in a call that holds the file of @fd and may block? */
+/* Check whether @task is in a system call that holds the file of @fd and may block. */
 static bool call_uses_fd(struct task_struct *task, unsigned int fd)
 {
 	struct pt_regs *regs = task_pt_regs(task);
@@ -176,7 +179,7 @@ static bool call_uses_fd(struct task_struct *task, unsigned int fd)
 	return false;
 }
 
-/* The slow half of openmosix_close_fd(). openmosix_resume() clears the mark. */
+/* Slow path of openmosix_close_fd(). openmosix_resume() clears the mark. */
 void __openmosix_close_fd(unsigned int fd)
 {
 	struct task_struct *thread;
@@ -199,7 +202,7 @@ bool openmosix_lost_fd(void)
 	return xchg(&current->openmosix_closed_fd, false);
 }
 
-/* Of a thread, apart from its memory. */
+/* Per-thread stay reasons, excluding those of individual mappings. */
 static u32 thread_stay(struct task_struct *task)
 {
 	struct mm_struct *mm;
@@ -223,28 +226,28 @@ static u32 thread_stay(struct task_struct *task)
 	mm = task->mm;
 	if (mm && (mm_flags_test(MMF_MULTIPROCESS, mm) || task->vfork_done))
 		stay |= OPENMOSIX_STAY_CLONE_VM;
-	/* Whatever it maps next will be locked. */
+	/* mlockall(MCL_FUTURE) is in effect. */
 	if (mm && (mm->def_flags & VM_LOCKED))
 		stay |= OPENMOSIX_STAY_MLOCK;
 	if (mm && (mm_has_notifiers(mm) || atomic64_read(&mm->pinned_vm)))
 		stay |= OPENMOSIX_STAY_PINNED;
-	/* Breakpoints in its program, of which another kernel knows nothing. */
+	/* Uprobe breakpoints are unknown to the kernel of another node. */
 	if (mm && mm_flags_test(MMF_HAS_UPROBES, mm))
 		stay |= OPENMOSIX_STAY_DEBUG;
 #ifdef CONFIG_USER_EVENTS
-	/* Whoever traces its events writes there that they are wanted. */
+	/* The kernel writes the enable bits of user events into the process's memory. */
 	if (READ_ONCE(task->user_event_mm))
 		stay |= OPENMOSIX_STAY_PINNED;
 #endif
 	if (task->nsproxy && task->nsproxy->time_ns != &init_time_ns)
 		stay |= OPENMOSIX_STAY_TIME_NS;
 	task_unlock(task);
-	return stay | fleeting_stay(task) | call_stay(task) | openmosix_cpu_stay(task);
+	return stay | rcu_state_stay(task) | call_stay(task) | openmosix_cpu_stay(task);
 }
 
 /**
- * openmosix_task_stay - why a process cannot move now, apart from its memory
- * @task: current, or a task of which a momentary answer is enough
+ * openmosix_task_stay - get the stay reasons of a process, excluding those of its mappings
+ * @task: current, or any task if a racy snapshot is acceptable
  *
  * Return: OPENMOSIX_STAY_* bits.
  */
@@ -270,20 +273,22 @@ u32 openmosix_task_stay(struct task_struct *task)
 	return stay;
 }
 
-/** openmosix_cpus - how many processors programs count on this node */
+/**
+ * openmosix_cpus - get the number of CPUs that programs see on this node
+ */
 u32 openmosix_cpus(void)
 {
 	return num_present_cpus();
 }
 
 /**
- * openmosix_set_cpus - report only CPU numbers to the current guest that its home has
+ * openmosix_set_cpus - limit the CPU numbers reported to the current guest to those of its home
  * @cpus: the number of CPUs at home
  */
 void openmosix_set_cpus(u32 cpus)
 {
 	current->openmosix_cpus = cpus < nr_cpu_ids ? cpus : 0;
-	/* A child does not inherit openmosix_confine(). */
+	/* A child must not inherit the affinity that openmosix_confine() set. */
 	if (current->openmosix_cpus && thread_group_empty(current))
 		set_cpus_allowed_ptr(current, cpu_possible_mask);
 }
@@ -323,18 +328,20 @@ void openmosix_set_asleep(bool asleep)
 	WRITE_ONCE(current->openmosix_asleep, asleep);
 }
 
-/** openmosix_is_asleep - is the current deputy shown as sleeping? */
+/**
+ * openmosix_is_asleep - check whether the current deputy is shown as sleeping
+ */
 bool openmosix_is_asleep(void)
 {
 	return current->openmosix_asleep;
 }
 
-/* ---- its work ---- */
+/* ---- system calls ---- */
 
 /**
- * openmosix_after_call - do what the kernel leaves to the return to user mode
+ * openmosix_after_call - run the work that is pending for the return to user mode
  *
- * The deputy never returns there, so it does this after each call.
+ * A deputy never returns to user mode, so it calls this function after each system call.
  */
 void openmosix_after_call(void)
 {
@@ -343,30 +350,35 @@ void openmosix_after_call(void)
 		resume_user_mode_work(task_pt_regs(current));
 }
 
-/** openmosix_intercept - let the system calls of the current task be resolved */
+/**
+ * openmosix_intercept - route the current task's system calls through openmosix_syscall()
+ */
 void openmosix_intercept(void)
 {
 	set_syscall_work(OPENMOSIX);
 }
 
-/** openmosix_raise_resume - have the current task pass openmosix_resume() */
+/**
+ * openmosix_raise_resume - make the current task call openmosix_resume() before user mode
+ */
 void openmosix_raise_resume(void)
 {
 	set_notify_resume(current);
 }
 
-/** openmosix_raise_restart - have an interrupted call restarted */
+/**
+ * openmosix_raise_restart - make the signal code restart an interrupted system call
+ */
 void openmosix_raise_restart(void)
 {
 	set_notify_signal(current);
 }
 
 /**
- * openmosix_writes_in_parts - may a blocking write to a file be continued by another?
- * @fd: of the current task
+ * openmosix_writes_in_parts - check whether a blocking write to a file may be split
+ * @fd: file descriptor of the current task
  *
- * A regular file is written to at once, and a pipe of packets keeps writes
- * apart.
+ * Writes to a regular file are atomic, and a packet-mode pipe preserves write boundaries.
  */
 bool openmosix_writes_in_parts(unsigned int fd)
 {
@@ -380,10 +392,10 @@ bool openmosix_writes_in_parts(unsigned int fd)
 }
 
 /**
- * openmosix_is_stream - is a file a stream socket whose calls block?
- * @fd: of the current task
+ * openmosix_is_stream - check whether a file is a blocking stream socket
+ * @fd: file descriptor of the current task
  *
- * Bytes of a stream are the same in whatever parts they come or go.
+ * Splitting a transfer does not change the content of a stream.
  */
 bool openmosix_is_stream(unsigned int fd)
 {
@@ -394,8 +406,8 @@ bool openmosix_is_stream(unsigned int fd)
 }
 
 /**
- * openmosix_is_device - is a file a character device whose calls block, such as a terminal?
- * @fd: of the current task
+ * openmosix_is_device - check whether a file is a blocking character device, such as a tty
+ * @fd: file descriptor of the current task
  */
 bool openmosix_is_device(unsigned int fd)
 {
@@ -405,20 +417,26 @@ bool openmosix_is_device(unsigned int fd)
 	       !(fd_file(f)->f_flags & O_NONBLOCK);
 }
 
-/** openmosix_fd_room - for how many files the table of the current task has room */
-unsigned int openmosix_fd_room(void)
+/**
+ * openmosix_fdtable_size - get the size of the current task's file descriptor table
+ */
+unsigned int openmosix_fdtable_size(void)
 {
 	guard(rcu)();
 	return files_fdtable(current->files)->max_fds;
 }
 
-/** openmosix_restarts_here - does restart_syscall() belong to this node? */
+/**
+ * openmosix_restarts_here - check whether the current task has a restart block on this node
+ */
 bool openmosix_restarts_here(void)
 {
 	return current->restart_block.fn && current->restart_block.fn != do_no_restart_syscall;
 }
 
-/** openmosix_end_restart - nothing is left that restart_syscall() would go on with here */
+/**
+ * openmosix_end_restart - clear the restart block of the current task
+ */
 void openmosix_end_restart(void)
 {
 	current->restart_block.fn = do_no_restart_syscall;
@@ -440,9 +458,8 @@ static void __user **restart_pointer(u32 nr)
 }
 
 /**
- * openmosix_restart_pointer - where an interrupted call will write when it is
- * restarted
- * @nr: its number
+ * openmosix_restart_pointer - get the address that an interrupted call writes to on restart
+ * @nr: system call number
  *
  * Return: a user address, 0 if there is none.
  */
@@ -453,7 +470,9 @@ unsigned long openmosix_restart_pointer(u32 nr)
 	return pointer ? (unsigned long)*pointer : 0;
 }
 
-/** openmosix_set_restart_pointer - let it write to @addr */
+/**
+ * openmosix_set_restart_pointer - make an interrupted call write to @addr on restart
+ */
 void openmosix_set_restart_pointer(u32 nr, unsigned long addr)
 {
 	void __user **pointer = restart_pointer(nr);

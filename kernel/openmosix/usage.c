@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The processes of this node, and what they and guests use. Decisions are made in openmosix/.
+ * Process scanning, and resource usage of local processes and guests. The policy is in openmosix/.
  */
 #include <linux/cred.h>
 #include <linux/openmosix_edge.h>
@@ -9,9 +9,9 @@
 #include <linux/sched/mm.h>
 #include <linux/sched/signal.h>
 
-/* ---- the processes of this node ---- */
+/* ---- local processes ---- */
 
-/* Is it root in any of its ways, or has it any capability, outside of a user namespace? */
+/* Check for a real, effective or saved uid of root, or any capability in init_user_ns. */
 static bool is_privileged(struct task_struct *task)
 {
 	const struct cred *cred;
@@ -23,15 +23,15 @@ static bool is_privileged(struct task_struct *task)
 	       (cred->user_ns == &init_user_ns && !cap_isclear(cred->cap_permitted));
 }
 
-/* Bytes that a process needs wherever it is: pages of files are not among them. */
-static u64 needed(struct mm_struct *mm)
+/* Bytes of memory that a process needs on any node. File pages are excluded. */
+static u64 needed_bytes(struct mm_struct *mm)
 {
 	return (u64)(get_mm_counter(mm, MM_ANONPAGES) + get_mm_counter(mm, MM_SHMEMPAGES) +
 		     get_mm_counter(mm, MM_SWAPENTS)) << PAGE_SHIFT;
 }
 
-/* Adds what the other threads of a process use, and what those have used that have ended. */
-static void look_at_others(struct task_struct *task, struct openmosix_seen *out)
+/* Add the usage of the other threads of the process, including those that have exited. */
+static void add_other_threads(struct task_struct *task, struct openmosix_usage *out)
 {
 	struct signal_struct *signal = task->signal;
 	struct task_struct *thread;
@@ -54,7 +54,9 @@ static void look_at_others(struct task_struct *task, struct openmosix_seen *out)
 #endif
 }
 
-/** openmosix_running_threads - how many threads of a process run or wait for a processor? */
+/**
+ * openmosix_running_threads - count the runnable threads of a process
+ */
 u32 openmosix_running_threads(struct task_struct *task)
 {
 	struct task_struct *thread;
@@ -67,11 +69,11 @@ u32 openmosix_running_threads(struct task_struct *task)
 }
 
 /**
- * openmosix_memory_users - how many threads of a process have memory
- * @task: any thread of it
+ * openmosix_memory_users - count the threads of a process that still use its address space
+ * @task: any thread of the process
  *
- * One that ends writes to its memory last of all. Workers of io_uring are no
- * threads of the program, and may stay for seconds after their ring.
+ * An exiting thread writes to user memory until it releases the mm. io_uring workers are excluded:
+ * they are not threads of the program, and can outlive their ring by seconds.
  */
 u32 openmosix_memory_users(struct task_struct *task)
 {
@@ -85,15 +87,15 @@ u32 openmosix_memory_users(struct task_struct *task)
 }
 
 /**
- * openmosix_look - what a process uses
- * @task: any thread of it
- * @out: filled in, with the task but without a reference
+ * openmosix_sample - sample the resource usage of a process
+ * @task: any thread of the process
+ * @out: filled in; no reference is taken on @out->task
  *
- * Context: any; momentary values are enough.
+ * Context: any; the values are a racy snapshot.
  */
-void openmosix_look(struct task_struct *task, struct openmosix_seen *out)
+void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 {
-	*out = (struct openmosix_seen) {
+	*out = (struct openmosix_usage) {
 		.task = task,
 		.cpu_ns = READ_ONCE(task->se.sum_exec_runtime),
 		.age_ns = ktime_get_ns() - task->start_time,
@@ -108,26 +110,26 @@ void openmosix_look(struct task_struct *task, struct openmosix_seen *out)
 	};
 	task_lock(task);
 	if (task->mm)
-		out->resident = needed(task->mm);
+		out->resident = needed_bytes(task->mm);
 	task_unlock(task);
 	if (!thread_group_empty(task))
-		look_at_others(task, out);
+		add_other_threads(task, out);
 }
 
-/* Has a process used so much CPU time? */
-static bool has_computed(struct task_struct *task, u64 cpu_ns)
+/* Check whether a process has used at least @cpu_ns of CPU time. */
+static bool has_used_cpu(struct task_struct *task, u64 cpu_ns)
 {
 	struct task_struct *thread;
 	u64 sum = READ_ONCE(task->signal->sum_sched_runtime);
 
-	/* The caller holds the lock of RCU. */
+	/* The caller holds the RCU read lock. */
 	for_each_thread(task, thread)
 		sum += READ_ONCE(thread->se.sum_exec_runtime);
 	return sum >= cpu_ns;
 }
 
-/* Is a process worth a look: has it computed, or much memory, or is anything known of it? */
-static bool is_worth(struct task_struct *task, u64 cpu_ns, u64 resident)
+/* Select processes that exceed a CPU or memory threshold, or that have openMosix state. */
+static bool is_candidate(struct task_struct *task, u64 cpu_ns, u64 resident)
 {
 	struct mm_struct *mm;
 	bool large;
@@ -136,30 +138,30 @@ static bool is_worth(struct task_struct *task, u64 cpu_ns, u64 resident)
 		return false;
 	if (READ_ONCE(task->openmosix))
 		return true;
-	if (has_computed(task, cpu_ns))
+	if (has_used_cpu(task, cpu_ns))
 		return true;
 	if (!resident)
 		return false;
 	task_lock(task);
 	mm = task->mm;
-	large = mm && needed(mm) >= resident;
+	large = mm && needed_bytes(mm) >= resident;
 	task_unlock(task);
 	return large;
 }
 
 /**
- * openmosix_walk - the processes of this node that may have to be elsewhere
- * @out: room for them; each holds a reference on its task
- * @room: for so many
- * @cpu_ns: those that have used so much CPU time
- * @resident: and those that have so many bytes of memory, if not 0
+ * openmosix_walk - find the local processes that are candidates for migration
+ * @out: array of samples; each holds a reference on its task
+ * @capacity: capacity of @out
+ * @cpu_ns: select processes that have used at least this much CPU time
+ * @resident: if not 0, also select processes with at least this many bytes of memory
  *
- * Processes of which openMosix knows something are looked at whatever they use.
- * Guests are not: their homes do that.
+ * Processes that have openMosix state are selected regardless of usage. Guests are skipped, because
+ * their home nodes sample them.
  *
- * Return: how many there are; more than @room if there was too little.
+ * Return: the number of candidates, which exceeds @capacity if @out is too small.
  */
-unsigned long openmosix_walk(struct openmosix_seen *out, unsigned long room, u64 cpu_ns,
+unsigned long openmosix_walk(struct openmosix_usage *out, unsigned long capacity, u64 cpu_ns,
 			     u64 resident)
 {
 	struct task_struct *task;
@@ -167,18 +169,20 @@ unsigned long openmosix_walk(struct openmosix_seen *out, unsigned long room, u64
 
 	guard(rcu)();
 	for_each_process(task) {
-		if (!is_worth(task, cpu_ns, resident))
+		if (!is_candidate(task, cpu_ns, resident))
 			continue;
-		if (nr < room) {
+		if (nr < capacity) {
 			get_task_struct(task);
-			openmosix_look(task, &out[nr]);
+			openmosix_sample(task, &out[nr]);
 		}
 		nr++;
 	}
 	return nr;
 }
 
-/** openmosix_process_cpu_ns - processor time of the current process, as clock_gettime() tells it */
+/**
+ * openmosix_process_cpu_ns - get the current process's CPU time, as clock_gettime() reports it
+ */
 u64 openmosix_process_cpu_ns(void)
 {
 	struct task_cputime sum;
@@ -188,15 +192,15 @@ u64 openmosix_process_cpu_ns(void)
 }
 
 /**
- * openmosix_standing - the thread that stands for a process
- * @task: any thread of it, alive or ended
+ * openmosix_live_thread - get the live thread that represents a process
+ * @task: any thread of the process, even one that has exited
  *
- * That is its first one, which may end before the others, or by the execve() of
- * another one, which is the first then.
+ * This is normally the leader. The leader can exit before the other threads, or be replaced by a
+ * thread that calls execve().
  *
- * Return: the thread, with a reference; NULL if the process ends.
+ * Return: the thread, with a reference, or NULL if the process is exiting.
  */
-struct task_struct *openmosix_standing(struct task_struct *task)
+struct task_struct *openmosix_live_thread(struct task_struct *task)
 {
 	struct task_struct *thread;
 
@@ -213,24 +217,25 @@ struct task_struct *openmosix_standing(struct task_struct *task)
 	return NULL;
 }
 
-/* Those that only work for a program in the kernel need not be known. */
+/* Exiting threads and kernel-side user workers need no openMosix state. */
 static bool is_unknown(const struct task_struct *thread)
 {
-	return !READ_ONCE(thread->openmosix) && !(READ_ONCE(thread->flags) & (PF_EXITING | PF_USER_WORKER));
+	return !READ_ONCE(thread->openmosix) &&
+	       !(READ_ONCE(thread->flags) & (PF_EXITING | PF_USER_WORKER));
 }
 
 /**
- * openmosix_unknown_thread - a thread of a process that openMosix does not know yet
- * @task: any thread of it, alive or ended; those behind it are looked at first
+ * openmosix_unknown_thread - find a thread of a process that has no openMosix state yet
+ * @task: any thread of the process, even one that has exited; the search starts here
  *
- * Return: the thread, with a reference; NULL if it knows all that go on.
+ * Return: the thread, with a reference, or NULL if every live thread has state.
  */
 struct task_struct *openmosix_unknown_thread(struct task_struct *task)
 {
 	struct task_struct *thread;
 
 	guard(rcu)();
-	/* One that is still in the list has a next one. */
+	/* The list pointers are valid only while the task is still on the thread list. */
 	for (thread = pid_alive(task) ? task : NULL; thread; thread = __next_thread(thread)) {
 		if (is_unknown(thread))
 			return get_task_struct(thread);
@@ -244,11 +249,11 @@ struct task_struct *openmosix_unknown_thread(struct task_struct *task)
 
 #ifdef CONFIG_OPENMOSIX_FAULT_INJECTION
 /**
- * openmosix_next_process - a process of a session
+ * openmosix_next_process - find the next process of a session
  * @session: the session's id
- * @pid: processes of a greater id are looked at
+ * @pid: consider only processes with a greater pid
  *
- * Return: the one with the least id, with a reference; NULL after the last.
+ * Return: the process with the lowest such pid, with a reference, or NULL.
  */
 struct task_struct *openmosix_next_process(pid_t session, pid_t pid)
 {
@@ -267,10 +272,10 @@ struct task_struct *openmosix_next_process(pid_t session, pid_t pid)
 #endif
 
 /**
- * openmosix_running - how many tasks of users run or wait for a processor
+ * openmosix_running - count the runnable user tasks
  *
- * Kernel threads do not count: who looks is woken by the same tick as many of
- * them, and would see more than there is.
+ * Kernel threads are excluded. The tick that wakes the sampler also wakes many kernel threads,
+ * which would inflate the count.
  */
 u32 openmosix_running(void)
 {
@@ -284,10 +289,10 @@ u32 openmosix_running(void)
 	return running;
 }
 
-/* ---- what a guest has used ---- */
+/* ---- guest usage ---- */
 
-/* CPU time until the first of these timers is due, which know so much CPU time. */
-static u64 until_due(const struct posix_cputimers *timers, u64 utime, u64 stime, u64 runtime)
+/* Return the CPU time until the first of @timers expires, given the time used so far. */
+static u64 time_to_expiry(const struct posix_cputimers *timers, u64 utime, u64 stime, u64 runtime)
 {
 	const u64 used[CPUCLOCK_MAX] = {
 		[CPUCLOCK_PROF] = utime + stime,
@@ -306,7 +311,7 @@ static u64 until_due(const struct posix_cputimers *timers, u64 utime, u64 stime,
 }
 
 /**
- * openmosix_cpu_time_left - when is a timer or limit on CPU time of the current process due?
+ * openmosix_cpu_time_left - get the time until the current process's next CPU timer or limit
  *
  * Return: nanoseconds of CPU time; U64_MAX if there is none.
  */
@@ -317,21 +322,23 @@ u64 openmosix_cpu_time_left(void)
 	u64 utime, stime, left;
 
 	task_cputime(current, &utime, &stime);
-	left = until_due(&current->posix_cputimers, utime, stime, current->se.sum_exec_runtime);
+	left = time_to_expiry(&current->posix_cputimers, utime, stime,
+			      current->se.sum_exec_runtime);
 	if (!READ_ONCE(process->posix_cputimers.timers_active))
 		return left;
-	return min(left, until_due(&process->posix_cputimers, atomic64_read(&sum->utime),
-				   atomic64_read(&sum->stime), atomic64_read(&sum->sum_exec_runtime)));
+	return min(left, time_to_expiry(&process->posix_cputimers, atomic64_read(&sum->utime),
+					atomic64_read(&sum->stime),
+					atomic64_read(&sum->sum_exec_runtime)));
 }
 
 /**
- * openmosix_saw_peak - the current process has had that much memory on its guest's node
- * @bytes: as that says
+ * openmosix_update_max_rss - record the peak RSS that the current process reached as a guest
+ * @bytes: peak reported by the guest's node
  *
- * For the maximum that getrusage() and wait4() tell. A process has no more
- * memory than it has ever mapped, whatever its guest's node says.
+ * getrusage() and wait4() report this value. The remote figure is not trusted, and is capped at the
+ * peak size of the address space.
  */
-void openmosix_saw_peak(u64 bytes)
+void openmosix_update_max_rss(u64 bytes)
 {
 	struct mm_struct *mm = current->mm;
 	unsigned long pages;

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The files that a process maps which is away.
+ * Change detection for the files that a migrated process maps.
  *
- * Its guest reads their pages from home once, and keeps them. So home watches
- * each such file with the kernel's own notification of file systems, and notes
- * what happens to it; what comes of that is decided in openmosix/deputy/mapped_files.rs.
+ * A guest fetches file pages from the home node once and caches them. The home node therefore
+ * watches each mapped file with fsnotify and records the events. The resulting actions are in
+ * openmosix/deputy/mapped_files.rs.
  *
- * There is one watch per departed process. It has a mark for each inode that
- * the process maps, which keeps neither the inode nor its file system.
+ * Each migrated process has one watch, with one mark per mapped inode. A mark pins neither the
+ * inode nor the file system.
  */
 #include <linux/file.h>
 #include <linux/fs.h>
@@ -25,50 +25,50 @@
 #define WATCH_STALE	FS_MNT_DETACH
 
 /*
- * Stores through a mapping make no event: of those one hears when the file is
- * opened for writing, and when it is closed.
+ * Stores through a mapping generate no event, so opening the file for writing and closing it serve
+ * as substitutes.
  */
 #define WATCH_EVENTS	(FS_MODIFY | FS_OPEN | FS_CLOSE_WRITE | WATCH_STALE)
-/* Marks of files that are not mapped any more are looked for from so many on. */
-#define WATCH_MANY	64U
+/* Minimum number of marks at which the marks of unmapped files are pruned. */
+#define WATCH_PRUNE_MIN	64U
 
 static struct fsnotify_group *watch_group __ro_after_init;
 
 /**
- * struct openmosix_watch - the files that a departed process maps
- * @refs: its owner, and each mark until that is freed
- * @mutex: protects @files, and of each file what is not the lock's
- * @files: &struct watched_file by inode
- * @nr: how many there are
- * @many: from so many on some may not be mapped any more
- * @lock: protects what is below, and of each file what events change
- * @sleeper: who is to be woken
- * @news: something has happened since openmosix_watch_take()
- * @open: some file was open for writing when last seen
+ * struct openmosix_watch - the files that a migrated process maps
+ * @refs: one for the owner, and one for each mark until the mark is freed
+ * @mutex: protects @files, and the fields of each file that @lock does not protect
+ * @files: &struct watched_file entries, sorted by inode
+ * @nr: number of entries in @files
+ * @prune_at: value of @nr at which unmapped files are pruned
+ * @lock: protects the fields below, and the fields of each file that events modify
+ * @sleeper: task to wake on an event
+ * @pending: an event has occurred since openmosix_watch_take()
+ * @open: a file was open for writing when last checked
  */
 struct openmosix_watch {
 	refcount_t refs;
 	struct mutex mutex;
 	struct rb_root files;
 	unsigned int nr;
-	unsigned int many;
+	unsigned int prune_at;
 	spinlock_t lock;
 	struct task_struct *sleeper;
-	bool news;
+	bool pending;
 	bool open;
 };
 
 /**
  * struct watched_file - one inode of one watch
- * @mark: how the kernel finds it
- * @node: in the watch's @files
+ * @mark: the fsnotify mark
+ * @node: entry in the watch's @files
  * @watch: the watch
- * @inode: for comparison only; it is this one while the mark is attached
- * @changed: it was written to since openmosix_watch_take() [lock]
- * @least: the smallest size that it had meanwhile [lock]
- * @was_changed: @changed, as it was taken
- * @was_least: @least, as it was taken
- * @mapped: found among the mappings
+ * @inode: for comparison only; valid while the mark is attached
+ * @changed: the file was modified since openmosix_watch_take() [lock]
+ * @min_size: minimum file size since openmosix_watch_take() [lock]
+ * @taken_changed: snapshot of @changed by openmosix_watch_take()
+ * @taken_min_size: snapshot of @min_size by openmosix_watch_take()
+ * @mapped: found among the mappings during pruning
  */
 struct watched_file {
 	struct fsnotify_mark mark;
@@ -76,9 +76,9 @@ struct watched_file {
 	struct openmosix_watch *watch;
 	const struct inode *inode;
 	bool changed;
-	loff_t least;
-	bool was_changed;
-	loff_t was_least;
+	loff_t min_size;
+	bool taken_changed;
+	loff_t taken_min_size;
 	bool mapped;
 };
 
@@ -88,24 +88,24 @@ static void put_watch(struct openmosix_watch *watch)
 		kfree(watch);
 }
 
-/* ---- what happens to files ---- */
+/* ---- file events ---- */
 
-static void tell_owner_locked(struct openmosix_watch *watch)
+static void notify_owner_locked(struct openmosix_watch *watch)
 {
-	bool first = !watch->news;
+	bool first = !watch->pending;
 
-	watch->news = true;
+	watch->pending = true;
 	if (first && watch->sleeper)
 		wake_up_process(watch->sleeper);
 }
 
-static void tell_owner(struct openmosix_watch *watch)
+static void notify_owner(struct openmosix_watch *watch)
 {
 	guard(spinlock)(&watch->lock);
-	tell_owner_locked(watch);
+	notify_owner_locked(watch);
 }
 
-/* May be called under any lock of the file system, and must not wait for anybody. */
+/* May be called under any file system lock, and must not block. */
 static int watch_event(struct fsnotify_mark *mark, u32 mask, struct inode *inode,
 		       struct inode *dir, const struct qstr *name, u32 cookie)
 {
@@ -119,10 +119,10 @@ static int watch_event(struct fsnotify_mark *mark, u32 mask, struct inode *inode
 	guard(spinlock)(&watch->lock);
 	if (changed) {
 		file->changed = true;
-		file->least = min(file->least, i_size_read(inode));
+		file->min_size = min(file->min_size, i_size_read(inode));
 	}
 	watch->open |= open;
-	tell_owner_locked(watch);
+	notify_owner_locked(watch);
 	return 0;
 }
 
@@ -135,10 +135,10 @@ void openmosix_watch_invalidate(struct inode *inode)
 	fsnotify_inode(inode, WATCH_STALE);
 }
 
-/* It is not watched any more: its file system has done that, or we. */
-static void watch_lost(struct fsnotify_mark *mark, struct fsnotify_group *group)
+/* The mark was detached, either by the file system or by drop_file(). */
+static void watch_freeing_mark(struct fsnotify_mark *mark, struct fsnotify_group *group)
 {
-	tell_owner(container_of(mark, struct watched_file, mark)->watch);
+	notify_owner(container_of(mark, struct watched_file, mark)->watch);
 }
 
 static void free_file(struct fsnotify_mark *mark)
@@ -151,22 +151,22 @@ static void free_file(struct fsnotify_mark *mark)
 
 static const struct fsnotify_ops watch_ops = {
 	.handle_inode_event = watch_event,
-	.freeing_mark = watch_lost,
+	.freeing_mark = watch_freeing_mark,
 	.free_mark = free_file,
 };
 
-/* ---- which files ---- */
+/* ---- the set of watched files ---- */
 
-static int order_of(const void *inode, const struct rb_node *node)
+static int file_cmp(const void *inode, const struct rb_node *node)
 {
 	const struct watched_file *file = rb_entry(node, struct watched_file, node);
 
 	return inode < (const void *)file->inode ? -1 : inode > (const void *)file->inode;
 }
 
-static bool comes_before(struct rb_node *node, const struct rb_node *other)
+static bool file_less(struct rb_node *node, const struct rb_node *other)
 {
-	return order_of(rb_entry(node, struct watched_file, node)->inode, other) < 0;
+	return file_cmp(rb_entry(node, struct watched_file, node)->inode, other) < 0;
 }
 
 static bool is_watched(const struct watched_file *file)
@@ -176,7 +176,7 @@ static bool is_watched(const struct watched_file *file)
 
 static struct watched_file *find_file(struct openmosix_watch *watch, const struct inode *inode)
 {
-	struct rb_node *node = rb_find(inode, &watch->files, order_of);
+	struct rb_node *node = rb_find(inode, &watch->files, file_cmp);
 
 	return node ? rb_entry(node, struct watched_file, node) : NULL;
 }
@@ -189,7 +189,7 @@ static void drop_file(struct openmosix_watch *watch, struct watched_file *file)
 	fsnotify_put_mark(&file->mark);
 }
 
-/* Drops all files, or those that were not found among the mappings. */
+/* Drop all files, or only those that were not found among the mappings. */
 static void drop_files(struct openmosix_watch *watch, bool all)
 {
 	struct rb_node *node = rb_first(&watch->files), *next;
@@ -206,8 +206,8 @@ static void drop_files(struct openmosix_watch *watch, bool all)
 }
 
 /*
- * The inode that is mapped, and the one that the process has opened: on a
- * stacked file system they are two, and either may have the events.
+ * Get the mapped inode and the inode that the process opened. The two differ on a stacked file
+ * system, and either may receive the events.
  */
 static void inodes_of(const struct file *file, struct inode *inodes[2])
 {
@@ -215,14 +215,14 @@ static void inodes_of(const struct file *file, struct inode *inodes[2])
 	inodes[1] = d_inode(file_user_path(file)->dentry);
 }
 
-/* Mappings that are kept at home or delegated need no watch. */
+/* Home-resident and delegated mappings need no watch. */
 static bool maps_file(struct vm_area_struct *vma)
 {
 	return vma->vm_file && !vma_is_anonymous(vma) && !openmosix_is_shmem(vma) &&
-	       !(vma->vm_flags & VM_OPENMOSIX_KEPT) && !openmosix_is_taken(vma);
+	       !(vma->vm_flags & VM_OPENMOSIX_KEPT) && !openmosix_is_delegated_file(vma);
 }
 
-static void forget_unmapped(struct openmosix_watch *watch, struct mm_struct *mm)
+static void prune_unmapped(struct openmosix_watch *watch, struct mm_struct *mm)
 {
 	struct watched_file *file;
 	struct vm_area_struct *vma;
@@ -242,7 +242,7 @@ static void forget_unmapped(struct openmosix_watch *watch, struct mm_struct *mm)
 	}
 	mmap_read_unlock(mm);
 	drop_files(watch, false);
-	watch->many = max(2 * watch->nr, WATCH_MANY);
+	watch->prune_at = max(2 * watch->nr, WATCH_PRUNE_MIN);
 }
 
 static int watch_inode(struct openmosix_watch *watch, struct inode *inode)
@@ -253,7 +253,7 @@ static int watch_inode(struct openmosix_watch *watch, struct inode *inode)
 	if (file) {
 		if (is_watched(file))
 			return 0;
-		/* That was another one, which is gone. */
+		/* The entry belongs to a freed inode at the same address. */
 		drop_file(watch, file);
 	}
 	file = kzalloc_obj(*file);
@@ -262,7 +262,7 @@ static int watch_inode(struct openmosix_watch *watch, struct inode *inode)
 	refcount_inc(&watch->refs);
 	file->watch = watch;
 	file->inode = inode;
-	file->least = LLONG_MAX;
+	file->min_size = LLONG_MAX;
 	fsnotify_init_mark(&file->mark, watch_group);
 	file->mark.mask = WATCH_EVENTS;
 	file->mark.flags = FSNOTIFY_MARK_FLAG_NO_IREF;
@@ -271,9 +271,9 @@ static int watch_inode(struct openmosix_watch *watch, struct inode *inode)
 		fsnotify_put_mark(&file->mark);
 		return ret;
 	}
-	rb_add(&file->node, &watch->files, comes_before);
+	rb_add(&file->node, &watch->files, file_less);
 	watch->nr++;
-	/* Who opens it counts itself before it looks for marks. */
+	/* An opener increments i_writecount before it checks for marks. */
 	smp_mb();
 	if (inode_is_open_for_write(inode)) {
 		guard(spinlock)(&watch->lock);
@@ -282,7 +282,7 @@ static int watch_inode(struct openmosix_watch *watch, struct inode *inode)
 	return 0;
 }
 
-/* The next file that is mapped in a range, with a reference. */
+/* Return the next file that is mapped in the range, with a reference. */
 static struct file *next_file(struct mm_struct *mm, unsigned long *start, unsigned long end)
 {
 	struct file *file = NULL;
@@ -302,11 +302,11 @@ static struct file *next_file(struct mm_struct *mm, unsigned long *start, unsign
 }
 
 /**
- * openmosix_watch_range - watch what is mapped in a range, too
+ * openmosix_watch_range - add the files mapped in a range to a watch
  * @watch: the watch
  * @mm: home address space
- * @start: its first address
- * @end: the first address behind it
+ * @start: start of the range
+ * @end: end of the range, exclusive
  *
  * Return: 0 or -errno.
  */
@@ -318,8 +318,8 @@ int openmosix_watch_range(struct openmosix_watch *watch, struct mm_struct *mm,
 	int ret = 0;
 
 	guard(mutex)(&watch->mutex);
-	if (watch->nr >= watch->many)
-		forget_unmapped(watch, mm);
+	if (watch->nr >= watch->prune_at)
+		prune_unmapped(watch, mm);
 	while (!ret && (file = next_file(mm, &start, end))) {
 		inodes_of(file, inodes);
 		ret = watch_inode(watch, inodes[0]);
@@ -330,7 +330,9 @@ int openmosix_watch_range(struct openmosix_watch *watch, struct mm_struct *mm,
 	return ret;
 }
 
-/** openmosix_watch_new - watch no file yet */
+/**
+ * openmosix_watch_new - allocate an empty watch
+ */
 struct openmosix_watch *openmosix_watch_new(void)
 {
 	struct openmosix_watch *watch = kzalloc_obj(*watch);
@@ -341,71 +343,79 @@ struct openmosix_watch *openmosix_watch_new(void)
 	mutex_init(&watch->mutex);
 	spin_lock_init(&watch->lock);
 	watch->files = RB_ROOT;
-	watch->many = WATCH_MANY;
+	watch->prune_at = WATCH_PRUNE_MIN;
 	return watch;
 }
 
-/** openmosix_watch_end - watch nothing any more; nobody else uses it, may sleep */
+/**
+ * openmosix_watch_end - destroy a watch that has no other users; may sleep
+ */
 void openmosix_watch_end(struct openmosix_watch *watch)
 {
 	drop_files(watch, true);
 	put_watch(watch);
 }
 
-/* ---- what its owner hears ---- */
+/* ---- interface for the owner ---- */
 
-/** openmosix_watch_sleep - the current task is to be woken by what happens, or not any more */
+/**
+ * openmosix_watch_sleep - enable or disable wakeups of the current task on events
+ */
 void openmosix_watch_sleep(struct openmosix_watch *watch, bool asleep)
 {
 	guard(spinlock)(&watch->lock);
 	watch->sleeper = asleep ? current : NULL;
 }
 
-/** openmosix_watch_has_news - has anything happened since openmosix_watch_take()? */
-bool openmosix_watch_has_news(const struct openmosix_watch *watch)
+/**
+ * openmosix_watch_has_events - check for events since openmosix_watch_take()
+ */
+bool openmosix_watch_has_events(const struct openmosix_watch *watch)
 {
-	return READ_ONCE(watch->news);
+	return READ_ONCE(watch->pending);
 }
 
-/** openmosix_watch_is_open - may anybody write to one of the files? */
+/**
+ * openmosix_watch_is_open - check whether a watched file may be open for writing
+ */
 bool openmosix_watch_is_open(const struct openmosix_watch *watch)
 {
 	return READ_ONCE(watch->open);
 }
 
 /**
- * openmosix_watch_take - have openmosix_watch_next() tell what has happened so far
+ * openmosix_watch_take - snapshot and clear the pending events for openmosix_watch_next()
  * @watch: the watch
  *
- * Return: false if it is nothing.
+ * Return: false if there is no event and no file is open for writing.
  */
 bool openmosix_watch_take(struct openmosix_watch *watch)
 {
 	struct watched_file *file;
 	struct rb_node *node;
 
-	if (!READ_ONCE(watch->news) && !READ_ONCE(watch->open))
+	if (!READ_ONCE(watch->pending) && !READ_ONCE(watch->open))
 		return false;
 	guard(mutex)(&watch->mutex);
 	guard(spinlock)(&watch->lock);
 	for (node = rb_first(&watch->files); node; node = rb_next(node)) {
 		file = rb_entry(node, struct watched_file, node);
-		file->was_changed = file->changed;
-		file->was_least = file->least;
+		file->taken_changed = file->changed;
+		file->taken_min_size = file->min_size;
 		file->changed = false;
-		file->least = LLONG_MAX;
+		file->min_size = LLONG_MAX;
 	}
-	watch->news = false;
+	watch->pending = false;
 	watch->open = false;
 	return true;
 }
 
-/* What has happened to the file of a mapping? */
-static bool look_at(struct openmosix_watch *watch, struct vm_area_struct *vma,
-		    struct openmosix_area *out)
+/* Fill in @out for @vma. Return true if the file changed or the mapping has a stay reason. */
+static bool check_vma(struct openmosix_watch *watch, struct vm_area_struct *vma,
+		      struct openmosix_area *out)
 {
 	pgoff_t first = vma->vm_pgoff, pages;
-	loff_t least = LLONG_MAX;
+	loff_t min_size = LLONG_MAX;
 	struct watched_file *file;
 	struct inode *inodes[2];
 
@@ -414,14 +424,14 @@ static bool look_at(struct openmosix_watch *watch, struct vm_area_struct *vma,
 	for (int i = 0; i < ARRAY_SIZE(inodes); i++) {
 		file = find_file(watch, inodes[i]);
 		if (!file || !is_watched(file)) {
-			/* Nobody would hear of it. */
+			/* Changes to this file would go undetected. */
 			out->stay = OPENMOSIX_STAY_MONKEY;
-		} else if (file->was_changed) {
+		} else if (file->taken_changed) {
 			out->changed = true;
-			least = min(least, file->was_least);
+			min_size = min(min_size, file->taken_min_size);
 		}
 	}
-	pages = min(DIV_ROUND_UP_ULL(least, PAGE_SIZE), first + vma_pages(vma));
+	pages = min(DIV_ROUND_UP_ULL(min_size, PAGE_SIZE), first + vma_pages(vma));
 	out->kept = pages > first ? (pages - first) << PAGE_SHIFT : 0;
 	if (inode_is_open_for_write(inodes[0])) {
 		scoped_guard(spinlock, &watch->lock)
@@ -432,10 +442,10 @@ static bool look_at(struct openmosix_watch *watch, struct vm_area_struct *vma,
 }
 
 /**
- * openmosix_watch_next - the next mapping whose file has changed, or has to be mapped at home
+ * openmosix_watch_next - find the next mapping that is stale or requires a return home
  * @watch: the watch
  * @mm: home address space
- * @from: where to look from
+ * @from: address at which the search starts
  * @out: filled in
  *
  * Return: false if there is none.
@@ -449,7 +459,7 @@ bool openmosix_watch_next(struct openmosix_watch *watch, struct mm_struct *mm,
 	mmap_read_lock(mm);
 	VMA_ITERATOR(vmi, mm, from);
 	for_each_vma(vmi, vma) {
-		if (maps_file(vma) && look_at(watch, vma, out))
+		if (maps_file(vma) && check_vma(watch, vma, out))
 			break;
 	}
 	mmap_read_unlock(mm);
@@ -457,10 +467,10 @@ bool openmosix_watch_next(struct openmosix_watch *watch, struct mm_struct *mm,
 }
 
 /**
- * openmosix_watch_start - make what all watches need
+ * openmosix_watch_start - create the fsnotify group that all watches share
  *
  * Context: process context, once, before the first watch.
- * Return: 0 or -errno: there will be no openMosix then.
+ * Return: 0 or -errno. An error disables openMosix.
  */
 int openmosix_watch_start(void)
 {

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Looking at pages of migrated processes: copies of them, and changes of
- * single bytes. Nothing is mapped by that. The functions that place
- * and free pages are in mm/openmosix/pages.c.
+ * Access to the pages of migrated processes: copying pages and patching bytes without creating page
+ * table entries. The functions that install and free pages are in mm/openmosix/pages.c.
  *
- * All take mmap_lock themselves and hold no lock on return, but for
- * those that mm/openmosix/internal.h declares, whose caller has it.
+ * The entry points take mmap_lock and hold no lock on return. The exceptions are the functions
+ * declared in mm/openmosix/internal.h, whose callers hold mmap_lock.
  */
 #include <linux/leafops.h>
 #include <linux/mm.h>
@@ -20,7 +19,7 @@
 #include "../internal.h"
 #include "internal.h"
 
-/* Does an entry of a page table stand for content of the process's own? */
+/* Check whether @pte refers to content that is private to the process. */
 bool openmosix_is_own(struct vm_area_struct *vma, unsigned long addr, pte_t pte)
 {
 	struct page *page;
@@ -30,11 +29,11 @@ bool openmosix_is_own(struct vm_area_struct *vma, unsigned long addr, pte_t pte)
 	if (!pte_present(pte)) {
 		softleaf_t entry = softleaf_from_pte(pte);
 
-		/* Content that memory has lost is not zeros: an access to it has to fail. */
+		/* A poisoned page must not read as zeros: an access has to fail. */
 		if (softleaf_is_swap(entry) || softleaf_is_hwpoison(entry) ||
 		    softleaf_is_poison_marker(entry))
 			return true;
-		/* A page that is just being moved in memory may be one of a file. */
+		/* A migration entry may refer to a file page. */
 		return softleaf_has_pfn(entry) && folio_test_anon(softleaf_to_folio(entry));
 	}
 	page = vm_normal_page(vma, addr, pte);
@@ -42,8 +41,8 @@ bool openmosix_is_own(struct vm_area_struct *vma, unsigned long addr, pte_t pte)
 }
 
 /*
- * Has a mapping find a page by its own fault, which maps nothing. The page is
- * locked and held then. 0, -ENOMEM, or -EFAULT where there is none.
+ * Look up a page through the ->fault() handler of @vma, without mapping the page. Return 0 with the
+ * page locked and referenced, -ENOMEM, or -EFAULT if there is no page.
  */
 int openmosix_find_page(struct vm_area_struct *vma, unsigned long addr, enum fault_flag flags,
 			struct page **page)
@@ -60,7 +59,7 @@ int openmosix_find_page(struct vm_area_struct *vma, unsigned long addr, enum fau
 	bool installs = vma_is_dax(vma) || (vma->vm_flags & (VM_IO | VM_PFNMAP | VM_MIXEDMAP));
 	vm_fault_t ret;
 
-	/* For the others it means "try again": oMFS has just obtained a lease, for example. */
+	/* Otherwise VM_FAULT_NOPAGE means "retry", for example after oMFS obtained a lease. */
 	do {
 		cond_resched();
 		ret = openmosix_guard_fault(vma, flags, vma->vm_ops->fault(&vmf));
@@ -75,7 +74,7 @@ int openmosix_find_page(struct vm_area_struct *vma, unsigned long addr, enum fau
 	return 0;
 }
 
-/* Holds pages of one mapping of a file, from the fault that would map them. */
+/* Take references on pages of one file mapping, through its ->fault() handler. */
 static long file_pages(struct vm_area_struct *vma, unsigned long addr, unsigned long end,
 		       struct page **pages)
 {
@@ -92,18 +91,18 @@ static long file_pages(struct vm_area_struct *vma, unsigned long addr, unsigned 
 }
 
 /**
- * openmosix_get_file_pages - hold pages of a file that is mapped
+ * openmosix_get_file_pages - take references on pages of a mapped file
  * @mm: home address space
- * @addr: where the first of them is mapped
- * @excerpt: what the guest has there
- * @nr: how many
- * @pages: room for them; give back with openmosix_put_pages()
+ * @addr: address at which the first page is mapped
+ * @excerpt: the file range that the guest maps at @addr
+ * @nr: number of pages
+ * @pages: filled in; release with openmosix_put_pages()
  *
- * They are those of the file: nothing is mapped by that, and what may be mapped
- * at home, such as a breakpoint of an uprobe, is not looked at.
+ * The pages come from the page cache and are not mapped. Private copies on the home node, such as a
+ * page with a uprobe breakpoint, are ignored.
  *
- * Return: how many pages there are one after the other; -ENOMEM; -EFAULT behind
- * the end of the file; -ESTALE if something else is mapped there by now.
+ * Return: the number of consecutive pages, -ENOMEM, -EFAULT beyond the end of the file, or -ESTALE
+ * if the mapping has been replaced.
  */
 long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
 			      const struct openmosix_excerpt *excerpt, unsigned long nr,
@@ -118,7 +117,7 @@ long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
 	for_each_vma_range(vmi, vma, end) {
 		if (vma->vm_start > next || !vma->vm_file || openmosix_is_shmem(vma) ||
 		    linear_page_index(vma, next) != excerpt->page + found ||
-		    openmosix_name_file(vma->vm_file) != excerpt->file)
+		    openmosix_file_id(vma->vm_file) != excerpt->file)
 			break;
 		ret = file_pages(vma, next, min(end, vma->vm_end), pages + found);
 		if (ret < 0)
@@ -139,7 +138,7 @@ static int hold_pte(pte_t *pte, unsigned long addr, unsigned long next, struct m
 
 	if (!openmosix_is_own(walk->vma, addr, entry))
 		return 0;
-	/* It is in swap, or moves in memory. */
+	/* The page is swapped out or under page migration. */
 	if (!pte_present(entry))
 		return -EAGAIN;
 	*page = vm_normal_page(walk->vma, addr, entry);
@@ -160,7 +159,7 @@ static int copy_shmem(struct vm_area_struct *vma, unsigned long addr, void *data
 
 	if (!xa_load(&mapping->i_pages, index))
 		return 0;
-	/* Fails, too, if memory has lost it. */
+	/* Also fails if the page is poisoned. */
 	page = shmem_read_mapping_page_gfp(mapping, index, GFP_HIGHUSER_MOVABLE);
 	if (IS_ERR(page))
 		return PTR_ERR(page);
@@ -169,7 +168,7 @@ static int copy_shmem(struct vm_area_struct *vma, unsigned long addr, void *data
 	return 1;
 }
 
-/* The page of a file, from the fault that would map it. */
+/* Copy a file page, obtained through the ->fault() handler. */
 static int copy_file(struct vm_area_struct *vma, unsigned long addr, void *data)
 {
 	struct page *page;
@@ -200,7 +199,7 @@ static int __copy_own(struct vm_area_struct *vma, unsigned long addr, void *data
 	}
 	if (openmosix_is_shmem(vma))
 		return copy_shmem(vma, addr, data);
-	return openmosix_is_taken(vma) ? copy_file(vma, addr, data) : 0;
+	return openmosix_is_delegated_file(vma) ? copy_file(vma, addr, data) : 0;
 }
 
 static int copy_own(struct mm_struct *mm, struct vm_area_struct *vma, unsigned long addr,
@@ -209,7 +208,7 @@ static int copy_own(struct mm_struct *mm, struct vm_area_struct *vma, unsigned l
 	return __copy_own(vma, addr, data, false);
 }
 
-/* Swapped pages are the process's own too: bring them in first. 0 or -errno. */
+/* Swap in a private page so that the caller can copy it. Return 0 or -errno. */
 static int swap_in(struct mm_struct *mm, unsigned long addr)
 {
 	unsigned long start = addr;
@@ -226,7 +225,7 @@ static int swap_in(struct mm_struct *mm, unsigned long addr)
 	return 0;
 }
 
-/* Copies a page; again, as long as it is not in memory just then. */
+/* Call @get under mmap_lock. On -EAGAIN, swap the page in and retry. */
 static int own_page(struct mm_struct *mm, unsigned long addr, void *data,
 		    int (*get)(struct mm_struct *mm, struct vm_area_struct *vma,
 			       unsigned long addr, void *data))
@@ -248,13 +247,13 @@ static int own_page(struct mm_struct *mm, unsigned long addr, void *data,
 }
 
 /**
- * openmosix_peek_page - copy a page if the address space has content of its own
+ * openmosix_peek_page - copy a page if its content is private to the address space
  * @mm: address space
  * @addr: page-aligned address
- * @data: room for a page
+ * @data: buffer of one page
  *
- * Return: 1 copied, 0 nothing of its own there, -EFAULT without a mapping,
- * -ENOMEM or -EIO if it cannot be had.
+ * Return: 1 if copied, 0 if there is no private content, -EFAULT if @addr is not mapped, or -ENOMEM
+ * or -EIO if the page cannot be read.
  */
 int openmosix_peek_page(struct mm_struct *mm, unsigned long addr, void *data)
 {
@@ -265,7 +264,7 @@ int openmosix_peek_page(struct mm_struct *mm, unsigned long addr, void *data)
  * openmosix_take_page - remove home's temporary copy of a guest's page
  * @mm: home address space
  * @addr: page-aligned address
- * @data: room for the last content of the page
+ * @data: buffer for the final content of the page
  *
  * Other deputies may be using the page: their next access faults.
  *
@@ -296,7 +295,7 @@ struct page_part {
 	size_t offset;
 	size_t len;
 	bool found;
-	/* If it was not found, it is that of a file. */
+	/* If the page was not found, the bytes are read from this file. */
 	struct file *file;
 	loff_t pos;
 };
@@ -340,17 +339,16 @@ static int copy_part(struct mm_struct *mm, struct vm_area_struct *vma, unsigned 
 }
 
 /**
- * openmosix_read - read bytes of a page at home for somebody else
+ * openmosix_read - read part of a page on the home node on behalf of another process
  * @mm: home address space
  * @addr: address
- * @data: room for @len bytes
- * @len: not beyond the page
+ * @data: buffer of @len bytes
+ * @len: number of bytes; must not cross a page boundary
  *
- * Nothing that is not there is mapped by that: the guest may have a page of its
- * own soon.
+ * An absent page is not faulted in, because the guest may soon have a private copy.
  *
- * Return: 0, -EFAULT without a mapping or beyond the end of its file, -ENOMEM or
- * -EIO if it cannot be had.
+ * Return: 0, -EFAULT if @addr is not mapped or beyond the end of the file, or -ENOMEM or -EIO if
+ * the page cannot be read.
  */
 int openmosix_read(struct mm_struct *mm, unsigned long addr, void *data, size_t len)
 {
@@ -370,16 +368,16 @@ int openmosix_read(struct mm_struct *mm, unsigned long addr, void *data, size_t 
 }
 
 /**
- * openmosix_fresh_page - what a page holds before the process writes to it
+ * openmosix_fresh_page - get the content that a page has before the process writes to it
  * @mm: home address space
  * @addr: page-aligned address
- * @data: room for a page
+ * @data: buffer of one page
  *
- * A call may hold locks of the file, such as one that writes to it what is mapped
- * of it: only the mapping's own fault is made for that.
+ * The system call in progress may hold locks of the file, for example in a write() from a mapping
+ * of the same file. Only the ->fault() handler is safe to call in that state.
  *
- * Return: 1 a page of a file, which is copied; 0 zeros, which are not; -EFAULT
- * beyond the end of the file, or if it cannot be read; -ENOMEM.
+ * Return: 1 if a file page was copied, 0 for a zero page (@data is untouched), -EFAULT beyond the
+ * end of the file or on a read error, or -ENOMEM.
  */
 int openmosix_fresh_page(struct mm_struct *mm, unsigned long addr, void *data)
 {
@@ -395,11 +393,11 @@ int openmosix_fresh_page(struct mm_struct *mm, unsigned long addr, void *data)
 }
 
 /**
- * openmosix_patch_page - change bytes of a page that the process has
+ * openmosix_patch_page - overwrite part of a page of the process
  * @mm: address space of a guest
  * @addr: address
  * @data: @len bytes
- * @len: not beyond the page
+ * @len: number of bytes; must not cross a page boundary
  *
  * Return: 0, -EFAULT if there is no such page, -ENOMEM.
  */
@@ -413,7 +411,7 @@ int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *d
 	mmap_read_lock(mm);
 	vma = vma_lookup(mm, addr);
 	if (vma && openmosix_is_shmem(vma)) {
-		/* The program may not have mapped it since it came. */
+		/* The program may not have faulted the page in since the migration. */
 		ret = openmosix_find_page(vma, addr & PAGE_MASK, FAULT_FLAG_WRITE, &page);
 		if (!ret)
 			unlock_page(page);
@@ -431,10 +429,10 @@ int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *d
 	return 0;
 }
 
-/* Does anybody hold a page, beside its mapping and its file? */
-static bool is_held(struct folio *folio, int mine)
+/* Check for references other than the mappings, the page cache and the caller's @own_refs. */
+static bool is_held(struct folio *folio, int own_refs)
 {
-	return folio_ref_count(folio) != folio_expected_ref_count(folio) + mine;
+	return folio_ref_count(folio) != folio_expected_ref_count(folio) + own_refs;
 }
 
 static int held_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)
@@ -453,12 +451,12 @@ static const struct mm_walk_ops held_ops = {
 };
 
 /**
- * openmosix_is_held - does a call that is under way yet use a page?
+ * openmosix_is_held - check whether a system call in progress still uses a page
  * @mm: home address space of the current task
  * @addr: page-aligned address
  *
- * It may be read from a disk straight into memory. A page that was mapped a
- * moment ago may look held without being so.
+ * The page may be the target of direct I/O, for example. A page that was mapped very recently can
+ * give a false positive.
  */
 bool openmosix_is_held(struct mm_struct *mm, unsigned long addr)
 {

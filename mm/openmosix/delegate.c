@@ -27,18 +27,18 @@
 
 static bool is_delegated(const struct vm_area_struct *vma)
 {
-	return (vma->vm_flags & VM_OPENMOSIX_FAMILY) || openmosix_is_taken(vma);
+	return (vma->vm_flags & VM_OPENMOSIX_FAMILY) || openmosix_is_delegated_file(vma);
 }
 
 /**
- * openmosix_is_retained - does home keep its copy of a shared mapping's pages?
+ * openmosix_is_retained - check whether the home node keeps its copy of a shared mapping
  * @vma: a mapping of a migrated process
  *
- * Home frees only memory that ends with the processes and that returns in full.
+ * The home node frees only memory that cannot outlive the processes and that returns in full.
  */
 bool openmosix_is_retained(const struct vm_area_struct *vma)
 {
-	if (is_delegated(vma) && !openmosix_is_nameless(vma))
+	if (is_delegated(vma) && !openmosix_is_anon_shared(vma))
 		return true;
 	return openmosix_is_shmem(vma) && !openmosix_may_write(vma);
 }
@@ -82,14 +82,16 @@ unsigned long openmosix_delegatee(struct address_space *mapping)
 	return mm;
 }
 
-/** openmosix_can_restart - may the current task's operation fail with -ERESTARTNOINTR? */
+/**
+ * openmosix_can_restart - check whether the current operation may fail with -ERESTARTNOINTR
+ */
 bool openmosix_can_restart(void)
 {
 	return !(current->flags & (PF_KTHREAD | PF_USER_WORKER)) &&
 	       syscall_get_nr(current, task_pt_regs(current)) != __NR_io_uring_enter;
 }
 
-/* The slow half of openmosix_recall_file(). */
+/* Slow path of openmosix_recall_file(). */
 int __openmosix_recall_file(struct inode *inode)
 {
 	unsigned long mm;
@@ -115,7 +117,7 @@ int __openmosix_recall_file(struct inode *inode)
 }
 
 /**
- * openmosix_end_delegation - return the files of an address space that has ended
+ * openmosix_end_delegation - end the delegated mappings of a process that has exited
  * @mm: home address space, after its last writeback
  */
 void openmosix_end_delegation(struct mm_struct *mm)
@@ -130,16 +132,16 @@ void openmosix_end_delegation(struct mm_struct *mm)
 	mmap_write_unlock(mm);
 }
 
-/* ---- which pages return ---- */
+/* ---- writeback extent ---- */
 
-/* Can the content of a delegated mapping be needed after the mapping has gone? */
+/* Check whether the content of a delegated mapping can be needed after it is unmapped. */
 static bool outlives(struct vm_area_struct *vma)
 {
 	struct address_space *mapping = vma->vm_file->f_mapping;
 	struct vm_area_struct *other;
 	bool partial = false;
 
-	if (!openmosix_is_nameless(vma))
+	if (!openmosix_is_anon_shared(vma))
 		return true;
 	/* mremap() can extend a partial mapping. */
 	i_mmap_lock_read(mapping);
@@ -149,30 +151,31 @@ static bool outlives(struct vm_area_struct *vma)
 	return partial;
 }
 
-/* Will another live process write back all the pages of @vma? */
-static bool has_heir(struct vm_area_struct *vma)
+/* Check whether another live process will write back all pages of @vma. */
+static bool has_other_writer(struct vm_area_struct *vma)
 {
 	struct address_space *mapping = vma->vm_file->f_mapping;
 	pgoff_t last = vma->vm_pgoff + vma_pages(vma) - 1;
-	struct task_struct *heir = NULL;
+	struct task_struct *writer = NULL;
 	struct vm_area_struct *other;
 
 	i_mmap_lock_read(mapping);
 	mapping_rmap_tree_foreach(other, mapping, vma->vm_pgoff, last) {
-		if (other->vm_mm != vma->vm_mm && is_delegated(other) && openmosix_may_write(other) &&
+		if (other->vm_mm != vma->vm_mm && is_delegated(other) &&
+		    openmosix_may_write(other) &&
 		    other->vm_pgoff <= vma->vm_pgoff && other->vm_pgoff + vma_pages(other) > last)
-			heir = openmosix_user(other->vm_mm);
-		if (heir)
+			writer = openmosix_user(other->vm_mm);
+		if (writer)
 			break;
 	}
 	i_mmap_unlock_read(mapping);
-	if (heir)
-		put_task_struct(heir);
-	return heir;
+	if (writer)
+		put_task_struct(writer);
+	return writer;
 }
 
 /**
- * openmosix_writeback_at - which pages of a mapping return when its process exits?
+ * openmosix_writeback_at - get the pages of a mapping to write back when its process exits
  * @mm: home address space
  * @addr: an address in the mapping
  */
@@ -184,13 +187,14 @@ enum openmosix_writeback openmosix_writeback_at(struct mm_struct *mm, unsigned l
 	vma = vma_lookup(mm, addr);
 	if (!vma || !is_delegated(vma) || !openmosix_may_write(vma) || !outlives(vma))
 		return OPENMOSIX_WRITEBACK_NONE;
-	if (!has_heir(vma))
+	if (!has_other_writer(vma))
 		return OPENMOSIX_WRITEBACK_ALL;
-	return openmosix_is_nameless(vma) ? OPENMOSIX_WRITEBACK_NONE : OPENMOSIX_WRITEBACK_TOUCHED;
+	return openmosix_is_anon_shared(vma) ? OPENMOSIX_WRITEBACK_NONE :
+					       OPENMOSIX_WRITEBACK_TOUCHED;
 }
 
 /**
- * openmosix_is_needed - does a range hold delegated content that outlives its mapping?
+ * openmosix_is_needed - check a range for delegated content that outlives its mapping
  * @start: first address, in the current deputy
  * @len: bytes
  */
@@ -254,7 +258,11 @@ static void disk_write(struct work_struct *work)
 
 static int store_disk(struct file *file, pgoff_t index, const void *data)
 {
-	struct disk_write write = { .file = file, .data = data, .pos = (loff_t)index << PAGE_SHIFT };
+	struct disk_write write = {
+		.file = file,
+		.data = data,
+		.pos = (loff_t)index << PAGE_SHIFT,
+	};
 	struct folio *folio;
 	bool changed;
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Memory of families: processes that share objects.
+ * Shared memory of families.
  *
- * An object is an inode of shared memory: with or without a name, or with the id
- * of shmget(). It goes along if all who map it or have it open move together.
- * Its mappings are then delegated: see mm/openmosix/delegate.c.
+ * An object is a shmem inode: named, anonymous or created by shmget(). An object migrates if all
+ * processes that map it or have it open migrate together. The mappings of the object are then
+ * delegated; see mm/openmosix/delegate.c.
  */
 #include <linux/dcache.h>
 #include <linux/fdtable.h>
@@ -19,10 +19,10 @@
 
 #include "internal.h"
 
-/* Open files of an object that are looked at, at most. */
-#define HOLDERS	512
+/* Maximum number of open files that are tracked per object. */
+#define MAX_HOLDERS	512
 
-/* References to the files of an object that are accounted for. */
+/* The references found so far to each open file of an object. */
 struct holders {
 	const struct inode *inode;
 	unsigned int nr;
@@ -30,7 +30,7 @@ struct holders {
 	struct {
 		struct file *file;
 		long refs;
-	} files[HOLDERS];
+	} files[MAX_HOLDERS];
 };
 
 static void account(struct holders *holders, struct file *file)
@@ -39,7 +39,7 @@ static void account(struct holders *holders, struct file *file)
 
 	for (i = 0; i < holders->nr && holders->files[i].file != file; i++)
 		;
-	if (i == HOLDERS) {
+	if (i == MAX_HOLDERS) {
 		holders->fits = false;
 		return;
 	}
@@ -57,13 +57,14 @@ static int account_fd(const void *data, struct file *file, unsigned int fd)
 	return 0;
 }
 
-/* Is it memory of shmget()? The system has that open itself, and keeps it when nobody maps it. */
-static bool has_id(const struct file *file)
+/* Check for System V shared memory, which the kernel keeps open even while it is unmapped. */
+static bool is_sysv_shm(const struct file *file)
 {
-	return IS_PRIVATE(file_inode(file)) && !strncmp(file->f_path.dentry->d_name.name, "SYSV", 4);
+	return IS_PRIVATE(file_inode(file)) &&
+	       !strncmp(file->f_path.dentry->d_name.name, "SYSV", 4);
 }
 
-/* Open files of an inode: each holds one of its names, and so does the file system. */
+/* Count the open files of an inode. Each open file and each link holds a dentry reference. */
 long openmosix_open_files(struct inode *inode)
 {
 	struct dentry *dentry;
@@ -85,8 +86,8 @@ static void account_mappings(struct holders *holders, struct address_space *mapp
 	i_mmap_unlock_read(mapping);
 }
 
-/* Do the mappings and these processes' descriptors hold all references to an object? */
-static bool is_theirs(struct file *file, struct task_struct *const *family, u32 nr)
+/* Check whether mappings and the descriptors of @family hold all references to an object. */
+static bool is_family_only(struct file *file, struct task_struct *const *family, u32 nr)
 {
 	struct holders *holders = kvzalloc_obj(*holders);
 	bool all;
@@ -102,7 +103,7 @@ static bool is_theirs(struct file *file, struct task_struct *const *family, u32 
 		task_unlock(family[i]);
 	}
 	all = holders->fits &&
-	      openmosix_open_files(file_inode(file)) == holders->nr + has_id(file);
+	      openmosix_open_files(file_inode(file)) == holders->nr + is_sysv_shm(file);
 	for (unsigned int i = 0; i < holders->nr; i++)
 		all &= file_count(holders->files[i].file) == holders->files[i].refs;
 	kvfree(holders);
@@ -110,10 +111,10 @@ static bool is_theirs(struct file *file, struct task_struct *const *family, u32 
 }
 
 /**
- * openmosix_joins - can an object go along with all who use it?
- * @vma: a mapping that is shared with others
+ * openmosix_is_family_object - check whether a shared object can migrate together with its users
+ * @vma: a mapping that is shared with other processes
  */
-bool openmosix_joins(struct vm_area_struct *vma)
+bool openmosix_is_family_object(struct vm_area_struct *vma)
 {
 	struct file *file = vma->vm_file;
 
@@ -121,12 +122,12 @@ bool openmosix_joins(struct vm_area_struct *vma)
 }
 
 /**
- * openmosix_are_theirs - has nobody but these processes open what one of them shares?
- * @mm: its address space
- * @family: a task of each of them
- * @nr: how many
+ * openmosix_is_family_only - check that only a family has the shared objects of a member open
+ * @mm: address space of the member
+ * @family: one task of each member
+ * @nr: number of members
  */
-bool openmosix_are_theirs(struct mm_struct *mm, struct task_struct *const *family, u32 nr)
+bool openmosix_is_family_only(struct mm_struct *mm, struct task_struct *const *family, u32 nr)
 {
 	struct vm_area_struct *vma;
 	bool all = true;
@@ -134,16 +135,16 @@ bool openmosix_are_theirs(struct mm_struct *mm, struct task_struct *const *famil
 	mmap_read_lock(mm);
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma)
-		if (openmosix_shares(vma) && openmosix_joins(vma))
-			all &= is_theirs(vma->vm_file, family, nr);
+		if (openmosix_shares(vma) && openmosix_is_family_object(vma))
+			all &= is_family_only(vma->vm_file, family, nr);
 	mmap_read_unlock(mm);
 	return all;
 }
 
 /**
- * openmosix_can_share - may a child share all that the current process, which is away, has alone?
+ * openmosix_can_share - check whether a child can share the current deputy's shared memory
  *
- * Parts of objects may not be shared: of each the guest's node has one of its own.
+ * Partial mappings cannot be shared, because the guest's node backs each with a separate object.
  */
 bool openmosix_can_share(void)
 {
@@ -154,16 +155,17 @@ bool openmosix_can_share(void)
 	mmap_read_lock(mm);
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma)
-		all &= !openmosix_is_taken(vma) && (!openmosix_is_shmem(vma) || openmosix_is_whole(vma) ||
-						    (vma->vm_flags & VM_OPENMOSIX_FAMILY));
+		all &= !openmosix_is_delegated_file(vma) &&
+		       (!openmosix_is_shmem(vma) || openmosix_is_whole(vma) ||
+			(vma->vm_flags & VM_OPENMOSIX_FAMILY));
 	mmap_read_unlock(mm);
 	return all;
 }
 
 /**
- * openmosix_share - mark what a child will share with the current process, which is away
+ * openmosix_share - mark the mappings that the current deputy will share with a child
  *
- * Return: whether there is any.
+ * Return: true if there is such a mapping.
  */
 bool openmosix_share(void)
 {
@@ -184,7 +186,7 @@ bool openmosix_share(void)
 }
 
 /**
- * openmosix_describe_object - tell which object a mapping of a family shows, and which part of it
+ * openmosix_describe_object - identify the object and the range behind a family mapping
  * @vma: a mapping
  * @out: filled in; zeros for any other mapping
  */
@@ -196,19 +198,19 @@ void openmosix_describe_object(const struct vm_area_struct *vma, struct openmosi
 	if (!(vma->vm_flags & VM_OPENMOSIX_FAMILY))
 		return;
 	inode = file_inode(vma->vm_file);
-	out->object = openmosix_name_file(vma->vm_file) | 1;
+	out->object = openmosix_file_id(vma->vm_file) | 1;
 	out->offset = (u64)vma->vm_pgoff << PAGE_SHIFT;
 	out->size = round_up(i_size_read(inode), PAGE_SIZE);
 }
 
-/* The mappings of an object have an order, in which each brings what those before it do not show. */
+/* Order the mappings of an object. Each transfers the pages that no earlier mapping covers. */
 static bool comes_before(const struct vm_area_struct *vma, const struct vm_area_struct *other)
 {
 	return vma->vm_mm < other->vm_mm ||
 	       (vma->vm_mm == other->vm_mm && vma->vm_start < other->vm_start);
 }
 
-/* Is a mapping marked as all others of its object, and the first of them? */
+/* Check whether all mappings of the object are marked. Set @first if @vma sorts first. */
 static bool is_marked(struct vm_area_struct *vma, bool *first)
 {
 	struct address_space *mapping = vma->vm_file->f_mapping;
@@ -226,13 +228,13 @@ static bool is_marked(struct vm_area_struct *vma, bool *first)
 }
 
 /**
- * openmosix_is_gathered - do all who use objects of the current process move together?
- * @family: a task of each process that does
- * @nr: how many
+ * openmosix_family_is_complete - check that a family includes all users of current's shared objects
+ * @family: one task of each member
+ * @nr: number of members
  *
- * They stand still, and have marked their mappings.
+ * The members must be quiesced and must have marked their mappings.
  */
-bool openmosix_is_gathered(struct task_struct *const *family, u32 nr)
+bool openmosix_family_is_complete(struct task_struct *const *family, u32 nr)
 {
 	struct mm_struct *mm = current->mm;
 	struct vm_area_struct *vma;
@@ -242,21 +244,23 @@ bool openmosix_is_gathered(struct task_struct *const *family, u32 nr)
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma) {
 		if (vma->vm_flags & VM_OPENMOSIX_FAMILY)
-			all &= is_marked(vma, &first) && (!first || is_theirs(vma->vm_file, family, nr));
+			all &= is_marked(vma, &first) &&
+				(!first || is_family_only(vma->vm_file, family, nr));
 	}
 	mmap_read_unlock(mm);
 	return all;
 }
 
 /**
- * openmosix_next_brought - find pages of an object that move by this mapping
- * @vma: one of a family that stands still
- * @addr: where to search from; the first of them on return
- * @end: the end of the mapping; where they end on return
+ * openmosix_next_transfer_range - find the next range of an object that this mapping transfers
+ * @vma: a mapping of a quiesced family
+ * @addr: start of the search; set to the start of the range
+ * @end: end of the mapping; set to the end of the range
  *
- * Return: false if there are none.
+ * Return: false if there is no such range.
  */
-bool openmosix_next_brought(struct vm_area_struct *vma, unsigned long *addr, unsigned long *end)
+bool openmosix_next_transfer_range(struct vm_area_struct *vma, unsigned long *addr,
+				   unsigned long *end)
 {
 	struct address_space *mapping = vma->vm_file->f_mapping;
 	pgoff_t first = linear_page_index(vma, *addr), last = linear_page_index(vma, *end - 1);
@@ -284,10 +288,10 @@ bool openmosix_next_brought(struct vm_area_struct *vma, unsigned long *addr, uns
 }
 
 /**
- * openmosix_object_user - who has taken along what the current process has open?
+ * openmosix_object_user - find a process to which an open file of current is delegated
  * @fd: a descriptor
  *
- * Return: an address space, for comparison only; 0 if that is no object, or at home.
+ * Return: an address space, for comparison only, or 0 if the file is not delegated.
  */
 unsigned long openmosix_object_user(unsigned int fd)
 {
@@ -301,7 +305,9 @@ static int shared_fd(const void *data, struct file *file, unsigned int fd)
 	return shmem_mapping(file->f_mapping) ? fd + 1 : 0;
 }
 
-/** openmosix_next_object_user - the same by any descriptor */
+/**
+ * openmosix_next_object_user - apply openmosix_object_user() to all descriptors until one matches
+ */
 unsigned long openmosix_next_object_user(void)
 {
 	unsigned long user = 0;
@@ -312,9 +318,12 @@ unsigned long openmosix_next_object_user(void)
 	return user;
 }
 
-/* Adds the address spaces that map an object, with a reference on their users; false if there is no room. */
+/*
+ * Add each address space that maps an object to @members, with an mm_users reference. Return false
+ * if @members is full.
+ */
 static bool add_mappers(struct address_space *mapping, struct mm_struct **members,
-			unsigned long *nr, unsigned long room)
+			unsigned long *nr, unsigned long capacity)
 {
 	struct vm_area_struct *vma;
 	unsigned long i;
@@ -326,7 +335,7 @@ static bool add_mappers(struct address_space *mapping, struct mm_struct **member
 			;
 		if (i < *nr || !mmget_not_zero(vma->vm_mm))
 			continue;
-		if (*nr < room) {
+		if (*nr < capacity) {
 			members[(*nr)++] = vma->vm_mm;
 		} else {
 			mmput_async(vma->vm_mm);
@@ -338,15 +347,15 @@ static bool add_mappers(struct address_space *mapping, struct mm_struct **member
 }
 
 /**
- * openmosix_family - find the processes that share objects, directly or by others
- * @mm: the address space of one of them
- * @members: filled in, with a reference on the users of each
- * @room: for so many
- * @nr: how many there are
+ * openmosix_family - find the processes that share objects, directly or transitively
+ * @mm: address space of one member
+ * @members: filled in, with an mm_users reference on each entry
+ * @capacity: capacity of @members
+ * @nr: set to the number of entries
  *
- * Return: false if there are more.
+ * Return: false if the family has more than @capacity members.
  */
-bool openmosix_family(struct mm_struct *mm, struct mm_struct **members, unsigned long room,
+bool openmosix_family(struct mm_struct *mm, struct mm_struct **members, unsigned long capacity,
 		      unsigned long *nr)
 {
 	bool fits = true;
@@ -360,18 +369,18 @@ bool openmosix_family(struct mm_struct *mm, struct mm_struct **members, unsigned
 		mmap_read_lock(members[i]);
 		VMA_ITERATOR(vmi, members[i], 0);
 		for_each_vma(vmi, vma)
-			if (openmosix_shares(vma) && openmosix_joins(vma))
-				fits &= add_mappers(vma->vm_file->f_mapping, members, nr, room);
+			if (openmosix_shares(vma) && openmosix_is_family_object(vma))
+				fits &= add_mappers(vma->vm_file->f_mapping, members, nr, capacity);
 		mmap_read_unlock(members[i]);
 	}
 	return fits;
 }
 
 /**
- * openmosix_user - a task that uses an address space, with a reference
+ * openmosix_user - find a task that uses an address space
  * @mm: the address space
  *
- * Return: NULL if its process ends, or is yet to begin.
+ * Return: the task, with a reference, or NULL if the process is exiting or not yet visible.
  */
 struct task_struct *openmosix_user(struct mm_struct *mm)
 {
@@ -387,10 +396,10 @@ struct task_struct *openmosix_user(struct mm_struct *mm)
 }
 
 /**
- * openmosix_new_object - make an object that guests share
+ * openmosix_new_object - create an object for guests to share
  * @size: bytes
  *
- * Return: its file, or a pointer error.
+ * Return: the object's file, or an ERR_PTR().
  */
 struct file *openmosix_new_object(unsigned long size)
 {
@@ -399,8 +408,8 @@ struct file *openmosix_new_object(unsigned long size)
 
 /**
  * openmosix_map_object - map a part of an object into the current guest
- * @object: openmosix_new_object()
- * @vma: the mapping as it is at home
+ * @object: result of openmosix_new_object()
+ * @vma: description of the mapping on the home node
  *
  * Return: 0 or -errno.
  */

@@ -2,11 +2,11 @@
 /*
  * Page tables of migrated processes.
  *
- * Home keeps the layout of the address space and the guest keeps the pages
- * (Documentation/openmosix/internals/migration.rst). These functions walk, fill and empty
- * page tables; what is done when, is decided in openmosix/.
+ * The home node keeps the layout of the address space and the guest keeps the pages
+ * (Documentation/openmosix/internals/migration.rst). These functions walk, populate and clear page
+ * tables. The policy is in openmosix/.
  *
- * All take mmap_lock for reading themselves and hold no lock on return.
+ * The entry points take mmap_lock for reading and hold no lock on return.
  */
 #include <linux/highmem.h>
 #include <linux/hugetlb.h>
@@ -27,16 +27,16 @@
 #include "../internal.h"
 #include "internal.h"
 
-/* The node kills nobody for it: without memory a move fails, and all else waits. */
+/* Never invoke the OOM killer: without memory, a migration fails and other callers wait. */
 #define GFP_PAGE	(GFP_HIGHUSER_MOVABLE | __GFP_NORETRY | __GFP_NOWARN)
 
-/* The same for pages in one piece, if there is one: nothing is moved or freed for it. */
-#define GFP_PIECE	(GFP_PAGE & ~__GFP_RECLAIM)
+/* Large folios are opportunistic, and never trigger reclaim or compaction. */
+#define GFP_LARGE_FOLIO	(GFP_PAGE & ~__GFP_RECLAIM)
 
-/* Pages that are worth to be one piece. */
-#define PIECE	64
+/* Minimum number of pages for which a large folio is allocated. */
+#define MIN_LARGE_FOLIO_PAGES	64
 
-/* A run of pages that only the process itself has. */
+/* A run of consecutive pages that are private to the process. */
 struct run {
 	unsigned long start;
 	unsigned long nr;
@@ -45,8 +45,8 @@ struct run {
 };
 
 /*
- * Has a page of private memory nothing but zeros? Then its content need not travel.
- * One that somebody else holds may be about to get some.
+ * Check whether a private page is all zeros, so that its content need not be sent. A pinned page
+ * does not qualify, because the holder of the pin may still write to it.
  */
 static bool is_blank(struct vm_area_struct *vma, struct page *page)
 {
@@ -55,8 +55,8 @@ static bool is_blank(struct vm_area_struct *vma, struct page *page)
 }
 
 /*
- * Adds pages to a run; 1 if it is over, or long enough. The first ends where the longest
- * that begins earlier would: those behind it can be in one piece where they arrive.
+ * Add pages to a run. Return 1 if the run has ended or is full. A run ends at a multiple of the
+ * maximum length, so that the following runs are aligned and the receiver can use large folios.
  */
 static int extend_run(struct run *run, unsigned long addr, unsigned long nr, bool blank)
 {
@@ -82,14 +82,14 @@ static int run_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm
 			  pte_present(entry) && is_blank(walk->vma, pte_page(entry)));
 }
 
-/* A huge page is all the process's own, or none of it. It need not be split for that. */
+/* A huge page is either entirely private or not at all, so there is no need to split it. */
 static int run_pmd(pmd_t *pmd, unsigned long addr, unsigned long next, struct mm_walk *walk)
 {
 	spinlock_t *ptl = pmd_trans_huge_lock(pmd, walk->vma);
 	struct run *run = walk->private;
 	struct page *page = NULL;
 	struct folio *folio;
-	int over = 0;
+	int done = 0;
 
 	if (!ptl)
 		return 0;
@@ -98,15 +98,15 @@ static int run_pmd(pmd_t *pmd, unsigned long addr, unsigned long next, struct mm
 		if (folio && folio_test_anon(folio))
 			page = pmd_page(*pmd) + pte_index(addr);
 		else
-			over = !!run->nr;
+			done = !!run->nr;
 	} else {
-		over = extend_run(run, addr, (next - addr) >> PAGE_SHIFT, false);
+		done = extend_run(run, addr, (next - addr) >> PAGE_SHIFT, false);
 	}
-	for (; page && addr < next && !over; addr += PAGE_SIZE)
-		over = extend_run(run, addr, 1, is_blank(walk->vma, page++));
+	for (; page && addr < next && !done; addr += PAGE_SIZE)
+		done = extend_run(run, addr, 1, is_blank(walk->vma, page++));
 	spin_unlock(ptl);
 	walk->action = ACTION_CONTINUE;
-	return over;
+	return done;
 }
 
 static const struct mm_walk_ops run_ops = {
@@ -115,7 +115,7 @@ static const struct mm_walk_ops run_ops = {
 	.walk_lock = PGWALK_RDLOCK,
 };
 
-/* Shared memory need not be mapped to have content: ask its page cache. */
+/* Shared memory can have content without being mapped, so search the page cache. */
 static void shmem_run(struct vm_area_struct *vma, unsigned long addr, unsigned long end,
 		      struct run *run)
 {
@@ -132,12 +132,12 @@ static void shmem_run(struct vm_area_struct *vma, unsigned long addr, unsigned l
 	} while (run->nr < run->max && index <= last && xa_load(&mapping->i_pages, index));
 }
 
-/* The same for an object of a family, of which each mapping brings a part. */
+/* Like shmem_run(), for a family object, of which each mapping transfers a part. */
 static void object_run(struct vm_area_struct *vma, unsigned long addr, struct run *run)
 {
 	unsigned long end = vma->vm_end;
 
-	while (!run->nr && addr < vma->vm_end && openmosix_next_brought(vma, &addr, &end)) {
+	while (!run->nr && addr < vma->vm_end && openmosix_next_transfer_range(vma, &addr, &end)) {
 		shmem_run(vma, addr, end, run);
 		addr = end;
 		end = vma->vm_end;
@@ -145,15 +145,15 @@ static void object_run(struct vm_area_struct *vma, unsigned long addr, struct ru
 }
 
 /**
- * openmosix_next_run - find pages that must travel with the process
+ * openmosix_next_run - find the next run of pages that must migrate with the process
  * @mm: address space
- * @addr: where to search from; the start of the run on return
- * @max: longest run wanted
- * @objects: the process leaves home, and may bring memory of its family
- * @blank: whether they are all zeros, on return
+ * @addr: start of the search; set to the start of the run
+ * @max: maximum length of the run
+ * @objects: include family objects, because the process is leaving its home node
+ * @blank: set if all pages of the run are zero
  *
- * These are anonymous pages, in memory or in swap, and shared memory. Pages
- * never touched and clean file pages are not among them.
+ * Anonymous pages, resident or swapped, and shared memory must migrate. Untouched pages and clean
+ * file pages are skipped.
  *
  * Return: the number of pages, 0 at the end, or -errno.
  */
@@ -169,15 +169,16 @@ long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long
 	for_each_vma(vmi, vma) {
 		unsigned long start = max(*addr, vma->vm_start);
 
-		if (openmosix_is_special(vma) || openmosix_is_kept(vma))
+		if (openmosix_is_special(vma) || openmosix_is_home_resident(vma))
 			continue;
 		if ((vma->vm_flags & VM_OPENMOSIX_FAMILY) && !objects)
 			continue;
 		if (vma->vm_flags & VM_OPENMOSIX_FAMILY)
 			object_run(vma, start, &run);
-		else if (openmosix_is_shmem(vma) || (openmosix_is_taken(vma) && vma_is_shmem(vma)))
+		else if (openmosix_is_shmem(vma) ||
+			 (openmosix_is_delegated_file(vma) && vma_is_shmem(vma)))
 			shmem_run(vma, start, vma->vm_end, &run);
-		else if (openmosix_is_taken(vma))
+		else if (openmosix_is_delegated_file(vma))
 			extend_run(&run, start, (vma->vm_end - start) >> PAGE_SHIFT, false);
 		else
 			ret = walk_page_range(mm, start, vma->vm_end, &run_ops, &run);
@@ -193,11 +194,11 @@ long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long
 }
 
 /**
- * openmosix_next_shared_run - find pages of shared memory that have content
+ * openmosix_next_shared_run - find the next run of populated shared memory pages
  * @mm: address space of a guest
- * @addr: where to search from; the start of the run on return
- * @end: where to stop
- * @max: longest run wanted
+ * @addr: start of the search; set to the start of the run
+ * @end: end of the search
+ * @max: maximum length of the run
  *
  * Return: the number of pages, 0 at the end.
  */
@@ -222,11 +223,11 @@ unsigned long openmosix_next_shared_run(struct mm_struct *mm, unsigned long *add
 }
 
 /**
- * openmosix_get_pages - hold pages of an address space, faulting them in
+ * openmosix_get_pages - fault in pages of an address space and take references on them
  * @mm: address space
  * @addr: page-aligned start
- * @nr: how many
- * @pages: filled in; give back with openmosix_put_pages()
+ * @nr: number of pages
+ * @pages: filled in; release with openmosix_put_pages()
  *
  * Return: the number of pages held, or -errno.
  */
@@ -243,14 +244,16 @@ long openmosix_get_pages(struct mm_struct *mm, unsigned long addr, unsigned long
 	return ret;
 }
 
-/** openmosix_put_pages - let go of what openmosix_get_pages() holds */
+/**
+ * openmosix_put_pages - drop the references taken by openmosix_get_pages()
+ */
 void openmosix_put_pages(struct page **pages, unsigned long nr)
 {
 	release_pages(pages, nr);
 }
 
-/* May memory be in pieces of many pages? */
-static bool allows_pieces(void)
+/* Check whether transparent huge pages are enabled. */
+static bool allows_large_folios(void)
 {
 #ifdef CONFIG_TRANSPARENT_HUGEPAGE
 	return hugepage_global_enabled();
@@ -260,31 +263,31 @@ static bool allows_pieces(void)
 }
 
 /**
- * openmosix_new_pages - make pages for what will come
- * @pages: room for them; give back with openmosix_put_pages()
- * @nr: how many
+ * openmosix_new_pages - allocate pages for incoming data
+ * @pages: filled in; release with openmosix_put_pages()
+ * @nr: number of pages
  *
- * Return: how many there are now, fewer than @nr if memory is short.
+ * Return: the number of pages allocated, which is less than @nr if memory is short.
  */
 unsigned long openmosix_new_pages(struct page **pages, unsigned long nr)
 {
 	unsigned long got = 0;
-	struct folio *piece = NULL;
+	struct folio *folio = NULL;
 
-	if (nr >= PIECE && is_power_of_2(nr) && allows_pieces())
-		piece = folio_alloc(GFP_PIECE, ilog2(nr));
-	if (piece) {
-		folio_ref_add(piece, nr - 1);
+	if (nr >= MIN_LARGE_FOLIO_PAGES && is_power_of_2(nr) && allows_large_folios())
+		folio = folio_alloc(GFP_LARGE_FOLIO, ilog2(nr));
+	if (folio) {
+		folio_ref_add(folio, nr - 1);
 		for (; got < nr; got++)
-			pages[got] = folio_page(piece, got);
+			pages[got] = folio_page(folio, got);
 	}
 	while (got < nr && (pages[got] = alloc_page(GFP_PAGE)))
 		got++;
 	return got;
 }
 
-/* Has new pages that are one piece lie anywhere. */
-static int take_apart(struct page **pages, unsigned long nr)
+/* Replace the new pages of a large folio with order-0 copies. */
+static int copy_to_base_pages(struct page **pages, unsigned long nr)
 {
 	for (unsigned long i = 0; i < nr; i++) {
 		struct page *page = alloc_page(GFP_PAGE);
@@ -298,7 +301,7 @@ static int take_apart(struct page **pages, unsigned long nr)
 	return 0;
 }
 
-static bool are_none(pte_t *pte, unsigned long nr)
+static bool ptes_are_none(pte_t *pte, unsigned long nr)
 {
 	while (nr--)
 		if (!pte_none(ptep_get(pte + nr)))
@@ -306,23 +309,26 @@ static bool are_none(pte_t *pte, unsigned long nr)
 	return true;
 }
 
-/* Maps new pages in place of what is there. One table has all their entries, and they are one piece or single ones. */
+/*
+ * Map new pages, replacing existing entries. The range lies within one page table, and the pages
+ * are either one large folio or all order 0.
+ */
 static int put_anon(struct vm_area_struct *vma, unsigned long addr, struct page **pages,
 		    unsigned long nr)
 {
-	unsigned long piece = folio_nr_pages(page_folio(*pages));
+	unsigned long step = folio_nr_pages(page_folio(*pages));
 	struct mm_struct *mm = vma->vm_mm;
 	spinlock_t *ptl;
 	pte_t *pte;
 
 	if (anon_vma_prepare(vma))
 		return -ENOMEM;
-	for (unsigned long i = 0; i < nr; i += piece) {
+	for (unsigned long i = 0; i < nr; i += step) {
 		struct folio *folio = page_folio(pages[i]);
 
 		if (mem_cgroup_charge(folio, mm, GFP_KERNEL | __GFP_RETRY_MAYFAIL))
 			return -ENOMEM;
-		/* A child may write to a part of it, which splits it. */
+		/* A write after fork() may unmap part of the folio and queue a deferred split. */
 		if (folio_order(folio) > 1 && folio_memcg_alloc_deferred(folio))
 			return -ENOMEM;
 	}
@@ -330,35 +336,38 @@ static int put_anon(struct vm_area_struct *vma, unsigned long addr, struct page 
 		pte = get_locked_pte(mm, addr, &ptl);
 		if (!pte)
 			return -ENOMEM;
-		if (are_none(pte, nr))
+		if (ptes_are_none(pte, nr))
 			break;
 		pte_unmap_unlock(pte, ptl);
 		zap_vma_range(vma, addr, nr * PAGE_SIZE);
 	}
-	for (unsigned long i = 0; i < nr; i += piece, addr += piece * PAGE_SIZE) {
+	for (unsigned long i = 0; i < nr; i += step, addr += step * PAGE_SIZE) {
 		struct folio *folio = page_folio(pages[i]);
 		pte_t entry = pte_mkyoung(pte_mkdirty(folio_mk_pte(folio, vma->vm_page_prot)));
 
 		if (vma->vm_flags & VM_WRITE)
 			entry = pte_mkwrite(entry, vma);
-		folio_ref_add(folio, piece);
+		folio_ref_add(folio, step);
 		__folio_mark_uptodate(folio);
 		folio_add_new_anon_rmap(folio, vma, addr, RMAP_EXCLUSIVE);
 		folio_add_lru_vma(folio, vma);
-		set_ptes(mm, addr, pte + i, entry, piece);
-		update_mmu_cache_range(NULL, vma, addr, pte + i, piece);
+		set_ptes(mm, addr, pte + i, entry, step);
+		update_mmu_cache_range(NULL, vma, addr, pte + i, step);
 	}
 	add_mm_counter(mm, MM_ANONPAGES, nr);
 	pte_unmap_unlock(pte, ptl);
 	return 0;
 }
 
-/* The mapping's own fault knows that huge pages are kept out: the pages around would be taken for content. */
+/*
+ * Allocate through ->fault(), which honors MMF_DISABLE_THP_COMPLETELY. With a huge page, the
+ * neighboring pages would be mistaken for content.
+ */
 static int put_shmem(struct vm_area_struct *vma, unsigned long addr, struct page **pages,
 		     unsigned long nr)
 {
 	struct address_space *mapping = vma->vm_file->f_mapping;
-	gfp_t usual = mapping_gfp_mask(mapping);
+	gfp_t old_gfp = mapping_gfp_mask(mapping);
 	struct page *page;
 	int ret = 0;
 
@@ -372,26 +381,26 @@ static int put_shmem(struct vm_area_struct *vma, unsigned long addr, struct page
 		unlock_page(page);
 		put_page(page);
 	}
-	mapping_set_gfp_mask(mapping, usual);
+	mapping_set_gfp_mask(mapping, old_gfp);
 	return ret;
 }
 
-/* Can pages of the process's own be mapped there, one by one? */
-static bool takes_pages(const struct vm_area_struct *vma)
+/* Check whether private base pages can be installed in @vma. */
+static bool accepts_anon_pages(const struct vm_area_struct *vma)
 {
 	return !openmosix_is_special(vma) && !is_vm_hugetlb_page(vma) &&
 	       !(vma->vm_flags & (VM_MAYSHARE | VM_IO | VM_PFNMAP | VM_MIXEDMAP | VM_SHADOW_STACK));
 }
 
 /**
- * openmosix_map_pages - have an address space take over pages
+ * openmosix_map_pages - install new pages in an address space
  * @mm: address space
- * @addr: page-aligned address of the first
- * @pages: new pages with their content, from openmosix_new_pages(); the caller
- *	still gives them back, and does nothing else with them
- * @nr: how many
+ * @addr: page-aligned address of the first page
+ * @pages: filled pages from openmosix_new_pages(); the caller must still release them, and must not
+ *	otherwise use them
+ * @nr: number of pages
  *
- * Whatever is mapped there is replaced.
+ * Existing pages in the range are replaced.
  *
  * Return: 0, -EFAULT without a mapping, -ENOMEM, or as openmosix_store_pages().
  */
@@ -399,38 +408,42 @@ int openmosix_map_pages(struct mm_struct *mm, unsigned long addr, struct page **
 			unsigned long nr)
 {
 	struct vm_area_struct *vma;
-	unsigned long some;
+	unsigned long batch;
 	int ret = 0;
 	bool stack;
 
 	mmap_read_lock(mm);
-	for (; nr && !ret; addr += some * PAGE_SIZE, pages += some, nr -= some) {
+	for (; nr && !ret; addr += batch * PAGE_SIZE, pages += batch, nr -= batch) {
 		vma = find_vma(mm, addr);
 		if (!vma || addr < vma->vm_start) {
 			stack = vma && (vma->vm_flags & VM_GROWSDOWN);
-			/* It may have grown while it was away. If there is no room here, it stays there. */
+			/*
+			 * The stack may have grown on the guest's node. If it cannot grow here, the
+			 * process remains on that node.
+			 */
 			vma = openmosix_grow_stack(mm, addr);
 			if (!vma)
 				return stack ? -ENOMEM : -EFAULT;
 		}
-		/* As many as one mapping has, and one table. */
-		some = min(nr, (pmd_addr_end(addr, vma->vm_end) - addr) >> PAGE_SHIFT);
+		/* Stay within one mapping and one page table. */
+		batch = min(nr, (pmd_addr_end(addr, vma->vm_end) - addr) >> PAGE_SHIFT);
 		ret = -EFAULT;
-		if (some < nr && folio_test_large(page_folio(*pages)) && take_apart(pages, nr))
+		if (batch < nr && folio_test_large(page_folio(*pages)) &&
+		    copy_to_base_pages(pages, nr))
 			ret = -ENOMEM;
 		else if (openmosix_is_retained(vma))
-			ret = openmosix_store_pages(vma, addr, pages, some);
+			ret = openmosix_store_pages(vma, addr, pages, batch);
 		else if (openmosix_is_shmem(vma))
-			ret = put_shmem(vma, addr, pages, some);
-		else if (takes_pages(vma))
-			ret = put_anon(vma, addr, pages, some);
+			ret = put_shmem(vma, addr, pages, batch);
+		else if (accepts_anon_pages(vma))
+			ret = put_anon(vma, addr, pages, batch);
 	}
 	mmap_read_unlock(mm);
 	return ret;
 }
 
 /**
- * openmosix_put_page - give a page its content
+ * openmosix_put_page - install a page with the given content
  * @mm: address space
  * @addr: page-aligned address
  * @data: a page of bytes
@@ -450,7 +463,7 @@ int openmosix_put_page(struct mm_struct *mm, unsigned long addr, const void *dat
 	return ret;
 }
 
-/* Frees the shared memory behind a range, unless home retains it. */
+/* Free the shared memory behind a range, unless the home node retains it. */
 void openmosix_drop_shmem(struct vm_area_struct *vma, unsigned long start, unsigned long len)
 {
 	loff_t pos = (loff_t)linear_page_index(vma, start) << PAGE_SHIFT;
@@ -460,8 +473,8 @@ void openmosix_drop_shmem(struct vm_area_struct *vma, unsigned long start, unsig
 }
 
 /**
- * openmosix_release - free the memory of a process that has left
- * @mm: its home address space
+ * openmosix_release - free the memory of a process that has migrated away
+ * @mm: home address space
  *
  * The mappings stay; their pages and page tables are freed. Files keep their content.
  */
@@ -486,11 +499,10 @@ void openmosix_release(struct mm_struct *mm)
 }
 
 /**
- * openmosix_is_probe - does a fault come from an uprobe that is being set?
+ * openmosix_is_probe - check whether a fault comes from installing a uprobe
  * @vmf: the fault
  *
- * It writes to the code of a program that somebody else runs, and does not allow
- * to drop the lock.
+ * Such a fault writes to the code of another process and does not allow dropping the lock.
  */
 bool openmosix_is_probe(const struct vm_fault *vmf)
 {
@@ -502,7 +514,7 @@ bool openmosix_is_probe(const struct vm_fault *vmf)
 }
 
 /**
- * openmosix_unlock_fault - drop what a fault holds, before the network is used
+ * openmosix_unlock_fault - drop the lock of a fault before network I/O
  * @vmf: a fault with FAULT_FLAG_ALLOW_RETRY
  */
 void openmosix_unlock_fault(struct vm_fault *vmf)

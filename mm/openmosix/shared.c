@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Memory that a process shares with others, or may.
+ * Memory that a process shares, or may share, with other processes.
  *
- * Mappings of the process alone move as memory. So do small files that nobody
- * else has open: somebody who opens one waits until the process is home. Memory
- * that others may use is kept at home: the guest has a mapping without pages
- * there, and comes home when its program touches that. So such memory keeps a
- * process from moving only while the program uses it. What only a family can get
- * at goes along with all of it: mm/openmosix/family.c.
+ * A shared mapping with a single user migrates like private memory. So does a small file that no
+ * other process has open; a later open() waits until the process has returned home.
  *
- * All take mmap_lock themselves, but for those whose argument is a mapping.
+ * Memory that other processes may use is home-resident: the guest has a mapping without pages, and
+ * a fault on that mapping migrates the process home. Such memory therefore prevents migration only
+ * while the program uses it. Memory that only a family can reach migrates with the whole family;
+ * see mm/openmosix/family.c.
+ *
+ * Functions that take a VMA require mmap_lock. The others take the lock themselves.
  */
 #include <linux/fs.h>
 #include <linux/futex.h>
@@ -25,16 +26,15 @@
 
 #include "internal.h"
 
-/* Pages of a file that goes along, at most. */
-#define MOST_ALONE	64
+/* Maximum size in pages of a shared file mapping that migrates with its process. */
+#define MAX_DELEGATED_PAGES	64
 
-/* Larger mappings are not looked through for touched pages: they are a server's, which uses them. */
-#define LOOKED_THROUGH	(SZ_1G >> PAGE_SHIFT)
+/* Larger mappings are not scanned for accessed pages, but assumed to be in use by a server. */
+#define MAX_SCAN_PAGES	(SZ_1G >> PAGE_SHIFT)
 
 /*
- * Is a shared anonymous object this process's alone, and does each page of it
- * appear at one address? Its file is held by its mappings. On the way each
- * mapping becomes an object of its own.
+ * Check whether only this process uses a shared anonymous object, and maps each page exactly once.
+ * Each mapping holds a reference on the file. Migration turns each mapping into a separate object.
  */
 static bool moves_as_memory(struct vm_area_struct *shared)
 {
@@ -43,18 +43,18 @@ static bool moves_as_memory(struct vm_area_struct *shared)
 	VMA_ITERATOR(vmi, shared->vm_mm, 0);
 	struct vm_area_struct *vma;
 	unsigned long pages = 0;
-	long mine = 0;
+	long nr_vmas = 0;
 
 	/* An unlinked file may have been opened twice, or linked again. */
 	if (file_inode(file)->i_nlink || openmosix_open_files(file_inode(file)) != 1)
 		return false;
-	/* Mostly it is one mapping. */
+	/* Common case: a single mapping. */
 	if (file_count(file) == 1)
 		return !shared->vm_pgoff && vma_pages(shared) == size;
 	for_each_vma(vmi, vma) {
 		if (vma->vm_file != file)
 			continue;
-		mine++;
+		nr_vmas++;
 		pages += vma_pages(vma);
 		if (vma->vm_pgoff + vma_pages(vma) > size)
 			return false;
@@ -62,16 +62,16 @@ static bool moves_as_memory(struct vm_area_struct *shared)
 		    shared->vm_pgoff < vma->vm_pgoff + vma_pages(vma))
 			return false;
 	}
-	return pages == size && file_count(file) == mine;
+	return pages == size && file_count(file) == nr_vmas;
 }
 
 /*
- * Is a small file mapped writable, and open for nothing else? Every other access
- * must pass openmosix_recall_file(), so the file system has to be local and not
- * stacked. Those with multigrain timestamps are local. Writeback would clear
- * set-ID bits, which stores do not.
+ * Check whether @vma is a small writable mapping and the only user of its file. Every other access
+ * must pass openmosix_recall_file(), so the file system has to be local and not stacked. File
+ * systems with multigrain timestamps are local. Set-ID files are excluded, because writeback would
+ * clear the bits and stores do not.
  */
-static bool is_alone(struct vm_area_struct *vma)
+static bool is_sole_user(struct vm_area_struct *vma)
 {
 	struct file *file = vma->vm_file;
 	struct inode *inode = file_inode(file);
@@ -81,27 +81,27 @@ static bool is_alone(struct vm_area_struct *vma)
 	       is_mgtime(inode) && !(file->f_mode & FMODE_BACKING) && !is_sxid(inode->i_mode) &&
 	       !(file->f_flags & (O_APPEND | O_DIRECT)) && file_count(file) == 1 &&
 	       atomic_read(&inode->i_writecount) == 1 && !atomic_read(&inode->i_readcount) &&
-	       vma_pages(vma) <= MOST_ALONE && vma->vm_pgoff + vma_pages(vma) <= pages;
+	       vma_pages(vma) <= MAX_DELEGATED_PAGES && vma->vm_pgoff + vma_pages(vma) <= pages;
 }
 
 /**
- * openmosix_is_taken - is it a mapping of a file that has gone along as memory?
- * @vma: a mapping of a process that is away, at its home
+ * openmosix_is_delegated_file - check whether a file mapping has migrated as memory
+ * @vma: a mapping in the home address space of a migrated process
  *
- * Other files that it maps writable are kept.
+ * All other writable shared file mappings are home-resident.
  */
-bool openmosix_is_taken(const struct vm_area_struct *vma)
+bool openmosix_is_delegated_file(const struct vm_area_struct *vma)
 {
-	return (vma->vm_flags & (VM_SHARED | VM_OPENMOSIX_KEPT | VM_OPENMOSIX_FAMILY)) == VM_SHARED &&
-	       vma->vm_file && !vma_is_anon_shmem(vma);
+	return (vma->vm_flags & (VM_SHARED | VM_OPENMOSIX_KEPT | VM_OPENMOSIX_FAMILY)) ==
+	       VM_SHARED && vma->vm_file && !vma_is_anon_shmem(vma);
 }
 
 /**
- * openmosix_changes_silently - may what is mapped change without notice?
- * @vma: a mapping, not of anonymous memory
+ * openmosix_changes_silently - check whether mapped content can change without an event
+ * @vma: a mapping that is not anonymous
  *
- * So it does by stores, and by writes to what is no file of anybody's, such as
- * what memfd_create() makes.
+ * fsnotify reports neither stores through a mapping nor writes to files on kernel-internal mounts,
+ * such as memfds.
  */
 bool openmosix_changes_silently(struct vm_area_struct *vma)
 {
@@ -117,20 +117,21 @@ bool openmosix_changes_silently(struct vm_area_struct *vma)
 }
 
 /**
- * openmosix_shares - may others see what the process does to a mapping, or the process what they do?
+ * openmosix_shares - check whether a mapping shares writes with other processes
  * @vma: a mapping
  *
- * Return: OPENMOSIX_STAY_* bits that tell why, 0 if it can be elsewhere.
+ * Return: the OPENMOSIX_STAY_* bits for the kind of sharing, or 0 if the mapping can migrate.
  */
 u32 openmosix_shares(struct vm_area_struct *vma)
 {
 	if (!vma->vm_file || !(vma->vm_flags & VM_MAYSHARE))
 		return 0;
 	if (!vma_is_anon_shmem(vma))
-		return openmosix_changes_silently(vma) && !is_alone(vma) ? OPENMOSIX_STAY_MONKEY : 0;
+		return openmosix_changes_silently(vma) &&
+		       !is_sole_user(vma) ? OPENMOSIX_STAY_MONKEY : 0;
 	if (moves_as_memory(vma))
 		return 0;
-	return openmosix_is_nameless(vma) ? OPENMOSIX_STAY_SHM : OPENMOSIX_STAY_MONKEY;
+	return openmosix_is_anon_shared(vma) ? OPENMOSIX_STAY_SHM : OPENMOSIX_STAY_MONKEY;
 }
 
 static int touched_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)
@@ -148,8 +149,8 @@ static const struct mm_walk_ops touched_ops = {
 };
 
 /**
- * openmosix_uses_shared - has a process touched memory that it shares since this was asked last?
- * @mm: its address space
+ * openmosix_uses_shared - test and clear whether a process has accessed memory that it shares
+ * @mm: address space of the process
  */
 enum openmosix_sharing openmosix_uses_shared(struct mm_struct *mm)
 {
@@ -163,24 +164,28 @@ enum openmosix_sharing openmosix_uses_shared(struct mm_struct *mm)
 
 		if (!openmosix_shares(vma))
 			continue;
-		found = max(found, OPENMOSIX_SHARES_QUIETLY);
-		if (vma_pages(vma) > LOOKED_THROUGH) {
+		found = max(found, OPENMOSIX_SHARES_IDLE);
+		if (vma_pages(vma) > MAX_SCAN_PAGES) {
 			touched = true;
 		} else {
 			walk_page_range(mm, vma->vm_start, vma->vm_end, &touched_ops, &touched);
-			/* A processor that knows the page marks it no more. */
+			/* A CPU does not set the accessed bit while the TLB has the entry. */
 			if (touched)
 				flush_tlb_range(vma, vma->vm_start, vma->vm_end);
 		}
 		if (touched)
-			found = max(found, openmosix_joins(vma) ? OPENMOSIX_USES_FAMILYS : OPENMOSIX_USES_SHARED);
+			found = max(found, openmosix_is_family_object(vma) ?
+				    OPENMOSIX_USES_FAMILY_ONLY : OPENMOSIX_USES_SHARED);
 	}
 	mmap_read_unlock(mm);
 	return found;
 }
 
-/* Has a thread a stack there, or a robust futex locked anywhere? What is not in memory is not known. */
-static bool depends_on_kept(struct mm_struct *mm, struct task_struct *thread)
+/*
+ * Check whether @thread has a stack in home-resident memory or holds any robust futex. A robust
+ * list head that is not resident cannot be read, and counts as held.
+ */
+static bool needs_home_resident(struct mm_struct *mm, struct task_struct *thread)
 {
 	unsigned long stacks[] = { task_pt_regs(thread)->sp, thread->sas_ss_sp };
 
@@ -202,21 +207,21 @@ static bool depends_on_kept(struct mm_struct *mm, struct task_struct *thread)
 }
 
 /**
- * openmosix_keep_shared - mark what is kept at home, as the current process leaves
- * @gathers: others come, too, with whom it shares memory: that is marked as theirs
+ * openmosix_mark_shared - mark the shared mappings of the departing current process
+ * @with_family: the family migrates too, so mark its objects as family memory
  *
- * Whoever else uses it may be gone before the process is back. That changes
- * nothing: the guest does not have it. All threads stand still.
+ * Other shared mappings become home-resident. They remain so even if their other users exit,
+ * because the guest does not have the pages. All threads must be quiesced.
  *
- * Return: false if the process has to stay after all: it needs such memory for
- * its next signal, or would have to tell those who wait for it there if it died.
+ * Return: false if the process must stay: it needs home-resident memory to handle a signal, or
+ * would have to wake robust futex waiters there if it died.
  */
-bool openmosix_keep_shared(bool gathers)
+bool openmosix_mark_shared(bool with_family)
 {
 	struct mm_struct *mm = current->mm;
 	struct task_struct *thread;
 	struct vm_area_struct *vma;
-	bool leaves = true;
+	bool can_leave = true;
 	bool any = false;
 
 	mmap_write_lock(mm);
@@ -224,10 +229,10 @@ bool openmosix_keep_shared(bool gathers)
 	for_each_vma(vmi, vma) {
 		bool shares;
 
-		if (openmosix_is_taken(vma) || openmosix_joins(vma))
+		if (openmosix_is_delegated_file(vma) || openmosix_is_family_object(vma))
 			openmosix_delegate(vma->vm_file);
 		shares = openmosix_shares(vma);
-		if (gathers && shares && openmosix_joins(vma)) {
+		if (with_family && shares && openmosix_is_family_object(vma)) {
 			vm_flags_set(vma, VM_OPENMOSIX_FAMILY);
 		} else if (shares) {
 			vm_flags_set(vma, VM_OPENMOSIX_KEPT);
@@ -237,15 +242,15 @@ bool openmosix_keep_shared(bool gathers)
 	if (any) {
 		guard(rcu)();
 		for_each_thread(current, thread)
-			leaves &= !depends_on_kept(mm, thread);
+			can_leave &= !needs_home_resident(mm, thread);
 	}
 	mmap_write_unlock(mm);
-	return leaves;
+	return can_leave;
 }
 
 /**
- * openmosix_mark - mark a mapping of the current process
- * @addr: an address in it
+ * openmosix_mark - set a flag on a mapping of the current process
+ * @addr: an address in the mapping
  * @flag: VM_OPENMOSIX_*
  */
 void openmosix_mark(unsigned long addr, vm_flags_t flag)
@@ -261,12 +266,12 @@ void openmosix_mark(unsigned long addr, vm_flags_t flag)
 }
 
 /**
- * openmosix_keep_new - mark a mapping that the current process has made while it is away, if it is shared
- * @addr: its first address
+ * openmosix_mark_new_shared - make a new mapping of the current deputy home-resident if shared
+ * @addr: start of the mapping
  *
- * Return: whether its pages are kept.
+ * Return: true if the mapping is home-resident.
  */
-bool openmosix_keep_new(unsigned long addr)
+bool openmosix_mark_new_shared(unsigned long addr)
 {
 	struct mm_struct *mm = current->mm;
 	struct vm_area_struct *vma;
@@ -274,7 +279,7 @@ bool openmosix_keep_new(unsigned long addr)
 
 	mmap_read_lock(mm);
 	vma = vma_lookup(mm, addr);
-	kept = vma && (openmosix_shares(vma) || openmosix_is_taken(vma));
+	kept = vma && (openmosix_shares(vma) || openmosix_is_delegated_file(vma));
 	mmap_read_unlock(mm);
 	if (kept)
 		openmosix_mark(addr, VM_OPENMOSIX_KEPT);
@@ -282,10 +287,10 @@ bool openmosix_keep_new(unsigned long addr)
 }
 
 /**
- * openmosix_unkeep - take the marks off: the process is at home
- * @mm: its address space
+ * openmosix_unmark_shared - clear the home-resident and family flags after a return home
+ * @mm: address space of the process
  */
-void openmosix_unkeep(struct mm_struct *mm)
+void openmosix_unmark_shared(struct mm_struct *mm)
 {
 	struct vm_area_struct *vma;
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * How much memory a process has, here or elsewhere.
+ * Memory accounting for local and migrated processes.
  */
 #include <linux/memcontrol.h>
 #include <linux/mm.h>
@@ -11,10 +11,10 @@
 
 #include "../internal.h"
 
-/* How often a control group is searched for pages that it can do without. */
-#define TRIES	16
+/* Maximum number of reclaim attempts per charge. */
+#define MAX_RECLAIM_RETRIES	16
 
-/* Count pages for a control group; false if it has no room for so many more. */
+/* Charge @pages to a cgroup, or uncharge if negative. Return false if over the limit. */
 static bool charge(struct mem_cgroup *group, long pages)
 {
 #ifdef CONFIG_MEMCG
@@ -25,7 +25,7 @@ static bool charge(struct mem_cgroup *group, long pages)
 	if (pages < 0)
 		page_counter_uncharge(&group->memory, -pages);
 	for (int i = 0; pages > 0 && !page_counter_try_charge(&group->memory, pages, &full); i++) {
-		if (i == TRIES)
+		if (i == MAX_RECLAIM_RETRIES)
 			return false;
 		try_to_free_mem_cgroup_pages(mem_cgroup_from_counter(full, memory), pages,
 					     GFP_KERNEL, MEMCG_RECLAIM_MAY_SWAP, NULL);
@@ -35,16 +35,16 @@ static bool charge(struct mem_cgroup *group, long pages)
 }
 
 /**
- * openmosix_show_resident - have an address space show memory that is elsewhere
- * @mm: address space of a process that is away
- * @group: its control group, which is found the first time
- * @shown: pages that it shows so far
- * @bytes: as the node of its guest says; 0 shows none any more
+ * openmosix_show_resident - account remote memory to a home address space
+ * @mm: home address space of a migrated process
+ * @group: the charged cgroup; looked up on the first charge
+ * @shown: pages accounted so far
+ * @bytes: size reported by the guest's node; 0 removes the charge
  *
- * It counts for the limit of the control group, as it would here.
+ * The memory counts against the cgroup limit as if it were local.
  *
- * Return: the pages that it shows now, no more than are mapped; -ENOMEM if the
- * control group has no room for them.
+ * Return: the pages now accounted, at most the size of the address space, or -ENOMEM if the cgroup
+ * limit would be exceeded.
  */
 long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, unsigned long shown,
 			     u64 bytes)
@@ -62,7 +62,7 @@ long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, un
 		pages = shown;
 		ret = -ENOMEM;
 	}
-	/* The end of the process would free nothing here. */
+	/* Killing the process would free no memory on this node. */
 	if (pages) {
 		mm_flags_set(MMF_OOM_SKIP, mm);
 	} else {
@@ -73,30 +73,36 @@ long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, un
 	return ret ?: pages;
 }
 
-/** openmosix_peak - the most bytes of memory that an address space has occupied */
+/**
+ * openmosix_peak - get the peak RSS of an address space in bytes
+ */
 unsigned long openmosix_peak(struct mm_struct *mm)
 {
 	return get_mm_hiwater_rss(mm) << PAGE_SHIFT;
 }
 
-/** openmosix_resident - bytes of memory that an address space occupies */
+/**
+ * openmosix_resident - get the RSS of an address space in bytes
+ */
 unsigned long openmosix_resident(struct mm_struct *mm)
 {
 	return get_mm_rss(mm) << PAGE_SHIFT;
 }
 
-/** openmosix_private - the same without shared memory */
+/**
+ * openmosix_private - get the RSS of an address space in bytes, excluding shared memory
+ */
 unsigned long openmosix_private(struct mm_struct *mm)
 {
 	return (get_mm_rss(mm) - get_mm_counter(mm, MM_SHMEMPAGES)) << PAGE_SHIFT;
 }
 
 /**
- * openmosix_needed - bytes of memory that a process takes along
- * @mm: its address space
+ * openmosix_needed - get the bytes of memory that migrate with a process
+ * @mm: address space of the process
  *
- * Memory in swap has to fit on another node, too. Pages of files stay where they are, and of
- * memory that a family shares, each member counts a part.
+ * Swapped pages count, because they must fit on the destination too. File pages do not migrate.
+ * Each member of a family counts a share of the family's memory.
  */
 unsigned long openmosix_needed(struct mm_struct *mm)
 {
@@ -109,11 +115,12 @@ unsigned long openmosix_needed(struct mm_struct *mm)
 		if (openmosix_is_shmem(vma)) {
 			struct inode *inode = file_inode(vma->vm_file);
 
-			unsigned long all = min(vma_pages(vma), READ_ONCE(inode->i_mapping->nrpages) +
-								READ_ONCE(SHMEM_I(inode)->swapped));
+			unsigned long all = min(vma_pages(vma),
+						READ_ONCE(inode->i_mapping->nrpages) +
+						READ_ONCE(SHMEM_I(inode)->swapped));
 
 			pages += openmosix_shares(vma) ? all / file_count(vma->vm_file) : all;
-		} else if (openmosix_is_taken(vma) && !openmosix_shares(vma)) {
+		} else if (openmosix_is_delegated_file(vma) && !openmosix_shares(vma)) {
 			pages += vma_pages(vma);
 		}
 	}

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Mappings of processes that migrate: of what kind they are, and what keeps
- * them from moving. Their pages are in mm/openmosix/pages.c.
+ * Mappings of migrating processes: their kinds and stay reasons. Pages are handled in
+ * mm/openmosix/pages.c.
  *
- * All take mmap_lock for reading themselves, but for those whose argument is a
- * mapping, which leave that to their caller, those that look at held pages or
- * count what is mapped, which need none, and those that mark the address space.
+ * Functions that take a VMA require mmap_lock. Functions that inspect referenced pages or read
+ * counters need no lock, and those that mark the address space take mmap_lock for writing. The
+ * others take mmap_lock for reading.
  */
 #include <linux/fs.h>
 #include <linux/hugetlb.h>
@@ -25,14 +25,14 @@
 #include "../internal.h"
 #include "internal.h"
 
-/* The most mappings that one call splits off, or makes. */
-#define OPENMOSIX_SPLITS	8
+/* Maximum number of mappings that one system call creates or splits off. */
+#define MAX_NEW_VMAS	8
 
 /**
- * openmosix_is_special - is it the vDSO or its data?
+ * openmosix_is_special - check whether a mapping is the vDSO or its data
  * @vma: a mapping
  *
- * The kernel makes these by itself, without a file.
+ * The kernel creates these mappings itself, without a file.
  */
 bool openmosix_is_special(const struct vm_area_struct *vma)
 {
@@ -40,13 +40,13 @@ bool openmosix_is_special(const struct vm_area_struct *vma)
 }
 
 /**
- * openmosix_read_special - read bytes of a page of the vDSO that is not mapped yet
- * @vma: the vDSO or its data, of anybody
+ * openmosix_read_special - read part of a vDSO page that has not been faulted in
+ * @vma: the vDSO or its data, in any address space
  * @addr: address
- * @data: room for @len bytes
- * @len: not beyond the page
+ * @data: buffer of @len bytes
+ * @len: number of bytes; must not cross a page boundary
  *
- * Return: 0, -EFAULT if others get nothing there.
+ * Return: 0, or -EFAULT if the mapping does not allow remote access.
  */
 int openmosix_read_special(struct vm_area_struct *vma, unsigned long addr, void *data, size_t len)
 {
@@ -64,12 +64,12 @@ int openmosix_read_special(struct vm_area_struct *vma, unsigned long addr, void 
 }
 
 /**
- * openmosix_is_shmem - is it a mapping of shared memory?
+ * openmosix_is_shmem - check whether a mapping is shared memory that migrates
  * @vma: a mapping
  *
- * A private mapping of a file without a name, of memfd_create() for one, has the
- * operations of shared memory too, but is a file mapping like any other. So is
- * what is kept at home. The memory of a family may be that of files without names.
+ * A private mapping of an unlinked file, such as a memfd, also has the shmem operations, but counts
+ * as an ordinary file mapping. Home-resident mappings are excluded too. Family mappings are
+ * included, whichever shmem file backs them.
  */
 bool openmosix_is_shmem(const struct vm_area_struct *vma)
 {
@@ -78,26 +78,28 @@ bool openmosix_is_shmem(const struct vm_area_struct *vma)
 }
 
 /**
- * openmosix_is_common - has a mapping the same content for all who map it?
+ * openmosix_is_common - check whether a mapping has the same content in every process
  * @vma: a mapping
  *
- * The vDSO has, and a file that is mapped shared. A process that is away has not
- * written to them, but for those that it has taken along.
+ * This holds for the vDSO and for shared file mappings. A migrated process cannot have written to
+ * those, except for delegated mappings, which are excluded.
  */
 bool openmosix_is_common(const struct vm_area_struct *vma)
 {
 	return openmosix_is_special(vma) ||
 	       (vma->vm_file && (vma->vm_flags & VM_MAYSHARE) && !openmosix_is_shmem(vma) &&
-		!openmosix_is_taken(vma));
+		!openmosix_is_delegated_file(vma));
 }
 
-/** openmosix_is_kept - are the pages of a mapping kept at home? */
-bool openmosix_is_kept(const struct vm_area_struct *vma)
+/**
+ * openmosix_is_home_resident - check whether a mapping is home-resident
+ */
+bool openmosix_is_home_resident(const struct vm_area_struct *vma)
 {
 	return vma->vm_flags & VM_OPENMOSIX_KEPT;
 }
 
-/* Memory shared with the kernel: the rings have files of these names. */
+/* Rings shared with the kernel are recognized by their file names. */
 static u32 ring_stay(struct vm_area_struct *vma)
 {
 	const char *name = "";
@@ -125,7 +127,7 @@ static const struct mm_walk_ops guard_ops = {
 	.walk_lock = PGWALK_RDLOCK,
 };
 
-/* A block device, or memory of a device or its driver that looks like that of a file. */
+/* Check for a block device, or for device or driver memory that resembles a file mapping. */
 static bool maps_device(struct vm_area_struct *vma)
 {
 	umode_t mode;
@@ -136,7 +138,7 @@ static bool maps_device(struct vm_area_struct *vma)
 	return S_ISBLK(mode) || S_ISCHR(mode) || vma_is_dax(vma);
 }
 
-/* The flag outlives the guards, and spreads when mappings merge. */
+/* VM_MAYBE_GUARD outlives the guard regions, and spreads when mappings merge. */
 static bool has_guards(struct vm_area_struct *vma)
 {
 	return (vma->vm_flags & VM_MAYBE_GUARD) &&
@@ -144,7 +146,7 @@ static bool has_guards(struct vm_area_struct *vma)
 }
 
 /**
- * openmosix_vma_stay - why a mapping cannot be elsewhere
+ * openmosix_vma_stay - get the stay reasons of a mapping
  * @vma: a mapping, but not a special one
  *
  * Return: OPENMOSIX_STAY_* bits.
@@ -173,15 +175,16 @@ u32 openmosix_vma_stay(struct vm_area_struct *vma)
 		stay |= OPENMOSIX_STAY_PKEY;
 	if (stay & OPENMOSIX_STAY_MMAP_DEV)
 		return stay;
-	/* Pages of a private mapping may be the process's own: it cannot be kept at home. */
+	/* A private mapping may contain private pages, so it cannot be home-resident. */
 	if (!(vma->vm_file && (vma->vm_flags & VM_MAYSHARE)) && !vma_is_anonymous(vma) &&
 	    openmosix_changes_silently(vma))
 		stay |= OPENMOSIX_STAY_MONKEY;
 	return stay;
 }
 
-/* Of these mappings nothing could be kept at home. */
-#define NOT_KEPT	(OPENMOSIX_STAY_AIO | OPENMOSIX_STAY_IO_URING | OPENMOSIX_STAY_MMAP_DEV)
+/* Mappings with these stay reasons cannot be home-resident. */
+#define STAY_NOT_HOME_RESIDENT \
+	(OPENMOSIX_STAY_AIO | OPENMOSIX_STAY_IO_URING | OPENMOSIX_STAY_MMAP_DEV)
 
 static u32 vma_kind(struct vm_area_struct *vma)
 {
@@ -194,14 +197,15 @@ static u32 vma_kind(struct vm_area_struct *vma)
 	if (vma->vm_flags & VM_OPENMOSIX_FAMILY)
 		return openmosix_is_whole(vma) ? OPENMOSIX_VMA_FAMILY : OPENMOSIX_VMA_FAMILY_PART;
 	if (openmosix_is_shmem(vma))
-		return vma_pages(vma) == openmosix_file_pages(vma) ? OPENMOSIX_VMA_SHMEM : OPENMOSIX_VMA_PART;
-	if (openmosix_is_taken(vma))
+		return vma_pages(vma) == openmosix_file_pages(vma) ? OPENMOSIX_VMA_SHMEM :
+								     OPENMOSIX_VMA_PART;
+	if (openmosix_is_delegated_file(vma))
 		return OPENMOSIX_VMA_PART;
 	return vma->vm_flags & VM_MAYSHARE ? OPENMOSIX_VMA_SHARED : OPENMOSIX_VMA_FILE;
 }
 
 /**
- * openmosix_next_vma - describe the first mapping that ends behind @from
+ * openmosix_next_vma - describe the first mapping that ends above @from
  * @mm: address space
  * @from: address
  * @out: filled in
@@ -224,11 +228,11 @@ bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmos
 		out->kind = vma_kind(vma);
 		out->may_write = openmosix_may_write(vma);
 		out->stay = out->kind == OPENMOSIX_VMA_SPECIAL ? 0 : openmosix_vma_stay(vma);
-		/* Rings and devices say so by a reason of their own. */
-		out->shares = out->stay & NOT_KEPT ? 0 : openmosix_shares(vma);
+		/* Rings and devices already have their own stay reasons. */
+		out->shares = out->stay & STAY_NOT_HOME_RESIDENT ? 0 : openmosix_shares(vma);
 		out->excerpt = (struct openmosix_excerpt){};
 		if (out->kind == OPENMOSIX_VMA_FILE || out->kind == OPENMOSIX_VMA_SHARED)
-			openmosix_name_excerpt(vma, &out->excerpt);
+			openmosix_get_file_ref(vma, &out->excerpt);
 		openmosix_describe_object(vma, out);
 	}
 	mmap_read_unlock(mm);
@@ -236,10 +240,10 @@ bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmos
 }
 
 /**
- * openmosix_forget_probes - notice that an address space has lost its last uprobe
+ * openmosix_forget_probes - clear MMF_HAS_UPROBES if an address space has no uprobes left
  * @mm: address space
  *
- * By itself the kernel notices it when the program runs into a breakpoint.
+ * The uprobes code recalculates the flag only when the program hits a breakpoint.
  */
 void openmosix_forget_probes(struct mm_struct *mm)
 {
@@ -251,7 +255,7 @@ void openmosix_forget_probes(struct mm_struct *mm)
 	mm_flags_clear(MMF_RECALC_UPROBES, mm);
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma) {
-		/* It sets the flag again if there is one. */
+		/* Sets MMF_RECALC_UPROBES again if the mapping has a uprobe. */
 		if (vma->vm_file)
 			uprobe_munmap(vma, vma->vm_start, vma->vm_end);
 	}
@@ -261,13 +265,14 @@ void openmosix_forget_probes(struct mm_struct *mm)
 }
 
 /**
- * openmosix_own_room - how far does a mapping go on whose content is the process's?
+ * openmosix_private_len - get the remaining length of a mapping that can hold private content
  * @mm: address space
  * @addr: address
  *
- * Return: bytes to its end; 0 if nothing is mapped, or the same for all who map it.
+ * Return: bytes from @addr to the end of the mapping, or 0 if @addr is not mapped or
+ * openmosix_is_common() holds.
  */
-unsigned long openmosix_own_room(struct mm_struct *mm, unsigned long addr)
+unsigned long openmosix_private_len(struct mm_struct *mm, unsigned long addr)
 {
 	struct vm_area_struct *vma;
 	unsigned long room = 0;
@@ -281,12 +286,12 @@ unsigned long openmosix_own_room(struct mm_struct *mm, unsigned long addr)
 }
 
 /**
- * openmosix_is_pinned - does somebody hold one of these pages, to use it when he likes?
- * @pages: pages that only one process has, held by openmosix_get_pages()
- * @nr: how many
+ * openmosix_is_pinned - check whether any of the pages is pinned for DMA
+ * @pages: private pages, referenced by openmosix_get_pages()
+ * @nr: number of pages
  *
- * What he writes to one that was sent is lost. A page that looks pinned because
- * many map it is not exclusive.
+ * A write through the pin would be lost once the page has been sent. Anonymous pages that are not
+ * exclusive are skipped, because their many mappings can cause a false positive.
  */
 bool openmosix_is_pinned(struct page *const *pages, unsigned long nr)
 {
@@ -301,25 +306,27 @@ bool openmosix_is_pinned(struct page *const *pages, unsigned long nr)
 	return false;
 }
 
-/** openmosix_space_pages - how large is the address space of the current task? */
+/**
+ * openmosix_space_pages - get the size of the current address space in pages
+ */
 unsigned long openmosix_space_pages(void)
 {
 	return READ_ONCE(current->mm->total_vm);
 }
 
 /**
- * openmosix_is_crowded - has an address space nearly as many mappings as it may?
+ * openmosix_near_map_limit - check whether an address space is close to vm.max_map_count
  * @mm: address space
  *
- * Then whatever changes its layout may fail.
+ * If so, any change to the layout may fail.
  */
-bool openmosix_is_crowded(struct mm_struct *mm)
+bool openmosix_near_map_limit(struct mm_struct *mm)
 {
-	return READ_ONCE(mm->map_count) > get_sysctl_max_map_count() - OPENMOSIX_SPLITS;
+	return READ_ONCE(mm->map_count) > get_sysctl_max_map_count() - MAX_NEW_VMAS;
 }
 
 /**
- * openmosix_stack_pages - how much is in mappings that grow down?
+ * openmosix_stack_pages - get the number of pages in stack mappings
  * @mm: address space
  */
 unsigned long openmosix_stack_pages(struct mm_struct *mm)
@@ -328,7 +335,7 @@ unsigned long openmosix_stack_pages(struct mm_struct *mm)
 }
 
 /**
- * openmosix_range_has - does a range touch mappings of one of these kinds?
+ * openmosix_range_has - check whether a range overlaps a mapping of one of the given kinds
  * @mm: address space
  * @start: first address
  * @len: bytes
@@ -352,11 +359,12 @@ bool openmosix_range_has(struct mm_struct *mm, unsigned long start, unsigned lon
 }
 
 /**
- * openmosix_range_writable - can the current task write to all of a range?
+ * openmosix_range_writable - check whether the current task can write to a whole range
  * @start: first address
  * @len: bytes
  *
- * A mapping does not tell where its file ends: that is tried, and changes nothing.
+ * A VMA does not show where its file ends, so file mappings are probed with a write fault that
+ * leaves the content unchanged.
  */
 bool openmosix_range_writable(unsigned long start, unsigned long len)
 {
@@ -382,7 +390,7 @@ bool openmosix_range_writable(unsigned long start, unsigned long len)
 	return start >= end && !(file && fault_in_safe_writeable(range, len));
 }
 
-/* Sets a soft limit of the current process, if that is what it was. */
+/* Set a soft limit of the current process to @soft, if the limit still equals @was. */
 static void set_limit(unsigned int which, unsigned long was, unsigned long soft)
 {
 	struct rlimit *limit = current->signal->rlim + which;
@@ -394,58 +402,58 @@ static void set_limit(unsigned int which, unsigned long was, unsigned long soft)
 }
 
 /**
- * openmosix_grow_stack - let a mapping reach as far down as on the guest's node
+ * openmosix_grow_stack - expand a stack mapping to the size that it has on the guest's node
  * @mm: address space of the current task
- * @addr: an address below it
+ * @addr: an address below the mapping
  *
- * It has grown there by the limits of the time when the process went there.
- * Somebody may have lowered them since, which takes nothing away that is there:
- * for a moment they are what the program may raise them to by itself.
+ * The guest's stack grew under the limits in force at the time of the migration. The limits may
+ * have been lowered since, which does not shrink existing mappings. On failure, retry with the soft
+ * limits temporarily raised to the hard limits, as the program itself could do.
  *
- * Context: mmap_lock is held for reading; not any more if this fails.
+ * Context: mmap_lock is held for reading, and is released on failure.
  * Return: the mapping, or NULL.
  */
 struct vm_area_struct *openmosix_grow_stack(struct mm_struct *mm, unsigned long addr)
 {
-	unsigned long stack = rlimit(RLIMIT_STACK), most_stack = rlimit_max(RLIMIT_STACK);
-	unsigned long space = rlimit(RLIMIT_AS), most_space = rlimit_max(RLIMIT_AS);
+	unsigned long stack = rlimit(RLIMIT_STACK), max_stack = rlimit_max(RLIMIT_STACK);
+	unsigned long space = rlimit(RLIMIT_AS), max_space = rlimit_max(RLIMIT_AS);
 	struct vm_area_struct *vma = expand_stack(mm, addr);
 
 	if (vma)
 		return vma;
 	mmap_read_lock(mm);
-	set_limit(RLIMIT_STACK, stack, most_stack);
-	set_limit(RLIMIT_AS, space, most_space);
+	set_limit(RLIMIT_STACK, stack, max_stack);
+	set_limit(RLIMIT_AS, space, max_space);
 	vma = expand_stack(mm, addr);
-	set_limit(RLIMIT_STACK, most_stack, stack);
-	set_limit(RLIMIT_AS, most_space, space);
+	set_limit(RLIMIT_STACK, max_stack, stack);
+	set_limit(RLIMIT_AS, max_space, space);
 	return vma;
 }
 
 /**
- * openmosix_grow - let a mapping that grows down reach an address
+ * openmosix_grow - expand a stack mapping down to an address
  * @mm: home address space
- * @addr: an address below it
+ * @addr: an address below the mapping
  *
- * So it has grown on the guest. Where that is not possible here, the guest
- * learns it by what its calls return.
+ * Mirrors growth on the guest's node. If the expansion fails, the guest's system calls report the
+ * error.
  */
 void openmosix_grow(struct mm_struct *mm, unsigned long addr)
 {
 	mmap_read_lock(mm);
-	/* It unlocks when it fails. */
+	/* openmosix_grow_stack() drops the lock on failure. */
 	if (!vma_lookup(mm, addr) && !openmosix_grow_stack(mm, addr))
 		return;
 	mmap_read_unlock(mm);
 }
 
 /**
- * openmosix_cut - forget what is beyond the end of a file, written to or not
+ * openmosix_zap_truncated - drop the truncated pages of a file, including private copies
  * @mm: home address space
- * @start: the first page of a mapping that the file has lost
+ * @start: address of the first truncated page
  * @len: bytes to the end of the mapping
  */
-void openmosix_cut(struct mm_struct *mm, unsigned long start, unsigned long len)
+void openmosix_zap_truncated(struct mm_struct *mm, unsigned long start, unsigned long len)
 {
 	struct vm_area_struct *vma;
 
@@ -457,14 +465,14 @@ void openmosix_cut(struct mm_struct *mm, unsigned long start, unsigned long len)
 }
 
 /**
- * openmosix_mm_claim - mark an address space as half of a migrated process
+ * openmosix_mm_claim - mark an address space as belonging to a migrated process
  * @mm: address space
  *
- * Huge pages are kept out of it: ownership goes page by page. Who reaches for it
- * from outside looks for the mark under the lock. Those who did not find it are
- * through, or have pinned their pages, before it is there.
+ * Disables huge pages, because ownership is tracked per base page. Remote accessors test the mark
+ * under mmap_lock, so any accessor that missed the mark has finished, or has pinned its pages,
+ * before the mark is set.
  *
- * Return: whether they were out of it already, for openmosix_mm_free().
+ * Return: true if huge pages were already disabled; pass the value to openmosix_mm_free().
  */
 bool openmosix_mm_claim(struct mm_struct *mm)
 {
@@ -475,19 +483,19 @@ bool openmosix_mm_claim(struct mm_struct *mm)
 }
 
 /**
- * openmosix_mm_free - the address space is an ordinary one again
+ * openmosix_mm_free - undo openmosix_mm_claim()
  * @mm: address space
- * @no_huge: what openmosix_mm_claim() returned
+ * @no_huge: return value of openmosix_mm_claim()
  */
 void openmosix_mm_free(struct mm_struct *mm, bool no_huge)
 {
-	openmosix_unkeep(mm);
+	openmosix_unmark_shared(mm);
 	mm_flags_clear(MMF_OPENMOSIX, mm);
 	if (!no_huge)
 		mm_flags_clear(MMF_DISABLE_THP_COMPLETELY, mm);
 }
 
-/* The slow half of openmosix_access(). */
+/* Slow path of openmosix_access(). */
 int openmosix_access_unlocked(struct mm_struct *mm, unsigned long addr, void *buf, int len,
 			      unsigned int gup_flags)
 {
@@ -500,7 +508,7 @@ int openmosix_access_unlocked(struct mm_struct *mm, unsigned long addr, void *bu
 			return ret;
 		if (mmap_read_lock_killable(mm))
 			return 0;
-		/* It was at home then, and may have left again. */
+		/* The process was at home, but may have left again. */
 	} while (__openmosix_is_away(mm));
 	return -EAGAIN;
 }

@@ -10,24 +10,24 @@ use kernel::{
     prelude::*, //
 };
 
-/// Bytes of the general registers.
+/// Size of the general registers in bytes.
 pub(crate) const GENERAL: usize = bindings::OPENMOSIX_GP_LEN as usize;
 
-/// `-ERESTARTNOINTR`, with which a call is made once more whatever comes first.
+/// `-ERESTARTNOINTR`, which restarts a system call even after a signal handler.
 pub(crate) const RESTART_ANYHOW: i64 = -513;
 
-/// `-ERESTART_RESTARTBLOCK`, with which a sleep says that it has told what is left.
+/// `-ERESTART_RESTARTBLOCK`, which a sleep returns after it has stored the remaining time.
 pub(crate) const RESTART_BLOCK: i64 = -516;
 
-/// Is it one of the restart codes, which never reach user space?
+/// Returns whether `result` is a restart code. These codes never reach user space.
 pub(crate) fn is_restart(result: i64) -> bool {
     (RESTART_BLOCK..=-512).contains(&result)
 }
 
-/// Do these general registers stand behind a system call that was interrupted and has yet to be restarted,
-/// or to fail?
+/// Returns whether the registers show an interrupted system call that has yet to be restarted or to
+/// fail.
 pub(crate) fn is_interrupted(general: &[u8; GENERAL]) -> bool {
-    /// Where `struct user_regs_struct` has the result, and the number of the call.
+    /// Word indices of the result and the call number in `struct user_regs_struct`.
     const RESULT: usize = 10;
     const NUMBER: usize = 15;
 
@@ -36,7 +36,8 @@ pub(crate) fn is_interrupted(general: &[u8; GENERAL]) -> bool {
     word(NUMBER) >= 0 && is_restart(word(RESULT))
 }
 
-/// Does a call wait for futexes? If there are other threads, it does so where they are.
+/// Returns whether a system call can wait on a futex. In a multithreaded process, such a call runs
+/// on the node where the threads run.
 pub(crate) fn is_futex_call(nr: u32) -> bool {
     matches!(
         nr,
@@ -44,9 +45,10 @@ pub(crate) fn is_futex_call(nr: u32) -> bool {
     )
 }
 
-/// Number and arguments of the system call behind which these general registers stand, or which they make next.
+/// Returns the number and arguments of the system call that the registers have just made or are
+/// about to repeat.
 pub(crate) fn call_of(general: &[u8; GENERAL]) -> (u32, [u64; 6]) {
-    /// Where `struct user_regs_struct` has the number, and the arguments.
+    /// Word indices of the call number and the arguments in `struct user_regs_struct`.
     const NUMBER: usize = 15;
     const ARGUMENTS: [usize; 6] = [14, 13, 12, 7, 9, 8];
 
@@ -55,7 +57,7 @@ pub(crate) fn call_of(general: &[u8; GENERAL]) -> (u32, [u64; 6]) {
     (word(NUMBER) as u32, ARGUMENTS.map(word))
 }
 
-/// Does the program with these general registers make a call next that waits for a futex, because it was interrupted?
+/// Returns whether the registers are about to repeat an interrupted futex call.
 pub(crate) fn awaits_futex_next(general: &[u8; GENERAL]) -> bool {
     const RESULT: usize = 10;
 
@@ -64,32 +66,33 @@ pub(crate) fn awaits_futex_next(general: &[u8; GENERAL]) -> bool {
     let result = words
         .get(RESULT)
         .map_or(0, |word| i64::from_le_bytes(*word));
-    // No futex wakes that many: it is the number of the call that is made once more.
+    // A result equal to the call number marks a rewound call, not a count of woken tasks.
     is_futex_call(nr) && (is_restart(result) || result == i64::from(nr))
 }
 
-/// Do the bases of FS and GS in these general registers lie in user space? The instructions that write to them take
-/// others too, which nobody can install.
+/// Returns whether the FS and GS bases are user addresses.
+///
+/// `WRFSBASE` and `WRGSBASE` also accept other addresses, which [`set`] cannot install.
 pub(crate) fn has_user_bases(general: &[u8; GENERAL]) -> bool {
     // SAFETY: The buffer has the length that is read.
     unsafe { bindings::openmosix_user_bases(general.as_ptr().cast()) }
 }
 
 safe_calls! {
-    /// Bytes of the extended state, on this machine.
+    /// Returns the size in bytes of the extended state on this node.
     xstate_size = openmosix_xstate_size() -> usize;
 
-    /// The features whose state is in it.
+    /// Returns the mask of features in the extended state.
     xfeatures = openmosix_xfeatures() -> u64;
 
-    /// Lets a trap have been the last one of the current task.
+    /// Sets the last trap state of the current task.
     set_trap = openmosix_trap_set(trap: &Trap);
 
-    /// Does the handler whose frame was made there return into the middle of a vDSO function? Not if something else is there
-    /// now: it has been left by `longjmp()`.
+    /// Returns whether the signal handler with this frame returns into a vDSO function. False if
+    /// the frame has been overwritten, which means that `longjmp()` left the handler.
     returns_to_vdso = openmosix_returns_to_vdso(frame: usize) -> bool;
 
-    /// A number that processors with equal features share.
+    /// Returns a hash of the CPU's instruction set.
     features = openmosix_cpu_features() -> u64;
 }
 
@@ -105,7 +108,7 @@ pub(crate) fn get(general: &mut [u8; GENERAL], xstate: &mut [u8]) -> Result {
     })
 }
 
-/// Installs the registers of the current task, which sleeps meanwhile.
+/// Installs the registers of the current task. The task sleeps during the update.
 pub(crate) fn set(general: &[u8; GENERAL], xstate: &[u8]) -> Result {
     // SAFETY: Both buffers have the lengths that are passed and live until the call returns.
     to_result(unsafe {
@@ -117,24 +120,23 @@ pub(crate) fn set(general: &[u8; GENERAL], xstate: &[u8]) -> Result {
     })
 }
 
-/// The part of a handler's frame that tells of a task's last trap: its number, its error code, the address of a page
-/// fault.
+/// A task's last trap, as reported in signal frames: vector, error code and fault address.
 pub(crate) type Trap = bindings::openmosix_trap;
 
-/// That of the current task.
+/// Returns the last trap state of the current task.
 pub(crate) fn trap() -> Trap {
     let mut out = Trap::default();
-    // SAFETY: `out` is room for one.
+    // SAFETY: `out` is valid for writes.
     unsafe { bindings::openmosix_trap_get(&mut out) };
     out
 }
 
-// A kernel with more calls than the table knows does not build.
+// Fail the build if the kernel and the system call table differ in the number of calls.
 const _: () = assert!(crate::syscall::COUNT == bindings::NR_syscalls as usize);
 
 /// Runs a system call in the current task and returns its raw result.
 pub(crate) fn call(nr: u32, args: &[u64; 6]) -> i64 {
-    // SAFETY: The deputy is a user task; its handlers check their arguments.
+    // SAFETY: The deputy is a user task, and system call handlers validate their arguments.
     unsafe { bindings::openmosix_call_native(nr, args.as_ptr()) as i64 }
 }
 
@@ -145,36 +147,38 @@ pub(crate) fn futex(args: &[u64; 6], realtime_ahead: i64, waited: u64) -> i64 {
     unsafe { bindings::openmosix_futex(args.as_ptr(), realtime_ahead, waited) as i64 }
 }
 
-/// How deep a program is in its stack: its stack pointer; bit 0 tells that it is in the alternative signal stack.
+/// A stack pointer, with bit 0 set if it points into the alternate signal stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StackPlace(pub(crate) usize);
 
 impl StackPlace {
     const ALTERNATIVE: usize = 1;
 
-    /// Whether a function that was here when a handler interrupted it has yet to return.
+    /// Returns whether a function that a signal handler interrupted at this position is still
+    /// active, given the current position `now`.
     pub(crate) fn is_covered_by(self, now: Self) -> bool {
         if (self.0 ^ now.0) & Self::ALTERNATIVE != 0 {
-            // A handler runs on the other stack, or what ran there is over.
+            // Either a handler runs on the alternate stack, or the code there has finished.
             return self.0 & Self::ALTERNATIVE == 0;
         }
         now.0 <= self.0
     }
 }
 
-/// Where a program is.
+/// The execution position of a program.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CodePlace {
-    /// Its instruction pointer.
+    /// The instruction pointer.
     pub(crate) ip: u64,
-    /// Its stack pointer.
+    /// The stack pointer.
     pub(crate) sp: u64,
 }
 
 impl CodePlace {
-    /// Lets others see that the program of the current deputy is there.
+    /// Publishes this position in `/proc` for the current deputy.
     pub(crate) fn show(self) {
-        // SAFETY: Sets registers of `current`, a deputy: before it is in user mode it gets all of them anew, or dies.
+        // SAFETY: Sets registers of `current`, a deputy. A deputy either replaces all registers
+        // before it returns to user mode, or exits.
         unsafe { bindings::openmosix_show_place(self.ip, self.sp) };
     }
 }
@@ -183,56 +187,57 @@ impl CodePlace {
 pub(crate) struct Regs<'a>(&'a mut bindings::pt_regs);
 
 impl<'a> Regs<'a> {
-    /// The user registers that the entry code handed to a hook.
+    /// Wraps the user registers that the entry code passed to a hook.
     pub(crate) fn new(regs: &'a mut bindings::pt_regs) -> Self {
         Self(regs)
     }
 
-    /// Number and arguments of the system call.
+    /// Returns the number and arguments of the system call.
     pub(crate) fn call(&self) -> (u32, [u64; 6]) {
         let mut nr = 0;
         let mut args = [0; 6];
-        // SAFETY: All pointers are to live values.
+        // SAFETY: All pointers are valid.
         unsafe { bindings::openmosix_call_args(self.0, &mut nr, args.as_mut_ptr()) };
         (nr, args)
     }
 
-    /// Lets the system call return `result`.
+    /// Sets the return value of the system call.
     pub(crate) fn set_result(&mut self, result: i64) {
-        // SAFETY: The registers are live and ours.
+        // SAFETY: The registers are valid and exclusively borrowed.
         unsafe { bindings::openmosix_set_result(self.0, result as isize) };
     }
 
-    /// Is the program in the middle of a vDSO function?
+    /// Returns whether the program is in the middle of a vDSO function.
     ///
-    /// It must not move then: its registers may hold half of this node's time.
+    /// If so, the task must not migrate: the registers may hold a partial reading of this node's
+    /// clock.
     pub(crate) fn in_vdso(&self) -> bool {
-        // SAFETY: The registers are live; `current` has an address space.
+        // SAFETY: The registers are valid; `current` has an address space.
         unsafe { bindings::openmosix_in_vdso(self.0) }
     }
 
-    /// Where the program is.
+    /// Returns the execution position of the program.
     pub(crate) fn place(&self) -> CodePlace {
         let mut place = CodePlace::default();
-        // SAFETY: All pointers are to live values.
+        // SAFETY: All pointers are valid.
         unsafe { bindings::openmosix_place(self.0, &mut place.ip, &mut place.sp) };
         place
     }
 
-    /// How deep the program is in its stack.
+    /// Returns the stack position of the program.
     pub(crate) fn stack_place(&self) -> StackPlace {
-        // SAFETY: The registers are live.
+        // SAFETY: The registers are valid.
         StackPlace(unsafe { bindings::openmosix_stack_place(self.0) } as usize)
     }
 
-    /// Number, arguments and result of the system call from which the program returns, if it is one of 64 bits
-    /// that will not be made once more.
+    /// Returns the number, arguments and result of the 64-bit system call that is returning, unless
+    /// the call has been rewound.
     pub(crate) fn ended_call(&mut self) -> Option<(u32, [u64; 6], i64)> {
         let mut result = 0;
         if self.is_rewound() {
             return None;
         }
-        // SAFETY: Both pointers are to live values.
+        // SAFETY: Both pointers are valid.
         if !unsafe { bindings::openmosix_ended_call(self.0, &mut result) } {
             return None;
         }
@@ -240,78 +245,79 @@ impl<'a> Regs<'a> {
         Some((nr, args, result as i64))
     }
 
-    /// Does the program return from a system call, of 32 bits or 64, with `EINTR`?
+    /// Returns whether a 32-bit or 64-bit system call is returning `EINTR`.
     pub(crate) fn is_interrupted(&mut self) -> bool {
-        // SAFETY: The registers are live.
+        // SAFETY: The registers are valid.
         unsafe { bindings::openmosix_is_interrupted(self.0) }
     }
 
-    /// Lets user mode make the call that has ended once more.
+    /// Makes user mode repeat the system call that is returning.
     pub(crate) fn repeat_call(&mut self) {
-        // SAFETY: The registers are live and ours.
+        // SAFETY: The registers are valid and exclusively borrowed.
         unsafe { bindings::openmosix_repeat_call(self.0) };
     }
 
-    /// Lets user mode make a call that was rewound with all that it waited for, if that is a futex: what it would go on with
-    /// stays on this node.
+    /// Makes a rewound futex wait repeat `futex()` instead of calling `restart_syscall()`, because
+    /// the restart block does not migrate.
     pub(crate) fn repeat_futex_call(&mut self) {
-        // SAFETY: The registers are live and ours.
+        // SAFETY: The registers are valid and exclusively borrowed.
         unsafe { bindings::openmosix_repeat_futex_call(self.0) };
     }
 
-    /// Lets a call that was rewound have ended with `result`, which may be a restart code.
+    /// Completes a rewound call with `result`, which may be a restart code.
     pub(crate) fn end_rewound_call(&mut self, result: i64) {
-        // SAFETY: The registers are live and ours.
+        // SAFETY: The registers are valid and exclusively borrowed.
         unsafe { bindings::openmosix_end_rewound_call(self.0, result as isize) };
     }
 
-    /// Keeps the result of a call that is over, even if it looks like that of an interrupted one: `lseek()` in `/proc/self/mem`
-    /// returns any number.
+    /// Preserves the result of a completed call even if the value equals a restart code. For
+    /// example, `lseek()` on `/proc/self/mem` can return any number.
     pub(crate) fn keep_result(&mut self) {
         if self.ended_call().is_some_and(|(_, _, it)| is_restart(it)) {
-            // SAFETY: The registers are live and ours.
+            // SAFETY: The registers are valid and exclusively borrowed.
             unsafe { bindings::openmosix_end_call(self.0) };
         }
     }
 
-    /// Was a system call interrupted, and will user mode make it once more at once?
+    /// Returns whether user mode is about to repeat an interrupted system call.
     pub(crate) fn is_rewound(&mut self) -> bool {
-        // SAFETY: The registers are live; `current` has an address space.
+        // SAFETY: The registers are valid; `current` has an address space.
         unsafe { bindings::openmosix_is_rewound(self.0) }
     }
 
-    /// Will user mode at once make a call that runs at home, if the program is away by then, with other threads or alone?
+    /// Returns whether user mode is about to repeat a call that a guest would forward to the home
+    /// node. `alone` means that the process has a single thread.
     pub(crate) fn calls_home_next(&mut self, alone: bool) -> bool {
         self.is_rewound() && (alone || !is_futex_call(self.call().0))
     }
 
-    /// Will user mode at once make a call that waits for a futex?
+    /// Returns whether user mode is about to repeat a futex call.
     pub(crate) fn awaits_futex_next(&mut self) -> bool {
         self.is_rewound() && is_futex_call(self.call().0)
     }
 
-    /// Makes a call that is rewound at once, so that a signal which waits interrupts it and does not come
-    /// before it.
+    /// Runs a rewound call immediately, so that a pending signal interrupts the call instead of
+    /// being handled before it.
     pub(crate) fn make_rewound_call(&mut self) {
-        // SAFETY: The registers are live and ours; no locks are held.
+        // SAFETY: The registers are valid and exclusively borrowed, and no locks are held.
         unsafe { bindings::openmosix_make_rewound_call(self.0) };
     }
 
-    /// Is it a 32-bit system call, whose numbers mean something else?
+    /// Returns whether this is a 32-bit system call, which uses different call numbers.
     pub(crate) fn is_compat(&self) -> bool {
-        // SAFETY: Looks at `current`.
+        // SAFETY: Only reads state of `current`.
         unsafe { bindings::openmosix_compat_call() }
     }
 
-    /// Lets user mode make the system call once more; returns what the registers were.
+    /// Makes user mode repeat the system call, and returns the previous registers.
     pub(crate) fn rewind(&mut self) -> bindings::pt_regs {
         let before = *self.0;
-        // SAFETY: The registers are live and ours.
+        // SAFETY: The registers are valid and exclusively borrowed.
         unsafe { bindings::openmosix_rewind_call(self.0) };
         before
     }
 
-    /// Puts back what [`Self::rewind`] returned.
+    /// Restores the registers that [`Self::rewind`] returned.
     pub(crate) fn restore(&mut self, before: bindings::pt_regs) {
         *self.0 = before;
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Objects of memory that only a few processes share.
+//! Shared memory objects that migrate with a family.
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
@@ -27,10 +27,10 @@ use kernel::{
     task::Task, //
 };
 
-/// The most processes that move together.
-const MOST: usize = 256;
+/// The maximum number of processes in a family.
+const MAX_MEMBERS: usize = 256;
 
-/// The kinds of mappings that show what a family has taken along, as a mask.
+/// Mask of the mapping kinds that belong to family objects.
 pub(crate) const KINDS: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_FAMILY
     | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_FAMILY_PART;
 
@@ -47,7 +47,7 @@ pub(crate) enum Extent {
 }
 
 impl AddressSpace {
-    /// Returns which pages of the mapping at `addr` must return when the process exits.
+    /// Returns which pages of the mapping at `addr` to write back when the process exits.
     pub(crate) fn writeback_at(&self, addr: u64) -> Option<Extent> {
         // SAFETY: The reference keeps the address space alive.
         match unsafe { bindings::openmosix_writeback_at(self.as_ptr(), addr as usize) } {
@@ -66,7 +66,7 @@ impl AddressSpace {
         (count > 0).then_some((addr as u64, count))
     }
 
-    /// Lets other tasks use the files of a process that has ended while away.
+    /// Releases the delegated files of a process that exited while migrated.
     pub(crate) fn end_delegation(&self) {
         // SAFETY: The reference keeps the address space alive.
         unsafe { bindings::openmosix_end_delegation(self.as_ptr()) };
@@ -74,27 +74,28 @@ impl AddressSpace {
 }
 
 safe_calls! {
-    /// The address space, for comparison only, of a process that has taken along what the current one has open by that
-    /// descriptor; 0 if that is no object, or at home.
+    /// Returns the address space, for comparison only, of a process to which the open file `fd` is
+    /// delegated, or 0 if the file is not delegated.
     object_user = openmosix_object_user(fd: u32) -> usize;
 
-    /// The same by any descriptor.
+    /// Like [`object_user`], for any descriptor of the current process.
     next_object_user = openmosix_next_object_user() -> usize;
 
-    /// May a child share all objects that the current process, which is away, has alone?
+    /// Returns whether a child can share all shared memory of the current deputy.
     can_share = openmosix_can_share() -> bool;
 
-    /// A child will share them: they are their family's from then on. Returns whether there are any.
+    /// Marks that memory as family memory before a fork. Returns whether there is any.
     share = openmosix_share() -> bool;
 }
 
-/// Would something of an object that the current process, which is away, unmaps be needed later?
+/// Returns whether a range that the current deputy unmaps has delegated content that outlives the
+/// mapping.
 pub(crate) fn is_needed(start: u64, len: u64) -> bool {
-    // SAFETY: It takes the locks that it needs.
+    // SAFETY: The C function does its own locking.
     unsafe { bindings::openmosix_is_needed(start as usize, len as usize) }
 }
 
-/// Calls `check` with pointers to tasks, and how many there are.
+/// Calls `check` with an array of task pointers and its length.
 fn with_pointers<T: Deref<Target = Task>>(
     users: impl ExactSizeIterator<Item = T>,
     check: impl FnOnce(*const *mut bindings::task_struct, u32) -> bool,
@@ -106,16 +107,17 @@ fn with_pointers<T: Deref<Target = Task>>(
     Ok(check(tasks.as_ptr(), u32::try_from(tasks.len())?))
 }
 
-/// Do all who use objects of the current process move together? They stand still, and are marked as a family; `users` are
-/// their tasks.
+/// Returns whether `users` includes all users of the current process's shared objects.
+///
+/// The members must be quiesced and must have marked their mappings.
 pub(crate) fn is_gathered(users: &[ARef<Task>]) -> Result<bool> {
     with_pointers(users.iter().cloned(), |tasks, count| {
-        // SAFETY: The references keep all of them alive.
-        unsafe { bindings::openmosix_is_gathered(tasks, count) }
+        // SAFETY: The references keep the tasks alive.
+        unsafe { bindings::openmosix_family_is_complete(tasks, count) }
     })
 }
 
-/// Has nobody but these processes the objects open that the first of them uses?
+/// Returns whether only `users` have the shared objects of the first user open.
 pub(crate) fn are_theirs(users: &[(ARef<Task>, AddressSpace)]) -> Result<bool> {
     let Some((_, mm)) = users.first() else {
         return Ok(false);
@@ -123,34 +125,36 @@ pub(crate) fn are_theirs(users: &[(ARef<Task>, AddressSpace)]) -> Result<bool> {
     with_pointers(
         users.iter().map(|(task, _)| task.clone()),
         |tasks, count| {
-            // SAFETY: The references keep all of them alive.
-            unsafe { bindings::openmosix_are_theirs(mm.as_ptr(), tasks, count) }
+            // SAFETY: The references keep the tasks and the address space alive.
+            unsafe { bindings::openmosix_is_family_only(mm.as_ptr(), tasks, count) }
         },
     )
 }
 
-/// The address spaces that share objects, directly or by others, the given one first; none if there are more than [`MOST`].
+/// Returns the address spaces that share objects with `mm`, directly or transitively, starting with
+/// `mm`. Returns `None` if there are more than [`MAX_MEMBERS`].
 pub(crate) fn members(mm: &AddressSpace) -> Result<Option<KVec<AddressSpace>>> {
-    let mut found = KVec::from_elem(core::ptr::null_mut(), MOST, GFP_KERNEL)?;
-    // The references that come are given back by dropping these.
-    let mut members = KVec::with_capacity(MOST, GFP_KERNEL)?;
+    let mut found = KVec::from_elem(core::ptr::null_mut(), MAX_MEMBERS, GFP_KERNEL)?;
+    // Allocate first, so that every reference from C gets an owner that drops it.
+    let mut members = KVec::with_capacity(MAX_MEMBERS, GFP_KERNEL)?;
     let mut count = 0;
-    // SAFETY: The address space is live, and there is room for `MOST` pointers.
-    let all =
-        unsafe { bindings::openmosix_family(mm.as_ptr(), found.as_mut_ptr(), MOST, &mut count) };
+    // SAFETY: The address space is live, and there is room for `MAX_MEMBERS` pointers.
+    let all = unsafe {
+        bindings::openmosix_family(mm.as_ptr(), found.as_mut_ptr(), MAX_MEMBERS, &mut count)
+    };
     for member in found.iter().take(count).copied().filter_map(NonNull::new) {
-        // SAFETY: It comes with a reference on its users, which is ours.
+        // SAFETY: The C function took an `mm_users` reference, which we now own.
         let member = unsafe { AddressSpace::owned(member) };
         members.push_within_capacity(member).map_err(|_| EINVAL)?;
     }
     Ok(all.then_some(members))
 }
 
-/// A task of the process that uses an address space; none if that ends, or has yet to begin.
+/// Returns a task that uses `mm`, or `None` if the process is exiting or not yet visible.
 pub(crate) fn user(mm: &AddressSpace) -> Option<ARef<Task>> {
     // SAFETY: The address space is live.
     let user = unsafe { bindings::openmosix_user(mm.as_ptr()) };
-    // SAFETY: It comes with a reference, which is ours.
+    // SAFETY: The C function returned a reference, which we now own.
     NonNull::new(user.cast::<Task>()).map(|task| unsafe { ARef::from_raw(task) })
 }
 
@@ -158,18 +162,18 @@ pub(crate) fn user(mm: &AddressSpace) -> Option<ARef<Task>> {
 pub(crate) struct SharedObject(OwnedFile);
 
 impl SharedObject {
-    /// Makes one of so many bytes.
+    /// Creates an object of `size` bytes.
     pub(crate) fn new(size: usize) -> Result<Self> {
-        // SAFETY: May be called anywhere where one may sleep.
+        // SAFETY: The only requirement is a context that may sleep.
         OwnedFile::new(unsafe { bindings::openmosix_new_object(size) }).map(Self)
     }
 
-    /// The same object.
+    /// Returns another reference to the object.
     pub(crate) fn share(&self) -> Self {
         Self(self.0.share())
     }
 
-    /// Maps it into the current guest.
+    /// Maps the object into the current guest.
     pub(crate) fn map(&self, vma: &Vma) -> Result {
         // SAFETY: The file is live; `vma` is checked as the arguments of `mmap()` are.
         to_result(unsafe { bindings::openmosix_map_object(self.0.as_ptr(), vma) })

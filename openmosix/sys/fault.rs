@@ -10,19 +10,21 @@ use kernel::{
     task::Task, //
 };
 
-/// See the module.
+/// A page fault in progress.
 ///
 /// # Invariants
 ///
-/// Points at a fault that is being handled; the lock that its flags tell is held.
+/// The pointer refers to a fault that is being handled, and the lock that the fault's flags
+/// indicate is held.
 pub(crate) struct PageFault(NonNull<bindings::vm_fault>);
 
 impl PageFault {
-    /// Takes what the fault handler has.
+    /// Wraps the argument of the fault handler.
     ///
     /// # Safety
     ///
-    /// `vmf` is a fault being handled, with its lock held, and is used for nothing else meanwhile.
+    /// `vmf` must be a fault that is being handled, with its lock held, and must not be used
+    /// elsewhere while the result exists.
     pub(crate) unsafe fn from_raw(vmf: *mut bindings::vm_fault) -> Self {
         // INVARIANT: By the safety requirements.
         // SAFETY: A fault being handled is not null.
@@ -40,19 +42,20 @@ impl PageFault {
         unsafe { (*self.vma()).vm_mm as usize }
     }
 
-    /// Is it the current task's own?
+    /// Returns whether the fault is in the current task's address space.
     pub(crate) fn is_mine(&self) -> bool {
         // SAFETY: `current` is valid.
         unsafe { (*Task::current_raw()).mm as usize == self.mm() }
     }
 
-    /// The page.
+    /// Returns the address of the faulting page.
     pub(crate) fn addr(&self) -> u64 {
         // SAFETY: By the type invariant.
         unsafe { (*self.0.as_ptr()).__bindgen_anon_1.address as u64 }
     }
 
-    /// Is it in the vDSO, or in a file that is mapped shared? The process has no content of its own there.
+    /// Returns whether the fault is in the vDSO or a shared file mapping, where the process has no
+    /// private content.
     pub(crate) fn is_common(&self) -> bool {
         // SAFETY: By the type invariant the mapping is locked and live.
         unsafe { bindings::openmosix_is_common(self.vma()) }
@@ -64,19 +67,19 @@ impl PageFault {
         unsafe { bindings::openmosix_is_shmem(self.vma()) }
     }
 
-    /// Is it in memory that is kept at home, away from there?
+    /// Returns whether the fault is in home-resident shared memory.
     pub(crate) fn is_kept(&self) -> bool {
         // SAFETY: By the type invariant the mapping is locked and live.
-        unsafe { bindings::openmosix_is_kept(self.vma()) }
+        unsafe { bindings::openmosix_is_home_resident(self.vma()) }
     }
 
-    /// Is it the program that needs the page, and not the kernel for it?
+    /// Returns whether the fault came from user mode.
     pub(crate) fn is_by_program(&self) -> bool {
         self.flags() & bindings::fault_flag_FAULT_FLAG_USER != 0
     }
 
-    /// Is it that of an uprobe, which puts a breakpoint into a program? It can neither wait nor fail: that would be for
-    /// all who run the program.
+    /// Returns whether the fault comes from installing a uprobe. Such a fault must neither block
+    /// nor fail, because that would affect every process that runs the program.
     pub(crate) fn is_probe(&self) -> bool {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_is_probe(self.0.as_ptr()) }
@@ -87,12 +90,12 @@ impl PageFault {
         unsafe { (*self.0.as_ptr()).flags }
     }
 
-    /// Has it been tried before?
+    /// Returns whether this is a retry of the fault.
     pub(crate) fn is_second(&self) -> bool {
         self.flags() & bindings::fault_flag_FAULT_FLAG_TRIED != 0
     }
 
-    /// Drops the lock, so that the fault may sleep for long; `None` where that is not allowed.
+    /// Drops the lock so that the handler can block. Returns `None` if the fault forbids that.
     pub(crate) fn unlock(self) -> Option<Retry> {
         let flags = self.flags();
         if flags & bindings::fault_flag_FAULT_FLAG_ALLOW_RETRY == 0
@@ -106,17 +109,18 @@ impl PageFault {
     }
 }
 
-/// The result of a fault on what cannot be had; its lock is still held.
+/// The fault result for an unavailable page. The lock is still held.
 pub(crate) const REFUSED: bindings::vm_fault_t = bindings::vm_fault_reason_VM_FAULT_SIGBUS;
 
-/// The result of a fault that will be tried again after the next way to user mode; its lock is still held.
+/// The fault result that retries the access after the next return to user mode. The lock is still
+/// held.
 pub(crate) const LATER: bindings::vm_fault_t = bindings::vm_fault_reason_VM_FAULT_NOPAGE;
 
-/// A fault whose lock was dropped: it must be tried again.
+/// A fault whose lock was dropped, and which must be retried.
 pub(crate) struct Retry;
 
 impl Retry {
-    /// The result for the fault handler.
+    /// Returns the result for the fault handler.
     pub(crate) fn result(self) -> bindings::vm_fault_t {
         bindings::vm_fault_reason_VM_FAULT_RETRY
     }

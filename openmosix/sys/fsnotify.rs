@@ -12,23 +12,23 @@ use kernel::{
     prelude::*, //
 };
 
-/// A mapping to whose file something has happened: where it is, how much of it the file always had, whether it
-/// has changed, and why it must not be mapped away from home any more.
+/// A file mapping affected by file events: its range, the length that was never truncated, whether
+/// the content changed, and new stay reasons.
 pub(crate) type Area = bindings::openmosix_area;
 
-/// The files that a process maps which is away.
+/// A watch on the files that a migrated process maps.
 ///
 /// # Invariants
 ///
-/// Owns the watch.
+/// The pointer refers to a valid watch that this value owns.
 pub(crate) struct FileWatch(NonNull<bindings::openmosix_watch>);
 
-// SAFETY: A watch may be used and ended by any task.
+// SAFETY: Any task may use and destroy a watch.
 unsafe impl Send for FileWatch {}
-// SAFETY: The functions called on it lock what they need.
+// SAFETY: The C functions do their own locking.
 unsafe impl Sync for FileWatch {}
 
-/// Makes what all watches need.
+/// Initializes the state that all watches share.
 pub(crate) fn start() -> Result {
     // SAFETY: Called once, before there is any watch.
     to_result(unsafe { bindings::openmosix_watch_start() })
@@ -37,7 +37,7 @@ pub(crate) fn start() -> Result {
 impl FileWatch {
     /// Watches all files that `mm` maps.
     pub(crate) fn new(mm: &AddressSpace) -> Result<Self> {
-        // SAFETY: May be called anywhere where one may sleep.
+        // SAFETY: The only requirement is a context that may sleep.
         let watch = unsafe { bindings::openmosix_watch_new() };
         // INVARIANT: The new watch is ours.
         let watch = NonNull::new(watch).map(Self).ok_or(ENOMEM)?;
@@ -45,7 +45,7 @@ impl FileWatch {
         Ok(watch)
     }
 
-    /// Watches what is mapped in a range, too.
+    /// Adds the files mapped in a range to the watch.
     pub(crate) fn cover(&self, mm: &AddressSpace, start: u64, end: u64) -> Result {
         // SAFETY: By the type invariant; the reference keeps the address space alive.
         to_result(unsafe {
@@ -58,37 +58,40 @@ impl FileWatch {
         })
     }
 
-    /// Has anything happened since [`FileWatch::take`]?
+    /// Returns whether an event has occurred since [`FileWatch::take`].
     pub(crate) fn has_news(&self) -> bool {
         // SAFETY: By the type invariant.
-        unsafe { bindings::openmosix_watch_has_news(self.0.as_ptr()) }
+        unsafe { bindings::openmosix_watch_has_events(self.0.as_ptr()) }
     }
 
-    /// May somebody write to one of the files?
+    /// Returns whether a watched file may be open for writing.
     pub(crate) fn is_open(&self) -> bool {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_watch_is_open(self.0.as_ptr()) }
     }
 
-    /// Has [`FileWatch::next`] tell what has happened so far; false if it is nothing.
+    /// Snapshots the pending events for [`FileWatch::next`]. Returns false if there is nothing to
+    /// check.
     pub(crate) fn take(&self) -> bool {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_watch_take(self.0.as_ptr()) }
     }
 
-    /// The next mapping that ends behind `from` and to whose file something has happened.
+    /// Returns the next affected mapping that ends above `from`.
     pub(crate) fn next(&self, mm: &AddressSpace, from: u64) -> Option<Area> {
         let mut area = Area::default();
-        // SAFETY: By the type invariant; the reference keeps the address space alive, and `area` is room for one.
+        // SAFETY: By the type invariant; the reference keeps the address space alive, and `area` is
+        // valid for writes.
         unsafe {
             bindings::openmosix_watch_next(self.0.as_ptr(), mm.as_ptr(), from as usize, &mut area)
         }
         .then_some(area)
     }
 
-    /// Has the current task woken by what happens while it is in `wait`.
+    /// Runs `wait`, during which file events wake the current task.
     pub(crate) fn during<T>(&self, wait: impl FnOnce() -> T) -> T {
-        // SAFETY: By the type invariant. The current task is there until it is taken away again.
+        // SAFETY: By the type invariant. The current task outlives its registration, which is
+        // removed below.
         unsafe { bindings::openmosix_watch_sleep(self.0.as_ptr(), true) };
         let result = wait();
         // SAFETY: By the type invariant.
@@ -99,7 +102,7 @@ impl FileWatch {
 
 impl Drop for FileWatch {
     fn drop(&mut self) {
-        // SAFETY: By the type invariant it is ours, and nobody uses it any more.
+        // SAFETY: By the type invariant we own the watch, and no other users remain.
         unsafe { bindings::openmosix_watch_end(self.0.as_ptr()) };
     }
 }

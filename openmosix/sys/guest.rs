@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Making guests.
+//! Guest creation.
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
@@ -19,22 +19,22 @@ use kernel::{
     prelude::*, //
 };
 
-/// The most pages that are asked for at once.
-const AT_ONCE: usize = 32;
+/// The maximum number of pages per request.
+const MAX_FETCH_PAGES: usize = 32;
 
-/// Has `read` fill new pages; returns what it does.
+/// Passes the pages to `read` as byte slices, and returns the result of `read`.
 ///
 /// # Safety
 ///
-/// `pages` are `count` pages that nobody else uses.
+/// `pages` must point to `count` pages to which the caller has exclusive access.
 pub(crate) unsafe fn fill(
     pages: *mut *mut bindings::page,
     count: usize,
     read: impl FnOnce(&mut [&mut [u8]]) -> Result<usize>,
 ) -> Result<usize> {
     // SAFETY: By the safety requirements.
-    let pages = unsafe { core::slice::from_raw_parts(pages, count.min(AT_ONCE)) };
-    let mut room: [&mut [u8]; AT_ONCE] = Default::default();
+    let pages = unsafe { core::slice::from_raw_parts(pages, count.min(MAX_FETCH_PAGES)) };
+    let mut room: [&mut [u8]; MAX_FETCH_PAGES] = Default::default();
     for (room, &page) in room.iter_mut().zip(pages) {
         // SAFETY: By the safety requirements.
         *room = unsafe {
@@ -44,82 +44,84 @@ pub(crate) unsafe fn fill(
     read(room.get_mut(..pages.len()).ok_or(EINVAL)?)
 }
 
-/// Marks the shared mappings of the current, quiesced process: they stay at home until its
-/// [`Claim`](super::mm::Claim) ends, or are delegated if its family `gathers`. Returns false if the
-/// process cannot leave.
-pub(crate) fn keep_shared(gathers: bool) -> bool {
-    // SAFETY: The function takes the locks that it needs.
-    unsafe { bindings::openmosix_keep_shared(gathers) }
+/// Marks the shared mappings of the current, quiesced process. The mappings are home-resident until
+/// the [`Claim`](super::mm::Claim) ends, or are delegated if `with_family` says that the family
+/// migrates too. Returns false if the process cannot leave.
+pub(crate) fn keep_shared(with_family: bool) -> bool {
+    // SAFETY: The C function does its own locking.
+    unsafe { bindings::openmosix_mark_shared(with_family) }
 }
 
-/// Does the same with a mapping that the current process has made while it is away; whether it is kept.
+/// Makes a new mapping of the current deputy home-resident if it is shared. Returns whether the
+/// mapping is home-resident.
 pub(crate) fn keep_new(addr: u64) -> bool {
-    // SAFETY: It takes the locks that it needs.
-    unsafe { bindings::openmosix_keep_new(addr as usize) }
+    // SAFETY: The C function does its own locking.
+    unsafe { bindings::openmosix_mark_new_shared(addr as usize) }
 }
 
-/// Makes what all guests of this node need.
+/// Initializes the state that all guests of this node share.
 pub(crate) fn start() -> Result {
     // SAFETY: Called once, before there is any guest.
     to_result(unsafe { bindings::openmosix_guest_start() })
 }
 
-/// The ids of guests from one pid namespace at home.
+/// The pid namespace for the guests from one pid namespace of a home node.
 ///
 /// # Invariants
 ///
-/// Comes from `openmosix_new_ids()`, and is ours to put.
+/// The pointer comes from `openmosix_new_ids()`, and this value owns the reference.
 pub(crate) struct Ids(NonNull<bindings::nsproxy>);
 
-// SAFETY: It may be used and put from any task.
+// SAFETY: Any task may use and release the `nsproxy`.
 unsafe impl Send for Ids {}
-// SAFETY: A task that makes others with it only reads it.
+// SAFETY: Creating a task only reads the `nsproxy`.
 unsafe impl Sync for Ids {}
 
 impl Ids {
-    /// None is taken yet. Called in a worker.
+    /// Creates an empty namespace. Must be called from a workqueue worker.
     pub(crate) fn new() -> Result<Self> {
-        // SAFETY: A worker has the namespaces of the machine.
+        // SAFETY: A worker runs in the initial namespaces.
         let ids = from_err_ptr(unsafe { bindings::openmosix_new_ids() })?;
-        // INVARIANT: It is new.
+        // INVARIANT: The `nsproxy` was just created.
         NonNull::new(ids).map(Self).ok_or(ENOMEM)
     }
 
-    /// Makes the task that will be a guest with that id, or any if that is 0. Called in a worker.
+    /// Creates the task that will become the guest with pid `id`, or with any pid if `id` is 0.
+    /// Must be called from a workqueue worker.
     pub(crate) fn start_guest<S: FirstStep>(&self, id: u32, step: S) -> Result<u32> {
         let id = i32::try_from(id)?;
         begin(step, |step| {
-            // SAFETY: By the type invariant; `first()` takes over the box that it is given.
+            // SAFETY: By the type invariant; `first()` takes ownership of the box.
             unsafe { bindings::openmosix_start_guest(self.0.as_ptr(), id, Some(first::<S>), step) }
         })
     }
 }
 
-/// The first thing that a new task does. If it succeeds, the task enters user mode next; if not, it ends.
+/// The setup that a new task runs first. The task enters user mode on success and exits on failure.
 pub(crate) trait FirstStep: Send + 'static {
-    /// Its process ends with it.
+    /// Whether a failure terminates the whole process, not only this task.
     const ENDS_ALL: bool = true;
 
-    /// Does it.
+    /// Runs the setup.
     fn take(&self) -> Result;
 }
 
-/// Has `start` make a task that begins with [`first`], which returns its id or an error.
+/// Calls `start`, which creates a task that runs [`first`] and returns the pid or an error.
 fn begin<S: FirstStep>(step: S, start: impl FnOnce(*mut c_void) -> c_int) -> Result<u32> {
     let step = KBox::into_raw(KBox::new(step, GFP_KERNEL)?);
     let id = start(step.cast());
     u32::try_from(id).map_err(|_| {
-        // SAFETY: There is no task that could have taken it over.
+        // SAFETY: No task was created, so we still own the box.
         drop(unsafe { KBox::from_raw(step) });
         Error::from_errno(id)
     })
 }
 
-/// Runs in a new task.
+/// The entry point of a new task.
 ///
 /// # Safety
 ///
-/// `step` is an `S` in a box, given away.
+/// `step` must come from `KBox::<S>::into_raw`, and the caller must give up ownership.
 unsafe extern "C" fn first<S: FirstStep>(step: *mut c_void) -> c_int {
     // SAFETY: By the safety requirements.
     let step = unsafe { KBox::from_raw(step.cast::<S>()) };
@@ -134,24 +136,25 @@ unsafe extern "C" fn first<S: FirstStep>(step: *mut c_void) -> c_int {
     }
 }
 
-/// Makes a thread of the current guest with that id; or of another process, with any, if it is 0. Returns the id.
+/// Adds a thread to the current process and returns the thread id. A guest passes the required
+/// `id`; any other process passes 0.
 pub(crate) fn start_thread<S: FirstStep>(id: u32, step: S) -> Result<u32> {
     let id = i32::try_from(id)?;
     begin(step, |step| {
-        // SAFETY: `first()` takes over the box that it is given.
+        // SAFETY: `first()` takes ownership of the box.
         unsafe { bindings::openmosix_start_thread(id, Some(first::<S>), step) }
     })
 }
 
-/// Would a child of the current process have all that this has, its `memory` included? It may be born into other
-/// namespaces, or without some of it.
+/// Returns whether a child would inherit the namespaces of the current process and, if `memory` is
+/// set, all of its memory.
 pub(crate) fn passes_on(memory: bool) -> bool {
-    // SAFETY: Looks at `current`.
-    unsafe { bindings::openmosix_passes_on(memory) }
+    // SAFETY: Only reads state of `current`.
+    unsafe { bindings::openmosix_child_inherits_all(memory) }
 }
 
-/// Makes a child of the current process, which gets `exit_signal` at its end; returns its id. If the flags ask for a
-/// descriptor, it is written to `pidfd`.
+/// Forks the current process and returns the child's pid. The parent receives `exit_signal` when
+/// the child exits. With `CLONE_PIDFD`, the descriptor is written to `pidfd`.
 pub(crate) fn start_child<S: FirstStep>(
     flags: u64,
     exit_signal: u32,
@@ -160,30 +163,31 @@ pub(crate) fn start_child<S: FirstStep>(
 ) -> Result<u32> {
     let exit_signal = i32::try_from(exit_signal)?;
     begin(step, |step| {
-        // SAFETY: `first()` takes over the box that it is given.
+        // SAFETY: `first()` takes ownership of the box.
         unsafe {
             bindings::openmosix_start_child(flags, exit_signal, pidfd, Some(first::<S>), step)
         }
     })
 }
 
-/// Counts the mappings of the current process, a child with memory of its own that was born while its parent was away.
+/// Recomputes the address space size of the current process, which a migrated parent forked without
+/// `CLONE_VM`.
 pub(crate) fn count_child() {
-    // SAFETY: Called in process context, by a task that has memory.
-    unsafe { bindings::openmosix_count_child() };
+    // SAFETY: Called in process context, by a task that has an address space.
+    unsafe { bindings::openmosix_recount_vm() };
 }
 
-/// Lets nobody notice that the current process ends, which has run nothing.
+/// Makes the current process exit unnoticed by its parent, after an aborted fork.
 pub(crate) fn unborn() {
     // SAFETY: Acts on `current`.
-    unsafe { bindings::openmosix_unborn() };
+    unsafe { bindings::openmosix_abort_child() };
 }
 
-/// Makes another task of the current guest as `clone()` does: flags, stack, where to write the id for the parent and for
-/// the child, and the child's own data.
+/// Clones the current guest. `args` holds the flags, stack, `parent_tid`, `child_tid` and `tls`
+/// arguments of `clone()`.
 pub(crate) fn clone_guest(id: u32, args: &[u64; 5]) -> Result {
     let id = i32::try_from(id)?;
-    // SAFETY: `args` has as many; they are checked as those of `clone()` are.
+    // SAFETY: `args` has five elements, which are validated as for `clone()`.
     to_result(unsafe { bindings::openmosix_clone_guest(id, args.as_ptr()) })
 }
 
@@ -200,20 +204,20 @@ pub(crate) fn become_guest() -> Result {
     to_result(unsafe { bindings::openmosix_become_guest() })
 }
 
-/// Makes one mapping of the current guest, whose home is that node. With `replace` it atomically
-/// replaces existing mappings.
+/// Creates one mapping in the current guest. With `replace`, existing mappings are replaced
+/// atomically.
 pub(crate) fn map(home: NodeId, vma: &Vma, replace: bool) -> Result {
     // SAFETY: Acts on `current`; `vma` is checked as the arguments of `mmap()` are.
     to_result(unsafe { bindings::openmosix_map(home.get(), vma, replace) })
 }
 
-/// Files have changed that the current guest maps in that range.
+/// Invalidates the cached pages of the files that the current guest maps in a range.
 pub(crate) fn forget_files(start: u64, len: u64) {
     // SAFETY: Acts on `current`, which has an address space.
-    unsafe { bindings::openmosix_forget_files(start as usize, len as usize) };
+    unsafe { bindings::openmosix_invalidate_files(start as usize, len as usize) };
 }
 
-/// A file that the kernel has made for itself.
+/// A kernel-internal file.
 ///
 /// # Invariants
 ///
@@ -222,17 +226,17 @@ pub(super) struct OwnedFile(NonNull<bindings::file>);
 
 // SAFETY: A `struct file` may be used and put from any task.
 unsafe impl Send for OwnedFile {}
-// SAFETY: The functions called on it lock what they need.
+// SAFETY: The C functions do their own locking.
 unsafe impl Sync for OwnedFile {}
 
 impl OwnedFile {
-    /// Takes over what a function has made, or its error.
+    /// Takes ownership of a newly created file, or converts an error pointer.
     pub(super) fn new(file: *mut bindings::file) -> Result<Self> {
         // INVARIANT: The new file is ours.
         NonNull::new(from_err_ptr(file)?).map(Self).ok_or(ENOMEM)
     }
 
-    /// The same file.
+    /// Returns another reference to the file.
     pub(super) fn share(&self) -> Self {
         // SAFETY: By the type invariant there is a reference.
         unsafe { bindings::get_file(self.0.as_ptr()) };
@@ -252,39 +256,40 @@ impl Drop for OwnedFile {
     }
 }
 
-/// Puts the current task into the control group of guests, if the owner of the machine has made it.
+/// Moves the current task into the cgroup for guests, if the administrator has created it.
 pub(crate) fn join_slice() {
     // SAFETY: Acts on `current`.
     unsafe { bindings::openmosix_join_slice() };
 }
 
-/// Takes every right on this node from the current task.
+/// Drops all privileges of the current task on this node.
 pub(crate) fn sandbox() -> Result {
     // SAFETY: Acts on `current`.
     to_result(unsafe { bindings::openmosix_sandbox() })
 }
 
-/// Lets the clocks of the current task go on from those of its home, which are so far ahead.
+/// Sets the clock offsets of the current task: the home node's clocks minus this node's, in
+/// nanoseconds.
 pub(crate) fn set_clocks(monotonic: i64, boottime: i64, realtime: i64) -> Result {
     // SAFETY: Acts on `current`.
     to_result(unsafe { bindings::openmosix_set_clocks(monotonic, boottime, realtime) })
 }
 
-/// Maps the vDSO of this kernel where it was at home.
+/// Maps this kernel's vDSO at the address that the vDSO has on the home node.
 pub(crate) fn map_vdso(addr: u64) -> Result {
     // SAFETY: Acts on `current`, which has an address space.
     to_result(unsafe { bindings::openmosix_map_vdso(addr as usize) })
 }
 
-/// Begin and end of the heap of the current task.
+/// Returns the start and end of the current task's heap.
 pub(crate) fn brk() -> (u64, u64) {
     let (mut start, mut end) = (0, 0);
-    // SAFETY: `current` has an address space; both are live.
+    // SAFETY: `current` has an address space, and both pointers are valid.
     unsafe { bindings::openmosix_get_brk(&mut start, &mut end) };
     (start as u64, end as u64)
 }
 
-/// Sets begin and end of the heap of the current guest.
+/// Sets the start and end of the current guest's heap.
 pub(crate) fn set_brk(start: u64, end: u64) -> Result {
     // SAFETY: `current` has an address space.
     to_result(unsafe { bindings::openmosix_set_brk(start as usize, end as usize) })
@@ -296,7 +301,7 @@ pub(crate) fn unmap(start: u64, len: u64) -> Result {
     to_result(unsafe { bindings::vm_munmap(start as usize, len as usize) })
 }
 
-/// Memory of the deputy's own, for the arguments of calls; unmapped when dropped.
+/// Scratch memory in which the deputy places system call arguments. Unmapped on drop.
 pub(crate) struct Window {
     addr: u64,
     len: usize,
@@ -316,29 +321,30 @@ impl Window {
         })
     }
 
-    /// Where it is.
+    /// Returns the start address.
     pub(crate) fn addr(&self) -> u64 {
         self.addr
     }
 
-    /// The current task has another address space by now: what is left in the one before.
+    /// Detaches the window without unmapping it, after the current task has switched to another
+    /// address space.
     pub(crate) fn leave(self) -> LeftWindow {
         let left = LeftWindow(self.addr, self.len);
         core::mem::forget(self);
         left
     }
 
-    /// Its bytes.
+    /// Returns the size in bytes.
     pub(crate) fn len(&self) -> usize {
         self.len
     }
 }
 
-/// A window in memory that the current task does not use any more.
+/// A window in an address space that the current task no longer uses.
 pub(crate) struct LeftWindow(u64, usize);
 
 impl LeftWindow {
-    /// The current task uses that memory.
+    /// Unmaps the window. The current task must use the address space that contains the window.
     pub(crate) fn close(self) {
         let Self(addr, len) = self;
         drop(Window { addr, len });
@@ -347,7 +353,7 @@ impl LeftWindow {
 
 impl Drop for Window {
     fn drop(&mut self) {
-        // SAFETY: The range is ours. A task that has lost its memory has lost the window too.
+        // SAFETY: We own the range. If the task has released its `mm`, the C function does nothing.
         unsafe { bindings::openmosix_close_window(self.addr as usize, self.len) };
     }
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! A sleeping lock whose waiters can be killed and have a deadline.
+//! A mutex with killable waits and timeouts.
 //!
-//! It is what may be held across the network: [`kernel::sync::Mutex`] has waiters that neither signals nor
-//! time can end. Documentation/openmosix/internals/locking.rst lists its users.
+//! This lock may be held across network I/O, unlike [`kernel::sync::Mutex`], whose waiters can be
+//! neither killed nor timed out. Documentation/openmosix/internals/locking.rst lists the users.
 
 use core::{
     cell::UnsafeCell,
@@ -31,11 +31,11 @@ use super::wait::{
     WaitQueue, //
 };
 
-/// Lets one task at a time to its content.
+/// A mutex whose waiters can be killed or time out.
 ///
 /// # Invariants
 ///
-/// `held` is true while, and only while, a [`Pass`] exists.
+/// `held` is true if and only if a [`KillableMutexGuard`] exists.
 #[pin_data]
 pub(crate) struct KillableMutex<T> {
     held: Atomic<bool>,
@@ -44,13 +44,13 @@ pub(crate) struct KillableMutex<T> {
     content: UnsafeCell<T>,
 }
 
-// SAFETY: The content moves along with the gate.
+// SAFETY: Sending the mutex sends the content, which is `Send`.
 unsafe impl<T: Send> Send for KillableMutex<T> {}
-// SAFETY: Only the holder of the one pass reaches the content.
+// SAFETY: Only the holder of the single guard can access the content.
 unsafe impl<T: Send> Sync for KillableMutex<T> {}
 
 impl<T> KillableMutex<T> {
-    /// An open gate before `content`.
+    /// Creates an unlocked mutex that protects `content`.
     pub(crate) fn new(
         content: T,
         name: &'static CStr,
@@ -63,20 +63,24 @@ impl<T> KillableMutex<T> {
         })
     }
 
-    /// Goes through, or waits for the one who is inside.
-    pub(crate) fn enter(&self, wait: Wait, deadline: Deadline) -> Result<Pass<'_, T>> {
+    /// Acquires the mutex, waiting as `wait` and `deadline` allow.
+    pub(crate) fn enter(
+        &self,
+        wait: Wait,
+        deadline: Deadline,
+    ) -> Result<KillableMutexGuard<'_, T>> {
         self.queue.wait_exclusive(wait, deadline, || {
             self.held.cmpxchg(false, true, Acquire).is_ok()
         })?;
         // INVARIANT: We set `held`, which was clear.
-        Ok(Pass {
-            gate: self,
+        Ok(KillableMutexGuard {
+            mutex: self,
             _content: PhantomData,
         })
     }
 }
 
-/// Makes the initialiser of a [`KillableMutex`] with a name and a lock class of its own.
+/// Creates a [`KillableMutex`] initializer with the given name and a new lock class.
 macro_rules! new_gate {
     ($content:expr, $name:literal) => {
         $crate::sys::killable_mutex::KillableMutex::new(
@@ -88,53 +92,53 @@ macro_rules! new_gate {
 }
 pub(crate) use new_gate;
 
-/// The right to use what is behind a [`KillableMutex`], until dropped.
-#[must_use = "the gate is open again when this is dropped"]
-pub(crate) struct Pass<'a, T> {
-    gate: &'a KillableMutex<T>,
-    /// It is as good as a reference to the content, and shared between tasks only if that may be.
+/// Grants access to the content of a [`KillableMutex`], and unlocks the mutex on drop.
+#[must_use = "the mutex unlocks immediately when the guard is unused"]
+pub(crate) struct KillableMutexGuard<'a, T> {
+    mutex: &'a KillableMutex<T>,
+    /// Makes the guard `Sync` only if a mutable reference to the content is.
     _content: PhantomData<&'a mut T>,
 }
 
-impl<T> Deref for Pass<'_, T> {
+impl<T> Deref for KillableMutexGuard<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        // SAFETY: By the gate's invariant there is no other pass.
-        unsafe { &*self.gate.content.get() }
+        // SAFETY: By the invariant of the mutex, no other guard exists.
+        unsafe { &*self.mutex.content.get() }
     }
 }
 
-impl<T> DerefMut for Pass<'_, T> {
+impl<T> DerefMut for KillableMutexGuard<'_, T> {
     fn deref_mut(&mut self) -> &mut T {
-        // SAFETY: By the gate's invariant there is no other pass.
-        unsafe { &mut *self.gate.content.get() }
+        // SAFETY: By the invariant of the mutex, no other guard exists.
+        unsafe { &mut *self.mutex.content.get() }
     }
 }
 
-impl<T> Drop for Pass<'_, T> {
+impl<T> Drop for KillableMutexGuard<'_, T> {
     fn drop(&mut self) {
-        self.gate.held.store(false, Release);
-        self.gate.queue.wake_one();
+        self.mutex.held.store(false, Release);
+        self.mutex.queue.wake_one();
     }
 }
 
 #[cfg(CONFIG_OPENMOSIX_KUNIT_TEST)]
-#[kunit_tests(openmosix_gate)]
+#[kunit_tests(openmosix_killable_mutex)]
 mod tests {
     use super::*;
 
     #[test]
-    fn one_is_inside() -> Result {
-        let gate = KBox::pin_init(new_gate!(1, "test"), GFP_KERNEL)?;
-        let mut pass = gate.enter(Wait::Killable, Deadline::NEVER)?;
-        *pass += 1;
-        let second = |wait, ms| gate.enter(wait, Deadline::ms(ms)).map(|_| ());
+    fn excludes_second_locker() -> Result {
+        let mutex = KBox::pin_init(new_gate!(1, "test"), GFP_KERNEL)?;
+        let mut guard = mutex.enter(Wait::Killable, Deadline::NEVER)?;
+        *guard += 1;
+        let second = |wait, ms| mutex.enter(wait, Deadline::ms(ms)).map(|_| ());
         assert_eq!(second(Wait::Poll, 600_000), Err(EAGAIN));
         assert_eq!(second(Wait::Killable, 20), Err(ETIMEDOUT));
-        drop(pass);
+        drop(guard);
         assert_eq!(second(Wait::Poll, 0), Ok(()));
-        assert_eq!(*gate.enter(Wait::Poll, Deadline::NEVER)?, 2);
+        assert_eq!(*mutex.enter(Wait::Poll, Deadline::NEVER)?, 2);
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Address spaces, as far as pages and mappings of migrated processes go.
+//! Address spaces: the pages and mappings of migrated processes.
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
@@ -22,10 +22,10 @@ use kernel::{
 use super::pages::Held;
 use crate::wire::pages::Excerpt;
 
-/// Bytes of a page.
+/// The page size in bytes.
 pub(crate) const PAGE: usize = 4096;
 
-/// The most pages that are asked for at once.
+/// The maximum number of pages per request.
 pub(crate) const RUN: usize = 64;
 
 /// A mapping: start, end, protection, kind, stay reasons.
@@ -51,16 +51,16 @@ impl From<Excerpt> for bindings::openmosix_excerpt {
     }
 }
 
-/// An address space in pages, as `/proc/PID/statm` has it.
+/// The sizes of an address space in pages, as in `/proc/PID/statm`.
 pub(crate) type Statm = bindings::openmosix_statm;
 
-/// Pages of a process that must travel with it.
+/// A run of pages that must migrate with the process.
 pub(crate) struct OwnPages {
-    /// Where the first one is.
+    /// The address of the first page.
     pub(crate) addr: u64,
-    /// How many there are.
+    /// The number of pages.
     pub(crate) count: usize,
-    /// Whether they are all zeros.
+    /// Whether all pages are zero.
     pub(crate) are_zeros: bool,
 }
 
@@ -69,20 +69,20 @@ pub(crate) struct OwnPages {
 pub(crate) enum PageContent {
     /// The page was copied.
     Copied,
-    /// The address space has no content of its own there.
+    /// The address space has no private content at the address.
     None,
-    /// Nothing is mapped there.
+    /// The address is not mapped.
     Unmapped,
 }
 
-/// Memory that a process shares and uses.
+/// The kind of shared memory that a process has accessed recently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SharedUse {
-    /// None.
+    /// No shared memory was accessed.
     Nothing,
-    /// Such as only a few processes can get at, which may move together.
+    /// Only memory that can migrate with a family.
     Familys,
-    /// Such as others can get at, too.
+    /// Memory that processes outside a family can also reach.
     Strangers,
 }
 
@@ -95,11 +95,11 @@ pub(crate) struct AddressSpace(NonNull<bindings::mm_struct>);
 
 // SAFETY: An `mm_struct` may be used and put from any task.
 unsafe impl Send for AddressSpace {}
-// SAFETY: The functions called on it lock what they need.
+// SAFETY: The C functions do their own locking.
 unsafe impl Sync for AddressSpace {}
 
 impl AddressSpace {
-    /// The address space of the current task.
+    /// Returns the address space of the current task.
     pub(crate) fn current() -> Result<Self> {
         // SAFETY: `current` is valid; only the task itself changes its `mm`.
         let mm = unsafe { (*Task::current_raw()).mm };
@@ -110,7 +110,7 @@ impl AddressSpace {
         Ok(Self(mm))
     }
 
-    /// The address space of any task, if it has one.
+    /// Returns the address space of `task`, if the task has one.
     pub(crate) fn of(task: &Task) -> Option<Self> {
         // SAFETY: The task is alive; the function takes a reference or returns null.
         let mm = unsafe { bindings::get_task_mm(task.as_ptr()) };
@@ -118,11 +118,11 @@ impl AddressSpace {
         NonNull::new(mm).map(Self)
     }
 
-    /// The address space that C hands over.
+    /// Takes a new reference on an address space that C code passed in.
     ///
     /// # Safety
     ///
-    /// Somebody else holds a reference on its `mm_users` meanwhile.
+    /// The caller must ensure that `mm_users` stays nonzero during the call.
     pub(crate) unsafe fn from_raw(mm: NonNull<bindings::mm_struct>) -> Self {
         // SAFETY: By the safety requirements.
         unsafe { bindings::mmget(mm.as_ptr()) };
@@ -130,11 +130,11 @@ impl AddressSpace {
         Self(mm)
     }
 
-    /// The address space that C gives away.
+    /// Takes ownership of a reference from C code.
     ///
     /// # Safety
     ///
-    /// It comes with a reference on its `mm_users`.
+    /// The caller must own a reference on `mm_users`, which this function consumes.
     pub(super) unsafe fn owned(mm: NonNull<bindings::mm_struct>) -> Self {
         // INVARIANT: By the safety requirements.
         Self(mm)
@@ -145,39 +145,39 @@ impl AddressSpace {
         self.0.as_ptr() as usize
     }
 
-    /// The address space, for other edges.
+    /// Returns the raw pointer, for the other wrappers in `sys`.
     pub(super) fn as_ptr(&self) -> *mut bindings::mm_struct {
         self.0.as_ptr()
     }
 
-    /// A reference that does not keep the memory alive.
+    /// Returns a reference that does not keep the mappings alive.
     pub(crate) fn weak(&self) -> WeakAddressSpace {
         // SAFETY: By the type invariant the `mm_struct` is live.
         unsafe { bindings::mmgrab(self.0.as_ptr()) };
         WeakAddressSpace(self.0)
     }
 
-    /// The first mapping that ends behind `from`.
+    /// Returns the first mapping that ends above `from`.
     pub(crate) fn next_vma(&self, from: u64) -> Option<Vma> {
         let mut vma = Vma::default();
-        // SAFETY: By the type invariant; `vma` is room for one.
+        // SAFETY: By the type invariant; `vma` is valid for writes.
         unsafe { bindings::openmosix_next_vma(self.0.as_ptr(), from as usize, &mut vma) }
             .then_some(vma)
     }
 
-    /// The next run of pages that must travel with the process, from `addr` on: `most` of them at most. With `objects` they
-    /// may be those that it shares with its family.
+    /// Returns the next run of up to `max` pages, at or above `addr`, that must migrate with the
+    /// process. With `objects`, family memory is included.
     pub(crate) fn next_run(
         &self,
         addr: u64,
-        most: usize,
+        max: usize,
         objects: bool,
     ) -> Result<Option<OwnPages>> {
         let (mut at, mut are_zeros) = (addr as usize, false);
         let mm = self.0.as_ptr();
         // SAFETY: By the type invariant; `at` and `are_zeros` are used during the call only.
         let count =
-            unsafe { bindings::openmosix_next_run(mm, &mut at, most, objects, &mut are_zeros) };
+            unsafe { bindings::openmosix_next_run(mm, &mut at, max, objects, &mut are_zeros) };
         if count < 0 {
             return Err(Error::from_errno(count as i32));
         }
@@ -188,9 +188,9 @@ impl AddressSpace {
         }))
     }
 
-    /// Holds up to `count` pages from `addr` on, faulting them in.
+    /// Faults in and takes references on up to `count` pages, starting at `addr`.
     pub(crate) fn hold(&self, addr: u64, count: usize) -> Result<Held> {
-        // SAFETY: By the type invariant; the function does what is required.
+        // SAFETY: By the type invariant; the C function meets the contract of `Held::get`.
         let held = unsafe {
             Held::get(count, |pages| {
                 bindings::openmosix_get_pages(self.0.as_ptr(), addr as usize, count, pages)
@@ -202,11 +202,11 @@ impl AddressSpace {
         Ok(held)
     }
 
-    /// Holds up to `count` pages of a file, of which a guest has mapped that excerpt at `addr`; `ESTALE` if something else
-    /// is there by now.
+    /// Takes references on up to `count` pages of the file range that a guest maps at `addr`. Fails
+    /// with `ESTALE` if the mapping has been replaced.
     pub(crate) fn hold_file(&self, addr: u64, excerpt: Excerpt, count: usize) -> Result<Held> {
         let excerpt = excerpt.into();
-        // SAFETY: By the type invariant; the function does what is required.
+        // SAFETY: By the type invariant; the C function meets the contract of `Held::get`.
         unsafe {
             Held::get(count, |pages| {
                 let mm = self.0.as_ptr();
@@ -215,19 +215,20 @@ impl AddressSpace {
         }
     }
 
-    /// Notices that there is no uprobe any more.
+    /// Clears the uprobe flag if no uprobes remain.
     pub(crate) fn forget_probes(&self) {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_forget_probes(self.0.as_ptr()) };
     }
 
-    /// Bytes from `addr` to the end of a mapping in which the process can have content of its own; 0 if there is none.
+    /// Returns the bytes from `addr` to the end of a mapping that can hold private content, or 0 if
+    /// there is no such mapping.
     pub(crate) fn own_room(&self, addr: u64) -> usize {
         // SAFETY: By the type invariant.
-        unsafe { bindings::openmosix_own_room(self.0.as_ptr(), addr as usize) }
+        unsafe { bindings::openmosix_private_len(self.0.as_ptr(), addr as usize) }
     }
 
-    /// Gives a page its content, in place of whatever is there.
+    /// Installs a page with the content `data`, replacing any existing page.
     pub(crate) fn put(&self, addr: u64, data: &[u8]) -> Result {
         if data.len() != PAGE || addr % PAGE as u64 != 0 {
             return Err(EINVAL);
@@ -238,12 +239,12 @@ impl AddressSpace {
         })
     }
 
-    /// Changes bytes of a page that is there: of one page at most.
+    /// Overwrites part of an existing page. `data` must not cross a page boundary.
     pub(crate) fn patch(&self, addr: u64, data: &[u8]) -> Result {
         if data.len() > PAGE - addr as usize % PAGE {
             return Err(EINVAL);
         }
-        // SAFETY: By the type invariant; `data` is as long as said, and does not reach beyond the page.
+        // SAFETY: By the type invariant; `data` has the given length and stays within the page.
         kernel::error::to_result(unsafe {
             bindings::openmosix_patch_page(
                 self.0.as_ptr(),
@@ -254,9 +255,9 @@ impl AddressSpace {
         })
     }
 
-    /// Copies a page if the address space has content of its own there.
+    /// Copies a page if its content is private to the address space.
     pub(crate) fn peek(&self, addr: u64, to: &mut [u8; PAGE]) -> Result<PageContent> {
-        // SAFETY: By the type invariant; `to` is room for a page.
+        // SAFETY: By the type invariant; `to` has room for a page.
         content(unsafe {
             bindings::openmosix_peek_page(
                 self.0.as_ptr(),
@@ -266,9 +267,10 @@ impl AddressSpace {
         })
     }
 
-    /// Reads bytes of one page without mapping it: what is mapped there, the file's content, or zeros.
+    /// Reads part of one page without faulting it in. The bytes come from the mapped page or the
+    /// file, or are zero.
     pub(crate) fn read(&self, addr: u64, to: &mut [u8]) -> Result {
-        // SAFETY: By the type invariant; `to` is room for its length.
+        // SAFETY: By the type invariant; `to` is valid for writes of the given length.
         kernel::error::to_result(unsafe {
             bindings::openmosix_read(
                 self.0.as_ptr(),
@@ -279,15 +281,16 @@ impl AddressSpace {
         })
     }
 
-    /// Returns the content of a page before the process writes to it: [`PageContent::Copied`] from a file, or zeros.
+    /// Returns the content of a page before the process writes to it: [`PageContent::Copied`] from
+    /// a file, or zeros.
     pub(crate) fn fresh(&self, addr: u64, to: &mut [u8; PAGE]) -> Result<PageContent> {
-        // SAFETY: By the type invariant; `to` is room for a page.
+        // SAFETY: By the type invariant; `to` has room for a page.
         content(unsafe {
             bindings::openmosix_fresh_page(self.0.as_ptr(), addr as usize, to.as_mut_ptr().cast())
         })
     }
 
-    /// Does a call that is under way use a page at home yet?
+    /// Returns whether a system call in progress still uses a page on the home node.
     pub(crate) fn is_held(&self, addr: u64) -> bool {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_is_held(self.0.as_ptr(), addr as usize) }
@@ -301,10 +304,10 @@ impl AddressSpace {
         })
     }
 
-    /// Forgets a range that is behind the end of the file that is mapped there, all of what was written to it too.
+    /// Drops the pages of a range beyond the end of a truncated file, including private copies.
     pub(crate) fn cut(&self, start: u64, len: u64) {
         // SAFETY: By the type invariant.
-        unsafe { bindings::openmosix_cut(self.0.as_ptr(), start as usize, len as usize) };
+        unsafe { bindings::openmosix_zap_truncated(self.0.as_ptr(), start as usize, len as usize) };
     }
 
     /// Frees all memory, and keeps the mappings.
@@ -313,19 +316,20 @@ impl AddressSpace {
         unsafe { bindings::openmosix_release(self.0.as_ptr()) };
     }
 
-    /// Whether there are nearly as many mappings as there may be. A call that changes them may fail then.
+    /// Returns whether the number of mappings is close to the limit, so that a system call that
+    /// changes the layout may fail.
     pub(crate) fn is_crowded(&self) -> bool {
         // SAFETY: By the type invariant.
-        unsafe { bindings::openmosix_is_crowded(self.0.as_ptr()) }
+        unsafe { bindings::openmosix_near_map_limit(self.0.as_ptr()) }
     }
 
-    /// Pages in mappings that grow down.
+    /// Returns the number of pages in stack mappings.
     pub(crate) fn stack_pages(&self) -> usize {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_stack_pages(self.0.as_ptr()) }
     }
 
-    /// Does a range touch mappings of one of these kinds (a mask of `1 << kind`)?
+    /// Returns whether a range overlaps a mapping of one of `kinds`, a mask of `1 << kind`.
     pub(crate) fn range_has(&self, start: u64, len: u64, kinds: u32) -> bool {
         // SAFETY: By the type invariant.
         unsafe {
@@ -333,68 +337,69 @@ impl AddressSpace {
         }
     }
 
-    /// Which memory that it shares has the process touched since this was asked last? None if it shares none.
+    /// Returns which shared memory the process has accessed since the last call, or `None` if the
+    /// process shares no memory.
     pub(crate) fn uses_shared(&self) -> Option<SharedUse> {
         // SAFETY: By the type invariant.
         match unsafe { bindings::openmosix_uses_shared(self.0.as_ptr()) } {
             bindings::openmosix_sharing_OPENMOSIX_SHARES_NOTHING => None,
-            bindings::openmosix_sharing_OPENMOSIX_SHARES_QUIETLY => Some(SharedUse::Nothing),
-            bindings::openmosix_sharing_OPENMOSIX_USES_FAMILYS => Some(SharedUse::Familys),
+            bindings::openmosix_sharing_OPENMOSIX_SHARES_IDLE => Some(SharedUse::Nothing),
+            bindings::openmosix_sharing_OPENMOSIX_USES_FAMILY_ONLY => Some(SharedUse::Familys),
             _ => Some(SharedUse::Strangers),
         }
     }
 
-    /// Lets a mapping that grows down reach down to `addr`.
+    /// Expands a stack mapping down to `addr`.
     pub(crate) fn grow(&self, addr: u64) {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_grow(self.0.as_ptr(), addr as usize) };
     }
 
-    /// Bytes of memory in use.
+    /// Returns the RSS in bytes.
     pub(crate) fn resident(&self) -> u64 {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_resident(self.0.as_ptr()) as u64 }
     }
 
-    /// The same without what it may share.
+    /// Returns the RSS in bytes, excluding shared memory.
     pub(crate) fn private(&self) -> u64 {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_private(self.0.as_ptr()) as u64 }
     }
 
-    /// Bytes of memory that the process takes along, in swap too.
+    /// Returns the bytes of memory that migrate with the process, including swap.
     pub(crate) fn needed(&self) -> u64 {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_needed(self.0.as_ptr()) as u64 }
     }
 
-    /// The most bytes of memory that were ever in use.
+    /// Returns the peak RSS in bytes.
     pub(crate) fn peak(&self) -> u64 {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_peak(self.0.as_ptr()) as u64 }
     }
 
-    /// Its pages, counted.
+    /// Returns the `/proc/PID/statm` values.
     pub(crate) fn statm(&self) -> Statm {
         let mut statm = Statm::default();
-        // SAFETY: By the type invariant; `statm` is room for one.
+        // SAFETY: By the type invariant; `statm` is valid for writes.
         unsafe { bindings::openmosix_get_statm(self.0.as_ptr(), &mut statm) };
         statm
     }
 
-    /// Marks the address space as half of a migrated process, until the claim is dropped.
+    /// Marks the address space as belonging to a migrated process, until the claim is dropped.
     pub(crate) fn claim(self) -> Claim {
         let no_huge = self.mark();
         self.claimed(no_huge)
     }
 
-    /// The same for that of a child, whose parent's is marked.
+    /// Like [`Self::claim`], for a child that inherits the huge page setting saved in `parent`.
     pub(crate) fn claim_like(self, parent: &Claim) -> Claim {
         self.mark();
         self.claimed(parent.no_huge)
     }
 
-    /// Marks it; whether huge pages were kept out of it before.
+    /// Marks the address space, and returns whether huge pages were already disabled.
     pub(crate) fn mark(&self) -> bool {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_mm_claim(self.0.as_ptr()) }
@@ -410,7 +415,7 @@ impl AddressSpace {
         }
     }
 
-    /// Where the vDSO and its data begin, or 0.
+    /// Returns the start address of the vDSO and its data, or 0.
     pub(crate) fn vdso(&self) -> u64 {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_vdso_start(self.0.as_ptr()) as u64 }
@@ -440,15 +445,16 @@ impl Drop for AddressSpace {
 /// Holds a reference on `mm_count`.
 pub(crate) struct WeakAddressSpace(NonNull<bindings::mm_struct>);
 
-// SAFETY: As for `Mm`.
+// SAFETY: As for `AddressSpace`.
 unsafe impl Send for WeakAddressSpace {}
-// SAFETY: As for `Mm`.
+// SAFETY: As for `AddressSpace`.
 unsafe impl Sync for WeakAddressSpace {}
 
 impl WeakAddressSpace {
-    /// The address space, if it still has users.
+    /// Returns the address space if it still has users.
     pub(crate) fn get(&self) -> Option<AddressSpace> {
-        // SAFETY: By the type invariant the struct is there; this takes a reference or fails.
+        // SAFETY: By the type invariant the `mm_struct` is valid. The call takes a reference or
+        // fails.
         let alive = unsafe { bindings::mmget_not_zero(self.0.as_ptr()) };
         // INVARIANT: The reference was just taken.
         alive.then_some(self.0).map(AddressSpace)
@@ -462,31 +468,33 @@ impl Drop for WeakAddressSpace {
     }
 }
 
-/// The mark on half of a migrated process; taken off when dropped, at the latest. Only the process's own task puts it on
-/// and takes it off.
+/// The mark on an address space of a migrated process. Cleared on drop at the latest.
+///
+/// Only the process's own task sets and clears the mark.
 pub(crate) struct Claim {
     mm: AddressSpace,
-    /// It is there, and has to be taken off.
+    /// Whether the mark still has to be cleared.
     marked: AtomicBool,
-    /// Huge pages were kept out of the address space before.
+    /// Whether huge pages were disabled before the claim.
     no_huge: bool,
-    /// Pages that it shows, and has elsewhere.
+    /// The number of remote pages accounted to the address space.
     shown: AtomicUsize,
-    /// The control group that bears them, if there are any: a reference of ours.
+    /// An owned reference to the cgroup that is charged for those pages, or null.
     group: AtomicPtr<bindings::mem_cgroup>,
 }
 
 impl Claim {
-    /// Has the address space show so many bytes of memory, which the process has elsewhere: to itself, too. Only the
-    /// process's own task does that.
+    /// Accounts `bytes` of remote memory to the address space, visible to the process itself too.
+    /// Only the process's own task may call this method.
     ///
     /// # Errors
     ///
-    /// `ENOMEM` if that is more than its control group may have.
+    /// `ENOMEM` if the cgroup limit would be exceeded.
     pub(crate) fn show(&self, bytes: u64) -> Result {
         let shown = self.shown.load(Ordering::Relaxed);
         let mut group = self.group.load(Ordering::Relaxed);
-        // SAFETY: By the type invariant of `Mm`; `group` is what this function has left there.
+        // SAFETY: By the type invariant of `AddressSpace`; `group` is null or was set by an earlier
+        // call.
         let now = unsafe {
             bindings::openmosix_show_resident(self.mm.0.as_ptr(), &mut group, shown, bytes)
         };
@@ -498,28 +506,28 @@ impl Claim {
         Ok(())
     }
 
-    /// Shows none any more.
+    /// Removes the accounting of remote memory.
     pub(crate) fn hide(&self) {
-        // There is always room for less.
+        // Uncharging cannot fail.
         let _ = self.show(0);
     }
 
-    /// Takes the mark off, if it is there.
+    /// Clears the mark, if set.
     pub(crate) fn end(&self) {
         self.hide();
         if self.marked.swap(false, Ordering::AcqRel) {
-            // SAFETY: By the type invariant of `Mm`.
+            // SAFETY: By the type invariant of `AddressSpace`.
             unsafe { bindings::openmosix_mm_free(self.mm.0.as_ptr(), self.no_huge) };
         }
     }
 
-    /// Leaves the mark on for good: the address space ends, and its memory is lost.
+    /// Leaves the mark set permanently, for an exiting process whose memory is lost.
     pub(crate) fn keep(&self) {
         self.hide();
         self.marked.store(false, Ordering::Release);
     }
 
-    /// The address space.
+    /// Returns the address space.
     pub(crate) fn mm(&self) -> &AddressSpace {
         &self.mm
     }

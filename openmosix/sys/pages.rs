@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Pages held in memory: those of a process, and new ones for what a socket receives.
+//! Page references: pages of a process, and new pages that receive data from a socket.
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
@@ -15,34 +15,35 @@ use kernel::{
     prelude::*, //
 };
 
-/// Pages held in memory.
+/// A list of referenced pages.
 ///
 /// # Invariants
 ///
-/// Each pointer is a page with a reference of ours.
+/// Each pointer refers to a page on which this value owns a reference.
 pub(crate) struct Held(KVec<*mut bindings::page>);
 
 // SAFETY: A page may be used and put from any task.
 unsafe impl Send for Held {}
-// SAFETY: Shared, pages are only read.
+// SAFETY: A shared reference only allows reading the pages.
 unsafe impl Sync for Held {}
 
 impl Held {
-    /// None.
+    /// Returns an empty list.
     pub(crate) const fn none() -> Self {
         Self(KVec::new())
     }
 
-    /// The pages that `get` puts into room for `most`; it returns how many, or an error.
+    /// Collects the pages that `get` stores in an array of `max` entries. `get` returns the number
+    /// of pages or a negative error code.
     ///
     /// # Safety
     ///
-    /// `get` fills in as many pages as it says from the first on, with a reference for each.
+    /// `get` must fill as many leading entries as it returns, and take a reference on each page.
     pub(super) unsafe fn get(
-        most: usize,
+        max: usize,
         get: impl FnOnce(*mut *mut bindings::page) -> isize,
     ) -> Result<Self> {
-        let mut pages = KVec::from_elem(null_mut(), most, GFP_KERNEL)?;
+        let mut pages = KVec::from_elem(null_mut(), max, GFP_KERNEL)?;
         let got = get(pages.as_mut_ptr());
         pages.truncate(usize::try_from(got).unwrap_or(0));
         if got < 0 {
@@ -52,37 +53,38 @@ impl Held {
         Ok(Self(pages))
     }
 
-    /// How many there are.
+    /// Returns the number of pages.
     pub(crate) fn count(&self) -> usize {
         self.0.len()
     }
 
-    /// How many bytes they are.
+    /// Returns the total size in bytes.
     pub(crate) fn len(&self) -> usize {
         self.count() * PAGE
     }
 
-    /// Sends what is behind the first `done` bytes, from where it lies. Never waits; returns what `sendmsg()` would.
+    /// Sends the data after the first `done` bytes without copying. Never blocks, and returns the
+    /// same values as `sendmsg()`.
     ///
     /// # Safety
     ///
-    /// `socket` must be valid. There are more bytes than `done`.
+    /// `socket` must be valid, and `done` must be less than the total size.
     pub(super) unsafe fn send(&self, socket: *mut bindings::socket, done: usize) -> isize {
         // SAFETY: By the safety requirements and the type invariant.
         unsafe { bindings::openmosix_send_pages(socket, self.0.as_ptr(), self.count(), done) }
     }
 
-    /// Whether somebody else holds one, to use it at any time.
+    /// Returns whether any of the pages is pinned for DMA.
     pub(crate) fn is_pinned(&self) -> bool {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_is_pinned(self.0.as_ptr(), self.count()) }
     }
 
-    /// The bytes of each.
+    /// Iterates over the content of the pages.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {
         self.0.iter().map(|&page| {
-            // SAFETY: By the type invariant the page stays; all pages of x86-64 are mapped. User
-            // space may write to it meanwhile as it may to any page that is being sent.
+            // SAFETY: By the type invariant the page stays allocated, and x86-64 has no highmem.
+            // User space may write to the page concurrently, as with any page that is being sent.
             unsafe { core::slice::from_raw_parts(bindings::page_address(page).cast::<u8>(), PAGE) }
         })
     }
@@ -97,17 +99,17 @@ impl Drop for Held {
     }
 }
 
-/// New pages that fill with what a socket receives.
+/// New pages that receive data from a socket.
 pub(crate) struct NewPages {
     pages: Held,
-    /// Bytes that will come. There may be no memory for all of them.
+    /// The number of bytes expected. May exceed the size of `pages` if allocation failed.
     len: usize,
-    /// Bytes that have come.
+    /// The number of bytes received.
     got: usize,
 }
 
 impl NewPages {
-    /// None.
+    /// Returns an empty buffer.
     pub(crate) const fn none() -> Self {
         Self {
             pages: Held::none(),
@@ -116,9 +118,9 @@ impl NewPages {
         }
     }
 
-    /// Makes `count` pages, or as many as there is memory for.
+    /// Allocates `count` pages, or fewer if memory is short.
     pub(crate) fn new(count: usize) -> Result<Self> {
-        // SAFETY: The function does what is required.
+        // SAFETY: The C function meets the contract of `Held::get`.
         let pages = unsafe {
             Held::get(count, |room| {
                 bindings::openmosix_new_pages(room, count) as isize
@@ -131,11 +133,12 @@ impl NewPages {
         })
     }
 
-    /// Makes `count` pages of zeros.
+    /// Allocates `count` zeroed pages.
     pub(crate) fn zeros(count: usize) -> Result<Self> {
         let mut new = Self::new(count)?;
         for &page in &new.pages.0 {
-            // SAFETY: By the type invariant, and nobody else knows the page; all pages of x86-64 are mapped.
+            // SAFETY: By the type invariant the page is valid. The page is new and not yet shared,
+            // and x86-64 has no highmem.
             unsafe {
                 bindings::page_address(page)
                     .cast::<u8>()
@@ -146,7 +149,7 @@ impl NewPages {
         Ok(new)
     }
 
-    /// Pages that somebody has made room with: so many of them as [`NewPages::refill`] says fill again.
+    /// Reuses `pages` as a receive buffer. [`NewPages::refill`] sets the expected length.
     pub(crate) fn of(pages: Held) -> Self {
         Self {
             pages,
@@ -155,33 +158,35 @@ impl NewPages {
         }
     }
 
-    /// Whether there is room for so many bytes, and they are whole pages.
+    /// Returns whether `len` is a multiple of the page size and fits in the buffer.
     pub(crate) fn takes(&self, len: usize) -> bool {
         len.is_multiple_of(PAGE) && len <= self.pages.len()
     }
 
-    /// So many bytes will come.
+    /// Resets the buffer to expect `len` bytes.
     pub(crate) fn refill(&mut self, len: usize) {
         (self.len, self.got) = (len, 0);
     }
 
-    /// How many there should be.
+    /// Returns the number of pages expected.
     pub(crate) fn count(&self) -> usize {
         self.len / PAGE
     }
 
-    /// Whether all has come.
+    /// Returns whether all expected bytes have been received.
     pub(crate) fn is_full(&self) -> bool {
         self.got == self.len
     }
 
-    /// Takes what has come, and drops that for which there are no pages. Never waits; returns what `recvmsg()` would.
+    /// Receives the available data, and discards the bytes for which no page was allocated. Never
+    /// blocks, and returns the same values as `recvmsg()`.
     ///
     /// # Safety
     ///
-    /// `socket` must be valid. Some has yet to come.
+    /// `socket` must be valid, and the buffer must not be full.
     pub(super) unsafe fn receive(&mut self, socket: *mut bindings::socket) -> isize {
-        // SAFETY: By the safety requirements; the pages are ours, and nobody reads them before they are full.
+        // SAFETY: By the safety requirements. We own the pages, which are not read until the buffer
+        // is full.
         let got = unsafe {
             if self.got < self.pages.len() {
                 let count = self.pages.count().min(self.count());
@@ -194,7 +199,7 @@ impl NewPages {
         got
     }
 
-    /// The full pages; `ENOMEM` if there was no memory for some.
+    /// Returns the filled pages, or `ENOMEM` if some could not be allocated.
     pub(crate) fn full(&self) -> Result<&Held> {
         if self.pages.len() < self.len {
             return Err(ENOMEM);
@@ -202,17 +207,18 @@ impl NewPages {
         self.is_full().then_some(&self.pages).ok_or(EINVAL)
     }
 
-    /// The same, to keep.
+    /// Like [`Self::full`], but consumes the buffer.
     pub(crate) fn into_full(self) -> Result<Held> {
         self.full()?;
         Ok(self.pages)
     }
 
-    /// Has an address space take the pages over, from `addr` on, in place of whatever is there.
+    /// Installs the pages in `mm`, starting at `addr` and replacing existing pages.
     pub(crate) fn map(mut self, mm: &AddressSpace, addr: u64) -> Result {
         let count = self.full()?.count();
         let pages = self.pages.0.as_mut_ptr();
-        // SAFETY: By the type invariants. The pages are new and full, and this is the last that is done with them.
+        // SAFETY: By the type invariants. The pages are new and filled, and are only released after
+        // this call.
         to_result(unsafe {
             bindings::openmosix_map_pages(mm.as_ptr(), addr as usize, pages, count)
         })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The use that the processes of this node make of it.
+//! Sampling the resource usage of this node's processes.
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
@@ -12,53 +12,55 @@ use kernel::{
     task::Task, //
 };
 
-/// How many processes there is room for at first.
-const ROOM: usize = 128;
+/// The initial capacity of a scan.
+const INITIAL_CAPACITY: usize = 128;
 
-/// How often more room is made if that was too little. Processes may come faster.
-const TRIES: usize = 4;
+/// The maximum number of attempts. New processes can outgrow the buffer each time.
+const MAX_TRIES: usize = 4;
 
-/// The use that a process makes of this node: CPU time, calls, memory. The task in it is not to be used.
-pub(crate) type Uses = bindings::openmosix_seen;
+/// The resource usage of a process: CPU time, system calls and memory. The `task` field holds no
+/// reference and must not be used.
+pub(crate) type Uses = bindings::openmosix_usage;
 
-/// A process.
+/// A process that a scan found.
 pub(crate) struct Seen {
-    /// Its task.
+    /// The sampled task.
     pub(crate) task: ARef<Task>,
-    /// Its use of this node.
+    /// The resource usage on this node.
     pub(crate) uses: Uses,
 }
 
-/// Looks at one process.
+/// Samples one process.
 pub(crate) fn look(task: &Task) -> Uses {
     let mut uses = Uses::default();
-    // SAFETY: The reference keeps the task alive; `uses` is room for one.
-    unsafe { bindings::openmosix_look(task.as_ptr(), &mut uses) };
+    // SAFETY: The reference keeps the task alive; `uses` is valid for writes.
+    unsafe { bindings::openmosix_sample(task.as_ptr(), &mut uses) };
     uses
 }
 
-/// The processes of this node that may have to be elsewhere: those that have used so many nanoseconds of CPU time, have
-/// so many bytes of memory (if not 0), or that anything is known of.
+/// Returns the candidates for migration: processes that have used `cpu_ns` of CPU time, have
+/// `resident` bytes of memory (ignored if 0), or have openMosix state.
 pub(crate) fn walk(cpu_ns: u64, resident: u64) -> Result<KVVec<Seen>> {
-    let mut room = ROOM;
-    for _ in 0..TRIES {
-        let mut raw = KVVec::from_elem(Uses::default(), room, GFP_KERNEL)?;
-        let mut all = KVVec::with_capacity(room, GFP_KERNEL)?;
-        // SAFETY: `raw` has room for so many.
-        let count = unsafe { bindings::openmosix_walk(raw.as_mut_ptr(), room, cpu_ns, resident) };
+    let mut capacity = INITIAL_CAPACITY;
+    for _ in 0..MAX_TRIES {
+        let mut raw = KVVec::from_elem(Uses::default(), capacity, GFP_KERNEL)?;
+        let mut all = KVVec::with_capacity(capacity, GFP_KERNEL)?;
+        // SAFETY: `raw` has `capacity` elements.
+        let count =
+            unsafe { bindings::openmosix_walk(raw.as_mut_ptr(), capacity, cpu_ns, resident) };
         for uses in raw.iter().take(count) {
             let Some(task) = NonNull::new(uses.task.cast::<Task>()) else {
                 break;
             };
-            // SAFETY: The reference that the walk has taken is ours.
+            // SAFETY: `openmosix_walk()` took a reference, which we now own.
             let task = unsafe { ARef::from_raw(task) };
             let uses = *uses;
             all.push(Seen { task, uses }, GFP_KERNEL)?;
         }
-        if count <= room {
+        if count <= capacity {
             return Ok(all);
         }
-        room = count.saturating_add(ROOM);
+        capacity = count.saturating_add(INITIAL_CAPACITY);
     }
     Err(EAGAIN)
 }

@@ -11,10 +11,10 @@ use kernel::{
     task::Task, //
 };
 
-/// How many signals there are.
+/// The number of signals.
 pub(crate) const COUNT: usize = 64;
 
-/// Bytes of a `siginfo_t`.
+/// The size of a `siginfo_t` in bytes.
 pub(crate) const INFO: usize = 128;
 
 /// The action of a signal: handler, flags, restorer, mask.
@@ -26,12 +26,12 @@ pub(crate) struct Action {
     pub(crate) flags: u64,
     /// User address of the code that returns from the handler.
     pub(crate) restorer: u64,
-    /// Signals blocked meanwhile.
+    /// Signals blocked while the handler runs.
     pub(crate) mask: u64,
 }
 
 impl Action {
-    /// As a program has it, with integers of its own byte order.
+    /// Parses the user-space layout of the action, in native byte order.
     pub(crate) fn from_bytes(bytes: &[u8; 32]) -> Self {
         let (words, _) = bytes.as_chunks::<8>();
         let word = |at: usize| words.get(at).map_or(0, |word| u64::from_le_bytes(*word));
@@ -55,7 +55,7 @@ impl Action {
     }
 
     fn to_raw(self) -> bindings::sigaction {
-        // SAFETY: An address or null in C; the kernel never calls it.
+        // SAFETY: The C type holds any address or null, and the kernel never calls the pointer.
         let sa_handler = unsafe {
             core::mem::transmute::<usize, bindings::__sighandler_t>(self.handler as usize)
         };
@@ -74,16 +74,16 @@ impl Action {
     }
 }
 
-/// A signal that home decided to deliver to its handler.
+/// A signal that the home node has dequeued for delivery to a handler.
 #[derive(Clone, Copy)]
 pub(crate) struct Delivery {
     /// `siginfo_t`.
     pub(crate) info: [u8; INFO],
     /// The handler.
     pub(crate) action: Action,
-    /// Signals blocked at this moment.
+    /// The signal mask at the time of delivery.
     pub(crate) blocked: u64,
-    /// Signals to block again after the handler, if a call had replaced them.
+    /// The mask to restore after the handler, if a system call installed a temporary mask.
     pub(crate) saved: Option<u64>,
 }
 
@@ -102,7 +102,7 @@ impl Delivery {
             || (is_alarm && u32::from_ne_bytes(*code) == bindings::SI_KERNEL)
     }
 
-    /// Is there a handler? All that signals do without one is done at home.
+    /// Returns whether the signal has a handler. The home node performs all default actions.
     pub(crate) fn has_handler(&self) -> bool {
         let number = self
             .info
@@ -113,11 +113,11 @@ impl Delivery {
     }
 }
 
-/// Takes the next signal whose handler must run; default actions happen in here, but for those that look at the
-/// registers: `None` if such a one is next.
+/// Dequeues the next signal whose handler must run, and performs default actions on the way.
+/// Returns `None` if no signal is left or if the next action needs the registers.
 pub(crate) fn next() -> Option<Delivery> {
     let mut raw = bindings::openmosix_signal::default();
-    // SAFETY: `raw` is room for one; a deputy has no locks held here.
+    // SAFETY: `raw` is valid for writes, and a deputy holds no locks here.
     if !unsafe { bindings::openmosix_next_signal(&mut raw) } {
         return None;
     }
@@ -140,10 +140,10 @@ fn info_bytes(raw: &bindings::kernel_siginfo) -> [u8; INFO] {
     info
 }
 
-/// A signal that is about to be forced on the current task, if no handler of it takes it: there is none, or it
-/// would be `fatal` all the same.
+/// Returns the siginfo of a signal that is being forced on the current task, unless a handler will
+/// take the signal. With `fatal`, handlers are bypassed.
 pub(crate) fn unhandled(raw: &bindings::kernel_siginfo, fatal: bool) -> Option<[u8; INFO]> {
-    // SAFETY: The number is always there; it is checked before it is used.
+    // SAFETY: `si_signo` is valid in every siginfo, and is range-checked before use.
     let handled = unsafe {
         let signo = raw.__bindgen_anon_1.si_signo;
         !(1..=COUNT as c_int).contains(&signo)
@@ -156,14 +156,15 @@ pub(crate) fn unhandled(raw: &bindings::kernel_siginfo, fatal: bool) -> Option<[
 fn raw_info(info: &[u8; INFO]) -> bindings::kernel_siginfo {
     let mut raw = bindings::kernel_siginfo::default();
     let len = core::mem::size_of::<bindings::kernel_siginfo>().min(INFO);
-    // SAFETY: A siginfo is plain data of `len` bytes for which any bytes will do.
+    // SAFETY: A siginfo is plain data of `len` bytes, for which any bit pattern is valid.
     unsafe {
         core::ptr::copy_nonoverlapping(info.as_ptr(), (&raw mut raw).cast::<u8>(), len);
     }
     raw
 }
 
-/// Queues a signal to the current task, whose frame the ordinary code makes. `ENOMEM` if that has to be tried again.
+/// Queues a signal to the current task; the regular signal code builds the frame. On `ENOMEM`, the
+/// caller must retry.
 pub(crate) fn deliver(delivery: &Delivery) -> Result {
     let raw = bindings::openmosix_signal {
         info: raw_info(&delivery.info),
@@ -172,20 +173,21 @@ pub(crate) fn deliver(delivery: &Delivery) -> Result {
         saved: delivery.saved.unwrap_or(0),
         has_saved: delivery.saved.is_some(),
     };
-    // SAFETY: `raw` is complete; its signal number is checked there.
+    // SAFETY: `raw` is initialized, and the C function validates the signal number.
     to_result(unsafe { bindings::openmosix_deliver_signal(&raw) })
 }
 
-/// Is it for an access to where nothing is mapped? It is that of the instruction that has yet to be done.
+/// Returns whether the signal reports an access to an unmapped address. The faulting instruction
+/// has not completed.
 pub(crate) fn is_unmapped(info: &[u8; INFO]) -> bool {
     let raw = raw_info(info).__bindgen_anon_1;
     raw.si_signo == bindings::SIGSEGV as c_int && raw.si_code == bindings::SEGV_MAPERR as c_int
 }
 
-/// Forces a signal on the current task, as its own fault would.
+/// Forces a signal on the current task, as a synchronous fault would.
 pub(crate) fn force(info: &[u8; INFO]) {
     let mut raw = raw_info(info);
-    // SAFETY: Any siginfo of a valid signal will do.
+    // SAFETY: `force_sig_info()` accepts any siginfo with a valid signal number.
     unsafe {
         let signo = raw.__bindgen_anon_1.si_signo;
         if (1..=COUNT as c_int).contains(&signo) {
@@ -194,20 +196,20 @@ pub(crate) fn force(info: &[u8; INFO]) {
     }
 }
 
-/// Ends the current task as `SIGKILL` does, when it next looks at its signals.
+/// Sends `SIGKILL` to the current task.
 pub(crate) fn kill_self() {
     // SAFETY: `current` is valid.
     unsafe { bindings::send_sig(bindings::SIGKILL as c_int, Task::current_raw(), 1) };
 }
 
-/// Ends the process of a task as `SIGKILL` does.
+/// Sends `SIGKILL` to the process of `task`.
 pub(crate) fn kill(task: &Task) {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::openmosix_kill(task.as_ptr()) };
 }
 
 safe_calls! {
-    /// Lets a kick be over, so that it interrupts nothing that begins now.
+    /// Clears a pending kick, so that the kick does not interrupt the next operation.
     forget_kick = openmosix_forget_kick();
 
     /// Lets the current task, if it is exiting, use killable waits again.
@@ -222,37 +224,37 @@ safe_calls! {
     /// Returns the nanoseconds that such a wait has lasted, given the address of its timeout.
     futex_waited = openmosix_futex_waited(timeout: u64) -> u64;
 
-    /// Whether a signal waits whose default action makes a core dump, which looks at the registers.
+    /// Returns whether a pending signal would dump core, which requires the registers.
     dumps_core = openmosix_dumps_core() -> bool;
 
-    /// The signals blocked, whatever mask a call has put in place for itself.
+    /// Returns the signal mask, ignoring the temporary mask of a system call.
     blocked = openmosix_blocked() -> u64;
 
-    /// Blocks exactly these signals; the mask of a call is over.
+    /// Sets the signal mask, and discards the temporary mask of a system call.
     set_blocked = openmosix_set_blocked(mask: u64);
 
-    /// Is there neither a signal that waits for the current task, blocked or not, nor a timer of its process that will send
-    /// one?
+    /// Returns whether the current task has no pending signal, blocked or not, and its process has
+    /// no timer that will send one.
     is_quiet = openmosix_is_quiet() -> bool;
 
-    /// Has the call that was interrupted put a mask in place for itself (`sigsuspend()`, `ppoll()`)? A signal that it
-    /// lets through has yet to be looked at.
+    /// Returns whether the interrupted call installed a temporary mask (`sigsuspend()`, `ppoll()`).
+    /// A signal that this mask unblocks has yet to be dequeued.
     has_call_mask = openmosix_has_call_mask() -> bool;
 
-    /// Puts back the mask that it has replaced: it is made once more, and does that again.
+    /// Restores the original mask. The restarted call installs the temporary mask again.
     end_call_mask = openmosix_end_call_mask();
 
-    /// Has an interrupted system call restarted on the way to user mode.
+    /// Makes the return to user mode restart an interrupted system call.
     raise_restart = openmosix_raise_restart();
 
-    /// Does the next `restart_syscall()` belong to this node?
+    /// Returns whether the restart block for the next `restart_syscall()` is on this node.
     restarts_here = openmosix_restarts_here() -> bool;
 
-    /// There is nothing with which `restart_syscall()` would go on in the current task.
+    /// Clears the restart block of the current task.
     end_restart = openmosix_end_restart();
 }
 
-/// Whether a signal waits, as against a mere kick.
+/// Returns whether a signal is pending. A kick does not count.
 pub(crate) fn pending() -> bool {
     // SAFETY: `current` is valid.
     unsafe { bindings::task_sigpending(Task::current_raw()) }
@@ -268,7 +270,7 @@ pub(crate) fn action(number: usize) -> Action {
     Action::from_raw(&raw)
 }
 
-/// Sets what signal `number` (1 to 64) does.
+/// Sets the action of signal `number` (1 to 64).
 pub(crate) fn set_action(number: usize, action: Action) {
     if (1..=COUNT).contains(&number) {
         // SAFETY: The number is in range; the kernel only stores the action.
@@ -276,23 +278,24 @@ pub(crate) fn set_action(number: usize, action: Action) {
     }
 }
 
-/// Sets what a signal does, as `sigaction()` would: signals that are to be ignored wait no longer.
+/// Sets the action of a signal like `sigaction()`, which also discards pending instances of a
+/// signal that becomes ignored.
 pub(crate) fn take_action(number: u64, action: Action) -> Result {
     let mut action = bindings::k_sigaction {
         sa: action.to_raw(),
     };
     let number = c_int::try_from(number)?;
-    // SAFETY: The action is complete, and the number is checked there.
+    // SAFETY: `action` is initialized, and `do_sigaction()` validates the number.
     to_result(unsafe { bindings::do_sigaction(number, &mut action, core::ptr::null_mut()) })
 }
 
-/// Where a call that was interrupted will write when it is restarted, or 0.
+/// Returns the user address that an interrupted call writes to on restart, or 0.
 pub(crate) fn restart_pointer(nr: u32) -> u64 {
     // SAFETY: Reads a field of `current`.
     unsafe { bindings::openmosix_restart_pointer(nr) as u64 }
 }
 
-/// Lets a call that was interrupted write to `addr` when it is restarted.
+/// Makes an interrupted call write to `addr` on restart.
 pub(crate) fn set_restart_pointer(nr: u32, addr: u64) {
     // SAFETY: Sets a field of `current`, a user address that is checked when it is used.
     unsafe { bindings::openmosix_set_restart_pointer(nr, addr as usize) };

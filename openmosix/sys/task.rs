@@ -13,46 +13,48 @@ use kernel::{
     time::Delta, //
 };
 
-/// Addresses that the kernel writes to by itself: rseq, robust futexes, thread id, signal stack.
+/// User addresses that a task has registered with the kernel: rseq, robust futex list,
+/// `clear_child_tid` and signal stack.
 pub(crate) type Registrations = bindings::openmosix_registrations;
 
-/// Reads those of the current task.
+/// Returns the registrations of the current task.
 pub(crate) fn registrations() -> Registrations {
     let mut out = Registrations::default();
-    // SAFETY: `out` is room for one.
+    // SAFETY: `out` is valid for writes.
     unsafe { bindings::openmosix_registrations_get(&mut out) };
     out
 }
 
 safe_calls! {
-    /// Makes these the current task's.
+    /// Installs the registrations in the current task.
     set_registrations = openmosix_registrations_set(registrations: &Registrations);
 
-    /// Takes them from the current task, but for the list of robust futexes.
+    /// Clears the registrations of the current task, except for the robust futex list.
     clear_registrations = openmosix_registrations_clear();
 
-    /// Has the current task pass the hook at the return to user mode.
+    /// Makes the current task run the resume hook on its next return to user mode.
     raise_resume = openmosix_raise_resume();
 
-    /// Does what the kernel leaves to the return to user mode.
+    /// Runs the work that is pending for the return to user mode.
     after_call = openmosix_after_call();
 
-    /// Nanoseconds of CPU time until a timer or limit on that of the current process is due; `u64::MAX` without any.
+    /// Returns the nanoseconds of CPU time until the current process's next CPU timer or limit
+    /// expires, or `u64::MAX` if there is none.
     cpu_time_left = openmosix_cpu_time_left() -> u64;
 
-    /// Notes how many bytes of memory the current process has had at most on its guest's node.
-    update_max_rss = openmosix_saw_peak(bytes: u64);
+    /// Records the peak RSS, in bytes, that the current process reached as a guest.
+    update_max_rss = openmosix_update_max_rss(bytes: u64);
 
     /// Charges user time to the current task.
     charge = openmosix_account(ns: u64);
 
-    /// For how many files the table of the current task has room.
-    fd_room = openmosix_fd_room() -> u32;
+    /// Returns the size of the current task's file descriptor table.
+    fd_room = openmosix_fdtable_size() -> u32;
 
-    /// How many processors programs count on this node.
+    /// Returns the number of CPUs that programs see on this node.
     cpus = openmosix_cpus() -> u32;
 
-    /// Tells the current guest no processor that its home, which has so many, lacks.
+    /// Limits the CPU numbers reported to the current guest to the `cpus` of its home node.
     set_cpus = openmosix_set_cpus(cpus: u32);
 
     /// Binds the current thread of a guest to a set with as many CPUs as its home has.
@@ -70,73 +72,79 @@ safe_calls! {
     /// Lets the parent of the current guest return from the kernel's `vfork()` wait.
     wake_vfork_parent = openmosix_wake_vfork_parent();
 
-    /// Nanoseconds of CPU that the current process has used, as `clock_gettime()` tells it.
+    /// Returns the current process's CPU time in nanoseconds, as `clock_gettime()` reports it.
     process_cpu_ns = openmosix_process_cpu_ns() -> u64;
 
-    /// Lets the system calls of the current task be resolved by [`crate::guest`].
+    /// Routes the system calls of the current task through [`crate::guest`].
     intercept = openmosix_intercept();
 }
 
-/// Takes that list, too: the current task dies, and its program had the locks elsewhere.
+/// Clears the robust futex list of the current, exiting task, whose program held the locks on
+/// another node.
 pub(crate) fn clear_robust_list() {
-    // SAFETY: Only a task itself changes it.
+    // SAFETY: Only the task itself writes this field.
     #[cfg(CONFIG_FUTEX)]
     unsafe {
         (*Task::current_raw()).futex.robust_list = core::ptr::null_mut();
     }
 }
 
-/// A reference to the current task.
+/// Returns a reference to the current task.
 pub(crate) fn current() -> ARef<Task> {
     ARef::from(&**current!())
 }
 
-/// The thread that stands for the process of this one, which may have ended; none if the process ends.
+/// Returns the live thread that represents the process of `thread`, or `None` if the process is
+/// exiting. `thread` itself may have exited.
 pub(crate) fn live_thread(thread: &Task) -> Option<ARef<Task>> {
-    // SAFETY: The reference keeps the task alive, if only as what is left of it.
-    let standing = unsafe { bindings::openmosix_standing(thread.as_ptr()) };
-    // SAFETY: It comes with a reference, which is ours.
-    NonNull::new(standing.cast::<Task>()).map(|task| unsafe { ARef::from_raw(task) })
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
+    let live = unsafe { bindings::openmosix_live_thread(thread.as_ptr()) };
+    // SAFETY: The C function returned a reference, which we now own.
+    NonNull::new(live.cast::<Task>()).map(|task| unsafe { ARef::from_raw(task) })
 }
 
-/// A thread of the process of this one that openMosix does not know yet; those behind it come first.
+/// Returns a thread of the same process that has no openMosix state yet. The search starts at
+/// `thread`.
 pub(crate) fn unknown_thread(thread: &Task) -> Option<ARef<Task>> {
-    // SAFETY: The reference keeps the task alive, if only as what is left of it.
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
     let unknown = unsafe { bindings::openmosix_unknown_thread(thread.as_ptr()) };
-    // SAFETY: It comes with a reference, which is ours.
+    // SAFETY: The C function returned a reference, which we now own.
     NonNull::new(unknown.cast::<Task>()).map(|task| unsafe { ARef::from_raw(task) })
 }
 
-/// The number of the pid namespace in which a task is, and its id there; 0 if that is one which no guest can have.
+/// Returns the id of a task's pid namespace and the task's id in that namespace. The task id is 0
+/// if no guest could have it.
 pub(crate) fn id(task: &Task) -> (u64, u32) {
     let mut namespace = 0;
-    // SAFETY: The reference keeps the task alive, if only as what is left of it; `namespace` is valid.
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited;
+    // `namespace` is valid.
     let id = unsafe { bindings::openmosix_id(task.as_ptr(), &mut namespace) };
     (namespace, id)
 }
 
-/// Whether a task works for a program in the kernel, and never runs it.
+/// Returns whether a task is a user worker, which runs only in the kernel.
 pub(crate) fn is_worker(task: &Task) -> bool {
     // SAFETY: The reference keeps the task alive; this flag never changes.
     let flags = unsafe { core::ptr::read_volatile(&raw const (*task.as_ptr()).flags) };
     flags & bindings::PF_USER_WORKER != 0
 }
 
-/// Whether a task is the first thread of its process.
+/// Returns whether a task is the thread group leader.
 pub(crate) fn is_process(task: &Task) -> bool {
     task.pid() == task.tgid()
 }
 
-/// Whether a task is on its way out.
+/// Returns whether a task is exiting.
 pub(crate) fn is_ending(task: &Task) -> bool {
-    // SAFETY: The reference keeps the task alive; it is its own business when that changes.
+    // SAFETY: The reference keeps the task alive. Only the task writes its flags, and a racy read
+    // is acceptable.
     let flags = unsafe { core::ptr::read_volatile(&raw const (*task.as_ptr()).flags) };
     flags & bindings::PF_EXITING != 0
 }
 
-/// Whether a signal ends the current task.
+/// Returns whether the current task is exiting because of a signal.
 pub(crate) fn is_killed() -> bool {
-    // SAFETY: `current` is valid, and the flags are its own.
+    // SAFETY: `current` is valid, and only the task itself writes its flags.
     let flags = unsafe { (*Task::current_raw()).flags };
     flags & bindings::PF_SIGNALED != 0
 }
@@ -146,11 +154,11 @@ pub(crate) fn is_current(task: &Task) -> bool {
     core::ptr::eq(task.as_ptr(), Task::current_raw())
 }
 
-/// Name of a task.
+/// Returns the name of a task.
 pub(crate) fn comm(task: &Task) -> [u8; 16] {
     let mut comm = [0; 16];
-    // SAFETY: The reference keeps the task alive. Its name is 16 bytes, of which the last is always 0; who reads it
-    // while it changes gets some of both names, as in the kernel's own messages.
+    // SAFETY: The reference keeps the task alive. The name has 16 bytes and the last is always 0. A
+    // concurrent rename can yield a mix of both names, as in the kernel's own messages.
     let raw = unsafe { core::ptr::read_volatile(&raw const (*task.as_ptr()).comm) };
     for (to, from) in comm.iter_mut().zip(raw) {
         *to = from;
@@ -158,7 +166,7 @@ pub(crate) fn comm(task: &Task) -> [u8; 16] {
     comm
 }
 
-/// Names the current task.
+/// Sets the name of the current task.
 pub(crate) fn set_comm(comm: &[u8; 16]) {
     let mut name = *comm;
     name[15] = 0;
@@ -166,86 +174,90 @@ pub(crate) fn set_comm(comm: &[u8; 16]) {
     unsafe { bindings::__set_task_comm(Task::current_raw(), name.as_ptr().cast(), false) };
 }
 
-/// Why a task cannot move, apart from its memory: `OPENMOSIX_STAY_…` bits.
+/// Returns the stay reasons of a task as `OPENMOSIX_STAY_…` bits, excluding those of its mappings.
 pub(crate) fn stay(task: &Task) -> u32 {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::openmosix_task_stay(task.as_ptr()) }
 }
 
-/// Makes a task look at its orders and its connection: it leaves interruptible sleeps as for a signal
-/// (`TIF_NOTIFY_SIGNAL`), and passes the return to user mode.
+/// Makes a task check for migration requests and poll its connection. The task leaves an
+/// interruptible sleep as if signaled (`TIF_NOTIFY_SIGNAL`) and runs the resume hook.
 pub(crate) fn kick(task: &Task) {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::openmosix_kick(task.as_ptr()) };
 }
 
-/// Makes a task pass the return to user mode before it is there again. One that waits for a futex goes on waiting.
+/// Makes a task run the resume hook before it next runs in user mode. A futex wait is not
+/// interrupted.
 pub(crate) fn halt(task: &Task) {
     // SAFETY: The reference keeps the task alive.
-    unsafe { bindings::openmosix_halt(task.as_ptr()) };
+    unsafe { bindings::openmosix_quiesce(task.as_ptr()) };
 }
 
-/// The same for all threads of the process of a task.
+/// Quiesces every thread of the process of `task` in the same way.
 pub(crate) fn halt_threads(task: &Task) {
-    // SAFETY: The reference keeps the task alive, if only as what is left of it.
-    unsafe { bindings::openmosix_halt_threads(task.as_ptr()) };
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
+    unsafe { bindings::openmosix_quiesce_threads(task.as_ptr()) };
 }
 
-/// How many threads of that process wait for a futex, and pass there before they are in user mode.
+/// Returns the number of threads of the process that wait on a futex and will run the resume hook
+/// before they return to user mode.
 pub(crate) fn halted_threads(task: &Task) -> u32 {
-    // SAFETY: The reference keeps the task alive, if only as what is left of it.
-    unsafe { bindings::openmosix_halted_threads(task.as_ptr()) }
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
+    unsafe { bindings::openmosix_quiesced_threads(task.as_ptr()) }
 }
 
-/// How many threads of that process wait for a futex.
+/// Returns the number of threads of the process that wait on a futex.
 pub(crate) fn waiting_threads(task: &Task) -> u32 {
-    // SAFETY: The reference keeps the task alive, if only as what is left of it.
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
     unsafe { bindings::openmosix_waiting_threads(task.as_ptr()) }
 }
 
-/// Has the threads of that process come out of the calls in which they wait for a futex.
+/// Interrupts the futex waits of all threads of the process.
 pub(crate) fn end_waits(task: &Task) {
-    // SAFETY: The reference keeps the task alive, if only as what is left of it.
-    unsafe { bindings::openmosix_end_waits(task.as_ptr()) };
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
+    unsafe { bindings::openmosix_interrupt_futex_waits(task.as_ptr()) };
 }
 
-/// Has all threads of that process look at its orders, whatever they do.
+/// Kicks every thread of the process, including stopped deputies.
 pub(crate) fn call_threads(task: &Task) {
-    // SAFETY: The reference keeps the task alive, if only as what is left of it.
-    unsafe { bindings::openmosix_call_threads(task.as_ptr()) };
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
+    unsafe { bindings::openmosix_kick_threads(task.as_ptr()) };
 }
 
-/// The ids of the threads of a process beside its first one, in its pid namespace; `most` of them.
-pub(crate) fn other_threads(process: &Task, most: u32) -> Result<KVec<u32>> {
-    let mut ids = KVec::from_elem(0, most as usize, GFP_KERNEL)?;
-    // SAFETY: The reference keeps the task alive, and there is room for `most`.
-    let count = unsafe { bindings::openmosix_thread_ids(process.as_ptr(), ids.as_mut_ptr(), most) };
+/// Returns up to `max` thread ids of a process in its own pid namespace, excluding the leader.
+pub(crate) fn other_threads(process: &Task, max: u32) -> Result<KVec<u32>> {
+    let mut ids = KVec::from_elem(0, max as usize, GFP_KERNEL)?;
+    // SAFETY: The reference keeps the task alive, and there is room for `max`.
+    let count = unsafe { bindings::openmosix_thread_ids(process.as_ptr(), ids.as_mut_ptr(), max) };
     ids.truncate(count as usize);
     Ok(ids)
 }
 
-/// The process with the least id above `pid` in a session.
+/// Returns the process of a session with the lowest pid above `pid`.
 #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
 pub(crate) fn next_process(session: i32, pid: i32) -> Option<ARef<Task>> {
-    // SAFETY: Takes any numbers.
+    // SAFETY: The C function accepts any arguments.
     let next = unsafe { bindings::openmosix_next_process(session, pid) };
-    // SAFETY: It comes with a reference, which is ours.
+    // SAFETY: The C function returned a reference, which we now own.
     NonNull::new(next.cast::<Task>()).map(|task| unsafe { ARef::from_raw(task) })
 }
 
-/// Has a deputy that is stopped see to its order, after which it stops again. Not to be called under `siglock`.
+/// Wakes a stopped deputy to handle a migration request, after which the deputy stops again. Must
+/// not be called under `siglock`.
 pub(crate) fn unstop(task: &Task) {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::openmosix_unstop(task.as_ptr()) };
 }
 
-/// Has job control stopped a task?
+/// Returns whether job control has stopped a task.
 pub(crate) fn is_stopped(task: &Task) -> bool {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::openmosix_is_stopped(task.as_ptr()) }
 }
 
-/// Takes the mark that a kick has ended a call of the current task: how long that had slept.
+/// Tests and clears whether a kick interrupted a system call of the current task. Returns how long
+/// the call had slept.
 pub(crate) fn take_kick() -> Option<Delta> {
     // SAFETY: Acts on `current`.
     let kick = unsafe { bindings::openmosix_take_kick() };
@@ -253,25 +265,25 @@ pub(crate) fn take_kick() -> Option<Delta> {
     Some(Delta::from_nanos(slept))
 }
 
-/// A time by the clock of timers.
+/// A point in time, in jiffies.
 #[derive(Clone, Copy)]
 pub(crate) struct Jiffy(pub(crate) usize);
 
 impl Jiffy {
-    /// Now.
+    /// Returns the current time.
     pub(crate) fn now() -> Self {
-        // SAFETY: The clock is valid for ever, and only ever read as a whole.
+        // SAFETY: `jiffies` is a static, and is read with a single load.
         Self(unsafe { core::ptr::read_volatile(&raw const bindings::jiffies) })
     }
 
-    /// Is it yet to come?
+    /// Returns whether this time is in the future.
     pub(crate) fn is_ahead(self) -> bool {
         (self.0.wrapping_sub(Self::now().0) as isize) > 0
     }
 }
 
-/// Kicks the current task again after so many jiffies, when it has been in user mode. The kick does not come before the
-/// time that is returned.
+/// Kicks the current task after a delay that lets the task run in user mode. Returns the earliest
+/// time of the kick.
 pub(crate) fn kick_later(jiffies: usize) -> Jiffy {
     let now = Jiffy::now();
     // SAFETY: Acts on `current`.
@@ -279,10 +291,10 @@ pub(crate) fn kick_later(jiffies: usize) -> Jiffy {
     Jiffy(now.0.wrapping_add(if later { jiffies } else { 0 }))
 }
 
-/// Has the current task come out of the call that it is in, as if it slept there and were kicked.
+/// Interrupts the current task's system call, as if the task had been kicked while sleeping.
 pub(crate) fn leave_call() {
     let task = Task::current_raw();
-    // SAFETY: `current` is valid. Others write its mark only while it sleeps.
+    // SAFETY: `current` is valid. Other tasks write `openmosix_kick` only while this task sleeps.
     unsafe {
         (&raw mut (*task).openmosix_kick).write_volatile(1);
         bindings::set_notify_signal(task);
@@ -290,13 +302,13 @@ pub(crate) fn leave_call() {
     }
 }
 
-/// Nanoseconds of CPU that a task has used.
+/// Returns the CPU time of a task in nanoseconds.
 pub(crate) fn cpu_time(task: &Task) -> u64 {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::task_sched_runtime(task.as_ptr()) }
 }
 
-/// Whether a task runs or waits for a processor.
+/// Returns whether a task is runnable.
 pub(crate) fn is_running(task: &Task) -> bool {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::openmosix_is_running(task.as_ptr()) }
@@ -308,59 +320,62 @@ pub(crate) fn awaits_futex(task: &Task) -> bool {
     unsafe { bindings::openmosix_awaits_futex(task.as_ptr()) }
 }
 
-/// How many threads of the process of a task run or wait for a processor.
+/// Returns the number of runnable threads in the process of `task`.
 pub(crate) fn running_threads(task: &Task) -> u32 {
-    // SAFETY: The reference keeps the task alive, if only as what is left of it.
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
     unsafe { bindings::openmosix_running_threads(task.as_ptr()) }
 }
 
-/// How many threads of the process of a task have memory.
+/// Returns the number of threads in the process of `task` that still use the address space.
 pub(crate) fn memory_users(task: &Task) -> u32 {
-    // SAFETY: The reference keeps the task alive, if only as what is left of it.
+    // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
     unsafe { bindings::openmosix_memory_users(task.as_ptr()) }
 }
 
-/// The nicest.
-const MOST_NICE: i32 = 19;
+/// The highest nice value.
+const MAX_NICE: i32 = 19;
 
-/// How nice a task is.
+/// Returns the nice value of a task.
 pub(crate) fn nice(task: &Task) -> i32 {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::task_nice(task.as_ptr()) }
 }
 
-/// How nice the guest of a process has to be: as nice as that is. A processor that is idle otherwise is all that an
-/// idle process gets at home, and all that one gets which is nicest.
+/// Returns the nice value for the guest of `task`. `SCHED_IDLE` maps to the highest nice value,
+/// because both get little more than an otherwise idle CPU.
 pub(crate) fn nice_away(task: &Task) -> i32 {
-    // SAFETY: The reference keeps the task alive; whoever changes the policy meanwhile is heard the next time.
+    // SAFETY: The reference keeps the task alive. The next call picks up a concurrent policy
+    // change.
     let policy = unsafe { core::ptr::read_volatile(&raw const (*task.as_ptr()).policy) };
     if policy == bindings::SCHED_IDLE {
-        MOST_NICE
+        MAX_NICE
     } else {
         nice(task)
     }
 }
 
-/// Makes a guest as nice as home says. It never comes before what belongs to this node: a nice value below zero is a
-/// privilege at home.
+/// Sets the nice value of a guest. Negative values are clamped to 0: they are a privilege on the
+/// home node only, and a guest must not outrank local tasks.
 pub(crate) fn set_guest_nice(task: &Task, wanted: i32) {
-    let wanted = wanted.clamp(0, MOST_NICE);
+    let wanted = wanted.clamp(0, MAX_NICE);
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::set_user_nice(task.as_ptr(), wanted as isize) };
 }
 
-/// The current task comes before others until this is dropped: while it moves, each wait for the link would cost it
-/// a turn of all that compute on its node. It stays as nice as it is, and the processor time is not its program's.
-#[must_use = "the hurry is over when this is dropped"]
+/// Boosts the priority of the current task until dropped.
+///
+/// Without the boost, a migrating task would queue behind all runnable tasks after each network
+/// wait. The nice value is unchanged, and the program is not charged for the CPU time.
+#[must_use = "the priority boost ends when this is dropped"]
 pub(crate) struct Hurry(bindings::openmosix_used);
 
 impl Hurry {
-    /// Begins to hurry.
+    /// Starts the boost.
     pub(crate) fn begin() -> Self {
         let mut used = bindings::openmosix_used::default();
         // SAFETY: Both act on `current`, and `used` is valid.
         unsafe {
-            bindings::openmosix_hurry(true);
+            bindings::openmosix_priority_boost(true);
             bindings::openmosix_used(&mut used);
         }
         Self(used)
@@ -369,10 +384,10 @@ impl Hurry {
 
 impl Drop for Hurry {
     fn drop(&mut self) {
-        // SAFETY: Both act on `current`, and what it had used is valid.
+        // SAFETY: Both act on `current`, and `self.0` is a valid sample.
         unsafe {
-            bindings::openmosix_forgive(&self.0);
-            bindings::openmosix_hurry(false);
+            bindings::openmosix_discount_time(&self.0);
+            bindings::openmosix_priority_boost(false);
         }
     }
 }
@@ -383,10 +398,10 @@ pub(crate) fn state(task: &Task) -> char {
     char::from(unsafe { bindings::task_state_to_char(task.as_ptr()) })
 }
 
-/// Page faults that a task has taken: those that needed no reading, and those that did.
+/// Returns the minor and major page fault counts of a task.
 pub(crate) fn faults(task: &Task) -> (u64, u64) {
     let task = task.as_ptr();
-    // SAFETY: The reference keeps the task alive; momentary values are enough.
+    // SAFETY: The reference keeps the task alive, and a racy snapshot is acceptable.
     unsafe {
         (
             core::ptr::read_volatile(&raw const (*task).min_flt) as u64,
@@ -395,47 +410,47 @@ pub(crate) fn faults(task: &Task) -> (u64, u64) {
     }
 }
 
-/// Charges such faults to the current task.
+/// Adds to the page fault counts of the current task.
 pub(crate) fn charge_faults(minor: u64, major: u64) {
     let task = Task::current_raw();
-    // SAFETY: Only a task itself changes them.
+    // SAFETY: Only the task itself writes these fields.
     unsafe {
         (*task).min_flt = (*task).min_flt.wrapping_add(minor as usize);
         (*task).maj_flt = (*task).maj_flt.wrapping_add(major as usize);
     }
 }
 
-/// Is that file one to which a blocking write may be made in parts: a pipe, a socket, a terminal?
+/// Returns whether a blocking write to `fd` may be split, as for a pipe, socket or terminal.
 pub(crate) fn writes_in_parts(fd: u64) -> bool {
-    // SAFETY: Looks up a file of `current`, whatever the number.
+    // SAFETY: The C function validates `fd` against the file table of `current`.
     unsafe { bindings::openmosix_writes_in_parts(fd as u32) }
 }
 
-/// Is that file a stream socket whose calls block?
+/// Returns whether `fd` is a blocking stream socket.
 pub(crate) fn is_stream(fd: u64) -> bool {
-    // SAFETY: Looks up a file of `current`, whatever the number.
+    // SAFETY: The C function validates `fd` against the file table of `current`.
     unsafe { bindings::openmosix_is_stream(fd as u32) }
 }
 
-/// Is that file a character device whose calls block, such as a terminal?
+/// Returns whether `fd` is a blocking character device, such as a terminal.
 pub(crate) fn is_device(fd: u64) -> bool {
-    // SAFETY: Looks up a file of `current`, whatever the number.
+    // SAFETY: The C function validates `fd` against the file table of `current`.
     unsafe { bindings::openmosix_is_device(fd as u32) }
 }
 
-/// Has the next call on a socket tell an error: if this is `any` socket, or one of TCP.
+/// Makes the next call on socket `fd` report `error`. Applies only to TCP unless `any` is set.
 pub(crate) fn leave_error(fd: u64, error: i32, any: bool) {
-    // SAFETY: Looks up a file of `current`, whatever the number.
+    // SAFETY: The C function validates `fd` against the file table of `current`.
     unsafe { bindings::openmosix_leave_error(fd as u32, error, any) };
 }
 
-/// Is that file one of `/proc` that tells of the pages of the current process?
+/// Returns whether `fd` is a `/proc` file that exposes the pages of the current process.
 pub(crate) fn shows_pages(fd: u64) -> bool {
-    // SAFETY: Looks up a file of `current`, whatever the number.
+    // SAFETY: The C function validates `fd` against the file table of `current`.
     unsafe { bindings::openmosix_shows_pages(fd as u32) }
 }
 
-/// Whether somebody traces the current task.
+/// Returns whether the current task is being traced.
 pub(crate) fn traced() -> bool {
     // SAFETY: Reads a field of `current`.
     unsafe { (*Task::current_raw()).ptrace != 0 }
@@ -451,7 +466,7 @@ pub(crate) struct Clocks {
     pub(crate) realtime: i64,
 }
 
-/// Reads them.
+/// Reads the clocks of this node.
 pub(crate) fn clocks() -> Clocks {
     // SAFETY: These may be called anywhere.
     unsafe {
@@ -463,14 +478,14 @@ pub(crate) fn clocks() -> Clocks {
     }
 }
 
-/// How far the time of day is ahead of `CLOCK_MONOTONIC`, in nanoseconds. That changes when somebody sets it; who makes
-/// the clocks run faster or slower changes both.
+/// Returns `CLOCK_REALTIME` minus `CLOCK_MONOTONIC` in nanoseconds. The offset changes only when
+/// the time is set; frequency adjustments affect both clocks equally.
 pub(crate) fn realtime_offset_ns() -> i64 {
     // SAFETY: This may be called anywhere.
     unsafe { bindings::ktime_mono_to_any(0, bindings::tk_offsets_TK_OFFS_REAL) }
 }
 
-/// Soft and hard limit of the stack.
+/// Returns the soft and hard stack limits of the current task.
 pub(crate) fn stack_limit() -> (u64, u64) {
     // SAFETY: `current` has a signal struct; the limits are read as `getrlimit()` may.
     unsafe {
@@ -479,9 +494,9 @@ pub(crate) fn stack_limit() -> (u64, u64) {
     }
 }
 
-/// Sets the limit of the stack of the current guest.
+/// Sets the stack limits of the current guest.
 pub(crate) fn set_stack_limit(soft: u64, hard: u64) {
-    // SAFETY: `current` is a guest: nobody else changes its limits.
+    // SAFETY: `current` is a guest, so no other task changes its limits.
     unsafe {
         let limit = &raw mut (*(*Task::current_raw()).signal).rlim[bindings::RLIMIT_STACK as usize];
         (*limit).rlim_cur = soft as usize;
@@ -489,9 +504,10 @@ pub(crate) fn set_stack_limit(soft: u64, hard: u64) {
     }
 }
 
-/// How large the address space of the current task may become, in bytes, and how large it is, in pages.
+/// Returns the current task's `RLIMIT_AS` in bytes and its address space size in pages.
 pub(crate) fn space_limit() -> (u64, u64) {
-    // SAFETY: `current` has a signal struct and an address space; the limit is read as `getrlimit()` may.
+    // SAFETY: `current` has a signal struct and an address space; the limit is read as
+    // `getrlimit()` may.
     unsafe {
         let limit = (*(*Task::current_raw()).signal).rlim[bindings::RLIMIT_AS as usize];
         (
@@ -501,7 +517,8 @@ pub(crate) fn space_limit() -> (u64, u64) {
     }
 }
 
-/// Lets the address space of the current guest grow as far as it may at home, where it has `pages` pages.
+/// Sets the current guest's `RLIMIT_AS` to allow the same growth as on the home node, where the
+/// limit is `bytes` and the address space has `pages` pages.
 pub(crate) fn set_space_limit(bytes: u64, pages: u64) {
     // The special mappings of two kernels may differ.
     // SAFETY: `current` has an address space.
@@ -511,14 +528,14 @@ pub(crate) fn set_space_limit(bytes: u64, pages: u64) {
     } else {
         bytes.wrapping_add(more.wrapping_mul(super::mm::PAGE as u64))
     };
-    // SAFETY: `current` is a guest: nobody else changes its limits.
+    // SAFETY: `current` is a guest, so no other task changes its limits.
     unsafe {
         let rlim = &raw mut (*(*Task::current_raw()).signal).rlim[bindings::RLIMIT_AS as usize];
         (*rlim).rlim_cur = limit as usize;
     }
 }
 
-/// The limits that the kernel of a guest's node enforces, and not home's.
+/// The resource limits that the guest's node enforces instead of the home node.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ResourceLimits {
     stack: (u64, u64),
@@ -526,7 +543,7 @@ pub(crate) struct ResourceLimits {
 }
 
 impl ResourceLimits {
-    /// Those of the current process, which others may change.
+    /// Reads the limits of the current process. Other processes can change them at any time.
     pub(crate) fn now() -> Self {
         Self {
             stack: stack_limit(),
@@ -535,26 +552,26 @@ impl ResourceLimits {
     }
 }
 
-/// `personality()` of the current task.
+/// Returns the personality of the current task.
 pub(crate) fn personality() -> u32 {
-    // SAFETY: Only a task itself changes it.
+    // SAFETY: Only the task itself writes this field.
     unsafe { (*Task::current_raw()).personality }
 }
 
 /// Gives the current guest the personality that the process has at home.
 pub(crate) fn set_personality(personality: u32) {
-    // SAFETY: Only a task itself changes it.
+    // SAFETY: Only the task itself writes this field.
     unsafe { (*Task::current_raw()).personality = personality };
 }
 
-/// Changes with each successful `execve()` of a task.
+/// Returns a counter that changes with each successful `execve()` of the task.
 pub(crate) fn exec_id(task: &Task) -> u64 {
     // SAFETY: The reference keeps the task alive; the field is read as `ptrace` code reads it.
     unsafe { core::ptr::read_volatile(&raw const (*task.as_ptr()).self_exec_id) }
 }
 
-/// Whether the current task is its owner's to look into and to steer. A program with privileges that its caller lacks,
-/// or that its caller may not read, is not.
+/// Returns whether the owner of the current task may inspect and control it. False for a program
+/// that gained privileges on exec or that the caller cannot read.
 pub(crate) fn is_dumpable() -> bool {
     // SAFETY: `current` is valid.
     let dumpable = unsafe { bindings::task_exec_state_get_dumpable(Task::current_raw()) };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Sleeping with a deadline, killably.
+//! Killable waits with deadlines.
 //!
 //! C header: [`include/linux/wait.h`](srctree/include/linux/wait.h)
 
@@ -33,13 +33,13 @@ pub(crate) enum Wait {
     Poll,
     /// Any signal, and a kick ([`super::task::kick`]).
     Interruptible,
-    /// Only a signal that kills.
+    /// Only a fatal signal.
     Killable,
-    /// The same, but the freezer may stop the task where it waits (sleep of the machine, a cgroup of version 1), and it
-    /// is no load meanwhile. For waits that may last, of tasks that hold no lock: whoever needed it could not be frozen
-    /// any more.
+    /// Like `Killable`, but the task can be frozen while it waits (system suspend, cgroup v1
+    /// freezer) and does not count toward the load average. For long waits. The task must hold no
+    /// locks, because a task blocked on such a lock could not be frozen.
     Freezable,
-    /// Nothing: for short waits with a deadline.
+    /// Uninterruptible. For short waits with a deadline.
     Surely,
 }
 
@@ -66,26 +66,26 @@ impl Wait {
     }
 }
 
-/// Whether somebody kills the current task.
+/// Returns whether the current task has a fatal signal pending.
 pub(crate) fn fatal_signal_pending() -> bool {
     // SAFETY: `current` is valid.
     unsafe { bindings::fatal_signal_pending(Task::current_raw()) }
 }
 
-/// When a wait gives up.
+/// The time at which a wait times out.
 #[derive(Clone, Copy)]
 pub(crate) struct Deadline(Option<Instant<Monotonic>>);
 
 impl Deadline {
-    /// The wait does not give up.
+    /// No timeout.
     pub(crate) const NEVER: Deadline = Deadline(None);
 
-    /// The wait gives up after so many milliseconds, counted from now.
+    /// Returns the deadline `ms` milliseconds from now.
     pub(crate) fn ms(ms: u32) -> Self {
         Self(Some(Instant::now() + Delta::from_millis(i64::from(ms))))
     }
 
-    /// The earlier of both.
+    /// Returns the earlier of two deadlines.
     pub(crate) fn min(self, other: Self) -> Self {
         match (self.0, other.0) {
             (Some(a), Some(b)) => Self(Some(if (a - b).is_negative() { a } else { b })),
@@ -93,12 +93,12 @@ impl Deadline {
         }
     }
 
-    /// Whether it has passed.
+    /// Returns whether the deadline has passed.
     pub(crate) fn is_over(self) -> bool {
         self.left().is_err()
     }
 
-    /// Jiffies left, or an error when it has passed.
+    /// Returns the remaining jiffies, or `ETIMEDOUT` if the deadline has passed.
     fn left(self) -> Result<c_long> {
         let Some(end) = self.0 else {
             return Ok(MAX_SCHEDULE_TIMEOUT);
@@ -112,7 +112,7 @@ impl Deadline {
     }
 }
 
-/// Sleeps for so many milliseconds; `EINTR` if somebody kills the task.
+/// Sleeps for `ms` milliseconds. Fails with `EINTR` on a fatal signal.
 pub(crate) fn sleep_ms(ms: u32) -> Result {
     let jiffies = c_long::try_from(msecs_to_jiffies(ms)).unwrap_or(1);
     // SAFETY: Called in process context; the timeout is not negative.
@@ -120,18 +120,16 @@ pub(crate) fn sleep_ms(ms: u32) -> Result {
     Wait::Killable.check()
 }
 
-/// Sleeps on `queue` until `done`.
+/// Sleeps on `queue` until `done` returns true. `done` is called at least once and must not sleep.
 ///
 /// # Errors
 ///
-/// `EAGAIN` when polling, `ETIMEDOUT` after the deadline, `ERESTARTSYS` for a signal while
-/// interruptible, `EINTR` for a fatal one while killable or freezable. `done` is looked at once in any case.
-///
-/// `done` must not sleep.
+/// `EAGAIN` when polling, `ETIMEDOUT` after the deadline, `ERESTARTSYS` for a signal during an
+/// interruptible wait, and `EINTR` for a fatal signal during a killable or freezable wait.
 ///
 /// # Safety
 ///
-/// `queue` must be initialised, and stay so meanwhile.
+/// `queue` must be initialized and remain valid during the call.
 pub(super) unsafe fn wait_on(
     queue: *mut bindings::wait_queue_head,
     wait: Wait,
@@ -142,11 +140,11 @@ pub(super) unsafe fn wait_on(
     unsafe { sleep_on(queue, false, wait, deadline, done) }
 }
 
-/// Implements [`wait_on`]. An `exclusive` waiter is one of those that a wake-up counts.
+/// Implements [`wait_on`]. A wake-up wakes only a limited number of `exclusive` waiters.
 ///
 /// # Safety
 ///
-/// As [`wait_on`].
+/// Same as [`wait_on`].
 unsafe fn sleep_on(
     queue: *mut bindings::wait_queue_head,
     exclusive: bool,
@@ -189,11 +187,11 @@ unsafe fn sleep_on(
     result
 }
 
-/// Wakes everybody who sleeps on `queue`, in whatever way.
+/// Wakes all waiters on `queue`, interruptible or not.
 ///
 /// # Safety
 ///
-/// `queue` must be initialised.
+/// `queue` must be initialized.
 pub(super) unsafe fn wake_all(queue: *mut bindings::wait_queue_head) {
     // SAFETY: By this function's contract.
     unsafe { bindings::__wake_up(queue, bindings::TASK_NORMAL, 0, core::ptr::null_mut()) };
@@ -212,11 +210,11 @@ unsafe impl Send for WaitQueue {}
 unsafe impl Sync for WaitQueue {}
 
 impl WaitQueue {
-    /// An empty queue.
+    /// Creates an empty queue.
     pub(crate) fn new(name: &'static CStr, key: Pin<&'static LockClassKey>) -> impl PinInit<Self> {
         pin_init!(Self {
             queue <- Opaque::ffi_init(|slot| {
-                // SAFETY: `slot` is valid memory, `name` and `key` live for ever.
+                // SAFETY: `slot` is valid for writes, and `name` and `key` are static.
                 unsafe {
                     bindings::__init_waitqueue_head(slot, name.as_char_ptr(), key.as_ptr())
                 }
@@ -224,7 +222,8 @@ impl WaitQueue {
         })
     }
 
-    /// Sleeps until `done`, which must not sleep; see [`Wait`] and [`Deadline`] for what ends it early.
+    /// Sleeps until `done` returns true. `done` must not sleep. See [`Wait`] and [`Deadline`] for
+    /// the conditions that end the wait early.
     pub(crate) fn wait(
         &self,
         wait: Wait,
@@ -261,7 +260,7 @@ impl WaitQueue {
         };
     }
 
-    /// Wakes all, so that each looks again whether it is done.
+    /// Wakes all waiters, so that each rechecks its condition.
     pub(crate) fn wake_all(&self) {
         // SAFETY: Initialised by `new()`.
         unsafe { wake_all(self.queue.get()) };
@@ -292,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_done_is_not_waited_for() -> Result {
+    fn met_condition_returns_at_once() -> Result {
         let queue = queue()?;
         assert_eq!(queue.wait(Wait::Poll, Deadline::NEVER, || true), Ok(()));
         assert_eq!(queue.wait(Wait::Killable, Deadline::ms(0), || true), Ok(()));
@@ -300,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_gives_up() -> Result {
+    fn wait_times_out() -> Result {
         let queue = queue()?;
         for wait in [Wait::Killable, Wait::Freezable, Wait::Interruptible] {
             let begin = Instant::<Monotonic>::now();

@@ -30,7 +30,7 @@ __rust_helper void rust_helper_set_notify_signal(struct task_struct *task)
 	set_notify_signal(task);
 }
 
-/* Secrets. */
+/* Cryptography. */
 
 __rust_helper unsigned long rust_helper_crypto_memneq(const void *a, const void *b, size_t size)
 {
@@ -49,7 +49,7 @@ __rust_helper bool rust_helper_openmosix_is_running(struct task_struct *task)
 	return task_is_running(task);
 }
 
-/* Per mille of the last ten seconds in which some task waited for memory. */
+/* Share of the last ten seconds in which some task stalled on memory, in per mille. */
 __rust_helper u32 rust_helper_openmosix_memory_pressure(void)
 {
 #ifdef CONFIG_PSI
@@ -59,7 +59,7 @@ __rust_helper u32 rust_helper_openmosix_memory_pressure(void)
 #endif
 }
 
-/* Others. */
+/* Miscellaneous. */
 
 __rust_helper int rust_helper_task_nice(const struct task_struct *task)
 {

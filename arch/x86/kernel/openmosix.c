@@ -2,8 +2,8 @@
 /*
  * Registers, vDSO and native system calls for openMosix on x86-64.
  *
- * Registers travel in the format of the register sets that ptrace and core
- * dumps use; the kernel checks there what user space may have set.
+ * Registers are transferred in the regset format of ptrace and core dumps, so the regset code
+ * validates values that user space controls.
  */
 #include <linux/compat.h>
 #include <linux/completion.h>
@@ -33,8 +33,8 @@
 static_assert(sizeof(struct user_regs_struct) == OPENMOSIX_GP_LEN);
 
 /*
- * The register sets of a 64-bit task, by the names that core dumps use. Such a
- * task may run in a code segment of 32 bits, where it would have others.
+ * Look up a 64-bit regset by its core note type. A 64-bit task may be running in a 32-bit code
+ * segment, which would select the 32-bit view, so override CS for the lookup.
  */
 static const struct user_regset *regset(unsigned int note)
 {
@@ -52,13 +52,17 @@ static const struct user_regset *regset(unsigned int note)
 	return NULL;
 }
 
-/** openmosix_xstate_size - bytes of extended state in the user format */
+/**
+ * openmosix_xstate_size - get the size in bytes of the extended state in user format
+ */
 size_t openmosix_xstate_size(void)
 {
 	return fpu_user_cfg.max_size;
 }
 
-/** openmosix_xfeatures - the features whose state is in it */
+/**
+ * openmosix_xfeatures - get the mask of features in the extended state
+ */
 u64 openmosix_xfeatures(void)
 {
 	return fpu_user_cfg.max_features;
@@ -66,8 +70,8 @@ u64 openmosix_xfeatures(void)
 
 /**
  * openmosix_cpu_get - read the registers of the current task
- * @gp: room for OPENMOSIX_GP_LEN bytes
- * @xstate: room for @len bytes
+ * @gp: buffer of OPENMOSIX_GP_LEN bytes
+ * @xstate: buffer of @len bytes
  * @len: openmosix_xstate_size()
  */
 int openmosix_cpu_get(void *gp, void *xstate, size_t len)
@@ -78,7 +82,7 @@ int openmosix_cpu_get(void *gp, void *xstate, size_t len)
 
 	if (!general || !extended || len != openmosix_xstate_size())
 		return -EINVAL;
-	/* The register set has the one with which the task last slept. */
+	/* The regset reads thread.pkru, which dates from the last context switch. */
 	current->thread.pkru = read_pkru();
 	ret = regset_get(current, general, OPENMOSIX_GP_LEN, gp);
 	if (ret >= 0)
@@ -87,10 +91,10 @@ int openmosix_cpu_get(void *gp, void *xstate, size_t len)
 }
 
 /**
- * openmosix_user_bases - do the bases of FS and GS lie in user space?
+ * openmosix_user_bases - check whether the FS and GS bases are user addresses
  * @gp: OPENMOSIX_GP_LEN bytes
  *
- * WRFSBASE and WRGSBASE take any canonical address, a register set does not.
+ * WRFSBASE and WRGSBASE accept any canonical address, but the regset does not.
  */
 bool openmosix_user_bases(const void *gp)
 {
@@ -100,7 +104,7 @@ bool openmosix_user_bases(const void *gp)
 	return regs.fs_base < TASK_SIZE_MAX && regs.gs_base < TASK_SIZE_MAX;
 }
 
-/* Registers can be installed into a task that sleeps, never into oneself. */
+/* A regset can be written only while the target task sleeps, so a worker does the write. */
 struct cpu_install {
 	struct work_struct work;
 	struct completion done;
@@ -126,7 +130,7 @@ static void cpu_install(struct work_struct *work)
 	complete(&job->done);
 }
 
-/* A program may change this flag by itself, a tracer may not. */
+/* A program can change EFLAGS.ID, but the regset, being meant for tracers, cannot. */
 static void set_id_flag(struct pt_regs *regs, const void *gp)
 {
 	struct user_regs_struct from;
@@ -141,10 +145,10 @@ static void set_id_flag(struct pt_regs *regs, const void *gp)
  * @xstate: @len bytes
  * @len: openmosix_xstate_size()
  *
- * A worker does it while the task sleeps. Context: process context, the
- * return to user mode.
+ * A worker writes the registers while the task sleeps.
  *
- * Return: 0, or -errno when a value is not one that user space may have.
+ * Context: process context, on the return to user mode.
+ * Return: 0, or -errno if a value is invalid for user space.
  */
 int openmosix_cpu_set(const void *gp, const void *xstate, size_t len)
 {
@@ -169,7 +173,9 @@ int openmosix_cpu_set(const void *gp, const void *xstate, size_t len)
 	return job.ret;
 }
 
-/** openmosix_trap_get - read what the current task keeps of its last trap */
+/**
+ * openmosix_trap_get - read the last trap state of the current task
+ */
 void openmosix_trap_get(struct openmosix_trap *out)
 {
 	out->number = current->thread.trap_nr;
@@ -177,7 +183,9 @@ void openmosix_trap_get(struct openmosix_trap *out)
 	out->address = current->thread.cr2;
 }
 
-/** openmosix_trap_set - let a trap have been the last one of the current task */
+/**
+ * openmosix_trap_set - set the last trap state of the current task
+ */
 void openmosix_trap_set(const struct openmosix_trap *in)
 {
 	current->thread.trap_nr = in->number;
@@ -190,9 +198,9 @@ void openmosix_trap_set(const struct openmosix_trap *in)
  * @nr: number, below NR_syscalls
  * @args: its six arguments
  *
- * The handlers read the user registers of the task, so these are set for the
- * time of the call; for good if it begins another program, which has its own.
- * Audit and system-call tracing see it as if it came from user mode.
+ * System call handlers read the task's user registers, so the arguments are placed there for the
+ * duration of the call. The registers are not restored after a successful exec. Audit and system
+ * call tracing see the call as if it came from user mode.
  *
  * Return: the raw result, restart codes included.
  */
@@ -231,7 +239,9 @@ long openmosix_call_native(u32 nr, const u64 *args)
 	return ret;
 }
 
-/** openmosix_call_args - the number and arguments of the call @regs is in */
+/**
+ * openmosix_call_args - get the system call number and arguments from @regs
+ */
 void openmosix_call_args(const struct pt_regs *regs, u32 *nr, u64 *args)
 {
 	*nr = regs->orig_ax;
@@ -243,19 +253,25 @@ void openmosix_call_args(const struct pt_regs *regs, u32 *nr, u64 *args)
 	args[5] = regs->r9;
 }
 
-/** openmosix_compat_call - is the current task in a 32-bit system call? */
+/**
+ * openmosix_compat_call - check whether the current task is in a 32-bit system call
+ */
 bool openmosix_compat_call(void)
 {
 	return in_32bit_syscall();
 }
 
-/** openmosix_set_result - let the call @regs is in return @result */
+/**
+ * openmosix_set_result - set the return value of the system call in @regs
+ */
 void openmosix_set_result(struct pt_regs *regs, long result)
 {
 	regs->ax = result;
 }
 
-/** openmosix_rewind_call - let user mode make the call @regs is in once more */
+/**
+ * openmosix_rewind_call - rewind @regs so that user mode repeats the system call
+ */
 void openmosix_rewind_call(struct pt_regs *regs)
 {
 	regs->ax = regs->orig_ax;
@@ -264,9 +280,9 @@ void openmosix_rewind_call(struct pt_regs *regs)
 }
 
 /**
- * openmosix_ended_call - does a program return from a system call of 64 bits?
+ * openmosix_ended_call - check whether the task is returning from a 64-bit system call
  * @regs: user registers of the current task on the way to user mode
- * @result: of that call
+ * @result: set to the return value of the call
  */
 bool openmosix_ended_call(struct pt_regs *regs, long *result)
 {
@@ -276,19 +292,25 @@ bool openmosix_ended_call(struct pt_regs *regs, long *result)
 	return nr >= 0 && nr < NR_syscalls && user_64bit_mode(regs);
 }
 
-/** openmosix_end_call - let nobody restart the call that @regs return from */
+/**
+ * openmosix_end_call - prevent a restart of the system call in @regs
+ */
 void openmosix_end_call(struct pt_regs *regs)
 {
 	regs->orig_ax = -1;
 }
 
-/** openmosix_is_interrupted - does a program return from a system call of any kind with EINTR? */
+/**
+ * openmosix_is_interrupted - check whether a system call of any ABI is returning -EINTR
+ */
 bool openmosix_is_interrupted(struct pt_regs *regs)
 {
 	return syscall_get_nr(current, regs) != -1 && regs->ax == -EINTR;
 }
 
-/** openmosix_repeat_call - let user mode make the call that @regs return from once more */
+/**
+ * openmosix_repeat_call - make user mode repeat the system call that is returning
+ */
 void openmosix_repeat_call(struct pt_regs *regs)
 {
 	regs->ax = regs->orig_ax;
@@ -296,8 +318,8 @@ void openmosix_repeat_call(struct pt_regs *regs)
 }
 
 /**
- * openmosix_repeat_futex_call - let user mode wait for a futex anew
- * @regs: would have restart_syscall() go on with that
+ * openmosix_repeat_futex_call - make a rewound futex wait repeat futex() from the start
+ * @regs: user registers; changed only if restart_syscall() would resume a futex wait
  */
 void openmosix_repeat_futex_call(struct pt_regs *regs)
 {
@@ -305,21 +327,23 @@ void openmosix_repeat_futex_call(struct pt_regs *regs)
 		regs->ax = regs->orig_ax = __NR_futex;
 }
 
-/** openmosix_end_rewound_call - let the call that @regs would repeat have ended with @result */
+/**
+ * openmosix_end_rewound_call - complete a rewound system call with @result
+ */
 void openmosix_end_rewound_call(struct pt_regs *regs, long result)
 {
 	regs->ip += 2;
 	regs->ax = result;
-	/* Restarted or ended where all calls are. */
+	/* Let the signal code handle a restart code, as for any other call. */
 	set_notify_signal(current);
 }
 
 /**
- * openmosix_is_rewound - was a call interrupted, and will be made once more?
+ * openmosix_is_rewound - check whether an interrupted system call is about to be repeated
  * @regs: user registers of the current task on the way to user mode
  *
- * So it is after a kick and no signal: the next instruction is the one that
- * made the call, and its number is where it was.
+ * This is the state after a kick without a signal: the instruction pointer is back at the SYSCALL
+ * instruction, and AX holds the system call number again.
  */
 bool openmosix_is_rewound(struct pt_regs *regs)
 {
@@ -333,10 +357,11 @@ bool openmosix_is_rewound(struct pt_regs *regs)
 	       !memcmp(next, instruction, sizeof(next));
 }
 
-/* Those that look at the entry, or change the registers that they return to. */
+/* Check whether a call needs syscall entry work, or changes the registers it returns to. */
 static bool needs_entry(u32 nr)
 {
-	if (READ_ONCE(current_thread_info()->syscall_work) & SYSCALL_WORK_ENTER || nr >= NR_syscalls)
+	if (READ_ONCE(current_thread_info()->syscall_work) & SYSCALL_WORK_ENTER ||
+	    nr >= NR_syscalls)
 		return true;
 	switch (nr) {
 	case __NR_clone:
@@ -353,11 +378,11 @@ static bool needs_entry(u32 nr)
 }
 
 /**
- * openmosix_make_rewound_call - make it here and now
+ * openmosix_make_rewound_call - run a rewound system call immediately
  * @regs: as for openmosix_is_rewound()
  *
- * A signal that waits interrupts it. Would its handler run first, a program
- * that waits for that signal in the call would wait for ever.
+ * A pending signal then interrupts the call. If the handler ran first, a program that waits for
+ * that signal in the call would block forever.
  */
 void openmosix_make_rewound_call(struct pt_regs *regs)
 {
@@ -377,18 +402,18 @@ static bool is_vdso_call(unsigned long at)
 	return at + 1 < vdso64_image.size && code[at] == 0x0f && code[at + 1] == 0x05;
 }
 
-/* Where the vDSO is, 0 if nowhere: the kernel is not told that a program has unmapped it. */
+/* Return the vDSO address, or 0. context.vdso is stale if the program unmapped the vDSO. */
 static unsigned long vdso_start(struct mm_struct *mm)
 {
 	unsigned long vdso = (unsigned long)mm->context.vdso;
 	struct vm_area_struct *vma;
-	bool there;
+	bool mapped;
 
 	mmap_read_lock(mm);
 	vma = vma_lookup(mm, vdso);
-	there = vma && openmosix_is_special(vma);
+	mapped = vma && openmosix_is_special(vma);
 	mmap_read_unlock(mm);
-	return there ? vdso : 0;
+	return mapped ? vdso : 0;
 }
 
 static bool in_vdso(unsigned long ip)
@@ -401,12 +426,11 @@ static bool in_vdso(unsigned long ip)
 }
 
 /**
- * openmosix_in_vdso - is the program in the middle of a vDSO function?
+ * openmosix_in_vdso - check whether the program is in the middle of a vDSO function
  * @regs: user registers of the current task
  *
- * Its registers may hold half of a node's time then. Not if it makes a system
- * call in there: that is what a function does which has no time to tell, and
- * it is the last thing it does.
+ * If so, the registers may hold a partial reading of this node's clock. A system call in the vDSO
+ * does not count: that is the fallback path, which has read no time and ends the function.
  */
 bool openmosix_in_vdso(const struct pt_regs *regs)
 {
@@ -414,11 +438,12 @@ bool openmosix_in_vdso(const struct pt_regs *regs)
 }
 
 /**
- * openmosix_returns_to_vdso - does a handler return into the middle of a vDSO
- * function?
- * @frame: where its frame was made
+ * openmosix_returns_to_vdso - check whether a signal handler returns into a vDSO function
+ * @frame: user address of the signal frame
  *
- * May sleep. Not if something else is there now: then longjmp() has ended it.
+ * If the frame has been overwritten, longjmp() has left the handler and the result is false.
+ *
+ * Context: may sleep.
  */
 bool openmosix_returns_to_vdso(unsigned long frame)
 {
@@ -429,11 +454,10 @@ bool openmosix_returns_to_vdso(unsigned long frame)
 }
 
 /**
- * openmosix_stack_place - how deep the program is in its stack
+ * openmosix_stack_place - get the stack position of the program
  * @regs: user registers of the current task
  *
- * Return: the stack pointer; bit 0 tells that it is in the alternative signal
- * stack.
+ * Return: the stack pointer, with bit 0 set if it points into the alternate signal stack.
  */
 unsigned long openmosix_stack_place(const struct pt_regs *regs)
 {
@@ -441,10 +465,10 @@ unsigned long openmosix_stack_place(const struct pt_regs *regs)
 }
 
 /**
- * openmosix_place - where the program is
+ * openmosix_place - get the instruction pointer and stack pointer of the program
  * @regs: user registers of the current task
- * @ip: its instruction pointer
- * @sp: its stack pointer
+ * @ip: set to the instruction pointer
+ * @sp: set to the stack pointer
  */
 void openmosix_place(const struct pt_regs *regs, u64 *ip, u64 *sp)
 {
@@ -453,11 +477,10 @@ void openmosix_place(const struct pt_regs *regs, u64 *ip, u64 *sp)
 }
 
 /**
- * openmosix_show_place - let others see where the program of the current
- * deputy is
+ * openmosix_show_place - publish the guest's instruction and stack pointers in the current deputy
  *
- * /proc/PID/syscall and, when it dies, /proc/PID/stat show these two. Nobody
- * uses them: all registers are set before it is in user mode again.
+ * /proc/PID/syscall shows these two registers, and so does /proc/PID/stat while the process dies.
+ * The values have no other effect: all registers are replaced before the task runs in user mode.
  */
 void openmosix_show_place(u64 ip, u64 sp)
 {
@@ -468,7 +491,7 @@ void openmosix_show_place(u64 ip, u64 sp)
 }
 
 /**
- * openmosix_vdso_start - where the vDSO and its data begin
+ * openmosix_vdso_start - get the start address of the vDSO and its data
  * @mm: address space
  *
  * Return: the lowest address, 0 without a vDSO.
@@ -482,9 +505,9 @@ unsigned long openmosix_vdso_start(struct mm_struct *mm)
 
 /**
  * openmosix_map_vdso - map this kernel's vDSO into the current task
- * @addr: where it was at home
+ * @addr: address of the vDSO on the home node
  *
- * Return: 0, -EBUSY when it would be elsewhere, or -errno.
+ * Return: 0, -EBUSY if the vDSO was placed at another address, or -errno.
  */
 int openmosix_map_vdso(unsigned long addr)
 {
@@ -495,7 +518,7 @@ int openmosix_map_vdso(unsigned long addr)
 	return openmosix_vdso_start(current->mm) == addr ? 0 : -EBUSY;
 }
 
-/* Is it a program of 64 bits? Its registers tell, which go with the stack of a task that has ended. */
+/* Check for a 64-bit program. The test reads pt_regs, which is freed with the task's stack. */
 static bool is_64bit(struct task_struct *task)
 {
 	bool ret = true;
@@ -509,8 +532,8 @@ static bool is_64bit(struct task_struct *task)
 }
 
 /**
- * openmosix_cpu_stay - what of a task's processor state cannot travel
- * @task: current, or a task of which a momentary answer is enough
+ * openmosix_cpu_stay - get the stay reasons that arise from a task's CPU state
+ * @task: current, or any task if a racy snapshot is acceptable
  *
  * Return: OPENMOSIX_STAY_* bits.
  */
@@ -525,12 +548,12 @@ u32 openmosix_cpu_stay(struct task_struct *task)
 	if (test_tsk_thread_flag(task, TIF_NOTSC) || test_tsk_thread_flag(task, TIF_NOCPUID) ||
 	    task->thread.ptrace_dr7)
 		stay |= OPENMOSIX_STAY_DEBUG;
-	/* By prctl(PR_SET_SPECULATION_CTRL). */
+	/* Set by prctl(PR_SET_SPECULATION_CTRL). */
 	if (task_spec_ssb_disable(task) || task_spec_ib_disable(task) ||
 	    test_tsk_thread_flag(task, TIF_SPEC_L1D_FLUSH))
 		stay |= OPENMOSIX_STAY_DEBUG;
 #ifdef CONFIG_SCHED_CORE
-	/* With whom it may share a core is known at home alone. */
+	/* A core scheduling cookie is meaningful only on the home node. */
 	if (READ_ONCE(task->core_cookie))
 		stay |= OPENMOSIX_STAY_DEBUG;
 #endif
@@ -540,7 +563,7 @@ u32 openmosix_cpu_stay(struct task_struct *task)
 		stay |= OPENMOSIX_STAY_LDT;
 	task_unlock(task);
 #endif
-	/* By int 0x80, programs of 64 bits can have these segments, too. */
+	/* A 64-bit program can also set up TLS segments, through int 0x80. */
 	for (int i = 0; i < GDT_ENTRY_TLS_ENTRIES; i++) {
 		if (!desc_empty(&task->thread.tls_array[i]))
 			stay |= OPENMOSIX_STAY_LDT;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * What openMosix does: who is in the cluster, and what nodes tell each other.
+ * Tracepoints for openMosix: gossip, membership, placement decisions and migrations.
  */
 #undef TRACE_SYSTEM
 #define TRACE_SYSTEM openmosix
@@ -10,7 +10,7 @@
 
 #include <linux/tracepoint.h>
 
-/* A message about nodes was sent to a node, or came from it. */
+/* A gossip message was sent to or received from a node. */
 TRACE_EVENT(openmosix_gossip,
 	TP_PROTO(unsigned int node, unsigned int bytes, bool sent),
 	TP_ARGS(node, bytes, sent),
@@ -28,7 +28,7 @@ TRACE_EVENT(openmosix_gossip,
 		  __entry->sent ? "sent" : "heard")
 );
 
-/* Something happened to a node: numbers as in openmosix/sys/trace.rs. */
+/* The member state of a node changed. The values are defined in openmosix/sys/trace.rs. */
 TRACE_EVENT(openmosix_member,
 	TP_PROTO(unsigned int node, unsigned int what),
 	TP_ARGS(node, what),
@@ -47,8 +47,8 @@ TRACE_EVENT(openmosix_member,
 );
 
 /*
- * Something new was decided for a process of this node: to stay where it is, or
- * to go. Nodes are 0 for none; the reason is a word.
+ * The placement decision for a process of this node changed. Node 0 means none, and the reason is a
+ * single word.
  */
 TRACE_EVENT(openmosix_decide,
 	TP_PROTO(int pid, unsigned int from, unsigned int to, const char *why,
@@ -71,9 +71,8 @@ TRACE_EVENT(openmosix_decide,
 );
 
 /*
- * Something was decided for a guest, or for a process that wants to be one:
- * numbers as in openmosix/sys/trace.rs. The node is its home, and pid its
- * number there.
+ * A guest was accepted, refused or pushed away. The values are defined in openmosix/sys/trace.rs.
+ * The node is the guest's home node, and the pid is the pid on that node.
  */
 TRACE_EVENT(openmosix_guest,
 	TP_PROTO(unsigned int node, unsigned int pid, unsigned int what,
@@ -97,7 +96,7 @@ TRACE_EVENT(openmosix_guest,
 		  __get_str(why))
 );
 
-/* A process has moved; node 0 is home. */
+/* A process has migrated. Node 0 is the home node. */
 TRACE_EVENT(openmosix_move,
 	TP_PROTO(int pid, unsigned int from, unsigned int to, unsigned long pages),
 	TP_ARGS(pid, from, to, pages),
