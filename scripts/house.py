@@ -125,26 +125,17 @@ def hooks(top, name):
 
 
 def rule_told(top):
-    """The tables of README.md and hooks.rst have every patch and every hook, and say how many lines there are."""
-    count = count_added(top)
-    told = {
-        "README.md": f"{count} lines, of {BUDGET}",
-        "Documentation/openmosix/internals/hooks.rst": f"add {BUDGET} lines, of which they add {count};",
-    }
-    for page, words in told.items():
-        text = " ".join(lines(top, page))
-        if words not in text:
-            yield f'{page}:1: does not say "{words}"'
-        for name in patch_names(top):
-            patch = name.removesuffix(".patch").removesuffix("-openmosix")
-            for noun in [patch, *hooks(top, name)]:
-                if not re.search(rf"`{re.escape(noun)}(\(\))?`", text):
-                    yield f"{page}:1: does not tell of {noun}"
-    known = {hook for name in patch_names(top) for hook in hooks(top, name)}
-    for number, line in enumerate(lines(top, "README.md"), 1):
-        for hook in re.findall(r"`(openmosix_\w+)`", line) if line.startswith("|") else []:
-            if hook not in known:
-                yield f"README.md:{number}: no patch adds {hook}"
+    """hooks.rst names every patch and every hook, and states the number of added lines."""
+    page = "Documentation/openmosix/internals/hooks.rst"
+    text = " ".join(" ".join(lines(top, page)).split())
+    words = f"{count_added(top)} of at most {BUDGET} lines"
+    if not re.search(rf"\b{words}", text):
+        yield f'{page}:1: does not say "{words}"'
+    for name in patch_names(top):
+        patch = name.removesuffix(".patch").removesuffix("-openmosix")
+        for noun in [patch, *hooks(top, name)]:
+            if not re.search(rf"`{re.escape(noun)}(\(\))?`", text):
+                yield f"{page}:1: does not mention {noun}"
 
 
 def may_be_unsafe(name):
