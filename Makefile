@@ -11,31 +11,34 @@ export OPENMOSIX_TYPED := make $(MAKECMDGOALS), process $(shell echo $$PPID)
 .NOTPARALLEL:
 
 help:
-	@echo 'openMosix for Linux: what you can make. Everything missing is built first.'
+	@echo 'openMosix for Linux. Each target builds its missing prerequisites first.'
 	@echo
-	@echo '  demo        boot two nodes, and watch programs move between them'
-	@echo '  kernel      build the kernel of the lab; K=debug or K=stock for another one'
-	@echo '  menuconfig  change the configuration of the lab kernel; look for "openMosix"'
-	@echo '  tools       build the user programs'
-	@echo '  deb         make Debian packages of kernel and programs, in a folder for apt; K=pc or K=debian for real'
-	@echo '              machines, K=none for the programs alone, D=FOLDER for another folder'
+	@echo '  demo           boot two virtual nodes and migrate programs between them'
+	@echo '  kernel         build the lab kernel; K=debug or K=stock selects another one'
+	@echo '  menuconfig     configure the lab kernel; search for "openMosix"'
+	@echo '  tools          build the user-space tools'
+	@echo '  deb            build Debian packages of the kernel and tools as an apt repository;'
+	@echo '                 K=pc or K=debian for real machines, K=none for the tools only,'
+	@echo '                 D=DIR for another output directory'
 	@echo
-	@echo '  check       formatting, clippy, shellcheck, and the rules of the house'
-	@echo '  format      let rustfmt write what check asks for'
-	@echo '  test        host tests, fuzzing, KUnit, the lab, and the cluster scenarios'
-	@echo '  test-debug  KUnit and scenarios of every group on the kernel with KASAN and lockdep'
-	@echo '  test-suites test suites that Debian ships, migrated at random moments'
-	@echo '  test-full   all three, the slow and long scenarios, and the comparison with stock'
-	@echo '  test-programs  move many programs of Debian, for which the lab gets a larger disk'
-	@echo '  kunit       only the unit tests inside the kernel'
-	@echo '  bench       measure, beside a reference on the same link'
+	@echo '  check          check formatting, clippy, shellcheck and the project rules'
+	@echo '  format         reformat the Rust sources with rustfmt'
+	@echo '  test           run host tests, fuzzing, KUnit, lab tests and cluster scenarios'
+	@echo '  test-debug     run KUnit and scenarios of every group with KASAN and lockdep'
+	@echo '  test-suites    run test suites shipped by Debian while migrating them at random'
+	@echo '  test-full      run all three, the slow and long scenarios, and the comparison'
+	@echo '                 with the stock kernel'
+	@echo '  test-programs  migrate many Debian programs; uses a larger lab disk'
+	@echo '  kunit          run only the in-kernel unit tests'
+	@echo '  bench          run the benchmarks, with reference measurements on the same link'
 	@echo
-	@echo '  assemble    make the patched kernel tree, and print its path'
-	@echo '  refresh     take edits made in that tree back into patches/; P=PATCH for a new hook'
-	@echo '  clean       remove kernels, tools and the patched tree from the cache'
-	@echo '  distclean   remove the whole cache'
+	@echo '  assemble       create the patched kernel tree and print its path'
+	@echo '  refresh        copy edits in that tree back to patches/; P=PATCH for a new hook'
+	@echo '  clean          remove kernels, tools and the patched tree from the cache'
+	@echo '  distclean      remove the entire cache'
 	@echo
-	@echo 'The cache is $$OPENMOSIX_CACHE, or ~/.cache/openmosix. KERNEL_TARBALL=FILE takes an upstream kernel.'
+	@echo 'The cache directory is $$OPENMOSIX_CACHE (default: ~/.cache/openmosix).'
+	@echo 'KERNEL_TARBALL=FILE builds from an upstream kernel tarball.'
 
 buildroot:
 	@scripts/buildroot

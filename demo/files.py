@@ -34,7 +34,7 @@ class Files:
     def run(self) -> bool:
         """Whether both nodes see all that was written."""
         screen, home = self.screen, self.cluster[1]
-        screen.step("Every node has the files of all nodes: /mfs/1 is node 1")
+        screen.step("Access the files of any node through oMFS: /mfs/1 is node 1")
         for number, node in self.cluster.nodes.items():
             node.must(["mkdir", "-p", "/mfs"])
             node.must(["mount", "-t", "mfs", "mfs", "/mfs"])
@@ -43,7 +43,7 @@ class Files:
         self.type(2, "echo changed on node 2 >> %s" % SHARED)
 
         home.must(["tee", "/tmp/notes.py"], stdin=PROGRAM)
-        screen.command(1, "python3 /tmp/notes.py &       # adds a line wherever it comes")
+        screen.command(1, "python3 /tmp/notes.py &       # appends a line on each node it runs on")
         with home.start([*USER, "python3", "/tmp/notes.py"]) as program:
             home.until(FILE, "program on node 1")
             program.move(2)

@@ -44,13 +44,13 @@ class Spread:
     def run(self):
         """Whether the results are right."""
         screen = self.screen
-        screen.step("Nobody types a node's number now: four jobs start in a shell on node 1")
+        screen.step("Start four jobs on node 1 and let the load balancer place them")
         screen.command(1, TYPED)
         spread, together = self.jobs("on", self.look)
-        screen.step("The same four jobs once more, on node 1 alone")
+        screen.step("Run the same four jobs on node 1 only, with load balancing off")
         alone, single = self.jobs("off")
-        screen.say("  on both nodes %.1f s, on one node %.1f s: %.1f times as fast" % (together, single, single / together))
-        for how, result in (("spread", spread), ("alone", alone)):
+        screen.say("  two nodes: %.1f s, one node: %.1f s, speedup: %.1fx" % (together, single, single / together))
+        for how, result in (("balanced", spread), ("local", alone)):
             screen.say("  %-8s %8d bytes, sha256 %s…, status %d" % (
                 how, result["out"]["size"], result["out"]["sha256"][:24], result["status"]))
         return spread == alone and spread["status"] == 0

@@ -1,10 +1,10 @@
 #!/bin/sh
 # SPDX-License-Identifier: GPL-2.0-only
 #
-# drain.sh COMMAND… - empty this node, run a command of maintenance, and let processes in again
+# drain.sh COMMAND… - drain this node, run a maintenance command, then resume
 #
-# Guests go home or elsewhere, and processes of this node come home: nothing is lost if the node is switched off then.
-# Needs root.
+# Guests migrate to other nodes and local processes return home, so COMMAND can shut the node down
+# without losing a process. Requires root.
 set -e
 
 if [ $# = 0 ]; then

@@ -1,10 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0-only
 #
-# farm-out.sh FILE… - compress each file by a process of its own, wherever there is a free processor
+# farm-out.sh FILE… - compress files in parallel across the cluster, one process per file
 #
-# The processes begin here. Those for which this node has no processor are moved to other nodes by the balancer; they
-# read and write their files at home all the while.
+# The processes start on this node. When its CPUs are busy, the load balancer migrates them to other
+# nodes. They continue to read and write their files on the home node.
 set -e
 
 if [ $# = 0 ]; then
@@ -14,12 +14,12 @@ fi
 
 jobs=()
 for file; do
-	# A job that computes: its talk with home does not keep it here.
+	# Mark the job as CPU-bound, so that the balancer ignores its I/O to the home node.
 	cpujob xz -T1 -9 -k "$file" &
 	jobs+=($!)
 done
 
-# Where they are, as long as there are any.
+# Show where the jobs run until all have exited.
 while mps "${jobs[@]}"; do
 	sleep 5
 done 2>/dev/null

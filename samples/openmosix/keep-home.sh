@@ -1,9 +1,9 @@
 #!/bin/sh
 # SPDX-License-Identifier: GPL-2.0-only
 #
-# keep-home.sh COMMAND… - run a service that never leaves this node by itself
+# keep-home.sh COMMAND… - run a service with automatic migration disabled
 #
-# Its children are bound by the same rule. An order still moves them (migrate PID NODE).
+# Children inherit the lock. Explicit migration (migrate PID NODE) still works.
 set -e
 
 if [ $# = 0 ]; then

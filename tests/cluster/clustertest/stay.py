@@ -94,7 +94,7 @@ def named(cluster):
         process.alive()
         expect("exit status", 0, process.finish()["status"], 1, process.command)
     stopped = "rm -f /tmp/told; kill -STOP %d; migrate %d 2 2> /tmp/told & " \
-              "until grep -q 'it is stopped' /tmp/told; do sleep 0.1; done; kill -CONT %d; wait $!"
+              "until grep -q 'currently stopped' /tmp/told; do sleep 0.1; done; kill -CONT %d; wait $!"
     with home.start([probe("compute")]) as process:
         process.ready()
         said = home.shell(stopped % ((process.pid,) * 3))

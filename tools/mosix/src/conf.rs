@@ -17,14 +17,14 @@ pub const PATH: &str = "etc/openmosix/openmosix.conf";
 
 /// What else than settings can be said, each with its meaning.
 pub const WORDS: &[(&str, &str)] = &[
-    ("id", "the number of this node"),
-    ("key", "the file with the cluster key"),
-    ("oldkey", "the file with the key before it, while nodes change theirs one by one"),
-    ("map", "a map file, the same on all nodes"),
-    ("join", "addresses of nodes to join by"),
-    ("closed", "whether only nodes of the map are let in"),
-    ("discover", "whether omdiscd looks for neighbours"),
-    ("interface", "where omdiscd looks for them"),
+    ("id", "node number of this node, 1 to 65535"),
+    ("key", "path of the cluster key file"),
+    ("oldkey", "path of the previous cluster key, accepted during a rolling key change"),
+    ("map", "path of the map file, which must be identical on all nodes"),
+    ("join", "addresses of existing nodes through which this node joins the cluster"),
+    ("closed", "admit only the nodes listed in the map (yes or no)"),
+    ("discover", "let omdiscd discover other nodes by multicast (yes or no)"),
+    ("interface", "network interfaces that omdiscd uses"),
 ];
 
 /// A configuration.
@@ -63,11 +63,11 @@ impl Conf {
                 continue;
             }
             let Some((name, value)) = line.split_once('=') else {
-                return Err(wrong(format!("expected name = value, not '{line}'")));
+                return Err(wrong(format!("expected 'name = value', found '{line}'")));
             };
             let (name, value) = (name.trim(), value.trim());
             if let Some((_, first)) = seen.iter().find(|(it, _)| it == name && name != "join") {
-                return Err(wrong(format!("{name} is already on line {first}")));
+                return Err(wrong(format!("{name} is already set on line {first}")));
             }
             seen.push((name.to_string(), number));
             if value.is_empty() {
@@ -82,7 +82,7 @@ impl Conf {
         match name {
             "id" => match value.parse() {
                 Ok(0) | Err(_) => {
-                    return Err(format!("id is a number from 1 to 65535, not '{value}'"));
+                    return Err(format!("id must be a number from 1 to 65535, not '{value}'"));
                 }
                 Ok(id) => self.id = Some(id),
             },
@@ -95,7 +95,7 @@ impl Conf {
             "interface" => self.interfaces = words(value).collect(),
             _ => {
                 let Some(setting) = setting::find(name) else {
-                    return Err(format!("there is nothing of the name '{name}'"));
+                    return Err(format!("unknown setting '{name}'; see openmosix.conf(5)"));
                 };
                 self.settings.push((setting, setting.parse(value)?));
             }
@@ -113,7 +113,7 @@ fn truth(name: &str, value: &str) -> std::result::Result<bool, String> {
     match value {
         "yes" | "on" | "true" | "1" => Ok(true),
         "no" | "off" | "false" | "0" => Ok(false),
-        _ => Err(format!("{name} is yes or no, not '{value}'")),
+        _ => Err(format!("{name} must be yes or no, not '{value}'")),
     }
 }
 
@@ -184,12 +184,15 @@ mod tests {
 
     #[test]
     fn errors_name_the_line() {
-        assert_eq!(error("\nstay\n"), "line 2: expected name = value, not 'stay'");
-        assert_eq!(error("colour = red"), "line 1: there is nothing of the name 'colour'");
-        assert_eq!(error("id = 0"), "line 1: id is a number from 1 to 65535, not '0'");
-        assert_eq!(error("stay = 2"), "line 1: stay is yes or no, not '2'");
-        assert_eq!(error("closed = perhaps"), "line 1: closed is yes or no, not 'perhaps'");
-        assert_eq!(error("id = 1\nid = 2"), "line 2: id is already on line 1");
+        assert_eq!(error("\nstay\n"), "line 2: expected 'name = value', found 'stay'");
+        assert_eq!(
+            error("colour = red"),
+            "line 1: unknown setting 'colour'; see openmosix.conf(5)"
+        );
+        assert_eq!(error("id = 0"), "line 1: id must be a number from 1 to 65535, not '0'");
+        assert_eq!(error("stay = 2"), "line 1: stay must be yes or no, not '2'");
+        assert_eq!(error("closed = perhaps"), "line 1: closed must be yes or no, not 'perhaps'");
+        assert_eq!(error("id = 1\nid = 2"), "line 2: id is already set on line 1");
         assert_eq!(error("map ="), "line 1: map has no value");
     }
 

@@ -7,7 +7,8 @@ use crate::error::{Error, Result};
 
 /// Go on in the background, without a terminal. To be called before there are threads.
 pub fn detach() -> Result<()> {
-    nix::unistd::daemon(false, false).map_err(|error| Error::io("background", error.into()))
+    nix::unistd::daemon(false, false)
+        .map_err(|error| Error::io("cannot run as a daemon", error.into()))
 }
 
 /// Tell the system's log.

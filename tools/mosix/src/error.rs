@@ -194,36 +194,36 @@ impl fmt::Display for Error {
             Self::Line { path, source } => write!(f, "{}: {source}", path.display()),
             Self::NoMap(tried) => {
                 let tried: Vec<_> = tried.iter().map(|path| path.display().to_string()).collect();
-                write!(f, "there is no map file (looked for {})", tried.join(", "))
+                write!(f, "no map file found (tried {})", tried.join(", "))
             }
             Self::Me(what)
             | Self::NotFound(what)
             | Self::Usage(what)
             | Self::NoAnswer(what)
             | Self::Left(what) => f.write_str(what),
-            Self::NotRoot => f.write_str("only root may do that: put sudo before the command"),
+            Self::NotRoot => f.write_str("this command requires root privileges; run it with sudo"),
             Self::Key { path, what } => write!(f, "cluster key {} {what}", path.display()),
             Self::Exec { command, source } => write!(f, "{command}: {}", plain(source)),
-            Self::NoProcess(pid) => write!(f, "there is no process {pid}"),
+            Self::NoProcess(pid) => write!(f, "no such process: {pid}"),
             Self::Off => f.write_str("openMosix is off on this node"),
             Self::NoNode(id) => write!(f, "node {id} is not configured"),
-            Self::NodeDown(id) => write!(f, "node {id} cannot be reached"),
+            Self::NodeDown(id) => write!(f, "node {id} is unreachable"),
             Self::NotMoved { pid, target, reason, .. } => {
                 write!(f, "process {pid} did not move to {target}: {reason}")
             }
             Self::NotSteered { pid, reason } => {
-                write!(f, "process {pid} takes no orders here: {reason}")
+                write!(f, "process {pid} cannot be controlled from this node: {reason}")
             }
             Self::Stays { pid, reason } => {
                 write!(f, "process {pid} stays where it is: {reason}")
             }
             Self::TimedOut { pid, target, waited, stage } => write!(
                 f,
-                "process {pid} has not moved to {target} within {} s (stage: {stage}); \
-                 the request stands",
+                "process {pid} has not moved to {target} within {} s (stage: {stage}); the \
+                 request is still pending",
                 waited.as_secs_f64()
             ),
-            Self::Missing(word) => write!(f, "this kernel has no {word}"),
+            Self::Missing(word) => write!(f, "the running kernel does not support {word}"),
         }
     }
 }

@@ -25,7 +25,7 @@ pub fn parse(text: &str) -> Result<String, String> {
             "rw" | "ro" => choose(&mut mode, word)?,
             "root_squash" | "no_root_squash" => choose(&mut root, word)?,
             "no" | "off" | "none" | "nomfs" => {
-                return Err("export is for nodes that may see files; for none, use nomfs".into());
+                return Err("export cannot disable file sharing; use nomfs instead".into());
             }
             _ if word.starts_with(|first: char| first.is_ascii_digit()) => nodes.push(word),
             _ => return Err(unknown(word)),
@@ -46,7 +46,7 @@ pub fn parse(text: &str) -> Result<String, String> {
 fn choose<'a>(chosen: &mut Option<&'a str>, word: &'a str) -> Result<(), String> {
     match chosen.replace(word) {
         Some(other) if other != word => {
-            Err(format!("export is {other} or {word}, not both: leave one out"))
+            Err(format!("export options {other} and {word} are mutually exclusive; remove one"))
         }
         _ => Ok(()),
     }
@@ -54,8 +54,8 @@ fn choose<'a>(chosen: &mut Option<&'a str>, word: &'a str) -> Result<(), String>
 
 fn unknown(word: &str) -> String {
     format!(
-        "export is rw or ro, root_squash or no_root_squash, and nodes such as 1,3-5 if not for \
-         all; not '{word}'"
+        "invalid export option '{word}': expected rw or ro, root_squash or no_root_squash, or a \
+         node list such as 1,3-5"
     )
 }
 
@@ -83,20 +83,20 @@ mod tests {
     #[test]
     fn what_makes_no_sense() {
         for (text, what) in [
-            ("", "not for all; not ''"),
-            (" , ", "not for all; not ' , '"),
-            ("ro everybody", "not for all; not 'everybody'"),
-            ("no", "for none, use nomfs"),
-            ("rw ro", "export is rw or ro, not both: leave one out"),
+            ("", "invalid export option ''"),
+            (" , ", "invalid export option ' , '"),
+            ("ro everybody", "invalid export option 'everybody'"),
+            ("no", "use nomfs instead"),
+            ("rw ro", "export options rw and ro are mutually exclusive; remove one"),
             (
                 "root_squash,no_root_squash",
-                "export is root_squash or no_root_squash, not both: leave one out",
+                "export options root_squash and no_root_squash are mutually exclusive; remove one",
             ),
             ("ro 0", "export: '0' is not a node number from 1 to 65535"),
-            ("5-3", "export: '5-3' goes backwards"),
+            ("5-3", "export: invalid range '5-3': the start is greater than the end"),
         ] {
             let error = parse(text).unwrap_err();
-            assert!(error.ends_with(what), "{text}: {error}");
+            assert!(error.contains(what), "{text}: {error}");
         }
     }
 }

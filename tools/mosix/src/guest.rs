@@ -70,12 +70,12 @@ impl System {
         let home = self.number_hpc(format!("remote/{pid}/from"))?;
         let identity = format!("remote/{pid}/identity");
         let text = self.read_hpc(&identity)?;
-        let wrong = || Error::format(self.hpc(&identity), "not a process number and a name");
+        let wrong = || Error::format(self.hpc(&identity), "expected a PID and a command name");
         let (home_pid, comm) = text.split_once(' ').ok_or_else(wrong)?;
         let home_pid = home_pid.parse().map_err(|_| wrong())?;
         let file = format!("remote/{pid}/stats");
         let stats = Stats::parse(&self.read_hpc(&file)?)
-            .ok_or_else(|| Error::format(self.hpc(&file), "not understood"))?;
+            .ok_or_else(|| Error::format(self.hpc(&file), "unexpected format"))?;
         Ok(Guest { pid, home, home_pid, comm: comm.to_string(), stats })
     }
 }
@@ -109,6 +109,6 @@ mod tests {
         assert_eq!(System::at(tree.root()).guests().unwrap().len(), 1);
         tree.write("proc/hpc/remote/99/stats", "utime=1\n");
         let error = System::at(tree.root()).guests().unwrap_err().to_string();
-        assert!(error.ends_with("remote/99/stats: not understood"), "{error}");
+        assert!(error.ends_with("remote/99/stats: unexpected format"), "{error}");
     }
 }

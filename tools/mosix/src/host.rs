@@ -7,11 +7,13 @@ use std::net::{IpAddr, ToSocketAddrs};
 /// 10.1.0.7, and `10.1.0.010` for 10.1.0.8.
 pub fn addresses(name: &str) -> Result<Vec<IpAddr>, String> {
     if name.split('.').all(is_number) {
-        return Err("not an address: that has four numbers from 0 to 255, and no zeros before \
-                    them"
-            .into());
+        return Err(
+            "invalid IPv4 address: expected four numbers from 0 to 255 without leading zeros"
+                .into(),
+        );
     }
-    let found = (name, 0).to_socket_addrs().map_err(|_| "neither an address nor a known host")?;
+    let found =
+        (name, 0).to_socket_addrs().map_err(|_| "not an IP address or a known host name")?;
     Ok(found.map(|address| address.ip()).collect())
 }
 

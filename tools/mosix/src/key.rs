@@ -34,7 +34,7 @@ pub fn secret(path: &Path) -> Result<Vec<u8>> {
     let wrong = |what: &str| Error::Key { path: path.to_path_buf(), what: what.to_string() };
     let file = File::open(path).map_err(|error| match error.kind() {
         std::io::ErrorKind::NotFound => {
-            wrong("is missing: make one, the same on every node, of mode 600")
+            wrong("is missing; create it with mode 600 and the same content on every node")
         }
         _ => Error::io(path, error),
     })?;
@@ -44,10 +44,15 @@ pub fn secret(path: &Path) -> Result<Vec<u8>> {
     }
     if meta.mode() & 0o077 != 0 {
         let mode = meta.mode() & 0o777;
-        return Err(wrong(&format!("is open to others (mode {mode:03o}): chmod 600 it")));
+        return Err(wrong(&format!(
+            "is accessible to other users (mode {mode:03o}); run chmod 600 on it"
+        )));
     }
     if meta.uid() != 0 && meta.uid() != crate::user::myself() {
-        return Err(wrong(&format!("belongs to user {}", crate::user::name(meta.uid()))));
+        return Err(wrong(&format!(
+            "is owned by user {}; change its owner to root",
+            crate::user::name(meta.uid())
+        )));
     }
     let mut bytes = Vec::new();
     let mut limited = file.take(MAX_LEN + 1);
@@ -78,8 +83,8 @@ impl Key {
     /// A warning about this key for the administrator, if it needs one.
     pub fn weakness(&self) -> Option<&'static str> {
         self.is_short.then_some(
-            "the cluster key has less than 16 bytes and can be guessed; a better one, for all \
-             nodes: head -c 32 /dev/urandom > /etc/openmosix/key",
+            "the cluster key is shorter than 16 bytes and can be guessed; generate a new key and \
+             copy it to all nodes: head -c 32 /dev/urandom > /etc/openmosix/key",
         )
     }
 

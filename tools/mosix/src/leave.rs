@@ -101,8 +101,8 @@ impl System {
                         break;
                     }
                     return Err(Error::Left(format!(
-                        "{left}: they go on leaving, and nobody else comes or goes, until \
-                         'openmosix resume' takes it back"
+                        "{left}; draining continues in the background until 'openmosix resume' \
+                         cancels it"
                     )));
                 }
                 Err(_) => {
@@ -149,7 +149,7 @@ impl System {
             }
             Err(error) if error.raw_os_error() == Some(ECANCELED) => {
                 let who = leave.who(self.number_hpc(leave.file())?);
-                Err(Error::Left(format!("it was taken back: {who}")))
+                Err(Error::Left(format!("the operation was cancelled: {who}")))
             }
             other => other.map_err(|error| Error::io(path, error)),
         }

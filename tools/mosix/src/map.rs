@@ -89,7 +89,7 @@ impl Map {
         }
         let map = builder.finish()?;
         if map.is_empty() {
-            return Err(LineError { line: None, what: "there are no nodes".into() });
+            return Err(LineError { line: None, what: "the map contains no nodes".into() });
         }
         Ok(map)
     }
@@ -130,8 +130,8 @@ impl Map {
         match found[..] {
             [(id, _)] => Ok(id),
             [(a, first), (b, second), ..] => Err(format!(
-                "two of my addresses belong to different nodes: {first} to node {a}, {second} to \
-                 node {b}; choose with -p"
+                "this machine has addresses of two nodes: {first} (node {a}) and {second} (node \
+                 {b}); select one with -p"
             )),
             [] => {
                 let address = mine.first().map_or("127.0.0.1".to_string(), IpAddr::to_string);
@@ -181,7 +181,7 @@ impl Builder {
         }
         let count = number(count).map_err(|what| format!("count {what}"))?;
         if literal.is_none() && count > 1 {
-            return Err(format!("a range needs an address, not the name '{address}'"));
+            return Err(format!("a range requires an IP address, not the host name '{address}'"));
         }
         self.range(line, id, literal.map_or_else(name_has_address, Ok)?, count)
     }
@@ -195,15 +195,17 @@ impl Builder {
         count: u16,
     ) -> Result<(), String> {
         if u32::from(first) + u32::from(count) - 1 > u16::MAX.into() {
-            return Err(format!("{count} nodes from {first} on run past 65535"));
+            return Err(format!("a range of {count} nodes starting at {first} exceeds 65535"));
         }
         if (numeric(address).1 & 0xff) + u128::from(count) - 1 > 0xff {
-            return Err(format!("{count} addresses from {address} on run past the last byte"));
+            return Err(format!(
+                "a range of {count} addresses starting at {address} overflows the last byte"
+            ));
         }
         let range = Range { first, address, count };
         for (other_line, other) in &self.nodes {
             if let Some(id) = range.shares_number(other) {
-                return Err(format!("node {id} is already on line {other_line}"));
+                return Err(format!("node {id} is already defined on line {other_line}"));
             }
         }
         self.new_address(&range)?;
@@ -225,13 +227,15 @@ impl Builder {
             aliases: self.aliases.iter().map(|(_, alias)| alias.clone()).collect(),
         };
         if let Some((line, alias)) = self.aliases.iter().find(|(_, it)| !map.contains(it.id)) {
-            let what = format!("an alias of node {}, which no line has", alias.id);
+            let what = format!("alias refers to node {}, which is not in the map", alias.id);
             return Err(LineError { line: Some(*line), what });
         }
         let loopback = |(_, range): &&(usize, Range)| range.address.is_loopback();
         if let Some((line, range)) = self.nodes.iter().find(loopback).filter(|_| map.len() > 1) {
-            let what =
-                format!("other nodes cannot reach node {} at {}", range.first, range.address);
+            let what = format!(
+                "node {} has the loopback address {}, which other nodes cannot reach",
+                range.first, range.address
+            );
             return Err(LineError { line: Some(*line), what });
         }
         Ok(map)
@@ -240,16 +244,16 @@ impl Builder {
     fn new_address(&self, new: &Range) -> Result<(), String> {
         let address = new.address;
         if address.is_unspecified() || address.is_multicast() {
-            return Err(format!("{address} is not the address of a machine"));
+            return Err(format!("{address} is not a unicast address"));
         }
         for (line, range) in &self.nodes {
             if let Some(address) = new.shares_address(range) {
-                return Err(format!("address {address} is already on line {line}"));
+                return Err(format!("address {address} is already used on line {line}"));
             }
         }
         match self.aliases.iter().find(|(_, alias)| new.owner(alias.address).is_some()) {
             Some((line, alias)) => {
-                Err(format!("address {} is already on line {line}", alias.address))
+                Err(format!("address {} is already used on line {line}", alias.address))
             }
             None => Ok(()),
         }

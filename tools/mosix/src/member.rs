@@ -40,7 +40,7 @@ const MOST: usize = 8;
 const UNIT: &str = "openmosix.service";
 
 /// The first line of a new configuration.
-const HEADER: &str = "# How this node takes part in openMosix: see openmosix.conf(5)\n";
+const HEADER: &str = "# openMosix node configuration; see openmosix.conf(5)\n";
 
 /// An address that this node joins by, as `/proc/hpc/admin/join` shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,15 +59,16 @@ impl System {
         let me = self.me()?;
         let has_key = path.exists();
         if me.is_some() && !has_key {
-            let what = "is missing, and the cluster has one: copy it from another node".into();
+            let what =
+                "is missing, but this node is in a cluster; copy the key from another node".into();
             return Err(Error::Key { path, what });
         }
         let secret = if has_key { key::secret(&path)? } else { secret.to_vec() };
         let mine = setup::own_addresses()?.into_iter().filter(interface::is_host);
         let token = Token::new(secret, mine).ok_or_else(|| Error::Key {
             path: path.clone(),
-            what: "is too long for a token: copy the file to the other nodes, and use join = \
-                   ADDRESS in openmosix.conf"
+            what: "is too long for a token; copy the file to the other nodes and set join = \
+                ADDRESS in their openmosix.conf"
                 .into(),
         })?;
         match (me, id) {
@@ -109,8 +110,9 @@ impl System {
             if path.exists() { key::secret(&path)? != token.secret } else { before.is_some() };
         if is_other {
             return Err(Error::Me(format!(
-                "this node is in another cluster already, whose key is in {0}; to leave that one: \
-                 sudo systemctl disable --now openmosix; sudo setpe -off; sudo rm {0}",
+                "this node already belongs to another cluster (key file {0}); to leave that \
+                 cluster, run: sudo systemctl disable --now openmosix; sudo setpe -off; sudo rm \
+                 {0}",
                 path.display()
             )));
         }
@@ -153,10 +155,10 @@ impl System {
 
     /// Have the node take part in its cluster at each start; why not, if that fails.
     pub fn enable(&self) -> std::result::Result<(), String> {
-        const BY_HAND: &str = "run 'mosctl apply' at each start of this machine";
+        const BY_HAND: &str = "run 'mosctl apply' after each boot";
 
         if !self.path("run/systemd/system").is_dir() {
-            return Err(format!("there is no systemd here: {BY_HAND}"));
+            return Err(format!("systemd is not running; {BY_HAND}"));
         }
         let systemctl = |words: &[&str]| {
             let done = Command::new(self.path("usr/bin/systemctl")).args(words).output();
@@ -166,7 +168,7 @@ impl System {
         };
         systemctl(&["enable", "--quiet", UNIT])
             .and_then(|()| systemctl(&["start", UNIT]))
-            .map_err(|why| format!("systemd does not start openMosix ({why}): {BY_HAND}"))
+            .map_err(|why| format!("cannot enable or start openmosix.service ({why}); {BY_HAND}"))
     }
 
     fn key_path(&self, conf: &Conf) -> PathBuf {
@@ -199,7 +201,9 @@ impl System {
             Some(Link { address, state: words.next()?.to_string() })
         };
         let links = text.lines().map(link).collect::<Option<_>>();
-        links.ok_or_else(|| Error::format(self.hpc(FILE), "a line is not an address and its state"))
+        links.ok_or_else(|| {
+            Error::format(self.hpc(FILE), "expected an address and a state on each line")
+        })
     }
 
     /// Wait for a link to one of the nodes to join by; why there is none.
@@ -235,7 +239,7 @@ impl System {
 }
 
 fn already(me: u16, id: u16) -> Error {
-    Error::Me(format!("this node is node {me} already, not {id}: leave out --id"))
+    Error::Me(format!("this node is already node {me}, not {id}; omit --id"))
 }
 
 /// Where to call, without the addresses of this machine; at least one.
@@ -262,7 +266,8 @@ fn addresses(token: &Token, host: Option<&str>) -> Result<Vec<IpAddr>> {
         (false, _) => Ok(addresses),
         (true, Some((host, what))) => Err(Error::NotFound(format!("'{host}': {what}"))),
         (true, None) => Err(Error::Me(
-            "that is the token of this machine itself: type the line on the other machines".into(),
+            "this token was created on this machine; run the join command on the other machines"
+                .into(),
         )),
     }
 }
@@ -278,32 +283,35 @@ fn refused(links: &[Link], host: Option<&str>, me: u16) -> Error {
     let order = ["conflict", "no-key", "version", "unknown-node", "malformed", "down", "off"];
     let rank = |link: &&Link| order.iter().position(|it| *it == link.state).unwrap_or(order.len());
     let Some(Link { address, state }) = links.iter().min_by_key(rank) else {
-        return Error::NoAnswer("there is nobody to join".into());
+        return Error::NoAnswer("no node address to join through".into());
     };
     let there = host.map_or(address.to_string(), |host| format!("{host} ({address})"));
     let what = match state.as_str() {
         "conflict" => format!(
-            "another node of the cluster has the number {me} already: choose another one with --id"
+            "node number {me} is already in use in the cluster; choose another one with --id"
         ),
         "no-key" => format!(
-            "{there} is in another cluster than that of the token: type 'sudo openmosix init' \
-             there, and use the line that it prints"
+            "the token does not match the cluster key of {there}; run 'sudo openmosix init' on \
+             that node and use the command that it prints"
         ),
         "version" => format!(
-            "{there} speaks another protocol: install the same version of openMosix on both"
+            "{there} uses an incompatible protocol; install the same openMosix version on both \
+             nodes"
         ),
         "unknown-node" => format!(
-            "the cluster of {there} is closed: add this node to its map, or take 'closed' out of \
-             openmosix.conf there"
+            "the cluster of {there} is closed; add this node to its map, or remove 'closed' from \
+             openmosix.conf on that node"
         ),
-        "malformed" => format!("what answers at {there} is not openMosix"),
+        "malformed" => format!("the service at {there} is not openMosix; check the address"),
         "off" => {
-            let what = format!("openMosix is off on {there}: type 'sudo openmosix init' there");
+            let what =
+                format!("openMosix is off on {there}; run 'sudo openmosix init' on that node");
             return Error::NoAnswer(what);
         }
         _ => {
             return Error::NoAnswer(format!(
-                "{there} does not answer at TCP port 4660: is it up, and do firewalls let that pass?"
+                "no response from {there} on TCP port 4660; check that the node is up and that \
+                 no firewall blocks the port"
             ));
         }
     };

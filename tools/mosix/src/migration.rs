@@ -192,7 +192,7 @@ impl<'a> Process<'a> {
         let reason = if !reasons.is_empty() {
             stay::sentence(reasons.iter().map(String::as_str))
         } else if self.is_locked()? {
-            "it is locked".into()
+            "the process is locked".into()
         } else if why::forbids(&why) {
             why::meaning(&why).unwrap_or(&why).into()
         } else {
@@ -244,7 +244,7 @@ impl Pending<'_> {
             }
             if self.asked.elapsed() >= SOON && matches!(self.process.state(), Ok('T')) {
                 if let Some(hint) = hint.take() {
-                    hint("it is stopped, and moves when it is continued");
+                    hint("currently stopped; it will migrate when it is continued");
                 }
             }
             thread::sleep(pause);
@@ -270,8 +270,8 @@ impl Pending<'_> {
             // Another order was under way, and this one had nothing to do.
             None if process.place()? == self.target => Ok(Some(Arrival::Moved(None))),
             // To fork, for example.
-            None if home => Err(self.failed(Some("it came home instead".into()))),
-            None => Err(self.failed(Some("somebody ordered it elsewhere".into()))),
+            None if home => Err(self.failed(Some("the process returned home instead".into()))),
+            None => Err(self.failed(Some("another migration request superseded this one".into()))),
         }
     }
 
@@ -279,7 +279,7 @@ impl Pending<'_> {
         let system = self.process.system();
         let unreachable = system.require_reachable(self.target).is_err();
         let reason = match reason {
-            None => "the kernel gives no reason".into(),
+            None => "the kernel reported no reason".into(),
             Some(name) if stay::meaning(&name).is_some() => self.stay_reasons(&name),
             Some(words) => words,
         };
@@ -296,7 +296,7 @@ impl Pending<'_> {
     /// A process that is not there any more has ended meanwhile.
     fn ended(&self, error: Error) -> Error {
         match error {
-            Error::NoProcess(_) => self.failed(Some("it has ended".into())),
+            Error::NoProcess(_) => self.failed(Some("the process exited".into())),
             other => other,
         }
     }

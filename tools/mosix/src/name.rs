@@ -29,7 +29,7 @@ impl Names {
             [] => Ok(None),
             [id] => Ok(Some(id)),
             _ => Err(Error::Usage(format!(
-                "{} have the name '{word}': give the number, or rename one with hostnamectl",
+                "{} share the name '{word}'; use the node number, or rename one with hostnamectl",
                 list(&found)
             ))),
         }
@@ -107,7 +107,7 @@ impl System {
     /// The place that a word on a command line means: `home`, or a node as for
     /// [`System::node_id`].
     pub fn place(&self, word: &str) -> Result<Place> {
-        word.trim().parse().or_else(|_| self.named(word.trim(), "'home' nor ").map(Place::Node))
+        word.trim().parse().or_else(|_| self.named(word.trim(), "'home', ").map(Place::Node))
     }
 
     /// The nodes that a list on a command line means, such as `1,3-5,beta`.
@@ -137,9 +137,7 @@ impl System {
 }
 
 fn unknown(word: &str, or: &str) -> Error {
-    Error::Usage(format!(
-        "'{word}' is neither {or}a node number from 1 to 65535, nor the name of a node"
-    ))
+    Error::Usage(format!("'{word}' is not {or}a node number from 1 to 65535 or a known node name"))
 }
 
 #[cfg(test)]
@@ -179,7 +177,7 @@ mod tests {
         assert_eq!(system.place("home").unwrap(), Place::Home);
         assert_eq!(system.place("Alpha").unwrap(), Place::Node(1));
         assert_eq!(system.node_set("node-3,1-2").unwrap().to_string(), "1-3");
-        assert!(system.node_set("5-3").unwrap_err().to_string().contains("goes backwards"));
+        assert!(system.node_set("5-3").unwrap_err().to_string().contains("invalid range"));
         assert_eq!(system.names().node(2), "node 2 (Beta)");
         assert_eq!(system.names().node(4), "node 4");
         assert_eq!(system.node(2).unwrap().name.as_deref(), Some("Beta"));
@@ -192,7 +190,10 @@ mod tests {
         let tree = named(["alpha", "ALPHA", "alpha.example.org"]);
         let system = System::at(tree.root());
         let text = system.node_id("alpha").unwrap_err().to_string();
-        assert!(text.starts_with("nodes 1 and 2 have the name 'alpha': give the number"), "{text}");
+        assert!(
+            text.starts_with("nodes 1 and 2 share the name 'alpha'; use the node number"),
+            "{text}"
+        );
         assert_eq!(system.node_id("alpha.example.org").unwrap(), 3);
         assert_eq!(system.names().shared(), [("alpha", vec![1, 2])]);
     }

@@ -123,7 +123,7 @@ impl System {
         let text = self.read_hpc(format!("nodes/{id}/address"))?;
         let address = text.parse().map_err(|_| {
             let path = self.hpc(format!("nodes/{id}/address"));
-            Error::format(path, format!("'{text}' is not an address"))
+            Error::format(path, format!("'{text}' is not an IP address"))
         })?;
         Ok(Node {
             id,
@@ -223,7 +223,7 @@ mod tests {
         assert_eq!(ids, [1, 3]);
         tree.write("proc/hpc/nodes/3/address", "nowhere\n");
         let error = system.nodes().unwrap_err().to_string();
-        assert!(error.ends_with("nodes/3/address: 'nowhere' is not an address"), "{error}");
+        assert!(error.ends_with("nodes/3/address: 'nowhere' is not an IP address"), "{error}");
     }
 
     #[test]

@@ -35,7 +35,7 @@ impl FromStr for Nodes {
             };
             let (first, last) = (id(first)?, id(last)?);
             if last < first {
-                return Err(format!("'{part}' goes backwards"));
+                return Err(format!("invalid range '{part}': the start is greater than the end"));
             }
             ids.extend(first..=last);
         }
@@ -78,7 +78,7 @@ mod tests {
             ("1,", "'' is not a node number from 1 to 65535"),
             ("0", "'0' is not a node number from 1 to 65535"),
             ("1-70000", "'70000' is not a node number from 1 to 65535"),
-            ("5-3", "'5-3' goes backwards"),
+            ("5-3", "invalid range '5-3': the start is greater than the end"),
         ] {
             assert_eq!(text.parse::<Nodes>(), Err(what.to_string()), "{text}");
         }

@@ -55,7 +55,7 @@ impl System {
                 if self.key_file().exists() {
                     "sudo systemctl start openmosix"
                 } else {
-                    "sudo openmosix init begins a cluster, and prints how others join it"
+                    "run 'sudo openmosix init' to create a cluster and print the join command"
                 },
             );
         }
@@ -63,18 +63,22 @@ impl System {
             let who = names.node(node.id);
             match node.fits.as_deref() {
                 _ if !node.up => warn(
-                    format!("{who} cannot be reached at {}", node.address),
-                    "is it on, and is openMosix on there?",
+                    format!("{who} is unreachable at {}", node.address),
+                    "check that the machine is up and that openMosix is running on it",
                 ),
                 Some("kernel") => warn(
-                    format!("{who} has another kernel, and exchanges no processes with this node"),
-                    "install the same kernel on both",
+                    format!(
+                        "{who} runs an incompatible kernel and cannot exchange processes with \
+                         this node"
+                    ),
+                    "install the same kernel on both nodes",
                 ),
                 Some("processor") => warn(
                     format!(
-                        "{who} has another processor, and exchanges no processes with this node"
+                        "{who} has an incompatible CPU and cannot exchange processes with this \
+                         node"
                     ),
-                    "none but equal machines: it still shares its files",
+                    "migration requires matching CPU features; file sharing still works",
                 ),
                 _ => (),
             }
@@ -82,12 +86,12 @@ impl System {
         for (name, ids) in names.shared() {
             warn(
                 format!("{} have the same name, {name}", name::list(&ids)),
-                "sudo hostnamectl set-hostname NAME, on all but one of them",
+                "run 'sudo hostnamectl set-hostname NAME' on all but one of these nodes",
             );
         }
         if drained && id.is_some() {
             warn(
-                "this node takes no guests, and its processes stay at home".into(),
+                "this node is drained: it accepts no guests and keeps its processes at home".into(),
                 "sudo openmosix resume",
             );
         }

@@ -89,7 +89,7 @@ impl System {
     pub fn my_terminal(&self) -> Result<Option<String>> {
         let path = self.path("proc/self/stat");
         let text = fs::read_to_string(&path).map_err(|error| Error::io(&path, error))?;
-        let stat = Stat::parse(&text).ok_or_else(|| Error::format(path, "not understood"))?;
+        let stat = Stat::parse(&text).ok_or_else(|| Error::format(path, "unexpected format"))?;
         Ok(tty_name(stat.tty))
     }
 
@@ -100,7 +100,7 @@ impl System {
         let seconds = text.split(' ').next().and_then(|word| word.trim().parse().ok());
         seconds
             .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
-            .ok_or_else(|| Error::format(path, "not understood"))
+            .ok_or_else(|| Error::format(path, "unexpected format"))
     }
 
     /// All processes that can be read, in the order of their numbers.
@@ -172,7 +172,7 @@ impl<'a> Process<'a> {
 
     fn stat(&self) -> Result<Stat> {
         Stat::parse(&self.read("stat")?)
-            .ok_or_else(|| Error::format(self.path("stat"), "not understood"))
+            .ok_or_else(|| Error::format(self.path("stat"), "unexpected format"))
     }
 
     /// Why it cannot move now; nothing if it can.
@@ -222,7 +222,7 @@ impl<'a> Process<'a> {
     pub fn snapshot(&self, up: Duration) -> Result<Snapshot> {
         let stat = self.stat()?;
         let uid = effective_uid(&self.read("status")?)
-            .ok_or_else(|| Error::format(self.path("status"), "has no user"))?;
+            .ok_or_else(|| Error::format(self.path("status"), "no valid Uid line"))?;
         let cmdline = self.read("cmdline")?;
         let args = cmdline.trim_end_matches('\0').split('\0').filter(|_| !cmdline.is_empty());
         Ok(Snapshot {
@@ -405,7 +405,7 @@ mod tests {
         assert_eq!(pids, [43]);
         // What makes no sense is told.
         tree.write("proc/43/stat", "nonsense\n");
-        assert!(system.processes().unwrap_err().to_string().ends_with("stat: not understood"));
+        assert!(system.processes().unwrap_err().to_string().ends_with("stat: unexpected format"));
     }
 
     #[test]
@@ -420,11 +420,14 @@ mod tests {
         };
         let (eperm, eacces) = (1, 13);
         let guest = denied("guest\n", eperm);
-        let expected =
-            "process 42 takes no orders here: it is a guest: it is steered at its home (guest)";
+        let expected = "process 42 cannot be controlled from this node: it is a guest, which \
+            only its home node controls (guest)";
         assert_eq!((guest.to_string().as_str(), guest.exit()), (expected, Exit::NotPermitted));
         let text = denied("mlock\ninit\n", eperm).to_string();
-        assert_eq!(text, "process 42 takes no orders here: it is init (init)");
+        assert_eq!(
+            text,
+            "process 42 cannot be controlled from this node: it is the init process (init)"
+        );
         assert!(denied("mlock\n", eperm).to_string().ends_with("lock: Operation not permitted"));
         assert!(denied("init\n", eacces).to_string().ends_with("lock: Permission denied"));
     }

@@ -37,56 +37,68 @@ const WHOSE: Kind = Kind::Words(&[("total", "0"), ("local", "1"), ("guests", "2"
 
 /// All settings, in the order in which they are shown and applied.
 pub const ALL: &[Setting] = &[
-    Setting::new("stay", "no process leaves this node by itself", Kind::Switch),
-    Setting::new("lstay", "no process of this node leaves by itself", Kind::Switch),
-    Setting::new("block", "no guests come", Kind::Switch),
-    Setting::new("quiet", "loads are not exchanged", Kind::Switch),
+    Setting::new("stay", "no process migrates away from this node automatically", Kind::Switch),
+    Setting::new("lstay", "local processes do not migrate away automatically", Kind::Switch),
+    Setting::new("block", "refuse new guests", Kind::Switch),
+    Setting::new("quiet", "do not exchange load information", Kind::Switch),
     Setting::new(
         "plain",
-        "the network is trusted: nothing is encrypted between nodes that say so",
+        "disable encryption between nodes that both set this (trusted networks)",
         Kind::Switch,
     ),
-    Setting::new(
-        "nomfs",
-        "no other node sees files of this one; only for kernels with oMFS",
-        Kind::Switch,
-    ),
+    Setting::new("nomfs", "do not export files to other nodes (requires oMFS)", Kind::Switch),
     Setting::new(
         "export",
-        "rights of other nodes over files of this one, such as ro,root_squash,1,3-5",
+        "access of other nodes to local files, such as ro,root_squash,1,3-5",
         Kind::Export,
     ),
     Setting::new(
         "balance",
-        "off, on, or exec: on, and programs start where they run best",
+        "load balancing: off, on, or exec (on, plus placement at exec)",
         Kind::Words(&[("off", "off"), ("on", "on"), ("exec", "exec")]),
     ),
     Setting::new(
         "root",
-        "processes with privileges move by themselves, too: their nodes get these privileges here",
+        "also balance privileged processes; their hosts gain these privileges here",
         Kind::Switch,
     ),
     Setting::new(
         "speed",
-        "of a processor, 10000 is a standard one; 0 has it measured",
+        "CPU speed; 10000 is the standard CPU, 0 measures it",
         Kind::Number(0, u32::MAX as u64),
     ),
-    Setting::new("maxguests", "most guests; 0 is the kernel's own choice", Kind::Number(0, 65_535)),
+    Setting::new(
+        "maxguests",
+        "maximum number of guests; 0 is the kernel default",
+        Kind::Number(0, 65_535),
+    ),
     Setting::new(
         "loadlimit",
-        "most load, 100 is one process; 0 is no limit",
+        "maximum load, where 100 is one process; 0 is unlimited",
         Kind::Number(0, 1 << 30),
     ),
-    Setting::new("llimitmode", "whose load: total, local or guests", WHOSE),
+    Setting::new("llimitmode", "load that loadlimit counts: total, local or guests", WHOSE),
     Setting::new(
         "cpulimit",
-        "most use of processors in %; 0 is no limit",
+        "maximum CPU usage in percent; 0 is unlimited",
         Kind::Number(0, 1 << 20),
     ),
-    Setting::new("climitmode", "whose use: total, local or guests", WHOSE),
-    Setting::new("decay-interval", "seconds between two decays", Kind::Number(1, 3600)),
-    Setting::new("slow-decay", "per mille kept each interval", Kind::Number(0, 1000)),
-    Setting::new("fast-decay", "per mille kept each interval", Kind::Number(0, 1000)),
+    Setting::new("climitmode", "usage that cpulimit counts: total, local or guests", WHOSE),
+    Setting::new(
+        "decay-interval",
+        "decay interval of usage statistics, in seconds",
+        Kind::Number(1, 3600),
+    ),
+    Setting::new(
+        "slow-decay",
+        "per mille retained per interval by slow decay",
+        Kind::Number(0, 1000),
+    ),
+    Setting::new(
+        "fast-decay",
+        "per mille retained per interval by fast decay",
+        Kind::Number(0, 1000),
+    ),
 ];
 
 /// The setting of that name.
@@ -106,17 +118,17 @@ impl Setting {
             Kind::Switch => match text {
                 "1" | "yes" | "on" | "true" => Ok("1".into()),
                 "0" | "no" | "off" | "false" => Ok("0".into()),
-                _ => Err(format!("{name} is yes or no, not '{text}'")),
+                _ => Err(format!("{name} must be yes or no, not '{text}'")),
             },
             Kind::Number(least, most) => match text.parse::<u64>() {
                 Ok(number) if (least..=most).contains(&number) => Ok(number.to_string()),
-                _ => Err(format!("{name} is a number from {least} to {most}, not '{text}'")),
+                _ => Err(format!("{name} must be a number from {least} to {most}, not '{text}'")),
             },
             Kind::Words(words) => {
                 let known = words.iter().find(|(word, kernel)| text == *word || text == *kernel);
                 known.map(|(_, kernel)| kernel.to_string()).ok_or_else(|| {
                     let all: Vec<_> = words.iter().map(|(word, _)| *word).collect();
-                    format!("{name} is one of {}, not '{text}'", all.join(", "))
+                    format!("{name} must be one of {}, not '{text}'", all.join(", "))
                 })
             }
             Kind::Export => export::parse(text),
@@ -197,19 +209,19 @@ mod tests {
         assert_eq!(parse("slow-decay", "0975").as_deref(), Ok("975"));
         assert_eq!(parse("export", "RO, 2").as_deref(), Ok("ro,root_squash,2"));
         let wrong = |name, text| parse(name, text).unwrap_err();
-        assert_eq!(wrong("stay", "maybe"), "stay is yes or no, not 'maybe'");
-        assert_eq!(wrong("balance", "2"), "balance is one of off, on, exec, not '2'");
+        assert_eq!(wrong("stay", "maybe"), "stay must be yes or no, not 'maybe'");
+        assert_eq!(wrong("balance", "2"), "balance must be one of off, on, exec, not '2'");
         assert_eq!(
             wrong("slow-decay", "1001"),
-            "slow-decay is a number from 0 to 1000, not '1001'"
+            "slow-decay must be a number from 0 to 1000, not '1001'"
         );
         assert_eq!(
             wrong("decay-interval", "0"),
-            "decay-interval is a number from 1 to 3600, not '0'"
+            "decay-interval must be a number from 1 to 3600, not '0'"
         );
         assert_eq!(
             wrong("maxguests", "65536"),
-            "maxguests is a number from 0 to 65535, not '65536'"
+            "maxguests must be a number from 0 to 65535, not '65536'"
         );
     }
 
@@ -232,6 +244,6 @@ mod tests {
         let names: Vec<_> = system.settings().unwrap().iter().map(|(it, _)| it.name).collect();
         assert!(names.contains(&"fast-decay") && !names.contains(&"nomfs"), "{names:?}");
         let error = system.set(find("nomfs").unwrap(), "1").unwrap_err();
-        assert_eq!(error.to_string(), "this kernel has no nomfs");
+        assert_eq!(error.to_string(), "the running kernel does not support nomfs");
     }
 }

@@ -17,20 +17,27 @@ use crate::table::{self, Table};
 /// The address by which others best know this machine: IPv4 if it has one.
 pub fn own_address() -> Result<IpAddr> {
     let found = own_addresses()?.into_iter().find(|it| it.is_ipv4() || interface::is_host(it));
-    found.ok_or_else(|| Error::Me("this machine has no address for others".into()))
+    found.ok_or_else(|| {
+        Error::Me("this machine has no IP address that other nodes can reach".into())
+    })
 }
 
 /// The number of the machine with this address, as in openMosix.
 pub fn id_by_address(address: IpAddr) -> Result<u16> {
     let id = discovery::id_of(address);
-    id.ok_or_else(|| Error::Me(format!("{address} makes no node number; choose one with -p or id")))
+    id.ok_or_else(|| {
+        Error::Me(format!(
+            "cannot derive a node number from {address}; set one with -p, or with id in \
+             openmosix.conf"
+        ))
+    })
 }
 
 /// The number of this machine: the given one, or by its addresses in a map that came from `path`.
 pub fn id_in_map(path: &Path, map: &Map, given: Option<u16>) -> Result<u16> {
     match given {
         Some(id) if map.contains(id) => Ok(id),
-        Some(id) => Err(Error::format(path, format!("node {id} is not there"))),
+        Some(id) => Err(Error::format(path, format!("node {id} is not in the map"))),
         None => map.find_me(&own_addresses()?).map_err(|what| Error::format(path, what)),
     }
 }
@@ -45,7 +52,8 @@ pub fn others(names: &[String]) -> Result<Vec<IpAddr>> {
 
 /// All addresses of this machine.
 pub fn own_addresses() -> Result<Vec<IpAddr>> {
-    interface::addresses().map_err(|error| Error::io("addresses of this machine", error))
+    interface::addresses()
+        .map_err(|error| Error::io("cannot list the addresses of this machine", error))
 }
 
 impl System {
@@ -113,7 +121,9 @@ mod tests {
         assert_eq!((table.me, table.map.is_empty(), table.closed), (9, true, true));
         tree.write("etc/openmosix.map", "1 10.0.0.1 3\n");
         assert_eq!(table_of(&tree, "id = 2").unwrap().map.len(), 3);
-        assert!(table_of(&tree, "id = 9").unwrap_err().to_string().ends_with("9 is not there"));
+        assert!(
+            table_of(&tree, "id = 9").unwrap_err().to_string().ends_with("9 is not in the map")
+        );
         tree.write("etc/other.map", "9 10.0.0.9 1\n");
         let table = table_of(&tree, "id = 9\nmap = /etc/other.map\njoin = 10.0.0.1").unwrap();
         assert_eq!((table.map.len(), table.join.len()), (1, 1));

@@ -4,36 +4,36 @@
 /// What a stay reason means, or `None` if this version does not know it.
 pub fn meaning(reason: &str) -> Option<&'static str> {
     Some(match reason {
-        "aio" => "has asynchronous I/O under way",
-        "amx" => "has asked for tiles (AMX)",
-        "clone_vm" => "shares its memory with another process (threads, vfork)",
-        "closed_fd" => "has a thread blocked on a descriptor that was closed",
+        "aio" => "uses asynchronous I/O",
+        "amx" => "has requested AMX tile state",
+        "clone_vm" => "shares its address space with another process, as after vfork",
+        "closed_fd" => "has a thread blocked on a closed file descriptor",
         "compat" => "is a 32-bit program",
-        "debug" => "uses hardware breakpoints, system-call dispatch or longer time slices",
+        "debug" => "uses a debugging or CPU control feature, such as hardware breakpoints",
         "direct_io" => "has access to I/O ports",
         "guard" => "has guard regions in its memory",
-        "guest" => "is a guest: it is steered at its home",
-        "hugetlb" => "uses pages of hugetlbfs",
-        "init" => "is init",
+        "guest" => "is a guest, which only its home node controls",
+        "hugetlb" => "uses hugetlbfs pages",
+        "init" => "is the init process",
         "io_uring" => "uses io_uring",
         "lam" => "uses tagged addresses (LAM)",
-        "nbd" => "runs a network block device, which would be cut off",
-        "ldt" => "has its own segment descriptors",
+        "nbd" => "serves a network block device, which migration would disconnect",
+        "ldt" => "has its own local descriptor table",
         "mlock" => "has locked memory",
         "mmap_dev" => "maps a device",
-        "monkey" => "maps a file that others write, too",
-        "mseal" => "has sealed its memory",
-        "perf" => "is counted by perf",
-        "pinned" => "has memory that a driver keeps hold of",
-        "pkey" => "has memory with a protection key",
+        "monkey" => "maps a file that other processes can write",
+        "mseal" => "has sealed memory mappings",
+        "perf" => "is monitored by perf events",
+        "pinned" => "has pinned memory",
+        "pkey" => "uses memory protection keys",
         "ptrace" => "is being traced",
         "rt_sched" => "has a real-time scheduling policy",
-        "seccomp" => "is under a seccomp filter",
-        "shm" => "shares memory that others map, too",
+        "seccomp" => "has a seccomp filter",
+        "shm" => "uses memory shared with processes that cannot migrate with it",
         "shstk" => "has a shadow stack",
-        "system" => "is a thread of the kernel",
-        "time_ns" => "lives in a time namespace",
-        "userfaultfd" => "handles its own page faults",
+        "system" => "is a kernel thread",
+        "time_ns" => "runs in a time namespace",
+        "userfaultfd" => "has memory registered with userfaultfd",
         _ => return None,
     })
 }
@@ -42,7 +42,7 @@ pub fn meaning(reason: &str) -> Option<&'static str> {
 pub fn sentence<'a>(reasons: impl IntoIterator<Item = &'a str>) -> String {
     let one = |name| match meaning(name) {
         Some(meaning) => format!("{meaning} ({name})"),
-        None => format!("has the reason {name}"),
+        None => format!("has the stay reason {name}"),
     };
     let all: Vec<_> = reasons.into_iter().map(one).collect();
     format!("it {}", all.join(" and "))
@@ -57,7 +57,7 @@ mod tests {
         assert_eq!(meaning("mlock"), Some("has locked memory"));
         assert_eq!(meaning("Mlock"), None);
         let text = sentence(["mlock", "new"]);
-        assert_eq!(text, "it has locked memory (mlock) and has the reason new");
+        assert_eq!(text, "it has locked memory (mlock) and has the stay reason new");
     }
 
     #[test]

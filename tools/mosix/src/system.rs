@@ -119,7 +119,9 @@ impl System {
                 Some((reason.to_string(), count.trim().parse().ok()?))
             })
             .collect::<Option<_>>()
-            .ok_or_else(|| Error::format(self.hpc(FILE), "a line is not a reason and a count"))
+            .ok_or_else(|| {
+                Error::format(self.hpc(FILE), "expected a reason and a count on each line")
+            })
     }
 }
 
@@ -129,7 +131,7 @@ pub fn write_once(path: &Path, content: &str) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).truncate(true).open(path)?;
     match file.write(content.as_bytes())? {
         all if all == content.len() => Ok(()),
-        some => Err(io::Error::other(format!("took only {some} of the {} bytes", content.len()))),
+        some => Err(io::Error::other(format!("short write: {some} of {} bytes", content.len()))),
     }
 }
 

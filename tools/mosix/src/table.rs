@@ -59,8 +59,12 @@ impl Table {
             Error::Io { path, source } if source.kind() == ErrorKind::InvalidInput => {
                 let mut addresses = self.map.addresses().chain(self.join.iter().copied());
                 let what = match addresses.find(|it| !interface::is_host(it)) {
-                    Some(address) => format!("others cannot reach a node at {address}"),
-                    None => "the kernel does not take this configuration; its log says why".into(),
+                    Some(address) => format!(
+                        "other nodes cannot reach the address {address}; use a routable address"
+                    ),
+                    None => {
+                        "the kernel rejected the configuration; see dmesg for the reason".into()
+                    }
                 };
                 Error::Format { path, what }
             }
@@ -74,7 +78,7 @@ impl Table {
         let mut builder = Builder::default();
         for (index, line) in text.lines().enumerate() {
             let fields: Vec<&str> = line.split_whitespace().collect();
-            let wrong = || format!("line {}: '{line}' is not understood", index + 1);
+            let wrong = || format!("line {}: cannot parse '{line}'", index + 1);
             let id = |word: &str| word.parse().ok().filter(|id| *id != 0).ok_or_else(wrong);
             let address = |word: &str| word.parse().map_err(|_| wrong());
             match fields[..] {
@@ -196,9 +200,10 @@ mod tests {
             table.refused(Error::io("config", std::io::Error::from_raw_os_error(errno))).to_string()
         };
         let einval = 22;
-        let expected = "config: others cannot reach a node at fe80::7";
+        let expected =
+            "config: other nodes cannot reach the address fe80::7; use a routable address";
         assert_eq!(refused(&["10.0.0.1", "fe80::7"], einval), expected);
-        let expected = "config: the kernel does not take this configuration; its log says why";
+        let expected = "config: the kernel rejected the configuration; see dmesg for the reason";
         assert_eq!(refused(&["10.0.0.1"], einval), expected);
         assert_eq!(refused(&["fd00::7"], 13), "config: Permission denied");
     }

@@ -66,17 +66,19 @@ impl FromStr for Token {
     /// Reads a token as people copy it: with blanks, line ends or quotes, in any case, with the
     /// rest of the line before it.
     fn from_str(text: &str) -> Result<Self, String> {
-        const AGAIN: &str = "copy the whole line that 'openmosix init' prints";
+        const AGAIN: &str = "copy the complete command that 'openmosix init' prints";
 
         let word: String = text.chars().filter(char::is_ascii_alphanumeric).collect();
         let word = word.to_ascii_lowercase();
         match word.rsplit_once(MARK) {
             Some((_, digits)) => Self::decode(digits)
-                .ok_or_else(|| format!("a part of the token is missing or changed: {AGAIN}")),
+                .ok_or_else(|| format!("the token is truncated or corrupted; {AGAIN}")),
             None if word.contains("omx") => {
-                Err("the token is of another version of openMosix: install the same on both".into())
+                Err("the token is from another openMosix version; install the same version on \
+                    both nodes"
+                    .into())
             }
-            None => Err(format!("that is no token, which begins with {MARK}: {AGAIN}")),
+            None => Err(format!("invalid token: expected the prefix {MARK}; {AGAIN}")),
         }
     }
 }
@@ -129,11 +131,11 @@ mod tests {
         let text = token().to_string();
         let error = |text: &str| text.parse::<Token>().err().expect("a wrong token");
         for part in [&text[..text.len() - 1], &text[..20], "omx1", "omx1…", &format!("{text}0")] {
-            assert!(error(part).starts_with("a part of the token is missing"), "{part}");
+            assert!(error(part).starts_with("the token is truncated"), "{part}");
         }
-        assert!(error("omx2abcd").contains("another version"));
+        assert!(error("omx2abcd").contains("another openMosix version"));
         for other in ["", "alpha", "1234"] {
-            assert!(error(other).starts_with("that is no token"), "{other}");
+            assert!(error(other).starts_with("invalid token"), "{other}");
         }
         assert!(Token::new(vec![0; 256], []).is_none());
     }

@@ -45,7 +45,7 @@ impl System {
                 .parse()
                 .ok()
                 .and_then(Yard::new)
-                .ok_or_else(|| Error::format(path, "is not a speed")),
+                .ok_or_else(|| Error::format(path, "expected a CPU speed greater than 0")),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Yard::STANDARD),
             Err(error) => Err(Error::io(path, error)),
         }
@@ -78,7 +78,9 @@ mod tests {
         system.set_yard(half).unwrap();
         assert_eq!(system.yard().unwrap(), half);
         tree.write(FILE, "fast\n");
-        assert!(system.yard().unwrap_err().to_string().ends_with("is not a speed"));
+        assert!(
+            system.yard().unwrap_err().to_string().ends_with("expected a CPU speed greater than 0")
+        );
         assert_eq!(Yard::new(0), None);
     }
 }

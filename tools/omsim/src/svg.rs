@@ -23,12 +23,12 @@ pub fn draw(report: &Report) -> String {
     let mean = history.iter().map(|point| point.1).collect();
     let most = history.iter().map(|point| point.2 as f64).collect();
     let lines = [("most", "#c33", most), ("mean", "#333", mean), ("fewest", "#36c", fewest)];
-    chart(&mut svg, 0.0, "jobs running on a node, by seconds", history.len() as f64, &lines);
+    chart(&mut svg, 0.0, "jobs per node over time, in seconds", history.len() as f64, &lines);
 
     let histogram: Vec<f64> = report.ages.histogram.iter().map(|count| *count as f64).collect();
     let seconds = histogram.len() as f64 / 2.0;
     let lines = [("known nodes", "#36c", histogram)];
-    let title = "age of what is known of a node, in seconds";
+    let title = "age of load information, in seconds";
     chart(&mut svg, HEIGHT + 2.0 * MARGIN, title, seconds, &lines);
     svg.push_str("</svg>\n");
     svg

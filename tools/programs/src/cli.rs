@@ -14,11 +14,11 @@ use crate::output::say;
 use crate::pages;
 
 /// The exit status of every program but `mosrun`, as its documentation shows it.
-pub const EXIT_STATUS: &str = "  0  done
+pub const EXIT_STATUS: &str = "  0  success
   1  the operation failed
-  2  the command line makes no sense
-  3  the node cannot be reached or is not configured
-  4  not permitted";
+  2  invalid command line
+  3  the node is unreachable or not configured
+  4  permission denied";
 
 /// One program.
 pub trait Program: Parser {

@@ -18,7 +18,7 @@ pub fn nodes() -> Vec<CompletionCandidate> {
 
 /// Where a process can be sent.
 pub fn places() -> Vec<CompletionCandidate> {
-    let words = [("home", "where it was started"), ("balance", "where it runs best")];
+    let words = [("home", "the home node"), ("balance", "let the load balancer choose")];
     let words = words.map(|(word, help)| CompletionCandidate::new(word).help(Some(help.into())));
     words.into_iter().chain(nodes()).collect()
 }

@@ -44,13 +44,14 @@ fn configuration() -> String {
     let version = env!("CARGO_PKG_VERSION");
     let mut text = format!(
         ".TH openmosix.conf 5 \"\" \"openMosix {version}\" openMosix\n\
-         .SH NAME\nopenmosix.conf \\- how a node takes part in openMosix\n\
+         .SH NAME\nopenmosix.conf \\- openMosix node configuration\n\
          .SH SYNOPSIS\n/etc/openmosix/openmosix.conf\n\
          .SH DESCRIPTION\n\
          .BR \"mosctl apply\" (1)\nand\n.BR omdiscd (8)\nread this file.\n\
-         Its lines are \"name = value\"; # starts a comment. What is not said stays as it is.\n\
-         A comment in the example file, in /usr/share/doc/openmosix, says more of each name.\n\
-         .SH \"TAKING PART\"\n"
+         Each line has the form \"name = value\"; # starts a comment.\n\
+         Settings that the file omits keep their current values.\n\
+         The example file in /usr/share/doc/openmosix describes each entry in more detail.\n\
+         .SH \"CLUSTER MEMBERSHIP\"\n"
     );
     let words = conf::WORDS.iter().copied();
     words.for_each(|(name, meaning)| text.push_str(&format!(".TP\n.B {name}\n{meaning}\n")));

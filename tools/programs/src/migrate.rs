@@ -13,33 +13,39 @@ use crate::cli::{Program, seconds};
 use crate::complete;
 use crate::output::{bytes, duration, print, say};
 
-/// Move a process to another node
+/// Migrate a process to another node
 ///
-/// Waits until the process has arrived or the move has failed, and says which. A process that
-/// fails to move goes on where it was. Users may move their own processes, root may move all.
+/// Waits until the migration completes or fails, and reports the result. If the migration fails,
+/// the process continues on its current node. Users can migrate their own processes; root can
+/// migrate any process.
 ///
-/// Such an order stands: the process is left where it was sent, until "balance" leaves it to the
-/// balancer again. That decides at once, and says where the process goes, or why it stays.
+/// All threads of the process migrate together, as does its family (the processes that share memory
+/// with it). A migration between two remote nodes is relayed through the home node, which does not
+/// need to hold the memory.
 ///
-/// A process that cannot move, or with "balance" may not move by itself, is a failure that names
-/// the reason.
+/// The placement is persistent: the process stays on the target until "migrate PID balance" returns
+/// it to the load balancer. The balancer then decides immediately, and migrate reports the chosen
+/// node or the reason for staying.
+///
+/// If the process cannot migrate, or with "balance" is not allowed to migrate automatically,
+/// migrate fails and prints the reason.
 #[derive(Parser, Debug)]
 #[command(name = "migrate", version)]
 pub struct Migrate {
-    /// The process
+    /// ID of the process to migrate
     #[arg(value_parser = clap::value_parser!(u32).range(1..),
           add = ArgValueCandidates::new(complete::processes))]
     pid: u32,
 
-    /// Where to: the number or name of a node, home, or balance (where it runs best)
+    /// Target: a node number or name, home, or balance (the load balancer chooses)
     #[arg(value_name = "NODE|home|balance", add = ArgValueCandidates::new(complete::places))]
     target: String,
 
-    /// Wait at most this long; the request stands even then
+    /// Stop waiting after SECONDS; the request remains pending
     #[arg(short, long, value_name = "SECONDS", value_parser = seconds)]
     timeout: Option<Duration>,
 
-    /// Ask for the move and do not wait for it
+    /// Request the migration and exit without waiting
     #[arg(short, long, conflicts_with = "timeout")]
     no_wait: bool,
 }
@@ -91,10 +97,10 @@ impl Migrate {
         let pid = self.pid;
         match arrival {
             Arrival::Already if target == Place::Home => format!("process {pid} is at home"),
-            Arrival::Already => format!("process {pid} is on {target} already"),
+            Arrival::Already => format!("process {pid} is already on {target}"),
             Arrival::Moved(None) => format!("process {pid} moved to {target}"),
             Arrival::Moved(Some(Move { bytes: sent, total_us, freeze_us, .. })) => format!(
-                "process {pid} moved to {target}: {} in {}, of which it stood still {}",
+                "process {pid} moved to {target}: {} in {}, freeze time {}",
                 bytes(*sent),
                 duration(*total_us),
                 duration(*freeze_us)

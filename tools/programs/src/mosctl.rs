@@ -27,12 +27,13 @@ mod steer;
 /// Words of the program `openmosix`, which people look for here, too.
 const ELSEWHERE: [&str; 4] = ["init", "join", "drain", "resume"];
 
-/// Ask about the nodes of the cluster, their guests and their processes, and steer this node
+/// Query cluster nodes, guests and processes, and control this node
 ///
-/// A node is given by its number or name; without one, this node is meant. Everybody may ask; switches
-/// and settings of this node need root, a process needs its owner or root.
+/// Specify a node by number or name; the default is this node. Queries need no privileges. Changing
+/// a node setting requires root. Controlling a process requires its owner or root.
 ///
-/// The help lists the ten words that one needs; mosctl(1) has all, also those of older versions.
+/// This help lists the ten most common commands. See mosctl(1) for all commands, including those
+/// kept for compatibility with older versions.
 #[derive(Parser, Debug)]
 #[command(name = "mosctl", version, arg_required_else_help = true)]
 pub struct Mosctl {
@@ -42,192 +43,194 @@ pub struct Mosctl {
 
 #[derive(Subcommand, Debug)]
 enum Word {
-    /// Show the state of a node: up or down, and its switches
+    /// Show whether a node is up, and which switches are set
     Status(Which),
-    /// Show all nodes: whether they are up, their speed, load and memory
+    /// List all nodes with their status, speed, load and memory
     Nodes(Format),
-    /// Show processes and where they run; the same as mps
+    /// List processes and their nodes (same as mps)
     Ps(Mps),
-    /// Show why a process is where it is, what was decided for it, and why it cannot move
+    /// Explain the placement of a process: balancer decisions and stay reasons
     Why {
-        /// The process
+        /// Process ID
         #[arg(add = ArgValueCandidates::new(complete::processes))]
         pid: u32,
         #[command(flatten)]
         format: Format,
     },
-    /// Move a process to another node, or home; the same as migrate
+    /// Migrate a process to another node or home (same as migrate)
     Move(Migrate),
-    /// Show the settings of this node, or a single one, or change it: set block yes
+    /// Show all settings of this node, show one, or change one (set block yes)
     Set {
-        /// A setting, and its new value
+        /// Setting name, optionally followed by a new value
         #[arg(value_name = "NAME [VALUE]")]
         words: Vec<String>,
         #[command(flatten)]
         format: Format,
     },
-    /// Take part in the cluster as openmosix.conf says, and set what it sets
+    /// Apply openmosix.conf: join the cluster and load the settings
     Apply {
-        /// The file to apply
+        /// Configuration file to apply
         #[arg(short, long, value_name = "FILE")]
         file: Option<PathBuf>,
-        /// Only check that the file makes sense
+        /// Validate the file without applying it
         #[arg(short, long)]
         check: bool,
     },
-    /// Show the processes of other nodes that run here
+    /// List the guests (processes of other nodes) running on this node
     Guests(Format),
-    /// Send all guests on to other nodes, or home; let no more come (block), and wait for it
+    /// Refuse new guests (block), migrate all guests away, and wait for completion
     Expel(Waiting),
-    /// Bring all processes of this node home; let none leave again (lstay), and wait for it
+    /// Keep local processes at home (lstay), recall them all, and wait for completion
     Bring(Waiting),
 
     /// Show the number and address of a node
     Whois {
-        /// Its number, address or host name
+        /// Node number, IP address or host name
         name: Option<String>,
     },
-    /// Say yes or no, with exit status 0 or 3: can the node be reached?
+    /// Test whether a node is reachable: print yes (exit status 0) or no (exit status 3)
     Isup(Which),
-    /// Show the load of a node; 100 is one process on a processor as fast as the yardstick
+    /// Show the load of a node; 100 is one process on a CPU of yardstick speed
     Getload(Which),
-    /// Show the speed of a node's CPUs
+    /// Show the CPU speed of a node
     Getspeed(Which),
-    /// Show a node's free memory and all of it, in bytes
+    /// Show the free and total memory of a node, in bytes
     Getmem(Which),
-    /// Show a node's free memory as Linux counts it, in bytes
+    /// Show the free memory of a node as reported by Linux, in bytes
     Getfree(Which),
-    /// Show how well processes can use the CPUs of a node, in per cent: less if they wait for memory
+    /// Show the usable CPU time of a node in percent; memory stalls reduce it
     Getutil(Which),
-    /// Show all nodes; the same as node list
+    /// List all nodes (same as node list)
     Getnodes(Format),
-    /// Nodes of the cluster
+    /// Query cluster nodes
     #[command(subcommand)]
     Node(List),
-    /// Processes of other nodes that run here
+    /// Query the guests running on this node
     #[command(subcommand)]
     Guest(List),
-    /// Show the version of openMosix in the kernel
+    /// Show the openMosix version of the running kernel
     Version,
-    /// Show how many strangers were refused, and why
+    /// Show the number of refused connections, by reason
     Refused(Format),
 
-    /// No process leaves this node by itself
+    /// Stop automatic migration of all processes away from this node
     Stay,
-    /// Processes may leave this node again
+    /// Allow automatic migration away from this node again
     Nostay,
-    /// No process of this node leaves by itself; guests may
+    /// Stop automatic migration of local processes; guests can still leave
     Lstay,
-    /// Processes of this node may leave again
+    /// Allow automatic migration of local processes again
     Nolstay,
-    /// No guests come
+    /// Refuse new guests
     Block,
-    /// Guests may come again; also ends expel
+    /// Accept guests again; also cancels expel
     Noblock,
     /// Stop exchanging load information
     Quiet,
-    /// Exchange load information again
+    /// Resume exchanging load information
     Noquiet,
-    /// Let other nodes see this node's files, if the kernel has oMFS
+    /// Export this node's files to other nodes (requires oMFS)
     Mfs,
-    /// Let no other node see this node's files, if the kernel has oMFS
+    /// Stop exporting this node's files (requires oMFS)
     Nomfs,
-    /// Show or set what other nodes may do with files of this one, if the kernel has oMFS
+    /// Show or set the access of other nodes to this node's files (requires oMFS)
     ///
-    /// Each policy replaces the one before. At first all nodes read and write, with the rights of
-    /// their users, and their root is nobody: rw,root_squash.
+    /// A new policy replaces the previous one. The default is rw,root_squash: all nodes can read
+    /// and write with the permissions of their users, and remote root is mapped to the user
+    /// "nobody".
     Export {
-        /// rw or ro, root_squash or no_root_squash, and nodes such as 1,3-5 if it is not for all
+        /// rw or ro, root_squash or no_root_squash, and an optional node list such as 1,3-5
         policy: Vec<String>,
     },
 
-    /// Show all settings of this node, or those that another one tells: its speed and its limits
+    /// Show all settings of this node, or the speed and limits that another node publishes
     #[command(visible_alias = "gettune")]
     Settings {
-        /// The node
+        /// Node number or name
         #[arg(value_name = "NODE", value_parser = node, add = ArgValueCandidates::new(complete::nodes))]
         id: Option<u16>,
         #[command(flatten)]
         format: Format,
     },
-    /// Set the speed of this node's CPUs: 10000 is a standard one, 0 has it measured
+    /// Set the CPU speed of this node; 10000 is the standard CPU, 0 measures the speed
     Setspeed {
-        /// The speed
+        /// CPU speed
         speed: String,
     },
     /// Show the yardstick: the CPU speed at which a load of 100 is one process
     Getyard,
-    /// Set the yardstick of this machine; it changes only what people are shown
+    /// Set the yardstick of this machine; it affects only how loads are displayed
     Setyard {
-        /// A speed, this (the speed of this node), or standard (10000)
+        /// A CPU speed, "this" (the speed of this node), or "standard" (10000)
         #[arg(value_name = "SPEED|this|standard")]
         speed: String,
     },
-    /// Show the interval of decay in seconds, and what slow and fast decay keep, in per mille
+    /// Show the decay interval in seconds, and the slow and fast decay rates in per mille
     Getdecay,
-    /// Set how fast it is forgotten what processes used
+    /// Set how fast the usage statistics of processes decay
     Setdecay {
-        /// Seconds between two decays
+        /// Decay interval in seconds
         interval: String,
-        /// Per mille kept each interval by slow decay
+        /// Per mille retained per interval by slow decay
         #[arg(requires = "fast")]
         slow: Option<String>,
-        /// Per mille kept each interval by fast decay
+        /// Per mille retained per interval by fast decay
         fast: Option<String>,
     },
-    /// Show or set the most load of this node; above it, processes have to leave
+    /// Show or set the maximum load of this node; above it, processes are migrated away
     Loadlimit(Limit),
-    /// Show or set the most CPU use of this node in per cent; above it, processes have to leave
+    /// Show or set the maximum CPU usage in percent; above it, processes are migrated away
     Cpulimit(Limit),
-    /// Show or set how many guests this node takes; 0 is the kernel's own choice
+    /// Show or set the maximum number of guests; 0 is the kernel default
     Maxguests {
-        /// How many
+        /// Maximum number of guests
+        #[arg(value_name = "MAX")]
         most: Option<String>,
     },
-    /// Show or set whether this node balances: off, on, or exec (also when programs start)
+    /// Show or set the load balancing policy: off, on, or exec (on, plus placement at exec)
     Balance {
         /// off, on or exec
         policy: Option<String>,
     },
 
-    /// Show where a process runs: home, or the number of a node
+    /// Show where a process runs: home or a node number
     Where {
-        /// The process
+        /// Process ID
         #[arg(add = ArgValueCandidates::new(complete::processes))]
         pid: u32,
     },
-    /// Show the last move of a process: its phases, bytes, times, and why it failed
+    /// Show the last migration of a process: stage, size, timings and failure reason
     Last {
-        /// The process
+        /// Process ID
         #[arg(add = ArgValueCandidates::new(complete::processes))]
         pid: u32,
         #[command(flatten)]
         format: Format,
     },
-    /// Lock a process where it is; children that it will have are locked, too
+    /// Lock a process to its current node; future children inherit the lock
     Lock {
-        /// The process
+        /// Process ID
         #[arg(add = ArgValueCandidates::new(complete::processes))]
         pid: u32,
     },
-    /// Let a process move by itself again
+    /// Unlock a process so that it can migrate automatically
     Unlock {
-        /// The process
+        /// Process ID
         #[arg(add = ArgValueCandidates::new(complete::processes))]
         pid: u32,
     },
-    /// Show or set to which nodes a process may go by itself; home always is allowed
+    /// Show or set the nodes to which a process can migrate automatically; home is always allowed
     Mask {
-        /// The process
+        /// Process ID
         #[arg(add = ArgValueCandidates::new(complete::processes))]
         pid: u32,
-        /// Only to these nodes, such as 1,3-5
+        /// Allow only these nodes, such as 1,3-5
         #[arg(value_parser = nodes)]
         nodes: Option<Nodes>,
-        /// To all but these nodes
+        /// Allow all nodes except these
         #[arg(long, value_name = "NODES", value_parser = nodes, conflicts_with = "nodes")]
         not: Option<Nodes>,
-        /// To any node
+        /// Allow all nodes
         #[arg(long, conflicts_with_all = ["nodes", "not"])]
         any: bool,
     },
@@ -238,38 +241,38 @@ enum Word {
 
 #[derive(Subcommand, Debug)]
 enum List {
-    /// Show all of them
+    /// List all entries
     List(Format),
 }
 
 #[derive(clap::Args, Debug)]
 struct Which {
-    /// The node
+    /// Node number or name [default: this node]
     #[arg(value_name = "NODE", value_parser = node, add = ArgValueCandidates::new(complete::nodes))]
     id: Option<u16>,
 }
 
 #[derive(clap::Args, Debug)]
 struct Waiting {
-    /// Wait at most this long; also ^C ends the waiting, and they go on leaving
+    /// Stop waiting after SECONDS, as Ctrl-C does; the migrations continue
     #[arg(short, long, value_name = "SECONDS", value_parser = seconds)]
     timeout: Option<Duration>,
 }
 
 #[derive(clap::Args, Debug)]
 struct Limit {
-    /// The limit; 0 is none
+    /// New limit; 0 is unlimited
     limit: Option<String>,
-    /// Whose [default: as it is]
+    /// Processes that count towards the limit [default: unchanged]
     whose: Option<Whose>,
 }
 
 /// What a limit counts.
 #[derive(ValueEnum, Clone, Copy, Debug)]
 enum Whose {
-    /// All processes that run here
+    /// All processes running on this node
     Total,
-    /// Processes of this node
+    /// Processes whose home is this node
     Local,
     /// Guests
     Guests,
@@ -356,5 +359,5 @@ fn hand_over(words: &[String]) -> Error {
             return Error::Exec { command: "openmosix".into(), source };
         }
     }
-    Error::Usage(format!("there is no command '{word}'; see mosctl --help"))
+    Error::Usage(format!("unknown command '{word}'; see mosctl --help"))
 }

@@ -27,28 +27,28 @@ use measure::Measure;
 
 /// What the keys do, for people.
 const HELP: &str = "\
-l  load; 100 is one process on a processor as fast as the yardstick
+l  load; 100 is one process on a CPU of yardstick speed
 L  load, on a logarithmic scale
-m  memory: used, and all of it
-r  memory as Linux counts it
-u  utilisability: less than 100 % if processes wait for memory
+m  used and total memory
+r  raw memory, as reported by Linux
+u  utilisability: usable CPU time; memory stalls reduce it
 s  speed and number of CPUs
 
 w  wide bars        v  narrow bars
-V  tight bars       a  whatever fits
-d  show nodes that are down, or not
-t  totals
-+  start at a node: digits and Enter
-<  >  page back, page on (also the cursor keys, and Home)
+V  tight bars       a  automatic width
+d  show or hide nodes that are down
+t  show or hide totals
++  start at a node: type its number, then Enter
+<  >  previous or next page (also the arrow keys; Home: first page)
 
 F  version          h  this help
 q  quit";
 
-/// Watch the nodes of the cluster
+/// Monitor the nodes of the cluster
 ///
-/// Draws a bar for each node: load, memory, utilisability, or speed. The keys are those of
-/// openMosix, and so are their letters as options; h shows them. --once prints one table and ends;
-/// so does --json.
+/// Draws one bar per node, showing load, memory, utilisability or speed. The keys match the
+/// original openMosix mosmon, and most are also available as options; press h to list them. With
+/// --once or --json, mosmon prints the current values and exits.
 #[derive(Parser, Debug)]
 #[command(
     name = "mosmon",
@@ -58,51 +58,51 @@ q  quit";
     after_long_help = HELP
 )]
 pub struct Mosmon {
-    /// Print one table and end
+    /// Print one table and exit
     #[arg(short, long)]
     once: bool,
 
-    /// Seconds between two looks
+    /// Refresh interval in seconds
     #[arg(short = 'i', long, value_name = "SECONDS", default_value = "1", value_parser = seconds)]
     interval: Duration,
 
-    /// Begin with the load on a logarithmic scale
+    /// Show the load on a logarithmic scale
     #[arg(short = 'L', long, group = "what")]
     log_load: bool,
 
-    /// Begin with the memory
+    /// Show memory usage
     #[arg(short, long, group = "what")]
     memory: bool,
 
-    /// Begin with the memory as Linux counts it
+    /// Show raw memory usage, as reported by Linux
     #[arg(short, long, group = "what")]
     raw_memory: bool,
 
-    /// Begin with the utilisability
+    /// Show utilisability (usable CPU time)
     #[arg(short, long, group = "what")]
     util: bool,
 
-    /// Begin with the speed
+    /// Show CPU speed
     #[arg(short, long, group = "what")]
     speed: bool,
 
-    /// Begin with the load, as is the default
+    /// Show the load (default)
     #[arg(short, long, group = "what")]
     load: bool,
 
-    /// Begin with wide bars
+    /// Use wide bars
     #[arg(short, long, group = "width")]
     wide: bool,
 
-    /// Begin with narrow bars
+    /// Use narrow bars
     #[arg(short, long, group = "width")]
     vertical: bool,
 
-    /// Begin with bars without gaps
+    /// Use bars without gaps
     #[arg(short = 'V', long, visible_short_aliases = ['T', 'X'], group = "width")]
     tight: bool,
 
-    /// Begin with bars as wide as fits, as is the default
+    /// Use the widest bars that fit (default)
     #[arg(short, long, group = "width")]
     auto: bool,
 
@@ -114,7 +114,7 @@ pub struct Mosmon {
     #[arg(short, long)]
     totals: bool,
 
-    /// Begin with this node (also +ID)
+    /// Start the chart at this node (also +ID)
     #[arg(short = 'N', long, value_name = "ID", default_value_t = 0)]
     from: u16,
 

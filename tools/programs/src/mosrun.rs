@@ -36,27 +36,27 @@ pub const WRAPPERS: &[(&str, &[&str])] = &[
 ];
 
 /// A hint for people who did not say that they want a program locked.
-const LOCKED: &str = "stays where it starts; mosrun -l lets it move, -L hides this line";
+const LOCKED: &str =
+    "is locked to its initial node; use -l to allow migration, -L to hide this note";
 
 /// Options whose value may be the next word.
 const WITH_VALUE: &[&str] =
     &["-N", "--node", "-j", "--pick", "--nodes", "--except", "-t", "--interval", "-d", "--decay"];
 
-/// Start a program on a node, or with rules of its own
+/// Run a program on a given node or with a given migration policy
 ///
-/// Without -ID, --node, --pick or -h the program starts where the caller is. A program that cannot
-/// stay on the node, or whose move fails, runs at home. All that is set holds for the program, for
-/// those that it becomes (execve) and for its children; for the decay (-c, -i, -n, -s, -f, -t) -E
-/// and -R change that.
+/// Without -ID, --node, --pick or -h, the program starts on the caller's current node. If the
+/// migration fails or the program cannot run remotely, it runs on the home node. All settings apply
+/// to the program, persist across execve(2), and are inherited by children. -E and -R restrict this
+/// for the decay options (-c, -i, -n, -s, -f, -t).
 ///
-/// Unless -l, -L or -k says otherwise, the program is locked if -ID, --node, --pick or -h says
-/// where it starts, or if nothing else is said; with a decay (-c, -i, -n, -s, -f, -t) alone the
-/// lock is kept as it is, with --nodes or --except it is taken away. If standard error is a
-/// terminal, mosrun says there that it locks a program, unless -L asks for that.
+/// -l, -L and -k control the lock explicitly. Otherwise, -ID, --node, --pick and -h lock the
+/// program; --nodes and --except unlock it; a decay option alone leaves the lock unchanged; and
+/// with none of these options the program is locked. When mosrun locks a program without -L and
+/// standard error is a terminal, it prints a note.
 ///
-/// Further names: nomig is mosrun -L, runhome is mosrun -h, runon ID is mosrun -ID, cpujob is
-/// mosrun -c, iojob is mosrun -i, nodecay is mosrun -n, slowdecay is mosrun -s, fastdecay is
-/// mosrun -f.
+/// Aliases: nomig (mosrun -L), runhome (mosrun -h), runon ID (mosrun -ID), cpujob (mosrun -c),
+/// iojob (mosrun -i), nodecay (mosrun -n), slowdecay (mosrun -s) and fastdecay (mosrun -f).
 #[derive(Parser, Debug)]
 #[command(
     name = "mosrun",
@@ -76,85 +76,85 @@ pub struct Mosrun {
           add = ArgValueCandidates::new(complete::nodes))]
     node: Option<Place>,
 
-    /// Start the program at home
+    /// Start the program on the home node
     #[arg(short = 'h', long, group = "where")]
     home: bool,
 
-    /// Start the program on one of these nodes, at random, such as -j1,3-5
+    /// Start the program on a random node from LIST, such as -j1,3-5
     #[arg(short = 'j', long, value_name = "LIST", value_parser = nodes, group = "where")]
     pick: Option<Nodes>,
 
-    /// Start the program here if the node cannot be reached
+    /// Start the program on the current node if the target is unreachable
     #[arg(short = 'F', long)]
     fallback: bool,
 
-    /// Let the program move by itself
+    /// Allow the program to migrate automatically
     #[arg(short = 'l', long, group = "lock-or-not")]
     unlock: bool,
 
-    /// Lock the program where it starts
+    /// Lock the program to the node on which it starts
     #[arg(short = 'L', long, group = "lock-or-not")]
     lock: bool,
 
-    /// Keep the lock as it is
+    /// Leave the inherited lock unchanged
     #[arg(short = 'k', long, group = "lock-or-not")]
     keep: bool,
 
-    /// By itself the program may only go to these nodes, such as 1,3-5; home always is allowed
+    /// Restrict automatic migration to these nodes, such as 1,3-5; home is always allowed
     #[arg(long, value_name = "LIST", value_parser = nodes, group = "mask")]
     nodes: Option<Nodes>,
 
-    /// By itself the program may go to all but these nodes
+    /// Exclude these nodes from automatic migration
     #[arg(long, value_name = "LIST", value_parser = nodes, group = "mask")]
     except: Option<Nodes>,
 
-    /// The program computes: talking to home does not count against leaving it
+    /// Treat the program as CPU-bound: the balancer ignores its traffic with the home node
     #[arg(short = 'c', long, group = "how")]
     cpu_job: bool,
 
-    /// The program talks: it stays near its files
+    /// Treat the program as I/O-bound: the balancer keeps it on the home node
     #[arg(short = 'i', long, group = "how")]
     io_job: bool,
 
-    /// Nothing of what the program used is forgotten
+    /// Never decay the program's usage statistics
     #[arg(short = 'n', long, group = "how")]
     no_decay: bool,
 
-    /// What the program used is forgotten slowly
+    /// Decay the program's usage statistics slowly
     #[arg(short = 's', long, group = "how")]
     slow_decay: bool,
 
-    /// What the program used is forgotten fast
+    /// Decay the program's usage statistics quickly
     #[arg(short = 'f', long, group = "how")]
     fast_decay: bool,
 
-    /// A decay of the program's own: its interval, up to 3600 seconds
+    /// Custom decay interval, up to 3600 seconds
     #[arg(short = 't', long, value_name = "SECONDS", group = "how", requires = "decay",
           value_parser = clap::value_parser!(u32).range(1..=3600))]
     interval: Option<u32>,
 
-    /// What is kept each interval of it, in per mille
+    /// Custom decay rate: per mille retained per interval
     #[arg(short = 'd', long, value_name = "RATE", requires = "interval",
           value_parser = clap::value_parser!(u32).range(..=1000))]
     decay: Option<u32>,
 
-    /// The decay also holds for programs that CMD becomes, as is the default
+    /// Keep the decay policy when CMD executes another program (default)
     #[arg(short = 'e', long)]
     over_exec: bool,
 
-    /// The decay holds for CMD itself, and ends when it becomes another program
+    /// Reset the decay policy when CMD executes another program
     #[arg(short = 'E', long, conflicts_with = "over_exec", requires = "how")]
     until_exec: bool,
 
-    /// The decay also holds for children, as is the default
+    /// Let children inherit the decay policy (default)
     #[arg(short = 'r', long)]
     inherit: bool,
 
-    /// The decay does not hold for children
+    /// Do not let children inherit the decay policy
     #[arg(short = 'R', long, conflicts_with = "inherit", requires = "how")]
     no_inherit: bool,
 
-    /// The first ARG is the program's own name, argument 0
+    /// Pass the first ARG to the program as its name (argument 0)
     #[arg(short = 'z', long)]
     zero: bool,
 
@@ -162,7 +162,7 @@ pub struct Mosrun {
     #[arg(long, action = clap::ArgAction::Help)]
     help: Option<bool>,
 
-    /// The program and its arguments
+    /// Program to run, and its arguments
     #[arg(required = true, trailing_var_arg = true, value_name = "CMD",
           value_hint = ValueHint::CommandWithArguments)]
     command: Vec<OsString>,
@@ -313,7 +313,7 @@ impl Mosrun {
         match refusal {
             None => Ok(None),
             Some(error @ (Error::NodeDown(_) | Error::Off)) if self.fallback => {
-                say("mosrun", format_args!("{error}, starting here"));
+                say("mosrun", format_args!("{error}; starting on the current node"));
                 Ok(None)
             }
             Some(error) => Err(error),

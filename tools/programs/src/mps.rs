@@ -12,44 +12,45 @@ use mosix::{Error, Result, System, user};
 use crate::cli::Program;
 use crate::output::{Format, Table, or_dash, window};
 
-/// Show processes and where they run
+/// List processes and the nodes on which they run
 ///
-/// NODE is the node on which the process runs now, 0 at home; NMIGS counts its moves; LOCK says
-/// whether it is locked there; WHY is the balancer's word for why it is there (mosctl why tells
-/// more); CANTMOVE names the reasons why it cannot move now. Without options: the processes of the
-/// caller on this terminal. A selection of users and one of processes are added to each other. On a
-/// terminal, lines end at its edge.
+/// NODE is the current node of the process (0 is the home node). NMIGS is its number of migrations.
+/// LOCK shows whether it is locked to that node. WHY is the load balancer's reason for the
+/// placement; see "mosctl why". CANTMOVE lists the stay reasons that currently prevent migration.
 ///
-/// Letters without a dash are those of ps: a shows the processes of all users that have a terminal,
-/// x also those of the caller that have none, ax all; u shows more columns, w lines of any length.
+/// By default, mps lists the caller's processes on the current terminal. User and PID selections
+/// are additive. On a terminal, lines are truncated to its width.
+///
+/// BSD-style options work as in ps(1): a selects all processes that have a terminal, x all of the
+/// caller's processes, and ax all processes; u adds columns, and w disables truncation.
 #[derive(Parser, Debug)]
 #[command(name = "mps", version)]
 pub struct Mps {
-    /// All processes
+    /// Select all processes
     #[arg(short = 'e', visible_short_alias = 'A', long = "all")]
     all: bool,
 
-    /// More columns: the user, the parent and the whole command line (also -l)
+    /// Add the user, the parent PID and the full command line (also -l)
     #[arg(short, long, short_alias = 'l', overrides_with = "full")]
     full: bool,
 
-    /// Processes of these users, by name or number
+    /// Select processes by user name or ID
     #[arg(short, long = "user", value_name = "USER", value_delimiter = ',')]
     users: Vec<String>,
 
-    /// These processes
+    /// Select processes by PID
     #[arg(short, long = "pid", value_name = "PID", value_delimiter = ',')]
     pids: Vec<u32>,
 
-    /// Only processes that are away from home
+    /// Show only processes that run away from their home node
     #[arg(short, long)]
     away: bool,
 
-    /// Do not cut lines at the edge of the terminal
+    /// Do not truncate lines to the terminal width
     #[arg(short, long)]
     wide: bool,
 
-    /// These processes, or letters as for ps: ax, aux
+    /// Process IDs, or BSD-style options such as ax or aux
     #[arg(value_name = "PID|aux")]
     words: Vec<Word>,
 
@@ -73,7 +74,7 @@ impl FromStr for Word {
         if !word.is_empty() && word.bytes().all(|letter| b"axuw".contains(&letter)) {
             return Ok(Self::Letters(word.into()));
         }
-        let wrong = "neither the number of a process, nor some of the letters a, x, u and w";
+        let wrong = "expected a PID or a combination of the letters a, x, u and w";
         word.parse().map(Self::Pid).map_err(|_| wrong.into())
     }
 }
@@ -129,7 +130,7 @@ impl Program for Mps {
 impl Mps {
     fn selection(&self, system: &System, letters: &str) -> Result<Selection> {
         let number = |name: &String| {
-            user::number(name).ok_or_else(|| Error::Usage(format!("there is no user '{name}'")))
+            user::number(name).ok_or_else(|| Error::Usage(format!("unknown user '{name}'")))
         };
         let mut users = self.users.iter().map(number).collect::<Result<Vec<_>>>()?;
         let (a, x) = (letters.contains('a'), letters.contains('x'));

@@ -24,59 +24,59 @@ mod steer;
 use steer::Steered;
 
 /// What the keys do, for people.
-const HELP: &str = "↑↓ pick  P CPU  M mem  T time  N node  p pid  R turn  a away  u mine  q quit";
+const HELP: &str = "↑↓ select  P CPU  M mem  T time  N node  p pid  R rev  a away  u mine  q quit";
 
 /// All keys, for the help and the manual page.
 const KEYS: &str = "\
-Up Down     pick a process (also Page Up, Page Down, Home, End); Esc picks none
-m           move it to a node, whose number is asked for
-h           send it home
-b           leave it to the balancer
-Enter       tell why it is where it is, and what was decided for it
+Up Down     select a process (also Page Up, Page Down, Home, End); Esc deselects
+m           migrate the selected process; prompts for the node
+h           migrate the selected process home
+b           return the selected process to the load balancer
+Enter       explain the placement of the selected process
 
-P M T N p   sort by CPU, memory, time, node, process number
-R           the other way round
-a           only processes that are away from home, or all
-u           only processes of the caller, or all
+P M T N p   sort by CPU, memory, time, node or PID
+R           reverse the sort order
+a           toggle showing only processes that run away from home
+u           toggle showing only the caller's processes
 q           quit";
 
-/// Watch the processes that use most, and where they run
+/// Monitor the busiest processes and the nodes on which they run
 ///
-/// NODE is where a process runs, 0 at home; LOCK says whether it is locked there, and WHY is the
-/// balancer's word for why it is there. CPU is the part of one processor that it used since the
-/// last look, or, with --once, since it began; RES its memory on this node: what is on another
-/// node does not count.
+/// NODE is the current node of the process (0 is the home node). LOCK shows whether it is locked to
+/// that node, and WHY is the load balancer's reason for the placement. %CPU is the share of one CPU
+/// used since the last refresh or, with --once, since the process started. RES is the resident
+/// memory on this node; it excludes memory on other nodes.
 ///
-/// The cursor keys pick a process; then m moves it to a node, h sends it home, b leaves it to the
-/// balancer, and Enter tells why it is where it is.
+/// Select a process with the arrow keys. Then press m to migrate it to a node, h to migrate it
+/// home, b to return it to the load balancer, or Enter to explain its placement.
 #[derive(Parser, Debug)]
 #[command(name = "mtop", version, after_long_help = KEYS)]
 pub struct Mtop {
-    /// Print one table and end
+    /// Print one table and exit
     #[arg(short, long)]
     once: bool,
 
-    /// Seconds between two looks
+    /// Refresh interval in seconds
     #[arg(short = 'i', long, value_name = "SECONDS", default_value = "2", value_parser = seconds)]
     interval: Duration,
 
-    /// Sort by this
+    /// Sort key
     #[arg(short, long, default_value = "cpu")]
     sort: Sort,
 
-    /// The other way round
+    /// Reverse the sort order
     #[arg(short, long)]
     reverse: bool,
 
-    /// Only processes that are away from home
+    /// Show only processes that run away from their home node
     #[arg(short, long)]
     away: bool,
 
-    /// Only processes of this user, by name or number
+    /// Show only the processes of this user (name or ID)
     #[arg(short, long, value_name = "USER")]
     user: Option<String>,
 
-    /// Print at most so many processes
+    /// Print at most COUNT processes
     #[arg(short, long, value_name = "COUNT", requires = "once")]
     lines: Option<usize>,
 
@@ -87,21 +87,21 @@ pub struct Mtop {
 /// What to sort by.
 #[derive(ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
 enum Sort {
-    /// Use of a processor, the greatest first
+    /// CPU usage, highest first
     Cpu,
-    /// Memory, the greatest first
+    /// Resident memory, largest first
     Memory,
-    /// CPU time, the greatest first
+    /// CPU time, highest first
     Time,
-    /// Node
+    /// Node number
     Node,
-    /// Process number
+    /// Process ID
     Pid,
 }
 
 impl Program for Mtop {
     fn run(self, system: &System) -> Result<()> {
-        let no_user = |name: &String| Error::Usage(format!("there is no user '{name}'"));
+        let no_user = |name: &String| Error::Usage(format!("unknown user '{name}'"));
         let user = match &self.user {
             Some(name) => Some(user::number(name).ok_or_else(|| no_user(name))?),
             None => None,

@@ -31,46 +31,46 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from
 /// The most addresses to join by; others are known from these.
 const MOST_JOINS: usize = 16;
 
-/// Find the other nodes of the cluster
+/// Discover the other nodes of the cluster
 ///
-/// Nodes that have the same cluster key find each other by multicast, over IPv4 and IPv6, and
-/// join; no map is needed. Starting the daemon is joining. What strangers say is dropped, and what
-/// was recorded earlier is not believed.
+/// Nodes with the same cluster key discover each other by IPv4 and IPv6 multicast and form a
+/// cluster without a map file. Starting the daemon joins the cluster. omdiscd ignores
+/// unauthenticated and replayed messages.
 ///
-/// The number of this node is the last two bytes of its address: 192.168.10.220 is node 2780.
-/// If another node has that number already, omdiscd says which one, and ends.
+/// By default, the node number is the last two bytes of the node's address: 192.168.10.220 is node
+/// 2780. If another node already uses that number, omdiscd reports its address and exits.
 ///
-/// What the command line does not say is taken from /etc/openmosix/openmosix.conf; its settings
-/// are applied when the first neighbour is found, before this node joins.
+/// Options that are not given on the command line are read from /etc/openmosix/openmosix.conf. The
+/// settings in that file are applied when the first node is discovered, before this node joins.
 #[derive(Parser, Debug)]
 #[command(name = "omdiscd", version)]
 pub struct Omdiscd {
-    /// The interfaces to use [default: all that can multicast]
+    /// Network interfaces to use [default: all multicast-capable interfaces]
     #[arg(short, long = "interface", value_name = "NAME", value_delimiter = ',')]
     interfaces: Vec<String>,
 
-    /// Stay in the foreground, and talk to standard error instead of the system's log
+    /// Run in the foreground and log to standard error instead of syslog
     #[arg(short, long)]
     nodaemon: bool,
 
-    /// How many routers announcements may pass, and one more
+    /// Multicast TTL of announcements; 1 restricts them to the local network
     #[arg(short, long, value_name = "TTL", default_value_t = 1,
           value_parser = clap::value_parser!(u32).range(1..256))]
     multicast_ttl: u32,
 
-    /// The number of this node
+    /// Node number of this node
     #[arg(short, long, value_name = "ID", value_parser = clap::value_parser!(u16).range(1..))]
     pe: Option<u16>,
 
-    /// The address to announce [default: the first one of the interface, IPv4 if it has one]
+    /// Address to announce [default: the first address of the interface, preferring IPv4]
     #[arg(short, long)]
     address: Option<IpAddr>,
 
-    /// The file with the cluster key
+    /// Cluster key file
     #[arg(short, long, value_name = "FILE")]
     key: Option<PathBuf>,
 
-    /// Do nothing unless openmosix.conf says discover = yes
+    /// Exit unless openmosix.conf sets discover = yes
     #[arg(long)]
     configured: bool,
 }
@@ -127,9 +127,9 @@ impl Omdiscd {
     fn id(&self, system: &System, conf: &Conf, addresses: &[IpAddr]) -> Result<u16> {
         let given = self.pe.or(conf.id);
         match (system.me()?, given) {
-            (Some(me), Some(id)) if me != id => {
-                Err(Error::Me(format!("this node is node {me}, not {id}; setpe -off ends that")))
-            }
+            (Some(me), Some(id)) if me != id => Err(Error::Me(format!(
+                "this node is already node {me}, not {id}; run 'setpe -off' first"
+            ))),
             (Some(id), _) | (None, Some(id)) => Ok(id),
             (None, None) => {
                 let first = addresses.first().copied();
@@ -143,7 +143,7 @@ impl Omdiscd {
         let named = if self.interfaces.is_empty() { &conf.interfaces } else { &self.interfaces };
         let all = interface::all().map_err(|error| Error::io("interfaces", error))?;
         if let Some(name) = named.iter().find(|name| !all.iter().any(|it| it.name == **name)) {
-            return Err(Error::NotFound(format!("there is no interface '{name}' that is up")));
+            return Err(Error::NotFound(format!("interface '{name}' does not exist or is down")));
         }
         let used = all.iter().filter(|it| match named.is_empty() {
             true => it.multicast && (it.ip6 || !it.ip4.is_empty()),
@@ -154,7 +154,9 @@ impl Omdiscd {
             self.open(interface, &mut channels)?;
         }
         if channels.is_empty() {
-            return Err(Error::NotFound("there is no interface for multicast; name one".into()));
+            return Err(Error::NotFound(
+                "no multicast-capable interface found; specify one with -i".into(),
+            ));
         }
         Ok(channels)
     }
@@ -224,7 +226,7 @@ impl Node<'_> {
                     pause = (pause * 2).min(longest);
                 }
                 Err(RecvTimeoutError::Disconnected) => {
-                    return Err(Error::NotFound("no interface is left".into()));
+                    return Err(Error::NotFound("receiving failed on all interfaces".into()));
                 }
             }
         }
@@ -267,12 +269,13 @@ impl Node<'_> {
         if let Some(rival) = heard.rival {
             let Neighbour { id, address, .. } = rival;
             if self.discovery.gives_way(&rival) {
-                let what =
-                    format!("node {id} is {address} already; choose another number, with -p");
+                let what = format!(
+                    "node number {id} is already in use by {address}; choose another one with -p"
+                );
                 return Err(Error::Me(what));
             }
             self.say(&format!(
-                "{address} wants to be node {id}, which is this node; it has to give way"
+                "{address} also claims node number {id}; this node keeps the number"
             ));
         }
         if let Some(neighbour) = heard.found {

@@ -13,87 +13,87 @@ use omsim::{
 use crate::cli::Program;
 use crate::output::{Format, Table, bytes};
 
-/// Simulate a cluster that balances its load
+/// Simulate load balancing in a cluster
 ///
-/// The nodes gossip and decide with the very code of the kernel; time, network, processors and
-/// memory are simulated. Each strategy gets the same jobs. The results are compared with bounds
-/// that no strategy can beat: all processors busy until the end for the makespan, the shortest
-/// remaining work first on one processor of the speed of all for the response.
+/// The simulated nodes run the kernel's own gossip and balancing code; time, network, CPUs and
+/// memory are simulated. Every strategy receives the same jobs. Results are compared with
+/// theoretical lower bounds: for the makespan, all CPUs busy until the end; for the response time,
+/// shortest remaining work first on a single CPU with the combined speed of all CPUs.
 ///
-/// The same seed gives the same result.
+/// Runs with the same seed produce the same result.
 #[derive(Parser, Debug)]
 #[command(name = "omsim", version)]
 pub struct Omsim {
-    /// How many nodes; of several numbers, as in 10,100,1000, each is simulated
+    /// Number of nodes; a list such as 10,100,1000 simulates each size
     #[arg(short, long, default_value = "10", value_delimiter = ',', value_parser = clap::value_parser!(u16).range(2..))]
     nodes: Vec<u16>,
 
-    /// How many jobs [default: four for each node]
+    /// Number of jobs [default: four per node]
     #[arg(short = 'J', long)]
     jobs: Option<usize>,
 
-    /// On how many nodes jobs are started [default: a tenth of them]
+    /// Number of nodes on which jobs start [default: one tenth of the nodes]
     #[arg(short = 'H', long, value_parser = clap::value_parser!(u16).range(1..))]
     homes: Option<u16>,
 
-    /// Processors of each node
+    /// Number of CPUs per node
     #[arg(short, long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     cpus: u16,
 
-    /// Mean CPU seconds of a job
+    /// Mean CPU time of a job, in seconds
     #[arg(short = 't', long, value_name = "SECONDS", default_value_t = 30.0, value_parser = positive)]
     work: f64,
 
-    /// Which jobs
+    /// Type of workload
     #[arg(short, long, default_value = "equal")]
     workload: Jobs,
 
-    /// How jobs get to nodes; may be given several times [default: all]
+    /// Placement strategy; can be repeated [default: all]
     #[arg(short, long = "strategy", value_name = "STRATEGY")]
     strategies: Vec<How>,
 
-    /// How many nodes crash after 20 seconds
+    /// Number of nodes that crash after 20 seconds
     #[arg(long, value_name = "NODES", default_value_t = 0)]
     crash: u16,
 
-    /// Nodes that join each minute
+    /// Number of nodes that join per minute
     #[arg(long, value_name = "NODES", default_value_t = 0.0, value_parser = rate)]
     join_rate: f64,
 
-    /// Nodes that leave in order each minute: their guests are sent on, their processes come home
+    /// Number of nodes that drain and leave per minute
     #[arg(long, value_name = "NODES", default_value_t = 0.0, value_parser = rate)]
     leave_rate: f64,
 
-    /// Nodes that crash each minute
+    /// Number of nodes that crash per minute
     #[arg(long, value_name = "NODES", default_value_t = 0.0, value_parser = rate)]
     crash_rate: f64,
 
-    /// Messages of a hundred that get lost
+    /// Percentage of messages that are lost
     #[arg(long, value_name = "PERCENT", default_value_t = 0.0, value_parser = percent)]
     loss: f64,
 
-    /// Seconds in which nodes get to know each other before jobs start
+    /// Seconds of gossip before the first job starts
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     warm_up: u64,
 
-    /// End after so many seconds, even if jobs are left
+    /// Stop after SECONDS of simulated time, even if jobs remain
     #[arg(short, long, value_name = "SECONDS", default_value_t = 3600)]
     limit: u64,
 
-    /// Megabytes a second that a node's link carries
+    /// Link bandwidth of each node, in megabytes per second
     #[arg(short, long, value_name = "MB", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
     rate: u64,
 
-    /// The most other nodes that a node knows
+    /// Maximum number of other nodes that each node tracks
     #[arg(short, long, value_name = "NODES", default_value_t = 256, value_parser = clap::value_parser!(u16).range(1..))]
     known: u16,
 
-    /// What all random numbers follow from
+    /// Seed of the random number generator
     #[arg(long, default_value_t = 1)]
     seed: u64,
 
-    /// Write a picture of each result to DIR/STRATEGY.svg; or, of several numbers of nodes, makespan.svg, age.svg and
-    /// bytes.svg to DIR
+    /// Write a chart of each result to DIR/STRATEGY.svg; with several cluster sizes, write
+    /// makespan.svg, age.svg and bytes.svg to DIR
     #[arg(short, long, value_name = "DIR")]
     plot: Option<PathBuf>,
 
@@ -104,30 +104,30 @@ pub struct Omsim {
 /// [`Workload`], on the command line.
 #[derive(ValueEnum, Clone, Copy, Debug)]
 enum Jobs {
-    /// All alike, all at once
+    /// Identical jobs that start together
     Equal,
-    /// Many short and a few very long ones, all at once
+    /// Many short and a few very long jobs that start together
     Mixed,
-    /// Many short and a few very long ones, one after the other
+    /// Many short and a few very long jobs that arrive over time
     Arrivals,
-    /// Equal jobs, on nodes of speed 1, 0.5 and 2
+    /// Identical jobs on nodes of speed 1, 0.5 and 2
     Speeds,
-    /// Equal jobs, of which each fourth comes to use 60 % of a node's memory
+    /// Identical jobs, every fourth of which grows to 60% of a node's memory
     Memory,
 }
 
 /// [`Strategy`], on the command line.
 #[derive(ValueEnum, Clone, Copy, Debug)]
 enum How {
-    /// Nodes gossip, and move processes
+    /// Nodes gossip and migrate processes
     Openmosix,
     /// Jobs run where they start
     None,
     /// Each job starts on the next node
     RoundRobin,
-    /// Each job starts on any node
+    /// Each job starts on a random node
     Random,
-    /// Each job starts where it runs fastest at that moment, by perfect knowledge
+    /// Each job starts on the currently fastest node, chosen with perfect information
     Greedy,
 }
 
@@ -138,7 +138,7 @@ fn positive(text: &str) -> std::result::Result<f64, String> {
 
 fn rate(text: &str) -> std::result::Result<f64, String> {
     let number = text.parse().ok().filter(|number: &f64| (0.0..=60_000.0).contains(number));
-    number.ok_or_else(|| format!("'{text}' is not a number of nodes a minute"))
+    number.ok_or_else(|| format!("'{text}' is not a valid number of nodes per minute"))
 }
 
 fn percent(text: &str) -> std::result::Result<f64, String> {

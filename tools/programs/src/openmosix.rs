@@ -16,10 +16,10 @@ use crate::cli::{Program, seconds};
 use crate::output::{Format, Table, print, say};
 use crate::random;
 
-/// Begin a cluster, join it, look at it, and empty a node
+/// Create, join and inspect a cluster, or drain a node
 ///
-/// Two commands make a cluster: "sudo openmosix init" on one machine prints the line to type on all
-/// others.
+/// To create a cluster, run "sudo openmosix init" on one machine. It prints the join command to run
+/// on each of the other machines.
 #[derive(Parser, Debug)]
 #[command(name = "openmosix", version, arg_required_else_help = true)]
 pub struct Openmosix {
@@ -29,22 +29,22 @@ pub struct Openmosix {
 
 #[derive(Subcommand, Debug)]
 enum Word {
-    /// Begin a cluster, and print the line by which others join it
+    /// Create a cluster and print the join command for other machines
     ///
-    /// Makes the cluster key and openmosix.conf, and takes part at each start of this machine. On a
-    /// node that is in a cluster already it only prints the line.
+    /// Creates the cluster key and openmosix.conf, and enables openMosix at boot. On a node that is
+    /// already in a cluster, init prints the join command of that cluster.
     Init {
         #[command(flatten)]
         own: Own,
         #[command(flatten)]
         format: Format,
     },
-    /// Join the cluster of a node, now and at each start of this machine
+    /// Join a cluster now and at every boot
     Join {
-        /// The name or address of a node; without it, the node that made the token is asked
+        /// Name or address of a cluster node [default: the node that created the token]
         host: Option<String>,
-        /// The token that "openmosix init" has printed there, with which anybody can join; without it,
-        /// standard input is read
+        /// Token printed by "openmosix init"; it contains the cluster key, so keep it secret
+        /// [default: read from standard input]
         #[arg(short, long, num_args = 1..)]
         token: Vec<String>,
         #[command(flatten)]
@@ -52,23 +52,23 @@ enum Word {
         #[command(flatten)]
         format: Format,
     },
-    /// Show who this node is, how the cluster is, and what is wrong
+    /// Show the state of this node and the cluster, with warnings
     Status(Format),
-    /// Send guests on to other nodes and bring own processes home; nobody comes or goes until resume
+    /// Migrate all guests away and recall local processes; the node stays drained until resume
     Drain {
-        /// Wait at most this long; also ^C ends the waiting, and they go on leaving
+        /// Stop waiting after SECONDS, as Ctrl-C does; draining continues
         #[arg(short, long, value_name = "SECONDS", value_parser = seconds)]
         timeout: Option<Duration>,
         #[command(flatten)]
         format: Format,
     },
-    /// Take guests again, and let own processes go
+    /// Accept guests again and allow local processes to migrate
     Resume,
 }
 
 #[derive(clap::Args, Debug)]
 struct Own {
-    /// The number of this node, 1 to 65535 [default: the last two bytes of its address]
+    /// Node number of this node, 1 to 65535 [default: the last two bytes of its address]
     #[arg(short, long, value_name = "ID", value_parser = clap::value_parser!(u16).range(1..))]
     id: Option<u16>,
 }
@@ -102,14 +102,14 @@ fn init(system: &System, id: Option<u16>, format: &Format) -> Result<()> {
     let name = system.name(id).filter(|name| name != "localhost");
     let address = token.addresses.first().map(ToString::to_string);
     let Some(host) = name.or(address) else {
-        return Err(Error::Me("this machine has no address where others could join it".into()));
+        return Err(Error::Me("this machine has no IP address that other nodes can reach".into()));
     };
     let token = token.to_string();
     let command = format!("sudo openmosix join {host} --token {token}");
     let invitation = Invitation { id, host, token, command };
     show(format, "init", &invitation, || {
         let Invitation { host, command, .. } = &invitation;
-        format!("{host} is in a cluster. To add another machine, type there:\n\n    {command}\n\n")
+        format!("{host} is in a cluster. To add another machine, run on it:\n\n    {command}\n\n")
     })
 }
 
@@ -145,7 +145,7 @@ fn read(text: &str) -> Result<Token> {
 fn ask() -> Result<Token> {
     let input = io::stdin();
     if input.is_terminal() {
-        say("openmosix", "paste the token that 'openmosix init' has printed:");
+        say("openmosix", "paste the token printed by 'openmosix init':");
     }
     let mut text = String::new();
     loop {
@@ -176,7 +176,7 @@ fn status(system: &System, format: &Format) -> Result<()> {
             if *nodes == 1 { "1 node is".into() } else { format!("{nodes} nodes are") },
             count(*cpus, "processor"),
             count(*guests, "guest"),
-            count(*away, "own process"),
+            count(*away, "local process"),
             told(warnings)
         )
     })
@@ -186,7 +186,8 @@ fn drain(system: &System, timeout: Option<Duration>, format: &Format) -> Result<
     let interrupt = Interrupt::hold()?;
     system.drain(timeout, || interrupt.came(), |left| say("openmosix", left))?;
     show(format, "drain", &Left::default(), || {
-        "all guests have left, and own processes are at home; 'openmosix resume' takes it back\n"
+        "node drained: no guests remain and all local processes are at home; run 'openmosix \
+         resume' to undo\n"
             .into()
     })
 }

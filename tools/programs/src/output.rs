@@ -34,11 +34,11 @@ pub struct Format {
     )]
     json: Option<Style>,
 
-    /// Leave out the line with the names of the columns
+    /// Omit the column headers
     #[arg(long)]
     no_legend: bool,
 
-    /// Print each cell as one word, for awk and its like: 1.0G, 1m5s
+    /// Print each cell as a single word (1.0G, 1m5s), for scripts
     #[arg(long, conflicts_with = "json")]
     plain: bool,
 }
@@ -46,9 +46,9 @@ pub struct Format {
 /// How JSON looks.
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
 enum Style {
-    /// Indented, for people
+    /// Indented
     Pretty,
-    /// On one line
+    /// On a single line
     Short,
 }
 

@@ -15,54 +15,54 @@ pub struct Page {
     pub see_also: &'static [&'static str],
 }
 
-const CONF: Entry = ("/etc/openmosix/openmosix.conf", "how this node takes part");
-const KEY: Entry = ("/etc/openmosix/key", "the cluster key, the same on all nodes, mode 600");
-const MAP: Entry = ("/etc/openmosix.map", "the nodes and their addresses");
-const NODES: Entry = ("/proc/hpc/nodes", "what is known of the nodes");
+const CONF: Entry = ("/etc/openmosix/openmosix.conf", "node configuration");
+const KEY: Entry = ("/etc/openmosix/key", "cluster key; identical on all nodes, mode 600");
+const MAP: Entry = ("/etc/openmosix.map", "node numbers and addresses");
+const NODES: Entry = ("/proc/hpc/nodes", "state of each known node");
 
 /// The page of a program; an empty one if nothing is to be added.
 pub fn of(program: &str) -> Page {
     match program {
         "migrate" => Page {
             examples: &[
-                ("migrate 1234 2", "move process 1234 to node 2, where it stays"),
-                ("migrate 1234 home", "bring it home, where it stays"),
-                ("migrate 1234 balance", "let it run where it runs best from now on"),
-                ("migrate $! 2", "move what the shell started last"),
+                ("migrate 1234 2", "migrate process 1234 to node 2 and keep it there"),
+                ("migrate 1234 home", "migrate the process home and keep it there"),
+                ("migrate 1234 balance", "return the process to the load balancer"),
+                ("migrate $! 2", "migrate the shell's most recent background job"),
             ],
             files: &[
-                ("/proc/PID/goto", "where a process is to go"),
-                ("/proc/PID/migration", "how its last move went"),
-                ("/proc/PID/cantmove", "what keeps it from moving"),
+                ("/proc/PID/goto", "requested migration target"),
+                ("/proc/PID/migration", "record of the last migration"),
+                ("/proc/PID/cantmove", "stay reasons that prevent migration"),
             ],
             see_also: &["mosctl(1)", "mosrun(1)", "mps(1)"],
         },
         "mosrun" => Page {
             examples: &[
-                ("mosrun -l CMD", "CMD may move by itself, even if the shell is locked"),
-                ("mosrun -3 CMD", "CMD starts on node 3, and stays there"),
-                ("mosrun -l -3 CMD", "CMD starts on node 3, and may go on"),
-                ("mosrun -j1,3-5 CMD", "CMD starts on one of these nodes, and stays there"),
-                ("mosrun --nodes 1,3-5 CMD", "CMD moves by itself between these nodes and home"),
-                ("mosrun -L CMD", "CMD stays where it starts"),
+                ("mosrun -l CMD", "let CMD migrate automatically, even if the shell is locked"),
+                ("mosrun -3 CMD", "run CMD on node 3 and lock it there"),
+                ("mosrun -l -3 CMD", "start CMD on node 3 and allow further migration"),
+                ("mosrun -j1,3-5 CMD", "run CMD on a random listed node and lock it there"),
+                ("mosrun --nodes 1,3-5 CMD", "balance CMD only among these nodes and home"),
+                ("mosrun -L CMD", "lock CMD to the node on which it starts"),
             ],
             files: &[
-                ("/proc/self/goto", "where the next program starts"),
-                ("/proc/self/lock", "whether it may move by itself"),
-                ("/proc/hpc/decay", "how fast it is forgotten what it used"),
+                ("/proc/self/goto", "node on which the next program starts"),
+                ("/proc/self/lock", "lock against automatic migration"),
+                ("/proc/hpc/decay", "decay policy of the calling process"),
             ],
             see_also: &["migrate(1)", "mosctl(1)"],
         },
         "mosctl" => Page {
             examples: &[
-                ("mosctl nodes", "who is there, and how busy"),
-                ("mosctl why 1234", "why process 1234 is where it is"),
-                ("mosctl ps aux", "all processes and their nodes"),
-                ("mosctl set block yes", "let no more guests come"),
-                ("mosctl expel", "send all guests away, and take no more"),
+                ("mosctl nodes", "list the nodes and their load"),
+                ("mosctl why 1234", "explain the placement of process 1234"),
+                ("mosctl ps aux", "list all processes and their nodes"),
+                ("mosctl set block yes", "refuse new guests"),
+                ("mosctl expel", "migrate all guests away and refuse new ones"),
                 (
                     "mosctl nodes | awk '$3 == \"up\" { print $1 }'",
-                    "the numbers of nodes that are up",
+                    "print the numbers of the nodes that are up",
                 ),
             ],
             files: &[CONF, KEY, NODES, ("/proc/hpc/admin", "switches and settings of this node")],
@@ -70,69 +70,72 @@ pub fn of(program: &str) -> Page {
         },
         "mosmon" => Page {
             examples: &[
-                ("mosmon", "load of all nodes; h shows the keys"),
-                ("mosmon -m", "their memory"),
-                ("mosmon --once", "one table, for scripts"),
+                ("mosmon", "show the load of all nodes; press h for help"),
+                ("mosmon -m", "show the memory usage of all nodes"),
+                ("mosmon --once", "print one table, for scripts"),
             ],
             files: &[NODES],
             see_also: &["mosctl(1)", "mtop(1)"],
         },
         "mps" => Page {
             examples: &[
-                ("mps", "processes of this terminal, and their nodes"),
-                ("mps aux", "all processes, in full"),
-                ("mps -e --away", "those that are away from home"),
-                ("mps -e --no-legend | awk '$2 == 2 { print $1 }'", "what runs on node 2"),
+                ("mps", "list the processes on this terminal"),
+                ("mps aux", "list all processes in full format"),
+                ("mps -e --away", "list the processes that run away from home"),
+                (
+                    "mps -e --no-legend | awk '$2 == 2 { print $1 }'",
+                    "print the PIDs of processes on node 2",
+                ),
             ],
-            files: &[("/proc/PID/where", "the node of a process, 0 at home")],
+            files: &[("/proc/PID/where", "current node of a process; 0 is the home node")],
             see_also: &["mtop(1)", "mosctl(1)", "ps(1)"],
         },
         "mtop" => Page {
             examples: &[
-                ("mtop --away", "watch the processes that are away from home"),
-                ("mtop --once -l 5", "print the five that use most"),
+                ("mtop --away", "monitor the processes that run away from home"),
+                ("mtop --once -l 5", "print the five processes with the highest CPU usage"),
             ],
-            files: &[("/proc/PID/where", "the node of a process, 0 at home")],
+            files: &[("/proc/PID/where", "current node of a process; 0 is the home node")],
             see_also: &["mps(1)", "migrate(1)", "top(1)"],
         },
         "openmosix" => Page {
             examples: &[
-                ("openmosix init", "begin a cluster, and print the line that others type"),
-                ("openmosix join alpha --token omx1…", "join the cluster of alpha"),
-                ("openmosix status", "who is there, and what is wrong"),
-                ("openmosix drain", "empty this node, before it is repaired or switched off"),
-                ("openmosix resume", "take part again"),
+                ("openmosix init", "create a cluster and print the join command"),
+                ("openmosix join alpha --token omx1…", "join the cluster that alpha belongs to"),
+                ("openmosix status", "show the cluster state and any warnings"),
+                ("openmosix drain", "drain this node before maintenance or shutdown"),
+                ("openmosix resume", "return a drained node to service"),
             ],
             files: &[CONF, KEY],
             see_also: &["mosctl(1)", "openmosix.conf(5)"],
         },
         "setpe" => Page {
             examples: &[
-                ("setpe -w", "take part as the map says"),
-                ("setpe --join 10.0.0.1", "join the cluster of that node, without a map"),
-                ("setpe --check", "only check the map"),
-                ("setpe --off", "take part no longer"),
+                ("setpe -w", "configure this node from the map file"),
+                ("setpe --join 10.0.0.1", "join a cluster through that node, without a map"),
+                ("setpe --check", "validate the map file only"),
+                ("setpe --off", "leave the cluster"),
             ],
-            files: &[MAP, KEY, ("/proc/hpc/admin/config", "what the kernel knows")],
+            files: &[MAP, KEY, ("/proc/hpc/admin/config", "the kernel's node table")],
             see_also: &["showmap(8)", "omdiscd(8)", "openmosix.conf(5)"],
         },
         "showmap" => Page {
-            examples: &[("showmap", "the nodes that the kernel knows")],
-            files: &[("/proc/hpc/admin/config", "what the kernel knows")],
+            examples: &[("showmap", "print the kernel's node table")],
+            files: &[("/proc/hpc/admin/config", "the kernel's node table")],
             see_also: &["setpe(8)", "mosctl(1)"],
         },
         "omdiscd" => Page {
             examples: &[
-                ("omdiscd", "find the other nodes, and join them"),
-                ("omdiscd -n -i eth0", "the same by one interface, and say what happens"),
+                ("omdiscd", "discover the other nodes and join them"),
+                ("omdiscd -n -i eth0", "use eth0 only, and run in the foreground"),
             ],
             files: &[CONF, KEY],
             see_also: &["setpe(8)", "openmosix.conf(5)"],
         },
         "omsim" => Page {
             examples: &[
-                ("omsim", "ten nodes and forty jobs, by all strategies"),
-                ("omsim -n 10,100,1000 -s openmosix", "clusters of three sizes"),
+                ("omsim", "simulate ten nodes and forty jobs with all strategies"),
+                ("omsim -n 10,100,1000 -s openmosix", "compare three cluster sizes"),
             ],
             ..Page::default()
         },

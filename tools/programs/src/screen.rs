@@ -38,7 +38,9 @@ pub trait Screen {
 pub fn run(screen: impl Screen, interval: Duration) -> Result<()> {
     let failed = |error| Error::io("terminal", error);
     if !io::stdout().is_terminal() {
-        return Err(Error::Usage("standard output is no terminal; --once prints a table".into()));
+        return Err(Error::Usage(
+            "standard output is not a terminal; use --once to print a table".into(),
+        ));
     }
     let mut terminal = ratatui::try_init().map_err(failed)?;
     let done = show(screen, interval.max(Duration::from_millis(100)), &mut terminal);

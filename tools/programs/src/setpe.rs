@@ -15,26 +15,26 @@ use mosix::{Error, Result, System, setup};
 use crate::cli::Program;
 use crate::output::{judge, print};
 
-/// Tell the kernel which nodes the cluster has
+/// Configure the kernel's table of cluster nodes
 ///
-/// The nodes come from a map file, by default the first of /etc/openmosix.map, /etc/mosix.map and
-/// /etc/hpc.map. Its lines are "ID ADDRESS COUNT" (COUNT nodes with consecutive numbers and
-/// addresses) or "ID ADDRESS ALIAS" (another address of a node); # starts a comment. The map must
-/// be the same on every node, and so must the cluster key.
+/// setpe reads the nodes from a map file, by default the first of /etc/openmosix.map,
+/// /etc/mosix.map and /etc/hpc.map that exists. Each line is either "ID ADDRESS COUNT" (COUNT nodes
+/// with consecutive numbers and addresses) or "ID ADDRESS ALIAS" (an additional address of a node);
+/// # starts a comment. The map and the cluster key must be identical on all nodes.
 ///
-/// This node finds its own number in the map by the addresses of its network interfaces.
+/// setpe determines the number of this node by looking up its interface addresses in the map.
 ///
-/// Without a map a node joins by the address of any node that is up; its number then is the last
-/// two bytes of its own address, unless -p says otherwise.
+/// Without a map, a node joins through the address of any node that is up. Its number is then the
+/// last two bytes of its own address, unless -p overrides it.
 #[derive(Parser, Debug)]
 #[command(name = "setpe", version, group = ArgGroup::new("action"))]
 pub struct Setpe {
-    /// Give the kernel the nodes of the map file
+    /// Load the map file into the kernel
     #[arg(short, long, visible_short_alias = 'W', group = "action",
           required_unless_present_any = ["read", "off", "join"])]
     write: bool,
 
-    /// Show the nodes that the kernel knows, as a map file
+    /// Print the kernel's node table in map file format
     #[arg(short, long, group = "action")]
     read: bool,
 
@@ -42,39 +42,39 @@ pub struct Setpe {
     #[arg(long, group = "action")]
     off: bool,
 
-    /// Join the cluster by this node's address; may be given several times, and with -w. The own
-    /// address alone begins a cluster
+    /// Join the cluster through the node at ADDRESS; can be repeated and combined with -w. Giving
+    /// only this node's own address creates a new cluster
     #[arg(short, long, value_name = "ADDRESS", value_delimiter = ',',
           conflicts_with_all = ["read", "off"])]
     join: Vec<String>,
 
-    /// Let in only nodes of the map; without it, whoever has the key and a free number
+    /// Admit only the nodes in the map [default: any node with the key and an unused number]
     #[arg(long, conflicts_with_all = ["read", "off"])]
     closed: bool,
 
-    /// Only check the map file and this node's place in it
+    /// Only validate the map file and this node's entry in it
     #[arg(short, long, conflicts_with_all = ["read", "off"])]
     check: bool,
 
-    /// The map file to read, or with -r to write; - is standard input or output
+    /// Map file to read or, with -r, to write; - is standard input or output
     #[arg(short, long, value_name = "FILE", conflicts_with = "off")]
     file: Option<PathBuf>,
 
-    /// This node's number, instead of finding it by the address
+    /// Node number of this node [default: determined from its address]
     #[arg(short, long, value_name = "ID", conflicts_with_all = ["read", "off"],
           value_parser = clap::value_parser!(u16).range(1..))]
     pe: Option<u16>,
 
-    /// The only kind of address that the map may have
+    /// Require all addresses in the map to be of this family
     #[arg(short, long, value_name = "KIND", conflicts_with_all = ["read", "off"])]
     network: Option<Network>,
 
-    /// The most gateways between two nodes; taken for old scripts, without effect
+    /// Maximum number of gateways between two nodes; ignored, accepted for compatibility
     #[arg(short, long, value_name = "0|1|2", value_parser = clap::value_parser!(u8).range(0..=2))]
     gateways: Option<u8>,
 
-    /// The file with the cluster key; nobody but its owner may have access to it [default: what
-    /// openmosix.conf says of key and oldkey, or else /etc/openmosix/key]
+    /// Cluster key file, which must be accessible only to its owner [default: key and oldkey from
+    /// openmosix.conf, or else /etc/openmosix/key]
     #[arg(short, long, value_name = "FILE")]
     key: Option<PathBuf>,
 }
@@ -165,17 +165,19 @@ impl Setpe {
         };
         match other {
             None => Ok(()),
-            Some(address) => Err(Error::format(path, format!("{address} is not of kind {name}"))),
+            Some(address) => {
+                Err(Error::format(path, format!("{address} is not an {name} address")))
+            }
         }
     }
 
     fn show(&self, table: &Table) -> Result<()> {
-        let mut text = format!("# The nodes as node {} knows them\n{}", table.me, table.map);
+        let mut text = format!("# Node table of node {}\n{}", table.me, table.map);
         for address in &table.join {
-            text.push_str(&format!("# joined by {address}\n"));
+            text.push_str(&format!("# joined through {address}\n"));
         }
         if table.closed {
-            text.push_str("# closed: nobody else is let in\n");
+            text.push_str("# closed: only the listed nodes are admitted\n");
         }
         match &self.file {
             Some(file) if !is_standard(file) => {

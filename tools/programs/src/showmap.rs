@@ -8,12 +8,11 @@ use mosix::{Result, System};
 use crate::cli::Program;
 use crate::output::{Format, Table, print};
 
-/// Show the nodes that the kernel knows
+/// Show the kernel's table of cluster nodes
 ///
-/// Prints this node's number and the table of nodes: the number of the first node of each range,
-/// its address, and how many nodes follow each other. ALIAS marks another address of a node, JOIN
-/// the address of a node that this one joins by.
-/// Only root may see the table.
+/// Prints the number of this node, followed by one row per range of nodes: the first node number,
+/// its address, and the number of consecutive nodes. ALIAS marks an additional address of a node,
+/// and JOIN an address through which this node joins the cluster. Reading the table requires root.
 #[derive(Parser, Debug)]
 #[command(name = "showmap", version)]
 pub struct Showmap {

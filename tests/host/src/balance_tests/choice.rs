@@ -590,10 +590,11 @@ fn a_burst_is_placed_when_it_begins() {
 fn decisions_can_be_read() {
     let text = decide(8, 3, process(1, 1)).to_string();
     let (what, costs) = text.split_once("; cost ").unwrap();
-    assert!(what.starts_with("moves to node ") && what.ends_with(": it runs better there"));
+    assert!(what.starts_with("moves to node "));
+    assert!(what.ends_with(": the target node has a lower cost"));
     assert!(costs.contains(", on node "), "{text}");
     assert_eq!(
         Decision::stay(Why::Locked).to_string(),
-        "stays: it is locked"
+        "stays: the process is locked"
     );
 }

@@ -50,8 +50,8 @@ fn ranges_aliases_names_and_comments() {
 #[test]
 fn every_mistake_has_its_line_and_reason() {
     let cases = [
-        ("", "there are no nodes"),
-        ("# nothing\n", "there are no nodes"),
+        ("", "the map contains no nodes"),
+        ("# nothing\n", "the map contains no nodes"),
         ("1 10.0.0.1\n", "line 1: expected three fields: ID ADDRESS COUNT, or ID ADDRESS ALIAS"),
         (
             "\n1 10.0.0.1 1 1\n",
@@ -61,21 +61,30 @@ fn every_mistake_has_its_line_and_reason() {
         ("65536 10.0.0.1 1", "line 1: node ID '65536' is not a number from 1 to 65535"),
         ("x 10.0.0.1 1", "line 1: node ID 'x' is not a number from 1 to 65535"),
         ("1 10.0.0.1 -1", "line 1: count '-1' is not a number from 1 to 65535"),
-        ("65535 10.0.0.1 2", "line 1: 2 nodes from 65535 on run past 65535"),
-        ("1 10.0.0.250 7", "line 1: 7 addresses from 10.0.0.250 on run past the last byte"),
+        ("65535 10.0.0.1 2", "line 1: a range of 2 nodes starting at 65535 exceeds 65535"),
+        (
+            "1 10.0.0.250 7",
+            "line 1: a range of 7 addresses starting at 10.0.0.250 overflows the last byte",
+        ),
         ("1 beta 1", "line 1: 'beta': unknown host"),
         ("1 10.0.0.256 1", "line 1: '10.0.0.256': unknown host"),
-        ("1 alpha 2", "line 1: a range needs an address, not the name 'alpha'"),
-        ("1 10.0.0.1 3\n3 10.0.1.1 1", "line 2: node 3 is already on line 1"),
-        ("4 10.0.0.4 1\n1 10.0.1.1 9", "line 2: node 4 is already on line 1"),
-        ("1 10.0.0.1 3\n9 10.0.0.3 1", "line 2: address 10.0.0.3 is already on line 1"),
-        ("9 10.0.0.3 1\n1 10.0.0.1 3", "line 2: address 10.0.0.3 is already on line 1"),
-        ("1 10.0.0.1 1\n1 10.0.0.1 ALIAS", "line 2: address 10.0.0.1 is already on line 1"),
-        ("1 10.0.0.2 ALIAS\n1 10.0.0.1 2", "line 2: address 10.0.0.2 is already on line 1"),
-        ("1 10.0.0.1 1\n2 10.0.0.2 ALIAS", "line 2: an alias of node 2, which no line has"),
-        ("1 0.0.0.0 1", "line 1: 0.0.0.0 is not the address of a machine"),
-        ("1 224.0.0.1 1", "line 1: 224.0.0.1 is not the address of a machine"),
-        ("1 debian 1\n2 10.0.0.2 1", "line 1: other nodes cannot reach node 1 at 127.0.1.1"),
+        ("1 alpha 2", "line 1: a range requires an IP address, not the host name 'alpha'"),
+        ("1 10.0.0.1 3\n3 10.0.1.1 1", "line 2: node 3 is already defined on line 1"),
+        ("4 10.0.0.4 1\n1 10.0.1.1 9", "line 2: node 4 is already defined on line 1"),
+        ("1 10.0.0.1 3\n9 10.0.0.3 1", "line 2: address 10.0.0.3 is already used on line 1"),
+        ("9 10.0.0.3 1\n1 10.0.0.1 3", "line 2: address 10.0.0.3 is already used on line 1"),
+        ("1 10.0.0.1 1\n1 10.0.0.1 ALIAS", "line 2: address 10.0.0.1 is already used on line 1"),
+        ("1 10.0.0.2 ALIAS\n1 10.0.0.1 2", "line 2: address 10.0.0.2 is already used on line 1"),
+        (
+            "1 10.0.0.1 1\n2 10.0.0.2 ALIAS",
+            "line 2: alias refers to node 2, which is not in the map",
+        ),
+        ("1 0.0.0.0 1", "line 1: 0.0.0.0 is not a unicast address"),
+        ("1 224.0.0.1 1", "line 1: 224.0.0.1 is not a unicast address"),
+        (
+            "1 debian 1\n2 10.0.0.2 1",
+            "line 1: node 1 has the loopback address 127.0.1.1, which other nodes cannot reach",
+        ),
     ];
     for (text, expected) in cases {
         assert_eq!(error(text), expected, "{text:?}");
@@ -105,7 +114,7 @@ fn finding_oneself() {
     assert_eq!(map.find_me(&[ip("127.0.0.1")]).unwrap_err(), classic);
     assert_eq!(map.find_me(&[]).unwrap_err(), classic);
     let two = map.find_me(&[ip("10.0.0.4"), ip("10.0.0.5")]).unwrap_err();
-    assert!(two.contains("10.0.0.4 to node 4, 10.0.0.5 to node 5"), "{two}");
+    assert!(two.contains("10.0.0.4 (node 4) and 10.0.0.5 (node 5)"), "{two}");
     let three = map.find_me(&[ip("10.0.0.3"), ip("10.0.0.5"), ip("10.9.0.3")]);
     assert!(three.is_err());
 }

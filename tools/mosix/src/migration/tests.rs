@@ -61,7 +61,8 @@ fn a_move_that_fails_says_why() {
     let tree = tree();
     let error = ask(&tree, LIMIT, || tree.write("proc/42/migration", &record(2, "failed", "shm")));
     let text = error.as_ref().unwrap_err().to_string();
-    let expected = "process 42 did not move to node 2: it shares memory that others map, too (shm)";
+    let expected = "process 42 did not move to node 2: it uses memory shared with processes that \
+        cannot migrate with it (shm)";
     assert_eq!(text, expected);
     assert_eq!(error.unwrap_err().exit(), crate::Exit::Failed);
 }
@@ -106,7 +107,10 @@ fn an_order_that_is_replaced() {
         tree.write("proc/42/goto", "0\n");
     });
     let text = error.unwrap_err().to_string();
-    assert_eq!(text, "process 42 did not move to node 2: somebody ordered it elsewhere");
+    assert_eq!(
+        text,
+        "process 42 did not move to node 2: another migration request superseded this one"
+    );
 }
 
 #[test]
@@ -117,7 +121,7 @@ fn a_process_that_comes_home_instead() {
         tree.write("proc/42/goto", "0\n");
     });
     let text = error.unwrap_err().to_string();
-    assert_eq!(text, "process 42 did not move to node 2: it came home instead");
+    assert_eq!(text, "process 42 did not move to node 2: the process returned home instead");
 }
 
 #[test]
@@ -133,7 +137,7 @@ fn a_stopped_process_is_named() {
         tree.write("proc/42/migration", &record(2, "ok", ""));
     });
     assert!(matches!(arrival, Ok(Arrival::Moved(Some(_)))), "{arrival:?}");
-    assert_eq!(hints, ["it is stopped, and moves when it is continued"]);
+    assert_eq!(hints, ["currently stopped; it will migrate when it is continued"]);
 }
 
 #[test]
@@ -157,14 +161,14 @@ fn left_to_the_balancer() {
     let account = tree.read("proc/42/why");
     tree.write("proc/42/why", &account.replace("why: best", "why: off"));
     let text = balance().unwrap_err().to_string();
-    assert_eq!(text, "process 42 stays where it is: balancing is off");
+    assert_eq!(text, "process 42 stays where it is: load balancing is off");
     tree.write("proc/42/why", &account);
     tree.write("proc/42/lock", "1\n");
     let text = balance().unwrap_err().to_string();
-    assert_eq!(text, "process 42 stays where it is: it is locked");
+    assert_eq!(text, "process 42 stays where it is: the process is locked");
     tree.write("proc/42/cantmove", "clone_vm\n");
     let text = balance().unwrap_err().to_string();
-    assert!(text.contains("shares its memory with another process"), "{text}");
+    assert!(text.contains("shares its address space with another process"), "{text}");
 }
 
 #[test]
@@ -175,7 +179,7 @@ fn a_process_that_ends_meanwhile() {
         std::fs::rename(process, tree.root().join("gone")).unwrap();
     });
     let text = error.unwrap_err().to_string();
-    assert_eq!(text, "process 42 did not move to node 2: it has ended");
+    assert_eq!(text, "process 42 did not move to node 2: the process exited");
 }
 
 #[test]
@@ -200,6 +204,6 @@ fn a_request_that_is_refused_names_the_stay_reasons() {
     let refused = || system.process(42).unwrap().request(Place::Node(2)).unwrap_err().to_string();
     assert!(refused().ends_with("proc/42/goto: Is a directory"), "{}", refused());
     tree.write("proc/42/cantmove", "mlock\nshm\n");
-    let expected = "process 42 did not move to node 2: it has locked memory (mlock) and shares";
+    let expected = "process 42 did not move to node 2: it has locked memory (mlock) and uses";
     assert!(refused().starts_with(expected), "{}", refused());
 }

@@ -88,26 +88,31 @@ impl Why {
             };
             let _ = writeln!(text, "process {pid} {place}: {}", meaning(&account.why));
             if let Some(wants) = account.wants.filter(|wants| *wants > SEVERAL) {
-                let _ = writeln!(text, "it wants {wants:.1} processors");
+                let _ = writeln!(text, "CPU demand: {wants:.1} CPUs");
             }
             if let Some(cost) = account.cost {
-                let _ = write!(text, "it costs {} there", price(cost));
+                let _ = write!(text, "cost: {} on the current node", price(cost));
                 if let (Some(best), Some(cost)) = (account.best, account.best_cost) {
-                    let _ = write!(text, ", and {} {}", price(cost), on(best));
+                    let _ = write!(text, ", {} {}", price(cost), on(best));
                 }
                 text.push('\n');
             }
         }
         if self.cantmove.is_empty() {
             let forbids = |account: &Account| why::forbids(&account.why);
-            let by_itself =
-                if self.account.as_ref().is_some_and(forbids) { ", but not by itself" } else { "" };
-            let _ = writeln!(text, "it may move{by_itself}");
+            let by_itself = if self.account.as_ref().is_some_and(forbids) {
+                ", but not automatically"
+            } else {
+                ""
+            };
+            let _ = writeln!(text, "the process can migrate{by_itself}");
         }
         for Reason { name, meaning } in &self.cantmove {
             let _ = match meaning {
-                Some(meaning) => writeln!(text, "it cannot move: it {meaning} ({name})"),
-                None => writeln!(text, "it cannot move: {name}"),
+                Some(meaning) => {
+                    writeln!(text, "the process cannot migrate: it {meaning} ({name})")
+                }
+                None => writeln!(text, "the process cannot migrate: {name}"),
             };
         }
         text
@@ -152,7 +157,7 @@ fn price(cost: f64) -> String {
 }
 
 fn meaning(word: &str) -> String {
-    why::meaning(word).unwrap_or(if word.is_empty() { "nobody knows why" } else { word }).into()
+    why::meaning(word).unwrap_or(if word.is_empty() { "no reason reported" } else { word }).into()
 }
 
 /// A time as people say it.
@@ -169,7 +174,7 @@ pub fn ago(ms: u64) -> String {
 pub fn last(system: &System, pid: u32, format: &Format) -> Result<()> {
     let last = system.process(pid)?.last_move()?;
     if last.is_none() && format.is_table() {
-        say("mosctl", format_args!("process {pid} has never moved"));
+        say("mosctl", format_args!("process {pid} has never migrated"));
         return Ok(());
     }
     format.print("move", &last, || {

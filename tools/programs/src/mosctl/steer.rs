@@ -65,7 +65,7 @@ pub fn assign(system: &System, words: &[String], format: &Format) -> Result<()> 
         return settings(system, None, format);
     }
     if setting::find(name).is_none() {
-        let what = format!("there is no setting '{name}'; mosctl set shows all");
+        let what = format!("unknown setting '{name}'; 'mosctl set' lists all settings");
         return Err(Error::Usage(what));
     }
     get_or_set(system, name, (!value.is_empty()).then(|| value.to_string()))
@@ -120,7 +120,9 @@ pub fn set_yard(system: &System, word: &str) -> Result<()> {
         number => number.parse().ok(),
     };
     let wrong = || {
-        Error::Usage(format!("the yardstick is a speed above 0, this or standard, not '{word}'"))
+        Error::Usage(format!(
+            "the yardstick must be a speed above 0, 'this' or 'standard', not '{word}'"
+        ))
     };
     system.set_yard(speed.and_then(Yard::new).ok_or_else(wrong)?)
 }
@@ -144,7 +146,10 @@ pub fn apply(system: &System, file: Option<&PathBuf>, check: bool) -> Result<()>
     system.require_openmosix()?;
     if conf.discover {
         if system.me()?.is_none() {
-            say("mosctl", "omdiscd looks for neighbours, and applies the settings then");
+            say(
+                "mosctl",
+                "discovery is enabled; omdiscd applies the settings when it finds a node",
+            );
             return Ok(());
         }
         if conf.old_key.is_some() {

@@ -39,7 +39,7 @@ impl Measure {
             Self::Load => "load",
             Self::LogLoad => "load (logarithmic)",
             Self::Memory => "memory",
-            Self::RawMemory => "memory as Linux counts it",
+            Self::RawMemory => "raw memory",
             Self::Util => "utilisability",
             Self::Speed => "speed and CPUs",
         }

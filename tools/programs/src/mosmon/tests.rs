@@ -123,7 +123,7 @@ fn totals_help_and_version() {
     assert_eq!(rows.last().unwrap(), expected);
     assert_eq!(screen(&tree, &[], "t", (100, 20)), rows);
     let help = screen(&tree, &[], "h", (80, 24)).join("\n");
-    assert!(help.contains("V  tight bars       a  whatever fits"), "{help}");
+    assert!(help.contains("V  tight bars       a  automatic width"), "{help}");
     assert_eq!(screen(&tree, &[], "hx", (80, 24)), screen(&tree, &[], "", (80, 24)));
     let version = screen(&tree, &[], "F", (80, 24)).join("\n");
     assert!(version.contains("openMosix 0.1 protocol 1 linux 7.3.4"), "{version}");

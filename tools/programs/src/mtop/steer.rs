@@ -13,7 +13,7 @@ use crate::mosctl::explain::explanation;
 use crate::screen::{self, Next, Screen};
 
 /// Orders for a process, as the last line shows them.
-const ORDERS: &str = "m move to a node  h home  b balance  Enter why  Esc pick none  q quit";
+const ORDERS: &str = "m move to a node  h home  b balance  Enter why  Esc deselect  q quit";
 
 /// How many rows Page Up and Page Down go.
 const PAGE: usize = 10;
@@ -61,7 +61,7 @@ impl<'a> Steered<'a> {
     /// Do something with the process below the cursor, and show what is wrong with that.
     fn steer(&mut self, order: impl FnOnce(&mut Self, u32) -> Result<()>) {
         let Some(pid) = self.cursor().and(self.picked) else {
-            self.notice = Some("pick a process first, with the cursor keys".into());
+            self.notice = Some("select a process with the arrow keys first".into());
             return;
         };
         if let Err(error) = order(self, pid) {
@@ -78,7 +78,7 @@ impl<'a> Steered<'a> {
             None if target == Place::Home => {
                 self.notice = Some(format!("process {pid} is at home"));
             }
-            None => self.notice = Some(format!("process {pid} is on {target} already")),
+            None => self.notice = Some(format!("process {pid} is already on {target}")),
         }
         Ok(())
     }
@@ -101,7 +101,7 @@ impl<'a> Steered<'a> {
 
     /// Tell how an order goes until it is carried out.
     fn follow(&mut self, pid: u32, target: Place, pending: Pending<'a>) {
-        self.pending = Some((format!("process {pid} moves to {target}"), pending));
+        self.pending = Some((format!("moving process {pid} to {target}"), pending));
         self.look();
     }
 

@@ -109,10 +109,10 @@ fn the_screen() {
     let system = System::at(tree.root());
     let mut top = top(&system);
     top.refresh();
-    let mut terminal = Terminal::new(TestBackend::new(76, 6)).unwrap();
+    let mut terminal = Terminal::new(TestBackend::new(80, 6)).unwrap();
     terminal.draw(|frame| top.draw(frame)).unwrap();
     let buffer = terminal.backend().buffer();
-    let row = |y| (0..76).map(|x| buffer[(x, y)].symbol()).collect::<String>();
+    let row = |y| (0..80).map(|x| buffer[(x, y)].symbol()).collect::<String>();
     let rows: Vec<String> = (0..6).map(|y| row(y).trim_end().to_string()).collect();
     assert_eq!(rows[0], "mtop: 3 processes, 1 running, 1 away, 0 guests");
     assert!(rows[1].starts_with("PID USER NODE NMIGS LOCK WHY  S %CPU     RES     TIME CMD"));

@@ -32,7 +32,7 @@ fn every_program_is_documented() {
     let page = tree.read("man/man1/mosmon.1");
     assert!(page.contains(".SH KEYS\n.nf\nl  load") && page.contains("\nq  quit\n.fi\n"), "{page}");
     let page = tree.read("man/man1/mosctl-export.1");
-    assert!(page.contains("no_root_squash") && page.contains("root is nobody"), "{page}");
+    assert!(page.contains("no_root_squash") && page.contains("remote root is mapped"), "{page}");
     let page = tree.read("man/man1/mosctl-node-list.1");
     assert!(page.contains("mosctl node list"), "{page}");
     for name in
@@ -44,7 +44,7 @@ fn every_program_is_documented() {
     }
     let page = tree.read("man/man5/openmosix.conf.5");
     assert!(page.contains(".B join\n") && page.contains(".B slow\\-decay\n"), "{page}");
-    assert!(page.contains(".B export\nrights of other nodes "), "{page}");
+    assert!(page.contains(".B export\naccess of other nodes "), "{page}");
     let missing = tree.run(env!("CARGO_BIN_EXE_mosix-docs"), &[]).failure(2);
     assert_eq!(missing, "usage: mosix-docs SHARE\n");
 }
@@ -75,7 +75,7 @@ fn related_pages_exist() {
     }
     assert!(pages > 50, "{pages}");
     let page = tree.read("man/man1/migrate.1");
-    assert!(page.contains(".SH EXAMPLES\n.TP\n.B \"migrate 1234 2\"\nmove process "), "{page}");
+    assert!(page.contains(".SH EXAMPLES\n.TP\n.B \"migrate 1234 2\"\nmigrate process "), "{page}");
     assert!(page.contains(".SH FILES\n.TP\n.I \"/proc/PID/goto\"\n"), "{page}");
 }
 
@@ -83,7 +83,7 @@ fn related_pages_exist() {
 fn help_has_examples() {
     let help = Tree::new().run(env!("CARGO_BIN_EXE_mosrun"), &["-h"]).data();
     assert!(
-        help.contains("\nExamples:\n  mosrun -l CMD             CMD may move by itself"),
+        help.contains("\nExamples:\n  mosrun -l CMD             let CMD migrate automatically"),
         "{help}"
     );
     assert_eq!(help, Tree::new().run(env!("CARGO_BIN_EXE_mosrun"), &["--help"]).data());
@@ -94,7 +94,7 @@ fn help_goes_to_standard_output_with_the_exit_status() {
     let help = Tree::new().run(env!("CARGO_BIN_EXE_mosrun"), &["--help"]).data();
     assert!(help.contains("  127  CMD was not found\n"), "{help}");
     let help = Tree::new().run(env!("CARGO_BIN_EXE_migrate"), &["-h"]).data();
-    assert!(help.contains("  4  not permitted\n"), "{help}");
+    assert!(help.contains("  4  permission denied\n"), "{help}");
     let help = Tree::new().run(env!("CARGO_BIN_EXE_mosmon"), &["--help"]).data();
-    assert!(help.contains("\nq  quit\n\nExit status:\n  0  done\n"), "{help}");
+    assert!(help.contains("\nq  quit\n\nExit status:\n  0  success\n"), "{help}");
 }

@@ -36,8 +36,7 @@ fn answered(tree: &Tree, args: &[&str], asked: &str, record: &str) -> Ended {
 #[test]
 fn a_move_that_arrives() {
     let ended = answered(&tree(), &["42", "2"], "2\n", &record(2, "ok", ""));
-    let expected =
-        "process 42 moved to node 2: 48.0 KiB in 10.0 ms, of which it stood still 2.0 ms\n";
+    let expected = "process 42 moved to node 2: 48.0 KiB in 10.0 ms, freeze time 2.0 ms\n";
     assert_eq!(ended.data(), expected);
 }
 
@@ -63,7 +62,7 @@ fn a_move_that_takes_too_long() {
         answered(&tree(), &["42", "2", "--timeout", "0.3"], "2\n", &record(2, "running", ""));
     let text = ended.failure(1);
     assert!(text.starts_with("migrate: process 42 has not moved to node 2 within 0.3"), "{text}");
-    assert!(text.ends_with("(stage: copy); the request stands\n"), "{text}");
+    assert!(text.ends_with("(stage: copy); the request is still pending\n"), "{text}");
 }
 
 #[test]
@@ -80,17 +79,17 @@ fn nothing_to_do() {
     assert_eq!(tree.read("proc/42/goto"), "home\n", "there it is to stay");
     tree.write("proc/42/goto", "0\n");
     tree.write("proc/42/where", "2\n");
-    assert_eq!(migrate(&tree, &["42", "2"]).data(), "process 42 is on node 2 already\n");
+    assert_eq!(migrate(&tree, &["42", "2"]).data(), "process 42 is already on node 2\n");
 }
 
 #[test]
 fn targets_that_cannot_be() {
     let tree = tree();
-    assert_eq!(migrate(&tree, &["42", "3"]).failure(3), "migrate: node 3 cannot be reached\n");
+    assert_eq!(migrate(&tree, &["42", "3"]).failure(3), "migrate: node 3 is unreachable\n");
     assert_eq!(migrate(&tree, &["42", "4"]).failure(3), "migrate: node 4 is not configured\n");
-    assert_eq!(migrate(&tree, &["43", "2"]).failure(1), "migrate: there is no process 43\n");
+    assert_eq!(migrate(&tree, &["43", "2"]).failure(1), "migrate: no such process: 43\n");
     let text = migrate(&tree, &["42", "away"]).failure(2);
-    assert!(text.contains("'away' is neither 'home' nor a node number from 1 to 65535"), "{text}");
+    assert!(text.contains("'away' is not 'home', a node number from 1 to 65535"), "{text}");
     migrate(&tree, &["42", "2", "-t", "-1"]).failure(2);
     assert_eq!(tree.read("proc/42/goto"), "0\n", "nothing was asked");
 }
@@ -99,11 +98,11 @@ fn targets_that_cannot_be() {
 fn back_to_the_balancer() {
     let tree = tree();
     let text = migrate(&tree, &["42", "balance"]).data();
-    assert_eq!(text, "process 42 stays where it is: it runs best there\n");
+    assert_eq!(text, "process 42 stays where it is: the current node has the lowest cost\n");
     assert_eq!(tree.read("proc/42/goto"), "balance\n");
     tree.write("proc/42/lock", "1\n");
     let text = migrate(&tree, &["42", "balance"]).failure(1);
-    assert_eq!(text, "migrate: process 42 stays where it is: it is locked\n");
+    assert_eq!(text, "migrate: process 42 stays where it is: the process is locked\n");
 }
 
 #[test]
@@ -142,5 +141,5 @@ fn names_of_nodes() {
     assert!(text.ends_with(" 2.0 ms; node 2 is beta.example.org\n"), "{text}");
     tree.write("proc/hpc/nodes/3/name", "beta.example.org\n");
     let text = migrate(&tree, &["42", "beta"]).failure(2);
-    assert!(text.starts_with("migrate: nodes 2 and 3 have the name 'beta': "), "{text}");
+    assert!(text.starts_with("migrate: nodes 2 and 3 share the name 'beta'; "), "{text}");
 }

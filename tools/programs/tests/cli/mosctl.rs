@@ -51,7 +51,7 @@ fn nodes_that_are_not_there() {
     let tree = Tree::cluster();
     let down = mosctl(&tree, &["isup", "3"]);
     assert_eq!((down.status, down.out.as_str()), (3, "no\n"));
-    assert_eq!(mosctl(&tree, &["getspeed", "3"]).failure(3), "mosctl: node 3 cannot be reached\n");
+    assert_eq!(mosctl(&tree, &["getspeed", "3"]).failure(3), "mosctl: node 3 is unreachable\n");
     for question in ["status", "isup", "whois", "getmem"] {
         let text = mosctl(&tree, &[question, "4"]).failure(3);
         assert_eq!(text, "mosctl: node 4 is not configured\n");
@@ -88,14 +88,15 @@ fn processes() {
     assert_eq!(mosctl(&tree, &["where", "42"]).data(), "home\n");
     tree.write("proc/42/where", "2\n");
     assert_eq!(mosctl(&tree, &["where", "42"]).data(), "2\n");
-    assert_eq!(mosctl(&tree, &["where", "43"]).failure(1), "mosctl: there is no process 43\n");
+    assert_eq!(mosctl(&tree, &["where", "43"]).failure(1), "mosctl: no such process: 43\n");
 }
 
 #[test]
 fn why_a_process_is_there() {
     let tree = Tree::cluster();
     tree.process(42, 0, "xz");
-    let expected = "process 42 has been at home for 59.0 s: it runs best there\nit may move\n";
+    let expected = "process 42 has been at home for 59.0 s: the current node has the lowest cost\n\
+                    the process can migrate\n";
     assert_eq!(mosctl(&tree, &["why", "42"]).data(), expected);
 
     tree.write(
@@ -104,13 +105,12 @@ fn why_a_process_is_there() {
          decided: 12300 1 2 balance moved\ndecided: 75000 1 - odd -\n",
     );
     tree.write("proc/42/cantmove", "mlock\nsomething_new\n");
-    let expected = "\
-process 42 has been on node 2 for 12.3 s: it runs better there
-it costs 10.45 there, and 12.50 on node 3
-it cannot move: it has locked memory (mlock)
-it cannot move: something_new
+    let expected = "process 42 has been on node 2 for 12.3 s: the target node has a lower cost
+cost: 10.45 on the current node, 12.50 on node 3
+the process cannot migrate: it has locked memory (mlock)
+the process cannot migrate: something_new
        AGO FROM TO     RESULT WHY
-    12.3 s home node 2 moved  it runs better there
+    12.3 s home node 2 moved  the target node has a lower cost
 1 min 15 s home stay   -      odd
 ";
     assert_eq!(mosctl(&tree, &["why", "42"]).data(), expected);
@@ -122,27 +122,25 @@ it cannot move: something_new
         "node: 2\nwhy: little\nwants: 3.82\ncost: beyond measure\nbest: 1\nbest_cost: 9\n",
     );
     let text = mosctl(&tree, &["why", "42"]).data();
-    let expected = "\
-process 42 is on node 2: another node is not better by enough
-it wants 3.8 processors
-it costs beyond measure there, and 9.00 at home
+    let expected = "process 42 is on node 2: the gain on another node is too small
+CPU demand: 3.8 CPUs
+cost: beyond measure on the current node, 9.00 at home
 ";
     assert!(text.starts_with(expected), "{text}");
 
     tree.remove("proc/42/why");
-    let expected = "\
-it cannot move: it has locked memory (mlock)
-it cannot move: something_new
+    let expected = "the process cannot migrate: it has locked memory (mlock)
+the process cannot migrate: something_new
 ";
     assert_eq!(mosctl(&tree, &["why", "42"]).data(), expected, "a kernel without a balancer");
-    assert_eq!(mosctl(&tree, &["why", "43"]).failure(1), "mosctl: there is no process 43\n");
+    assert_eq!(mosctl(&tree, &["why", "43"]).failure(1), "mosctl: no such process: 43\n");
 }
 
 #[test]
 fn the_last_move() {
     let tree = Tree::cluster();
     tree.process(42, 0, "xz");
-    assert_eq!(mosctl(&tree, &["last", "42"]).err, "mosctl: process 42 has never moved\n");
+    assert_eq!(mosctl(&tree, &["last", "42"]).err, "mosctl: process 42 has never migrated\n");
     assert_eq!(
         mosctl(&tree, &["last", "42", "-j=short"]).data(),
         "{\"version\":1,\"move\":null}\n"
@@ -180,7 +178,10 @@ fn switches() {
         assert_eq!(mosctl(&tree, &[&format!("no{name}")]).data(), "");
         assert_eq!(tree.read(&file), "0\n", "{name}");
     }
-    assert_eq!(mosctl(&tree, &["nomfs"]).failure(1), "mosctl: this kernel has no nomfs\n");
+    assert_eq!(
+        mosctl(&tree, &["nomfs"]).failure(1),
+        "mosctl: the running kernel does not support nomfs\n"
+    );
     tree.write("proc/hpc/admin/nomfs", "0\n");
     mosctl(&tree, &["nomfs"]).data();
     assert_eq!(tree.read("proc/hpc/admin/nomfs"), "1\n");
@@ -193,7 +194,10 @@ fn files_for_other_nodes() {
     const FILE: &str = "proc/hpc/admin/export";
     let tree = Tree::cluster();
     for words in [&["export"][..], &["export", "ro"]] {
-        assert_eq!(mosctl(&tree, words).failure(1), "mosctl: this kernel has no export\n");
+        assert_eq!(
+            mosctl(&tree, words).failure(1),
+            "mosctl: the running kernel does not support export\n"
+        );
     }
     tree.write(FILE, "rw,root_squash\n");
     assert_eq!(mosctl(&tree, &["export"]).data(), "rw,root_squash\n");
@@ -202,13 +206,13 @@ fn files_for_other_nodes() {
     assert_eq!(mosctl(&tree, &["export", "ro"]).data(), "");
     assert_eq!(mosctl(&tree, &["export"]).data(), "ro,root_squash\n", "it replaces the former one");
     let text = mosctl(&tree, &["export", "rw", "ro"]).failure(2);
-    assert_eq!(text, "mosctl: export is rw or ro, not both: leave one out\n");
+    assert_eq!(text, "mosctl: export options rw and ro are mutually exclusive; remove one\n");
     let text = mosctl(&tree, &["export", "none"]).failure(2);
-    assert_eq!(text, "mosctl: export is for nodes that may see files; for none, use nomfs\n");
+    assert_eq!(text, "mosctl: export cannot disable file sharing; use nomfs instead\n");
     assert_eq!(tree.read(FILE), "ro,root_squash\n");
 
     let table = mosctl(&tree, &["settings"]).data();
-    assert!(table.contains("\nexport         ro,root_squash rights of other nodes "), "{table}");
+    assert!(table.contains("\nexport         ro,root_squash access of other nodes "), "{table}");
     let json = mosctl(&tree, &["settings", "-j=short"]).data();
     assert!(json.contains(r#"{"name":"export","value":"ro,root_squash","meaning":""#), "{json}");
 }
@@ -256,7 +260,7 @@ fn settings() {
     assert_eq!(mosctl(&tree, &["balance"]).data(), "exec\n");
 
     let table = mosctl(&tree, &["gettune"]).data();
-    assert!(table.contains("\nllimitmode     guests whose load: "), "{table}");
+    assert!(table.contains("\nllimitmode     guests load that loadlimit counts: "), "{table}");
     let json = mosctl(&tree, &["settings", "-j=short"]).data();
     assert!(json.contains(r#"{"name":"maxguests","value":"3","meaning":""#), "{json}");
 }
@@ -268,27 +272,27 @@ fn settings_of_other_nodes() {
     let names: Vec<_> = table.lines().filter_map(|line| line.split(' ').next()).collect();
     let told = ["speed", "maxguests", "loadlimit", "llimitmode", "cpulimit", "climitmode"];
     assert_eq!(names, told);
-    assert!(table.contains("\nloadlimit     300 most load, "), "{table}");
-    assert!(table.contains("\nllimitmode guests whose load: "), "{table}");
+    assert!(table.contains("\nloadlimit     300 maximum load, "), "{table}");
+    assert!(table.contains("\nllimitmode guests load that loadlimit counts: "), "{table}");
     let json = mosctl(&tree, &["settings", "2", "-j=short"]).data();
     assert!(json.contains(r#"{"name":"llimitmode","value":"guests","meaning":""#), "{json}");
     assert_eq!(mosctl(&tree, &["settings", "1"]).data(), mosctl(&tree, &["settings"]).data());
     let text = mosctl(&tree, &["settings", "3"]).failure(3);
-    assert_eq!(text, "mosctl: node 3 cannot be reached\n");
+    assert_eq!(text, "mosctl: node 3 is unreachable\n");
 }
 
 #[test]
 fn wrong_values_change_nothing() {
     let tree = Tree::cluster();
     let text = mosctl(&tree, &["setdecay", "2", "975", "1001"]).failure(2);
-    assert_eq!(text, "mosctl: fast-decay is a number from 0 to 1000, not '1001'\n");
+    assert_eq!(text, "mosctl: fast-decay must be a number from 0 to 1000, not '1001'\n");
     assert_eq!(mosctl(&tree, &["getdecay"]).data(), "1 975 926\n");
     let text = mosctl(&tree, &["balance", "always"]).failure(2);
-    assert_eq!(text, "mosctl: balance is one of off, on, exec, not 'always'\n");
+    assert_eq!(text, "mosctl: balance must be one of off, on, exec, not 'always'\n");
     mosctl(&tree, &["setdecay", "2", "975"]).failure(2);
     mosctl(&tree, &["loadlimit", "800", "mine"]).failure(2);
     let text = mosctl(&tree, &["setdecay", "0"]).failure(2);
-    assert_eq!(text, "mosctl: decay-interval is a number from 1 to 3600, not '0'\n");
+    assert_eq!(text, "mosctl: decay-interval must be a number from 1 to 3600, not '0'\n");
     mosctl(&tree, &["expel", "-t", "soon"]).failure(2);
     mosctl(&tree, &["expel", "-t", "1e19"]).failure(2);
     assert_eq!(tree.read("proc/hpc/admin/expel"), "0\n");
@@ -307,7 +311,7 @@ fn the_yardstick() {
     mosctl(&tree, &["setyard", "standard"]).data();
     assert_eq!(mosctl(&tree, &["getload", "2"]).data(), "300\n");
     let text = mosctl(&tree, &["setyard", "PIII"]).failure(2);
-    assert!(text.contains("above 0, this or standard, not 'PIII'"), "{text}");
+    assert!(text.contains("above 0, 'this' or 'standard', not 'PIII'"), "{text}");
 }
 
 #[test]
@@ -325,7 +329,7 @@ fn one_process() {
     assert_eq!(mosctl(&tree, &["mask", "42"]).data(), "not 2\n");
     mosctl(&tree, &["mask", "42", "--any"]).data();
     assert_eq!(mosctl(&tree, &["mask", "42"]).data(), "any\n");
-    assert_eq!(mosctl(&tree, &["lock", "43"]).failure(1), "mosctl: there is no process 43\n");
+    assert_eq!(mosctl(&tree, &["lock", "43"]).failure(1), "mosctl: no such process: 43\n");
     mosctl(&tree, &["mask", "42", "1-"]).failure(2);
 }
 
@@ -349,13 +353,19 @@ fn applying_a_configuration() {
     tree.write(CONF, "id = 4\nblok = yes\n");
     for args in [&["apply"][..], &["apply", "--check", "-f", &path]] {
         let text = mosctl(&tree, args).failure(1);
-        assert_eq!(text, format!("mosctl: {path}: line 2: there is nothing of the name 'blok'\n"));
+        assert_eq!(
+            text,
+            format!("mosctl: {path}: line 2: unknown setting 'blok'; see openmosix.conf(5)\n")
+        );
     }
 
     // Who refuses guests does so from the first moment, and does not join if the kernel cannot.
     tree.write("proc/hpc/admin/config", "");
     tree.write(CONF, "id = 4\njoin = 10.0.0.1\nnomfs = yes\n");
-    assert_eq!(mosctl(&tree, &["apply"]).failure(1), "mosctl: this kernel has no nomfs\n");
+    assert_eq!(
+        mosctl(&tree, &["apply"]).failure(1),
+        "mosctl: the running kernel does not support nomfs\n"
+    );
     assert_eq!(tree.read("proc/hpc/admin/config"), "");
 
     tree.write(CONF, "id = 4\njoin = 10.0.0.1\nexport = ro, root squash, 2 # read it\n");
@@ -364,7 +374,7 @@ fn applying_a_configuration() {
     assert_eq!(tree.read("proc/hpc/admin/export"), "ro,root_squash,2\n");
     tree.write(CONF, "export = some\n");
     let text = mosctl(&tree, &["apply", "--check"]).failure(1);
-    assert!(text.contains(": line 1: export is rw or ro, root_squash or "), "{text}");
+    assert!(text.contains(": line 1: invalid export option 'some': "), "{text}");
 
     // The map is what is taken if nothing is said.
     tree.write("etc/openmosix.map", "1 10.0.0.1 3\n");
@@ -381,7 +391,7 @@ fn discovery_is_left_to_the_daemon() {
     tree.write("proc/hpc/admin/mospe", "0\n");
     let ended = mosctl(&tree, &["apply"]);
     assert_eq!(ended.status, 0);
-    assert!(ended.err.contains("omdiscd looks for neighbours"), "{}", ended.err);
+    assert!(ended.err.contains("omdiscd applies the settings"), "{}", ended.err);
     assert_eq!(tree.read("proc/hpc/admin/block"), "0\n");
     tree.write("proc/hpc/admin/mospe", "1\n");
     mosctl(&tree, &["apply"]).data();
@@ -392,7 +402,7 @@ fn discovery_is_left_to_the_daemon() {
 #[test]
 fn wrong_words() {
     let text = mosctl(&Tree::cluster(), &["dance"]).failure(2);
-    assert_eq!(text, "mosctl: there is no command 'dance'; see mosctl --help\n");
+    assert_eq!(text, "mosctl: unknown command 'dance'; see mosctl --help\n");
 }
 
 #[test]
@@ -431,7 +441,7 @@ fn the_ten_words() {
     }
     assert_eq!(mosctl(&tree, &["set", "block"]).data(), "yes\n");
     let text = mosctl(&tree, &["set", "blok", "yes"]).failure(2);
-    assert_eq!(text, "mosctl: there is no setting 'blok'; mosctl set shows all\n");
+    assert_eq!(text, "mosctl: unknown setting 'blok'; 'mosctl set' lists all settings\n");
 }
 
 #[test]
@@ -448,7 +458,7 @@ fn words_of_openmosix() {
     let missing = run("/no/such/folder");
     assert_eq!(missing.status.code(), Some(2));
     let text = String::from_utf8(missing.stderr).unwrap();
-    assert_eq!(text, "mosctl: there is no command 'drain'; see mosctl --help\n");
+    assert_eq!(text, "mosctl: unknown command 'drain'; see mosctl --help\n");
 }
 
 #[test]

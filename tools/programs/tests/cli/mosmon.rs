@@ -19,7 +19,7 @@ fn one_table() {
 #[test]
 fn without_a_terminal() {
     let text = mosmon(&Tree::cluster(), &["-m", "+2"]).failure(2);
-    assert_eq!(text, "mosmon: standard output is no terminal; --once prints a table\n");
+    assert_eq!(text, "mosmon: standard output is not a terminal; use --once to print a table\n");
     let text = mosmon(&Tree::new(), &["--once"]).failure(1);
     assert_eq!(text, "mosmon: the running kernel has no openMosix (no /proc/hpc)\n");
     mosmon(&Tree::cluster(), &["-m", "-u"]).failure(2);

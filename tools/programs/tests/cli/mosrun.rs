@@ -61,7 +61,7 @@ fn the_program_is_the_same_process() {
 fn its_own_failures_are_like_those_of_env() {
     let tree = tree();
     let text = mosrun(&tree, &["-3", "true"]).failure(125);
-    assert_eq!(text, "mosrun: node 3 cannot be reached\n");
+    assert_eq!(text, "mosrun: node 3 is unreachable\n");
     let text = mosrun(&tree, &["-F", "-4", "true"]).failure(125);
     assert_eq!(text, "mosrun: node 4 is not configured\n");
     mosrun(&tree, &[]).failure(125);
@@ -88,7 +88,7 @@ fn a_node_where_openmosix_is_off() {
 fn falling_back() {
     let ended = mosrun(&tree(), &["-F", "-3", "echo", "here"]);
     assert_eq!((ended.status, ended.out.as_str()), (0, "here\n"));
-    assert_eq!(ended.err, "mosrun: node 3 cannot be reached, starting here\n");
+    assert_eq!(ended.err, "mosrun: node 3 is unreachable; starting on the current node\n");
 }
 
 /// What the program finds in a file that `mosrun` may write.
@@ -176,11 +176,11 @@ fn one_of_several_nodes() {
     assert_eq!(found(&["-j2-3,7-9"], "proc/self/goto"), "exec 2\n");
     assert_eq!(found(&["-j1,3"], "proc/self/goto"), "exec 0\n");
     let text = mosrun(&tree(), &["-j3,7-9", "true"]).failure(125);
-    assert_eq!(text, "mosrun: node 3 cannot be reached\n");
+    assert_eq!(text, "mosrun: node 3 is unreachable\n");
     let here = mosrun(&tree(), &["-j3", "-F", "true"]);
     assert_eq!(
         (here.status, here.err.as_str()),
-        (0, "mosrun: node 3 cannot be reached, starting here\n")
+        (0, "mosrun: node 3 is unreachable; starting on the current node\n")
     );
 }
 

@@ -99,11 +99,8 @@ fn json() {
 #[test]
 fn mistakes() {
     let tree = tree();
-    assert_eq!(mps(&tree, &["44"]).failure(1), "mps: there is no process 44\n");
-    assert_eq!(
-        mps(&tree, &["-u", "nobody here"]).failure(2),
-        "mps: there is no user 'nobody here'\n"
-    );
+    assert_eq!(mps(&tree, &["44"]).failure(1), "mps: no such process: 44\n");
+    assert_eq!(mps(&tree, &["-u", "nobody here"]).failure(2), "mps: unknown user 'nobody here'\n");
     mps(&tree, &["-p", "x"]).failure(2);
 }
 
@@ -127,5 +124,5 @@ fn letters_of_ps() {
     assert!(line(&["aux"]).starts_with("4242 1044    1 ") && line(&["aux"]).ends_with(" --really"));
     assert!(line(&["ax"]).starts_with("1044    0 ") && line(&["ax"]).ends_with(" --really"));
     let text = mps(&tree, &["auxz"]).failure(2);
-    assert!(text.contains("nor some of the letters a, x, u and w"), "{text}");
+    assert!(text.contains("a combination of the letters a, x, u and w"), "{text}");
 }

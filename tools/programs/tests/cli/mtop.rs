@@ -43,7 +43,7 @@ fn json_and_mistakes() {
     assert!(json.starts_with(r#"{"version":1,"processes":[{"pid":43,"ppid":1,"#), "{json}");
     assert!(json.contains(r#""cpu":100.0"#), "{json}");
     let text = mtop(&tree(), &[]).failure(2);
-    assert_eq!(text, "mtop: standard output is no terminal; --once prints a table\n");
+    assert_eq!(text, "mtop: standard output is not a terminal; use --once to print a table\n");
     let text = mtop(&tree(), &["--once", "-u", "nobody here"]).failure(2);
-    assert_eq!(text, "mtop: there is no user 'nobody here'\n");
+    assert_eq!(text, "mtop: unknown user 'nobody here'\n");
 }

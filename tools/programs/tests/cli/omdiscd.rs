@@ -75,7 +75,8 @@ fn a_number_that_another_node_has_is_refused_by_name() {
     old.write("proc/hpc/admin/mospe", "7\n");
     let _old = start(&old, &["-a", "127.0.0.9"]);
     let text = run(&new, &["-a", "127.0.0.2", "-p", "7"]).failure(1);
-    let expected = "omdiscd: node 7 is 127.0.0.9 already; choose another number, with -p\n";
+    let expected = "omdiscd: node number 7 is already in use by 127.0.0.9; choose another one \
+        with -p\n";
     assert_eq!(text, expected);
     assert_eq!(new.read(CONFIG), "");
     assert_eq!(old.read(CONFIG), "");
@@ -117,15 +118,15 @@ fn only_if_it_is_configured() {
 fn mistakes() {
     let tree = machine("mistakes");
     let text = tree.run(PROGRAM, &["-n", "-i", "none0"]).failure(1);
-    assert_eq!(text, "omdiscd: there is no interface 'none0' that is up\n");
+    assert_eq!(text, "omdiscd: interface 'none0' does not exist or is down\n");
     tree.write("proc/hpc/admin/mospe", "3\n");
     let text = run(&tree, &["-p", "4"]).failure(1);
-    assert_eq!(text, "omdiscd: this node is node 3, not 4; setpe -off ends that\n");
+    assert_eq!(text, "omdiscd: this node is already node 3, not 4; run 'setpe -off' first\n");
     tree.write("proc/hpc/admin/mospe", "0\n");
     let text = run(&tree, &["-a", "10.1.0.0"]).failure(1);
-    assert!(text.contains("10.1.0.0 makes no node number"), "{text}");
+    assert!(text.contains("cannot derive a node number from 10.1.0.0"), "{text}");
     tree.write_mode("etc/openmosix/key", "open", 0o644);
-    assert!(run(&tree, &[]).failure(1).contains("is open to others"));
+    assert!(run(&tree, &[]).failure(1).contains("is accessible to other users"));
     run(&tree, &["-m", "0"]).failure(2);
     let text = Tree::new().run(PROGRAM, &["-n"]).failure(1);
     assert_eq!(text, "omdiscd: the running kernel has no openMosix (no /proc/hpc)\n");

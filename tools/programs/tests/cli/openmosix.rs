@@ -63,7 +63,7 @@ fn a_cluster_begins() {
     assert_eq!(openmosix(&tree, &["init"]).data(), text);
     assert_eq!(tree.read(CONFIG), "me 1\n");
     let text = openmosix(&tree, &["init", "--id", "9"]).failure(1);
-    assert_eq!(text, "openmosix: this node is node 1 already, not 9: leave out --id\n");
+    assert_eq!(text, "openmosix: this node is already node 1, not 9; omit --id\n");
     let json = openmosix(&tree, &["init", "--json=short"]).data();
     assert!(
         json.starts_with(r#"{"version":1,"init":{"id":1,"host":"alpha","token":"omx1"#),
@@ -101,12 +101,12 @@ fn another_node_joins() {
 #[test]
 fn who_is_not_let_in_is_told_why() {
     for (state, status, why) in [
-        ("conflict", 1, "has the number 2 already: choose another one with --id"),
-        ("no-key", 1, "is in another cluster than that of the token"),
-        ("version", 1, "install the same version of openMosix on both"),
-        ("unknown-node", 1, "is closed: add this node to its map"),
+        ("conflict", 1, "number 2 is already in use in the cluster; choose another one with --id"),
+        ("no-key", 1, "the token does not match the cluster key"),
+        ("version", 1, "install the same openMosix version on both"),
+        ("unknown-node", 1, "is closed; add this node to its map"),
         ("malformed", 1, "is not openMosix"),
-        ("off", 3, "openMosix is off on 203.0.113.1: type 'sudo openmosix init' there"),
+        ("off", 3, "openMosix is off on 203.0.113.1; run 'sudo openmosix init' on that node"),
     ] {
         let tree = fresh();
         let text = join(&tree, &["join", "--token", &token(), "--id", "2"], state).failure(status);
@@ -121,11 +121,14 @@ fn what_cannot_join() {
     let tree = fresh();
     let cut = token();
     let text = openmosix(&tree, &["join", "alpha", "--token", &cut[..50]]).failure(2);
-    assert!(text.contains("a part of the token is missing"), "{text}");
-    assert!(openmosix(&tree, &["join", "alpha"]).failure(2).contains("that is no token"));
+    assert!(text.contains("the token is truncated"), "{text}");
+    assert!(openmosix(&tree, &["join", "alpha"]).failure(2).contains("invalid token"));
     tree.write_mode(KEY, "the secret of another cluster", 0o600);
     let text = openmosix(&tree, &["join", "--token", &token()]).failure(1);
-    assert!(text.contains("in another cluster already") && text.contains("sudo rm "), "{text}");
+    assert!(
+        text.contains("already belongs to another cluster") && text.contains("sudo rm "),
+        "{text}"
+    );
     assert_eq!(tree.read(CONFIG), "", "nothing was asked");
     let text = openmosix(&Tree::new(), &["join", "--token", &token()]).failure(1);
     assert!(text.contains("has no openMosix"), "{text}");
@@ -137,7 +140,7 @@ fn status_says_what_is_wrong_and_what_helps() {
     tree.write("proc/hpc/admin/mospe", "1\n");
     tree.write("proc/hpc/admin/expel", "1\n");
     let expected = "this is node 1 (alpha)\n3 of 3 nodes are up, with 12 processors\n\
-                    1 guest here, 0 own processes away\n";
+                    1 guest here, 0 local processes away\n";
     assert_eq!(openmosix(&tree, &["status"]).data(), expected);
     tree.write("proc/hpc/nodes/2/name", "Alpha\n");
     tree.write("proc/hpc/nodes/3/status", "1\n");
@@ -145,7 +148,7 @@ fn status_says_what_is_wrong_and_what_helps() {
     tree.write("proc/hpc/admin/lstay", "1\n");
     let text = openmosix(&tree, &["status"]).data();
     for part in [
-        "node 3 (gamma) cannot be reached at 10.0.0.3\n",
+        "node 3 (gamma) is unreachable at 10.0.0.3\n",
         "nodes 1 and 2 have the same name",
         "openmosix resume",
     ] {
@@ -157,7 +160,7 @@ fn status_says_what_is_wrong_and_what_helps() {
     assert!(
         openmosix(&tree, &["status"])
             .data()
-            .contains("openMosix is off on this node\n    sudo openmosix init")
+            .contains("openMosix is off on this node\n    run 'sudo openmosix init'")
     );
 }
 
@@ -170,7 +173,7 @@ fn drain_and_resume() {
     );
     tree.write("proc/hpc/admin/mospe", "1\n");
     let text = openmosix(&tree, &["drain", "--timeout", "20"]).data();
-    assert!(text.starts_with("all guests have left"), "{text}");
+    assert!(text.starts_with("node drained: "), "{text}");
     assert_eq!(tree.read("proc/hpc/admin/expel"), "1\n");
     tree.write("proc/hpc/admin/block", "1\n");
     assert_eq!(openmosix(&tree, &["resume"]).data(), "");

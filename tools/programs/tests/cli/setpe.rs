@@ -56,7 +56,10 @@ fn a_closed_cluster_with_a_map_and_somebody_to_join() {
     let text = tree.read(CONFIG).replace(&format!("key {KEY}\n"), "");
     tree.write(CONFIG, &text);
     let map = setpe(&tree, &["-r"]).data();
-    assert!(map.ends_with("# joined by 10.0.0.3\n# closed: nobody else is let in\n"), "{map}");
+    assert!(
+        map.ends_with("# joined through 10.0.0.3\n# closed: only the listed nodes are admitted\n"),
+        "{map}"
+    );
 }
 
 #[test]
@@ -97,14 +100,14 @@ fn mistakes_are_named() {
     let tree = tree();
     let map = tree.root().join("etc/openmosix.map").display().to_string();
     let text = setpe(&tree, &["-w", "-p", "9"]).failure(1);
-    assert_eq!(text, format!("setpe: {map}: node 9 is not there\n"));
+    assert_eq!(text, format!("setpe: {map}: node 9 is not in the map\n"));
     let text = setpe(&tree, &["-w", "-n", "inet6"]).failure(1);
-    assert_eq!(text, format!("setpe: {map}: 10.0.0.1 is not of kind inet6\n"));
+    assert_eq!(text, format!("setpe: {map}: 10.0.0.1 is not an inet6 address\n"));
     tree.write("etc/openmosix.map", "1 10.0.0.1 1\n2 10.0.0.1 1\n");
     let text = setpe(&tree, &["-w"]).failure(1);
-    assert_eq!(text, format!("setpe: {map}: line 2: address 10.0.0.1 is already on line 1\n"));
+    assert_eq!(text, format!("setpe: {map}: line 2: address 10.0.0.1 is already used on line 1\n"));
     tree.remove("etc/openmosix.map");
-    assert!(setpe(&tree, &["-w"]).failure(1).contains("there is no map file"));
+    assert!(setpe(&tree, &["-w"]).failure(1).contains("no map file found"));
 }
 
 #[test]
@@ -112,7 +115,10 @@ fn an_open_key_is_refused() {
     let tree = tree();
     tree.write_mode("etc/openmosix/key", SECRET, 0o644);
     let text = setpe(&tree, &["-w", "-p", "1"]).failure(1);
-    assert!(text.contains("is open to others (mode 644): chmod 600 it"), "{text}");
+    assert!(
+        text.contains("is accessible to other users (mode 644); run chmod 600 on it"),
+        "{text}"
+    );
     assert!(!text.contains(SECRET));
     assert_eq!(tree.read(CONFIG), "");
 }
@@ -140,7 +146,7 @@ fn the_key_before_this_one_stays_until_the_configuration_drops_it() {
 fn reading_back() {
     let tree = tree();
     tree.write(CONFIG, "me 2\nnode 1 10.0.0.1 3\nalias 2 10.9.0.2\n");
-    let expected = "# The nodes as node 2 knows them\n1 10.0.0.1 3\n2 10.9.0.2 ALIAS\n";
+    let expected = "# Node table of node 2\n1 10.0.0.1 3\n2 10.9.0.2 ALIAS\n";
     assert_eq!(setpe(&tree, &["-r"]).data(), expected);
     let copy = tree.root().join("copy").display().to_string();
     assert_eq!(setpe(&tree, &["-r", "-f", &copy]).data(), "");
@@ -198,6 +204,6 @@ fn a_key_that_can_be_guessed_works_with_a_warning() {
     tree.write_mode("etc/openmosix/key", "abc", 0o600);
     let ended = setpe(&tree, &["-w", "-p", "2"]);
     assert_eq!(ended.status, 0);
-    assert!(ended.err.contains("less than 16 bytes"), "{}", ended.err);
+    assert!(ended.err.contains("shorter than 16 bytes"), "{}", ended.err);
     assert!(tree.read(CONFIG).contains("key ba7816bf"));
 }

@@ -27,7 +27,7 @@ fn moving_by_a_key() {
     let tree = tree();
     let mut mtop = mtop(&tree);
     mtop.keys("h");
-    mtop.see("pick a process first, with the cursor keys");
+    mtop.see("select a process with the arrow keys first");
     mtop.keys(DOWN);
     mtop.see("m move to a node  h home  b balance  Enter why");
     mtop.keys(DOWN);
@@ -35,18 +35,18 @@ fn moving_by_a_key() {
     mtop.see("move process 42 (xz) to node: _");
     mtop.keys("x\x7f2\r");
     tree.wait_for("proc/42/goto", "2\n");
-    mtop.see("process 42 moves to node 2 …");
+    mtop.see("moving process 42 to node 2 …");
     let record = "from: 0\nto: 2\nstage: done\nresult: ok\nreason: \npages: 1\nbytes: 4096\n";
     tree.write("proc/42/migration", record);
     tree.write("proc/42/where", "2\n");
-    mtop.see("process 42 moves to node 2: done");
+    mtop.see("moving process 42 to node 2: done");
     mtop.see("1 away");
 
     mtop.keys("h");
     tree.wait_for("proc/42/goto", "home\n");
     tree.write("proc/42/goto", "0\n");
     tree.write("proc/42/migration", &record.replace("from: 0\nto: 2", "from: 2\nto: 0"));
-    mtop.see("process 42 moves to home: done");
+    mtop.see("moving process 42 to home: done");
     mtop.keys("q");
     assert_eq!(mtop.end(), 0);
 }
@@ -57,10 +57,10 @@ fn leaving_it_to_the_balancer_and_asking_why() {
     let mut mtop = mtop(&tree);
     mtop.keys(DOWN);
     mtop.keys("b");
-    mtop.see("process 43 stays where it is: it runs best there");
+    mtop.see("process 43 stays where it is: the current node has the lowest cost");
     assert_eq!(tree.read("proc/43/goto"), "balance\n");
     mtop.keys("\r");
-    mtop.see("process 43 has been at home for 59.0 s: it runs best there");
+    mtop.see("process 43 has been at home for 59.0 s: the current node has the lowest cost");
     // It takes away the answer, and then ends.
     mtop.keys("qq");
     assert_eq!(mtop.end(), 0);
@@ -72,9 +72,9 @@ fn what_cannot_be_ordered() {
     let mut mtop = mtop(&tree);
     mtop.keys(DOWN);
     for (node, says) in [
-        ("3", "node 3 cannot be reached"),
+        ("3", "node 3 is unreachable"),
         ("4", "node 4 is not configured"),
-        ("mars", "'mars' is neither 'home' nor a node number from 1 to 65535"),
+        ("mars", "'mars' is not 'home', a node number from 1 to 65535"),
     ] {
         mtop.keys(&format!("m{node}\r"));
         mtop.see(says);
@@ -88,15 +88,15 @@ fn what_cannot_be_ordered() {
     std::fs::remove_dir_all(tree.root().join("proc/43")).unwrap();
     mtop.see("mtop: 1 processes");
     mtop.keys("h");
-    mtop.see("pick a process first");
+    mtop.see("select a process with the arrow keys first");
     mtop.keys("q");
     assert_eq!(mtop.end(), 0);
 }
 
 #[test]
 fn mosrun_says_that_it_locks() {
-    const SAYS: &str =
-        "mosrun: echo stays where it starts; mosrun -l lets it move, -L hides this line\n";
+    const SAYS: &str = "mosrun: echo is locked to its initial node; use -l to allow migration, \
+        -L to hide this note\n";
     let run = |options: &[&str]| {
         let args = [options, &["echo", "it", "runs"]].concat();
         let tree = tree();
