@@ -12,32 +12,32 @@
 //!
 //! Locks: only killable mutexes are held while the deputy waits for its guest.
 
-pub(crate) mod birth;
+pub(crate) mod clone;
 mod copies;
 pub(crate) mod execute;
-mod family;
 mod mapped_files;
 pub(crate) mod memory;
 mod needs_home;
-pub(crate) mod onward;
+mod recall;
 pub(crate) mod receive;
 pub(crate) mod serve;
+pub(crate) mod shmem;
 pub(crate) mod table;
 mod writeback;
 
 use crate::{
-    limits::PATIENCE_MS,
+    limits::PEER_TIMEOUT_MS,
     link::{
         pool,
         stream::Stream,
         Deadline, //
     },
     process::{
-        target::Reservation,
         thread::ThreadState,
         Process, //
     },
     sys::{
+        atomic::fetch_max,
         fsnotify::FileWatch,
         guest::Window,
         machine,
@@ -55,10 +55,9 @@ use crate::{
         life::Kill, //
     }, //
 };
-use core::sync::atomic::{
-    AtomicBool,
-    AtomicU64,
-    Ordering, //
+use kernel::sync::atomic::{
+    Atomic,
+    Relaxed, //
 };
 use kernel::{
     alloc::KVVec,
@@ -94,34 +93,33 @@ pub(crate) struct Deputy {
     /// value means that somebody has set the clock at home: the process is recalled then.
     realtime_offset_ns: i64,
     /// When the guest was last told of files, in milliseconds since boot.
-    told_ms: AtomicU64,
+    told_ms: Atomic<u64>,
     /// A file calls the process home.
-    file_calls: AtomicBool,
+    file_calls: Atomic<bool>,
     /// The guest is left alone, because it restarts a call at once.
-    holding: AtomicBool,
+    holding: Atomic<bool>,
     /// The process was to come home for the call that the guest makes next.
-    awaited: AtomicBool,
+    awaited: Atomic<bool>,
     /// See [`Deputy::borrows`].
-    borrows: AtomicBool,
-    /// Where the guest goes when it leaves its node; home if nowhere else.
-    #[pin]
-    onward: Mutex<Option<KBox<Reservation>>>,
+    borrows: Atomic<bool>,
+    /// The guest has been recalled for a reason that only a return home satisfies.
+    needs_home: Atomic<bool>,
     /// When it was made, by the monotonic clock.
     since_ns: i64,
     /// CPU time of the guest that is charged already, in nanoseconds.
-    charged: AtomicU64,
+    charged: Atomic<u64>,
     /// The same of its page faults.
-    minor_faults: AtomicU64,
-    major_faults: AtomicU64,
+    minor_faults: Atomic<u64>,
+    major_faults: Atomic<u64>,
     /// When home has asked what it uses, in milliseconds.
-    looked_ms: AtomicU64,
+    looked_ms: Atomic<u64>,
     /// Until when the guest is left to compute, in milliseconds.
-    computes_until_ms: AtomicU64,
+    computes_until_ms: Atomic<u64>,
     /// Memory for the arguments of calls, and where it is.
     #[pin]
     window: Mutex<Option<Window>>,
-    window_start: AtomicU64,
-    window_len: AtomicU64,
+    window_start: Atomic<u64>,
+    window_len: Atomic<u64>,
     /// The answer to the call in hand, while signals are looked at.
     #[pin]
     outbox: Mutex<KVVec<u8>>,
@@ -149,21 +147,21 @@ impl Deputy {
                 files,
                 limits,
                 realtime_offset_ns,
-                told_ms: AtomicU64::new(0),
-                file_calls: AtomicBool::new(false),
-                holding: AtomicBool::new(false),
-                awaited: AtomicBool::new(false),
-                borrows: AtomicBool::new(false),
-                onward <- new_mutex!(None),
+                told_ms: Atomic::new(0),
+                file_calls: Atomic::new(false),
+                holding: Atomic::new(false),
+                awaited: Atomic::new(false),
+                borrows: Atomic::new(false),
+                needs_home: Atomic::new(false),
                 since_ns: machine::now_ns(),
-                charged: AtomicU64::new(0),
-                minor_faults: AtomicU64::new(0),
-                major_faults: AtomicU64::new(0),
-                looked_ms: AtomicU64::new(machine::now_ms()),
-                computes_until_ms: AtomicU64::new(0),
+                charged: Atomic::new(0),
+                minor_faults: Atomic::new(0),
+                major_faults: Atomic::new(0),
+                looked_ms: Atomic::new(machine::now_ms()),
+                computes_until_ms: Atomic::new(0),
                 window <- new_mutex!(None),
-                window_start: AtomicU64::new(0),
-                window_len: AtomicU64::new(0),
+                window_start: Atomic::new(0),
+                window_len: Atomic::new(0),
                 outbox <- new_mutex!(KVVec::new()),
             }),
             GFP_KERNEL,
@@ -181,11 +179,6 @@ impl Deputy {
     ) -> Result<Arc<Self>> {
         let (limits, offset_ns) = (self.limits, self.realtime_offset_ns);
         Self::new(thread, stream, pages, claim, files, limits, offset_ns)
-    }
-
-    /// The thread that it is.
-    pub(crate) fn thread(&self) -> &Arc<ThreadState> {
-        &self.thread
     }
 
     /// Where the user part is.
@@ -207,7 +200,7 @@ impl Deputy {
     /// signal that waits has to interrupt that call. Were its handler run before, a program that waits for
     /// the signal in the call would wait for ever.
     pub(crate) fn hold(&self) {
-        self.holding.store(true, Ordering::Relaxed);
+        self.holding.store(true, Relaxed);
     }
 
     /// The home address space.
@@ -226,19 +219,24 @@ impl Deputy {
         &self.pages
     }
 
+    /// Returns the bytes of memory that the process has on its node.
+    pub(crate) fn resident(&self, process: &Process) -> Result<u64> {
+        Ok(self.pages.usage(&process.leader())?.resident)
+    }
+
     /// Does the guest's node answer this deputy, the current task, in place of the guest? That node may have no time for
     /// a while.
     fn is_answered_for(&self) -> bool {
-        let deadline = Deadline::ms(PATIENCE_MS);
+        let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         self.pages.usage_by(deadline).is_ok()
     }
 
     /// Charges CPU time that the guest has used in all so far, which is no more than has passed.
     fn charge(&self, total_ns: u64) {
         let total_ns = total_ns.min(self.passed_ns());
-        let before = self.charged.load(Ordering::Relaxed);
+        let before = self.charged.load(Relaxed);
         if total_ns > before {
-            self.charged.store(total_ns, Ordering::Relaxed);
+            self.charged.store(total_ns, Relaxed);
             crate::sys::task::charge(total_ns - before);
         }
     }
@@ -266,9 +264,9 @@ impl Deputy {
     /// Charges page faults that the guest has taken in all so far, which took it some time each.
     fn charge_faults(&self, minor: u64, major: u64) {
         let most = self.passed_ns() / FAULT_NS;
-        let more = |charged: &AtomicU64, total: u64| {
+        let more = |charged: &Atomic<u64>, total: u64| {
             let total = total.min(most);
-            total.saturating_sub(charged.fetch_max(total, Ordering::Relaxed))
+            total.saturating_sub(fetch_max(charged, total))
         };
         crate::sys::task::charge_faults(
             more(&self.minor_faults, minor),
@@ -297,7 +295,7 @@ impl Deputy {
 
     /// Lets one thread of the guest go.
     pub(crate) fn dismiss_thread(&self) {
-        match self.stream.say(0, &Kill {}) {
+        match self.stream.send(0, &Kill {}) {
             Ok(()) => pool::keep(&self.stream),
             // The end of the stream says the same.
             Err(_) => self.stream.close(),

@@ -69,7 +69,7 @@ points! {
     /// An operation that is tried again while memory is short lacks it.
     Memory = "memory";
     /// A guest makes its half of a thread or a child.
-    Birth = "birth";
+    Clone = "birth";
     /// A guest's system call arrives at home.
     Call = "call";
     /// Home writes back pages of a delegated mapping.

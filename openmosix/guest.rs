@@ -10,21 +10,21 @@
 //! Locks: those of `Guest`, `GuestThread` and `HomeRpc` are leaves. Nothing is held across the network but the gates of
 //! connections.
 
-pub(crate) mod birth;
 mod clocks;
+pub(crate) mod clone;
 pub(crate) mod dispatch;
+mod futex;
 pub(crate) mod ids;
 mod kept;
 pub(crate) mod mmap;
-pub(crate) mod objects;
 pub(crate) mod pages;
 pub(crate) mod proc;
 pub(crate) mod resume;
 pub(crate) mod rpc;
-mod share;
+pub(crate) mod shmem;
 pub(crate) mod table;
 pub(crate) mod thread;
-pub(crate) mod threads;
+pub(crate) mod thread_table;
 
 use crate::{
     balance::decision::Why,
@@ -34,7 +34,7 @@ use crate::{
     sys::{
         family,
         killable_mutex::{
-            new_gate,
+            new_killable_mutex,
             KillableMutex, //
         },
         machine,
@@ -52,13 +52,13 @@ use crate::{
 };
 use clocks::HomeClocks;
 use core::{
-    ops::Range,
-    sync::atomic::{
-        AtomicBool,
-        AtomicU32,
-        AtomicUsize,
-        Ordering, //
-    }, //
+    ops::Range, //
+};
+use kernel::sync::atomic::{
+    Acquire,
+    Atomic,
+    Full,
+    Relaxed, //
 };
 use kernel::{
     alloc::KVec,
@@ -74,7 +74,7 @@ use kernel::{
 };
 use pages::PageServer;
 use rpc::HomeLines;
-use threads::GuestThreads;
+use thread_table::GuestThreads;
 
 /// How often its home is told that a guest has to leave, as long as that asks for nothing: a process that is stopped
 /// there reads none of it, and what is not read must not fill the stream, which would be the end of it.
@@ -133,16 +133,16 @@ pub(crate) struct Guest {
     /// Processors of its home.
     cpus: u32,
     /// The set of CPUs for its threads, counted from 1; 0 until it has several threads.
-    cpu_set: AtomicU32,
+    cpu_set: Atomic<u32>,
     /// Processes that use its memory: itself, a child that borrows it, and children that have yet to part from it.
-    users: AtomicU32,
+    users: Atomic<u32>,
     memory: WeakAddressSpace,
     /// Threads that stand until home has decided whether they have left.
-    standing: AtomicU32,
+    standing: Atomic<u32>,
     /// Some of the memory that the process maps is [`kept`] at home.
-    keeps: AtomicBool,
+    keeps: Atomic<bool>,
     /// Some of it is [shared](objects) with others here.
-    joins: AtomicBool,
+    joins: Atomic<bool>,
     /// Covers all shared memory that the process has accessed on this node.
     #[pin]
     touched: SpinLock<Option<Range<u64>>>,
@@ -156,15 +156,15 @@ pub(crate) struct Guest {
     #[pin]
     grown: Mutex<KVec<(usize, usize)>>,
     /// Pages in them when a call last changed the layout.
-    stack_pages: AtomicUsize,
+    stack_pages: Atomic<usize>,
     /// When it came, in milliseconds since boot.
     since_ms: u64,
     #[pin]
     pushed: SpinLock<Option<Pushed>>,
     /// How often home was told so since it asked for something.
-    unheard: AtomicU32,
+    unheard: Atomic<u32>,
     /// Hundredths of a process that it counts as since it is this node's; 0 before.
-    share: AtomicU32,
+    share: Atomic<u32>,
 }
 
 impl Guest {
@@ -180,8 +180,8 @@ impl Guest {
     ) -> Result<Arc<Self>> {
         let mm = AddressSpace::current()?;
         let memory = mm.weak();
-        let keeps = AtomicBool::new(kept::has_any(&mm));
-        let joins = AtomicBool::new(mm.range_has(0, u64::MAX, family::KINDS));
+        let keeps = Atomic::new(kept::has_any(&mm));
+        let joins = Atomic::new(mm.range_has(0, u64::MAX, family::KINDS));
         let claim = mm.claim();
         Arc::pin_init(
             pin_init!(Self {
@@ -191,13 +191,13 @@ impl Guest {
                            task: crate::sys::task::current(),
                            threads,
                            lines,
-                           layout <- new_gate!((), "Guest::layout"),
+                           layout <- new_killable_mutex!((), "Guest::layout"),
                            clocks: HomeClocks::new(),
                            realtime_ahead,
                            cpus,
-                           cpu_set: AtomicU32::new(0),
-                           users: AtomicU32::new(1),
-                           standing: AtomicU32::new(0),
+                           cpu_set: Atomic::new(0),
+                           users: Atomic::new(1),
+                           standing: Atomic::new(0),
                            memory,
                            keeps,
                            joins,
@@ -205,11 +205,11 @@ impl Guest {
                            pages <- new_mutex!(PageLink::Awaited),
                            claim <- new_mutex!(Some(claim)),
                            grown <- new_mutex!(KVec::new()),
-                           stack_pages: AtomicUsize::new(0),
+                           stack_pages: Atomic::new(0),
                            since_ms: machine::now_ms(),
                            pushed <- new_spinlock!(None),
-                           unheard: AtomicU32::new(0),
-                           share: AtomicU32::new(0),
+                           unheard: Atomic::new(0),
+                           share: Atomic::new(0),
                        }),
             GFP_KERNEL,
         )
@@ -262,7 +262,7 @@ impl Guest {
 
     /// Whether it shares memory with other guests.
     fn joins(&self) -> bool {
-        self.joins.load(Ordering::Relaxed)
+        self.joins.load(Relaxed)
     }
 
     /// Bytes of memory that it uses. Those that it shares here would count for each who does.
@@ -303,10 +303,10 @@ impl Guest {
         let before = pushed.filter(|pushed| pushed.why == why);
         let told_ms = before.and_then(|pushed| pushed.told_ms);
         let due = self.has_arrived()
-            && self.unheard.load(Ordering::Relaxed) < UNHEARD
+            && self.unheard.load(Relaxed) < UNHEARD
             && told_ms.is_none_or(|told_ms| now_ms.saturating_sub(told_ms) >= again_ms);
         if due {
-            self.unheard.fetch_add(1, Ordering::Relaxed);
+            self.unheard.fetch_add(1, Relaxed);
         }
         *pushed = Some(Pushed {
             why,
@@ -318,23 +318,23 @@ impl Guest {
 
     /// Its home attends to it.
     fn heard_home(&self) {
-        self.unheard.store(0, Ordering::Relaxed);
+        self.unheard.store(0, Relaxed);
     }
 
     /// Tells its home something unasked.
     pub(crate) fn say_home<'a, M: Message<'a>>(&self, message: &M) -> Result {
         let line = self.lines.any().ok_or(ENOTCONN)?;
-        line.stream().say(0, message)
+        line.stream().send(0, message)
     }
 
     /// It is this node's, and counts as so many hundredths of a process.
     pub(crate) fn settled(&self, share: u32) {
-        self.share.store(share.max(1), Ordering::Relaxed);
+        self.share.store(share.max(1), Relaxed);
     }
 
     /// Whether it is this node's.
     pub(crate) fn has_arrived(&self) -> bool {
-        self.share.load(Ordering::Relaxed) > 0
+        self.share.load(Relaxed) > 0
     }
 
     /// Takes the page stream. There is one, and none after the end of the task.
@@ -357,13 +357,13 @@ impl Guest {
 
     /// One more process uses its memory.
     fn lend(&self) {
-        self.users.fetch_add(1, Ordering::Relaxed);
+        self.users.fetch_add(1, Relaxed);
     }
 
     /// The last task of a process ends that uses its memory, or it has memory of its own. `is_over` says that home has
     /// ended it.
     pub(crate) fn release(&self, is_over: bool) {
-        if self.users.fetch_sub(1, Ordering::AcqRel) == 1 {
+        if self.users.fetch_sub(1, Full) == 1 {
             self.ended(is_over);
         }
     }
@@ -375,7 +375,7 @@ impl Guest {
 
     /// Whether nobody uses its memory any more.
     fn has_ended(&self) -> bool {
-        self.users.load(Ordering::Acquire) == 0
+        self.users.load(Acquire) == 0
     }
 
     /// Nobody uses its memory any more: whatever the reason, home hears of it.
@@ -414,7 +414,7 @@ impl Guest {
         drop(claim);
         // Not before: this waits for whoever reads the files of the guest, however long that takes.
         table::remove(self);
-        let share = self.share.load(Ordering::Relaxed);
+        let share = self.share.load(Relaxed);
         if share > 0 {
             cluster::with(|balancer| balancer.guest_left(share));
         }

@@ -94,11 +94,11 @@ fn halt_all(session: i32) -> bool {
 fn halt(task: &Task) -> Result {
     let find = FIND.copy().ok_or(ENODEV)?;
     let process = find(task)?;
-    let halted = process.halt(PATIENCE_MS);
+    let halted = process.stop_briefly(PATIENCE_MS);
     let count = match &halted {
-        Ok(_) => &STOOD,
+        Ok(()) => &STOOD,
         Err(_) => &LATE,
     };
     count.fetch_add(1, Relaxed);
-    halted.map(drop)
+    halted
 }

@@ -11,7 +11,7 @@
 //! task's `alloc_lock`; the task itself may read it without, because it is taken away only at its exit. There
 //! `PF_EXITING` is set before, and who finds it set under the lock gives the task no pointer any more.
 
-mod born;
+mod clone;
 pub(crate) mod first_steps;
 
 use crate::{
@@ -28,7 +28,7 @@ use crate::{
     process::{
         stay::Stay,
         Destination,
-        Order,
+        MigrationRequest,
         Process, //
     },
     procfs::pid,
@@ -126,12 +126,12 @@ pub(crate) fn start() {
 fn join(task: &Task, process: &Arc<Process>, role: Role) -> Result<Arc<TaskState>> {
     let state = TaskState::new(process.clone(), role)?;
     // Before it can end.
-    let must_stand = process.thread_begins();
+    let must_stand = process.threads().join();
     let attached = attach(task, state.clone());
     if !matches!(&attached, Ok(its) if Arc::ptr_eq(its, &state)) {
-        process.thread_ends();
+        process.threads().leave();
     } else if must_stand {
-        sys::task::halt(task);
+        sys::task::quiesce(task);
     }
     attached
 }
@@ -213,7 +213,7 @@ pub(crate) unsafe extern "C" fn __openmosix_resume(regs: *mut bindings::pt_regs)
         // task dies in there.
         drop(deputy);
         // SAFETY: Only this task changes its role: in `settle()`, or in the exit hook.
-        let end = migrate::live(unsafe { &*raw }, state.process());
+        let end = migrate::live(state, unsafe { &*raw });
         next = migrate::settle(state, end, regs);
     }
 }
@@ -250,7 +250,7 @@ pub(crate) unsafe extern "C" fn __openmosix_forked(child: *mut bindings::task_st
     }
     let is_thread = !sys::task::is_process(child);
     match parent.role() {
-        Role::Guest(thread) => born::to_guest(child, parent, thread),
+        Role::Guest(thread) => clone::to_guest(child, parent, thread),
         _ if is_thread => {
             if join(child, parent.process(), Role::Local).is_err() {
                 // It gets one when somebody asks for it.
@@ -259,7 +259,7 @@ pub(crate) unsafe extern "C" fn __openmosix_forked(child: *mut bindings::task_st
         }
         role => {
             let is_away = matches!(role, Role::Deputy(_));
-            if let Err(error) = born::inherit(child, parent, is_away) {
+            if let Err(error) = clone::inherit(child, parent, is_away) {
                 pr_warn!("process {} has lost its rules: {error:?}\n", child.pid());
             }
         }
@@ -384,7 +384,7 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
         // It is in the program at home only, which has its process come home.
         _ if fault.is_probe() => 0,
         // Somebody else's memory: its process comes home with it.
-        _ if !fault.is_second() => {
+        _ if !fault.is_retry() => {
             let mm = fault.mm();
             fault.unlock().map_or(sys::fault::REFUSED, |retry| {
                 // If that fails, the second try says so.
@@ -413,7 +413,7 @@ pub(crate) fn call_home(task: &Task) -> Result {
     let state = state_of(&live).ok_or(ESRCH)?;
     let process = state.process();
     if process.destination() != Some(Destination::Home) {
-        process.set_order(Order::HOME);
+        process.request(MigrationRequest::HOME);
     }
     Ok(())
 }
@@ -497,20 +497,20 @@ pub(crate) unsafe extern "C" fn __openmosix_access(
 ///
 /// # Safety
 ///
-/// As [`sys::guest::fill`]; `excerpt` can be read.
+/// As [`sys::guest::fill`]; `file_ref` can be read.
 #[export]
 pub(crate) unsafe extern "C" fn openmosix_fill(
     addr: c_ulong,
-    excerpt: *const bindings::openmosix_excerpt,
+    file_ref: *const bindings::openmosix_file_ref,
     pages: *mut *mut bindings::page,
     nr: c_ulong,
 ) -> c_long {
     // SAFETY: The exit hook cannot come before this returns.
     let role = unsafe { current_state() }.map(TaskState::role);
     // SAFETY: By the safety requirements.
-    let excerpt = unsafe { *excerpt }.into();
+    let file_ref = unsafe { *file_ref }.into();
     let read = |room: &mut [&mut [u8]]| match role {
-        Some(Role::Guest(guest)) => guest.read_files(addr as u64, excerpt, room),
+        Some(Role::Guest(guest)) => guest.read_files(addr as u64, file_ref, room),
         _ => Err(EPERM),
     };
     // SAFETY: By the safety requirements.

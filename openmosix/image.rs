@@ -1,20 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The image of a process: one serialiser for whatever a process is moved by.
+//! The image of a process: the one serializer of process state.
 //!
-//! An image is a sequence of parts, each a message of [`crate::wire::image`]. Each part has a module
-//! with `capture` and `install`. They come in this order:
+//! An image is a sequence of the messages of [`crate::wire::image`]. Home sends a target:
 //!
 //! ```text
-//! ImageStart  Task  [Mm  Vmas…]  Cpu  Signals  [Thread…]  Pages…  ImageEnd
+//! ImageStart  Task  Mm  Vmas…  Cpu  Signals  Thread…  Pages…  ImageEnd
+//! └───────────────────── head ─────────────────────┘  └─── memory ───┘
 //! ```
 //!
-//! The parts that may fail come last: who passes an image on, or gets only a part of it, knows all else by then.
-//!
-//! `AddressSpace` and `Vmas` are sent by home only: home keeps the layout.
-//!
-//! Of a process that comes home with several threads, each sends `Task`, `Cpu` and `Signals` of its own on a stream of its
-//! own.
+//! `Task` and `Cpu` belong to the first thread. Home always sends the head itself, because it owns
+//! the layout, the signal actions and the limits. A guest sends home one `Thread` message for each
+//! thread, and the memory on request.
 
 pub(crate) mod cpu;
 pub(crate) mod memory;
@@ -24,75 +21,54 @@ pub(crate) mod thread;
 pub(crate) mod vmas;
 
 use crate::{
-    fault_inject::{
-        self,
-        Point, //
-    },
     link::stream::Stream,
     process::{
-        clock::Ahead,
-        target::Token,
-        thread::ThreadState, //
+        group::threads::ThreadPart,
+        target::{
+            Target,
+            Token, //
+        }, //
     },
     sys::mm::AddressSpace,
-    wire::image::{
-        ImageEnd,
-        ImageStart, //
-    },
+    wire::{
+        image::{
+            ImageEnd,
+            ImageStart, //
+        },
+        Kind, //
+    }, //
 };
-use kernel::{
-    alloc::KVVec,
-    prelude::*, //
-};
+use kernel::prelude::*;
+use thread::ThreadImage;
 
-/// Which way an image goes.
-#[derive(Clone, Copy)]
-pub(crate) enum Way {
-    /// From home, layout and all, to a node whose clocks are so far behind; with a family, or zeros.
-    Out(Ahead, Token),
-    /// To home, which has the layout, or by way of home to another node.
-    Back,
-}
-
-/// Sends the image of a process whose other threads stand, and have given their parts; returns how many pages there were.
-pub(crate) fn send(
-    stream: &Stream,
-    first: &ThreadState,
-    others: &[KVVec<u8>],
+/// Sends the head of the image of the current process, whose threads have left `parts`. `family` is
+/// all zeros for a process without a family.
+pub(crate) fn send_head(
+    target: &Target,
+    parts: &[ThreadPart],
     mm: &AddressSpace,
-    way: Way,
-) -> Result<u64> {
-    let _together = stream.connection().together();
-    stream.say(0, &ImageStart {})?;
-    match way {
-        Way::Out(ahead, family) => {
-            task::capture(stream, first, ahead)?;
-            vmas::capture(stream, mm, family)?;
-        }
-        Way::Back => task::capture(stream, first, Ahead::default())?,
+    family: Token,
+) -> Result {
+    let stream = &target.stream;
+    let first = parts
+        .iter()
+        .find(|part| part.id == target.leader)
+        .ok_or(ESRCH)?;
+    let first = ThreadImage::decode(&first.bytes)?;
+    stream.send(0, &ImageStart {})?;
+    first.task.send_from_home(stream, target.ahead)?;
+    vmas::capture(stream, mm, family)?;
+    first.cpu.send(stream)?;
+    signals::capture(stream, first.blocked)?;
+    for part in parts.iter().filter(|part| part.id != target.leader) {
+        stream.send_parts(Kind::Thread, 0, &[&part.bytes])?;
     }
-    cpu::capture(stream)?;
-    signals::capture(stream)?;
-    for other in others {
-        thread::send(stream, other)?;
-    }
-    send_memory(stream, mm, way)
+    Ok(())
 }
 
-/// Sends the part of the current thread, and nothing of what it shares with the others.
-pub(crate) fn send_thread(stream: &Stream, thread: &ThreadState) -> Result {
-    stream.say(0, &ImageStart {})?;
-    task::capture(stream, thread, Ahead::default())?;
-    cpu::capture(stream)?;
-    signals::capture(stream)
-}
-
-/// Sends the memory, and the end of the image; returns how many pages there were.
-pub(crate) fn send_memory(stream: &Stream, mm: &AddressSpace, way: Way) -> Result<u64> {
-    if matches!(way, Way::Back) {
-        fault_inject::hit(Point::LeaveCopy)?;
-    }
-    let pages = memory::capture(stream, mm, matches!(way, Way::Out(..)))?;
-    stream.say(0, &ImageEnd { pages })?;
+/// Sends the memory of `mm`, with that of its family if `objects`. Returns the number of pages.
+pub(crate) fn send_memory(stream: &Stream, mm: &AddressSpace, objects: bool) -> Result<u64> {
+    let pages = memory::capture(stream, mm, objects)?;
+    stream.send(0, &ImageEnd { pages })?;
     Ok(pages)
 }

@@ -14,17 +14,17 @@ pub(crate) const BEAT_MS: u32 = 1_000;
 pub(crate) const PING_BEATS: u32 = 16;
 
 /// How long a process waits for the other node. In silence, the connection ends before.
-pub(crate) const PATIENCE_MS: u32 = SILENCE_MS + 5_000;
+pub(crate) const PEER_TIMEOUT_MS: u32 = SILENCE_MS + 5_000;
 
 /// How long a frame that came on one connection may take to be sent on another one. Nothing is read from the first
 /// meanwhile, and its sender must not give up.
-pub(crate) const RELAY_MS: u32 = PATIENCE_MS / 2 - 5_000;
+pub(crate) const RELAY_MS: u32 = PEER_TIMEOUT_MS / 2 - 5_000;
 
 /// How long the guest's node tries to find memory while home copies or changes pages.
-pub(crate) const PAGES_SHORT_MS: u32 = PATIENCE_MS - 10_000;
+pub(crate) const PAGES_SHORT_MS: u32 = PEER_TIMEOUT_MS - 10_000;
 
 /// How long a peer may take for the next part of an image.
-pub(crate) const IMAGE_PART_MS: u32 = PATIENCE_MS;
+pub(crate) const IMAGE_PART_MS: u32 = PEER_TIMEOUT_MS;
 
 /// How long the source of an image tries to find memory for a part of it.
 pub(crate) const IMAGE_SHORT_MS: u32 = IMAGE_PART_MS / 2;
@@ -55,15 +55,15 @@ pub(crate) const LOOK_MS: u32 = 5_000;
 
 const _: () = {
     assert!(
-        SILENCE_MS < PATIENCE_MS,
+        SILENCE_MS < PEER_TIMEOUT_MS,
         "a connection ends before patience does"
     );
     assert!(
-        RELAY_MS < PATIENCE_MS,
+        RELAY_MS < PEER_TIMEOUT_MS,
         "the sender of a relayed frame waits longer than the relay"
     );
     assert!(
-        PAGES_SHORT_MS < PATIENCE_MS,
+        PAGES_SHORT_MS < PEER_TIMEOUT_MS,
         "home waits longer than the guest's node tries"
     );
     assert!(
@@ -75,7 +75,7 @@ const _: () = {
         "the target waits longer than the source believes"
     );
     assert!(
-        LOOK_MS < PATIENCE_MS,
+        LOOK_MS < PEER_TIMEOUT_MS,
         "a guest that sends waits longer than a look takes"
     );
 };

@@ -1,46 +1,41 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The transaction that moves a process.
+//! The transaction that migrates a process.
 //!
 //! ```text
-//!   home                                       target
-//! 1 ClockAsked       ───────────────────▶      a few times; the process does not notice yet
-//!                    ◀───────────────────      Clock
-//!   Prepare          ───────────────────▶      checks; nothing has been changed yet
-//!                    ◀───────────────────      Ready, or Refused with a reason
-//! 2 the image        ───────────────────▶      makes the guest; nothing of it runs
-//!                    ◀───────────────────      Installed, or Abort with a reason
-//! 3 Join (page stream) ───────────────────▶
-//!                    ◀───────────────────      Done
-//! 4 Commit           ───────────────────▶
-//!                    ◀───────────────────      Committed
-//!   becomes the deputy, frees the memory
-//! 5 Resume           ───────────────────▶      the guest runs
+//!   home                                     target
+//! 1 ClockRequest        ───────────────▶     a few times, while the process still runs
+//!                       ◀───────────────     Clock
+//!   Prepare             ───────────────▶     checks; nothing has changed yet
+//!                       ◀───────────────     Ready, or Refused with a reason
+//! 2 the image           ───────────────▶     creates the guest, which does not run
+//!                       ◀───────────────     Installed, or Abort with a reason
+//! 3 Join (page stream)  ───────────────▶
+//!                       ◀───────────────     Done
+//! 4 Commit              ───────────────▶
+//!                       ◀───────────────     Committed
+//! 5 Resume              ───────────────▶     the guest runs
 //! ```
 //!
-//! The process is home's until home has read `Committed`: any failure before leaves it running there,
-//! and the guest ends without ever having run. From then on it is the target's. The guest does not run
-//! before it is told so in step 5, so at no instant do both. The way back is in [`crate::deputy::receive`], the
-//! way from node to node in [`relay`].
+//! The process stays where it was until home has received `Committed` for every member of its
+//! [group](crate::process::group). The guest runs only after `Resume`, so two copies never run at
+//! once. [`recall`] describes how a guest leaves its node.
 
 pub(crate) mod arrive;
+pub(crate) mod clone;
 pub(crate) mod depart;
-pub(crate) mod follow;
-pub(crate) mod follower;
-pub(crate) mod gather;
-pub(crate) mod newborn;
-pub(crate) mod order;
-pub(crate) mod relay;
+pub(crate) mod recall;
+pub(crate) mod request;
 pub(crate) mod task_state;
 
 use crate::{
     cluster,
     deputy::{
         self,
-        receive::Arrived,
+        receive::ReturnedThread,
         serve::{
             self,
-            Left, //
+            ServeEnd, //
         },
         Deputy, //
     },
@@ -80,7 +75,7 @@ pub(crate) fn incoming(connection: Arc<Connection>, purpose: Purpose, from: Node
         }
     };
     note(match purpose {
-        Purpose::Process => arrive::incoming(connection, from),
+        Purpose::Process => arrive::leader::incoming(connection, from),
         Purpose::Pages => workqueue::spawn_stream(move || note(guest::pages::accept(connection))),
         _ => Err(EPROTO),
     });
@@ -103,7 +98,7 @@ pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextSt
             NextStep::UserMode
         }
         Role::NewGuest(parent) => {
-            match newborn::meet_deputy(state, &parent) {
+            match clone::meet_deputy(state, &parent) {
                 Ok(thread) => thread.attend(regs),
                 // Home is lost, and with it the process.
                 Err(_) => signal::kill_self(),
@@ -135,7 +130,7 @@ pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextSt
                     thread.restarts(nr, &args, slept);
                 }
             }
-            if is_called(state) && regs.in_vdso() {
+            if is_wanted(state.process()) && regs.in_vdso() {
                 let _ = sys::task::kick_later(1);
                 return NextStep::UserMode;
             }
@@ -146,71 +141,67 @@ pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextSt
     }
 }
 
-/// Whether the current task, which is at home, has something to do before it goes to user mode: to stand still, or to
-/// carry out an order for its process.
-fn is_called(state: &TaskState) -> bool {
-    let process = state.process();
-    let goes = || process.has_order() && process.rest_ms() == 0;
-    let has_to_go = || process.is_called_along() || goes();
-    process.is_halting() || (sys::task::is_current(&process.task()) && has_to_go())
+/// Returns whether the current task, which runs at home, must stop or migrate before user mode.
+fn is_wanted(process: &Process) -> bool {
+    let is_due = || process.due_request().is_some() && process.cooldown().remaining_ms() == 0;
+    process.threads().quiescing().is_some()
+        || (process.is_leader() && (process.is_summoned() || is_due()))
 }
 
 /// The current task is about to enter a virtual machine, and its registers are not at hand. If there is an order it
 /// comes out of the call that it is in, as if it had slept there.
 pub(crate) fn before_machine(state: &TaskState) {
-    if matches!(state.role(), Role::Local) && is_called(state) {
+    if matches!(state.role(), Role::Local) && is_wanted(state.process()) {
         sys::task::leave_call();
     }
 }
 
-/// Has a thread at home stand still with the others, and one of them carry out the orders of the process.
+/// Stops a thread at home while its process quiesces, and lets the leader carry out requests.
 fn at_home(state: &TaskState, regs: &mut Regs<'_>) -> NextStep {
     let (process, thread) = (state.process(), state.thread());
+    let threads = process.threads();
+    let is_quiescing = || threads.quiescing().is_some();
     loop {
-        if process.threads() > 1 && regs.awaits_futex_next() {
-            process.rejoins(thread);
+        if threads.count() > 1 && regs.awaits_futex_next() {
+            threads.begin_requeue(thread);
         }
-        if let Some(deputy) = process.stand(|party| follow::follow(state, party, regs)) {
+        let lead = |regs| process.is_leader().then(|| lead(state, regs)).flatten();
+        if let Some(deputy) = depart::thread::follow(state, regs).or_else(|| lead(regs)) {
             return NextStep::Live(deputy);
         }
-        let stands_for_all = sys::task::is_current(&process.task());
-        let family = stands_for_all.then(|| process.follow_family());
-        if let Some((family, agreed)) = family.flatten() {
-            if let Some(deputy) = depart::depart(state, family.to, agreed, regs) {
-                return NextStep::Live(deputy);
-            }
-        }
-        let goes = stands_for_all && process.rest_ms() == 0;
-        if goes {
-            gather::await_others(process);
-        } else if stands_for_all && process.has_order() {
-            process.kick_after(process.rest_ms());
-        }
-        let order = goes.then(|| process.take_order()).flatten();
-        let had_order = order.is_some();
-        match order {
-            Some((Destination::Node(to), agreed)) if Some(to) != cluster::id_self() => {
-                if let Some(deputy) = depart::depart(state, to, agreed, regs) {
-                    return NextStep::Live(deputy);
-                }
-            }
-            Some(_) => process.stays(),
-            None => {}
-        }
-        if had_order && process.has_order() {
-            // No further kick comes for an order that was queued behind that one.
-            continue;
-        }
-        process.await_rejoined(thread, || process.is_halting());
-        if process.is_halting() {
+        threads.await_requeue(thread, is_quiescing);
+        if is_quiescing() {
             continue;
         }
         let restarted = restart(state, regs);
-        process.rejoined(thread);
+        threads.end_requeue(thread);
         if restarted {
             return NextStep::UserMode;
         }
     }
+}
+
+/// Carries out the family's summons and the due requests. Returns the deputy if the process left.
+fn lead(state: &TaskState, regs: &mut Regs<'_>) -> Option<Arc<Deputy>> {
+    let process = state.process();
+    let summons = process.take_summons();
+    let mut deputy = summons.and_then(|(to, it)| depart::leader::depart(state, to, it, regs));
+    // No further kick comes for a request that was queued behind another one.
+    while deputy.is_none() && process.due_request().is_some() {
+        let cooldown_ms = process.cooldown().remaining_ms();
+        if cooldown_ms > 0 {
+            process.kick_after(cooldown_ms);
+            break;
+        }
+        depart::family::defer_request(process);
+        match process.begin_request(|_| true)? {
+            (Destination::Node(to), reservation) if Some(to) != cluster::id_self() => {
+                deputy = depart::leader::depart(state, to, reservation, regs);
+            }
+            _ => process.already_there(),
+        }
+    }
+    deputy
 }
 
 /// Makes a call that was ended by nothing but a kick once more, here and now: on the way through user mode a
@@ -228,7 +219,7 @@ fn restart(state: &TaskState, regs: &mut Regs<'_>) -> bool {
     }
     let (nr, args) = regs.call();
     signal::forget_kick();
-    if is_called(state) {
+    if is_wanted(state.process()) {
         return false;
     }
     let result = thread.run_call(nr, &args, &args);
@@ -240,47 +231,38 @@ fn restart(state: &TaskState, regs: &mut Regs<'_>) -> bool {
     true
 }
 
-/// How the life of a deputy ended.
+/// The event that ends a deputy.
 pub(crate) enum DeputyEnd {
-    /// Its guest came home.
-    Whole(KBox<Arrived>),
-    /// Its guest is on another node, and has another deputy.
-    Onward(Arc<Deputy>),
-    /// Its program has given way to another one, which is whole.
+    /// The thread has returned home.
+    Returned(KBox<ReturnedThread>),
+    /// The thread has migrated to another node, and has a new deputy.
+    Relayed(Arc<Deputy>),
+    /// `execve()` has replaced the program with one that runs at home.
     Replaced,
-    /// Its guest is lost.
+    /// The guest is lost.
     Lost,
 }
 
-/// The life of a deputy.
+/// Serves the guest until the deputy ends. The task may die in here.
 #[inline(never)]
-pub(crate) fn live(deputy: &Deputy, process: &Process) -> DeputyEnd {
+pub(crate) fn live(state: &TaskState, deputy: &Deputy) -> DeputyEnd {
+    let process = state.process();
     let error = loop {
-        match serve::serve(deputy, process) {
-            Ok(Left::Home(arrived)) => {
-                deputy.dismiss();
-                return DeputyEnd::Whole(arrived);
-            }
-            Ok(Left::Onward(mut reservation)) => {
-                match relay::pass_on(&mut reservation, deputy, process) {
-                    Ok(Some(next)) => return DeputyEnd::Onward(next),
-                    // The process goes on where it was.
-                    Ok(None) => {}
-                    Err(error) => break error,
-                }
-            }
-            Ok(Left::Replaced) => match deputy.give_up(process) {
-                Ok(()) => return DeputyEnd::Replaced,
-                Err(error) => break error,
-            },
+        let end = serve::serve(deputy, process).and_then(|end| match end {
+            ServeEnd::Quiesced(stopped) => recall::run(state, deputy, stopped),
+            ServeEnd::Replaced => deputy.give_up(process).map(|()| Some(DeputyEnd::Replaced)),
+        });
+        match end {
+            Ok(Some(end)) => return end,
+            Ok(None) => {}
             Err(error) => break error,
         }
     };
     if !crate::link::fatal_signal_pending() {
         pr_warn!(
             "process {} ({}) lost its guest on node {}, which was silent for {} s: {:?}\n",
-            process.task().pid(),
-            Name(sys::task::comm(&process.task())),
+            process.leader().pid(),
+            Name(sys::task::comm(&process.leader())),
             deputy.node(),
             deputy.stream().connection().silence_s(),
             error
@@ -296,18 +278,13 @@ pub(crate) fn live(deputy: &Deputy, process: &Process) -> DeputyEnd {
 #[inline(never)]
 pub(crate) fn settle(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'_>) -> NextStep {
     match end {
-        DeputyEnd::Whole(arrived) => {
+        DeputyEnd::Returned(returned) => {
             drop(state.set_role(Role::Local));
-            // Those of a deputy have ended no call of the program.
+            // The kicks of a deputy have interrupted no call of the program.
             let _ = sys::task::take_kick();
-            let timer = arrived.timer.clone();
-            arrived.go_on_waiting(state.thread());
-            if arrived.install().is_err() {
-                // Registers that no program can have: the peer is not what it seemed.
+            if returned.install(state.thread()).is_err() {
+                // The peer has sent registers that no program can have.
                 signal::kill_self();
-            }
-            if let Some(timer) = timer {
-                state.process().arrived(timer.done());
             }
             if let Some(child) = state.thread().vfork_child() {
                 // The wait fails only if this process is killed.
@@ -323,7 +300,7 @@ pub(crate) fn settle(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'_>) -> 
             sys::task::raise_resume();
             NextStep::UserMode
         }
-        DeputyEnd::Onward(next) => {
+        DeputyEnd::Relayed(next) => {
             drop(state.set_role(Role::Deputy(next.clone())));
             NextStep::Live(next)
         }
@@ -336,7 +313,7 @@ pub(crate) fn settle(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'_>) -> 
                 // It would find nothing in them.
                 signal::kill_self();
             }
-            state.process().begins_anew(sys::task::is_dumpable());
+            state.process().exec_at_home(sys::task::is_dumpable());
             at_home(state, regs)
         }
         DeputyEnd::Lost => NextStep::UserMode,
@@ -345,12 +322,12 @@ pub(crate) fn settle(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'_>) -> 
 
 /// The task of a process ends.
 pub(crate) fn ended(state: &TaskState) {
-    let is_last = state.process().thread_ends() == 0;
+    let is_last = state.process().threads().leave() == 0;
     match state.role() {
         Role::Guest(guest) => guest.ended(is_last),
         Role::Deputy(deputy) | Role::NewDeputy(deputy) => {
             if sys::task::is_killed() {
-                serve::last_look(&deputy);
+                serve::last_poll(&deputy);
             }
             // Its locks are its guest's, and are not looked for at home.
             sys::task::clear_robust_list();
@@ -369,7 +346,7 @@ pub(crate) fn ended(state: &TaskState) {
         child.vfork().orphan();
     }
     state.process().vfork().complete();
-    state.process().left();
+    state.process().thread_exited();
 }
 
 /// Runs the exit protocol in the last thread of a process, if the process is away.

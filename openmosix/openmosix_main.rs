@@ -99,10 +99,10 @@ fn start() -> Result {
     cluster::start(procfs::nodes_changed)?;
     link::start(cluster::DIRECTORY, incoming)?;
     process::clock::start()?;
-    migrate::arrive::start(hooks::first_steps::start_guest)?;
-    migrate::gather::start(hooks::know_all, hooks::find_or_make)?;
+    migrate::arrive::leader::start(hooks::first_steps::start_guest)?;
+    migrate::depart::family::start(hooks::know_all, hooks::find_or_make)?;
     deputy::table::start(hooks::call_home)?;
-    deputy::birth::start(hooks::first_steps::bear);
+    deputy::clone::start(hooks::first_steps::bear);
     guest::table::start()?;
     placement::start(hooks::find_or_make)?;
     #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]

@@ -14,7 +14,7 @@ mod sample;
 use crate::{
     cluster,
     migrate::task_state::TaskState,
-    process::placing, //
+    process::policy::placing, //
 };
 use kernel::{
     prelude::*,

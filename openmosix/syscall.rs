@@ -19,8 +19,8 @@
 //!
 //! See Documentation/openmosix/internals/syscalls.rst.
 
-pub(crate) mod birth;
 pub(crate) mod class;
+pub(crate) mod clone;
 pub(crate) mod command;
 pub(crate) mod execute;
 pub(crate) mod marshal;
@@ -81,7 +81,7 @@ pub(crate) fn is_forwarded(nr: u64, args: &Args) -> bool {
     match route(nr, args) {
         Route::Home | Route::Both => true,
         Route::Guest | Route::HomeFirst => false,
-        Route::Special(Special::Birth) => nr == CLONE,
+        Route::Special(Special::Clone) => nr == CLONE,
         Route::Special(special) => !matches!(
             special,
             Special::SigReturn | Special::SetTidAddress | Special::Clock | Special::Second

@@ -118,13 +118,13 @@ enum openmosix_vma_kind {
 };
 
 /**
- * struct openmosix_excerpt - file mapping reference: a position in a file on the home node
+ * struct openmosix_file_ref - file mapping reference: a position in a file on the home node
  * @file: id of the file, valid while the process maps the file
  * @version: id of the content, the same for all processes of that home node; 0 if the content can
  *	change undetected
  * @page: page offset of the mapping in the file
  */
-struct openmosix_excerpt {
+struct openmosix_file_ref {
 	u64 file;
 	u64 version;
 	u64 page;
@@ -140,7 +140,7 @@ struct openmosix_excerpt {
  * @may_write: the mapping is shared, and writable now or after mprotect()
  * @stay: OPENMOSIX_STAY_* bits
  * @shares: OPENMOSIX_STAY_* bits that apply only while the process uses the mapping
- * @excerpt: for a file mapping, the file mapping reference
+ * @file_ref: for a file mapping, the file mapping reference
  * @object: id of the family object that is mapped, or 0
  * @offset: byte offset of the mapping in the object
  * @size: size of the object in bytes
@@ -154,7 +154,7 @@ struct openmosix_vma {
 	u32 may_write;
 	u32 stay;
 	u32 shares;
-	struct openmosix_excerpt excerpt;
+	struct openmosix_file_ref file_ref;
 	u64 object;
 	u64 offset;
 	u64 size;
@@ -204,7 +204,7 @@ unsigned long openmosix_next_shared_run(struct mm_struct *mm, unsigned long *add
 long openmosix_get_pages(struct mm_struct *mm, unsigned long addr, unsigned long nr,
 			 struct page **pages);
 long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
-			      const struct openmosix_excerpt *excerpt, unsigned long nr,
+			      const struct openmosix_file_ref *file_ref, unsigned long nr,
 			      struct page **pages);
 void openmosix_put_pages(struct page **pages, unsigned long nr);
 bool openmosix_is_pinned(struct page *const *pages, unsigned long nr);
@@ -411,9 +411,9 @@ u32 openmosix_id(struct task_struct *task, u64 *namespace);
 
 /* kernel/openmosix/home_file.c */
 struct file *openmosix_start_home_files(void);
-void openmosix_get_file_ref(struct vm_area_struct *vma, struct openmosix_excerpt *excerpt);
+void openmosix_get_file_ref(struct vm_area_struct *vma, struct openmosix_file_ref *file_ref);
 u64 openmosix_file_id(const struct file *file);
-struct file *openmosix_home_file(u16 node, const struct openmosix_excerpt *excerpt);
+struct file *openmosix_home_file(u16 node, const struct openmosix_file_ref *file_ref);
 void openmosix_invalidate_files(unsigned long start, unsigned long len);
 
 /* kernel/openmosix/{futex,guest,kick,sched,signal,task,usage}.c */
@@ -565,7 +565,7 @@ void openmosix_get_statm(struct mm_struct *mm, struct openmosix_statm *out);
 bool openmosix_shows_pages(unsigned int fd);
 
 /* openmosix/hooks.rs */
-long openmosix_fill(unsigned long addr, const struct openmosix_excerpt *excerpt,
+long openmosix_fill(unsigned long addr, const struct openmosix_file_ref *file_ref,
 		    struct page **pages,
 		    unsigned long nr);
 void openmosix_recall(unsigned long mm);

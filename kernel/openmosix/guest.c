@@ -243,10 +243,10 @@ int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace)
 	case OPENMOSIX_VMA_FILE:
 	case OPENMOSIX_VMA_SHARED:
 		flags |= vma->kind == OPENMOSIX_VMA_FILE ? MAP_PRIVATE : MAP_SHARED;
-		if (vma->excerpt.page > ULONG_MAX >> PAGE_SHIFT)
+		if (vma->file_ref.page > ULONG_MAX >> PAGE_SHIFT)
 			return -EINVAL;
-		offset = vma->excerpt.page << PAGE_SHIFT;
-		file = openmosix_home_file(node, &vma->excerpt);
+		offset = vma->file_ref.page << PAGE_SHIFT;
+		file = openmosix_home_file(node, &vma->file_ref);
 		break;
 	default:
 		return -EINVAL;

@@ -28,8 +28,8 @@
 /**
  * struct home_inode - proxy for a file on a home node
  * @node: the home node
- * @file: as in &struct openmosix_excerpt
- * @version: as in &struct openmosix_excerpt; cached pages may be newer
+ * @file: as in &struct openmosix_file_ref
+ * @version: as in &struct openmosix_file_ref; cached pages may be newer
  * @invalidations: number of invalidations so far
  */
 struct home_inode {
@@ -82,16 +82,16 @@ static bool ctime_is_reliable(const struct inode *inode)
 /**
  * openmosix_get_file_ref - build the file mapping reference for a mapping
  * @vma: a file mapping that is already watched
- * @excerpt: filled in
+ * @file_ref: filled in
  */
-void openmosix_get_file_ref(struct vm_area_struct *vma, struct openmosix_excerpt *excerpt)
+void openmosix_get_file_ref(struct vm_area_struct *vma, struct openmosix_file_ref *file_ref)
 {
 	struct inode *inode = file_inode(vma->vm_file);
 	struct kstat stat = {};
 
-	excerpt->file = openmosix_file_id(vma->vm_file);
-	excerpt->page = vma->vm_pgoff;
-	excerpt->version = 0;
+	file_ref->file = openmosix_file_id(vma->vm_file);
+	file_ref->page = vma->vm_pgoff;
+	file_ref->version = 0;
 	if (!ctime_is_reliable(inode))
 		return;
 	fill_mg_cmtime(&stat, STATX_CTIME, inode);
@@ -99,7 +99,7 @@ void openmosix_get_file_ref(struct vm_area_struct *vma, struct openmosix_excerpt
 	smp_mb();
 	if (inode_is_open_for_write(inode))
 		return;
-	excerpt->version = siphash_4u64(excerpt->file, inode->i_generation, stat.ctime.tv_sec,
+	file_ref->version = siphash_4u64(file_ref->file, inode->i_generation, stat.ctime.tv_sec,
 					stat.ctime.tv_nsec, file_id_key()) | 1;
 }
 
@@ -140,17 +140,17 @@ static int read_pages(struct address_space *mapping, unsigned long addr, pgoff_t
 {
 	const struct home_inode *home = home_inode(mapping->host);
 	int invalidations = atomic_read(&home->invalidations), ret = 0;
-	struct openmosix_excerpt excerpt = { .file = home->file };
+	struct openmosix_file_ref file_ref = { .file = home->file };
 	struct page *pages[MAX_FETCH_PAGES];
 	long nr = 0, got, i;
 
-	excerpt.page = index;
-	while (excerpt.page > from && !is_cached(mapping, excerpt.page - 1))
-		excerpt.page--;
-	for (; nr < MAX_FETCH_PAGES && excerpt.page + nr < end; nr++) {
+	file_ref.page = index;
+	while (file_ref.page > from && !is_cached(mapping, file_ref.page - 1))
+		file_ref.page--;
+	for (; nr < MAX_FETCH_PAGES && file_ref.page + nr < end; nr++) {
 		struct folio *folio;
 
-		if (excerpt.page + nr > index && is_cached(mapping, excerpt.page + nr))
+		if (file_ref.page + nr > index && is_cached(mapping, file_ref.page + nr))
 			break;
 		folio = filemap_alloc_folio(mapping_gfp_mask(mapping), 0, NULL);
 		if (!folio)
@@ -158,18 +158,18 @@ static int read_pages(struct address_space *mapping, unsigned long addr, pgoff_t
 		pages[nr] = folio_page(folio, 0);
 	}
 	got = -ENOMEM;
-	if (excerpt.page + nr > index)
-		got = openmosix_fill(addr - (index - excerpt.page) * PAGE_SIZE, &excerpt, pages,
+	if (file_ref.page + nr > index)
+		got = openmosix_fill(addr - (index - file_ref.page) * PAGE_SIZE, &file_ref, pages,
 				     nr);
 	for (i = 0; i < nr; i++) {
 		if (i < got && !ret)
-			ret = cache_page(mapping, page_folio(pages[i]), excerpt.page + i,
+			ret = cache_page(mapping, page_folio(pages[i]), file_ref.page + i,
 					 invalidations);
 		put_page(pages[i]);
 	}
 	if (got < 0 || ret)
 		return ret ?: got;
-	return excerpt.page + got > index ? 0 : -EFAULT;
+	return file_ref.page + got > index ? 0 : -EFAULT;
 }
 
 static vm_fault_t home_fault(struct vm_fault *vmf)
@@ -262,30 +262,30 @@ static int home_inode_set(struct inode *inode, void *wanted)
 /**
  * openmosix_home_file - open the proxy for a file on a home node
  * @node: the home node
- * @excerpt: identifies the file and its version
+ * @file_ref: identifies the file and its version
  *
  * Return: the file, or an error.
  */
-struct file *openmosix_home_file(u16 node, const struct openmosix_excerpt *excerpt)
+struct file *openmosix_home_file(u16 node, const struct openmosix_file_ref *file_ref)
 {
 	struct home_inode wanted = {
 		.node = node,
-		.file = excerpt->file,
-		.version = excerpt->version,
+		.file = file_ref->file,
+		.version = file_ref->version,
 	};
 	struct super_block *sb = mount->mnt_sb;
 	struct inode *inode;
 	struct file *file;
 
 	/* If the content can change undetected, each mapping gets a separate inode. */
-	if (excerpt->version)
-		inode = iget5_locked(sb, excerpt->file ^ excerpt->version, home_inode_test,
+	if (file_ref->version)
+		inode = iget5_locked(sb, file_ref->file ^ file_ref->version, home_inode_test,
 				     home_inode_set, &wanted);
 	else
 		inode = new_inode(sb);
 	if (!inode)
 		return ERR_PTR(-ENOMEM);
-	if (!excerpt->version)
+	if (!file_ref->version)
 		home_inode_set(inode, &wanted);
 	else if (inode_state_read_once(inode) & I_NEW)
 		unlock_new_inode(inode);
@@ -386,7 +386,7 @@ static void init_once(void *home)
  */
 struct file *openmosix_start_home_files(void)
 {
-	static const struct openmosix_excerpt none;
+	static const struct openmosix_file_ref none;
 
 	home_inode_cache = kmem_cache_create("openmosix_home_inode", sizeof(struct home_inode), 0,
 					     SLAB_RECLAIM_ACCOUNT | SLAB_ACCOUNT, init_once);

@@ -94,7 +94,7 @@ static long file_pages(struct vm_area_struct *vma, unsigned long addr, unsigned 
  * openmosix_get_file_pages - take references on pages of a mapped file
  * @mm: home address space
  * @addr: address at which the first page is mapped
- * @excerpt: the file range that the guest maps at @addr
+ * @file_ref: the file range that the guest maps at @addr
  * @nr: number of pages
  * @pages: filled in; release with openmosix_put_pages()
  *
@@ -105,7 +105,7 @@ static long file_pages(struct vm_area_struct *vma, unsigned long addr, unsigned 
  * if the mapping has been replaced.
  */
 long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
-			      const struct openmosix_excerpt *excerpt, unsigned long nr,
+			      const struct openmosix_file_ref *file_ref, unsigned long nr,
 			      struct page **pages)
 {
 	unsigned long next = addr, end = addr + nr * PAGE_SIZE;
@@ -116,8 +116,8 @@ long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
 	VMA_ITERATOR(vmi, mm, next);
 	for_each_vma_range(vmi, vma, end) {
 		if (vma->vm_start > next || !vma->vm_file || openmosix_is_shmem(vma) ||
-		    linear_page_index(vma, next) != excerpt->page + found ||
-		    openmosix_file_id(vma->vm_file) != excerpt->file)
+		    linear_page_index(vma, next) != file_ref->page + found ||
+		    openmosix_file_id(vma->vm_file) != file_ref->file)
 			break;
 		ret = file_pages(vma, next, min(end, vma->vm_end), pages + found);
 		if (ret < 0)

@@ -230,9 +230,9 @@ bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmos
 		out->stay = out->kind == OPENMOSIX_VMA_SPECIAL ? 0 : openmosix_vma_stay(vma);
 		/* Rings and devices already have their own stay reasons. */
 		out->shares = out->stay & STAY_NOT_HOME_RESIDENT ? 0 : openmosix_shares(vma);
-		out->excerpt = (struct openmosix_excerpt){};
+		out->file_ref = (struct openmosix_file_ref){};
 		if (out->kind == OPENMOSIX_VMA_FILE || out->kind == OPENMOSIX_VMA_SHARED)
-			openmosix_get_file_ref(vma, &out->excerpt);
+			openmosix_get_file_ref(vma, &out->file_ref);
 		openmosix_describe_object(vma, out);
 	}
 	mmap_read_unlock(mm);

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     error::Growing,
-    limits::PATIENCE_MS,
+    limits::PEER_TIMEOUT_MS,
     link::{
         stream::Frame,
         Deadline,
@@ -44,7 +44,9 @@ use crate::{
         BULK, //
     }, //
 };
-use core::sync::atomic::Ordering;
+use kernel::sync::atomic::{
+    Relaxed, //
+};
 use kernel::{
     alloc::{
         KVVec,
@@ -159,7 +161,7 @@ impl Deputy {
         if fault.is_common() || self.is_here(addr) {
             return 0;
         }
-        if fault.is_second() && self.pages.loans.lock().missing == Some(addr) {
+        if fault.is_retry() && self.pages.loans.lock().missing == Some(addr) {
             return REFUSED;
         }
         let Some(retry) = fault.unlock() else {
@@ -183,8 +185,8 @@ impl Deputy {
 
     /// Can a missing page be served natively?
     fn is_here(&self, addr: u64) -> bool {
-        let window = self.window_start.load(Ordering::Relaxed);
-        addr.wrapping_sub(window) < self.window_len.load(Ordering::Relaxed)
+        let window = self.window_start.load(Relaxed);
+        addr.wrapping_sub(window) < self.window_len.load(Relaxed)
             || self
                 .pages
                 .loans
@@ -214,7 +216,7 @@ impl Deputy {
             return Ok(());
         }
         self.return_passed()?;
-        let deadline = Deadline::ms(PATIENCE_MS);
+        let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         retry::on_enomem(deadline, || {
             Ok(self.pages.loans.lock().list.reserve(1, GFP_KERNEL)?)
         })?;
@@ -320,7 +322,7 @@ impl Deputy {
 
     /// Removes these copies, and sends the guest their changes.
     fn settle(&self, loans: &[Loan]) -> Result {
-        let deadline = Deadline::ms(PATIENCE_MS);
+        let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         let mut page = retry::on_enomem(deadline, || Ok(KVVec::from_elem(0u8, PAGE, GFP_KERNEL)?))?;
         let room: &mut Page = page.first_chunk_mut().ok_or(EINVAL)?;
         let mut changed = KVVec::new();

@@ -7,7 +7,7 @@
 //! and its faults get [copies](super::copies) of the guest's pages.
 
 use super::{
-    onward,
+    recall::RecallReason,
     serve,
     Deputy, //
 };
@@ -23,7 +23,6 @@ use crate::{
             begins_program,
             RESTART, //
         },
-        Destination,
         Process, //
     },
     sys::{
@@ -31,8 +30,8 @@ use crate::{
         cpu::{
             is_restart,
             CodePlace,
-            RESTART_ANYHOW,
             RESTART_BLOCK, //
+            RESTART_NOINTR,
         },
         guest::Window,
         mm::Vma,
@@ -50,7 +49,9 @@ use crate::{
         Reply, //
     }, //
 };
-use core::sync::atomic::Ordering;
+use kernel::sync::atomic::{
+    Relaxed, //
+};
 use kernel::{
     alloc::KVVec,
     bindings,
@@ -90,7 +91,7 @@ impl Deputy {
         // Copies made for another thread's call may be out of date.
         self.return_loans()?;
         self.charge(call.cpu_ns);
-        if sys::task::is_current(&process.task()) && !self.borrows() {
+        if process.is_leader() && !self.borrows() {
             serve::show(self, call.resident);
         }
         signal::set_blocked(call.blocked);
@@ -101,16 +102,16 @@ impl Deputy {
             bindings::__NR_getrusage | bindings::__NR_exit | bindings::__NR_exit_group
         ) {
             // How much memory it has had at most is told now, or never. The call does not depend on it.
-            let _ = serve::look(self, process);
+            let _ = serve::poll(self, process);
         }
         // If the return for this call has failed, the call runs here, or fails if that is unsafe.
-        let again = self.awaited.swap(false, Ordering::Relaxed);
-        self.holding.store(false, Ordering::Relaxed);
+        let again = self.awaited.xchg(false, Relaxed);
+        self.holding.store(false, Relaxed);
         let awaits = !again && self.needs_whole(process, &call);
         let (mut result, answered) = if awaits {
-            self.awaited.store(true, Ordering::Relaxed);
+            self.awaited.store(true, Relaxed);
             self.hold();
-            (RESTART_ANYHOW, false)
+            (RESTART_NOINTR, false)
         } else if again && self.is_wrong_away(process, &call) {
             (i64::from(ENOMEM.to_errno()), false)
         } else if let Err(error) = self.sync_for(process, nr, &args) {
@@ -131,30 +132,21 @@ impl Deputy {
         let mut restarts = awaits || (ended_early && kernel::current!().signal_pending());
         sys::task::after_call();
         self.return_loans()?;
-        let stays = awaits || self.must_stay(nr, result);
-        self.tell_news(process)?;
-        // When it is home, signals, and what becomes of an interrupted call, are seen to there.
-        let looks = restarts || kernel::current!().signal_pending();
-        let handles = looks && !stays && !self.is_wanted_home(process) && self.signals()?;
-        if self.files.has_news() {
-            // It may have been stopped in there.
+        let (handles, recall) = if awaits || self.must_stay(nr, result) {
+            // Signals and restarts are handled at home.
             self.tell_news(process)?;
-        }
-        let leaves = if handles {
-            // It runs handlers first, unless somebody waits who looks at registers: a debugger finds them where those
-            // begin.
+            (false, Some(RecallReason::Syscall))
+        } else {
+            self.signals_or_recall(process, restarts || kernel::current!().signal_pending())?
+        };
+        if handles {
             if let Some(done) = self.thread.end_unfinished() {
                 (result, restarts) = (done, false);
             }
-            self.is_wanted_whole()
-        } else if stays || self.is_wanted_home(process) {
-            true
-        } else {
-            if restarts {
-                self.hold();
-            }
-            self.is_called_away(process)
-        };
+        } else if restarts && !recall.is_some_and(RecallReason::defers_signals) {
+            self.hold();
+        }
+        let leaves = recall.inspect(|reason| self.note_recall(*reason)).is_some();
         let mut flags = if answered { Reply::ANSWERED } else { 0 };
         if signal::is_quiet() {
             flags |= Reply::QUIET;
@@ -171,91 +163,21 @@ impl Deputy {
             flags |= u64::from(descriptor) << Reply::MADE_SHIFT;
         }
         let data = core::mem::take(&mut *self.outbox.lock());
-        process.talked(asked + data.len());
+        process.count_call(asked + data.len());
         let reply = Reply {
             result,
             blocked: signal::blocked(),
             cpu_ns: sys::task::process_cpu_ns(),
             flags,
-            excerpt: vma.excerpt.into(),
+            file_ref: vma.file_ref.into(),
             data: &[],
         };
-        self.stream.say_with(seq, &reply, &data)?;
+        self.stream.send_with(seq, &reply, &data)?;
         Ok(if leaves {
             AfterCall::Leaves
         } else {
             AfterCall::Computes
         })
-    }
-
-    /// Is there a reason to have the process whole, and at home?
-    ///
-    /// One of several threads cannot be told alone of a file that has changed: others would go on with old pages.
-    pub(super) fn is_wanted_home(&self, process: &Process) -> bool {
-        self.is_wanted_whole()
-            || !self.borrows()
-                && (self.is_called_by_file()
-                    || self.is_outdated()
-                    || process.comes_home()
-                    || (process.threads() > 1 && self.files.has_news()))
-    }
-
-    /// Is there something to do about where the process is?
-    pub(super) fn is_called(&self, process: &Process) -> bool {
-        process.is_called() && (!self.borrows() || process.destination() == Some(Destination::Home))
-    }
-
-    /// Does somebody wait who looks at its registers: a tracer, or a core dump? Signals are not seen to before it is
-    /// whole, not even if that comes while it is stopped.
-    pub(super) fn is_wanted_whole(&self) -> bool {
-        sys::task::traced() || signal::dumps_core()
-    }
-
-    /// Carries out an order that waits: is the guest to leave its node now?
-    ///
-    /// Another node is asked first, if it was not before. If it does not take the process, that stays where it is.
-    pub(super) fn is_called_away(&self, process: &Process) -> bool {
-        if self.borrows() {
-            return self.is_called(process) && process.take_order().is_some();
-        }
-        if !process.is_lonely() {
-            // All go by way of home, where the order is carried out.
-            return process.is_called() && !self.is_there(process);
-        }
-        match process.take_order() {
-            None => false,
-            Some((Destination::Home, _)) => {
-                self.forget_onward();
-                true
-            }
-            Some((Destination::Node(to), _)) if to == self.node => {
-                self.forget_onward();
-                process.stays();
-                false
-            }
-            Some((Destination::Node(to), agreed)) => {
-                let onward = onward::ask(self, process, to, agreed);
-                let leaves = onward.is_some();
-                *self.onward.lock() = onward;
-                leaves
-            }
-        }
-    }
-
-    /// Is the process of several threads where it was told to go?
-    fn is_there(&self, process: &Process) -> bool {
-        let there =
-            !process.comes_home() && process.destination() == Some(Destination::Node(self.node));
-        if there && process.take_order().is_some() {
-            process.stays();
-        }
-        there
-    }
-
-    /// Where it was to go is not where it goes.
-    fn forget_onward(&self) {
-        let onward = self.onward.lock().take();
-        drop(onward);
     }
 
     /// Has a call given the process a mapping that cannot be elsewhere?
@@ -265,7 +187,7 @@ impl Deputy {
         };
         let (start, end) = (vma.start as u64, vma.end as u64);
         // Its guest finds no pages there, however long it takes to come home.
-        if sys::guest::keep_new(start) {
+        if sys::guest::mark_new_shared(start) {
             return true;
         }
         // Watched first: who opens the file after that is heard of.
@@ -358,9 +280,13 @@ impl Deputy {
         let connection = self.stream.connection();
         signal::forget_kick();
         connection.notify(Some(sys::task::current().into()));
-        process.kick_after_family_rest();
+        // A deputy that blocks in this call would never see a request that is deferred.
+        let deferral_ms = process.deferral_ms();
+        if deferral_ms > 0 && process.is_leader() && process.due_request().is_some() {
+            process.kick_after(deferral_ms);
+        }
         // An event before this has woken nobody: mostly it is the end of the guest.
-        if self.is_called(process) || connection.is_readable() {
+        if self.requested_recall(process).is_some() || connection.is_readable() {
             sys::task::kick(&sys::task::current());
         }
         let _ = sys::task::lost_fd();
@@ -379,11 +305,11 @@ impl Deputy {
     /// A call that changes the layout, or looks at it, must not meet the window; nor must one that may touch memory which
     /// is not mapped, and has to fail for that.
     fn make_way(&self, nr: u32, args: &Args) {
-        let len = self.window_len.load(Ordering::Relaxed);
+        let len = self.window_len.load(Relaxed);
         if len == 0 {
             return;
         }
-        let start = self.window_start.load(Ordering::Relaxed);
+        let start = self.window_start.load(Relaxed);
         let meets = |at: u64, size: u64| at < start + len && start < at.saturating_add(size);
         let [addr, size, new_size, _, new_addr, _] = *args;
         let in_way = match nr {
@@ -403,14 +329,14 @@ impl Deputy {
 
     /// Unmaps the window, if there is one.
     pub(crate) fn close_window(&self) {
-        self.window_len.store(0, Ordering::Relaxed);
+        self.window_len.store(0, Relaxed);
         let old = self.window.lock().take();
         drop(old);
     }
 
     /// The current task has another address space. That of its parent has to get rid of the window.
     fn leave_window(&self) {
-        self.window_len.store(0, Ordering::Relaxed);
+        self.window_len.store(0, Relaxed);
         let left = self.window.lock().take().map(Window::leave);
         if let Some(left) = left.filter(|_| self.borrows()) {
             self.pages.keep_left(left);
@@ -428,15 +354,14 @@ impl Deputy {
 
     /// Where `len` bytes of window are.
     pub(super) fn window_for(&self, len: usize) -> Result<u64> {
-        if (len as u64) > self.window_len.load(Ordering::Relaxed) {
+        if (len as u64) > self.window_len.load(Relaxed) {
             self.close_window();
             let window = Window::new(len.next_multiple_of(WINDOW))?;
-            self.window_start.store(window.addr(), Ordering::Relaxed);
-            self.window_len
-                .store(window.len() as u64, Ordering::Relaxed);
+            self.window_start.store(window.addr(), Relaxed);
+            self.window_len.store(window.len() as u64, Relaxed);
             *self.window.lock() = Some(window);
         }
-        Ok(self.window_start.load(Ordering::Relaxed))
+        Ok(self.window_start.load(Relaxed))
     }
 
     /// Looks at signals while the guest stands still: default actions happen in here, and what has a
@@ -446,7 +371,7 @@ impl Deputy {
             let Some(delivery) = signal::next() else {
                 return Ok(sent > 0);
             };
-            image::signals::say(&self.stream, &delivery)?;
+            image::signals::send(&self.stream, &delivery)?;
             // The handler's return ends what restart_syscall() would go on with.
             signal::end_restart();
         }

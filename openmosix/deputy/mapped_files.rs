@@ -27,7 +27,9 @@ use crate::{
     },
     wire::life::Stale, //
 };
-use core::sync::atomic::Ordering;
+use kernel::sync::atomic::{
+    Relaxed, //
+};
 use kernel::{
     prelude::*,
     sync::Arc, //
@@ -51,25 +53,25 @@ impl Deputy {
         if self.borrows() {
             return false;
         }
-        let passed = now_ms().saturating_sub(self.told_ms.load(Ordering::Relaxed));
-        (self.files.has_news() && passed >= PACE_MS)
+        let passed = now_ms().saturating_sub(self.told_ms.load(Relaxed));
+        (self.files.has_events() && passed >= PACE_MS)
             || (self.is_called_by_file() && passed >= AGAIN_MS)
     }
 
     /// Waits for the next frame, or for news that are due; a signal and a kick end that, too.
     pub(super) fn hear_or_news(&self, patience_ms: u32) -> Result<Option<Frame>> {
         // Those that are here are not due yet.
-        let early = self.files.has_news();
+        let early = self.files.has_events();
         let shorter = early && PACE_MS < u64::from(patience_ms);
         let deadline = Deadline::ms(if shorter { PACE_MS as u32 } else { patience_ms });
-        let news = || !early && self.files.has_news();
+        let news = || !early && self.files.has_events();
         let woken = self.files.during(|| {
             let connection = self.stream.connection();
             connection.wait(Wait::Interruptible, deadline, news)
         });
         match woken {
             Ok(()) if news() => Ok(None),
-            Ok(()) => self.stream.hear(Wait::Interruptible, deadline).map(Some),
+            Ok(()) => self.stream.recv(Wait::Interruptible, deadline).map(Some),
             Err(error) if error == ETIMEDOUT && shorter => Ok(None),
             Err(error) => Err(error),
         }
@@ -80,7 +82,7 @@ impl Deputy {
     #[inline(never)]
     pub(super) fn tell_news(&self, process: &Process) -> Result {
         // Those of borrowed memory are for whom it belongs to.
-        if process.threads() > 1 || self.borrows() || !self.files.take() {
+        if process.threads().count() > 1 || self.borrows() || !self.files.take() {
             return Ok(());
         }
         let mut calls_home = false;
@@ -89,7 +91,7 @@ impl Deputy {
             if !area.changed {
                 return Ok(());
             }
-            self.stream.say(
+            self.stream.send(
                 0,
                 &Stale {
                     start: area.start as u64,
@@ -98,8 +100,8 @@ impl Deputy {
                 },
             )
         })?;
-        self.told_ms.store(now_ms(), Ordering::Relaxed);
-        self.file_calls.store(calls_home, Ordering::Relaxed);
+        self.told_ms.store(now_ms(), Relaxed);
+        self.file_calls.store(calls_home, Relaxed);
         Ok(())
     }
 
@@ -111,7 +113,7 @@ impl Deputy {
         }
         self.each_area(|area| {
             if area.stay != 0 {
-                self.file_calls.store(true, Ordering::Relaxed);
+                self.file_calls.store(true, Relaxed);
             }
             Ok(())
         })
@@ -135,7 +137,7 @@ impl Deputy {
 
     /// Has the process to come home because of a file, as it was when last looked at?
     pub(super) fn is_called_by_file(&self) -> bool {
-        self.file_calls.load(Ordering::Relaxed)
+        self.file_calls.load(Relaxed)
     }
 
     /// Goes through the mappings to whose files something had happened by the last [`FileWatch::take`], or to which

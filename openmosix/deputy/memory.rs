@@ -16,7 +16,7 @@ use crate::{
     },
     limits::{
         IMAGE_STALLS_MS,
-        PATIENCE_MS, //
+        PEER_TIMEOUT_MS, //
     },
     link::{
         pool,
@@ -33,7 +33,7 @@ use crate::{
         family::Extent,
         guest::LeftWindow,
         killable_mutex::{
-            new_gate,
+            new_killable_mutex,
             KillableMutex, //
         },
         mm::{
@@ -55,11 +55,12 @@ use crate::{
     }, //
 };
 use core::{
-    ops::Range,
-    sync::atomic::{
-        AtomicBool,
-        Ordering, //
-    }, //
+    ops::Range, //
+};
+use kernel::sync::atomic::{
+    Acquire,
+    Full,
+    Release, //
 };
 use kernel::{
     new_mutex,
@@ -86,7 +87,7 @@ pub(crate) struct PageStream {
     /// Number of the last request; who is inside has asked, and waits for the answer.
     #[pin]
     last: KillableMutex<u64>,
-    is_over: AtomicBool,
+    is_over: Atomic<bool>,
     /// Held while pages of the guest are installed at home, or returned.
     #[pin]
     pub(super) copying: KillableMutex<()>,
@@ -98,7 +99,7 @@ pub(crate) struct PageStream {
     /// Windows of children that have borrowed the memory.
     #[pin]
     left: SpinLock<KVec<LeftWindow>>,
-    has_left: AtomicBool,
+    has_left: Atomic<bool>,
 }
 
 /// The guest's pages at an address.
@@ -116,13 +117,13 @@ impl PageStream {
             pin_init!(Self {
                             stream,
                             token,
-                            last <- new_gate!(0, "PageStream::last"),
-                            is_over: AtomicBool::new(false),
-                            copying <- new_gate!((), "PageStream::copying"),
+                            last <- new_killable_mutex!(0, "PageStream::last"),
+                            is_over: Atomic::new(false),
+                            copying <- new_killable_mutex!((), "PageStream::copying"),
                             loans <- new_mutex!(Loans::new(), "PageStream::loans"),
             full_since_ms: Atomic::new(0),
                             left <- new_spinlock!(KVec::new(), "PageStream::left"),
-                            has_left: AtomicBool::new(false),
+                            has_left: Atomic::new(false),
                         }),
             GFP_KERNEL,
         )
@@ -137,12 +138,12 @@ impl PageStream {
     pub(super) fn keep_left(&self, window: LeftWindow) {
         // Without memory to remember it, it stays as long as the process.
         let _ = self.left.lock().push(window, GFP_ATOMIC);
-        self.has_left.store(true, Ordering::Release);
+        self.has_left.store(true, Release);
     }
 
     /// Closes the windows that children have left in the memory of the current process.
     pub(super) fn close_left(&self) {
-        if self.has_left.swap(false, Ordering::Acquire) {
+        if self.has_left.xchg(false, Acquire) {
             let left = core::mem::take(&mut *self.left.lock());
             left.into_iter().for_each(LeftWindow::close);
         }
@@ -150,12 +151,12 @@ impl PageStream {
 
     /// Whether the process is home, or over.
     pub(crate) fn is_over(&self) -> bool {
-        self.is_over.load(Ordering::Acquire)
+        self.is_over.load(Acquire)
     }
 
     /// Ends it: the process is home, or over.
     pub(crate) fn retire(&self) {
-        if self.is_over.swap(true, Ordering::AcqRel) {
+        if self.is_over.xchg(true, Full) {
             return;
         }
         // Somebody may wait for an answer, which comes no more.
@@ -172,9 +173,9 @@ impl PageStream {
             return Err(ECONNRESET);
         }
         *last += 1;
-        self.stream.say(*last, message)?;
+        self.stream.send(*last, message)?;
         loop {
-            let frame = self.stream.hear(Wait::Killable, deadline)?;
+            let frame = self.stream.recv(Wait::Killable, deadline)?;
             // An answer to a request that its asker gave up is late.
             if frame.seq() == *last {
                 return Ok(frame);
@@ -243,7 +244,7 @@ impl PageStream {
         let poke = pages::Poke {
             changes: Changes::new(changes)?,
         };
-        let done = self.ask(Deadline::ms(PATIENCE_MS), &poke)?;
+        let done = self.ask(Deadline::ms(PEER_TIMEOUT_MS), &poke)?;
         done.read::<pages::Done>().map(|_| ())
     }
 
@@ -292,7 +293,8 @@ impl PageStream {
     fn usage_of(&self, deadline: Deadline, thread: &Task) -> Result<Usage> {
         let nice = task::nice_away(thread);
         let (_, id) = task::id(thread);
-        self.ask(deadline, &pages::UsageAsked { nice, id })?.read()
+        self.ask(deadline, &pages::UsageRequest { nice, id })?
+            .read()
     }
 }
 
@@ -333,8 +335,8 @@ impl Deputy {
         fault_inject::hit(Point::Fetch)?;
         let fetch: pages::FetchFile = frame.read()?;
         let count = fetch.count.clamp(1, RUN as u64) as usize;
-        let held = retry::on_enomem(Deadline::ms(PATIENCE_MS), || {
-            self.mm().hold_file(fetch.addr, fetch.excerpt, count)
+        let held = retry::on_enomem(Deadline::ms(PEER_TIMEOUT_MS), || {
+            self.mm().hold_file(fetch.addr, fetch.file_ref, count)
         });
         let held = match held {
             Ok(held) => held,
@@ -349,12 +351,12 @@ impl Deputy {
                         pages::NoPage::FAULT
                     },
                 };
-                return self.stream.say(frame.seq(), &none);
+                return self.stream.send(frame.seq(), &none);
             }
         };
         if self.has_due_news() {
             // It must not go on with new pages beside old ones.
-            self.stream.say(0, &Pause {})?;
+            self.stream.send(0, &Pause {})?;
         }
         let head = pages::Pages::head(fetch.addr, held.count() as u32);
         let mut parts: [&[u8]; RUN + 1] = [&head; RUN + 1];
@@ -362,6 +364,6 @@ impl Deputy {
             *part = page;
         }
         let parts = parts.get(..=held.count()).ok_or(EINVAL)?;
-        self.stream.say_parts(Kind::Pages, frame.seq(), parts)
+        self.stream.send_parts(Kind::Pages, frame.seq(), parts)
     }
 }

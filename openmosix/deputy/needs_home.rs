@@ -41,7 +41,7 @@ impl Deputy {
         } else if self.thread.done_of(call.nr, &call.args).is_some() && is_delegated(0, u64::MAX) {
             return true;
         }
-        if process.is_lonely() && !self.borrows() {
+        if process.is_alone() && !self.borrows() {
             return needs_memory(call) && sys::family::is_needed(0, u64::MAX);
         }
         needs_memory(call) || self.needs_object(call) || self.meets_window(call)

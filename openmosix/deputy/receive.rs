@@ -1,21 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The user part comes home.
+//! Receives the threads and the memory of a guest that leaves its node.
 //!
-//! ```text
-//! guest                         deputy
-//!   ComeHome, image…  ─────▶    pages go where they belong, the rest is kept
-//!                     ◀─────    Commit: the process is home's. Or Abort: go on where you are
-//!   ends
-//! ```
-//!
-//! A guest that cannot send all of it says `Abort` instead of the rest, and gets that verdict.
-//!
-//! Once the guest has sent the whole image it only waits for the verdict, so home may go on at once.
+//! A guest that cannot send a part sends `Abort` in its place. See [`crate::migrate::recall`].
 
 use super::{
-    family,
-    table,
+    serve,
     Deputy, //
 };
 use crate::{
@@ -25,8 +15,7 @@ use crate::{
     },
     image::{
         self,
-        cpu::Registers,
-        task::ArrivedTask, //
+        thread::ThreadImage, //
     },
     limits,
     link::{
@@ -34,10 +23,10 @@ use crate::{
         Deadline, //
     },
     process::{
-        halt::Homecoming,
-        record::{
-            Stage,
-            Timer, //
+        error::MigrationError,
+        group::{
+            barrier::Vote,
+            threads::ThreadPart, //
         },
         thread::ThreadState,
         Process, //
@@ -47,356 +36,156 @@ use crate::{
             self,
             Trap, //
         },
-        family::KINDS,
         mm::PAGE,
-        signal,
-        task::Hurry,
-        wait::sleep_ms, //
+        signal, //
     },
     wire::{
         life::{
             Fault,
-            MemoryAsked, //
+            MemoryRequest,
+            Quiesced, //
         },
-        prepare,
+        prepare::{
+            Abort,
+            Reason, //
+        },
         Kind, //
     }, //
 };
 use kernel::{
-    alloc::KVVec,
-    prelude::*, //
+    prelude::*,
+    sync::atomic::Relaxed,
+    time::{
+        Instant,
+        Monotonic, //
+    }, //
 };
 
-/// The most signals that a guest has yet to deliver.
-const WAITING: usize = 4096;
+/// The most signals that a guest may have left undelivered.
+const MAX_UNDELIVERED: usize = 4096;
 
-/// Milliseconds by which the parent of a `vfork()` child may exit later at home than on its node.
-const ORPHAN_MS: u32 = 1_000;
+/// A thread of the guest that has stopped, and waits for home's verdict.
+pub(crate) struct QuiescedThread {
+    /// The state of the thread, or the reason why home does not have it.
+    pub(crate) image: Result<KBox<ReturnedThread>, MigrationError>,
+    /// The destinations that the thread accepts.
+    pub(crate) vote: Vote,
+    /// The thread restarts a forwarded call first: see [`Deputy::hold`].
+    pub(crate) restarts_at_home: bool,
+    /// The time at which the thread stopped.
+    pub(crate) since: Instant<Monotonic>,
+}
 
-/// A user part that has come home, complete but for what the current task has to take over.
-pub(crate) struct Arrived {
-    cpu: Registers,
-    task: ArrivedTask,
+/// The state with which a thread continues at home.
+pub(crate) struct ReturnedThread {
+    thread: ThreadImage,
     fault: Option<Fault>,
-    /// Signals that home has sent and that have not been delivered.
-    waiting: KVVec<signal::Delivery>,
-    /// How long it took, up to here; with one thread of several.
-    pub(crate) timer: Option<Timer>,
+    /// Signals that home has sent, and that the guest has not delivered.
+    undelivered: KVVec<signal::Delivery>,
 }
 
-/// Takes in the image that follows; `None` when that failed and the guest goes on where it is.
-#[inline(never)]
-pub(super) fn take_in(deputy: &Deputy, process: &Process) -> Result<Option<KBox<Arrived>>> {
-    let _hurry = Hurry::begin();
-    let mut timer = Timer::start(process.next_epoch(), deputy.node().get(), 0);
-    timer.enter(Stage::Copy);
-    process.moves_on(timer.record());
-    if process.threads() < 2 && !deputy.borrows() {
-        // The memory that comes counts once.
-        deputy.claim().hide();
-    }
-    let mut parts = ReturnedParts {
-        alone: process.is_lonely() && !deputy.borrows(),
-        ..ReturnedParts::default()
-    };
-    parts.receive(deputy)?;
-    let (interrupted, stands, pages) = (parts.interrupted, parts.stands, parts.pages);
-    let part = parts.join(deputy)?;
-    let rejoins = part.as_ref().is_ok_and(|part| part.cpu.await_futex_next());
-    if stands && rejoins {
-        process.rejoins(&deputy.thread);
-    }
-    let part = if deputy.borrows() {
-        after_parent(deputy, process, part, timer)?
-    } else if stands {
-        with_others(deputy, process, part, timer)?
-    } else {
-        let part = settle(deputy, process, part.map(|part| (part, pages)), timer)?;
-        // Others that were to come have ended.
-        process.settle_home(part.is_ok());
-        part
-    };
-    match part {
-        Ok(arrived) => {
-            // The image is whole: the guest waits for nothing but this.
-            let _ = deputy.stream.say(0, &prepare::Commit {});
-            Ok(Some(arrived))
+impl QuiescedThread {
+    /// Receives the frames that follow `quiesced`.
+    #[inline(never)]
+    pub(super) fn receive(deputy: &Deputy, process: &Process, quiesced: Quiesced) -> Result<Self> {
+        let since = Instant::now();
+        // This only records the peak memory use, so the migration does not depend on it.
+        let _ = serve::poll(deputy, process);
+        deputy.charge(quiesced.cpu_ns);
+        if quiesced.why == Reason::Stay as u64 {
+            // If the return fails, so does the call that the guest was about to make.
+            deputy.holding.store(false, Relaxed);
         }
-        Err(failure) => {
-            process.rejoined(&deputy.thread);
-            if interrupted {
-                // It makes that call again where it is, as if home had never wanted it.
-                deputy.hold();
-            }
-            signal::end_call_mask();
-            let reason = failure as u16;
-            deputy
-                .stream
-                .say(0, &prepare::Abort { reason, text: &[] })?;
-            Ok(None)
-        }
-    }
-}
-
-/// A part of a process that has come home, or why it cannot stay.
-type Part = Result<KBox<Arrived>, prepare::Reason>;
-
-/// Takes in a `vfork()` child. Its parent has brought the memory home, has failed to, or is dead.
-fn after_parent(deputy: &Deputy, process: &Process, part: Part, timer: Timer) -> Result<Part> {
-    let mm = deputy.mm();
-    let deadline = Deadline::ms(ORPHAN_MS);
-    while table::is_away(mm.id()) {
-        if table::has_one_user(mm) && !mm.range_has(0, u64::MAX, KINDS) {
-            return with_others(deputy, process, part, timer);
-        }
-        if deadline.is_over() {
-            process.failed(timer.failed(prepare::Reason::Failed.words()));
-            return Ok(Err(prepare::Reason::Failed));
-        }
-        sleep_ms(10)?;
-    }
-    // The guest cannot continue on its stale copy of the memory.
-    let mut arrived = part.map_err(|_| ENOMEM)?;
-    arrived.timer = Some(timer);
-    Ok(Ok(arrived))
-}
-
-/// One of several threads has come home: waits for the others. The last one fetches the memory.
-fn with_others(deputy: &Deputy, process: &Process, part: Part, timer: Timer) -> Result<Part> {
-    let all = match process.come_home(part.is_ok())? {
-        Homecoming::Settled(true) => return Ok(part),
-        Homecoming::Settled(false) => return Ok(part.and(Err(prepare::Reason::Failed))),
-        Homecoming::Settles(all) => all,
-    };
-    let settled = settle_for_all(deputy, process, part, all, timer);
-    // The other threads wait for the outcome even if they are killed.
-    process.settle_home(matches!(settled, Ok(Ok(_))));
-    settled
-}
-
-/// Completes the return in the last thread to arrive. `all` says that every thread can stay.
-fn settle_for_all(
-    deputy: &Deputy,
-    process: &Process,
-    part: Part,
-    all: bool,
-    timer: Timer,
-) -> Result<Part> {
-    let whole = match part {
-        Ok(part) if all => take_memory(deputy)?.map(|pages| (part, pages)),
-        part => Err(part.err().unwrap_or(prepare::Reason::Failed)),
-    };
-    let settled = settle(deputy, process, whole, timer)?.map(|mut part| {
-        // Before one of the others goes on, perhaps to another node.
-        if let Some(timer) = part.timer.take() {
-            process.arrived(timer.done());
-        }
-        part
-    });
-    Ok(settled)
-}
-
-/// Has the guest's node send the memory of a process all of whose threads stand; returns how many pages there were.
-fn take_memory(deputy: &Deputy) -> Result<Result<u64, prepare::Reason>> {
-    let mut memory = ReturnedParts::default();
-    deputy.claim().hide();
-    deputy.stream.say(0, &MemoryAsked {})?;
-    memory.receive(deputy)?;
-    Ok(memory.failure.map_or(Ok(memory.pages), Err))
-}
-
-/// All of a process is here, with so many pages, or it cannot stay.
-fn settle(
-    deputy: &Deputy,
-    process: &Process,
-    whole: Result<(KBox<Arrived>, u64), prepare::Reason>,
-    mut timer: Timer,
-) -> Result<Part> {
-    let mut whole = whole.and_then(|whole| {
-        // A guest that goes on has yet to hear of them.
-        deputy.heed_news().map_err(|_| prepare::Reason::Memory)?;
-        Ok(whole)
-    });
-    if let Some(kin) = process.family() {
-        whole = family::rejoin(&kin, whole)?;
-        if whole.is_ok() {
-            process.leave(&kin);
-            let (_, stood_us) = timer.clone().done().copied();
-            process.has_used_familys(stood_us / 1_000);
-        }
-    }
-    let settled = whole.map(|(mut arrived, pages)| {
-        timer.add_pages(pages);
-        timer.enter(Stage::Commit);
-        arrived.timer = Some(timer.clone());
-        // A task that is reading the memory of the guest has its answer, or finds it at home.
-        deputy.let_go();
-        arrived
-    });
-    Ok(settled.inspect_err(|failure| {
-        if !process.is_lonely() {
-            // It was yet to be carried out.
-            let _ = process.take_order();
-        }
-        process.failed(timer.failed(failure.words()));
-        deputy.mm().release();
-    }))
-}
-
-/// The image of a guest that leaves its node, as it comes.
-pub(crate) struct ImageReader<'a> {
-    deputy: &'a Deputy,
-    /// Where the pages end that are here.
-    end: u64,
-    /// When there has to be more.
-    until: Deadline,
-}
-
-impl<'a> ImageReader<'a> {
-    /// Nothing of it is here yet.
-    pub(crate) fn new(deputy: &'a Deputy) -> Self {
-        Self {
-            deputy,
-            end: 0,
-            until: Deadline::ms(limits::IMAGE_STALLS_MS),
-        }
-    }
-
-    /// The next part. It may be late as long as that node answers: there may be pages to be brought in from swap. But
-    /// whatever else it says, there have to be more pages now and then, or the end.
-    pub(crate) fn next_part(&mut self) -> Result<Frame> {
-        loop {
-            let deadline = Deadline::ms(limits::IMAGE_PART_MS);
-            let heard = self.deputy.stream.hear_part(deadline);
-            if heard.as_ref().is_ok_and(|frame| self.gets_on(frame)) {
-                self.until = Deadline::ms(limits::IMAGE_STALLS_MS);
-            } else if self.until.is_over() {
-                return Err(ETIMEDOUT);
-            }
-            match heard {
-                Err(error) if error == ETIMEDOUT && self.deputy.is_answered_for() => {}
-                heard => return heard,
-            }
-        }
-    }
-
-    /// Does a frame bring pages behind those that are here? They come in order.
-    fn gets_on(&mut self, frame: &Frame) -> bool {
-        let end = frame
-            .place()
-            .map_or(0, |(addr, count)| addr + (count * PAGE) as u64);
-        let more = end > self.end;
-        self.end = self.end.max(end);
-        more
-    }
-}
-
-/// The parts of an image that are here.
-#[derive(Default)]
-struct ReturnedParts {
-    cpu: Option<Registers>,
-    task: Option<ArrivedTask>,
-    fault: Option<Fault>,
-    waiting: KVVec<signal::Delivery>,
-    pages: u64,
-    /// Why it stays where it is.
-    failure: Option<prepare::Reason>,
-    /// The process has no other threads.
-    alone: bool,
-    /// Other threads are yet to come, and the memory.
-    stands: bool,
-    /// The process comes with a call that was interrupted, and has yet to be restarted.
-    interrupted: bool,
-}
-
-impl ReturnedParts {
-    /// Receives all of them. A failure is told at the end, when the guest listens again.
-    fn receive(&mut self, deputy: &Deputy) -> Result {
-        self.failure = fault_inject::hit(Point::ReturnMemory)
-            .err()
-            .map(|_| prepare::Reason::Memory);
-        let mut coming = ImageReader::new(deputy);
-        loop {
-            let frame = coming.next_part()?;
-            let kind = frame.kind();
-            if self.failure.is_some() && matches!(kind, Kind::Pages | Kind::Zeros) {
-                continue;
-            }
-            match self.take(deputy, frame) {
-                // The guest keeps its pages until home has room for them.
-                Err(error) if error == ENOMEM || error == ENOSPC => {
-                    if error == ENOSPC {
-                        deputy.note_full(kernel::current!());
-                    }
-                    self.failure = Some(prepare::Reason::Memory)
-                }
-                taken => taken?,
-            }
-            if matches!(kind, Kind::ImageEnd | Kind::Abort | Kind::Stands) {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Takes one of them.
-    fn take(&mut self, deputy: &Deputy, frame: Frame) -> Result {
-        match frame.kind() {
-            Kind::ImageStart | Kind::ImageEnd => {}
-            Kind::Task => self.task = Some(ArrivedTask::read(&frame)?),
-            Kind::Pages | Kind::Zeros => {
-                self.pages += image::memory::install(frame, deputy.mm())?;
-            }
-            Kind::Cpu => {
-                self.interrupted = Registers::comes_interrupted(&frame, self.alone)?;
-                self.cpu = Some(Registers::read(&frame)?);
-            }
-            Kind::Signals => image::signals::install_mask(&frame)?,
-            Kind::Fault => self.fault = Some(frame.read()?),
-            Kind::Signal if self.waiting.len() < WAITING => {
-                let delivery = image::signals::read(&frame)?;
-                self.waiting.push(delivery, GFP_KERNEL)?;
-            }
-            Kind::Abort => {
-                let reason =
-                    prepare::Reason::from_number(frame.read::<prepare::Abort<'_>>()?.reason);
-                self.failure = Some(reason.unwrap_or(prepare::Reason::Failed));
-            }
-            Kind::Stands => self.stands = true,
-            // It leaves that node already.
-            Kind::Evict => {}
-            _ => return Err(EPROTO),
-        }
-        Ok(())
-    }
-
-    /// Makes a user part of them.
-    fn join(self, deputy: &Deputy) -> Result<Part> {
-        if let Some(failure) = self.failure {
-            return Ok(Err(failure));
-        }
-        // An access that limits did not allow is tried once more if the limits have changed.
-        let again = |fault: &Fault| deputy.is_outdated() && signal::is_unmapped(&fault.info);
-        let arrived = Arrived {
-            cpu: self.cpu.ok_or(EPROTO)?,
-            task: self.task.ok_or(EPROTO)?,
-            fault: self.fault.filter(|fault| !again(fault)),
-            waiting: self.waiting,
-            timer: None,
+        let mut restarts_at_home = false;
+        let image = ReturnedThread::receive(deputy, |frame| {
+            let is_alone = process.is_alone() && !deputy.borrows();
+            restarts_at_home = image::thread::restarts_at_home(frame, is_alone)?;
+            Ok(())
+        })?;
+        let needs_home = deputy.take_needs_home(process) || quiesced.why != Reason::Asked as u64;
+        let vote = match &image {
+            Err(_) => Vote::Stay,
+            Ok(it) if needs_home || it.fault.is_some() || !it.undelivered.is_empty() => Vote::Home,
+            Ok(_) => Vote::Anywhere,
         };
-        Ok(KBox::new(arrived, GFP_KERNEL).map_err(|_| prepare::Reason::Memory))
+        Ok(Self {
+            image,
+            vote,
+            restarts_at_home,
+            since,
+        })
+    }
+
+    /// Returns whether the thread restarts a futex wait.
+    pub(crate) fn awaits_futex(&self) -> bool {
+        self.image
+            .as_ref()
+            .is_ok_and(|image| image.thread.cpu.await_futex_next())
     }
 }
 
-impl Arrived {
-    /// Has the current thread go on with a wait that has begun where it was.
-    pub(crate) fn go_on_waiting(&self, thread: &ThreadState) {
-        self.task.go_on_waiting(thread, &self.cpu);
+impl ReturnedThread {
+    /// Receives frames up to the `Thread` frame, which `inspect` sees even if memory is short.
+    fn receive(
+        deputy: &Deputy,
+        inspect: impl FnOnce(&Frame) -> Result,
+    ) -> Result<Result<KBox<Self>, MigrationError>> {
+        let (mut fault, mut undelivered, mut is_complete) = (None, KVVec::new(), true);
+        let mut reader = ImageReader::new(deputy);
+        let frame = loop {
+            let frame = reader.next_part()?;
+            match frame.kind() {
+                Kind::Fault => fault = Some(frame.read::<Fault>()?),
+                Kind::Signal if undelivered.len() < MAX_UNDELIVERED => {
+                    let delivery = image::signals::read(&frame)?;
+                    is_complete &= undelivered.push(delivery, GFP_KERNEL).is_ok();
+                }
+                Kind::Abort => return refusal(&frame).map(Err),
+                Kind::Thread => break frame,
+                _ => return Err(EPROTO),
+            }
+        };
+        inspect(&frame)?;
+        let thread = match ThreadImage::decode(frame.payload()) {
+            Err(error) if error == ENOMEM => return Ok(Err(MigrationError::NoMemory)),
+            thread => thread?,
+        };
+        // The guest has never had the temporary mask of a call that was interrupted at home.
+        if !signal::has_call_mask() {
+            signal::set_blocked(thread.blocked);
+        }
+        // An access that the old limits did not allow is retried under the new ones.
+        let retries = |fault: &Fault| deputy.is_outdated() && signal::is_unmapped(&fault.info);
+        let returned = Self {
+            thread,
+            fault: fault.filter(|it| !retries(it)),
+            undelivered,
+        };
+        let boxed = KBox::new(returned, GFP_KERNEL).ok().filter(|_| is_complete);
+        Ok(boxed.ok_or(MigrationError::NoMemory))
     }
 
-    /// Makes the current task whole, once its address space is an ordinary one again.
-    pub(crate) fn install(&self) -> Result {
-        self.task.install_registrations()?;
-        self.cpu.install()?;
+    /// Returns whether a signal must be handled before the program continues on a guest. The
+    /// thread may have sent the signal itself, or job control may have stopped it. A call that is
+    /// restarted meets the signal anyway.
+    pub(crate) fn is_signalled(&self) -> bool {
+        let cpu = &self.thread.cpu;
+        signal::pending() && !cpu.is_interrupted() && !cpu.await_futex_next()
+    }
+
+    /// Encodes the thread for its migration to another node.
+    pub(crate) fn encode(&mut self) -> Result<ThreadPart> {
+        let is_signalled = self.is_signalled();
+        self.thread.task.set_signalled(is_signalled);
+        self.thread.to_part()
+    }
+
+    /// Makes this the state of the current task, whose address space is an ordinary one again.
+    pub(crate) fn install(&self, state: &ThreadState) -> Result {
+        let ThreadImage { task, cpu, .. } = &self.thread;
+        task.continue_wait(state, cpu);
+        task.install_registrations()?;
+        cpu.install()?;
         if let Some(fault) = &self.fault {
             cpu::set_trap(&Trap {
                 number: fault.trap,
@@ -405,25 +194,131 @@ impl Arrived {
             });
             signal::force(&fault.info);
         }
-        self.deliver_again()?;
-        // A call that was interrupted is restarted here, or ended by a signal.
+        self.queue_undelivered()?;
+        // An interrupted call is restarted here, or ended by a signal.
         signal::raise_restart();
         Ok(())
     }
 
-    /// Queues the signals that the guest has yet to deliver.
+    /// Queues the signals that the guest has not delivered.
     ///
-    /// Each was sent with what the handlers of those before it block. None of them runs yet, so the mask stays what it
-    /// is; or what a call had made it for a while, if one that is among them has ended that.
-    fn deliver_again(&self) -> Result {
-        let Some(first) = self.waiting.first() else {
+    /// Each was sent with the mask of the handlers before it. None of these has run, so the mask
+    /// stays as it is, or is the temporary mask of the call that the first signal has ended.
+    fn queue_undelivered(&self) -> Result {
+        let Some(first) = self.undelivered.first() else {
             return Ok(());
         };
         let mask = first.saved.map_or(signal::blocked(), |_| first.blocked);
-        for delivery in self.waiting.iter().rev() {
-            image::signals::deliver(delivery)?;
-        }
+        self.undelivered
+            .iter()
+            .rev()
+            .try_for_each(image::signals::deliver)?;
         signal::set_blocked(mask);
         Ok(())
+    }
+}
+
+/// Returns the reason in an `Abort` frame.
+fn refusal(frame: &Frame) -> Result<MigrationError> {
+    Ok(MigrationError::from_peer(frame.read::<Abort<'_>>()?.reason))
+}
+
+impl Deputy {
+    /// Requests the memory of a quiesced process, and passes each frame to `sink`. Returns the sum
+    /// of the page counts that `sink` returns.
+    ///
+    /// The guest reads nothing until it has sent everything, so the frames after a failure are
+    /// received and dropped.
+    pub(crate) fn recv_memory(
+        &self,
+        mut sink: impl FnMut(Frame) -> Result<u64, MigrationError>,
+    ) -> Result<u64, MigrationError> {
+        let lost = MigrationError::GuestLost;
+        self.stream.send(0, &MemoryRequest {}).map_err(lost)?;
+        let mut reader = ImageReader::new(self);
+        let mut pages = Ok(0);
+        loop {
+            let frame = reader.next_part().map_err(lost)?;
+            match frame.kind() {
+                Kind::Pages | Kind::Zeros => pages = pages.and_then(|sum| Ok(sum + sink(frame)?)),
+                Kind::ImageEnd => return pages,
+                Kind::Abort => return pages.and(Err(refusal(&frame).map_err(lost)?)),
+                _ => return Err(lost(EPROTO)),
+            }
+            if let Err(MigrationError::GuestLost(_)) = pages {
+                return pages;
+            }
+        }
+    }
+
+    /// Installs the private memory of a quiesced process at home. Returns the number of pages.
+    pub(crate) fn fetch_memory(&self) -> Result<u64, MigrationError> {
+        let injected = fault_inject::hit(Point::ReturnMemory).map_err(|_| MigrationError::NoMemory);
+        // The pages must not be charged twice.
+        self.claim.hide();
+        let pages = self.recv_memory(|frame| {
+            injected?;
+            image::memory::install(frame, self.mm()).map_err(|error| {
+                if error == ENOSPC {
+                    self.note_full(kernel::current!());
+                } else if error != ENOMEM {
+                    return MigrationError::GuestLost(error);
+                }
+                // The guest keeps its pages until home has room for them.
+                MigrationError::NoMemory
+            })
+        })?;
+        self.heed_news()?;
+        Ok(pages)
+    }
+}
+
+/// Receives the frames of an image, and detects a guest that makes no progress.
+struct ImageReader<'a> {
+    deputy: &'a Deputy,
+    /// The end of the pages received so far. They arrive in ascending order.
+    end: u64,
+    /// The time by which more pages must have arrived.
+    stalls: Deadline,
+}
+
+impl<'a> ImageReader<'a> {
+    fn new(deputy: &'a Deputy) -> Self {
+        Self {
+            deputy,
+            end: 0,
+            stalls: Deadline::ms(limits::IMAGE_STALLS_MS),
+        }
+    }
+
+    /// Returns the next frame. It may be late as long as the guest's node responds: that node may
+    /// have to read pages from swap.
+    fn next_part(&mut self) -> Result<Frame> {
+        loop {
+            let received = self
+                .deputy
+                .stream
+                .recv_part(Deadline::ms(limits::IMAGE_PART_MS));
+            if received.as_ref().is_ok_and(|frame| self.advances(frame)) {
+                self.stalls = Deadline::ms(limits::IMAGE_STALLS_MS);
+            } else if self.stalls.is_over() {
+                return Err(ETIMEDOUT);
+            }
+            match received {
+                Err(error) if error == ETIMEDOUT && self.deputy.is_answered_for() => {}
+                // The guest is already leaving the node that wants to evict it.
+                Ok(frame) if frame.kind() == Kind::Evict => {}
+                received => return received,
+            }
+        }
+    }
+
+    fn advances(&mut self, frame: &Frame) -> bool {
+        let end = frame
+            .place()
+            .map_or(0, |(addr, count)| addr + (count * PAGE) as u64);
+        let advances = end > self.end;
+        self.end = self.end.max(end);
+        advances
     }
 }

@@ -5,7 +5,7 @@
 //! ```text
 //!  guest: Call ───▶ run it, look at signals ───▶ Signal…, Reply
 //!  guest: FetchFile ──▶ read the file ─────────▶ Pages
-//!  guest: ComeHome, image… ──▶ take it in ─────▶ Commit; the deputy is a whole process again
+//!  guest: Quiesced, image… ──▶ take it in ─────▶ Commit; the deputy is a whole process again
 //!                          or  pass it on ─────▶ Commit; the deputy has another guest
 //!  guest's node: Evict ──▶ it is wanted elsewhere
 //!  signal, order, or a file has changed ──▶ Pause ──▶ Paused ──▶ Stale…, look at signals ──▶ Signal…, Resume or Recall
@@ -13,7 +13,8 @@
 
 use super::{
     execute,
-    receive,
+    recall::RecallReason,
+    receive::QuiescedThread,
     Deputy, //
 };
 use crate::{
@@ -26,9 +27,8 @@ use crate::{
     },
     process::{
         stay::Stay,
-        target::Reservation,
         Destination,
-        Order,
+        MigrationRequest,
         Process, //
     },
     sys::{
@@ -43,8 +43,16 @@ use crate::{
         Kind, //
     },
 };
-use core::sync::atomic::Ordering;
-use kernel::prelude::*;
+use kernel::sync::atomic::{
+    Relaxed, //
+};
+use kernel::{
+    prelude::*,
+    time::{
+        Instant,
+        Monotonic, //
+    }, //
+};
 
 /// The most and the least milliseconds between looks at the guest's CPU time.
 const PULSE_MS: u32 = 500;
@@ -64,7 +72,7 @@ const LOOK_MS: u32 = 1_000;
 const LAST_MS: u32 = 250;
 
 /// Milliseconds that a guest may take to restart a call, after which it is disturbed all the same.
-const HOLD_MS: u32 = limits::PATIENCE_MS;
+const HOLD_MS: u32 = limits::PEER_TIMEOUT_MS;
 
 /// The most milliseconds for which a guest computes undisturbed after it stood still.
 const UNDISTURBED_MS: u64 = 100;
@@ -75,12 +83,10 @@ const PAUSE_MS: u32 = 20_000;
 /// Milliseconds that a guest may take to pause as long as its node goes on answering for it.
 const BUSY_PAUSE_MS: u32 = 3_600_000;
 
-/// How a guest left its node.
-pub(crate) enum Left {
-    /// It came home.
-    Home(KBox<receive::Arrived>),
-    /// It goes on to another node, and has begun to send its image.
-    Onward(KBox<Reservation>),
+/// The event that ends [`serve`].
+pub(crate) enum ServeEnd {
+    /// The guest's thread has stopped in order to leave its node.
+    Quiesced(QuiescedThread),
     /// The current task runs another program.
     Replaced,
 }
@@ -92,11 +98,11 @@ enum AfterAnswer {
     /// It leaves its node: its image has to come.
     Leaves,
     /// It has left.
-    Left(Left),
+    Left(ServeEnd),
 }
 
 /// Serves the guest until it leaves its node, or fails because the guest is lost.
-pub(crate) fn serve(deputy: &Deputy, process: &Process) -> Result<Left> {
+pub(crate) fn serve(deputy: &Deputy, process: &Process) -> Result<ServeEnd> {
     loop {
         if let Some(left) = step(deputy, process)? {
             return Ok(left);
@@ -104,23 +110,23 @@ pub(crate) fn serve(deputy: &Deputy, process: &Process) -> Result<Left> {
     }
 }
 
-fn step(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
-    let holding = deputy.holding.load(Ordering::Relaxed);
-    if !holding && (deputy.is_called(process) || deputy.has_due_news()) {
+fn step(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
+    let holding = deputy.holding.load(Relaxed);
+    if !holding && (deputy.requested_recall(process).is_some() || deputy.has_due_news()) {
         return attend(deputy, process);
     }
-    if now_ms().saturating_sub(deputy.looked_ms.load(Ordering::Relaxed)) >= u64::from(LOOK_MS) {
+    if now_ms().saturating_sub(deputy.looked_ms.load(Relaxed)) >= u64::from(LOOK_MS) {
         // It calls so often that there is no pause to do it in.
-        look(deputy, process)?;
+        poll(deputy, process)?;
         heed_reasons(deputy, process);
     }
     let undisturbed_ms = deputy.undisturbed_ms();
     let heard = if holding {
         let deadline = Deadline::ms(HOLD_MS);
-        deputy.stream.hear(Wait::Killable, deadline).map(Some)
+        deputy.stream.recv(Wait::Killable, deadline).map(Some)
     } else if undisturbed_ms > 0 {
         let deadline = Deadline::ms(undisturbed_ms);
-        match deputy.stream.hear(Wait::Killable, deadline) {
+        match deputy.stream.recv(Wait::Killable, deadline) {
             Err(error) if error == ETIMEDOUT => Ok(None),
             heard => heard.map(Some),
         }
@@ -132,8 +138,8 @@ fn step(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
         Ok(None) => Ok(None),
         Err(error) if error == ERESTARTSYS || error == EINTR => attend(deputy, process),
         Err(error) if error == ETIMEDOUT => {
-            deputy.holding.store(false, Ordering::Relaxed);
-            look(deputy, process)?;
+            deputy.holding.store(false, Relaxed);
+            poll(deputy, process)?;
             heed_reasons(deputy, process);
             sys::task::after_call();
             Ok(None)
@@ -144,8 +150,8 @@ fn step(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
 
 /// Milliseconds until home looks again at the guest's CPU time: no timer on that can be due earlier.
 fn pulse_ms(process: &Process) -> u32 {
-    let period_ms = process.threads().saturating_mul(SLEEPER_MS);
-    if period_ms > PULSE_MS && sys::task::is_asleep() && !sys::task::is_current(&process.task()) {
+    let period_ms = process.threads().count().saturating_mul(SLEEPER_MS);
+    if period_ms > PULSE_MS && sys::task::is_asleep() && !process.is_leader() {
         // Threads that migrated together must not poll together.
         return PULSE_MS + u32::from_ne_bytes(sys::crypto::random()) % period_ms;
     }
@@ -154,7 +160,7 @@ fn pulse_ms(process: &Process) -> u32 {
 }
 
 /// Does what the guest asks, and awaits its image if it has to leave then.
-fn follow(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Option<Left>> {
+fn follow(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Option<ServeEnd>> {
     match answer(deputy, process, frame)? {
         AfterAnswer::Computes => Ok(None),
         AfterAnswer::Leaves => await_image(deputy, process),
@@ -163,8 +169,8 @@ fn follow(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Option<Lef
 }
 
 /// Asks what the guest has used, and what it uses now; and looks at files.
-pub(super) fn look(deputy: &Deputy, process: &Process) -> Result {
-    deputy.looked_ms.store(now_ms(), Ordering::Relaxed);
+pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
+    deputy.looked_ms.store(now_ms(), Relaxed);
     let deadline = Deadline::ms(limits::LOOK_MS);
     let usage = match deputy.pages.usage_by(deadline) {
         // It is busy, or its node is. That is nothing to lose it for.
@@ -175,8 +181,8 @@ pub(super) fn look(deputy: &Deputy, process: &Process) -> Result {
     };
     sys::task::set_asleep(usage.asleep != 0);
     charge(deputy, &usage);
-    if sys::task::is_current(&process.task()) && !deputy.borrows() {
-        process.seen_away(usage.resident, u32::try_from(usage.running).unwrap_or(0));
+    if process.is_leader() && !deputy.borrows() {
+        process.set_guest_usage(usage.resident, u32::try_from(usage.running).unwrap_or(0));
         show(deputy, usage.resident);
     }
     deputy.look_at_files()
@@ -203,14 +209,14 @@ fn heed_reasons(deputy: &Deputy, process: &Process) {
     if deputy.borrows() {
         return;
     }
-    let stays = Stay::of(&process.task(), None).needs_home() || deputy.is_outdated();
+    let stays = Stay::of(&process.leader(), None).needs_home() || deputy.is_outdated();
     if stays && process.destination() != Some(Destination::Home) {
-        process.set_order(Order::HOME);
+        process.request(MigrationRequest::HOME);
     }
 }
 
 /// A signal has ended the process: what its guest has used since the last look is told now, or never.
-pub(crate) fn last_look(deputy: &Deputy) {
+pub(crate) fn last_poll(deputy: &Deputy) {
     let deadline = Deadline::ms(LAST_MS);
     if let Ok(usage) = deputy.pages.usage_by(deadline) {
         charge(deputy, &usage);
@@ -233,7 +239,7 @@ fn answer(deputy: &Deputy, process: &Process, frame: Frame) -> Result<AfterAnswe
         Kind::Call => Ok(match deputy.call(process, frame)? {
             execute::AfterCall::Computes => AfterAnswer::Computes,
             execute::AfterCall::Leaves => AfterAnswer::Leaves,
-            execute::AfterCall::Replaced => AfterAnswer::Left(Left::Replaced),
+            execute::AfterCall::Replaced => AfterAnswer::Left(ServeEnd::Replaced),
         }),
         Kind::FetchFile => deputy.lend(&frame).map(|()| AfterAnswer::Computes),
         Kind::Grown => {
@@ -244,12 +250,12 @@ fn answer(deputy: &Deputy, process: &Process, frame: Frame) -> Result<AfterAnswe
             signal::set_blocked(frame.read::<life::Masked>()?.blocked);
             if signal::pending() {
                 // The guest is behind a fast timer: let the program run before the next signal.
-                deputy.leave_undisturbed(now_ms().saturating_sub(u64::from(FAST_PULSE_MS)));
+                deputy.leave_undisturbed_for(u64::from(FAST_PULSE_MS));
             }
             Ok(AfterAnswer::Computes)
         }
-        Kind::Acts => {
-            let acts: life::Acts = frame.read()?;
+        Kind::SignalAction => {
+            let acts: life::SignalAction = frame.read()?;
             // An action that the guest could not set has not changed.
             let _ = signal::take_action(acts.number, acts.action.into());
             Ok(AfterAnswer::Computes)
@@ -260,8 +266,9 @@ fn answer(deputy: &Deputy, process: &Process, frame: Frame) -> Result<AfterAnswe
             drop(frame);
             stands(deputy, process, &paused)
         }
-        Kind::ComeHome => {
-            Ok(leave(deputy, process, frame)?.map_or(AfterAnswer::Computes, AfterAnswer::Left))
+        Kind::Quiesced => {
+            let stopped = QuiescedThread::receive(deputy, process, frame.read()?)?;
+            Ok(AfterAnswer::Left(ServeEnd::Quiesced(stopped)))
         }
         Kind::Evict => {
             unwelcome(process, &frame)?;
@@ -275,7 +282,7 @@ fn answer(deputy: &Deputy, process: &Process, frame: Frame) -> Result<AfterAnswe
 fn unwelcome(process: &Process, frame: &Frame) -> Result {
     let evict: life::Evict = frame.read()?;
     let reason = u16::try_from(evict.why).ok().and_then(Reason::from_number);
-    process.push(match reason {
+    process.evict(match reason {
         Some(Reason::Memory) => Why::Memory,
         Some(Reason::Limit) => Why::Limit,
         Some(Reason::Expel) => Why::Expel,
@@ -284,44 +291,14 @@ fn unwelcome(process: &Process, frame: &Frame) -> Result {
     Ok(())
 }
 
-/// The guest leaves its node: for another one if that has agreed and nothing came in between, or home.
-#[inline(never)]
-fn leave(deputy: &Deputy, process: &Process, first: Frame) -> Result<Option<Left>> {
-    let come: life::ComeHome = first.read()?;
-    drop(first);
-    // Of no other use than to know the most memory that it had: its coming does not depend on that.
-    let _ = look(deputy, process);
-    deputy.charge(come.cpu_ns);
-    if come.why == Reason::Stay as u64 {
-        // If it cannot come, the call that it was to make has failed.
-        deputy.holding.store(false, Ordering::Relaxed);
-    }
-    process.call_home();
-    if let Some(family) = process.family() {
-        family.call_home();
-    }
-    let onward = deputy.onward.lock().take();
-    if let Some(onward) = onward {
-        if come.why == Reason::Asked as u64 && !deputy.is_wanted_home(process) {
-            // The call that it goes on with makes its mask anew.
-            signal::end_call_mask();
-            return Ok(Some(Left::Onward(onward)));
-        }
-    }
-    Ok(receive::take_in(deputy, process)?.map(Left::Home))
-}
-
 /// The guest was told to leave, and does. Other requests that it makes before are answered here, and it is not told
 /// again by a call of this function: a guest that never leaves must not use up the stack.
 #[inline(never)]
-fn await_image(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
+fn await_image(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
     loop {
         let frame = hear(deputy, process)?;
-        let comes = frame.kind() == Kind::ComeHome;
-        match answer(deputy, process, frame)? {
-            AfterAnswer::Left(left) => return Ok(Some(left)),
-            _ if comes => return Ok(None),
-            _ => {}
+        if let AfterAnswer::Left(left) = answer(deputy, process, frame)? {
+            return Ok(Some(left));
         }
     }
 }
@@ -330,17 +307,19 @@ fn await_image(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
 fn hear(deputy: &Deputy, process: &Process) -> Result<Frame> {
     // A thread in `vfork()` cannot answer before its child lets it.
     while let Some(child) = deputy.thread.vfork_child() {
-        match deputy.stream.hear(Wait::Killable, Deadline::ms(VFORK_MS)) {
+        match deputy.stream.recv(Wait::Killable, Deadline::ms(VFORK_MS)) {
             Err(error) if error == ETIMEDOUT => {}
             frame => return frame,
         }
-        if process.comes_home() || process.destination() == Some(Destination::Home) {
-            child.set_order(Order::HOME);
+        if deputy.requested_recall(process) == Some(RecallReason::Group)
+            || process.destination() == Some(Destination::Home)
+        {
+            child.request(MigrationRequest::HOME);
         }
     }
     let patience = Deadline::ms(BUSY_PAUSE_MS);
     loop {
-        let frame = deputy.stream.hear(Wait::Killable, Deadline::ms(PAUSE_MS));
+        let frame = deputy.stream.recv(Wait::Killable, Deadline::ms(PAUSE_MS));
         if crate::link::fatal_signal_pending() {
             drop(frame);
             // Dies in here.
@@ -357,7 +336,7 @@ fn hear(deputy: &Deputy, process: &Process) -> Result<Frame> {
                     PAUSE_MS / 1_000
                 );
                 // Should it have missed what it was told, this has it look.
-                deputy.stream.say(0, &life::Pause {})?;
+                deputy.stream.send(0, &life::Pause {})?;
             }
             frame => return frame,
         }
@@ -367,33 +346,34 @@ fn hear(deputy: &Deputy, process: &Process) -> Result<Frame> {
 impl Deputy {
     /// Milliseconds for which the guest is yet to be left to compute.
     fn undisturbed_ms(&self) -> u32 {
-        let until_ms = self.computes_until_ms.load(Ordering::Relaxed);
+        let until_ms = self.computes_until_ms.load(Relaxed);
         u32::try_from(until_ms.saturating_sub(now_ms())).unwrap_or(0)
     }
 
     /// The guest has stood still since then. It computes for as long as that took before it has to do so again: signals
     /// that come more quickly than they can be sent would leave it no time for anything else.
-    fn leave_undisturbed(&self, since_ms: u64) {
-        let now_ms = now_ms();
-        let stood_ms = now_ms.saturating_sub(since_ms).min(UNDISTURBED_MS);
-        self.computes_until_ms
-            .store(now_ms.saturating_add(stood_ms), Ordering::Relaxed);
+    pub(crate) fn leave_undisturbed(&self, since: Instant<Monotonic>) {
+        self.leave_undisturbed_for(u64::try_from(since.elapsed().as_millis()).unwrap_or(0));
+    }
+
+    fn leave_undisturbed_for(&self, ms: u64) {
+        let until_ms = now_ms().saturating_add(ms.min(UNDISTURBED_MS));
+        self.computes_until_ms.store(until_ms, Relaxed);
     }
 }
 
 /// A signal, an order, or news of a file: has the guest stand still, and sees to it.
 #[inline(never)]
-fn attend(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
-    let since_ms = now_ms();
+fn attend(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
+    let since = Instant::now();
     let left = disturb(deputy, process)?;
-    deputy.leave_undisturbed(since_ms);
+    deputy.leave_undisturbed(since);
     Ok(left)
 }
 
-fn disturb(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
+fn disturb(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
     sys::task::after_call();
-    let wanted =
-        deputy.is_called(process) || deputy.is_wanted_home(process) || deputy.has_due_news();
+    let wanted = deputy.recall_reason(process).is_some() || deputy.has_due_news();
     if !wanted && !signal::pending() {
         // A mere kick. A signal that comes just now is seen the next time, when the guest stands still.
         signal::forget_kick();
@@ -403,13 +383,13 @@ fn disturb(deputy: &Deputy, process: &Process) -> Result<Option<Left>> {
         // Dies in here.
         deputy.signals()?;
     }
-    deputy.stream.say(0, &life::Pause {})?;
+    deputy.stream.send(0, &life::Pause {})?;
     loop {
         let frame = hear(deputy, process)?;
         match frame.kind() {
             // It stands still; or it asked before it heard, and stands still until it is answered,
             // which looks at signals and orders too.
-            Kind::Paused | Kind::Call | Kind::ComeHome => return follow(deputy, process, frame),
+            Kind::Paused | Kind::Call | Kind::Quiesced => return follow(deputy, process, frame),
             _ => {
                 answer(deputy, process, frame)?;
             }
@@ -424,30 +404,20 @@ fn stands(deputy: &Deputy, process: &Process, paused: &life::Paused) -> Result<A
     signal::set_blocked(paused.blocked);
     let (ip, sp) = (paused.ip, paused.sp);
     CodePlace { ip, sp }.show();
-    deputy.tell_news(process)?;
-    if deputy.holding.load(Ordering::Relaxed) {
-        // News of a file were due when it read a page. All else has to meet the call that it makes once more.
-        deputy.stream.say(0, &life::Resume {})?;
+    if deputy.holding.load(Relaxed) {
+        // The pause is for a file invalidation. Signals and recalls must meet the restarted call.
+        deputy.tell_news(process)?;
+        deputy.stream.send(0, &life::Resume {})?;
         return Ok(AfterAnswer::Computes);
     }
-    // Signals are seen to at home if it is wanted there. Otherwise their handlers come first.
-    let handles = !deputy.is_wanted_home(process) && deputy.signals()?;
+    let (handles, recall) = deputy.signals_or_recall(process, true)?;
     if handles {
-        // A handler ends what it was to make once more.
+        // A handler ends the call that was to be restarted.
         let _ = deputy.thread.end_unfinished();
     }
-    if deputy.files().has_news() {
-        // It may have been stopped in there.
-        deputy.tell_news(process)?;
-    }
-    let leaves = if handles {
-        // A debugger finds its registers where the first of these handlers begins.
-        deputy.is_wanted_whole()
-    } else {
-        deputy.is_wanted_home(process) || deputy.is_called_away(process)
-    };
-    if leaves {
-        deputy.stream.say(
+    if let Some(reason) = recall {
+        deputy.note_recall(reason);
+        deputy.stream.send(
             0,
             &life::Recall {
                 why: Reason::Asked as u64,
@@ -455,6 +425,6 @@ fn stands(deputy: &Deputy, process: &Process, paused: &life::Paused) -> Result<A
         )?;
         return Ok(AfterAnswer::Leaves);
     }
-    deputy.stream.say(0, &life::Resume {})?;
+    deputy.stream.send(0, &life::Resume {})?;
     Ok(AfterAnswer::Computes)
 }

@@ -28,10 +28,9 @@ use crate::{
     },
     wire::id::NodeId, //
 };
-use core::sync::atomic::{
-    AtomicU64,
-    AtomicUsize,
-    Ordering, //
+use kernel::sync::atomic::{
+    Atomic,
+    Relaxed, //
 };
 use kernel::{
     alloc::KVec,
@@ -102,11 +101,11 @@ struct AwayTable {
     #[pin]
     returns: WaitQueue,
     /// How many have begun to depart.
-    departures: AtomicU64,
+    departures: Atomic<u64>,
     /// How many have come home or ended.
-    returned: AtomicU64,
+    returned: Atomic<u64>,
     /// How many are away.
-    away: AtomicUsize,
+    away: Atomic<usize>,
     caller: RecallFn,
 }
 
@@ -118,9 +117,9 @@ pub(crate) fn start(caller: RecallFn) -> Result {
         pin_init!(AwayTable {
             entries <- new_mutex!(KVec::new(), "deputy::AwayTable::entries"),
             returns <- WaitQueue::new(c"deputy::AwayTable::returns", static_lock_class!()),
-            departures: AtomicU64::new(0),
-            returned: AtomicU64::new(0),
-            away: AtomicUsize::new(0),
+            departures: Atomic::new(0),
+            returned: Atomic::new(0),
+            away: Atomic::new(0),
             caller,
         }),
         GFP_KERNEL,
@@ -133,7 +132,7 @@ impl AwayTable {
     fn add(&self, entry: AwayProcess) -> Result {
         let mut entries = self.entries.lock();
         entries.push(entry, GFP_KERNEL)?;
-        self.away.store(entries.len(), Ordering::Relaxed);
+        self.away.store(entries.len(), Relaxed);
         Ok(())
     }
 }
@@ -152,7 +151,7 @@ pub(crate) fn add_child(mm: &AddressSpace, task: &Task) -> Result {
     list.add(AwayProcess {
         mm: mm.id(),
         task: task.into(),
-        departure: list.departures.fetch_add(1, Ordering::Relaxed),
+        departure: list.departures.fetch_add(1, Relaxed),
         users: 1,
         ..parent
     })?;
@@ -176,7 +175,7 @@ impl Departing {
             deputy: None,
             task: task.into(),
             node,
-            departure: list.departures.fetch_add(1, Ordering::Relaxed),
+            departure: list.departures.fetch_add(1, Relaxed),
             users: 1,
         })?;
         Ok(Self { mm })
@@ -222,7 +221,7 @@ pub(crate) fn remove(deputy: &Deputy) {
 }
 
 /// Whether only one process still uses an address space that is away.
-pub(super) fn has_one_user(mm: &AddressSpace) -> bool {
+pub(crate) fn has_one_user(mm: &AddressSpace) -> bool {
     find(mm.id()).is_some_and(|entry| entry.users == 1)
 }
 
@@ -255,10 +254,10 @@ fn forget(mm: usize) {
         let mut entries = list.entries.lock();
         let at = entries.iter().position(|entry| entry.mm == mm);
         let gone = at.and_then(|at| entries.remove(at).ok());
-        list.away.store(entries.len(), Ordering::Relaxed);
+        list.away.store(entries.len(), Relaxed);
         drop(entries);
         drop(gone);
-        list.returned.fetch_add(1, Ordering::Relaxed);
+        list.returned.fetch_add(1, Relaxed);
         list.returns.wake_all();
     }
 }
@@ -277,8 +276,7 @@ pub(crate) fn is_away(mm: usize) -> bool {
 
 /// How many processes are away.
 pub(crate) fn count() -> usize {
-    LIST.as_ref()
-        .map_or(0, |list| list.away.load(Ordering::Relaxed))
+    LIST.as_ref().map_or(0, |list| list.away.load(Relaxed))
 }
 
 /// How many deputies run or wait for a processor.
@@ -371,12 +369,11 @@ pub(crate) fn await_return(mm: usize) -> Result {
 fn await_return_by(mm: usize, wait: Wait, deadline: Deadline) -> Result {
     let list = LIST.as_ref().ok_or(ENODEV)?;
     loop {
-        let returned = list.returned.load(Ordering::Relaxed);
+        let returned = list.returned.load(Relaxed);
         if !is_away(mm) {
             return Ok(());
         }
-        list.returns.wait(wait, deadline, || {
-            list.returned.load(Ordering::Relaxed) != returned
-        })?;
+        list.returns
+            .wait(wait, deadline, || list.returned.load(Relaxed) != returned)?;
     }
 }

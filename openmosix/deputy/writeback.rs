@@ -20,13 +20,13 @@ use crate::{
         self,
         Point, //
     },
-    limits::PATIENCE_MS,
+    limits::PEER_TIMEOUT_MS,
     link::{
         Deadline,
         Wait, //
     },
     process::{
-        family::Family,
+        group::family::Family,
         Process, //
     },
     retry,
@@ -76,7 +76,7 @@ impl Deputy {
     pub(crate) fn terminate(&self, process: &Process) -> Result {
         let family = process.family();
         let has_data = self.dirty_ranges(EVERYTHING).next().is_some();
-        if !has_data && family.as_ref().and_then(|it| it.member(1)).is_none() {
+        if !has_data && family.as_ref().and_then(|it| it.members().nth(1)).is_none() {
             // No other process can observe the guest.
             return Ok(());
         }
@@ -100,7 +100,7 @@ impl Deputy {
         };
         pr_warn!(
             "process {}: lost writes to a mapped file on node {}: {:?}\n",
-            process.task().pid(),
+            process.leader().pid(),
             self.node,
             error
         );
@@ -140,6 +140,14 @@ impl Deputy {
         written
             .filter(|_| nr != bindings::__NR_sync && !sets_times(nr))
             .unwrap_or(Ok(()))
+    }
+
+    /// Prepares the migration of a quiesced process to another node. That node will not know which
+    /// pages the process has touched here, so these are written back now.
+    pub(crate) fn prepare_relay(&self, family: Option<&Family>) -> Result {
+        self.pages.close_left();
+        self.dirty_ranges(EVERYTHING)
+            .try_for_each(|(range, _)| self.write_back(family, range, Extent::Touched))
     }
 
     /// Notes that a return has failed for lack of space in a mapped file of `task`'s process. At
@@ -184,7 +192,8 @@ impl Deputy {
                 if !range.contains(&addr) {
                     return Err(EPROTO);
                 }
-                match retry::on_enomem(Deadline::ms(PATIENCE_MS), || self.mm().put(addr, data)) {
+                match retry::on_enomem(Deadline::ms(PEER_TIMEOUT_MS), || self.mm().put(addr, data))
+                {
                     // Later pages may have their blocks already.
                     Err(error) if error == ENOSPC => result = Err(error),
                     stored => stored?,

@@ -2,9 +2,9 @@
 
 //! Clocks of home that a guest goes on with by itself, so that asking them costs no trip.
 
-use core::sync::atomic::{
-    AtomicU64,
-    Ordering, //
+use kernel::sync::atomic::{
+    Atomic,
+    Relaxed, //
 };
 
 /// Nanoseconds of a second.
@@ -18,45 +18,43 @@ const MARGIN: u64 = 20_000_000;
 pub(super) struct HomeClocks {
     /// One more than the nanoseconds by which the CPU time of the process, as home has it, is ahead of that of the guest; 0
     /// until home has told it. Home lacks the time that threads have used since they called it last.
-    cpu_ahead: AtomicU64,
+    cpu_ahead: Atomic<u64>,
     /// The second of the day that it is at home, and until when it certainly is, by the monotonic clock of this node.
-    second: AtomicU64,
-    second_ends: AtomicU64,
+    second: Atomic<u64>,
+    second_ends: Atomic<u64>,
 }
 
 impl HomeClocks {
     /// Nothing is known yet.
     pub(super) const fn new() -> Self {
         Self {
-            cpu_ahead: AtomicU64::new(0),
-            second: AtomicU64::new(0),
-            second_ends: AtomicU64::new(0),
+            cpu_ahead: Atomic::new(0),
+            second: Atomic::new(0),
+            second_ends: Atomic::new(0),
         }
     }
 
     /// Home has told the CPU time of the process, in an answer to a call that was made at `here`.
     pub(super) fn told_cpu(&self, here: u64, home: u64) {
-        self.cpu_ahead
-            .fetch_max(home.saturating_sub(here) + 1, Ordering::Relaxed);
+        crate::sys::atomic::fetch_max(&self.cpu_ahead, home.saturating_sub(here) + 1);
     }
 
     /// The CPU time of the process, if that of the guest is `here`.
     pub(super) fn cpu(&self, here: u64) -> Option<u64> {
-        let ahead = self.cpu_ahead.load(Ordering::Relaxed);
+        let ahead = self.cpu_ahead.load(Relaxed);
         ahead.checked_sub(1).map(|ahead| here.saturating_add(ahead))
     }
 
     /// Home was asked for the time of day at `asked`, and has told it after that.
     pub(super) fn told_day(&self, asked: u64, second: u64, nanoseconds: u64) {
         let left = SECOND.saturating_sub(nanoseconds).saturating_sub(MARGIN);
-        self.second.store(second, Ordering::Relaxed);
-        self.second_ends
-            .store(asked.saturating_add(left), Ordering::Relaxed);
+        self.second.store(second, Relaxed);
+        self.second_ends.store(asked.saturating_add(left), Relaxed);
     }
 
     /// The second of the day at home, if that is certain.
     pub(super) fn second(&self, now: u64) -> Option<u64> {
-        let certain = now < self.second_ends.load(Ordering::Relaxed);
-        certain.then(|| self.second.load(Ordering::Relaxed))
+        let certain = now < self.second_ends.load(Relaxed);
+        certain.then(|| self.second.load(Relaxed))
     }
 }

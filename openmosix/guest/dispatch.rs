@@ -39,14 +39,16 @@ use crate::{
             Reply, //
         },
         life::{
-            Acts,
             Masked, //
+            SignalAction,
         },
-        pages::Excerpt,
+        pages::FileRef,
         prepare::Reason, //
     },
 };
-use core::sync::atomic::Ordering;
+use kernel::sync::atomic::{
+    Relaxed, //
+};
 use kernel::{
     alloc::KVVec,
     bindings,
@@ -99,11 +101,11 @@ pub(super) enum CallOutcome {
 impl GuestThread {
     /// Resolves the system call that the current task is in; false to run it natively.
     pub(crate) fn syscall(&self, mut regs: Regs<'_>) -> bool {
-        if self.gone.load(Ordering::Relaxed) {
+        if self.gone.load(Relaxed) {
             return true;
         }
         // A handler that keeps it from leaving has to get on.
-        let leaves = self.recalled.load(Ordering::Relaxed) && !self.is_covering(&regs);
+        let leaves = self.recalled.load(Relaxed) && !self.is_covering(&regs);
         if (leaves || self.has_waiting()) && !regs.in_vdso() {
             // It was in a vDSO function when home asked for that. It comes before the call.
             regs.rewind();
@@ -113,7 +115,7 @@ impl GuestThread {
         let (nr, args) = regs.call();
         match self.resolve(nr, &args, &mut regs) {
             Ok(CallOutcome::Native) => {
-                if self.recalled.load(Ordering::Relaxed) {
+                if self.recalled.load(Relaxed) {
                     sys::task::raise_resume();
                 }
                 false
@@ -142,7 +144,7 @@ impl GuestThread {
     /// A call is done with: if home has said so, the process leaves with the raw result, because home has
     /// the signal that may have interrupted it.
     fn finish(&self, regs: &Regs<'_>) {
-        let restarts = self.restarts.swap(false, Ordering::Relaxed);
+        let restarts = self.restarts.xchg(false, Relaxed);
         if signal::pending() {
             // One that came with the answer gets its frame here. Then the process leaves.
             sys::task::raise_resume();
@@ -163,11 +165,11 @@ impl GuestThread {
             }
             return;
         }
-        if !self.recalled.swap(false, Ordering::Relaxed) {
+        if !self.recalled.xchg(false, Relaxed) {
             return;
         }
         match self.leave(Reason::Asked, None) {
-            Ok(()) if self.gone.load(Ordering::Relaxed) => {}
+            Ok(()) if self.gone.load(Relaxed) => {}
             Ok(()) if restarts => signal::raise_restart(),
             Ok(()) => {}
             Err(error) => self.lost(error),
@@ -178,7 +180,7 @@ impl GuestThread {
     fn call_at_home(&self, regs: &mut Regs<'_>) {
         let before = regs.rewind();
         match self.leave(Reason::Stay, None) {
-            Ok(()) if self.gone.load(Ordering::Relaxed) => {}
+            Ok(()) if self.gone.load(Relaxed) => {}
             Ok(()) => {
                 regs.restore(before);
                 regs.set_result(i64::from(ENOMEM.to_errno()));
@@ -251,7 +253,7 @@ impl GuestThread {
                 exited => exited.map(CallOutcome::Result),
             },
             Special::SigReturn => {
-                self.tell_mask.store(true, Ordering::Relaxed);
+                self.tell_mask.store(true, Relaxed);
                 sys::task::raise_resume();
                 Ok(CallOutcome::Native)
             }
@@ -264,7 +266,7 @@ impl GuestThread {
             Special::Clock => Ok(CallOutcome::Native),
             Special::CpuClock => self.cpu_clock(nr, args, regs),
             Special::Second => self.second(nr, args, regs),
-            Special::Birth => self.give_birth(nr, args, regs),
+            Special::Clone => self.give_birth(nr, args, regs),
         }
     }
 
@@ -275,12 +277,12 @@ impl GuestThread {
         } else {
             &self.pid
         };
-        let known = id.load(Ordering::Relaxed);
+        let known = id.load(Relaxed);
         if known != 0 {
             return Ok(CallOutcome::Result(known));
         }
         let result = self.forward(nr, args, regs)?;
-        id.store(result, Ordering::Relaxed);
+        id.store(result, Relaxed);
         Ok(CallOutcome::Result(result))
     }
 
@@ -315,13 +317,13 @@ impl GuestThread {
     /// signal from another one, and so may a process that shares memory.
     fn sigprocmask(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         let now = signal::blocked();
-        let quiet = self.is_unseen() && !self.has_waiting() && self.quiet.load(Ordering::Relaxed);
+        let quiet = self.is_unseen() && !self.has_waiting() && self.quiet.load(Relaxed);
         let blocked = mask_after(now, args).filter(|blocked| quiet || now & !blocked == 0);
         let Some(blocked) = blocked else {
             return self.forward(nr, args, regs).map(CallOutcome::Result);
         };
         if blocked != now {
-            self.line.stream().say(0, &Masked { blocked })?;
+            self.line.stream().send(0, &Masked { blocked })?;
         }
         Ok(CallOutcome::Native)
     }
@@ -332,15 +334,17 @@ impl GuestThread {
         let [signal, action, old, size, ..] = *args;
         if self.has_waiting() {
             // They come with the actions that they had.
-            self.knows_actions.store(false, Ordering::Relaxed);
+            self.knows_actions.store(false, Relaxed);
         }
-        if self.is_unseen() && self.knows_actions.load(Ordering::Relaxed) {
+        if self.is_unseen() && self.knows_actions.load(Relaxed) {
             let result = cpu::call(nr, args);
             // It is set even if the old one cannot be written.
             if action != 0 && (result == 0 || result == FAULT) {
                 let action = signal::action(signal as usize).into();
                 let number = signal;
-                self.line.stream().say(0, &Acts { number, action })?;
+                self.line
+                    .stream()
+                    .send(0, &SignalAction { number, action })?;
             }
             return Ok(CallOutcome::Result(result));
         }
@@ -370,7 +374,7 @@ impl GuestThread {
         nr: u32,
         args: &Args,
         regs: &mut Regs<'_>,
-    ) -> Result<(i64, (u32, Excerpt))> {
+    ) -> Result<(i64, (u32, FileRef))> {
         self.forward_and(nr, args, regs, |result, _| result)
     }
 
@@ -381,7 +385,7 @@ impl GuestThread {
         args: &Args,
         regs: &mut Regs<'_>,
         finish: impl FnOnce(i64, u32) -> i64,
-    ) -> Result<(i64, (u32, Excerpt))> {
+    ) -> Result<(i64, (u32, FileRef))> {
         let mut bytes = KVVec::new();
         let request = match Plan::new(u64::from(nr), args, &User) {
             // Nothing to carry: the numbers are in the arguments.
@@ -435,16 +439,16 @@ impl GuestThread {
             self.await_vfork_child(reply.result, regs)?;
         }
         self.conclude(&reply, regs)?;
-        Ok((reply.result, (made, reply.excerpt)))
+        Ok((reply.result, (made, reply.file_ref)))
     }
 
     /// Sees to what comes with the end of a call: signals, a restart, the way home.
     fn conclude(&self, reply: &Reply<'_>, regs: &mut Regs<'_>) -> Result {
         let quiet = reply.flags & Reply::QUIET != 0;
-        self.quiet.store(quiet, Ordering::Relaxed);
+        self.quiet.store(quiet, Relaxed);
         regs.set_result(reply.result);
         let restarts = reply.flags & Reply::RESTARTS != 0;
-        self.restarts.store(restarts, Ordering::Relaxed);
+        self.restarts.store(restarts, Relaxed);
         if !restarts {
             regs.keep_result();
         }
@@ -456,7 +460,7 @@ impl GuestThread {
         }
         if reply.flags & Reply::RECALL != 0 {
             // Not before the call is done with on this side too.
-            self.recalled.store(true, Ordering::Relaxed);
+            self.recalled.store(true, Relaxed);
             return Ok(());
         }
         if self.has_waiting() {

@@ -15,7 +15,9 @@ use crate::{
     },
     syscall::Args, //
 };
-use core::sync::atomic::Ordering;
+use kernel::sync::atomic::{
+    Relaxed, //
+};
 use kernel::{
     bindings,
     prelude::*, //
@@ -37,14 +39,14 @@ impl GuestThread {
         if !fault.is_by_program() {
             return REFUSED;
         }
-        self.touched.store(true, Ordering::Relaxed);
+        self.touched.store(true, Relaxed);
         task::raise_resume();
         LATER
     }
 
     /// May a call that is not done at home need such memory?
     pub(super) fn may_need_kept(&self, args: &Args) -> Result<bool> {
-        if !self.guest.keeps.load(Ordering::Relaxed) {
+        if !self.guest.keeps.load(Relaxed) {
             return Ok(false);
         }
         let mm = AddressSpace::current()?;

@@ -34,7 +34,9 @@ use crate::{
         Stale, //
     },
 };
-use core::sync::atomic::Ordering;
+use kernel::sync::atomic::{
+    Relaxed, //
+};
 use kernel::{
     alloc::KVec,
     bindings,
@@ -122,16 +124,14 @@ impl GuestThread {
         // Home may give an address to another thread that has yet to be unmapped here.
         let _one = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
         let mm = AddressSpace::current()?;
-        if mm.is_crowded() {
+        if mm.near_map_limit() {
             // There may be fewer at home, which merges what is two here. Once that has done its part, it is too late to
             // have no room.
             return Ok(CallOutcome::HomeFirst);
         }
         self.tell_of_stacks()?;
         let outcome = call()?;
-        self.guest
-            .stack_pages
-            .store(mm.stack_pages(), Ordering::Relaxed);
+        self.guest.stack_pages.store(mm.stack_pages(), Relaxed);
         Ok(outcome)
     }
 
@@ -140,9 +140,9 @@ impl GuestThread {
         let mm = AddressSpace::current()?;
         let pages = mm.stack_pages();
         // But for calls that change the layout, nothing changes stacks except their growth.
-        if pages != self.guest.stack_pages.load(Ordering::Relaxed) {
+        if pages != self.guest.stack_pages.load(Relaxed) {
             self.tell_growth(&mm)?;
-            self.guest.stack_pages.store(pages, Ordering::Relaxed);
+            self.guest.stack_pages.store(pages, Relaxed);
         }
         Ok(())
     }
@@ -159,7 +159,7 @@ impl GuestThread {
             let place = (vma.end, vma.start);
             if !self.guest.grown.lock().contains(&place) {
                 let start = vma.start as u64;
-                self.line.stream().say(0, &Grown { start })?;
+                self.line.stream().send(0, &Grown { start })?;
             }
             now.push(place, GFP_KERNEL)?;
         }
@@ -169,7 +169,7 @@ impl GuestThread {
 
     /// A file has changed at home.
     pub(super) fn forget(&self, stale: &Stale) {
-        sys::guest::forget_files(stale.start, stale.len);
+        sys::guest::invalidate_files(stale.start, stale.len);
         let gone = stale.len.saturating_sub(stale.kept);
         if gone > 0 {
             let from = stale.start.saturating_add(stale.kept);
@@ -190,7 +190,7 @@ impl GuestThread {
         }
         let mut asked = *args;
         asked[3] = flags & !map::POPULATE;
-        let (addr, (kind, excerpt)) = self.forward_for_made(nr, &asked, regs)?;
+        let (addr, (kind, file_ref)) = self.forward_for_made(nr, &asked, regs)?;
         if failed(addr) {
             if flags & map::FIXED != 0 && !anonymous && !cpu::is_restart(addr) {
                 self.lose(args[0], pages(len), regs)?;
@@ -206,7 +206,7 @@ impl GuestThread {
             prot: (prot & 7) as u32,
             growsdown: u32::from(flags & map::GROWSDOWN != 0),
             kind,
-            excerpt: excerpt.into(),
+            file_ref: file_ref.into(),
             ..Vma::default()
         };
         if sys::guest::map(self.guest.origin().node, &vma, true).is_err() {
@@ -216,7 +216,7 @@ impl GuestThread {
             return Ok(CallOutcome::HomeFirst);
         }
         if kind == kept::KIND {
-            self.guest.keeps.store(true, Ordering::Relaxed);
+            self.guest.keeps.store(true, Relaxed);
         }
         if flags & (map::POPULATE | map::NONBLOCK) == map::POPULATE {
             // Whether that can be done, mmap() does not tell.

@@ -80,7 +80,7 @@ pub(crate) fn accept(connection: Arc<Connection>) -> Result {
         threads.called(join.id, stream.clone())?;
         // A thread that joins before its process stands still asks for no answer.
         if first.seq() != 0 {
-            stream.say(first.seq(), &pages::Done { len: 0 })?;
+            stream.send(first.seq(), &pages::Done { len: 0 })?;
         }
         return Ok(());
     }
@@ -96,7 +96,7 @@ pub(crate) fn accept(connection: Arc<Connection>) -> Result {
     let server = Receiver::new(stream.clone(), role, &workqueue::STREAMS)?;
     guest.join(server.clone())?;
     // The guest keeps the stream, too, and home must not wait for more answers.
-    let said = stream.say(first.seq(), &pages::Done { len: 0 });
+    let said = stream.send(first.seq(), &pages::Done { len: 0 });
     said.inspect_err(|_| stream.close())?;
     server.begin();
     Ok(())
@@ -154,7 +154,7 @@ impl Receive for PageServer {
 
 /// Answers one request.
 fn answer(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
-    if frame.kind() == Kind::UsageAsked {
+    if frame.kind() == Kind::UsageRequest {
         return tell_usage(guest, memory, stream, frame);
     }
     let deadline = Deadline::ms(PAGES_SHORT_MS);
@@ -179,12 +179,12 @@ fn answer(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) 
 /// Home asks what the guest uses here.
 fn tell_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
     guest.heard_home();
-    let asked: pages::UsageAsked = frame.read()?;
+    let asked: pages::UsageRequest = frame.read()?;
     let thread = guest.threads().task(asked.id);
     let task = thread.as_deref().unwrap_or(guest.task());
     let (minor_faults, major_faults) = sys::task::faults(task);
     sys::task::set_guest_nice(task, asked.nice);
-    stream.say(
+    stream.send(
         frame.seq(),
         &Usage {
             cpu_ns: sys::task::cpu_time(task),
@@ -217,7 +217,7 @@ fn fetch(
     match copy(memory, stream, fetch.addr, count, deadline, page) {
         Ok((count, PageContent::Copied, bytes)) => {
             let head = pages::Pages::head(fetch.addr, count);
-            stream.say_parts(Kind::Pages, seq, &[&head, &bytes])
+            stream.send_parts(Kind::Pages, seq, &[&head, &bytes])
         }
         Ok((count, PageContent::None, _)) => {
             no_pages(stream, seq, fetch.addr, count, pages::NoPage::EMPTY)
@@ -241,7 +241,7 @@ fn terminate(guest: &Guest, stream: &Stream, frame: &Frame) -> Result {
         }
         sleep_ms(1)?;
     }
-    stream.say(frame.seq(), &pages::Done { len: 0 })
+    stream.send(frame.seq(), &pages::Done { len: 0 })
 }
 
 /// Sends the next run of shared memory for writeback.
@@ -271,12 +271,12 @@ fn fetch_shared(
         .filter(|range| !range.is_empty())
         .and_then(|range| memory.next_shared_run(range));
     let Some((addr, count)) = run else {
-        return stream.say(frame.seq(), &pages::Done { len: 0 });
+        return stream.send(frame.seq(), &pages::Done { len: 0 });
     };
     match copy(memory, stream, addr, count, deadline, page) {
         Ok((count, PageContent::Copied, bytes)) => {
             let head = pages::Pages::head(addr, count);
-            stream.say_parts(Kind::Pages, frame.seq(), &[&head, &bytes])
+            stream.send_parts(Kind::Pages, frame.seq(), &[&head, &bytes])
         }
         _ => no_pages(stream, frame.seq(), addr, 1, pages::NoPage::LOST),
     }
@@ -300,7 +300,7 @@ fn poke(
         }
         len += data.len() as u64;
     }
-    stream.say(frame.seq(), &pages::Done { len })
+    stream.send(frame.seq(), &pages::Done { len })
 }
 
 /// Changes bytes of one page.
@@ -331,7 +331,7 @@ fn peek(memory: &AddressSpace, stream: &Stream, frame: &Frame, page: &mut [u8; P
     match memory.peek(peek.addr, page) {
         Ok(PageContent::Copied) => {
             let data = page.get(start..end).ok_or(EPROTO)?;
-            stream.say(seq, &pages::Bytes { data })
+            stream.send(seq, &pages::Bytes { data })
         }
         Ok(PageContent::None) => no_pages(stream, seq, peek.addr, 1, pages::NoPage::EMPTY),
         // If it cannot be had, that is for who looks; the process has not asked for it.
@@ -385,5 +385,5 @@ fn copy(
 
 /// So many pages are not there.
 fn no_pages(stream: &Stream, seq: u64, addr: u64, count: u32, why: u32) -> Result {
-    stream.say(seq, &pages::NoPage { addr, count, why })
+    stream.send(seq, &pages::NoPage { addr, count, why })
 }

@@ -10,9 +10,10 @@ use super::{
     thread::GuestThread, //
 };
 use crate::{
+    fault_inject::{self, Point},
     image::{
         self,
-        Way, //
+        thread::ThreadImage, //
     },
     limits,
     link::{
@@ -32,8 +33,8 @@ use crate::{
         mm::AddressSpace,
         signal,
         task::{
-            Hurry,
             Jiffy, //
+            PriorityBoost,
         },
     },
     wire::{
@@ -45,8 +46,10 @@ use crate::{
         Kind, //
     },
 };
-use core::sync::atomic::Ordering;
 use kernel::prelude::*;
+use kernel::sync::atomic::{
+    Relaxed, //
+};
 
 /// Milliseconds for which home may have no memory for a process that comes with a fault.
 const FAULT_MS: u32 = 60_000;
@@ -67,7 +70,7 @@ const TIMER_TURN: u32 = u32::MAX;
 impl GuestThread {
     /// Called on the way to user mode, after signals and restarts.
     pub(crate) fn attend(&self, regs: &mut Regs<'_>) {
-        if self.gone.load(Ordering::Relaxed) {
+        if self.gone.load(Relaxed) {
             return;
         }
         if let Err(error) = self.try_attend(regs) {
@@ -78,7 +81,8 @@ impl GuestThread {
     fn try_attend(&self, regs: &mut Regs<'_>) -> Result {
         let connection = self.line.stream().connection();
         self.process
-            .await_rejoined(&self.thread, || connection.is_readable());
+            .threads()
+            .await_requeue(&self.thread, || connection.is_readable());
         let cpu = self.cpu.lock().take();
         if let Some(cpu) = cpu {
             cpu.install()?;
@@ -89,13 +93,13 @@ impl GuestThread {
             }
         }
         let fault = self.fault.lock().take();
-        if fault.is_some() || self.touched.swap(false, Ordering::Relaxed) {
+        if fault.is_some() || self.touched.xchg(false, Relaxed) {
             return self.leave_with(fault);
         }
-        if self.covered.load(Ordering::Relaxed) != 0 && self.cover.load(Ordering::Relaxed) == 0 {
+        if self.covered.load(Relaxed) != 0 && self.cover.load(Relaxed) == 0 {
             // The handler begins here, at its frame.
             let frame = regs.place().sp as usize;
-            self.cover.store(frame, Ordering::Relaxed);
+            self.cover.store(frame, Relaxed);
         }
         if self.resumes_futex_wait(regs) {
             return Ok(());
@@ -107,13 +111,13 @@ impl GuestThread {
             // Their frames come first; then it passes here again.
             return self.deliver_outside(regs);
         }
-        let tell_mask = self.tell_mask.swap(false, Ordering::Relaxed);
-        let told = self.paused.swap(false, Ordering::Relaxed);
-        if tell_mask && !told && self.timer_streak.load(Ordering::Relaxed) >= TIMER_STREAK {
+        let tell_mask = self.tell_mask.xchg(false, Relaxed);
+        let told = self.paused.xchg(false, Relaxed);
+        if tell_mask && !told && self.timer_streak.load(Relaxed) >= TIMER_STREAK {
             // The timer is faster than a round trip. Home interrupts the program for the next signal.
-            self.timer_streak.store(TIMER_TURN, Ordering::Relaxed);
+            self.timer_streak.store(TIMER_TURN, Relaxed);
             let blocked = signal::blocked();
-            self.line.stream().say(0, &life::Masked { blocked })?;
+            self.line.stream().send(0, &life::Masked { blocked })?;
         } else if tell_mask || told {
             // Signals that a new mask lets through come before anything else that the program does.
             self.pause(regs)?;
@@ -124,31 +128,29 @@ impl GuestThread {
                     .iter()
                     .any(signal::Delivery::is_from_timer)
             {
-                self.timer_streak.fetch_add(1, Ordering::Relaxed);
+                self.timer_streak.fetch_add(1, Relaxed);
             } else {
-                self.timer_streak.store(0, Ordering::Relaxed);
+                self.timer_streak.store(0, Relaxed);
             }
             if self.has_waiting() {
                 return self.deliver_outside(regs);
             }
         }
-        if !self.recalled.load(Ordering::Relaxed) {
+        if !self.recalled.load(Relaxed) {
             return Ok(());
         }
         if regs.in_vdso() || self.is_covering(regs) {
             return self.come_later(regs);
         }
-        self.dodged.store(0, Ordering::Relaxed);
-        self.recalled.store(false, Ordering::Relaxed);
+        self.dodged.store(0, Relaxed);
+        self.recalled.store(false, Relaxed);
         self.leave(Reason::Asked, None)
     }
 
     /// Whether the thread is about to restart a futex wait that a migration interrupted. Home's
     /// messages are then left for that call: a signal must interrupt the wait, not precede it.
     fn resumes_futex_wait(&self, regs: &mut Regs<'_>) -> bool {
-        let is_due = self.has_waiting()
-            || self.recalled.load(Ordering::Relaxed)
-            || self.paused.load(Ordering::Relaxed);
+        let is_due = self.has_waiting() || self.recalled.load(Relaxed) || self.paused.load(Relaxed);
         !is_due && regs.awaits_futex_next()
     }
 
@@ -157,7 +159,7 @@ impl GuestThread {
         while let Some(note) = self.line.note()? {
             self.heed(note)?;
         }
-        if self.paused.swap(false, Ordering::Relaxed) {
+        if self.paused.xchg(false, Relaxed) {
             self.pause(regs)?;
         }
         Ok(())
@@ -168,7 +170,7 @@ impl GuestThread {
         if self.is_dodging() {
             return Ok(());
         }
-        if self.dodged.load(Ordering::Relaxed) >= PATIENCE {
+        if self.dodged.load(Relaxed) >= PATIENCE {
             self.pause(regs)?;
         }
         self.dodge();
@@ -180,14 +182,14 @@ impl GuestThread {
     fn leave_with(&self, fault: Option<[u8; signal::INFO]>) -> Result {
         retry::on_enomem(Deadline::ms(FAULT_MS), || {
             self.leave(Reason::Failed, fault)?;
-            let gone = self.gone.load(Ordering::Relaxed);
+            let gone = self.gone.load(Relaxed);
             gone.then_some(()).ok_or(ENOMEM)
         })
     }
 
     fn say_fault(&self, info: [u8; signal::INFO], cpu_ns: u64) -> Result {
         let trap = cpu::trap();
-        self.line.stream().say(
+        self.line.stream().send(
             0,
             &life::Fault {
                 info,
@@ -203,8 +205,8 @@ impl GuestThread {
     pub(super) fn heed(&self, note: Note) -> Result {
         match note {
             Note::Signal(delivery) => queue(&mut self.waiting.lock(), delivery)?,
-            Note::Pause => self.paused.store(true, Ordering::Relaxed),
-            Note::Recall => self.recalled.store(true, Ordering::Relaxed),
+            Note::Pause => self.paused.store(true, Relaxed),
+            Note::Recall => self.recalled.store(true, Relaxed),
             Note::Stale(stale) => self.forget(&stale),
             Note::Resume => {}
         }
@@ -214,7 +216,7 @@ impl GuestThread {
     /// Stands still until home says what next.
     fn pause(&self, regs: &Regs<'_>) -> Result {
         let CodePlace { ip, sp } = regs.place();
-        self.line.stream().say(
+        self.line.stream().send(
             0,
             &life::Paused {
                 blocked: signal::blocked(),
@@ -228,7 +230,7 @@ impl GuestThread {
                 Note::Signal(delivery) => queue(&mut self.waiting.lock(), delivery)?,
                 Note::Resume => return Ok(()),
                 Note::Recall => {
-                    self.recalled.store(true, Ordering::Relaxed);
+                    self.recalled.store(true, Relaxed);
                     return Ok(());
                 }
                 Note::Stale(stale) => self.forget(&stale),
@@ -250,42 +252,41 @@ impl GuestThread {
             if self.is_dodging() {
                 return Ok(());
             }
-            if self.dodged.load(Ordering::Relaxed) < PATIENCE {
+            if self.dodged.load(Relaxed) < PATIENCE {
                 self.dodge();
                 return Ok(());
             }
             if !self.is_covering(regs) {
-                self.covered.store(regs.stack_place().0, Ordering::Relaxed);
-                self.cover.store(0, Ordering::Relaxed);
+                self.covered.store(regs.stack_place().0, Relaxed);
+                self.cover.store(0, Relaxed);
             }
         }
-        self.dodged.store(0, Ordering::Relaxed);
+        self.dodged.store(0, Relaxed);
         self.deliver()
     }
 
     /// Looks again later, after twice as long: the program has to get on meanwhile.
     fn dodge(&self) {
-        let times = self.dodged.load(Ordering::Relaxed);
-        self.dodged
-            .store(times.saturating_add(1), Ordering::Relaxed);
+        let times = self.dodged.load(Relaxed);
+        self.dodged.store(times.saturating_add(1), Relaxed);
         let until = sys::task::kick_later(1 << times.min(LATEST));
-        self.dodges_until.store(until.0, Ordering::Relaxed);
+        self.dodges_until.store(until.0, Relaxed);
     }
 
     /// Whether the program has yet to get on since it was looked at. Messages of home make it pass here again and again:
     /// without this it would never be in user mode.
     fn is_dodging(&self) -> bool {
-        Jiffy(self.dodges_until.load(Ordering::Relaxed)).is_ahead()
+        Jiffy(self.dodges_until.load(Relaxed)).is_ahead()
     }
 
     /// Is the program in a handler that has interrupted a vDSO function?
     pub(super) fn is_covering(&self, regs: &Regs<'_>) -> bool {
-        let covered = self.covered.load(Ordering::Relaxed);
+        let covered = self.covered.load(Relaxed);
         let covering = covered != 0
             && StackPlace(covered).is_covered_by(regs.stack_place())
-            && cpu::returns_to_vdso(self.cover.load(Ordering::Relaxed));
+            && cpu::returns_to_vdso(self.cover.load(Relaxed));
         if !covering {
-            self.covered.store(0, Ordering::Relaxed);
+            self.covered.store(0, Relaxed);
         }
         covering
     }
@@ -304,8 +305,8 @@ impl GuestThread {
             }
             waiting.remove(0).map_err(|_| EINVAL)?
         };
-        if self.timer_streak.load(Ordering::Relaxed) == TIMER_TURN {
-            self.timer_streak.store(0, Ordering::Relaxed);
+        if self.timer_streak.load(Relaxed) == TIMER_TURN {
+            self.timer_streak.store(0, Relaxed);
         }
         image::signals::deliver(&next)?;
         // Another thread may discard the signal; a restart code must be resolved regardless.
@@ -320,20 +321,20 @@ impl GuestThread {
         if self.borrows {
             self.process.vfork().park()?;
         }
-        self.guest.standing.fetch_add(1, Ordering::Relaxed);
+        self.guest.standing.fetch_add(1, Relaxed);
         let left = self.try_leave(why, fault);
-        self.guest.standing.fetch_sub(1, Ordering::Relaxed);
+        self.guest.standing.fetch_sub(1, Relaxed);
         left
     }
 
     fn try_leave(&self, why: Reason, fault: Option<[u8; signal::INFO]>) -> Result {
-        let _hurry = Hurry::begin();
+        let _hurry = PriorityBoost::begin();
         let stream = self.line.stream();
         let cpu_ns = sys::task::cpu_time(&self.task);
         let together = stream.connection().together();
-        stream.say(
+        stream.send(
             0,
-            &life::ComeHome {
+            &life::Quiesced {
                 why: why as u64,
                 cpu_ns,
             },
@@ -342,18 +343,10 @@ impl GuestThread {
             self.say_fault(info, cpu_ns)?;
         }
         let waiting = core::mem::take(&mut *self.waiting.lock());
-        let alone = self.is_alone() && !self.borrows;
         let sent = waiting
             .iter()
-            .try_for_each(|delivery| image::signals::say(stream, delivery))
-            .and_then(|()| {
-                if !alone {
-                    image::send_thread(stream, &self.thread)?;
-                    return stream.say(0, &life::Stands {});
-                }
-                let mm = self.memory_at_rest()?;
-                image::send(stream, &self.thread, &[], &mm, Way::Back).map(drop)
-            });
+            .try_for_each(|delivery| image::signals::send(stream, delivery))
+            .and_then(|()| ThreadImage::capture(&self.thread)?.send(stream));
         drop(together);
         // If it goes on here, they are delivered here.
         *self.waiting.lock() = waiting;
@@ -361,7 +354,7 @@ impl GuestThread {
             call_off(stream, error)?;
         }
         loop {
-            let frame = stream.hear(Wait::Killable, Deadline::ms(limits::VERDICT_MS))?;
+            let frame = stream.recv(Wait::Killable, Deadline::ms(limits::VERDICT_MS))?;
             match frame.kind() {
                 Kind::Commit => {
                     self.line.came_home();
@@ -369,16 +362,16 @@ impl GuestThread {
                     return Ok(());
                 }
                 Kind::Abort => return Ok(()),
-                Kind::MemoryAsked if !alone => {
-                    let sent = self
-                        .memory_at_rest()
-                        .and_then(|mm| image::send_memory(stream, &mm, Way::Back));
+                Kind::MemoryRequest => {
+                    let sent = self.send_memory(stream);
                     if let Err(error) = sent {
                         call_off(stream, error)?;
                     }
                 }
-                // It was said before home heard that we come.
-                Kind::Pause | Kind::Recall => {}
+                // If the thread stays, a signal is waiting at home.
+                Kind::Pause => self.pause_first(),
+                // Home sent this before it received `Quiesced`.
+                Kind::Recall => {}
                 // The process has ended meanwhile.
                 Kind::Kill => return Err(EINTR),
                 _ => return Err(EPROTO),
@@ -386,11 +379,19 @@ impl GuestThread {
         }
     }
 
-    /// The memory of the process, all of whose threads stand or have ended.
-    fn memory_at_rest(&self) -> Result<AddressSpace> {
-        let standing = || self.guest.standing.load(Ordering::Relaxed);
-        self.process.await_ended(standing)?;
-        AddressSpace::current()
+    /// Makes the thread ask home for signals before it enters user mode.
+    pub(crate) fn pause_first(&self) {
+        self.paused.store(true, Relaxed);
+        sys::task::raise_resume();
+    }
+
+    /// Sends the memory of the process, all of whose threads have stopped or are exiting.
+    fn send_memory(&self, stream: &Stream) -> Result {
+        let standing = || self.guest.standing.load(Relaxed);
+        self.process.threads().await_exits(&self.task, standing)?;
+        fault_inject::hit(Point::LeaveCopy)?;
+        let _together = stream.connection().together();
+        image::send_memory(stream, &AddressSpace::current()?, false).map(drop)
     }
 }
 
@@ -402,7 +403,7 @@ fn call_off(stream: &Stream, error: Error) -> Result {
     } else {
         Reason::Failed
     };
-    stream.say(
+    stream.send(
         0,
         &Abort {
             reason: reason as u16,

@@ -24,8 +24,8 @@ use crate::{
     wire::{
         life,
         pages::{
-            Excerpt,
             FetchFile,
+            FileRef,
             NoPage,
             Pages, //
         },
@@ -33,10 +33,9 @@ use crate::{
         Message, //
     },
 };
-use core::sync::atomic::{
-    AtomicBool,
-    AtomicU64,
-    Ordering, //
+use kernel::sync::atomic::{
+    Atomic,
+    Relaxed, //
 };
 use kernel::{
     alloc::{
@@ -88,9 +87,9 @@ pub(crate) struct HomeRpc {
     stream: Stream,
     /// Address of the only task that may use it.
     owner: usize,
-    seq: AtomicU64,
+    seq: Atomic<u64>,
     /// Home has said that the process is over.
-    over: AtomicBool,
+    over: Atomic<bool>,
     #[pin]
     notes: Mutex<KVVec<Note>>,
 }
@@ -102,8 +101,8 @@ impl HomeRpc {
             pin_init!(Self {
                 stream,
                 owner: me(),
-                seq: AtomicU64::new(0),
-                over: AtomicBool::new(false),
+                seq: Atomic::new(0),
+                over: Atomic::new(false),
                 notes <- new_mutex!(KVVec::new()),
             }),
             GFP_KERNEL,
@@ -117,19 +116,19 @@ impl HomeRpc {
 
     /// The process is home: home has nothing more to say than that it is over here.
     pub(super) fn came_home(&self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.over.store(true, Relaxed);
     }
 
     /// Waits for the next frame.
-    fn hear(&self, wait: Wait, deadline: Deadline) -> Result<Frame> {
+    fn recv(&self, wait: Wait, deadline: Deadline) -> Result<Frame> {
         self.check()?;
-        self.stream.hear(wait, deadline)
+        self.stream.recv(wait, deadline)
     }
 
     /// Fails once the process is over at home, which answers nothing from then on: a task that ends may yet touch its
     /// memory.
     fn check(&self) -> Result {
-        if self.over.load(Ordering::Relaxed) {
+        if self.over.load(Relaxed) {
             return Err(EINTR);
         }
         Ok(())
@@ -137,7 +136,7 @@ impl HomeRpc {
 
     /// Ends it; returns whether home has done so before.
     pub(super) fn end(&self) -> bool {
-        let is_over = self.over.load(Ordering::Relaxed);
+        let is_over = self.over.load(Relaxed);
         if is_over {
             pool::await_next(self.stream.connection());
         } else {
@@ -157,10 +156,10 @@ impl HomeRpc {
             return Err(EPERM);
         }
         self.check()?;
-        let seq = self.seq.fetch_add(1, Ordering::Relaxed) + 1;
-        self.stream.say_with(seq, message, more)?;
+        let seq = self.seq.fetch_add(1, Relaxed) + 1;
+        self.stream.send_with(seq, message, more)?;
         loop {
-            let frame = self.hear(wait, Deadline::NEVER)?;
+            let frame = self.recv(wait, Deadline::NEVER)?;
             if frame.seq() == seq {
                 return Ok(frame);
             }
@@ -213,7 +212,7 @@ impl HomeRpc {
         if kept.is_some() {
             return Ok(kept);
         }
-        match self.hear(Wait::Poll, Deadline::NEVER) {
+        match self.recv(Wait::Poll, Deadline::NEVER) {
             Ok(frame) => self.read(&frame).map(Some),
             Err(error) if error == EAGAIN => Ok(None),
             Err(error) => Err(error),
@@ -222,14 +221,14 @@ impl HomeRpc {
 
     /// Whether home has said that the process is over, before the connection ended. Reads the frames that are left.
     pub(super) fn is_over(&self) -> bool {
-        while !self.over.load(Ordering::Relaxed) && !self.stream.connection().is_open() {
-            match self.stream.hear(Wait::Poll, Deadline::NEVER) {
+        while !self.over.load(Relaxed) && !self.stream.connection().is_open() {
+            match self.stream.recv(Wait::Poll, Deadline::NEVER) {
                 // Anything but the end is of no use any more.
                 Ok(frame) => drop(self.read(&frame)),
                 Err(_) => break,
             }
         }
-        self.over.load(Ordering::Relaxed)
+        self.over.load(Relaxed)
     }
 
     /// Reads a note.
@@ -242,7 +241,7 @@ impl HomeRpc {
             Kind::Stale => Note::Stale(frame.read()?),
             // The process is over at home: the same as a fatal signal here.
             Kind::Kill => {
-                self.over.store(true, Ordering::Relaxed);
+                self.over.store(true, Relaxed);
                 return Err(EINTR);
             }
             _ => return Err(EPROTO),
@@ -251,7 +250,7 @@ impl HomeRpc {
 
     /// Waits for the next note, however long the process may be stopped. No locks are held.
     pub(crate) fn next_note(&self) -> Result<Note> {
-        self.read(&self.hear(Wait::Freezable, Deadline::NEVER)?)
+        self.read(&self.recv(Wait::Freezable, Deadline::NEVER)?)
     }
 }
 
@@ -301,13 +300,13 @@ impl HomeRpc {
     pub(super) fn read_files(
         &self,
         addr: u64,
-        excerpt: Excerpt,
+        file_ref: FileRef,
         pages: &mut [&mut [u8]],
     ) -> Result<usize> {
         let asked = FetchFile {
             addr,
             count: pages.len() as u64,
-            excerpt,
+            file_ref,
         };
         // The address space may be locked.
         let frame = self.ask_and(Wait::Killable, &asked, &[])?;

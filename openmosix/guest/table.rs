@@ -7,9 +7,9 @@
 
 use super::{
     ids,
-    objects,
     proc,
-    threads::GuestThreads,
+    shmem,
+    thread_table::GuestThreads,
     Guest, //
 };
 use crate::{
@@ -25,7 +25,6 @@ use crate::{
     },
     wire::id::NodeId,
 };
-use core::sync::atomic::Ordering;
 use kernel::{
     alloc::KVec,
     new_mutex,
@@ -74,7 +73,7 @@ static LIST: SetOnce<Pin<KBox<GuestTable>>> = SetOnce::new();
 /// Begins with an empty list.
 pub(crate) fn start() -> Result {
     ids::start()?;
-    objects::start()?;
+    shmem::start()?;
     let list = KBox::pin_init(
         pin_init!(GuestTable {
             entries <- new_mutex!(KVec::new(), "guest::GuestTable::entries"),
@@ -123,7 +122,7 @@ pub(crate) fn remove(guest: &Guest) {
 
 /// Returns the CPU set of a guest. The first call assigns the lowest one that no guest has.
 pub(super) fn cpu_set(guest: &Guest) -> u32 {
-    let set_of = |guest: &Guest| guest.cpu_set.load(Ordering::Relaxed);
+    let set_of = |guest: &Guest| guest.cpu_set.load(Relaxed);
     let Some(list) = LIST.as_ref() else {
         return 1;
     };
@@ -134,7 +133,7 @@ pub(super) fn cpu_set(guest: &Guest) -> u32 {
         let free = (1..=sys::task::cpus()).find(is_free);
         guest
             .cpu_set
-            .store(free.unwrap_or(entries.len() as u32), Ordering::Relaxed);
+            .store(free.unwrap_or(entries.len() as u32), Relaxed);
     }
     set_of(guest)
 }

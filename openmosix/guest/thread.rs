@@ -17,14 +17,11 @@ use crate::{
         signal,
         task::Jiffy, //
     },
-    wire::pages::Excerpt, //
+    wire::pages::FileRef, //
 };
-use core::sync::atomic::{
-    AtomicBool,
-    AtomicI64,
-    AtomicU32,
-    AtomicUsize,
-    Ordering, //
+use kernel::sync::atomic::{
+    Atomic,
+    Relaxed, //
 };
 use kernel::{
     alloc::KVVec,
@@ -59,35 +56,35 @@ pub(crate) struct GuestThread {
     #[pin]
     pub(super) fault: SpinLock<Option<[u8; signal::INFO]>>,
     /// The program needs memory that is [kept](super::kept) at home.
-    pub(super) touched: AtomicBool,
+    pub(super) touched: Atomic<bool>,
     /// Home wants the process back, once its signals are delivered.
-    pub(super) recalled: AtomicBool,
+    pub(super) recalled: Atomic<bool>,
     /// Home wants it to stand still, once its signals are delivered.
-    pub(super) paused: AtomicBool,
+    pub(super) paused: Atomic<bool>,
     /// How often in a row it was in the middle of a vDSO function when it should have been elsewhere.
-    pub(super) dodged: AtomicU32,
+    pub(super) dodged: Atomic<u32>,
     /// Until when it gets on without being looked at again for that reason: [`Jiffy`].
-    pub(super) dodges_until: AtomicUsize,
+    pub(super) dodges_until: Atomic<usize>,
     /// Where that function is that a handler has interrupted, or 0: [`StackPlace`](crate::sys::cpu::StackPlace).
-    pub(super) covered: AtomicUsize,
+    pub(super) covered: Atomic<usize>,
     /// Where the frame of that handler is, or 0 until it has been made.
-    pub(super) cover: AtomicUsize,
+    pub(super) cover: Atomic<usize>,
     /// The call that was done last was interrupted: its result is a restart code.
-    pub(super) restarts: AtomicBool,
+    pub(super) restarts: Atomic<bool>,
     /// Home said with its last answer that no signal waits there, nor a timer that sends one.
-    pub(super) quiet: AtomicBool,
+    pub(super) quiet: Atomic<bool>,
     /// The actions of signals are here what they are at home.
-    pub(super) knows_actions: AtomicBool,
+    pub(super) knows_actions: Atomic<bool>,
     /// Home must hear of a new signal mask.
-    pub(super) tell_mask: AtomicBool,
+    pub(super) tell_mask: Atomic<bool>,
     /// How many handlers in a row have returned only to find another timer signal.
-    pub(super) timer_streak: AtomicU32,
+    pub(super) timer_streak: Atomic<u32>,
     pub(super) clocks: HomeClocks,
     /// The results of `getpid` and `gettid`, or 0 until home has told them.
-    pub(super) pid: AtomicI64,
-    pub(super) tid: AtomicI64,
+    pub(super) pid: Atomic<i64>,
+    pub(super) tid: Atomic<i64>,
     /// The process is home again, or over.
-    pub(super) gone: AtomicBool,
+    pub(super) gone: Atomic<bool>,
     /// The process is a child that uses the memory of its parent, which waits until it ends or begins another program.
     /// Until then the child can only return home, after its parent.
     pub(super) borrows: bool,
@@ -113,22 +110,22 @@ impl GuestThread {
                             cpu <- new_mutex!(cpu),
                             waiting <- new_mutex!(KVVec::new()),
                             fault <- new_spinlock!(None),
-                            touched: AtomicBool::new(false),
-                            recalled: AtomicBool::new(false),
-                            paused: AtomicBool::new(false),
-                            dodged: AtomicU32::new(0),
-                            dodges_until: AtomicUsize::new(Jiffy::now().0),
-                            covered: AtomicUsize::new(0),
-                            cover: AtomicUsize::new(0),
-                            restarts: AtomicBool::new(false),
-                            quiet: AtomicBool::new(false),
-                            knows_actions: AtomicBool::new(true),
-                            tell_mask: AtomicBool::new(false),
-            timer_streak: AtomicU32::new(0),
+                            touched: Atomic::new(false),
+                            recalled: Atomic::new(false),
+                            paused: Atomic::new(false),
+                            dodged: Atomic::new(0),
+                            dodges_until: Atomic::new(Jiffy::now().0),
+                            covered: Atomic::new(0),
+                            cover: Atomic::new(0),
+                            restarts: Atomic::new(false),
+                            quiet: Atomic::new(false),
+                            knows_actions: Atomic::new(true),
+                            tell_mask: Atomic::new(false),
+            timer_streak: Atomic::new(0),
                             clocks: HomeClocks::new(),
-                            pid: AtomicI64::new(0),
-                            tid: AtomicI64::new(0),
-                            gone: AtomicBool::new(false),
+                            pid: Atomic::new(0),
+                            tid: Atomic::new(0),
+                            gone: Atomic::new(false),
                             borrows,
                         }),
             GFP_KERNEL,
@@ -143,8 +140,8 @@ impl GuestThread {
 
     /// Its program knows it by that id, and its process by the other one; 0 if only home knows.
     pub(crate) fn has_ids(&self, tid: u32, pid: u32) {
-        self.tid.store(i64::from(tid), Ordering::Relaxed);
-        self.pid.store(i64::from(pid), Ordering::Relaxed);
+        self.tid.store(i64::from(tid), Relaxed);
+        self.pid.store(i64::from(pid), Relaxed);
     }
 
     /// Its process.
@@ -159,17 +156,17 @@ impl GuestThread {
 
     /// Whether it is the only thread of its process.
     pub(super) fn is_alone(&self) -> bool {
-        self.process.threads() < 2
+        self.process.threads().count() < 2
     }
 
     /// Reads pages of a file that the process maps; returns how many there are.
     pub(crate) fn read_files(
         &self,
         addr: u64,
-        excerpt: Excerpt,
+        file_ref: FileRef,
         pages: &mut [&mut [u8]],
     ) -> Result<usize> {
-        self.line.read_files(addr, excerpt, pages)
+        self.line.read_files(addr, file_ref, pages)
     }
 
     /// Its task ends: whatever the reason, home hears of it.
@@ -198,7 +195,7 @@ impl GuestThread {
 
     /// Ends the task without a word: the process is home, or over, or home is lost.
     pub(super) fn vanish(&self) {
-        self.gone.store(true, Ordering::Relaxed);
+        self.gone.store(true, Relaxed);
         signal::kill_self();
     }
 }

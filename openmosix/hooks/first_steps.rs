@@ -9,18 +9,14 @@ use super::{
 use crate::{
     migrate::{
         arrive::{
-            self,
-            Arrival, //
+            leader::{self, Arrival},
+            thread::{self, Follower},
         },
-        follower::{
-            self,
-            Follower, //
-        },
-        newborn,
+        clone,
         task_state::Role, //
     },
     process::{
-        family::Family,
+        group::family::Family,
         Process, //
     },
     sys::{
@@ -34,7 +30,7 @@ use crate::{
         mm::AddressSpace,
         signal, //
     },
-    syscall::birth::Birth, //
+    syscall::clone::CloneArgs, //
 };
 use kernel::{
     prelude::*,
@@ -52,13 +48,13 @@ impl FirstStep for Arrival {
         let task = sys::task::current();
         let process = Process::new(task.clone())?;
         let state = join(&task, &process, Role::Arriving)?;
-        arrive::become_guest(&state, self)
+        leader::become_guest(&state, self)
     }
 }
 
 /// Makes the half at home of a thread or a child of the current process, which is away; returns its id. If a descriptor is
 /// wanted, it is written to `pidfd`.
-pub(crate) fn bear(birth: Birth, pidfd: u64) -> Result<u32> {
+pub(crate) fn bear(birth: CloneArgs, pidfd: u64) -> Result<u32> {
     if birth.is_thread() {
         return start_thread(0, NewThread);
     }
@@ -78,9 +74,7 @@ pub(crate) fn bear(birth: Birth, pidfd: u64) -> Result<u32> {
 fn share_objects() -> Result {
     let state = state_of(&sys::task::current()).ok_or(ESRCH)?;
     match state.role() {
-        Role::Deputy(deputy) if sys::family::share() => {
-            Family::found(state.process(), deputy.node())
-        }
+        Role::Deputy(_) if sys::family::share() => Family::found(state.process()),
         _ => Ok(()),
     }
 }
@@ -92,7 +86,7 @@ impl FirstStep for NewThread {
 
     fn take(&self) -> Result {
         let state = state_of(&sys::task::current()).ok_or(ENOMEM)?;
-        newborn::meet_guest(&state, None)
+        clone::meet_guest(&state, None)
     }
 }
 
@@ -102,15 +96,15 @@ struct NewChild(Option<Arc<FileWatch>>);
 impl FirstStep for NewChild {
     fn take(&self) -> Result {
         if self.0.is_some() {
-            sys::guest::count_child();
+            sys::guest::recount_vm();
             // Drop inherited copies of pages that another deputy of the parent was using.
             AddressSpace::current()?.release();
         }
         let state = state_of(&sys::task::current()).ok_or(ENOMEM);
-        let met = state.and_then(|state| newborn::meet_guest(&state, self.0.clone()));
+        let met = state.and_then(|state| clone::meet_guest(&state, self.0.clone()));
         if met == Err(ECANCELED) {
             // The call that was to make it has failed.
-            sys::guest::unborn();
+            sys::guest::abort_child();
             return met;
         }
         if met.is_err() {
@@ -123,6 +117,6 @@ impl FirstStep for NewChild {
 impl FirstStep for Follower {
     fn take(&self) -> Result {
         let state = join(&sys::task::current(), &self.process, Role::Arriving)?;
-        follower::become_thread(&state, self)
+        thread::become_thread(&state, self)
     }
 }

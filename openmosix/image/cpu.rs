@@ -20,31 +20,35 @@ use kernel::{
     prelude::*, //
 };
 
-/// The registers of a process that stands still.
+/// The registers of a stopped thread.
 pub(crate) struct Registers {
-    general: [u8; cpu::GENERAL],
-    xstate: KVVec<u8>,
-}
-
-/// Sends those of the current task.
-pub(crate) fn capture(stream: &Stream) -> Result {
-    with_current(|registers, xstate| stream.say(0, &Message { registers, xstate }))
-}
-
-/// Shows `to` the general registers and the extended state of the current task.
-pub(super) fn with_current<T>(
-    to: impl FnOnce([u8; cpu::GENERAL], &[u8]) -> Result<T>,
-) -> Result<T> {
-    let mut registers = [0; cpu::GENERAL];
-    // Even of a guest that stays after all, home has to know whether it restarts a call.
-    let mut xstate = retry::on_enomem(Deadline::ms(limits::IMAGE_SHORT_MS), || {
-        Ok(KVVec::from_elem(0u8, cpu::xstate_size(), GFP_KERNEL)?)
-    })?;
-    cpu::get(&mut registers, &mut xstate)?;
-    to(registers, &xstate)
+    pub(super) general: [u8; cpu::GENERAL],
+    pub(super) xstate: KVVec<u8>,
 }
 
 impl Registers {
+    /// Captures the registers of the current task.
+    pub(super) fn capture() -> Result<Self> {
+        let mut general = [0; cpu::GENERAL];
+        // Home must learn whether the thread restarts a call even if the migration fails.
+        let mut xstate = retry::on_enomem(Deadline::ms(limits::IMAGE_SHORT_MS), || {
+            Ok(KVVec::from_elem(0u8, cpu::xstate_size(), GFP_KERNEL)?)
+        })?;
+        cpu::get(&mut general, &mut xstate)?;
+        Ok(Self { general, xstate })
+    }
+
+    /// Sends a `Cpu` message.
+    pub(super) fn send(&self, stream: &Stream) -> Result {
+        stream.send(
+            0,
+            &Message {
+                registers: self.general,
+                xstate: &self.xstate,
+            },
+        )
+    }
+
     /// Takes them from a frame.
     pub(crate) fn read(frame: &Frame) -> Result<Self> {
         let message: Message<'_> = frame.read()?;
@@ -59,14 +63,6 @@ impl Registers {
         let mut xstate = KVVec::new();
         xstate.extend_from_slice(extended, GFP_KERNEL)?;
         Ok(Self { general, xstate })
-    }
-
-    /// As [`Registers::is_interrupted`], for those in a frame, and for a call that home does for a thread that is alone, or
-    /// not; needs no memory.
-    pub(crate) fn comes_interrupted(frame: &Frame, alone: bool) -> Result<bool> {
-        let message: Message<'_> = frame.read()?;
-        let (nr, _) = cpu::call_of(&message.registers);
-        Ok(cpu::is_interrupted(&message.registers) && (alone || !cpu::is_futex_call(nr)))
     }
 
     /// Do they stand behind a call that was interrupted, and has yet to be restarted or to fail?

@@ -43,7 +43,7 @@ pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, objects: bool) -> Resu
     }) = mm.next_run(from, RUN, objects)?
     {
         if are_zeros {
-            stream.say(0, &Zeros::new(addr, count))?;
+            stream.send(0, &Zeros::new(addr, count))?;
             from = addr + (count * PAGE) as u64;
             continue;
         }
@@ -54,7 +54,7 @@ pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, objects: bool) -> Resu
         }
         from = addr + held.len() as u64;
         total += held.count() as u64;
-        stream.say_pages(addr, held)?;
+        stream.send_pages(addr, held)?;
     }
     Ok(total)
 }

@@ -61,8 +61,8 @@ pub(crate) fn deliver(delivery: &signal::Delivery) -> Result {
 }
 
 /// Sends a signal that is to be delivered to its handler.
-pub(crate) fn say(stream: &Stream, delivery: &signal::Delivery) -> Result {
-    stream.say(
+pub(crate) fn send(stream: &Stream, delivery: &signal::Delivery) -> Result {
+    stream.send(
         0,
         &Signal {
             info: delivery.info,
@@ -86,17 +86,17 @@ pub(crate) fn read(frame: &Frame) -> Result<signal::Delivery> {
     delivery.has_handler().then_some(delivery).ok_or(EPROTO)
 }
 
-/// Sends that of the current task.
-pub(crate) fn capture(stream: &Stream) -> Result {
+/// Sends the signal actions of the current process, with the mask of its first thread.
+pub(super) fn capture(stream: &Stream, blocked: u64) -> Result {
     let mut bytes = KVVec::new();
     for number in 1..=SIGNALS {
         let action = ActionRecord::from(signal::action(number));
         action.put(&mut Growing(&mut bytes)).map_err(|_| ENOMEM)?;
     }
-    stream.say(
+    stream.send(
         0,
         &Signals {
-            blocked: signal::blocked(),
+            blocked,
             actions: Table::new(&bytes).map_err(|_| EINVAL)?,
         },
     )
@@ -109,15 +109,5 @@ pub(crate) fn install(frame: &Frame) -> Result {
         signal::set_action(number, action.map_err(|_| EPROTO)?.into());
     }
     signal::set_blocked(signals.blocked);
-    Ok(())
-}
-
-/// Makes the mask the current task's; what signals do, home knows itself. So it does if the process comes with a call
-/// that has a mask of its own: that was interrupted at home, and the guest never had its mask.
-pub(crate) fn install_mask(frame: &Frame) -> Result {
-    let signals: Signals<'_> = frame.read()?;
-    if !signal::has_call_mask() {
-        signal::set_blocked(signals.blocked);
-    }
     Ok(())
 }

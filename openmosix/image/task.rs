@@ -23,20 +23,12 @@ use crate::{
 };
 use kernel::prelude::*;
 
-/// The part as it arrived.
-pub(crate) struct ArrivedTask(TaskRecord);
+/// The state of a task other than its registers and signals.
+pub(crate) struct TaskImage(pub(super) TaskRecord);
 
-/// Sends that of the current task.
-pub(crate) fn capture(stream: &Stream, thread: &ThreadState, ahead: Ahead) -> Result {
-    let state = record(thread, ahead);
-    stream.say(0, &Message { state })
-}
-
-/// That of the current task.
-pub(super) fn record(thread: &ThreadState, ahead: Ahead) -> TaskRecord {
+/// Describes the current task. Home adds the clocks and limits when it sends the record.
+fn record(thread: &ThreadState) -> TaskRecord {
     let registrations = sys::task::registrations();
-    let (stack_soft, stack_hard) = sys::task::stack_limit();
-    let (space, space_pages) = sys::task::space_limit();
     TaskRecord {
         comm: sys::task::comm(&sys::task::current()),
         rseq: registrations.rseq,
@@ -50,33 +42,43 @@ pub(super) fn record(thread: &ThreadState, ahead: Ahead) -> TaskRecord {
         altstack: registrations.altstack,
         altstack_size: registrations.altstack_size,
         altstack_flags: u64::from(registrations.altstack_flags),
-        monotonic_ahead: ahead.monotonic,
-        boottime_ahead: ahead.boottime,
-        realtime_ahead: ahead.realtime,
-        stack_soft,
-        stack_hard,
-        space,
-        space_pages,
+        monotonic_ahead: 0,
+        boottime_ahead: 0,
+        realtime_ahead: 0,
+        stack_soft: 0,
+        stack_hard: 0,
+        space: 0,
+        space_pages: 0,
         personality: sys::task::personality(),
         cpus: sys::task::cpus(),
         waited_ns: thread.waited_ns(),
+        signalled: 0,
     }
 }
 
-impl From<TaskRecord> for ArrivedTask {
-    fn from(state: TaskRecord) -> Self {
-        Self(state)
+impl TaskImage {
+    /// Captures the current task.
+    pub(super) fn capture(thread: &ThreadState) -> Self {
+        Self(record(thread))
     }
-}
 
-impl ArrivedTask {
+    /// Records whether a signal is pending at home.
+    pub(crate) fn set_signalled(&mut self, is_signalled: bool) {
+        self.0.signalled = u32::from(is_signalled);
+    }
+
+    /// Returns whether the thread must ask home for signals before it enters user mode.
+    pub(crate) fn is_signalled(&self) -> bool {
+        self.0.signalled != 0
+    }
+
     /// Takes it from a frame.
     pub(crate) fn read(frame: &Frame) -> Result<Self> {
         Ok(Self(frame.read::<Message>()?.state))
     }
 
-    /// Sends it on to another node, with what home knows: clocks and limits.
-    pub(crate) fn pass_on(mut self, stream: &Stream, ahead: Ahead) -> Result {
+    /// Sends the record to a target, with the clocks and limits that home owns.
+    pub(super) fn send_from_home(mut self, stream: &Stream, ahead: Ahead) -> Result {
         let (stack_soft, stack_hard) = sys::task::stack_limit();
         self.0.monotonic_ahead = ahead.monotonic;
         self.0.boottime_ahead = ahead.boottime;
@@ -85,7 +87,7 @@ impl ArrivedTask {
         self.0.stack_hard = stack_hard;
         (self.0.space, self.0.space_pages) = sys::task::space_limit();
         self.0.cpus = sys::task::cpus();
-        stream.say(0, &Message { state: self.0 })
+        stream.send(0, &Message { state: self.0 })
     }
 
     /// Clocks and limits of the current guest, before it has an address space.
@@ -100,7 +102,7 @@ impl ArrivedTask {
     }
 
     /// Has the current task go on with a wait that is in this part, when it makes its call once more.
-    pub(crate) fn go_on_waiting(&self, thread: &ThreadState, registers: &Registers) {
+    pub(crate) fn continue_wait(&self, thread: &ThreadState, registers: &Registers) {
         if self.0.waited_ns > 0 {
             let (nr, args) = registers.call();
             thread.has_waited(nr, &args, self.0.waited_ns);

@@ -1,16 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! One of several threads: all that it does not share with the first one of its process.
+//! The state that a thread does not share with the other threads of its process.
 
 use super::{
-    cpu::{
-        self,
-        Registers, //
-    },
-    task::{
-        self,
-        ArrivedTask, //
-    },
+    cpu::Registers,
+    task::TaskImage, //
 };
 use crate::{
     error::Growing,
@@ -19,70 +13,89 @@ use crate::{
         Stream, //
     },
     process::{
-        clock::Ahead,
+        group::threads::ThreadPart,
         thread::ThreadState, //
     },
     sys::{
         self,
+        cpu,
         signal, //
     },
     wire::{
-        image::Thread as Message,
-        Kind,
-        Message as _, //
-    },
+        image::Thread,
+        Message, //
+    }, //
 };
-use kernel::{
-    alloc::KVVec,
-    prelude::*, //
-};
+use kernel::prelude::*;
 
-/// The part of the current task, as it travels.
-pub(crate) fn capture(thread: &ThreadState) -> Result<KVVec<u8>> {
-    let (_, id) = sys::task::id(&sys::task::current());
-    let state = task::record(thread, Ahead::default());
-    cpu::with_current(|registers, xstate| {
-        let mut bytes = KVVec::new();
-        let message = Message {
-            id,
-            blocked: signal::blocked(),
-            state,
-            registers,
-            xstate,
-        };
-        message.encode(&mut Growing(&mut bytes))?;
-        Ok(bytes)
-    })
-}
-
-/// Sends the part of a thread.
-pub(crate) fn send(stream: &Stream, part: &[u8]) -> Result {
-    stream.say_parts(Kind::Thread, 0, &[part])
-}
-
-/// The id of the thread whose part that is.
-pub(crate) fn id(frame: &Frame) -> Result<u32> {
-    Ok(frame.read::<Message<'_>>()?.id)
-}
-
-/// The part as it arrived.
-pub(crate) struct ArrivedThread {
-    /// Signals that it blocks.
+/// See the module documentation.
+pub(crate) struct ThreadImage {
+    /// The signal mask.
     pub(crate) blocked: u64,
-    /// All else about it.
-    pub(crate) task: ArrivedTask,
-    /// Its registers.
+    /// The name, the registrations and the limits.
+    pub(crate) task: TaskImage,
+    /// The registers.
     pub(crate) cpu: Registers,
 }
 
-impl ArrivedThread {
-    /// Takes it from a frame.
-    pub(crate) fn read(frame: &Frame) -> Result<Self> {
-        let message: Message<'_> = frame.read()?;
+impl ThreadImage {
+    /// Captures the current thread.
+    pub(crate) fn capture(thread: &ThreadState) -> Result<Self> {
+        let cpu = Registers::capture()?;
         Ok(Self {
-            blocked: message.blocked,
-            task: message.state.into(),
-            cpu: Registers::new(message.registers, message.xstate)?,
+            blocked: signal::blocked(),
+            task: TaskImage::capture(thread),
+            cpu,
         })
     }
+
+    /// Decodes a `Thread` message.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self> {
+        let message = Thread::decode(bytes).map_err(|_| EPROTO)?;
+        let cpu = Registers::new(message.registers, message.xstate)?;
+        Ok(Self {
+            blocked: message.blocked,
+            task: TaskImage(message.state),
+            cpu,
+        })
+    }
+
+    /// Returns the message that describes this image as that of the current thread.
+    fn message(&self) -> Thread<'_> {
+        Thread {
+            id: sys::task::id(&sys::task::current()).1,
+            blocked: self.blocked,
+            state: self.task.0,
+            registers: self.cpu.general,
+            xstate: &self.cpu.xstate,
+        }
+    }
+
+    /// Sends the image of the current thread.
+    pub(crate) fn send(&self, stream: &Stream) -> Result {
+        stream.send(0, &self.message())
+    }
+
+    /// Encodes the image of the current thread for the coordinator of its migration.
+    pub(crate) fn to_part(&self) -> Result<ThreadPart> {
+        let (message, mut bytes) = (self.message(), KVVec::new());
+        message.encode(&mut Growing(&mut bytes))?;
+        Ok(ThreadPart {
+            id: message.id,
+            bytes,
+        })
+    }
+}
+
+/// Returns the id of the thread in a `Thread` frame.
+pub(crate) fn id(frame: &Frame) -> Result<u32> {
+    Ok(frame.read::<Thread<'_>>()?.id)
+}
+
+/// Returns whether the thread in a `Thread` frame restarts a call that runs at home. A futex call
+/// does so only if the process `is_alone`. Allocates nothing.
+pub(crate) fn restarts_at_home(frame: &Frame, is_alone: bool) -> Result<bool> {
+    let registers = frame.read::<Thread<'_>>()?.registers;
+    let (nr, _) = cpu::call_of(&registers);
+    Ok(cpu::is_interrupted(&registers) && (is_alone || !cpu::is_futex_call(nr)))
 }

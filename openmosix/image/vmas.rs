@@ -46,7 +46,7 @@ fn to_wire(vma: &Vma) -> image::VmaRecord {
         end: vma.end as u64,
         flags: u64::from(vma.prot) | stack,
         kind: u64::from(vma.kind),
-        excerpt: vma.excerpt.into(),
+        file_ref: vma.file_ref.into(),
         object: vma.object,
         offset: vma.offset,
         size: vma.size,
@@ -63,7 +63,7 @@ fn from_wire(vma: &image::VmaRecord) -> Result<Vma> {
     out.prot = (vma.flags & 7) as u32;
     out.growsdown = u32::from(vma.flags & image::VmaRecord::GROWS_DOWN != 0);
     out.kind = u32::try_from(vma.kind).map_err(|_| EPROTO)?;
-    out.excerpt = vma.excerpt.into();
+    out.file_ref = vma.file_ref.into();
     (out.object, out.offset, out.size) = (vma.object, vma.offset, vma.size);
     Ok(out)
 }
@@ -71,7 +71,7 @@ fn from_wire(vma: &image::VmaRecord) -> Result<Vma> {
 /// Sends that of the current task, a member of that family if it is not zeros.
 pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, family: Token) -> Result {
     let (start_brk, brk) = guest::brk();
-    stream.say(
+    stream.send(
         0,
         &Numbers {
             start_brk,
@@ -97,7 +97,7 @@ pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, family: Token) -> Resu
         if count == 0 {
             return Ok(());
         }
-        stream.say(
+        stream.send(
             0,
             &Vmas {
                 areas: Records::new(&bytes).map_err(|_| EINVAL)?,

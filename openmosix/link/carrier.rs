@@ -26,12 +26,12 @@ use crate::{
         self,
         Point, //
     },
-    limits::PATIENCE_MS,
+    limits::PEER_TIMEOUT_MS,
     retry,
     sys::{
         crypto,
         killable_mutex::{
-            new_gate,
+            new_killable_mutex,
             KillableMutex, //
         },
         pages::Held,
@@ -150,7 +150,7 @@ impl Carrier {
                 has_ended: Atomic::new(false),
                 carried: Atomic::new(0),
                 silence_ms: Atomic::new(silence_ms),
-                sending <- new_gate!((), "Carrier::sending"),
+                sending <- new_killable_mutex!((), "Carrier::sending"),
                 state <- new_mutex!(state, "Carrier::state"),
             }),
             GFP_KERNEL,
@@ -496,7 +496,7 @@ impl Carrier {
     fn go_on_with(self: &Arc<Self>, socket: &Arc<Socket>, turn: u32, received: u32) -> Result {
         let _pass = self
             .sending
-            .enter(Wait::Killable, Deadline::ms(PATIENCE_MS))?;
+            .enter(Wait::Killable, Deadline::ms(PEER_TIMEOUT_MS))?;
         let (old, unconfirmed, watcher) = {
             let mut state = self.state.lock();
             if self.turn.load(Relaxed) != turn {
@@ -525,7 +525,7 @@ impl Carrier {
             // Something may have come before it was watched.
             watcher.wake();
         }
-        let deadline = Deadline::ms(PATIENCE_MS);
+        let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         let sent = unconfirmed.iter().try_for_each(|frame| {
             let received = self.state.lock().frames.counts.received();
             frame.send_again(socket, received, deadline)

@@ -25,12 +25,12 @@ use crate::{
         self,
         Point, //
     },
-    limits::PATIENCE_MS,
+    limits::PEER_TIMEOUT_MS,
     retry,
     sys::{
         address::Address,
         killable_mutex::{
-            new_gate,
+            new_killable_mutex,
             KillableMutex, //
         },
         pages::{
@@ -194,7 +194,7 @@ impl Connection {
                 carrier,
                 purpose: proved.purpose,
                 features: proved.features,
-                receiving <- new_gate!(Incoming::none(0), "Connection::receiving"),
+                receiving <- new_killable_mutex!(Incoming::none(0), "Connection::receiving"),
             }),
             GFP_KERNEL,
         )?;
@@ -226,7 +226,7 @@ impl Connection {
 
     /// Sends a frame whose payload is `parts`, one after the other. Only a fatal signal ends it early.
     pub(crate) fn send(&self, kind: Kind, epoch: u32, seq: u64, parts: &[&[u8]]) -> Result {
-        self.send_by(Deadline::ms(PATIENCE_MS), kind, epoch, seq, parts)
+        self.send_by(Deadline::ms(PEER_TIMEOUT_MS), kind, epoch, seq, parts)
     }
 
     /// As [`Connection::send`], with another deadline.
@@ -275,7 +275,7 @@ impl Connection {
         more: &[u8],
     ) -> Result {
         let mut payload = KVVec::new();
-        retry::on_enomem(Deadline::ms(PATIENCE_MS), || {
+        retry::on_enomem(Deadline::ms(PEER_TIMEOUT_MS), || {
             payload.clear();
             Ok(message.encode(&mut crate::error::Growing(&mut payload))?)
         })?;
@@ -331,7 +331,7 @@ impl Connection {
     ) -> Result<(Header, NewPages)> {
         fault_inject::hit(Point::Receive)?;
         // A peer that never stops talking must not keep the task alive.
-        if wait != Wait::Surely && fatal_signal_pending() {
+        if wait != Wait::Uninterruptible && fatal_signal_pending() {
             return Err(EINTR);
         }
         let mut incoming = self.receiving.enter(wait, deadline)?;
@@ -479,7 +479,7 @@ fn recv_rest(
         return Err(EPROTO);
     }
     let left = (header.len as usize - content).saturating_sub(payload.len());
-    let deadline = Deadline::ms(PATIENCE_MS);
+    let deadline = Deadline::ms(PEER_TIMEOUT_MS);
     retry::on_enomem(deadline, || Ok(payload.reserve(left, GFP_KERNEL)?))?;
     socket
         .recv_append(payload, left, Wait::Killable, deadline)

@@ -2,11 +2,11 @@
 
 //! Proving both sides of a new connection, and encrypting it; [`crate::wire::hello`] says what is exchanged.
 
-use core::sync::atomic::{
-    AtomicBool,
-    Ordering, //
-};
 use kernel::prelude::*;
+use kernel::sync::atomic::{
+    Atomic,
+    Relaxed, //
+};
 
 use super::{
     directory::{
@@ -51,16 +51,16 @@ use crate::{
 };
 
 /// This node trusts its network.
-static TRUSTS_NETWORK: AtomicBool = AtomicBool::new(false);
+static TRUSTS_NETWORK: Atomic<bool> = Atomic::new(false);
 
 /// Whether this node does without encryption on connections to others that do, too.
 pub(crate) fn is_plain() -> bool {
-    TRUSTS_NETWORK.load(Ordering::Relaxed)
+    TRUSTS_NETWORK.load(Relaxed)
 }
 
 /// Sets that, for new connections.
 pub(crate) fn set_plain(on: bool) {
-    TRUSTS_NETWORK.store(on, Ordering::Relaxed);
+    TRUSTS_NETWORK.store(on, Relaxed);
 }
 
 /// Returns the abilities of this node beyond the protocol's version.

@@ -110,7 +110,7 @@ fn try_keep(stream: &Stream) -> bool {
     let (node, purpose) = (connection.peer(), connection.purpose());
     let same = |idle: &&IdleConnection| idle.is_for(node, purpose);
     let is_full = list.lock().iter().filter(same).count() >= MOST;
-    if is_full || stream.say(0, &Free {}).is_err() {
+    if is_full || stream.send(0, &Free {}).is_err() {
         return false;
     }
     let idle = IdleConnection {

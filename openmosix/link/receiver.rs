@@ -157,7 +157,7 @@ impl<R: Receive> Receiver<R> {
     /// Takes the frames that are there, but not for ever.
     fn take_all(&self) -> Result<Next> {
         for _ in 0..TURN {
-            let frame = match self.stream.hear(Wait::Poll, Deadline::ms(STALE_MS)) {
+            let frame = match self.stream.recv(Wait::Poll, Deadline::ms(STALE_MS)) {
                 Err(error) if error == EAGAIN => {
                     return Ok(self.role.rest()?.map_or(Next::Frame, Next::Look));
                 }

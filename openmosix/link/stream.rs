@@ -114,12 +114,12 @@ impl Stream {
     }
 
     /// Sends a message.
-    pub(crate) fn say<'a, M: Message<'a>>(&self, seq: u64, message: &M) -> Result {
-        self.say_with(seq, message, &[])
+    pub(crate) fn send<'a, M: Message<'a>>(&self, seq: u64, message: &M) -> Result {
+        self.send_with(seq, message, &[])
     }
 
     /// Sends a message with more bytes in its last field. They may be many, and are not copied.
-    pub(crate) fn say_with<'a, M: Message<'a>>(
+    pub(crate) fn send_with<'a, M: Message<'a>>(
         &self,
         seq: u64,
         message: &M,
@@ -129,21 +129,21 @@ impl Stream {
     }
 
     /// Sends a message whose bytes are in parts.
-    pub(crate) fn say_parts(&self, kind: Kind, seq: u64, parts: &[&[u8]]) -> Result {
+    pub(crate) fn send_parts(&self, kind: Kind, seq: u64, parts: &[&[u8]]) -> Result {
         self.connection.send(kind, self.epoch, seq, parts)
     }
 
     /// Sends pages of an image, from where they lie: they must not change until the peer has them.
-    pub(crate) fn say_pages(&self, addr: u64, pages: Held) -> Result {
+    pub(crate) fn send_pages(&self, addr: u64, pages: Held) -> Result {
         let head = Pages::head(addr, u32::try_from(pages.count())?);
-        let deadline = Deadline::ms(limits::PATIENCE_MS);
+        let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
         self.connection
             .send_with(deadline, Kind::Pages, self.epoch, 0, &[&head], pages)
     }
 
     /// Sends a part of an image on that came on another stream, from which nothing is read meanwhile: its sender must not
     /// give up.
-    pub(crate) fn pass_on(&self, frame: Frame) -> Result {
+    pub(crate) fn forward(&self, frame: Frame) -> Result {
         let deadline = Deadline::ms(limits::RELAY_MS);
         let (kind, seq) = (frame.kind(), frame.seq());
         let pages = frame.pages.into_full()?;
@@ -152,23 +152,23 @@ impl Stream {
     }
 
     /// Waits for the next frame.
-    pub(crate) fn hear(&self, wait: Wait, deadline: Deadline) -> Result<Frame> {
-        self.hear_by(deadline, |payload| {
+    pub(crate) fn recv(&self, wait: Wait, deadline: Deadline) -> Result<Frame> {
+        self.recv_by(deadline, |payload| {
             let header = self.connection.recv(wait, deadline, payload)?;
             Ok((header, NewPages::none()))
         })
     }
 
     /// Waits for the next part of an image. Its pages come into memory that a process can take over.
-    pub(crate) fn hear_part(&self, deadline: Deadline) -> Result<Frame> {
-        self.hear_by(deadline, |payload| {
+    pub(crate) fn recv_part(&self, deadline: Deadline) -> Result<Frame> {
+        self.recv_by(deadline, |payload| {
             self.connection
                 .recv_apart(Wait::Killable, deadline, payload)
         })
     }
 
     /// Receives until there is a frame of this stream.
-    fn hear_by(
+    fn recv_by(
         &self,
         deadline: Deadline,
         mut recv: impl FnMut(&mut KVVec<u8>) -> Result<(Header, NewPages)>,
@@ -190,7 +190,7 @@ impl Stream {
     }
 
     /// Waits for one frame that must carry `M`, and hands it to `then`.
-    pub(crate) fn hear_message<M, T>(
+    pub(crate) fn recv_message<M, T>(
         &self,
         deadline: Deadline,
         then: impl FnOnce(M) -> Result<T>,
@@ -198,7 +198,7 @@ impl Stream {
     where
         M: for<'a> Message<'a>,
     {
-        let frame = self.hear(Wait::Killable, deadline)?;
+        let frame = self.recv(Wait::Killable, deadline)?;
         then(frame.read::<M>()?)
     }
 

@@ -98,7 +98,7 @@ impl<T: Unpin> Monitor<T> {
     pub(super) fn linger(&self, done: impl FnMut(&mut T) -> bool) {
         if now_ms() >= NO_GRACE_UNTIL.load(Relaxed)
             && self
-                .wait_until(Wait::Surely, Deadline::ms(GRACE_MS), done)
+                .wait_until(Wait::Uninterruptible, Deadline::ms(GRACE_MS), done)
                 .is_err()
         {
             NO_GRACE_UNTIL.store(now_ms() + NO_GRACE_MS, Relaxed);

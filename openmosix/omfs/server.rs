@@ -23,7 +23,7 @@ use crate::{
         self,
         Point, //
     },
-    limits::PATIENCE_MS,
+    limits::PEER_TIMEOUT_MS,
     link::{
         Connection,
         Deadline,
@@ -140,7 +140,7 @@ impl ServedLane {
             }
             .encode(&mut Growing(&mut head))?;
             let parts: [&[u8]; 2] = [&head, &response.data];
-            let deadline = Deadline::ms(PATIENCE_MS);
+            let deadline = Deadline::ms(PEER_TIMEOUT_MS);
             self.connection.send_with(
                 deadline,
                 Kind::Outcome,

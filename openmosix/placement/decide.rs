@@ -26,15 +26,15 @@ use crate::{
         },
     },
     migrate::{
-        order,
+        request,
         task_state::{
             Role,
             TaskState, //
         },
     },
-    process::placing::{
+    process::policy::placing::{
         MoveEnd,
-        Sent,
+        PlannedMove,
         Snapshot, //
     },
     sys::{
@@ -109,7 +109,7 @@ impl Moment {
     fn concerns(&self, snapshot: &Snapshot) -> bool {
         let told = snapshot.pushed.is_some()
             || snapshot.is_away() && (self.settings.bring || snapshot.stays);
-        if snapshot.rests {
+        if snapshot.unavailable {
             return false;
         }
         if self.leaves(snapshot) {
@@ -153,7 +153,7 @@ fn look(find: Finder, seen: &Seen, moment: &Moment) -> Option<Looked> {
     let settings = &moment.settings;
     let snapshot = state
         .process()
-        .watch(&seen.uses, settings.slow, settings.fast);
+        .sample(&seen.uses, settings.slow, settings.fast);
     moment
         .concerns(&snapshot)
         .then_some(Looked { state, snapshot })
@@ -171,7 +171,7 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
         balancer.choose(now_ms, &mut candidates);
         for candidate in &candidates {
             let process = &candidate.process;
-            let order = candidate.decision.to.map(|to| Sent {
+            let order = candidate.decision.to.map(|to| PlannedMove {
                 from: process.at,
                 to,
                 offer: balancer.offer(now_ms, process, to),
@@ -184,7 +184,7 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
         let process = looked.state.process();
         let target = process.decided(candidate.process.at, &candidate.decision, *sent);
         if let Some(target) = target {
-            order::begin(&looked.state, target);
+            request::reserve(&looked.state, target);
         }
     }
     Ok(())
@@ -193,13 +193,13 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
 /// Decides for one process alone, and gives the order that follows.
 fn decide_one(state: &Arc<TaskState>, at_exec: bool) {
     let process = state.process();
-    let uses = process_scan::look(&process.task());
+    let uses = process_scan::sample(&process.leader());
     let Some(moment) = Moment::now() else {
         return;
     };
     let settings = &moment.settings;
-    let snapshot = process.watch(&uses, settings.slow, settings.fast);
-    if snapshot.rests {
+    let snapshot = process.sample(&uses, settings.slow, settings.fast);
+    if snapshot.unavailable {
         return;
     }
     let mut view = moment.view(&snapshot);
@@ -221,7 +221,7 @@ fn decide_one(state: &Arc<TaskState>, at_exec: bool) {
         } else {
             balancer.choose_one(now_ms, &view)
         };
-        let sent = decision.to.map(|to| Sent {
+        let sent = decision.to.map(|to| PlannedMove {
             from: view.at,
             to,
             offer: balancer.offer(now_ms, &view, to),
@@ -230,7 +230,7 @@ fn decide_one(state: &Arc<TaskState>, at_exec: bool) {
     });
     if let Some((decision, sent)) = decided {
         if let Some(target) = process.decided(view.at, &decision, sent) {
-            order::begin(state, target);
+            request::reserve(state, target);
         }
     }
 }
@@ -253,8 +253,8 @@ pub(crate) fn at_exec(state: &Arc<TaskState>) {
 }
 
 /// A move that was ordered here is over.
-pub(super) fn over(sent: &Sent, end: MoveEnd) {
-    let Sent { from, to, offer } = sent;
+pub(super) fn over(sent: &PlannedMove, end: MoveEnd) {
+    let PlannedMove { from, to, offer } = sent;
     cluster::with(|balancer| match end {
         MoveEnd::Moved => balancer.moved(*from, *to, offer),
         MoveEnd::Refused => balancer.refused(now_ms(), *from, *to, offer),

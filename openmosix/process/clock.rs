@@ -20,7 +20,7 @@ use crate::{
         id::NodeId,
         prepare::{
             Clock,
-            ClockAsked, //
+            ClockRequest, //
         },
     },
 };
@@ -124,8 +124,8 @@ fn compare(stream: &Stream, enough: i64) -> Result<(i64, Ahead)> {
     let mut best = (i64::MAX, Ahead::default());
     for seq in 1..=ASKS {
         let asked = sys::task::clocks();
-        stream.say(seq, &ClockAsked {})?;
-        let clock = stream.hear_message(Deadline::ms(ANSWER_MS), |clock: Clock| Ok(clock))?;
+        stream.send(seq, &ClockRequest {})?;
+        let clock = stream.recv_message(Deadline::ms(ANSWER_MS), |clock: Clock| Ok(clock))?;
         let now = sys::task::clocks();
         let took = now.monotonic.wrapping_sub(asked.monotonic);
         let between = |before: i64, after: i64| before.wrapping_add(after.wrapping_sub(before) / 2);
@@ -150,7 +150,7 @@ fn compare(stream: &Stream, enough: i64) -> Result<(i64, Ahead)> {
 /// Answers a source that compares.
 pub(crate) fn answer(stream: &Stream, asked: &Frame) -> Result {
     let now = sys::task::clocks();
-    stream.say(
+    stream.send(
         asked.seq(),
         &Clock {
             monotonic: now.monotonic,

@@ -63,7 +63,10 @@ pub(super) fn tell(task: &Task, record: &Record) {
     let (pid, name) = (task.pid(), Name(sys::task::comm(task)));
     let (from, to) = (Site(record.from), Site(record.to));
     match record.reason {
-        Some(reason) => log!("process {pid} ({name}) did not move from {from} to {to}: {reason}\n"),
+        Some(reason) => log!(
+            "process {pid} ({name}) did not move from {from} to {to}: {}\n",
+            reason.as_str()
+        ),
         None => log!(
             "process {pid} ({name}) moved from {from} to {to}: {} KiB in {} ms\n",
             record.bytes() / 1024,

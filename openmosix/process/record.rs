@@ -2,6 +2,7 @@
 
 //! How the last move of a process went: what `/proc/PID/migration` shows.
 
+use super::error::MigrationError;
 use crate::sys::mm::PAGE;
 use core::fmt;
 use kernel::time::{
@@ -49,7 +50,7 @@ pub(crate) struct Record {
     /// How far it came.
     pub(crate) stage: Stage,
     /// Why it failed, if it did.
-    pub(crate) reason: Option<&'static str>,
+    pub(crate) reason: Option<MigrationError>,
     /// Pages sent.
     pub(crate) pages: u64,
     /// Microseconds from the beginning until the end of each step.
@@ -80,7 +81,7 @@ impl Record {
     }
 
     /// The same in milliseconds.
-    pub(super) fn total_ms(&self) -> u64 {
+    pub(crate) fn total_ms(&self) -> u64 {
         u64::try_from(self.total_us() / 1_000).unwrap_or(0)
     }
 }
@@ -98,7 +99,11 @@ impl kernel::fmt::Display for Record {
         writeln!(f, "to: {}", self.to)?;
         writeln!(f, "stage: {}", self.stage.name())?;
         writeln!(f, "result: {result}")?;
-        writeln!(f, "reason: {}", self.reason.unwrap_or(""))?;
+        writeln!(
+            f,
+            "reason: {}",
+            self.reason.map_or("", MigrationError::as_str)
+        )?;
         writeln!(f, "pages: {}", self.pages)?;
         writeln!(f, "bytes: {}", self.bytes())?;
         writeln!(f, "prepare_us: {}", self.prepare_us)?;
@@ -137,6 +142,11 @@ impl Timer {
         self
     }
 
+    /// Dates the start of the current stage back to `since`.
+    pub(crate) fn backdate(&mut self, since: Instant<Monotonic>) {
+        self.since = since;
+    }
+
     /// The next step begins.
     pub(crate) fn enter(&mut self, stage: Stage) {
         let us = self.since.elapsed().as_micros_ceil();
@@ -167,7 +177,7 @@ impl Timer {
     }
 
     /// The move failed in the step it is in.
-    pub(crate) fn failed(mut self, reason: &'static str) -> Record {
+    pub(crate) fn failed(mut self, reason: MigrationError) -> Record {
         let stage = self.record.stage;
         self.enter(stage);
         self.record.reason = Some(reason);
@@ -218,7 +228,7 @@ mod tests {
     fn a_move_that_fails() -> Result {
         let mut timer = Timer::start(8, 1, 2);
         timer.enter(Stage::Copy);
-        let record = timer.failed("not enough memory");
+        let record = timer.failed(MigrationError::NoMemory);
         assert!(has(record, "stage: copy")?);
         assert!(has(record, "result: failed")?);
         assert!(has(record, "reason: not enough memory")?);

@@ -6,13 +6,9 @@
 //! goes on where the call was. Home remembers how far that is. A signal in between ends the call as signals
 //! do: its result is what was done.
 
-use super::{
-    thread::ThreadState,
-    timeout::{
-        self,
-        Limit, //
-    }, //
-};
+mod timeout;
+
+use super::thread::ThreadState;
 use crate::{
     sys::{
         cpu::{
@@ -48,9 +44,10 @@ use kernel::{
     bindings,
     time::Delta, //
 };
+use timeout::Limit;
 
 /// `-EINTR`.
-pub(super) const INTERRUPTED: i64 = -4;
+const INTERRUPTED: i64 = -4;
 
 /// `-EFAULT`.
 const FAULT: i64 = -14;

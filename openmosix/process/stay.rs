@@ -3,8 +3,9 @@
 //! Why a process may not move now.
 //!
 //! The names are those of `/proc/PID/cantmove`; where openMosix had one, it is openMosix's. The bits
-//! are set in `kernel/openmosix_task.c`, `mm/openmosix_vma.c` and `arch/x86/kernel/openmosix.c`.
+//! are set in `kernel/openmosix/task.c`, `mm/openmosix/vma.c` and `arch/x86/kernel/openmosix.c`.
 
+use super::error::MigrationError;
 use crate::sys::{
     self,
     mm::AddressSpace, //
@@ -93,9 +94,6 @@ impl Stay {
     /// The one of a guest: it is steered at its home.
     pub(crate) const GUEST: Self = Self::new(bindings::OPENMOSIX_STAY_GUEST);
 
-    /// The name of the one that memory is which it shares with others.
-    pub(crate) const SHARING: &'static str = "shm";
-
     /// The reason of a `vfork()` child.
     pub(crate) const CLONE_VM: Self = Self::new(bindings::OPENMOSIX_STAY_CLONE_VM);
 
@@ -117,7 +115,7 @@ impl Stay {
 
     /// Why it does not move before its program does something about that, which it does not in a call that sleeps. None
     /// if somebody else could.
-    pub(crate) fn lasting(self) -> Option<&'static str> {
+    pub(crate) fn lasting(self) -> Option<StayReason> {
         const LASTING: u32 = bindings::OPENMOSIX_STAY_IO_URING
             | bindings::OPENMOSIX_STAY_AIO
             | bindings::OPENMOSIX_STAY_SECCOMP
@@ -125,7 +123,17 @@ impl Stay {
             | bindings::OPENMOSIX_STAY_NBD
             | bindings::OPENMOSIX_STAY_CLOSED_FD;
 
-        self.names().next().filter(|_| self.bits & LASTING != 0)
+        self.first().filter(|_| self.bits & LASTING != 0)
+    }
+
+    fn first(self) -> Option<StayReason> {
+        let mut bits = NAMES.iter().map(|(bit, _)| *bit);
+        bits.find(|bit| self.all() & bit != 0).map(StayReason)
+    }
+
+    /// Fails with the first reason, if there is one.
+    pub(crate) fn check(self) -> Result<(), MigrationError> {
+        self.first().map(MigrationError::Stay).map_or(Ok(()), Err)
     }
 
     /// Their names.
@@ -137,9 +145,21 @@ impl Stay {
     }
 }
 
-/// Is it the name of a stay reason?
-pub(crate) fn is_name(word: &str) -> bool {
-    NAMES.iter().any(|(_, name)| *name == word)
+/// One stay reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StayReason(u32);
+
+impl StayReason {
+    /// The process uses shared memory that cannot migrate with it.
+    pub(super) const SHM: Self = Self(bindings::OPENMOSIX_STAY_SHM);
+
+    /// The kernel has pinned pages of the process.
+    pub(super) const PINNED: Self = Self(bindings::OPENMOSIX_STAY_PINNED);
+
+    /// Returns the name in `/proc/PID/cantmove`.
+    pub(crate) fn name(self) -> &'static str {
+        Stay::new(self.0).names().next().unwrap_or("")
+    }
 }
 
 #[cfg(CONFIG_OPENMOSIX_KUNIT_TEST)]
@@ -168,7 +188,7 @@ mod tests {
         let passing = bindings::OPENMOSIX_STAY_MLOCK | bindings::OPENMOSIX_STAY_PTRACE;
         assert_eq!(Stay::new(passing).lasting(), None);
         let both = Stay::new(passing | bindings::OPENMOSIX_STAY_COMPAT);
-        assert_eq!(both.lasting(), both.names().next());
+        assert_eq!(both.lasting().map(StayReason::name), both.names().next());
         assert_eq!(Stay::default().lasting(), None);
     }
 

@@ -1,15 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The node that a process moves to, as the source of the move talks to it.
+//! Home's side of the conversation with the target of a migration.
 //!
-//! The steps are those of [`crate::migrate`].
+//! [`crate::migrate`] describes the steps.
 
 use super::{
     clock::{
         self,
         Ahead, //
     },
-    party::Party,
+    error::MigrationError,
+    group::threads::{
+        CallStreams,
+        ThreadPart, //
+    },
     record::Timer,
     Process, //
 };
@@ -43,7 +47,7 @@ use crate::{
         pages::Done,
         prepare,
         Kind, //
-    },
+    }, //
 };
 use kernel::{
     prelude::*,
@@ -54,248 +58,241 @@ use kernel::{
     }, //
 };
 
-/// The secret with which a peer opens the page stream of a guest.
+/// The secret by which a node finds a guest, or a family's objects.
 pub(crate) type Token = [u8; 16];
 
-/// Why a move failed, in words for `/proc/PID/migration`.
-pub(crate) type Failure = &'static str;
-
-/// The other end of a move.
+/// A node that has agreed to take a process.
 pub(crate) struct Target {
     /// The node.
     pub(crate) node: NodeId,
-    /// The call stream to be.
+    /// The stream that carries the image, and then becomes the call stream of thread `leader`.
     pub(crate) stream: Stream,
-    /// The number of the move.
-    epoch: u32,
-    /// How far the clocks of this node are ahead of its clocks.
+    /// The id of the thread that becomes the first task of the guest.
+    pub(crate) leader: u32,
+    /// How far home's clocks are ahead of the target's.
     pub(crate) ahead: Ahead,
-    /// [`sys::task::realtime_offset_ns`] when its clocks were asked.
+    /// [`sys::task::realtime_offset_ns`] when the clocks were compared.
     pub(crate) realtime_offset_ns: i64,
-    /// The secret by which the guest is found there.
+    /// The secret by which the target finds the guest.
     pub(crate) token: Token,
-    /// A connection for the page stream, and when it was opened: while the process stands still, that would take time.
+    /// The connection for the page stream, and when it was opened. Like the call streams of the
+    /// other threads, it is opened before the process stops.
     pages: (Arc<Connection>, Instant<Monotonic>),
-    /// The call streams of the other threads by their ids, for the same reason.
-    threads: KVec<(u32, Stream)>,
+    threads: CallStreams,
 }
 
 impl Target {
-    /// Step 1: asks `to` for leave to send a process with `resident` bytes of memory.
-    pub(crate) fn ask(
+    /// Step 1: asks `to` to take a process with `resident` bytes of memory.
+    pub(crate) fn reserve(
         process: &Process,
         resident: u64,
         to: NodeId,
         timer: &Timer,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, MigrationError> {
         if !cluster::is_up(to) {
-            return Err("node is not up");
+            return Err(MigrationError::NodeDown);
         }
-        fault_inject::hit(Point::DepartPrepare).map_err(words)?;
-        let epoch = timer.record().epoch;
-        let connection = Connection::dial(to, Purpose::Process, limits::DIAL_MS).map_err(words)?;
-        let stream = Stream::new(connection, epoch);
-        let clock::Compared {
-            ahead,
-            realtime_offset_ns,
-            ..
-        } = clock::of(&stream).map_err(words)?;
-        let token = prepare(process, &stream, resident, epoch)?;
-        let threads = join_threads(process, to, epoch, token)?;
-        let pages = (dial_pages(to)?, Instant::now());
+        fault_inject::hit(Point::DepartPrepare)?;
+        let connection = Connection::dial(to, Purpose::Process, limits::DIAL_MS)?;
+        let stream = Stream::new(connection, timer.record().epoch);
+        let clocks = clock::of(&stream)?;
+        let (token, leader) = prepare(process, &stream, resident)?;
+        let threads = join_threads(process, &stream, token, leader)?;
         Ok(Self {
             node: to,
             stream,
-            epoch,
-            ahead,
-            realtime_offset_ns,
+            leader,
+            ahead: clocks.ahead,
+            realtime_offset_ns: clocks.realtime_offset_ns,
             token,
-            pages,
+            pages: (dial(to)?, Instant::now()),
             threads,
         })
     }
 
-    /// Tells the other threads of the process, of which there are so many, where they go.
-    pub(crate) fn party(&self, others: u32) -> Result<Arc<Party>, Failure> {
-        if others > THREADS as u32 {
-            return Err("too many threads");
+    /// Returns a call stream for each of the stopped threads, and opens those that are missing.
+    pub(crate) fn call_streams(
+        &mut self,
+        parts: &[ThreadPart],
+    ) -> Result<CallStreams, MigrationError> {
+        if parts.len() > THREADS + 1 {
+            return Err(MigrationError::TooManyThreads);
         }
-        let mut streams = KVec::new();
-        for (id, stream) in &self.threads {
-            let pushed = streams.push((*id, stream.clone()), GFP_KERNEL);
-            pushed.map_err(|error| words(error.into()))?;
+        let mut streams = core::mem::take(&mut self.threads);
+        streams.retain(|(id, stream)| {
+            stream.connection().is_open() && parts.iter().any(|part| part.id == *id)
+        });
+        streams.push((self.leader, self.stream.clone()), GFP_KERNEL)?;
+        for part in parts {
+            if !streams.iter().any(|(id, _)| *id == part.id) {
+                streams.push((part.id, self.join(dial(self.node)?, part.id)?), GFP_KERNEL)?;
+            }
         }
-        Party::new(self.node, self.token, self.epoch, others, streams).map_err(words)
+        Ok(streams)
     }
 
-    /// Step 3: joins the guest and its page stream.
-    pub(crate) fn join(&self) -> Result<Stream, Failure> {
+    /// Ends step 2: waits until the target has installed the image.
+    pub(crate) fn await_installed(&self) -> Result<(), MigrationError> {
+        let frame = self
+            .stream
+            .recv(Wait::Killable, Deadline::ms(limits::IMAGE_PART_MS))?;
+        match frame.kind() {
+            Kind::Installed => Ok(frame.read::<Installed>().map(drop)?),
+            _ => Err(MigrationError::from_peer(
+                frame.read::<prepare::Abort<'_>>()?.reason,
+            )),
+        }
+    }
+
+    /// Step 3: opens the page stream.
+    pub(crate) fn page_stream(&self) -> Result<Stream> {
         let (opened, since) = &self.pages;
-        let waits = since.elapsed().as_millis() < i64::from(limits::JOIN_MS / 2);
-        let connection = if waits && opened.is_open() {
-            opened.clone()
-        } else {
-            dial_pages(self.node)?
-        };
-        let pages = Stream::new(connection, self.epoch);
-        let token = self.token;
-        pages
-            .say(0, &prepare::Join { token, id: 0 })
-            .map_err(words)?;
-        pages
-            .hear_message(Deadline::ms(limits::ANSWER_MS), |_: Done| Ok(()))
-            .map_err(words)?;
-        Ok(pages)
+        let is_fresh = since.elapsed().as_millis() < i64::from(limits::JOIN_MS / 2);
+        match is_fresh && opened.is_open() {
+            true => self.join(opened.clone(), 0),
+            false => self.join(dial(self.node)?, 0),
+        }
     }
 
-    /// Step 4: gives the process away.
-    pub(crate) fn commit(&self) -> Result<(), Failure> {
-        fault_inject::hit(Point::DepartCommit).map_err(words)?;
-        self.stream.say(0, &prepare::Commit {}).map_err(words)?;
-        fault_inject::hit(Point::DepartCommitted).map_err(words)?;
+    /// Makes `connection` the call stream of thread `id`, or the page stream if `id` is 0.
+    fn join(&self, connection: Arc<Connection>, id: u32) -> Result<Stream> {
+        let stream = Stream::new(connection, self.stream.epoch());
+        stream.send(
+            1,
+            &prepare::Join {
+                token: self.token,
+                id,
+            },
+        )?;
+        stream.recv_message(Deadline::ms(limits::ANSWER_MS), |_: Done| Ok(()))?;
+        Ok(stream)
+    }
+
+    /// Step 4: hands the process over, and waits for the acknowledgement.
+    pub(crate) fn commit(&self) -> Result {
+        fault_inject::hit(Point::DepartCommit)?;
+        self.stream.send(0, &prepare::Commit {})?;
+        fault_inject::hit(Point::DepartCommitted)?;
+        let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
         self.stream
-            .hear_message(
-                Deadline::ms(limits::PATIENCE_MS),
-                |_: prepare::Committed| Ok(()),
-            )
-            .map_err(words)
+            .recv_message(deadline, |_: prepare::Committed| Ok(()))
     }
 
-    /// Step 5: lets the process run there.
+    /// Step 5: lets the guest run.
     pub(crate) fn resume(&self) {
-        // If this does not arrive, the deputy notices at once that its guest is lost.
-        let _ = self.stream.say(0, &Resume {});
+        // If this fails, the deputy finds the stream closed and its guest lost.
+        let _ = self.stream.send(0, &Resume {});
     }
 }
 
-/// The end of step 2: waits until an image is in place there.
-pub(crate) fn await_installed(stream: &Stream) -> Result<(), Failure> {
-    let frame = stream
-        .hear(Wait::Killable, Deadline::ms(limits::IMAGE_PART_MS))
-        .map_err(words)?;
-    match frame.kind() {
-        Kind::Installed => frame.read::<Installed>().map(|_| ()).map_err(words),
-        _ => Err(reason(
-            frame.read::<prepare::Abort<'_>>().map_err(words)?.reason,
-        )),
-    }
-}
-
-/// Opens the call streams of the threads beside the first one, one at a time, while the process
-/// still runs.
+/// Opens the call streams of all threads but `leader`, while the process still runs.
 fn join_threads(
     process: &Process,
-    to: NodeId,
-    epoch: u32,
+    first: &Stream,
     token: Token,
-) -> Result<KVec<(u32, Stream)>, Failure> {
-    let mut joined = KVec::new();
-    if process.threads() < 2 {
-        return Ok(joined);
+    leader: u32,
+) -> Result<CallStreams> {
+    let mut streams = KVec::new();
+    let count = process.threads().count().min(THREADS as u32);
+    if count < 2 {
+        return Ok(streams);
     }
-    let room = process.threads().min(THREADS as u32);
-    let ids = sys::task::other_threads(&process.task(), room).map_err(words)?;
-    // The target does not wait for ever. The remaining threads connect by themselves.
+    let ids = sys::task::other_threads(&process.leader(), count)?;
+    // The target does not wait for ever. The remaining streams are opened later.
     let deadline = Deadline::ms(limits::AGREED_MS / 4 * 3);
-    for id in ids.into_iter().take_while(|_| !deadline.is_over()) {
-        let stream = Stream::new(dial_pages(to)?, epoch);
-        stream.say(0, &prepare::Join { token, id }).map_err(words)?;
-        let pushed = joined.push((id, stream), GFP_KERNEL);
-        pushed.map_err(|error| words(error.into()))?;
+    for id in ids
+        .into_iter()
+        .filter(|id| *id != leader)
+        .take_while(|_| !deadline.is_over())
+    {
+        let stream = Stream::new(dial(first.connection().peer())?, first.epoch());
+        // Sequence number 0 asks for no answer.
+        stream.send(0, &prepare::Join { token, id })?;
+        streams.push((id, stream), GFP_KERNEL)?;
     }
-    Ok(joined)
+    Ok(streams)
 }
 
-fn dial_pages(to: NodeId) -> Result<Arc<Connection>, Failure> {
-    Connection::dial(to, Purpose::Pages, limits::DIAL_MS).map_err(words)
+fn dial(to: NodeId) -> Result<Arc<Connection>> {
+    Connection::dial(to, Purpose::Pages, limits::DIAL_MS)
 }
 
+/// Sends `Prepare`. Returns the target's token, and the id of the thread that it expects first.
 fn prepare(
     process: &Process,
     stream: &Stream,
     resident: u64,
-    epoch: u32,
-) -> Result<Token, Failure> {
-    let offer = process.offer();
-    // One of a family that the balancer sends is counted with the first.
-    let counted = process.family().and_then(|family| family.offer());
-    let share = match counted {
-        Some(_) => 0,
-        None => process.share().unwrap_or(PROCESS),
+) -> Result<(Token, u32), MigrationError> {
+    let (leader, offer) = (process.leader(), process.offer());
+    // The balancer's offer for one member covers the whole family.
+    let family = process.family();
+    let is_covered = family.is_some_and(|it| it.members().any(|it| it.offer().is_some()));
+    let share = if is_covered {
+        0
+    } else {
+        process.share().unwrap_or(PROCESS)
     };
-    let (namespace, id) = sys::task::id(&process.task());
+    let (namespace, id) = sys::task::id(&leader);
     let message = prepare::Prepare {
         kernel: machine::kind(),
         cpu: cpu::features(),
         xfeatures: cpu::xfeatures(),
-        xstate: u32::try_from(cpu::xstate_size()).map_err(|_| "processor state too large")?,
-        home: cluster::id_self().ok_or("openMosix is off")?.get(),
+        xstate: u32::try_from(cpu::xstate_size()).unwrap_or(0),
+        home: cluster::id_self().ok_or(MigrationError::Disabled)?.get(),
         flags: offer.map_or(prepare::Prepare::ORDERED, |_| 0),
-        pid: u32::try_from(process.task().pid()).map_err(|_| "no pid")?,
-        epoch,
+        pid: u32::try_from(leader.pid()).unwrap_or(0),
+        epoch: stream.epoch(),
         resident,
         believed: offer.map_or(0, |offer| offer.believed),
         share: offer.map_or(share, |offer| offer.share),
-        nice: sys::task::nice_away(&process.task()),
-        comm: sys::task::comm(&process.task()),
+        nice: sys::task::nice_away(&leader),
+        comm: sys::task::comm(&leader),
         namespace,
         id,
     };
-    stream.say(0, &message).map_err(words)?;
-    let frame = stream
-        .hear(Wait::Killable, Deadline::ms(limits::ANSWER_MS))
-        .map_err(words)?;
+    stream.send(0, &message)?;
+    let frame = stream.recv(Wait::Killable, Deadline::ms(limits::ANSWER_MS))?;
     match frame.kind() {
-        Kind::Ready => Ok(frame.read::<prepare::Ready>().map_err(words)?.token),
-        _ => Err(reason(
-            frame.read::<prepare::Refused<'_>>().map_err(words)?.reason,
+        Kind::Ready => Ok((frame.read::<prepare::Ready>()?.token, id)),
+        _ => Err(MigrationError::from_peer(
+            frame.read::<prepare::Refused<'_>>()?.reason,
         )),
     }
 }
 
-/// Returns the words for the number of a reason that a peer has sent.
-pub(crate) fn reason(number: u16) -> Failure {
-    prepare::Reason::from_number(number).map_or("refused", prepare::Reason::words)
-}
-
-/// Returns the words for an error.
-pub(crate) fn words(error: Error) -> Failure {
-    match error {
-        error if error == ENOMEM => "not enough memory",
-        error if error == ETIMEDOUT => "no answer in time",
-        error if error == EPROTO => "protocol error",
-        error if error == EINTR => "killed",
-        error if error == EIO => "injected fault",
-        error if error == EFAULT || error == EHWPOISON => "memory cannot be read",
-        error if error == EBUSY => "pinned",
-        error if error == EHOSTUNREACH => "node cannot be reached",
-        _ => "link lost",
-    }
-}
-
-/// A target that has agreed to take a process, and waits for it.
+/// A target that waits for a process. Dropping this closes the connection, which tells the target.
 pub(crate) struct Reservation {
     /// The target.
     pub(crate) target: Target,
-    /// Times the move since the target was asked.
+    /// Times the migration from the first contact with the target.
     pub(crate) timer: Timer,
     since: Instant<Monotonic>,
 }
 
 impl Reservation {
-    /// Returns the reservation at a target that has agreed just now.
-    pub(crate) fn new(target: Target, timer: Timer) -> Result<KBox<Self>> {
-        let reservation = Self {
-            target,
-            timer,
-            since: Instant::now(),
-        };
-        Ok(KBox::new(reservation, GFP_KERNEL)?)
+    /// Reserves room for a process on `to`; see [`Target::reserve`].
+    pub(crate) fn new(
+        process: &Process,
+        resident: u64,
+        to: NodeId,
+        timer: Timer,
+    ) -> Result<KBox<Self>, MigrationError> {
+        let target = Target::reserve(process, resident, to, &timer)?;
+        Ok(KBox::new(
+            Self {
+                target,
+                timer,
+                since: Instant::now(),
+            },
+            GFP_KERNEL,
+        )?)
     }
 
-    /// Whether the target still waits for the process, as far as is known. May sleep.
-    pub(crate) fn holds(&self) -> bool {
-        self.is_recent() && self.target.stream.connection().is_open()
+    /// Returns whether the target still waits, and for the present leader. May sleep.
+    pub(crate) fn is_valid_for(&self, process: &Process) -> bool {
+        self.is_recent()
+            && self.target.leader == sys::task::id(&process.leader()).1
+            && self.target.stream.connection().is_open()
     }
 
     /// Returns whether the reservation has not timed out. Does not sleep.

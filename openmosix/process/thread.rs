@@ -9,11 +9,11 @@ use super::{
     restart::Unfinished,
     Process, //
 };
-use core::sync::atomic::AtomicBool;
 use kernel::{
     new_spinlock,
     prelude::*,
     sync::{
+        atomic::Atomic,
         Arc,
         SpinLock, //
     },
@@ -25,8 +25,8 @@ pub(crate) struct ThreadState {
     /// The call that it makes once more: see [`super::restart`].
     #[pin]
     pub(super) unfinished: SpinLock<Option<Unfinished>>,
-    /// It waits for a futex next: see [`super::rejoin`].
-    pub(super) rejoins: AtomicBool,
+    /// The thread restarts a futex wait next: see [`super::group::threads`].
+    pub(super) requeues: Atomic<bool>,
     /// Its latest `vfork()` child that was created away from home: see [`super::vfork`].
     #[pin]
     pub(super) vfork_child: SpinLock<Option<Arc<Process>>>,
@@ -38,7 +38,7 @@ impl ThreadState {
         Arc::pin_init(
             pin_init!(Self {
                 unfinished <- new_spinlock!(None, "ThreadState::unfinished"),
-                rejoins: AtomicBool::new(false),
+                requeues: Atomic::new(false),
                 vfork_child <- new_spinlock!(None, "ThreadState::vfork_child"),
             }),
             GFP_KERNEL,

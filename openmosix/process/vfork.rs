@@ -6,9 +6,9 @@
 //!
 //! ```text
 //! child (guest)            parent (guest)             home
-//!   parks        ────▶       ComeHome, memory  ────▶    parent waits for the child here
+//!   parks        ────▶       Quiesced, memory  ────▶    parent waits for the child here
 //!                ◀────       exits
-//!   ComeHome, registers only ──────────────────────▶    child runs here
+//!   Quiesced, registers only ──────────────────────▶    child runs here
 //! ```
 //!
 //! Both nodes keep this state for their half of the child.
@@ -118,13 +118,6 @@ impl Vfork {
     /// Blocks the parent while the child runs. Returns whether the child is parked.
     pub(crate) fn await_child(&self) -> Result<bool> {
         Ok(self.wait_while(VforkPhase::Running)? == VforkPhase::Parked)
-    }
-}
-
-impl Process {
-    /// Returns the relation of the process to its `vfork()` parent.
-    pub(crate) fn vfork(&self) -> &Vfork {
-        &self.vfork
     }
 }
 

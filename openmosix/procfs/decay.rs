@@ -21,7 +21,7 @@ use crate::{
     },
     migrate::task_state::TaskState,
     placement,
-    process::rules::{
+    process::policy::rules::{
         Character,
         Lasting,
         Pace, //

@@ -24,7 +24,7 @@ use super::{
 use crate::{
     cluster,
     migrate::{
-        order,
+        request,
         task_state::{
             Role,
             TaskState, //
@@ -37,7 +37,7 @@ use crate::{
     process::{
         stay::Stay,
         Destination,
-        Order,
+        MigrationRequest,
         Process, //
     },
     sys::mm::AddressSpace,
@@ -74,18 +74,18 @@ pub(crate) fn write(task: &Task, what: u32, text: &[u8], find: Finder) -> Result
         placement::decide_now(&state);
         return Ok(());
     }
-    let order = parse(text)?;
-    if let Destination::Node(node) = order.to {
+    let wanted = parse(text)?;
+    if let Destination::Node(node) = wanted.to {
         if cluster::ip(node).is_none() {
             return Err(EHOSTUNREACH);
         }
     }
     let state = find()?;
-    order::give(&state, order);
+    request::submit(&state, wanted);
     Ok(())
 }
 
-fn parse(text: &str) -> Result<Order> {
+fn parse(text: &str) -> Result<MigrationRequest> {
     let text = text.trim();
     let (at_exec, word) = match text.strip_prefix("exec ") {
         Some(word) => (true, word.trim()),
@@ -103,11 +103,11 @@ fn parse(text: &str) -> Result<Order> {
             }
         }
     };
-    Ok(Order {
+    Ok(MigrationRequest {
         to,
         at_exec,
         // An order for the next program only says where that begins.
-        stands: !at_exec,
+        sticky: !at_exec,
     })
 }
 
@@ -119,8 +119,8 @@ fn stay_at_home(task: &Task, process: Option<&Process>, find: Finder) -> Stay {
         return stay;
     };
     match process {
-        Some(process) => process.stay(&mm),
-        None => find(task).map_or(stay, |state| state.process().stay(&mm)),
+        Some(process) => process.assess(&mm).0,
+        None => find(task).map_or(stay, |state| state.process().assess(&mm).0),
     }
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn show(
             }
         }
         bindings::openmosix_file_OPENMOSIX_FILE_NMIGS => {
-            seq_print!(to, "{}\n", process.map_or(0, Process::moves));
+            seq_print!(to, "{}\n", process.map_or(0, Process::migrations));
         }
         bindings::openmosix_file_OPENMOSIX_FILE_MIGRATION => {
             seq_print!(to, "{}", process.map(Process::record).unwrap_or_default());
@@ -174,19 +174,19 @@ pub(crate) fn show(
 mod tests {
     use super::*;
 
-    fn order(to: Destination, at_exec: bool) -> Result<Order> {
-        Ok(Order {
+    fn wanted(to: Destination, at_exec: bool) -> Result<MigrationRequest> {
+        Ok(MigrationRequest {
             to,
             at_exec,
-            stands: !at_exec,
+            sticky: !at_exec,
         })
     }
 
     #[test]
     fn home_has_two_names() {
-        assert_eq!(parse("home"), order(Destination::Home, false));
-        assert_eq!(parse("0\n"), order(Destination::Home, false));
-        assert_eq!(parse("exec home\n"), order(Destination::Home, true));
+        assert_eq!(parse("home"), wanted(Destination::Home, false));
+        assert_eq!(parse("0\n"), wanted(Destination::Home, false));
+        assert_eq!(parse("exec home\n"), wanted(Destination::Home, true));
     }
 
     #[test]
@@ -199,7 +199,7 @@ mod tests {
             ("exec  3", 3, true),
         ] {
             let to = NodeId::new(number).map(Destination::Node);
-            assert_eq!(to.map(|to| order(to, at_exec)), Some(parse(text)));
+            assert_eq!(to.map(|to| wanted(to, at_exec)), Some(parse(text)));
         }
     }
 

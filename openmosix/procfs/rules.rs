@@ -9,7 +9,7 @@ use crate::{
         rules::MaskPolicy, //
     },
     process::{
-        rules::Rules,
+        policy::rules::Rules,
         Process, //
     },
 };

@@ -12,7 +12,7 @@ use crate::{
         settings::BalancePolicy, //
     },
     process::{
-        placing::Account,
+        policy::placing::Account,
         stay::Stay,
         Process, //
     },
@@ -48,7 +48,7 @@ fn reason(task: &Task, account: Option<&Account>) -> &'static str {
     if cluster::id_self().is_none() || cluster::settings().policy == BalancePolicy::Off {
         return "off";
     }
-    let seen = process_scan::look(task);
+    let seen = process_scan::sample(task);
     if !cluster::settings().root && seen.privileged {
         return "privileged";
     }
@@ -71,7 +71,7 @@ pub(super) fn show(task: &Task, process: Option<&Process>, to: &SeqFile) {
     let now_ms = now_ms();
     let since_ms = match account.and_then(|account| account.since_ms) {
         Some(since_ms) => now_ms.saturating_sub(since_ms),
-        None => process_scan::look(task).age_ns / 1_000_000,
+        None => process_scan::sample(task).age_ns / 1_000_000,
     };
     seq_print!(to, "node: {}\n", at.map_or(home, |node| node.get()));
     seq_print!(to, "since_ms: {}\n", since_ms);

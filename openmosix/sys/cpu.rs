@@ -14,7 +14,7 @@ use kernel::{
 pub(crate) const GENERAL: usize = bindings::OPENMOSIX_GP_LEN as usize;
 
 /// `-ERESTARTNOINTR`, which restarts a system call even after a signal handler.
-pub(crate) const RESTART_ANYHOW: i64 = -513;
+pub(crate) const RESTART_NOINTR: i64 = -513;
 
 /// `-ERESTART_RESTARTBLOCK`, which a sleep returns after it has stored the remaining time.
 pub(crate) const RESTART_BLOCK: i64 = -516;

@@ -110,7 +110,7 @@ fn with_pointers<T: Deref<Target = Task>>(
 /// Returns whether `users` includes all users of the current process's shared objects.
 ///
 /// The members must be quiesced and must have marked their mappings.
-pub(crate) fn is_gathered(users: &[ARef<Task>]) -> Result<bool> {
+pub(crate) fn is_complete(users: &[ARef<Task>]) -> Result<bool> {
     with_pointers(users.iter().cloned(), |tasks, count| {
         // SAFETY: The references keep the tasks alive.
         unsafe { bindings::openmosix_family_is_complete(tasks, count) }
@@ -118,7 +118,7 @@ pub(crate) fn is_gathered(users: &[ARef<Task>]) -> Result<bool> {
 }
 
 /// Returns whether only `users` have the shared objects of the first user open.
-pub(crate) fn are_theirs(users: &[(ARef<Task>, AddressSpace)]) -> Result<bool> {
+pub(crate) fn is_family_only(users: &[(ARef<Task>, AddressSpace)]) -> Result<bool> {
     let Some((_, mm)) = users.first() else {
         return Ok(false);
     };

@@ -91,7 +91,7 @@ impl PageFault {
     }
 
     /// Returns whether this is a retry of the fault.
-    pub(crate) fn is_second(&self) -> bool {
+    pub(crate) fn is_retry(&self) -> bool {
         self.flags() & bindings::fault_flag_FAULT_FLAG_TRIED != 0
     }
 

@@ -59,7 +59,7 @@ impl FileWatch {
     }
 
     /// Returns whether an event has occurred since [`FileWatch::take`].
-    pub(crate) fn has_news(&self) -> bool {
+    pub(crate) fn has_events(&self) -> bool {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_watch_has_events(self.0.as_ptr()) }
     }

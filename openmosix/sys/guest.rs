@@ -47,14 +47,14 @@ pub(crate) unsafe fn fill(
 /// Marks the shared mappings of the current, quiesced process. The mappings are home-resident until
 /// the [`Claim`](super::mm::Claim) ends, or are delegated if `with_family` says that the family
 /// migrates too. Returns false if the process cannot leave.
-pub(crate) fn keep_shared(with_family: bool) -> bool {
+pub(crate) fn mark_shared(with_family: bool) -> bool {
     // SAFETY: The C function does its own locking.
     unsafe { bindings::openmosix_mark_shared(with_family) }
 }
 
 /// Makes a new mapping of the current deputy home-resident if it is shared. Returns whether the
 /// mapping is home-resident.
-pub(crate) fn keep_new(addr: u64) -> bool {
+pub(crate) fn mark_new_shared(addr: u64) -> bool {
     // SAFETY: The C function does its own locking.
     unsafe { bindings::openmosix_mark_new_shared(addr as usize) }
 }
@@ -148,7 +148,7 @@ pub(crate) fn start_thread<S: FirstStep>(id: u32, step: S) -> Result<u32> {
 
 /// Returns whether a child would inherit the namespaces of the current process and, if `memory` is
 /// set, all of its memory.
-pub(crate) fn passes_on(memory: bool) -> bool {
+pub(crate) fn child_inherits_all(memory: bool) -> bool {
     // SAFETY: Only reads state of `current`.
     unsafe { bindings::openmosix_child_inherits_all(memory) }
 }
@@ -172,13 +172,13 @@ pub(crate) fn start_child<S: FirstStep>(
 
 /// Recomputes the address space size of the current process, which a migrated parent forked without
 /// `CLONE_VM`.
-pub(crate) fn count_child() {
+pub(crate) fn recount_vm() {
     // SAFETY: Called in process context, by a task that has an address space.
     unsafe { bindings::openmosix_recount_vm() };
 }
 
 /// Makes the current process exit unnoticed by its parent, after an aborted fork.
-pub(crate) fn unborn() {
+pub(crate) fn abort_child() {
     // SAFETY: Acts on `current`.
     unsafe { bindings::openmosix_abort_child() };
 }
@@ -212,7 +212,7 @@ pub(crate) fn map(home: NodeId, vma: &Vma, replace: bool) -> Result {
 }
 
 /// Invalidates the cached pages of the files that the current guest maps in a range.
-pub(crate) fn forget_files(start: u64, len: u64) {
+pub(crate) fn invalidate_files(start: u64, len: u64) {
     // SAFETY: Acts on `current`, which has an address space.
     unsafe { bindings::openmosix_invalidate_files(start as usize, len as usize) };
 }

@@ -81,7 +81,7 @@ impl<T> KillableMutex<T> {
 }
 
 /// Creates a [`KillableMutex`] initializer with the given name and a new lock class.
-macro_rules! new_gate {
+macro_rules! new_killable_mutex {
     ($content:expr, $name:literal) => {
         $crate::sys::killable_mutex::KillableMutex::new(
             $content,
@@ -90,7 +90,7 @@ macro_rules! new_gate {
         )
     };
 }
-pub(crate) use new_gate;
+pub(crate) use new_killable_mutex;
 
 /// Grants access to the content of a [`KillableMutex`], and unlocks the mutex on drop.
 #[must_use = "the mutex unlocks immediately when the guard is unused"]
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn excludes_second_locker() -> Result {
-        let mutex = KBox::pin_init(new_gate!(1, "test"), GFP_KERNEL)?;
+        let mutex = KBox::pin_init(new_killable_mutex!(1, "test"), GFP_KERNEL)?;
         let mut guard = mutex.enter(Wait::Killable, Deadline::NEVER)?;
         *guard += 1;
         let second = |wait, ms| mutex.enter(wait, Deadline::ms(ms)).map(|_| ());

@@ -20,7 +20,7 @@ use kernel::{
 };
 
 use super::pages::Held;
-use crate::wire::pages::Excerpt;
+use crate::wire::pages::FileRef;
 
 /// The page size in bytes.
 pub(crate) const PAGE: usize = 4096;
@@ -31,8 +31,8 @@ pub(crate) const RUN: usize = 64;
 /// A mapping: start, end, protection, kind, stay reasons.
 pub(crate) type Vma = bindings::openmosix_vma;
 
-impl From<bindings::openmosix_excerpt> for Excerpt {
-    fn from(from: bindings::openmosix_excerpt) -> Self {
+impl From<bindings::openmosix_file_ref> for FileRef {
+    fn from(from: bindings::openmosix_file_ref) -> Self {
         Self {
             file: from.file,
             version: from.version,
@@ -41,8 +41,8 @@ impl From<bindings::openmosix_excerpt> for Excerpt {
     }
 }
 
-impl From<Excerpt> for bindings::openmosix_excerpt {
-    fn from(from: Excerpt) -> Self {
+impl From<FileRef> for bindings::openmosix_file_ref {
+    fn from(from: FileRef) -> Self {
         Self {
             file: from.file,
             version: from.version,
@@ -81,9 +81,9 @@ pub(crate) enum SharedUse {
     /// No shared memory was accessed.
     Nothing,
     /// Only memory that can migrate with a family.
-    Familys,
+    FamilyOnly,
     /// Memory that processes outside a family can also reach.
-    Strangers,
+    NonFamily,
 }
 
 /// An address space with users.
@@ -204,13 +204,13 @@ impl AddressSpace {
 
     /// Takes references on up to `count` pages of the file range that a guest maps at `addr`. Fails
     /// with `ESTALE` if the mapping has been replaced.
-    pub(crate) fn hold_file(&self, addr: u64, excerpt: Excerpt, count: usize) -> Result<Held> {
-        let excerpt = excerpt.into();
+    pub(crate) fn hold_file(&self, addr: u64, file_ref: FileRef, count: usize) -> Result<Held> {
+        let file_ref = file_ref.into();
         // SAFETY: By the type invariant; the C function meets the contract of `Held::get`.
         unsafe {
             Held::get(count, |pages| {
                 let mm = self.0.as_ptr();
-                bindings::openmosix_get_file_pages(mm, addr as usize, &excerpt, count, pages)
+                bindings::openmosix_get_file_pages(mm, addr as usize, &file_ref, count, pages)
             })
         }
     }
@@ -318,7 +318,7 @@ impl AddressSpace {
 
     /// Returns whether the number of mappings is close to the limit, so that a system call that
     /// changes the layout may fail.
-    pub(crate) fn is_crowded(&self) -> bool {
+    pub(crate) fn near_map_limit(&self) -> bool {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_near_map_limit(self.0.as_ptr()) }
     }
@@ -344,8 +344,8 @@ impl AddressSpace {
         match unsafe { bindings::openmosix_uses_shared(self.0.as_ptr()) } {
             bindings::openmosix_sharing_OPENMOSIX_SHARES_NOTHING => None,
             bindings::openmosix_sharing_OPENMOSIX_SHARES_IDLE => Some(SharedUse::Nothing),
-            bindings::openmosix_sharing_OPENMOSIX_USES_FAMILY_ONLY => Some(SharedUse::Familys),
-            _ => Some(SharedUse::Strangers),
+            bindings::openmosix_sharing_OPENMOSIX_USES_FAMILY_ONLY => Some(SharedUse::FamilyOnly),
+            _ => Some(SharedUse::NonFamily),
         }
     }
 

@@ -31,7 +31,7 @@ pub(crate) struct Seen {
 }
 
 /// Samples one process.
-pub(crate) fn look(task: &Task) -> Uses {
+pub(crate) fn sample(task: &Task) -> Uses {
     let mut uses = Uses::default();
     // SAFETY: The reference keeps the task alive; `uses` is valid for writes.
     unsafe { bindings::openmosix_sample(task.as_ptr(), &mut uses) };

@@ -189,20 +189,20 @@ pub(crate) fn kick(task: &Task) {
 
 /// Makes a task run the resume hook before it next runs in user mode. A futex wait is not
 /// interrupted.
-pub(crate) fn halt(task: &Task) {
+pub(crate) fn quiesce(task: &Task) {
     // SAFETY: The reference keeps the task alive.
     unsafe { bindings::openmosix_quiesce(task.as_ptr()) };
 }
 
 /// Quiesces every thread of the process of `task` in the same way.
-pub(crate) fn halt_threads(task: &Task) {
+pub(crate) fn quiesce_threads(task: &Task) {
     // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
     unsafe { bindings::openmosix_quiesce_threads(task.as_ptr()) };
 }
 
 /// Returns the number of threads of the process that wait on a futex and will run the resume hook
 /// before they return to user mode.
-pub(crate) fn halted_threads(task: &Task) -> u32 {
+pub(crate) fn quiesced_threads(task: &Task) -> u32 {
     // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
     unsafe { bindings::openmosix_quiesced_threads(task.as_ptr()) }
 }
@@ -214,13 +214,13 @@ pub(crate) fn waiting_threads(task: &Task) -> u32 {
 }
 
 /// Interrupts the futex waits of all threads of the process.
-pub(crate) fn end_waits(task: &Task) {
+pub(crate) fn interrupt_futex_waits(task: &Task) {
     // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
     unsafe { bindings::openmosix_interrupt_futex_waits(task.as_ptr()) };
 }
 
 /// Kicks every thread of the process, including stopped deputies.
-pub(crate) fn call_threads(task: &Task) {
+pub(crate) fn kick_threads(task: &Task) {
     // SAFETY: The reference keeps the `task_struct` valid, even after the task has exited.
     unsafe { bindings::openmosix_kick_threads(task.as_ptr()) };
 }
@@ -367,9 +367,9 @@ pub(crate) fn set_guest_nice(task: &Task, wanted: i32) {
 /// Without the boost, a migrating task would queue behind all runnable tasks after each network
 /// wait. The nice value is unchanged, and the program is not charged for the CPU time.
 #[must_use = "the priority boost ends when this is dropped"]
-pub(crate) struct Hurry(bindings::openmosix_used);
+pub(crate) struct PriorityBoost(bindings::openmosix_used);
 
-impl Hurry {
+impl PriorityBoost {
     /// Starts the boost.
     pub(crate) fn begin() -> Self {
         let mut used = bindings::openmosix_used::default();
@@ -382,7 +382,7 @@ impl Hurry {
     }
 }
 
-impl Drop for Hurry {
+impl Drop for PriorityBoost {
     fn drop(&mut self) {
         // SAFETY: Both act on `current`, and `self.0` is a valid sample.
         unsafe {

@@ -40,7 +40,7 @@ pub(crate) enum Wait {
     /// locks, because a task blocked on such a lock could not be frozen.
     Freezable,
     /// Uninterruptible. For short waits with a deadline.
-    Surely,
+    Uninterruptible,
 }
 
 impl Wait {
@@ -52,7 +52,7 @@ impl Wait {
             Wait::Freezable => {
                 Wait::Killable.state() | bindings::TASK_FREEZABLE | bindings::TASK_NOLOAD
             }
-            Wait::Surely => bindings::TASK_UNINTERRUPTIBLE,
+            Wait::Uninterruptible => bindings::TASK_UNINTERRUPTIBLE,
         }
     }
 

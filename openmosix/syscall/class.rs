@@ -88,5 +88,5 @@ pub(crate) enum Special {
     /// `exit`, `exit_group`: the process dies at home, and the guest with it.
     Exit,
     /// `clone`, `fork`, `vfork`, `clone3`: a thread or a child is made at home and here. Home is always asked by `clone`.
-    Birth,
+    Clone,
 }

@@ -4,7 +4,7 @@
 
 use super::{
     codec::message,
-    pages::Excerpt, //
+    pages::FileRef, //
 };
 
 message! {
@@ -41,7 +41,7 @@ message! {
         /// [`Reply::RECALL`], [`Reply::ANSWERED`], [`Reply::RESTARTS`], and the kind of a new mapping.
         flags: u64,
         /// The part of a file that a new mapping shows.
-        excerpt: Excerpt,
+        file_ref: FileRef,
         /// Bytes that the call wrote to user memory, laid out by the system-call table.
         data: &'a [u8],
     }

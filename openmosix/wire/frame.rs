@@ -94,7 +94,7 @@ kinds! {
     Join = 0x0013, max 20;
 
     /// What do your clocks say?
-    ClockAsked = 0x0014, max 0;
+    ClockRequest = 0x0014, max 0;
     /// They say this.
     Clock = 0x0015, max 24;
 
@@ -149,7 +149,7 @@ kinds! {
     /// Leave your node, and why.
     Recall = 0x0046, max 16;
     /// I leave, and why; the image follows.
-    ComeHome = 0x0047, max 64;
+    Quiesced = 0x0047, max 64;
     /// These pages of files have changed.
     Stale = 0x0048, max 24;
     /// CPU time, memory and page faults.
@@ -164,14 +164,12 @@ kinds! {
     Evict = 0x004d, max 16;
     /// My mask blocks more.
     Masked = 0x004e, max 8;
-    /// I stand, and my registers are yours; the memory is my process's.
-    Stands = 0x004f, max 0;
     /// All threads stand: send the memory.
-    MemoryAsked = 0x0050, max 0;
+    MemoryRequest = 0x0050, max 0;
     /// I am a child of that guest: my pid.
-    Born = 0x0051, max 4;
+    Forked = 0x0051, max 4;
     /// I have a new action for a signal, and go on.
-    Acts = 0x0052, max 40;
+    SignalAction = 0x0052, max 40;
 
     // Pages.
 
@@ -188,7 +186,7 @@ kinds! {
     /// That is done.
     Done = 0x0065, max 16;
     /// How much CPU time was used?
-    UsageAsked = 0x0066, max 8;
+    UsageRequest = 0x0066, max 8;
     /// Send me these pages of a file.
     FetchFile = 0x0067, max 40;
     /// Send the next pages of shared memory.

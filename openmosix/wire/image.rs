@@ -11,7 +11,7 @@ use super::{
         Records,
         Table, //
     },
-    pages::Excerpt, //
+    pages::FileRef, //
 };
 
 /// Signals that exist.
@@ -70,6 +70,8 @@ record! {
         cpus: u32,
         /// For how long it has waited in the call that it makes once more, if that is for a futex and for a time; or 0.
         waited_ns: u64,
+        /// 1 if a signal is pending at home, which the guest must ask for before user mode.
+        signalled: u32,
     }
 }
 
@@ -85,7 +87,7 @@ record! {
         /// The content of a mapping: `enum openmosix_vma_kind` of C.
         kind: u64,
         /// The part of a file that it shows.
-        excerpt: Excerpt,
+        file_ref: FileRef,
         /// The number of the object that a family shares there, or 0.
         object: u64,
         /// Where in that the mapping begins.

@@ -8,7 +8,7 @@ use super::{
 };
 
 message! {
-    /// Deliver this signal to its handler. Home to guest; back after [`ComeHome`], if the guest has not done so.
+    /// Deliver this signal to its handler. Home to guest; back after [`Quiesced`], if the guest has not done so.
     pub(crate) struct Signal {
         /// `siginfo_t`.
         info: [u8; 128],
@@ -49,7 +49,7 @@ message! {
     }
 
     /// The guest leaves; its image follows. Guest to home.
-    pub(crate) struct ComeHome {
+    pub(crate) struct Quiesced {
         /// A [`Reason`](super::prepare::Reason); only if it is `Asked` may home send the guest elsewhere.
         why: u64,
         /// CPU time that it used so far.
@@ -79,24 +79,20 @@ message! {
         blocked: u64,
     }
 
-    /// One of several threads stands, and has sent its part of an image that has no memory yet. Guest to home.
-    pub(crate) struct Stands {
-    }
-
     /// All threads stand: the one that is asked sends the memory of all. Home to guest.
-    pub(crate) struct MemoryAsked {
+    pub(crate) struct MemoryRequest {
     }
 
     /// A child of a guest is there at home. Home to its other half, after [`Join`](super::prepare::Join), which answers
     /// with [`Ready`](super::prepare::Ready), or with [`Installed`](super::image::Installed) if the child uses the memory
     /// of its parent.
-    pub(crate) struct Born {
+    pub(crate) struct Forked {
         /// Its pid at home.
         pid: u32,
     }
 
     /// From now on a signal acts like this. Guest to home, which does not answer.
-    pub(crate) struct Acts {
+    pub(crate) struct SignalAction {
         /// The signal.
         number: u64,
         /// Its action.

@@ -105,8 +105,8 @@ impl<'a> Message<'a> for Pages<'a> {
 }
 
 record! {
-    /// The part of a file of home that a mapping shows: `struct openmosix_excerpt` of C.
-    pub(crate) struct Excerpt {
+    /// The part of a file of home that a mapping shows: `struct openmosix_file_ref` of C.
+    pub(crate) struct FileRef {
         /// Names the file, as long as the process maps it.
         file: u64,
         /// Names its content for all guests of that home, or 0: each has pages of its own.
@@ -140,7 +140,7 @@ message! {
         /// How many; fewer may come.
         count: u64,
         /// The file, and which page of it that is.
-        excerpt: Excerpt,
+        file_ref: FileRef,
     }
 
     /// Asks for the first run of shared memory with content in a range. The answer is [`Pages`],
@@ -190,7 +190,7 @@ message! {
     }
 
     /// What does the guest use? Answered by `Usage`.
-    pub(crate) struct UsageAsked {
+    pub(crate) struct UsageRequest {
         /// How nice it is at home.
         nice: i32,
         /// The thread that asks: its id, as in [`Join`](super::prepare::Join).

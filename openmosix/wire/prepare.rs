@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! source                 target
-//!   ClockAsked   ────▶            a few times
+//!   ClockRequest   ────▶            a few times
 //!                ◀────   Clock
 //!   Prepare      ────▶
 //!                ◀────   Ready, or Refused
@@ -124,7 +124,7 @@ message! {
     }
 
     /// What do your clocks say?
-    pub(crate) struct ClockAsked {
+    pub(crate) struct ClockRequest {
     }
 
     /// The clocks of a node, in nanoseconds.

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     error::Growing,
     lease::LeaseMode,
-    limits::PATIENCE_MS,
+    limits::PEER_TIMEOUT_MS,
     link::{
         Deadline,
         Wait, //
@@ -222,7 +222,7 @@ impl HandleRef {
         };
         *entry.count(write) = 1;
         entry.level = entry.needed_level();
-        let node = retry::on_enomem(Deadline::ms(PATIENCE_MS), || {
+        let node = retry::on_enomem(Deadline::ms(PEER_TIMEOUT_MS), || {
             RBTreeNodeReservation::new(GFP_KERNEL)
         });
         let mut table = server.handles.table.lock();

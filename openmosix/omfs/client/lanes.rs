@@ -9,7 +9,7 @@ use super::session::FileServer;
 use crate::{
     cluster,
     error::Growing,
-    limits::PATIENCE_MS,
+    limits::PEER_TIMEOUT_MS,
     link::{
         fatal_signal_pending,
         Connection,
@@ -387,7 +387,7 @@ impl FileServer {
         for part in call.data().filter(|_| outgoing.count() == 0) {
             parts.push(part, GFP_KERNEL)?;
         }
-        let deadline = Deadline::ms(PATIENCE_MS).min(limit);
+        let deadline = Deadline::ms(PEER_TIMEOUT_MS).min(limit);
         lane.send_with(
             deadline,
             Kind::Operation,

@@ -15,10 +15,10 @@ const RUSAGE: Param = put(size(144));
 pub(super) const CALLS: &[Entry] = &[
     bare(24, "sched_yield", GUEST),
     call(39, "getpid", special(Special::OwnId), &[]),
-    call(56, "clone", special(Special::Birth), &[]),
-    call(57, "fork", special(Special::Birth), &[]),
-    call(58, "vfork", special(Special::Birth), &[]),
-    call(435, "clone3", special(Special::Birth), &[]),
+    call(56, "clone", special(Special::Clone), &[]),
+    call(57, "fork", special(Special::Clone), &[]),
+    call(58, "vfork", special(Special::Clone), &[]),
+    call(435, "clone3", special(Special::Clone), &[]),
     // The new program begins at home, and goes on to where the old one was.
     home(59, "execve", &[PATH, STRINGS, STRINGS]),
     home(322, "execveat", &[V, PATH, STRINGS, STRINGS, V]),

@@ -434,8 +434,12 @@ def queued(cluster):
         home.until(f"/proc/{pid}/status", r"^State:\s*T", PROMPTLY)
         home.shell(f"echo 3 >/proc/{pid}/goto; echo 2 >/proc/{pid}/goto")
         home.write(FAULT, "depart-copy")
-        home.must(["kill", "-CONT", str(pid)])
-        home.until(f"/proc/{pid}/where", "^2$", PROMPTLY)
+        try:
+            home.must(["kill", "-CONT", str(pid)])
+            home.until(f"/proc/{pid}/where", "^2$", PROMPTLY)
+            expect("depart-copy is armed", 0, points(home)["depart-copy"], 1, process.command)
+        finally:
+            home.write(FAULT, "depart-copy 0")
         expect("migrations", "1", process.proc("nmigs"), 1, process.command)
 
 
@@ -446,9 +450,9 @@ def register():
             slow=True)
     single("fault/fetch", fetch, debug=True)
     single("fault/queued", queued, 3)
-    for way in ("there", "back"):
+    for way in WAYS:
         add("fault/family/%s" % way, "every fault point, processes that share memory going %s" % way,
-            functools.partial(all_points, way, program=("family",)), cpus=2, long=True)
+            functools.partial(all_points, way, program=("family",)), 3 if way == "third" else 2, cpus=2, long=True)
     for how, about in (("cut", "is cut off"), ("kill", "loses power")):
         add("fault/%s-moving" % how, "the target %s during a move: runs on" % about,
             functools.partial(broken_off, how, "0"), long=True)

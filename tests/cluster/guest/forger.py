@@ -51,7 +51,7 @@ class Arrival:
 
     def honest(self, kind, payload, seq):
         """What a target says."""
-        if kind == "ClockAsked":
+        if kind == "ClockRequest":
             now = (time.monotonic_ns(), time.clock_gettime_ns(time.CLOCK_BOOTTIME), time.time_ns())
             self.lane.send("Clock", struct.pack("<qqq", *now), seq)
         elif kind == "Prepare":
@@ -108,7 +108,7 @@ class Arrival:
                 self.pages.send("Bytes", page[start:start + size], seq)
             else:
                 self.pages.send("NoPage", struct.pack("<QII", addr, 1, 2), seq)
-        elif kind == "UsageAsked":
+        elif kind == "UsageRequest":
             self.pages.send("Usage", struct.pack("<QQQQ", 0, 1 << 20, 1 << 20, 0), seq)
 
     def call(self, number, *args, data=b"", flags=0, cpu_ns=0, seconds=2):

@@ -5,7 +5,7 @@ import struct
 
 from wire import KINDS, PAGE
 
-TASK = "<16sQIIIIIQQQQQqqqQQQQIIQ"
+TASK = "<16sQIIIIIQQQQQqqqQQQQIIQI"
 CLOCKS, STACK = 12, 15                        # places in it
 REGISTERS = "<27Q"
 AREA = "<10Q"

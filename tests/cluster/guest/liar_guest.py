@@ -129,11 +129,20 @@ def back(guest):
 
 
 def come(guest, frames):
-    """Home again, with that."""
-    guest.lane.send("ComeHome", struct.pack("<QQ", 9, 0))
+    """Return home with an image: its thread first, and its other frames when home asks for memory."""
+    parts = dict(frames)
+    guest.lane.send("Quiesced", struct.pack("<QQ", 9, 0))
     for kind, payload in frames:
-        guest.lane.send(kind, payload)
-    guest.forger.note("home" if guest.lane.hear(4)[0] == "Commit" else "not home")
+        if kind in ("Fault", "Signal"):
+            guest.lane.send(kind, payload)
+    guest.lane.send("Thread", bytes(4) + parts.get("Signals", b"")[:8] + parts.get("Task", b"") + parts.get("Cpu", b""))
+    verdict = guest.lane.hear(4)[0]
+    if verdict == "MemoryRequest":
+        for kind, payload in frames:
+            if kind not in ("Fault", "Signal", "ImageStart", "Task", "Cpu", "Signals"):
+                guest.lane.send(kind, payload)
+        verdict = guest.lane.hear(4)[0]
+    guest.forger.note("home" if verdict == "Commit" else "not home")
 
 
 def comes_with(name, frames):
@@ -204,7 +213,7 @@ def peeks_lie(guest, _payload, _seq):
 
 
 # What it lies about: the frame that it answers, and how.
-PHASES = (("ClockAsked", clocks), ("Prepare", ready), ("ImageEnd", installed), ("Commit", committed))
+PHASES = (("ClockRequest", clocks), ("Prepare", ready), ("ImageEnd", installed), ("Commit", committed))
 LIFE = (stays, huge, cpu_time, fetches, notes, flood, carried, pages_lie, pages_lie, pages_lie, peeks_lie, faults,
         waiting)
 

@@ -102,7 +102,7 @@ class Guest:
                 self.lane.send("NoPage", payload[:12] + struct.pack("<I", 1), seq)
             elif kind == "Paused":
                 self.lane.send("Resume")
-            elif kind == "ComeHome":
+            elif kind == "Quiesced":
                 return count
         return count
 
@@ -314,7 +314,7 @@ def lanes(forger, model, rounds):
                         size = rng.choice((0, 1, count, PAGE, (1 << 64) - 1))
                         guest.pages.send("Peek", struct.pack("<QQ", addr, size), 1)
                     elif way == 6:
-                        guest.pages.send("UsageAsked", struct.pack("<iI", rng.choice((0, 19, 20, -20, 1 << 30, -(1 << 31))), rng.choice((0, 1, 77))), 1)
+                        guest.pages.send("UsageRequest", struct.pack("<iI", rng.choice((0, 19, 20, -20, 1 << 30, -(1 << 31))), rng.choice((0, 1, 77))), 1)
                     elif rng.randrange(20) == 0:
                         guest.pages.send(rng.randrange(1 << 16), bytes(8), 1)
                     else:

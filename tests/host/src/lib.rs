@@ -28,10 +28,9 @@ mod omfs {
     pub(crate) mod replay;
 }
 
-#[path = "../../../openmosix/process"]
-mod process {
-    pub(crate) mod halt;
-    pub(crate) mod steps;
+#[path = "../../../openmosix/process/group"]
+mod group {
+    pub(crate) mod barrier;
 }
 
 pub(crate) use pure::{balance, lease, syscall, wire};
@@ -39,19 +38,15 @@ pub(crate) use pure::{balance, lease, syscall, wire};
 #[cfg(test)]
 mod balance_tests;
 #[cfg(test)]
-mod family_tests;
+mod barrier_tests;
 #[cfg(test)]
 mod golden;
-#[cfg(test)]
-mod halt_tests;
 #[cfg(test)]
 mod lease_tests;
 #[cfg(test)]
 mod load_tests;
 #[cfg(test)]
 mod map_tests;
-#[cfg(test)]
-mod return_tests;
 #[cfg(test)]
 mod search;
 #[cfg(test)]

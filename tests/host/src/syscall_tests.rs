@@ -10,8 +10,8 @@
     reason = "a test fails by panicking"
 )]
 
-mod births;
 mod calls;
+mod clones;
 mod forward;
 mod golden;
 mod hostile;

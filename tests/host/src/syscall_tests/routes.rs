@@ -158,7 +158,7 @@ fn the_process_itself_is_made_at_home() {
         assert_eq!(to(name, [0; 6]), Route::HomeFirst, "{name}");
     }
     for name in ["fork", "vfork", "clone", "clone3"] {
-        assert_eq!(to(name, [0; 6]), Route::Special(Special::Birth), "{name}");
+        assert_eq!(to(name, [0; 6]), Route::Special(Special::Clone), "{name}");
     }
     for name in [
         "execve", "execveat", "getppid", "read", "write", "openat", "kill", "wait4",

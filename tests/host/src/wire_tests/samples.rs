@@ -17,14 +17,16 @@ use crate::wire::{
         REGISTERS,
     },
     life::{
-        Acts, Born, ComeHome, Evict, Fault, Grown, Kill, Masked, MemoryAsked, Pause, Paused,
-        Recall, Resume, Signal, Stale, Stands, Usage,
+        Evict, Fault, Forked, Grown, Kill, Masked, MemoryRequest, Pause, Paused, Quiesced, Recall,
+        Resume, Signal, SignalAction, Stale, Usage,
     },
     pages::{
-        Bytes, Done, Excerpt, Fetch, FetchFile, FetchShared, NoPage, Pages, Peek, Poke, Terminate,
-        UsageAsked, Zeros,
+        Bytes, Done, Fetch, FetchFile, FetchShared, FileRef, NoPage, Pages, Peek, Poke, Terminate,
+        UsageRequest, Zeros,
     },
-    prepare::{Abort, Clock, ClockAsked, Commit, Committed, Join, Prepare, Ready, Reason, Refused},
+    prepare::{
+        Abort, Clock, ClockRequest, Commit, Committed, Join, Prepare, Ready, Reason, Refused,
+    },
     Kind, Records, Table, PAGE,
 };
 
@@ -139,6 +141,7 @@ fn task() -> TaskRecord {
         personality: 19,
         cpus: 20,
         waited_ns: 21,
+        signalled: 22,
     }
 }
 
@@ -181,7 +184,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             token: array(0xb0),
             id: 0xe0e1_e2e3,
         }),
-        Kind::ClockAsked => encode(&ClockAsked {}),
+        Kind::ClockRequest => encode(&ClockRequest {}),
         Kind::Clock => encode(&Clock {
             monotonic: 0x0102_0304_0506_0708,
             boottime: -1,
@@ -243,7 +246,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             blocked: 1,
             cpu_ns: 3,
             flags: 2,
-            excerpt: Excerpt {
+            file_ref: FileRef {
                 file: 4,
                 version: 5,
                 page: 6,
@@ -271,16 +274,15 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         }),
         Kind::Resume => encode(&Resume {}),
         Kind::Recall => encode(&Recall { why: 3 }),
-        Kind::ComeHome => encode(&ComeHome { why: 4, cpu_ns: 5 }),
+        Kind::Quiesced => encode(&Quiesced { why: 4, cpu_ns: 5 }),
         Kind::Stale => encode(&Stale {
             start: 0x7fff_0000_1000,
             len: 0x2000,
             kept: 0x1000,
         }),
         Kind::Masked => encode(&Masked { blocked: 6 }),
-        Kind::Stands => encode(&Stands {}),
-        Kind::MemoryAsked => encode(&MemoryAsked {}),
-        Kind::Acts => encode(&Acts {
+        Kind::MemoryRequest => encode(&MemoryRequest {}),
+        Kind::SignalAction => encode(&SignalAction {
             number: 10,
             action: crate::wire::image::ActionRecord {
                 handler: 1,
@@ -289,7 +291,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
                 mask: 4,
             },
         }),
-        Kind::Born => encode(&Born { pid: 8 }),
+        Kind::Forked => encode(&Forked { pid: 8 }),
         Kind::Grown => encode(&Grown {
             start: 0x7fff_0000_3000,
         }),
@@ -326,7 +328,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::FetchFile => encode(&FetchFile {
             addr: 0x7fff_0000_0000,
             count: 16,
-            excerpt: Excerpt {
+            file_ref: FileRef {
                 file: 1,
                 version: 2,
                 page: 3,
@@ -351,7 +353,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             })
         }
         Kind::Done => encode(&Done { len: 4 }),
-        Kind::UsageAsked => encode(&UsageAsked { nice: -5, id: 6 }),
+        Kind::UsageRequest => encode(&UsageRequest { nice: -5, id: 6 }),
         Kind::Operation => encode(&Operation {
             session: 0x0102_0304_0506_0708,
             flags: Operation::PAGES,

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Calls about the memory that the threads of a guest share, children that borrow it, and families: all of them are here,
+//! so these run here, too.
+
+use super::{
+    dispatch::CallOutcome,
+    thread::GuestThread, //
+};
+use crate::{
+    sys::{
+        cpu::{
+            self,
+            Regs, //
+        },
+        mm::AddressSpace,
+        signal,
+        task, //
+    },
+    syscall::Args, //
+};
+use kernel::sync::atomic::{
+    Relaxed, //
+};
+use kernel::{
+    bindings,
+    prelude::*, //
+};
+
+/// `FUTEX_PRIVATE_FLAG`.
+const PRIVATE: u32 = 128;
+
+impl GuestThread {
+    /// A call of one of several threads, if it is about what they share.
+    pub(super) fn share(
+        &self,
+        nr: u32,
+        args: &Args,
+        regs: &mut Regs<'_>,
+    ) -> Result<Option<CallOutcome>> {
+        match nr {
+            bindings::__NR_futex if self.may_need_kept(args)? || self.is_futex_of_file(args)? => {
+                Ok(None)
+            }
+            bindings::__NR_futex => self.futex(args, regs).map(Some),
+            // The others end with that, here and at home.
+            bindings::__NR_execve | bindings::__NR_execveat
+                if !self.borrows && !self.is_alone() =>
+            {
+                Ok(Some(CallOutcome::HomeFirst))
+            }
+            bindings::__NR_futex_wake
+            | bindings::__NR_futex_wait
+            | bindings::__NR_futex_waitv
+            | bindings::__NR_futex_requeue => Ok(Some(CallOutcome::HomeFirst)),
+            bindings::__NR_membarrier => self.membarrier(nr, args, regs).map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    /// Is a futex in a file that other processes may map at home?
+    fn is_futex_of_file(&self, args: &Args) -> Result<bool> {
+        const FILES: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_FILE
+            | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHARED;
+
+        let private = args[1] as u32 & PRIVATE != 0;
+        Ok(!private && AddressSpace::current()?.range_has(args[0], 4, FILES))
+    }
+
+    /// Runs `futex()`. A message from home interrupts a wait as a signal would, so the kernel itself
+    /// decides which operations complete and how the others restart.
+    fn futex(&self, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
+        loop {
+            signal::forget_kick();
+            if self.line.has_note() {
+                signal::raise_restart();
+                task::raise_resume();
+            }
+            let result = self.thread.run_futex(args, self.guest.realtime_ahead);
+            self.process.threads().end_requeue(&self.thread);
+            if !cpu::is_restart(result) || signal::pending() {
+                let _ = self.thread.end_unfinished();
+                return Ok(CallOutcome::Result(result));
+            }
+            self.hear_home(regs)?;
+            if self.has_waiting() {
+                let _ = self.thread.end_unfinished();
+            } else if self.recalled.load(Relaxed) {
+                // If the return fails, this thread waits again before the others resume.
+                self.process.threads().begin_requeue(&self.thread);
+            } else {
+                continue;
+            }
+            self.restarts.store(true, Relaxed);
+            return Ok(CallOutcome::Result(result));
+        }
+    }
+
+    /// `membarrier()`: home knows what the program has registered, and the threads are here.
+    fn membarrier(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
+        /// `MEMBARRIER_CMD_GLOBAL`, and the commands for which a process has to register by the next one.
+        const GLOBAL: u64 = 1;
+        const REGISTERED: [u64; 4] = [2, 8, 32, 128];
+
+        let result = self.forward(nr, args, regs)?;
+        let command = args[0];
+        if result != 0 || !(command == GLOBAL || REGISTERED.contains(&command)) {
+            return Ok(CallOutcome::Result(result));
+        }
+        if command != GLOBAL {
+            cpu::call(nr, &[command << 1, 0, 0, 0, 0, 0]);
+        }
+        // A CPU number of the program is not this node's: fence all CPUs.
+        Ok(CallOutcome::Result(cpu::call(
+            nr,
+            &[command, 0, 0, 0, 0, 0],
+        )))
+    }
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The state of a task that another one has just made, and which does not run yet.
+
+use super::{
+    find_or_make,
+    join, //
+};
+use crate::{
+    deputy,
+    guest::thread::GuestThread,
+    migrate::task_state::{
+        Role,
+        TaskState, //
+    },
+    process::Process,
+    sys::{
+        self,
+        mm::AddressSpace,
+        signal, //
+    }, //
+};
+use kernel::{
+    prelude::*,
+    sync::Arc,
+    task::Task, //
+};
+
+/// A guest has made another thread, or a child.
+pub(super) fn to_guest(child: &Task, parent: &TaskState, thread: Arc<GuestThread>) {
+    let process = if sys::task::is_process(child) {
+        Process::new(child.into())
+    } else {
+        Ok(parent.process().clone())
+    };
+    let guest = thread.guest().clone();
+    let joined = process.and_then(|process| join(child, &process, Role::NewGuest(thread)));
+    if let Ok(state) = &joined {
+        note_vfork(child, state, parent);
+    }
+    if joined.is_err() {
+        // It must not run as it is.
+        signal::kill(child);
+        if sys::task::is_process(child) {
+            guest.release(true);
+        }
+    }
+    sys::task::quiesce(child);
+}
+
+/// Links a child that uses the memory of the current task to that task.
+fn note_vfork(child: &Task, state: &TaskState, parent: &TaskState) {
+    let mm_of = |task: &Task| AddressSpace::of(task).map(|mm| mm.id());
+    if sys::task::is_process(child) && mm_of(child) == mm_of(&sys::task::current()) {
+        parent.thread().vforked(state.process().clone());
+    }
+}
+
+/// A child goes by the rules of its parent, and is where that is.
+pub(super) fn inherit(child: &Task, creator: &TaskState, is_away: bool) -> Result {
+    let parent = creator.process();
+    let rules = parent.rules().inherited();
+    if rules.is_default() && !is_away && parent.family().is_none() {
+        return Ok(());
+    }
+    let state = find_or_make(child)?;
+    drop(
+        state
+            .process()
+            .set_rules(|its| core::mem::replace(its, rules)),
+    );
+    let mm = AddressSpace::of(child).ok_or(ESRCH)?;
+    if is_away {
+        deputy::table::add_child(&mm, child)?;
+        state.process().inherit_node(parent);
+        note_vfork(child, &state, creator);
+    }
+    let has_own_memory = AddressSpace::current()?.id() != mm.id();
+    let family = parent.family().filter(|_| has_own_memory);
+    family.map_or(Ok(()), |family| family.add(state.process(), is_away))
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The threads of an arriving process other than the first.
+
+use super::COMMIT_MS;
+use crate::{
+    guest::{
+        rpc::HomeRpc,
+        thread::GuestThread,
+        Guest, //
+    },
+    image::thread::ThreadImage,
+    link::{
+        stream::Frame,
+        Deadline, //
+    },
+    migrate::task_state::{
+        Role,
+        TaskState, //
+    },
+    process::{
+        group::{
+            barrier::{
+                Round,
+                Vote, //
+            },
+            rendezvous::Rendezvous, //
+        },
+        Process, //
+    },
+    sys::{
+        self,
+        signal,
+        task::PriorityBoost, //
+    }, //
+};
+use kernel::{
+    prelude::*,
+    sync::Arc, //
+};
+
+/// The arguments of a new thread of a guest.
+pub(crate) struct Follower {
+    pub(super) guest: Arc<Guest>,
+    /// The process that the thread joins.
+    pub(crate) process: Arc<Process>,
+    /// The thread's id, which is the same as at home.
+    pub(super) id: u32,
+    /// The thread's `Thread` frame.
+    pub(super) part: Frame,
+    /// The round that passes when the process may run.
+    pub(super) start: (Arc<Rendezvous>, Round),
+}
+
+/// Turns the current task, which is new, into a thread of a guest. It then enters user mode.
+pub(crate) fn become_thread(state: &TaskState, follower: &Follower) -> Result {
+    sys::guest::sandbox()?;
+    let _hurry = PriorityBoost::begin();
+    let guest = &follower.guest;
+    let ThreadImage { blocked, task, cpu } = ThreadImage::decode(follower.part.payload())?;
+    task.install_name();
+    task.install_own()?;
+    guest.confine();
+    signal::set_blocked(blocked);
+    task.continue_wait(state.thread(), &cpu);
+    if cpu.await_futex_next() {
+        state.process().threads().begin_requeue(state.thread());
+    }
+    let stream = guest
+        .threads()
+        .answer(follower.id, Deadline::ms(COMMIT_MS))?;
+    let line = HomeRpc::new(stream.clone())?;
+    guest.lines().add(line.clone())?;
+    let (process, thread) = (state.process().clone(), state.thread().clone());
+    let thread = GuestThread::new(guest.clone(), process, thread, line, Some(cpu), false)?;
+    if task.is_signalled() {
+        thread.pause_first();
+    }
+    drop(state.set_role(Role::Guest(thread)));
+    let (barrier, round) = &follower.start;
+    if !barrier.follow(*round, Vote::Anywhere) {
+        return Err(EINTR);
+    }
+    sys::task::intercept();
+    stream
+        .connection()
+        .notify(Some(sys::task::current().into()));
+    sys::task::raise_resume();
+    Ok(())
+}

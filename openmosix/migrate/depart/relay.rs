@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! A process migrates from one node to another, and home forwards its memory without storing it.
+//!
+//! ```text
+//! source                        home                         target
+//!   all threads have stopped
+//!                                 head of the image ───────▶
+//!                        ◀─────── MemoryRequest
+//!   Pages…, ImageEnd     ───────▶ Pages…            ───────▶
+//!                        ◀─────── FetchShared…, for the objects of a family
+//!   Pages…               ───────▶ Pages…, ImageEnd  ───────▶
+//!                                 steps 3 to 5      ◀──────▶
+//!   exits                ◀─────── Commit
+//! ```
+//!
+//! A failure before the commit leaves the process on the source node.
+
+use super::Transfer;
+use crate::{
+    deputy::Deputy,
+    migrate::task_state::TaskState,
+    process::{
+        error::MigrationError,
+        group::MigrationGroup,
+        record::{
+            Stage,
+            Timer, //
+        },
+        stay::Stay,
+        target::Target,
+        Destination, //
+    },
+    wire::{
+        id::NodeId,
+        image::ImageEnd,
+        Kind, //
+    }, //
+};
+use kernel::{
+    prelude::*,
+    sync::Arc, //
+};
+
+/// Migrates the quiesced process of `source` to `to`, and returns the current thread's new deputy.
+#[inline(never)]
+pub(in crate::migrate) fn relay(
+    state: &TaskState,
+    source: &Deputy,
+    mut group: MigrationGroup<'_>,
+    to: NodeId,
+) -> Result<Arc<Deputy>, MigrationError> {
+    let (process, threads) = (state.process(), state.process().threads());
+    // An exiting leader hands over its role before it releases the address space.
+    threads.await_exits(&process.leader(), || threads.count())?;
+    process.await_reservation()?;
+    // Members of a family migrate without a request of their own.
+    let request = process.begin_request(|its| its == Destination::Node(to));
+    let (mut timer, target) = super::begin(process, to, request.and_then(|(_, it)| it));
+    match attempt(state, source, &mut group, (to, target), &mut timer) {
+        Ok((transfer, deputy)) => {
+            transfer.target.resume();
+            process.migrated(timer.done());
+            group.resume(transfer.streams);
+            Ok(deputy)
+        }
+        Err(error) => {
+            process.failed(timer, error);
+            group.abort(error);
+            Err(error)
+        }
+    }
+}
+
+fn attempt(
+    state: &TaskState,
+    source: &Deputy,
+    group: &mut MigrationGroup<'_>,
+    (to, target): (NodeId, Option<Target>),
+    timer: &mut Timer,
+) -> Result<(Transfer, Arc<Deputy>), MigrationError> {
+    let (process, mm) = (state.process(), source.mm());
+    // Shared memory is no obstacle: it belongs to the family, or has stayed at home.
+    Stay::of(&process.leader(), Some(mm))
+        .without_sharing()
+        .check()?;
+    let target = match target {
+        Some(target) => target,
+        None => Target::reserve(process, source.resident(process)?, to, timer)?,
+    };
+    timer.enter(Stage::Copy);
+    process.show_progress(timer);
+    source.prepare_relay(group.family())?;
+
+    let mut transfer = Transfer::send_head(group, target, mm)?;
+    let stream = &transfer.target.stream;
+    let mut pages = source.recv_memory(|frame| {
+        let count = if frame.kind() == Kind::Pages {
+            frame.place()?.1
+        } else {
+            0
+        };
+        stream.forward(frame)?;
+        Ok(count as u64)
+    })?;
+    if let Some(family) = group.family() {
+        pages += source.forward_objects(family, stream)?;
+    }
+    stream.send(0, &ImageEnd { pages })?;
+    timer.add_pages(pages);
+
+    let memory = (source.claim().clone(), source.files().clone());
+    let deputy = transfer.commit(state, group, memory, timer)?;
+    Ok((transfer, deputy))
+}

@@ -1,0 +1,264 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! A process leaves the node on which it is a guest.
+//!
+//! ```text
+//! each thread of the guest              its deputy
+//!   Quiesced, Thread          ───────▶    recalls the other threads and the family, and waits
+//!                                       the last deputy to arrive
+//!                             ◀───────    MemoryRequest
+//!   Pages…, ImageEnd          ───────▶    installs the pages at home, or relays them
+//!                                       each deputy
+//!   exits, or continues       ◀───────    Commit or Abort
+//! ```
+//!
+//! The destination is chosen only when all threads have stopped, because any of them may need home.
+//! A guest that has sent its memory only waits for the verdict, so home needs no acknowledgement.
+
+use super::{
+    depart::{
+        relay,
+        thread, //
+    },
+    task_state::TaskState,
+    DeputyEnd, //
+};
+use crate::{
+    deputy::{
+        self,
+        receive::QuiescedThread,
+        Deputy, //
+    },
+    link::{
+        fatal_signal_pending,
+        Deadline, //
+    },
+    process::{
+        error::MigrationError,
+        group::{
+            barrier::Vote,
+            MigrationGroup,
+            RecallRole, //
+        },
+        record::{
+            Stage,
+            Timer, //
+        },
+        Destination,
+        Process, //
+    },
+    sys::{
+        self,
+        family::KINDS,
+        signal,
+        task::PriorityBoost,
+        wait::sleep_ms, //
+    },
+    wire::{
+        life::Pause,
+        prepare::{
+            Abort,
+            Commit,
+            Reason, //
+        }, //
+    }, //
+};
+use kernel::{
+    prelude::*,
+    sync::Arc, //
+};
+
+/// Milliseconds by which the parent of a `vfork()` child may exit later at home than on its node.
+const ORPHAN_MS: u32 = 1_000;
+
+/// The place where a recalled thread continues.
+enum NewPlace {
+    Unchanged,
+    Home,
+    Node(Arc<Deputy>),
+}
+
+/// Migrates the thread whose guest has stopped. Returns `None` if it continues where it was.
+///
+/// # Errors
+///
+/// The guest is lost, or the process is killed.
+#[inline(never)]
+pub(super) fn run(
+    state: &TaskState,
+    deputy: &Deputy,
+    mut stopped: QuiescedThread,
+) -> Result<Option<DeputyEnd>> {
+    let _hurry = PriorityBoost::begin();
+    let threads = state.process().threads();
+    let awaits_futex = stopped.awaits_futex();
+    if awaits_futex && threads.count() > 1 {
+        threads.begin_requeue(state.thread());
+    }
+    let place = match deputy.borrows() {
+        true => follow_vfork_parent(state, deputy, &mut stopped)?,
+        false => migrate(state, deputy, &mut stopped)?,
+    };
+    if !matches!(place, NewPlace::Home) {
+        threads.end_requeue(state.thread());
+        // A restarted call sets its temporary signal mask again.
+        signal::end_call_mask();
+    }
+    let end = match place {
+        NewPlace::Unchanged => return resume_guest(deputy, &stopped).map(|()| None),
+        // The guest cannot continue on its stale copy of the memory.
+        NewPlace::Home => DeputyEnd::Returned(stopped.image.map_err(|_| ENOMEM)?),
+        NewPlace::Node(next) => {
+            if stopped.restarts_at_home {
+                next.hold();
+            }
+            sys::task::set_asleep(awaits_futex);
+            DeputyEnd::Relayed(next)
+        }
+    };
+    // If this fails, the end of the stream tells the guest the same.
+    let _ = deputy.stream().send(0, &Commit {});
+    deputy.dismiss();
+    Ok(Some(end))
+}
+
+/// Lets the guest continue as if it had never been stopped.
+fn resume_guest(deputy: &Deputy, stopped: &QuiescedThread) -> Result {
+    if stopped.restarts_at_home {
+        deputy.hold();
+    }
+    if stopped.vote == Vote::Anywhere && stopped.image.as_ref().is_ok_and(|it| it.is_signalled()) {
+        deputy.stream().send(0, &Pause {})?;
+    }
+    deputy.leave_undisturbed(stopped.since);
+    deputy.stream().send(
+        0,
+        &Abort {
+            reason: Reason::Failed as u16,
+            text: &[],
+        },
+    )
+}
+
+/// Waits for the other threads. The last one to arrive migrates the process.
+fn migrate(state: &TaskState, deputy: &Deputy, stopped: &mut QuiescedThread) -> Result<NewPlace> {
+    let process = state.process();
+    let round = MigrationGroup::recall(process)?;
+    if let (Vote::Anywhere, Ok(image)) = (stopped.vote, &mut stopped.image) {
+        // The window is not part of the image, but would count towards `RLIMIT_AS`.
+        deputy.close_window();
+        if image
+            .encode()
+            .and_then(|part| process.threads().add_part(round, part))
+            .is_err()
+        {
+            stopped.vote = Vote::Stay;
+        }
+    }
+    match MigrationGroup::arrive(process, round, stopped.vote)? {
+        RecallRole::Coordinator(group, vote) => {
+            match coordinate(state, deputy, group, vote, stopped) {
+                Err(MigrationError::GuestLost(error)) => Err(error),
+                Err(_) if fatal_signal_pending() => Err(EINTR),
+                place => Ok(place.unwrap_or(NewPlace::Unchanged)),
+            }
+        }
+        RecallRole::Returned => Ok(NewPlace::Home),
+        RecallRole::Relayed(stream) => thread::new_deputy(state, stream).map(NewPlace::Node),
+        RecallRole::Aborted => Ok(NewPlace::Unchanged),
+    }
+}
+
+fn coordinate(
+    state: &TaskState,
+    deputy: &Deputy,
+    mut group: MigrationGroup<'_>,
+    vote: Vote,
+    stopped: &QuiescedThread,
+) -> Result<NewPlace, MigrationError> {
+    let process = state.process();
+    match group.choose_destination(vote) {
+        Ok(None) => Ok(NewPlace::Unchanged),
+        Ok(Some(Destination::Node(to))) => {
+            relay::relay(state, deputy, group, to).map(NewPlace::Node)
+        }
+        Ok(Some(Destination::Home)) => {
+            return_home(process, deputy, group, start_return(process, stopped))?;
+            Ok(NewPlace::Home)
+        }
+        Err(error) => {
+            let error = stopped.image.as_ref().err().copied().unwrap_or(error);
+            fail_return(process, start_return(process, stopped), error);
+            Err(error)
+        }
+    }
+}
+
+/// Starts the record of a return. The freeze time counts from when this thread stopped.
+fn start_return(process: &Process, stopped: &QuiescedThread) -> Timer {
+    let mut timer = process.start_timer(Destination::Home);
+    timer.enter(Stage::Copy);
+    timer.backdate(stopped.since);
+    process.show_progress(&timer);
+    timer
+}
+
+/// Records a failed return. The due request fails with it, or it would be retried at once.
+fn fail_return(process: &Process, timer: Timer, error: MigrationError) {
+    drop(process.begin_request(|_| true));
+    process.failed(timer, error);
+}
+
+/// Fetches the memory of a quiesced process, and makes its address space an ordinary one again.
+fn return_home(
+    process: &Process,
+    deputy: &Deputy,
+    mut group: MigrationGroup<'_>,
+    mut timer: Timer,
+) -> Result<(), MigrationError> {
+    let pages = match group.commit_home(deputy.fetch_memory(), deputy::shmem::fetch_objects) {
+        Ok(pages) => pages,
+        Err(error) => {
+            fail_return(process, timer, error);
+            deputy.mm().release();
+            return Err(error);
+        }
+    };
+    timer.add_pages(pages);
+    timer.enter(Stage::Commit);
+    if group.family().is_some() {
+        process.leave_family();
+        process.sharing().record_family_use();
+        process.cool_down(timer.record().total_ms());
+    }
+    deputy.let_go();
+    process.migrated(timer.done());
+    group.resume(KVec::new());
+    Ok(())
+}
+
+/// Returns a `vfork()` child, whose parent has brought the memory home, has failed to, or is dead.
+fn follow_vfork_parent(
+    state: &TaskState,
+    deputy: &Deputy,
+    stopped: &mut QuiescedThread,
+) -> Result<NewPlace> {
+    let (process, mm) = (state.process(), deputy.mm());
+    let deadline = Deadline::ms(ORPHAN_MS);
+    while deputy::table::is_away(mm.id()) {
+        if deputy::table::has_one_user(mm) && !mm.range_has(0, u64::MAX, KINDS) {
+            return migrate(state, deputy, stopped);
+        }
+        if deadline.is_over() {
+            fail_return(
+                process,
+                start_return(process, stopped),
+                MigrationError::MemberFailed,
+            );
+            return Ok(NewPlace::Unchanged);
+        }
+        sleep_ms(10)?;
+    }
+    process.migrated(start_return(process, stopped).done());
+    Ok(NewPlace::Home)
+}

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Submits migration requests.
+//!
+//! A worker contacts the target first, so a process notices nothing if the target refuses or cannot
+//! be reached.
+
+use super::{
+    depart::family,
+    task_state::{
+        Role,
+        TaskState, //
+    }, //
+};
+use crate::{
+    process::{
+        error::MigrationError,
+        record::Timer,
+        stay::Stay,
+        target::Reservation,
+        Destination,
+        MigrationRequest, //
+    },
+    sys::{
+        mm::AddressSpace,
+        wait::sleep_ms,
+        workqueue, //
+    },
+    wire::id::NodeId, //
+};
+use kernel::{
+    prelude::*,
+    sync::Arc, //
+};
+
+/// Submits a request. May sleep, but does not wait for the target.
+pub(crate) fn submit(state: &Arc<TaskState>, request: MigrationRequest) {
+    let process = state.process();
+    let is_own = process.is_leader();
+    let target = request.to.node().filter(|_| !request.at_exec);
+    if is_own {
+        // A task that requests its own migration expects to run at the destination next.
+        process.cooldown().clear();
+        if target.is_some() && matches!(state.role(), Role::Local) {
+            process.prepare_own_request();
+        }
+    }
+    match target.filter(|_| !is_own) {
+        Some(to) if process.request_with_reservation(request) => reserve(state, to),
+        Some(_) => {}
+        // The process waits anyway, or has only just executed its program.
+        None => process.request(request),
+    }
+}
+
+/// Starts a worker that contacts the target of the next request.
+pub(crate) fn reserve(state: &Arc<TaskState>, to: NodeId) {
+    let for_worker = state.clone();
+    if workqueue::spawn(move || run(&for_worker, to)).is_err() {
+        // The process contacts the target itself.
+        state.process().target_accepted(None);
+    }
+}
+
+fn run(state: &TaskState, to: NodeId) {
+    let process = state.process();
+    if process.has_active_request() || process.threads().is_recalled() {
+        // A migration to the same target may be in progress, which a new reservation would cancel.
+        return process.target_accepted(None);
+    }
+    let timer = process.start_timer(Destination::Node(to));
+    match try_reserve(state, to, &timer) {
+        Ok(reservation) => process.target_accepted(reservation),
+        Err(error) => process.target_refused(timer, error),
+    }
+}
+
+/// Returns no reservation if the process must check for itself: it is at the target already, or has
+/// a stay reason that may be gone by the time it sees the request.
+fn try_reserve(
+    state: &TaskState,
+    to: NodeId,
+    timer: &Timer,
+) -> Result<Option<KBox<Reservation>>, MigrationError> {
+    let process = state.process();
+    // A blocked system call is not interrupted for a request that is bound to fail.
+    let may_leave = |stay: Stay| match stay.lasting() {
+        Some(reason) => Err(MigrationError::Stay(reason)),
+        None => Ok(!stay.is_any()),
+    };
+    let reserve = |resident| {
+        process.show_progress(timer);
+        Reservation::new(process, resident, to, timer.clone())
+    };
+    match state.role() {
+        Role::Local => {
+            let _ = sleep_ms(process.cooldown().remaining_ms());
+            process.sharing().await_first_period(&process.leader());
+            let mm = AddressSpace::of(&process.leader()).ok_or(MigrationError::Exited)?;
+            let (stay, needs_family) = process.assess(&mm);
+            if !may_leave(stay)? {
+                return Ok(None);
+            }
+            let reservation = reserve(mm.needed())?;
+            if needs_family && matches!(state.role(), Role::Local) {
+                family::gather(process, &mm, to)?;
+            }
+            Ok(Some(reservation))
+        }
+        Role::Deputy(deputy) => {
+            let stay = Stay::of(&process.leader(), Some(deputy.mm())).without_sharing();
+            if !may_leave(stay)? || deputy.node() == to {
+                return Ok(None);
+            }
+            match deputy.resident(process) {
+                // The process has just returned, or has executed another program.
+                Err(_) if deputy.pages().is_over() => Ok(None),
+                resident => reserve(resident?).map(Some),
+            }
+        }
+        Role::NewDeputy(_) | Role::Guest(_) | Role::NewGuest(_) | Role::Arriving => Ok(None),
+    }
+}

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Sampling of a process's accesses to the memory that it shares.
+//!
+//! Memory that the process does not use stays at home, and a later access migrates the process
+//! back. A process therefore departs alone only after a period without accesses: a pool worker
+//! between two tasks does, a database server's worker does not. If only a few processes can reach
+//! the memory in use, they may depart together as a [family].
+//!
+//! Locks: `Sharing::state` is a mutex, under which `mmap_lock` is taken.
+
+use super::family;
+use crate::{
+    process::stay::Stay,
+    sys::{
+        machine::now_ms,
+        mm::{
+            AddressSpace,
+            SharedUse, //
+        },
+        wait::sleep_ms, //
+    }, //
+};
+use kernel::{
+    new_mutex,
+    prelude::*,
+    sync::Mutex,
+    task::Task, //
+};
+
+/// Milliseconds of a sampling period.
+const PERIOD_MS: u64 = 2_000;
+
+/// How often the period doubles while every sample finds accesses.
+const MAX_DOUBLINGS: u32 = 3;
+
+/// Milliseconds between checks for the end of the first period.
+const POLL_MS: u32 = 100;
+
+/// The processes that must migrate with a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Companions {
+    /// The process can migrate alone.
+    None,
+    /// The process needs its family. The id is the same for all members.
+    Family(usize),
+    /// The process uses memory that non-members can reach, and cannot migrate.
+    Foreign,
+}
+
+/// The result of the latest sample.
+#[derive(Clone, Copy)]
+enum ShareSample {
+    /// No sample has been taken.
+    Never,
+    /// The first sample covers an unknown period, so the process counts as using foreign memory.
+    First(SharedUse),
+    /// The process has not accessed shared memory in the last period.
+    Unused,
+    Used {
+        by: SharedUse,
+        /// The number of earlier samples in a row that found accesses.
+        streak: u32,
+        family_id: Option<usize>,
+    },
+}
+
+struct SharingState {
+    sample: ShareSample,
+    /// The end of the period, in milliseconds since boot.
+    until_ms: u64,
+}
+
+impl SharingState {
+    fn is_current(&self) -> bool {
+        now_ms() < self.until_ms
+    }
+
+    fn record_use(&mut self, by: SharedUse) {
+        let streak = match self.sample {
+            ShareSample::Used { streak, .. } => streak.saturating_add(1),
+            _ => 0,
+        };
+        self.sample = ShareSample::Used {
+            by,
+            streak,
+            family_id: None,
+        };
+        self.until_ms = now_ms() + (PERIOD_MS << streak.min(MAX_DOUBLINGS));
+    }
+
+    /// Returns which memory the process uses. Takes a new sample if the period has ended.
+    fn usage(&mut self, mm: &AddressSpace) -> SharedUse {
+        if !self.is_current() {
+            match (mm.uses_shared(), self.sample) {
+                (None, _) => return SharedUse::Nothing,
+                (Some(by), ShareSample::Never) => {
+                    self.sample = ShareSample::First(by);
+                    self.until_ms = now_ms() + PERIOD_MS;
+                }
+                (Some(SharedUse::Nothing), _) => self.sample = ShareSample::Unused,
+                (Some(by), _) => self.record_use(by),
+            }
+        }
+        match self.sample {
+            ShareSample::Never | ShareSample::Unused => SharedUse::Nothing,
+            ShareSample::First(_) => SharedUse::NonFamily,
+            ShareSample::Used { by, .. } => by,
+        }
+    }
+}
+
+/// See the module documentation.
+#[pin_data]
+pub(crate) struct Sharing {
+    #[pin]
+    state: Mutex<SharingState>,
+}
+
+impl Sharing {
+    /// Creates the state of a process that has not been sampled.
+    pub(crate) fn new() -> impl PinInit<Self> {
+        let state = SharingState {
+            sample: ShareSample::Never,
+            until_ms: 0,
+        };
+        pin_init!(Self { state <- new_mutex!(state, "Sharing::state") })
+    }
+
+    /// Returns the stay reasons of a process at home, and whether it needs its family to depart.
+    pub(crate) fn assess(&self, task: &Task, mm: &AddressSpace) -> (Stay, bool) {
+        let stay = Stay::of(task, Some(mm));
+        if !stay.shares() {
+            return (stay, false);
+        }
+        let usage = self.state.lock().usage(mm);
+        match usage {
+            SharedUse::Nothing => (stay.without_sharing(), false),
+            SharedUse::FamilyOnly if family::relatives(mm).is_ok() => {
+                (stay.without_sharing(), true)
+            }
+            _ => (stay, false),
+        }
+    }
+
+    /// Returns the processes that would have to depart with the user of `mm`.
+    pub(crate) fn companions(&self, mm: &AddressSpace) -> Companions {
+        let mut state = self.state.lock();
+        match (state.usage(mm), &mut state.sample) {
+            (SharedUse::Nothing, _) => Companions::None,
+            (SharedUse::FamilyOnly, ShareSample::Used { family_id, .. }) => {
+                *family_id = family_id.or_else(|| {
+                    let relatives = family::relatives(mm).ok()?;
+                    relatives.iter().map(|(_, mm)| mm.id()).min()
+                });
+                family_id.map_or(Companions::Foreign, Companions::Family)
+            }
+            _ => Companions::Foreign,
+        }
+    }
+
+    /// Records that the process has used its family's memory on another node.
+    pub(crate) fn record_family_use(&self) {
+        self.state.lock().record_use(SharedUse::FamilyOnly);
+    }
+
+    /// Returns the first sample while its period is running, and takes it if there is none yet.
+    fn first_sample(&self, task: &Task) -> Option<SharedUse> {
+        let mm = AddressSpace::of(task).filter(|mm| Stay::of(task, Some(mm)).shares())?;
+        let mut state = self.state.lock();
+        state.usage(&mm);
+        match state.sample {
+            ShareSample::First(by) if state.is_current() => Some(by),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a departure must wait for the first period, or for a family.
+    pub(crate) fn delays_departure(&self, task: &Task) -> bool {
+        if self.first_sample(task).is_some() {
+            return true;
+        }
+        let state = self.state.lock();
+        state.is_current()
+            && matches!(
+                state.sample,
+                ShareSample::Used {
+                    by: SharedUse::FamilyOnly,
+                    ..
+                }
+            )
+    }
+
+    /// Waits for the end of the first period.
+    pub(crate) fn await_first_period(&self, task: &Task) {
+        while self.first_sample(task).is_some() && sleep_ms(POLL_MS).is_ok() {}
+    }
+
+    /// Like [`Self::await_first_period`], for the current process. It accesses nothing while it
+    /// waits, so its earlier accesses decide whether its family departs with it.
+    pub(crate) fn conclude_first_period(&self, task: &Task) {
+        let has_family = self.first_sample(task) == Some(SharedUse::FamilyOnly)
+            && AddressSpace::current().is_ok_and(|mm| family::relatives(&mm).is_ok());
+        if has_family {
+            self.record_family_use();
+        } else {
+            self.await_first_period(task);
+        }
+    }
+}

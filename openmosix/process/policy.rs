@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The inputs and results of placement decisions for one process.
+
+pub(crate) mod cooldown;
+pub(crate) mod history;
+pub(crate) mod placing;
+pub(crate) mod rules;
+mod usage;

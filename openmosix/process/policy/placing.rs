@@ -1,0 +1,566 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The balancer's view of a process, and the requests that follow from its decisions.
+//!
+//! All of this state is at home. The node of a guest reports what only it can see.
+
+use super::{
+    history::{
+        History,
+        MoveOutcome, //
+    },
+    rules::Rules,
+    usage::{
+        ThreadWidth,
+        UsageWatch,
+        MS, //
+    }, //
+};
+use crate::{
+    balance::{
+        admission::Offer,
+        decision::{
+            self,
+            Decision,
+            Why, //
+        },
+        load::process::{
+            Decay,
+            Rates, //
+        }, //
+    },
+    cluster,
+    process::{
+        error::MigrationError,
+        group::sharing::Companions,
+        stay::Stay,
+        Destination,
+        Inner,
+        MigrationRequest,
+        Process, //
+    },
+    sys::{
+        self,
+        machine::now_ms,
+        mm::AddressSpace,
+        process_scan::Uses,
+        trace, //
+    },
+    wire::id::NodeId, //
+};
+use kernel::sync::{
+    atomic::{
+        Atomic,
+        Relaxed, //
+    },
+    Arc,
+    SetOnce, //
+};
+
+/// Milliseconds for which the balancer leaves a process alone after a failed migration.
+const BACKOFF_MS: u64 = 2_000;
+
+/// How often the backoff doubles while the process itself causes the failures.
+const MAX_DOUBLINGS: u32 = 7;
+
+/// Milliseconds after which a request of the balancer expires if it has not begun.
+const EXPIRY_MS: u64 = 12_000;
+
+/// Milliseconds for which an eviction by the guest's node is valid. The node repeats it.
+const EVICTION_MS: u64 = 10_000;
+
+/// A migration that the balancer has requested.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PlannedMove {
+    /// The node on which the process ran.
+    pub(crate) from: NodeId,
+    /// The target.
+    pub(crate) to: NodeId,
+    /// The load that the target is told to expect.
+    pub(crate) offer: Offer,
+}
+
+/// The end of a [`PlannedMove`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MoveEnd {
+    /// The process runs at the target.
+    Moved,
+    /// The migration failed because of the target.
+    Refused,
+    /// The migration failed because of the process.
+    Withdrawn,
+}
+
+/// The result of a migration: the number of pages that were sent, or the error.
+pub(in crate::process) type MigrationResult = Result<u64, MigrationError>;
+
+/// The argument of [`report`].
+pub(in crate::process) type Report = Option<(PlannedMove, MoveEnd)>;
+
+/// Receives the ends of planned moves. Called without locks, and may sleep.
+pub(crate) type MoveObserver = fn(&PlannedMove, MoveEnd);
+
+static OBSERVER: SetOnce<MoveObserver> = SetOnce::new();
+
+/// Registers the observer.
+pub(crate) fn start(observer: MoveObserver) {
+    OBSERVER.populate(observer);
+}
+
+/// Reports the end of a planned move, if there was one. The caller holds no locks.
+pub(in crate::process) fn report(report: Report) {
+    if let (Some(observer), Some((planned, end))) = (OBSERVER.as_ref(), report) {
+        observer(&planned, end);
+    }
+}
+
+/// Counters of the forwarded system calls of a process.
+pub(in crate::process) struct CallCounters {
+    calls: Atomic<u64>,
+    bytes: Atomic<u64>,
+}
+
+impl CallCounters {
+    pub(in crate::process) const fn new() -> Self {
+        Self {
+            calls: Atomic::new(0),
+            bytes: Atomic::new(0),
+        }
+    }
+}
+
+/// See the module documentation.
+#[derive(Default)]
+pub(in crate::process) struct Placing {
+    rules: Rules,
+    /// The process runs where a user has sent it.
+    ordered: bool,
+    /// The time of the last migration.
+    since_ms: Option<u64>,
+    /// The reason and the time of the latest eviction by the guest's node.
+    eviction: Option<(Why, u64)>,
+    /// The balancer's move that is requested or in progress.
+    pub(in crate::process) decision: Option<PlannedMove>,
+    /// The process has exited, so no thread would carry out a request.
+    exited: bool,
+    /// The number of failures in a row that the process has caused, and the end of the backoff.
+    failures: u32,
+    backoff_until_ms: u64,
+    watch: Option<UsageWatch>,
+    /// The resident bytes and the runnable threads that the guest's node has reported.
+    resident: u64,
+    running: u32,
+    history: History,
+}
+
+impl Placing {
+    fn back_off(&mut self, doublings: u32) {
+        self.backoff_until_ms = now_ms().saturating_add(BACKOFF_MS << doublings.min(MAX_DOUBLINGS));
+    }
+
+    fn count_failure(&mut self) {
+        self.back_off(self.failures);
+        self.failures = self.failures.saturating_add(1);
+    }
+
+    /// Returns whether the balancer's request has waited for too long.
+    pub(in crate::process) fn is_late(&self) -> bool {
+        let since_ms = self
+            .history
+            .moving_since_ms()
+            .filter(|_| self.decision.is_some());
+        since_ms.is_some_and(|since_ms| now_ms().saturating_sub(since_ms) >= EXPIRY_MS)
+    }
+
+    /// Ends the balancer's move, whose request was late.
+    pub(in crate::process) fn expire(&mut self) -> Report {
+        self.history.end(MoveOutcome::Failed(MigrationError::Late));
+        self.count_failure();
+        Some((self.decision.take()?, MoveEnd::Withdrawn))
+    }
+
+    /// Records the end of a migration, after which the process runs on `node`. `request` and
+    /// `decision` are given if the migration was made for them.
+    pub(in crate::process) fn finish(
+        &mut self,
+        request: Option<MigrationRequest>,
+        decision: Option<PlannedMove>,
+        node: u16,
+        outcome: MigrationResult,
+    ) -> Report {
+        let was_there = outcome == Err(MigrationError::AlreadyThere);
+        if let Some(request) = request.filter(|it| it.to.number() == node) {
+            // A process that has not moved keeps the reason that it had to stay.
+            self.ordered = request.sticky || (was_there && self.ordered && !request.at_exec);
+        }
+        if decision.is_some() {
+            self.history
+                .end(outcome.map_or_else(MoveOutcome::Failed, |_| MoveOutcome::Moved));
+        }
+        let end = match outcome {
+            Ok(pages) => {
+                self.history.moved();
+                self.since_ms = Some(now_ms());
+                (self.eviction, self.failures) = (None, 0);
+                (self.resident, self.running) = (pages.saturating_mul(sys::mm::PAGE as u64), 1);
+                MoveEnd::Moved
+            }
+            Err(MigrationError::Stay(_)) => {
+                self.count_failure();
+                MoveEnd::Withdrawn
+            }
+            Err(_) => {
+                self.back_off(0);
+                MoveEnd::Refused
+            }
+        };
+        decision.map(|decision| (decision, end))
+    }
+}
+
+/// A sample of a process, or the sum of a family's, on which the balancer decides.
+pub(crate) struct Snapshot {
+    pid: u32,
+    /// The node on which the process runs, unless that is home.
+    node: Option<NodeId>,
+    age_ms: u64,
+    settled_ms: u64,
+    cpu_ms: u64,
+    usage: Rates,
+    resident: u64,
+    rules: Rules,
+    ordered: bool,
+    /// The process has a stay reason, or is stopped.
+    pub(crate) stays: bool,
+    /// The process has privileges that ordinary users lack.
+    pub(crate) privileged: bool,
+    /// The process has a CPU affinity.
+    pub(crate) bound: bool,
+    /// The reason for which the guest's node evicts the process.
+    pub(crate) pushed: Option<Why>,
+    /// The process is migrating or backing off, and needs no decision.
+    pub(crate) unavailable: bool,
+    companions: Companions,
+}
+
+impl Snapshot {
+    /// Returns whether the process runs away from home.
+    pub(crate) fn is_away(&self) -> bool {
+        self.node.is_some()
+    }
+
+    /// Returns whether both processes belong to one family.
+    pub(crate) fn goes_with(&self, other: &Self) -> bool {
+        self.companions == other.companions && matches!(self.companions, Companions::Family(_))
+    }
+
+    /// Adds another member of the family.
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.usage = self.usage.with(other.usage);
+        self.cpu_ms = self.cpu_ms.saturating_add(other.cpu_ms);
+        self.resident = self.resident.saturating_add(other.resident);
+        self.settled_ms = self.settled_ms.min(other.settled_ms);
+        self.pushed = self.pushed.or(other.pushed);
+        self.ordered |= other.ordered;
+        self.stays |= other.stays;
+        self.privileged |= other.privileged;
+        self.bound |= other.bound;
+        self.unavailable |= other.unavailable;
+    }
+
+    /// Returns whether the process is runnable often enough to matter.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.usage.share >= 10
+    }
+
+    /// Returns the input for the balancer of `home`.
+    pub(crate) fn process(&self, home: NodeId) -> decision::ProcessView<'_> {
+        decision::ProcessView {
+            pid: self.pid,
+            at: self.node.unwrap_or(home),
+            age_ms: self.age_ms,
+            settled_ms: self.settled_ms,
+            cpu_ms: self.cpu_ms,
+            usage: self.usage,
+            resident: self.resident,
+            rules: self.rules.view(self.ordered, self.stays),
+            pushed: self.pushed,
+        }
+    }
+}
+
+/// The content of `/proc/PID/why`.
+pub(crate) struct Account {
+    /// The node on which the process runs, unless that is home.
+    pub(crate) node: Option<NodeId>,
+    /// The time of the last migration.
+    pub(crate) since_ms: Option<u64>,
+    /// The balancer may not move the process.
+    pub(crate) locked: bool,
+    /// The process runs where a user has sent it.
+    pub(crate) ordered: bool,
+    /// The latest decisions.
+    pub(crate) history: History,
+}
+
+impl Inner {
+    /// Withdraws the balancer's request, unless its target has been contacted.
+    pub(in crate::process) fn withdraw_decision(&mut self) -> Report {
+        if self.requests.active.is_some() || !self.requests.is_replaceable() {
+            return None;
+        }
+        let decision = self.placing.decision.take()?;
+        self.requests.advance();
+        self.placing
+            .history
+            .end(MoveOutcome::Failed(MigrationError::Withdrawn));
+        Some((decision, MoveEnd::Withdrawn))
+    }
+}
+
+impl Process {
+    /// Returns the placement rules that the owner has set.
+    pub(crate) fn rules(&self) -> Rules {
+        self.inner.lock().placing.rules.clone()
+    }
+
+    /// Changes the rules under a spinlock. The caller drops the result of `change`.
+    pub(crate) fn set_rules<R>(&self, change: impl FnOnce(&mut Rules) -> R) -> R {
+        let mut inner = self.inner.lock();
+        let result = change(&mut inner.placing.rules);
+        let withdrawn = inner.withdraw_decision();
+        drop(inner);
+        report(withdrawn);
+        result
+    }
+
+    /// Clears the usage statistics.
+    pub(crate) fn clear_statistics(&self) {
+        if let Some(watch) = &mut self.inner.lock().placing.watch {
+            watch.statistics.clear();
+        }
+    }
+
+    /// Records a successful `execve()`. If the process has gained privileges, the users who made
+    /// requests may no longer control it.
+    pub(crate) fn exec(&self, gains_privileges: bool) {
+        self.inner.lock().placing.rules.character.exec();
+        if gains_privileges {
+            self.revoke_requests();
+        }
+    }
+
+    /// Places a child on the node of its parent, which is away.
+    pub(crate) fn inherit_node(&self, parent: &Self) {
+        let (node, ordered) = {
+            let parent = parent.inner.lock();
+            (parent.node, parent.placing.ordered)
+        };
+        let mut inner = self.inner.lock();
+        (inner.node, inner.placing.ordered) = (node, ordered);
+    }
+
+    /// Records that `execve()` has ended the guest. If the new program `may_leave` and there is no
+    /// other request, it migrates to the node of the old one.
+    pub(crate) fn exec_at_home(&self, may_leave: bool) {
+        let exec_id = sys::task::exec_id(&self.leader());
+        let mut inner = self.inner.lock();
+        let before = NodeId::new(core::mem::take(&mut inner.node));
+        if let Some(before) = before.filter(|_| may_leave && inner.requests.latest().is_none()) {
+            let (to, sticky) = (Destination::Node(before), inner.placing.ordered);
+            inner.enqueue(
+                MigrationRequest {
+                    to,
+                    at_exec: false,
+                    sticky,
+                },
+                exec_id,
+            );
+        }
+    }
+
+    /// Hands the process back to the balancer.
+    pub(crate) fn release(&self) {
+        let placing = &mut self.inner.lock().placing;
+        (placing.ordered, placing.failures, placing.backoff_until_ms) = (false, 0, 0);
+    }
+
+    /// Records that the guest's node wants the process to leave.
+    pub(crate) fn evict(&self, why: Why) {
+        let now_ms = now_ms();
+        let placing = &mut self.inner.lock().placing;
+        placing.eviction = Some((why, now_ms));
+        if why == Why::Expel {
+            // The obstacle may be gone by now, and the administrator is waiting.
+            let soon = now_ms.saturating_add(BACKOFF_MS);
+            placing.backoff_until_ms = placing.backoff_until_ms.min(soon);
+        }
+    }
+
+    /// Records the usage that the guest's node has reported.
+    pub(crate) fn set_guest_usage(&self, resident: u64, running: u32) {
+        let placing = &mut self.inner.lock().placing;
+        (placing.resident, placing.running) = (resident, running);
+    }
+
+    /// Counts a forwarded system call that has carried `bytes`.
+    pub(crate) fn count_call(&self, bytes: usize) {
+        self.traffic.calls.add(1, Relaxed);
+        self.traffic.bytes.add(bytes as u64, Relaxed);
+    }
+
+    fn companions(&self) -> Companions {
+        if let Some(family) = self.family() {
+            return Companions::Family(Arc::as_ptr(&family) as usize);
+        }
+        let mm = (self.node() == 0)
+            .then(|| AddressSpace::of(&self.leader()))
+            .flatten();
+        mm.map_or(Companions::None, |mm| self.sharing.companions(&mm))
+    }
+
+    /// Samples the process for the balancer.
+    pub(crate) fn sample(&self, uses: &Uses, slow: Decay, fast: Decay) -> Snapshot {
+        self.expire_decision();
+        // Job control may have stopped the process since a recall was requested.
+        self.promote_recall();
+        self.wake_stopped_for_recall();
+        let (leader, companions) = (self.leader(), self.companions());
+        // A stopped process can only return home.
+        let stays = Stay::of(&leader, None).is_any()
+            || sys::task::is_stopped(&leader)
+            || companions == Companions::Foreign;
+        let traffic = (
+            self.traffic.calls.load(Relaxed),
+            self.traffic.bytes.load(Relaxed),
+        );
+        let (now_ms, age_ms) = (now_ms(), uses.age_ns / MS);
+        let threads = self.threads.count();
+        let mut inner = self.inner.lock();
+        let next = inner.requests.next();
+        let is_migrating = next.is_some_and(|it| !it.at_exec) || inner.requests.active.is_some();
+        let node = NodeId::new(inner.node);
+        let placing = &mut inner.placing;
+        let (resident, running) = match node {
+            None => (uses.resident, uses.running),
+            Some(_) => (placing.resident, placing.running),
+        };
+        let watch = match placing.watch {
+            None => UsageWatch::begin(now_ms, age_ms, uses, traffic),
+            Some(watch) => {
+                let width = ThreadWidth { threads, running };
+                watch.go_on(now_ms, uses, traffic, node.is_some(), width)
+            }
+        };
+        let watch = placing.watch.insert(watch);
+        watch
+            .statistics
+            .set_decay(placing.rules.character.pace.decay(slow, fast));
+        let is_recent = |(_, at_ms): &(Why, u64)| now_ms.saturating_sub(*at_ms) < EVICTION_MS;
+        Snapshot {
+            pid: u32::try_from(leader.pid()).unwrap_or(0),
+            node,
+            age_ms,
+            settled_ms: placing
+                .since_ms
+                .map_or(age_ms, |since| now_ms.saturating_sub(since)),
+            cpu_ms: uses.cpu_ns / MS,
+            usage: watch.statistics.usage(),
+            resident,
+            rules: placing.rules.clone(),
+            ordered: placing.ordered,
+            stays,
+            privileged: uses.privileged,
+            bound: uses.bound,
+            pushed: placing.eviction.filter(is_recent).map(|(why, _)| why),
+            unavailable: is_migrating || now_ms < placing.backoff_until_ms,
+            companions,
+        }
+    }
+
+    /// Records a decision, and makes the request for `planned`. Returns the target that the caller
+    /// must contact, as after [`Process::request_with_reservation`].
+    pub(crate) fn decided(
+        &self,
+        from: NodeId,
+        decision: &Decision,
+        planned: Option<PlannedMove>,
+    ) -> Option<NodeId> {
+        let exec_id = sys::task::exec_id(&self.leader());
+        let target = decision.to.filter(|to| cluster::id_self() != Some(*to));
+        // At `execve()` the process contacts the target itself, and starts there.
+        let reserves = target.filter(|_| !self.is_leader());
+        let mut inner = self.inner.lock();
+        // A request for the next program yields only if the process cannot stay where it is.
+        let yields = |request: MigrationRequest| request.at_exec && decision.why.is_push();
+        let requests = &inner.requests;
+        let is_idle = requests.active.is_none() && !requests.is_reserving();
+        let is_free = is_idle && !inner.placing.exited && requests.next().is_none_or(yields);
+        let is_new = is_free && inner.placing.history.note(now_ms(), from, decision);
+        if is_free && planned.is_some() {
+            let to = target.map_or(Destination::Home, Destination::Node);
+            inner.enqueue(
+                MigrationRequest {
+                    to,
+                    at_exec: false,
+                    sticky: false,
+                },
+                exec_id,
+            );
+            if reserves.is_some() {
+                inner.requests.reserve();
+            }
+            inner.placing.decision = planned;
+        }
+        drop(inner);
+        if is_new {
+            let to = decision.to.map(NodeId::get);
+            trace::decide(self.leader().pid(), from.get(), to, decision.why.name());
+        }
+        let planned = planned?;
+        if !is_free {
+            report(Some((planned, MoveEnd::Withdrawn)));
+            return None;
+        }
+        if reserves.is_none() {
+            self.kick();
+        }
+        reserves
+    }
+
+    /// Returns the offer for the target, if the balancer has requested the migration.
+    pub(crate) fn offer(&self) -> Option<Offer> {
+        self.inner
+            .lock()
+            .placing
+            .decision
+            .map(|decision| decision.offer)
+    }
+
+    /// Returns the percentage of time for which the process is runnable, if it has been sampled.
+    pub(crate) fn share(&self) -> Option<u32> {
+        let inner = self.inner.lock();
+        Some(inner.placing.watch.as_ref()?.statistics.usage().share / 10)
+    }
+
+    /// Returns the content of `/proc/PID/why`.
+    pub(crate) fn account(&self) -> Account {
+        let inner = self.inner.lock();
+        Account {
+            node: NodeId::new(inner.node),
+            since_ms: inner.placing.since_ms,
+            locked: inner.placing.rules.locked,
+            ordered: inner.placing.ordered,
+            history: inner.placing.history,
+        }
+    }
+
+    /// Records that the last thread exits.
+    pub(in crate::process) fn exited(&self) {
+        let mut inner = self.inner.lock();
+        inner.placing.exited = true;
+        let decision = inner.placing.decision.take();
+        drop(inner);
+        report(decision.map(|decision| (decision, MoveEnd::Withdrawn)));
+    }
+}

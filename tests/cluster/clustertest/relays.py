@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Threads and families migrate from node to node in one move, without their memory at home."""
+
+import contextlib
+import functools
+
+from .failed import expect
+from .families import Counters
+from .faults import FAULT, points
+from .kit import probe
+from .mappings import PROMPTLY
+from .scenario import add, single
+
+PROGRAMS = {"threads": ["group"], "family": ["family"], "both": ["group", "family"]}
+
+
+@contextlib.contextmanager
+def armed(node, point):
+    """Arm a fault point once, and disarm it afterwards."""
+    node.write(FAULT, f"{point} 1")
+    try:
+        yield
+    finally:
+        node.write(FAULT, f"{point} 0")
+
+
+@contextlib.contextmanager
+def away(home, name, *args):
+    """Start a probe and migrate it to node 2. It must end well."""
+    with home.start([probe(name), *args]) as process:
+        process.ready()
+        process.move(2)
+        process.alive()
+        yield process
+        done = process.finish()
+        expect(f"exit status; stderr: {done['err']['text']}", 0, done["status"], 1, process.command)
+
+
+def direct(program, cluster):
+    """Each hop counts as one migration, and none of them returns memory to home."""
+    home = cluster[1]
+    with away(home, *program) as process, armed(home, "return-memory"):
+        for source, target in ((2, 3), (3, 2)) * 3:
+            before = int(process.proc("nmigs"))
+            record = process.move(target)["migration"]
+            expect("the route", [str(source), str(target)], [record["from"], record["to"]], 1, process.command)
+            process.alive()
+            expect("migrations", before + 1, int(process.proc("nmigs")), 1, process.command)
+        expect("returns that were not attempted", 1, points(home)["return-memory"], 1, process.command)
+
+
+def failing(program, cluster):
+    """A relay that fails at any step leaves every member on the source node, and can be repeated."""
+    home = cluster[1]
+    with away(home, *program) as process:
+        for node, point in ((1, "depart-copy"), (2, "leave-copy"), (3, "arrive-copy"), (3, "arrive-install"),
+                            (1, "depart-commit"), (3, "arrive-commit"), (1, "depart-committed")):
+            with armed(cluster[node], point):
+                record = process.try_move(3)["migration"]
+                expect(f"{point} is armed", 0, points(cluster[node])[point], node, process.command)
+            expect(f"the result after {point}", ("failed", "2"), (record["result"], process.where()), 1, process.command)
+            process.alive()
+            cluster[3].until("/proc/hpc/remote", r"^\s*$", PROMPTLY)
+        process.move(3)
+        process.alive()
+
+
+def writeback(cluster):
+    """Stores to System V memory reach home before a relay: the next node would not write them back."""
+    home = cluster[1]
+    with away(home, "family", "attached") as process:
+        # The creator is the fifth column.
+        segment = home.shell(f"awk '$5 == {process.pid} {{ print $2 }}' /proc/sysvipc/shm").strip()
+        with armed(home, "writeback"):
+            process.try_move(3)
+            expect("writeback is armed", 0, points(home)["writeback"], 1, process.command)
+        expect("where it is", "2", process.where(), 1, process.command)
+        process.move(3)
+        process.alive()
+    home.must(["ipcrm", "-m", segment])
+
+
+def stopped(cluster):
+    """A stopped member migrates with its family, and stays stopped."""
+    home = cluster[1]
+    with Counters(home, alive=2) as family:
+        family.go(0, 2)
+        member = family.children[1]
+        home.must(["kill", "-STOP", str(member)])
+        home.until(f"/proc/{member}/status", r"^State:\s*T", PROMPTLY)
+        family.go(0, 3)
+        home.until(f"/proc/{member}/status", r"^State:\s*T", PROMPTLY)
+        family.count(1, 3)
+        home.must(["kill", "-CONT", str(member)])
+        family.end(0, 0, 0)
+
+
+def everyone(cluster):
+    """Requests for all members of a family at once result in one migration."""
+    home = cluster[1]
+    with Counters(home) as family:
+        members = [family.process.pid, *family.children]
+        family.go(0, 2)
+        home.shell("; ".join(f"echo 3 >/proc/{pid}/goto" for pid in members))
+        family.are(3, *members)
+        family.count(1, 2, 3)
+        for pid in members:
+            home.until(f"/proc/{pid}/goto", "^0$", PROMPTLY)
+            expect(f"migrations of {pid}", "2", home.read(f"/proc/{pid}/nmigs").strip(), 1, family.process.command)
+        family.end(0, 0, 0)
+
+
+def register():
+    """Register the scenarios."""
+    for name, program in PROGRAMS.items():
+        add(f"relay/{name}", f"{name}: each hop is one migration, without a return home",
+            functools.partial(direct, program), 3, cpus=2, slow=name != "both", debug=name == "both")
+        add(f"relay/failing/{name}", f"{name}: a failed relay leaves all on the source node",
+            functools.partial(failing, program), 3, cpus=2, slow=name != "both", debug=name == "family")
+    for run in (writeback, stopped, everyone):
+        single("relay/" + run.__name__, run, 3, cpus=2, slow=run is not stopped)
