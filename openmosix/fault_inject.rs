@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Places where tests can make something fail: `/proc/hpc/admin/fault`.
+//! Fault injection points for tests: `/proc/hpc/admin/fault`.
 //!
-//! Each [`Point`] has a name. Writing the name arms it once, writing the name and a number arms it so many times.
-//! Without `CONFIG_OPENMOSIX_FAULT_INJECTION` there is no such file, and [`hit`] is nothing.
+//! Writing the name of a [`Point`] arms it once, and a number after the name arms it that many
+//! times. Without `CONFIG_OPENMOSIX_FAULT_INJECTION` the file does not exist and [`hit`] is a
+//! no-op.
 
 use kernel::prelude::*;
 
-/// Declares the points: name in the code, and name for the administrator.
+/// Declares the points, each with its identifier and its name in `/proc`.
 macro_rules! points {
     ( $( $(#[$meta:meta])* $point:ident = $name:literal; )* ) => {
-        /// Where something can be made to fail.
+        /// A fault injection point.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum Point {
             $( $(#[$meta])* $point, )*
@@ -21,7 +22,7 @@ macro_rules! points {
             /// All points.
             pub(crate) const ALL: &'static [Point] = &[$( Point::$point, )*];
 
-            /// Its name for the administrator.
+            /// Returns the name in `/proc`.
             pub(crate) const fn name(self) -> &'static str {
                 match self {
                     $( Point::$point => $name, )*
@@ -32,7 +33,7 @@ macro_rules! points {
 }
 
 points! {
-    /// A node is called.
+    /// This node connects to a peer.
     Dial = "dial";
     /// A frame is sent.
     Send = "send";
@@ -40,35 +41,35 @@ points! {
     Receive = "receive";
     /// The socket of a process breaks.
     Break = "break";
-    /// The keys of a connection are old.
+    /// The keys of a connection are due for renewal.
     Renew = "renew";
-    /// Step 1 at the source: the target is asked.
+    /// Step 1 at the source: `Prepare` is sent.
     DepartPrepare = "depart-prepare";
     /// Step 2 at the source: memory is copied.
     DepartCopy = "depart-copy";
-    /// Step 4 at the source, before it gives the process away.
+    /// Step 4 at the source, before it sends `Commit`.
     DepartCommit = "depart-commit";
-    /// Step 4 at the source, after it gave the process away, before the target has answered.
+    /// Step 4 at the source, after it has sent `Commit` and before the target replies.
     DepartCommitted = "depart-committed";
-    /// Step 1 at the target: it is asked.
+    /// Step 1 at the target: `Prepare` is received.
     ArrivePrepare = "arrive-prepare";
     /// Step 2 at the target: memory arrives.
     ArriveCopy = "arrive-copy";
     /// Step 2 at the target: the image is installed.
     ArriveInstall = "arrive-install";
-    /// Step 4 at the target, before it takes the process.
+    /// Step 4 at the target, before it takes ownership of the process.
     ArriveCommit = "arrive-commit";
-    /// Step 4 at the target, after it took the process.
+    /// Step 4 at the target, after it has taken ownership of the process.
     ArriveCommitted = "arrive-committed";
-    /// At a guest's node that it leaves: its memory is sent.
+    /// A guest that leaves its node sends its memory.
     LeaveCopy = "leave-copy";
-    /// At home: memory runs out while a process comes back.
+    /// Home runs out of memory while a process returns.
     ReturnMemory = "return-memory";
     /// A page is fetched from the peer.
     Fetch = "fetch";
-    /// An operation that is tried again while memory is short lacks it.
+    /// An operation that is retried on `ENOMEM` runs out of memory.
     Memory = "memory";
-    /// A guest makes its half of a thread or a child.
+    /// A guest creates its side of a thread or a child.
     Clone = "birth";
     /// A guest's system call arrives at home.
     Call = "call";
@@ -90,14 +91,14 @@ mod armed {
 
     const POINTS: usize = Point::ALL.len();
 
-    /// How often each point will still fail.
+    /// The remaining failures of each point.
     static ARMED: [Atomic<u32>; POINTS] = [const { Atomic::new(0) }; POINTS];
 
     fn counter(point: Point) -> Option<&'static Atomic<u32>> {
         ARMED.get(point as usize)
     }
 
-    /// Fails with `EIO` if the point is armed, and uses it up by one.
+    /// Fails with `EIO` and decrements the count if the point is armed.
     pub(crate) fn hit(point: Point) -> Result {
         let Some(counter) = counter(point) else {
             return Ok(());
@@ -115,12 +116,12 @@ mod armed {
         Ok(())
     }
 
-    /// How often a point will still fail.
+    /// Returns the remaining failures of a point.
     pub(crate) fn armed(point: Point) -> u32 {
         counter(point).map_or(0, |counter| counter.load(Relaxed))
     }
 
-    /// Takes what the administrator wrote: a name, and how often.
+    /// Parses a name and an optional count, and arms that point.
     pub(crate) fn arm(text: &[u8]) -> Result {
         let text = core::str::from_utf8(text).map_err(|_| EINVAL)?;
         let mut words = text.split_ascii_whitespace();

@@ -203,18 +203,18 @@ pub(crate) unsafe extern "C" fn __openmosix_resume(regs: *mut bindings::pt_regs)
     };
     // SAFETY: By the safety requirements these are the user registers of the current task, if there are any.
     let Some(regs) = (unsafe { regs.as_mut() }) else {
-        return migrate::before_machine(state);
+        return migrate::before_vm_entry(state);
     };
     let regs = &mut Regs::new(regs);
     let mut next = migrate::before_user_mode(state, regs);
-    while let NextStep::Live(deputy) = next {
+    while let NextStep::Serve(deputy) = next {
         let raw = Arc::as_ptr(&deputy);
         // The process's role owns the deputy. A reference of this frame would never be dropped if the
         // task dies in there.
         drop(deputy);
         // SAFETY: Only this task changes its role: in `settle()`, or in the exit hook.
-        let end = migrate::live(state, unsafe { &*raw });
-        next = migrate::settle(state, end, regs);
+        let end = migrate::run_deputy(state, unsafe { &*raw });
+        next = migrate::finish_deputy(state, end, regs);
     }
 }
 
@@ -463,7 +463,7 @@ pub(crate) unsafe extern "C" fn __openmosix_access(
 
     if let Some(deputy) = own_deputy(mm as usize) {
         // A call of its own: it borrows the pages beforehand, because faults come under a lock here.
-        deputy.borrow_range(addr as u64, len.max(0) as u64);
+        deputy.prefault_range(addr as u64, len.max(0) as u64);
         return NATIVE;
     }
     let (Some(mut entry), Some(raw)) = (deputy::table::find(mm as usize), NonNull::new(mm)) else {
@@ -487,7 +487,7 @@ pub(crate) unsafe extern "C" fn __openmosix_access(
         // There is no more, or it has moved meanwhile.
         entry = match deputy::table::find(mm as usize) {
             None => return NATIVE,
-            Some(now) if !now.is_still(&entry) => now,
+            Some(now) if !now.has_same_location(&entry) => now,
             Some(_) => return done as c_int,
         };
     }

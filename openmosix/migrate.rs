@@ -67,11 +67,11 @@ use task_state::{
     TaskState, //
 };
 
-/// A peer has opened a connection for a process. Called in a worker, may sleep for some time.
+/// Handles a connection that a peer has opened for a process. Runs in a worker and may sleep.
 pub(crate) fn incoming(connection: Arc<Connection>, purpose: Purpose, from: NodeId) {
     let note = move |result: Result| {
         if let Err(error) = result {
-            pr_debug!("a connection from node {from} ended: {error:?}\n");
+            pr_debug!("connection from node {from} ended: {error:?}\n");
         }
     };
     note(match purpose {
@@ -83,13 +83,13 @@ pub(crate) fn incoming(connection: Arc<Connection>, purpose: Purpose, from: Node
 
 /// The next step of the current task on its way to user mode.
 pub(crate) enum NextStep {
-    /// It goes there.
+    /// The task enters user mode.
     UserMode,
-    /// It has become a deputy: [`live`].
-    Live(Arc<Deputy>),
+    /// The task has become a deputy, and calls [`run_deputy`].
+    Serve(Arc<Deputy>),
 }
 
-/// Carries out what a process was told, when it is about to enter user mode.
+/// Does the pending work of the current task's role before the task enters user mode.
 #[inline(never)]
 pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextStep {
     match state.role() {
@@ -100,23 +100,23 @@ pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextSt
         Role::NewGuest(parent) => {
             match clone::meet_deputy(state, &parent) {
                 Ok(thread) => thread.attend(regs),
-                // Home is lost, and with it the process.
+                // The process cannot survive the loss of its home node.
                 Err(_) => signal::kill_self(),
             }
             NextStep::UserMode
         }
         Role::NewDeputy(deputy) => {
             drop(state.set_role(Role::Deputy(deputy.clone())));
-            NextStep::Live(deputy)
+            NextStep::Serve(deputy)
         }
-        // A deputy passes here after each call; an arriving task has not arrived.
+        // A deputy passes here after each call, and an arriving task is not a guest yet.
         Role::Deputy(_) | Role::Arriving => NextStep::UserMode,
         Role::Local => {
             let (process, thread) = (state.process(), state.thread());
             if !process.was_kicked() {
                 return NextStep::UserMode;
             }
-            // The program must not see that an order came, whichever it was.
+            // Hide the kick from the program, whichever request caused it.
             if let Some(slept) = sys::task::take_kick() {
                 let early = match regs.ended_call() {
                     Some((nr, args, result)) => thread.ended_early(nr, &args, result, slept),
@@ -148,9 +148,9 @@ fn is_wanted(process: &Process) -> bool {
         || (process.is_leader() && (process.is_summoned() || is_due()))
 }
 
-/// The current task is about to enter a virtual machine, and its registers are not at hand. If there is an order it
-/// comes out of the call that it is in, as if it had slept there.
-pub(crate) fn before_machine(state: &TaskState) {
+/// Called before the current task enters a virtual machine, where its user registers are
+/// unavailable. If the task must stop or migrate, it leaves its call as if a sleep was interrupted.
+pub(crate) fn before_vm_entry(state: &TaskState) {
     if matches!(state.role(), Role::Local) && is_wanted(state.process()) {
         sys::task::leave_call();
     }
@@ -167,7 +167,7 @@ fn at_home(state: &TaskState, regs: &mut Regs<'_>) -> NextStep {
         }
         let lead = |regs| process.is_leader().then(|| lead(state, regs)).flatten();
         if let Some(deputy) = depart::thread::follow(state, regs).or_else(|| lead(regs)) {
-            return NextStep::Live(deputy);
+            return NextStep::Serve(deputy);
         }
         threads.await_requeue(thread, is_quiescing);
         if is_quiescing() {
@@ -204,12 +204,14 @@ fn lead(state: &TaskState, regs: &mut Regs<'_>) -> Option<Arc<Deputy>> {
     deputy
 }
 
-/// Makes a call that was ended by nothing but a kick once more, here and now: on the way through user mode a
-/// signal would come before the call, and not end it. False if it was kicked again before it was done.
+/// Restarts a call that only a kick has interrupted, without returning to user mode. There a signal
+/// could be delivered before the call, and would fail to interrupt it.
+///
+/// Returns `false` if another kick has interrupted the call.
 fn restart(state: &TaskState, regs: &mut Regs<'_>) -> bool {
     let thread = state.thread();
     if !regs.is_rewound() {
-        // If there is an unfinished one, a handler has ended it.
+        // A signal handler has ended the unfinished call, if there is one.
         let _ = thread.end_unfinished();
         return true;
     }
@@ -245,12 +247,14 @@ pub(crate) enum DeputyEnd {
 
 /// Serves the guest until the deputy ends. The task may die in here.
 #[inline(never)]
-pub(crate) fn live(state: &TaskState, deputy: &Deputy) -> DeputyEnd {
+pub(crate) fn run_deputy(state: &TaskState, deputy: &Deputy) -> DeputyEnd {
     let process = state.process();
     let error = loop {
         let end = serve::serve(deputy, process).and_then(|end| match end {
             ServeEnd::Quiesced(stopped) => recall::run(state, deputy, stopped),
-            ServeEnd::Replaced => deputy.give_up(process).map(|()| Some(DeputyEnd::Replaced)),
+            ServeEnd::Replaced => deputy
+                .end_after_exec(process)
+                .map(|()| Some(DeputyEnd::Replaced)),
         });
         match end {
             Ok(Some(end)) => return end,
@@ -274,16 +278,16 @@ pub(crate) fn live(state: &TaskState, deputy: &Deputy) -> DeputyEnd {
     DeputyEnd::Lost
 }
 
-/// Takes the step after the life of a deputy, which may be gone after this.
+/// Changes the task's role after its deputy has ended. This may free the deputy.
 #[inline(never)]
-pub(crate) fn settle(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'_>) -> NextStep {
+pub(crate) fn finish_deputy(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'_>) -> NextStep {
     match end {
         DeputyEnd::Returned(returned) => {
             drop(state.set_role(Role::Local));
             // The kicks of a deputy have interrupted no call of the program.
             let _ = sys::task::take_kick();
             if returned.install(state.thread()).is_err() {
-                // The peer has sent registers that no program can have.
+                // The peer has sent invalid registers.
                 signal::kill_self();
             }
             if let Some(child) = state.thread().vfork_child() {
@@ -291,26 +295,26 @@ pub(crate) fn settle(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'_>) -> 
                 let _ = child.vfork().await_child();
             }
             if state.thread().has_unfinished() && regs.ended_call().is_some() {
-                // It makes its mask anew, and saves the one that is there then.
+                // The restarted call saves the current mask and installs its own again.
                 signal::end_call_mask();
                 regs.repeat_call();
                 return at_home(state, regs);
             }
-            // Signals and restarts come first; then the next order, if there is one.
+            // Signals and restarts are handled before the next migration request.
             sys::task::raise_resume();
             NextStep::UserMode
         }
         DeputyEnd::Relayed(next) => {
             drop(state.set_role(Role::Deputy(next.clone())));
-            NextStep::Live(next)
+            NextStep::Serve(next)
         }
         DeputyEnd::Replaced => {
             drop(state.set_role(Role::Local));
-            // Those of a deputy have ended no call of the program.
+            // The kicks of a deputy have interrupted no call of the program.
             let _ = sys::task::take_kick();
             state.process().leave_family();
-            if deputy::table::bring_objects().is_err() {
-                // It would find nothing in them.
+            if deputy::table::recall_object_users().is_err() {
+                // The new program would see shared objects without their contents.
                 signal::kill_self();
             }
             state.process().exec_at_home(sys::task::is_dumpable());
@@ -320,7 +324,7 @@ pub(crate) fn settle(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'_>) -> 
     }
 }
 
-/// The task of a process ends.
+/// Cleans up after a task that exits.
 pub(crate) fn ended(state: &TaskState) {
     let is_last = state.process().threads().leave() == 0;
     match state.role() {
@@ -329,7 +333,7 @@ pub(crate) fn ended(state: &TaskState) {
             if sys::task::is_killed() {
                 serve::last_poll(&deputy);
             }
-            // Its locks are its guest's, and are not looked for at home.
+            // The robust futexes are in the guest's memory, so home must not walk the list.
             sys::task::clear_robust_list();
         }
         Role::NewGuest(parent) if is_last => parent.guest().release(true),
@@ -355,7 +359,7 @@ fn release_memory(state: &TaskState) {
     match state.role() {
         // After `execve()` the deputy's address space is no longer the current one.
         Role::Deputy(deputy) | Role::NewDeputy(deputy) => {
-            if !deputy.borrows() {
+            if !deputy.is_vfork_child() {
                 deputy.exit(process);
             }
             deputy::table::leave(deputy.mm());

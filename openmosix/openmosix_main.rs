@@ -1,34 +1,34 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! openMosix: a network of machines as one.
+//! openMosix: transparent process migration for clusters.
 //!
-//! The modules, from what C calls down to the messages on the wire:
+//! The modules, from the entry points for C down to the wire format:
 //!
 //! ```text
-//! hooks        what C calls
-//! procfs       the files of /proc/hpc and /proc/PID
-//! omfs         files of other nodes, and of this one for them
-//! placement    the loop that runs while openMosix is on: samples, decisions, evictions
-//! halt_often   processes that stand still again and again, in tests
-//! migrate      the transaction that moves a process
-//! guest        the half of a process that computes, away from its home
-//! deputy       the half of a process that stays at home
-//! image        what travels when a process moves
-//! process      what is known of a process: orders, rules, history
-//! cluster      which nodes there are, how loaded they are, and what they are told
-//! balance      [pure] gossip and decisions, and the load that they are made with
+//! hooks        entry points for C
+//! procfs       the files in /proc/hpc and /proc/PID
+//! omfs         the client and server of the cluster file system
+//! placement    the balancer's loop: samples, decisions, evictions
+//! quiesce_test quiesces processes repeatedly, for tests
+//! migrate      the transaction that migrates a process
+//! guest        the remote side of a migrated process
+//! deputy       the home side of a migrated process
+//! image        the state that a migration transfers
+//! process      per-process state: migration requests, rules, history
+//! cluster      membership, load information and settings
+//! balance      [pure] gossip, load metrics and placement decisions
 //! link         connections between nodes
-//! retry        what is tried again while memory is short
-//! fault_inject faults that tests inject
-//! limits       time limits that depend on each other
-//! error        errors and buffers of pure code in the kernel
-//! sys          safe wrappers of C
+//! retry        retries of operations while memory is short
+//! fault_inject fault injection for tests
+//! limits       timeouts that depend on each other
+//! error        kernel adapters for the errors and buffers of pure code
+//! sys          safe wrappers for C
 //! lease        [pure] the right of a node to cache a file
-//! syscall      [pure] the table of system calls, and how their arguments travel
+//! syscall      [pure] the system call table and argument marshalling
 //! wire         [pure] messages
 //! ```
 //!
-//! A module uses only those below it in this list; `make check` holds it to that.
+//! A module uses only the modules below it in this list. `make check` enforces this.
 //!
 //! See Documentation/openmosix/internals/architecture.rst.
 
@@ -38,8 +38,6 @@ mod deputy;
 mod error;
 mod fault_inject;
 mod guest;
-#[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
-mod halt_often;
 mod hooks;
 mod image;
 #[cfg(CONFIG_OPENMOSIX_MFS)]
@@ -52,6 +50,8 @@ mod omfs;
 mod placement;
 mod process;
 mod procfs;
+#[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
+mod quiesce_test;
 mod retry;
 mod sys;
 mod syscall;
@@ -81,16 +81,17 @@ impl kernel::Module for OpenMosix {
     fn init(_module: &'static ThisModule) -> Result<Self> {
         start().inspect_err(|error| {
             pr_err!(
-                "cannot start: {:?}; this node stays out of any cluster\n",
+                "initialization failed: {:?}; this node cannot join a cluster\n",
                 error
             )
         })?;
-        pr_info!("up; protocol {}\n", wire::VERSION);
+        pr_info!("initialized, protocol version {}\n", wire::VERSION);
         Ok(Self)
     }
 }
 
-/// Each step needs those before it. Without the last one nobody can turn openMosix on, and all hooks stay off.
+/// Initializes the modules in dependency order. Until the last step has succeeded, openMosix cannot
+/// be enabled and all hooks stay off.
 fn start() -> Result {
     hooks::start();
     sys::guest::start()?;
@@ -106,13 +107,13 @@ fn start() -> Result {
     guest::table::start()?;
     placement::start(hooks::find_or_make)?;
     #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
-    halt_often::start(hooks::know_all);
+    quiesce_test::start(hooks::know_all);
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     omfs::start(hooks::whereabouts)?;
     procfs::start()
 }
 
-/// Takes a connection of another node.
+/// Dispatches a connection from another node.
 fn incoming(connection: Arc<Connection>, purpose: Purpose, from: NodeId) {
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     if purpose == Purpose::Files {

@@ -188,13 +188,15 @@ impl Joiner {
         };
         match result {
             Err(error) if is_news && error == EADDRINUSE => {
-                pr_warn!("{ip} does not let this node in: another node has its id\n");
+                pr_warn!("{ip} refused to admit this node: another node has its id\n");
             }
             Err(error) if is_news && error == EACCES => {
-                pr_warn!("{ip} does not let this node in: its cluster is closed\n");
+                pr_warn!("{ip} refused to admit this node: its cluster is closed\n");
             }
             Err(error) if is_news && error == EPROTONOSUPPORT => {
-                pr_warn!("{ip} speaks another protocol: install the same release on both nodes\n");
+                pr_warn!(
+                    "{ip} uses another protocol version: install the same release on both nodes\n"
+                );
             }
             _ => (),
         }

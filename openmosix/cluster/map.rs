@@ -125,14 +125,14 @@ impl Wrong {
     /// Returns the mistake in words.
     pub(crate) const fn words(self) -> &'static str {
         match self {
-            Wrong::Line => "cannot be read",
-            Wrong::Twice => "says something twice",
-            Wrong::Many => "has too many nodes",
-            Wrong::SameId => "gives two nodes the same id",
-            Wrong::SameAddress => "gives two nodes the same address",
-            Wrong::NoSuchNode => "has an alias of a node that it does not have",
-            Wrong::Me => "does not have this node",
-            Wrong::Key => "has no key",
+            Wrong::Line => "syntax error",
+            Wrong::Twice => "duplicate entry",
+            Wrong::Many => "too many nodes",
+            Wrong::SameId => "duplicate node id",
+            Wrong::SameAddress => "duplicate node address",
+            Wrong::NoSuchNode => "alias of an unknown node",
+            Wrong::Me => "this node is missing",
+            Wrong::Key => "the key is missing",
         }
     }
 }

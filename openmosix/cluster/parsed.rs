@@ -41,7 +41,7 @@ pub(super) struct Parsed {
 
 /// Says what is wrong with a configuration.
 pub(super) fn wrong(wrong: Wrong) -> Error {
-    pr_warn!("configuration refused: it {}\n", wrong.words());
+    pr_warn!("invalid configuration: {}\n", wrong.words());
     EINVAL
 }
 

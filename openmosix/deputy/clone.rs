@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The guest makes another thread, or a child: the half at home is made here.
+//! Creates the home side of a thread or child that the guest clones.
 
 use super::{
     memory::PageStream,
@@ -22,9 +22,6 @@ use crate::{
         Memory, //
     }, //
 };
-use kernel::sync::atomic::{
-    Relaxed, //
-};
 use kernel::{
     bindings,
     prelude::*,
@@ -34,26 +31,27 @@ use kernel::{
     }, //
 };
 
-/// Makes a thread or a child of the current process, which [calls its other half](crate::migrate::newborn); returns its id.
-/// If a descriptor is wanted, it is written to the address.
-pub(crate) type Maker = fn(CloneArgs, u64) -> Result<u32>;
+/// Clones the current task and returns the new id. The new task [connects to its
+/// guest](crate::migrate::clone). A requested pidfd is stored at the given address.
+pub(crate) type CloneFn = fn(CloneArgs, u64) -> Result<u32>;
 
-/// Bytes of a descriptor.
-const DESCRIPTOR: usize = size_of::<u32>();
+/// The size of a pidfd in bytes.
+const PIDFD_SIZE: usize = size_of::<u32>();
 
-static MAKER: SetOnce<Maker> = SetOnce::new();
+static CLONE_FN: SetOnce<CloneFn> = SetOnce::new();
 
-/// Makes ready.
-pub(crate) fn start(maker: Maker) {
-    MAKER.populate(maker);
+/// Registers the function that clones a deputy.
+pub(crate) fn start(clone_fn: CloneFn) {
+    CLONE_FN.populate(clone_fn);
 }
 
 impl Deputy {
-    /// Can the guest go on with a new one where it is? Otherwise the process makes it at home.
-    pub(super) fn can_bear(&self, args: &Args) -> bool {
-        CloneArgs::asked(args).is_none_or(|birth| {
-            let copies = !birth.is_thread() && !birth.shares_memory();
-            let vforks = !birth.is_thread() && birth.shares_memory();
+    /// Returns whether the new task can start on the guest's node. Otherwise the process must
+    /// return home for the call.
+    pub(super) fn can_clone(&self, args: &Args) -> bool {
+        CloneArgs::asked(args).is_none_or(|clone_args| {
+            let copies = !clone_args.is_thread() && !clone_args.shares_memory();
+            let vforks = !clone_args.is_thread() && clone_args.shares_memory();
             // A `vfork()` child may outlive its parent, which is responsible for the writeback.
             guest::child_inherits_all(copies)
                 && (!copies || family::can_share())
@@ -61,49 +59,48 @@ impl Deputy {
         })
     }
 
-    /// Makes the half at home; returns its id, or an error number.
+    /// Creates the home side of the new task. Returns its id, or a negative error number.
     #[inline(never)]
-    pub(super) fn bear(&self, args: &Args) -> Result<i64> {
-        let birth = CloneArgs::asked(args).ok_or(EPROTO)?;
-        if !self.can_bear(args) {
-            // It could not come home for that.
+    pub(super) fn clone_task(&self, args: &Args) -> Result<i64> {
+        let clone_args = CloneArgs::asked(args).ok_or(EPROTO)?;
+        if !self.can_clone(args) {
+            // The return home for this call has failed.
             return Ok(i64::from(ENOMEM.to_errno()));
         }
-        let make = MAKER.copy().ok_or(ENODEV)?;
-        let made = if birth.wants_descriptor() {
-            self.window_for(DESCRIPTOR)
-                .and_then(|place| make(birth, place))
+        let clone_fn = CLONE_FN.copy().ok_or(ENODEV)?;
+        let cloned = if clone_args.wants_descriptor() {
+            self.window_for(PIDFD_SIZE)
+                .and_then(|place| clone_fn(clone_args, place))
         } else {
-            make(birth, 0)
+            clone_fn(clone_args, 0)
         };
-        Ok(made.map_or_else(|error| i64::from(error.to_errno()), i64::from))
+        Ok(cloned.map_or_else(|error| i64::from(error.to_errno()), i64::from))
     }
 
-    /// The descriptor of a child that was just made, if the call wants one.
-    pub(super) fn descriptor(&self, nr: u32, args: &Args, result: i64) -> Option<u32> {
-        let made = nr == bindings::__NR_clone && result > 0;
-        CloneArgs::asked(args).filter(|birth| made && birth.wants_descriptor())?;
-        let mut descriptor = [0; DESCRIPTOR];
-        User.read(self.window_for(DESCRIPTOR).ok()?, &mut descriptor)
+    /// Returns the pidfd of the child that a call has just created, if the call requested one.
+    pub(super) fn pidfd(&self, nr: u32, args: &Args, result: i64) -> Option<u32> {
+        let cloned = nr == bindings::__NR_clone && result > 0;
+        CloneArgs::asked(args).filter(|clone_args| cloned && clone_args.wants_descriptor())?;
+        let mut pidfd = [0; PIDFD_SIZE];
+        User.read(self.window_for(PIDFD_SIZE).ok()?, &mut pidfd)
             .ok()?;
-        Some(u32::from_ne_bytes(descriptor))
+        Some(u32::from_ne_bytes(pidfd))
     }
 
-    /// The deputy of another thread of the same process, or of a child that uses its memory.
-    pub(crate) fn beside(
+    /// Creates the deputy of another thread of this process, or of a `vfork()` child.
+    pub(crate) fn new_sharing_mm(
         &self,
         thread: Arc<ThreadState>,
         stream: Stream,
         is_child: bool,
     ) -> Result<Arc<Self>> {
         let (pages, claim) = (self.pages.clone(), self.claim.clone());
-        let deputy = self.like(thread, stream, pages, claim, self.files.clone())?;
-        deputy.borrows.store(is_child, Relaxed);
-        Ok(deputy)
+        let files = self.files.clone();
+        Self::new(thread, stream, pages, claim, files, self.settings, is_child)
     }
 
-    /// The deputy of the current process, a child with memory of its own.
-    pub(crate) fn of_child(
+    /// Creates the deputy of the current process, a child with its own address space.
+    pub(crate) fn new_forked(
         &self,
         thread: Arc<ThreadState>,
         stream: Stream,
@@ -111,12 +108,12 @@ impl Deputy {
         files: Arc<FileWatch>,
     ) -> Result<Arc<Self>> {
         let claim = Arc::new(AddressSpace::current()?.claim_like(&self.claim), GFP_KERNEL)?;
-        self.like(thread, stream, pages, claim, files)
+        Self::new(thread, stream, pages, claim, files, self.settings, false)
     }
 
-    /// Does it do the calls of a child that uses its parent's memory? Such a child can only
-    /// return home, together with its parent.
-    pub(crate) fn borrows(&self) -> bool {
-        self.borrows.load(Relaxed)
+    /// Returns whether this is the deputy of a child that uses its parent's memory. Such a child
+    /// can only return home, together with its parent.
+    pub(crate) fn is_vfork_child(&self) -> bool {
+        self.is_vfork_child
     }
 }

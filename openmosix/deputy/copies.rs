@@ -2,16 +2,16 @@
 
 //! Copies of the guest's pages, for system calls that run with the program's own pointers.
 //!
-//! Home has no pages of a process that is away. Pages that such a call touches are copied from the guest, which
-//! keeps its pages. After the call the bytes that it has changed go back, and home forgets the
-//! copies. A call that goes through much memory has only the last part of it here.
+//! Home has no pages of a process that is away. The pages that such a call touches are copied from
+//! the guest, which keeps the originals. After the call, home sends back the changed bytes and
+//! drops the copies. A call that traverses much memory keeps only its most recent pages.
 //!
 //! A process with threads returns home for most such calls, but a restarted `poll()` or sleep uses
 //! copies while other threads run. The deputies of a process therefore share one list, which each
-//! of them returns before and after its call. A call that still needs a page faults it in again.
+//! of them flushes before and after its call. A call that still needs a page faults it in again.
 
 use super::{
-    memory::Answer,
+    memory::FetchReply,
     Deputy, //
 };
 use crate::{
@@ -44,9 +44,6 @@ use crate::{
         BULK, //
     }, //
 };
-use kernel::sync::atomic::{
-    Relaxed, //
-};
 use kernel::{
     alloc::{
         KVVec,
@@ -55,11 +52,12 @@ use kernel::{
     prelude::*, //
 };
 
-/// The most pages that a call has here at once, if nobody holds them. Calls touch up to 2 MiB of buffers, each of which
-/// may lie on a page of its own, before they take locks and copy: half as many pages as this always stay.
-const MOST: usize = 4096;
+/// The maximum number of copied pages, not counting pinned ones. A flush keeps half of them,
+/// because a call may prefault 2 MiB of buffers, each on its own page, before it takes locks and
+/// copies.
+const MAX_PAGES: usize = 4096;
 
-/// A page of bytes.
+/// The contents of a page.
 type Page = [u8; PAGE];
 
 fn page_at(bytes: &[u8], from: usize) -> Result<&Page> {
@@ -67,46 +65,46 @@ fn page_at(bytes: &[u8], from: usize) -> Result<&Page> {
     page.ok_or(EINVAL)
 }
 
-/// The content of pages when they came.
-enum Was {
-    /// The guest's own content.
+/// The contents of pages at the time of the copy.
+enum Original {
+    /// Private pages of the guest.
     Own(Frame),
-    /// That of a file, to which the process has not written.
+    /// File pages to which the process has not written.
     File(KVVec<u8>),
-    /// The process has not touched them.
+    /// Anonymous pages that the process has not touched.
     Zeros,
 }
 
-/// Pages that lie one after the other.
-struct Loan {
+/// A run of contiguous copied pages.
+struct CopiedRun {
     start: u64,
     count: usize,
-    was: Was,
+    original: Original,
 }
 
-impl Loan {
+impl CopiedRun {
     fn has(&self, addr: u64) -> bool {
         addr.wrapping_sub(self.start) < (self.count * PAGE) as u64
     }
 
-    /// The address of each.
+    /// Returns the address of each page.
     fn addresses(&self) -> impl Iterator<Item = u64> {
         addresses(self.start, self.count)
     }
 
-    /// Appends what has changed of a page that is now `new`.
+    /// Appends the differences between the original page at `addr` and `new` to `to`.
     fn compare(&self, addr: u64, new: &Page, to: &mut KVVec<u8>) -> Result {
         let from = addr.wrapping_sub(self.start) as usize;
-        let same = match &self.was {
-            Was::Own(frame) => {
+        let same = match &self.original {
+            Original::Own(frame) => {
                 let pages: Pages<'_> = frame.read()?;
                 let old = page_at(pages.content(), from)?;
                 return Ok(changes::compare(addr, old, new, &mut Growing(to))?);
             }
-            Was::File(bytes) => page_at(bytes, from)? == new,
-            Was::Zeros => new.iter().all(|byte| *byte == 0),
+            Original::File(bytes) => page_at(bytes, from)? == new,
+            Original::Zeros => new.iter().all(|byte| *byte == 0),
         };
-        // The guest has no such page: it gets all of it.
+        // The guest does not have this page, so send all of it.
         if !same {
             changes::put(addr, new, &mut Growing(to))?;
         }
@@ -115,20 +113,20 @@ impl Loan {
 }
 
 /// The copies of the guest's memory that a call uses.
-pub(super) struct Loans {
-    /// The oldest first.
-    list: KVec<Loan>,
-    /// How many pages they are.
+pub(super) struct PageCopies {
+    /// The runs, oldest first.
+    list: KVec<CopiedRun>,
+    /// The number of pages in `list`.
     pages: usize,
-    /// Where the last one ends, and how many pages it had.
+    /// The end address and the page count of the latest run.
     end: u64,
     run: usize,
-    /// A page that cannot be had.
+    /// A page that could not be fetched.
     missing: Option<u64>,
 }
 
-impl Loans {
-    /// None.
+impl PageCopies {
+    /// Creates an empty list.
     pub(super) const fn new() -> Self {
         Self {
             list: KVec::new(),
@@ -139,103 +137,111 @@ impl Loans {
         }
     }
 
-    /// How many pages to ask for, of `room` that the mapping has: four times as many as before each time that the call
-    /// goes on where the last ones ended, and none that are here already.
+    /// Returns how many pages to fetch at `addr`, where the mapping has `room` pages left. The
+    /// count quadruples with each sequential fault, and stops short of pages that are already
+    /// present.
     fn wanted_at(&self, addr: u64, room: usize) -> usize {
         if addr != self.end {
             return 1;
         }
-        let behind = self.list.iter().filter_map(|loan| {
-            let bytes = loan.start.checked_sub(addr)?;
+        let following = self.list.iter().filter_map(|run| {
+            let bytes = run.start.checked_sub(addr)?;
             Some(bytes as usize / PAGE)
         });
-        let free = behind.min().unwrap_or(RUN);
+        let free = following.min().unwrap_or(RUN);
         (self.run * 4).min(RUN).min(room).min(free).max(1)
     }
 }
 
 impl Deputy {
-    /// A page that is missing, touched by this deputy itself.
+    /// Handles a fault of this deputy on a missing page.
     pub(crate) fn fault(&self, fault: PageFault) -> kernel::bindings::vm_fault_t {
         let addr = fault.addr() & !(PAGE as u64 - 1);
-        if fault.is_common() || self.is_here(addr) {
+        if fault.is_common() || self.is_present(addr) {
             return 0;
         }
-        if fault.is_retry() && self.pages.loans.lock().missing == Some(addr) {
+        if fault.is_retry() && self.pages.copies.lock().missing == Some(addr) {
             return REFUSED;
         }
         let Some(retry) = fault.unlock() else {
             return REFUSED;
         };
-        self.bring(addr);
+        self.fault_in(addr);
         retry.result()
     }
 
-    /// Brings in the pages of a range that a system call of the deputy needs. Called without locks.
-    pub(crate) fn borrow_range(&self, addr: u64, len: u64) {
+    /// Fetches the pages of a range that a system call of the deputy needs. Called without locks.
+    pub(crate) fn prefault_range(&self, addr: u64, len: u64) {
         let start = addr & !(PAGE as u64 - 1);
         let count = (addr - start).saturating_add(len).div_ceil(PAGE as u64) as usize;
         for page in addresses(start, count) {
-            // The call itself finds out that something is not mapped.
-            if self.mm().own_room(page) > 0 && !self.is_here(page) {
-                self.bring(page);
+            // The call itself reports unmapped addresses.
+            if self.mm().own_room(page) > 0 && !self.is_present(page) {
+                self.fault_in(page);
             }
         }
     }
 
-    /// Can a missing page be served natively?
-    fn is_here(&self, addr: u64) -> bool {
-        let window = self.window_start.load(Relaxed);
-        addr.wrapping_sub(window) < self.window_len.load(Relaxed)
+    /// Returns whether `addr` is in the window or in a copy, where faults are handled natively.
+    fn is_present(&self, addr: u64) -> bool {
+        let (start, len) = self.state.lock().window.extent();
+        addr.wrapping_sub(start) < len
             || self
                 .pages
-                .loans
+                .copies
                 .lock()
                 .list
                 .iter()
-                .any(|loan| loan.has(addr))
+                .any(|run| run.has(addr))
     }
 
-    /// Brings in a page that a system call needs. Called without locks.
+    /// Fetches a page that a system call needs. Called without locks.
     #[inline(never)]
-    fn bring(&self, addr: u64) {
-        match self.borrow(addr) {
+    fn fault_in(&self, addr: u64) {
+        match self.copy_run(addr) {
             Ok(()) => {}
-            // The call fails, as it would at home.
-            Err(error) if error == EFAULT => self.pages.loans.lock().missing = Some(addr),
-            // The guest does not answer any more: this process alone has failed.
+            // The call fails, as it would without migration.
+            Err(error) if error == EFAULT => self.pages.copies.lock().missing = Some(addr),
+            // The guest no longer responds, which is fatal only for this process.
             Err(_) => signal::kill_self(),
         }
     }
 
-    /// Borrows a page, and those behind it when the call goes through memory in order.
-    fn borrow(&self, addr: u64) -> Result {
+    /// Copies the page at `addr`, with readahead if the access is sequential.
+    fn copy_run(&self, addr: u64) -> Result {
         let _copying = self.pages.copying.enter(Wait::Killable, Deadline::NEVER)?;
-        if self.is_here(addr) {
-            // Another deputy was first.
+        if self.is_present(addr) {
+            // Another deputy has fetched the page meanwhile.
             return Ok(());
         }
-        self.return_passed()?;
+        self.flush_oldest()?;
         let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         retry::on_enomem(deadline, || {
-            Ok(self.pages.loans.lock().list.reserve(1, GFP_KERNEL)?)
+            Ok(self.pages.copies.lock().list.reserve(1, GFP_KERNEL)?)
         })?;
         let room = self.mm().own_room(addr) / PAGE;
-        let wanted = self.pages.loans.lock().wanted_at(addr, room);
-        let loan = match self.pages.copy(deadline, addr, wanted)? {
-            Answer::Content(frame) => self.put_own(deadline, addr, frame)?,
-            Answer::Nothing(count) => self.put_fresh(deadline, addr, count.min(wanted))?,
+        let wanted = self.pages.copies.lock().wanted_at(addr, room);
+        let run = match self.pages.copy(deadline, addr, wanted)? {
+            FetchReply::Content(frame) => self.install_guest_pages(deadline, addr, frame)?,
+            FetchReply::Nothing(count) => {
+                self.install_clean_pages(deadline, addr, count.min(wanted))?
+            }
         };
-        let mut loans = self.pages.loans.lock();
-        loans.missing = None;
-        loans.run = loan.count;
-        loans.pages += loan.count;
-        loans.end = addr + (loan.count * PAGE) as u64;
-        loans.list.push_within_capacity(loan).map_err(|_| ENOMEM)
+        let mut copies = self.pages.copies.lock();
+        copies.missing = None;
+        copies.run = run.count;
+        copies.pages += run.count;
+        copies.end = addr + (run.count * PAGE) as u64;
+        copies.list.push_within_capacity(run).map_err(|_| ENOMEM)
     }
 
-    /// Puts copies of the guest's pages in place.
-    fn put_own(&self, deadline: Deadline, addr: u64, frame: Frame) -> Result<Loan> {
+    /// Installs copies of the guest's private pages.
+    fn install_guest_pages(
+        &self,
+        deadline: Deadline,
+        addr: u64,
+        frame: Frame,
+    ) -> Result<CopiedRun> {
         let pages: Pages<'_> = frame.read()?;
         let count = pages.count();
         for ((at, data), expected) in pages.iter().zip(addresses(addr, count)) {
@@ -244,15 +250,20 @@ impl Deputy {
             }
             retry::on_enomem(deadline, || self.mm().put(at, data))?;
         }
-        Ok(Loan {
+        Ok(CopiedRun {
             start: addr,
             count,
-            was: Was::Own(frame),
+            original: Original::Own(frame),
         })
     }
 
-    /// Puts pages in place to which the process has not written.
-    fn put_fresh(&self, deadline: Deadline, addr: u64, count: usize) -> Result<Loan> {
+    /// Installs pages to which the process has not written.
+    fn install_clean_pages(
+        &self,
+        deadline: Deadline,
+        addr: u64,
+        count: usize,
+    ) -> Result<CopiedRun> {
         let mut file = KVVec::new();
         let mut page = retry::on_enomem(deadline, || {
             file.reserve(count * PAGE, GFP_KERNEL)?;
@@ -270,70 +281,70 @@ impl Deputy {
             retry::on_enomem(deadline, || self.mm().put(at, room))?;
             put += 1;
         }
-        let was = if file.is_empty() {
-            Was::Zeros
+        let original = if file.is_empty() {
+            Original::Zeros
         } else {
-            Was::File(file)
+            Original::File(file)
         };
-        Ok(Loan {
+        Ok(CopiedRun {
             start: addr,
             count: put,
-            was,
+            original,
         })
     }
 
-    /// Gives back what a call has gone past. Pages into which a disk still reads have to stay.
-    fn return_passed(&self) -> Result {
+    /// Flushes the oldest copies if the limit is reached. Pages that are pinned for I/O must stay.
+    fn flush_oldest(&self) -> Result {
         let mut list = {
-            let mut loans = self.pages.loans.lock();
-            if loans.pages < MOST {
+            let mut copies = self.pages.copies.lock();
+            if copies.pages < MAX_PAGES {
                 return Ok(());
             }
-            core::mem::take(&mut loans.list)
+            core::mem::take(&mut copies.list)
         };
         let mut passed = 0;
-        for loan in &mut list {
-            passed += loan.count;
-            if passed > MOST / 2 {
+        for run in &mut list {
+            passed += run.count;
+            if passed > MAX_PAGES / 2 {
                 break;
             }
-            if !loan.addresses().any(|addr| self.mm().is_held(addr)) {
-                self.settle(core::slice::from_ref(loan))?;
-                loan.count = 0;
+            if !run.addresses().any(|addr| self.mm().is_held(addr)) {
+                self.flush_runs(core::slice::from_ref(run))?;
+                run.count = 0;
             }
         }
-        list.retain(|loan| loan.count > 0);
-        let mut loans = self.pages.loans.lock();
-        loans.pages = list.iter().map(|loan| loan.count).sum();
-        loans.list = list;
+        list.retain(|run| run.count > 0);
+        let mut copies = self.pages.copies.lock();
+        copies.pages = list.iter().map(|run| run.count).sum();
+        copies.list = list;
         Ok(())
     }
 
     /// Sends the guest the bytes that calls have changed, and removes all copies.
     #[inline(never)]
-    pub(super) fn return_loans(&self) -> Result {
+    pub(super) fn flush_copies(&self) -> Result {
         let _copying = self.pages.copying.enter(Wait::Killable, Deadline::NEVER)?;
-        let loans = core::mem::replace(&mut *self.pages.loans.lock(), Loans::new());
-        if loans.list.is_empty() {
+        let copies = core::mem::replace(&mut *self.pages.copies.lock(), PageCopies::new());
+        if copies.list.is_empty() {
             return Ok(());
         }
-        self.settle(&loans.list)
+        self.flush_runs(&copies.list)
     }
 
     /// Removes these copies, and sends the guest their changes.
-    fn settle(&self, loans: &[Loan]) -> Result {
+    fn flush_runs(&self, copies: &[CopiedRun]) -> Result {
         let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         let mut page = retry::on_enomem(deadline, || Ok(KVVec::from_elem(0u8, PAGE, GFP_KERNEL)?))?;
         let room: &mut Page = page.first_chunk_mut().ok_or(EINVAL)?;
         let mut changed = KVVec::new();
-        for loan in loans {
-            for addr in loan.addresses() {
+        for run in copies {
+            for addr in run.addresses() {
                 if retry::on_enomem(deadline, || self.mm().take(addr, room))? == PageContent::Copied
                 {
                     let len = changed.len();
                     retry::on_enomem(deadline, || {
                         changed.truncate(len);
-                        loan.compare(addr, room, &mut changed)
+                        run.compare(addr, room, &mut changed)
                     })?;
                 }
                 if changed.len() > BULK - changes::MOST {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! A system call of the guest, done at home.
+//! Executes the guest's system calls at home.
 //!
-//! The bytes of a described call are put into a window of the deputy's own user memory, its pointers are
-//! rewritten, and the *native* system call runs. Any other call runs with the program's own pointers,
-//! and its faults get [copies](super::copies) of the guest's pages.
+//! If the system call table describes a call, the deputy copies the argument data into a window in
+//! its own user memory, rewrites the pointers, and runs the native system call. Any other call runs
+//! with the program's own pointers, and faults in [copies](super::copies) of the guest's pages.
 
 use super::{
     recall::RecallReason,
@@ -20,7 +20,7 @@ use crate::{
     link::stream::Frame,
     process::{
         restart::{
-            begins_program,
+            is_exec,
             RESTART, //
         },
         Process, //
@@ -49,34 +49,31 @@ use crate::{
         Reply, //
     }, //
 };
-use kernel::sync::atomic::{
-    Relaxed, //
-};
 use kernel::{
     alloc::KVVec,
     bindings,
     prelude::*, //
 };
 
-/// The smallest window.
-const WINDOW: usize = 128 << 10;
+/// The minimum size of a window in bytes.
+const MIN_WINDOW: usize = 128 << 10;
 
-/// The most signals that a guest gets at once. Those that are left are seen to when it has delivered these; it keeps no
-/// more than a few times as many.
-const SIGNALS: usize = 1024;
+/// The maximum number of signals in one batch. The rest follow after the guest has delivered these,
+/// because the guest queues only a few batches.
+const MAX_SIGNALS: usize = 1024;
 
-/// The next step of the guest after the answer to its call.
+/// The next step of the guest after the reply to its call.
 pub(super) enum AfterCall {
-    /// It goes on.
-    Computes,
-    /// It leaves its node.
+    /// The guest continues to run.
+    Runs,
+    /// The guest leaves its node.
     Leaves,
-    /// Another program has begun, at home.
+    /// `execve()` has started another program at home.
     Replaced,
 }
 
 impl Deputy {
-    /// Does a call and answers it.
+    /// Executes a call and sends the reply.
     #[inline(never)]
     pub(super) fn call(&self, process: &Process, frame: Frame) -> Result<AfterCall> {
         fault_inject::hit(Point::Call)?;
@@ -86,13 +83,13 @@ impl Deputy {
         if !syscall::is_forwarded(u64::from(nr), &args) {
             return Err(EPROTO);
         }
-        let asked = call.data.len();
+        let request_len = call.data.len();
         self.pages.close_left();
         // Copies made for another thread's call may be out of date.
-        self.return_loans()?;
+        self.flush_copies()?;
         self.charge(call.cpu_ns);
-        if process.is_leader() && !self.borrows() {
-            serve::show(self, call.resident);
+        if process.is_leader() && !self.is_vfork_child() {
+            serve::account_memory(self, call.resident);
         }
         signal::set_blocked(call.blocked);
         let (ip, sp) = (call.ip, call.sp);
@@ -101,18 +98,17 @@ impl Deputy {
             nr,
             bindings::__NR_getrusage | bindings::__NR_exit | bindings::__NR_exit_group
         ) {
-            // How much memory it has had at most is told now, or never. The call does not depend on it.
+            // This is the last chance to record the peak memory use. The call does not depend on
+            // it.
             let _ = serve::poll(self, process);
         }
         // If the return for this call has failed, the call runs here, or fails if that is unsafe.
-        let again = self.awaited.xchg(false, Relaxed);
-        self.holding.store(false, Relaxed);
-        let awaits = !again && self.needs_whole(process, &call);
+        let is_retry = self.state.lock().recall.begin_call();
+        let awaits = !is_retry && self.call_needs_home(process, &call);
         let (mut result, answered) = if awaits {
-            self.awaited.store(true, Relaxed);
-            self.hold();
+            self.state.lock().recall.defer_call();
             (RESTART_NOINTR, false)
-        } else if again && self.is_wrong_away(process, &call) {
+        } else if is_retry && self.is_unsafe_remotely(process, &call) {
             (i64::from(ENOMEM.to_errno()), false)
         } else if let Err(error) = self.sync_for(process, nr, &args) {
             (
@@ -122,19 +118,20 @@ impl Deputy {
         } else {
             self.run(process, frame)?
         };
-        if result == 0 && begins_program(nr) {
+        if result == 0 && is_exec(nr) {
             self.leave_window();
             return Ok(AfterCall::Replaced);
         }
-        // Nothing else restarts a call, whatever number it returns: F_GETOWN tells a process group by a negative one.
+        // The result alone does not imply a restart: `F_GETOWN` returns a process group as a
+        // negative number.
         let ended_early =
             is_restart(result) && (result != RESTART_BLOCK || signal::restarts_here());
         let mut restarts = awaits || (ended_early && kernel::current!().signal_pending());
         sys::task::after_call();
-        self.return_loans()?;
+        self.flush_copies()?;
         let (handles, recall) = if awaits || self.must_stay(nr, result) {
             // Signals and restarts are handled at home.
-            self.tell_news(process)?;
+            self.send_invalidations(process)?;
             (false, Some(RecallReason::Syscall))
         } else {
             self.signals_or_recall(process, restarts || kernel::current!().signal_pending())?
@@ -159,11 +156,11 @@ impl Deputy {
         }
         let vma = self.new_mapping(nr, result).unwrap_or_default();
         flags |= u64::from(vma.kind) << Reply::MADE_SHIFT;
-        if let Some(descriptor) = self.descriptor(nr, &args, result) {
-            flags |= u64::from(descriptor) << Reply::MADE_SHIFT;
+        if let Some(pidfd) = self.pidfd(nr, &args, result) {
+            flags |= u64::from(pidfd) << Reply::MADE_SHIFT;
         }
         let data = core::mem::take(&mut *self.outbox.lock());
-        process.count_call(asked + data.len());
+        process.count_call(request_len + data.len());
         let reply = Reply {
             result,
             blocked: signal::blocked(),
@@ -176,28 +173,28 @@ impl Deputy {
         Ok(if leaves {
             AfterCall::Leaves
         } else {
-            AfterCall::Computes
+            AfterCall::Runs
         })
     }
 
-    /// Has a call given the process a mapping that cannot be elsewhere?
+    /// Returns whether a call has created a mapping that cannot migrate.
     fn must_stay(&self, nr: u32, result: i64) -> bool {
         let Some(vma) = self.new_mapping(nr, result) else {
             return false;
         };
         let (start, end) = (vma.start as u64, vma.end as u64);
-        // Its guest finds no pages there, however long it takes to come home.
+        // The mark keeps the guest from faulting in pages until the process has returned.
         if sys::guest::mark_new_shared(start) {
             return true;
         }
-        // Watched first: who opens the file after that is heard of.
+        // Add the watch before the check, so that a later open generates an event.
         self.files.cover(self.mm(), start, end).is_err()
             || self
                 .new_mapping(nr, result)
                 .is_none_or(|vma| vma.stay | vma.shares != 0)
     }
 
-    /// The mapping that a call has made.
+    /// Returns the mapping that a call has created.
     fn new_mapping(&self, nr: u32, result: i64) -> Option<Vma> {
         if nr != bindings::__NR_mmap || result <= 0 {
             return None;
@@ -205,41 +202,41 @@ impl Deputy {
         self.mm().next_vma(result as u64)
     }
 
-    /// Runs a call; what it returns to memory is in the outbox if it says so.
+    /// Runs a call. Returns its result, and whether the outbox holds its output data.
     fn run(&self, process: &Process, frame: Frame) -> Result<(i64, bool)> {
         let call: Call<'_> = frame.read()?;
         let (nr, args) = (call.nr, call.args);
         if matches!(nr, bindings::__NR_exit | bindings::__NR_exit_group) && sys::task::traced() {
-            // A tracer looks at the registers of who exits (PTRACE_EVENT_EXIT). It comes home, and exits there.
+            // A tracer reads the registers at `PTRACE_EVENT_EXIT`, so the thread exits at home.
             signal::raise_restart();
             return Ok((RESTART, false));
         }
         if nr == bindings::__NR_clone {
             let _ = self.thread.end_unfinished();
-            return Ok((self.bear(&args)?, false));
+            return Ok((self.clone_task(&args)?, false));
         }
         if call.flags & Call::CARRIED != 0 {
             let request = Request::parse(u64::from(nr), &args, call.data).map_err(|_| EPROTO)?;
             match self.place(nr, request) {
                 Ok(placed) => return Ok((self.run_placed(process, nr, &args, &placed)?, true)),
-                // Without memory for them here, the call takes its arguments where they are.
+                // Without memory for the window, the call uses the program's own pointers.
                 Err(error) if error == ENOMEM => {}
                 Err(error) => return Err(error),
             }
         }
         // Some calls never return.
         drop(frame);
-        self.make_way(nr, &args);
+        self.close_window_for(nr, &args);
         Ok((self.native(process, nr, &args, &args), false))
     }
 
-    /// Puts the arguments of a call into the window, and makes room for the answer: when the call is done, it is too
-    /// late to have no memory.
+    /// Copies the arguments of a call into the window, and allocates the reply. An allocation
+    /// failure after the call could not be handled.
     #[inline(never)]
     fn place<'a>(&self, nr: u32, request: Request<'a>) -> Result<Placed<'a>> {
         let args = *request.args();
         let len = request.window_len().map_err(|_| EPROTO)?;
-        // Any limit that keeps the window from being there counts as a lack of memory.
+        // Treat any limit that prevents the mapping as a lack of memory.
         let base = self.window_for(len).map_err(|_| ENOMEM)?;
         let placed = request.place(base, &mut User).map_err(|_| ENOMEM)?;
         let placed = placed.within(sys::task::fd_room());
@@ -264,7 +261,7 @@ impl Deputy {
         if result == RESTART_BLOCK {
             self.restart_on_guest(nr, placed);
         }
-        // The part that is done belongs to the program, even if the call is to go on.
+        // The program receives a partial result even if the call is restarted.
         let done = self.thread.done_of(nr, args).unwrap_or(result);
         let len = placed.reply_len(done, &User).map_err(|_| EFAULT)?;
         let mut reply = core::mem::take(&mut *self.outbox.lock());
@@ -274,7 +271,8 @@ impl Deputy {
         Ok(result)
     }
 
-    /// Runs a native call; an order and the loss of the guest interrupt it as a signal would.
+    /// Runs a native call. A migration request or the loss of the guest interrupts it like a
+    /// signal.
     #[inline(never)]
     fn native(&self, process: &Process, nr: u32, program: &Args, args: &Args) -> i64 {
         let connection = self.stream.connection();
@@ -285,7 +283,7 @@ impl Deputy {
         if deferral_ms > 0 && process.is_leader() && process.due_request().is_some() {
             process.kick_after(deferral_ms);
         }
-        // An event before this has woken nobody: mostly it is the end of the guest.
+        // An earlier event, usually the end of the guest, has not kicked this task.
         if self.requested_recall(process).is_some() || connection.is_readable() {
             sys::task::kick(&sys::task::current());
         }
@@ -302,48 +300,49 @@ impl Deputy {
         result
     }
 
-    /// A call that changes the layout, or looks at it, must not meet the window; nor must one that may touch memory which
-    /// is not mapped, and has to fail for that.
-    fn make_way(&self, nr: u32, args: &Args) {
-        let len = self.window_len.load(Relaxed);
+    /// Unmaps the window if a call would change or inspect its address range, or may touch unmapped
+    /// memory and must fail with `EFAULT` there.
+    fn close_window_for(&self, nr: u32, args: &Args) {
+        let (start, len) = self.state.lock().window.extent();
         if len == 0 {
             return;
         }
-        let start = self.window_start.load(Relaxed);
-        let meets = |at: u64, size: u64| at < start + len && start < at.saturating_add(size);
+        let overlaps = |at: u64, size: u64| at < start + len && start < at.saturating_add(size);
         let [addr, size, new_size, _, new_addr, _] = *args;
-        let in_way = match nr {
+        let conflicts = match nr {
             bindings::__NR_mmap
             | bindings::__NR_munmap
             | bindings::__NR_mprotect
             | bindings::__NR_msync
-            | bindings::__NR_madvise => meets(addr, size),
-            bindings::__NR_mremap => meets(addr, size.max(new_size)) || meets(new_addr, new_size),
-            bindings::__NR_brk => meets(addr, 1),
+            | bindings::__NR_madvise => overlaps(addr, size),
+            bindings::__NR_mremap => {
+                overlaps(addr, size.max(new_size)) || overlaps(new_addr, new_size)
+            }
+            bindings::__NR_brk => overlaps(addr, 1),
             _ => syscall::may_touch(u64::from(nr), args),
         };
-        if in_way {
+        if conflicts {
             self.close_window();
         }
     }
 
     /// Unmaps the window, if there is one.
     pub(crate) fn close_window(&self) {
-        self.window_len.store(0, Relaxed);
-        let old = self.window.lock().take();
+        let old = self.state.lock().window.take();
         drop(old);
     }
 
-    /// The current task has another address space. That of its parent has to get rid of the window.
+    /// Detaches the window after `execve()`. The window of a `vfork()` child stays in the parent's
+    /// address space, where the parent unmaps it.
     fn leave_window(&self) {
-        self.window_len.store(0, Relaxed);
-        let left = self.window.lock().take().map(Window::leave);
-        if let Some(left) = left.filter(|_| self.borrows()) {
+        let left = self.state.lock().window.take().map(Window::leave);
+        if let Some(left) = left.filter(|_| self.is_vfork_child()) {
             self.pages.keep_left(left);
         }
     }
 
-    /// The window will hold something else by the time that an interrupted call goes on.
+    /// Points the restart block at the program's memory, because the window is reused before the
+    /// interrupted call restarts.
     #[inline(never)]
     fn restart_on_guest(&self, nr: u32, placed: &Placed<'_>) {
         let pointer = signal::restart_pointer(nr);
@@ -352,27 +351,31 @@ impl Deputy {
         }
     }
 
-    /// Where `len` bytes of window are.
+    /// Returns the address of a window of at least `len` bytes.
     pub(super) fn window_for(&self, len: usize) -> Result<u64> {
-        if (len as u64) > self.window_len.load(Relaxed) {
-            self.close_window();
-            let window = Window::new(len.next_multiple_of(WINDOW))?;
-            self.window_start.store(window.addr(), Relaxed);
-            self.window_len.store(window.len() as u64, Relaxed);
-            *self.window.lock() = Some(window);
+        let (start, mapped) = self.state.lock().window.extent();
+        if len as u64 <= mapped {
+            return Ok(start);
         }
-        Ok(self.window_start.load(Relaxed))
+        self.close_window();
+        let window = Window::new(len.next_multiple_of(MIN_WINDOW))?;
+        let start = window.addr();
+        let old = self.state.lock().window.replace(window);
+        drop(old);
+        Ok(start)
     }
 
-    /// Looks at signals while the guest stands still: default actions happen in here, and what has a
-    /// handler goes to the guest. The process may stop or die in here. Was any sent?
+    /// Dequeues signals while the guest is stopped. Default actions are taken here, so the process
+    /// may stop or die. Signals with a handler go to the guest.
+    ///
+    /// Returns whether any signal was sent.
     pub(super) fn signals(&self) -> Result<bool> {
-        for sent in 0..SIGNALS {
+        for sent in 0..MAX_SIGNALS {
             let Some(delivery) = signal::next() else {
                 return Ok(sent > 0);
             };
             image::signals::send(&self.stream, &delivery)?;
-            // The handler's return ends what restart_syscall() would go on with.
+            // The return from the handler cancels a pending `restart_syscall()`.
             signal::end_restart();
         }
         Ok(true)

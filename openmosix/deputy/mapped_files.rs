@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Files that the process maps, and that change.
+//! Invalidates the guest's pages of mapped files that change at home.
 //!
-//! The guest's node has pages of them in memory. Home [watches](FileWatch) the files from before the process leaves
-//! until it is back, whoever changes them and however. Pages that were read before are stale then, and the guest hears
-//! of it where it stands still: before it is answered, and before it goes on after a pause. So it never sees an old
-//! page after it has heard of what came later, and no news are on their way when it leaves its node.
+//! Home [watches](FileWatch) the mapped files from before the departure until the return. A change
+//! makes the pages that the guest has cached stale. Home sends the invalidation while the guest is
+//! stopped: before the reply to a call, or before the end of a pause. The guest therefore never
+//! sees an old page after it has observed a later event, and no invalidation is in flight when it
+//! leaves its node.
 //!
-//! Stores through a mapping make no news. A process comes home from a file to which somebody may store: to one that
-//! it maps shared when that is opened for writing, to one that it maps privately when somebody maps it writable.
+//! Stores through a mapping generate no event, so the process returns home if they become possible:
+//! when a file that it maps shared is opened for writing, or when a file that it maps privately is
+//! mapped writable.
 
-use super::Deputy;
+use super::{
+    state::FileState,
+    Deputy, //
+};
 use crate::{
     link::{
         stream::Frame,
@@ -27,67 +32,70 @@ use crate::{
     },
     wire::life::Stale, //
 };
-use kernel::sync::atomic::{
-    Relaxed, //
-};
 use kernel::{
     prelude::*,
     sync::Arc, //
 };
 
-/// Milliseconds that a guest that computes has between news. It may use the pages that it reads meanwhile: were a file
-/// changed all the time, it would not get on otherwise.
-const PACE_MS: u64 = 50;
+/// The minimum milliseconds between invalidations for a running guest. Without this interval a file
+/// that changes constantly would keep the guest from using the pages that it has fetched.
+const INVALIDATE_INTERVAL_MS: u64 = 50;
 
-/// Milliseconds after which a process is called home again that could not come.
-const AGAIN_MS: u64 = 500;
+/// Milliseconds after which a failed recall for a mapped file is repeated.
+const RECALL_RETRY_MS: u64 = 500;
 
 impl Deputy {
-    /// The files that the process maps.
+    /// Returns the watch on the files that the process maps.
     pub(crate) fn files(&self) -> &Arc<FileWatch> {
         &self.files
     }
 
-    /// Is it time to interrupt a guest that computes, because of a file?
-    pub(super) fn has_due_news(&self) -> bool {
-        if self.borrows() {
+    /// Returns whether a running guest must now be paused because of a mapped file.
+    pub(super) fn is_invalidation_due(&self) -> bool {
+        if self.is_vfork_child() {
             return false;
         }
-        let passed = now_ms().saturating_sub(self.told_ms.load(Relaxed));
-        (self.files.has_events() && passed >= PACE_MS)
-            || (self.is_called_by_file() && passed >= AGAIN_MS)
+        let last = self.state.lock().files;
+        let passed = now_ms().saturating_sub(last.invalidated_ms);
+        (self.files.has_events() && passed >= INVALIDATE_INTERVAL_MS)
+            || (last.needs_home && passed >= RECALL_RETRY_MS)
     }
 
-    /// Waits for the next frame, or for news that are due; a signal and a kick end that, too.
-    pub(super) fn hear_or_news(&self, patience_ms: u32) -> Result<Option<Frame>> {
-        // Those that are here are not due yet.
-        let early = self.files.has_events();
-        let shorter = early && PACE_MS < u64::from(patience_ms);
-        let deadline = Deadline::ms(if shorter { PACE_MS as u32 } else { patience_ms });
-        let news = || !early && self.files.has_events();
+    /// Waits for the next frame. Returns `None` if an invalidation may be due. A signal or a kick
+    /// interrupts the wait.
+    pub(super) fn recv_or_file_event(&self, timeout_ms: u32) -> Result<Option<Frame>> {
+        // Events that are already queued are not due yet.
+        let had_events = self.files.has_events();
+        let shorter = had_events && INVALIDATE_INTERVAL_MS < u64::from(timeout_ms);
+        let deadline = Deadline::ms(if shorter {
+            INVALIDATE_INTERVAL_MS as u32
+        } else {
+            timeout_ms
+        });
+        let has_new_event = || !had_events && self.files.has_events();
         let woken = self.files.during(|| {
             let connection = self.stream.connection();
-            connection.wait(Wait::Interruptible, deadline, news)
+            connection.wait(Wait::Interruptible, deadline, has_new_event)
         });
         match woken {
-            Ok(()) if news() => Ok(None),
+            Ok(()) if has_new_event() => Ok(None),
             Ok(()) => self.stream.recv(Wait::Interruptible, deadline).map(Some),
             Err(error) if error == ETIMEDOUT && shorter => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// Tells a guest that stands still what of its memory is stale, and looks whether the process has to come home
-    /// because of a file.
+    /// Sends a stopped guest its stale ranges, and records whether a mapped file requires a return
+    /// home.
     #[inline(never)]
-    pub(super) fn tell_news(&self, process: &Process) -> Result {
-        // Those of borrowed memory are for whom it belongs to.
-        if process.threads().count() > 1 || self.borrows() || !self.files.take() {
+    pub(super) fn send_invalidations(&self, process: &Process) -> Result {
+        // The parent of a `vfork()` child handles the events for the memory that both use.
+        if process.threads().count() > 1 || self.is_vfork_child() || !self.files.take() {
             return Ok(());
         }
-        let mut calls_home = false;
+        let mut needs_home = false;
         self.each_area(|area| {
-            calls_home |= area.stay != 0;
+            needs_home |= area.stay != 0;
             if !area.changed {
                 return Ok(());
             }
@@ -100,28 +108,30 @@ impl Deputy {
                 },
             )
         })?;
-        self.told_ms.store(now_ms(), Relaxed);
-        self.file_calls.store(calls_home, Relaxed);
+        self.state.lock().files = FileState {
+            invalidated_ms: now_ms(),
+            needs_home,
+        };
         Ok(())
     }
 
-    /// Looks whether the process has to come home because of a file that is open for writing: nobody tells when
-    /// that is mapped.
-    pub(super) fn look_at_files(&self) -> Result {
+    /// Checks whether a file that is open for writing requires a return home. This is polled
+    /// because mapping a file generates no event.
+    pub(super) fn poll_files(&self) -> Result {
         if !self.files.is_open() {
             return Ok(());
         }
         self.each_area(|area| {
             if area.stay != 0 {
-                self.file_calls.store(true, Relaxed);
+                self.state.lock().files.needs_home = true;
             }
             Ok(())
         })
     }
 
-    /// Cuts off at home what the guest had of files that became shorter, and did not hear of: it has come home.
+    /// Drops the returned pages beyond the end of files whose truncation the guest has missed.
     #[inline(never)]
-    pub(super) fn heed_news(&self) -> Result {
+    pub(super) fn apply_truncations(&self) -> Result {
         if !self.files.take() {
             return Ok(());
         }
@@ -135,17 +145,17 @@ impl Deputy {
         })
     }
 
-    /// Has the process to come home because of a file, as it was when last looked at?
-    pub(super) fn is_called_by_file(&self) -> bool {
-        self.file_calls.load(Relaxed)
+    /// Returns whether a mapped file required a return home at the last check.
+    pub(super) fn file_needs_home(&self) -> bool {
+        self.state.lock().files.needs_home
     }
 
-    /// Goes through the mappings to whose files something had happened by the last [`FileWatch::take`], or to which
-    /// somebody may store.
-    fn each_area(&self, mut heed: impl FnMut(&Area) -> Result) -> Result {
+    /// Calls `visit` for each mapping whose file had an event at the last [`FileWatch::take`], or
+    /// can be modified through a mapping.
+    fn each_area(&self, mut visit: impl FnMut(&Area) -> Result) -> Result {
         let mut from = 0;
         while let Some(area) = self.files.next(self.mm(), from) {
-            heed(&area)?;
+            visit(&area)?;
             from = area.end as u64;
         }
         Ok(())

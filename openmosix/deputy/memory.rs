@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The memory of a departed process, seen from home.
+//! Accesses the memory of a departed process from home.
 //!
-//! Home has the mappings and no pages. Over the page stream it gets copies of them, for [system calls](super::copies) and
-//! for others who look at the process (`/proc/PID/mem`, `ps`). The guest gets pages of its files from home.
+//! Home has the mappings but no pages. It fetches copies over the page stream, for [system
+//! calls](super::copies) and for other processes (`/proc/PID/mem`, `ps`). The guest fetches the
+//! pages of mapped files from home.
 
 use super::{
-    copies::Loans,
+    copies::PageCopies,
     Deputy, //
 };
 use crate::{
@@ -75,16 +76,16 @@ use kernel::{
     task::Task, //
 };
 
-/// Milliseconds that others wait who look at the memory of the process.
-const LOOK_MS: u32 = 10_000;
+/// The timeout in milliseconds for requests on behalf of other processes.
+const REMOTE_ACCESS_MS: u32 = 10_000;
 
-/// The page stream of a process, with one request on it at a time.
+/// The page stream of a process. Only one request is outstanding at a time.
 #[pin_data]
 pub(crate) struct PageStream {
     stream: Stream,
-    /// The secret by which the guest is found.
+    /// The secret that identifies the guest on its node.
     token: Token,
-    /// Number of the last request; who is inside has asked, and waits for the answer.
+    /// The sequence number of the last request. The mutex is held until the reply arrives.
     #[pin]
     last: KillableMutex<u64>,
     is_over: Atomic<bool>,
@@ -93,25 +94,25 @@ pub(crate) struct PageStream {
     pub(super) copying: KillableMutex<()>,
     /// The temporary copies in the home address space, which all deputies share.
     #[pin]
-    pub(super) loans: Mutex<Loans>,
+    pub(super) copies: Mutex<PageCopies>,
     /// When a return first failed on a full file system, in milliseconds since boot, or 0.
     pub(super) full_since_ms: Atomic<u64>,
-    /// Windows of children that have borrowed the memory.
+    /// The windows that `vfork()` children have left in the address space.
     #[pin]
     left: SpinLock<KVec<LeftWindow>>,
     has_left: Atomic<bool>,
 }
 
-/// The guest's pages at an address.
-pub(super) enum Answer {
-    /// `Pages`.
+/// The reply to a request for the guest's pages.
+pub(super) enum FetchReply {
+    /// A `Pages` frame.
     Content(Frame),
-    /// To so many pages the process has not written.
+    /// The number of pages to which the process has not written.
     Nothing(usize),
 }
 
 impl PageStream {
-    /// Runs the page stream of a process on `stream`.
+    /// Creates the page stream of a process on `stream`.
     pub(crate) fn new(stream: Stream, token: Token) -> Result<Arc<Self>> {
         Arc::pin_init(
             pin_init!(Self {
@@ -120,7 +121,7 @@ impl PageStream {
                             last <- new_killable_mutex!(0, "PageStream::last"),
                             is_over: Atomic::new(false),
                             copying <- new_killable_mutex!((), "PageStream::copying"),
-                            loans <- new_mutex!(Loans::new(), "PageStream::loans"),
+                            copies <- new_mutex!(PageCopies::new(), "PageStream::copies"),
             full_since_ms: Atomic::new(0),
                             left <- new_spinlock!(KVec::new(), "PageStream::left"),
                             has_left: Atomic::new(false),
@@ -129,14 +130,14 @@ impl PageStream {
         )
     }
 
-    /// The secret by which the guest is found.
+    /// Returns the secret that identifies the guest on its node.
     pub(crate) fn token(&self) -> Token {
         self.token
     }
 
-    /// A child that has borrowed the memory leaves a window there.
+    /// Records a window that a `vfork()` child leaves in the address space.
     pub(super) fn keep_left(&self, window: LeftWindow) {
-        // Without memory to remember it, it stays as long as the process.
+        // If the allocation fails, the window stays mapped until the process exits.
         let _ = self.left.lock().push(window, GFP_ATOMIC);
         self.has_left.store(true, Release);
     }
@@ -149,25 +150,25 @@ impl PageStream {
         }
     }
 
-    /// Whether the process is home, or over.
+    /// Returns whether the process has returned home or exited.
     pub(crate) fn is_over(&self) -> bool {
         self.is_over.load(Acquire)
     }
 
-    /// Ends it: the process is home, or over.
+    /// Ends the stream after the process has returned home or exited.
     pub(crate) fn retire(&self) {
         if self.is_over.xchg(true, Full) {
             return;
         }
-        // Somebody may wait for an answer, which comes no more.
+        // A task may be waiting for a reply that will never come.
         match self.last.enter(Wait::Poll, Deadline::NEVER) {
             Ok(_) => pool::keep(&self.stream),
             Err(_) => self.stream.close(),
         }
     }
 
-    /// Asks, and waits for the answer.
-    fn ask<'a, M: Message<'a>>(&self, deadline: Deadline, message: &M) -> Result<Frame> {
+    /// Sends a request and waits for the reply.
+    fn request<'a, M: Message<'a>>(&self, deadline: Deadline, message: &M) -> Result<Frame> {
         let mut last = self.last.enter(Wait::Killable, deadline)?;
         if self.is_over() {
             return Err(ECONNRESET);
@@ -176,7 +177,7 @@ impl PageStream {
         self.stream.send(*last, message)?;
         loop {
             let frame = self.stream.recv(Wait::Killable, deadline)?;
-            // An answer to a request that its asker gave up is late.
+            // Skip late replies to abandoned requests.
             if frame.seq() == *last {
                 return Ok(frame);
             }
@@ -186,27 +187,28 @@ impl PageStream {
         }
     }
 
-    /// Copies up to `count` pages of the guest that lie one after the other.
-    pub(super) fn copy(&self, deadline: Deadline, addr: u64, count: usize) -> Result<Answer> {
+    /// Fetches up to `count` contiguous pages of the guest.
+    pub(super) fn copy(&self, deadline: Deadline, addr: u64, count: usize) -> Result<FetchReply> {
         let fetch = pages::Fetch {
             addr,
             count: count as u64,
         };
-        let frame = self.ask(deadline, &fetch)?;
-        let most = 1..=count;
+        let frame = self.request(deadline, &fetch)?;
+        let valid = 1..=count;
         if frame.kind() == Kind::Pages {
             let got = frame.read::<pages::Pages<'_>>()?.count();
-            return most
+            return valid
                 .contains(&got)
-                .then_some(Answer::Content(frame))
+                .then_some(FetchReply::Content(frame))
                 .ok_or(EPROTO);
         }
         let none: pages::NoPage = frame.read()?;
         match none.why {
             pages::NoPage::EMPTY | pages::NoPage::FAULT => {
                 let got = none.count as usize;
-                most.contains(&got)
-                    .then_some(Answer::Nothing(got))
+                valid
+                    .contains(&got)
+                    .then_some(FetchReply::Nothing(got))
                     .ok_or(EPROTO)
             }
             pages::NoPage::LOST => Err(EFAULT),
@@ -221,7 +223,7 @@ impl PageStream {
             end: range.end,
             touched: u64::from(extent == Extent::Touched),
         };
-        let frame = self.ask(Deadline::ms(IMAGE_STALLS_MS), &fetch)?;
+        let frame = self.request(Deadline::ms(IMAGE_STALLS_MS), &fetch)?;
         match frame.kind() {
             Kind::Pages => Ok(Some(frame)),
             Kind::Done => Ok(None),
@@ -232,11 +234,11 @@ impl PageStream {
 
     /// Ends the guest, and waits until none of its threads can change memory.
     pub(super) fn terminate(&self) -> Result {
-        let done = self.ask(Deadline::ms(IMAGE_STALLS_MS), &pages::Terminate {})?;
+        let done = self.request(Deadline::ms(IMAGE_STALLS_MS), &pages::Terminate {})?;
         done.read::<pages::Done>().map(drop)
     }
 
-    /// Has the guest change its memory: encoded [`Changes`].
+    /// Applies encoded [`Changes`] to the guest's memory.
     pub(super) fn change(&self, changes: &[u8]) -> Result {
         if changes.is_empty() {
             return Ok(());
@@ -244,17 +246,17 @@ impl PageStream {
         let poke = pages::Poke {
             changes: Changes::new(changes)?,
         };
-        let done = self.ask(Deadline::ms(PEER_TIMEOUT_MS), &poke)?;
+        let done = self.request(Deadline::ms(PEER_TIMEOUT_MS), &poke)?;
         done.read::<pages::Done>().map(|_| ())
     }
 
-    /// Copies bytes of the guest's own pages; `None` where home's content is right.
+    /// Reads from the guest's private pages. Returns `None` if home's contents are valid.
     pub(crate) fn peek(&self, addr: u64, to: &mut [u8]) -> Result<Option<usize>> {
         let peek = pages::Peek {
             addr,
             len: to.len() as u64,
         };
-        let frame = self.ask(Deadline::ms(LOOK_MS), &peek)?;
+        let frame = self.request(Deadline::ms(REMOTE_ACCESS_MS), &peek)?;
         if frame.kind() == Kind::NoPage {
             return match frame.read::<pages::NoPage>()?.why {
                 pages::NoPage::EMPTY => Ok(None),
@@ -268,10 +270,10 @@ impl PageStream {
         Ok(Some(bytes.data.len().min(to.len())))
     }
 
-    /// Reads memory for somebody outside; returns how many bytes there were.
+    /// Reads memory on behalf of another process. Returns the number of bytes read.
     ///
-    /// Where the guest has no content, that of `home` is right: pages of files, pages that a system call has fetched,
-    /// and zeros.
+    /// Where the guest has no private page, the contents of `home` are valid: file pages, pages
+    /// that a system call has fetched, and zeros.
     pub(crate) fn read(&self, home: &AddressSpace, addr: u64, to: &mut [u8]) -> usize {
         by_page(addr, to, |at, part| match self.peek(at, part) {
             Ok(Some(count)) => count == part.len(),
@@ -280,12 +282,13 @@ impl PageStream {
         })
     }
 
-    /// Returns what the guest's half of a thread uses of its node, and sets its nice value to that of the thread.
+    /// Returns the resource usage of `thread` on the guest's node, and updates its nice value
+    /// there.
     pub(crate) fn usage(&self, thread: &Task) -> Result<Usage> {
-        self.usage_of(Deadline::ms(LOOK_MS), thread)
+        self.usage_of(Deadline::ms(REMOTE_ACCESS_MS), thread)
     }
 
-    /// The same of the current thread, with another deadline.
+    /// Like [`Self::usage`], for the current thread and with a deadline.
     pub(super) fn usage_by(&self, deadline: Deadline) -> Result<Usage> {
         self.usage_of(deadline, &task::current())
     }
@@ -293,18 +296,18 @@ impl PageStream {
     fn usage_of(&self, deadline: Deadline, thread: &Task) -> Result<Usage> {
         let nice = task::nice_away(thread);
         let (_, id) = task::id(thread);
-        self.ask(deadline, &pages::UsageRequest { nice, id })?
+        self.request(deadline, &pages::UsageRequest { nice, id })?
             .read()
     }
 }
 
-/// Reads the memory of a process that is yet at home, for somebody outside; returns how many bytes there were. Pages
-/// that the process has not touched stay untouched.
+/// Reads the memory of a process that is still at home on behalf of another process, without
+/// populating untouched pages. Returns the number of bytes read.
 pub(super) fn read_home(home: &AddressSpace, addr: u64, to: &mut [u8]) -> usize {
     by_page(addr, to, |at, part| home.read(at, part).is_ok())
 }
 
-/// Goes on page by page as long as `copy` can; returns how many bytes that were.
+/// Calls `copy` for each page until it fails. Returns the number of bytes copied.
 fn by_page(addr: u64, to: &mut [u8], mut copy: impl FnMut(u64, &mut [u8]) -> bool) -> usize {
     let mut done = 0;
     while let Some(rest) = to.get_mut(done..).filter(|rest| !rest.is_empty()) {
@@ -319,19 +322,19 @@ fn by_page(addr: u64, to: &mut [u8], mut copy: impl FnMut(u64, &mut [u8]) -> boo
 }
 
 impl Deputy {
-    /// Frees home's own pages after `resume` has let the guest go on, which has them all. Others who look at the memory
-    /// wait meanwhile: a page that the guest has dropped is still here.
+    /// Calls `resume` to start the guest, then frees home's pages. Remote readers are blocked
+    /// meanwhile, because home may still have a page that the guest has already dropped.
     pub(crate) fn release_after(&self, resume: impl FnOnce()) {
         // This fails only if the process is killed.
-        let gate = self.pages.last.enter(Wait::Killable, Deadline::NEVER);
+        let guard = self.pages.last.enter(Wait::Killable, Deadline::NEVER);
         resume();
         self.mm().release();
-        drop(gate);
+        drop(guard);
     }
 
     /// Sends the guest pages of a file that it maps.
     #[inline(never)]
-    pub(super) fn lend(&self, frame: &Frame) -> Result {
+    pub(super) fn send_file_pages(&self, frame: &Frame) -> Result {
         fault_inject::hit(Point::Fetch)?;
         let fetch: pages::FetchFile = frame.read()?;
         let count = fetch.count.clamp(1, RUN as u64) as usize;
@@ -340,7 +343,7 @@ impl Deputy {
         });
         let held = match held {
             Ok(held) => held,
-            // Any other error is that of the program.
+            // The error is reported to the program as a fault.
             Err(error) => {
                 let none = pages::NoPage {
                     addr: fetch.addr,
@@ -354,8 +357,8 @@ impl Deputy {
                 return self.stream.send(frame.seq(), &none);
             }
         };
-        if self.has_due_news() {
-            // It must not go on with new pages beside old ones.
+        if self.is_invalidation_due() {
+            // The guest must not run with a mix of new and stale pages.
             self.stream.send(0, &Pause {})?;
         }
         let head = pages::Pages::head(fetch.addr, held.count() as u32);

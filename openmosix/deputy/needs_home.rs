@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Forwarded calls for which the process must return home, by facts that only home knows.
+//! Identifies forwarded calls that require a return home, based on state that only home has.
 
 use super::Deputy;
 use crate::{
@@ -18,15 +18,15 @@ use crate::{
 use kernel::bindings;
 
 impl Deputy {
-    /// Whether the process has to return home for a call.
-    pub(super) fn needs_whole(&self, process: &Process, call: &Call<'_>) -> bool {
-        looks_at_pages(call.nr, &call.args)
-            || self.is_wrong_away(process, call)
-            || (call.nr == bindings::__NR_clone && !self.can_bear(&call.args))
+    /// Returns whether the process must return home for a call.
+    pub(super) fn call_needs_home(&self, process: &Process, call: &Call<'_>) -> bool {
+        inspects_pages(call.nr, &call.args)
+            || self.is_unsafe_remotely(process, call)
+            || (call.nr == bindings::__NR_clone && !self.can_clone(&call.args))
     }
 
-    /// Whether a call could use stale pages, or lose stores, unless the process is at home.
-    pub(super) fn is_wrong_away(&self, process: &Process, call: &Call<'_>) -> bool {
+    /// Returns whether a call could use stale pages, or lose stores, unless the process is at home.
+    pub(super) fn is_unsafe_remotely(&self, process: &Process, call: &Call<'_>) -> bool {
         // Home's pages of a delegated mapping belong to the file, and cannot serve as copies.
         let is_delegated = |start, len| self.mm().range_has(start, len, sys::family::DELEGATED);
         if call.nr == bindings::__NR_restart_syscall {
@@ -41,14 +41,14 @@ impl Deputy {
         } else if self.thread.done_of(call.nr, &call.args).is_some() && is_delegated(0, u64::MAX) {
             return true;
         }
-        if process.is_alone() && !self.borrows() {
+        if process.is_alone() && !self.is_vfork_child() {
             return needs_memory(call) && sys::family::is_needed(0, u64::MAX);
         }
-        needs_memory(call) || self.needs_object(call) || self.meets_window(call)
+        needs_memory(call) || self.needs_object(call) || self.unmaps_window(call)
     }
 
-    /// Does a call use an object that the family has taken along, by a descriptor, or unmap one that is needed later? A
-    /// message may bring a descriptor to others.
+    /// Returns whether a call accesses a migrated shared object through a descriptor, or unmaps one
+    /// that is needed later. A message can pass such a descriptor to another process.
     fn needs_object(&self, call: &Call<'_>) -> bool {
         const SENDS: [u32; 2] = [bindings::__NR_sendmsg, bindings::__NR_sendmmsg];
 
@@ -80,14 +80,15 @@ impl Deputy {
         }
     }
 
-    /// Whether a call would unmap a window, which another deputy may be using.
-    fn meets_window(&self, call: &Call<'_>) -> bool {
+    /// Returns whether a call would unmap a window, which another deputy may be using.
+    fn unmaps_window(&self, call: &Call<'_>) -> bool {
         const SPECIAL: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SPECIAL;
         unmapped_range(call).is_some_and(|(start, len)| self.mm().range_has(start, len, SPECIAL))
     }
 }
 
-/// Does a call need memory that it does not carry with it? At home there are copies then, which other threads do not see.
+/// Returns whether a call accesses memory that is not part of its message. Such a call works on
+/// copies at home, which the other threads do not see.
 fn needs_memory(call: &Call<'_>) -> bool {
     if call.nr == bindings::__NR_restart_syscall {
         return signal::restarts_futex(call.args[0]);
@@ -107,9 +108,9 @@ fn unmapped_range(call: &Call<'_>) -> Option<(u64, u64)> {
     }
 }
 
-/// Does a call look at the pages of the process by a file of `/proc`, or change what such files tell? At home there are
-/// none: it comes home with the call.
-fn looks_at_pages(nr: u32, args: &Args) -> bool {
+/// Returns whether a call uses a `/proc` file that reports or resets the state of the process's
+/// pages. Home does not have these pages.
+fn inspects_pages(nr: u32, args: &Args) -> bool {
     matches!(
         nr,
         bindings::__NR_read

@@ -13,10 +13,7 @@ use crate::{
         signal, //
     }, //
 };
-use kernel::{
-    prelude::*,
-    sync::atomic::Relaxed, //
-};
+use kernel::prelude::*;
 
 /// The reason for which a guest must leave its node, in descending order of precedence.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,11 +50,11 @@ impl Deputy {
     /// Returns the reason to recall the guest now. Has no side effects.
     pub(super) fn recall_reason(&self, process: &Process) -> Option<RecallReason> {
         // The parent of a `vfork()` child answers for the memory that both use.
-        let owns_memory = !self.borrows();
+        let owns_memory = !self.is_vfork_child();
         let is_stale = || self.files.has_events() && process.threads().count() > 1;
         if sys::task::traced() || signal::dumps_core() {
             Some(RecallReason::Inspection)
-        } else if owns_memory && (self.is_called_by_file() || is_stale()) {
+        } else if owns_memory && (self.file_needs_home() || is_stale()) {
             Some(RecallReason::MappedFile)
         } else if owns_memory && self.is_outdated() {
             Some(RecallReason::Settings)
@@ -77,7 +74,7 @@ impl Deputy {
             .then(|| process.due_request())
             .flatten()?;
         // A `vfork()` child can only return home, together with its parent.
-        let is_possible = !self.borrows() || request.to == Destination::Home;
+        let is_possible = !self.is_vfork_child() || request.to == Destination::Home;
         (is_possible && process.deferral_ms() == 0).then_some(RecallReason::Request)
     }
 
@@ -94,14 +91,15 @@ impl Deputy {
             self.recall_reason(process)
                 .is_some_and(RecallReason::defers_signals)
         };
-        self.tell_news(process)?;
+        self.send_invalidations(process)?;
         let handles = checks_signals && !is_deferred() && self.signals()?;
         if self.files.has_events() {
             // Job control may have stopped the process for a long time.
-            self.tell_news(process)?;
+            self.send_invalidations(process)?;
         }
         let is_here = |to| to == Destination::Node(self.node);
-        if process.is_leader() && !self.borrows() && process.begin_request(is_here).is_some() {
+        if process.is_leader() && !self.is_vfork_child() && process.begin_request(is_here).is_some()
+        {
             process.already_there();
         }
         // The handlers run first, but a debugger finds the registers at the start of the first one.
@@ -115,17 +113,18 @@ impl Deputy {
     /// Records that the guest is being recalled for `reason`.
     pub(super) fn note_recall(&self, reason: RecallReason) {
         if reason.needs_home() {
-            self.needs_home.store(true, Relaxed);
+            self.state.lock().recall.needs_home = true;
         }
     }
 
     /// Returns whether the thread, which has just stopped, can only return home.
     pub(super) fn take_needs_home(&self, process: &Process) -> bool {
-        self.needs_home.xchg(false, Relaxed)
+        let was_recalled_home = core::mem::take(&mut self.state.lock().recall.needs_home);
+        was_recalled_home
             || self
                 .recall_reason(process)
                 .is_some_and(RecallReason::needs_home)
-            || self.borrows()
+            || self.is_vfork_child()
             || self.thread.vfork_child().is_some()
     }
 }

@@ -54,7 +54,6 @@ use crate::{
 };
 use kernel::{
     prelude::*,
-    sync::atomic::Relaxed,
     time::{
         Instant,
         Monotonic, //
@@ -94,11 +93,11 @@ impl QuiescedThread {
         deputy.charge(quiesced.cpu_ns);
         if quiesced.why == Reason::Stay as u64 {
             // If the return fails, so does the call that the guest was about to make.
-            deputy.holding.store(false, Relaxed);
+            deputy.end_hold();
         }
         let mut restarts_at_home = false;
         let image = ReturnedThread::receive(deputy, |frame| {
-            let is_alone = process.is_alone() && !deputy.borrows();
+            let is_alone = process.is_alone() && !deputy.is_vfork_child();
             restarts_at_home = image::thread::restarts_at_home(frame, is_alone)?;
             Ok(())
         })?;
@@ -268,7 +267,7 @@ impl Deputy {
                 MigrationError::NoMemory
             })
         })?;
-        self.heed_news()?;
+        self.apply_truncations()?;
         Ok(pages)
     }
 }
@@ -305,7 +304,7 @@ impl<'a> ImageReader<'a> {
                 return Err(ETIMEDOUT);
             }
             match received {
-                Err(error) if error == ETIMEDOUT && self.deputy.is_answered_for() => {}
+                Err(error) if error == ETIMEDOUT && self.deputy.node_responds() => {}
                 // The guest is already leaving the node that wants to evict it.
                 Ok(frame) if frame.kind() == Kind::Evict => {}
                 received => return received,

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The life of a deputy: wait for the guest or for a signal, and do what is asked.
+//! The main loop of a deputy, which waits for frames from the guest and for events at home.
 //!
 //! ```text
-//!  guest: Call ───▶ run it, look at signals ───▶ Signal…, Reply
-//!  guest: FetchFile ──▶ read the file ─────────▶ Pages
-//!  guest: Quiesced, image… ──▶ take it in ─────▶ Commit; the deputy is a whole process again
-//!                          or  pass it on ─────▶ Commit; the deputy has another guest
-//!  guest's node: Evict ──▶ it is wanted elsewhere
-//!  signal, order, or a file has changed ──▶ Pause ──▶ Paused ──▶ Stale…, look at signals ──▶ Signal…, Resume or Recall
+//!  guest: Call ───────────▶ execute, handle signals ──▶ Signal…, Reply
+//!  guest: FetchFile ──────▶ read the file ────────────▶ Pages
+//!  guest: Quiesced, … ────▶ end the loop; the thread's group returns home or is relayed
+//!  guest's node: Evict ───▶ request a migration
+//!  signal, migration request or file event
+//!      ──▶ Pause ──▶ Paused ──▶ Stale…, handle signals ──▶ Signal…, Resume or Recall
 //! ```
 
 use super::{
@@ -43,9 +43,6 @@ use crate::{
         Kind, //
     },
 };
-use kernel::sync::atomic::{
-    Relaxed, //
-};
 use kernel::{
     prelude::*,
     time::{
@@ -54,9 +51,9 @@ use kernel::{
     }, //
 };
 
-/// The most and the least milliseconds between looks at the guest's CPU time.
-const PULSE_MS: u32 = 500;
-const FAST_PULSE_MS: u32 = 10;
+/// The maximum and minimum milliseconds between polls of a guest that makes no calls.
+const MAX_POLL_MS: u32 = 500;
+const MIN_POLL_MS: u32 = 10;
 
 /// Milliseconds per thread between polls of a sleeping thread. This bounds the polls of a process,
 /// which share one page stream.
@@ -65,22 +62,22 @@ const SLEEPER_MS: u32 = 20;
 /// Milliseconds for which a return waits for a `vfork()` child before it recalls the child too.
 const VFORK_MS: u32 = 1_000;
 
-/// Milliseconds after which home looks at what the guest uses, even if there is no pause.
-const LOOK_MS: u32 = 1_000;
+/// Milliseconds after which the guest's usage is polled even if the call stream is never idle.
+const BUSY_POLL_MS: u32 = 1_000;
 
-/// Milliseconds for which the end of a process that is killed may wait for what its guest has used.
-const LAST_MS: u32 = 250;
+/// Milliseconds for which a killed process waits for the final usage of its guest.
+const LAST_POLL_MS: u32 = 250;
 
-/// Milliseconds that a guest may take to restart a call, after which it is disturbed all the same.
+/// Milliseconds that a guest may take to restart a call before [`Deputy::hold`] expires.
 const HOLD_MS: u32 = limits::PEER_TIMEOUT_MS;
 
-/// The most milliseconds for which a guest computes undisturbed after it stood still.
-const UNDISTURBED_MS: u64 = 100;
+/// The maximum milliseconds for which a pause defers the next one.
+const MAX_PAUSE_DELAY_MS: u64 = 100;
 
 /// Milliseconds that a guest may take to pause.
 const PAUSE_MS: u32 = 20_000;
 
-/// Milliseconds that a guest may take to pause as long as its node goes on answering for it.
+/// Milliseconds that a guest may take to pause while its node still responds.
 const BUSY_PAUSE_MS: u32 = 3_600_000;
 
 /// The event that ends [`serve`].
@@ -91,13 +88,13 @@ pub(crate) enum ServeEnd {
     Replaced,
 }
 
-/// The next step of the guest after it was answered.
-enum AfterAnswer {
-    /// It goes on.
-    Computes,
-    /// It leaves its node: its image has to come.
+/// The next step of the guest after the deputy has handled its frame.
+enum AfterFrame {
+    /// The guest continues to run.
+    Runs,
+    /// The guest has been recalled, and sends its image next.
     Leaves,
-    /// It has left.
+    /// The guest has stopped or has been replaced.
     Left(ServeEnd),
 }
 
@@ -111,36 +108,39 @@ pub(crate) fn serve(deputy: &Deputy, process: &Process) -> Result<ServeEnd> {
 }
 
 fn step(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
-    let holding = deputy.holding.load(Relaxed);
-    if !holding && (deputy.requested_recall(process).is_some() || deputy.has_due_news()) {
-        return attend(deputy, process);
+    let (holding, timers) = {
+        let state = deputy.state.lock();
+        (state.recall.is_held, state.timers)
+    };
+    if !holding && (deputy.requested_recall(process).is_some() || deputy.is_invalidation_due()) {
+        return handle_event(deputy, process);
     }
-    if now_ms().saturating_sub(deputy.looked_ms.load(Relaxed)) >= u64::from(LOOK_MS) {
-        // It calls so often that there is no pause to do it in.
+    if now_ms().saturating_sub(timers.polled_ms) >= u64::from(BUSY_POLL_MS) {
+        // The guest makes calls so often that the timeout below never expires.
         poll(deputy, process)?;
-        heed_reasons(deputy, process);
+        check_stay_reasons(deputy, process);
     }
-    let undisturbed_ms = deputy.undisturbed_ms();
-    let heard = if holding {
+    let pause_delay_ms = timers.pause_delay_ms(now_ms());
+    let received = if holding {
         let deadline = Deadline::ms(HOLD_MS);
         deputy.stream.recv(Wait::Killable, deadline).map(Some)
-    } else if undisturbed_ms > 0 {
-        let deadline = Deadline::ms(undisturbed_ms);
+    } else if pause_delay_ms > 0 {
+        let deadline = Deadline::ms(pause_delay_ms);
         match deputy.stream.recv(Wait::Killable, deadline) {
             Err(error) if error == ETIMEDOUT => Ok(None),
-            heard => heard.map(Some),
+            received => received.map(Some),
         }
     } else {
-        deputy.hear_or_news(pulse_ms(process))
+        deputy.recv_or_file_event(poll_interval_ms(process))
     };
-    match heard {
-        Ok(Some(frame)) => follow(deputy, process, frame),
+    match received {
+        Ok(Some(frame)) => dispatch(deputy, process, frame),
         Ok(None) => Ok(None),
-        Err(error) if error == ERESTARTSYS || error == EINTR => attend(deputy, process),
+        Err(error) if error == ERESTARTSYS || error == EINTR => handle_event(deputy, process),
         Err(error) if error == ETIMEDOUT => {
-            deputy.holding.store(false, Relaxed);
+            deputy.end_hold();
             poll(deputy, process)?;
-            heed_reasons(deputy, process);
+            check_stay_reasons(deputy, process);
             sys::task::after_call();
             Ok(None)
         }
@@ -148,52 +148,53 @@ fn step(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
     }
 }
 
-/// Milliseconds until home looks again at the guest's CPU time: no timer on that can be due earlier.
-fn pulse_ms(process: &Process) -> u32 {
+/// Returns the milliseconds until the next poll of the guest's CPU time. No CPU timer can expire
+/// earlier.
+fn poll_interval_ms(process: &Process) -> u32 {
     let period_ms = process.threads().count().saturating_mul(SLEEPER_MS);
-    if period_ms > PULSE_MS && sys::task::is_asleep() && !process.is_leader() {
+    if period_ms > MAX_POLL_MS && sys::task::is_asleep() && !process.is_leader() {
         // Threads that migrated together must not poll together.
-        return PULSE_MS + u32::from_ne_bytes(sys::crypto::random()) % period_ms;
+        return MAX_POLL_MS + u32::from_ne_bytes(sys::crypto::random()) % period_ms;
     }
     let due_ms = u32::try_from(sys::task::cpu_time_left() / 1_000_000);
-    due_ms.map_or(PULSE_MS, |ms| ms.clamp(FAST_PULSE_MS, PULSE_MS))
+    due_ms.map_or(MAX_POLL_MS, |ms| ms.clamp(MIN_POLL_MS, MAX_POLL_MS))
 }
 
-/// Does what the guest asks, and awaits its image if it has to leave then.
-fn follow(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Option<ServeEnd>> {
-    match answer(deputy, process, frame)? {
-        AfterAnswer::Computes => Ok(None),
-        AfterAnswer::Leaves => await_image(deputy, process),
-        AfterAnswer::Left(left) => Ok(Some(left)),
+/// Handles a frame, and waits for the guest's image if that leads to a recall.
+fn dispatch(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Option<ServeEnd>> {
+    match handle_frame(deputy, process, frame)? {
+        AfterFrame::Runs => Ok(None),
+        AfterFrame::Leaves => await_image(deputy, process),
+        AfterFrame::Left(left) => Ok(Some(left)),
     }
 }
 
-/// Asks what the guest has used, and what it uses now; and looks at files.
+/// Polls and charges the guest's resource usage, then checks the mapped files.
 pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
-    deputy.looked_ms.store(now_ms(), Relaxed);
-    let deadline = Deadline::ms(limits::LOOK_MS);
+    deputy.state.lock().timers.polled_ms = now_ms();
+    let deadline = Deadline::ms(limits::USAGE_POLL_MS);
     let usage = match deputy.pages.usage_by(deadline) {
-        // It is busy, or its node is. That is nothing to lose it for.
+        // A busy guest or node is not a lost one.
         Err(error) if error == ETIMEDOUT => return Ok(()),
         // The parent of this `vfork()` child has returned, and the child follows.
-        Err(_) if deputy.borrows() && deputy.pages.is_over() => return Ok(()),
+        Err(_) if deputy.is_vfork_child() && deputy.pages.is_over() => return Ok(()),
         usage => usage?,
     };
     sys::task::set_asleep(usage.asleep != 0);
     charge(deputy, &usage);
-    if process.is_leader() && !deputy.borrows() {
+    if process.is_leader() && !deputy.is_vfork_child() {
         process.set_guest_usage(usage.resident, u32::try_from(usage.running).unwrap_or(0));
-        show(deputy, usage.resident);
+        account_memory(deputy, usage.resident);
     }
-    deputy.look_at_files()
+    deputy.poll_files()
 }
 
-/// Shows the memory of the guest at home. A process that has more than its control group allows is killed, as it would be
-/// here.
-pub(super) fn show(deputy: &Deputy, resident: u64) {
+/// Accounts the guest's memory at home. Kills a process that exceeds the limit of its control
+/// group, as would happen without migration.
+pub(super) fn account_memory(deputy: &Deputy, resident: u64) {
     if deputy.claim().show(resident).is_err() {
         pr_warn!(
-            "process {}: has {} MiB on node {}, more than its control group allows here\n",
+            "process {}: {} MiB on node {} exceed its cgroup memory limit, killing it\n",
             kernel::current!().pid(),
             resident >> 20,
             deputy.node()
@@ -202,11 +203,11 @@ pub(super) fn show(deputy: &Deputy, resident: u64) {
     }
 }
 
-/// Has the process come home if it has got a reason to stay. It has asked for none, being away; but others do not ask
-/// where it is before they trace it, count what it does, have it scheduled in real time, change its limits, or set
-/// the clock.
-fn heed_reasons(deputy: &Deputy, process: &Process) {
-    if deputy.borrows() {
+/// Requests a return home if the process has acquired a stay reason. Other processes can trace it,
+/// attach performance counters, give it a real-time policy, change its limits or set the clock
+/// while it is away.
+fn check_stay_reasons(deputy: &Deputy, process: &Process) {
+    if deputy.is_vfork_child() {
         return;
     }
     let stays = Stay::of(&process.leader(), None).needs_home() || deputy.is_outdated();
@@ -215,71 +216,71 @@ fn heed_reasons(deputy: &Deputy, process: &Process) {
     }
 }
 
-/// A signal has ended the process: what its guest has used since the last look is told now, or never.
+/// Charges the guest's usage since the last poll, before a fatal signal ends the process.
 pub(crate) fn last_poll(deputy: &Deputy) {
-    let deadline = Deadline::ms(LAST_MS);
+    let deadline = Deadline::ms(LAST_POLL_MS);
     if let Ok(usage) = deputy.pages.usage_by(deadline) {
         charge(deputy, &usage);
     }
 }
 
-/// Charges what the guest has used so far.
+/// Charges the guest's accumulated usage to the current task.
 fn charge(deputy: &Deputy, usage: &life::Usage) {
     deputy.charge(usage.cpu_ns);
     deputy.charge_faults(usage.minor_faults, usage.major_faults);
     sys::task::update_max_rss(usage.peak);
 }
 
-/// Does what the guest asks.
+/// Handles one frame from the guest.
 ///
-/// System calls run below this: what they do not need has stack frames of its own.
-fn answer(deputy: &Deputy, process: &Process, frame: Frame) -> Result<AfterAnswer> {
+/// System calls run below this function, so other work is kept in separate stack frames.
+fn handle_frame(deputy: &Deputy, process: &Process, frame: Frame) -> Result<AfterFrame> {
     sys::task::set_asleep(false);
     match frame.kind() {
         Kind::Call => Ok(match deputy.call(process, frame)? {
-            execute::AfterCall::Computes => AfterAnswer::Computes,
-            execute::AfterCall::Leaves => AfterAnswer::Leaves,
-            execute::AfterCall::Replaced => AfterAnswer::Left(ServeEnd::Replaced),
+            execute::AfterCall::Runs => AfterFrame::Runs,
+            execute::AfterCall::Leaves => AfterFrame::Leaves,
+            execute::AfterCall::Replaced => AfterFrame::Left(ServeEnd::Replaced),
         }),
-        Kind::FetchFile => deputy.lend(&frame).map(|()| AfterAnswer::Computes),
+        Kind::FetchFile => deputy.send_file_pages(&frame).map(|()| AfterFrame::Runs),
         Kind::Grown => {
             deputy.mm().grow(frame.read::<life::Grown>()?.start);
-            Ok(AfterAnswer::Computes)
+            Ok(AfterFrame::Runs)
         }
         Kind::Masked => {
             signal::set_blocked(frame.read::<life::Masked>()?.blocked);
             if signal::pending() {
                 // The guest is behind a fast timer: let the program run before the next signal.
-                deputy.leave_undisturbed_for(u64::from(FAST_PULSE_MS));
+                deputy.defer_pause_for(u64::from(MIN_POLL_MS));
             }
-            Ok(AfterAnswer::Computes)
+            Ok(AfterFrame::Runs)
         }
         Kind::SignalAction => {
             let acts: life::SignalAction = frame.read()?;
             // An action that the guest could not set has not changed.
             let _ = signal::take_action(acts.number, acts.action.into());
-            Ok(AfterAnswer::Computes)
+            Ok(AfterFrame::Runs)
         }
-        // Its mask has changed, and it waits for what that lets through.
+        // The guest has changed its mask, and waits for the signals that are now unblocked.
         Kind::Paused => {
             let paused = frame.read()?;
             drop(frame);
-            stands(deputy, process, &paused)
+            handle_paused(deputy, process, &paused)
         }
         Kind::Quiesced => {
             let stopped = QuiescedThread::receive(deputy, process, frame.read()?)?;
-            Ok(AfterAnswer::Left(ServeEnd::Quiesced(stopped)))
+            Ok(AfterFrame::Left(ServeEnd::Quiesced(stopped)))
         }
         Kind::Evict => {
-            unwelcome(process, &frame)?;
-            Ok(AfterAnswer::Computes)
+            handle_evict(process, &frame)?;
+            Ok(AfterFrame::Runs)
         }
         _ => Err(EPROTO),
     }
 }
 
-/// The guest's node cannot keep it: the balancer has to find another place for it, or takes it home.
-fn unwelcome(process: &Process, frame: &Frame) -> Result {
+/// Handles an eviction by the guest's node. The balancer picks another node or the home node.
+fn handle_evict(process: &Process, frame: &Frame) -> Result {
     let evict: life::Evict = frame.read()?;
     let reason = u16::try_from(evict.why).ok().and_then(Reason::from_number);
     process.evict(match reason {
@@ -291,21 +292,22 @@ fn unwelcome(process: &Process, frame: &Frame) -> Result {
     Ok(())
 }
 
-/// The guest was told to leave, and does. Other requests that it makes before are answered here, and it is not told
-/// again by a call of this function: a guest that never leaves must not use up the stack.
+/// Waits for the image of a recalled guest, and handles the frames that precede it. This loops
+/// instead of recursing, so that a guest that never leaves cannot overflow the stack.
 #[inline(never)]
 fn await_image(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
     loop {
-        let frame = hear(deputy, process)?;
-        if let AfterAnswer::Left(left) = answer(deputy, process, frame)? {
+        let frame = recv_response(deputy, process)?;
+        if let AfterFrame::Left(left) = handle_frame(deputy, process, frame)? {
             return Ok(Some(left));
         }
     }
 }
 
-/// Waits for a guest that has to answer soon; for longer only if its node goes on answering for it.
-fn hear(deputy: &Deputy, process: &Process) -> Result<Frame> {
-    // A thread in `vfork()` cannot answer before its child lets it.
+/// Receives a frame that the guest must send soon. The timeout is extended while the guest's node
+/// responds.
+fn recv_response(deputy: &Deputy, process: &Process) -> Result<Frame> {
+    // A thread in `vfork()` cannot respond until its child releases it.
     while let Some(child) = deputy.thread.vfork_child() {
         match deputy.stream.recv(Wait::Killable, Deadline::ms(VFORK_MS)) {
             Err(error) if error == ETIMEDOUT => {}
@@ -317,25 +319,27 @@ fn hear(deputy: &Deputy, process: &Process) -> Result<Frame> {
             child.request(MigrationRequest::HOME);
         }
     }
-    let patience = Deadline::ms(BUSY_PAUSE_MS);
+    let busy_deadline = Deadline::ms(BUSY_PAUSE_MS);
     loop {
         let frame = deputy.stream.recv(Wait::Killable, Deadline::ms(PAUSE_MS));
         if crate::link::fatal_signal_pending() {
             drop(frame);
-            // Dies in here.
+            // The task dies in this call.
             deputy.signals()?;
             return Err(EINTR);
         }
         match frame {
-            // It is in a long call of its own node, or that node has no time: no reason to lose it.
-            Err(error) if error == ETIMEDOUT && !patience.is_over() && deputy.is_answered_for() => {
+            // The guest is in a long local system call, or its node is overloaded.
+            Err(error)
+                if error == ETIMEDOUT && !busy_deadline.is_over() && deputy.node_responds() =>
+            {
                 pr_info!(
                     "process {}: guest on node {} has not paused for {} s, still waiting\n",
                     kernel::current!().pid(),
                     deputy.node(),
                     PAUSE_MS / 1_000
                 );
-                // Should it have missed what it was told, this has it look.
+                // Resend `Pause` in case the guest missed the request.
                 deputy.stream.send(0, &life::Pause {})?;
             }
             frame => return frame,
@@ -344,71 +348,66 @@ fn hear(deputy: &Deputy, process: &Process) -> Result<Frame> {
 }
 
 impl Deputy {
-    /// Milliseconds for which the guest is yet to be left to compute.
-    fn undisturbed_ms(&self) -> u32 {
-        let until_ms = self.computes_until_ms.load(Relaxed);
-        u32::try_from(until_ms.saturating_sub(now_ms())).unwrap_or(0)
+    /// Lets the guest, which was stopped at `since`, run for as long as it was stopped. Otherwise
+    /// signals that arrive faster than they can be forwarded would starve the program.
+    pub(crate) fn defer_pause(&self, since: Instant<Monotonic>) {
+        self.defer_pause_for(u64::try_from(since.elapsed().as_millis()).unwrap_or(0));
     }
 
-    /// The guest has stood still since then. It computes for as long as that took before it has to do so again: signals
-    /// that come more quickly than they can be sent would leave it no time for anything else.
-    pub(crate) fn leave_undisturbed(&self, since: Instant<Monotonic>) {
-        self.leave_undisturbed_for(u64::try_from(since.elapsed().as_millis()).unwrap_or(0));
-    }
-
-    fn leave_undisturbed_for(&self, ms: u64) {
-        let until_ms = now_ms().saturating_add(ms.min(UNDISTURBED_MS));
-        self.computes_until_ms.store(until_ms, Relaxed);
+    fn defer_pause_for(&self, ms: u64) {
+        let until_ms = now_ms().saturating_add(ms.min(MAX_PAUSE_DELAY_MS));
+        self.state.lock().timers.next_pause_ms = until_ms;
     }
 }
 
-/// A signal, an order, or news of a file: has the guest stand still, and sees to it.
+/// Pauses the guest to handle a signal, a migration request or a file event.
 #[inline(never)]
-fn attend(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
+fn handle_event(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
     let since = Instant::now();
-    let left = disturb(deputy, process)?;
-    deputy.leave_undisturbed(since);
+    let left = pause_guest(deputy, process)?;
+    deputy.defer_pause(since);
     Ok(left)
 }
 
-fn disturb(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
+fn pause_guest(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
     sys::task::after_call();
-    let wanted = deputy.recall_reason(process).is_some() || deputy.has_due_news();
+    let wanted = deputy.recall_reason(process).is_some() || deputy.is_invalidation_due();
     if !wanted && !signal::pending() {
-        // A mere kick. A signal that comes just now is seen the next time, when the guest stands still.
+        // Only a kick. A signal that races with this check is handled at the next pause.
         signal::forget_kick();
         return Ok(None);
     }
     if crate::link::fatal_signal_pending() {
-        // Dies in here.
+        // The task dies in this call.
         deputy.signals()?;
     }
     deputy.stream.send(0, &life::Pause {})?;
     loop {
-        let frame = hear(deputy, process)?;
+        let frame = recv_response(deputy, process)?;
         match frame.kind() {
-            // It stands still; or it asked before it heard, and stands still until it is answered,
-            // which looks at signals and orders too.
-            Kind::Paused | Kind::Call | Kind::Quiesced => return follow(deputy, process, frame),
+            // The guest has stopped, or sent a call before it received `Pause`. In that case it
+            // waits for the reply, which also handles signals and migration requests.
+            Kind::Paused | Kind::Call | Kind::Quiesced => return dispatch(deputy, process, frame),
             _ => {
-                answer(deputy, process, frame)?;
+                handle_frame(deputy, process, frame)?;
             }
         }
     }
 }
 
-/// The guest stands still on its way to user mode: signals and orders are seen to.
+/// Handles signals and recalls for a guest that has paused on its way to user mode.
 #[inline(never)]
-fn stands(deputy: &Deputy, process: &Process, paused: &life::Paused) -> Result<AfterAnswer> {
+fn handle_paused(deputy: &Deputy, process: &Process, paused: &life::Paused) -> Result<AfterFrame> {
     deputy.charge(paused.cpu_ns);
     signal::set_blocked(paused.blocked);
     let (ip, sp) = (paused.ip, paused.sp);
     CodePlace { ip, sp }.show();
-    if deputy.holding.load(Relaxed) {
+    let holding = deputy.state.lock().recall.is_held;
+    if holding {
         // The pause is for a file invalidation. Signals and recalls must meet the restarted call.
-        deputy.tell_news(process)?;
+        deputy.send_invalidations(process)?;
         deputy.stream.send(0, &life::Resume {})?;
-        return Ok(AfterAnswer::Computes);
+        return Ok(AfterFrame::Runs);
     }
     let (handles, recall) = deputy.signals_or_recall(process, true)?;
     if handles {
@@ -423,8 +422,8 @@ fn stands(deputy: &Deputy, process: &Process, paused: &life::Paused) -> Result<A
                 why: Reason::Asked as u64,
             },
         )?;
-        return Ok(AfterAnswer::Leaves);
+        return Ok(AfterFrame::Leaves);
     }
     deputy.stream.send(0, &life::Resume {})?;
-    Ok(AfterAnswer::Computes)
+    Ok(AfterFrame::Runs)
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The departed processes of this node, and those that depart, by address space: for whoever looks at their memory from
-//! outside.
+//! The table of this node's departed and departing processes, keyed by address space. Other
+//! processes use it to reach their memory.
 //!
 //! Locks: `AwayTable::entries`, a leaf.
 
@@ -46,33 +46,33 @@ use kernel::{
     task::Task, //
 };
 
-/// Milliseconds that a process may take to come home for somebody who needs its memory.
+/// Milliseconds that a process may take to return for a task that needs its memory.
 const RETURN_MS: u32 = 20_000;
 
 /// Milliseconds after which a recall for a delegated file is repeated.
 const RECALL_MS: u32 = 1_000;
 
-/// A process that has departed, or departs.
+/// A process that has departed or is departing.
 #[derive(Clone)]
 pub(crate) struct AwayProcess {
     mm: usize,
-    /// Its page stream; none as long as it has its memory at home.
+    /// The page stream, or `None` while the memory is still at home.
     pub(crate) pages: Option<Arc<PageStream>>,
-    /// The deputy of the thread that has sent its memory.
+    /// The deputy of the thread that has sent the memory.
     deputy: Option<Arc<Deputy>>,
-    /// Its task at home.
+    /// The task at home.
     pub(crate) task: ARef<Task>,
-    /// Where it is.
+    /// The destination node.
     node: NodeId,
-    /// Number of its departure.
+    /// The sequence number of the departure.
     departure: u64,
-    /// Processes that use the address space: a child may borrow it.
+    /// The number of processes that use the address space, including `vfork()` children.
     users: u32,
 }
 
 impl AwayProcess {
-    /// Reads its memory for somebody outside; returns how many bytes there were. If it is not [`Self::is_still`] there
-    /// then, they may be wrong.
+    /// Reads memory on behalf of another process, and returns the number of bytes read. The data is
+    /// valid only if [`Self::has_same_location`] holds afterwards.
     pub(crate) fn read(&self, home: &AddressSpace, addr: u64, to: &mut [u8]) -> usize {
         match &self.pages {
             Some(pages) => pages.read(home, addr, to),
@@ -80,8 +80,8 @@ impl AwayProcess {
         }
     }
 
-    /// Is its memory where it was?
-    pub(crate) fn is_still(&self, before: &Self) -> bool {
+    /// Returns whether the memory has not migrated since `before` was looked up.
+    pub(crate) fn has_same_location(&self, before: &Self) -> bool {
         let same_stream = match (&self.pages, &before.pages) {
             (Some(now), Some(before)) => Arc::ptr_eq(now, before),
             (now, before) => now.is_none() && before.is_none(),
@@ -90,41 +90,41 @@ impl AwayProcess {
     }
 }
 
-/// Has a process of this node come home.
+/// Asks a process of this node to return home.
 pub(crate) type RecallFn = fn(&Task) -> Result;
 
 #[pin_data]
 struct AwayTable {
     #[pin]
     entries: Mutex<KVec<AwayProcess>>,
-    /// Tasks that wait for a process to come home.
+    /// Tasks that wait for a process to return home.
     #[pin]
     returns: WaitQueue,
-    /// How many have begun to depart.
+    /// The number of departures that have begun.
     departures: Atomic<u64>,
-    /// How many have come home or ended.
+    /// The number of processes that have returned or exited.
     returned: Atomic<u64>,
-    /// How many are away.
+    /// The number of entries.
     away: Atomic<usize>,
-    caller: RecallFn,
+    recall: RecallFn,
 }
 
-static LIST: SetOnce<Pin<KBox<AwayTable>>> = SetOnce::new();
+static TABLE: SetOnce<Pin<KBox<AwayTable>>> = SetOnce::new();
 
-/// Begins with an empty list.
-pub(crate) fn start(caller: RecallFn) -> Result {
-    let list = KBox::pin_init(
+/// Creates the empty table.
+pub(crate) fn start(recall: RecallFn) -> Result {
+    let table = KBox::pin_init(
         pin_init!(AwayTable {
             entries <- new_mutex!(KVec::new(), "deputy::AwayTable::entries"),
             returns <- WaitQueue::new(c"deputy::AwayTable::returns", static_lock_class!()),
             departures: Atomic::new(0),
             returned: Atomic::new(0),
             away: Atomic::new(0),
-            caller,
+            recall,
         }),
         GFP_KERNEL,
     )?;
-    LIST.populate(list);
+    TABLE.populate(table);
     Ok(())
 }
 
@@ -137,21 +137,21 @@ impl AwayTable {
     }
 }
 
-/// Adds a child that is born while its parent is away, and does not run yet: as long as it has no deputy, its memory is
-/// that of its parent.
+/// Adds a child that was forked while its parent is away, and does not run yet. Until the child has
+/// a deputy, its entry refers to the parent's memory.
 pub(crate) fn add_child(mm: &AddressSpace, task: &Task) -> Result {
-    let list = LIST.as_ref().ok_or(ENODEV)?;
+    let table = TABLE.as_ref().ok_or(ENODEV)?;
     let parent = find(AddressSpace::current()?.id()).ok_or(ESRCH)?;
     if parent.mm == mm.id() {
-        let mut entries = list.entries.lock();
+        let mut entries = table.entries.lock();
         let shared = entries.iter_mut().find(|entry| entry.mm == parent.mm);
         shared.ok_or(ESRCH)?.users += 1;
         return Ok(());
     }
-    list.add(AwayProcess {
+    table.add(AwayProcess {
         mm: mm.id(),
         task: task.into(),
-        departure: list.departures.fetch_add(1, Relaxed),
+        departure: table.departures.fetch_add(1, Relaxed),
         users: 1,
         ..parent
     })?;
@@ -159,29 +159,29 @@ pub(crate) fn add_child(mm: &AddressSpace, task: &Task) -> Result {
     Ok(())
 }
 
-/// A process that departs. If it does not, it is forgotten when this is dropped.
+/// The entry of a departing process. Dropping it removes the entry.
 pub(crate) struct Departing {
     mm: usize,
 }
 
 impl Departing {
-    /// Adds the process of `task` with that address space, which goes to `node`.
+    /// Adds the process of `task`, which migrates to `node`.
     pub(crate) fn begin(mm: &AddressSpace, task: &Task, node: NodeId) -> Result<Self> {
-        let list = LIST.as_ref().ok_or(ENODEV)?;
+        let table = TABLE.as_ref().ok_or(ENODEV)?;
         let mm = mm.id();
-        list.add(AwayProcess {
+        table.add(AwayProcess {
             mm,
             pages: None,
             deputy: None,
             task: task.into(),
             node,
-            departure: list.departures.fetch_add(1, Relaxed),
+            departure: table.departures.fetch_add(1, Relaxed),
             users: 1,
         })?;
         Ok(Self { mm })
     }
 
-    /// It has departed.
+    /// Keeps the entry after a successful departure.
     pub(crate) fn done(self) {
         core::mem::forget(self);
     }
@@ -193,13 +193,13 @@ impl Drop for Departing {
     }
 }
 
-/// The memory of the process is on that deputy's node now.
+/// Records that the memory of the process is now on the node of `deputy`.
 pub(crate) fn replace(deputy: &Arc<Deputy>) {
-    let Some(list) = LIST.as_ref() else {
+    let Some(table) = TABLE.as_ref() else {
         return;
     };
     let id = deputy.mm().id();
-    let mut entries = list.entries.lock();
+    let mut entries = table.entries.lock();
     let entry = entries.iter_mut().find(|entry| entry.mm == id);
     let before = entry.and_then(|entry| {
         entry.pages = Some(deputy.pages().clone());
@@ -210,25 +210,25 @@ pub(crate) fn replace(deputy: &Arc<Deputy>) {
     drop(before);
 }
 
-/// The deputy of the thread that has sent the memory of the process, or sends it.
+/// Returns the deputy of the thread that has sent, or is sending, the memory of the process.
 pub(crate) fn first_deputy(mm: &AddressSpace) -> Option<Arc<Deputy>> {
     find(mm.id())?.deputy
 }
 
-/// Forgets a deputy.
+/// Removes the entry for the address space of `deputy`.
 pub(crate) fn remove(deputy: &Deputy) {
     forget(deputy.mm().id());
 }
 
-/// Whether only one process still uses an address space that is away.
+/// Returns whether only one process still uses an address space that is away.
 pub(crate) fn has_one_user(mm: &AddressSpace) -> bool {
     find(mm.id()).is_some_and(|entry| entry.users == 1)
 }
 
-/// A process that was away uses that address space no more, which ends if nobody else does.
+/// Drops one user of an address space that is away. The last user removes the entry.
 pub(crate) fn leave(mm: &AddressSpace) {
-    let last = LIST.as_ref().and_then(|list| {
-        let mut entries = list.entries.lock();
+    let last = TABLE.as_ref().and_then(|table| {
+        let mut entries = table.entries.lock();
         let entry = entries.iter_mut().find(|entry| entry.mm == mm.id())?;
         entry.users -= 1;
         (entry.users == 0).then(|| entry.clone())
@@ -236,10 +236,10 @@ pub(crate) fn leave(mm: &AddressSpace) {
     let Some(entry) = last else {
         return;
     };
-    // A child that has not met its other half yet has none of its own.
+    // A child that has not connected to its guest yet still refers to its parent's deputy.
     let own = entry.deputy.filter(|deputy| deputy.mm().id() == mm.id());
     if let Some(deputy) = &own {
-        // The pages that are at home are not the memory of the process: nobody is to take it for that.
+        // Keep the claim, so that home's pages are not mistaken for the memory of the process.
         deputy.claim().keep();
     }
     mm.end_delegation();
@@ -250,48 +250,49 @@ pub(crate) fn leave(mm: &AddressSpace) {
 }
 
 fn forget(mm: usize) {
-    if let Some(list) = LIST.as_ref() {
-        let mut entries = list.entries.lock();
+    if let Some(table) = TABLE.as_ref() {
+        let mut entries = table.entries.lock();
         let at = entries.iter().position(|entry| entry.mm == mm);
         let gone = at.and_then(|at| entries.remove(at).ok());
-        list.away.store(entries.len(), Relaxed);
+        table.away.store(entries.len(), Relaxed);
         drop(entries);
         drop(gone);
-        list.returned.fetch_add(1, Relaxed);
-        list.returns.wake_all();
+        table.returned.fetch_add(1, Relaxed);
+        table.returns.wake_all();
     }
 }
 
-/// The departed process with that address space.
+/// Returns the departed process with the address space `mm`.
 pub(crate) fn find(mm: usize) -> Option<AwayProcess> {
-    let entries = LIST.as_ref()?.entries.lock();
+    let entries = TABLE.as_ref()?.entries.lock();
     entries.iter().find(|entry| entry.mm == mm).cloned()
 }
 
-/// Is there a departed process with that address space?
+/// Returns whether a departed process has the address space `mm`.
 pub(crate) fn is_away(mm: usize) -> bool {
-    LIST.as_ref()
-        .is_some_and(|list| list.entries.lock().iter().any(|entry| entry.mm == mm))
+    TABLE
+        .as_ref()
+        .is_some_and(|table| table.entries.lock().iter().any(|entry| entry.mm == mm))
 }
 
-/// How many processes are away.
+/// Returns the number of processes that are away.
 pub(crate) fn count() -> usize {
-    LIST.as_ref().map_or(0, |list| list.away.load(Relaxed))
+    TABLE.as_ref().map_or(0, |table| table.away.load(Relaxed))
 }
 
-/// How many deputies run or wait for a processor.
+/// Returns the number of runnable deputies.
 pub(crate) fn running() -> u32 {
-    let Some(list) = LIST.as_ref() else {
+    let Some(table) = TABLE.as_ref() else {
         return 0;
     };
-    let entries = list.entries.lock();
+    let entries = table.entries.lock();
     let running = entries.iter().filter(|it| task::is_running(&it.task));
     u32::try_from(running.count()).unwrap_or(0)
 }
 
-/// Where they are; a node for each.
+/// Returns the node of each departed process.
 pub(crate) fn nodes() -> Result<KVec<NodeId>> {
-    let entries = LIST.as_ref().ok_or(ENODEV)?.entries.lock();
+    let entries = TABLE.as_ref().ok_or(ENODEV)?.entries.lock();
     let mut nodes = KVec::with_capacity(entries.len(), GFP_KERNEL)?;
     for entry in entries.iter() {
         nodes.push(entry.node, GFP_KERNEL)?;
@@ -299,41 +300,42 @@ pub(crate) fn nodes() -> Result<KVec<NodeId>> {
     Ok(nodes)
 }
 
-/// Has all of them come home.
-pub(crate) fn bring() {
-    let Some(list) = LIST.as_ref() else {
+/// Asks all departed processes to return home.
+pub(crate) fn recall_all() {
+    let Some(table) = TABLE.as_ref() else {
         return;
     };
     let mut number = 0;
     loop {
-        // A process that comes home meanwhile moves others up: they are told the next time.
-        let entry = list.entries.lock().get(number).cloned();
+        // A concurrent removal shifts the entries. The next call recalls those that are skipped.
+        let entry = table.entries.lock().get(number).cloned();
         let Some(entry) = entry else {
             return;
         };
-        // One that ends need not come.
-        let _ = (list.caller)(&entry.task);
+        // A process that is exiting need not return.
+        let _ = (table.recall)(&entry.task);
         number += 1;
     }
 }
 
-/// Waits until none is away. Any signal ends that.
+/// Waits interruptibly until no process is away.
 pub(crate) fn await_none(deadline: Deadline) -> Result {
-    let list = LIST.as_ref().ok_or(ENODEV)?;
-    list.returns
+    let table = TABLE.as_ref().ok_or(ENODEV)?;
+    table
+        .returns
         .wait(Wait::Interruptible, deadline, || count() == 0)
 }
 
-/// Has the process of a task come home, if it is away.
-pub(crate) fn bring_one(mm: &AddressSpace, task: &Task, deadline: Deadline) -> Result {
+/// Recalls the process of `task` if it is away, and waits for its return.
+pub(crate) fn recall_one(mm: &AddressSpace, task: &Task, deadline: Deadline) -> Result {
     if is_away(mm.id()) {
-        (LIST.as_ref().ok_or(ENODEV)?.caller)(task)?;
+        (TABLE.as_ref().ok_or(ENODEV)?.recall)(task)?;
     }
     await_return_by(mm.id(), Wait::Killable, deadline)
 }
 
 /// Recalls the families whose objects the current process has open after `execve()`.
-pub(crate) fn bring_objects() -> Result {
+pub(crate) fn recall_object_users() -> Result {
     loop {
         match sys::family::next_object_user() {
             0 => return Ok(()),
@@ -354,26 +356,27 @@ pub(crate) fn recall(mm: usize, wait: Wait) -> Result {
         return sleep_ms(1);
     };
     // A process that is exiting cannot be recalled, but its writeback ends the wait too.
-    let _ = (LIST.as_ref().ok_or(ENODEV)?.caller)(&entry.task);
+    let _ = (TABLE.as_ref().ok_or(ENODEV)?.recall)(&entry.task);
     match await_return_by(mm, wait, Deadline::ms(RECALL_MS)) {
         Err(error) if error == ETIMEDOUT => Ok(()),
         result => result,
     }
 }
 
-/// Waits until no departed process has that address space.
+/// Waits until no departed process has the address space `mm`.
 pub(crate) fn await_return(mm: usize) -> Result {
     await_return_by(mm, Wait::Killable, Deadline::ms(RETURN_MS))
 }
 
 fn await_return_by(mm: usize, wait: Wait, deadline: Deadline) -> Result {
-    let list = LIST.as_ref().ok_or(ENODEV)?;
+    let table = TABLE.as_ref().ok_or(ENODEV)?;
     loop {
-        let returned = list.returned.load(Relaxed);
+        let returned = table.returned.load(Relaxed);
         if !is_away(mm) {
             return Ok(());
         }
-        list.returns
-            .wait(wait, deadline, || list.returned.load(Relaxed) != returned)?;
+        table
+            .returns
+            .wait(wait, deadline, || table.returned.load(Relaxed) != returned)?;
     }
 }

@@ -17,7 +17,7 @@ use crate::{
     limits::{
         IMAGE_STALLS_MS,
         JOIN_MS,
-        PAGES_SHORT_MS, //
+        PAGES_ENOMEM_MS, //
     },
     link::{
         pool,
@@ -157,7 +157,7 @@ fn answer(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) 
     if frame.kind() == Kind::UsageRequest {
         return tell_usage(guest, memory, stream, frame);
     }
-    let deadline = Deadline::ms(PAGES_SHORT_MS);
+    let deadline = Deadline::ms(PAGES_ENOMEM_MS);
     let mut room = outlast(stream, deadline, || {
         Ok(KVVec::from_elem(0u8, PAGE, GFP_KERNEL)?)
     })?;

@@ -31,7 +31,7 @@ impl Registers {
     pub(super) fn capture() -> Result<Self> {
         let mut general = [0; cpu::GENERAL];
         // Home must learn whether the thread restarts a call even if the migration fails.
-        let mut xstate = retry::on_enomem(Deadline::ms(limits::IMAGE_SHORT_MS), || {
+        let mut xstate = retry::on_enomem(Deadline::ms(limits::IMAGE_ENOMEM_MS), || {
             Ok(KVVec::from_elem(0u8, cpu::xstate_size(), GFP_KERNEL)?)
         })?;
         cpu::get(&mut general, &mut xstate)?;
@@ -49,13 +49,13 @@ impl Registers {
         )
     }
 
-    /// Takes them from a frame.
+    /// Decodes the registers from a frame.
     pub(crate) fn read(frame: &Frame) -> Result<Self> {
         let message: Message<'_> = frame.read()?;
         Self::new(message.registers, message.xstate)
     }
 
-    /// Those that a peer has sent.
+    /// Validates and copies the registers that a peer has sent.
     pub(super) fn new(general: [u8; cpu::GENERAL], extended: &[u8]) -> Result<Self> {
         if extended.len() != cpu::xstate_size() || !cpu::has_user_bases(&general) {
             return Err(EINVAL);
@@ -65,22 +65,22 @@ impl Registers {
         Ok(Self { general, xstate })
     }
 
-    /// Do they stand behind a call that was interrupted, and has yet to be restarted or to fail?
+    /// Returns whether the thread is in an interrupted call that has yet to restart or fail.
     pub(crate) fn is_interrupted(&self) -> bool {
         cpu::is_interrupted(&self.general)
     }
 
-    /// Do they make a call next that waits for a futex?
+    /// Returns whether the thread's next call is a futex wait.
     pub(crate) fn await_futex_next(&self) -> bool {
         cpu::awaits_futex_next(&self.general)
     }
 
-    /// Number and arguments of the call that they make next, or have made last.
+    /// Returns the number and arguments of the thread's next or last call.
     pub(crate) fn call(&self) -> (u32, [u64; 6]) {
         cpu::call_of(&self.general)
     }
 
-    /// Makes them the current task's, on its way to user mode.
+    /// Installs the registers in the current task, which is on its way to user mode.
     pub(crate) fn install(&self) -> Result {
         cpu::set(&self.general, &self.xstate)
     }

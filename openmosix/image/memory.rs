@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The pages that only the process has.
+//! Transfers the private pages of a process.
 //!
-//! Pages that were never touched and clean pages of files do not travel. Of pages of zeros it is only told where they are.
+//! Untouched pages and clean file pages are not sent. For zero pages only the address is sent.
 
 use crate::{
     link::stream::{
@@ -23,16 +23,17 @@ use crate::{
 };
 use kernel::prelude::*;
 
-// A page of memory travels as one page.
+// A memory page must have the size of a page on the wire.
 const _: () = assert!(PAGE == wire::PAGE);
 
-/// The most pages that go in one frame.
+/// The maximum number of pages in a frame.
 const RUN: usize = wire::BULK / PAGE;
 
-/// Sends the pages of an address space that stands still; returns how many had content.
+/// Sends the pages of a quiesced address space. Returns the number of nonzero pages.
 ///
-/// With `objects` there may be memory of its family among them. They are not copied. If the process goes on here, it may
-/// write to pages that the peer does not have yet: then that node gets some of an image that nobody uses.
+/// With `objects`, this includes the family's shared memory. Pages are sent without a copy. If the
+/// process resumes here, it may modify pages that are still queued, but the peer then discards the
+/// image.
 pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, objects: bool) -> Result<u64> {
     let mut total = 0;
     let mut from = 0;
@@ -59,7 +60,7 @@ pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, objects: bool) -> Resu
     Ok(total)
 }
 
-/// Puts pages where they belong; returns how many had content.
+/// Maps the pages of a frame into `mm`. Returns the number of nonzero pages.
 pub(crate) fn install(frame: Frame, mm: &AddressSpace) -> Result<u64> {
     if frame.kind() == Kind::Zeros {
         let (addr, count) = frame.read::<Zeros>()?.place().map_err(|_| EPROTO)?;

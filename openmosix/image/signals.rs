@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! How the process takes signals, and those that are on their way to a handler. Pending signals stay at home.
+//! Transfers signal actions, and signals on their way to a handler. Pending signals stay at home.
 
 use crate::{
     error::Growing,
@@ -51,13 +51,13 @@ impl From<ActionRecord> for signal::Action {
     }
 }
 
-/// Milliseconds for which memory for a signal may be short.
-const SHORT_MS: u32 = 20_000;
+/// Milliseconds for which the allocation of a signal is retried.
+const ENOMEM_RETRY_MS: u32 = 20_000;
 
-/// Queues a signal to the current task, whose frame the ordinary code makes, whatever memory that takes: the other half
-/// has forgotten it.
+/// Queues a signal for native delivery to the current task. Allocation failures are retried,
+/// because the sender has already dequeued the signal.
 pub(crate) fn deliver(delivery: &signal::Delivery) -> Result {
-    retry::on_enomem(Deadline::ms(SHORT_MS), || signal::deliver(delivery))
+    retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || signal::deliver(delivery))
 }
 
 /// Sends a signal that is to be delivered to its handler.
@@ -74,7 +74,7 @@ pub(crate) fn send(stream: &Stream, delivery: &signal::Delivery) -> Result {
     )
 }
 
-/// The signal that a peer sent.
+/// Decodes a signal that a peer has sent.
 pub(crate) fn read(frame: &Frame) -> Result<signal::Delivery> {
     let signal: Signal = frame.read()?;
     let delivery = signal::Delivery {
@@ -102,7 +102,7 @@ pub(super) fn capture(stream: &Stream, blocked: u64) -> Result {
     )
 }
 
-/// Makes it the current guest's.
+/// Installs the signal actions and the mask in the current guest.
 pub(crate) fn install(frame: &Frame) -> Result {
     let signals: Signals<'_> = frame.read()?;
     for (number, action) in (1..).zip(signals.actions.iter()) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! All else about the task: its name, its clocks, and what it registered with the kernel.
+//! Transfers the remaining task state: name, clocks, limits and registrations with the kernel.
 
 use super::cpu::Registers;
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
         Stream, //
     },
     process::{
-        clock::Ahead,
+        clock::ClockOffsets,
         thread::ThreadState, //
     },
     sys::{
@@ -72,13 +72,13 @@ impl TaskImage {
         self.0.signalled != 0
     }
 
-    /// Takes it from a frame.
+    /// Decodes the state from a frame.
     pub(crate) fn read(frame: &Frame) -> Result<Self> {
         Ok(Self(frame.read::<Message>()?.state))
     }
 
     /// Sends the record to a target, with the clocks and limits that home owns.
-    pub(super) fn send_from_home(mut self, stream: &Stream, ahead: Ahead) -> Result {
+    pub(super) fn send_from_home(mut self, stream: &Stream, ahead: ClockOffsets) -> Result {
         let (stack_soft, stack_hard) = sys::task::stack_limit();
         self.0.monotonic_ahead = ahead.monotonic;
         self.0.boottime_ahead = ahead.boottime;
@@ -90,7 +90,8 @@ impl TaskImage {
         stream.send(0, &Message { state: self.0 })
     }
 
-    /// Clocks and limits of the current guest, before it has an address space.
+    /// Installs the clocks and the stack limit of the current guest, before it has an address
+    /// space.
     pub(crate) fn install_clocks(&self) -> Result {
         sys::guest::set_clocks(
             self.0.monotonic_ahead,
@@ -101,7 +102,7 @@ impl TaskImage {
         Ok(())
     }
 
-    /// Has the current task go on with a wait that is in this part, when it makes its call once more.
+    /// Records the time already spent in a futex wait, which the current task will restart.
     pub(crate) fn continue_wait(&self, thread: &ThreadState, registers: &Registers) {
         if self.0.waited_ns > 0 {
             let (nr, args) = registers.call();
@@ -109,35 +110,36 @@ impl TaskImage {
         }
     }
 
-    /// Name of the current guest.
+    /// Sets the name of the current guest.
     pub(crate) fn install_name(&self) {
         sys::task::set_comm(&self.0.comm);
     }
 
-    /// How far the time of day at home is ahead of that here, in nanoseconds.
+    /// Returns the nanoseconds by which home's real-time clock is ahead of this node's.
     pub(crate) fn realtime_ahead(&self) -> i64 {
         self.0.realtime_ahead
     }
 
-    /// Processors of its home.
+    /// Returns the number of CPUs of the home node.
     pub(crate) fn cpus(&self) -> u32 {
         self.0.cpus
     }
 
-    /// Installs the registrations of the current guest and the limits of its later mappings, once its memory is there.
+    /// Installs the address space limit and the registrations of the current guest. Its memory must
+    /// be in place.
     pub(crate) fn install_space(&self) -> Result {
         sys::task::set_space_limit(self.0.space, self.0.space_pages);
         self.install_own()
     }
 
-    /// Installs what the current thread of a guest does not share with others.
+    /// Installs the per-thread state of the current guest thread.
     pub(crate) fn install_own(&self) -> Result {
         sys::task::set_cpus(self.0.cpus);
         sys::task::set_personality(self.0.personality);
         self.install_registrations()
     }
 
-    /// Installs the registrations of the current task, once its memory is there.
+    /// Installs the registrations of the current task. Its memory must be in place.
     pub(crate) fn install_registrations(&self) -> Result {
         sys::task::set_registrations(&Registrations {
             rseq: self.0.rseq,

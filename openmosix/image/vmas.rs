@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The layout of the address space: which mappings there are, and where the heap ends.
+//! Transfers the layout of the address space: the mappings and the bounds of the heap.
 
 use crate::{
     error::Growing,
@@ -19,7 +19,7 @@ use crate::{
     wire::{
         image::{
             self,
-            Mm as Numbers,
+            Mm,
             Vmas, //
         },
         Fixed,
@@ -68,12 +68,12 @@ fn from_wire(vma: &image::VmaRecord) -> Result<Vma> {
     Ok(out)
 }
 
-/// Sends that of the current task, a member of that family if it is not zeros.
+/// Sends the layout of the current task. `family` is its family's token, or all zeros.
 pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, family: Token) -> Result {
     let (start_brk, brk) = guest::brk();
     stream.send(
         0,
-        &Numbers {
+        &Mm {
             start_brk,
             brk,
             vdso: mm.vdso(),
@@ -110,9 +110,10 @@ fn put<'a, T: Fixed<'a>>(record: &T, to: &mut KVVec<u8>) -> Result {
     record.put(&mut Growing(to)).map_err(|_| ENOMEM)
 }
 
-/// Makes the numbers those of the current guest; returns its family, or zeros. Its vDSO is mapped before all else.
+/// Maps the vDSO, which precedes all other mappings, and sets the heap bounds of the current guest.
+/// Returns the family's token, or all zeros.
 pub(crate) fn install_numbers(frame: &Frame) -> Result<Token> {
-    let numbers: Numbers = frame.read()?;
+    let numbers: Mm = frame.read()?;
     if numbers.vdso != 0 {
         guest::map_vdso(numbers.vdso)?;
     }
@@ -120,7 +121,7 @@ pub(crate) fn install_numbers(frame: &Frame) -> Result<Token> {
     Ok(numbers.family)
 }
 
-/// Has `map` make the mappings of the current guest.
+/// Calls `map` to create each mapping of the current guest.
 pub(crate) fn install_mappings(frame: &Frame, map: impl Fn(&Vma) -> Result) -> Result {
     let vmas: Vmas<'_> = frame.read()?;
     for vma in vmas.areas.iter() {

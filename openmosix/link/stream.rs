@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! A stream: the messages of one move of one process, on a connection of its own.
+//! A stream carries the messages of one migration of a process on a dedicated connection.
 //!
-//! Each migrated process has two: the call stream, on which its two tasks talk, and the page stream, on
-//! which home asks for memory. A stream carries the epoch of the move; frames of another epoch are
-//! dropped unread.
+//! Each migrated thread has a call stream between its guest and its deputy. Each migrated process
+//! has a page stream, on which home requests memory. A stream has the epoch of its migration, and
+//! drops frames of other epochs.
 
 use super::{
     Connection,
@@ -28,26 +28,26 @@ use kernel::{
     sync::Arc, //
 };
 
-/// A frame that arrived.
+/// A received frame.
 pub(crate) struct Frame {
     header: Header,
     payload: KVVec<u8>,
-    /// The content of `Pages`, if it is part of an image.
+    /// The contents of a `Pages` frame that is part of an image.
     pages: NewPages,
 }
 
 impl Frame {
-    /// Returns the kind of its message.
+    /// Returns the kind of the message.
     pub(crate) fn kind(&self) -> Kind {
         self.header.kind
     }
 
-    /// The number that pairs a question with its answer.
+    /// Returns the sequence number, which pairs a request with its reply.
     pub(crate) fn seq(&self) -> u64 {
         self.header.seq
     }
 
-    /// The message in it.
+    /// Decodes the message.
     pub(crate) fn read<'a, M: Message<'a>>(&'a self) -> Result<M> {
         if self.header.kind != M::KIND {
             return Err(EPROTO);
@@ -55,12 +55,12 @@ impl Frame {
         M::decode(&self.payload).map_err(|_| EPROTO)
     }
 
-    /// The encoded message.
+    /// Returns the encoded message.
     pub(crate) fn payload(&self) -> &[u8] {
         &self.payload
     }
 
-    /// Where the pages belong that it brings as part of an image, and how many they are.
+    /// Returns the address and the number of the image pages in this frame.
     pub(crate) fn place(&self) -> Result<(u64, usize)> {
         if self.header.kind != Kind::Pages {
             return Err(EPROTO);
@@ -70,13 +70,13 @@ impl Frame {
         Ok((addr, count))
     }
 
-    /// These pages.
+    /// Returns the image pages in this frame.
     pub(crate) fn into_pages(self) -> NewPages {
         self.pages
     }
 }
 
-/// See the module.
+/// A connection that is bound to the epoch of one migration.
 #[derive(Clone)]
 pub(crate) struct Stream {
     connection: Arc<Connection>,
@@ -84,12 +84,12 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    /// The stream of move number `epoch` on `connection`.
+    /// Creates the stream of migration `epoch` on `connection`.
     pub(crate) fn new(connection: Arc<Connection>, epoch: u32) -> Self {
         Self { connection, epoch }
     }
 
-    /// The stream that a peer has opened: its first frame says of which move it is.
+    /// Accepts a stream that a peer has opened. Its first frame determines the epoch.
     pub(crate) fn accept(connection: Arc<Connection>, deadline: Deadline) -> Result<(Self, Frame)> {
         let mut payload = KVVec::new();
         let header = connection.recv(Wait::Killable, deadline, &mut payload)?;
@@ -103,12 +103,12 @@ impl Stream {
         Ok((Self { connection, epoch }, first))
     }
 
-    /// The number of the move.
+    /// Returns the sequence number of the migration.
     pub(crate) fn epoch(&self) -> u32 {
         self.epoch
     }
 
-    /// The connection it runs on.
+    /// Returns the underlying connection.
     pub(crate) fn connection(&self) -> &Arc<Connection> {
         &self.connection
     }
@@ -118,7 +118,7 @@ impl Stream {
         self.send_with(seq, message, &[])
     }
 
-    /// Sends a message with more bytes in its last field. They may be many, and are not copied.
+    /// Sends a message with `more` appended to its last field, without copying `more`.
     pub(crate) fn send_with<'a, M: Message<'a>>(
         &self,
         seq: u64,
@@ -128,12 +128,12 @@ impl Stream {
         self.connection.send_message(self.epoch, seq, message, more)
     }
 
-    /// Sends a message whose bytes are in parts.
+    /// Sends a message that is encoded in several parts.
     pub(crate) fn send_parts(&self, kind: Kind, seq: u64, parts: &[&[u8]]) -> Result {
         self.connection.send(kind, self.epoch, seq, parts)
     }
 
-    /// Sends pages of an image, from where they lie: they must not change until the peer has them.
+    /// Sends image pages without copying them. They must not change until the peer has them.
     pub(crate) fn send_pages(&self, addr: u64, pages: Held) -> Result {
         let head = Pages::head(addr, u32::try_from(pages.count())?);
         let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
@@ -141,8 +141,8 @@ impl Stream {
             .send_with(deadline, Kind::Pages, self.epoch, 0, &[&head], pages)
     }
 
-    /// Sends a part of an image on that came on another stream, from which nothing is read meanwhile: its sender must not
-    /// give up.
+    /// Forwards a part of an image from another stream. That stream is not read meanwhile, so the
+    /// timeout is shorter than its sender's.
     pub(crate) fn forward(&self, frame: Frame) -> Result {
         let deadline = Deadline::ms(limits::RELAY_MS);
         let (kind, seq) = (frame.kind(), frame.seq());
@@ -159,7 +159,7 @@ impl Stream {
         })
     }
 
-    /// Waits for the next part of an image. Its pages come into memory that a process can take over.
+    /// Waits for the next part of an image. Page data is received into pages that can be mapped.
     pub(crate) fn recv_part(&self, deadline: Deadline) -> Result<Frame> {
         self.recv_by(deadline, |payload| {
             self.connection
@@ -167,7 +167,7 @@ impl Stream {
         })
     }
 
-    /// Receives until there is a frame of this stream.
+    /// Receives frames until one has this stream's epoch.
     fn recv_by(
         &self,
         deadline: Deadline,
@@ -189,7 +189,7 @@ impl Stream {
         }
     }
 
-    /// Waits for one frame that must carry `M`, and hands it to `then`.
+    /// Waits for one frame, which must carry `M`, and passes the message to `then`.
     pub(crate) fn recv_message<M, T>(
         &self,
         deadline: Deadline,
@@ -202,7 +202,7 @@ impl Stream {
         then(frame.read::<M>()?)
     }
 
-    /// Ends the stream: whoever waits on it, here or there, hears of it.
+    /// Shuts the stream down, which wakes the waiters on both nodes.
     pub(crate) fn close(&self) {
         self.connection.shutdown();
     }

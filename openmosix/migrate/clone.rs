@@ -103,11 +103,12 @@ pub(crate) fn meet_guest(state: &TaskState, files: Option<Arc<FileWatch>>) -> Re
             let pages = Stream::new(connection, epoch);
             pages.send(0, &Join { token, id: 0 })?;
             pages.recv_message(Deadline::ms(limits::ANSWER_MS), |_: Done| Ok(()))?;
-            let deputy = parent.of_child(thread, stream, PageStream::new(pages, token)?, files)?;
+            let deputy =
+                parent.new_forked(thread, stream, PageStream::new(pages, token)?, files)?;
             deputy::table::replace(&deputy);
             deputy
         }
-        (None, None, None) => parent.beside(thread, stream, is_child)?,
+        (None, None, None) => parent.new_sharing_mm(thread, stream, is_child)?,
         _ => return Err(EPROTO),
     };
     drop(state.set_role(Role::NewDeputy(deputy)));

@@ -14,7 +14,8 @@ use crate::{
     deputy::{
         self,
         memory::PageStream,
-        Deputy, //
+        Deputy,
+        HomeSettings, //
     },
     fault_inject::{
         self,
@@ -121,8 +122,12 @@ impl Transfer {
         let (_, stream) = own
             .and_then(|at| self.streams.remove(at).ok())
             .ok_or(ESRCH)?;
-        let (thread, offset_ns) = (state.thread().clone(), target.realtime_offset_ns);
-        let deputy = Deputy::new(thread, stream, pages, claim, files, self.limits, offset_ns)?;
+        let settings = HomeSettings {
+            limits: self.limits,
+            realtime_offset_ns: target.realtime_offset_ns,
+        };
+        let thread = state.thread().clone();
+        let deputy = Deputy::new(thread, stream, pages, claim, files, settings, false)?;
         timer.enter(Stage::Commit);
         state.process().show_progress(timer);
         let committed = group

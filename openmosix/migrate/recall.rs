@@ -95,7 +95,7 @@ pub(super) fn run(
     if awaits_futex && threads.count() > 1 {
         threads.begin_requeue(state.thread());
     }
-    let place = match deputy.borrows() {
+    let place = match deputy.is_vfork_child() {
         true => follow_vfork_parent(state, deputy, &mut stopped)?,
         false => migrate(state, deputy, &mut stopped)?,
     };
@@ -130,7 +130,7 @@ fn resume_guest(deputy: &Deputy, stopped: &QuiescedThread) -> Result {
     if stopped.vote == Vote::Anywhere && stopped.image.as_ref().is_ok_and(|it| it.is_signalled()) {
         deputy.stream().send(0, &Pause {})?;
     }
-    deputy.leave_undisturbed(stopped.since);
+    deputy.defer_pause(stopped.since);
     deputy.stream().send(
         0,
         &Abort {
@@ -231,7 +231,7 @@ fn return_home(
         process.sharing().record_family_use();
         process.cool_down(timer.record().total_ms());
     }
-    deputy.let_go();
+    deputy.release_claim();
     process.migrated(timer.done());
     group.resume(KVec::new());
     Ok(())

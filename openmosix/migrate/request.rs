@@ -84,7 +84,7 @@ fn try_reserve(
 ) -> Result<Option<KBox<Reservation>>, MigrationError> {
     let process = state.process();
     // A blocked system call is not interrupted for a request that is bound to fail.
-    let may_leave = |stay: Stay| match stay.lasting() {
+    let may_leave = |stay: Stay| match stay.persistent() {
         Some(reason) => Err(MigrationError::Stay(reason)),
         None => Ok(!stay.is_any()),
     };

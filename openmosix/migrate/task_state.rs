@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! A process that may move, and which half of it a task is.
+//! The per-task state, and the role that a task has in its process.
 //!
-//! There is one [`TaskState`] per task that openMosix knows of: all threads of the processes that [`crate::process`] names.
-//! The task's
-//! `openmosix` pointer owns one reference; it is set once, by whoever is first, and taken away when
-//! the task exits. Only the task itself changes its role.
+//! Each thread of a process that [`crate::process`] tracks has one [`TaskState`]. The task's
+//! `openmosix` pointer owns one reference. The first writer sets the pointer, and it is cleared
+//! when the task exits. Only the task itself changes its role.
 //!
 //! Locks: `TaskState::role`, a spinlock under which nothing sleeps. See
 //! Documentation/openmosix/internals/locking.rst.
@@ -27,24 +26,24 @@ use kernel::{
     }, //
 };
 
-/// Which half of a process a task is.
+/// The role of a task in a process that may migrate.
 #[derive(Clone)]
 pub(crate) enum Role {
-    /// A whole process, at home.
+    /// The thread runs at home.
     Local,
-    /// The half at home: its user part is at [`Deputy::node`].
+    /// The home side of a thread that runs on [`Deputy::node`].
     Deputy(Arc<Deputy>),
-    /// A thread, or a child, that was born at home while its process is away, and has met its other half.
+    /// A thread or child that a deputy has cloned, and that has connected to its guest.
     NewDeputy(Arc<Deputy>),
-    /// A task that is being made into a guest.
+    /// A task that is being set up as a guest.
     Arriving,
-    /// A new thread or child of this guest, which has yet to meet its other half.
+    /// A new thread or child of this guest that has not connected to its deputy yet.
     NewGuest(Arc<GuestThread>),
-    /// The half that computes, away from its home.
+    /// The remote side of a thread, which runs its user code.
     Guest(Arc<GuestThread>),
 }
 
-/// See the module.
+/// The openMosix state of a task.
 #[pin_data]
 pub(crate) struct TaskState {
     process: Arc<Process>,
@@ -54,7 +53,7 @@ pub(crate) struct TaskState {
 }
 
 impl TaskState {
-    /// A thread of that process.
+    /// Creates the state of a thread of `process`.
     pub(crate) fn new(process: Arc<Process>, role: Role) -> Result<Arc<Self>> {
         let thread = ThreadState::new()?;
         Arc::pin_init(
@@ -67,22 +66,22 @@ impl TaskState {
         )
     }
 
-    /// The process.
+    /// Returns the process.
     pub(crate) fn process(&self) -> &Arc<Process> {
         &self.process
     }
 
-    /// The part that is known of the task alone.
+    /// Returns the per-thread state.
     pub(crate) fn thread(&self) -> &Arc<ThreadState> {
         &self.thread
     }
 
-    /// Which half the task is.
+    /// Returns the role.
     pub(crate) fn role(&self) -> Role {
         self.role.lock().clone()
     }
 
-    /// Makes it another half; returns what it was, to be dropped without a lock.
+    /// Changes the role. Returns the old one, which must be dropped outside the lock.
     pub(crate) fn set_role(&self, role: Role) -> Role {
         core::mem::replace(&mut *self.role.lock(), role)
     }

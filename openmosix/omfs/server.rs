@@ -82,7 +82,7 @@ pub(super) fn incoming(connection: Arc<Connection>, from: NodeId) {
             last_user: None,
         };
         if let Err(error) = lane.run() {
-            pr_debug!("a file lane of node {from} ended: {error:?}\n");
+            pr_debug!("file connection from node {from} ended: {error:?}\n");
         }
         lane.connection.shutdown();
     });

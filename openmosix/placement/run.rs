@@ -130,6 +130,6 @@ fn tick(now_ms: u64) {
     evict::evict();
     link::pool::prune();
     if cluster::settings().bring {
-        deputy::table::bring();
+        deputy::table::recall_all();
     }
 }

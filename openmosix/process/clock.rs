@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! How far the clocks of two nodes are apart.
+//! Measures the offset between the clocks of two nodes.
 //!
-//! The clocks of a process go on from those of its home wherever it is. The source of a move asks the target a few times
-//! and believes the quickest answer, of which it takes both ways to be equally long. So the clocks of a guest are off by
-//! less than a message needs: a program that reads them there and then at home sees time go on. One
-//! comparison serves all moves to that node for a moment, in which the clocks drift apart by less than that.
+//! A migrated process keeps the clocks of its home node. The source of a migration samples the
+//! target's clocks several times, and uses the sample with the shortest round trip, assuming
+//! symmetric delays. The error is thus less than the latency of a message, so a program that reads
+//! a clock remotely and then at home never sees time go backwards. A measurement is reused for a
+//! period in which the drift stays below that error.
 
 use crate::{
     link::{
@@ -37,9 +38,9 @@ use kernel::{
     }, //
 };
 
-/// How far the clocks of this node are ahead of those of the peer, in nanoseconds.
+/// The nanoseconds by which this node's clocks are ahead of the peer's.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Ahead {
+pub(crate) struct ClockOffsets {
     /// `CLOCK_MONOTONIC`.
     pub(crate) monotonic: i64,
     /// `CLOCK_BOOTTIME`.
@@ -48,91 +49,96 @@ pub(crate) struct Ahead {
     pub(crate) realtime: i64,
 }
 
-/// The clocks of a node.
+/// A measurement of one node's clocks.
 #[derive(Clone, Copy)]
-pub(crate) struct Compared {
+pub(crate) struct Measurement {
     node: NodeId,
     since: Instant<Monotonic>,
-    /// Nanoseconds that the best answer took.
-    took: i64,
-    pub(crate) ahead: Ahead,
-    /// [`sys::task::realtime_offset_ns`] when they were compared.
+    /// The shortest round trip in nanoseconds.
+    round_trip_ns: i64,
+    pub(crate) ahead: ClockOffsets,
+    /// [`sys::task::realtime_offset_ns`] at the time of the measurement.
     pub(crate) realtime_offset_ns: i64,
 }
 
-/// Milliseconds for which a comparison counts.
+/// Milliseconds for which a measurement is valid.
 const VALID_MS: i64 = 100;
 
-/// The findings for so many nodes are kept.
-const KEPT: usize = 8;
+/// The number of nodes whose measurements are cached.
+const MAX_CACHED: usize = 8;
 
-/// The latest comparisons. The lock is a leaf.
-static LATEST: SetOnce<Pin<KBox<Mutex<KVec<Compared>>>>> = SetOnce::new();
+/// The latest measurements. The lock is a leaf.
+static LATEST: SetOnce<Pin<KBox<Mutex<KVec<Measurement>>>>> = SetOnce::new();
 
-/// Nothing is compared yet.
+/// Creates the empty cache.
 pub(crate) fn start() -> Result {
-    let latest = KVec::with_capacity(KEPT, GFP_KERNEL)?;
+    let latest = KVec::with_capacity(MAX_CACHED, GFP_KERNEL)?;
     let latest = new_mutex!(latest, "process::clock::LATEST");
     LATEST.populate(KBox::pin_init(latest, GFP_KERNEL)?);
     Ok(())
 }
 
-/// The clocks of the node at the other end, compared lately or now.
-pub(super) fn of(stream: &Stream) -> Result<Compared> {
+/// Returns a recent measurement of the peer's clocks, or takes a new one.
+pub(super) fn of(stream: &Stream) -> Result<Measurement> {
     let node = stream.connection().peer();
     let list = LATEST.as_ref().ok_or(ENODEV)?;
-    let known = {
+    let cached = {
         let latest = list.lock();
-        latest.iter().find(|known| known.node == node).copied()
+        latest.iter().find(|cached| cached.node == node).copied()
     };
-    // Somebody may have set the clock since.
-    let holds = |known: &Compared| {
-        known.since.elapsed().as_millis() < VALID_MS
-            && known.realtime_offset_ns == sys::task::realtime_offset_ns()
+    // The clock may have been set since the measurement.
+    let is_valid = |cached: &Measurement| {
+        cached.since.elapsed().as_millis() < VALID_MS
+            && cached.realtime_offset_ns == sys::task::realtime_offset_ns()
     };
-    if let Some(known) = known.filter(holds) {
-        return Ok(known);
+    if let Some(cached) = cached.filter(is_valid) {
+        return Ok(cached);
     }
     let since = Instant::now();
     let realtime_offset_ns = sys::task::realtime_offset_ns();
-    // An answer that is about as quick as the best one of the last time is as good.
-    let (took, ahead) = compare(stream, known.map_or(0, |known| known.took / 4 * 5))?;
-    let compared = Compared {
+    // Accept a round trip that is close to the previous best.
+    let (round_trip_ns, ahead) = measure(
+        stream,
+        cached.map_or(0, |cached| cached.round_trip_ns / 4 * 5),
+    )?;
+    let measurement = Measurement {
         node,
         since,
-        took,
+        round_trip_ns,
         ahead,
         realtime_offset_ns,
     };
     let mut latest = list.lock();
-    latest.retain(|known| known.node != node);
-    if latest.len() == KEPT {
+    latest.retain(|cached| cached.node != node);
+    if latest.len() == MAX_CACHED {
         let _ = latest.remove(0);
     }
-    let _ = latest.push_within_capacity(compared);
-    Ok(compared)
+    let _ = latest.push_within_capacity(measurement);
+    Ok(measurement)
 }
 
-/// How often the source asks at most.
-pub(crate) const ASKS: u64 = 8;
+/// The maximum number of samples in a measurement.
+pub(crate) const MAX_SAMPLES: u64 = 8;
 
-/// Milliseconds until an answer is late.
-const ANSWER_MS: u32 = 10_000;
+/// The timeout for a sample in milliseconds.
+const SAMPLE_TIMEOUT_MS: u32 = 10_000;
 
-/// Compares the clocks, until an answer takes `enough` nanoseconds or less; says how long the best one took.
-fn compare(stream: &Stream, enough: i64) -> Result<(i64, Ahead)> {
-    let mut best = (i64::MAX, Ahead::default());
-    for seq in 1..=ASKS {
+/// Samples the peer's clocks until a round trip takes at most `enough` nanoseconds. Returns the
+/// shortest round trip and its offsets.
+fn measure(stream: &Stream, enough: i64) -> Result<(i64, ClockOffsets)> {
+    let mut best = (i64::MAX, ClockOffsets::default());
+    for seq in 1..=MAX_SAMPLES {
         let asked = sys::task::clocks();
         stream.send(seq, &ClockRequest {})?;
-        let clock = stream.recv_message(Deadline::ms(ANSWER_MS), |clock: Clock| Ok(clock))?;
+        let clock =
+            stream.recv_message(Deadline::ms(SAMPLE_TIMEOUT_MS), |clock: Clock| Ok(clock))?;
         let now = sys::task::clocks();
-        let took = now.monotonic.wrapping_sub(asked.monotonic);
+        let round_trip_ns = now.monotonic.wrapping_sub(asked.monotonic);
         let between = |before: i64, after: i64| before.wrapping_add(after.wrapping_sub(before) / 2);
-        if took < best.0 {
+        if round_trip_ns < best.0 {
             best = (
-                took,
-                Ahead {
+                round_trip_ns,
+                ClockOffsets {
                     monotonic: between(asked.monotonic, now.monotonic)
                         .wrapping_sub(clock.monotonic),
                     boottime: between(asked.boottime, now.boottime).wrapping_sub(clock.boottime),
@@ -140,14 +146,14 @@ fn compare(stream: &Stream, enough: i64) -> Result<(i64, Ahead)> {
                 },
             );
         }
-        if took <= enough {
+        if round_trip_ns <= enough {
             break;
         }
     }
     Ok(best)
 }
 
-/// Answers a source that compares.
+/// Replies to a `ClockRequest`.
 pub(crate) fn answer(stream: &Stream, asked: &Frame) -> Result {
     let now = sys::task::clocks();
     stream.send(

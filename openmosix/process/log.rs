@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Moves in the kernel's log, and so in the journal: the home of a process writes a line when a move has ended.
+//! Logs migrations. The home node writes one line to the kernel log when a migration ends.
 //!
-//! The lines have the level "debug", which consoles do not show.
+//! The lines have the debug level, which consoles do not show.
 
 use super::record::Record;
 use crate::sys::{
@@ -22,7 +22,7 @@ use kernel::{
 
 /// Maximum number of lines in a minute.
 ///
-/// Users can move their processes in a loop, and must not wash everything else out of the log by that.
+/// Users can migrate their processes in a loop, which must not flood the log.
 const MAX_LINES: u32 = 1000;
 const MINUTE_NS: i64 = 60 * NSEC_PER_SEC;
 
@@ -43,10 +43,10 @@ impl kernel::fmt::Display for Name {
     }
 }
 
-/// Where a move begins or ends: a node, 0 is home.
-struct Site(u16);
+/// The source or destination of a migration: a node id, or 0 for home.
+struct Location(u16);
 
-impl kernel::fmt::Display for Site {
+impl kernel::fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             0 => f.write_str("home"),
@@ -55,13 +55,13 @@ impl kernel::fmt::Display for Site {
     }
 }
 
-/// Writes how a move of a process ended.
-pub(super) fn tell(task: &Task, record: &Record) {
+/// Logs the outcome of a migration.
+pub(super) fn migration(task: &Task, record: &Record) {
     if !has_room() {
         return;
     }
     let (pid, name) = (task.pid(), Name(sys::task::comm(task)));
-    let (from, to) = (Site(record.from), Site(record.to));
+    let (from, to) = (Location(record.from), Location(record.to));
     match record.reason {
         Some(reason) => log!(
             "process {pid} ({name}) did not move from {from} to {to}: {}\n",
@@ -75,17 +75,17 @@ pub(super) fn tell(task: &Task, record: &Record) {
     }
 }
 
-/// Returns whether another line fits into this minute. The first line of a minute comes after the number of lines that
-/// were left out in the one before.
+/// Returns whether the rate limit allows another line. At the start of an interval, reports how
+/// many lines were suppressed in the previous one.
 fn has_room() -> bool {
     static SINCE_NS: Atomic<i64> = Atomic::new(0);
     static LINES: Atomic<u32> = Atomic::new(0);
 
     let (now, since) = (machine::now_ns(), SINCE_NS.load(Relaxed));
     if now - since >= MINUTE_NS && SINCE_NS.cmpxchg(since, now, Relaxed).is_ok() {
-        let left_out = LINES.xchg(0, Relaxed).saturating_sub(MAX_LINES);
-        if left_out > 0 {
-            pr_info!("{left_out} more moves than are logged in a minute\n");
+        let suppressed = LINES.xchg(0, Relaxed).saturating_sub(MAX_LINES);
+        if suppressed > 0 {
+            pr_info!("{suppressed} migration messages suppressed\n");
         }
     }
     LINES.fetch_add(1, Relaxed) < MAX_LINES

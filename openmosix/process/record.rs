@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! How the last move of a process went: what `/proc/PID/migration` shows.
+//! The record of a process's last migration, as shown in `/proc/PID/migration`.
 
 use super::error::MigrationError;
 use crate::sys::mm::PAGE;
@@ -10,19 +10,19 @@ use kernel::time::{
     Monotonic, //
 };
 
-/// The steps of a move, in their order.
+/// The stages of a migration, in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// Nothing has been tried.
+    /// No migration has been attempted.
     #[default]
     None,
-    /// Asking the target.
+    /// The source negotiates with the target.
     Prepare,
-    /// Sending the image.
+    /// The source sends the image.
     Copy,
-    /// Handing over.
+    /// The source transfers ownership.
     Commit,
-    /// All went well.
+    /// The migration has succeeded.
     Done,
 }
 
@@ -38,49 +38,49 @@ impl Stage {
     }
 }
 
-/// A move.
+/// The progress and outcome of a migration.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Record {
-    /// Number of the move.
+    /// The sequence number of the migration.
     pub(crate) epoch: u32,
-    /// Node it left; 0 is home.
+    /// The source node, or 0 for home.
     pub(crate) from: u16,
-    /// Node it went to; 0 is home.
+    /// The destination node, or 0 for home.
     pub(crate) to: u16,
-    /// How far it came.
+    /// The last stage reached.
     pub(crate) stage: Stage,
-    /// Why it failed, if it did.
+    /// The cause of a failure.
     pub(crate) reason: Option<MigrationError>,
-    /// Pages sent.
+    /// The number of pages sent.
     pub(crate) pages: u64,
-    /// Microseconds from the beginning until the end of each step.
+    /// The duration of each stage in microseconds.
     prepare_us: i64,
     copy_us: i64,
     commit_us: i64,
 }
 
 impl Record {
-    /// How many bytes were sent.
+    /// Returns the number of bytes sent.
     pub(super) fn bytes(&self) -> u64 {
         self.pages.saturating_mul(PAGE as u64)
     }
 
-    /// How many bytes were sent, and in how many microseconds.
+    /// Returns the number of bytes sent, and the microseconds that the copy took.
     pub(crate) fn copied(&self) -> (u64, u64) {
         (self.bytes(), u64::try_from(self.copy_us).unwrap_or(0))
     }
 
-    /// Microseconds in which it stood still: it goes on while its target is asked.
+    /// Returns the freeze time in microseconds. The process still runs in the prepare stage.
     fn freeze_us(&self) -> i64 {
         self.copy_us + self.commit_us
     }
 
-    /// Microseconds from the beginning until the end.
+    /// Returns the total duration in microseconds.
     pub(super) fn total_us(&self) -> i64 {
         self.prepare_us + self.freeze_us()
     }
 
-    /// The same in milliseconds.
+    /// Returns the total duration in milliseconds.
     pub(crate) fn total_ms(&self) -> u64 {
         u64::try_from(self.total_us() / 1_000).unwrap_or(0)
     }
@@ -114,7 +114,7 @@ impl kernel::fmt::Display for Record {
     }
 }
 
-/// Times a move.
+/// Measures the stages of a migration.
 #[derive(Clone)]
 pub(crate) struct Timer {
     record: Record,
@@ -122,7 +122,7 @@ pub(crate) struct Timer {
 }
 
 impl Timer {
-    /// A move begins.
+    /// Starts the prepare stage.
     pub(crate) fn start(epoch: u32, from: u16, to: u16) -> Self {
         Self {
             record: Record {
@@ -136,7 +136,7 @@ impl Timer {
         }
     }
 
-    /// The same move, but from another node: the process has moved meanwhile.
+    /// Changes the source node, for a process that has migrated meanwhile.
     pub(crate) fn from(mut self, node: u16) -> Self {
         self.record.from = node;
         self
@@ -147,7 +147,7 @@ impl Timer {
         self.since = since;
     }
 
-    /// The next step begins.
+    /// Ends the current stage and starts `stage`.
     pub(crate) fn enter(&mut self, stage: Stage) {
         let us = self.since.elapsed().as_micros_ceil();
         match self.record.stage {
@@ -160,23 +160,23 @@ impl Timer {
         self.since = Instant::now();
     }
 
-    /// Pages were sent.
+    /// Adds to the number of pages sent.
     pub(crate) fn add_pages(&mut self, pages: u64) {
         self.record.pages += pages;
     }
 
-    /// The move, as far as it is.
+    /// Returns the record so far.
     pub(crate) fn record(&self) -> Record {
         self.record
     }
 
-    /// The move is done.
+    /// Returns the record of a successful migration.
     pub(crate) fn done(mut self) -> Record {
         self.enter(Stage::Done);
         self.record
     }
 
-    /// The move failed in the step it is in.
+    /// Returns the record of a migration that has failed in the current stage.
     pub(crate) fn failed(mut self, reason: MigrationError) -> Record {
         let stage = self.record.stage;
         self.enter(stage);

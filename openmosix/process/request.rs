@@ -325,7 +325,7 @@ impl Process {
         let request = inner.requests.active.take();
         let finished = inner.finish(request, Err(error));
         drop(inner);
-        log::tell(&self.leader(), &record);
+        log::migration(&self.leader(), &record);
         report(finished);
     }
 
@@ -344,7 +344,7 @@ impl Process {
             self.cool_down(record.total_ms());
         }
         trace::moved(self.leader().pid(), record.from, record.to, record.pages);
-        log::tell(&self.leader(), &record);
+        log::migration(&self.leader(), &record);
         report(finished);
     }
 

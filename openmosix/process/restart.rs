@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! A call that a move has ended before it was done.
+//! Restarts system calls that a migration has interrupted.
 //!
-//! The program must not see that it moved, so it makes the call once more, wherever it is by then, and home
-//! goes on where the call was. Home remembers how far that is. A signal in between ends the call as signals
-//! do: its result is what was done.
+//! A migration must be invisible to the program. The thread therefore repeats the call on whichever
+//! node it runs next, and home resumes the call from the recorded progress. A signal in between
+//! ends the call as usual, with the partial result.
 
 mod timeout;
 
@@ -44,7 +44,7 @@ use kernel::{
     bindings,
     time::Delta, //
 };
-use timeout::Limit;
+use timeout::FileTimeout;
 
 /// `-EINTR`.
 const INTERRUPTED: i64 = -4;
@@ -63,7 +63,7 @@ const WAITID: u32 = bindings::__NR_waitid;
 /// `-ERESTARTNOHAND`: fails with `EINTR` if a handler runs, and is restarted otherwise.
 pub(crate) const RESTART: i64 = -514;
 
-/// Which call it is, as the program made it, and how far it has come.
+/// An interrupted call, with the program's original arguments and its progress.
 #[derive(Clone, Copy)]
 pub(super) struct Unfinished {
     nr: u32,
@@ -71,23 +71,23 @@ pub(super) struct Unfinished {
     done: PartDone,
 }
 
-/// How far a call has come.
+/// The progress of an interrupted call.
 #[derive(Clone, Copy)]
 enum PartDone {
-    /// It has not begun.
+    /// The call has done nothing.
     Nothing,
-    /// It has written, or received, so many bytes or messages.
+    /// The call has transferred this many bytes or messages.
     Part(u64),
-    /// It has waited since then.
+    /// The call has been waiting since this time.
     Since(WaitStart),
-    /// The same, of a call that begins anew after a stop.
+    /// Like `Since`, for a call that starts over after a job control stop.
     Restarts(WaitStart),
-    /// It is over: after the move the process was stopped, and a stop ends it with this result.
+    /// A job control stop after the migration has ended the call with this result.
     Ended(i64),
 }
 
 impl PartDone {
-    /// The result of the call if it ends here, as it does by a signal.
+    /// Returns the result of the call if a signal ends it now.
     fn result(self) -> i64 {
         match self {
             PartDone::Nothing | PartDone::Since(_) | PartDone::Restarts(_) => INTERRUPTED,
@@ -96,7 +96,7 @@ impl PartDone {
         }
     }
 
-    /// Since when it has waited, if it has.
+    /// Returns the start of the wait, if the call has waited.
     fn begin(self) -> Option<WaitStart> {
         match self {
             PartDone::Since(begin) | PartDone::Restarts(begin) => Some(begin),
@@ -104,7 +104,7 @@ impl PartDone {
         }
     }
 
-    /// How many bytes or messages it has done.
+    /// Returns the number of bytes or messages transferred, if any.
     fn part(self) -> Option<i64> {
         Some(self.result()).filter(|part| *part > 0)
     }
@@ -125,24 +125,24 @@ impl WaitStart {
     }
 }
 
-/// How many nanoseconds have passed since then.
+/// Returns the nanoseconds that have elapsed since `begin`.
 fn nanoseconds_since(begin: WaitStart) -> u64 {
     u64::try_from(now_ns().saturating_sub(begin.0)).unwrap_or(0)
 }
 
-/// Has nothing but a kick of ours asked the current task to end its call?
+/// Returns whether the current task is interrupted by a kick, and not by a signal.
 fn only_kicked() -> bool {
     kernel::current!().signal_pending() && !signal::pending()
 }
 
 impl ThreadState {
-    /// Notes how far a call has come that the program makes once more.
+    /// Records the progress of a call that the program will restart.
     fn leave_unfinished(&self, nr: u32, args: &Args, done: PartDone) {
         let args = *args;
         *self.unfinished.lock() = Some(Unfinished { nr, args, done });
     }
 
-    /// How far this call has come before. It is this one's business from here on.
+    /// Takes the recorded progress. A record of a different call is discarded.
     fn take_unfinished(&self, nr: u32, args: &Args) -> PartDone {
         self.unfinished
             .lock()
@@ -151,25 +151,26 @@ impl ThreadState {
             .map_or(PartDone::Nothing, |call| call.done)
     }
 
-    /// Is there a call to go on with?
+    /// Returns whether there is a call to resume.
     pub(crate) fn has_unfinished(&self) -> bool {
         self.unfinished.lock().is_some()
     }
 
-    /// How many bytes or messages this call has done before, if it is one to go on with.
+    /// Returns the number of bytes or messages already transferred, if this call is being resumed.
     pub(crate) fn done_of(&self, nr: u32, args: &Args) -> Option<i64> {
         let call = (*self.unfinished.lock())?;
         let same = call.nr == nr && call.args == *args;
         call.done.part().filter(|_| same)
     }
 
-    /// The result of a call that is not gone on with, because a handler comes first.
+    /// Abandons the interrupted call because a signal handler runs first. Returns its partial
+    /// result.
     pub(crate) fn end_unfinished(&self) -> Option<i64> {
         self.unfinished.lock().take()?.done.part()
     }
 
-    /// The current task was stopped. That ends, as it does without any move, what a kick has ended with `EINTR`, or
-    /// with a part.
+    /// Records a job control stop of the current task. As without migration, the stop ends the
+    /// interrupted call with `EINTR` or with its partial result.
     pub(crate) fn stopped(&self) {
         let _ = task::take_kick();
         if let Some(call) = &mut *self.unfinished.lock() {
@@ -180,25 +181,26 @@ impl ThreadState {
         }
     }
 
-    /// A kick has ended the program's call, which had slept for so long, with `result`. Has the program to make
-    /// it once more, because it must not see that?
+    /// Handles a call that a kick has ended with `result` after it slept for `slept`. Returns
+    /// whether the call must be repeated to hide the kick from the program.
     pub(crate) fn ended_early(&self, nr: u32, args: &Args, result: i64, slept: Delta) -> bool {
         if signal::pending() {
             return false;
         }
         match progress(nr, args) {
-            Some(counted) if goes_on(counted, nr, args, result) => {
+            Some(counted) if can_continue(counted, nr, args, result) => {
                 self.leave_unfinished(nr, args, PartDone::Part(result as u64));
                 true
             }
-            // By user mode: made in here, it would begin with the registers of the program that it has replaced.
-            _ if result == INTERRUPTED && begins_program(nr) => true,
+            // Repeat `execve()` from user mode. If the kernel repeated it, the new program would
+            // start with the registers of the old one.
+            _ if result == INTERRUPTED && is_exec(nr) => true,
             _ if result == INTERRUPTED && is_repeatable(nr) => {
                 self.leave_unfinished(nr, args, PartDone::Since(WaitStart::ago(slept)));
                 true
             }
-            _ if result == FAULT && without_place(nr, args).is_some() => {
-                // Without the place it goes on with its time.
+            _ if result == FAULT && without_bad_buffer(nr, args).is_some() => {
+                // The call continues with its remaining time, without the unwritable buffer.
                 self.leave_unfinished(nr, args, PartDone::Nothing);
                 true
             }
@@ -206,20 +208,20 @@ impl ThreadState {
         }
     }
 
-    /// A kick has ended the program's call, which had slept for so long, and which is made once more in any case. The
-    /// time that its file gives it goes on.
+    /// Records the time slept by a call that a kick has interrupted and that restarts anyway, so
+    /// that its timeout continues to run.
     pub(crate) fn restarts(&self, nr: u32, args: &Args, slept: Delta) {
         if waits_for_futex(nr, args) && signal::restarts_futex(args[0]) {
             // Unlike `slept`, this includes the time before a stop.
             self.has_waited(nr, args, signal::futex_waited(args[3]));
         } else if waits_for_futex(nr, args) {
             self.leave_unfinished(nr, args, PartDone::Since(WaitStart::ago(slept)));
-        } else if Limit::of(nr, args).is_some() || waits_in_queue(nr) {
+        } else if FileTimeout::of(nr, args).is_some() || waits_in_queue(nr) {
             self.leave_unfinished(nr, args, PartDone::Restarts(WaitStart::ago(slept)));
         }
     }
 
-    /// For how many nanoseconds it has waited for a futex in the call that it makes once more; 0 if it has not.
+    /// Returns the nanoseconds already spent in the futex wait that will be restarted, or 0.
     pub(crate) fn waited_ns(&self) -> u64 {
         match &*self.unfinished.lock() {
             Some(Unfinished {
@@ -231,7 +233,8 @@ impl ThreadState {
         }
     }
 
-    /// It has waited for so long in that call, on another node, unless a handler has made another call since.
+    /// Records that a futex wait has spent `ns` nanoseconds on another node. Does nothing if a
+    /// signal handler has made another call since.
     pub(crate) fn has_waited(&self, nr: u32, args: &Args, ns: u64) {
         if !waits_for_futex(nr, args) {
             return;
@@ -240,17 +243,17 @@ impl ThreadState {
         self.leave_unfinished(nr, args, PartDone::Since(WaitStart::ago(waited)));
     }
 
-    /// Runs a call in the current task, from where it was ended before, and returns its raw result.
+    /// Runs or resumes a call in the current task. Returns its raw result, or [`RESTART`] if only a
+    /// kick has interrupted it.
     ///
-    /// `program` are the arguments as the program knows them, `args` those to use. [`RESTART`] if nothing but
-    /// a kick has ended it.
+    /// `program` holds the program's original arguments, and `args` the arguments to use.
     pub(crate) fn run_call(&self, nr: u32, program: &Args, args: &Args) -> i64 {
         let done = self.take_unfinished(nr, program);
         if let Some(result) = self.wait_for_file(nr, program, done) {
             return result;
         }
-        match self.run_on(nr, program, args, done) {
-            // It was there when the wait began.
+        match self.resume_call(nr, program, args, done) {
+            // The IPC object existed when the wait began.
             INVALID if done.begin().is_some() && waits_in_queue(nr) => REMOVED,
             result => result,
         }
@@ -274,26 +277,26 @@ impl ThreadState {
         RESTART
     }
 
-    fn run_on(&self, nr: u32, program: &Args, args: &Args, done: PartDone) -> i64 {
+    fn resume_call(&self, nr: u32, program: &Args, args: &Args, done: PartDone) -> i64 {
         let begin = done.begin().unwrap_or_else(WaitStart::now);
         match (progress(nr, program), done) {
             (_, PartDone::Ended(result)) => result,
             (Some(Progress::Time), PartDone::Since(begin)) => {
-                self.run_wait_on(nr, program, args, begin)
+                self.resume_wait(nr, program, args, begin)
             }
             (Some(Progress::Time), _) => self.end_wait(nr, program, begin, cpu::call(nr, args)),
             (Some(counted), PartDone::Part(done)) if counted != Progress::Peeked => {
                 self.run_parts(counted, nr, program, args, done, begin)
             }
             (Some(counted), _) => self.run_parts(counted, nr, program, args, 0, begin),
-            (None, _) => match without_place(nr, args) {
-                Some(args) => run_without_place(nr, &args),
+            (None, _) => match without_bad_buffer(nr, args) {
+                Some(args) => run_without_buffer(nr, &args),
                 None => self.not_begun(nr, program, begin, cpu::call(nr, args)),
             },
         }
     }
 
-    /// The result of a call that has done nothing but wait since then. The program must not know of a kick.
+    /// Returns the result of a call that has only waited since `begin`, hiding a kick.
     fn not_begun(&self, nr: u32, program: &Args, begin: WaitStart, result: i64) -> i64 {
         if !only_kicked() {
             return result;
@@ -302,22 +305,23 @@ impl ThreadState {
             self.leave_unfinished(nr, program, PartDone::Since(begin));
             return RESTART;
         }
-        if is_restart(result) && (Limit::of(nr, program).is_some() || waits_in_queue(nr)) {
+        if is_restart(result) && (FileTimeout::of(nr, program).is_some() || waits_in_queue(nr)) {
             self.leave_unfinished(nr, program, PartDone::Restarts(begin));
         }
         result
     }
 
-    /// Goes on with the wait of a call to which its file gives a time. The result of the call, if it gets no further.
+    /// Resumes the wait of a call whose file has a timeout. Returns the result if the call ends
+    /// here.
     fn wait_for_file(&self, nr: u32, program: &Args, done: PartDone) -> Option<i64> {
         let begin = done.begin()?;
-        let limit = Limit::of(nr, program)?;
+        let limit = FileTimeout::of(nr, program)?;
         let result = limit.wait(nanoseconds_since(begin))?;
         if result == 0 {
-            return Some(limit.over);
+            return Some(limit.expired);
         }
         if result != INTERRUPTED && !is_restart(result) {
-            // The call gets on, or tells what is wrong.
+            // The call will now make progress or report the error.
             return None;
         }
         if !only_kicked() {
@@ -330,16 +334,16 @@ impl ThreadState {
         })
     }
 
-    /// Goes on with a wait that has begun then. The time that is left has a place of its own: the program's is
-    /// not ours to change.
-    fn run_wait_on(&self, nr: u32, program: &Args, args: &Args, begin: WaitStart) -> i64 {
+    /// Resumes a wait that started at `begin`. The remaining time is passed in a window, because
+    /// the program's timeout must not be modified.
+    fn resume_wait(&self, nr: u32, program: &Args, args: &Args, begin: WaitStart) -> i64 {
         let waited = nanoseconds_since(begin);
         let place = Window::new(PAGE).ok();
         let left = place
             .as_ref()
             .and_then(|place| shorten(nr, args, waited, place.addr(), &mut User));
         let result = match cpu::call(nr, &left.unwrap_or(*args)) {
-            // It has found a timeout that it can write to, and does not know that this is not the program's.
+            // The call is restartable only because it could update the copy of the timeout.
             RESTART if left.is_some() => INTERRUPTED,
             result => result,
         };
@@ -381,7 +385,7 @@ impl ThreadState {
                     return self.not_begun(nr, program, begin, result);
                 }
                 if ended && counted == Progress::Messages && !kernel::current!().signal_pending() {
-                    // The socket tells why the part before it has ended.
+                    // The socket has reported the error that ended the previous part.
                     continue;
                 }
                 let left = left_error(counted, nr, result).filter(|_| !ended);
@@ -396,11 +400,11 @@ impl ThreadState {
             }
             let resumed = done > 0;
             done = done.saturating_add(result as u64);
-            if only_kicked() && goes_on(counted, nr, args, done as i64) {
+            if only_kicked() && can_continue(counted, nr, args, done as i64) {
                 self.leave_unfinished(nr, program, PartDone::Part(done));
                 return RESTART;
             }
-            // Only a call that was continued has buffers which it was not asked for yet.
+            // Only a resumed call can have buffers left that no part has covered.
             if !resumed || result as u64 != wanted(part, &next) {
                 return done as i64;
             }
@@ -408,14 +412,14 @@ impl ThreadState {
     }
 }
 
-/// Has a call that fails with `EINTR` done nothing? `close()` has closed the file, whatever it returns: its number may
-/// be another file's by now.
+/// Returns whether a call that fails with `EINTR` has had no effect. `close()` always releases the
+/// descriptor, which may have been reused since.
 fn is_repeatable(nr: u32) -> bool {
     nr != bindings::__NR_close
 }
 
-/// Does a call wait for a set of semaphores, or for a queue of messages, that somebody may remove meanwhile? That ends
-/// the wait with [`REMOVED`]; a call that begins later finds nothing there, and fails with [`INVALID`].
+/// Returns whether a call waits on a System V semaphore set or message queue. Removing the object
+/// ends a wait with [`REMOVED`], whereas a call that starts later fails with [`INVALID`].
 fn waits_in_queue(nr: u32) -> bool {
     matches!(
         nr,
@@ -426,14 +430,14 @@ fn waits_in_queue(nr: u32) -> bool {
     )
 }
 
-/// Does a call return into another program?
-pub(crate) fn begins_program(nr: u32) -> bool {
+/// Returns whether a call executes another program.
+pub(crate) fn is_exec(nr: u32) -> bool {
     matches!(nr, bindings::__NR_execve | bindings::__NR_execveat)
 }
 
-/// The argument with the place to which a call writes when it is interrupted, and the bytes that it writes there. If it
-/// cannot, it fails because of that.
-fn place_of(nr: u32) -> Option<(usize, usize)> {
+/// Returns the argument index and the size of the buffer that a call writes when it is interrupted.
+/// The call fails if that write faults.
+fn interrupt_buffer(nr: u32) -> Option<(usize, usize)> {
     match nr {
         WAITID => Some((2, 28)),
         bindings::__NR_nanosleep => Some((1, 16)),
@@ -442,10 +446,10 @@ fn place_of(nr: u32) -> Option<(usize, usize)> {
     }
 }
 
-/// The arguments of a call without the place to which it would write when it is interrupted, if it cannot. Tried,
-/// because a stack may grow.
-fn without_place(nr: u32, args: &Args) -> Option<Args> {
-    let (argument, len) = place_of(nr)?;
+/// Returns the arguments with the buffer of [`interrupt_buffer`] cleared, if that is unwritable.
+/// The buffer is probed with a write, because a stack may grow.
+fn without_bad_buffer(nr: u32, args: &Args) -> Option<Args> {
+    let (argument, len) = interrupt_buffer(nr)?;
     let mut next = *args;
     let place = core::mem::take(next.get_mut(argument)?);
     if place == 0 {
@@ -457,30 +461,30 @@ fn without_place(nr: u32, args: &Args) -> Option<Args> {
     (!written).then_some(next)
 }
 
-/// Runs a call without the place to which it could not write, which it fails for if anything but a kick interrupts it.
-fn run_without_place(nr: u32, args: &Args) -> i64 {
+/// Runs a call without its unwritable buffer. Any interruption other than a kick yields `EFAULT`.
+fn run_without_buffer(nr: u32, args: &Args) -> i64 {
     match cpu::call(nr, args) {
         result if is_restart(result) && only_kicked() => result,
-        // It would have written what it has found in any case.
+        // `waitid()` writes the buffer whatever its result.
         _ if nr == WAITID => FAULT,
         RESTART_BLOCK => FAULT,
         result => result,
     }
 }
 
-/// The call that does what comes next.
+/// Returns the call that transfers the next part.
 fn next_part(counted: Progress, nr: u32, args: &Args, done: u64) -> Option<(u32, Args)> {
     if counted != Progress::Received {
         let part = rest(nr, args, done, &User)?;
         let stream = counted == Progress::Written && task::is_stream(args[0]);
         return Some(if stream { to_stream(part) } else { part });
     }
-    let (least, ready) = (timeout::least(args[0]), timeout::ready(args[0]));
+    let (least, ready) = (timeout::min_read(args[0]), timeout::ready(args[0]));
     rest_of_least(nr, args, done, least, ready, &User)
 }
 
-/// Is there more for a call to do that has returned `result`, and may another call do it?
-fn goes_on(counted: Progress, nr: u32, args: &Args, result: i64) -> bool {
+/// Returns whether a call that returned `result` has work left that another call may do.
+fn can_continue(counted: Progress, nr: u32, args: &Args, result: i64) -> bool {
     result > 0
         && rest(nr, args, result as u64, &User).is_some()
         && match counted {
@@ -489,8 +493,8 @@ fn goes_on(counted: Progress, nr: u32, args: &Args, result: i64) -> bool {
                 let file = stream(nr, args);
                 task::is_stream(file) || task::is_device(file)
             }
-            Progress::Peeked => task::is_stream(args[0]) && timeout::peeks_anew(args[0]),
-            Progress::Received => (result as u64) < timeout::least(args[0]),
+            Progress::Peeked => task::is_stream(args[0]) && timeout::peeks_from_head(args[0]),
+            Progress::Received => (result as u64) < timeout::min_read(args[0]),
             Progress::Messages => true,
             Progress::Time => false,
         }

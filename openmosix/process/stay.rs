@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Why a process may not move now.
+//! Stay reasons, which currently keep a process from migrating.
 //!
-//! The names are those of `/proc/PID/cantmove`; where openMosix had one, it is openMosix's. The bits
-//! are set in `kernel/openmosix/task.c`, `mm/openmosix/vma.c` and `arch/x86/kernel/openmosix.c`.
+//! The names appear in `/proc/PID/cantmove`, and match the original openMosix where it had the same
+//! reason. The bits are set in `kernel/openmosix/task.c`, `mm/openmosix/vma.c` and
+//! `arch/x86/kernel/openmosix.c`.
 
 use super::error::MigrationError;
 use crate::sys::{
@@ -19,7 +20,7 @@ use kernel::{
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Stay {
     bits: u32,
-    /// Those that hold only while the process uses the memory that it shares.
+    /// The reasons that apply only while the process uses its shared memory.
     sharing: u32,
 }
 
@@ -57,7 +58,7 @@ const NAMES: &[(u32, &str)] = &[
 ];
 
 impl Stay {
-    /// Those of a task with its memory; without, if that is away or gone.
+    /// Returns the reasons of `task` and `mm`. Pass `None` if the memory is away or has been freed.
     pub(crate) fn of(task: &Task, mm: Option<&AddressSpace>) -> Self {
         if let Some(mm) = mm {
             mm.forget_probes();
@@ -77,12 +78,12 @@ impl Stay {
         Self { bits, sharing: 0 }
     }
 
-    /// Does it share memory, which it may not use at the moment?
+    /// Returns whether the process maps shared memory, whether or not it is using it.
     pub(crate) fn shares(self) -> bool {
         self.sharing != 0
     }
 
-    /// Those that are left while it does not use the memory that it shares.
+    /// Returns the reasons that remain while the process does not use its shared memory.
     pub(crate) fn without_sharing(self) -> Self {
         Self::new(self.bits)
     }
@@ -91,39 +92,39 @@ impl Stay {
         self.bits | self.sharing
     }
 
-    /// The one of a guest: it is steered at its home.
+    /// The reason of a guest, which only its home node can migrate.
     pub(crate) const GUEST: Self = Self::new(bindings::OPENMOSIX_STAY_GUEST);
 
     /// The reason of a `vfork()` child.
     pub(crate) const CLONE_VM: Self = Self::new(bindings::OPENMOSIX_STAY_CLONE_VM);
 
-    /// Whether a process that is away must return for these reasons. `closed_fd` keeps a process
-    /// wherever it is.
+    /// Returns whether a process that is away must return for these reasons. `closed_fd` keeps a
+    /// process wherever it is.
     pub(crate) fn needs_home(self) -> bool {
         self.all() & !bindings::OPENMOSIX_STAY_CLOSED_FD != 0
     }
 
-    /// Is there any?
+    /// Returns whether there is any reason.
     pub(crate) fn is_any(self) -> bool {
         self.all() != 0
     }
 
-    /// Is it one that never moves?
+    /// Returns whether the process is a system process or init, which never migrate.
     pub(crate) fn is_system(self) -> bool {
         self.bits & (bindings::OPENMOSIX_STAY_SYSTEM | bindings::OPENMOSIX_STAY_INIT) != 0
     }
 
-    /// Why it does not move before its program does something about that, which it does not in a call that sleeps. None
-    /// if somebody else could.
-    pub(crate) fn lasting(self) -> Option<StayReason> {
-        const LASTING: u32 = bindings::OPENMOSIX_STAY_IO_URING
+    /// Returns the first reason if the set contains one that only the program itself can remove. A
+    /// program cannot do so while it sleeps in a call.
+    pub(crate) fn persistent(self) -> Option<StayReason> {
+        const PERSISTENT: u32 = bindings::OPENMOSIX_STAY_IO_URING
             | bindings::OPENMOSIX_STAY_AIO
             | bindings::OPENMOSIX_STAY_SECCOMP
             | bindings::OPENMOSIX_STAY_COMPAT
             | bindings::OPENMOSIX_STAY_NBD
             | bindings::OPENMOSIX_STAY_CLOSED_FD;
 
-        self.first().filter(|_| self.bits & LASTING != 0)
+        self.first().filter(|_| self.bits & PERSISTENT != 0)
     }
 
     fn first(self) -> Option<StayReason> {
@@ -136,7 +137,7 @@ impl Stay {
         self.first().map(MigrationError::Stay).map_or(Ok(()), Err)
     }
 
-    /// Their names.
+    /// Returns the names of the reasons.
     pub(crate) fn names(self) -> impl Iterator<Item = &'static str> {
         NAMES
             .iter()
@@ -171,7 +172,7 @@ mod tests {
     #[test]
     fn every_bit_has_one_name() {
         let all = NAMES.iter().fold(0, |all, (bit, _)| all | bit);
-        // All bits below the highest are there, and each stands for itself.
+        // The bits are contiguous and distinct.
         assert_eq!(all.count_ones(), all.trailing_ones());
         assert_eq!(all.count_ones() as usize, NAMES.len());
         assert_eq!(Stay::new(all).names().count(), NAMES.len());
@@ -184,12 +185,12 @@ mod tests {
     }
 
     #[test]
-    fn some_last() {
+    fn some_are_persistent() {
         let passing = bindings::OPENMOSIX_STAY_MLOCK | bindings::OPENMOSIX_STAY_PTRACE;
-        assert_eq!(Stay::new(passing).lasting(), None);
+        assert_eq!(Stay::new(passing).persistent(), None);
         let both = Stay::new(passing | bindings::OPENMOSIX_STAY_COMPAT);
-        assert_eq!(both.lasting().map(StayReason::name), both.names().next());
-        assert_eq!(Stay::default().lasting(), None);
+        assert_eq!(both.persistent().map(StayReason::name), both.names().next());
+        assert_eq!(Stay::default().persistent(), None);
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use super::{
     clock::{
         self,
-        Ahead, //
+        ClockOffsets, //
     },
     error::MigrationError,
     group::threads::{
@@ -70,7 +70,7 @@ pub(crate) struct Target {
     /// The id of the thread that becomes the first task of the guest.
     pub(crate) leader: u32,
     /// How far home's clocks are ahead of the target's.
-    pub(crate) ahead: Ahead,
+    pub(crate) ahead: ClockOffsets,
     /// [`sys::task::realtime_offset_ns`] when the clocks were compared.
     pub(crate) realtime_offset_ns: i64,
     /// The secret by which the target finds the guest.

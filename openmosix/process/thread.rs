@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! One thread of a process: what openMosix knows of it alone.
+//! The per-thread state of a process.
 //!
 //! Locks: `ThreadState::unfinished`, a spinlock under which nothing sleeps. See
 //! Documentation/openmosix/internals/locking.rst.
@@ -19,21 +19,21 @@ use kernel::{
     },
 };
 
-/// See the module.
+/// The state of one thread that is independent of its role.
 #[pin_data]
 pub(crate) struct ThreadState {
-    /// The call that it makes once more: see [`super::restart`].
+    /// The interrupted call that the thread restarts: see [`super::restart`].
     #[pin]
     pub(super) unfinished: SpinLock<Option<Unfinished>>,
     /// The thread restarts a futex wait next: see [`super::group::threads`].
     pub(super) requeues: Atomic<bool>,
-    /// Its latest `vfork()` child that was created away from home: see [`super::vfork`].
+    /// The thread's latest `vfork()` child that was created away from home: see [`super::vfork`].
     #[pin]
     pub(super) vfork_child: SpinLock<Option<Arc<Process>>>,
 }
 
 impl ThreadState {
-    /// A thread that has no call to go on with.
+    /// Creates the state of a thread without an interrupted call.
     pub(crate) fn new() -> Result<Arc<Self>> {
         Arc::pin_init(
             pin_init!(Self {

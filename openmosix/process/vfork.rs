@@ -11,7 +11,7 @@
 //!   Quiesced, registers only ──────────────────────▶    child runs here
 //! ```
 //!
-//! Both nodes keep this state for their half of the child.
+//! Both nodes keep this state for their side of the child.
 //!
 //! Locks: `Vfork::phase` and `ThreadState::vfork_child` are leaf spinlocks.
 
@@ -86,7 +86,7 @@ impl Vfork {
         Ok(now)
     }
 
-    /// Whether the process still uses its parent's memory.
+    /// Returns whether the process still uses its parent's memory.
     pub(crate) fn is_child(&self) -> bool {
         *self.phase.lock() != VforkPhase::Independent
     }

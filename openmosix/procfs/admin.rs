@@ -153,15 +153,15 @@ mod fault {
             armed,
             Point, //
         },
-        halt_often,
         link::silence, //
+        quiesce_test,
     };
 
     /// The points where tests make something fail.
     pub(super) const FILES: &[ProcFile<()>] = &[
         ProcFile::new(c"fault", Show::Text(show)).secret(64, |(), text| arm(text)),
-        ProcFile::new(c"halt", Show::Text(|(), to| halt_often::show(to)))
-            .secret(64, |(), text| halt_often::order(text)),
+        ProcFile::new(c"halt", Show::Text(|(), to| quiesce_test::show(to)))
+            .secret(64, |(), text| quiesce_test::command(text)),
         ProcFile::new(c"silence_ms", Show::Number(silence_ms)).writable(set_silence_ms),
     ];
 

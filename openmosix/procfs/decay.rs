@@ -22,9 +22,9 @@ use crate::{
     migrate::task_state::TaskState,
     placement,
     process::policy::rules::{
-        Character,
-        Lasting,
-        Pace, //
+        DecayRate, //
+        ExecPolicy,
+        Profile,
     },
     sys::{
         proc::{
@@ -48,7 +48,7 @@ use kernel::{
 enum DecayFile {
     Clear,
     Kind(JobKind),
-    Pace(Pace),
+    Pace(DecayRate),
     Own,
     Exec,
     Inherit,
@@ -68,9 +68,9 @@ decay_files! {
     c"clear" = DecayFile::Clear;
     c"cpujob" = DecayFile::Kind(JobKind::Cpu);
     c"iojob" = DecayFile::Kind(JobKind::Io);
-    c"slow" = DecayFile::Pace(Pace::Slow);
-    c"fast" = DecayFile::Pace(Pace::Fast);
-    c"none" = DecayFile::Pace(Pace::Never);
+    c"slow" = DecayFile::Pace(DecayRate::Slow);
+    c"fast" = DecayFile::Pace(DecayRate::Fast);
+    c"none" = DecayFile::Pace(DecayRate::Never);
     c"own" = DecayFile::Own;
     c"exec" = DecayFile::Exec;
     c"inherit" = DecayFile::Inherit;
@@ -94,30 +94,32 @@ fn own(text: &str) -> Result<Option<process::Decay>> {
 
 impl DecayFile {
     /// Whether a character is like that.
-    fn is_so(self, character: &Character) -> bool {
+    fn is_so(self, character: &Profile) -> bool {
         match self {
-            Self::Clear => *character == Character::default(),
+            Self::Clear => *character == Profile::default(),
             Self::Kind(kind) => character.kind == kind,
             Self::Pace(pace) => character.pace == pace,
-            Self::Own => matches!(character.pace, Pace::Own(_)),
-            Self::Exec => character.exec == Lasting::Always,
-            Self::Inherit => !character.alone,
+            Self::Own => matches!(character.pace, DecayRate::Own(_)),
+            Self::Exec => character.exec == ExecPolicy::Always,
+            Self::Inherit => !character.no_inherit,
         }
     }
 
     /// Makes a character what was written.
-    fn take(self, text: &[u8], character: &mut Character) -> Result {
+    fn take(self, text: &[u8], character: &mut Profile) -> Result {
         let text = core::str::from_utf8(text).map_err(|_| EINVAL)?.trim();
         match (self, text) {
-            (Self::Clear, "1") => *character = Character::default(),
+            (Self::Clear, "1") => *character = Profile::default(),
             (Self::Kind(kind), "1") => character.kind = kind,
             (Self::Pace(pace), "1") => character.pace = pace,
-            (Self::Own, text) => character.pace = own(text)?.map_or(Pace::default(), Pace::Own),
-            (Self::Exec, "1") => character.exec = Lasting::Always,
-            (Self::Exec, "exec 0") => character.exec = Lasting::Once,
-            (Self::Exec, "0") => character.exec = Lasting::Never,
-            (Self::Inherit, "1") => character.alone = false,
-            (Self::Inherit, "0") => character.alone = true,
+            (Self::Own, text) => {
+                character.pace = own(text)?.map_or(DecayRate::default(), DecayRate::Own)
+            }
+            (Self::Exec, "1") => character.exec = ExecPolicy::Always,
+            (Self::Exec, "exec 0") => character.exec = ExecPolicy::Once,
+            (Self::Exec, "0") => character.exec = ExecPolicy::Never,
+            (Self::Inherit, "1") => character.no_inherit = false,
+            (Self::Inherit, "0") => character.no_inherit = true,
             _ => return Err(EINVAL),
         }
         Ok(())
@@ -135,10 +137,10 @@ impl DecayFile {
         let state = mine()?;
         let character = state.process().rules().character;
         match (self, character.pace, character.exec) {
-            (Self::Own, Pace::Own(own), _) => {
+            (Self::Own, DecayRate::Own(own), _) => {
                 seq_print!(to, "{} {}\n", own.interval_ms / 1_000, own.keep);
             }
-            (Self::Exec, _, Lasting::Once) => seq_print!(to, "exec 0\n"),
+            (Self::Exec, _, ExecPolicy::Once) => seq_print!(to, "exec 0\n"),
             _ => seq_print!(to, "{}\n", u8::from(self.is_so(&character))),
         }
         Ok(())
@@ -162,40 +164,40 @@ mod tests {
 
     #[test]
     fn a_pace_of_its_own() {
-        let mut character = Character::default();
+        let mut character = Profile::default();
         for text in [&b"5 900\n"[..], b" 5  900"] {
             assert_eq!(DecayFile::Own.take(text, &mut character), Ok(()));
-            let own = process::Decay::own(5, 900).map(Pace::Own);
+            let own = process::Decay::own(5, 900).map(DecayRate::Own);
             assert_eq!(Some(character.pace), own);
         }
         assert_eq!(DecayFile::Own.take(b"0", &mut character), Ok(()));
-        assert_eq!(character, Character::default());
+        assert_eq!(character, Profile::default());
     }
 
     #[test]
     fn whom_it_holds_for() {
-        let mut character = Character::default();
+        let mut character = Profile::default();
         for (text, exec) in [
-            (&b"0"[..], Lasting::Never),
-            (b"exec 0\n", Lasting::Once),
-            (b"1", Lasting::Always),
+            (&b"0"[..], ExecPolicy::Never),
+            (b"exec 0\n", ExecPolicy::Once),
+            (b"1", ExecPolicy::Always),
         ] {
             assert_eq!(DecayFile::Exec.take(text, &mut character), Ok(()));
             assert_eq!(character.exec, exec);
         }
         assert_eq!(DecayFile::Inherit.take(b"0", &mut character), Ok(()));
-        assert!(character.alone);
+        assert!(character.no_inherit);
         assert_eq!(DecayFile::Clear.take(b"1", &mut character), Ok(()));
-        assert_eq!(character, Character::default());
+        assert_eq!(character, Profile::default());
     }
 
     #[test]
     fn anything_else_is_refused() {
-        let mut character = Character::default();
+        let mut character = Profile::default();
         for (file, text) in [
             (DecayFile::Clear, &b"0"[..]),
             (DecayFile::Kind(JobKind::Cpu), b"0"),
-            (DecayFile::Pace(Pace::Fast), b"2"),
+            (DecayFile::Pace(DecayRate::Fast), b"2"),
             (DecayFile::Own, b"5"),
             (DecayFile::Own, b"0 900"),
             (DecayFile::Own, b"3601 900"),
@@ -209,6 +211,6 @@ mod tests {
         ] {
             assert_eq!(file.take(text, &mut character), Err(EINVAL));
         }
-        assert_eq!(character, Character::default());
+        assert_eq!(character, Profile::default());
     }
 }

@@ -278,7 +278,7 @@ fn bring(_: &(), text: &[u8]) -> Result {
     if !bring {
         return Ok(());
     }
-    deputy::table::bring();
+    deputy::table::recall_all();
     await_all(deputy::table::await_none, |settings| settings.bring)
 }
 

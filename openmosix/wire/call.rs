@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! System calls that a guest has done at home.
+//! System calls that a guest forwards to its home node.
 
 use super::{
     codec::message,
@@ -8,39 +8,39 @@ use super::{
 };
 
 message! {
-    /// Do this system call for me.
+    /// Asks home to execute a system call.
     pub(crate) struct Call<'a> {
-        /// Its number.
+        /// The system call number.
         nr: u32,
         /// [`Call::CARRIED`], or 0.
         flags: u32,
-        /// Its arguments, as the program gave them.
+        /// The program's original arguments.
         args: [u64; 6],
         /// Signals blocked on the guest.
         blocked: u64,
-        /// CPU time that the guest used so far.
+        /// The guest's total CPU time.
         cpu_ns: u64,
-        /// Where the program is: its instruction pointer.
+        /// The user instruction pointer.
         ip: u64,
-        /// Its stack pointer.
+        /// The user stack pointer.
         sp: u64,
-        /// Bytes of memory that the guest has.
+        /// The guest's resident memory in bytes.
         resident: u64,
         /// Bytes that the call reads from user memory, laid out by the system-call table.
         data: &'a [u8],
     }
 
-    /// The call is done.
+    /// The reply to a [`Call`].
     pub(crate) struct Reply<'a> {
-        /// Its raw result, restart codes included; other results may look like these ([`Reply::RESTARTS`]).
+        /// The raw result. It is a restart code only if [`Reply::RESTARTS`] is set.
         result: i64,
-        /// Signals blocked now.
+        /// The signal mask after the call.
         blocked: u64,
-        /// CPU time that the process has used in all.
+        /// The total CPU time of the process.
         cpu_ns: u64,
-        /// [`Reply::RECALL`], [`Reply::ANSWERED`], [`Reply::RESTARTS`], and the kind of a new mapping.
+        /// A set of `Reply::…` bits, and the value at [`Reply::MADE_SHIFT`].
         flags: u64,
-        /// The part of a file that a new mapping shows.
+        /// The part of a file that a new mapping covers.
         file_ref: FileRef,
         /// Bytes that the call wrote to user memory, laid out by the system-call table.
         data: &'a [u8],
@@ -48,23 +48,23 @@ message! {
 }
 
 impl Call<'_> {
-    /// The bytes of its arguments are in `data`.
+    /// `data` holds the memory that the arguments point to.
     pub(crate) const CARRIED: u32 = 1;
 }
 
 impl Reply<'_> {
-    /// Leave your node when this call is done with.
+    /// The guest must leave its node after this call.
     pub(crate) const RECALL: u64 = 1;
 
-    /// Bytes for the program are in `data`.
+    /// `data` holds output for the program.
     pub(crate) const ANSWERED: u64 = 2;
 
-    /// It was interrupted: `result` is a restart code.
+    /// The call was interrupted, and `result` is a restart code.
     pub(crate) const RESTARTS: u64 = 4;
 
-    /// No signal waits that is blocked, and no timer of the process sends one.
+    /// No blocked signal is pending, and no timer of the process can send one.
     pub(crate) const QUIET: u64 = 8;
 
-    /// The bit from which on there is more about what the call has made: the kind of a mapping, the descriptor of a child.
+    /// The position in `flags` of the kind of a new mapping, or of the pidfd of a new child.
     pub(crate) const MADE_SHIFT: u32 = 8;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Frames: what an authenticated connection consists of.
+//! The frames of an authenticated connection.
 //!
 //! ```text
 //!  0       4       6       8      12      16              24
@@ -22,10 +22,10 @@ use super::{
     BULK, //
 };
 
-/// Room for the fixed fields beside bulk data.
+/// The space for fixed fields in addition to bulk data.
 const FIELDS: usize = 64 << 10;
 
-/// Declares the kinds of frames: name, number, and the greatest length of its payload.
+/// Declares the kinds of frames, each with its name, number and maximum payload length.
 macro_rules! kinds {
     ( $( $(#[$meta:meta])* $name:ident = $number:literal, max $max:expr; )* ) => {
         /// The kind of a frame.
@@ -40,7 +40,7 @@ macro_rules! kinds {
             #[cfg(test)]
             pub(crate) const ALL: &'static [Kind] = &[$( Kind::$name, )*];
 
-            /// The kind with this number, if there is one.
+            /// Returns the kind with this number, if there is one.
             pub(crate) const fn from_number(number: u16) -> Option<Self> {
                 match number {
                     $( $number => Some(Kind::$name), )*
@@ -48,14 +48,14 @@ macro_rules! kinds {
                 }
             }
 
-            /// The most bytes that a payload of this kind may have.
+            /// Returns the maximum payload length in bytes.
             pub(crate) const fn max_len(self) -> usize {
                 match self {
                     $( Kind::$name => $max, )*
                 }
             }
 
-            /// Its name.
+            /// Returns the name of the kind.
             #[cfg(test)]
             pub(crate) const fn name(self) -> &'static str {
                 match self {
@@ -69,151 +69,152 @@ macro_rules! kinds {
 kinds! {
     // Between nodes.
 
-    /// Answer at once.
+    /// Requests an immediate `Pong`.
     Ping = 0x0001, max 0;
-    /// I leave the cluster.
+    /// The sender leaves the cluster.
     Leave = 0x0002, max 0;
-    /// This is what I know of nodes.
+    /// The sender's information about nodes.
     Gossip = 0x0003, max 8 + VECTORS * VectorRecord::SIZE;
-    /// The answer.
+    /// The reply to `Ping`.
     Pong = 0x0004, max 0;
-    /// The use of this connection is over: it can be used again.
+    /// The connection is idle and can be reused.
     Free = 0x0005, max 0;
-    /// My host has this name.
+    /// The sender's host name.
     HostName = 0x0006, max HostName::LONGEST;
 
-    // Whether a process may come.
+    // Admission of a process.
 
-    /// May this process come?
+    /// Asks the target to admit a process.
     Prepare = 0x0010, max 256;
-    /// It may.
+    /// The target admits the process.
     Ready = 0x0011, max 16;
-    /// It may not, and why.
+    /// The target refuses the process.
     Refused = 0x0012, max 2 + TEXT;
-    /// This is the page stream of that process, or the call stream of a thread of it.
+    /// Binds a page stream, or a thread's call stream, to its process.
     Join = 0x0013, max 20;
 
-    /// What do your clocks say?
+    /// Requests the peer's clocks.
     ClockRequest = 0x0014, max 0;
-    /// They say this.
+    /// The reply to `ClockRequest`.
     Clock = 0x0015, max 24;
 
     // The image of a process.
 
     /// An image follows.
     ImageStart = 0x0020, max 0;
-    /// Numbers of its address space.
+    /// The fields of the address space other than its mappings.
     Mm = 0x0021, max 512;
-    /// Areas of its address space.
+    /// Mappings of the address space.
     Vmas = 0x0023, max BULK;
-    /// Pages of its memory.
+    /// Pages with their contents.
     Pages = 0x0024, max BULK + FIELDS;
-    /// Its registers.
+    /// The registers.
     Cpu = 0x0025, max 32 << 10;
     /// Signal mask and actions.
     Signals = 0x0026, max 4 << 10;
-    /// All else about the task.
+    /// The remaining state of the task.
     Task = 0x0027, max 1024;
-    /// That was all.
+    /// Ends the image.
     ImageEnd = 0x0028, max 64;
-    /// The image is in place.
+    /// The image is installed.
     Installed = 0x0029, max 16;
-    /// Pages of its memory that are all zeros.
+    /// Pages that are all zeros.
     Zeros = 0x002a, max 16;
-    /// One of its other threads.
+    /// The state of one thread.
     Thread = 0x002b, max 33 << 10;
 
-    // The owner of the process.
+    // Transfer of ownership.
 
-    /// The process is yours now.
+    /// Transfers ownership of the process to the receiver.
     Commit = 0x0030, max 16;
-    /// It is mine now.
+    /// The reply to `Commit`.
     Committed = 0x0031, max 16;
-    /// The move is off, and why.
+    /// Cancels the migration.
     Abort = 0x0032, max 2 + TEXT;
 
-    // The life of a guest.
+    // Between a guest and its deputy.
 
-    /// Do this system call for me.
+    /// Asks home to execute a system call.
     Call = 0x0040, max BULK + FIELDS;
-    /// It is done.
+    /// The reply to `Call`.
     Reply = 0x0041, max BULK + FIELDS;
-    /// Deliver this signal: at home, if the guest leaves before it could.
+    /// A signal to deliver. A guest that leaves returns undelivered ones to home.
     Signal = 0x0042, max 512;
-    /// Stand still.
+    /// Asks the guest to pause.
     Pause = 0x0043, max 0;
-    /// I stand.
+    /// The guest has paused.
     Paused = 0x0044, max 32;
-    /// Go on.
+    /// Lets the guest run.
     Resume = 0x0045, max 16;
-    /// Leave your node, and why.
+    /// Asks the guest to leave its node.
     Recall = 0x0046, max 16;
-    /// I leave, and why; the image follows.
+    /// The thread has stopped to leave its node, and its image follows.
     Quiesced = 0x0047, max 64;
-    /// These pages of files have changed.
+    /// Invalidates pages of a mapped file.
     Stale = 0x0048, max 24;
     /// CPU time, memory and page faults.
     Usage = 0x0049, max 56;
-    /// Die at once.
+    /// Ends the guest immediately.
     Kill = 0x004a, max 0;
-    /// My stack has grown.
+    /// The guest's stack has grown.
     Grown = 0x004b, max 16;
     /// A fault of the program that has no handler.
     Fault = 0x004c, max 256;
-    /// Take this guest away from my node, and why.
+    /// Asks home to migrate the guest elsewhere.
     Evict = 0x004d, max 16;
-    /// My mask blocks more.
+    /// The guest has changed its signal mask.
     Masked = 0x004e, max 8;
-    /// All threads stand: send the memory.
+    /// Requests the memory of a quiesced process.
     MemoryRequest = 0x0050, max 0;
-    /// I am a child of that guest: my pid.
+    /// The pid of a guest's child at home.
     Forked = 0x0051, max 4;
-    /// I have a new action for a signal, and go on.
+    /// The guest has changed the action of a signal.
     SignalAction = 0x0052, max 40;
 
     // Pages.
 
-    /// Send me these pages.
+    /// Requests copies of the guest's pages.
     Fetch = 0x0060, max 16;
-    /// There are no such pages, and why.
+    /// The requested pages are unavailable.
     NoPage = 0x0061, max 16;
-    /// Read some bytes.
+    /// Reads bytes of user memory.
     Peek = 0x0062, max 16;
-    /// The bytes.
+    /// The reply to `Peek`.
     Bytes = 0x0063, max BULK + FIELDS;
-    /// Change these bytes.
+    /// Writes bytes of user memory.
     Poke = 0x0064, max BULK + FIELDS;
-    /// That is done.
+    /// Acknowledges a request.
     Done = 0x0065, max 16;
-    /// How much CPU time was used?
+    /// Requests the guest's resource usage.
     UsageRequest = 0x0066, max 8;
-    /// Send me these pages of a file.
+    /// Requests pages of a mapped file.
     FetchFile = 0x0067, max 40;
-    /// Send the next pages of shared memory.
+    /// Requests the next pages of shared memory.
     FetchShared = 0x0068, max 24;
-    /// End the guest, and keep its shared memory.
+    /// Ends the guest, but keeps its shared memory.
     Terminate = 0x0069, max 0;
 
     // Files.
 
-    /// Do this with a file of yours.
+    /// Requests a file operation.
     Operation = 0x0080, max BULK + 4 * GROUPS + FIELDS;
-    /// This has become of it.
+    /// The reply to `Operation`.
     Outcome = 0x0081, max BULK + FIELDS;
-    /// Give up waiting for a lock.
+    /// Cancels a wait for a lock.
     Cancel = 0x0082, max 0;
 }
 
-/// The bytes before each payload.
+/// The header that precedes each payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     /// The kind of the frame.
     pub(crate) kind: Kind,
     /// Bytes of payload.
     pub(crate) len: u32,
-    /// The move that it belongs to; those of an old move are dropped.
+    /// The migration to which the frame belongs. Frames of an old migration are dropped.
     pub(crate) epoch: u32,
-    /// Frames that the sender has got on this connection, if it [can go on](super::resume) after it broke; else 0.
+    /// The number of frames that the sender has received on a [resumable](super::resume)
+    /// connection, otherwise 0.
     pub(crate) received: u32,
     /// Pairs requests with replies.
     pub(crate) seq: u64,
@@ -223,7 +224,7 @@ impl Header {
     /// Bytes on the wire.
     pub(crate) const SIZE: usize = 24;
 
-    /// The bytes to send.
+    /// Returns the encoded header.
     pub(crate) fn encode(&self) -> [u8; Self::SIZE] {
         let fields = u128::from(self.len)
             | u128::from(self.kind as u16) << 32

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The image of a process, in parts.
+//! The messages that make up the image of a process.
 //!
-//! The parts follow each other as frames, in the order that `image.rs` tells.
+//! Each part is one frame. `image.rs` defines their order.
 
 use super::{
     codec::{
@@ -14,61 +14,61 @@ use super::{
     pages::FileRef, //
 };
 
-/// Signals that exist.
+/// The number of signals.
 pub(crate) const SIGNALS: usize = 64;
 
 /// Bytes of the general registers, as `user_regs_struct` lays them out.
 pub(crate) const REGISTERS: usize = 27 * 8;
 
-/// The most threads that move beside the first one of their process.
+/// The maximum number of threads that migrate with the first thread of a process.
 pub(crate) const THREADS: usize = 4096;
 
 record! {
-    /// The rest of a task: all but its registers and its signals.
+    /// The state of a task other than its registers and signals.
     pub(crate) struct TaskRecord {
-        /// Its name.
+        /// The name of the task.
         comm: [u8; 16],
-        /// User address of its rseq area, or 0.
+        /// User address of the rseq area, or 0.
         rseq: u64,
         /// Size of that area.
         rseq_len: u32,
-        /// Signature before its abort handlers.
+        /// The signature that precedes rseq abort handlers.
         rseq_sig: u32,
-        /// The processor that its kernel last wrote there.
+        /// The CPU number that the kernel last wrote to the area.
         rseq_cpu: u32,
-        /// The concurrency id that its kernel last wrote there.
+        /// The concurrency id that the kernel last wrote to the area.
         rseq_cid: u32,
-        /// The memory node that its kernel last wrote there.
+        /// The NUMA node that the kernel last wrote to the area.
         rseq_node: u32,
-        /// User address of its list of robust futexes, or 0.
+        /// User address of the robust futex list, or 0.
         robust: u64,
-        /// User address of the thread id to clear at its end, or 0.
+        /// User address of the thread id to clear on exit, or 0.
         clear_child_tid: u64,
-        /// Alternative signal stack: its lowest address.
+        /// The lowest address of the alternate signal stack.
         altstack: u64,
-        /// Its size, 0 without one.
+        /// The size of that stack, or 0 if there is none.
         altstack_size: u64,
         /// `SS_…`.
         altstack_flags: u64,
-        /// How far the sender's monotonic clock is ahead of the receiver's, in nanoseconds.
+        /// The offset of the sender's monotonic clock from the receiver's, in nanoseconds.
         monotonic_ahead: i64,
-        /// How far the sender's boot-time clock is ahead of the receiver's, in nanoseconds.
+        /// The offset of the sender's boot-time clock from the receiver's, in nanoseconds.
         boottime_ahead: i64,
-        /// How far the sender's clock of the time of day is ahead of the receiver's, in nanoseconds.
+        /// The offset of the sender's real-time clock from the receiver's, in nanoseconds.
         realtime_ahead: i64,
-        /// How far its stack may grow.
+        /// The soft `RLIMIT_STACK`.
         stack_soft: u64,
-        /// How far that limit may be raised.
+        /// The hard `RLIMIT_STACK`.
         stack_hard: u64,
-        /// How large its address space may become, in bytes.
+        /// `RLIMIT_AS` in bytes.
         space: u64,
-        /// How large that is at home, in pages.
+        /// The size of the address space at home in pages.
         space_pages: u64,
         /// `personality()`.
         personality: u32,
-        /// Processors of its home.
+        /// The number of CPUs of the home node.
         cpus: u32,
-        /// For how long it has waited in the call that it makes once more, if that is for a futex and for a time; or 0.
+        /// The nanoseconds already spent in a timed futex wait that will be restarted, or 0.
         waited_ns: u64,
         /// 1 if a signal is pending at home, which the guest must ask for before user mode.
         signalled: u32,
@@ -76,23 +76,23 @@ record! {
 }
 
 record! {
-    /// An area of the address space.
+    /// A mapping of the address space.
     pub(crate) struct VmaRecord {
-        /// First byte.
+        /// The start address.
         start: u64,
-        /// First byte behind it.
+        /// The end address, exclusive.
         end: u64,
         /// `PROT_…`, and [`VmaRecord::GROWS_DOWN`].
         flags: u64,
         /// The content of a mapping: `enum openmosix_vma_kind` of C.
         kind: u64,
-        /// The part of a file that it shows.
+        /// The part of a file that is mapped.
         file_ref: FileRef,
         /// The number of the object that a family shares there, or 0.
         object: u64,
-        /// Where in that the mapping begins.
+        /// The offset of the mapping in that object.
         offset: u64,
-        /// Bytes of it.
+        /// The size of that object in bytes.
         size: u64,
     }
 }
@@ -121,21 +121,21 @@ message! {
     pub(crate) struct ImageStart {
     }
 
-    /// Numbers of the address space.
+    /// The fields of the address space other than its mappings.
     pub(crate) struct Mm {
-        /// The heap.
+        /// The start of the heap.
         start_brk: u64,
-        /// Its end.
+        /// The end of the heap.
         brk: u64,
-        /// Where the vDSO and its data are mapped, or 0.
+        /// The address of the vDSO and its data, or 0.
         vdso: u64,
-        /// By which processes that share objects find each other's, or zeros.
+        /// The token by which the members of a family find their shared objects, or all zeros.
         family: [u8; 16],
     }
 
-    /// Areas of the address space, in ascending order.
+    /// Mappings of the address space, in ascending order.
     pub(crate) struct Vmas<'a> {
-        /// The areas.
+        /// The mappings.
         areas: Records<'a, VmaRecord>,
     }
 
@@ -147,27 +147,27 @@ message! {
         xstate: &'a [u8],
     }
 
-    /// How the process takes signals.
+    /// The signal mask and actions of the process.
     pub(crate) struct Signals<'a> {
-        /// Blocked now.
+        /// The signal mask.
         blocked: u64,
         /// The action of each signal, from signal 1 on.
         actions: Table<'a, ActionRecord, SIGNALS>,
     }
 
-    /// All else about the task.
+    /// The remaining state of the task.
     pub(crate) struct Task {
-        /// That.
+        /// The state.
         state: TaskRecord,
     }
 
-    /// Another thread of the process: all that is its own.
+    /// The per-thread state of one thread.
     pub(crate) struct Thread<'a> {
-        /// Its id in the pid namespace of its process.
+        /// The thread's id in the pid namespace of its process.
         id: u32,
-        /// Signals that it blocks.
+        /// The signal mask.
         blocked: u64,
-        /// All else about it.
+        /// The remaining state of the task.
         state: TaskRecord,
         /// General registers.
         registers: [u8; REGISTERS],
@@ -175,15 +175,15 @@ message! {
         xstate: &'a [u8],
     }
 
-    /// That was all.
+    /// Ends the image.
     pub(crate) struct ImageEnd {
         /// Pages that were sent.
         pages: u64,
     }
 
-    /// The image is in place; nothing of it runs yet.
+    /// The image is installed, but the guest does not run yet.
     pub(crate) struct Installed {
-        /// Pages that came.
+        /// Pages that were received.
         pages: u64,
     }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Messages between a deputy and its guest beside system calls.
+//! Messages between a deputy and its guest, other than system calls.
 
 use super::{
     codec::message,
@@ -8,136 +8,137 @@ use super::{
 };
 
 message! {
-    /// Deliver this signal to its handler. Home to guest; back after [`Quiesced`], if the guest has not done so.
+    /// Delivers a signal to its handler. Home to guest. A guest returns undelivered signals after
+    /// [`Quiesced`].
     pub(crate) struct Signal {
         /// `siginfo_t`.
         info: [u8; 128],
-        /// The handler, as home has it.
+        /// The action that home has for the signal.
         action: ActionRecord,
-        /// Signals blocked now.
+        /// The current signal mask.
         blocked: u64,
-        /// Signals blocked again after the handler, if `has_saved`.
+        /// The mask to restore after the handler, if `has_saved` is set.
         saved: u64,
-        /// 1 when `saved` counts, otherwise 0.
+        /// 1 if `saved` is valid, otherwise 0.
         has_saved: u64,
     }
 
-    /// Stand still. Home to guest.
+    /// Asks the guest to pause. Home to guest.
     pub(crate) struct Pause {
     }
 
-    /// The guest stands still, as it was told or because its mask has changed. Guest to home.
+    /// The guest has paused, on request or because its signal mask has changed. Guest to home.
     pub(crate) struct Paused {
         /// Signals blocked on the guest.
         blocked: u64,
-        /// CPU time that it used so far.
+        /// The guest's total CPU time.
         cpu_ns: u64,
-        /// Where the program is: its instruction pointer.
+        /// The user instruction pointer.
         ip: u64,
-        /// Its stack pointer.
+        /// The user stack pointer.
         sp: u64,
     }
 
-    /// Go on. Home to guest.
+    /// Lets the guest run. Home to guest.
     pub(crate) struct Resume {
     }
 
-    /// Leave this node; an image must follow. Home to guest.
+    /// Asks the guest to leave its node and to send its image. Home to guest.
     pub(crate) struct Recall {
         /// A [`Reason`](super::prepare::Reason).
         why: u64,
     }
 
-    /// The guest leaves; its image follows. Guest to home.
+    /// The thread has stopped to leave its node, and its image follows. Guest to home.
     pub(crate) struct Quiesced {
-        /// A [`Reason`](super::prepare::Reason); only if it is `Asked` may home send the guest elsewhere.
+        /// A [`Reason`](super::prepare::Reason). Only `Asked` allows a relay to another node.
         why: u64,
-        /// CPU time that it used so far.
+        /// The guest's total CPU time.
         cpu_ns: u64,
     }
 
-    /// A file that is mapped has changed: what the guest has of these pages is stale, but for those it wrote to.
-    /// Home to guest, while that stands still or waits for the answer to a call.
+    /// Invalidates the unmodified pages in a range whose file has changed. Home to guest, while the
+    /// guest is paused or waits for the reply to a call.
     pub(crate) struct Stale {
-        /// User address of the first.
+        /// The user address of the first page.
         start: u64,
-        /// Bytes.
+        /// The length in bytes.
         len: u64,
-        /// Bytes before the new end of the file: all behind is gone, written to or not.
+        /// The bytes before the new end of the file. Pages beyond it are dropped even if modified.
         kept: u64,
     }
 
     /// A mapping that grows down has grown. Guest to home.
     pub(crate) struct Grown {
-        /// Its lowest address.
+        /// The new start address.
         start: u64,
     }
 
-    /// The program has changed its signal mask, and continues without an answer. Guest to home.
+    /// The program has changed its signal mask, and continues without a reply. Guest to home.
     pub(crate) struct Masked {
         /// Signals blocked on the guest.
         blocked: u64,
     }
 
-    /// All threads stand: the one that is asked sends the memory of all. Home to guest.
+    /// Requests the memory of the process after all threads have quiesced. Home to guest.
     pub(crate) struct MemoryRequest {
     }
 
-    /// A child of a guest is there at home. Home to its other half, after [`Join`](super::prepare::Join), which answers
-    /// with [`Ready`](super::prepare::Ready), or with [`Installed`](super::image::Installed) if the child uses the memory
-    /// of its parent.
+    /// The home side of a guest's child exists. Home to the child's guest, after
+    /// [`Join`](super::prepare::Join). The reply is [`Ready`](super::prepare::Ready), or
+    /// [`Installed`](super::image::Installed) if the child uses its parent's memory.
     pub(crate) struct Forked {
-        /// Its pid at home.
+        /// The child's pid at home.
         pid: u32,
     }
 
-    /// From now on a signal acts like this. Guest to home, which does not answer.
+    /// The program has changed the action of a signal. Guest to home, without a reply.
     pub(crate) struct SignalAction {
         /// The signal.
         number: u64,
-        /// Its action.
+        /// The new action.
         action: ActionRecord,
     }
 
-    /// The guest's use of its node. Guest to home.
+    /// The guest's resource usage. Guest to home.
     pub(crate) struct Usage {
         /// CPU time so far, in nanoseconds.
         cpu_ns: u64,
-        /// Bytes of memory.
+        /// The resident memory in bytes.
         resident: u64,
-        /// The most bytes of memory that it has had on this node.
+        /// The peak resident memory on this node in bytes.
         peak: u64,
-        /// Page faults so far that needed no reading, and that did.
+        /// The total minor and major page faults.
         minor_faults: u64,
         major_faults: u64,
-        /// How many threads of the process run or wait for a processor now.
+        /// The number of runnable threads of the process.
         running: u64,
         /// 1 if the thread that home asked about sleeps in a futex wait, otherwise 0.
         asleep: u64,
     }
 
-    /// Die at once. Home to guest.
+    /// Ends the guest immediately. Home to guest.
     pub(crate) struct Kill {
     }
 
-    /// The node cannot keep the guest: home has to find another place for it, or take it back. The node asks again
-    /// until the guest is gone, which goes on meanwhile. Guest's node to home, from the image on to the last frame.
+    /// Asks home to migrate the guest elsewhere. The node repeats the request until the guest has
+    /// left, and the guest runs meanwhile. Guest's node to home, at any time after the image.
     pub(crate) struct Evict {
         /// A [`Reason`](super::prepare::Reason): `Memory`, `Limit` or `Expel`.
         why: u64,
     }
 
-    /// The program did something for which it gets a signal, and has no handler. Guest to home.
+    /// The program has caused a synchronous signal for which it has no handler. Guest to home.
     pub(crate) struct Fault {
         /// `siginfo_t`.
         info: [u8; 128],
-        /// CPU time that it used so far.
+        /// The guest's total CPU time.
         cpu_ns: u64,
-        /// Its last trap: the number of the exception.
+        /// The exception number of the last trap.
         trap: u64,
-        /// The error code of that.
+        /// The error code of that trap.
         error: u64,
-        /// The address of its last page fault.
+        /// The address of the last page fault.
         address: u64,
     }
 }

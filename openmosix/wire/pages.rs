@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Pages: in an image, and one by one on the page stream.
+//! Messages that transfer pages, in an image or on demand.
 
 use super::{
     changes::Changes,
@@ -19,15 +19,15 @@ use super::{
     PAGE, //
 };
 
-/// Bytes of a run of pages before their content.
+/// The size of the header that precedes a run of pages.
 pub(crate) const HEAD: usize = 16;
 
-/// The addresses of `count` pages that lie one after the other.
+/// Returns the addresses of `count` contiguous pages.
 pub(crate) fn addresses(addr: u64, count: usize) -> impl Iterator<Item = u64> {
     (0..count as u64).map(move |number| addr.wrapping_add(number.wrapping_mul(PAGE as u64)))
 }
 
-/// Can so many bytes at this address be a run of pages?
+/// Returns whether `len` bytes at `addr` are a valid run of pages.
 fn is_run(addr: u64, len: usize) -> bool {
     let whole = addr % PAGE as u64 == 0 && len % PAGE == 0;
     whole && (1..=BULK).contains(&len) && addr.checked_add(len as u64).is_some()
@@ -41,20 +41,20 @@ pub(crate) struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    /// The run of pages at `addr` with the content `data`.
+    /// Creates the run of pages at `addr` with the contents `data`.
     pub(crate) fn new(addr: u64, data: &'a [u8]) -> Result<Self, Malformed> {
         is_run(addr, data.len())
             .then_some(Self { addr, data })
             .ok_or(Malformed)
     }
 
-    /// The bytes that go before the content of `count` pages at `addr`.
+    /// Returns the header for `count` pages at `addr`.
     pub(crate) fn head(addr: u64, count: u32) -> [u8; HEAD] {
         let head = u128::from(addr) | u128::from(count) << 64;
         head.to_le_bytes()
     }
 
-    /// Reads the bytes before the content of `count` pages: where the first one is.
+    /// Validates the header for `count` pages, and returns the address of the first page.
     pub(crate) fn place(head: &[u8], count: usize) -> Result<u64, Malformed> {
         let mut from = Reader::new(head);
         let (addr, said, zero): (u64, u32, u32) = (from.get()?, from.get()?, from.get()?);
@@ -63,22 +63,22 @@ impl<'a> Pages<'a> {
         right.then_some(addr).ok_or(Malformed)
     }
 
-    /// Where the first one is.
+    /// Returns the address of the first page.
     pub(crate) fn addr(&self) -> u64 {
         self.addr
     }
 
-    /// The bytes of all of them.
+    /// Returns the contents of all pages.
     pub(crate) fn content(&self) -> &'a [u8] {
         self.data
     }
 
-    /// How many pages there are.
+    /// Returns the number of pages.
     pub(crate) fn count(&self) -> usize {
         self.data.len() / PAGE
     }
 
-    /// Each page's address and content.
+    /// Returns the address and contents of each page.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &'a [u8])> {
         addresses(self.addr, self.count()).zip(self.data.chunks_exact(PAGE))
     }
@@ -105,13 +105,13 @@ impl<'a> Message<'a> for Pages<'a> {
 }
 
 record! {
-    /// The part of a file of home that a mapping shows: `struct openmosix_file_ref` of C.
+    /// A reference to the part of a file at home that is mapped: `struct openmosix_file_ref` in C.
     pub(crate) struct FileRef {
-        /// Names the file, as long as the process maps it.
+        /// Identifies the file while the process maps it.
         file: u64,
-        /// Names its content for all guests of that home, or 0: each has pages of its own.
+        /// Identifies the contents for all guests of the same home, or 0 if pages are not shared.
         version: u64,
-        /// The number of its first page.
+        /// The index of the first page in the file.
         page: u64,
     }
 }
@@ -119,27 +119,27 @@ record! {
 message! {
     /// These pages are all zeros.
     pub(crate) struct Zeros {
-        /// User address of the first.
+        /// User address of the first page.
         addr: u64,
-        /// How many.
+        /// The number of pages.
         count: u64,
     }
 
-    /// Send me copies of these pages.
+    /// Requests copies of the guest's pages.
     pub(crate) struct Fetch {
-        /// User address of the first.
+        /// User address of the first page.
         addr: u64,
-        /// How many; fewer may come.
+        /// The maximum number of pages.
         count: u64,
     }
 
-    /// Send me pages of a file that the process maps.
+    /// Requests pages of a file that the process maps.
     pub(crate) struct FetchFile {
-        /// User address of the first.
+        /// User address of the first page.
         addr: u64,
-        /// How many; fewer may come.
+        /// The maximum number of pages.
         count: u64,
-        /// The file, and which page of it that is.
+        /// The file and the index of the first page.
         file_ref: FileRef,
     }
 
@@ -159,59 +159,59 @@ message! {
     pub(crate) struct Terminate {
     }
 
-    /// There are no such pages.
+    /// The requested pages are unavailable.
     pub(crate) struct NoPage {
-        /// User address of the first.
+        /// User address of the first page.
         addr: u64,
-        /// How many, for the same reason.
+        /// The number of pages to which the reason applies.
         count: u32,
         /// One of `NoPage::…`.
         why: u32,
     }
 
-    /// Read bytes of user memory.
+    /// Reads bytes of user memory.
     pub(crate) struct Peek {
         /// User address.
         addr: u64,
-        /// How many bytes, at most [`BULK`].
+        /// The number of bytes, at most [`BULK`].
         len: u64,
     }
 
-    /// The bytes asked for; fewer when the rest cannot be read.
+    /// The reply to [`Peek`]. It is short if the rest cannot be read.
     pub(crate) struct Bytes<'a> {
         /// The bytes.
         data: &'a [u8],
     }
 
-    /// A system call has changed this.
+    /// Applies the changes that a system call has made to user memory.
     pub(crate) struct Poke<'a> {
         /// At most [`BULK`] bytes.
         changes: Changes<'a>,
     }
 
-    /// What does the guest use? Answered by `Usage`.
+    /// Requests the guest's resource usage. The reply is `Usage`.
     pub(crate) struct UsageRequest {
-        /// How nice it is at home.
+        /// The thread's nice value at home.
         nice: i32,
-        /// The thread that asks: its id, as in [`Join`](super::prepare::Join).
+        /// The id of the thread, as in [`Join`](super::prepare::Join).
         id: u32,
     }
 
-    /// How many bytes were written.
+    /// Acknowledges a request.
     pub(crate) struct Done {
-        /// Bytes.
+        /// The number of bytes written.
         len: u64,
     }
 }
 
 impl Zeros {
-    /// `count` pages of zeros from `addr` on.
+    /// Creates the message for `count` zero pages at `addr`.
     pub(crate) fn new(addr: u64, count: usize) -> Self {
         let count = count as u64;
         Self { addr, count }
     }
 
-    /// Where the first one is, and how many there are.
+    /// Returns the address of the first page and the number of pages.
     pub(crate) fn place(&self) -> Result<(u64, usize), Malformed> {
         let count = usize::try_from(self.count).map_err(|_| Malformed)?;
         let len = count.checked_mul(PAGE).ok_or(Malformed)?;
@@ -222,12 +222,12 @@ impl Zeros {
 }
 
 impl NoPage {
-    /// Nothing is mapped there, or not with these rights, or it cannot be had.
+    /// The page is unmapped, lacks the required permissions, or cannot be read.
     pub(crate) const FAULT: u32 = 1;
-    /// The process has not written to it: what home has is right.
+    /// The process has not written to the page, so home's contents are valid.
     pub(crate) const EMPTY: u32 = 2;
-    /// It had content, which the node has lost.
+    /// The node has lost the contents of the page.
     pub(crate) const LOST: u32 = 3;
-    /// Something else is mapped there by now.
+    /// The mapping has been replaced meanwhile.
     pub(crate) const CHANGED: u32 = 4;
 }

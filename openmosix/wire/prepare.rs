@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Whether a process may come, and who owns it in the end.
+//! Messages that admit a process to a node and transfer its ownership.
 //!
 //! ```text
 //! source                 target
@@ -16,18 +16,18 @@
 //!                ◀────   Committed
 //! ```
 //!
-//! Either side may say `Abort` until the source has sent `Commit`. A guest that leaves its node says it in place of the
-//! rest of its image.
+//! Either side may send `Abort` until the source has sent `Commit`. A guest that leaves its node
+//! sends `Abort` in place of the rest of its image.
 
 use super::codec::message;
 
-/// The most bytes of a reason in words.
+/// The maximum length of a reason's text in bytes.
 pub(crate) const TEXT: usize = 64;
 
-/// Declares the reasons: name, number, and how people are told.
+/// Declares the reasons, each with its name, number and text.
 macro_rules! reasons {
     ( $( $(#[$meta:meta])* $name:ident = $number:literal, $words:literal; )* ) => {
-        /// Why a process does not move.
+        /// The reason for a refusal, an abort or a recall.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[repr(u16)]
         pub(crate) enum Reason {
@@ -35,7 +35,7 @@ macro_rules! reasons {
         }
 
         impl Reason {
-            /// The reason with this number, if there is one.
+            /// Returns the reason with this number, if there is one.
             pub(crate) const fn from_number(number: u16) -> Option<Self> {
                 match number {
                     $( $number => Some(Reason::$name), )*
@@ -43,7 +43,7 @@ macro_rules! reasons {
                 }
             }
 
-            /// The reason in words.
+            /// Returns the text that users see.
             pub(crate) const fn words(self) -> &'static str {
                 match self {
                     $( Reason::$name => $words, )*
@@ -54,76 +54,76 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// Something failed that has no reason of its own.
+    /// An unspecified failure.
     Failed = 1, "failed";
     /// The nodes run different kernels.
     Kernel = 2, "different kernel";
-    /// The target's processor lacks something that the process may use.
+    /// The target's CPU lacks a feature that the process may use.
     Processor = 3, "processor lacks a feature";
     /// The target has too little memory.
     Memory = 4, "not enough memory";
-    /// The target takes no guests.
+    /// The target accepts no guests.
     Blocked = 5, "takes no guests";
-    /// The peer broke the rules.
+    /// The peer has violated the protocol.
     Protocol = 6, "protocol error";
     /// The link to the peer was lost.
     Link = 7, "link lost";
-    /// The peer did not answer in time.
+    /// The peer did not reply in time.
     Timeout = 8, "no answer in time";
-    /// The process got a stay reason meanwhile.
+    /// The process has acquired a stay reason meanwhile.
     Stay = 9, "cannot move now";
-    /// The process ended meanwhile.
+    /// The process has exited meanwhile.
     Ended = 10, "process ended";
     /// The image cannot be installed on the target.
     Image = 11, "image does not fit";
-    /// Somebody asked for it.
+    /// The migration was requested.
     Asked = 12, "asked for";
-    /// The target would carry more than its administrator allows.
+    /// The target would exceed a limit that its administrator has set.
     Limit = 13, "a limit is reached";
-    /// Many processes go to the target at the moment.
+    /// Too many processes are migrating to the target.
     Busy = 14, "takes others at the moment";
-    /// The target has more to do than the source believed.
+    /// The target's load is higher than the source assumed.
     Crowded = 15, "more to do than was believed";
     /// All guests have to leave the node.
     Expel = 16, "guests are expelled";
 }
 
 message! {
-    /// May this process come?
+    /// Asks the target to admit a process.
     pub(crate) struct Prepare {
-        /// The kernel of the source: a hash that all kernels share which can exchange processes.
+        /// A hash that is equal for all kernels that can exchange processes.
         kernel: [u8; 32],
-        /// Features of the processor that user programs can see and use.
+        /// The CPU features that user programs can see and use.
         cpu: u64,
         /// User features of xsave.
         xfeatures: u64,
         /// Bytes of a full xsave area.
         xstate: u32,
-        /// Its home node.
+        /// The home node of the process.
         home: u16,
         /// A set of `Prepare::…` bits.
         flags: u16,
-        /// Its pid at home.
+        /// The pid at home.
         pid: u32,
-        /// This move's number.
+        /// The sequence number of this migration.
         epoch: u32,
-        /// Bytes of memory that will come.
+        /// The bytes of memory to be transferred.
         resident: u64,
-        /// Hundredths of processes that its home believes to be running on the target.
+        /// Home's estimate of the target's runnable processes, in hundredths.
         believed: u32,
-        /// Hundredths of a process: how much of the time it wants a processor.
+        /// The fraction of time for which the process is runnable, in hundredths.
         share: u32,
-        /// How nice it is there.
+        /// The nice value on the target.
         nice: i32,
-        /// Its name.
+        /// The name of the process.
         comm: [u8; 16],
-        /// The number of the pid namespace at home in which it is.
+        /// The number of the process's pid namespace at home.
         namespace: u64,
-        /// Its id there, or 0 if any will do.
+        /// The id in that namespace, or 0 if any id is acceptable.
         id: u32,
     }
 
-    /// What do your clocks say?
+    /// Requests the peer's clocks.
     pub(crate) struct ClockRequest {
     }
 
@@ -137,21 +137,21 @@ message! {
         realtime: i64,
     }
 
-    /// It may come.
+    /// The target admits the process.
     pub(crate) struct Ready {
         /// The secret with which home opens the page stream of this process.
         token: [u8; 16],
     }
 
-    /// It may not.
+    /// The target refuses the process.
     pub(crate) struct Refused<'a> {
         /// A [`Reason`].
         reason: u16,
-        /// More about it, for people; at most [`TEXT`] bytes.
+        /// Details for users, at most [`TEXT`] bytes.
         text: &'a [u8],
     }
 
-    /// First message on a page stream, or on the call stream of a thread: which process it belongs to.
+    /// Identifies the process. The first message on a page stream or on a thread's call stream.
     pub(crate) struct Join {
         /// From [`Ready`].
         token: [u8; 16],
@@ -159,8 +159,9 @@ message! {
         id: u32,
     }
 
-    /// The image is good. Sent by home, the process is yours once home has read `Committed`; it stands still
-    /// until `Resume`. Sent to a guest on its way back, home has the process.
+    /// Accepts the image. A target owns the process once home has read `Committed`, and keeps it
+    /// stopped until `Resume`. Sent to a guest that leaves its node, this means that home has the
+    /// process.
     pub(crate) struct Commit {
     }
 
@@ -168,16 +169,16 @@ message! {
     pub(crate) struct Committed {
     }
 
-    /// The move is off.
+    /// Cancels the migration.
     pub(crate) struct Abort<'a> {
         /// A [`Reason`].
         reason: u16,
-        /// More about it, for people; at most [`TEXT`] bytes.
+        /// Details for users, at most [`TEXT`] bytes.
         text: &'a [u8],
     }
 }
 
 impl Prepare {
-    /// Somebody ordered the move by name: only what must not be is refused.
+    /// The target was requested explicitly, so only hard limits can cause a refusal.
     pub(crate) const ORDERED: u16 = 1;
 }

@@ -230,7 +230,7 @@ impl Drop for Arriving {
 /// A peer wants to send a process.
 pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) -> Result {
     let (stream, mut first) = Stream::accept(connection, Deadline::ms(PREPARE_MS))?;
-    for _ in 0..clock::ASKS {
+    for _ in 0..clock::MAX_SAMPLES {
         if first.kind() != Kind::ClockRequest {
             break;
         }

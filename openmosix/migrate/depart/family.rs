@@ -138,7 +138,7 @@ fn add_members(family: &Arc<Family>, mm: &AddressSpace) -> Result<(), MigrationE
     // The second pass finds children that were forked before their parents became members.
     for _ in 0..2 {
         for (task, its) in settled_relatives(mm)? {
-            let added = deputy::table::bring_one(&its, &task, Deadline::ms(RETURN_MS))
+            let added = deputy::table::recall_one(&its, &task, Deadline::ms(RETURN_MS))
                 .and_then(|()| (gathering.find_process)(&task))
                 .and_then(|member| family.add(&member, false));
             match added {

@@ -62,7 +62,7 @@ pub(in crate::migrate) fn follow(state: &TaskState, regs: &mut Regs<'_>) -> Opti
 pub(in crate::migrate) fn new_deputy(state: &TaskState, stream: Stream) -> Result<Arc<Deputy>> {
     let deputy = retry::on_enomem(Deadline::ms(ALLOC_MS), || {
         let coordinator = deputy::table::first_deputy(&AddressSpace::current()?).ok_or(ESRCH)?;
-        coordinator.beside(state.thread().clone(), stream.clone(), false)
+        coordinator.new_sharing_mm(state.thread().clone(), stream.clone(), false)
     });
     deputy.inspect_err(|_| stream.close())
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The latest decisions for a process: what `/proc/PID/why` shows.
+//! The balancer's latest decisions for a process, as shown in `/proc/PID/why`.
 
 use crate::{
     balance::decision::{
@@ -11,19 +11,19 @@ use crate::{
     wire::id::NodeId, //
 };
 
-/// How many decisions are kept.
+/// The number of decisions kept.
 pub(crate) const KEPT: usize = 8;
 
 /// The outcome of a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MoveOutcome {
-    /// There was nothing to do.
+    /// The process was to stay.
     Stays,
-    /// The move is not over.
+    /// The migration is in progress.
     Moving,
-    /// It moved.
+    /// The migration has succeeded.
     Moved,
-    /// It did not, for this reason.
+    /// The migration has failed.
     Failed(MigrationError),
 }
 
@@ -38,14 +38,14 @@ impl kernel::fmt::Display for MoveOutcome {
     }
 }
 
-/// A decision.
+/// A recorded decision.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Past {
-    /// When it was made.
+pub(crate) struct HistoryEntry {
+    /// The time of the decision.
     pub(crate) at_ms: u64,
-    /// Where the process was.
+    /// The node on which the process ran.
     pub(crate) from: NodeId,
-    /// Where it was sent.
+    /// The destination, if any.
     pub(crate) to: Option<NodeId>,
     /// The reason.
     pub(crate) why: Why,
@@ -56,13 +56,13 @@ pub(crate) struct Past {
 /// The latest decisions.
 #[derive(Clone, Copy)]
 pub(crate) struct History {
-    /// The last one, with its costs.
+    /// The last decision, with its costs.
     pub(crate) last: Decision,
-    /// Those that changed something or changed their reason, newest first.
-    past: [Option<Past>; KEPT],
+    /// The decisions that started a migration or had a new reason, newest first.
+    past: [Option<HistoryEntry>; KEPT],
 }
 
-/// Whether a process stays for this reason as most do most of the time. These come and go.
+/// Returns whether `why` is one of the common, transient reasons to stay.
 fn is_routine(why: Why) -> bool {
     matches!(
         why,
@@ -83,7 +83,7 @@ impl Default for History {
 }
 
 impl History {
-    /// Nothing was decided yet.
+    /// Creates an empty history.
     pub(crate) const fn new() -> Self {
         Self {
             last: Decision::stay(Why::Unseen),
@@ -91,16 +91,16 @@ impl History {
         }
     }
 
-    /// Notes a decision; whether it is news.
+    /// Records a decision. Returns whether it was significant enough for a new entry.
     pub(crate) fn note(&mut self, now_ms: u64, from: NodeId, decision: &Decision) -> bool {
         let same =
             decision.why == self.last.why || is_routine(decision.why) && is_routine(self.last.why);
-        let news = decision.to.is_some() || !same;
+        let is_new = decision.to.is_some() || !same;
         self.last = *decision;
-        if !news {
+        if !is_new {
             return false;
         }
-        let mut moved = Some(Past {
+        let mut moved = Some(HistoryEntry {
             at_ms: now_ms,
             from,
             to: decision.to,
@@ -110,14 +110,14 @@ impl History {
                 None => MoveOutcome::Stays,
             },
         });
-        // Everything older moves on by one.
+        // Shift the older entries back by one.
         for place in &mut self.past {
             core::mem::swap(place, &mut moved);
         }
         true
     }
 
-    /// The move that was decided last is over.
+    /// Records the outcome of the latest migration in progress.
     pub(crate) fn end(&mut self, outcome: MoveOutcome) {
         let mut past = self.past.iter_mut().flatten();
         if let Some(past) = past.find(|past| past.outcome == MoveOutcome::Moving) {
@@ -125,20 +125,20 @@ impl History {
         }
     }
 
-    /// When a move was decided that is not over.
+    /// Returns the time of the decision whose migration is still in progress.
     pub(crate) fn moving_since_ms(&self) -> Option<u64> {
         let mut past = self.iter();
         let moving = past.find(|past| past.outcome == MoveOutcome::Moving)?;
         Some(moving.at_ms)
     }
 
-    /// It is elsewhere now: what it would cost was said of where it was.
+    /// Discards the costs after a migration, because they refer to the previous node.
     pub(crate) fn moved(&mut self) {
         (self.last.here, self.last.best) = (None, None);
     }
 
-    /// The decisions, newest first.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Past> {
+    /// Returns the decisions, newest first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &HistoryEntry> {
         self.past.iter().flatten()
     }
 }
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn only_news_are_kept() -> Result {
+    fn only_changes_are_kept() -> Result {
         let mut history = History::new();
         for at_ms in 0..20 {
             history.note(at_ms, id(1)?, &Decision::stay(Why::Best));

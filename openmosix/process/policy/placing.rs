@@ -449,7 +449,7 @@ impl Process {
             None => UsageWatch::begin(now_ms, age_ms, uses, traffic),
             Some(watch) => {
                 let width = ThreadWidth { threads, running };
-                watch.go_on(now_ms, uses, traffic, node.is_some(), width)
+                watch.update(now_ms, uses, traffic, node.is_some(), width)
             }
         };
         let watch = placing.watch.insert(watch);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The rules of the owner of a process: where it may be, and how it is to be seen. Children are bound by the same,
-//! unless the owner says that they are to be seen as others are.
+//! The placement rules that the owner of a process sets: its allowed nodes and its load profile.
+//! Children inherit both, unless the owner disables inheritance of the profile.
 
 use crate::balance::{
     load::process::Decay,
@@ -17,22 +17,22 @@ use kernel::{
     sync::Arc, //
 };
 
-/// How fast the statistics of a process are forgotten (`/proc/hpc/decay`).
+/// The rate at which the statistics of a process decay (`/proc/hpc/decay`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Pace {
-    /// As the administrator says for slow ones.
+pub(crate) enum DecayRate {
+    /// The administrator's slow rate.
     #[default]
     Slow,
-    /// As the administrator says for fast ones.
+    /// The administrator's fast rate.
     Fast,
-    /// Not at all.
+    /// No decay.
     Never,
-    /// As its owner says.
+    /// A rate that the owner has set.
     Own(Decay),
 }
 
-impl Pace {
-    /// The decay at this pace, where the administrator has set these two.
+impl DecayRate {
+    /// Returns the decay for this rate, given the administrator's `slow` and `fast` settings.
     pub(crate) fn decay(self, slow: Decay, fast: Decay) -> Decay {
         match self {
             Self::Slow => slow,
@@ -46,44 +46,44 @@ impl Pace {
     }
 }
 
-/// For which programs that a process becomes it holds how it is to be seen (`/proc/hpc/decay/exec`).
+/// Whether a profile survives `execve()` (`/proc/hpc/decay/exec`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Lasting {
-    /// For all of them.
+pub(crate) enum ExecPolicy {
+    /// The profile survives every exec.
     #[default]
     Always,
-    /// For the next one, and for no other.
+    /// The profile survives only the next exec.
     Once,
-    /// For none.
+    /// The next exec resets the profile.
     Never,
 }
 
-/// How a process is to be seen (`/proc/hpc/decay`).
+/// The hints by which the balancer assesses a process (`/proc/hpc/decay`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Character {
-    /// Its main activity.
+pub(crate) struct Profile {
+    /// The main activity of the process.
     pub(crate) kind: JobKind,
-    /// How fast it is forgotten what it used.
-    pub(crate) pace: Pace,
-    /// For which programs all of this holds.
-    pub(crate) exec: Lasting,
-    /// Its children are not to be seen like that.
-    pub(crate) alone: bool,
+    /// The decay rate of its usage statistics.
+    pub(crate) pace: DecayRate,
+    /// Whether the profile survives `execve()`.
+    pub(crate) exec: ExecPolicy,
+    /// Children start with the default profile.
+    pub(crate) no_inherit: bool,
 }
 
-impl Character {
-    /// The process has become another program.
+impl Profile {
+    /// Updates the profile after `execve()`.
     pub(crate) fn exec(&mut self) {
         match self.exec {
-            Lasting::Always => {}
-            Lasting::Once => self.exec = Lasting::Never,
-            Lasting::Never => *self = Self::default(),
+            ExecPolicy::Always => {}
+            ExecPolicy::Once => self.exec = ExecPolicy::Never,
+            ExecPolicy::Never => *self = Self::default(),
         }
     }
 
-    /// That of a child.
+    /// Returns the profile of a child.
     fn inherited(self) -> Self {
-        if self.alone {
+        if self.no_inherit {
             Self::default()
         } else {
             self
@@ -91,19 +91,19 @@ impl Character {
     }
 }
 
-/// See the module.
+/// The placement rules of a process.
 #[derive(Clone)]
 pub(crate) struct Rules {
-    /// It does not move by itself (`lock`).
+    /// The process does not migrate automatically (`lock`).
     pub(crate) locked: bool,
-    /// Its set of nodes counts (`migfilter`).
+    /// The node set is in effect (`migfilter`).
     pub(crate) filter: bool,
     /// The meaning of the set (`migpolicy`).
     pub(crate) policy: MaskPolicy,
     /// The set of nodes (`mignodes`); the lowest bit is node 1.
     pub(crate) nodes: Option<Arc<KVVec<u64>>>,
-    /// How it is to be seen.
-    pub(crate) character: Character,
+    /// The load profile.
+    pub(crate) character: Profile,
 }
 
 impl Default for Rules {
@@ -113,19 +113,19 @@ impl Default for Rules {
             filter: false,
             policy: MaskPolicy::Deny,
             nodes: None,
-            character: Character::default(),
+            character: Profile::default(),
         }
     }
 }
 
 impl Rules {
-    /// Whether nobody has said anything.
+    /// Returns whether all rules have their default values.
     pub(crate) fn is_default(&self) -> bool {
-        let said = self.locked || self.filter || self.nodes.is_some();
-        !said && self.policy == MaskPolicy::Deny && self.character == Character::default()
+        let is_set = self.locked || self.filter || self.nodes.is_some();
+        !is_set && self.policy == MaskPolicy::Deny && self.character == Profile::default()
     }
 
-    /// Those of a child.
+    /// Returns the rules of a child.
     pub(crate) fn inherited(self) -> Self {
         Self {
             character: self.character.inherited(),
@@ -133,7 +133,7 @@ impl Rules {
         }
     }
 
-    /// The set of nodes.
+    /// Returns the node set.
     pub(crate) fn nodes(&self) -> &[u64] {
         self.nodes.as_ref().map_or(&[], |nodes| nodes)
     }
@@ -158,40 +158,40 @@ impl Rules {
 mod tests {
     use super::*;
 
-    const COMPUTES: Character = Character {
+    const COMPUTES: Profile = Profile {
         kind: JobKind::Cpu,
-        pace: Pace::Fast,
-        exec: Lasting::Always,
-        alone: false,
+        pace: DecayRate::Fast,
+        exec: ExecPolicy::Always,
+        no_inherit: false,
     };
 
     #[test]
-    fn a_pace_of_its_own_is_not_the_node_s() {
+    fn own_rate_overrides_the_node() {
         let own = Decay {
             interval_ms: 5_000,
             keep: 900,
         };
         for (pace, decay) in [
-            (Pace::Slow, Decay::SLOW),
-            (Pace::Fast, Decay::FAST),
-            (Pace::Never, Decay::NONE),
-            (Pace::Own(own), own),
+            (DecayRate::Slow, Decay::SLOW),
+            (DecayRate::Fast, Decay::FAST),
+            (DecayRate::Never, Decay::NONE),
+            (DecayRate::Own(own), own),
         ] {
             assert_eq!(pace.decay(Decay::SLOW, Decay::FAST), decay);
         }
     }
 
     #[test]
-    fn programs_that_it_becomes() {
+    fn exec_policy() {
         let mut character = COMPUTES;
         character.exec();
         assert_eq!(character, COMPUTES);
-        character.exec = Lasting::Once;
+        character.exec = ExecPolicy::Once;
         character.exec();
         assert_eq!(character.kind, JobKind::Cpu);
-        assert_eq!(character.exec, Lasting::Never);
+        assert_eq!(character.exec, ExecPolicy::Never);
         character.exec();
-        assert_eq!(character, Character::default());
+        assert_eq!(character, Profile::default());
     }
 
     #[test]
@@ -202,10 +202,10 @@ mod tests {
             ..Rules::default()
         };
         assert_eq!(rules.clone().inherited().character, COMPUTES);
-        rules.character.alone = true;
+        rules.character.no_inherit = true;
         let child = rules.inherited();
-        assert_eq!(child.character, Character::default());
-        // Where it may be is another thing.
+        assert_eq!(child.character, Profile::default());
+        // The placement rules are still inherited.
         assert!(child.locked && !child.is_default());
     }
 }

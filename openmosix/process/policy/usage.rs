@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The use that a process makes of its node, observed time and again.
+//! Samples the resource usage of a process.
 
 use crate::{
     balance::load::process::{
@@ -11,34 +11,34 @@ use crate::{
     sys::process_scan::Uses, //
 };
 
-/// Milliseconds of life, all of which count when a process is seen for the first time.
+/// The maximum age in milliseconds at which the first sample covers the whole life of a process.
 const FRESH_MS: u64 = 8_000;
 
-/// Nanoseconds of a millisecond.
+/// Nanoseconds per millisecond.
 pub(super) const MS: u64 = 1_000_000;
 
-/// How many threads a process has, and how many of them run or wait for a processor.
+/// The number of threads of a process, and how many of them are runnable.
 #[derive(Clone, Copy)]
 pub(super) struct ThreadWidth {
     pub(super) threads: u32,
     pub(super) running: u32,
 }
 
-/// The counters of a process when it was observed last.
+/// The counters of a process at its last sample.
 #[derive(Clone, Copy)]
 pub(super) struct UsageWatch {
     at_ms: u64,
     cpu_ns: u64,
-    /// Calls and bytes at home, and those for the guest.
+    /// The calls and bytes counted at home, and those forwarded by the guest.
     home: (u64, u64),
-    talk: (u64, u64),
+    traffic: (u64, u64),
     counters: Counters,
     pub(super) statistics: Statistics,
 }
 
 impl UsageWatch {
-    /// Sees a process for the first time. If it is young, all of its life counts.
-    pub(super) fn begin(now_ms: u64, age_ms: u64, uses: &Uses, talk: (u64, u64)) -> Self {
+    /// Takes the first sample, which covers the whole life of a young process.
+    pub(super) fn begin(now_ms: u64, age_ms: u64, uses: &Uses, traffic: (u64, u64)) -> Self {
         let known_ms = if age_ms <= FRESH_MS { age_ms } else { 0 };
         let cpu_ms = uses.cpu_ns / MS;
         let counters = Counters {
@@ -61,25 +61,25 @@ impl UsageWatch {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
             home: (uses.calls, uses.bytes),
-            talk,
+            traffic,
             counters,
             statistics,
         }
     }
 
-    /// Sees it again.
-    pub(super) fn go_on(
+    /// Takes another sample.
+    pub(super) fn update(
         mut self,
         now_ms: u64,
         uses: &Uses,
-        talk: (u64, u64),
+        traffic: (u64, u64),
         away: bool,
         width: ThreadWidth,
     ) -> Self {
         let elapsed_ms = now_ms.saturating_sub(self.at_ms);
         let used_ms = uses.cpu_ns.saturating_sub(self.cpu_ns) / MS;
         let (then, now) = if away {
-            (self.talk, talk)
+            (self.traffic, traffic)
         } else {
             (self.home, (uses.calls, uses.bytes))
         };
@@ -97,7 +97,7 @@ impl UsageWatch {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
             home: (uses.calls, uses.bytes),
-            talk,
+            traffic,
             ..self
         }
     }

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The mutable state of a deputy.
+//!
+//! Locks: `Deputy::state` is a leaf spinlock that page faults take too. Its guard must not be alive
+//! across code that sleeps, accesses user memory or may end the task.
+
+use crate::sys::guest::Window;
+
+/// The data behind `Deputy::state`.
+#[derive(Default)]
+pub(super) struct DeputyState {
+    pub(super) charged: ChargedUsage,
+    pub(super) recall: RecallState,
+    pub(super) timers: Timers,
+    pub(super) files: FileState,
+    pub(super) window: WindowSlot,
+}
+
+/// The part of the guest's usage that has been charged at home.
+#[derive(Default)]
+pub(super) struct ChargedUsage {
+    pub(super) cpu_ns: Charged,
+    pub(super) minor_faults: Charged,
+    pub(super) major_faults: Charged,
+}
+
+/// A running total that never decreases.
+#[derive(Default)]
+pub(super) struct Charged(u64);
+
+impl Charged {
+    /// Raises the value to at least `total`, and returns the increase.
+    pub(super) fn advance(&mut self, total: u64) -> u64 {
+        let increase = total.saturating_sub(self.0);
+        self.0 += increase;
+        increase
+    }
+}
+
+/// The progress of recalls and restarted calls.
+#[derive(Default)]
+pub(super) struct RecallState {
+    /// Signals and recalls wait for the guest's next call: see [`super::Deputy::hold`].
+    pub(super) is_held: bool,
+    /// The process has been recalled for the call that the guest makes next.
+    for_next_call: bool,
+    /// The guest has been recalled for a reason that only a return home satisfies.
+    pub(super) needs_home: bool,
+}
+
+impl RecallState {
+    /// Ends the hold when a call arrives. Returns whether a recall for this call has failed.
+    pub(super) fn begin_call(&mut self) -> bool {
+        self.is_held = false;
+        core::mem::take(&mut self.for_next_call)
+    }
+
+    /// Records that the current call is restarted after a recall.
+    pub(super) fn defer_call(&mut self) {
+        self.for_next_call = true;
+        self.is_held = true;
+    }
+}
+
+/// The times that pace the main loop, in milliseconds since boot.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Timers {
+    /// The last poll of the guest's usage.
+    pub(super) polled_ms: u64,
+    /// The earliest time for the next pause.
+    pub(super) next_pause_ms: u64,
+}
+
+impl Timers {
+    /// Returns the milliseconds for which the guest may still run without a pause.
+    pub(super) fn pause_delay_ms(self, now_ms: u64) -> u32 {
+        u32::try_from(self.next_pause_ms.saturating_sub(now_ms)).unwrap_or(0)
+    }
+}
+
+/// The result of the last check of the mapped files.
+#[derive(Clone, Copy, Default)]
+pub(super) struct FileState {
+    /// The time of the last invalidation, in milliseconds since boot.
+    pub(super) invalidated_ms: u64,
+    /// A mapped file requires a return home.
+    pub(super) needs_home: bool,
+}
+
+/// The user memory for the arguments of calls.
+///
+/// Dropping a [`Window`] sleeps, so a window that is taken out must outlive the guard.
+#[derive(Default)]
+pub(super) struct WindowSlot {
+    /// The address of the current or last window.
+    start: u64,
+    window: Option<Window>,
+}
+
+impl WindowSlot {
+    /// Returns the address and the length of the window. The length is 0 if there is none.
+    pub(super) fn extent(&self) -> (u64, u64) {
+        (
+            self.start,
+            self.window.as_ref().map_or(0, Window::len) as u64,
+        )
+    }
+
+    /// Stores `window`, and returns the previous one.
+    pub(super) fn replace(&mut self, window: Window) -> Option<Window> {
+        self.start = window.addr();
+        self.window.replace(window)
+    }
+
+    /// Takes the window out.
+    pub(super) fn take(&mut self) -> Option<Window> {
+        self.window.take()
+    }
+}
