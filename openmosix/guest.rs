@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The half of a migrated process that computes, away from its home.
+//! The guest: the half of a migrated process that runs user code away from the home node.
 //!
-//! There is one [`Guest`] per process that came here, and one [`GuestThread`](thread::GuestThread) per task of it. Tasks
-//! hold registers and pages; every system call that is not about these alone goes home over the [line](rpc) of its task,
-//! which nobody else uses. Work items serve the [page stream](pages) beside them, because home asks for memory while a
-//! task waits.
+//! A process has one [`Guest`], and one [`GuestThread`](thread::GuestThread) per task. The guest
+//! holds the registers and the pages. A system call that needs anything else is forwarded to the
+//! home node over the task's private [RPC channel](rpc). Work items serve the [page stream](pages),
+//! because the home node requests memory while the task waits for a reply.
 //!
-//! Locks: those of `Guest`, `GuestThread` and `HomeRpc` are leaves. Nothing is held across the network but the gates of
-//! connections.
+//! Locks: those of `Guest`, `GuestThread` and `HomeRpc` are leaves. Only `Guest::layout` and the
+//! killable mutexes of connections are held across network I/O.
 
 mod clocks;
 pub(crate) mod clone;
 pub(crate) mod dispatch;
 mod futex;
 pub(crate) mod ids;
-mod kept;
 pub(crate) mod mmap;
 pub(crate) mod pages;
 pub(crate) mod proc;
 pub(crate) mod resume;
 pub(crate) mod rpc;
 pub(crate) mod shmem;
+mod state;
 pub(crate) mod table;
 pub(crate) mod thread;
 pub(crate) mod thread_table;
@@ -43,184 +43,189 @@ use crate::{
             Claim,
             Statm,
             WeakAddressSpace, //
-        },
+        }, //
     },
     wire::{
         id::NodeId,
         Message, //
-    },
+    }, //
 };
-use clocks::HomeClocks;
-use core::{
-    ops::Range, //
-};
-use kernel::sync::atomic::{
-    Acquire,
-    Atomic,
-    Full,
-    Relaxed, //
-};
+use clocks::HomeCpuClock;
+use core::ops::Range;
 use kernel::{
     alloc::KVec,
-    new_mutex, new_spinlock,
+    new_mutex,
+    new_spinlock,
     prelude::*,
     sync::{
         aref::ARef,
+        atomic::{
+            Acquire,
+            Atomic,
+            Full,
+            Relaxed, //
+        },
         Arc,
         Mutex,
         SpinLock, //
     },
-    task::Task,
+    task::Task, //
 };
 use pages::PageServer;
-use rpc::HomeLines;
+use rpc::RpcChannels;
 use thread_table::GuestThreads;
 
-/// How often its home is told that a guest has to leave, as long as that asks for nothing: a process that is stopped
-/// there reads none of it, and what is not read must not fill the stream, which would be the end of it.
-const UNHEARD: u32 = 256;
+/// Maximum number of eviction requests sent without any request from home in between. A process
+/// that is stopped at home does not read them, and a full stream would kill the guest.
+const MAX_UNANSWERED: u32 = 256;
 
-/// Where a guest comes from.
+/// The identity of a guest on its home node.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin {
-    /// Its home node.
+    /// The home node.
     pub(crate) node: NodeId,
-    /// Its pid there.
+    /// The pid on the home node.
     pub(crate) pid: u32,
-    /// Its name when it came.
+    /// The command name at the time of arrival.
     pub(crate) comm: [u8; 16],
 }
 
-/// The page stream of a guest.
+/// The state of a guest's page stream.
 enum PageLink {
-    /// Home has not opened it yet.
+    /// Home has not opened the stream yet.
     Awaited,
-    /// It is there.
+    /// The stream is being served.
     Open(Arc<Receiver<PageServer>>),
-    /// The guest has ended.
-    Over,
+    /// The guest has exited, or home has released the stream.
+    Closed,
 }
 
-/// It has to leave this node.
+/// A pending request that the guest leave this node.
 #[derive(Clone, Copy)]
-struct Pushed {
+struct Eviction {
     why: Why,
-    /// Since when, in milliseconds since boot.
+    /// The time of the decision, in milliseconds since boot.
     since_ms: u64,
-    /// When its home was told so last; none if it has yet to be.
-    told_ms: Option<u64>,
+    /// The time at which the request was last sent to home, if ever.
+    sent_ms: Option<u64>,
 }
 
-/// See the module.
+/// The state of a guest that the balancer of this node uses.
+#[derive(Default)]
+struct Residency {
+    /// The guest's load in hundredths of a process, once the guest has arrived.
+    share: Option<u32>,
+    eviction: Option<Eviction>,
+    /// The number of eviction requests sent since the last request from home.
+    unanswered: u32,
+}
+
+/// The state that the tasks of a guest share.
 #[pin_data]
 pub(crate) struct Guest {
     origin: Origin,
-    /// By which its page stream finds it.
+    /// The secret with which home attaches streams to this guest.
     token: Token,
-    member: Arc<ids::IdHolder>,
-    /// Its first task.
+    id_holder: Arc<ids::IdHolder>,
+    /// The first task.
     task: ARef<Task>,
-    /// Its other tasks.
+    /// The other tasks.
     threads: Arc<GuestThreads>,
-    /// The lines of all of them.
-    lines: Arc<HomeLines>,
-    /// One call at a time changes the layout of the address space, or what signals do: at home, and then here.
+    /// The RPC channels of all tasks.
+    channels: Arc<RpcChannels>,
+    /// Serializes calls that change the address space layout or signal actions, which run first at
+    /// home and then here.
     #[pin]
     layout: KillableMutex<()>,
-    /// The processor time of the process, and how far the time of day at home is ahead of that here.
-    clocks: HomeClocks,
+    /// The CPU time of the process, and the offset of home's time of day from this node's.
+    cpu_clock: HomeCpuClock,
     realtime_ahead: i64,
-    /// Processors of its home.
+    /// The number of CPUs of the home node.
     cpus: u32,
-    /// The set of CPUs for its threads, counted from 1; 0 until it has several threads.
+    /// The CPU set of the threads, counted from 1; 0 until the guest has several threads.
     cpu_set: Atomic<u32>,
-    /// Processes that use its memory: itself, a child that borrows it, and children that have yet to part from it.
+    /// The number of processes that use this guest: the process itself, a `vfork()` child, and
+    /// forked children that do not have their own `Guest` yet.
     users: Atomic<u32>,
     memory: WeakAddressSpace,
-    /// Threads that stand until home has decided whether they have left.
-    standing: Atomic<u32>,
-    /// Some of the memory that the process maps is [`kept`] at home.
-    keeps: Atomic<bool>,
-    /// Some of it is [shared](objects) with others here.
-    joins: Atomic<bool>,
+    /// The number of threads that are quiesced and wait for home's verdict on a migration.
+    quiesced: Atomic<u32>,
+    /// The process maps [home-resident shared memory](shmem).
+    has_home_shmem: Atomic<bool>,
+    /// The process maps memory that is [shared](shmem) with other guests on this node.
+    has_family_shmem: Atomic<bool>,
     /// Covers all shared memory that the process has accessed on this node.
     #[pin]
     touched: SpinLock<Option<Range<u64>>>,
-    /// The page stream, which ends with the task.
+    /// The page stream, which ends when the guest exits.
     #[pin]
     pages: Mutex<PageLink>,
-    /// Taken away before the address space goes.
+    /// The mark on the address space. Removed before the address space is freed.
     #[pin]
     claim: Mutex<Option<Claim>>,
-    /// End and begin of each mapping that grows down, as home knows them.
+    /// The end and start of each grows-down mapping, as last reported to home.
     #[pin]
     grown: Mutex<KVec<(usize, usize)>>,
-    /// Pages in them when a call last changed the layout.
+    /// The number of pages in those mappings at the last report or layout change.
     stack_pages: Atomic<usize>,
-    /// When it came, in milliseconds since boot.
+    /// The time of arrival, in milliseconds since boot.
     since_ms: u64,
     #[pin]
-    pushed: SpinLock<Option<Pushed>>,
-    /// How often home was told so since it asked for something.
-    unheard: Atomic<u32>,
-    /// Hundredths of a process that it counts as since it is this node's; 0 before.
-    share: Atomic<u32>,
+    residency: SpinLock<Residency>,
 }
 
 impl Guest {
-    /// A guest whose address space, the current task's, is complete.
+    /// Creates a guest for the current task, whose address space must be complete.
     pub(crate) fn new(
         origin: Origin,
         token: Token,
-        member: Arc<ids::IdHolder>,
+        id_holder: Arc<ids::IdHolder>,
         threads: Arc<GuestThreads>,
-        lines: Arc<HomeLines>,
+        channels: Arc<RpcChannels>,
         realtime_ahead: i64,
         cpus: u32,
     ) -> Result<Arc<Self>> {
         let mm = AddressSpace::current()?;
         let memory = mm.weak();
-        let keeps = Atomic::new(kept::has_any(&mm));
-        let joins = Atomic::new(mm.range_has(0, u64::MAX, family::KINDS));
+        let has_home_shmem = Atomic::new(shmem::maps_home_shmem(&mm));
+        let has_family_shmem = Atomic::new(mm.range_has(0, u64::MAX, family::KINDS));
         let claim = mm.claim();
         Arc::pin_init(
             pin_init!(Self {
-                           origin,
-                           token,
-                           member,
-                           task: crate::sys::task::current(),
-                           threads,
-                           lines,
-                           layout <- new_killable_mutex!((), "Guest::layout"),
-                           clocks: HomeClocks::new(),
-                           realtime_ahead,
-                           cpus,
-                           cpu_set: Atomic::new(0),
-                           users: Atomic::new(1),
-                           standing: Atomic::new(0),
-                           memory,
-                           keeps,
-                           joins,
-            touched <- new_spinlock!(None, "Guest::touched"),
-                           pages <- new_mutex!(PageLink::Awaited),
-                           claim <- new_mutex!(Some(claim)),
-                           grown <- new_mutex!(KVec::new()),
-                           stack_pages: Atomic::new(0),
-                           since_ms: machine::now_ms(),
-                           pushed <- new_spinlock!(None),
-                           unheard: Atomic::new(0),
-                           share: Atomic::new(0),
-                       }),
+                origin,
+                token,
+                id_holder,
+                task: crate::sys::task::current(),
+                threads,
+                channels,
+                layout <- new_killable_mutex!((), "Guest::layout"),
+                cpu_clock: HomeCpuClock::new(),
+                realtime_ahead,
+                cpus,
+                cpu_set: Atomic::new(0),
+                users: Atomic::new(1),
+                quiesced: Atomic::new(0),
+                memory,
+                has_home_shmem,
+                has_family_shmem,
+                touched <- new_spinlock!(None, "Guest::touched"),
+                pages <- new_mutex!(PageLink::Awaited),
+                claim <- new_mutex!(Some(claim)),
+                grown <- new_mutex!(KVec::new()),
+                stack_pages: Atomic::new(0),
+                since_ms: machine::now_ms(),
+                residency <- new_spinlock!(Residency::default(), "Guest::residency"),
+            }),
             GFP_KERNEL,
         )
     }
 
-    /// Where it comes from.
+    /// Returns the identity of the guest on its home node.
     pub(crate) fn origin(&self) -> &Origin {
         &self.origin
     }
 
-    /// Processors of its home.
+    /// Returns the number of CPUs of the home node.
     pub(crate) fn cpus(&self) -> u32 {
         self.cpus
     }
@@ -230,22 +235,22 @@ impl Guest {
         crate::sys::task::confine(table::cpu_set(self) - 1);
     }
 
-    /// Its other tasks.
+    /// Returns the tasks other than the first.
     pub(crate) fn threads(&self) -> &GuestThreads {
         &self.threads
     }
 
-    /// The lines of all its tasks.
-    pub(crate) fn lines(&self) -> &HomeLines {
-        &self.lines
+    /// Returns the RPC channels of all tasks.
+    pub(crate) fn channels(&self) -> &RpcChannels {
+        &self.channels
     }
 
-    /// Its first task here.
+    /// Returns the first task.
     pub(crate) fn task(&self) -> &Task {
         &self.task
     }
 
-    /// When it came, in milliseconds since boot.
+    /// Returns the time of arrival, in milliseconds since boot.
     pub(crate) fn since_ms(&self) -> u64 {
         self.since_ms
     }
@@ -260,15 +265,16 @@ impl Guest {
         *range = range.start.min(start)..range.end.max(start + TABLE);
     }
 
-    /// Whether it shares memory with other guests.
-    fn joins(&self) -> bool {
-        self.joins.load(Relaxed)
+    /// Returns whether the process shares memory with other guests.
+    fn has_family_shmem(&self) -> bool {
+        self.has_family_shmem.load(Relaxed)
     }
 
-    /// Bytes of memory that it uses. Those that it shares here would count for each who does.
+    /// Returns the resident size in bytes. Memory shared with other guests is excluded, because
+    /// every member of the family would count it.
     pub(crate) fn resident(&self) -> u64 {
         let count = |mm: AddressSpace| {
-            if self.joins() {
+            if self.has_family_shmem() {
                 mm.private()
             } else {
                 mm.resident()
@@ -277,68 +283,69 @@ impl Guest {
         self.memory.get().map_or(0, count)
     }
 
-    /// The pages of its address space; none if that is gone.
+    /// Returns the page counts of the address space, or zeros if it has been freed.
     pub(crate) fn statm(&self) -> Statm {
         self.memory.get().map(|mm| mm.statm()).unwrap_or_default()
     }
 
-    /// Why it has to leave this node, if so.
-    pub(crate) fn pushed(&self) -> Option<Why> {
-        self.pushed.lock().map(|pushed| pushed.why)
+    /// Returns the reason for which the guest must leave this node, if any.
+    pub(crate) fn eviction_reason(&self) -> Option<Why> {
+        self.residency.lock().eviction.map(|eviction| eviction.why)
     }
 
-    /// Milliseconds for which it has had to leave.
-    pub(crate) fn pushed_for(&self, now_ms: u64) -> u64 {
-        let pushed = *self.pushed.lock();
-        pushed.map_or(0, |pushed| now_ms.saturating_sub(pushed.since_ms))
+    /// Returns for how many milliseconds the eviction has been pending.
+    pub(crate) fn eviction_age_ms(&self, now_ms: u64) -> u64 {
+        let eviction = self.residency.lock().eviction;
+        eviction.map_or(0, |eviction| now_ms.saturating_sub(eviction.since_ms))
     }
 
-    /// Notes why it has to leave; whether it is time to tell its home. One that has not arrived waits.
-    pub(crate) fn push(&self, why: Option<Why>, now_ms: u64, again_ms: u64) -> bool {
-        let mut pushed = self.pushed.lock();
+    /// Sets or clears the eviction reason. Returns whether a request to home is due, which is never
+    /// the case before the guest has arrived.
+    pub(crate) fn update_eviction(&self, why: Option<Why>, now_ms: u64, resend_ms: u64) -> bool {
+        let mut residency = self.residency.lock();
         let Some(why) = why else {
-            *pushed = None;
+            residency.eviction = None;
             return false;
         };
-        let before = pushed.filter(|pushed| pushed.why == why);
-        let told_ms = before.and_then(|pushed| pushed.told_ms);
-        let due = self.has_arrived()
-            && self.unheard.load(Relaxed) < UNHEARD
-            && told_ms.is_none_or(|told_ms| now_ms.saturating_sub(told_ms) >= again_ms);
+        let before = residency.eviction.filter(|eviction| eviction.why == why);
+        let sent_ms = before.and_then(|eviction| eviction.sent_ms);
+        let due = residency.share.is_some()
+            && residency.unanswered < MAX_UNANSWERED
+            && sent_ms.is_none_or(|sent_ms| now_ms.saturating_sub(sent_ms) >= resend_ms);
         if due {
-            self.unheard.fetch_add(1, Relaxed);
+            residency.unanswered += 1;
         }
-        *pushed = Some(Pushed {
+        residency.eviction = Some(Eviction {
             why,
-            since_ms: before.map_or(now_ms, |pushed| pushed.since_ms),
-            told_ms: if due { Some(now_ms) } else { told_ms },
+            since_ms: before.map_or(now_ms, |eviction| eviction.since_ms),
+            sent_ms: if due { Some(now_ms) } else { sent_ms },
         });
         due
     }
 
-    /// Its home attends to it.
-    fn heard_home(&self) {
-        self.unheard.store(0, Relaxed);
+    /// Records that the deputy is running, and thus reads eviction requests.
+    fn reset_unanswered(&self) {
+        self.residency.lock().unanswered = 0;
     }
 
-    /// Tells its home something unasked.
-    pub(crate) fn say_home<'a, M: Message<'a>>(&self, message: &M) -> Result {
-        let line = self.lines.any().ok_or(ENOTCONN)?;
-        line.stream().send(0, message)
+    /// Sends an unsolicited message to the home node.
+    pub(crate) fn send_home<'a, M: Message<'a>>(&self, message: &M) -> Result {
+        let rpc = self.channels.any().ok_or(ENOTCONN)?;
+        rpc.stream().send(0, message)
     }
 
-    /// It is this node's, and counts as so many hundredths of a process.
-    pub(crate) fn settled(&self, share: u32) {
-        self.share.store(share.max(1), Relaxed);
+    /// Marks the guest as arrived, with a load of `share` hundredths of a process.
+    pub(crate) fn set_arrived(&self, share: u32) {
+        self.residency.lock().share = Some(share.max(1));
     }
 
-    /// Whether it is this node's.
+    /// Returns whether the migration to this node has completed.
     pub(crate) fn has_arrived(&self) -> bool {
-        self.share.load(Relaxed) > 0
+        self.residency.lock().share.is_some()
     }
 
-    /// Takes the page stream. There is one, and none after the end of the task.
-    fn join(&self, server: Arc<Receiver<PageServer>>) -> Result {
+    /// Attaches the page stream. Fails if the guest already has one, or has exited.
+    fn attach_page_stream(&self, server: Arc<Receiver<PageServer>>) -> Result {
         let mut pages = self.pages.lock();
         if !matches!(*pages, PageLink::Awaited) {
             return Err(EBUSY);
@@ -347,53 +354,55 @@ impl Guest {
         Ok(())
     }
 
-    /// Home needs the page stream no more, which has another use soon: the end of the guest must not end it.
-    fn part_with_pages(&self) {
-        *self.pages.lock() = PageLink::Over;
+    /// Detaches the page stream that home has released. The connection will be reused, so the exit
+    /// of the guest must not close it.
+    fn detach_page_stream(&self) {
+        *self.pages.lock() = PageLink::Closed;
         if self.has_ended() {
             self.free();
         }
     }
 
-    /// One more process uses its memory.
-    fn lend(&self) {
+    /// Counts one more process that uses this guest.
+    fn add_user(&self) {
         self.users.fetch_add(1, Relaxed);
     }
 
-    /// The last task of a process ends that uses its memory, or it has memory of its own. `is_over` says that home has
-    /// ended it.
-    pub(crate) fn release(&self, is_over: bool) {
+    /// Drops a user: a process has exited, or now has its own `Guest`. `ended_at_home` is true if
+    /// the home node initiated the exit.
+    pub(crate) fn release(&self, ended_at_home: bool) {
         if self.users.fetch_sub(1, Full) == 1 {
-            self.ended(is_over);
+            self.ended(ended_at_home);
         }
     }
 
-    /// Whether the address space has not been freed yet.
+    /// Returns whether the address space has not been freed yet.
     fn has_memory(&self) -> bool {
         self.claim.lock().is_some()
     }
 
-    /// Whether nobody uses its memory any more.
+    /// Returns whether the last user is gone.
     fn has_ended(&self) -> bool {
         self.users.load(Acquire) == 0
     }
 
-    /// Nobody uses its memory any more: whatever the reason, home hears of it.
-    fn ended(&self, is_over: bool) {
+    /// Cleans up after the last user. Home learns of the exit whatever its cause.
+    fn ended(&self, ended_at_home: bool) {
         let delegated = self
             .memory
             .get()
             .is_some_and(|mm| mm.range_has(0, u64::MAX, family::DELEGATED));
         let mut link = self.pages.lock();
         if let (PageLink::Open(server), true) = (&*link, delegated) {
-            // Home may have yet to write back. The end of the page stream frees the guest.
+            // Home may still have to write back. The end of the page stream frees the guest.
             return server.run_soon();
         }
-        let before = core::mem::replace(&mut *link, PageLink::Over);
+        let before = core::mem::replace(&mut *link, PageLink::Closed);
         if let PageLink::Open(server) = &before {
-            // Under the lock, as `part_with_pages()` gives it another use. If the process is over, home ends that, too, and
-            // the server looks whether it does.
-            if is_over {
+            // Done under the lock, because the connection is reused after `detach_page_stream()`.
+            // If the process ended at home, home also ends the stream; the server enforces a
+            // timeout for that.
+            if ended_at_home {
                 server.run_soon();
             } else {
                 server.stream().close();
@@ -404,7 +413,7 @@ impl Guest {
         self.free();
     }
 
-    /// Frees the address space of a guest that has ended, and its place on this node.
+    /// Frees the address space of an exited guest, and releases its slot on this node.
     fn free(&self) {
         let Some(claim) = self.claim.lock().take() else {
             return;
@@ -412,10 +421,10 @@ impl Guest {
         // Late accesses to the address space must fail rather than find zeros.
         claim.keep();
         drop(claim);
-        // Not before: this waits for whoever reads the files of the guest, however long that takes.
+        // Not earlier: this waits, without a bound, for readers of the guest's `/proc` files.
         table::remove(self);
-        let share = self.share.load(Relaxed);
-        if share > 0 {
+        let share = self.residency.lock().share;
+        if let Some(share) = share {
             cluster::with(|balancer| balancer.guest_left(share));
         }
     }

@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Every function that C calls. Each converts, calls one method, and returns.
+//! The entry points that C calls. Each converts its arguments and calls into safe code.
 //!
 //! C headers: [`include/linux/openmosix.h`](srctree/include/linux/openmosix.h),
 //! [`include/linux/openmosix_mm.h`](srctree/include/linux/openmosix_mm.h) and
-//! [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h). The context of each hook is
-//! told there and in Documentation/openmosix/internals/hooks.rst.
+//! [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h). The headers and
+//! Documentation/openmosix/internals/hooks.rst describe the context of each hook.
 //!
-//! A task's `openmosix` pointer owns one reference on its [`TaskState`]. It is set and taken away under the
-//! task's `alloc_lock`; the task itself may read it without, because it is taken away only at its exit. There
-//! `PF_EXITING` is set before, and who finds it set under the lock gives the task no pointer any more.
+//! A task's `openmosix` pointer owns one reference to its [`TaskState`]. The pointer is set and
+//! cleared under the task's `alloc_lock`. The task itself may read it without the lock, because
+//! only its own exit clears it. `PF_EXITING` is set before that, and `attach()` does not set the
+//! pointer if it finds that flag under the lock.
 
 mod clone;
-pub(crate) mod first_steps;
+pub(crate) mod task_entry;
 
 use crate::{
     deputy,
@@ -37,7 +38,7 @@ use crate::{
         cpu::Regs,
         mm::AddressSpace,
         signal, //
-    },
+    }, //
 };
 use core::ptr::NonNull;
 use kernel::{
@@ -59,13 +60,14 @@ use kernel::{
     task::Task, //
 };
 
-/// The state of the current task, if it has one.
+/// Returns the state of the current task, if it has one.
 ///
 /// # Safety
 ///
 /// The result must not be used after the exit hook of the task.
 unsafe fn current_state<'a>() -> Option<&'a TaskState> {
-    // SAFETY: Only the exit hook takes the pointer away, and by the safety requirements it comes later.
+    // SAFETY: Only the exit hook clears the pointer, and by the safety requirements the result is
+    // not used after that.
     unsafe {
         (*Task::current_raw())
             .openmosix
@@ -74,9 +76,9 @@ unsafe fn current_state<'a>() -> Option<&'a TaskState> {
     }
 }
 
-/// A reference on the state of any task.
+/// Returns a reference to the state of any task.
 fn state_of(task: &Task) -> Option<Arc<TaskState>> {
-    // SAFETY: The task is alive. Under its lock the pointer, if there, owns a reference.
+    // SAFETY: The task is alive. Under its lock, a non-null pointer owns a reference.
     unsafe {
         bindings::task_lock(task.as_ptr());
         let raw = (*task.as_ptr()).openmosix.cast::<TaskState>().cast_const();
@@ -89,7 +91,7 @@ fn state_of(task: &Task) -> Option<Arc<TaskState>> {
     }
 }
 
-/// Gives a task a state, unless it has one already or is on its way out.
+/// Attaches `state` to a task, unless the task has a state or is exiting. Returns the task's state.
 fn attach(task: &Task, state: Arc<TaskState>) -> Result<Arc<TaskState>> {
     let raw = Arc::into_raw(state.clone());
     // SAFETY: The task is alive; the pointer is changed under its lock.
@@ -106,54 +108,55 @@ fn attach(task: &Task, state: Arc<TaskState>) -> Result<Arc<TaskState>> {
     if attached {
         return Ok(state);
     }
-    // SAFETY: The reference was not given away.
+    // SAFETY: The reference was not transferred to the task.
     drop(unsafe { Arc::from_raw(raw) });
     state_of(task).ok_or(ESRCH)
 }
 
 kernel::sync::global_lock! {
     // SAFETY: `start()` initializes it before the first hook.
-    unsafe(uninit) static BECOMING_KNOWN: Mutex<()> = ();
+    unsafe(uninit) static ATTACH_LOCK: Mutex<()> = ();
 }
 
-/// Makes ready; only the first step of openMosix calls this.
+/// Initializes the hooks. Called only as the first step of openMosix's initialization.
 pub(crate) fn start() {
-    // SAFETY: This is done once, and hooks are off until the last step.
-    unsafe { BECOMING_KNOWN.init() };
+    // SAFETY: This runs once, and the hooks are disabled until the last step of initialization.
+    unsafe { ATTACH_LOCK.init() };
 }
 
-/// Gives a task a state as a thread of that process, unless it has one already or is on its way out.
+/// Attaches a task to `process` as a thread, unless the task has a state or is exiting.
 fn join(task: &Task, process: &Arc<Process>, role: Role) -> Result<Arc<TaskState>> {
     let state = TaskState::new(process.clone(), role)?;
-    // Before it can end.
-    let must_stand = process.threads().join();
+    // Count the thread before its exit hook can run.
+    let must_quiesce = process.threads().join();
     let attached = attach(task, state.clone());
-    if !matches!(&attached, Ok(its) if Arc::ptr_eq(its, &state)) {
+    if !matches!(&attached, Ok(current) if Arc::ptr_eq(current, &state)) {
         process.threads().leave();
-    } else if must_stand {
+    } else if must_quiesce {
         sys::task::quiesce(task);
     }
     attached
 }
 
-/// The state of any task. If there is none yet, all threads of its process get one.
+/// Returns the state of any task. If it has none, attaches all threads of its process.
 pub(crate) fn find_or_make(task: &Task) -> Result<Arc<TaskState>> {
     if let Some(state) = state_of(task) {
         return Ok(state);
     }
-    let _ = know_all(task)?;
+    let _ = attach_process(task)?;
     state_of(task).ok_or(ESRCH)
 }
 
-/// The process of any task. All its threads get a state that have none yet.
-pub(crate) fn know_all(task: &Task) -> Result<Arc<Process>> {
-    let _one = BECOMING_KNOWN.lock();
-    let standing = sys::task::live_thread(task).ok_or(ESRCH)?;
-    let process = match state_of(&standing) {
+/// Returns the process of any task, after attaching all its threads that have no state.
+pub(crate) fn attach_process(task: &Task) -> Result<Arc<Process>> {
+    let _guard = ATTACH_LOCK.lock();
+    let live = sys::task::live_thread(task).ok_or(ESRCH)?;
+    let process = match state_of(&live) {
         Some(state) => state.process().clone(),
-        None => Process::new(standing)?,
+        None => Process::new(live)?,
     };
-    // One that begins meanwhile is in the list before its parent is looked at, in `__openmosix_forked()`.
+    // A thread created concurrently is on the thread list before `__openmosix_forked()` checks its
+    // parent, so either that hook or this loop attaches it.
     let mut last = ARef::from(task);
     while let Some(thread) = sys::task::unknown_thread(&last) {
         match join(&thread, &process, Role::Local) {
@@ -164,10 +167,10 @@ pub(crate) fn know_all(task: &Task) -> Result<Arc<Process>> {
     Ok(process)
 }
 
-/// Returns the node on which the current process computes, 0 at home.
+/// Returns the node on which the current process runs, or 0 at home.
 #[cfg(CONFIG_OPENMOSIX_MFS)]
-pub(crate) fn whereabouts() -> u16 {
-    // SAFETY: The exit hook cannot come before this returns.
+pub(crate) fn current_node() -> u16 {
+    // SAFETY: The exit hook cannot run before this returns.
     unsafe { current_state() }.map_or(0, |state| state.process().node())
 }
 
@@ -178,14 +181,14 @@ pub(crate) fn whereabouts() -> u16 {
 /// `regs` are the user registers of the current task.
 #[export]
 pub(crate) unsafe extern "C" fn __openmosix_syscall(regs: *mut bindings::pt_regs) -> bool {
-    // SAFETY: The exit hook cannot come before this returns.
+    // SAFETY: The exit hook cannot run before this returns.
     let Some(state) = (unsafe { current_state() }) else {
         return false;
     };
     let Role::Guest(guest) = state.role() else {
         return false;
     };
-    // SAFETY: By the safety requirements; nobody else uses them meanwhile.
+    // SAFETY: By the safety requirements; no other code accesses the registers meanwhile.
     guest.syscall(Regs::new(unsafe { &mut *regs }))
 }
 
@@ -193,15 +196,16 @@ pub(crate) unsafe extern "C" fn __openmosix_syscall(regs: *mut bindings::pt_regs
 ///
 /// # Safety
 ///
-/// Called for the current task on its way to user mode, with its user registers; or null, before it enters a virtual
-/// machine.
+/// Called for the current task on its way to user mode, with its user registers; or null, before it
+/// enters a virtual machine.
 #[export]
 pub(crate) unsafe extern "C" fn __openmosix_resume(regs: *mut bindings::pt_regs) {
-    // SAFETY: The exit hook runs at the latest inside of `live()`, which then does not return.
+    // SAFETY: The exit hook runs at the latest inside of `run_deputy()`, which then does not return.
     let Some(state) = (unsafe { current_state() }) else {
         return;
     };
-    // SAFETY: By the safety requirements these are the user registers of the current task, if there are any.
+    // SAFETY: By the safety requirements these are the user registers of the current task, if there
+    // are any.
     let Some(regs) = (unsafe { regs.as_mut() }) else {
         return migrate::before_vm_entry(state);
     };
@@ -209,10 +213,10 @@ pub(crate) unsafe extern "C" fn __openmosix_resume(regs: *mut bindings::pt_regs)
     let mut next = migrate::before_user_mode(state, regs);
     while let NextStep::Serve(deputy) = next {
         let raw = Arc::as_ptr(&deputy);
-        // The process's role owns the deputy. A reference of this frame would never be dropped if the
-        // task dies in there.
+        // The task's role owns the deputy. A reference on this stack frame would leak if the task
+        // exits inside `run_deputy()`.
         drop(deputy);
-        // SAFETY: Only this task changes its role: in `settle()`, or in the exit hook.
+        // SAFETY: Only this task changes its role: in `finish_deputy()`, or in the exit hook.
         let end = migrate::run_deputy(state, unsafe { &*raw });
         next = migrate::finish_deputy(state, end, regs);
     }
@@ -225,21 +229,22 @@ pub(crate) unsafe extern "C" fn __openmosix_resume(regs: *mut bindings::pt_regs)
 /// `child` is not visible yet.
 #[export]
 pub(crate) unsafe extern "C" fn __openmosix_fork(child: *mut bindings::task_struct) {
-    // SAFETY: By the safety requirements nobody else uses it.
+    // SAFETY: By the safety requirements, no other task accesses the child.
     unsafe {
         let work = &raw mut (*child).thread_info.syscall_work;
         work.write(work.read() & !(1 << bindings::syscall_work_bit_SYSCALL_WORK_BIT_OPENMOSIX));
     }
 }
 
-/// C: `__openmosix_forked()`. At the end of `copy_process()`, if the parent has a state; may sleep; no locks held.
+/// C: `__openmosix_forked()`. At the end of `copy_process()`, if the parent has a state; may sleep;
+/// no locks held.
 ///
 /// # Safety
 ///
 /// `child` is a child of the current task, and does not run yet.
 #[export]
 pub(crate) unsafe extern "C" fn __openmosix_forked(child: *mut bindings::task_struct) {
-    // SAFETY: The exit hook cannot come before this returns.
+    // SAFETY: The exit hook cannot run before this returns.
     let Some(parent) = (unsafe { current_state() }) else {
         return;
     };
@@ -250,17 +255,20 @@ pub(crate) unsafe extern "C" fn __openmosix_forked(child: *mut bindings::task_st
     }
     let is_thread = !sys::task::is_process(child);
     match parent.role() {
-        Role::Guest(thread) => clone::to_guest(child, parent, thread),
+        Role::Guest(thread) => clone::attach_guest(child, parent, thread),
         _ if is_thread => {
             if join(child, parent.process(), Role::Local).is_err() {
-                // It gets one when somebody asks for it.
+                // The thread is attached later, on demand.
                 pr_debug!("no memory for thread {}\n", child.pid());
             }
         }
         role => {
             let is_away = matches!(role, Role::Deputy(_));
             if let Err(error) = clone::inherit(child, parent, is_away) {
-                pr_warn!("process {} has lost its rules: {error:?}\n", child.pid());
+                pr_warn!(
+                    "process {} failed to inherit its placement rules: {error:?}\n",
+                    child.pid()
+                );
             }
         }
     }
@@ -269,11 +277,11 @@ pub(crate) unsafe extern "C" fn __openmosix_forked(child: *mut bindings::task_st
 /// C: `__openmosix_exec()`. In `bprm_execve()`, which has succeeded; may sleep; no locks held.
 #[export]
 pub(crate) extern "C" fn __openmosix_exec(secure: bool) {
-    // SAFETY: The exit hook cannot come before this returns.
+    // SAFETY: The exit hook cannot run before this returns.
     if let Some(state) = unsafe { current_state() } {
-        // It is then that the files of `/proc/PID` are not those of the owner of the program before.
-        let changes_hands = secure || !sys::task::is_dumpable();
-        state.process().exec(changes_hands);
+        // In these cases the files in `/proc/PID` no longer belong to the previous owner.
+        let changes_owner = secure || !sys::task::is_dumpable();
+        state.process().exec(changes_owner);
         state.process().vfork().complete();
         // A request that waited for this `execve()` is due now.
         sys::task::raise_resume();
@@ -297,8 +305,8 @@ pub(crate) extern "C" fn __openmosix_exec(secure: bool) {
 /// `task` is current, and has `PF_EXITING`.
 #[export]
 pub(crate) unsafe extern "C" fn __openmosix_exit(task: *mut bindings::task_struct) {
-    // SAFETY: By the safety requirements. A task that had the lock before has left its pointer here; one that gets it
-    // later finds `PF_EXITING`.
+    // SAFETY: By the safety requirements. An `attach()` that held the lock earlier has stored its
+    // pointer; a later one finds `PF_EXITING`.
     let raw = unsafe {
         bindings::task_lock(task);
         let raw = core::mem::replace(&mut (*task).openmosix, core::ptr::null_mut());
@@ -308,7 +316,7 @@ pub(crate) unsafe extern "C" fn __openmosix_exit(task: *mut bindings::task_struc
     if raw.is_null() {
         return;
     }
-    // SAFETY: The reference that the pointer owned is taken over.
+    // SAFETY: This takes over the reference that the pointer owned.
     let state = unsafe { Arc::from_raw(raw) };
     migrate::ended(&state);
 }
@@ -327,7 +335,7 @@ pub(crate) unsafe extern "C" fn __openmosix_force_sig(
     if task != Task::current_raw() {
         return false;
     }
-    // SAFETY: The exit hook cannot come before this returns.
+    // SAFETY: The exit hook cannot run before this returns.
     let Some(state) = (unsafe { current_state() }) else {
         return false;
     };
@@ -347,7 +355,7 @@ pub(crate) unsafe extern "C" fn __openmosix_force_sig(
 /// C: `__openmosix_stopped()`. After a stop; no locks held.
 #[export]
 pub(crate) extern "C" fn __openmosix_stopped() {
-    // SAFETY: The exit hook cannot come before this returns.
+    // SAFETY: The exit hook cannot run before this returns.
     if let Some(state) = unsafe { current_state() } {
         state.thread().stopped();
     }
@@ -364,31 +372,31 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
 ) -> bindings::vm_fault_t {
     // SAFETY: By the safety requirements.
     let fault = unsafe { sys::fault::PageFault::from_raw(vmf) };
-    // SAFETY: The exit hook cannot come before this returns.
+    // SAFETY: The exit hook cannot run before this returns.
     let state = unsafe { current_state() };
     match state.map(TaskState::role) {
         Some(Role::Deputy(deputy)) if deputy.mm().id() == fault.mm() => deputy.fault(fault),
         Some(Role::Guest(guest)) if fault.is_mine() && fault.is_kept() => {
-            guest.touches_kept(&fault)
+            guest.home_shmem_fault(&fault)
         }
         Some(Role::Guest(thread)) if fault.is_mine() && fault.is_shmem() => {
             thread.guest().touch(fault.addr());
             0
         }
-        // Nothing of it is away yet, or any more.
+        // None of the task's own memory is on another node.
         Some(Role::Local | Role::Guest(_) | Role::NewGuest(_) | Role::Arriving)
             if fault.is_mine() =>
         {
             0
         }
-        // It is in the program at home only, which has its process come home.
+        // A uprobe is installed only in the copy at home, and makes the process return there.
         _ if fault.is_probe() => 0,
-        // Somebody else's memory: its process comes home with it.
+        // The memory belongs to another process, which must return home first.
         _ if !fault.is_retry() => {
             let mm = fault.mm();
             fault.unlock().map_or(sys::fault::REFUSED, |retry| {
-                // If that fails, the second try says so.
-                let _ = bring_home(mm);
+                // If this fails, the retried fault reports the error.
+                let _ = return_and_wait(mm);
                 retry.result()
             })
         }
@@ -396,18 +404,18 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
     }
 }
 
-/// Has the process with that address space come home, for somebody who needs its memory there.
-fn bring_home(mm: usize) -> Result {
+/// Recalls the process that owns `mm`, and waits until its memory is at home.
+fn return_and_wait(mm: usize) -> Result {
     let Some(entry) = deputy::table::find(mm) else {
-        // It has come home just now. If it has ended instead, the mark that is left tells.
+        // The process has just returned. If it exited instead, the mark left on `mm` shows that.
         return Ok(());
     };
-    call_home(&entry.task)?;
+    request_return(&entry.task)?;
     deputy::table::await_return(mm)
 }
 
-/// Has a process of this node come home, unless it does already.
-pub(crate) fn call_home(task: &Task) -> Result {
+/// Requests the return of a process whose home is this node, unless it is already returning.
+pub(crate) fn request_return(task: &Task) -> Result {
     // The thread that departed may have exited.
     let live = sys::task::live_thread(task).ok_or(ESRCH)?;
     let state = state_of(&live).ok_or(ESRCH)?;
@@ -426,21 +434,21 @@ pub(crate) extern "C" fn openmosix_recall(mm: c_ulong) {
     let _ = deputy::table::recall(mm, sys::wait::Wait::Interruptible);
 }
 
-/// The deputy that the current task is, if that is its address space.
+/// Returns the deputy of the current task, if `mm` is its address space.
 fn own_deputy(mm: usize) -> Option<Arc<deputy::Deputy>> {
-    // SAFETY: The exit hook cannot come before this returns.
+    // SAFETY: The exit hook cannot run before this returns.
     match unsafe { current_state() }.map(TaskState::role) {
         Some(Role::Deputy(deputy)) if deputy.mm().id() == mm => Some(deputy),
         _ => None,
     }
 }
 
-/// C: `__openmosix_is_away()`. Has the process with that address space departed, and is it not the current one?
-/// `mmap_lock` is held.
+/// C: `__openmosix_is_away()`. Returns whether `mm` belongs to a migrated process other than the
+/// current one. `mmap_lock` is held.
 ///
 /// # Safety
 ///
-/// None: the address is not followed.
+/// None: the pointer is not dereferenced.
 #[export]
 pub(crate) unsafe extern "C" fn __openmosix_is_away(mm: *mut bindings::mm_struct) -> bool {
     own_deputy(mm as usize).is_none() && deputy::table::is_away(mm as usize)
@@ -462,7 +470,7 @@ pub(crate) unsafe extern "C" fn __openmosix_access(
     const NATIVE: c_int = -(bindings::EAGAIN as c_int);
 
     if let Some(deputy) = own_deputy(mm as usize) {
-        // A call of its own: it borrows the pages beforehand, because faults come under a lock here.
+        // The deputy's own call. Fetch the pages now, because the faults would occur under a lock.
         deputy.prefault_range(addr as u64, len.max(0) as u64);
         return NATIVE;
     }
@@ -470,7 +478,7 @@ pub(crate) unsafe extern "C" fn __openmosix_access(
         return NATIVE;
     };
     if gup_flags & bindings::FOLL_WRITE != 0 {
-        return match bring_home(mm as usize) {
+        return match return_and_wait(mm as usize) {
             Ok(()) => NATIVE,
             Err(_) => 0,
         };
@@ -484,7 +492,7 @@ pub(crate) unsafe extern "C" fn __openmosix_access(
         if done == to.len() && entry.pages.is_some() {
             return done as c_int;
         }
-        // There is no more, or it has moved meanwhile.
+        // Either the readable range ends here, or the process has migrated in the meantime.
         entry = match deputy::table::find(mm as usize) {
             None => return NATIVE,
             Some(now) if !now.has_same_location(&entry) => now,
@@ -497,7 +505,7 @@ pub(crate) unsafe extern "C" fn __openmosix_access(
 ///
 /// # Safety
 ///
-/// As [`sys::guest::fill`]; `file_ref` can be read.
+/// As for [`sys::guest::fill`]; `file_ref` is valid for reads.
 #[export]
 pub(crate) unsafe extern "C" fn openmosix_fill(
     addr: c_ulong,
@@ -505,12 +513,12 @@ pub(crate) unsafe extern "C" fn openmosix_fill(
     pages: *mut *mut bindings::page,
     nr: c_ulong,
 ) -> c_long {
-    // SAFETY: The exit hook cannot come before this returns.
+    // SAFETY: The exit hook cannot run before this returns.
     let role = unsafe { current_state() }.map(TaskState::role);
     // SAFETY: By the safety requirements.
     let file_ref = unsafe { *file_ref }.into();
-    let read = |room: &mut [&mut [u8]]| match role {
-        Some(Role::Guest(guest)) => guest.read_files(addr as u64, file_ref, room),
+    let read = |buffers: &mut [&mut [u8]]| match role {
+        Some(Role::Guest(guest)) => guest.read_files(addr as u64, file_ref, buffers),
         _ => Err(EPERM),
     };
     // SAFETY: By the safety requirements.

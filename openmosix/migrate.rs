@@ -94,12 +94,12 @@ pub(crate) enum NextStep {
 pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextStep {
     match state.role() {
         Role::Guest(guest) => {
-            guest.attend(regs);
+            guest.resume(regs);
             NextStep::UserMode
         }
         Role::NewGuest(parent) => {
-            match clone::meet_deputy(state, &parent) {
-                Ok(thread) => thread.attend(regs),
+            match clone::connect_to_deputy(state, &parent) {
+                Ok(thread) => thread.resume(regs),
                 // The process cannot survive the loss of its home node.
                 Err(_) => signal::kill_self(),
             }

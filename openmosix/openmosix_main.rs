@@ -100,16 +100,16 @@ fn start() -> Result {
     cluster::start(procfs::nodes_changed)?;
     link::start(cluster::DIRECTORY, incoming)?;
     process::clock::start()?;
-    migrate::arrive::leader::start(hooks::first_steps::start_guest)?;
-    migrate::depart::family::start(hooks::know_all, hooks::find_or_make)?;
-    deputy::table::start(hooks::call_home)?;
-    deputy::clone::start(hooks::first_steps::bear);
+    migrate::arrive::leader::start(hooks::task_entry::start_guest)?;
+    migrate::depart::family::start(hooks::attach_process, hooks::find_or_make)?;
+    deputy::table::start(hooks::request_return)?;
+    deputy::clone::start(hooks::task_entry::clone_deputy);
     guest::table::start()?;
     placement::start(hooks::find_or_make)?;
     #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
-    quiesce_test::start(hooks::know_all);
+    quiesce_test::start(hooks::attach_process);
     #[cfg(CONFIG_OPENMOSIX_MFS)]
-    omfs::start(hooks::whereabouts)?;
+    omfs::start(hooks::current_node)?;
     procfs::start()
 }
 

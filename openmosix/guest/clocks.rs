@@ -1,60 +1,65 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Clocks of home that a guest goes on with by itself, so that asking them costs no trip.
+//! Local extrapolation of the home node's clocks, which saves a round trip per reading.
 
 use kernel::sync::atomic::{
     Atomic,
     Relaxed, //
 };
 
-/// Nanoseconds of a second.
+/// Nanoseconds per second.
 pub(super) const SECOND: u64 = kernel::time::NSEC_PER_SEC as u64;
 
-/// Nanoseconds before the end of a second of home from which on home is asked: its ticks may be ten milliseconds apart,
-/// and two clocks do not run at the same pace.
+/// Nanoseconds before the end of home's current second at which the cached value expires. Home's
+/// ticks may be ten milliseconds apart, and the two clocks drift.
 const MARGIN: u64 = 20_000_000;
 
-/// See the module. One task uses the second of the day.
-pub(super) struct HomeClocks {
-    /// One more than the nanoseconds by which the CPU time of the process, as home has it, is ahead of that of the guest; 0
-    /// until home has told it. Home lacks the time that threads have used since they called it last.
+/// The CPU clock of the process.
+pub(super) struct HomeCpuClock {
+    /// One plus the nanoseconds by which home's CPU time for the process is ahead of the guest's; 0
+    /// until home has reported it. Home's value lacks the time that threads have used since their
+    /// last forwarded call.
     cpu_ahead: Atomic<u64>,
-    /// The second of the day that it is at home, and until when it certainly is, by the monotonic clock of this node.
-    second: Atomic<u64>,
-    second_ends: Atomic<u64>,
 }
 
-impl HomeClocks {
-    /// Nothing is known yet.
+impl HomeCpuClock {
+    /// Creates a clock whose offset is not known yet.
     pub(super) const fn new() -> Self {
         Self {
             cpu_ahead: Atomic::new(0),
-            second: Atomic::new(0),
-            second_ends: Atomic::new(0),
         }
     }
 
-    /// Home has told the CPU time of the process, in an answer to a call that was made at `here`.
-    pub(super) fn told_cpu(&self, here: u64, home: u64) {
+    /// Records the CPU time that home reported for a call made at the local CPU time `here`.
+    pub(super) fn record_cpu(&self, here: u64, home: u64) {
         crate::sys::atomic::fetch_max(&self.cpu_ahead, home.saturating_sub(here) + 1);
     }
 
-    /// The CPU time of the process, if that of the guest is `here`.
+    /// Returns the CPU time of the process for the local CPU time `here`, if the offset is known.
     pub(super) fn cpu(&self, here: u64) -> Option<u64> {
         let ahead = self.cpu_ahead.load(Relaxed);
         ahead.checked_sub(1).map(|ahead| here.saturating_add(ahead))
     }
+}
 
-    /// Home was asked for the time of day at `asked`, and has told it after that.
-    pub(super) fn told_day(&self, asked: u64, second: u64, nanoseconds: u64) {
+/// Home's time of day in seconds, as one task has cached it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct HomeSecond {
+    second: u64,
+    /// The expiry on this node's monotonic clock.
+    expires: u64,
+}
+
+impl HomeSecond {
+    /// Caches the time of day that home reported for a request sent at `sent`.
+    pub(super) fn new(sent: u64, second: u64, nanoseconds: u64) -> Self {
         let left = SECOND.saturating_sub(nanoseconds).saturating_sub(MARGIN);
-        self.second.store(second, Relaxed);
-        self.second_ends.store(asked.saturating_add(left), Relaxed);
+        let expires = sent.saturating_add(left);
+        Self { second, expires }
     }
 
-    /// The second of the day at home, if that is certain.
-    pub(super) fn second(&self, now: u64) -> Option<u64> {
-        let certain = now < self.second_ends.load(Relaxed);
-        certain.then(|| self.second.load(Relaxed))
+    /// Returns the cached second, unless it has expired.
+    pub(super) fn get(self, now: u64) -> Option<u64> {
+        (now < self.expires).then_some(self.second)
     }
 }

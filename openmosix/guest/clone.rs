@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! A guest makes another thread, or a child: at home, where its id and its signals are, and here, where it runs.
+//! `clone()` in a guest. The new task is created twice: at home, which owns its id and its signals,
+//! and on this node, where it runs.
 //!
-//! Memory needs no trip: this node's kernel copies it, or has both use it.
+//! No memory is transferred: the local kernel copies or shares the address space.
 
 use super::{
     dispatch::CallOutcome,
     rpc::{
-        HomeLines,
-        HomeRpc, //
+        HomeRpc,
+        RpcChannels, //
     },
     thread::GuestThread,
     thread_table::GuestThreads,
@@ -41,62 +42,64 @@ use crate::{
     },
     wire::prepare::Reason, //
 };
-use kernel::sync::atomic::{
-    Atomic,
-    Relaxed, //
-};
 use kernel::{
     bindings,
     prelude::*,
-    sync::Arc, //
+    sync::{
+        atomic::Relaxed,
+        Arc, //
+    }, //
 };
 
 impl GuestThread {
-    /// A call that makes another thread, or a child.
-    pub(super) fn give_birth(
+    /// Handles a system call that creates a thread or a child process.
+    pub(super) fn clone_task(
         &self,
         nr: u32,
         args: &Args,
         regs: &mut Regs<'_>,
     ) -> Result<CallOutcome> {
-        let birth = CloneArgs::read(nr, args, &User).filter(|birth| self.can_make(*birth));
-        let Some(birth) = birth else {
+        let clone_args =
+            CloneArgs::read(nr, args, &User).filter(|clone_args| self.can_clone(*clone_args));
+        let Some(clone_args) = clone_args else {
             return Ok(CallOutcome::HomeFirst);
         };
-        // Both halves of a child copy the same layout. A child that borrows it may change it.
-        let _one = (!birth.shares_memory())
+        // Both halves of a child must copy the same layout. A `vfork()` child may change the
+        // layout, so the lock is not held for it.
+        let _guard = (!clone_args.shares_memory())
             .then(|| self.guest.layout.enter(Wait::Killable, Deadline::NEVER))
             .transpose()?;
-        let make = |id: i64, descriptor| match u32::try_from(id) {
-            Ok(id) if id > 0 => self.make(id, birth, descriptor),
+        let finish = |id: i64, descriptor| match u32::try_from(id) {
+            Ok(id) if id > 0 => self.clone_locally(id, clone_args, descriptor),
             _ => id,
         };
-        let (result, _) = self.forward_and(bindings::__NR_clone, &birth.at_home(), regs, make)?;
+        let (result, _) =
+            self.forward_with(bindings::__NR_clone, &clone_args.at_home(), regs, finish)?;
         Ok(CallOutcome::Result(result))
     }
 
-    /// Can the new one be where its parent is?
-    fn can_make(&self, birth: CloneArgs) -> bool {
+    /// Returns whether the new task can be created on this node.
+    fn can_clone(&self, clone_args: CloneArgs) -> bool {
         let writable = |place| User.writable(place, size_of::<u32>());
-        if self.borrows || !birth.descriptor().is_none_or(writable) {
+        if self.is_vfork_child || !clone_args.descriptor().is_none_or(writable) {
             return false;
         }
-        birth.shares_memory() || sys::family::can_share()
+        clone_args.shares_memory() || sys::family::can_share()
     }
 
-    /// Completes the wait of a `vfork()` that returns `result`. If the child needs its home, the
-    /// parent returns there first and continues to wait there.
+    /// Completes the wait of a `vfork()` that returns `result`. If the child must return home, the
+    /// parent returns first and continues to wait there.
     pub(super) fn await_vfork_child(&self, result: i64, regs: &mut Regs<'_>) -> Result {
         let Some(child) = self.thread.vfork_child() else {
             return Ok(());
         };
         while child.vfork().await_child()? {
             regs.set_result(result);
-            while let Some(note) = self.line.kept() {
-                self.heed(note)?;
+            while let Some(event) = self.rpc.pop_event() {
+                self.handle_event(event)?;
             }
             self.leave(Reason::Stay, None)?;
-            if self.gone.load(Relaxed) {
+            if self.state().exiting {
                 return Err(EINTR);
             }
             child.vfork().unpark();
@@ -104,52 +107,52 @@ impl GuestThread {
         Ok(())
     }
 
-    /// It has made the current one, a child, with the stack and the actions of signals that it has itself.
-    pub(crate) fn goes_on_from(&self, parent: &Self) {
-        let copy = |to: &Atomic<usize>, from: &Atomic<usize>| {
-            to.store(from.load(Relaxed), Relaxed);
-        };
-        let knows_actions = parent.knows_actions.load(Relaxed);
-        self.knows_actions.store(knows_actions, Relaxed);
-        copy(&self.covered, &parent.covered);
-        copy(&self.cover, &parent.cover);
+    /// Copies the state that describes the stack and the signal actions, which a forked child
+    /// inherits from `parent`.
+    pub(crate) fn inherit_from(&self, parent: &Self) {
+        let parent = parent.state();
+        self.update(|state| {
+            state.stale_actions = parent.stale_actions;
+            state.vdso.handler = parent.vdso.handler;
+        });
     }
 
-    /// Makes the half here of a task that has that id, and that descriptor if one is wanted; returns the result of the call.
-    fn make(&self, id: u32, birth: CloneArgs, descriptor: u32) -> i64 {
-        let is_thread = birth.is_thread();
-        let tell = |when| {
-            if let Some(place) = birth.descriptor().filter(|_| when) {
-                // Whether that can be done, was seen before.
+    /// Creates the local half of the task `id`, and stores the pidfd `descriptor` if the caller
+    /// requested one. Returns the result of the system call.
+    fn clone_locally(&self, id: u32, clone_args: CloneArgs, descriptor: u32) -> i64 {
+        let is_thread = clone_args.is_thread();
+        let put_pidfd = |when| {
+            if let Some(place) = clone_args.descriptor().filter(|_| when) {
+                // `can_clone()` has checked that the address is writable.
                 let _ = User.write(place, &descriptor.to_ne_bytes());
             }
         };
-        if !is_thread && !birth.shares_memory() && sys::family::share() {
-            self.guest.joins.store(true, Relaxed);
+        if !is_thread && !clone_args.shares_memory() && sys::family::share() {
+            self.guest.has_family_shmem.store(true, Relaxed);
         }
-        // Only who shares the memory finds it there.
-        tell(birth.shares_memory());
-        let made = self.guest.threads.expect(id).and_then(|()| {
+        // The new task sees the pidfd only if it shares the address space.
+        put_pidfd(clone_args.shares_memory());
+        let created = self.guest.threads.announce(id).and_then(|()| {
             if !is_thread {
-                self.guest.lend();
+                self.guest.add_user();
             }
-            let made = fault_inject::hit(Point::Clone)
-                .and_then(|()| guest::clone_guest(id, &birth.away()));
-            made.inspect_err(|_| {
+            let created = fault_inject::hit(Point::Clone)
+                .and_then(|()| guest::clone_guest(id, &clone_args.away()));
+            created.inspect_err(|_| {
                 if !is_thread {
                     self.guest.release(true);
                 }
             })
         });
-        if let Err(error) = made {
-            // Its other half hears of it when it calls.
+        if let Err(error) = created {
+            // The half at home receives the refusal when it connects.
             self.guest.threads.refuse(id);
-            let told = if error == EAGAIN { error } else { ENOMEM };
-            return i64::from(told.to_errno());
+            let reported = if error == EAGAIN { error } else { ENOMEM };
+            return i64::from(reported.to_errno());
         }
-        tell(!birth.shares_memory());
+        put_pidfd(!clone_args.shares_memory());
         if is_thread {
-            // It is not alone any more.
+            // The process is now multi-threaded.
             self.guest.confine();
         }
         i64::from(id)
@@ -157,8 +160,8 @@ impl GuestThread {
 }
 
 impl Guest {
-    /// The current process, which was born to this one, parts from it: it has memory of its own.
-    pub(crate) fn part(&self, pid: u32, line: Arc<HomeRpc>) -> Result<Arc<Self>> {
+    /// Creates the `Guest` of the current process, a forked child with its own address space.
+    pub(crate) fn fork(&self, pid: u32, rpc: Arc<HomeRpc>) -> Result<Arc<Self>> {
         let origin = Origin {
             pid,
             comm: task::comm(&task::current()),
@@ -167,9 +170,9 @@ impl Guest {
         let child = Self::new(
             origin,
             sys::crypto::random(),
-            self.member.clone(),
+            self.id_holder.clone(),
             GuestThreads::new()?,
-            HomeLines::new(line)?,
+            RpcChannels::new(rpc)?,
             self.realtime_ahead,
             self.cpus,
         )?;
@@ -178,13 +181,13 @@ impl Guest {
         Ok(child)
     }
 
-    /// Does the current process use the memory of this one?
-    pub(crate) fn lends_memory(&self) -> bool {
+    /// Returns whether the current process uses the address space of this guest.
+    pub(crate) fn owns_current_mm(&self) -> bool {
         let own = self.memory.get().map(|mm| mm.id());
         AddressSpace::current().is_ok_and(|mm| own == Some(mm.id()))
     }
 
-    /// By which its page stream finds it.
+    /// Returns the secret with which home attaches streams to this guest.
     pub(crate) fn token(&self) -> Token {
         self.token
     }

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! System calls of a guest: here, at home, or both.
+//! System call dispatch: a call of a guest runs locally, at home, or on both nodes.
 
 use super::{
-    clocks::SECOND,
+    clocks::{
+        HomeSecond,
+        SECOND, //
+    },
     thread::GuestThread, //
 };
 use crate::{
@@ -39,15 +42,16 @@ use crate::{
             Reply, //
         },
         life::{
-            Masked, //
-            SignalAction,
+            Masked,
+            SignalAction, //
         },
         pages::FileRef,
         prepare::Reason, //
-    },
+    }, //
 };
-use kernel::sync::atomic::{
-    Relaxed, //
+use core::{
+    mem::take,
+    num::NonZeroI64, //
 };
 use kernel::{
     alloc::KVVec,
@@ -58,7 +62,7 @@ use kernel::{
 /// Signals that cannot be blocked.
 const UNBLOCKED: u64 = 1 << (bindings::SIGKILL - 1) | 1 << (bindings::SIGSTOP - 1);
 
-/// The signal mask after an `rt_sigprocmask`; none if it fails.
+/// Returns the signal mask after an `rt_sigprocmask()`, or `None` if the call will fail.
 fn mask_after(now: u64, args: &Args) -> Option<u64> {
     let [how, set, _, size, ..] = *args;
     let mut wanted = [0; size_of::<u64>()];
@@ -81,33 +85,34 @@ fn mask_after(now: u64, args: &Args) -> Option<u64> {
 /// `-EFAULT`.
 const FAULT: i64 = -14;
 
-/// Tells the program a time as a `struct timespec`.
-fn tell_time(addr: u64, ns: u64) -> CallOutcome {
+/// Writes `ns` to user memory as a `struct timespec`.
+fn put_timespec(addr: u64, ns: u64) -> CallOutcome {
     let time = u128::from(ns / SECOND) | u128::from(ns % SECOND) << 64;
-    let told = User.write(addr, &time.to_le_bytes());
-    CallOutcome::Result(told.map_or(FAULT, |()| 0))
+    let written = User.write(addr, &time.to_le_bytes());
+    CallOutcome::Result(written.map_or(FAULT, |()| 0))
 }
 
 /// The outcome of a call.
 pub(super) enum CallOutcome {
-    /// It runs natively on this node.
+    /// The call runs natively on this node.
     Native,
-    /// It has this result.
+    /// The call has completed with this result.
     Result(i64),
-    /// The process comes home and calls again there.
+    /// The process must return home and repeat the call there.
     HomeFirst,
 }
 
 impl GuestThread {
-    /// Resolves the system call that the current task is in; false to run it natively.
+    /// Handles the current system call. Returns `false` if the call is to run natively.
     pub(crate) fn syscall(&self, mut regs: Regs<'_>) -> bool {
-        if self.gone.load(Relaxed) {
+        let entry = self.state();
+        if entry.exiting {
             return true;
         }
-        // A handler that keeps it from leaving has to get on.
-        let leaves = self.recalled.load(Relaxed) && !self.is_covering(&regs);
-        if (leaves || self.has_waiting()) && !regs.in_vdso() {
-            // It was in a vDSO function when home asked for that. It comes before the call.
+        // A signal handler that blocks the migration must be able to make progress.
+        let leaves = entry.pending.recall && !self.in_vdso_handler(&regs);
+        if (leaves || self.has_signals()) && !regs.in_vdso() {
+            // The recall or signal was deferred in a vDSO function, and precedes this call.
             regs.rewind();
             sys::task::raise_resume();
             return true;
@@ -115,7 +120,7 @@ impl GuestThread {
         let (nr, args) = regs.call();
         match self.resolve(nr, &args, &mut regs) {
             Ok(CallOutcome::Native) => {
-                if self.recalled.load(Relaxed) {
+                if self.state().pending.recall {
                     sys::task::raise_resume();
                 }
                 false
@@ -126,7 +131,7 @@ impl GuestThread {
                 true
             }
             Ok(CallOutcome::HomeFirst) if signal::pending() => {
-                // It came with an answer of home and gets its frame here. Then the call is made once more.
+                // A signal arrived with a reply. Set up its frame here, then repeat the call.
                 regs.rewind();
                 true
             }
@@ -141,46 +146,48 @@ impl GuestThread {
         }
     }
 
-    /// A call is done with: if home has said so, the process leaves with the raw result, because home has
-    /// the signal that may have interrupted it.
+    /// Completes a call. A recalled process leaves with the raw result, because home holds the
+    /// signal that may have interrupted the call.
     fn finish(&self, regs: &Regs<'_>) {
-        let restarts = self.restarts.xchg(false, Relaxed);
+        let (restarts, state) = self.update(|state| (take(&mut state.restarts), *state));
         if signal::pending() {
-            // One that came with the answer gets its frame here. Then the process leaves.
+            // A signal arrived with the reply. Set up its frame here before leaving.
             sys::task::raise_resume();
             return;
         }
-        if self.has_waiting() {
-            // It came with the answer, too.
+        if self.has_signals() {
+            // These signals also arrived with the reply.
             if let Err(error) = self.deliver() {
                 self.lost(error);
             }
             return;
         }
-        if self.is_covering(regs) {
-            // The handler that it is in has to be over first.
+        if state.vdso.handler.is_some() && self.in_vdso_handler(regs) {
+            // The signal handler must return first.
             sys::task::raise_resume();
             if restarts {
                 signal::raise_restart();
             }
             return;
         }
-        if !self.recalled.xchg(false, Relaxed) {
+        if !state.pending.recall {
             return;
         }
+        self.update(|state| state.pending.recall = false);
         match self.leave(Reason::Asked, None) {
-            Ok(()) if self.gone.load(Relaxed) => {}
+            Ok(()) if self.state().exiting => {}
             Ok(()) if restarts => signal::raise_restart(),
             Ok(()) => {}
             Err(error) => self.lost(error),
         }
     }
 
-    /// Has the process come home and call again there. It fails as any call may if home lacks memory.
+    /// Returns the process home to repeat the call there. If home lacks the memory, the call fails
+    /// with `ENOMEM`, as any call may.
     fn call_at_home(&self, regs: &mut Regs<'_>) {
         let before = regs.rewind();
         match self.leave(Reason::Stay, None) {
-            Ok(()) if self.gone.load(Relaxed) => {}
+            Ok(()) if self.state().exiting => {}
             Ok(()) => {
                 regs.restore(before);
                 regs.set_result(i64::from(ENOMEM.to_errno()));
@@ -193,13 +200,13 @@ impl GuestThread {
         if regs.is_compat() {
             return Ok(CallOutcome::HomeFirst);
         }
-        if !self.is_alone() || self.borrows || self.guest.joins() {
-            if let Some(outcome) = self.share(nr, args, regs)? {
+        if !self.is_single_threaded() || self.is_vfork_child || self.guest.has_family_shmem() {
+            if let Some(outcome) = self.shared_memory_call(nr, args, regs)? {
                 return Ok(outcome);
             }
         }
         let route = syscall::route(u64::from(nr), args);
-        if !matches!(route, Route::Home) && self.may_need_kept(args)? {
+        if !matches!(route, Route::Home) && self.may_need_home_shmem(args)? {
             return Ok(CallOutcome::HomeFirst);
         }
         match route {
@@ -207,14 +214,17 @@ impl GuestThread {
             Route::Home => self.forward(nr, args, regs).map(CallOutcome::Result),
             Route::Both => self.both(nr, args, regs),
             Route::HomeFirst => {
-                pr_debug!("{} brings a process home\n", syscall::name(u64::from(nr)));
+                pr_debug!(
+                    "{} forces a process to return home\n",
+                    syscall::name(u64::from(nr))
+                );
                 Ok(CallOutcome::HomeFirst)
             }
             Route::Special(special) => self.special(special, nr, args, regs),
         }
     }
 
-    /// At home first; here too when it succeeded there.
+    /// Runs a call at home and, if it succeeds there, also locally.
     fn both(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         let result = self.forward(nr, args, regs)?;
         if result < 0 {
@@ -231,29 +241,29 @@ impl GuestThread {
         regs: &mut Regs<'_>,
     ) -> Result<CallOutcome> {
         match special {
-            Special::Mmap => self.change(|| self.mmap(nr, args, regs)),
-            Special::Munmap => self.change(|| self.munmap(nr, args, regs)),
-            Special::Mprotect => self.change(|| self.mprotect(nr, args, regs)),
-            Special::Mremap => self.change(|| self.mremap(nr, args, regs)),
-            // That only asks where the heap ends.
+            Special::Mmap => self.change_layout(|| self.mmap(nr, args, regs)),
+            Special::Munmap => self.change_layout(|| self.munmap(nr, args, regs)),
+            Special::Mprotect => self.change_layout(|| self.mprotect(nr, args, regs)),
+            Special::Mremap => self.change_layout(|| self.mremap(nr, args, regs)),
+            // `brk(0)` only queries the end of the heap.
             Special::Brk if args[0] == 0 => Ok(CallOutcome::Result(sys::guest::brk().1 as i64)),
-            Special::Brk => self.change(|| self.brk(nr, args, regs)),
+            Special::Brk => self.change_layout(|| self.brk(nr, args, regs)),
             Special::Madvise => self.madvise(nr, args, regs),
             Special::Mincore => self.mincore(nr, args, regs),
             Special::SigAction => {
-                let _one = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
+                let _guard = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
                 self.sigaction(nr, args, regs)
             }
             Special::OwnId => self.own_id(nr, args, regs),
             Special::SigProcMask => self.sigprocmask(nr, args, regs),
             Special::Msync => self.forward(nr, args, regs).map(CallOutcome::Result),
             Special::Exit => match self.forward(nr, args, regs) {
-                // It is over at home. Here others may wait for the end of this thread.
-                Err(_) if self.line.is_over() => Ok(CallOutcome::Native),
+                // The thread has exited at home. Local threads may be waiting for its exit.
+                Err(_) if self.rpc.has_ended() => Ok(CallOutcome::Native),
                 exited => exited.map(CallOutcome::Result),
             },
             Special::SigReturn => {
-                self.tell_mask.store(true, Relaxed);
+                self.update(|state| state.pending.report_mask = true);
                 sys::task::raise_resume();
                 Ok(CallOutcome::Native)
             }
@@ -266,40 +276,43 @@ impl GuestThread {
             Special::Clock => Ok(CallOutcome::Native),
             Special::CpuClock => self.cpu_clock(nr, args, regs),
             Special::Second => self.second(nr, args, regs),
-            Special::Clone => self.give_birth(nr, args, regs),
+            Special::Clone => self.clone_task(nr, args, regs),
         }
     }
 
-    /// The process keeps its ids as long as it is away.
+    /// Handles `getpid()` and `gettid()`. The ids cannot change while the process is away.
     fn own_id(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
-        let id = if nr == bindings::__NR_gettid {
-            &self.tid
-        } else {
-            &self.pid
-        };
-        let known = id.load(Relaxed);
-        if known != 0 {
-            return Ok(CallOutcome::Result(known));
+        let is_tid = nr == bindings::__NR_gettid;
+        let state = self.state();
+        if let Some(id) = if is_tid { state.tid } else { state.pid } {
+            return Ok(CallOutcome::Result(id.get()));
         }
         let result = self.forward(nr, args, regs)?;
-        id.store(result, Relaxed);
+        let id = NonZeroI64::new(result);
+        self.update(|state| {
+            if is_tid {
+                state.tid = id
+            } else {
+                state.pid = id
+            }
+        });
         Ok(CallOutcome::Result(result))
     }
 
-    /// Home knows the CPU time of the process so far, and this node the time that is used here.
+    /// Reads the process CPU clock: home's last report plus the time used here since.
     fn cpu_clock(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
-        match self.guest.clocks.cpu(sys::task::process_cpu_ns()) {
-            Some(ns) if nr == bindings::__NR_clock_gettime => Ok(tell_time(args[1], ns)),
+        match self.guest.cpu_clock.cpu(sys::task::process_cpu_ns()) {
+            Some(ns) if nr == bindings::__NR_clock_gettime => Ok(put_timespec(args[1], ns)),
             _ => self.forward(nr, args, regs).map(CallOutcome::Result),
         }
     }
 
-    /// Time stamps of home's files must not seem to come from another time.
+    /// Returns home's time in seconds, which must be consistent with the timestamps of its files.
     fn second(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         let now = || u64::try_from(machine::now_ns()).unwrap_or(0);
-        let asked = now();
-        if let Some(second) = self.clocks.second(asked) {
-            return Ok(tell_time(args[1], second.saturating_mul(SECOND)));
+        let sent = now();
+        if let Some(second) = self.state().second.get(sent) {
+            return Ok(put_timespec(args[1], second.saturating_mul(SECOND)));
         }
         let mut clock = *args;
         clock[0] = REALTIME_COARSE;
@@ -307,42 +320,44 @@ impl GuestThread {
         let mut time = [0; 16];
         if result == 0 && User.read(args[1], &mut time).is_ok() {
             let time = u128::from_le_bytes(time);
-            self.clocks
-                .told_day(asked, time as u64, (time >> 64) as u64);
+            let second = HomeSecond::new(sent, time as u64, (time >> 64) as u64);
+            self.update(|state| state.second = second);
         }
         Ok(CallOutcome::Result(result))
     }
 
-    /// Only what lets signals through needs an answer of home, if some wait there. One of several threads may have heard of a
-    /// signal from another one, and so may a process that shares memory.
+    /// Handles `rt_sigprocmask()`. A reply is needed only if the call unblocks signals and one may
+    /// be pending at home. That is always possible with other threads or shared memory, through
+    /// which the program may have learned of a signal.
     fn sigprocmask(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         let now = signal::blocked();
-        let quiet = self.is_unseen() && !self.has_waiting() && self.quiet.load(Relaxed);
+        let quiet = self.is_isolated() && !self.has_signals() && self.state().quiet;
         let blocked = mask_after(now, args).filter(|blocked| quiet || now & !blocked == 0);
         let Some(blocked) = blocked else {
             return self.forward(nr, args, regs).map(CallOutcome::Result);
         };
         if blocked != now {
-            self.line.stream().send(0, &Masked { blocked })?;
+            self.rpc.stream().send(0, &Masked { blocked })?;
         }
         Ok(CallOutcome::Native)
     }
 
-    /// Home has to know the action of a signal, and so has this node, which makes the frames. Home looks at actions only
-    /// when it has heard all that the guest has said; but another thread may say something there before.
+    /// Handles `rt_sigaction()`. Both nodes need the action, because signal frames are built here.
+    /// Home reads actions only after all earlier messages of this thread, so no reply is needed,
+    /// unless another task could send a signal first.
     fn sigaction(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         let [signal, action, old, size, ..] = *args;
-        if self.has_waiting() {
-            // They come with the actions that they had.
-            self.knows_actions.store(false, Relaxed);
+        if self.has_signals() {
+            // Queued signals carry the actions that they had when home dequeued them.
+            self.update(|state| state.stale_actions = true);
         }
-        if self.is_unseen() && self.knows_actions.load(Relaxed) {
+        if self.is_isolated() && !self.state().stale_actions {
             let result = cpu::call(nr, args);
-            // It is set even if the old one cannot be written.
+            // The action is set even if the old one cannot be written.
             if action != 0 && (result == 0 || result == FAULT) {
                 let action = signal::action(signal as usize).into();
                 let number = signal;
-                self.line
+                self.rpc
                     .stream()
                     .send(0, &SignalAction { number, action })?;
             }
@@ -351,10 +366,10 @@ impl GuestThread {
         let mut wanted = [0; size_of::<[u64; 4]>()];
         let known = User.read(action, &mut wanted);
         let result = self.forward(nr, args, regs)?;
-        // It is set even if the old action cannot be written.
+        // The action is set even if the old one cannot be written.
         if action != 0 && (result == 0 || result == FAULT) {
             if old != 0 && action.abs_diff(old) < wanted.len() as u64 && known.is_ok() {
-                // The old one is there now.
+                // Home has overwritten the new action in user memory with the old one.
                 signal::set_action(signal as usize, signal::Action::from_bytes(&wanted));
             } else {
                 cpu::call(nr, &[signal, action, 0, size, 0, 0]);
@@ -363,23 +378,25 @@ impl GuestThread {
         Ok(CallOutcome::Result(result))
     }
 
-    /// Has home do a call, with its arguments in the request where they can be described.
+    /// Runs a call at home. The request carries the argument buffers if their layout is known.
     pub(super) fn forward(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<i64> {
-        Ok(self.forward_for_made(nr, args, regs)?.0)
+        Ok(self.forward_for_created(nr, args, regs)?.0)
     }
 
-    /// The same, with what home tells of a mapping or a child that the call has made.
-    pub(super) fn forward_for_made(
+    /// Like [`Self::forward`], but also returns home's description of a mapping or child that the
+    /// call created.
+    pub(super) fn forward_for_created(
         &self,
         nr: u32,
         args: &Args,
         regs: &mut Regs<'_>,
     ) -> Result<(i64, (u32, FileRef))> {
-        self.forward_and(nr, args, regs, |result, _| result)
+        self.forward_with(nr, args, regs, |result, _| result)
     }
 
-    /// The same; `finish` sees that first, and does the part of the call that is done here.
-    pub(super) fn forward_and(
+    /// Like [`Self::forward_for_created`]. `finish` runs the local part of the call before signals
+    /// are handled, and may replace the result.
+    pub(super) fn forward_with(
         &self,
         nr: u32,
         args: &Args,
@@ -388,18 +405,19 @@ impl GuestThread {
     ) -> Result<(i64, (u32, FileRef))> {
         let mut bytes = KVVec::new();
         let request = match Plan::new(u64::from(nr), args, &User) {
-            // Nothing to carry: the numbers are in the arguments.
+            // The call has only scalar arguments.
             Ok(plan) if plan.is_empty() => None,
             Ok(plan) if bytes.resize(plan.request_len(), 0, GFP_KERNEL).is_ok() => {
                 plan.encode(&User, &mut bytes).ok()
             }
-            // Without memory for it here, home fetches the pages.
+            // Without a request buffer, home fetches the pages on demand.
             _ => None,
         };
-        // The next restart_syscall() is home's, and so is a wait that the process came with.
+        // Home now handles the next `restart_syscall()`, and any wait that the migration
+        // interrupted.
         signal::end_restart();
         let _ = self.thread.end_unfinished();
-        self.tell_of_stacks()?;
+        self.sync_stacks()?;
         let CodePlace { ip, sp } = regs.place();
         let call = Call {
             nr,
@@ -414,56 +432,57 @@ impl GuestThread {
         };
         let process_ns = sys::task::process_cpu_ns();
         let data: &[u8] = request.as_ref().map_or(&[], Request::bytes);
-        let frame = self.line.ask(&call, data)?;
-        // An answer is as good as standing still. A message that comes from here on, while the answer is put in place,
-        // is not answered yet.
-        self.line.forget_pauses();
+        let frame = self.rpc.call(&call, data)?;
+        // The reply satisfies earlier pause requests. A request that arrives from now on, while the
+        // reply is copied out, remains pending.
+        self.rpc.discard_pauses();
         let mut reply: Reply<'_> = frame.read()?;
-        self.guest.clocks.told_cpu(process_ns, reply.cpu_ns);
-        // Before anything is written to memory: a page must not become the process's own with old bytes.
-        while let Some(stale) = self.line.kept_stale() {
-            self.forget(&stale);
+        self.guest.cpu_clock.record_cpu(process_ns, reply.cpu_ns);
+        // Invalidate before writing to user memory, or copy-on-write could preserve stale data.
+        while let Some(stale) = self.rpc.pop_invalidation() {
+            self.invalidate(&stale);
         }
         if let (Some(request), true) = (request, reply.flags & Reply::ANSWERED != 0) {
             match request.finish(reply.result, reply.data, &mut User) {
                 Ok(()) => {}
-                // It was writable when the request was made. A file may have been cut off since.
+                // The buffer was writable earlier, but its file may have been truncated.
                 Err(Broken::Fault) => reply.result = FAULT,
                 Err(Broken::Malformed(_)) => return Err(EPROTO),
             }
         }
-        let made = u32::try_from(reply.flags >> Reply::MADE_SHIFT).map_err(|_| EPROTO)?;
-        reply.result = finish(reply.result, made);
+        let created = u32::try_from(reply.flags >> Reply::MADE_SHIFT).map_err(|_| EPROTO)?;
+        reply.result = finish(reply.result, created);
         if nr == bindings::__NR_clone {
             // Before signals: a `vfork()` child is using the stack.
             self.await_vfork_child(reply.result, regs)?;
         }
         self.conclude(&reply, regs)?;
-        Ok((reply.result, (made, reply.file_ref)))
+        Ok((reply.result, (created, reply.file_ref)))
     }
 
-    /// Sees to what comes with the end of a call: signals, a restart, the way home.
+    /// Handles the signals, restart and recall that accompany a reply.
     fn conclude(&self, reply: &Reply<'_>, regs: &mut Regs<'_>) -> Result {
-        let quiet = reply.flags & Reply::QUIET != 0;
-        self.quiet.store(quiet, Relaxed);
         regs.set_result(reply.result);
         let restarts = reply.flags & Reply::RESTARTS != 0;
-        self.restarts.store(restarts, Relaxed);
+        self.update(|state| {
+            state.quiet = reply.flags & Reply::QUIET != 0;
+            state.restarts = restarts;
+        });
         if !restarts {
             regs.keep_result();
         }
-        while let Some(note) = self.line.kept() {
-            self.heed(note)?;
+        while let Some(event) = self.rpc.pop_event() {
+            self.handle_event(event)?;
         }
-        if !self.has_waiting() {
+        if !self.has_signals() {
             signal::set_blocked(reply.blocked);
         }
         if reply.flags & Reply::RECALL != 0 {
-            // Not before the call is done with on this side too.
-            self.recalled.store(true, Relaxed);
+            // The process leaves only after the local part of the call has completed.
+            self.update(|state| state.pending.recall = true);
             return Ok(());
         }
-        if self.has_waiting() {
+        if self.has_signals() {
             self.deliver()?;
         } else if restarts {
             signal::raise_restart();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Calls about the memory that the threads of a guest share, children that borrow it, and families: all of them are here,
-//! so these run here, too.
+//! System calls that synchronize through shared memory. The threads, `vfork()` children and family
+//! members that share the memory are all on this node, so these calls run locally.
 
 use super::{
     dispatch::CallOutcome,
@@ -19,9 +19,6 @@ use crate::{
     },
     syscall::Args, //
 };
-use kernel::sync::atomic::{
-    Relaxed, //
-};
 use kernel::{
     bindings,
     prelude::*, //
@@ -31,21 +28,23 @@ use kernel::{
 const PRIVATE: u32 = 128;
 
 impl GuestThread {
-    /// A call of one of several threads, if it is about what they share.
-    pub(super) fn share(
+    /// Handles a call of a task that shares memory. Returns `None` if the usual route applies.
+    pub(super) fn shared_memory_call(
         &self,
         nr: u32,
         args: &Args,
         regs: &mut Regs<'_>,
     ) -> Result<Option<CallOutcome>> {
         match nr {
-            bindings::__NR_futex if self.may_need_kept(args)? || self.is_futex_of_file(args)? => {
+            bindings::__NR_futex
+                if self.may_need_home_shmem(args)? || self.is_futex_of_file(args)? =>
+            {
                 Ok(None)
             }
             bindings::__NR_futex => self.futex(args, regs).map(Some),
-            // The others end with that, here and at home.
+            // `execve()` kills the other threads, both here and at home.
             bindings::__NR_execve | bindings::__NR_execveat
-                if !self.borrows && !self.is_alone() =>
+                if !self.is_vfork_child && !self.is_single_threaded() =>
             {
                 Ok(Some(CallOutcome::HomeFirst))
             }
@@ -58,7 +57,7 @@ impl GuestThread {
         }
     }
 
-    /// Is a futex in a file that other processes may map at home?
+    /// Returns whether the futex is in a file that other processes may map at home.
     fn is_futex_of_file(&self, args: &Args) -> Result<bool> {
         const FILES: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_FILE
             | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHARED;
@@ -67,12 +66,12 @@ impl GuestThread {
         Ok(!private && AddressSpace::current()?.range_has(args[0], 4, FILES))
     }
 
-    /// Runs `futex()`. A message from home interrupts a wait as a signal would, so the kernel itself
-    /// decides which operations complete and how the others restart.
+    /// Runs `futex()`. A message from home interrupts a wait as a signal would, so the kernel
+    /// itself decides which operations complete and how the others restart.
     fn futex(&self, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         loop {
             signal::forget_kick();
-            if self.line.has_note() {
+            if self.rpc.has_event() {
                 signal::raise_restart();
                 task::raise_resume();
             }
@@ -82,23 +81,24 @@ impl GuestThread {
                 let _ = self.thread.end_unfinished();
                 return Ok(CallOutcome::Result(result));
             }
-            self.hear_home(regs)?;
-            if self.has_waiting() {
+            self.poll_home(regs)?;
+            if self.has_signals() {
                 let _ = self.thread.end_unfinished();
-            } else if self.recalled.load(Relaxed) {
+            } else if self.state().pending.recall {
                 // If the return fails, this thread waits again before the others resume.
                 self.process.threads().begin_requeue(&self.thread);
             } else {
                 continue;
             }
-            self.restarts.store(true, Relaxed);
+            self.update(|state| state.restarts = true);
             return Ok(CallOutcome::Result(result));
         }
     }
 
-    /// `membarrier()`: home knows what the program has registered, and the threads are here.
+    /// Handles `membarrier()`. Home tracks the registrations, but the threads run on this node.
     fn membarrier(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
-        /// `MEMBARRIER_CMD_GLOBAL`, and the commands for which a process has to register by the next one.
+        /// `MEMBARRIER_CMD_GLOBAL`, and the commands that require registration. The registration
+        /// command is the next higher bit.
         const GLOBAL: u64 = 1;
         const REGISTERED: [u64; 4] = [2, 8, 32, 128];
 
@@ -110,7 +110,7 @@ impl GuestThread {
         if command != GLOBAL {
             cpu::call(nr, &[command << 1, 0, 0, 0, 0, 0]);
         }
-        // A CPU number of the program is not this node's: fence all CPUs.
+        // The program's CPU numbers do not refer to this node: fence all CPUs.
         Ok(CallOutcome::Result(cpu::call(
             nr,
             &[command, 0, 0, 0, 0, 0],

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Guests have the ids that their programs know.
+//! Pid namespaces that give guests the same ids as at home.
 //!
-//! Two homes, and two containers at one home, may have the same ids: the guests of each pid namespace have one here.
+//! Different home nodes, and different containers on one home node, may use the same ids. Each pid
+//! namespace at home therefore has its own counterpart on this node.
 //!
-//! Locks: `IdTable::known`, under which memory may be waited for, and nothing else.
+//! Locks: `IdTable::entries` is a leaf; its holder may allocate memory.
 
 use crate::{
     sys::guest::Ids,
@@ -20,8 +21,8 @@ use kernel::{
     }, //
 };
 
-/// The ids of a pid namespace of a home, as long as there are guests from there.
-struct Known {
+/// The counterpart of a pid namespace of a home node. Exists while it has guests.
+struct IdEntry {
     home: NodeId,
     namespace: u64,
     ids: Arc<Ids>,
@@ -31,16 +32,16 @@ struct Known {
 #[pin_data]
 struct IdTable {
     #[pin]
-    known: Mutex<KVec<Known>>,
+    entries: Mutex<KVec<IdEntry>>,
 }
 
 static LIST: SetOnce<Pin<KBox<IdTable>>> = SetOnce::new();
 
-/// Begins with an empty list.
+/// Initializes the table.
 pub(super) fn start() -> Result {
     let list = KBox::pin_init(
         pin_init!(IdTable {
-            known <- new_mutex!(KVec::new(), "guest::IdTable::known"),
+            entries <- new_mutex!(KVec::new(), "guest::IdTable::entries"),
         }),
         GFP_KERNEL,
     )?;
@@ -48,35 +49,35 @@ pub(super) fn start() -> Result {
     Ok(())
 }
 
-/// A guest has its id among those of its namespace, until this is dropped.
+/// A guest's reference to its pid namespace.
 pub(crate) struct IdHolder(Arc<Ids>);
 
 impl IdHolder {
-    /// One more guest of that home and namespace. Called in a worker.
+    /// Finds or creates the counterpart of `namespace` on `home`. Must be called from a worker.
     pub(crate) fn new(home: NodeId, namespace: u64) -> Result<Self> {
-        let mut list = LIST.as_ref().ok_or(ENODEV)?.known.lock();
-        let same = |known: &&mut Known| known.home == home && known.namespace == namespace;
-        if let Some(known) = list.iter_mut().find(same) {
-            known.guests += 1;
-            return Ok(Self(known.ids.clone()));
+        let mut list = LIST.as_ref().ok_or(ENODEV)?.entries.lock();
+        let same = |entry: &&mut IdEntry| entry.home == home && entry.namespace == namespace;
+        if let Some(entry) = list.iter_mut().find(same) {
+            entry.guests += 1;
+            return Ok(Self(entry.ids.clone()));
         }
         let ids = Arc::new(Ids::new()?, GFP_KERNEL)?;
-        let known = Known {
+        let entry = IdEntry {
             home,
             namespace,
             ids: ids.clone(),
             guests: 1,
         };
-        list.push(known, GFP_KERNEL)?;
+        list.push(entry, GFP_KERNEL)?;
         Ok(Self(ids))
     }
 
-    /// Are the ids those of the same namespace?
+    /// Returns whether both holders refer to the same namespace.
     pub(crate) fn has_same_ids(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// The ids.
+    /// Returns the namespace.
     pub(crate) fn ids(&self) -> &Ids {
         &self.0
     }
@@ -87,14 +88,14 @@ impl Drop for IdHolder {
         let Some(table) = LIST.as_ref() else {
             return;
         };
-        let mut list = table.known.lock();
+        let mut list = table.entries.lock();
         let place = list
             .iter()
-            .position(|known| Arc::ptr_eq(&known.ids, &self.0));
+            .position(|entry| Arc::ptr_eq(&entry.ids, &self.0));
         let unused = place.filter(|&place| {
-            list.get_mut(place).is_some_and(|known| {
-                known.guests -= 1;
-                known.guests == 0
+            list.get_mut(place).is_some_and(|entry| {
+                entry.guests -= 1;
+                entry.guests == 0
             })
         });
         let last = unused.and_then(|place| list.remove(place).ok());

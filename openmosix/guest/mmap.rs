@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Calls that change the address space: home decides, and the same is done here.
+//! System calls that change the address space. Home decides, and this node mirrors the change.
 
 use super::{
     dispatch::CallOutcome,
-    kept::{
-        self,
-        KEPT, //
+    shmem::{
+        HOME_SHMEM,
+        HOME_SHMEM_KIND, //
     },
     thread::GuestThread, //
 };
@@ -26,21 +26,19 @@ use crate::{
             AddressSpace,
             Vma,
             PAGE, //
-        },
+        }, //
     },
     syscall::Args,
     wire::life::{
         Grown,
         Stale, //
-    },
-};
-use kernel::sync::atomic::{
-    Relaxed, //
+    }, //
 };
 use kernel::{
     alloc::KVec,
     bindings,
-    prelude::*, //
+    prelude::*,
+    sync::atomic::Relaxed, //
 };
 
 const ANON: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_ANON;
@@ -50,14 +48,14 @@ const SHMEM: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHMEM;
 const PART: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_PART;
 const FAMILY: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_FAMILY;
 const FAMILY_PART: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_FAMILY_PART;
-/// Memory that a child would share with its parent.
+/// The kinds of mappings that a child would share with its parent.
 pub(super) const OBJECTS: u32 = 1 << SHMEM | 1 << PART;
 const DROPPABLE: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_DROPPABLE;
 
 const WRITE: u64 = bindings::PROT_WRITE as u64;
 const EXEC: u64 = bindings::PROT_EXEC as u64;
 
-/// Among the features of the processor: protection keys.
+/// The protection keys bit of the CPU's extended features.
 const KEYS: u64 = 1 << 9;
 
 /// Flags of `mmap()`.
@@ -71,13 +69,13 @@ mod map {
     pub(super) const GROWSDOWN: u64 = bindings::MAP_GROWSDOWN as u64;
     pub(super) const POPULATE: u64 = bindings::MAP_POPULATE as u64;
     pub(super) const NONBLOCK: u64 = bindings::MAP_NONBLOCK as u64;
-    /// Those that only work where the process is whole.
+    /// Flags that work only for a process that runs at home.
     pub(super) const HOME_FIRST: u64 =
         (bindings::MAP_LOCKED | bindings::MAP_HUGETLB | bindings::MAP_SYNC) as u64;
 }
 
-/// Milliseconds for which memory may be short for what home has done already.
-const SHORT_MS: u32 = 20_000;
+/// Milliseconds for which a change that home has already made is retried after `ENOMEM`.
+const ENOMEM_RETRY_MS: u32 = 20_000;
 
 /// `-ENOMEM`.
 const NO_MEMORY: i64 = -12;
@@ -85,23 +83,24 @@ const NO_MEMORY: i64 = -12;
 /// `-EACCES`.
 const NO_ACCESS: i64 = -13;
 
-/// A result that is an error number.
+/// Returns whether `result` is an error number.
 fn failed(result: i64) -> bool {
     (-4095..0).contains(&result)
 }
 
-/// The bytes of the pages that `len` bytes take.
+/// Rounds `len` up to a multiple of the page size.
 fn pages(len: u64) -> u64 {
     len.wrapping_add(PAGE as u64 - 1) & !(PAGE as u64 - 1)
 }
 
-/// Does the kernel give memory with such rights a protection key? It keeps a process at home, and its number is home's
-/// to choose: a register of the program's says what it allows.
+/// Returns whether the kernel assigns a protection key to a mapping with `prot`. Such a key is a
+/// stay reason, and home must allocate it, because a register of the program holds its rights.
 fn gets_key(prot: u64) -> bool {
     prot & 7 == EXEC && cpu::xfeatures() & KEYS != 0
 }
 
-/// Does a range hold a part of shared memory, of which the rest is elsewhere, or begin or end in the middle of some?
+/// Returns whether a range contains a partial mapping of shared memory, or starts or ends inside a
+/// shared mapping.
 fn cuts_shared(mm: &AddressSpace, start: u64, len: u64) -> bool {
     let is_inside = |at: u64| {
         mm.next_vma(at)
@@ -113,42 +112,47 @@ fn cuts_shared(mm: &AddressSpace, start: u64, len: u64) -> bool {
         || is_inside(end)
 }
 
-/// Unmaps what home has unmapped.
+/// Unmaps a range that home has unmapped.
 fn unmap(start: u64, len: u64) -> Result {
-    retry::on_enomem(Deadline::ms(SHORT_MS), || sys::guest::unmap(start, len))
+    retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || {
+        sys::guest::unmap(start, len)
+    })
 }
 
 impl GuestThread {
-    /// A call that changes the layout, of which home knows all that matters before it decides.
-    pub(super) fn change(&self, call: impl FnOnce() -> Result<CallOutcome>) -> Result<CallOutcome> {
-        // Home may give an address to another thread that has yet to be unmapped here.
-        let _one = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
+    /// Runs a call that changes the layout, after bringing home's view of the layout up to date.
+    pub(super) fn change_layout(
+        &self,
+        call: impl FnOnce() -> Result<CallOutcome>,
+    ) -> Result<CallOutcome> {
+        // Otherwise home could give another thread an address that is still mapped here.
+        let _guard = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
         let mm = AddressSpace::current()?;
         if mm.near_map_limit() {
-            // There may be fewer at home, which merges what is two here. Once that has done its part, it is too late to
-            // have no room.
+            // Home may have fewer mappings, because it merges some that are separate here. The
+            // local half must not hit the limit after the half at home has succeeded.
             return Ok(CallOutcome::HomeFirst);
         }
-        self.tell_of_stacks()?;
+        self.sync_stacks()?;
         let outcome = call()?;
         self.guest.stack_pages.store(mm.stack_pages(), Relaxed);
         Ok(outcome)
     }
 
-    /// Tells home of stacks that have grown, before it does a call that may look at them.
-    pub(super) fn tell_of_stacks(&self) -> Result {
+    /// Reports stack growth to home, before a forwarded call that may access the stacks.
+    pub(super) fn sync_stacks(&self) -> Result {
         let mm = AddressSpace::current()?;
         let pages = mm.stack_pages();
-        // But for calls that change the layout, nothing changes stacks except their growth.
+        // Outside of calls that change the layout, stacks change only by growing.
         if pages != self.guest.stack_pages.load(Relaxed) {
-            self.tell_growth(&mm)?;
+            self.report_stack_growth(&mm)?;
             self.guest.stack_pages.store(pages, Relaxed);
         }
         Ok(())
     }
 
-    /// Tells home of stacks that have grown since it was told.
-    fn tell_growth(&self, mm: &AddressSpace) -> Result {
+    /// Sends the start of each stack that has grown since the last report.
+    fn report_stack_growth(&self, mm: &AddressSpace) -> Result {
         let mut now = KVec::new();
         let mut from = 0;
         while let Some(vma) = mm.next_vma(from) {
@@ -159,7 +163,7 @@ impl GuestThread {
             let place = (vma.end, vma.start);
             if !self.guest.grown.lock().contains(&place) {
                 let start = vma.start as u64;
-                self.line.stream().send(0, &Grown { start })?;
+                self.rpc.stream().send(0, &Grown { start })?;
             }
             now.push(place, GFP_KERNEL)?;
         }
@@ -167,8 +171,8 @@ impl GuestThread {
         Ok(())
     }
 
-    /// A file has changed at home.
-    pub(super) fn forget(&self, stale: &Stale) {
+    /// Invalidates the cached pages of a mapped file that has changed at home.
+    pub(super) fn invalidate(&self, stale: &Stale) {
         sys::guest::invalidate_files(stale.start, stale.len);
         let gone = stale.len.saturating_sub(stale.kept);
         if gone > 0 {
@@ -188,12 +192,12 @@ impl GuestThread {
         if flags & map::HOME_FIRST != 0 || writes_file || gets_key(prot) || cuts {
             return Ok(CallOutcome::HomeFirst);
         }
-        let mut asked = *args;
-        asked[3] = flags & !map::POPULATE;
-        let (addr, (kind, file_ref)) = self.forward_for_made(nr, &asked, regs)?;
+        let mut home_args = *args;
+        home_args[3] = flags & !map::POPULATE;
+        let (addr, (kind, file_ref)) = self.forward_for_created(nr, &home_args, regs)?;
         if failed(addr) {
             if flags & map::FIXED != 0 && !anonymous && !cpu::is_restart(addr) {
-                self.lose(args[0], pages(len), regs)?;
+                self.sync_unmapped(args[0], pages(len), regs)?;
             }
             return Ok(CallOutcome::Result(addr));
         }
@@ -210,16 +214,16 @@ impl GuestThread {
             ..Vma::default()
         };
         if sys::guest::map(self.guest.origin().node, &vma, true).is_err() {
-            // Home may be able to do it where this node cannot.
+            // The mapping may succeed at home even though it fails on this node.
             self.forward(bindings::__NR_munmap, &[addr, len, 0, 0, 0, 0], regs)?;
             unmap(addr, len)?;
             return Ok(CallOutcome::HomeFirst);
         }
-        if kind == kept::KIND {
-            self.guest.keeps.store(true, Relaxed);
+        if kind == HOME_SHMEM_KIND {
+            self.guest.has_home_shmem.store(true, Relaxed);
         }
         if flags & (map::POPULATE | map::NONBLOCK) == map::POPULATE {
-            // Whether that can be done, mmap() does not tell.
+            // `mmap()` does not report a failure to populate.
             let advice = if prot & WRITE != 0 && !shared {
                 bindings::MADV_POPULATE_WRITE
             } else {
@@ -231,8 +235,8 @@ impl GuestThread {
         Ok(CallOutcome::Result(addr as i64))
     }
 
-    /// A call has failed at home, which may have unmapped all of a range before it did: here that is unmapped, too.
-    fn lose(&self, start: u64, len: u64, regs: &mut Regs<'_>) -> Result {
+    /// Mirrors the effect of a call that failed at home after possibly unmapping a range.
+    fn sync_unmapped(&self, start: u64, len: u64, regs: &mut Regs<'_>) -> Result {
         let mm = AddressSpace::current()?;
         let end = start.saturating_add(len);
         let mut next = start;
@@ -242,8 +246,8 @@ impl GuestThread {
             };
             let from = next.max(vma.start as u64);
             next = end.min(vma.end as u64);
-            let asked = [from, next - from, u64::from(bindings::MS_ASYNC), 0, 0, 0];
-            if self.forward(bindings::__NR_msync, &asked, regs)? == NO_MEMORY {
+            let home_args = [from, next - from, u64::from(bindings::MS_ASYNC), 0, 0, 0];
+            if self.forward(bindings::__NR_msync, &home_args, regs)? == NO_MEMORY {
                 unmap(from, next - from)?;
             }
         }
@@ -253,7 +257,7 @@ impl GuestThread {
     /// `munmap()`: at home, then here.
     pub(super) fn munmap(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         if cuts_shared(&AddressSpace::current()?, args[0], args[1]) {
-            // The unmapped part does not travel, but the rest can be made longer again, and show it.
+            // The unmapped part would not migrate, but `mremap()` can expose it again.
             return Ok(CallOutcome::HomeFirst);
         }
         let result = self.forward(nr, args, regs)?;
@@ -277,9 +281,9 @@ impl GuestThread {
             return Ok(CallOutcome::HomeFirst);
         }
         let result = self.forward(nr, args, regs)?;
-        // It may have changed what lies before a hole, or before what may not be changed.
+        // A failed call may have changed the pages before a hole or a forbidden mapping.
         if [0, NO_MEMORY, NO_ACCESS].contains(&result) && cpu::call(nr, args) != result {
-            // Home's layout is the right one.
+            // Home's layout is authoritative.
             return Ok(CallOutcome::HomeFirst);
         }
         Ok(CallOutcome::Result(result))
@@ -290,8 +294,9 @@ impl GuestThread {
         let [old, old_len, new_len, flags, new, _] = *args;
         let fixed = u64::from(bindings::MREMAP_FIXED);
         let plain = u64::from(bindings::MREMAP_MAYMOVE) | fixed;
-        // Pages that it comes to show are those of home's object, of which this node has a part for each mapping.
-        let objects = 1 << FILE | 1 << SHARED | OBJECTS | sys::family::KINDS | KEPT;
+        // Growing such a mapping exposes more of home's object, of which this node has only the
+        // mapped part.
+        let objects = 1 << FILE | 1 << SHARED | OBJECTS | sys::family::KINDS | HOME_SHMEM;
         let mm = AddressSpace::current()?;
         if pages(old_len) == 0
             || flags & !plain != 0
@@ -305,8 +310,8 @@ impl GuestThread {
             if flags & fixed != 0 && !cpu::is_restart(result) {
                 let left = pages(new_len);
                 let cut = pages(old_len).saturating_sub(left);
-                self.lose(new, left, regs)?;
-                self.lose(old.wrapping_add(left), cut, regs)?;
+                self.sync_unmapped(new, left, regs)?;
+                self.sync_unmapped(old.wrapping_add(left), cut, regs)?;
             }
             return Ok(CallOutcome::Result(result));
         }
@@ -318,8 +323,8 @@ impl GuestThread {
         if here == result {
             return Ok(CallOutcome::Result(result));
         }
-        // Memory ran out, or home has merged mappings that are two here, as they would be if they had their
-        // pages there: this node's answer is the right one, and home undoes its own.
+        // Memory ran out, or home has merged mappings that are separate here, as they would be at
+        // home if their pages were there. The local result is correct, so home undoes its change.
         let undo = if result as u64 == old {
             [old, new_len, old_len, 0, 0, 0]
         } else {
@@ -342,7 +347,7 @@ impl GuestThread {
         Ok(CallOutcome::Result(result))
     }
 
-    /// `mincore()`: of files at home, of memory here. Where both are asked for at once, that of the memory is told.
+    /// `mincore()`: at home for files, here for anonymous memory and for ranges with both.
     pub(super) fn mincore(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         let mm = AddressSpace::current()?;
         let has = |kinds| mm.range_has(args[0], args[1], kinds);
@@ -353,7 +358,7 @@ impl GuestThread {
         Ok(CallOutcome::Native)
     }
 
-    /// `madvise()`: about content here, about areas at home.
+    /// `madvise()`: advice about page contents applies here, advice about mappings at home.
     pub(super) fn madvise(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         let advice = args[2];
         match advice as u32 {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The page stream of a guest: home copies pages, changes them, and looks at bytes.
+//! The page stream of a guest, over which home reads and writes the guest's memory.
 //!
-//! Work items serve it beside the guest's task, which mostly waits for the very system call at home that needs the page.
-//! While home asks for nothing, no thread does.
+//! Work items serve the stream, because the guest's task usually waits for the very system call
+//! that needs the page. An idle stream occupies no thread.
 
 use super::{
     table,
@@ -64,21 +64,23 @@ use kernel::{
             Relaxed, //
         },
         Arc, //
-    },
+    }, //
 };
 
-/// Milliseconds for which home may say nothing when the guest has ended.
-const LOOK_MS: u32 = 4_000;
+/// Milliseconds between checks of an idle stream after the guest has exited. Also the timeout once
+/// the address space has been freed.
+const IDLE_POLL_MS: u32 = 4_000;
 
-/// Takes a page stream that home has opened, and has it served until it ends.
+/// Accepts a stream that home has opened: the call stream of a thread, or a page stream, which is
+/// then served until it ends.
 pub(crate) fn accept(connection: Arc<Connection>) -> Result {
     let (stream, first) = Stream::accept(connection, Deadline::ms(JOIN_MS))?;
     let join: Join = first.read()?;
     let home = stream.connection().peer();
     if join.id != 0 {
         let threads = table::threads(&join.token, home).ok_or(ENOENT)?;
-        threads.called(join.id, stream.clone())?;
-        // A thread that joins before its process stands still asks for no answer.
+        threads.offer_stream(join.id, stream.clone())?;
+        // A thread that joins before its process is quiesced requests no reply.
         if first.seq() != 0 {
             stream.send(first.seq(), &pages::Done { len: 0 })?;
         }
@@ -92,17 +94,17 @@ pub(crate) fn accept(connection: Arc<Connection>) -> Result {
         guest: guest.clone(),
         ended_ms: Atomic::new(0),
     };
-    // When home knows that it is served, it is too late to have no memory.
+    // Allocate before replying: once home has the reply, `ENOMEM` can no longer be reported.
     let server = Receiver::new(stream.clone(), role, &workqueue::STREAMS)?;
-    guest.join(server.clone())?;
-    // The guest keeps the stream, too, and home must not wait for more answers.
-    let said = stream.send(first.seq(), &pages::Done { len: 0 });
-    said.inspect_err(|_| stream.close())?;
+    guest.attach_page_stream(server.clone())?;
+    // The guest also holds the stream, so close it on failure, or home would keep waiting.
+    let sent = stream.send(first.seq(), &pages::Done { len: 0 });
+    sent.inspect_err(|_| stream.close())?;
     server.begin();
     Ok(())
 }
 
-/// Answers what home asks on the page stream of a guest.
+/// Serves home's requests on the page stream of a guest.
 pub(super) struct PageServer {
     guest: Arc<Guest>,
     /// Since when the stream has been idle after the end of the guest, in milliseconds since boot;
@@ -116,7 +118,7 @@ impl Receive for PageServer {
             return Ok(false);
         }
         let memory = self.guest.memory.get().ok_or(ESRCH)?;
-        answer(&self.guest, &memory, stream, frame)?;
+        serve(&self.guest, &memory, stream, frame)?;
         self.ended_ms.store(0, Relaxed);
         Ok(true)
     }
@@ -128,40 +130,40 @@ impl Receive for PageServer {
         let limit_ms = if self.guest.has_memory() {
             IMAGE_STALLS_MS
         } else {
-            LOOK_MS
+            IDLE_POLL_MS
         };
         let now_ms = machine::now_ms();
         match self.ended_ms.load(Relaxed) {
             0 => self.ended_ms.store(now_ms, Relaxed),
-            // The process has ended, and home should have said so here, too.
+            // The process has exited, and home should have ended this stream by now.
             ended_ms if now_ms - ended_ms >= u64::from(limit_ms) => return Err(ETIMEDOUT),
             _ => {}
         }
-        Ok(Some(LOOK_MS))
+        Ok(Some(IDLE_POLL_MS))
     }
 
     fn finish(&self, stream: &Stream, end: Result) {
-        self.guest.part_with_pages();
+        self.guest.detach_page_stream();
         match end {
             Ok(()) => pool::answer(stream.connection().clone()),
             Err(error) => {
-                pr_debug!("a page stream ended: {error:?}\n");
+                pr_debug!("page stream failed: {error:?}\n");
                 stream.close();
             }
         }
     }
 }
 
-/// Answers one request.
-fn answer(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
+/// Serves one request.
+fn serve(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
     if frame.kind() == Kind::UsageRequest {
-        return tell_usage(guest, memory, stream, frame);
+        return report_usage(guest, memory, stream, frame);
     }
     let deadline = Deadline::ms(PAGES_ENOMEM_MS);
-    let mut room = outlast(stream, deadline, || {
+    let mut buffer = retry_on_enomem(stream, deadline, || {
         Ok(KVVec::from_elem(0u8, PAGE, GFP_KERNEL)?)
     })?;
-    let page = room.first_chunk_mut().ok_or(EINVAL)?;
+    let page = buffer.first_chunk_mut().ok_or(EINVAL)?;
     match frame.kind() {
         Kind::Terminate => terminate(guest, stream, frame),
         Kind::FetchShared => fetch_shared(guest, memory, stream, frame, deadline, page),
@@ -176,14 +178,14 @@ fn answer(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) 
     }
 }
 
-/// Home asks what the guest uses here.
-fn tell_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
-    guest.heard_home();
-    let asked: pages::UsageRequest = frame.read()?;
-    let thread = guest.threads().task(asked.id);
+/// Reports the resource usage of a task, and applies its nice value.
+fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
+    guest.reset_unanswered();
+    let request: pages::UsageRequest = frame.read()?;
+    let thread = guest.threads().task(request.id);
     let task = thread.as_deref().unwrap_or(guest.task());
     let (minor_faults, major_faults) = sys::task::faults(task);
-    sys::task::set_guest_nice(task, asked.nice);
+    sys::task::set_guest_nice(task, request.nice);
     stream.send(
         frame.seq(),
         &Usage {
@@ -198,7 +200,7 @@ fn tell_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Fra
     )
 }
 
-/// Home copies pages, for a system call.
+/// Sends pages that a system call at home needs.
 fn fetch(
     memory: &AddressSpace,
     stream: &Stream,
@@ -226,7 +228,7 @@ fn fetch(
             no_pages(stream, seq, fetch.addr, 1, pages::NoPage::FAULT)
         }
         Err(error) if error == ENOMEM || !stream.connection().is_open() => Err(error),
-        // The call fails, and nothing else.
+        // Only the system call fails; the guest survives.
         Err(_) => no_pages(stream, seq, fetch.addr, 1, pages::NoPage::LOST),
     }
 }
@@ -282,7 +284,7 @@ fn fetch_shared(
     }
 }
 
-/// A system call has changed memory.
+/// Applies the changes that a system call at home has made to memory.
 fn poke(
     memory: &AddressSpace,
     stream: &Stream,
@@ -293,8 +295,8 @@ fn poke(
     let poke: pages::Poke<'_> = frame.read()?;
     let mut len = 0;
     for (addr, data) in poke.changes.iter() {
-        match outlast(stream, deadline, || change(memory, addr, data, page)) {
-            // Home has a mapping there, and the program has none.
+        match retry_on_enomem(stream, deadline, || change(memory, addr, data, page)) {
+            // The address is mapped at home, but not in the guest.
             Err(error) if error == EFAULT => {}
             changed => changed?,
         }
@@ -303,7 +305,7 @@ fn poke(
     stream.send(frame.seq(), &pages::Done { len })
 }
 
-/// Changes bytes of one page.
+/// Writes `data`, which lies within one page.
 fn change(memory: &AddressSpace, addr: u64, data: &[u8], page: &mut [u8; PAGE]) -> Result {
     if data.len() == PAGE {
         return memory.put(addr, data);
@@ -311,7 +313,7 @@ fn change(memory: &AddressSpace, addr: u64, data: &[u8], page: &mut [u8; PAGE]) 
     let start = addr & !(PAGE as u64 - 1);
     match memory.patch(addr, data) {
         Err(error) if error == EFAULT && memory.peek(start, page)? == PageContent::None => {
-            // The kernel was free to drop it (`MADV_FREE`), and has just done so.
+            // The kernel has just reclaimed the page after `MADV_FREE`.
             page.fill(0);
             let from = (addr - start) as usize;
             let part = page.get_mut(from..from + data.len()).ok_or(EINVAL)?;
@@ -322,7 +324,7 @@ fn change(memory: &AddressSpace, addr: u64, data: &[u8], page: &mut [u8; PAGE]) 
     }
 }
 
-/// Home looks at bytes of a page.
+/// Sends bytes of one page, for a reader at home.
 fn peek(memory: &AddressSpace, stream: &Stream, frame: &Frame, page: &mut [u8; PAGE]) -> Result {
     let seq = frame.seq();
     let peek: pages::Peek = frame.read()?;
@@ -334,15 +336,15 @@ fn peek(memory: &AddressSpace, stream: &Stream, frame: &Frame, page: &mut [u8; P
             stream.send(seq, &pages::Bytes { data })
         }
         Ok(PageContent::None) => no_pages(stream, seq, peek.addr, 1, pages::NoPage::EMPTY),
-        // If it cannot be had, that is for who looks; the process has not asked for it.
+        // Only the reader sees the error; the process itself did not access the page.
         Ok(PageContent::Unmapped) | Err(_) => {
             no_pages(stream, seq, peek.addr, 1, pages::NoPage::FAULT)
         }
     }
 }
 
-/// Tries until it is not memory that lacks, as long as home is there.
-fn outlast<T>(
+/// Retries `attempt` after `ENOMEM` while the connection is open.
+fn retry_on_enomem<T>(
     stream: &Stream,
     deadline: Deadline,
     mut attempt: impl FnMut() -> Result<T>,
@@ -355,7 +357,8 @@ fn outlast<T>(
     })
 }
 
-/// Copies up to `count` pages that are like the first: with content, which is returned, or without.
+/// Copies up to `count` pages in the same state as the first. Returns their number, that state and
+/// their contents, if any.
 fn copy(
     memory: &AddressSpace,
     stream: &Stream,
@@ -365,13 +368,13 @@ fn copy(
     page: &mut [u8; PAGE],
 ) -> Result<(u32, PageContent, KVVec<u8>)> {
     let mut bytes = KVVec::new();
-    let first = outlast(stream, deadline, || {
+    let first = retry_on_enomem(stream, deadline, || {
         bytes.reserve(count * PAGE, GFP_KERNEL)?;
         memory.peek(addr, page)
     })?;
     let mut copied = 0;
     for addr in addresses(addr, count) {
-        // If another one cannot be had, that shows when it is the first.
+        // An error on a later page is reported when a request starts with that page.
         if copied > 0 && (first == PageContent::Unmapped || memory.peek(addr, page) != Ok(first)) {
             break;
         }
@@ -383,7 +386,7 @@ fn copy(
     Ok((copied, first, bytes))
 }
 
-/// So many pages are not there.
+/// Replies that `count` pages have no content to send.
 fn no_pages(stream: &Stream, seq: u64, addr: u64, count: u32, why: u32) -> Result {
     stream.send(seq, &pages::NoPage { addr, count, why })
 }

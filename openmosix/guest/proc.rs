@@ -21,10 +21,10 @@ use kernel::{
     sync::{
         Arc,
         SetOnce, //
-    },
+    }, //
 };
 
-/// Nanoseconds of a tick, in which user space counts time.
+/// Nanoseconds per `USER_HZ` tick.
 const TICK_NS: u64 = 10_000_000;
 
 const FILES: &[ProcFile<Arc<Guest>>] = &[
@@ -43,12 +43,12 @@ const FILES: &[ProcFile<Arc<Guest>>] = &[
 /// The directory of all guests.
 static GUESTS: SetOnce<Dir> = SetOnce::new();
 
-/// Shows guests in this directory from now on.
+/// Sets the directory in which guests are listed.
 pub(crate) fn start(dir: Dir) {
     GUESTS.populate(dir);
 }
 
-/// Shows a guest until the result is dropped.
+/// Creates the files of a guest. Dropping the result removes them.
 pub(super) fn show(guest: Arc<Guest>) -> Result<Files<Arc<Guest>>> {
     let pid = u32::try_from(guest.task().pid()).map_err(|_| EINVAL)?;
     let dir = Dir::numbered(pid, GUESTS.as_ref().ok_or(ENODEV)?)?;
@@ -57,7 +57,7 @@ pub(super) fn show(guest: Arc<Guest>) -> Result<Files<Arc<Guest>>> {
 
 fn show_identity(guest: &Arc<Guest>, to: &SeqFile) -> Result {
     let origin = guest.origin();
-    // Printable ASCII, whatever the peer says.
+    // The name comes from a peer: restrict it to printable ASCII.
     let mut name = origin.comm;
     let len = name
         .iter()
@@ -73,21 +73,23 @@ fn show_identity(guest: &Arc<Guest>, to: &SeqFile) -> Result {
 }
 
 fn show_statm(guest: &Arc<Guest>, to: &SeqFile) -> Result {
-    let it = guest.statm();
-    let (size, resident, shared) = (it.size, it.resident, it.shared);
-    // Linux does not count libraries and dirty pages any more.
+    let statm = guest.statm();
+    let (size, resident, shared) = (statm.size, statm.resident, statm.shared);
+    // Linux no longer counts library and dirty pages.
     seq_print!(
         to,
         "{size} {resident} {shared} {} 0 {} 0\n",
-        it.text,
-        it.data
+        statm.text,
+        statm.data
     );
     Ok(())
 }
 
-/// Shows its state and its use of this node, in the units of `/proc/PID/stat`, and milliseconds since it came.
+/// Shows the guest's state and resource usage in the units of `/proc/PID/stat`, and the
+/// milliseconds since its arrival.
 ///
-/// The line is openMosix's. Children are at home, and Linux does not count swapping: these are 0.
+/// The format is that of the original openMosix. The fields for children, which are accounted at
+/// home, and for swapping, which Linux does not count, are 0.
 fn show_stats(guest: &Arc<Guest>, to: &SeqFile) -> Result {
     let utime = task::cpu_time(guest.task()) / TICK_NS;
     let (nice, state) = (task::nice(guest.task()), task::state(guest.task()));
@@ -96,7 +98,8 @@ fn show_stats(guest: &Arc<Guest>, to: &SeqFile) -> Result {
     let (vsize, rss) = (statm.size * PAGE, statm.resident);
     seq_print!(
         to,
-        "utime={utime} cutime=0 nice={nice} state={state} vsize={vsize} rss={rss} nswap=0 cnswap=0 age={age}\n"
+        "utime={utime} cutime=0 nice={nice} state={state} vsize={vsize} rss={rss} \
+         nswap=0 cnswap=0 age={age}\n"
     );
     Ok(())
 }

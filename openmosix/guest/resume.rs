@@ -1,16 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! On the way to user mode: what home has said, and the way home.
+//! The return to user mode: signal delivery, requests from home, and leaving this node.
 
 use super::{
     rpc::{
         queue,
-        Note, //
+        HomeEvent, //
+    },
+    state::{
+        TimerStreak,
+        VdsoHandler, //
     },
     thread::GuestThread, //
 };
 use crate::{
-    fault_inject::{self, Point},
+    fault_inject::{
+        self,
+        Point, //
+    },
     image::{
         self,
         thread::ThreadImage, //
@@ -27,15 +34,11 @@ use crate::{
         cpu::{
             self,
             CodePlace,
-            Regs,
-            StackPlace, //
+            Regs, //
         },
         mm::AddressSpace,
         signal,
-        task::{
-            Jiffy, //
-            PriorityBoost,
-        },
+        task::PriorityBoost, //
     },
     wire::{
         life,
@@ -44,42 +47,36 @@ use crate::{
             Reason, //
         },
         Kind, //
-    },
+    }, //
 };
-use kernel::prelude::*;
-use kernel::sync::atomic::{
-    Relaxed, //
+use core::mem::take;
+use kernel::{
+    prelude::*,
+    sync::atomic::Relaxed, //
 };
 
-/// Milliseconds for which home may have no memory for a process that comes with a fault.
+/// Milliseconds for which a return after a fault is retried while home is out of memory.
 const FAULT_MS: u32 = 60_000;
 
-/// How often in a row a signal waits for the end of a vDSO function: an eighth of a second in all.
-const PATIENCE: u32 = 6;
+/// How often in a row a signal is deferred in a vDSO function: an eighth of a second in total.
+const MAX_VDSO_RETRIES: u32 = 6;
 
-/// The most jiffies until it is looked again: a power of two.
-const LATEST: u32 = 3;
-
-/// Timer signals whose handlers may run back to back before the program gets a turn.
-const TIMER_STREAK: u32 = 4;
-
-/// The value of the streak during that turn. The turn lasts until the next signal is delivered, so
-/// that the handlers of several timers, which are nested, can all return.
-const TIMER_TURN: u32 = u32::MAX;
+/// The base-2 logarithm of the longest deferral, in jiffies.
+const MAX_BACKOFF_SHIFT: u32 = 3;
 
 impl GuestThread {
     /// Called on the way to user mode, after signals and restarts.
-    pub(crate) fn attend(&self, regs: &mut Regs<'_>) {
-        if self.gone.load(Relaxed) {
+    pub(crate) fn resume(&self, regs: &mut Regs<'_>) {
+        if self.state().exiting {
             return;
         }
-        if let Err(error) = self.try_attend(regs) {
+        if let Err(error) = self.try_resume(regs) {
             self.lost(error);
         }
     }
 
-    fn try_attend(&self, regs: &mut Regs<'_>) -> Result {
-        let connection = self.line.stream().connection();
+    fn try_resume(&self, regs: &mut Regs<'_>) -> Result {
+        let connection = self.rpc.stream().connection();
         self.process
             .threads()
             .await_requeue(&self.thread, || connection.is_readable());
@@ -87,109 +84,112 @@ impl GuestThread {
         if let Some(cpu) = cpu {
             cpu.install()?;
             if cpu.is_interrupted() {
-                // The call that it came with is restarted first of all.
+                // First restart the call that the migration interrupted.
                 signal::raise_restart();
                 return Ok(());
             }
         }
         let fault = self.fault.lock().take();
-        if fault.is_some() || self.touched.xchg(false, Relaxed) {
-            return self.leave_with(fault);
+        if fault.is_some() {
+            return self.leave_for_fault(fault);
         }
-        if self.covered.load(Relaxed) != 0 && self.cover.load(Relaxed) == 0 {
-            // The handler begins here, at its frame.
-            let frame = regs.place().sp as usize;
-            self.cover.store(frame, Relaxed);
+        let entry = self.state();
+        if entry.pending.home_shmem_fault {
+            self.update(|state| state.pending.home_shmem_fault = false);
+            return self.leave_for_fault(None);
         }
-        if self.resumes_futex_wait(regs) {
+        if let Some(mut handler @ VdsoHandler { frame: None, .. }) = entry.vdso.handler {
+            // The handler is about to start, so the stack pointer is at its frame.
+            handler.frame = Some(regs.place().sp as usize);
+            self.update(|state| state.vdso.handler = Some(handler));
+        }
+        let is_due = self.has_signals() || entry.pending.recall || entry.pending.pause;
+        if !is_due && regs.awaits_futex_next() {
+            // The thread restarts a futex wait that a migration interrupted. Leave home's messages
+            // for that call: a signal must interrupt the wait, not precede it.
             return Ok(());
         }
-        while let Some(note) = self.line.note()? {
-            self.heed(note)?;
+        while let Some(event) = self.rpc.poll_event()? {
+            self.handle_event(event)?;
         }
-        if self.has_waiting() {
-            // Their frames come first; then it passes here again.
-            return self.deliver_outside(regs);
+        if self.has_signals() {
+            // Set up the signal frames first. The task then passes here again.
+            return self.deliver_outside_vdso(regs);
         }
-        let tell_mask = self.tell_mask.xchg(false, Relaxed);
-        let told = self.paused.xchg(false, Relaxed);
-        if tell_mask && !told && self.timer_streak.load(Relaxed) >= TIMER_STREAK {
-            // The timer is faster than a round trip. Home interrupts the program for the next signal.
-            self.timer_streak.store(TIMER_TURN, Relaxed);
+        let (report_mask, pause, timers) = self.update(|state| {
+            let pending = &mut state.pending;
+            (
+                take(&mut pending.report_mask),
+                take(&mut pending.pause),
+                state.timers,
+            )
+        });
+        if report_mask && !pause && timers.is_turn_due() {
+            // The timer is faster than a round trip. Let the program run; home interrupts it for
+            // the next signal.
+            self.update(|state| state.timers = TimerStreak::ProgramTurn);
             let blocked = signal::blocked();
-            self.line.stream().send(0, &life::Masked { blocked })?;
-        } else if tell_mask || told {
-            // Signals that a new mask lets through come before anything else that the program does.
+            self.rpc.stream().send(0, &life::Masked { blocked })?;
+        } else if report_mask || pause {
+            // Signals that the new mask unblocks must be delivered before the program continues.
             self.pause(regs)?;
-            if tell_mask
-                && self
-                    .waiting
-                    .lock()
-                    .iter()
-                    .any(signal::Delivery::is_from_timer)
-            {
-                self.timer_streak.fetch_add(1, Relaxed);
-            } else {
-                self.timer_streak.store(0, Relaxed);
-            }
-            if self.has_waiting() {
-                return self.deliver_outside(regs);
+            let is_timer = signal::Delivery::is_from_timer;
+            let continues = report_mask && self.signals.lock().iter().any(is_timer);
+            self.update(|state| state.timers.record_pause(continues));
+            if self.has_signals() {
+                return self.deliver_outside_vdso(regs);
             }
         }
-        if !self.recalled.load(Relaxed) {
+        if !self.state().pending.recall {
             return Ok(());
         }
-        if regs.in_vdso() || self.is_covering(regs) {
-            return self.come_later(regs);
+        if regs.in_vdso() || self.in_vdso_handler(regs) {
+            return self.defer_recall(regs);
         }
-        self.dodged.store(0, Relaxed);
-        self.recalled.store(false, Relaxed);
+        self.update(|state| {
+            state.vdso.retries = 0;
+            state.pending.recall = false;
+        });
         self.leave(Reason::Asked, None)
     }
 
-    /// Whether the thread is about to restart a futex wait that a migration interrupted. Home's
-    /// messages are then left for that call: a signal must interrupt the wait, not precede it.
-    fn resumes_futex_wait(&self, regs: &mut Regs<'_>) -> bool {
-        let is_due = self.has_waiting() || self.recalled.load(Relaxed) || self.paused.load(Relaxed);
-        !is_due && regs.awaits_futex_next()
-    }
-
-    /// Heeds what home has said, and stands still if it has to.
-    pub(super) fn hear_home(&self, regs: &Regs<'_>) -> Result {
-        while let Some(note) = self.line.note()? {
-            self.heed(note)?;
+    /// Handles the messages that have arrived from home, and pauses if home requested that.
+    pub(super) fn poll_home(&self, regs: &Regs<'_>) -> Result {
+        while let Some(event) = self.rpc.poll_event()? {
+            self.handle_event(event)?;
         }
-        if self.paused.xchg(false, Relaxed) {
+        if self.update(|state| take(&mut state.pending.pause)) {
             self.pause(regs)?;
         }
         Ok(())
     }
 
-    /// It cannot leave where it is. Home is told now and then that it is yet to come.
-    fn come_later(&self, regs: &Regs<'_>) -> Result {
-        if self.is_dodging() {
+    /// Defers a recall that cannot be served at this point of the program. After several attempts,
+    /// pauses each time to show home that the guest is alive.
+    fn defer_recall(&self, regs: &Regs<'_>) -> Result {
+        let vdso = self.state().vdso;
+        if vdso.is_active() {
             return Ok(());
         }
-        if self.dodged.load(Relaxed) >= PATIENCE {
+        if vdso.retries >= MAX_VDSO_RETRIES {
             self.pause(regs)?;
         }
-        self.dodge();
+        self.defer();
         Ok(())
     }
 
-    /// Goes home with a fault, or for memory that is there: it cannot go on where it is, so want of memory at home is
-    /// outlasted.
-    fn leave_with(&self, fault: Option<[u8; signal::INFO]>) -> Result {
+    /// Returns home because of a fault, or to access home-resident memory. The thread cannot
+    /// continue here, so the return is retried while home is out of memory.
+    fn leave_for_fault(&self, fault: Option<[u8; signal::INFO]>) -> Result {
         retry::on_enomem(Deadline::ms(FAULT_MS), || {
             self.leave(Reason::Failed, fault)?;
-            let gone = self.gone.load(Relaxed);
-            gone.then_some(()).ok_or(ENOMEM)
+            self.state().exiting.then_some(()).ok_or(ENOMEM)
         })
     }
 
-    fn say_fault(&self, info: [u8; signal::INFO], cpu_ns: u64) -> Result {
+    fn send_fault(&self, info: [u8; signal::INFO], cpu_ns: u64) -> Result {
         let trap = cpu::trap();
-        self.line.stream().send(
+        self.rpc.stream().send(
             0,
             &life::Fault {
                 info,
@@ -201,22 +201,22 @@ impl GuestThread {
         )
     }
 
-    /// Notes what home has said, to be done on the way to user mode.
-    pub(super) fn heed(&self, note: Note) -> Result {
-        match note {
-            Note::Signal(delivery) => queue(&mut self.waiting.lock(), delivery)?,
-            Note::Pause => self.paused.store(true, Relaxed),
-            Note::Recall => self.recalled.store(true, Relaxed),
-            Note::Stale(stale) => self.forget(&stale),
-            Note::Resume => {}
+    /// Records an event from home, to be acted on before the return to user mode.
+    pub(super) fn handle_event(&self, event: HomeEvent) -> Result {
+        match event {
+            HomeEvent::Signal(delivery) => queue(&mut self.signals.lock(), delivery)?,
+            HomeEvent::Pause => self.update(|state| state.pending.pause = true),
+            HomeEvent::Recall => self.update(|state| state.pending.recall = true),
+            HomeEvent::Stale(stale) => self.invalidate(&stale),
+            HomeEvent::Resume => {}
         }
         Ok(())
     }
 
-    /// Stands still until home says what next.
+    /// Reports the thread's state, and waits until home resumes or recalls it.
     fn pause(&self, regs: &Regs<'_>) -> Result {
         let CodePlace { ip, sp } = regs.place();
-        self.line.stream().send(
+        self.rpc.stream().send(
             0,
             &life::Paused {
                 blocked: signal::blocked(),
@@ -226,88 +226,89 @@ impl GuestThread {
             },
         )?;
         loop {
-            match self.line.next_note()? {
-                Note::Signal(delivery) => queue(&mut self.waiting.lock(), delivery)?,
-                Note::Resume => return Ok(()),
-                Note::Recall => {
-                    self.recalled.store(true, Relaxed);
+            match self.rpc.wait_event()? {
+                HomeEvent::Signal(delivery) => queue(&mut self.signals.lock(), delivery)?,
+                HomeEvent::Resume => return Ok(()),
+                HomeEvent::Recall => {
+                    self.update(|state| state.pending.recall = true);
                     return Ok(());
                 }
-                Note::Stale(stale) => self.forget(&stale),
-                Note::Pause => {}
+                HomeEvent::Stale(stale) => self.invalidate(&stale),
+                HomeEvent::Pause => {}
             }
         }
     }
 
-    /// Are there signals that have yet to be delivered?
-    pub(super) fn has_waiting(&self) -> bool {
-        !self.waiting.lock().is_empty()
+    /// Returns whether signals from home are queued for delivery.
+    pub(super) fn has_signals(&self) -> bool {
+        !self.signals.lock().is_empty()
     }
 
-    /// Delivers the next signal, unless the program is in the middle of a vDSO function: its handler might
-    /// move, and the function would go on with half of this node's time. A program that does nothing but ask for the
-    /// time is there whenever somebody looks; its handler has to be over before it moves.
-    fn deliver_outside(&self, regs: &Regs<'_>) -> Result {
+    /// Delivers the next signal, unless the program is inside a vDSO function. The handler could
+    /// migrate, and the function would then continue with a partial reading of this node's clock.
+    ///
+    /// A program that polls the clock is almost always in the vDSO. Its signal is eventually
+    /// delivered anyway, and migration is blocked until the handler returns.
+    fn deliver_outside_vdso(&self, regs: &Regs<'_>) -> Result {
         if regs.in_vdso() {
-            if self.is_dodging() {
+            let vdso = self.state().vdso;
+            if vdso.is_active() {
                 return Ok(());
             }
-            if self.dodged.load(Relaxed) < PATIENCE {
-                self.dodge();
+            if vdso.retries < MAX_VDSO_RETRIES {
+                self.defer();
                 return Ok(());
             }
-            if !self.is_covering(regs) {
-                self.covered.store(regs.stack_place().0, Relaxed);
-                self.cover.store(0, Relaxed);
+            if !self.in_vdso_handler(regs) {
+                let handler = VdsoHandler {
+                    interrupted: regs.stack_place(),
+                    frame: None,
+                };
+                self.update(|state| state.vdso.handler = Some(handler));
             }
         }
-        self.dodged.store(0, Relaxed);
+        self.update(|state| state.vdso.retries = 0);
         self.deliver()
     }
 
-    /// Looks again later, after twice as long: the program has to get on meanwhile.
-    fn dodge(&self) {
-        let times = self.dodged.load(Relaxed);
-        self.dodged.store(times.saturating_add(1), Relaxed);
-        let until = sys::task::kick_later(1 << times.min(LATEST));
-        self.dodges_until.store(until.0, Relaxed);
+    /// Schedules another attempt with exponential backoff, so that the program can make progress.
+    fn defer(&self) {
+        let retries = self.state().vdso.retries;
+        let until = sys::task::kick_later(1 << retries.min(MAX_BACKOFF_SHIFT));
+        self.update(|state| {
+            state.vdso.retries = retries.saturating_add(1);
+            state.vdso.until = Some(until);
+        });
     }
 
-    /// Whether the program has yet to get on since it was looked at. Messages of home make it pass here again and again:
-    /// without this it would never be in user mode.
-    fn is_dodging(&self) -> bool {
-        Jiffy(self.dodges_until.load(Relaxed)).is_ahead()
-    }
-
-    /// Is the program in a handler that has interrupted a vDSO function?
-    pub(super) fn is_covering(&self, regs: &Regs<'_>) -> bool {
-        let covered = self.covered.load(Relaxed);
-        let covering = covered != 0
-            && StackPlace(covered).is_covered_by(regs.stack_place())
-            && cpu::returns_to_vdso(self.cover.load(Relaxed));
-        if !covering {
-            self.covered.store(0, Relaxed);
+    /// Returns whether the program is in a signal handler that interrupted a vDSO function.
+    pub(super) fn in_vdso_handler(&self, regs: &Regs<'_>) -> bool {
+        let Some(handler) = self.state().vdso.handler else {
+            return false;
+        };
+        let is_running = handler.interrupted.is_covered_by(regs.stack_place())
+            && cpu::returns_to_vdso(handler.frame.unwrap_or(0));
+        if !is_running {
+            self.update(|state| state.vdso.handler = None);
         }
-        covering
+        is_running
     }
 
-    /// Delivers the next signal; the one after it when this has got its frame.
+    /// Delivers the next queued signal. The one after it follows once this one has its frame.
     pub(super) fn deliver(&self) -> Result {
         if signal::pending() {
-            // That one gets its frame first; then it passes here again.
+            // The pending signal gets its frame first. The task then passes here again.
             sys::task::raise_resume();
             return Ok(());
         }
         let next = {
-            let mut waiting = self.waiting.lock();
-            if waiting.is_empty() {
+            let mut signals = self.signals.lock();
+            if signals.is_empty() {
                 return Ok(());
             }
-            waiting.remove(0).map_err(|_| EINVAL)?
+            signals.remove(0).map_err(|_| EINVAL)?
         };
-        if self.timer_streak.load(Relaxed) == TIMER_TURN {
-            self.timer_streak.store(0, Relaxed);
-        }
+        self.update(|state| state.timers.end_turn());
         image::signals::deliver(&next)?;
         // Another thread may discard the signal; a restart code must be resolved regardless.
         signal::raise_restart();
@@ -315,21 +316,22 @@ impl GuestThread {
         Ok(())
     }
 
-    /// Sends everything home, signals too that have yet to be delivered: home has forgotten them. The task ends if home
-    /// takes it, or another node by way of home, and goes on otherwise.
+    /// Quiesces the thread and sends its state home, including undelivered signals, which home has
+    /// already dequeued. The task exits if the process migrates, home or to another node, and
+    /// continues otherwise.
     pub(super) fn leave(&self, why: Reason, fault: Option<[u8; signal::INFO]>) -> Result {
-        if self.borrows {
+        if self.is_vfork_child {
             self.process.vfork().park()?;
         }
-        self.guest.standing.fetch_add(1, Relaxed);
+        self.guest.quiesced.fetch_add(1, Relaxed);
         let left = self.try_leave(why, fault);
-        self.guest.standing.fetch_sub(1, Relaxed);
+        self.guest.quiesced.fetch_sub(1, Relaxed);
         left
     }
 
     fn try_leave(&self, why: Reason, fault: Option<[u8; signal::INFO]>) -> Result {
-        let _hurry = PriorityBoost::begin();
-        let stream = self.line.stream();
+        let _boost = PriorityBoost::begin();
+        let stream = self.rpc.stream();
         let cpu_ns = sys::task::cpu_time(&self.task);
         let together = stream.connection().together();
         stream.send(
@@ -340,39 +342,39 @@ impl GuestThread {
             },
         )?;
         if let Some(info) = fault {
-            self.say_fault(info, cpu_ns)?;
+            self.send_fault(info, cpu_ns)?;
         }
-        let waiting = core::mem::take(&mut *self.waiting.lock());
-        let sent = waiting
+        let signals = take(&mut *self.signals.lock());
+        let sent = signals
             .iter()
             .try_for_each(|delivery| image::signals::send(stream, delivery))
             .and_then(|()| ThreadImage::capture(&self.thread)?.send(stream));
         drop(together);
-        // If it goes on here, they are delivered here.
-        *self.waiting.lock() = waiting;
+        // If the migration is aborted, the signals are delivered here.
+        *self.signals.lock() = signals;
         if let Err(error) = sent {
-            call_off(stream, error)?;
+            abort_image(stream, error)?;
         }
         loop {
             let frame = stream.recv(Wait::Killable, Deadline::ms(limits::VERDICT_MS))?;
             match frame.kind() {
                 Kind::Commit => {
-                    self.line.came_home();
-                    self.vanish();
+                    self.rpc.set_ended();
+                    self.exit_silently();
                     return Ok(());
                 }
                 Kind::Abort => return Ok(()),
                 Kind::MemoryRequest => {
                     let sent = self.send_memory(stream);
                     if let Err(error) = sent {
-                        call_off(stream, error)?;
+                        abort_image(stream, error)?;
                     }
                 }
                 // If the thread stays, a signal is waiting at home.
-                Kind::Pause => self.pause_first(),
+                Kind::Pause => self.request_pause(),
                 // Home sent this before it received `Quiesced`.
                 Kind::Recall => {}
-                // The process has ended meanwhile.
+                // The process has exited in the meantime.
                 Kind::Kill => return Err(EINTR),
                 _ => return Err(EPROTO),
             }
@@ -380,24 +382,24 @@ impl GuestThread {
     }
 
     /// Makes the thread ask home for signals before it enters user mode.
-    pub(crate) fn pause_first(&self) {
-        self.paused.store(true, Relaxed);
+    pub(crate) fn request_pause(&self) {
+        self.update(|state| state.pending.pause = true);
         sys::task::raise_resume();
     }
 
     /// Sends the memory of the process, all of whose threads have stopped or are exiting.
     fn send_memory(&self, stream: &Stream) -> Result {
-        let standing = || self.guest.standing.load(Relaxed);
-        self.process.threads().await_exits(&self.task, standing)?;
+        let quiesced = || self.guest.quiesced.load(Relaxed);
+        self.process.threads().await_exits(&self.task, quiesced)?;
         fault_inject::hit(Point::LeaveCopy)?;
         let _together = stream.connection().together();
         image::send_memory(stream, &AddressSpace::current()?, false).map(drop)
     }
 }
 
-/// Says in place of the rest of an image that it does not come: what home answers then is to go on here. If it was the
-/// link that failed, this fails too.
-fn call_off(stream: &Stream, error: Error) -> Result {
+/// Sends `Abort` in place of the rest of an image; home then lets the guest continue. Fails if the
+/// original error was a failure of the link.
+fn abort_image(stream: &Stream, error: Error) -> Result {
     let reason = if error == ENOMEM {
         Reason::Memory
     } else {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The call stream, as the guest uses it: questions to home, and notes from home.
+//! The guest's end of a call stream: requests to home, and unsolicited events from home.
 //!
-//! Notes may come at any time; those that come while the task waits for an answer are kept until it is
-//! on its way to user mode.
+//! Events may arrive at any time. Those that arrive while the task waits for a reply are queued
+//! until the task returns to user mode.
 
 use crate::{
     image,
@@ -31,11 +31,7 @@ use crate::{
         },
         Kind,
         Message, //
-    },
-};
-use kernel::sync::atomic::{
-    Atomic,
-    Relaxed, //
+    }, //
 };
 use kernel::{
     alloc::{
@@ -45,78 +41,82 @@ use kernel::{
     new_mutex,
     prelude::*,
     sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
         Arc,
         Mutex, //
-    },
+    }, //
 };
 
-/// The most notes, and signals, that wait to be heeded.
-const MOST: usize = 4096;
+/// The maximum length of a queue of events or signals.
+const MAX_QUEUED: usize = 4096;
 
-/// Milliseconds for which memory for one may be short: home has forgotten it.
-const SHORT_MS: u32 = 20_000;
+/// Milliseconds for which queueing is retried after `ENOMEM`. Home does not resend an entry.
+const ENOMEM_RETRY_MS: u32 = 20_000;
 
-/// Appends to what waits. Only the guest's own task does that, and looks at it.
-pub(super) fn queue<T>(waiting: &mut KVVec<T>, one: T) -> Result {
-    if waiting.len() >= MOST {
+/// Appends to a queue that only the current task accesses.
+pub(super) fn queue<T>(entries: &mut KVVec<T>, entry: T) -> Result {
+    if entries.len() >= MAX_QUEUED {
         return Err(EPROTO);
     }
-    retry::on_enomem(Deadline::ms(SHORT_MS), || {
-        Ok(waiting.reserve(1, GFP_KERNEL)?)
+    retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || {
+        Ok(entries.reserve(1, GFP_KERNEL)?)
     })?;
-    waiting.push_within_capacity(one).map_err(|_| ENOMEM)
+    entries.push_within_capacity(entry).map_err(|_| ENOMEM)
 }
 
-/// A message of home that answers no question.
-pub(crate) enum Note {
-    /// Deliver this.
+/// A message from home that is not a reply.
+pub(crate) enum HomeEvent {
+    /// Deliver this signal.
     Signal(signal::Delivery),
-    /// Stand still.
+    /// Stop, and report the thread's state.
     Pause,
-    /// Go on.
+    /// Continue after a pause.
     Resume,
-    /// Come home.
+    /// Quiesce for a migration.
     Recall,
-    /// A file that is mapped has changed.
+    /// A mapped file has changed.
     Stale(life::Stale),
 }
 
-/// See the module.
+/// The RPC channel between one task of a guest and its deputy.
 #[pin_data]
 pub(crate) struct HomeRpc {
     stream: Stream,
-    /// Address of the only task that may use it.
+    /// The address of the only task that may send requests.
     owner: usize,
     seq: Atomic<u64>,
-    /// Home has said that the process is over.
-    over: Atomic<bool>,
+    /// Home has ended this guest: the process has exited or migrated.
+    ended: Atomic<bool>,
     #[pin]
-    notes: Mutex<KVVec<Note>>,
+    events: Mutex<KVVec<HomeEvent>>,
 }
 
 impl HomeRpc {
-    /// The line of the current task.
+    /// Creates the channel of the current task.
     pub(crate) fn new(stream: Stream) -> Result<Arc<Self>> {
         Arc::pin_init(
             pin_init!(Self {
                 stream,
-                owner: me(),
+                owner: current_address(),
                 seq: Atomic::new(0),
-                over: Atomic::new(false),
-                notes <- new_mutex!(KVVec::new()),
+                ended: Atomic::new(false),
+                events <- new_mutex!(KVVec::new()),
             }),
             GFP_KERNEL,
         )
     }
 
-    /// The stream.
+    /// Returns the call stream.
     pub(crate) fn stream(&self) -> &Stream {
         &self.stream
     }
 
-    /// The process is home: home has nothing more to say than that it is over here.
-    pub(super) fn came_home(&self) {
-        self.over.store(true, Relaxed);
+    /// Records that the process has migrated away. Home sends nothing further to this guest.
+    pub(super) fn set_ended(&self) {
+        self.ended.store(true, Relaxed);
     }
 
     /// Waits for the next frame.
@@ -125,34 +125,34 @@ impl HomeRpc {
         self.stream.recv(wait, deadline)
     }
 
-    /// Fails once the process is over at home, which answers nothing from then on: a task that ends may yet touch its
-    /// memory.
+    /// Fails once home has ended the guest, and so no longer replies. An exiting task may still
+    /// fault on its memory.
     fn check(&self) -> Result {
-        if self.over.load(Relaxed) {
+        if self.ended.load(Relaxed) {
             return Err(EINTR);
         }
         Ok(())
     }
 
-    /// Ends it; returns whether home has done so before.
+    /// Shuts the channel down. Returns whether home had already ended the guest.
     pub(super) fn end(&self) -> bool {
-        let is_over = self.over.load(Relaxed);
-        if is_over {
+        let ended = self.ended.load(Relaxed);
+        if ended {
             pool::await_next(self.stream.connection());
         } else {
             self.stream.close();
         }
-        is_over
+        ended
     }
 
-    /// Asks home, with more bytes in the last field of the question, and waits for the answer, however long a system
-    /// call there may take. No locks are held.
-    pub(crate) fn ask<'a, M: Message<'a>>(&self, message: &M, more: &[u8]) -> Result<Frame> {
-        self.ask_and(Wait::Freezable, message, more)
+    /// Sends a request, with `more` appended to its last field, and waits for the reply. There is
+    /// no timeout, because a system call may block indefinitely. The caller must hold no locks.
+    pub(crate) fn call<'a, M: Message<'a>>(&self, message: &M, more: &[u8]) -> Result<Frame> {
+        self.call_with(Wait::Freezable, message, more)
     }
 
-    fn ask_and<'a, M: Message<'a>>(&self, wait: Wait, message: &M, more: &[u8]) -> Result<Frame> {
-        if me() != self.owner {
+    fn call_with<'a, M: Message<'a>>(&self, wait: Wait, message: &M, more: &[u8]) -> Result<Frame> {
+        if current_address() != self.owner {
             return Err(EPERM);
         }
         self.check()?;
@@ -163,54 +163,54 @@ impl HomeRpc {
             if frame.seq() == seq {
                 return Ok(frame);
             }
-            self.keep(&frame)?;
+            self.queue_event(&frame)?;
         }
     }
 
-    /// Keeps a note for later.
-    fn keep(&self, frame: &Frame) -> Result {
-        let note = self.read(frame)?;
-        queue(&mut self.notes.lock(), note)
+    /// Queues an event for later.
+    fn queue_event(&self, frame: &Frame) -> Result {
+        let event = self.read(frame)?;
+        queue(&mut self.events.lock(), event)
     }
 
     /// Whether a message from home is waiting.
-    pub(super) fn has_note(&self) -> bool {
-        let is_kept = !self.notes.lock().is_empty();
-        is_kept || self.stream.connection().is_readable()
+    pub(super) fn has_event(&self) -> bool {
+        let is_queued = !self.events.lock().is_empty();
+        is_queued || self.stream.connection().is_readable()
     }
 
-    /// The next note that was kept.
-    pub(crate) fn kept(&self) -> Option<Note> {
-        let mut notes = self.notes.lock();
-        if notes.is_empty() {
+    /// Returns the next queued event.
+    pub(crate) fn pop_event(&self) -> Option<HomeEvent> {
+        let mut events = self.events.lock();
+        if events.is_empty() {
             return None;
         }
-        notes.remove(0).ok()
+        events.remove(0).ok()
     }
 
-    /// Forgets that home wanted a guest to stand still which has stood still since then.
-    pub(crate) fn forget_pauses(&self) {
-        let mut notes = self.notes.lock();
-        notes.retain(|note| !matches!(note, Note::Pause));
+    /// Discards queued pause requests, which a completed call has satisfied.
+    pub(crate) fn discard_pauses(&self) {
+        let mut events = self.events.lock();
+        events.retain(|event| !matches!(event, HomeEvent::Pause));
     }
 
-    /// The next of those that were kept which tells what is stale.
-    pub(crate) fn kept_stale(&self) -> Option<life::Stale> {
-        let mut notes = self.notes.lock();
-        let at = notes
+    /// Returns the next queued file invalidation.
+    pub(crate) fn pop_invalidation(&self) -> Option<life::Stale> {
+        let mut events = self.events.lock();
+        let at = events
             .iter()
-            .position(|note| matches!(note, Note::Stale(_)))?;
-        match notes.remove(at) {
-            Ok(Note::Stale(stale)) => Some(stale),
+            .position(|event| matches!(event, HomeEvent::Stale(_)))?;
+        match events.remove(at) {
+            Ok(HomeEvent::Stale(stale)) => Some(stale),
             _ => None,
         }
     }
 
-    /// The next note that is here already.
-    pub(crate) fn note(&self) -> Result<Option<Note>> {
-        let kept = self.kept();
-        if kept.is_some() {
-            return Ok(kept);
+    /// Returns the next event that is queued or has arrived, without blocking.
+    pub(crate) fn poll_event(&self) -> Result<Option<HomeEvent>> {
+        let queued = self.pop_event();
+        if queued.is_some() {
+            return Ok(queued);
         }
         match self.recv(Wait::Poll, Deadline::NEVER) {
             Ok(frame) => self.read(&frame).map(Some),
@@ -219,97 +219,99 @@ impl HomeRpc {
         }
     }
 
-    /// Whether home has said that the process is over, before the connection ended. Reads the frames that are left.
-    pub(super) fn is_over(&self) -> bool {
-        while !self.over.load(Relaxed) && !self.stream.connection().is_open() {
+    /// Returns whether home has ended the guest. If the connection is closed, first reads the
+    /// remaining frames.
+    pub(super) fn has_ended(&self) -> bool {
+        while !self.ended.load(Relaxed) && !self.stream.connection().is_open() {
             match self.stream.recv(Wait::Poll, Deadline::NEVER) {
-                // Anything but the end is of no use any more.
+                // Only `Kill` still matters.
                 Ok(frame) => drop(self.read(&frame)),
                 Err(_) => break,
             }
         }
-        self.over.load(Relaxed)
+        self.ended.load(Relaxed)
     }
 
-    /// Reads a note.
-    fn read(&self, frame: &Frame) -> Result<Note> {
+    /// Decodes an event.
+    fn read(&self, frame: &Frame) -> Result<HomeEvent> {
         Ok(match frame.kind() {
-            Kind::Signal => Note::Signal(image::signals::read(frame)?),
-            Kind::Pause => Note::Pause,
-            Kind::Resume => Note::Resume,
-            Kind::Recall => Note::Recall,
-            Kind::Stale => Note::Stale(frame.read()?),
-            // The process is over at home: the same as a fatal signal here.
+            Kind::Signal => HomeEvent::Signal(image::signals::read(frame)?),
+            Kind::Pause => HomeEvent::Pause,
+            Kind::Resume => HomeEvent::Resume,
+            Kind::Recall => HomeEvent::Recall,
+            Kind::Stale => HomeEvent::Stale(frame.read()?),
+            // The process has exited at home, which is equivalent to a fatal signal here.
             Kind::Kill => {
-                self.over.store(true, Relaxed);
+                self.ended.store(true, Relaxed);
                 return Err(EINTR);
             }
             _ => return Err(EPROTO),
         })
     }
 
-    /// Waits for the next note, however long the process may be stopped. No locks are held.
-    pub(crate) fn next_note(&self) -> Result<Note> {
+    /// Waits for the next event. There is no timeout, because the process may be stopped
+    /// indefinitely. The caller must hold no locks.
+    pub(crate) fn wait_event(&self) -> Result<HomeEvent> {
         self.read(&self.recv(Wait::Freezable, Deadline::NEVER)?)
     }
 }
 
-/// The lines of all tasks of a guest.
+/// The RPC channels of all tasks of a guest.
 #[pin_data]
-pub(crate) struct HomeLines {
+pub(crate) struct RpcChannels {
     #[pin]
-    lines: Mutex<KVec<Arc<HomeRpc>>>,
+    channels: Mutex<KVec<Arc<HomeRpc>>>,
 }
 
-impl HomeLines {
-    /// Those of a guest with one task.
+impl RpcChannels {
+    /// Creates the list for a guest with one task.
     pub(crate) fn new(first: Arc<HomeRpc>) -> Result<Arc<Self>> {
-        let mut lines = KVec::new();
-        lines.push(first, GFP_KERNEL)?;
+        let mut channels = KVec::new();
+        channels.push(first, GFP_KERNEL)?;
         Arc::pin_init(
             pin_init!(Self {
-                lines <- new_mutex!(lines, "guest::HomeLines::lines"),
+                channels <- new_mutex!(channels, "guest::RpcChannels::channels"),
             }),
             GFP_KERNEL,
         )
     }
 
-    /// One more.
-    pub(crate) fn add(&self, line: Arc<HomeRpc>) -> Result {
-        Ok(self.lines.lock().push(line, GFP_KERNEL)?)
+    /// Adds a channel.
+    pub(crate) fn add(&self, rpc: Arc<HomeRpc>) -> Result {
+        Ok(self.channels.lock().push(rpc, GFP_KERNEL)?)
     }
 
-    /// One less.
-    pub(super) fn remove(&self, line: &Arc<HomeRpc>) {
-        let mut lines = self.lines.lock();
-        let at = lines.iter().position(|other| Arc::ptr_eq(other, line));
-        let gone = at.and_then(|at| lines.remove(at).ok());
-        drop(lines);
+    /// Removes a channel.
+    pub(super) fn remove(&self, rpc: &Arc<HomeRpc>) {
+        let mut channels = self.channels.lock();
+        let at = channels.iter().position(|other| Arc::ptr_eq(other, rpc));
+        let gone = at.and_then(|at| channels.remove(at).ok());
+        drop(channels);
         drop(gone);
     }
 
-    /// One of them.
+    /// Returns any of the channels.
     pub(super) fn any(&self) -> Option<Arc<HomeRpc>> {
-        self.lines.lock().first().cloned()
+        self.channels.lock().first().cloned()
     }
 }
 
 impl HomeRpc {
-    /// Reads pages of a file that is mapped at `addr`; returns how many there are from the first on. `ESTALE` if home has
-    /// something else there by now.
+    /// Reads consecutive pages of the file that is mapped at `addr`. Returns the number of pages
+    /// read, or `ESTALE` if home now maps something else there.
     pub(super) fn read_files(
         &self,
         addr: u64,
         file_ref: FileRef,
         pages: &mut [&mut [u8]],
     ) -> Result<usize> {
-        let asked = FetchFile {
+        let request = FetchFile {
             addr,
             count: pages.len() as u64,
             file_ref,
         };
         // The address space may be locked.
-        let frame = self.ask_and(Wait::Killable, &asked, &[])?;
+        let frame = self.call_with(Wait::Killable, &request, &[])?;
         if frame.kind() == Kind::NoPage {
             let none: NoPage = frame.read()?;
             return match none.why {
@@ -333,7 +335,7 @@ impl HomeRpc {
     }
 }
 
-/// Identifies the current task.
-fn me() -> usize {
+/// Returns the address of the current task.
+fn current_address() -> usize {
     kernel::task::Task::current_raw() as usize
 }

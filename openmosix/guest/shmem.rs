@@ -1,48 +1,65 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Memory that guests of one family share.
+//! The shared memory of a guest, which is of two kinds.
 //!
-//! Each object is made by the first that maps it, and found by the others as long as some of them have yet to arrive. From
-//! then on it lives by its mappings, which children inherit.
+//! A *family object* is shared only within a family, and migrates with it. The first member that
+//! maps an object creates it, and the others look it up while any member is still arriving. After
+//! that only the mappings, which children inherit, keep the object alive.
 //!
-//! Locks: `ObjectTable::families`, under which memory may be waited for, and nothing else.
+//! *Home-resident* memory is shared with other processes and stays on the home node. A fault on
+//! this memory migrates the process home.
+//!
+//! Locks: `ObjectTable::families` is a leaf; its holder may allocate memory.
 
+use super::thread::GuestThread;
 use crate::{
     process::target::Token,
     sys::{
         family::SharedObject,
-        mm::Vma, //
+        fault::{
+            PageFault,
+            LATER,
+            REFUSED, //
+        },
+        mm::{
+            AddressSpace,
+            Vma, //
+        },
+        task, //
     },
+    syscall::Args,
     wire::id::NodeId, //
 };
 use kernel::{
+    bindings,
     new_mutex,
     prelude::*,
     sync::{
+        atomic::Relaxed,
         Mutex,
         SetOnce, //
     }, //
 };
 
-/// The objects of a family that arrives.
-struct ComingFamily {
+/// The objects of an arriving family.
+struct ArrivingFamily {
     home: NodeId,
     token: Token,
-    /// Those of its processes that hold this.
+    /// The number of [`FamilyMember`]s that refer to this entry.
     members: usize,
-    /// By their numbers at home.
+    /// The objects, keyed by their numbers at home.
     objects: KVec<(u64, SharedObject)>,
 }
 
 #[pin_data]
 struct ObjectTable {
     #[pin]
-    families: Mutex<KVec<ComingFamily>>,
+    families: Mutex<KVec<ArrivingFamily>>,
 }
 
 static TABLE: SetOnce<Pin<KBox<ObjectTable>>> = SetOnce::new();
 
-/// Begins with an empty table.
+/// Initializes the table.
 pub(super) fn start() -> Result {
     let table = KBox::pin_init(
         pin_init!(ObjectTable {
@@ -54,14 +71,14 @@ pub(super) fn start() -> Result {
     Ok(())
 }
 
-/// A process of a family arrives, until this is dropped.
+/// An arriving process's reference to the objects of its family.
 pub(crate) struct FamilyMember {
     home: NodeId,
     token: Token,
 }
 
 impl FamilyMember {
-    /// One more of that family.
+    /// Finds or creates the entry of the family `token`.
     pub(crate) fn new(home: NodeId, token: Token) -> Result<Self> {
         let mut families = TABLE.as_ref().ok_or(ENODEV)?.families.lock();
         let member = Self { home, token };
@@ -69,7 +86,7 @@ impl FamilyMember {
             family.members += 1;
             return Ok(member);
         }
-        let family = ComingFamily {
+        let family = ArrivingFamily {
             home,
             token,
             members: 1,
@@ -78,14 +95,14 @@ impl FamilyMember {
         match families.push(family, GFP_KERNEL) {
             Ok(()) => Ok(member),
             Err(error) => {
-                // There is none that it could leave.
+                // There is no entry for the destructor to release.
                 core::mem::forget(member);
                 Err(error.into())
             }
         }
     }
 
-    fn belongs_to(&self, family: &ComingFamily) -> bool {
+    fn belongs_to(&self, family: &ArrivingFamily) -> bool {
         family.home == self.home && family.token == self.token
     }
 
@@ -98,7 +115,7 @@ impl FamilyMember {
         let mut families = TABLE.as_ref().ok_or(ENODEV)?.families.lock();
         let family = families.iter_mut().find(|family| self.belongs_to(family));
         let objects = &mut family.ok_or(ESRCH)?.objects;
-        if let Some((_, object)) = objects.iter().find(|(its, _)| *its == number) {
+        if let Some((_, object)) = objects.iter().find(|(key, _)| *key == number) {
             return Ok(object.share());
         }
         let object = SharedObject::new(usize::try_from(size)?)?;
@@ -123,5 +140,38 @@ impl Drop for FamilyMember {
         let gone = last.and_then(|place| families.remove(place).ok());
         drop(families);
         drop(gone);
+    }
+}
+
+/// The kind of a home-resident shared mapping, and the mask of that kind.
+pub(super) const HOME_SHMEM_KIND: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_KEPT;
+pub(super) const HOME_SHMEM: u32 = 1 << HOME_SHMEM_KIND;
+
+/// Returns whether `mm` maps home-resident shared memory.
+pub(super) fn maps_home_shmem(mm: &AddressSpace) -> bool {
+    mm.range_has(0, u64::MAX, HOME_SHMEM)
+}
+
+impl GuestThread {
+    /// Handles a fault on home-resident shared memory. Does not sleep.
+    ///
+    /// A user-mode access is repeated after the process has returned home. A kernel access fails; a
+    /// forwarded call then runs at home with the program's own pointers.
+    pub(crate) fn home_shmem_fault(&self, fault: &PageFault) -> bindings::vm_fault_t {
+        if !fault.is_by_program() {
+            return REFUSED;
+        }
+        self.update(|state| state.pending.home_shmem_fault = true);
+        task::raise_resume();
+        LATER
+    }
+
+    /// Returns whether an argument of a local call may point into home-resident shared memory.
+    pub(super) fn may_need_home_shmem(&self, args: &Args) -> Result<bool> {
+        if !self.guest.has_home_shmem.load(Relaxed) {
+            return Ok(false);
+        }
+        let mm = AddressSpace::current()?;
+        Ok(args.iter().any(|arg| mm.range_has(*arg, 1, HOME_SHMEM)))
     }
 }

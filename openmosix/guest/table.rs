@@ -2,8 +2,8 @@
 
 //! The guests of this node.
 //!
-//! Locks: `GuestTable::entries` and `GuestTable::expected`, leaves; the files of `/proc/hpc/remote` are made and removed
-//! outside them.
+//! Locks: `GuestTable::entries` and `GuestTable::expected` are never nested. `Guest::residency`
+//! nests inside `entries`. The files in `/proc/hpc/remote` are created and removed outside them.
 
 use super::{
     ids,
@@ -23,7 +23,7 @@ use crate::{
         proc::Files,
         wait::WaitQueue, //
     },
-    wire::id::NodeId,
+    wire::id::NodeId, //
 };
 use kernel::{
     alloc::KVec,
@@ -38,7 +38,7 @@ use kernel::{
         Arc,
         Mutex,
         SetOnce, //
-    },
+    }, //
 };
 
 struct GuestEntry {
@@ -46,7 +46,7 @@ struct GuestEntry {
     _files: Files<Arc<Guest>>,
 }
 
-/// The threads of a guest that is on its way here: home may call them before it comes.
+/// The threads of an admitted guest. Home may connect to them before the guest exists.
 struct ExpectedThreads {
     token: Token,
     home: NodeId,
@@ -57,12 +57,12 @@ struct ExpectedThreads {
 struct GuestTable {
     #[pin]
     entries: Mutex<KVec<GuestEntry>>,
-    /// How many there are.
+    /// The length of `entries`.
     count: Atomic<usize>,
-    /// Those that were let in, and are not here yet; and how many they are.
+    /// The guests that were admitted and have not arrived yet, and their number.
     #[pin]
     expected: Mutex<KVec<ExpectedThreads>>,
-    coming: Atomic<usize>,
+    expected_count: Atomic<usize>,
     /// Tasks that wait for guests to leave.
     #[pin]
     leaves: WaitQueue,
@@ -70,7 +70,7 @@ struct GuestTable {
 
 static LIST: SetOnce<Pin<KBox<GuestTable>>> = SetOnce::new();
 
-/// Begins with an empty list.
+/// Initializes the tables of guests, ids and shared objects.
 pub(crate) fn start() -> Result {
     ids::start()?;
     shmem::start()?;
@@ -79,7 +79,7 @@ pub(crate) fn start() -> Result {
             entries <- new_mutex!(KVec::new(), "guest::GuestTable::entries"),
             count: Atomic::new(0),
             expected <- new_mutex!(KVec::new(), "guest::GuestTable::expected"),
-            coming: Atomic::new(0),
+            expected_count: Atomic::new(0),
             leaves <- WaitQueue::new(c"guest::GuestTable::leaves", static_lock_class!()),
         }),
         GFP_KERNEL,
@@ -88,7 +88,7 @@ pub(crate) fn start() -> Result {
     Ok(())
 }
 
-/// Adds a guest, and shows it in `/proc/hpc/remote`.
+/// Adds a guest, and lists it in `/proc/hpc/remote`.
 pub(crate) fn add(guest: Arc<Guest>) -> Result {
     let list = LIST.as_ref().ok_or(ENODEV)?;
     let files = proc::show(guest.clone())?;
@@ -102,7 +102,7 @@ pub(crate) fn add(guest: Arc<Guest>) -> Result {
     Ok(())
 }
 
-/// Forgets a guest.
+/// Removes a guest.
 pub(crate) fn remove(guest: &Guest) {
     let Some(list) = LIST.as_ref() else {
         return;
@@ -138,7 +138,7 @@ pub(super) fn cpu_set(guest: &Guest) -> u32 {
     set_of(guest)
 }
 
-/// All guests.
+/// Returns all guests.
 pub(crate) fn all() -> Result<KVec<Arc<Guest>>> {
     let list = LIST.as_ref().ok_or(ENODEV)?;
     let entries = list.entries.lock();
@@ -149,37 +149,37 @@ pub(crate) fn all() -> Result<KVec<Arc<Guest>>> {
     Ok(guests)
 }
 
-/// Waits until there are no guests, and none is on its way here. Any signal ends that.
+/// Waits interruptibly until no guest is present or arriving.
 pub(crate) fn await_none(deadline: Deadline) -> Result {
     let list = LIST.as_ref().ok_or(ENODEV)?;
     list.leaves.wait(Wait::Interruptible, deadline, || {
-        list.count.load(Relaxed) == 0 && list.coming.load(Relaxed) == 0
+        list.count.load(Relaxed) == 0 && list.expected_count.load(Relaxed) == 0
     })
 }
 
-/// A guest is on its way here, until this is dropped.
+/// Counts a guest as arriving until dropped.
 pub(crate) struct ExpectedGuest {
     token: Token,
     threads: Arc<GuestThreads>,
 }
 
 impl ExpectedGuest {
-    /// One more guest, which comes from that home, and will be found by that secret.
+    /// Registers a guest from `home`, whose streams will present `token`.
     pub(crate) fn new(home: NodeId, token: Token) -> Result<Self> {
         let list = LIST.as_ref().ok_or(ENODEV)?;
         let threads = GuestThreads::new()?;
-        let one = ExpectedThreads {
+        let entry = ExpectedThreads {
             token,
             home,
             threads: threads.clone(),
         };
         let mut expected = list.expected.lock();
-        expected.push(one, GFP_KERNEL)?;
-        list.coming.store(expected.len(), Relaxed);
+        expected.push(entry, GFP_KERNEL)?;
+        list.expected_count.store(expected.len(), Relaxed);
         Ok(Self { token, threads })
     }
 
-    /// Its threads.
+    /// Returns the thread table of the guest.
     pub(crate) fn threads(&self) -> &Arc<GuestThreads> {
         &self.threads
     }
@@ -192,9 +192,9 @@ impl Drop for ExpectedGuest {
         };
         let gone = {
             let mut expected = list.expected.lock();
-            let at = expected.iter().position(|one| one.token == self.token);
+            let at = expected.iter().position(|entry| entry.token == self.token);
             let gone = at.and_then(|at| expected.remove(at).ok());
-            list.coming.store(expected.len(), Relaxed);
+            list.expected_count.store(expected.len(), Relaxed);
             gone
         };
         list.leaves.wake_all();
@@ -202,24 +202,24 @@ impl Drop for ExpectedGuest {
     }
 }
 
-/// The threads of a guest of that home which is here, or on its way.
+/// Returns the thread table of a present or arriving guest from `home`.
 pub(super) fn threads(token: &Token, home: NodeId) -> Option<Arc<GuestThreads>> {
     if let Some(guest) = find(token) {
         return (guest.origin.node == home).then(|| guest.threads.clone());
     }
     let expected = LIST.as_ref()?.expected.lock();
-    let one = expected
+    let entry = expected
         .iter()
-        .find(|one| one.token == *token && one.home == home);
-    one.map(|one| one.threads.clone())
+        .find(|entry| entry.token == *token && entry.home == home);
+    entry.map(|entry| entry.threads.clone())
 }
 
-/// How many guests there are, those that are just coming among them.
+/// Returns the number of guests, including those whose migration is not committed yet.
 pub(crate) fn count() -> usize {
     LIST.as_ref().map_or(0, |list| list.count.load(Relaxed))
 }
 
-/// How many guests have arrived, and how many tasks of all run or wait for a processor.
+/// Returns the number of guests that have arrived, and the number of runnable tasks of all guests.
 pub(crate) fn present() -> (usize, u32) {
     let Some(list) = LIST.as_ref() else {
         return (0, 0);
@@ -233,7 +233,7 @@ pub(crate) fn present() -> (usize, u32) {
     (arrived.count(), running)
 }
 
-/// The guest whose page stream says this.
+/// Returns the guest with this token.
 pub(crate) fn find(token: &Token) -> Option<Arc<Guest>> {
     let entries = LIST.as_ref()?.entries.lock();
     let entry = entries.iter().find(|entry| entry.guest.token == *token);

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! One task of a guest: its line to home, and what home and its program have asked it to do next.
+//! One task of a guest: its RPC channel, and the work pending for its return to user mode.
 
 use super::{
-    clocks::HomeClocks,
     rpc::HomeRpc,
+    state::PrivateState,
     Guest, //
 };
 use crate::{
@@ -13,16 +13,10 @@ use crate::{
         thread::ThreadState,
         Process, //
     },
-    sys::{
-        signal,
-        task::Jiffy, //
-    },
+    sys::signal,
     wire::pages::FileRef, //
 };
-use kernel::sync::atomic::{
-    Atomic,
-    Relaxed, //
-};
+use core::num::NonZeroI64;
 use kernel::{
     alloc::KVVec,
     new_mutex,
@@ -37,165 +31,137 @@ use kernel::{
     task::Task, //
 };
 
-/// See the module.
+/// The per-task state of a guest.
 #[pin_data]
 pub(crate) struct GuestThread {
     pub(super) guest: Arc<Guest>,
     pub(super) process: Arc<Process>,
     pub(super) thread: Arc<ThreadState>,
     pub(super) task: ARef<Task>,
-    /// The call stream.
-    pub(super) line: Arc<HomeRpc>,
-    /// Registers to be installed on the first way to user mode.
+    /// The channel to the deputy.
+    pub(super) rpc: Arc<HomeRpc>,
+    /// Registers to install on the first return to user mode.
     #[pin]
     pub(super) cpu: Mutex<Option<Registers>>,
-    /// Signals to be delivered, in home's order.
+    /// Signals to deliver, in the order in which home dequeued them.
     #[pin]
-    pub(super) waiting: Mutex<KVVec<signal::Delivery>>,
-    /// A fault of the program that is home's to judge.
+    pub(super) signals: Mutex<KVVec<signal::Delivery>>,
+    /// A fault without a handler, which home must act on. Not part of `state`, because it is
+    /// set in any context of the task.
     #[pin]
     pub(super) fault: SpinLock<Option<[u8; signal::INFO]>>,
-    /// The program needs memory that is [kept](super::kept) at home.
-    pub(super) touched: Atomic<bool>,
-    /// Home wants the process back, once its signals are delivered.
-    pub(super) recalled: Atomic<bool>,
-    /// Home wants it to stand still, once its signals are delivered.
-    pub(super) paused: Atomic<bool>,
-    /// How often in a row it was in the middle of a vDSO function when it should have been elsewhere.
-    pub(super) dodged: Atomic<u32>,
-    /// Until when it gets on without being looked at again for that reason: [`Jiffy`].
-    pub(super) dodges_until: Atomic<usize>,
-    /// Where that function is that a handler has interrupted, or 0: [`StackPlace`](crate::sys::cpu::StackPlace).
-    pub(super) covered: Atomic<usize>,
-    /// Where the frame of that handler is, or 0 until it has been made.
-    pub(super) cover: Atomic<usize>,
-    /// The call that was done last was interrupted: its result is a restart code.
-    pub(super) restarts: Atomic<bool>,
-    /// Home said with its last answer that no signal waits there, nor a timer that sends one.
-    pub(super) quiet: Atomic<bool>,
-    /// The actions of signals are here what they are at home.
-    pub(super) knows_actions: Atomic<bool>,
-    /// Home must hear of a new signal mask.
-    pub(super) tell_mask: Atomic<bool>,
-    /// How many handlers in a row have returned only to find another timer signal.
-    pub(super) timer_streak: Atomic<u32>,
-    pub(super) clocks: HomeClocks,
-    /// The results of `getpid` and `gettid`, or 0 until home has told them.
-    pub(super) pid: Atomic<i64>,
-    pub(super) tid: Atomic<i64>,
-    /// The process is home again, or over.
-    pub(super) gone: Atomic<bool>,
-    /// The process is a child that uses the memory of its parent, which waits until it ends or begins another program.
-    /// Until then the child can only return home, after its parent.
-    pub(super) borrows: bool,
+    /// Accessed only through [`Self::state`] and [`Self::update`], so that no guard escapes.
+    #[pin]
+    state: SpinLock<PrivateState>,
+    /// The process is a `vfork()` child: it uses the memory of its parent, which waits until the
+    /// child exits or execs. Until then the child can only return home, after its parent.
+    pub(super) is_vfork_child: bool,
 }
 
 impl GuestThread {
-    /// The current task, which is to go on with these registers if they are not its own.
+    /// Creates the state of the current task. `cpu` replaces the task's registers, if given.
     pub(crate) fn new(
         guest: Arc<Guest>,
         process: Arc<Process>,
         thread: Arc<ThreadState>,
-        line: Arc<HomeRpc>,
+        rpc: Arc<HomeRpc>,
         cpu: Option<Registers>,
-        borrows: bool,
+        is_vfork_child: bool,
     ) -> Result<Arc<Self>> {
         Arc::pin_init(
             pin_init!(Self {
-                            guest,
-                            process,
-                            thread,
-                            task: crate::sys::task::current(),
-                            line,
-                            cpu <- new_mutex!(cpu),
-                            waiting <- new_mutex!(KVVec::new()),
-                            fault <- new_spinlock!(None),
-                            touched: Atomic::new(false),
-                            recalled: Atomic::new(false),
-                            paused: Atomic::new(false),
-                            dodged: Atomic::new(0),
-                            dodges_until: Atomic::new(Jiffy::now().0),
-                            covered: Atomic::new(0),
-                            cover: Atomic::new(0),
-                            restarts: Atomic::new(false),
-                            quiet: Atomic::new(false),
-                            knows_actions: Atomic::new(true),
-                            tell_mask: Atomic::new(false),
-            timer_streak: Atomic::new(0),
-                            clocks: HomeClocks::new(),
-                            pid: Atomic::new(0),
-                            tid: Atomic::new(0),
-                            gone: Atomic::new(false),
-                            borrows,
-                        }),
+                guest,
+                process,
+                thread,
+                task: crate::sys::task::current(),
+                rpc,
+                cpu <- new_mutex!(cpu),
+                signals <- new_mutex!(KVVec::new()),
+                fault <- new_spinlock!(None),
+                state <- new_spinlock!(PrivateState::default(), "GuestThread::state"),
+                is_vfork_child,
+            }),
             GFP_KERNEL,
         )
     }
 
-    /// A fault of the program, judged at home; asks for no sleep.
+    /// Returns a snapshot of the task-private state.
+    pub(super) fn state(&self) -> PrivateState {
+        *self.state.lock()
+    }
+
+    /// Changes the task-private state. `change` must not sleep or access user memory.
+    pub(super) fn update<T>(&self, change: impl FnOnce(&mut PrivateState) -> T) -> T {
+        change(&mut self.state.lock())
+    }
+
+    /// Records a fault for home to act on. Does not sleep.
     pub(crate) fn set_fault(&self, info: [u8; signal::INFO]) {
         *self.fault.lock() = Some(info);
         crate::sys::task::raise_resume();
     }
 
-    /// Its program knows it by that id, and its process by the other one; 0 if only home knows.
-    pub(crate) fn has_ids(&self, tid: u32, pid: u32) {
-        self.tid.store(i64::from(tid), Relaxed);
-        self.pid.store(i64::from(pid), Relaxed);
+    /// Sets the results of `gettid()` and `getpid()`; 0 if only home knows the value.
+    pub(crate) fn set_ids(&self, tid: u32, pid: u32) {
+        self.update(|state| {
+            state.tid = NonZeroI64::new(tid.into());
+            state.pid = NonZeroI64::new(pid.into());
+        });
     }
 
-    /// Its process.
+    /// Returns the process of this task.
     pub(crate) fn guest(&self) -> &Arc<Guest> {
         &self.guest
     }
 
-    /// Whether nobody hears of what its program does but by home.
-    pub(super) fn is_unseen(&self) -> bool {
-        self.is_alone() && !self.guest.joins()
+    /// Returns whether other tasks can observe the program only through the home node.
+    pub(super) fn is_isolated(&self) -> bool {
+        self.is_single_threaded() && !self.guest.has_family_shmem()
     }
 
-    /// Whether it is the only thread of its process.
-    pub(super) fn is_alone(&self) -> bool {
+    /// Returns whether this is the only thread of its process.
+    pub(super) fn is_single_threaded(&self) -> bool {
         self.process.threads().count() < 2
     }
 
-    /// Reads pages of a file that the process maps; returns how many there are.
+    /// Reads pages of a mapped file. Returns the number of pages read.
     pub(crate) fn read_files(
         &self,
         addr: u64,
         file_ref: FileRef,
         pages: &mut [&mut [u8]],
     ) -> Result<usize> {
-        self.line.read_files(addr, file_ref, pages)
+        self.rpc.read_files(addr, file_ref, pages)
     }
 
-    /// Its task ends: whatever the reason, home hears of it.
+    /// Cleans up when the task exits. Home learns of the exit whatever its cause.
     pub(crate) fn ended(&self, is_last: bool) {
-        let is_over = self.line.end();
-        self.guest.lines.remove(&self.line);
+        let ended_at_home = self.rpc.end();
+        self.guest.channels.remove(&self.rpc);
         self.guest.threads.ended();
         if is_last {
-            self.guest.release(is_over);
+            self.guest.release(ended_at_home);
         }
     }
 
-    /// Ends the task: home is lost, or has said that the process is over, which may be unread yet.
+    /// Kills the task after an error on its channel. Either home is unreachable, or it has ended
+    /// the guest with a message that may still be unread.
     pub(super) fn lost(&self, error: Error) {
-        if error != EINTR && !self.line.is_over() {
+        if error != EINTR && !self.rpc.has_ended() {
             pr_warn!(
-                "guest {} of node {}: lost its home, which was silent for {} s: {:?}\n",
+                "guest {} of node {}: lost its home node, which was silent for {} s: {:?}\n",
                 self.guest.origin.pid,
                 self.guest.origin.node,
-                self.line.stream().connection().silence_s(),
+                self.rpc.stream().connection().silence_s(),
                 error
             );
         }
-        self.vanish();
+        self.exit_silently();
     }
 
-    /// Ends the task without a word: the process is home, or over, or home is lost.
-    pub(super) fn vanish(&self) {
-        self.gone.store(true, Relaxed);
+    /// Kills the task without a message: the process has migrated or exited, or home is lost.
+    pub(super) fn exit_silently(&self) {
+        self.update(|state| state.exiting = true);
         signal::kill_self();
     }
 }

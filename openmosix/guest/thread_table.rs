@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The threads of a guest beside its first one, and the streams on which their other halves call them.
+//! The threads of a guest other than the first, and the handover of their call streams.
 //!
-//! Locks: `GuestThreads::entries`, and below it `CallSlot::stream`, a spinlock.
+//! Locks: the spinlock `CallSlot::stream` nests inside `GuestThreads::entries`.
 
 use crate::{
     link::{
@@ -36,24 +36,24 @@ use kernel::{
     task::Task, //
 };
 
-/// How long home may take to end a stream after a refusal.
+/// Milliseconds that home may take to close a stream after a refusal.
 const REFUSAL_MS: u32 = 2_000;
 
 struct GuestTask {
-    /// Its id at home.
+    /// The thread id at home.
     id: u32,
-    state: Coming,
+    state: CloneStatus,
     task: Option<ARef<Task>>,
     call: Arc<CallSlot>,
 }
 
-/// The call stream of a thread, until it takes that.
+/// Holds the call stream of a thread until the thread takes it.
 #[pin_data]
 struct CallSlot {
     #[pin]
     stream: SpinLock<Option<Stream>>,
     #[pin]
-    came: WaitQueue,
+    ready: WaitQueue,
 }
 
 impl CallSlot {
@@ -61,7 +61,7 @@ impl CallSlot {
         Arc::pin_init(
             pin_init!(Self {
                 stream <- new_spinlock!(None, "guest::CallSlot::stream"),
-                came <- WaitQueue::new(c"guest::CallSlot::came", static_lock_class!()),
+                ready <- WaitQueue::new(c"guest::CallSlot::ready", static_lock_class!()),
             }),
             GFP_KERNEL,
         )
@@ -72,17 +72,17 @@ impl CallSlot {
     }
 }
 
-/// Whether there is a task here for one that home calls, or will be.
+/// Whether a local task exists, or will exist, for a thread id.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Coming {
-    /// Home was first.
+enum CloneStatus {
+    /// Home connected before the task was announced.
     Unknown,
     Expected,
-    /// There will be none.
+    /// The task could not be created.
     Refused,
 }
 
-/// See the module.
+/// The thread table of a guest.
 #[pin_data]
 pub(crate) struct GuestThreads {
     #[pin]
@@ -90,7 +90,7 @@ pub(crate) struct GuestThreads {
 }
 
 impl GuestThreads {
-    /// None.
+    /// Creates an empty table.
     pub(super) fn new() -> Result<Arc<Self>> {
         Arc::pin_init(
             pin_init!(Self {
@@ -100,67 +100,67 @@ impl GuestThreads {
         )
     }
 
-    /// There will be one with that id.
-    pub(crate) fn expect(&self, id: u32) -> Result {
+    /// Announces that a task with this id is about to be created.
+    pub(crate) fn announce(&self, id: u32) -> Result {
         self.with(id, |task| {
-            if task.state != Coming::Unknown {
+            if task.state != CloneStatus::Unknown {
                 return Err(EPROTO);
             }
-            task.state = Coming::Expected;
+            task.state = CloneStatus::Expected;
             Ok(())
         })
     }
 
-    /// There will be none.
+    /// Records that the task could not be created, and refuses its call stream.
     pub(super) fn refuse(&self, id: u32) {
-        let mut called = None;
-        // Without memory to remember that, its other half waits for some time.
+        let mut offered = None;
+        // If the refusal cannot be recorded, the half at home times out.
         let _ = self.with(id, |task| {
-            task.state = Coming::Refused;
-            called = task.call.take();
+            task.state = CloneStatus::Refused;
+            offered = task.call.take();
             Ok(())
         });
-        if let Some(stream) = called {
-            self.turn_away(id, &stream);
+        if let Some(stream) = offered {
+            self.send_refusal(id, &stream);
         }
     }
 
-    /// Tells home that there is no such thread.
-    fn turn_away(&self, id: u32, stream: &Stream) {
-        let _ = self.forget(|task| task.id == id);
+    /// Reports to home that the thread does not exist.
+    fn send_refusal(&self, id: u32, stream: &Stream) {
+        let _ = self.remove_first(|task| task.id == id);
         let reason = Reason::Failed as u16;
-        // If this does not arrive, the end of the stream comes.
+        // If this fails, home sees the end of the stream instead.
         let _ = stream.send(0, &Refused { reason, text: &[] });
         // Closing a socket with unread frames resets it, and home would lose the refusal.
         let deadline = Deadline::ms(REFUSAL_MS);
         while stream.recv(Wait::Killable, deadline).is_ok() {}
     }
 
-    /// Home calls one of them.
-    pub(super) fn called(&self, id: u32, stream: Stream) -> Result {
+    /// Hands over the call stream that home has opened for a thread.
+    pub(super) fn offer_stream(&self, id: u32, stream: Stream) -> Result {
         let mut refused = None;
         let mut before = None;
         self.with(id, |task| {
-            if task.state == Coming::Refused {
+            if task.state == CloneStatus::Refused {
                 refused = Some(stream);
                 return Ok(());
             }
             if task.task.is_some() {
                 return Err(ECANCELED);
             }
-            // Home calls again if the connection of the first call is lost.
+            // Home reconnects if its first connection is lost.
             before = task.call.stream.lock().replace(stream);
-            task.call.came.wake_all();
+            task.call.ready.wake_all();
             Ok(())
         })?;
         if let Some(stream) = refused {
-            self.turn_away(id, &stream);
+            self.send_refusal(id, &stream);
             return Err(ECANCELED);
         }
         Ok(())
     }
 
-    /// Does something with what is known of that thread.
+    /// Applies `change` to the entry of a thread, creating the entry if necessary.
     fn with<T>(&self, id: u32, change: impl FnOnce(&mut GuestTask) -> Result<T>) -> Result<T> {
         let mut entries = self.entries.lock();
         if let Some(task) = entries.iter_mut().find(|task| task.id == id) {
@@ -171,7 +171,7 @@ impl GuestThreads {
         }
         let mut task = GuestTask {
             id,
-            state: Coming::Unknown,
+            state: CloneStatus::Unknown,
             task: None,
             call: CallSlot::new()?,
         };
@@ -180,17 +180,17 @@ impl GuestThreads {
         Ok(result)
     }
 
-    /// The current task is the one with that id: waits for its stream.
-    pub(crate) fn answer(&self, id: u32, deadline: Deadline) -> Result<Stream> {
+    /// Waits for the call stream of thread `id`, and registers the current task as that thread.
+    pub(crate) fn await_stream(&self, id: u32, deadline: Deadline) -> Result<Stream> {
         let call = self.with(id, |task| Ok(task.call.clone()))?;
         let mut stream = None;
-        let came = call.came.wait(Wait::Killable, deadline, || {
+        let ready = call.ready.wait(Wait::Killable, deadline, || {
             stream = stream.take().or_else(|| call.take());
             stream.is_some()
         });
         let Some(stream) = stream else {
-            self.forget(|task| task.id == id);
-            return Err(came.err().unwrap_or(EINTR));
+            self.remove_first(|task| task.id == id);
+            return Err(ready.err().unwrap_or(EINTR));
         };
         self.with(id, |task| {
             task.task = Some(task::current());
@@ -199,27 +199,28 @@ impl GuestThreads {
         Ok(stream)
     }
 
-    /// The task of that thread, if it is one of these.
+    /// Returns the task of thread `id`, if it is in the table.
     pub(super) fn task(&self, id: u32) -> Option<ARef<Task>> {
         let entries = self.entries.lock();
         entries.iter().find(|entry| entry.id == id)?.task.clone()
     }
 
-    /// All threads are here: those that home has called besides have ended there.
+    /// Removes the entries without a task, once all threads have arrived. Those threads connected,
+    /// but then exited at home.
     pub(crate) fn complete(&self) {
-        while self.forget(|entry| entry.task.is_none()) {}
+        while self.remove_first(|entry| entry.task.is_none()) {}
     }
 
-    /// The current task ends.
+    /// Removes the entry of the current task.
     pub(crate) fn ended(&self) {
-        self.forget(|entry| {
-            let its = entry.task.as_ref();
-            its.is_some_and(|its| task::is_current(its))
+        self.remove_first(|entry| {
+            let task = entry.task.as_ref();
+            task.is_some_and(|task| task::is_current(task))
         });
     }
 
-    /// Forgets the first of those; false if there is none.
-    fn forget(&self, which: impl Fn(&GuestTask) -> bool) -> bool {
+    /// Removes the first matching entry. Returns whether there was one.
+    fn remove_first(&self, which: impl Fn(&GuestTask) -> bool) -> bool {
         let mut entries = self.entries.lock();
         let at = entries.iter().position(which);
         let gone = at.and_then(|at| entries.remove(at).ok());

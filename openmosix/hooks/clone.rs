@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The state of a task that another one has just made, and which does not run yet.
+//! Sets up the state of a newly cloned task, before the task runs.
 
 use super::{
     find_or_make,
@@ -26,8 +26,8 @@ use kernel::{
     task::Task, //
 };
 
-/// A guest has made another thread, or a child.
-pub(super) fn to_guest(child: &Task, parent: &TaskState, thread: Arc<GuestThread>) {
+/// Attaches a thread or child that a guest has cloned.
+pub(super) fn attach_guest(child: &Task, parent: &TaskState, thread: Arc<GuestThread>) {
     let process = if sys::task::is_process(child) {
         Process::new(child.into())
     } else {
@@ -36,10 +36,10 @@ pub(super) fn to_guest(child: &Task, parent: &TaskState, thread: Arc<GuestThread
     let guest = thread.guest().clone();
     let joined = process.and_then(|process| join(child, &process, Role::NewGuest(thread)));
     if let Ok(state) = &joined {
-        note_vfork(child, state, parent);
+        link_vfork_child(child, state, parent);
     }
     if joined.is_err() {
-        // It must not run as it is.
+        // The task must not run without a state.
         signal::kill(child);
         if sys::task::is_process(child) {
             guest.release(true);
@@ -49,14 +49,14 @@ pub(super) fn to_guest(child: &Task, parent: &TaskState, thread: Arc<GuestThread
 }
 
 /// Links a child that uses the memory of the current task to that task.
-fn note_vfork(child: &Task, state: &TaskState, parent: &TaskState) {
+fn link_vfork_child(child: &Task, state: &TaskState, parent: &TaskState) {
     let mm_of = |task: &Task| AddressSpace::of(task).map(|mm| mm.id());
     if sys::task::is_process(child) && mm_of(child) == mm_of(&sys::task::current()) {
         parent.thread().vforked(state.process().clone());
     }
 }
 
-/// A child goes by the rules of its parent, and is where that is.
+/// Makes a child inherit the placement rules, the node and the family of its parent.
 pub(super) fn inherit(child: &Task, creator: &TaskState, is_away: bool) -> Result {
     let parent = creator.process();
     let rules = parent.rules().inherited();
@@ -67,13 +67,13 @@ pub(super) fn inherit(child: &Task, creator: &TaskState, is_away: bool) -> Resul
     drop(
         state
             .process()
-            .set_rules(|its| core::mem::replace(its, rules)),
+            .set_rules(|current| core::mem::replace(current, rules)),
     );
     let mm = AddressSpace::of(child).ok_or(ESRCH)?;
     if is_away {
         deputy::table::add_child(&mm, child)?;
         state.process().inherit_node(parent);
-        note_vfork(child, &state, creator);
+        link_vfork_child(child, &state, creator);
     }
     let has_own_memory = AddressSpace::current()?.id() != mm.id();
     let family = parent.family().filter(|_| has_own_memory);

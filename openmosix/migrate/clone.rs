@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! A thread or a child is born while its process is away: its two halves meet before either does anything.
+//! The handshake between the two halves of a task that is cloned while its process is away. Neither
+//! half runs before the handshake.
 //!
 //! ```text
-//! half at home                               half where its parent runs
+//! half at home                               half on the parent's node
 //!   Join (its call stream)  ───────────▶
 //!   Forked, if it is a child  ───────────▶
 //!                           ◀───────────    Installed; Ready if it has memory of its own
@@ -57,29 +58,30 @@ use crate::{
             Ready, //
         },
         Kind, //
-    },
+    }, //
 };
 use kernel::{
     prelude::*,
     sync::Arc, //
 };
 
-/// Milliseconds until a node is called again that could not be reached.
-const AGAIN_MS: u32 = 20;
+/// Milliseconds between attempts to connect to an unreachable node.
+const REDIAL_MS: u32 = 20;
 
-/// The current task is the half at home: meets the other one. `files` are watched for a child with memory of its own.
+/// Connects the current task, the new half at home, to its guest. `files` is the file watch of a
+/// child with its own address space.
 ///
 /// # Errors
 ///
-/// `ECANCELED` if there will be no other half.
-pub(crate) fn meet_guest(state: &TaskState, files: Option<Arc<FileWatch>>) -> Result {
+/// `ECANCELED` if the guest could not be created.
+pub(crate) fn connect_to_guest(state: &TaskState, files: Option<Arc<FileWatch>>) -> Result {
     let mm = AddressSpace::current()?;
     let parent = deputy::table::first_deputy(&mm).ok_or(ESRCH)?;
-    let patience = Deadline::ms(limits::PEER_TIMEOUT_MS);
+    let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
     let dial = || loop {
-        // The other half waits. If that node is lost, so is the parent.
+        // The guest is waiting, so retry. If its node is lost, the parent is lost too.
         match Connection::dial(parent.node(), Purpose::Pages, limits::DIAL_MS) {
-            Err(error) if error != EINTR && !patience.is_over() => sleep_ms(AGAIN_MS)?,
+            Err(error) if error != EINTR && !deadline.is_over() => sleep_ms(REDIAL_MS)?,
             dialled => return dialled,
         }
     };
@@ -96,7 +98,7 @@ pub(crate) fn meet_guest(state: &TaskState, files: Option<Arc<FileWatch>>) -> Re
         stream.send(0, &Forked { pid })?;
     }
     drop(together);
-    let token = hear_other(&stream)?;
+    let token = recv_guest_reply(&stream)?;
     let thread = state.thread().clone();
     let deputy = match (files, pages, token) {
         (Some(files), Some(connection), Some(token)) => {
@@ -116,8 +118,8 @@ pub(crate) fn meet_guest(state: &TaskState, files: Option<Arc<FileWatch>>) -> Re
     Ok(())
 }
 
-/// The answer of the half that will run; with a secret if it has memory of its own.
-fn hear_other(stream: &Stream) -> Result<Option<Token>> {
+/// Receives the new guest's reply. Returns its token if it has its own address space.
+fn recv_guest_reply(stream: &Stream) -> Result<Option<Token>> {
     let frame = stream.recv(Wait::Killable, Deadline::ms(limits::IMAGE_PART_MS))?;
     match frame.kind() {
         Kind::Installed => frame.read::<Installed>().map(|_| None),
@@ -127,28 +129,32 @@ fn hear_other(stream: &Stream) -> Result<Option<Token>> {
     }
 }
 
-/// The current task was made by `parent`, and is on its way to user mode: meets the half at home.
-pub(super) fn meet_deputy(state: &TaskState, parent: &GuestThread) -> Result<Arc<GuestThread>> {
+/// Connects the current task, which `parent` has just cloned, to its deputy. Called on the first
+/// return to user mode.
+pub(super) fn connect_to_deputy(
+    state: &TaskState,
+    parent: &GuestThread,
+) -> Result<Arc<GuestThread>> {
     sys::guest::sandbox()?;
     let guest = parent.guest();
     sys::task::set_cpus(guest.cpus());
     let me = sys::task::current();
     let is_child = sys::task::is_process(&me);
     let (_, id) = sys::task::id(&me);
-    let stream = guest.threads().answer(id, Deadline::ms(COMMIT_MS))?;
-    let line = HomeRpc::new(stream.clone())?;
+    let stream = guest.threads().await_stream(id, Deadline::ms(COMMIT_MS))?;
+    let rpc = HomeRpc::new(stream.clone())?;
     let pid = is_child
-        .then(|| stream.recv_message(Deadline::ms(COMMIT_MS), |born: Forked| Ok(born.pid)))
+        .then(|| stream.recv_message(Deadline::ms(COMMIT_MS), |forked: Forked| Ok(forked.pid)))
         .transpose()?;
     let (process, thread) = (state.process().clone(), state.thread().clone());
-    let thread = match pid.filter(|_| !guest.lends_memory()) {
+    let thread = match pid.filter(|_| !guest.owns_current_mm()) {
         Some(pid) => {
-            let child = guest.part(pid, line.clone())?;
-            let thread = GuestThread::new(child.clone(), process, thread, line, None, false)?;
-            thread.goes_on_from(parent);
+            let child = guest.fork(pid, rpc.clone())?;
+            let thread = GuestThread::new(child.clone(), process, thread, rpc, None, false)?;
+            thread.inherit_from(parent);
             table::add(child.clone())?;
             drop(state.set_role(Role::Guest(thread.clone())));
-            count(&child);
+            account_fork(&child);
             let token = child.token();
             guest.threads().ended();
             guest.release(true);
@@ -159,14 +165,14 @@ pub(super) fn meet_deputy(state: &TaskState, parent: &GuestThread) -> Result<Arc
             if !is_child {
                 guest.confine();
             }
-            guest.lines().add(line.clone())?;
-            let thread = GuestThread::new(guest.clone(), process, thread, line, None, is_child)?;
+            guest.channels().add(rpc.clone())?;
+            let thread = GuestThread::new(guest.clone(), process, thread, rpc, None, is_child)?;
             drop(state.set_role(Role::Guest(thread.clone())));
             stream.send(0, &Installed { pages: 0 })?;
             thread
         }
     };
-    thread.has_ids(id, if is_child { id } else { 0 });
+    thread.set_ids(id, if is_child { id } else { 0 });
     sys::task::intercept();
     stream
         .connection()
@@ -174,14 +180,14 @@ pub(super) fn meet_deputy(state: &TaskState, parent: &GuestThread) -> Result<Arc
     Ok(thread)
 }
 
-/// This node has one more guest, for which it was not asked.
-fn count(guest: &crate::guest::Guest) {
+/// Accounts for a forked guest, which has bypassed admission.
+fn account_fork(guest: &crate::guest::Guest) {
     let offer = Offer {
         believed: 0,
         share: PROCESS,
         resident: guest.resident(),
         ordered: true,
     };
-    guest.settled(offer.share);
+    guest.set_arrived(offer.share);
     cluster::with(|balancer| balancer.born(&offer));
 }

@@ -46,8 +46,8 @@ pub(crate) fn evict() {
             pid: u32::try_from(guest.task().pid()).unwrap_or(0),
             settled_ms: now_ms.saturating_sub(guest.since_ms()),
             resident: guest.resident(),
-            pushed: guest.pushed(),
-            kept: guest.pushed_for(now_ms) >= KEPT_MS,
+            pushed: guest.eviction_reason(),
+            kept: guest.eviction_age_ms(now_ms) >= KEPT_MS,
         };
         if seen.push(known, GFP_KERNEL).is_err() {
             return;
@@ -57,7 +57,7 @@ pub(crate) fn evict() {
         return;
     }
     for (guest, seen) in guests.iter().zip(&seen) {
-        if guest.push(seen.pushed, now_ms, AGAIN_MS) {
+        if guest.update_eviction(seen.pushed, now_ms, AGAIN_MS) {
             if let Some(why) = seen.pushed {
                 let origin = guest.origin();
                 trace::guest(
@@ -81,7 +81,7 @@ fn tell(guest: Arc<Guest>, why: Why) {
     };
     let work = move || {
         // If it cannot be said, the guest will soon be gone anyway.
-        let _ = guest.say_home(&Evict { why: reason as u64 });
+        let _ = guest.send_home(&Evict { why: reason as u64 });
     };
     // Without memory for the work it is said the next time.
     let _ = workqueue::spawn(work);

@@ -22,8 +22,8 @@ use crate::{
     guest::{
         ids::IdHolder,
         rpc::{
-            HomeLines,
-            HomeRpc, //
+            HomeRpc,
+            RpcChannels, //
         },
         shmem::FamilyMember,
         table,
@@ -46,14 +46,20 @@ use crate::{
         Deadline,
         Wait, //
     },
-    migrate::task_state::{Role, TaskState},
+    migrate::task_state::{
+        Role,
+        TaskState, //
+    },
     process::{
         clock,
         group::{
-            barrier::{Barrier, RoundKind},
-            rendezvous::Rendezvous,
+            barrier::{
+                Barrier,
+                RoundKind, //
+            },
+            rendezvous::Rendezvous, //
         },
-        target::Token,
+        target::Token, //
     },
     sys::{
         self,
@@ -72,10 +78,11 @@ use crate::{
         life::Resume,
         prepare,
         Kind, //
-    },
+    }, //
 };
 use kernel::{
-    bindings, new_mutex,
+    bindings,
+    new_mutex,
     prelude::*,
     sync::{
         atomic::{
@@ -85,39 +92,40 @@ use kernel::{
         Arc,
         Mutex,
         SetOnce, //
-    },
+    }, //
 };
 
 const FAMILY: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_FAMILY;
 const FAMILY_PART: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_FAMILY_PART;
 
-/// Milliseconds that a source may take to begin.
+/// Milliseconds that the source may take to send `Prepare`.
 const PREPARE_MS: u32 = 10_000;
 
-/// Milliseconds that home may take to let its own memory go before the process runs here: it runs nowhere else by then.
+/// Milliseconds that home may take to free its copy of the memory and send `Resume`. The timeout is
+/// long because the process no longer exists anywhere else.
 const RESUME_MS: u32 = 600_000;
 
-/// The things that a new guest task starts with.
+/// The arguments of the first task of a new guest.
 pub(crate) struct Arrival {
     stream: Stream,
     origin: Origin,
     token: Token,
     nice: i32,
-    welcome: Welcome,
+    reservation: ReservedSlot,
     arriving: Arriving,
-    /// The id that it has among those of its home.
+    /// The task's id in its pid namespace at home.
     pub(crate) id: u32,
     pub(crate) holder: Arc<IdHolder>,
 }
 
-/// The place of a guest that was let in. It is free again when dropped, unless the guest has arrived.
-struct Welcome {
+/// The capacity reserved for an admitted guest. Released on drop, unless the guest has arrived.
+struct ReservedSlot {
     offer: Offer,
     arrived: Atomic<bool>,
-    coming: table::ExpectedGuest,
+    expected: table::ExpectedGuest,
 }
 
-impl Welcome {
+impl ReservedSlot {
     fn new(
         prepare: &prepare::Prepare,
         home: NodeId,
@@ -129,7 +137,8 @@ impl Welcome {
             resident: prepare.resident,
             ordered: prepare.flags & prepare::Prepare::ORDERED != 0,
         };
-        let coming = table::ExpectedGuest::new(home, token).map_err(|_| prepare::Reason::Memory)?;
+        let expected =
+            table::ExpectedGuest::new(home, token).map_err(|_| prepare::Reason::Memory)?;
         let memory = cluster::memory();
         let accepted = cluster::with(|balancer| {
             balancer.own.see_memory(memory);
@@ -139,7 +148,7 @@ impl Welcome {
             Ok(()) => Ok(Self {
                 offer,
                 arrived: Atomic::new(false),
-                coming,
+                expected,
             }),
             Err(NoRoom::Blocked) => Err(prepare::Reason::Blocked),
             Err(NoRoom::Memory) => Err(prepare::Reason::Memory),
@@ -151,12 +160,12 @@ impl Welcome {
 
     fn arrived(&self, guest: &Guest) {
         self.arrived.store(true, Relaxed);
-        guest.settled(self.offer.share);
+        guest.set_arrived(self.offer.share);
         cluster::with(|balancer| balancer.arrived(&self.offer));
     }
 }
 
-impl Drop for Welcome {
+impl Drop for ReservedSlot {
     fn drop(&mut self) {
         if !self.arrived.load(Relaxed) {
             cluster::with(|balancer| balancer.failed(&self.offer));
@@ -164,12 +173,12 @@ impl Drop for Welcome {
     }
 }
 
-/// Makes the task of a guest, which calls [`become_guest`] first.
+/// Creates the task of a guest, which starts in [`become_guest`].
 pub(crate) type Starter = fn(Arrival) -> Result;
 
 static STARTER: SetOnce<Starter> = SetOnce::new();
 
-/// Makes ready.
+/// Initializes this module.
 pub(crate) fn start(starter: Starter) -> Result {
     let arrivals = new_mutex!(KVec::new(), "migrate::ARRIVALS");
     ARRIVALS.populate(KBox::pin_init(arrivals, GFP_KERNEL)?);
@@ -177,21 +186,21 @@ pub(crate) fn start(starter: Starter) -> Result {
     Ok(())
 }
 
-/// The call streams of processes that have yet to arrive. The lock is a leaf, under which sockets are shut down.
-static ARRIVALS: SetOnce<Pin<KBox<Mutex<KVec<ArrivalPlace>>>>> = SetOnce::new();
+/// The call streams of arriving processes. The lock is a leaf; its holder may shut down sockets.
+static ARRIVALS: SetOnce<Pin<KBox<Mutex<KVec<ArrivalEntry>>>>> = SetOnce::new();
 
-struct ArrivalPlace {
+struct ArrivalEntry {
     holder: Arc<IdHolder>,
     id: u32,
     stream: Stream,
 }
 
-/// A process has a place among them until it has arrived, or this is dropped.
+/// An entry in [`ARRIVALS`], removed on commit or on drop.
 struct Arriving(Arc<IdHolder>);
 
 impl Arriving {
-    /// Adds one. If its home asks anew, it has given up the move before, of which this node may not have heard: that one must
-    /// not keep the id.
+    /// Adds an entry. A second request for the same id means that home has abandoned the first,
+    /// possibly unnoticed by this node. The first is aborted, so that it releases the id.
     fn begin(holder: &Arc<IdHolder>, id: u32, stream: &Stream) -> Result<Self> {
         let mut list = ARRIVALS.as_ref().ok_or(ENODEV)?.lock();
         for before in list.iter() {
@@ -199,22 +208,22 @@ impl Arriving {
                 before.stream.close();
             }
         }
-        let place = ArrivalPlace {
+        let entry = ArrivalEntry {
             holder: holder.clone(),
             id,
             stream: stream.clone(),
         };
-        list.push(place, GFP_KERNEL)?;
+        list.push(entry, GFP_KERNEL)?;
         Ok(Self(holder.clone()))
     }
 
-    /// From now on the process may be nowhere else.
+    /// Removes the entry. From now on this node may hold the only copy of the process.
     fn end(&self) {
         let gone = ARRIVALS.as_ref().and_then(|arrivals| {
             let mut list = arrivals.lock();
             let at = list
                 .iter()
-                .position(|place| Arc::ptr_eq(&place.holder, &self.0))?;
+                .position(|entry| Arc::ptr_eq(&entry.holder, &self.0))?;
             list.remove(at).ok()
         });
         drop(gone);
@@ -227,7 +236,7 @@ impl Drop for Arriving {
     }
 }
 
-/// A peer wants to send a process.
+/// Handles a peer's request to migrate a process to this node.
 pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) -> Result {
     let (stream, mut first) = Stream::accept(connection, Deadline::ms(PREPARE_MS))?;
     for _ in 0..clock::MAX_SAMPLES {
@@ -239,24 +248,25 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
     }
     let prepare: prepare::Prepare = first.read()?;
     let token = sys::crypto::random();
-    let welcome = match check(&prepare, from).and_then(|()| Welcome::new(&prepare, from, token)) {
-        Ok(welcome) => welcome,
-        Err(reason) => {
-            trace::guest(
-                from.get(),
-                prepare.pid,
-                trace::GuestEvent::Refused,
-                reason.words(),
-            );
-            return stream.send(
-                first.seq(),
-                &prepare::Refused {
-                    reason: reason as u16,
-                    text: &[],
-                },
-            );
-        }
-    };
+    let reservation =
+        match check(&prepare, from).and_then(|()| ReservedSlot::new(&prepare, from, token)) {
+            Ok(reservation) => reservation,
+            Err(reason) => {
+                trace::guest(
+                    from.get(),
+                    prepare.pid,
+                    trace::GuestEvent::Refused,
+                    reason.words(),
+                );
+                return stream.send(
+                    first.seq(),
+                    &prepare::Refused {
+                        reason: reason as u16,
+                        text: &[],
+                    },
+                );
+            }
+        };
     let why = if prepare.flags & prepare::Prepare::ORDERED != 0 {
         "ordered"
     } else {
@@ -276,7 +286,7 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
         },
         token,
         nice: prepare.nice,
-        welcome,
+        reservation,
         arriving,
         id: prepare.id,
         holder,
@@ -301,13 +311,13 @@ fn check(prepare: &prepare::Prepare, from: NodeId) -> Result<(), prepare::Reason
     Ok(())
 }
 
-/// Becomes a guest: the first thing that the new task does. On success it enters user mode next.
+/// Turns the current task, which is new, into a guest. On success it enters user mode next.
 pub(crate) fn become_guest(state: &TaskState, arrival: &Arrival) -> Result {
-    let result = take_over(state, arrival);
+    let result = receive_image(state, arrival);
     if let Err(error) = result {
         if error == ECANCELED {
             pr_debug!(
-                "process {} of node {} does not come\n",
+                "migration of process {} from node {} was cancelled\n",
                 arrival.origin.pid,
                 arrival.origin.node
             );
@@ -327,7 +337,7 @@ pub(crate) fn become_guest(state: &TaskState, arrival: &Arrival) -> Result {
             },
         );
         pr_info!(
-            "process {} of node {} did not arrive: {:?}\n",
+            "failed to receive process {} from node {}: {:?}\n",
             arrival.origin.pid,
             arrival.origin.node,
             error
@@ -336,12 +346,12 @@ pub(crate) fn become_guest(state: &TaskState, arrival: &Arrival) -> Result {
     result
 }
 
-fn take_over(state: &TaskState, arrival: &Arrival) -> Result {
+fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
     sys::guest::join_slice();
     sys::task::set_guest_nice(&sys::task::current(), arrival.nice);
-    let _hurry = PriorityBoost::begin();
+    let _boost = PriorityBoost::begin();
     let stream = &arrival.stream;
-    let line = HomeRpc::new(stream.clone())?;
+    let rpc = HomeRpc::new(stream.clone())?;
     let mut parts = ArrivedParts::default();
     let mut frame = first(stream)?;
     while parts.take(frame, arrival.origin.node)? {
@@ -359,8 +369,8 @@ fn take_over(state: &TaskState, arrival: &Arrival) -> Result {
         arrival.origin,
         arrival.token,
         arrival.holder.clone(),
-        arrival.welcome.coming.threads().clone(),
-        HomeLines::new(line.clone())?,
+        arrival.reservation.expected.threads().clone(),
+        RpcChannels::new(rpc.clone())?,
         task.realtime_ahead(),
         task.cpus(),
     )?;
@@ -369,13 +379,13 @@ fn take_over(state: &TaskState, arrival: &Arrival) -> Result {
         guest.clone(),
         process.clone(),
         thread,
-        line,
+        rpc,
         Some(cpu),
         false,
     )?;
-    thread.has_ids(arrival.id, 0);
+    thread.set_ids(arrival.id, 0);
     if task.is_signalled() {
-        thread.pause_first();
+        thread.request_pause();
     }
     table::add(guest.clone())?;
     drop(state.set_role(Role::Guest(thread)));
@@ -388,7 +398,7 @@ fn take_over(state: &TaskState, arrival: &Arrival) -> Result {
     if !parts.threads.is_empty() {
         for part in parts.threads {
             let id = image::thread::id(&part)?;
-            guest.threads().expect(id)?;
+            guest.threads().announce(id)?;
             let follower = Follower {
                 guest: guest.clone(),
                 process: process.clone(),
@@ -411,7 +421,7 @@ fn take_over(state: &TaskState, arrival: &Arrival) -> Result {
     stream.send(0, &prepare::Committed {})?;
     fault_inject::hit(Point::ArriveCommitted)?;
     stream.recv_message(Deadline::ms(RESUME_MS), |_: Resume| Ok(()))?;
-    arrival.welcome.arrived(&guest);
+    arrival.reservation.arrived(&guest);
     start.update(|barrier| barrier.decide(round, true));
 
     sys::task::intercept();
@@ -422,7 +432,8 @@ fn take_over(state: &TaskState, arrival: &Arrival) -> Result {
     Ok(())
 }
 
-/// Waits for an image to begin; `ECANCELED` if it does not: the process has ended, or stays where it is.
+/// Waits for the first frame of an image. Returns `ECANCELED` if none arrives, because the process
+/// has exited or is not migrating after all.
 fn first(stream: &Stream) -> Result<Frame> {
     next(stream).map_err(|error| match error {
         error if error == ECONNRESET || error == ETIMEDOUT => ECANCELED,
@@ -434,20 +445,20 @@ fn next(stream: &Stream) -> Result<Frame> {
     stream.recv_part(Deadline::ms(limits::AGREED_MS))
 }
 
-/// The parts of an image that cannot be put in place at once.
+/// The parts of an image that cannot be installed immediately.
 #[derive(Default)]
 struct ArrivedParts {
     task: Option<TaskImage>,
     cpu: Option<Registers>,
-    /// Those of the other threads.
+    /// The `Thread` frames of the other threads.
     threads: KVec<Frame>,
-    /// Its family, until the process has arrived: before that it may bring an object that others look for.
+    /// Held until the process has arrived, because other members may still look up its objects.
     family: Option<FamilyMember>,
     pages: u64,
 }
 
 impl ArrivedParts {
-    /// Takes the next part; false after the last.
+    /// Processes the next frame. Returns `false` after the last one.
     fn take(&mut self, frame: Frame, home: NodeId) -> Result<bool> {
         match frame.kind() {
             Kind::ImageStart => {}
@@ -459,12 +470,12 @@ impl ArrivedParts {
                 task.install_name();
                 self.task = Some(task);
             }
-            // All else goes into the address space that `Task` begins.
+            // All other frames need the address space that `Task` creates.
             _ if self.task.is_none() => return Err(EPROTO),
             Kind::Mm => {
                 let family = image::vmas::install_numbers(&frame)?;
-                let is_one = family != Token::default();
-                self.family = is_one
+                let has_family = family != Token::default();
+                self.family = has_family
                     .then(|| FamilyMember::new(home, family))
                     .transpose()?;
             }

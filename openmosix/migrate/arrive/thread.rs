@@ -55,7 +55,7 @@ pub(crate) struct Follower {
 /// Turns the current task, which is new, into a thread of a guest. It then enters user mode.
 pub(crate) fn become_thread(state: &TaskState, follower: &Follower) -> Result {
     sys::guest::sandbox()?;
-    let _hurry = PriorityBoost::begin();
+    let _boost = PriorityBoost::begin();
     let guest = &follower.guest;
     let ThreadImage { blocked, task, cpu } = ThreadImage::decode(follower.part.payload())?;
     task.install_name();
@@ -68,13 +68,13 @@ pub(crate) fn become_thread(state: &TaskState, follower: &Follower) -> Result {
     }
     let stream = guest
         .threads()
-        .answer(follower.id, Deadline::ms(COMMIT_MS))?;
-    let line = HomeRpc::new(stream.clone())?;
-    guest.lines().add(line.clone())?;
+        .await_stream(follower.id, Deadline::ms(COMMIT_MS))?;
+    let rpc = HomeRpc::new(stream.clone())?;
+    guest.channels().add(rpc.clone())?;
     let (process, thread) = (state.process().clone(), state.thread().clone());
-    let thread = GuestThread::new(guest.clone(), process, thread, line, Some(cpu), false)?;
+    let thread = GuestThread::new(guest.clone(), process, thread, rpc, Some(cpu), false)?;
     if task.is_signalled() {
-        thread.pause_first();
+        thread.request_pause();
     }
     drop(state.set_role(Role::Guest(thread)));
     let (barrier, round) = &follower.start;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The tasks that openMosix makes, and what each does first.
+//! The tasks that openMosix creates, and their entry points.
 
 use super::{
     join,
@@ -9,8 +9,14 @@ use super::{
 use crate::{
     migrate::{
         arrive::{
-            leader::{self, Arrival},
-            thread::{self, Follower},
+            leader::{
+                self,
+                Arrival, //
+            },
+            thread::{
+                self,
+                Follower, //
+            }, //
         },
         clone,
         task_state::Role, //
@@ -37,7 +43,7 @@ use kernel::{
     sync::Arc, //
 };
 
-/// Makes the task that will be a guest.
+/// Creates the first task of a guest.
 pub(crate) fn start_guest(arrival: Arrival) -> Result {
     let (id, holder) = (arrival.id, arrival.holder.clone());
     holder.ids().start_guest(id, arrival).map(drop)
@@ -52,25 +58,25 @@ impl FirstStep for Arrival {
     }
 }
 
-/// Makes the half at home of a thread or a child of the current process, which is away; returns its id. If a descriptor is
-/// wanted, it is written to `pidfd`.
-pub(crate) fn bear(birth: CloneArgs, pidfd: u64) -> Result<u32> {
-    if birth.is_thread() {
+/// Creates the home half of a thread or child of the current process, which is away. Returns its
+/// id. A requested pidfd is written to `pidfd`.
+pub(crate) fn clone_deputy(clone_args: CloneArgs, pidfd: u64) -> Result<u32> {
+    if clone_args.is_thread() {
         return start_thread(0, NewThread);
     }
-    let files = if birth.shares_memory() {
+    let files = if clone_args.shares_memory() {
         None
     } else {
         share_objects()?;
-        // Before the two have parted: of what changes then, both hear.
+        // Watch before forking, so that both processes see changes made during the fork.
         let files = FileWatch::new(&AddressSpace::current()?)?;
         Some(Arc::new(files, GFP_KERNEL)?)
     };
-    let (flags, exit_signal) = birth.child_at_home();
+    let (flags, exit_signal) = clone_args.child_at_home();
     start_child(flags, exit_signal, pidfd, NewChild(files))
 }
 
-/// The current process, which is away, and the child that it makes are a family if they share memory.
+/// Creates a family for the current process, which is away, if its child will share memory with it.
 fn share_objects() -> Result {
     let state = state_of(&sys::task::current()).ok_or(ESRCH)?;
     match state.role() {
@@ -86,11 +92,11 @@ impl FirstStep for NewThread {
 
     fn take(&self) -> Result {
         let state = state_of(&sys::task::current()).ok_or(ENOMEM)?;
-        clone::meet_guest(&state, None)
+        clone::connect_to_guest(&state, None)
     }
 }
 
-/// A child, with a watch of its files if it has memory of its own.
+/// A child process, with a file watch if it has its own address space.
 struct NewChild(Option<Arc<FileWatch>>);
 
 impl FirstStep for NewChild {
@@ -101,13 +107,13 @@ impl FirstStep for NewChild {
             AddressSpace::current()?.release();
         }
         let state = state_of(&sys::task::current()).ok_or(ENOMEM);
-        let met = state.and_then(|state| clone::meet_guest(&state, self.0.clone()));
-        if met == Err(ECANCELED) {
-            // The call that was to make it has failed.
+        let connected = state.and_then(|state| clone::connect_to_guest(&state, self.0.clone()));
+        if connected == Err(ECANCELED) {
+            // The `clone()` has failed on the guest's node.
             sys::guest::abort_child();
-            return met;
+            return connected;
         }
-        if met.is_err() {
+        if connected.is_err() {
             signal::kill_self();
         }
         Ok(())
