@@ -7,8 +7,8 @@
 //! home node over the task's private [RPC channel](rpc). Work items serve the [page stream](pages),
 //! because the home node requests memory while the task waits for a reply.
 //!
-//! Locks: those of `Guest`, `GuestThread` and `HomeRpc` are leaves. Only `Guest::layout` and the
-//! killable mutexes of connections are held across network I/O.
+//! Locks: see Documentation/openmosix/internals/locking.rst. Only `Guest::layout` and the killable
+//! mutexes of connections are held across network I/O.
 
 mod clocks;
 pub(crate) mod clone;

@@ -17,6 +17,7 @@ pub(crate) mod task_entry;
 
 use crate::{
     deputy,
+    guest,
     migrate::{
         self,
         task_state::{
@@ -374,6 +375,13 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
     let fault = unsafe { sys::fault::PageFault::from_raw(vmf) };
     // SAFETY: The exit hook cannot run before this returns.
     let state = unsafe { current_state() };
+    if state.is_none() && fault.is_mine() && fault.is_shmem() {
+        // A task releases its robust futexes after the exit hook has taken its state.
+        if let Some(guest) = guest::table::find_by_memory(fault.mm()) {
+            guest.touch(fault.addr());
+            return 0;
+        }
+    }
     match state.map(TaskState::role) {
         Some(Role::Deputy(deputy)) if deputy.mm().id() == fault.mm() => deputy.fault(fault),
         Some(Role::Guest(guest)) if fault.is_mine() && fault.is_kept() => {

@@ -2,10 +2,11 @@
 
 //! The messages between two nodes: the hello, frames, and the messages in them.
 //!
-//! A connection begins with a 64-byte [`Hello`](hello::Hello) each way and a proof of the cluster key each way; then there
-//! are [frames](frame). It has one [`Purpose`]: `Control` joins two nodes, `Process` and `Pages` are the call stream and the
-//! page stream of one migrated process, `Files` is for operations on files, `Leases` for the right to cache them,
-//! and `Resume` [goes on](resume) with a connection of a process that has broken. Nodes with different protocols refuse each other by name.
+//! A connection begins with a 64-byte [`Hello`](hello::Hello) and a proof of the cluster key in
+//! each direction, followed by [frames](frame). It has one [`Purpose`]: `Control` joins two nodes,
+//! `Process` and `Pages` carry the streams of a migrated process, `Files` carries oMFS, and
+//! `Resume` [continues](resume) a broken connection. Nodes with different protocol versions refuse
+//! each other, and say so.
 //!
 //! # Rules
 //!

@@ -139,7 +139,7 @@ def rule_told(top):
 
 
 def may_be_unsafe(name):
-    """Where DESIGN.md allows unsafe code."""
+    """Where unsafe code is allowed."""
     return name == "openmosix/hooks.rs" or name.startswith(("openmosix/sys/", "rust/")) or name == "openmosix/sys.rs"
 
 

@@ -84,7 +84,7 @@ kernel measures its speed when it boots, and when somebody tells it to:
     "status": """\
 Show the nodes and what their kernels complain about.
 
-Warnings, oopses, lockdep, RCU, hung-task, KASAN and kmemleak reports are
+Warnings, oopses, lockdep, RCU, hung-task and KASAN reports are
 found on the consoles and shown by fingerprint: kind and topmost functions.
 The exit status is 0 if all is well, 1 if there is any report, 3 if the
 cluster is not up.""",

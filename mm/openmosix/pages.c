@@ -3,7 +3,7 @@
  * Page tables of migrated processes.
  *
  * The home node keeps the layout of the address space and the guest keeps the pages
- * (Documentation/openmosix/internals/migration.rst). These functions walk, populate and clear page
+ * (Documentation/openmosix/internals/memory.rst). These functions walk, populate and clear page
  * tables. The policy is in openmosix/.
  *
  * The entry points take mmap_lock for reading and hold no lock on return.
@@ -367,7 +367,8 @@ static int put_shmem(struct vm_area_struct *vma, unsigned long addr, struct page
 		     unsigned long nr)
 {
 	struct address_space *mapping = vma->vm_file->f_mapping;
-	gfp_t old_gfp = mapping_gfp_mask(mapping);
+	/* Another member of the family may be filling the same object. */
+	gfp_t old_gfp = mapping_gfp_mask(mapping) & ~(__GFP_NORETRY | __GFP_NOWARN);
 	struct page *page;
 	int ret = 0;
 

@@ -143,7 +143,7 @@ impl PageStream {
     }
 
     /// Closes the windows that children have left in the memory of the current process.
-    pub(super) fn close_left(&self) {
+    pub(crate) fn close_left(&self) {
         if self.has_left.xchg(false, Acquire) {
             let left = core::mem::take(&mut *self.left.lock());
             left.into_iter().for_each(LeftWindow::close);
@@ -227,7 +227,7 @@ impl PageStream {
         match frame.kind() {
             Kind::Pages => Ok(Some(frame)),
             Kind::Done => Ok(None),
-            Kind::NoPage => Err(EIO),
+            Kind::NoPage => Err(EFAULT),
             _ => Err(EPROTO),
         }
     }

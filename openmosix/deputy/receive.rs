@@ -104,7 +104,7 @@ impl QuiescedThread {
         let needs_home = deputy.take_needs_home(process) || quiesced.why != Reason::Asked as u64;
         let vote = match &image {
             Err(_) => Vote::Stay,
-            Ok(it) if needs_home || it.fault.is_some() || !it.undelivered.is_empty() => Vote::Home,
+            Ok(it) if needs_home || it.needs_home() => Vote::Home,
             Ok(_) => Vote::Anywhere,
         };
         Ok(Self {
@@ -164,9 +164,17 @@ impl ReturnedThread {
         Ok(boxed.ok_or(MigrationError::NoMemory))
     }
 
-    /// Returns whether a signal must be handled before the program continues on a guest. The
-    /// thread may have sent the signal itself, or job control may have stopped it. A call that is
-    /// restarted meets the signal anyway.
+    /// Returns whether the thread has signal state that a new guest could not continue with.
+    fn needs_home(&self) -> bool {
+        // The signal that has ended this call is unblocked only by the call's temporary mask.
+        let ended_by_signal = signal::has_call_mask() && !self.thread.cpu.is_interrupted();
+        // The guest of a stopped thread would restart its call, which might succeed.
+        let is_stopped = signal::stop_pending();
+        self.fault.is_some() || !self.undelivered.is_empty() || ended_by_signal || is_stopped
+    }
+
+    /// Returns whether a signal must be handled before the program continues on a guest: the thread
+    /// may have sent the signal itself. A call that is restarted meets the signal anyway.
     pub(crate) fn is_signalled(&self) -> bool {
         let cpu = &self.thread.cpu;
         signal::pending() && !cpu.is_interrupted() && !cpu.await_futex_next()

@@ -49,6 +49,7 @@ impl Deputy {
     /// Sends `target` the shared memory that this process maps and no other member has sent.
     /// Returns the number of pages.
     pub(crate) fn forward_objects(&self, family: &Family, target: &Stream) -> Result<u64> {
+        self.write_back_touched(family)?;
         let mut total = 0;
         let forward = |mut range: Range<u64>| {
             while !range.is_empty() {

@@ -142,12 +142,11 @@ impl Deputy {
             .unwrap_or(Ok(()))
     }
 
-    /// Prepares the migration of a quiesced process to another node. That node will not know which
-    /// pages the process has touched here, so these are written back now.
-    pub(crate) fn prepare_relay(&self, family: Option<&Family>) -> Result {
-        self.pages.close_left();
+    /// Writes back the pages that a member of a quiesced family has touched. Its exit on the next
+    /// node would not, because that node does not know them.
+    pub(super) fn write_back_touched(&self, family: &Family) -> Result {
         self.dirty_ranges(EVERYTHING)
-            .try_for_each(|(range, _)| self.write_back(family, range, Extent::Touched))
+            .try_for_each(|(range, _)| self.write_back(Some(family), range, Extent::Touched))
     }
 
     /// Notes that a return has failed for lack of space in a mapped file of `task`'s process. At

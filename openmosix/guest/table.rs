@@ -239,3 +239,10 @@ pub(crate) fn find(token: &Token) -> Option<Arc<Guest>> {
     let entry = entries.iter().find(|entry| entry.guest.token == *token);
     entry.map(|entry| entry.guest.clone())
 }
+
+/// Returns the guest with this address space.
+pub(crate) fn find_by_memory(mm: usize) -> Option<Arc<Guest>> {
+    let entries = LIST.as_ref()?.entries.lock();
+    let entry = entries.iter().find(|entry| entry.guest.memory.id() == mm);
+    entry.map(|entry| entry.guest.clone())
+}

@@ -19,10 +19,12 @@ use crate::{
         stay::Stay,
         target::Reservation,
         Destination,
-        MigrationRequest, //
+        MigrationRequest,
+        Process, //
     },
     sys::{
         mm::AddressSpace,
+        task,
         wait::sleep_ms,
         workqueue, //
     },
@@ -111,6 +113,15 @@ fn try_reserve(
             let stay = Stay::of(&process.leader(), Some(deputy.mm())).without_sharing();
             if !may_leave(stay)? || deputy.node() == to {
                 return Ok(None);
+            }
+            let is_stopped =
+                |it: Arc<Process>| !Arc::ptr_eq(&it, process) && task::is_stopped(&it.leader());
+            if process
+                .family()
+                .is_some_and(|it| it.members().any(is_stopped))
+            {
+                // The family cannot move without the member, which must not run.
+                return Err(MigrationError::SHARED);
             }
             match deputy.resident(process) {
                 // The process has just returned, or has executed another program.

@@ -108,6 +108,7 @@ impl From<Error> for MigrationError {
             error if error == EFAULT || error == EHWPOISON => Self::UnreadableMemory,
             error if error == EBUSY => Self::Stay(StayReason::PINNED),
             error if error == EHOSTUNREACH => Self::Unreachable,
+            error if error == ESRCH => Self::Exited,
             _ => Self::LinkLost,
         }
     }

@@ -211,7 +211,8 @@ impl<'a> MigrationGroup<'a> {
         self.process.threads().take_parts(self.round)
     }
 
-    /// Waits until the target has installed the images of all processes.
+    /// Waits until all processes have completed a stage of the transfer. The last stage ends when
+    /// the target has installed the image.
     pub(crate) fn prepare(&mut self) -> Result<(), MigrationError> {
         self.family
             .as_mut()

@@ -451,6 +451,11 @@ unsafe impl Send for WeakAddressSpace {}
 unsafe impl Sync for WeakAddressSpace {}
 
 impl WeakAddressSpace {
+    /// Returns the same value as [`AddressSpace::id`].
+    pub(crate) fn id(&self) -> usize {
+        self.0.as_ptr() as usize
+    }
+
     /// Returns the address space if it still has users.
     pub(crate) fn get(&self) -> Option<AddressSpace> {
         // SAFETY: By the type invariant the `mm_struct` is valid. The call takes a reference or

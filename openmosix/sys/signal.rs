@@ -260,6 +260,13 @@ pub(crate) fn pending() -> bool {
     unsafe { bindings::task_sigpending(Task::current_raw()) }
 }
 
+/// Returns whether job control stops the current task when it next checks for signals.
+pub(crate) fn stop_pending() -> bool {
+    // SAFETY: `current` is valid. Other tasks change the field, so the read is volatile.
+    let jobctl = unsafe { core::ptr::read_volatile(&raw const (*Task::current_raw()).jobctl) };
+    jobctl & bindings::JOBCTL_STOP_PENDING as usize != 0
+}
+
 /// Returns the action of signal `number` (1 to 64).
 pub(crate) fn action(number: usize) -> Action {
     let mut raw = bindings::sigaction::default();

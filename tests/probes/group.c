@@ -26,12 +26,12 @@ static unsigned long posted, seen;
 static atomic_ulong handled, created;
 static int requests[2], replies[2];
 
-static void handle(int number)
+static void handle(int number __attribute__((unused)))
 {
 	handled++;
 }
 
-static void *signal_self(void *unused)
+static void *signal_self(void *unused __attribute__((unused)))
 {
 	for (;;) {
 		unsigned long before = handled;
@@ -41,7 +41,7 @@ static void *signal_self(void *unused)
 	}
 }
 
-static void *await_posts(void *unused)
+static void *await_posts(void *unused __attribute__((unused)))
 {
 	pthread_mutex_lock(&lock);
 	for (;;) {
@@ -50,9 +50,10 @@ static void *await_posts(void *unused)
 		seen = posted;
 		pthread_cond_broadcast(&changed);
 	}
+	return NULL;
 }
 
-static void *echo(void *unused)
+static void *echo(void *unused __attribute__((unused)))
 {
 	for (char byte;;) {
 		expect(read(requests[0], &byte, 1) == 1, "read: %s", strerror(errno));
@@ -65,14 +66,14 @@ static void *identity(void *value)
 	return value;
 }
 
-static void *create_threads(void *unused)
+static void *create_threads(void *unused __attribute__((unused)))
 {
 	for (;; created++) {
 		pthread_t thread;
 		void *result;
 
-		expect(!pthread_create(&thread, NULL, identity, &thread), "no thread");
-		expect(!pthread_join(thread, &result) && result == &thread, "a wrong result");
+		expect(!pthread_create(&thread, NULL, identity, &result), "no thread");
+		expect(!pthread_join(thread, &result) && result == &result, "a wrong result");
 		usleep(20000);
 	}
 }
@@ -119,7 +120,7 @@ static void take_turn(struct shared *shared, unsigned long turn)
 
 int main(int argc, char **argv)
 {
-	bool is_family = argc > 1;
+	bool is_family = argc > 1 && !strcmp(argv[1], "family");
 	struct shared *shared = must(mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE,
 					  (is_family ? MAP_SHARED : MAP_PRIVATE) | MAP_ANONYMOUS, -1, 0));
 	unsigned long turn = 0;

@@ -90,7 +90,7 @@ fn attempt(
     };
     timer.enter(Stage::Copy);
     process.show_progress(timer);
-    source.prepare_relay(group.family())?;
+    source.pages().close_left();
 
     let mut transfer = Transfer::send_head(group, target, mm)?;
     let stream = &transfer.target.stream;
@@ -103,6 +103,8 @@ fn attempt(
         stream.forward(frame)?;
         Ok(count as u64)
     })?;
+    // A guest sends its memory only after its exiting threads have released their robust futexes.
+    group.prepare()?;
     if let Some(family) = group.family() {
         pages += source.forward_objects(family, stream)?;
     }

@@ -2,7 +2,7 @@
 """Data and results when writeback fails, a process is killed, or a call is restarted.
 
 The scenarios run tests/probes/integrity_failures.c. They include each row of the failure table in
-Documentation/openmosix/internals/migration.rst, "Delegated mappings".
+Documentation/openmosix/internals/memory.rst, "Delegated mappings".
 """
 
 import contextlib

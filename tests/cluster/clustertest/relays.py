@@ -81,18 +81,33 @@ def writeback(cluster):
 
 
 def stopped(cluster):
-    """A stopped member migrates with its family, and stays stopped."""
+    """A family with a stopped member stays on its node, and migrates after SIGCONT."""
     home = cluster[1]
-    with Counters(home, alive=2) as family:
+    with Counters(home) as family:
         family.go(0, 2)
         member = family.children[1]
         home.must(["kill", "-STOP", str(member)])
         home.until(f"/proc/{member}/status", r"^State:\s*T", PROMPTLY)
-        family.go(0, 3)
-        home.until(f"/proc/{member}/status", r"^State:\s*T", PROMPTLY)
-        family.count(1, 3)
+        home.write(f"/proc/{family.children[0]}/goto", "3")
+        home.until(f"/proc/{family.children[0]}/migration", "^reason: shm$", PROMPTLY)
+        family.are(2, family.process.pid, *family.children)
         home.must(["kill", "-CONT", str(member)])
+        family.go(0, 3)
+        family.count(1, 2, 3)
         family.end(0, 0, 0)
+
+
+def corner(name, cluster):
+    """Run a case of probe-relay, which migrates itself."""
+    cluster[1].must([probe("relay"), name], 200)
+
+
+CORNERS = {
+    "thread-exits": "a thread that exits after a relay releases its robust mutex in shared memory",
+    "member-killed": "a member that is killed after a relay releases its robust mutex",
+    "member-stopped": "a stopped member's read() consumes nothing when its family is recalled",
+    "temporary-mask": "epoll_pwait() fails with EINTR only after a handler has run",
+}
 
 
 def everyone(cluster):
@@ -118,4 +133,6 @@ def register():
         add(f"relay/failing/{name}", f"{name}: a failed relay leaves all on the source node",
             functools.partial(failing, program), 3, cpus=2, slow=name != "both", debug=name == "family")
     for run in (writeback, stopped, everyone):
-        single("relay/" + run.__name__, run, 3, cpus=2, slow=run is not stopped)
+        single("relay/" + run.__name__, run, 3, cpus=2, slow=True)
+    for name, about in CORNERS.items():
+        add(f"relay/{name}", about, functools.partial(corner, name), 3, cpus=2, debug=name == "member-killed")
