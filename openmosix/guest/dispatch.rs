@@ -111,7 +111,7 @@ impl GuestThread {
         }
         // A signal handler that blocks the migration must be able to make progress.
         let leaves = entry.pending.recall && !self.in_vdso_handler(&regs);
-        if (leaves || self.has_signals()) && !regs.in_vdso() {
+        if (leaves || entry.pending.signals) && !regs.in_vdso() {
             // The recall or signal was deferred in a vDSO function, and precedes this call.
             regs.rewind();
             sys::task::raise_resume();
@@ -155,7 +155,7 @@ impl GuestThread {
             sys::task::raise_resume();
             return;
         }
-        if self.has_signals() {
+        if state.pending.signals {
             // These signals also arrived with the reply.
             if let Err(error) = self.deliver() {
                 self.lost(error);

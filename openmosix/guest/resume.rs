@@ -103,7 +103,7 @@ impl GuestThread {
             handler.frame = Some(regs.place().sp as usize);
             self.update(|state| state.vdso.handler = Some(handler));
         }
-        let is_due = self.has_signals() || entry.pending.recall || entry.pending.pause;
+        let is_due = entry.pending.signals || entry.pending.recall || entry.pending.pause;
         if !is_due && regs.awaits_futex_next() {
             // The thread restarts a futex wait that a migration interrupted. Leave home's messages
             // for that call: a signal must interrupt the wait, not precede it.
@@ -204,7 +204,7 @@ impl GuestThread {
     /// Records an event from home, to be acted on before the return to user mode.
     pub(super) fn handle_event(&self, event: HomeEvent) -> Result {
         match event {
-            HomeEvent::Signal(delivery) => queue(&mut self.signals.lock(), delivery)?,
+            HomeEvent::Signal(delivery) => self.queue_signal(delivery)?,
             HomeEvent::Pause => self.update(|state| state.pending.pause = true),
             HomeEvent::Recall => self.update(|state| state.pending.recall = true),
             HomeEvent::Stale(stale) => self.invalidate(&stale),
@@ -227,7 +227,7 @@ impl GuestThread {
         )?;
         loop {
             match self.rpc.wait_event()? {
-                HomeEvent::Signal(delivery) => queue(&mut self.signals.lock(), delivery)?,
+                HomeEvent::Signal(delivery) => self.queue_signal(delivery)?,
                 HomeEvent::Resume => return Ok(()),
                 HomeEvent::Recall => {
                     self.update(|state| state.pending.recall = true);
@@ -241,7 +241,13 @@ impl GuestThread {
 
     /// Returns whether signals from home are queued for delivery.
     pub(super) fn has_signals(&self) -> bool {
-        !self.signals.lock().is_empty()
+        self.state().pending.signals
+    }
+
+    fn queue_signal(&self, delivery: signal::Delivery) -> Result {
+        queue(&mut self.signals.lock(), delivery)?;
+        self.update(|state| state.pending.signals = true);
+        Ok(())
     }
 
     /// Delivers the next signal, unless the program is inside a vDSO function. The handler could
@@ -301,14 +307,17 @@ impl GuestThread {
             sys::task::raise_resume();
             return Ok(());
         }
-        let next = {
+        let (next, has_more) = {
             let mut signals = self.signals.lock();
             if signals.is_empty() {
                 return Ok(());
             }
-            signals.remove(0).map_err(|_| EINVAL)?
+            (signals.remove(0).map_err(|_| EINVAL)?, !signals.is_empty())
         };
-        self.update(|state| state.timers.end_turn());
+        self.update(|state| {
+            state.pending.signals = has_more;
+            state.timers.end_turn();
+        });
         image::signals::deliver(&next)?;
         // Another thread may discard the signal; a restart code must be resolved regardless.
         signal::raise_restart();

@@ -35,6 +35,8 @@ pub(super) struct PrivateState {
 /// Work to do before the task returns to user mode.
 #[derive(Clone, Copy, Default)]
 pub(super) struct PendingWork {
+    /// `GuestThread::signals` is not empty. Every system call checks this, and spares that mutex.
+    pub(super) signals: bool,
     /// Home has recalled the process. Queued signals are delivered first.
     pub(super) recall: bool,
     /// Home has requested a pause. Queued signals are delivered first.
