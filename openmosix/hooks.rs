@@ -201,7 +201,7 @@ pub(crate) unsafe extern "C" fn __openmosix_syscall(regs: *mut bindings::pt_regs
 /// enters a virtual machine.
 #[export]
 pub(crate) unsafe extern "C" fn __openmosix_resume(regs: *mut bindings::pt_regs) {
-    // SAFETY: The exit hook runs at the latest inside of `run_deputy()`, which then does not return.
+    // SAFETY: The exit hook can only run inside `run_deputy()`, which then does not return.
     let Some(state) = (unsafe { current_state() }) else {
         return;
     };
