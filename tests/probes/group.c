@@ -3,8 +3,9 @@
  * Threads in every state that a migration can find them in, optionally in two processes that share
  * memory.
  *
- *	probe-group [family]
+ *	probe-group [family|attached]
  *
+ * A family shares anonymous memory, or with "attached" a System V segment.
  * In each process one thread signals itself, one waits on a condition variable, one blocks in
  * read(), and one creates short-lived threads.
  */
@@ -12,6 +13,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
+#include <sys/shm.h>
 
 #define WORDS (1 << 17)
 
@@ -120,9 +122,11 @@ static void take_turn(struct shared *shared, unsigned long turn)
 
 int main(int argc, char **argv)
 {
-	bool is_family = argc > 1 && !strcmp(argv[1], "family");
-	struct shared *shared = must(mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE,
-					  (is_family ? MAP_SHARED : MAP_PRIVATE) | MAP_ANONYMOUS, -1, 0));
+	bool is_family = argc > 1, is_attached = is_family && !strcmp(argv[1], "attached");
+	int segment = is_attached ? must(shmget(IPC_PRIVATE, sizeof(struct shared), 0600)) : -1;
+	int flags = (is_family ? MAP_SHARED : MAP_PRIVATE) | MAP_ANONYMOUS;
+	struct shared *shared = must(is_attached ? shmat(segment, NULL, 0) :
+				     mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE, flags, -1, 0));
 	unsigned long turn = 0;
 	pid_t child = 0;
 
@@ -148,5 +152,7 @@ int main(int argc, char **argv)
 		must(kill(child, SIGKILL));
 		must(waitpid(child, NULL, 0));
 	}
+	if (is_attached)
+		must(shmctl(segment, IPC_RMID, NULL));
 	return probe_done();
 }

@@ -68,16 +68,14 @@ def failing(program, cluster):
 def writeback(cluster):
     """Stores to System V memory reach home before a relay: the next node would not write them back."""
     home = cluster[1]
-    with away(home, "family", "attached") as process:
-        # The creator is the fifth column.
-        segment = home.shell(f"awk '$5 == {process.pid} {{ print $2 }}' /proc/sysvipc/shm").strip()
+    # No member of this probe exits, so only the relay writes back.
+    with away(home, "group", "attached") as process:
         with armed(home, "writeback"):
             process.try_move(3)
             expect("writeback is armed", 0, points(home)["writeback"], 1, process.command)
         expect("where it is", "2", process.where(), 1, process.command)
         process.move(3)
         process.alive()
-    home.must(["ipcrm", "-m", segment])
 
 
 def stopped(cluster):
