@@ -89,7 +89,7 @@ pub(super) fn run(
     deputy: &Deputy,
     mut stopped: QuiescedThread,
 ) -> Result<Option<DeputyEnd>> {
-    let _hurry = PriorityBoost::begin();
+    let _boost = PriorityBoost::begin();
     let threads = state.process().threads();
     let awaits_futex = stopped.awaits_futex();
     if awaits_futex && threads.count() > 1 {

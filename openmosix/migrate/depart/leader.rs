@@ -96,7 +96,7 @@ fn attempt(
         None => Target::reserve(process, mm.needed(), to, timer)?,
     };
 
-    let _hurry = PriorityBoost::begin();
+    let _boost = PriorityBoost::begin();
     let mut group = MigrationGroup::quiesce(process, family)?;
     if process.threads().count() > 1 {
         // Another thread may have acquired a stay reason since the first check.

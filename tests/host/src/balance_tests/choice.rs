@@ -593,8 +593,6 @@ fn decisions_can_be_read() {
     assert!(what.starts_with("moves to node "));
     assert!(what.ends_with(": the target node has a lower cost"));
     assert!(costs.contains(", on node "), "{text}");
-    assert_eq!(
-        Decision::stay(Why::Locked).to_string(),
-        "stays: the process is locked"
-    );
+    let locked = Decision::stay(Why::Locked).to_string();
+    assert_eq!(locked, "stays: the process is locked");
 }
