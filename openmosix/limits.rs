@@ -32,9 +32,6 @@ pub(crate) const IMAGE_ENOMEM_MS: u32 = IMAGE_PART_MS / 2;
 /// The time that home waits for an image that makes no progress, even if its node responds.
 pub(crate) const IMAGE_STALLS_MS: u32 = 600_000;
 
-/// The time that a guest waits for home's verdict after it has sent its image.
-pub(crate) const VERDICT_MS: u32 = 600_000;
-
 /// The timeout for connecting to a node.
 pub(crate) const DIAL_MS: u32 = 5_000;
 

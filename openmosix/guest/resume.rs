@@ -22,7 +22,6 @@ use crate::{
         self,
         thread::ThreadImage, //
     },
-    limits,
     link::{
         stream::Stream,
         Deadline,
@@ -365,7 +364,9 @@ impl GuestThread {
             abort_image(stream, error)?;
         }
         loop {
-            let frame = stream.recv(Wait::Killable, Deadline::ms(limits::VERDICT_MS))?;
+            // No timeout: the memory of the group may take arbitrarily long. Home aborts a transfer
+            // that stalls, and the connection closes if home is lost.
+            let frame = stream.recv(Wait::Killable, Deadline::NEVER)?;
             match frame.kind() {
                 Kind::Commit => {
                     self.rpc.set_ended();
