@@ -5,11 +5,13 @@ import html
 import math
 
 GROUPS = (
-    ("A system call from another node", ("forwarded_",)),
-    ("A move", ("freeze_", "image_")),
-    ("Computing, and calls of who never moved", ("cpu_bound", "futex_", "unmoved_call")),
-    ("Many jobs of one node", ("makespan_", "idle_")),
-    ("What balancing costs", ("balancer_", "gossip_")),
+    ("Everyday jobs on two nodes", ("everyday_", "make_j")),
+    ("Forwarded system calls", ("forwarded_", "fork")),
+    ("Migration", ("freeze_", "image_")),
+    ("Computation, and calls of unmigrated processes", ("cpu_bound", "futex_", "unmoved_call")),
+    ("oMFS", ("files_",)),
+    ("Load balancing", ("makespan_", "idle_", "spread_")),
+    ("Balancer overhead", ("balancer_", "gossip_")),
 )
 WIDTH, LEFT, RIGHT = 960, 210, 240      # of all, of the names, of the numbers
 ROW, BAR, HEAD, TOP, BOTTOM = 22, 12, 34, 78, 64

@@ -7,6 +7,7 @@ Each mix of jobs runs three times: placed by the balancer, all at home, and star
 import random
 import time
 
+from alternate import IDLE
 from policy import policy
 
 SPEED = "/proc/hpc/admin/speed"
@@ -19,7 +20,6 @@ WATCH = ["python3", "-c", "import os, time\n"
          "print('none', flush=True)\n"
          "while not os.listdir('/proc/hpc/remote'): time.sleep(0.05)\n"
          "print('some', flush=True)"]
-IDLE = r"^[0-4]?\d$"  # a load
 SAMPLES = 3     # jobs, one after the other, that tell how long one takes
 TRIES = 5       # of an idle node; the mean counts
 
