@@ -9,6 +9,7 @@
 //!
 //! Nothing here moves a process: [`crate::placement`] does.
 
+pub(crate) mod caching;
 mod config;
 mod events;
 pub(crate) mod gossip;

@@ -18,9 +18,12 @@ mod copies;
 pub(crate) mod execute;
 mod mapped_files;
 pub(crate) mod memory;
+pub(crate) mod mirror;
+pub(crate) mod names;
 mod needs_home;
 mod recall;
 pub(crate) mod receive;
+mod reply;
 pub(crate) mod serve;
 pub(crate) mod shmem;
 mod state;
@@ -45,12 +48,10 @@ use crate::{
             AddressSpace,
             Claim, //
         },
-        task::{
-            self,
-            ResourceLimits, //
-        }, //
+        task, //
     },
     wire::{
+        call::CallTotals,
         id::NodeId,
         life::Kill, //
     }, //
@@ -67,19 +68,12 @@ use kernel::{
     }, //
 };
 use memory::PageStream;
+use mirror::GuestMirror;
+use names::FinishedWalk;
 use state::DeputyState;
 
 /// The minimum duration of a page fault in nanoseconds.
 const MIN_FAULT_NS: u64 = 100;
-
-/// The settings of the home node that a guest has received. A change at home recalls the process.
-#[derive(Clone, Copy)]
-pub(crate) struct HomeSettings {
-    /// The resource limits.
-    pub(crate) limits: ResourceLimits,
-    /// `CLOCK_REALTIME` minus `CLOCK_MONOTONIC` in nanoseconds. Setting the clock changes this.
-    pub(crate) realtime_offset_ns: i64,
-}
 
 /// The home side of one migrated thread.
 #[pin_data]
@@ -95,7 +89,7 @@ pub(crate) struct Deputy {
     /// Marks the home address space as migrated.
     claim: Arc<Claim>,
     files: Arc<FileWatch>,
-    settings: HomeSettings,
+    mirror: Arc<GuestMirror>,
     /// See [`Deputy::is_vfork_child`].
     is_vfork_child: bool,
     /// The creation time on the monotonic clock.
@@ -105,6 +99,9 @@ pub(crate) struct Deputy {
     /// The reply data of the current call. It is kept off the stack while signals are handled.
     #[pin]
     outbox: Mutex<KVVec<u8>>,
+    /// The walk for the current call, if that is a cacheable lookup. Also kept off the stack.
+    #[pin]
+    walk: Mutex<Option<FinishedWalk>>,
 }
 
 impl Deputy {
@@ -115,7 +112,7 @@ impl Deputy {
         pages: Arc<PageStream>,
         claim: Arc<Claim>,
         files: Arc<FileWatch>,
-        settings: HomeSettings,
+        mirror: Arc<GuestMirror>,
         is_vfork_child: bool,
     ) -> Result<Arc<Self>> {
         let node = stream.connection().peer();
@@ -129,11 +126,12 @@ impl Deputy {
                 pages,
                 claim,
                 files,
-                settings,
+                mirror,
                 is_vfork_child,
                 since_ns: machine::now_ns(),
                 state <- new_spinlock!(state, "Deputy::state"),
                 outbox <- new_mutex!(KVVec::new(), "Deputy::outbox"),
+                walk <- new_mutex!(None, "Deputy::walk"),
             }),
             GFP_KERNEL,
         )
@@ -170,13 +168,6 @@ impl Deputy {
     /// Returns the home address space.
     pub(crate) fn mm(&self) -> &AddressSpace {
         self.claim.mm()
-    }
-
-    /// Returns whether the resource limits or the real-time clock have changed at home since the
-    /// guest received them.
-    fn is_outdated(&self) -> bool {
-        self.settings.limits != ResourceLimits::now()
-            || self.settings.realtime_offset_ns != task::realtime_offset_ns()
     }
 
     /// Returns the page stream.
@@ -234,6 +225,13 @@ impl Deputy {
         let major = state.charged.major_faults.advance(major.min(max));
         drop(state);
         task::charge_faults(minor, major);
+    }
+
+    /// Accounts the guest's statistics. Those of a `vfork()` child are part of its parent's.
+    fn report(&self, process: &Process, totals: CallTotals) {
+        if !self.is_vfork_child {
+            self.mirror.report(process, totals);
+        }
     }
 
     /// Returns the nanoseconds since the deputy was created.

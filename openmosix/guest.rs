@@ -13,9 +13,11 @@
 mod clocks;
 pub(crate) mod clone;
 pub(crate) mod dispatch;
+mod forward;
 mod futex;
 pub(crate) mod ids;
 pub(crate) mod mmap;
+pub(crate) mod names;
 pub(crate) mod pages;
 pub(crate) mod proc;
 pub(crate) mod resume;
@@ -46,6 +48,7 @@ use crate::{
         }, //
     },
     wire::{
+        call::CallTotals,
         id::NodeId,
         Message, //
     }, //
@@ -88,6 +91,17 @@ pub(crate) struct Origin {
     pub(crate) pid: u32,
     /// The command name at the time of arrival.
     pub(crate) comm: [u8; 16],
+}
+
+/// The ways in which the home node differs from this one.
+#[derive(Clone, Copy)]
+pub(crate) struct HomeTraits {
+    /// The nanoseconds by which home's time of day is ahead.
+    pub(crate) realtime_ahead: i64,
+    /// The number of CPUs of the home node.
+    pub(crate) cpus: u32,
+    /// The pages by which the address space is larger here.
+    pub(crate) extra_pages: i64,
 }
 
 /// The state of a guest's page stream.
@@ -133,15 +147,18 @@ pub(crate) struct Guest {
     threads: Arc<GuestThreads>,
     /// The RPC channels of all tasks.
     channels: Arc<RpcChannels>,
-    /// Serializes calls that change the address space layout or signal actions, which run first at
-    /// home and then here.
+    /// Serializes calls that change the address space layout, signal actions or resource limits,
+    /// which run first at home and then here.
     #[pin]
     layout: KillableMutex<()>,
-    /// The CPU time of the process, and the offset of home's time of day from this node's.
+    /// The CPU time of the process.
     cpu_clock: HomeCpuClock,
-    realtime_ahead: i64,
-    /// The number of CPUs of the home node.
-    cpus: u32,
+    home: HomeTraits,
+    /// The highest [`fs_version`](crate::wire::call::LookupScope) that any thread has received.
+    fs_version: Atomic<u64>,
+    /// The fields of [`CallTotals`].
+    local_calls: Atomic<u64>,
+    overhead_ns: Atomic<u64>,
     /// The CPU set of the threads, counted from 1; 0 until the guest has several threads.
     cpu_set: Atomic<u32>,
     /// The number of processes that use this guest: the process itself, a `vfork()` child, and
@@ -182,8 +199,7 @@ impl Guest {
         id_holder: Arc<ids::IdHolder>,
         threads: Arc<GuestThreads>,
         channels: Arc<RpcChannels>,
-        realtime_ahead: i64,
-        cpus: u32,
+        home: HomeTraits,
     ) -> Result<Arc<Self>> {
         let mm = AddressSpace::current()?;
         let memory = mm.weak();
@@ -200,8 +216,10 @@ impl Guest {
                 channels,
                 layout <- new_killable_mutex!((), "Guest::layout"),
                 cpu_clock: HomeCpuClock::new(),
-                realtime_ahead,
-                cpus,
+                home,
+                fs_version: Atomic::new(0),
+                local_calls: Atomic::new(0),
+                overhead_ns: Atomic::new(0),
                 cpu_set: Atomic::new(0),
                 users: Atomic::new(1),
                 quiesced: Atomic::new(0),
@@ -227,7 +245,15 @@ impl Guest {
 
     /// Returns the number of CPUs of the home node.
     pub(crate) fn cpus(&self) -> u32 {
-        self.cpus
+        self.home.cpus
+    }
+
+    /// Returns the statistics of the process's system calls since its arrival.
+    fn totals(&self) -> CallTotals {
+        CallTotals {
+            local_calls: self.local_calls.load(Relaxed),
+            overhead_ns: self.overhead_ns.load(Relaxed),
+        }
     }
 
     /// Binds the current thread, one of several, to as many CPUs as home has.

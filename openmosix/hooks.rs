@@ -17,6 +17,7 @@ pub(crate) mod task_entry;
 
 use crate::{
     deputy,
+    grants,
     guest,
     migrate::{
         self,
@@ -532,6 +533,17 @@ pub(crate) unsafe extern "C" fn openmosix_fill(
     // SAFETY: By the safety requirements.
     let filled = unsafe { sys::guest::fill(pages, nr, read) };
     filled.map_or_else(|error| error.to_errno() as c_long, |count| count as c_long)
+}
+
+/// C: `openmosix_break_nonblocking()`. May sleep, and may be called in reclaim.
+///
+/// # Safety
+///
+/// `inode` is valid.
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_break_nonblocking(inode: *mut bindings::inode) {
+    // SAFETY: By the safety requirements; `VfsInode` is transparent.
+    grants::break_nonblocking(unsafe { &*inode.cast() });
 }
 
 /// C: `openmosix_write()`. Writing a file of `/proc/PID`; may sleep.

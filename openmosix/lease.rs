@@ -3,7 +3,7 @@
 //! Leases: the right of a node to cache a file of another node.
 //!
 //! The file's node keeps a [`table::LeaseTable`]. Each holder keeps one [`cache::CacheState`] per
-//! file and one [`Term`] per server.
+//! file and one [`Term`] per server. The table also has the [`nonblocking`] leases of guests.
 //!
 //! This module uses `core` only and never blocks. Callers provide locks, storage and the time, in
 //! milliseconds. `tests/host/src/lease_tests/` searches the interleavings of this code.
@@ -12,6 +12,7 @@
 
 pub(crate) mod cache;
 pub(crate) mod contention;
+pub(crate) mod nonblocking;
 pub(crate) mod table;
 
 /// How long a holder may use its leases, counted from when it sent a successful renewal.

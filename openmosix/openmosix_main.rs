@@ -18,11 +18,13 @@
 //! cluster      membership, load information and settings
 //! balance      [pure] gossip, load metrics and placement decisions
 //! link         connections between nodes
+//! grants       the leases that this node has granted
 //! retry        retries of operations while memory is short
 //! fault_inject fault injection for tests
 //! limits       timeouts that depend on each other
 //! error        kernel adapters for the errors and buffers of pure code
 //! sys          safe wrappers for C
+//! names        [pure] the cache of path lookups
 //! lease        [pure] the right of a node to cache a file
 //! syscall      [pure] the system call table and argument marshalling
 //! wire         [pure] messages
@@ -37,14 +39,17 @@ mod cluster;
 mod deputy;
 mod error;
 mod fault_inject;
+#[cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code))]
+mod grants;
 mod guest;
 mod hooks;
 mod image;
-#[cfg(CONFIG_OPENMOSIX_MFS)]
+#[cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code))]
 mod lease;
 mod limits;
 mod link;
 mod migrate;
+mod names;
 #[cfg(CONFIG_OPENMOSIX_MFS)]
 mod omfs;
 mod placement;
@@ -97,6 +102,7 @@ fn start() -> Result {
     sys::guest::start()?;
     sys::fsnotify::start()?;
     sys::workqueue::start()?;
+    grants::start()?;
     cluster::start(procfs::nodes_changed)?;
     link::start(cluster::DIRECTORY, incoming)?;
     process::clock::start()?;
@@ -104,7 +110,9 @@ fn start() -> Result {
     migrate::depart::family::start(hooks::attach_process, hooks::find_or_make)?;
     deputy::table::start(hooks::request_return)?;
     deputy::clone::start(hooks::task_entry::clone_deputy);
+    deputy::names::start();
     guest::table::start()?;
+    guest::names::start()?;
     placement::start(hooks::find_or_make)?;
     #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
     quiesce_test::start(hooks::attach_process);

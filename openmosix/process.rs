@@ -52,11 +52,9 @@ use kernel::{
     time::msecs_to_jiffies, //
 };
 use policy::{
+    calls::CallCounters,
     cooldown::Cooldown,
-    placing::{
-        CallCounters, //
-        Placing,
-    }, //
+    placing::Placing, //
 };
 use queue::RequestQueue;
 pub(crate) use queue::{
@@ -103,7 +101,7 @@ pub(crate) struct Process {
     kicked: Atomic<bool>,
     /// The time of the latest delayed kick, in jiffies.
     kick_due: Atomic<usize>,
-    traffic: CallCounters,
+    calls: CallCounters,
     #[pin]
     inner: SpinLock<Inner>,
 }
@@ -120,7 +118,7 @@ impl Process {
             cooldown: Cooldown::new(),
             kicked: Atomic::new(false),
             kick_due: Atomic::new(Jiffy::now().0),
-            traffic: CallCounters::new(),
+            calls: CallCounters::new(),
             inner <- new_spinlock!(Inner::default(), "Process::inner"),
         });
         Arc::pin_init(process, GFP_KERNEL)
@@ -154,6 +152,11 @@ impl Process {
     /// Returns the cooldown that defers requests at home.
     pub(crate) fn cooldown(&self) -> &Cooldown {
         &self.cooldown
+    }
+
+    /// Returns the counters of the calls that the process has made as a guest.
+    pub(crate) fn calls(&self) -> &CallCounters {
+        &self.calls
     }
 
     /// Returns whether the process has one thread and no family.

@@ -36,15 +36,18 @@ pub(crate) mod machine;
 #[cfg(CONFIG_OPENMOSIX_MFS)]
 pub(crate) mod mfs;
 pub(crate) mod mm;
+pub(crate) mod names;
 pub(crate) mod pages;
 pub(crate) mod proc;
 pub(crate) mod process_scan;
+pub(crate) mod shrinker;
 pub(crate) mod signal;
 mod silence;
 pub(crate) mod socket;
 pub(crate) mod task;
 pub(crate) mod trace;
 pub(crate) mod uaccess;
+pub(crate) mod vfs;
 pub(crate) mod wait;
 pub(crate) mod watcher;
 pub(crate) mod workqueue;

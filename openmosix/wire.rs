@@ -40,6 +40,7 @@ pub(crate) mod resume;
 pub(crate) use codec::{
     Fixed,
     Full,
+    List,
     Malformed,
     Message,
     Put,
@@ -53,7 +54,7 @@ pub(crate) use frame::{
 pub(crate) use hello::Purpose;
 
 /// The protocol that this file and its modules describe.
-pub(crate) const VERSION: u16 = 17;
+pub(crate) const VERSION: u16 = 18;
 
 /// Where nodes listen, as openMosix always did.
 pub(crate) const PORT: u16 = 4660;

@@ -348,11 +348,8 @@ long mfs_vfs_lock(struct file *file, u16 node, struct mfs_lock *lock, u32 flags)
 void mfs_vfs_delegate_times(struct file *file, bool delegated);
 void mfs_vfs_set_times(struct file *file, const struct mfs_times *times);
 
-struct inode *mfs_vfs_inode(const struct path *path);
 bool mfs_vfs_is_directory(struct inode *inode);
 bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required);
-void mfs_vfs_mark_leased(struct inode *inode, bool leased);
-bool mfs_vfs_is_idle(struct inode *inode);
 bool mfs_vfs_has_other_opens(struct inode *inode, bool write, u32 readers, u32 writers);
 bool mfs_vfs_unmap(struct file *file, bool write);
 bool mfs_vfs_pins_mount(const struct path *path, struct super_block *sb, const struct path *mount);

@@ -20,8 +20,10 @@
 #include <linux/mfs.h>
 #include <linux/mm.h>
 #include <linux/mman.h>
+#include <linux/namei.h>
 #include <linux/net.h>
 #include <linux/openmosix_mm.h>
+#include <linux/openmosix_names.h>
 #include <linux/proc_fs.h>
 #include <linux/random.h>
 #include <linux/sched/coredump.h>
@@ -31,6 +33,7 @@
 #include <linux/sched/task.h>
 #include <linux/sched/task_stack.h>
 #include <linux/seq_file.h>
+#include <linux/shrinker.h>
 #include <linux/socket.h>
 #include <linux/syscalls.h>
 #include <linux/task_work.h>

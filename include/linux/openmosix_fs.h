@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * VFS hooks that recall the leases of other nodes before a local access.
+ * VFS hooks that end the leases of other nodes before a local access.
+ *
+ * A blocking lease belongs to an oMFS client, and the access waits until the client has returned
+ * it. A non-blocking lease covers the answers that guests have cached, and the access breaks it
+ * without waiting.
  *
  * inode->i_openmosix counts the writes and the faults on shared mappings that are in progress. Its
  * sign bit is set while the inode is in the lease table. A lease becomes active only while the
- * count is zero and i_rwsem is held, so an access either precedes the lease or recalls it.
+ * count is zero and i_rwsem is held, so an access either precedes the lease or ends it.
  *
  * The hooks are macros because <linux/fs.h> includes this file before it defines struct inode.
  * Their slow paths, in fs/mfs/server/hooks.c, may sleep and are killable.
@@ -12,10 +16,43 @@
 #ifndef _LINUX_OPENMOSIX_FS_H
 #define _LINUX_OPENMOSIX_FS_H
 
+#ifdef CONFIG_OPENMOSIX
+
+struct inode;
+
+void __openmosix_break_leases(struct inode *inode);
+
+#define OPENMOSIX_INODE_FIELDS	atomic_t i_openmosix;
+
+#define openmosix_is_leased(inode)	unlikely(atomic_read(&(inode)->i_openmosix) < 0)
+
+/* Breaks the non-blocking lease on @inode. May sleep, but does not wait for another node. */
+#define openmosix_break_leases(inode) do {					\
+	if (openmosix_is_leased(inode))						\
+		__openmosix_break_leases(inode);				\
+} while (0)
+
+/* Like openmosix_break_leases(), and keeps new leases inactive until openmosix_end_touch(). */
+#define openmosix_begin_touch(inode) do {					\
+	if (unlikely(atomic_inc_return(&(inode)->i_openmosix) < 0))		\
+		__openmosix_break_leases(inode);				\
+} while (0)
+
+#define openmosix_end_touch(inode)	((void)atomic_dec_return_release(&(inode)->i_openmosix))
+
+#else /* !CONFIG_OPENMOSIX */
+
+#define OPENMOSIX_INODE_FIELDS
+#define openmosix_is_leased(inode)		false
+#define openmosix_break_leases(inode)		do { } while (0)
+#define openmosix_begin_touch(inode)		do { } while (0)
+#define openmosix_end_touch(inode)		do { } while (0)
+
+#endif /* CONFIG_OPENMOSIX */
+
 #ifdef CONFIG_OPENMOSIX_MFS
 
 struct file;
-struct inode;
 struct path;
 struct super_block;
 struct vfsmount;
@@ -29,10 +66,6 @@ void openmosix_recall_mountpoint(struct vfsmount *mnt);
 void openmosix_recall_mount(struct super_block *sb, const struct path *mount);
 void openmosix_recall_writers(const struct path *mount, unsigned int mnt_flags);
 unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, unsigned int flags);
-
-#define OPENMOSIX_INODE_FIELDS	atomic_t i_openmosix;
-
-#define openmosix_is_leased(inode)	unlikely(atomic_read(&(inode)->i_openmosix) < 0)
 
 /* Waits until no lease conflicts with reading @inode, or with changing it if @write is true. */
 #define openmosix_recall_leases(inode, write) \
@@ -48,8 +81,10 @@ unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, u
 
 /* openmosix_lock_unleased() for callers that cannot fail. A killed task only starts the recall. */
 #define openmosix_inode_lock(inode) do {					\
-	if (openmosix_lock_unleased(inode))					\
+	if (openmosix_lock_unleased(inode)) {					\
 		inode_lock(inode);						\
+		(void)openmosix_try_recall(inode, true);			\
+	}									\
 } while (0)
 
 /* Recalls all leases on @inode and keeps new ones inactive until openmosix_end_write(). */
@@ -59,16 +94,18 @@ unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, u
 } while (0)
 
 /* May be called in interrupt context. */
-#define openmosix_end_write(inode)	((void)atomic_dec_return_release(&(inode)->i_openmosix))
+#define openmosix_end_write(inode)	openmosix_end_touch(inode)
 
 #else /* !CONFIG_OPENMOSIX_MFS */
 
-#define OPENMOSIX_INODE_FIELDS
-#define openmosix_is_leased(inode)		false
-#define openmosix_recall_leases(inode, write)	({ 0; })
-#define openmosix_try_recall(inode, will_retry)	0
-#define openmosix_recall_victim(inode, di)	0
-#define openmosix_inode_lock(inode)		inode_lock(inode)
+/* A file that is open for writing has no non-blocking lease, so writes need no hook. */
+#define openmosix_recall_leases(inode, write)	({ if (write) openmosix_break_leases(inode); 0; })
+#define openmosix_try_recall(inode, will_retry)	openmosix_recall_leases(inode, true)
+#define openmosix_recall_victim(inode, di)	openmosix_recall_leases(inode, true)
+#define openmosix_inode_lock(inode) do {					\
+	inode_lock(inode);							\
+	openmosix_break_leases(inode);						\
+} while (0)
 #define openmosix_begin_write(inode)		do { } while (0)
 #define openmosix_end_write(inode)		do { } while (0)
 #define openmosix_try_write(inode)		sb_start_write_trylock((inode)->i_sb)

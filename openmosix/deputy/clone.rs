@@ -96,7 +96,12 @@ impl Deputy {
     ) -> Result<Arc<Self>> {
         let (pages, claim) = (self.pages.clone(), self.claim.clone());
         let files = self.files.clone();
-        Self::new(thread, stream, pages, claim, files, self.settings, is_child)
+        let mirror = if is_child {
+            self.mirror.fork()?
+        } else {
+            self.mirror.clone()
+        };
+        Self::new(thread, stream, pages, claim, files, mirror, is_child)
     }
 
     /// Creates the deputy of the current process, a child with its own address space.
@@ -108,7 +113,8 @@ impl Deputy {
         files: Arc<FileWatch>,
     ) -> Result<Arc<Self>> {
         let claim = Arc::new(AddressSpace::current()?.claim_like(&self.claim), GFP_KERNEL)?;
-        Self::new(thread, stream, pages, claim, files, self.settings, false)
+        let mirror = self.mirror.fork()?;
+        Self::new(thread, stream, pages, claim, files, mirror, false)
     }
 
     /// Returns whether this is the deputy of a child that uses its parent's memory. Such a child

@@ -8,6 +8,7 @@
 
 use super::{
     recall::RecallReason,
+    reply::CallHeader,
     serve,
     Deputy, //
 };
@@ -42,7 +43,9 @@ use crate::{
         self,
         Args,
         Placed,
-        Request, //
+        Request,
+        Route,
+        Special, //
     },
     wire::call::{
         Call,
@@ -77,13 +80,13 @@ impl Deputy {
     #[inline(never)]
     pub(super) fn call(&self, process: &Process, frame: Frame) -> Result<AfterCall> {
         fault_inject::hit(Point::Call)?;
-        let seq = frame.seq();
         let call: Call<'_> = frame.read()?;
         let (nr, args) = (call.nr, call.args);
         if !syscall::is_forwarded(u64::from(nr), &args) {
             return Err(EPROTO);
         }
-        let request_len = call.data.len();
+        let header = CallHeader::new(frame.seq(), &call);
+        self.report(process, call.totals);
         self.pages.close_left();
         // Copies made for another thread's call may be out of date.
         self.flush_copies()?;
@@ -115,6 +118,8 @@ impl Deputy {
                 i64::from(if error == ENOSPC { error } else { EIO }.to_errno()),
                 false,
             )
+        } else if syscall::route(nr.into(), &args) == Route::Special(Special::SetLimit) {
+            self.mirror.change_limits(|| self.run(process, frame))?
         } else {
             self.run(process, frame)?
         };
@@ -145,31 +150,13 @@ impl Deputy {
         }
         let leaves = recall.inspect(|reason| self.note_recall(*reason)).is_some();
         let mut flags = if answered { Reply::ANSWERED } else { 0 };
-        if signal::is_quiet() {
-            flags |= Reply::QUIET;
-        }
         if leaves {
             flags |= Reply::RECALL;
         }
         if restarts {
             flags |= Reply::RESTARTS;
         }
-        let vma = self.new_mapping(nr, result).unwrap_or_default();
-        flags |= u64::from(vma.kind) << Reply::MADE_SHIFT;
-        if let Some(pidfd) = self.pidfd(nr, &args, result) {
-            flags |= u64::from(pidfd) << Reply::MADE_SHIFT;
-        }
-        let data = core::mem::take(&mut *self.outbox.lock());
-        process.count_call(request_len + data.len());
-        let reply = Reply {
-            result,
-            blocked: signal::blocked(),
-            cpu_ns: sys::task::process_cpu_ns(),
-            flags,
-            file_ref: vma.file_ref.into(),
-            data: &[],
-        };
-        self.stream.send_with(seq, &reply, &data)?;
+        self.reply(process, &header, &args, result, flags)?;
         Ok(if leaves {
             AfterCall::Leaves
         } else {
@@ -195,7 +182,7 @@ impl Deputy {
     }
 
     /// Returns the mapping that a call has created.
-    fn new_mapping(&self, nr: u32, result: i64) -> Option<Vma> {
+    pub(super) fn new_mapping(&self, nr: u32, result: i64) -> Option<Vma> {
         if nr != bindings::__NR_mmap || result <= 0 {
             return None;
         }
@@ -218,7 +205,12 @@ impl Deputy {
         if call.flags & Call::CARRIED != 0 {
             let request = Request::parse(u64::from(nr), &args, call.data).map_err(|_| EPROTO)?;
             match self.place(nr, request) {
-                Ok(placed) => return Ok((self.run_placed(process, nr, &args, &placed)?, true)),
+                Ok(placed) => {
+                    if call.flags & Call::WANTS_VIEW != 0 {
+                        self.walk(process, &request);
+                    }
+                    return Ok((self.run_placed(process, nr, &args, &placed)?, true));
+                }
                 // Without memory for the window, the call uses the program's own pointers.
                 Err(error) if error == ENOMEM => {}
                 Err(error) => return Err(error),

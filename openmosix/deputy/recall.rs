@@ -56,7 +56,7 @@ impl Deputy {
             Some(RecallReason::Inspection)
         } else if owns_memory && (self.file_needs_home() || is_stale()) {
             Some(RecallReason::MappedFile)
-        } else if owns_memory && self.is_outdated() {
+        } else if owns_memory && self.mirror.is_outdated() {
             Some(RecallReason::Settings)
         } else {
             self.requested_recall(process)

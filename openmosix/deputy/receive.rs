@@ -154,7 +154,8 @@ impl ReturnedThread {
             signal::set_blocked(thread.blocked);
         }
         // An access that the old limits did not allow is retried under the new ones.
-        let retries = |fault: &Fault| deputy.is_outdated() && signal::is_unmapped(&fault.info);
+        let retries =
+            |fault: &Fault| deputy.mirror.is_outdated() && signal::is_unmapped(&fault.info);
         let returned = Self {
             thread,
             fault: fault.filter(|it| !retries(it)),

@@ -182,6 +182,7 @@ pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
     };
     sys::task::set_asleep(usage.asleep != 0);
     charge(deputy, &usage);
+    deputy.report(process, usage.totals);
     if process.is_leader() && !deputy.is_vfork_child() {
         process.set_guest_usage(usage.resident, u32::try_from(usage.running).unwrap_or(0));
         account_memory(deputy, usage.resident);
@@ -210,7 +211,7 @@ fn check_stay_reasons(deputy: &Deputy, process: &Process) {
     if deputy.is_vfork_child() {
         return;
     }
-    let stays = Stay::of(&process.leader(), None).needs_home() || deputy.is_outdated();
+    let stays = Stay::of(&process.leader(), None).needs_home() || deputy.mirror.is_outdated();
     if stays && process.destination() != Some(Destination::Home) {
         process.request(MigrationRequest::HOME);
     }

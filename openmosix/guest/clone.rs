@@ -40,7 +40,10 @@ use crate::{
         Memory,
         UserMemory, //
     },
-    wire::prepare::Reason, //
+    wire::{
+        call::Reply,
+        prepare::Reason, //
+    }, //
 };
 use kernel::{
     bindings,
@@ -69,9 +72,9 @@ impl GuestThread {
         let _guard = (!clone_args.shares_memory())
             .then(|| self.guest.layout.enter(Wait::Killable, Deadline::NEVER))
             .transpose()?;
-        let finish = |id: i64, descriptor| match u32::try_from(id) {
+        let finish = |reply: &Reply<'_>, descriptor| match u32::try_from(reply.result) {
             Ok(id) if id > 0 => self.clone_locally(id, clone_args, descriptor),
-            _ => id,
+            _ => reply.result,
         };
         let (result, _) =
             self.forward_with(bindings::__NR_clone, &clone_args.at_home(), regs, finish)?;
@@ -173,8 +176,7 @@ impl Guest {
             self.id_holder.clone(),
             GuestThreads::new()?,
             RpcChannels::new(rpc)?,
-            self.realtime_ahead,
-            self.cpus,
+            self.home,
         )?;
         let stack_pages = self.stack_pages.load(Relaxed);
         child.stack_pages.store(stack_pages, Relaxed);

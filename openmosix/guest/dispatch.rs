@@ -18,7 +18,6 @@ use crate::{
         self,
         cpu::{
             self,
-            CodePlace,
             Regs, //
         },
         machine,
@@ -27,25 +26,18 @@ use crate::{
     },
     syscall::{
         self,
-        request::Broken,
         route::REALTIME_COARSE,
         Args,
         Memory,
-        Plan,
-        Request,
         Route,
         Special, //
     },
     wire::{
-        call::{
-            Call,
-            Reply, //
-        },
+        call::Reply,
         life::{
             Masked,
             SignalAction, //
         },
-        pages::FileRef,
         prepare::Reason, //
     }, //
 };
@@ -54,9 +46,9 @@ use core::{
     num::NonZeroI64, //
 };
 use kernel::{
-    alloc::KVVec,
     bindings,
-    prelude::*, //
+    prelude::*,
+    sync::atomic::Relaxed, //
 };
 
 /// Signals that cannot be blocked.
@@ -83,7 +75,7 @@ fn mask_after(now: u64, args: &Args) -> Option<u64> {
 }
 
 /// `-EFAULT`.
-const FAULT: i64 = -14;
+pub(super) const FAULT: i64 = -14;
 
 /// Writes `ns` to user memory as a `struct timespec`.
 fn put_timespec(addr: u64, ns: u64) -> CallOutcome {
@@ -118,7 +110,12 @@ impl GuestThread {
             return true;
         }
         let (nr, args) = regs.call();
-        match self.resolve(nr, &args, &mut regs) {
+        let round_trips = self.rpc.round_trips();
+        let outcome = self.resolve(nr, &args, &mut regs);
+        if self.rpc.round_trips() == round_trips && !matches!(outcome, Ok(CallOutcome::HomeFirst)) {
+            self.guest.local_calls.add(1, Relaxed);
+        }
+        match outcome {
             Ok(CallOutcome::Native) => {
                 if self.state().pending.recall {
                     sys::task::raise_resume();
@@ -254,6 +251,7 @@ impl GuestThread {
                 let _guard = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
                 self.sigaction(nr, args, regs)
             }
+            Special::SetLimit => self.set_limit(nr, args, regs),
             Special::OwnId => self.own_id(nr, args, regs),
             Special::SigProcMask => self.sigprocmask(nr, args, regs),
             Special::Msync => self.forward(nr, args, regs).map(CallOutcome::Result),
@@ -278,6 +276,20 @@ impl GuestThread {
             Special::Second => self.second(nr, args, regs),
             Special::Clone => self.clone_task(nr, args, regs),
         }
+    }
+
+    /// Sets a limit at home, and applies home's limits here.
+    fn set_limit(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
+        // Otherwise two threads could apply their replies in the opposite order.
+        let _guard = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
+        let apply = |reply: &Reply<'_>, _| {
+            let limits = &reply.limits;
+            sys::task::set_stack_limit(limits.stack_soft, limits.stack_hard);
+            sys::task::set_space_limit(limits.space, self.guest.home.extra_pages);
+            reply.result
+        };
+        let (result, _) = self.forward_with(nr, args, regs, apply)?;
+        Ok(CallOutcome::Result(result))
     }
 
     /// Handles `getpid()` and `gettid()`. The ids cannot change while the process is away.
@@ -376,117 +388,5 @@ impl GuestThread {
             }
         }
         Ok(CallOutcome::Result(result))
-    }
-
-    /// Runs a call at home. The request carries the argument buffers if their layout is known.
-    pub(super) fn forward(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<i64> {
-        Ok(self.forward_for_created(nr, args, regs)?.0)
-    }
-
-    /// Like [`Self::forward`], but also returns home's description of a mapping or child that the
-    /// call created.
-    pub(super) fn forward_for_created(
-        &self,
-        nr: u32,
-        args: &Args,
-        regs: &mut Regs<'_>,
-    ) -> Result<(i64, (u32, FileRef))> {
-        self.forward_with(nr, args, regs, |result, _| result)
-    }
-
-    /// Like [`Self::forward_for_created`]. `finish` runs the local part of the call before signals
-    /// are handled, and may replace the result.
-    pub(super) fn forward_with(
-        &self,
-        nr: u32,
-        args: &Args,
-        regs: &mut Regs<'_>,
-        finish: impl FnOnce(i64, u32) -> i64,
-    ) -> Result<(i64, (u32, FileRef))> {
-        let mut bytes = KVVec::new();
-        let request = match Plan::new(u64::from(nr), args, &User) {
-            // The call has only scalar arguments.
-            Ok(plan) if plan.is_empty() => None,
-            Ok(plan) if bytes.resize(plan.request_len(), 0, GFP_KERNEL).is_ok() => {
-                plan.encode(&User, &mut bytes).ok()
-            }
-            // Without a request buffer, home fetches the pages on demand.
-            _ => None,
-        };
-        // Home now handles the next `restart_syscall()`, and any wait that the migration
-        // interrupted.
-        signal::end_restart();
-        let _ = self.thread.end_unfinished();
-        self.sync_stacks()?;
-        let CodePlace { ip, sp } = regs.place();
-        let call = Call {
-            nr,
-            flags: if request.is_some() { Call::CARRIED } else { 0 },
-            args: *args,
-            blocked: signal::blocked(),
-            cpu_ns: sys::task::cpu_time(&self.task),
-            ip,
-            sp,
-            resident: self.guest.resident(),
-            data: &[],
-        };
-        let process_ns = sys::task::process_cpu_ns();
-        let data: &[u8] = request.as_ref().map_or(&[], Request::bytes);
-        let frame = self.rpc.call(&call, data)?;
-        // The reply satisfies earlier pause requests. A request that arrives from now on, while the
-        // reply is copied out, remains pending.
-        self.rpc.discard_pauses();
-        let mut reply: Reply<'_> = frame.read()?;
-        self.guest.cpu_clock.record_cpu(process_ns, reply.cpu_ns);
-        // Invalidate before writing to user memory, or copy-on-write could preserve stale data.
-        while let Some(stale) = self.rpc.pop_invalidation() {
-            self.invalidate(&stale);
-        }
-        if let (Some(request), true) = (request, reply.flags & Reply::ANSWERED != 0) {
-            match request.finish(reply.result, reply.data, &mut User) {
-                Ok(()) => {}
-                // The buffer was writable earlier, but its file may have been truncated.
-                Err(Broken::Fault) => reply.result = FAULT,
-                Err(Broken::Malformed(_)) => return Err(EPROTO),
-            }
-        }
-        let created = u32::try_from(reply.flags >> Reply::MADE_SHIFT).map_err(|_| EPROTO)?;
-        reply.result = finish(reply.result, created);
-        if nr == bindings::__NR_clone {
-            // Before signals: a `vfork()` child is using the stack.
-            self.await_vfork_child(reply.result, regs)?;
-        }
-        self.conclude(&reply, regs)?;
-        Ok((reply.result, (created, reply.file_ref)))
-    }
-
-    /// Handles the signals, restart and recall that accompany a reply.
-    fn conclude(&self, reply: &Reply<'_>, regs: &mut Regs<'_>) -> Result {
-        regs.set_result(reply.result);
-        let restarts = reply.flags & Reply::RESTARTS != 0;
-        self.update(|state| {
-            state.quiet = reply.flags & Reply::QUIET != 0;
-            state.restarts = restarts;
-        });
-        if !restarts {
-            regs.keep_result();
-        }
-        while let Some(event) = self.rpc.pop_event() {
-            self.handle_event(event)?;
-        }
-        if !self.has_signals() {
-            signal::set_blocked(reply.blocked);
-        }
-        if reply.flags & Reply::RECALL != 0 {
-            // The process leaves only after the local part of the call has completed.
-            self.update(|state| state.pending.recall = true);
-            return Ok(());
-        }
-        if self.has_signals() {
-            self.deliver()?;
-        } else if restarts {
-            signal::raise_restart();
-        }
-        Ok(())
     }
 }

@@ -6,6 +6,7 @@
 //! that needs the page. An idle stream occupies no thread.
 
 use super::{
+    names,
     table,
     Guest, //
 };
@@ -159,6 +160,9 @@ fn serve(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -
     if frame.kind() == Kind::UsageRequest {
         return report_usage(guest, memory, stream, frame);
     }
+    if matches!(frame.kind(), Kind::Poke | Kind::Terminate) {
+        names::suspend(guest.origin.node);
+    }
     let deadline = Deadline::ms(PAGES_ENOMEM_MS);
     let mut buffer = retry_on_enomem(stream, deadline, || {
         Ok(KVVec::from_elem(0u8, PAGE, GFP_KERNEL)?)
@@ -196,6 +200,7 @@ fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
             major_faults,
             running: u64::from(sys::task::running_threads(task)),
             asleep: u64::from(sys::task::awaits_futex(task)),
+            totals: guest.totals(),
         },
     )
 }

@@ -5,6 +5,7 @@
 //! Events may arrive at any time. Those that arrive while the task waits for a reply are queued
 //! until the task returns to user mode.
 
+use super::names;
 use crate::{
     image,
     link::{
@@ -112,6 +113,11 @@ impl HomeRpc {
     /// Returns the call stream.
     pub(crate) fn stream(&self) -> &Stream {
         &self.stream
+    }
+
+    /// Returns the number of round trips so far.
+    pub(super) fn round_trips(&self) -> u64 {
+        self.seq.load(Relaxed)
     }
 
     /// Records that the process has migrated away. Home sends nothing further to this guest.
@@ -234,6 +240,7 @@ impl HomeRpc {
 
     /// Decodes an event.
     fn read(&self, frame: &Frame) -> Result<HomeEvent> {
+        names::suspend(self.stream.connection().peer());
         Ok(match frame.kind() {
             Kind::Signal => HomeEvent::Signal(image::signals::read(frame)?),
             Kind::Pause => HomeEvent::Pause,
@@ -312,6 +319,7 @@ impl HomeRpc {
         };
         // The address space may be locked.
         let frame = self.call_with(Wait::Killable, &request, &[])?;
+        names::suspend(self.stream.connection().peer());
         if frame.kind() == Kind::NoPage {
             let none: NoPage = frame.read()?;
             return match none.why {

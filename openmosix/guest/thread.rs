@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     image::cpu::Registers,
+    names::cache::ThreadView,
     process::{
         thread::ThreadState,
         Process, //
@@ -50,6 +51,10 @@ pub(crate) struct GuestThread {
     /// set in any context of the task.
     #[pin]
     pub(super) fault: SpinLock<Option<[u8; signal::INFO]>>,
+    /// The right to use the [name cache](super::names). Not part of `state`, which every system
+    /// call copies.
+    #[pin]
+    pub(super) view: SpinLock<Option<ThreadView>>,
     /// Accessed only through [`Self::state`] and [`Self::update`], so that no guard escapes.
     #[pin]
     state: SpinLock<PrivateState>,
@@ -78,6 +83,7 @@ impl GuestThread {
                 cpu <- new_mutex!(cpu),
                 signals <- new_mutex!(KVVec::new()),
                 fault <- new_spinlock!(None),
+                view <- new_spinlock!(None, "GuestThread::view"),
                 state <- new_spinlock!(PrivateState::default(), "GuestThread::state"),
                 is_vfork_child,
             }),

@@ -85,7 +85,7 @@ impl TaskImage {
         self.0.realtime_ahead = ahead.realtime;
         self.0.stack_soft = stack_soft;
         self.0.stack_hard = stack_hard;
-        (self.0.space, self.0.space_pages) = sys::task::space_limit();
+        (self.0.space, self.0.space_pages) = (sys::task::space_limit(), sys::task::space_pages());
         self.0.cpus = sys::task::cpus();
         stream.send(0, &Message { state: self.0 })
     }
@@ -126,10 +126,12 @@ impl TaskImage {
     }
 
     /// Installs the address space limit and the registrations of the current guest. Its memory must
-    /// be in place.
-    pub(crate) fn install_space(&self) -> Result {
-        sys::task::set_space_limit(self.0.space, self.0.space_pages);
-        self.install_own()
+    /// be in place. Returns by how many pages the address space is larger than at home, because the
+    /// special mappings of two kernels may differ.
+    pub(crate) fn install_space(&self) -> Result<i64> {
+        let extra_pages = sys::task::space_pages().wrapping_sub(self.0.space_pages) as i64;
+        sys::task::set_space_limit(self.0.space, extra_pages);
+        self.install_own().map(|()| extra_pages)
     }
 
     /// Installs the per-thread state of the current guest thread.

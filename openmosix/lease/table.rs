@@ -16,6 +16,7 @@
 //!   all other leases across an outage.
 
 use super::{
+    nonblocking::NonBlockingLeases,
     LeaseId,
     LeaseMode,
     REVOKE_MS,
@@ -157,6 +158,8 @@ pub(crate) struct LeaseTable<M: MapFamily> {
     /// By holder and zero.
     holders: M::Map<HolderRecord>,
     has_news: bool,
+    /// The leases for which no access waits. The methods below concern only the others.
+    pub(crate) nonblocking: NonBlockingLeases<M>,
 }
 
 impl<M: MapFamily> LeaseTable<M> {

@@ -14,8 +14,8 @@ use crate::{
     deputy::{
         self,
         memory::PageStream,
-        Deputy,
-        HomeSettings, //
+        mirror::GuestMirror,
+        Deputy, //
     },
     fault_inject::{
         self,
@@ -46,10 +46,12 @@ use crate::{
         mm::{
             AddressSpace,
             Claim, //
-        },
-        task::ResourceLimits, //
+        }, //
     },
-    wire::id::NodeId, //
+    wire::{
+        call::ResourceLimits,
+        id::NodeId, //
+    }, //
 };
 use kernel::{
     prelude::*,
@@ -92,7 +94,7 @@ impl Transfer {
         fault_inject::hit(Point::DepartCopy)?;
         let parts = group.take_parts()?;
         let streams = target.call_streams(&parts)?;
-        let limits = ResourceLimits::now();
+        let limits = sys::task::resource_limits();
         let family = group
             .family()
             .map_or(Token::default(), |family| family.token());
@@ -122,12 +124,9 @@ impl Transfer {
         let (_, stream) = own
             .and_then(|at| self.streams.remove(at).ok())
             .ok_or(ESRCH)?;
-        let settings = HomeSettings {
-            limits: self.limits,
-            realtime_offset_ns: target.realtime_offset_ns,
-        };
+        let mirror = GuestMirror::new(self.limits, target.realtime_offset_ns)?;
         let thread = state.thread().clone();
-        let deputy = Deputy::new(thread, stream, pages, claim, files, settings, false)?;
+        let deputy = Deputy::new(thread, stream, pages, claim, files, mirror, false)?;
         timer.enter(Stage::Commit);
         state.process().show_progress(timer);
         let committed = group

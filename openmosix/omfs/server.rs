@@ -70,7 +70,6 @@ const REST_MS: u32 = 100;
 const KEPT_BYTES: usize = 64 << 10;
 
 pub(super) fn start() -> Result {
-    leases::start()?;
     session::start()
 }
 

@@ -2,6 +2,7 @@
 
 //! The inputs and results of placement decisions for one process.
 
+pub(crate) mod calls;
 pub(crate) mod cooldown;
 pub(crate) mod history;
 pub(crate) mod placing;

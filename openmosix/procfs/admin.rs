@@ -14,8 +14,11 @@ use crate::{
         map::MAX_TEXT,
         stats, //
     },
+    grants,
+    guest,
     link::reject::Refusal,
     placement,
+    process::policy::calls::NODE_CALLS,
     sys::{
         machine,
         proc::{
@@ -48,6 +51,8 @@ const FILES: &[ProcFile<()>] = &[
     ProcFile::new(c"refused", Show::Text(show_refused)),
     // The cost of balancing since boot.
     ProcFile::new(c"spent", Show::Text(show_spent)),
+    // The system calls of migrated processes, and the name cache.
+    ProcFile::new(c"calls", Show::Text(show_calls)),
 ];
 
 /// Makes the directory.
@@ -117,6 +122,23 @@ fn show_refused(_: &(), to: &SeqFile) -> Result {
 
 fn show_spent(_: &(), to: &SeqFile) -> Result {
     for (name, number) in stats::all() {
+        seq_print!(to, "{name} {number}\n");
+    }
+    Ok(())
+}
+
+fn show_calls(_: &(), to: &SeqFile) -> Result {
+    let calls = NODE_CALLS.read();
+    let as_home = [
+        ("local", calls.local),
+        ("forwarded", calls.forwarded),
+        ("overhead_us", calls.overhead_us),
+        ("leases", grants::count_nonblocking()),
+    ];
+    for (name, number) in [&as_home[..], &guest::names::counters()]
+        .into_iter()
+        .flatten()
+    {
         seq_print!(to, "{name} {number}\n");
     }
     Ok(())

@@ -9,6 +9,10 @@ use crate::{
     },
     cluster::{
         self,
+        caching::{
+            self,
+            CacheMode, //
+        },
         settings::{
             BalancePolicy,
             Settings, //
@@ -52,6 +56,8 @@ macro_rules! settings_files {
             // Whether connections are made without encryption to nodes that want that, too.
             ProcFile::new(c"plain", Show::Number(|_| Ok(link::is_plain().into())))
                 .writable(set_plain),
+            // Whether path lookups are cached.
+            ProcFile::new(c"cache", Show::Text(show_cache)).writable(set_cache),
             // How many guests there are; writing 1 has all of them leave and waits for that.
             ProcFile::new(c"expel", Show::Number(|_| Ok(guest::table::count() as u64)))
                 .writable(expel),
@@ -233,6 +239,34 @@ fn set_policy(_: &(), text: &[u8]) -> Result {
         settings.policy = policy;
         Ok(())
     })
+}
+
+fn show_cache(_: &(), to: &SeqFile) -> Result {
+    let word = match caching::mode() {
+        CacheMode::Off => "off",
+        CacheMode::On => "on",
+        CacheMode::Verify => "verify",
+    };
+    seq_print!(to, "{word}\n");
+    Ok(())
+}
+
+fn set_cache(_: &(), text: &[u8]) -> Result {
+    let is = |word: &[u8]| text.trim_ascii().eq_ignore_ascii_case(word);
+    let mode = if is(b"off") || is(b"0") {
+        CacheMode::Off
+    } else if is(b"on") || is(b"1") {
+        CacheMode::On
+    } else if !is(b"verify") {
+        return Err(EINVAL);
+    } else if cfg!(CONFIG_OPENMOSIX_FAULT_INJECTION) {
+        CacheMode::Verify
+    } else {
+        // In this mode a hostile home node could trigger a kernel warning.
+        return Err(EOPNOTSUPP);
+    };
+    caching::set_mode(mode);
+    Ok(())
 }
 
 /// Waits until all have left. A signal ends that, and it is not restarted by itself; so does whoever takes back what is

@@ -82,6 +82,12 @@ pub(super) fn show(task: &Task, process: Option<&Process>, to: &SeqFile) {
     if let Some(share) = process.and_then(Process::share) {
         seq_print!(to, "wants: {}.{:02}\n", share / 100, share % 100);
     }
+    let calls = process.map(|process| process.calls().read());
+    if let Some(calls) = calls.filter(|calls| calls.local > 0 || calls.forwarded > 0) {
+        seq_print!(to, "calls_local: {}\n", calls.local);
+        seq_print!(to, "calls_forwarded: {}\n", calls.forwarded);
+        seq_print!(to, "calls_overhead_us: {}\n", calls.overhead_us);
+    }
     let last = &account.history.last;
     if let Some(cost) = last.here {
         seq_print!(to, "cost: {}\n", cost);

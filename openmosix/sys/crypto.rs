@@ -5,6 +5,7 @@
 //! C headers: [`include/crypto/sha2.h`](srctree/include/crypto/sha2.h),
 //! [`include/crypto/curve25519.h`](srctree/include/crypto/curve25519.h)
 
+use crate::names::KeyedHash;
 use kernel::{
     bindings,
     ffi::c_void,
@@ -125,6 +126,11 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
     // SAFETY: `bytes` is valid for its length.
     unsafe { bindings::get_random_bytes(bytes.as_mut_ptr().cast::<c_void>(), N) };
     bytes
+}
+
+/// Returns a hash function with a random key.
+pub(crate) fn keyed_hash() -> KeyedHash {
+    KeyedHash(u64::from_ne_bytes(random()), u64::from_ne_bytes(random()))
 }
 
 #[cfg(CONFIG_OPENMOSIX_KUNIT_TEST)]

@@ -4,6 +4,7 @@
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
+use crate::wire::call::ResourceLimits;
 use core::ptr::NonNull;
 use kernel::{
     bindings,
@@ -496,59 +497,52 @@ pub(crate) fn stack_limit() -> (u64, u64) {
 
 /// Sets the stack limits of the current guest.
 pub(crate) fn set_stack_limit(soft: u64, hard: u64) {
-    // SAFETY: `current` is a guest, so no other task changes its limits.
+    let leader = kernel::current!().group_leader().as_ptr();
+    // SAFETY: `current` has a signal struct. The leader's lock protects the pair, as in
+    // `do_prlimit()`, and the leader does not change, because a guest never executes a program.
     unsafe {
         let limit = &raw mut (*(*Task::current_raw()).signal).rlim[bindings::RLIMIT_STACK as usize];
+        bindings::task_lock(leader);
         (*limit).rlim_cur = soft as usize;
         (*limit).rlim_max = hard as usize;
+        bindings::task_unlock(leader);
     }
 }
 
-/// Returns the current task's `RLIMIT_AS` in bytes and its address space size in pages.
-pub(crate) fn space_limit() -> (u64, u64) {
-    // SAFETY: `current` has a signal struct and an address space; the limit is read as
-    // `getrlimit()` may.
-    unsafe {
-        let limit = (*(*Task::current_raw()).signal).rlim[bindings::RLIMIT_AS as usize];
-        (
-            limit.rlim_cur as u64,
-            bindings::openmosix_space_pages() as u64,
-        )
-    }
+/// Returns the current task's soft `RLIMIT_AS` in bytes.
+pub(crate) fn space_limit() -> u64 {
+    // SAFETY: `current` has a signal struct; the limit is read as `getrlimit()` may.
+    unsafe { (*(*Task::current_raw()).signal).rlim[bindings::RLIMIT_AS as usize].rlim_cur as u64 }
+}
+
+/// Returns the size of the current task's address space in pages.
+pub(crate) fn space_pages() -> u64 {
+    // SAFETY: `current` has an address space.
+    unsafe { bindings::openmosix_space_pages() as u64 }
 }
 
 /// Sets the current guest's `RLIMIT_AS` to allow the same growth as on the home node, where the
-/// limit is `bytes` and the address space has `pages` pages.
-pub(crate) fn set_space_limit(bytes: u64, pages: u64) {
-    // The special mappings of two kernels may differ.
-    // SAFETY: `current` has an address space.
-    let more = unsafe { bindings::openmosix_space_pages() as u64 }.wrapping_sub(pages);
+/// limit is `bytes` and the address space is smaller by `extra_pages`.
+pub(crate) fn set_space_limit(bytes: u64, extra_pages: i64) {
     let limit = if bytes == bindings::RLIM_INFINITY as u64 {
         bytes
     } else {
-        bytes.wrapping_add(more.wrapping_mul(super::mm::PAGE as u64))
+        bytes.saturating_add_signed(extra_pages.saturating_mul(super::mm::PAGE as i64))
     };
-    // SAFETY: `current` is a guest, so no other task changes its limits.
+    // SAFETY: `current` has a signal struct, and readers of this one word take no lock.
     unsafe {
         let rlim = &raw mut (*(*Task::current_raw()).signal).rlim[bindings::RLIMIT_AS as usize];
         (*rlim).rlim_cur = limit as usize;
     }
 }
 
-/// The resource limits that the guest's node enforces instead of the home node.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ResourceLimits {
-    stack: (u64, u64),
-    space: u64,
-}
-
-impl ResourceLimits {
-    /// Reads the limits of the current process. Other processes can change them at any time.
-    pub(crate) fn now() -> Self {
-        Self {
-            stack: stack_limit(),
-            space: space_limit().0,
-        }
+/// Reads the limits of the current process. Other processes can change them at any time.
+pub(crate) fn resource_limits() -> ResourceLimits {
+    let (stack_soft, stack_hard) = stack_limit();
+    ResourceLimits {
+        stack_soft,
+        stack_hard,
+        space: space_limit(),
     }
 }
 

@@ -71,6 +71,8 @@ pub(crate) enum Special {
     SigAction,
     /// `rt_sigprocmask`: what lets signals through is decided at home, and mirrored on the guest.
     SigProcMask,
+    /// `setrlimit`, `prlimit64`: home sets a limit that the guest's node enforces.
+    SetLimit,
     /// `getpid`, `gettid`: home is asked once.
     OwnId,
     /// `rt_sigreturn`: the registers are the guest's; home learns the mask.

@@ -129,6 +129,17 @@ impl<'a> Request<'a> {
         self.bytes
     }
 
+    /// Returns the number of the call.
+    pub(crate) fn nr(&self) -> u64 {
+        self.nr
+    }
+
+    /// Returns the string at which argument `arg` points, without its NUL, if it is complete.
+    pub(crate) fn string(&self, arg: u8) -> Option<&'a [u8]> {
+        let (_, data) = self.sent().find(|(header, _)| header.arg == arg)?;
+        data.strip_suffix(&[0])
+    }
+
     /// The description of the call.
     pub(crate) fn params(&self) -> &'static [Param] {
         self.params

@@ -76,12 +76,12 @@ impl Choice {
 /// `RLIMIT_STACK`.
 const STACK: u64 = 3;
 
-/// Home enforces all limits but those of the stack and the address space, which travel in the image.
+/// The guest's node enforces the limits of the stack and the address space, and home all others.
 fn set_limit(resource: u64) -> Route {
     const ADDRESS_SPACE: u64 = 9;
 
     match u64::from(int(resource)) {
-        STACK | ADDRESS_SPACE => Route::HomeFirst,
+        STACK | ADDRESS_SPACE => Route::Special(Special::SetLimit),
         _ => Route::Home,
     }
 }

@@ -3,16 +3,70 @@
 //! System calls that a guest forwards to its home node.
 
 use super::{
-    codec::message,
-    pages::FileRef, //
+    codec::{
+        message,
+        record, //
+    },
+    pages::FileRef,
+    List, //
 };
+
+/// The maximum number of notices in a reply. A node that has missed more discards its answers.
+pub(crate) const MAX_NOTICES: usize = 512;
+
+/// The maximum number of steps of a cached lookup.
+pub(crate) const MAX_STEPS: usize = 64;
+
+record! {
+    /// The running totals of a guest process since its arrival.
+    pub(crate) struct CallTotals {
+        /// The system calls that needed no round trip.
+        local_calls: u64,
+        /// The time of all round trips for calls, without the time spent at home.
+        overhead_ns: u64,
+    }
+}
+
+record! {
+    /// The resource limits that the guest's node enforces instead of the home node, in bytes.
+    pub(crate) struct ResourceLimits {
+        /// The soft `RLIMIT_STACK`.
+        stack_soft: u64,
+        /// The hard `RLIMIT_STACK`.
+        stack_hard: u64,
+        /// The soft `RLIMIT_AS`.
+        space: u64,
+    }
+}
+
+record! {
+    /// The state of a thread on which its path lookups depend.
+    pub(crate) struct LookupScope {
+        /// Identifies the credentials and the root; 0 if the thread must not use cached answers.
+        view: u64,
+        /// Identifies the view and the working directory.
+        cwd: u64,
+        /// Increases when any thread changes the root or the working directory.
+        fs_version: u64,
+    }
+}
+
+record! {
+    /// A fact on which the answer to a path lookup depends.
+    pub(crate) struct WalkStep {
+        /// Identifies the fact and all that precede it.
+        id: u64,
+        /// The non-blocking lease that keeps the fact true.
+        lease: u64,
+    }
+}
 
 message! {
     /// Asks home to execute a system call.
     pub(crate) struct Call<'a> {
         /// The system call number.
         nr: u32,
-        /// [`Call::CARRIED`], or 0.
+        /// A set of `Call::…` bits.
         flags: u32,
         /// The program's original arguments.
         args: [u64; 6],
@@ -26,6 +80,10 @@ message! {
         sp: u64,
         /// The guest's resident memory in bytes.
         resident: u64,
+        /// The guest's statistics.
+        totals: CallTotals,
+        /// The number of the latest notice that the guest's node has applied.
+        notices_seen: u64,
         /// Bytes that the call reads from user memory, laid out by the system-call table.
         data: &'a [u8],
     }
@@ -42,6 +100,18 @@ message! {
         flags: u64,
         /// The part of a file that a new mapping covers.
         file_ref: FileRef,
+        /// The time that the call has spent at home, in nanoseconds.
+        home_ns: u64,
+        /// The limits after the call.
+        limits: ResourceLimits,
+        /// The scope after the call. It has a view only if the call has [`Call::WANTS_VIEW`].
+        scope: LookupScope,
+        /// The number of home's latest notice.
+        latest_notice: u64,
+        /// The leases that have been broken after [`Call::notices_seen`].
+        notices: List<'a, u64, MAX_NOTICES>,
+        /// The facts on which the result depends, if the call is a lookup that may be cached.
+        steps: List<'a, WalkStep, MAX_STEPS>,
         /// Bytes that the call wrote to user memory, laid out by the system-call table.
         data: &'a [u8],
     }
@@ -50,6 +120,9 @@ message! {
 impl Call<'_> {
     /// `data` holds the memory that the arguments point to.
     pub(crate) const CARRIED: u32 = 1;
+
+    /// The thread uses the name cache, and needs its view and the steps of a lookup.
+    pub(crate) const WANTS_VIEW: u32 = 2;
 }
 
 impl Reply<'_> {
@@ -64,6 +137,9 @@ impl Reply<'_> {
 
     /// No blocked signal is pending, and no timer of the process can send one.
     pub(crate) const QUIET: u64 = 8;
+
+    /// Home no longer has all notices after [`Call::notices_seen`], and `notices` is empty.
+    pub(crate) const NOTICES_LOST: u64 = 16;
 
     /// The position in `flags` of the kind of a new mapping, or of the pidfd of a new child.
     pub(crate) const MADE_SHIFT: u32 = 8;

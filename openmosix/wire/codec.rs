@@ -220,6 +220,50 @@ impl<'a, T: Fixed<'a>, const N: usize> Field<'a> for Table<'a, T, N> {
     }
 }
 
+/// At most `MAX` records of one type, preceded by their number as a `u16`. Every bit pattern of a
+/// record must be valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct List<'a, T, const MAX: usize> {
+    records: Records<'a, T>,
+}
+
+impl<'a, T: Fixed<'a>, const MAX: usize> List<'a, T, MAX> {
+    /// Returns the list whose encoded records are `bytes`.
+    pub(crate) fn new(bytes: &'a [u8]) -> Result<Self, Malformed> {
+        let records = Records::new(bytes)?;
+        if records.len() > MAX {
+            return Err(Malformed);
+        }
+        Ok(Self { records })
+    }
+
+    /// Returns whether the list has no records.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.records.len() == 0
+    }
+
+    /// Iterates over the records.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = T> + use<'a, T, MAX> {
+        let records = self.records.bytes.chunks_exact(T::MIN);
+        records.flat_map(|bytes| Reader::new(bytes).get())
+    }
+}
+
+impl<'a, T: Fixed<'a>, const MAX: usize> Field<'a> for List<'a, T, MAX> {
+    const MIN: usize = size_of::<u16>();
+
+    fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
+        let count = usize::from(from.get::<u16>()?);
+        Self::new(from.take(count * T::MIN)?)
+    }
+
+    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+        let count = u16::try_from(self.records.len()).map_err(|_| Full)?;
+        count.put(to)?;
+        self.records.put(to)
+    }
+}
+
 /// The payload of one kind of frame.
 pub(crate) trait Message<'a>: Field<'a> {
     /// The kind of frame that carries it.

@@ -153,7 +153,7 @@ kinds! {
     /// Invalidates pages of a mapped file.
     Stale = 0x0048, max 24;
     /// CPU time, memory and page faults.
-    Usage = 0x0049, max 56;
+    Usage = 0x0049, max 72;
     /// Ends the guest immediately.
     Kill = 0x004a, max 0;
     /// The guest's stack has grown.

@@ -3,6 +3,7 @@
 //! Messages between a deputy and its guest, other than system calls.
 
 use super::{
+    call::CallTotals,
     codec::message,
     image::ActionRecord, //
 };
@@ -115,6 +116,8 @@ message! {
         running: u64,
         /// 1 if the thread that home asked about sleeps in a futex wait, otherwise 0.
         asleep: u64,
+        /// The statistics of the process.
+        totals: CallTotals,
     }
 
     /// Ends the guest immediately. Home to guest.

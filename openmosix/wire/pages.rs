@@ -116,6 +116,15 @@ record! {
     }
 }
 
+impl FileRef {
+    /// Refers to no file.
+    pub(crate) const NONE: Self = Self {
+        file: 0,
+        version: 0,
+        page: 0,
+    };
+}
+
 message! {
     /// These pages are all zeros.
     pub(crate) struct Zeros {

@@ -17,8 +17,6 @@
 #include "../../mount.h"
 #include "server.h"
 
-#define LEASED		INT_MIN
-
 /* The interval at which a waiter looks for a freeze and for silent holders. */
 #define SLICE_MS	100
 
@@ -30,6 +28,15 @@
 
 /* How long a fault waits for a recall that its own task may be blocking. */
 #define DEADLOCK_SLICES	20
+
+/* Ends the leases that conflict with an access. Returns whether all ended within @wait_ms. */
+static bool admit(struct inode *inode, bool write, bool counted, u32 wait_ms)
+{
+	if (write)
+		__openmosix_break_leases(inode);
+	return !openmosix_has_mark(inode, OPENMOSIX_MARK_BLOCKING) ||
+	       mfs_admit(inode, write, counted, wait_ms);
+}
 
 static bool holds_inode_lock(struct inode *inode)
 {
@@ -56,10 +63,10 @@ int __openmosix_recall_leases(struct inode *inode, bool write)
 {
 	/* Writeback needs i_rwsem, under which nfsd reads attributes. */
 	if (!write && holds_inode_lock(inode)) {
-		mfs_admit(inode, false, false, 0);
+		admit(inode, false, false, 0);
 		return 0;
 	}
-	while (!mfs_admit(inode, write, false, SLICE_MS)) {
+	while (!admit(inode, write, false, SLICE_MS)) {
 		if (fatal_signal_pending(current))
 			return -EINTR;
 		/* A pending freeze blocks the writeback, and waits for the caller's write access. */
@@ -76,7 +83,7 @@ int __openmosix_try_recall(struct inode *inode, bool will_retry)
 	/* bind() and overlayfs do not retry. Returning a directory lease needs no i_rwsem. */
 	if (!will_retry && S_ISDIR(inode->i_mode))
 		return __openmosix_recall_leases(inode, true);
-	return mfs_admit(inode, true, false, 0) ? 0 : -EWOULDBLOCK;
+	return admit(inode, true, false, 0) ? 0 : -EWOULDBLOCK;
 }
 EXPORT_SYMBOL(__openmosix_try_recall);
 
@@ -105,7 +112,7 @@ static bool reader_blocks_writer(struct inode *inode)
  */
 static bool admit_counted(struct inode *inode, bool write, bool in_call)
 {
-	for (int slices = 0, blocked = 0; !mfs_admit(inode, write, true, 0); slices++) {
+	for (int slices = 0, blocked = 0; !admit(inode, write, true, 0); slices++) {
 		blocked = in_call && reader_blocks_writer(inode) ? blocked + 1 : 0;
 		if (blocked > DEADLOCK_SLICES) {
 			pr_warn_ratelimited("mfs: process %d reads a file into its own mapping while another node writes it\n",
@@ -115,7 +122,7 @@ static bool admit_counted(struct inode *inode, bool write, bool in_call)
 		if (fatal_signal_pending(current) || (current->flags & PF_EXITING && slices > EXIT_SLICES))
 			return false;
 		openmosix_end_write(inode);
-		mfs_admit(inode, write, true, SLICE_MS);
+		admit(inode, write, true, SLICE_MS);
 		atomic_inc_return(&inode->i_openmosix);
 	}
 	return true;
@@ -130,7 +137,7 @@ EXPORT_SYMBOL(__openmosix_begin_write);
 
 bool openmosix_try_write(struct inode *inode)
 {
-	if ((atomic_inc_return(&inode->i_openmosix) >= 0 || mfs_admit(inode, true, true, 0)) &&
+	if ((atomic_inc_return(&inode->i_openmosix) >= 0 || admit(inode, true, true, 0)) &&
 	    sb_start_write_trylock(inode->i_sb))
 		return true;
 	openmosix_end_write(inode);
@@ -149,12 +156,12 @@ vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
 	bool write = vma->vm_flags & VM_SHARED, in_call = !(flags & FAULT_FLAG_USER);
 	struct vm_fault fault = { .vma = vma, .flags = flags };
 
-	if (!openmosix_is_leased(inode) &&
+	if (!openmosix_has_mark(inode, OPENMOSIX_MARK_BLOCKING) &&
 	    (!(vma->vm_flags & VM_MAYSHARE) || !inode->i_sb->s_export_op ||
 	     inode->i_sb->s_flags & SB_NOUSER))
 		return 0;
 	*counted = get_file(vma->vm_file);
-	if (atomic_inc_return(&inode->i_openmosix) >= 0 || mfs_admit(inode, write, true, 0))
+	if (atomic_inc_return(&inode->i_openmosix) >= 0 || admit(inode, write, true, 0))
 		return 0;
 	if (!fault_flag_allow_retry_first(flags))
 		return admit_counted(inode, write, in_call) ? 0 : VM_FAULT_SIGBUS;
@@ -218,11 +225,6 @@ bool mfs_vfs_pins_mount(const struct path *path, struct super_block *sb, const s
 		return path->mnt->mnt_sb == sb;
 	/* An unmount propagates to copies of the mount, which have the same root. */
 	return path->mnt->mnt_root == mount->mnt->mnt_root || path_is_under(path, mount);
-}
-
-struct inode *mfs_vfs_inode(const struct path *path)
-{
-	return d_inode(path->dentry);
 }
 
 bool mfs_vfs_is_directory(struct inode *inode)
@@ -291,24 +293,6 @@ bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required)
 		return false;
 	return !is_close_watched(path->dentry) && !vfs_statfs(path, &space) &&
 	       (!space.f_blocks || space.f_bavail * space.f_bsize >= LOW_SPACE);
-}
-
-/* Fully ordered: an access either sees the mark, or is seen by the checks below. */
-void mfs_vfs_mark_leased(struct inode *inode, bool leased)
-{
-	if (leased)
-		atomic_fetch_or(LEASED, &inode->i_openmosix);
-	else
-		atomic_fetch_andnot(LEASED, &inode->i_openmosix);
-}
-
-/* The caller has marked @inode and holds the lease table, on which later accesses block. */
-bool mfs_vfs_is_idle(struct inode *inode)
-{
-	if (atomic_read_acquire(&inode->i_openmosix) & ~LEASED || !inode_trylock_shared(inode))
-		return false;
-	inode_unlock_shared(inode);
-	return true;
 }
 
 bool mfs_vfs_has_other_opens(struct inode *inode, bool write, u32 readers, u32 writers)

@@ -29,6 +29,7 @@ use crate::{
         table,
         thread::GuestThread,
         Guest,
+        HomeTraits,
         Origin, //
     },
     image::{
@@ -360,7 +361,11 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
     fault_inject::hit(Point::ArriveInstall)?;
     let task = parts.task.ok_or(EPROTO)?;
     let cpu = parts.cpu.ok_or(EPROTO)?;
-    task.install_space()?;
+    let traits = HomeTraits {
+        realtime_ahead: task.realtime_ahead(),
+        cpus: task.cpus(),
+        extra_pages: task.install_space()?,
+    };
     task.continue_wait(state.thread(), &cpu);
     if cpu.await_futex_next() {
         state.process().threads().begin_requeue(state.thread());
@@ -371,8 +376,7 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
         arrival.holder.clone(),
         arrival.reservation.expected.threads().clone(),
         RpcChannels::new(rpc.clone())?,
-        task.realtime_ahead(),
-        task.cpus(),
+        traits,
     )?;
     let (process, thread) = (state.process(), state.thread().clone());
     let thread = GuestThread::new(

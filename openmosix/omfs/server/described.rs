@@ -14,6 +14,7 @@ use super::{
     session::FileSession, //
 };
 use crate::{
+    grants,
     lease::LeaseMode,
     sys::mfs::{
         vfs::{
@@ -51,7 +52,7 @@ pub(super) struct DescribedFile {
 impl DescribedFile {
     pub(super) fn new() -> Self {
         Self {
-            id: leases::next_id(),
+            id: grants::next_id(),
             path: None,
             handle: None,
             opened: false,

@@ -20,6 +20,7 @@ use crate::{
         self,
         Point, //
     },
+    grants,
     lease::LeaseMode,
     omfs::{
         export::{
@@ -267,7 +268,7 @@ impl Execution<'_> {
     /// Adds attributes, handles and leases to the reply. Nothing blocks after a lease is final.
     fn describe(&mut self, result: Result<i64>) -> Result<i64> {
         let reply = &mut self.response.reply;
-        reply.ticket = leases::next_id();
+        reply.ticket = grants::next_id();
         let squash = self.rights.is_some_and(|rights| rights.squash);
         let read = |file: &DescribedFile, to: &mut FileDescription| {
             let result = file

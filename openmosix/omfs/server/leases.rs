@@ -1,27 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! This node's [`LeaseTable`]: its lock, its waiters, and the marks on leased inodes.
+//! The blocking leases that this node grants to oMFS clients, in the [table](crate::grants).
 
 use crate::{
+    grants::{
+        locked,
+        wait_for,
+        wake_waiters,
+        LeaseState, //
+    },
     lease::{
-        contention::{
-            Backoff,
-            Contention, //
-        },
+        contention::Contention,
         table::{
             FileAccess,
             HolderId,
-            LeaseClaim,
-            LeaseTable,
-            MapFamily,
-            MapKey,
-            OrderedMap, //
+            LeaseClaim, //
         },
         LeaseId,
         LeaseMode, //
     },
     sys::{
-        crypto,
         machine::now_ms,
         mfs::{
             task::Exemption,
@@ -32,31 +30,15 @@ use crate::{
                 VfsPath, //
             },
         },
+        vfs::LeaseMarks,
         wait::{
             sleep_ms,
             Deadline,
-            Wait,
-            WaitQueue, //
+            Wait, //
         },
-    },
-    wire::Full, //
+    }, //
 };
-use core::hash::Hash;
-use kernel::{
-    new_mutex,
-    prelude::*,
-    rbtree::RBTree,
-    static_lock_class,
-    sync::{
-        atomic::{
-            Atomic,
-            Full as Ordered,
-            Relaxed, //
-        },
-        Mutex,
-        SetOnce, //
-    },
-};
+use kernel::prelude::*;
 
 /// The interval at which a queued lease checks its timers.
 const QUEUE_MS: u32 = 10;
@@ -67,122 +49,6 @@ const DRAIN_ATTEMPTS: u32 = 20;
 
 /// How long pinned pages may delay a lease. Direct I/O unpins them soon; io_uring never does.
 const PINNED_MS: u32 = 5_000;
-
-const CONTENTION_ENTRIES: usize = 1024;
-
-impl<V: Copy> OrderedMap<V> for RBTree<MapKey, V> {
-    fn insert(&mut self, key: MapKey, value: V) -> Result<(), Full> {
-        // Reclaim may write through a loop device, whose writes consult the table.
-        self.try_create_and_insert(key, value, GFP_ATOMIC | kernel::alloc::flags::__GFP_NOWARN)
-            .map(drop)
-            .map_err(|_| Full)
-    }
-
-    fn remove(&mut self, key: MapKey) -> Option<V> {
-        RBTree::remove(self, &key)
-    }
-
-    fn get_mut(&mut self, key: MapKey) -> Option<&mut V> {
-        RBTree::get_mut(self, &key)
-    }
-
-    fn lower_bound(&self, key: MapKey) -> Option<(MapKey, V)> {
-        let cursor = self.cursor_lower_bound(&key)?;
-        let (key, value) = cursor.current();
-        Some((*key, *value))
-    }
-}
-
-#[derive(Default)]
-struct KernelMaps;
-
-impl MapFamily for KernelMaps {
-    type Map<V: Copy + Eq + Hash> = RBTree<MapKey, V>;
-}
-
-struct LeaseState {
-    table: LeaseTable<KernelMaps>,
-    backoffs: KVVec<Backoff>,
-}
-
-#[pin_data]
-struct NodeLeases {
-    #[pin]
-    state: Mutex<LeaseState>,
-    #[pin]
-    changed: WaitQueue,
-}
-
-static LEASES: SetOnce<Pin<KBox<NodeLeases>>> = SetOnce::new();
-
-/// Counts the changes that waiters are woken for.
-static CHANGES: Atomic<u64> = Atomic::new(0);
-
-static LAST_ID: Atomic<u64> = Atomic::new(0);
-
-pub(super) fn start() -> Result {
-    // A random origin keeps identifiers from before a reboot invalid.
-    LAST_ID.store(u64::from_le_bytes(crypto::random()) >> 2, Relaxed);
-    let state = LeaseState {
-        table: LeaseTable::default(),
-        backoffs: KVVec::from_elem(Backoff::default(), CONTENTION_ENTRIES, GFP_KERNEL)?,
-    };
-    LEASES.populate(KBox::pin_init(
-        pin_init!(NodeLeases {
-            state <- new_mutex!(state, "NodeLeases::state"),
-            changed <- WaitQueue::new(c"NodeLeases::changed", static_lock_class!()),
-        }),
-        GFP_KERNEL,
-    )?);
-    Ok(())
-}
-
-/// Returns a new identifier for a holder, a handle or a reply. Fully ordered.
-pub(super) fn next_id() -> u64 {
-    LAST_ID.fetch_add(1, Ordered) + 1
-}
-
-pub(super) fn wake_waiters() {
-    CHANGES.add(1, Relaxed);
-    if let Some(leases) = LEASES.as_ref() {
-        leases.changed.wake_all();
-    }
-}
-
-/// Runs `work` under the table's lock, with the current time.
-fn locked<R: Default>(work: impl FnOnce(&mut LeaseState, u64) -> R) -> R {
-    let Some(leases) = LEASES.as_ref() else {
-        return R::default();
-    };
-    let mut state = leases.state.lock();
-    let result = work(&mut state, now_ms());
-    let has_news = state.table.take_news();
-    drop(state);
-    if has_news {
-        wake_waiters();
-    }
-    result
-}
-
-/// Waits up to `ms` until `done`, which runs under the table's lock.
-fn wait_for(wait: Wait, ms: u32, mut done: impl FnMut(&mut LeaseState, u64) -> bool) -> bool {
-    let mut deadline = None;
-    loop {
-        let seen = CHANGES.load(Relaxed);
-        if locked(&mut done) {
-            return true;
-        }
-        let deadline = *deadline.get_or_insert_with(|| Deadline::ms(ms));
-        let sleep = |leases: &NodeLeases| {
-            leases
-                .changed
-                .wait(wait, deadline, || CHANGES.load(Relaxed) != seen)
-        };
-        if deadline.is_over() || LEASES.as_ref().is_none_or(|leases| sleep(leases).is_err()) {
-            return false;
-        }
-    }
-}
 
 pub(super) fn add_holder(holder: HolderId) -> Result {
     locked(|state, now| state.table.add_holder(holder, now).ok()).ok_or(ENOMEM)
@@ -277,6 +143,14 @@ pub(super) fn may_offer(path: &VfsPath, mode: LeaseMode) -> bool {
         && vfs::is_leasable(path, mode == LeaseMode::Write, false)
 }
 
+/// Makes local accesses to `inode` consult the table. Must precede the checks for a grant.
+fn mark(state: &mut LeaseState, inode: &VfsInode) {
+    inode.set_marks(LeaseMarks {
+        blocking: true,
+        ..state.marks(inode)
+    });
+}
+
 /// An entry of the table. Dropping it releases the lease.
 pub(super) struct LeaseGuard {
     claim: LeaseClaim,
@@ -312,9 +186,9 @@ impl LeaseGuard {
         let writers = own().filter(|file| vfs::permits(file, true)).count() as u32;
         let readers = own().count() as u32 - writers;
         let granted = locked(|state, _| {
-            vfs::mark_leased(inode, true);
+            mark(state, inode);
             let granted = !vfs::has_other_opens(inode, guard.is_write(), readers, writers)
-                && vfs::is_idle(inode)
+                && inode.is_idle()
                 && state.table.offer(guard.claim);
             state.table.activate_tentatively(guard.claim);
             granted
@@ -335,7 +209,7 @@ impl LeaseGuard {
         let (guard, inode) = (Self::new(holder, id, file), file.path().inode());
         let claim = guard.claim;
         locked(|state, _| {
-            vfs::mark_leased(inode, true);
+            mark(state, inode);
             state.table.enqueue(claim).ok()
         })
         .ok_or(EAGAIN)?;
@@ -348,7 +222,7 @@ impl LeaseGuard {
                 }
             }
             let activate = |state: &mut LeaseState, now| {
-                vfs::is_idle(inode).then(|| state.table.activate(claim, now))
+                inode.is_idle().then(|| state.table.activate(claim, now))
             };
             if poll(DRAIN_MS, || locked(activate).is_some()) {
                 wake_waiters();
@@ -378,7 +252,8 @@ impl Drop for LeaseGuard {
     fn drop(&mut self) {
         locked(|state, _| {
             state.table.release(self.claim.holder, self.claim.id);
-            vfs::mark_leased(self.path.inode(), state.table.has_leases(self.claim.file));
+            let inode = self.path.inode();
+            inode.set_marks(state.marks(inode));
         });
     }
 }

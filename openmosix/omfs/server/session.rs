@@ -10,6 +10,7 @@ use super::{
     leases, //
 };
 use crate::{
+    grants,
     lease::{
         table::{
             HolderId,
@@ -126,7 +127,7 @@ pub(crate) fn recall_all() {
 /// Ends all leases below `mount`, or without one, the write leases on `sb`. Killable.
 pub(crate) fn vacate(sb: &VfsSuper, mount: Option<&VfsPath>) {
     // A client that keeps using the mount must not delay the caller indefinitely.
-    let before = leases::next_id();
+    let before = grants::next_id();
     let end = now_ms() + OVERDUE_MS;
     // A silent client may have the files open and dirty, so the mount stays busy for it.
     let is_pending = |session: &Arc<FileSession>| {
@@ -172,7 +173,7 @@ impl FileSession {
             _ if !create => return Ok(None),
             _ => {}
         }
-        let new = Self::new(node, id, leases::next_id())?;
+        let new = Self::new(node, id, grants::next_id())?;
         leases::add_holder(new.holder)?;
         list.reserve(1, GFP_KERNEL)?;
         list.retain(|session| session.node != node);
@@ -197,7 +198,7 @@ impl FileSession {
         {
             lane.shutdown();
         }
-        leases::wake_waiters();
+        grants::wake_waiters();
     }
 
     pub(super) fn is_closed(&self) -> bool {

@@ -49,10 +49,6 @@ use crate::{
     wire::id::NodeId, //
 };
 use kernel::sync::{
-    atomic::{
-        Atomic,
-        Relaxed, //
-    },
     Arc,
     SetOnce, //
 };
@@ -111,21 +107,6 @@ pub(crate) fn start(observer: MoveObserver) {
 pub(in crate::process) fn report(report: Report) {
     if let (Some(observer), Some((planned, end))) = (OBSERVER.as_ref(), report) {
         observer(&planned, end);
-    }
-}
-
-/// Counters of the forwarded system calls of a process.
-pub(in crate::process) struct CallCounters {
-    calls: Atomic<u64>,
-    bytes: Atomic<u64>,
-}
-
-impl CallCounters {
-    pub(in crate::process) const fn new() -> Self {
-        Self {
-            calls: Atomic::new(0),
-            bytes: Atomic::new(0),
-        }
     }
 }
 
@@ -403,12 +384,6 @@ impl Process {
         (placing.resident, placing.running) = (resident, running);
     }
 
-    /// Counts a forwarded system call that has carried `bytes`.
-    pub(crate) fn count_call(&self, bytes: usize) {
-        self.traffic.calls.add(1, Relaxed);
-        self.traffic.bytes.add(bytes as u64, Relaxed);
-    }
-
     fn companions(&self) -> Companions {
         if let Some(family) = self.family() {
             return Companions::Family(Arc::as_ptr(&family) as usize);
@@ -430,10 +405,8 @@ impl Process {
         let stays = Stay::of(&leader, None).is_any()
             || sys::task::is_stopped(&leader)
             || companions == Companions::Foreign;
-        let traffic = (
-            self.traffic.calls.load(Relaxed),
-            self.traffic.bytes.load(Relaxed),
-        );
+        let calls = self.calls.read();
+        let traffic = (calls.forwarded, calls.bytes);
         let (now_ms, age_ms) = (now_ms(), uses.age_ns / MS);
         let threads = self.threads.count();
         let mut inner = self.inner.lock();

@@ -6,6 +6,10 @@ use super::{
     checked,
     Mirror, //
 };
+pub(crate) use crate::sys::vfs::{
+    VfsInode,
+    VfsPath, //
+};
 use crate::{
     lease::table::FileKey,
     sys::pages::Held,
@@ -29,52 +33,7 @@ use kernel::{
     types::Opaque, //
 };
 
-/// A mount and a positive dentry.
-///
-/// # Invariants
-///
-/// The path holds a reference to both.
-#[repr(transparent)]
-pub(crate) struct VfsPath(bindings::path);
-
-// SAFETY: Any task may use and put a path.
-unsafe impl Send for VfsPath {}
-// SAFETY: A path is immutable.
-unsafe impl Sync for VfsPath {}
-
-impl VfsPath {
-    /// Returns the inode.
-    pub(crate) fn inode(&self) -> &VfsInode {
-        // SAFETY: The dentry keeps its inode while the path has a reference to it.
-        unsafe { &*bindings::mfs_vfs_inode(&self.0).cast() }
-    }
-}
-
-impl Clone for VfsPath {
-    fn clone(&self) -> Self {
-        // SAFETY: By the type invariant.
-        unsafe { bindings::path_get(&self.0) };
-        Self(self.0)
-    }
-}
-
-impl Drop for VfsPath {
-    fn drop(&mut self) {
-        // SAFETY: By the type invariant.
-        unsafe { bindings::path_put(&self.0) };
-    }
-}
-
-/// An inode of any file system.
-#[repr(transparent)]
-pub(crate) struct VfsInode(Opaque<bindings::inode>);
-
 impl VfsInode {
-    /// Returns a number that identifies the inode while it is in use.
-    pub(crate) fn key(&self) -> FileKey {
-        self.0.get() as FileKey
-    }
-
     /// Returns a hash that differs for a later file at the same address.
     pub(crate) fn fingerprint(&self) -> FileKey {
         // SAFETY: The inode is valid. Any value of the field will do.
@@ -319,10 +278,6 @@ vfs_calls! {
 
     is_directory = mfs_vfs_is_directory(inode: &VfsInode) -> bool;
     is_leasable = mfs_vfs_is_leasable(path: &VfsPath, write: bool, required: bool) -> bool;
-    /// Selects whether local accesses consult the lease table.
-    mark_leased = mfs_vfs_mark_leased(inode: &VfsInode, leased: bool) -> ();
-    /// Returns whether no change to the inode is in progress.
-    is_idle = mfs_vfs_is_idle(inode: &VfsInode) -> bool;
     /// Returns whether more than the given numbers of opens conflict with a lease.
     has_other_opens = mfs_vfs_has_other_opens(
         inode: &VfsInode, write: bool, readers: u32, writers: u32

@@ -109,13 +109,14 @@ class Arrival:
             else:
                 self.pages.send("NoPage", struct.pack("<QII", addr, 1, 2), seq)
         elif kind == "UsageRequest":
-            self.pages.send("Usage", struct.pack("<QQQQ", 0, 1 << 20, 1 << 20, 0), seq)
+            self.pages.send("Usage", struct.pack("<9Q", 0, 1 << 20, 1 << 20, *[0] * 6), seq)
 
     def call(self, number, *args, data=b"", flags=0, cpu_ns=0, seconds=2):
         """A system call at home: its reply's payload, None if none comes in time."""
         self.seq += 1
         words = [arg & (1 << 64) - 1 for arg in (args + (0,) * 6)[:6]]
-        self.lane.send("Call", struct.pack("<II6Q5Q", number & 0xffffffff, flags, *words, 0, cpu_ns, 0, 0, 0) + data, self.seq)
+        head = struct.pack("<II6Q8Q", number & 0xffffffff, flags, *words, 0, cpu_ns, *[0] * 6)
+        self.lane.send("Call", head + data, self.seq)
         while True:
             try:
                 kind, payload, seq = self.lane.hear(seconds)

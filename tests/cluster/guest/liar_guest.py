@@ -116,7 +116,8 @@ def notes(guest, _payload, _seq):
 
 def flood(guest, _payload, _seq):
     """Talks without a stop, while somebody kills the process."""
-    frame = guest.rng.choice((("Grown", bytes(8), None), ("Paused", bytes(32), None), ("Call", bytes(96), 99)))
+    frame = guest.rng.choice((("Grown", bytes(8), None), ("Paused", bytes(32), None),
+                              ("Call", bytes(120), 99)))
     end = time.monotonic() + 4
     while time.monotonic() < end:
         for _ in range(64):

@@ -12,7 +12,11 @@ NODE = 2
 PREPARE = "<32sQQIHHIIQIIi16sQI"
 NR_READ, NR_MMAP, NR_MPROTECT, NR_MUNMAP, NR_BRK, NR_SIGACTION, NR_SIGMASK = 0, 9, 10, 11, 12, 13, 14
 NR_MREMAP, NR_NANOSLEEP, NR_GETPID, NR_CHDIR = 25, 35, 39, 80
-ENOSYS = -38
+NR_STAT, NR_ACCESS = 4, 21
+ENOENT, ENOSYS = -2, -38
+ANSWERED, NOTICES_LOST = 2, 16  # bits of a reply's flags
+MAX_NOTICES, MAX_STEPS = 512, 64
+UNLIMITED = (1 << 64) - 1
 
 # Something of everything that home answers; what is mapped of a file is read in between.
 BUSY = b"".join((
@@ -24,10 +28,24 @@ BUSY = b"".join((
     b"\x48\xb8" + struct.pack("<Q", MAPPED) + b"\x8a\x00"))  # mov rax, MAPPED; mov al, [rax]
 # Asks home all the time, and goes on whatever it says.
 TALKS = images.call(NR_CHDIR, DATA)
+# Writes the path "/a" to DATA, and repeats lookups that the node may cache.
+LOOKS_UP = b"".join((
+    b"\x48\xb8" + struct.pack("<Q", DATA) + b"\xc7\x00/a\0\0",  # mov rax, DATA; mov [rax], "/a"
+    images.call(NR_STAT, DATA, DATA + 64), images.call(NR_ACCESS, DATA, 0),
+    images.call(NR_STAT, DATA, DATA + 64), images.call(NR_CHDIR, DATA)))
 # Never in the kernel by itself.
 IDLE = b"\x90" * 64
 # Seconds for which a guest may be silent because its node is busy.
 SLOW = 30
+
+
+def cache_fields(scope=(0, 0, 0), latest=0, notices=(), steps=()):
+    """Returns the fields of a reply that concern the name cache. A step is (identifier, lease)."""
+    return b"".join((
+        struct.pack("<4QH", *scope, latest, len(notices)),
+        *(struct.pack("<Q", lease) for lease in notices),
+        struct.pack("<H", len(steps)),
+        *(struct.pack("<QQ", *step) for step in steps)))
 
 
 class Refused(Exception):
@@ -83,9 +101,10 @@ class Guest:
         self.lane.send("Resume")
         return self
 
-    def reply(self, seq, result=ENOSYS, flags=0, data=b"", blocked=0):
+    def reply(self, seq, result=ENOSYS, flags=0, data=b"", blocked=0, cache=None):
         """Answer its call."""
-        self.lane.send("Reply", struct.pack("<qQQQ24x", result, blocked, 0, flags) + data, seq)
+        head = struct.pack("<qQQQ24x4Q", result, blocked, 0, flags, 0, 8 << 20, *[UNLIMITED] * 2)
+        self.lane.send("Reply", head + (cache or cache_fields()) + data, seq)
 
     def live(self, seconds, answer=None, silence=None):
         """Answer it for a while; how many calls it made. It may be silent for as many seconds, or for `silence`."""
@@ -162,8 +181,45 @@ RESULTS = list(range(-520, -508)) + [-1, -4, -14, -4095, -4096, 0, 1, 64, 1 << 2
     [value if value < 1 << 63 else value - (1 << 64) for value in ODD]
 
 
+def nonsense_for_cache(guest, payload, seq):
+    """Sends a well-formed reply with arbitrary views, notices and steps, which may form cycles."""
+    rng = guest.rng
+
+    def word():
+        return rng.choice((0, 1, 1, 1, 2, 3, 1 << 63, UNLIMITED))
+
+    notices = [word() for _ in range(rng.choice((0, 0, 0, 1, MAX_NOTICES)))]
+    steps = [(word(), word()) for _ in range(rng.choice((0, 1, 1, 2, 3, MAX_STEPS)))]
+    cache = cache_fields((word(), word(), rng.choice((0, 0, 0, word()))), word(), notices, steps)
+    flags = ANSWERED | rng.choice((0,) * 7 + (NOTICES_LOST,))
+    # stat() has one output buffer, of which a failed call returns no bytes.
+    is_stat = struct.unpack_from("<I", payload)[0] == NR_STAT
+    data = struct.pack("<HI", 1, 0) if is_stat else bytes(2)
+    guest.reply(seq, ENOENT, flags, data, cache=cache)
+
+
+def cache_replies(forger, model):
+    """A guest survives nonsense for the name cache, but a list that is too long ends it."""
+    for cache in (cache_fields(notices=[1] * (MAX_NOTICES + 1)),
+                  cache_fields(steps=[(1, 1)] * (MAX_STEPS + 1))):
+        with begin(forger, model, LOOKS_UP) as guest:
+            try:
+                for _ in range(200):
+                    nonsense_for_cache(guest, *guest.lane.until("Call", seconds=SLOW)[1:])
+                guest.reply(guest.lane.until("Call", seconds=SLOW)[2], cache=cache)
+            except Over:
+                forger.fault("a well-formed reply ends a guest")
+                continue
+            try:
+                guest.lane.until("Call", seconds=SLOW)
+                forger.fault("a node accepts a list that is too long")
+            except Over:
+                forger.note("ended")
+
+
 def replies(forger, model, rounds):
     """Answers to calls that are none."""
+    cache_replies(forger, model)
     rng = forger.rng
 
     def answer(guest, payload, seq):
@@ -339,7 +395,7 @@ def phases(forger, model, rounds):
                     lambda: guest.lane.send("Commit", epoch=guest.lane.epoch + 1 & 0xffffffff),
                     lambda: guest.lane.send("Abort", bytes(2)),
                     lambda: [guest.lane.send("Commit") for _ in range(3)],
-                    lambda: guest.lane.send("Call", bytes(96)),
+                    lambda: guest.lane.send("Call", bytes(120)),
                     lambda: (guest.join(), guest.lane.send("Commit"), guest.lane.close()),
                     lambda: (guest.join(), guest.lane.send("Kill")),
                     lambda: guest.join(purpose=PROCESS)))()

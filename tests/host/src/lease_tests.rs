@@ -18,7 +18,7 @@
 mod client;
 mod contention;
 mod holder;
-mod map;
+pub(crate) mod map;
 mod scenarios;
 mod search;
 mod server;

@@ -14,6 +14,7 @@
 mod pure {
     pub(crate) mod balance;
     pub(crate) mod lease;
+    pub(crate) mod names;
     pub(crate) mod syscall;
     pub(crate) mod wire;
 }
@@ -33,7 +34,7 @@ mod group {
     pub(crate) mod barrier;
 }
 
-pub(crate) use pure::{balance, lease, syscall, wire};
+pub(crate) use pure::{balance, lease, names, syscall, wire};
 
 #[cfg(test)]
 mod balance_tests;
@@ -47,6 +48,8 @@ mod lease_tests;
 mod load_tests;
 #[cfg(test)]
 mod map_tests;
+#[cfg(test)]
+mod name_tests;
 #[cfg(test)]
 mod search;
 #[cfg(test)]

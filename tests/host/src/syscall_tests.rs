@@ -21,5 +21,5 @@ mod rest;
 mod routes;
 mod sizes;
 mod sockets;
-mod space;
+pub(crate) mod space;
 mod table;

@@ -10,13 +10,13 @@ use std::{cell::Cell, collections::BTreeMap, hash::Hash};
 
 thread_local! {
     /// Makes one insertion fail after this many have succeeded.
-    pub(super) static FAIL_AFTER: Cell<Option<u32>> = const { Cell::new(None) };
+    pub(crate) static FAIL_AFTER: Cell<Option<u32>> = const { Cell::new(None) };
 }
 
 pub(super) type Table = LeaseTable<BTrees>;
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub(super) struct BTrees;
+pub(crate) struct BTrees;
 
 impl MapFamily for BTrees {
     type Map<V: Copy + Eq + Hash> = BTreeMap<MapKey, V>;

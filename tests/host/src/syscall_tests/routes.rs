@@ -114,9 +114,10 @@ fn asking_is_not_changing() {
     assert_eq!(to("prlimit64", [0, 3, 0, 1, 0, 0]), Route::Guest);
     assert_eq!(to("prlimit64", [1, 3, 0, 1, 0, 0]), Route::Home);
     assert_eq!(to("prlimit64", [0, 7, 0, 1, 0, 0]), Route::Home);
-    assert_eq!(to("prlimit64", [0, 3, 1, 0, 0, 0]), Route::HomeFirst);
+    let set_limit = Route::Special(Special::SetLimit);
+    assert_eq!(to("prlimit64", [0, 3, 1, 0, 0, 0]), set_limit);
     assert_eq!(to("prlimit64", [0, 7, 1, 0, 0, 0]), Route::Home);
-    assert_eq!(to("setrlimit", [9, 1, 0, 0, 0, 0]), Route::HomeFirst);
+    assert_eq!(to("setrlimit", [9, 1, 0, 0, 0, 0]), set_limit);
     assert_eq!(to("setrlimit", [7, 1, 0, 0, 0, 0]), Route::Home);
     assert_eq!(to("get_robust_list", [0, 1, 1, 0, 0, 0]), Route::Guest);
     assert_eq!(to("get_robust_list", [7, 1, 1, 0, 0, 0]), Route::HomeFirst);
@@ -205,7 +206,7 @@ fn home_does_only_what_a_guest_asks_for() {
         assert!(!asked(name, [0; 6]), "{name}");
     }
     assert!(asked("prlimit64", [0, 7, 0, 0, 0, 0]));
-    assert!(!asked("prlimit64", [0, 3, 1, 0, 0, 0]));
+    assert!(asked("prlimit64", [0, 3, 1, 0, 0, 0]));
     // It has no such number; home says so.
     assert!(is_forwarded(u64::MAX, &[0; 6]));
 }

@@ -14,11 +14,11 @@ struct Area {
 
 /// Some mapped areas; every access to a byte or more must lie in one of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Space(Vec<Area>);
+pub(crate) struct Space(Vec<Area>);
 
 impl Space {
     /// Adds an area.
-    pub(super) fn map(mut self, start: u64, bytes: &[u8]) -> Self {
+    pub(crate) fn map(mut self, start: u64, bytes: &[u8]) -> Self {
         self.0.push(Area {
             start,
             bytes: bytes.to_vec(),

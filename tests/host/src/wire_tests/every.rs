@@ -3,7 +3,7 @@
 //! One function that puts any bytes through the decoder of any kind of frame. The fuzz target uses it, too.
 
 use crate::wire::{
-    call::{Call, Reply},
+    call::{Call, Reply, MAX_NOTICES, MAX_STEPS},
     control::{Free, HostName, Leave, Ping, Pong},
     files::{Cancel, Operation, Outcome},
     gossip::Gossip,
@@ -76,6 +76,13 @@ fn gossip(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
     Ok(encode(&gossip))
 }
 
+fn reply(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
+    let reply = Reply::decode(payload)?;
+    assert!(reply.notices.iter().count() <= MAX_NOTICES);
+    assert!(reply.steps.iter().count() <= MAX_STEPS);
+    Ok(encode(&reply))
+}
+
 fn pages(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
     let pages = Pages::decode(payload)?;
     assert!(pages.count() > 0);
@@ -116,7 +123,7 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::Committed => again::<Committed>(payload),
         Kind::Abort => again::<Abort<'_>>(payload),
         Kind::Call => again::<Call<'_>>(payload),
-        Kind::Reply => again::<Reply<'_>>(payload),
+        Kind::Reply => reply(payload),
         Kind::Signal => again::<Signal>(payload),
         Kind::Pause => again::<Pause>(payload),
         Kind::Paused => again::<Paused>(payload),

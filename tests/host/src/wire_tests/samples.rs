@@ -4,7 +4,7 @@
 
 use super::every::{encode, Grow};
 use crate::wire::{
-    call::{Call, Reply},
+    call::{Call, CallTotals, LookupScope, Reply, ResourceLimits},
     changes::{put, Changes},
     control::{Free, HostName, Leave, Ping, Pong},
     files::{
@@ -27,7 +27,7 @@ use crate::wire::{
     prepare::{
         Abort, Clock, ClockRequest, Commit, Committed, Join, Prepare, Ready, Reason, Refused,
     },
-    Kind, Records, Table, PAGE,
+    Kind, List, Records, Table, PAGE,
 };
 
 /// `n` bytes counting up from `from`.
@@ -239,6 +239,11 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             ip: 13,
             sp: 14,
             resident: 15,
+            totals: CallTotals {
+                local_calls: 16,
+                overhead_ns: 17,
+            },
+            notices_seen: 18,
             data: b"/etc/passwd\0",
         }),
         Kind::Reply => encode(&Reply {
@@ -251,6 +256,20 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
                 version: 5,
                 page: 6,
             },
+            home_ns: 7,
+            limits: ResourceLimits {
+                stack_soft: 8,
+                stack_hard: 9,
+                space: 10,
+            },
+            scope: LookupScope {
+                view: 11,
+                cwd: 12,
+                fs_version: 13,
+            },
+            latest_notice: 14,
+            notices: List::new(&count(0x20, 3 * 8)).unwrap(),
+            steps: List::new(&count(0x40, 2 * 16)).unwrap(),
             data: b"root",
         }),
         Kind::Signal => encode(&Signal {
@@ -303,6 +322,10 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             major_faults: 11,
             running: 1,
             asleep: 1,
+            totals: CallTotals {
+                local_calls: 12,
+                overhead_ns: 13,
+            },
         }),
         Kind::Kill => encode(&Kill {}),
         Kind::Evict => encode(&Evict {

@@ -1,0 +1,274 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * The home node's side of the name cache: the state of a task on which its path lookups depend, and
+ * the single steps of the walk in openmosix/names/walk.rs.
+ */
+#include <linux/cred.h>
+#include <linux/fdtable.h>
+#include <linux/fs_struct.h>
+#include <linux/magic.h>
+#include <linux/namei.h>
+#include <linux/once.h>
+#include <linux/openmosix_names.h>
+#include <linux/sched/signal.h>
+#include <linux/security.h>
+#include <linux/siphash.h>
+#include <linux/user_namespace.h>
+
+#include "../../fs/mount.h"
+
+/* ---- the scope of a task ---- */
+
+/**
+ * openmosix_mount_version - get a number that changes with every change of any mount
+ */
+u32 openmosix_mount_version(void)
+{
+	return raw_read_seqcount(&mount_lock.seqcount);
+}
+
+/**
+ * openmosix_fs_version - get the @fs_version of the current task's &struct openmosix_scope
+ */
+u64 openmosix_fs_version(void)
+{
+	return read_seqbegin(&current->fs->seq);
+}
+
+/* Does access() check the same permissions as other calls? See access_need_override_creds(). */
+static bool has_uniform_ids(const struct cred *cred)
+{
+	bool is_root = uid_eq(cred->uid, make_kuid(cred->user_ns, 0));
+
+	return uid_eq(cred->uid, cred->fsuid) && gid_eq(cred->gid, cred->fsgid) &&
+	       (is_root ? cap_isidentical(cred->cap_effective, cred->cap_permitted) :
+			  cap_isclear(cred->cap_effective));
+}
+
+/* The ids that stat() reports change once, when the maps of a new user namespace are written. */
+static bool has_id_maps(const struct user_namespace *ns)
+{
+	return READ_ONCE(ns->uid_map.nr_extents) && READ_ONCE(ns->gid_map.nr_extents);
+}
+
+/* Does a security module decide on the lookups of the current task by a policy that may change? */
+static bool is_confined(void)
+{
+	struct lsm_context label;
+	struct lsm_prop prop;
+	bool confined;
+
+	security_current_getlsmprop_subj(&prop);
+	if (!lsmprop_is_set(&prop))
+		return false;
+	if (security_lsmprop_to_secctx(&prop, &label, LSM_ID_UNDEF) < 0)
+		return true;
+	confined = label.id != LSM_ID_APPARMOR || strcmp(label.context, "unconfined");
+	security_release_secctx(&label);
+	return confined;
+}
+
+/* Can another process change the root or the working directory of the current task? */
+static bool shares_fs(void)
+{
+	int users = READ_ONCE(current->fs->users);
+	struct task_struct *thread;
+
+	if (users == 1)
+		return false;
+	guard(rcu)();
+	for_each_thread(current, thread)
+		users -= READ_ONCE(thread->fs) == current->fs;
+	return users;
+}
+
+/* Without a free descriptor, open() fails with EMFILE before it looks at the path. */
+static bool has_free_fd(void)
+{
+	struct files_struct *files = current->files;
+	struct fdtable *table;
+
+	guard(rcu)();
+	table = files_fdtable(files);
+	return find_next_zero_bit(table->open_fds, table->max_fds, READ_ONCE(files->next_fd)) <
+	       rlimit(RLIMIT_NOFILE);
+}
+
+static u64 hash_path(u64 seed, const struct path *path, const siphash_key_t *key)
+{
+	return siphash_3u64(seed, real_mount(path->mnt)->mnt_id_unique,
+			    (unsigned long)d_inode(path->dentry), key);
+}
+
+static u64 hash_cred(const struct cred *cred, const siphash_key_t *key)
+{
+	const struct group_info *groups = cred->group_info;
+
+	return siphash_4u64((u64)__kuid_val(cred->uid) << 32 | __kgid_val(cred->gid),
+			    cred->cap_effective.val, cred->user_ns->ns.ns_id,
+			    siphash(groups->gid, groups->ngroups * sizeof(kgid_t), key), key);
+}
+
+/**
+ * openmosix_get_scope - describe the state on which the current task's lookups depend
+ * @is_private: the view must differ from that of every other process
+ * @scope: filled in
+ *
+ * The numbers are hashes with a secret key, so a user cannot obtain the view of another.
+ */
+void openmosix_get_scope(bool is_private, struct openmosix_scope *scope)
+{
+	const struct cred *cred = current_cred();
+	struct fs_struct *fs = current->fs;
+	static siphash_aligned_key_t key;
+	u64 user;
+
+	*scope = (struct openmosix_scope){ .fs_version = openmosix_fs_version() };
+	if (!has_uniform_ids(cred) || !has_id_maps(cred->user_ns) || is_confined() || shares_fs() ||
+	    !has_free_fd())
+		return;
+	get_random_once(&key, sizeof(key));
+	user = hash_cred(cred, &key);
+	if (is_private)
+		user = siphash_3u64(user, current->tgid, current->group_leader->start_time, &key);
+	read_seqlock_excl(&fs->seq);
+	scope->view = hash_path(user, &fs->root, &key);
+	scope->cwd = hash_path(scope->view, &fs->pwd, &key);
+	read_sequnlock_excl(&fs->seq);
+}
+
+/* ---- the steps of a walk ---- */
+
+/**
+ * openmosix_walk_start - get a reference to the current task's root or working directory
+ */
+void openmosix_walk_start(bool at_root, struct path *start)
+{
+	if (at_root)
+		get_fs_root(current->fs, start);
+	else
+		get_fs_pwd(current->fs, start);
+}
+
+struct inode *openmosix_path_inode(const struct path *path)
+{
+	return d_inode(path->dentry);
+}
+
+/*
+ * Does every change pass the hooks of <linux/openmosix_fs.h>? Not on network, stacked or synthetic
+ * file systems, nor on Btrfs, whose ioctls create and delete subvolumes without them.
+ */
+static bool reports_changes(const struct super_block *sb)
+{
+	return sb->s_magic == EXT4_SUPER_MAGIC || sb->s_magic == XFS_SUPER_MAGIC ||
+	       sb->s_magic == TMPFS_MAGIC;
+}
+
+/**
+ * openmosix_identify - identify a file that a walk has reached
+ * @path: the file
+ * @place: filled in
+ *
+ * Return: false if answers that depend on the file must not be cached.
+ */
+bool openmosix_identify(const struct path *path, struct openmosix_place *place)
+{
+	struct inode *inode = d_inode(path->dentry);
+
+	*place = (struct openmosix_place){
+		.mount = real_mount(path->mnt)->mnt_id_unique,
+		.inode = (unsigned long)inode,
+		.type = inode->i_mode & S_IFMT,
+		.is_mount_root = path->dentry == path->mnt->mnt_root,
+		.is_subtree = path->mnt->mnt_root != inode->i_sb->s_root,
+	};
+	/* The names in an encrypted directory change when its key is added or removed. */
+	return reports_changes(inode->i_sb) && !IS_ENCRYPTED(inode) && !IS_DEADDIR(inode);
+}
+
+bool openmosix_may_search(const struct path *dir)
+{
+	return !path_permission(dir, MAY_EXEC);
+}
+
+/**
+ * openmosix_walk_mounts - replace a mount point by the root of the topmost mount on it
+ */
+void openmosix_walk_mounts(struct path *path)
+{
+	while (d_mountpoint(path->dentry) && follow_down_one(path))
+		;
+}
+
+/**
+ * openmosix_walk_child - look up a name, without following links or mounts
+ * @dir: the directory
+ * @name: one component other than "." and ".."
+ * @len: its length
+ * @child: receives a reference
+ *
+ * Return: 0 or -errno.
+ */
+int openmosix_walk_child(const struct path *dir, const char *name, size_t len, struct path *child)
+{
+	struct dentry *dentry = lookup_one_positive_unlocked(mnt_idmap(dir->mnt),
+							     &QSTR_LEN(name, len), dir->dentry);
+
+	if (IS_ERR(dentry))
+		return PTR_ERR(dentry);
+	*child = (struct path){ .mnt = mntget(dir->mnt), .dentry = dentry };
+	return 0;
+}
+
+/**
+ * openmosix_walk_parent - find the directory of the same file system that contains a directory
+ * @dir: the directory
+ * @parent: receives a reference; may lie outside the mount
+ *
+ * Return: false if there is none.
+ */
+bool openmosix_walk_parent(const struct path *dir, struct path *parent)
+{
+	if (IS_ROOT(dir->dentry))
+		return false;
+	*parent = (struct path){ .mnt = mntget(dir->mnt), .dentry = dget_parent(dir->dentry) };
+	return true;
+}
+
+/* Would following @link update its access time now, or with strictatime at the next tick? */
+static bool updates_atime(const struct path *link)
+{
+	return !__mnt_is_readonly(link->mnt) &&
+	       (!(link->mnt->mnt_flags & (MNT_RELATIME | MNT_NOATIME)) ||
+		atime_needs_update(link, d_inode(link->dentry)));
+}
+
+/**
+ * openmosix_read_link - copy the target of a symbolic link, without a terminating NUL
+ * @dir: the directory that contains the link
+ * @link: the link
+ * @buf: the destination
+ * @size: its size
+ *
+ * Return: the length, or -errno if answers that depend on the link must not be cached.
+ */
+ssize_t openmosix_read_link(const struct path *dir, const struct path *link, char *buf, size_t size)
+{
+	DEFINE_DELAYED_CALL(done);
+	const char *target;
+	ssize_t len;
+
+	/* fs.protected_symlinks applies in such a directory, and depends on the link's owner. */
+	if ((d_inode(dir->dentry)->i_mode & (S_ISVTX | S_IWOTH)) == (S_ISVTX | S_IWOTH) ||
+	    updates_atime(link))
+		return -EAGAIN;
+	target = vfs_get_link(link->dentry, &done);
+	if (IS_ERR_OR_NULL(target))
+		return -EINVAL;
+	len = strlen(target);
+	if (len <= size)
+		memcpy(buf, target, len);
+	do_delayed_call(&done);
+	return len <= size ? len : -ENAMETOOLONG;
+}

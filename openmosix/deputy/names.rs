@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The home node's part of the [name cache](crate::names): walks the path before a lookup, and
+//! gives each reply the thread's scope and the steps of that walk.
+
+use super::Deputy;
+use crate::{
+    cluster::caching::{
+        self,
+        CacheMode, //
+    },
+    error::Growing,
+    grants,
+    names::{
+        lookup::{
+            LookupKind,
+            PathLookup, //
+        },
+        walk::{
+            PathWalk,
+            WalkEnd, //
+        },
+        KeyedHash, //
+    },
+    process::Process,
+    sys::{
+        crypto,
+        names::CurrentNamespace,
+        vfs::VfsPath, //
+    },
+    syscall::Request,
+    wire::call::LookupScope, //
+};
+use kernel::{
+    bindings,
+    prelude::*,
+    sync::SetOnce, //
+};
+
+/// Identifies the steps of all walks. The key also hides the addresses of inodes from other nodes.
+static STEP_HASH: SetOnce<KeyedHash> = SetOnce::new();
+
+/// Chooses the key of [`STEP_HASH`].
+pub(crate) fn start() {
+    STEP_HASH.populate(crypto::keyed_hash());
+}
+
+/// The walk that has preceded the current call.
+pub(super) struct FinishedWalk {
+    scope: LookupScope,
+    kind: LookupKind,
+    end: WalkEnd,
+    /// The encoded steps.
+    steps: KVVec<u8>,
+}
+
+impl Deputy {
+    /// Returns the scope of the current thread.
+    fn scope(&self, process: &Process) -> LookupScope {
+        if caching::mode() == CacheMode::Off || self.is_vfork_child() {
+            return CurrentNamespace.scope_without_view();
+        }
+        // A call of another thread can overwrite this thread's window, and so forge an answer. No
+        // other process may be given that answer.
+        CurrentNamespace.scope(process.threads().count() > 1)
+    }
+
+    /// Leases what the answer to `request` will depend on, if the request is a cacheable lookup.
+    #[inline(never)]
+    pub(super) fn walk(&self, process: &Process, request: &Request<'_>) {
+        // Another thread may fill the descriptor table, which turns `ENOENT` into `EMFILE`.
+        let is_threaded = process.threads().count() > 1;
+        let walk = PathLookup::parse(request)
+            .filter(|lookup| !is_threaded || lookup.kind != LookupKind::Open)
+            .and_then(|lookup| walk(&lookup, self.scope(process)));
+        *self.walk.lock() = walk;
+    }
+
+    /// Returns the scope after a call, and the encoded steps if its `result` may be cached.
+    pub(super) fn finish_walk(
+        &self,
+        process: &Process,
+        wants_view: bool,
+        result: i64,
+    ) -> (LookupScope, KVVec<u8>) {
+        if !wants_view {
+            return (CurrentNamespace.scope_without_view(), KVVec::new());
+        }
+        let scope = self.scope(process);
+        let walk = self.walk.lock().take();
+        // Another thread may have changed the working directory since the walk.
+        let walk = walk.filter(|it| it.scope == scope && it.kind.is_explained(it.end, result));
+        (scope, walk.map(|walk| walk.steps).unwrap_or_default())
+    }
+}
+
+fn walk(lookup: &PathLookup<'_>, scope: LookupScope) -> Option<FinishedWalk> {
+    if scope.view == 0 {
+        return None;
+    }
+    let mut scratch = KVVec::from_elem(0, bindings::PATH_MAX as usize, GFP_KERNEL).ok()?;
+    let mut steps = KVVec::new();
+    let lease = |path: &VfsPath| grants::grant_nonblocking(path.inode());
+    let (hash, start) = (STEP_HASH.copy()?, lookup.start(&scope));
+    let end = PathWalk::new(
+        &CurrentNamespace,
+        &lease,
+        hash,
+        start,
+        &mut Growing(&mut steps),
+    )
+    .run(lookup, &mut scratch)?;
+    Some(FinishedWalk {
+        scope,
+        kind: lookup.kind,
+        end,
+        steps,
+    })
+}

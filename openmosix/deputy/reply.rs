@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Builds the reply to a call: its result, and the state of the home node that follows the call.
+
+use super::Deputy;
+use crate::{
+    grants,
+    process::Process,
+    sys::{
+        machine,
+        signal,
+        task, //
+    },
+    syscall::Args,
+    wire::{
+        call::{
+            Call,
+            Reply, //
+        },
+        List, //
+    }, //
+};
+use kernel::prelude::*;
+
+/// The parts of a call that its reply needs, which outlive the frame.
+pub(super) struct CallHeader {
+    seq: u64,
+    nr: u32,
+    wants_view: bool,
+    notices_seen: u64,
+    data_len: usize,
+    received_ns: i64,
+}
+
+impl CallHeader {
+    pub(super) fn new(seq: u64, call: &Call<'_>) -> Self {
+        Self {
+            seq,
+            nr: call.nr,
+            wants_view: call.flags & Call::WANTS_VIEW != 0,
+            notices_seen: call.notices_seen,
+            data_len: call.data.len(),
+            received_ns: machine::now_ns(),
+        }
+    }
+}
+
+impl Deputy {
+    /// Sends the reply to a call, with the data in the outbox.
+    #[inline(never)]
+    pub(super) fn reply(
+        &self,
+        process: &Process,
+        call: &CallHeader,
+        args: &Args,
+        result: i64,
+        mut flags: u64,
+    ) -> Result {
+        let home_ns = u64::try_from(machine::now_ns() - call.received_ns).unwrap_or(0);
+        if signal::is_quiet() {
+            flags |= Reply::QUIET;
+        }
+        let vma = self.new_mapping(call.nr, result).unwrap_or_default();
+        flags |= u64::from(vma.kind) << Reply::MADE_SHIFT;
+        if let Some(pidfd) = self.pidfd(call.nr, args, result) {
+            flags |= u64::from(pidfd) << Reply::MADE_SHIFT;
+        }
+        let (scope, steps) = self.finish_walk(process, call.wants_view, result);
+        // Last, so that the notices cover every change of which the reply can tell the guest.
+        let (latest_notice, notices) = grants::notices_after(call.notices_seen);
+        if notices.is_none() {
+            flags |= Reply::NOTICES_LOST;
+        }
+        let data = core::mem::take(&mut *self.outbox.lock());
+        process.calls().add_forwarded(call.data_len + data.len());
+        let reply = Reply {
+            result,
+            blocked: signal::blocked(),
+            cpu_ns: task::process_cpu_ns(),
+            flags,
+            file_ref: vma.file_ref.into(),
+            home_ns,
+            limits: self.mirror.limits(),
+            scope,
+            latest_notice,
+            notices: List::new(notices.as_deref().unwrap_or_default())?,
+            steps: List::new(&steps)?,
+            data: &[],
+        };
+        self.stream.send_with(call.seq, &reply, &data)
+    }
+}

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Forwards a system call to the deputy, unless the [name cache](super::names) has its answer.
+
+use super::{
+    dispatch::FAULT,
+    names::PendingLookup,
+    thread::GuestThread, //
+};
+use crate::{
+    sys::{
+        self,
+        cpu::{
+            CodePlace,
+            Regs, //
+        },
+        machine,
+        signal,
+        uaccess::User, //
+    },
+    syscall::{
+        request::Broken,
+        Args,
+        Plan,
+        Request, //
+    },
+    wire::{
+        call::{
+            Call,
+            Reply, //
+        },
+        pages::FileRef, //
+    }, //
+};
+use kernel::{
+    alloc::KVVec,
+    bindings,
+    prelude::*,
+    sync::atomic::Relaxed, //
+};
+
+/// Writes the output of a call to the program's memory, and returns the result of the call.
+fn copy_out(request: &Request<'_>, result: i64, data: &[u8]) -> Result<i64> {
+    match request.finish(result, data, &mut User) {
+        Ok(()) => Ok(result),
+        // The buffer was writable earlier, but its file may have been truncated.
+        Err(Broken::Fault) => Ok(FAULT),
+        Err(Broken::Malformed(_)) => Err(EPROTO),
+    }
+}
+
+impl GuestThread {
+    /// Runs a call at home. The request carries the argument buffers if their layout is known.
+    pub(super) fn forward(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<i64> {
+        Ok(self.forward_for_created(nr, args, regs)?.0)
+    }
+
+    /// Like [`Self::forward`], but also returns home's description of a mapping or child that the
+    /// call created.
+    pub(super) fn forward_for_created(
+        &self,
+        nr: u32,
+        args: &Args,
+        regs: &mut Regs<'_>,
+    ) -> Result<(i64, (u32, FileRef))> {
+        self.forward_with(nr, args, regs, |reply, _| reply.result)
+    }
+
+    /// Like [`Self::forward_for_created`]. `finish` runs the local part of the call before signals
+    /// are handled, and may replace the result.
+    pub(super) fn forward_with(
+        &self,
+        nr: u32,
+        args: &Args,
+        regs: &mut Regs<'_>,
+        finish: impl FnOnce(&Reply<'_>, u32) -> i64,
+    ) -> Result<(i64, (u32, FileRef))> {
+        let mut bytes = KVVec::new();
+        let request = match Plan::new(u64::from(nr), args, &User) {
+            // The call has only scalar arguments.
+            Ok(plan) if plan.is_empty() => None,
+            Ok(plan) if bytes.resize(plan.request_len(), 0, GFP_KERNEL).is_ok() => {
+                plan.encode(&User, &mut bytes).ok()
+            }
+            // Without a request buffer, home fetches the pages on demand.
+            _ => None,
+        };
+        let lookup = request.as_ref().and_then(|it| self.begin_lookup(it));
+        let hit = lookup.as_ref().and_then(PendingLookup::hit);
+        if let (Some(request), Some(answer)) = (&request, hit) {
+            let result = copy_out(request, answer.result, answer.data())?;
+            return Ok((result, (0, FileRef::NONE)));
+        }
+        // Home now handles the next `restart_syscall()`, and any wait that the migration
+        // interrupted.
+        signal::end_restart();
+        let _ = self.thread.end_unfinished();
+        self.sync_stacks()?;
+        let CodePlace { ip, sp } = regs.place();
+        let mut flags = if request.is_some() { Call::CARRIED } else { 0 };
+        if lookup.is_some() || self.view().is_some() {
+            flags |= Call::WANTS_VIEW;
+        }
+        let ticket = self.cache_ticket()?;
+        let call = Call {
+            nr,
+            flags,
+            args: *args,
+            blocked: signal::blocked(),
+            cpu_ns: sys::task::cpu_time(&self.task),
+            ip,
+            sp,
+            resident: self.guest.resident(),
+            totals: self.guest.totals(),
+            notices_seen: ticket.notices_seen(),
+            data: &[],
+        };
+        let process_ns = sys::task::process_cpu_ns();
+        let data: &[u8] = request.as_ref().map_or(&[], Request::bytes);
+        let sent_ns = machine::now_ns();
+        let frame = self.rpc.call(&call, data)?;
+        let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
+        // The reply satisfies earlier pause requests. A request that arrives from now on, while the
+        // reply is copied out, remains pending.
+        self.rpc.discard_pauses();
+        let mut reply: Reply<'_> = frame.read()?;
+        self.update_cache(&ticket, &reply, lookup.as_ref());
+        let overhead_ns = waited_ns.saturating_sub(reply.home_ns);
+        self.guest.overhead_ns.add(overhead_ns, Relaxed);
+        self.guest.cpu_clock.record_cpu(process_ns, reply.cpu_ns);
+        // Invalidate before writing to user memory, or copy-on-write could preserve stale data.
+        while let Some(stale) = self.rpc.pop_invalidation() {
+            self.invalidate(&stale);
+        }
+        if let (Some(request), true) = (request, reply.flags & Reply::ANSWERED != 0) {
+            reply.result = copy_out(&request, reply.result, reply.data)?;
+        }
+        let created = u32::try_from(reply.flags >> Reply::MADE_SHIFT).map_err(|_| EPROTO)?;
+        reply.result = finish(&reply, created);
+        if nr == bindings::__NR_clone {
+            // Before signals: a `vfork()` child is using the stack.
+            self.await_vfork_child(reply.result, regs)?;
+        }
+        self.conclude(&reply, regs)?;
+        Ok((reply.result, (created, reply.file_ref)))
+    }
+
+    /// Handles the signals, restart and recall that accompany a reply.
+    fn conclude(&self, reply: &Reply<'_>, regs: &mut Regs<'_>) -> Result {
+        regs.set_result(reply.result);
+        let restarts = reply.flags & Reply::RESTARTS != 0;
+        self.update(|state| {
+            state.quiet = reply.flags & Reply::QUIET != 0;
+            state.restarts = restarts;
+        });
+        if !restarts {
+            regs.keep_result();
+        }
+        while let Some(event) = self.rpc.pop_event() {
+            self.handle_event(event)?;
+        }
+        if !self.has_signals() {
+            signal::set_blocked(reply.blocked);
+        }
+        if reply.flags & Reply::RECALL != 0 {
+            // The process leaves only after the local part of the call has completed.
+            self.update(|state| state.pending.recall = true);
+            return Ok(());
+        }
+        if self.has_signals() {
+            self.deliver()?;
+        } else if restarts {
+            signal::raise_restart();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The system calls whose answers may be cached: those that look at a path and change nothing.
+
+use super::walk::WalkEnd;
+use crate::{
+    syscall::{
+        request::{
+            COUNT_LEN,
+            LEN_LEN, //
+        },
+        Request, //
+    },
+    wire::call::LookupScope, //
+};
+
+const AT_FDCWD: u32 = -100_i32 as u32;
+const AT_SYMLINK_NOFOLLOW: u32 = 0x100;
+const O_CREAT: u32 = 0o100;
+const O_NOFOLLOW: u32 = 0o400_000;
+const O_TMPFILE: u32 = 0o20_000_000;
+const W_OK: u32 = 2;
+
+const ENOENT: i64 = -2;
+const EACCES: i64 = -13;
+const ENOTDIR: i64 = -20;
+const EINVAL: i64 = -22;
+
+/// The size of the longest reply data that is cached: that of `statx()`.
+pub(crate) const MAX_ANSWER: usize = COUNT_LEN + LEN_LEN + 256;
+
+/// The question that a call asks about the file at the end of its path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LookupKind {
+    /// The attributes, of which the count of blocks is at the given offset.
+    Attributes(usize),
+    /// Whether the caller may read or execute the file.
+    Access,
+    /// The target of a symbolic link.
+    Target,
+    /// An `open()`, which is cached only if the file does not exist.
+    Open,
+}
+
+impl LookupKind {
+    /// Returns whether the answer depends on more of the file than its type and link target.
+    pub(crate) fn reads_inode(self) -> bool {
+        matches!(self, Self::Attributes(_) | Self::Access)
+    }
+
+    /// Returns whether a walk that ended in `end` explains the native `result`. Any other result
+    /// has a cause that no lease covers, such as a lack of memory.
+    pub(crate) fn is_explained(self, end: WalkEnd, result: i64) -> bool {
+        match (end, self) {
+            (WalkEnd::Missing, _) => result == ENOENT,
+            (WalkEnd::NotDirectory, _) => result == ENOTDIR,
+            (_, Self::Attributes(_)) => result == 0,
+            (_, Self::Access) => result == 0 || result == EACCES,
+            (WalkEnd::Link, Self::Target) => result > 0,
+            (WalkEnd::File, Self::Target) => result == EINVAL,
+            (_, Self::Open) => false,
+        }
+    }
+
+    /// Compares the reply data of two calls. The counts of blocks may differ, because a file system
+    /// changes them on its own during writeback.
+    pub(crate) fn is_same_data(self, one: &[u8], other: &[u8]) -> bool {
+        let blocks = match self {
+            Self::Attributes(at) => COUNT_LEN + LEN_LEN + at..COUNT_LEN + LEN_LEN + at + 8,
+            _ => 0..0,
+        };
+        let mut pairs = one.iter().zip(other).enumerate();
+        one.len() == other.len() && pairs.all(|(at, (a, b))| a == b || blocks.contains(&at))
+    }
+}
+
+/// A call whose answer may be cached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PathLookup<'a> {
+    /// Not empty, and without a NUL. Absolute, or relative to the working directory.
+    pub(crate) path: &'a [u8],
+    pub(crate) kind: LookupKind,
+    /// A symbolic link at the end of the path is followed.
+    pub(crate) follows: bool,
+    /// The number of the call, and the other arguments that affect its answer.
+    pub(crate) variant: [u32; 3],
+}
+
+impl<'a> PathLookup<'a> {
+    /// Recognises a lookup.
+    pub(crate) fn parse(request: &Request<'a>) -> Option<Self> {
+        const OPEN: u32 = 2;
+        const STAT: u32 = 4;
+        const LSTAT: u32 = 6;
+        const ACCESS: u32 = 21;
+        const READLINK: u32 = 89;
+        const OPENAT: u32 = 257;
+        const NEWFSTATAT: u32 = 262;
+        const READLINKAT: u32 = 267;
+        const FACCESSAT: u32 = 269;
+        const STATX: u32 = 332;
+        const FACCESSAT2: u32 = 439;
+
+        let nr = u32::try_from(request.nr()).ok()?;
+        let [first, second, third, fourth, fifth, _] = *request.args();
+        // The arguments after the path. All that are not pointers have 32 bits.
+        let (dir, path_arg, rest) = match nr {
+            OPEN | STAT | LSTAT | ACCESS | READLINK => (AT_FDCWD, 0, [second, third, 0]),
+            _ => (first as u32, 1, [third, fourth, fifth]),
+        };
+        let [a, b, _] = rest.map(|arg| arg as u32);
+        let (kind, output, flags, extra) = match nr {
+            OPEN | OPENAT if a & (O_CREAT | O_TMPFILE) == 0 => (LookupKind::Open, None, a, 0),
+            STAT => (LookupKind::Attributes(64), rest.first(), 0, 0),
+            LSTAT => (
+                LookupKind::Attributes(64),
+                rest.first(),
+                AT_SYMLINK_NOFOLLOW,
+                0,
+            ),
+            NEWFSTATAT => (LookupKind::Attributes(64), rest.first(), b, 0),
+            STATX => (LookupKind::Attributes(48), rest.last(), a, b),
+            // Write access also depends on whether the file system has become read-only.
+            ACCESS | FACCESSAT if a & W_OK == 0 => (LookupKind::Access, None, 0, a),
+            FACCESSAT2 if a & W_OK == 0 => (LookupKind::Access, None, b, a),
+            READLINK | READLINKAT if b as i32 > 0 => {
+                (LookupKind::Target, rest.first(), AT_SYMLINK_NOFOLLOW, b)
+            }
+            _ => return None,
+        };
+        let no_follow = match kind {
+            LookupKind::Open => O_NOFOLLOW,
+            _ => AT_SYMLINK_NOFOLLOW,
+        };
+        let path = request.string(path_arg)?;
+        let has_known_start = *path.first()? == b'/' || dir == AT_FDCWD;
+        // A null pointer has no segment in the request, so its reply has another layout.
+        (has_known_start && output != Some(&0)).then_some(Self {
+            path,
+            kind,
+            follows: flags & no_follow == 0,
+            variant: [nr, flags, extra],
+        })
+    }
+
+    /// Returns whether the path starts at the root.
+    pub(crate) fn is_absolute(&self) -> bool {
+        self.path.starts_with(b"/")
+    }
+
+    /// Returns the number that stands for the caller's view and the first directory of the path.
+    pub(crate) fn start(&self, scope: &LookupScope) -> u64 {
+        if self.is_absolute() {
+            scope.view
+        } else {
+            scope.cwd
+        }
+    }
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Counters of the system calls that processes have made as guests. They are kept at home.
+
+use crate::wire::call::CallTotals;
+use kernel::sync::atomic::{
+    Atomic,
+    Relaxed, //
+};
+
+/// The sums over all processes of this node since boot.
+pub(crate) static NODE_CALLS: CallCounters = CallCounters::new();
+
+/// The values of [`CallCounters`].
+#[derive(Clone, Copy)]
+pub(crate) struct CallCounts {
+    /// The calls that needed no round trip.
+    pub(crate) local: u64,
+    /// The calls that a deputy has executed, and the bytes that they carried.
+    pub(crate) forwarded: u64,
+    pub(crate) bytes: u64,
+    /// The time of all round trips, without the time spent at home.
+    pub(crate) overhead_us: u64,
+}
+
+/// See the module documentation.
+pub(crate) struct CallCounters {
+    local: Atomic<u64>,
+    forwarded: Atomic<u64>,
+    bytes: Atomic<u64>,
+    overhead_ns: Atomic<u64>,
+}
+
+impl CallCounters {
+    pub(in crate::process) const fn new() -> Self {
+        Self {
+            local: Atomic::new(0),
+            forwarded: Atomic::new(0),
+            bytes: Atomic::new(0),
+            overhead_ns: Atomic::new(0),
+        }
+    }
+
+    /// Counts a forwarded call that has carried `bytes`, for a process and for the node.
+    pub(crate) fn add_forwarded(&self, bytes: usize) {
+        for counters in [self, &NODE_CALLS] {
+            counters.forwarded.add(1, Relaxed);
+            counters.bytes.add(bytes as u64, Relaxed);
+        }
+    }
+
+    /// Adds the figures that only the guest can measure, for a process and for the node.
+    pub(crate) fn add_reported(&self, increase: CallTotals) {
+        for counters in [self, &NODE_CALLS] {
+            counters.local.add(increase.local_calls, Relaxed);
+            counters.overhead_ns.add(increase.overhead_ns, Relaxed);
+        }
+    }
+
+    /// Returns the current values.
+    pub(crate) fn read(&self) -> CallCounts {
+        CallCounts {
+            local: self.local.load(Relaxed),
+            forwarded: self.forwarded.load(Relaxed),
+            bytes: self.bytes.load(Relaxed),
+            overhead_us: self.overhead_ns.load(Relaxed) / 1_000,
+        }
+    }
+}

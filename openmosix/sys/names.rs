@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The files of this node as the current task sees them, for the [name cache](crate::names).
+//!
+//! C header: [`include/linux/openmosix_names.h`](srctree/include/linux/openmosix_names.h)
+
+use super::vfs::VfsPath;
+use crate::{
+    names::walk::{
+        FileIdentity,
+        FileType,
+        Namespace, //
+    },
+    wire::call::LookupScope, //
+};
+use kernel::{
+    bindings,
+    prelude::*, //
+};
+
+safe_calls! {
+    /// Returns a number that changes with every change of any mount.
+    mount_version = openmosix_mount_version() -> u32;
+}
+
+/// The namespace of a deputy that serves a call. Such a task has a root and a descriptor table.
+pub(crate) struct CurrentNamespace;
+
+impl CurrentNamespace {
+    /// Returns the scope of the current task. If `is_private`, no other process has its view.
+    pub(crate) fn scope(&self, is_private: bool) -> LookupScope {
+        let mut scope = bindings::openmosix_scope::default();
+        // SAFETY: `scope` is valid for writes.
+        unsafe { bindings::openmosix_get_scope(is_private, &mut scope) };
+        LookupScope {
+            view: scope.view,
+            cwd: scope.cwd,
+            fs_version: scope.fs_version,
+        }
+    }
+
+    /// Returns a scope without a view, which is cheaper to find.
+    pub(crate) fn scope_without_view(&self) -> LookupScope {
+        LookupScope {
+            view: 0,
+            cwd: 0,
+            // SAFETY: The function reads only the state of `current`.
+            fs_version: unsafe { bindings::openmosix_fs_version() },
+        }
+    }
+}
+
+impl Namespace for CurrentNamespace {
+    type Path = VfsPath;
+
+    fn start(&self, at_root: bool) -> VfsPath {
+        let mut path = bindings::path::default();
+        // SAFETY: `path` is valid for writes.
+        unsafe { bindings::openmosix_walk_start(at_root, &mut path) };
+        // INVARIANT: The function has taken a reference.
+        VfsPath(path)
+    }
+
+    fn identify(&self, path: &VfsPath) -> Option<FileIdentity> {
+        let mut place = bindings::openmosix_place::default();
+        // SAFETY: By the invariant of `VfsPath`; `place` is valid for writes.
+        let is_cacheable = unsafe { bindings::openmosix_identify(&path.0, &mut place) };
+        is_cacheable.then_some(FileIdentity {
+            mount: place.mount,
+            inode: place.inode,
+            file_type: match place.type_ {
+                bindings::S_IFDIR => FileType::Directory,
+                bindings::S_IFLNK => FileType::Link,
+                bindings::S_IFREG => FileType::Regular,
+                _ => FileType::Special,
+            },
+            is_mount_root: place.is_mount_root,
+            is_subtree: place.is_subtree,
+        })
+    }
+
+    fn may_search(&self, dir: &VfsPath) -> bool {
+        // SAFETY: By the invariant of `VfsPath`.
+        unsafe { bindings::openmosix_may_search(&dir.0) }
+    }
+
+    fn child(&self, dir: &VfsPath, name: &[u8]) -> Option<Option<VfsPath>> {
+        let mut child = bindings::path::default();
+        // SAFETY: The function reads `name` within its length, and `child` is valid for writes.
+        let result = unsafe {
+            bindings::openmosix_walk_child(&dir.0, name.as_ptr().cast(), name.len(), &mut child)
+        };
+        match result {
+            // INVARIANT: On success the function has taken a reference to a positive dentry.
+            0 => Some(Some(VfsPath(child))),
+            _ => (result == ENOENT.to_errno()).then_some(None),
+        }
+    }
+
+    fn parent(&self, dir: &VfsPath) -> Option<VfsPath> {
+        let mut parent = bindings::path::default();
+        // SAFETY: By the invariant of `VfsPath`; `parent` is valid for writes.
+        let is_found = unsafe { bindings::openmosix_walk_parent(&dir.0, &mut parent) };
+        // INVARIANT: On success the function has taken a reference.
+        is_found.then(|| VfsPath(parent))
+    }
+
+    fn mount_point(&self, mut path: VfsPath) -> Option<VfsPath> {
+        // SAFETY: The function exchanges the references that `path` owns for others.
+        (unsafe { bindings::follow_up(&mut path.0) } != 0).then_some(path)
+    }
+
+    fn cross_mounts(&self, mut path: VfsPath) -> VfsPath {
+        // SAFETY: The function exchanges the references that `path` owns for others.
+        unsafe { bindings::openmosix_walk_mounts(&mut path.0) };
+        path
+    }
+
+    fn read_link(&self, dir: &VfsPath, link: &VfsPath, to: &mut [u8]) -> Option<usize> {
+        // SAFETY: By the invariant of `VfsPath`; the function writes `to` within its length.
+        let len = unsafe {
+            bindings::openmosix_read_link(&dir.0, &link.0, to.as_mut_ptr().cast(), to.len())
+        };
+        usize::try_from(len).ok()
+    }
+}

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The counted lists in a `Reply`.
+
+use crate::wire::{
+    call::{Reply, WalkStep, MAX_NOTICES, MAX_STEPS},
+    List, Malformed, Message,
+};
+
+/// The size of the fields before the lists, which `tests/cluster/guest/liar_home.py` also assumes.
+const FIXED: usize = 120;
+
+fn payload(notices: usize, steps: usize) -> Vec<u8> {
+    let mut bytes = vec![0; FIXED];
+    for (count, words) in [(notices, notices), (steps, 2 * steps)] {
+        bytes.extend(u16::try_from(count).unwrap().to_le_bytes());
+        bytes.extend((0..words as u64).flat_map(u64::to_le_bytes));
+    }
+    bytes
+}
+
+#[test]
+fn lists_keep_their_order_and_end_before_the_data() {
+    let bytes = [payload(3, 2).as_slice(), b"data"].concat();
+    let reply = Reply::decode(&bytes).unwrap();
+    assert!(reply.notices.iter().eq([0, 1, 2]));
+    let steps = [(0, 1), (2, 3)].map(|(id, lease)| WalkStep { id, lease });
+    assert!(reply.steps.iter().eq(steps));
+    assert_eq!(reply.data, b"data");
+}
+
+#[test]
+fn lists_are_bounded() {
+    assert!(Reply::decode(&payload(0, 0)).unwrap().steps.is_empty());
+    assert!(Reply::decode(&payload(MAX_NOTICES, MAX_STEPS)).is_ok());
+    for (notices, steps) in [(MAX_NOTICES + 1, 0), (0, MAX_STEPS + 1), (0xffff, 0)] {
+        assert_eq!(Reply::decode(&payload(notices, steps)), Err(Malformed));
+    }
+    assert_eq!(List::<u64, 2>::new(&[0; 24]), Err(Malformed));
+    assert_eq!(List::<u64, 2>::new(&[0; 9]), Err(Malformed));
+}
+
+#[test]
+fn a_truncated_list_is_malformed() {
+    let bytes = payload(3, 2);
+    for len in 0..bytes.len() {
+        assert_eq!(Reply::decode(&bytes[..len]), Err(Malformed), "{len}");
+    }
+}
