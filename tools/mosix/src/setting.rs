@@ -46,6 +46,11 @@ pub const ALL: &[Setting] = &[
         "disable encryption between nodes that both set this (trusted networks)",
         Kind::Switch,
     ),
+    Setting::new(
+        "cache",
+        "cache the path lookups of guests: on, off, or verify (test kernels only)",
+        Kind::Words(&[("on", "on"), ("off", "off"), ("verify", "verify")]),
+    ),
     Setting::new("nomfs", "do not export files to other nodes (requires oMFS)", Kind::Switch),
     Setting::new(
         "export",

@@ -100,7 +100,11 @@ impl System {
 
     /// Give the kernel all settings of a configuration.
     pub fn apply_settings(&self, conf: &Conf) -> Result<()> {
-        conf.settings.iter().try_for_each(|(setting, value)| self.set(setting, value))
+        conf.settings.iter().try_for_each(|(setting, value)| match self.set(setting, value) {
+            // A kernel without the cache forwards every lookup, which is safe for every value.
+            Err(Error::Missing(_)) if setting.name == "cache" => Ok(()),
+            result => result,
+        })
     }
 }
 
