@@ -28,6 +28,15 @@ pub struct Account {
     pub best: Option<Place>,
     /// What it would cost there; infinite likewise.
     pub best_cost: Option<f64>,
+    /// Number of system calls answered on the guest's node; `None` if it has never been a guest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub calls_local: Option<u64>,
+    /// Number of system calls that the home node executed for the guest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub calls_forwarded: Option<u64>,
+    /// Total time that forwarding added, in microseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub calls_overhead_us: Option<u64>,
     /// The last decisions, newest first.
     pub decided: Vec<Decision>,
 }
@@ -74,6 +83,9 @@ impl Account {
                 "cost" => account.cost = cost(value),
                 "best" => account.best = value.parse().ok(),
                 "best_cost" => account.best_cost = cost(value),
+                "calls_local" => account.calls_local = value.parse().ok(),
+                "calls_forwarded" => account.calls_forwarded = value.parse().ok(),
+                "calls_overhead_us" => account.calls_overhead_us = value.parse().ok(),
                 "decided" => account.decided.extend(Decision::parse(value)),
                 _ => {}
             }

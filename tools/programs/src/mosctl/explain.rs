@@ -97,6 +97,9 @@ impl Why {
                 }
                 text.push('\n');
             }
+            if let Some(calls) = calls(account) {
+                let _ = writeln!(text, "system calls as a guest: {calls}");
+            }
         }
         if self.cantmove.is_empty() {
             let forbids = |account: &Account| why::forbids(&account.why);
@@ -133,6 +136,18 @@ impl Why {
         }
         if table.is_empty() { Table::new(&[]) } else { table }
     }
+}
+
+/// Describes the share of forwarded system calls and their cost, if the kernel reports them.
+fn calls(account: &Account) -> Option<String> {
+    let forwarded = account.calls_forwarded?;
+    let total = account.calls_local?.saturating_add(forwarded);
+    if total == 0 {
+        return Some("none".into());
+    }
+    let percent = 100.0 * forwarded as f64 / total as f64;
+    let cost = account.calls_overhead_us.map(|us| format!(", which added {}", duration(us)));
+    Some(format!("{forwarded} of {total} forwarded ({percent:.1}%){}", cost.unwrap_or_default()))
 }
 
 /// A place as one word, which is also how it is typed.

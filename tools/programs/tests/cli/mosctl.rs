@@ -137,6 +137,27 @@ the process cannot migrate: something_new
 }
 
 #[test]
+fn why_shows_forwarded_calls() {
+    let tree = Tree::cluster();
+    tree.process(42, 0, "xz");
+    let line = |calls: &str| {
+        tree.write("proc/42/why", &format!("node: 2\nwhy: best\n{calls}"));
+        let text = mosctl(&tree, &["why", "42"]).data();
+        text.lines().find_map(|it| it.strip_prefix("system calls as a guest: ")).map(String::from)
+    };
+    assert_eq!(line("calls_local: many\ncalls_forwarded: 1\n"), None);
+    assert_eq!(line("calls_local: 0\ncalls_forwarded: 0\ncalls_overhead_us: 0\n").unwrap(), "none");
+    assert_eq!(line("calls_local: 0\ncalls_forwarded: 3\n").unwrap(), "3 of 3 forwarded (100.0%)");
+    assert_eq!(
+        line("calls_local: 750\ncalls_forwarded: 250\ncalls_overhead_us: 31200\n").unwrap(),
+        "250 of 1000 forwarded (25.0%), which added 31.2 ms"
+    );
+    let json = mosctl(&tree, &["why", "42", "-j=short"]).data();
+    let keys = r#""calls_local":750,"calls_forwarded":250,"calls_overhead_us":31200,"#;
+    assert!(json.contains(keys), "{json}");
+}
+
+#[test]
 fn the_last_move() {
     let tree = Tree::cluster();
     tree.process(42, 0, "xz");
