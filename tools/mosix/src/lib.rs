@@ -29,6 +29,7 @@ pub mod overview;
 pub mod own;
 pub mod place;
 pub mod process;
+pub mod processors;
 pub mod setting;
 pub mod setup;
 pub mod stay;

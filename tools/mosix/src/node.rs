@@ -18,14 +18,18 @@ impl Status {
     pub const CONF: u32 = 1;
     /// The node is connected.
     pub const UP: u32 = 2;
+    /// The node refuses new guests.
+    pub const BLOCK: u32 = 16;
+    /// Other balancers send the node no processes.
+    pub const QUIET: u32 = 32;
     /// All bits and their names, in openMosix's order, and what it had not.
     const NAMES: [(u32, &str); 8] = [
         (Self::CONF, "conf"),
         (Self::UP, "up"),
         (4, "stay"),
         (8, "lstay"),
-        (16, "block"),
-        (32, "quiet"),
+        (Self::BLOCK, "block"),
+        (Self::QUIET, "quiet"),
         (64, "nomfs"),
         (128, "expel"),
     ];

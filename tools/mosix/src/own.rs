@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! What a program asks for itself before it becomes another one. Children inherit it.
 
+use std::fs;
+
 use crate::error::{Error, Result};
 use crate::process::{Mask, Process};
 use crate::system::{System, write_once};
@@ -67,6 +69,17 @@ impl System {
         mask.files().into_iter().try_for_each(|(file, text)| self.myself().write(file, &text))
     }
 
+    /// Returns the node mask of the calling process.
+    pub(crate) fn own_mask(&self) -> Result<Mask> {
+        let path = |file| self.path("proc/self").join(file);
+        let read = |file| fs::read_to_string(path(file)).map_err(|it| Error::io(path(file), it));
+        if read("migfilter")?.trim() == "0" {
+            return Ok(Mask::Any);
+        }
+        Mask::parse(read("mignodes")?.trim(), read("migpolicy")?.trim() != "0")
+            .map_err(|what| Error::format(path("mignodes"), what))
+    }
+
     /// Say how fast to forget what the calling program uses, and for whom this holds once it has
     /// become another program.
     pub fn decay_myself(&self, decay: Decay, holds: Holds) -> Result<()> {
@@ -89,6 +102,26 @@ impl OwnFiles<'_> {
 }
 
 impl Mask {
+    /// Parses an enabled mask: the text of `mignodes`, and whether `migpolicy` is set.
+    pub(crate) fn parse(nodes: &str, only: bool) -> std::result::Result<Self, String> {
+        Ok(match (nodes, only) {
+            ("", true) => Self::Home,
+            ("", false) => Self::Any,
+            (_, true) => Self::Only(nodes.parse()?),
+            (_, false) => Self::Not(nodes.parse()?),
+        })
+    }
+
+    /// Returns whether the mask allows node `id`, which is not the home node.
+    pub(crate) fn allows(&self, id: u16) -> bool {
+        match self {
+            Self::Any => true,
+            Self::Home => false,
+            Self::Only(nodes) => nodes.ids().any(|it| it == id),
+            Self::Not(nodes) => nodes.ids().all(|it| it != id),
+        }
+    }
+
     /// What to write to which file: last whether the mask counts.
     pub(crate) fn files(&self) -> Vec<(&'static str, String)> {
         let list = |nodes: &str, policy: &str| {

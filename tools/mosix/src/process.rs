@@ -192,12 +192,7 @@ impl<'a> Process<'a> {
         }
         let text = self.read("mignodes")?;
         let only = self.number::<u8>("migpolicy")? != 0;
-        if text.is_empty() {
-            return Ok(if only { Mask::Home } else { Mask::Any });
-        }
-        let nodes = text.parse();
-        let nodes = nodes.map_err(|what: String| Error::format(self.path("mignodes"), what))?;
-        Ok(if only { Mask::Only(nodes) } else { Mask::Not(nodes) })
+        Mask::parse(&text, only).map_err(|what| Error::format(self.path("mignodes"), what))
     }
 
     /// Give one of its files its new content in one write.

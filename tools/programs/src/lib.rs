@@ -14,6 +14,7 @@ pub mod mosrun;
 pub mod mps;
 pub mod mtop;
 pub mod nodes;
+pub mod nproc;
 pub mod omdiscd;
 pub mod omsim;
 pub mod openmosix;

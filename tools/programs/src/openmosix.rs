@@ -13,6 +13,7 @@ use mosix::{Error, Result, System};
 use serde::Serialize;
 
 use crate::cli::{Program, seconds};
+use crate::nproc::Nproc;
 use crate::output::{Format, Table, print, say};
 use crate::random;
 
@@ -54,6 +55,16 @@ enum Word {
     },
     /// Show the state of this node and the cluster, with warnings
     Status(Format),
+    /// Print the number of processors that a job started on this node can use
+    ///
+    /// Counts the processors in the caller's CPU affinity mask, plus those of every other node that
+    /// is up, compatible, neither blocked nor quiet, and allowed by the caller's node mask. Counts
+    /// only this node if stay or lstay is set, if balancing or openMosix is off, or if the kernel
+    /// has no openMosix.
+    ///
+    /// Use the result as a number of processes, not of threads: all threads of a process run on one
+    /// node. See also mosrun --wide.
+    Nproc(Format),
     /// Migrate all guests away and recall local processes; the node stays drained until resume
     Drain {
         /// Stop waiting after SECONDS, as Ctrl-C does; draining continues
@@ -81,6 +92,10 @@ impl Program for Openmosix {
             Word::Init { own, format } => init(system, own.id, &format),
             Word::Join { host, token, own, format } => join(system, host, token, own.id, &format),
             Word::Status(format) => status(system, &format),
+            Word::Nproc(format) => {
+                let nproc = Nproc::count(system, "openmosix");
+                show(&format, "nproc", &nproc, || format!("{}\n", nproc.cpus))
+            }
             Word::Drain { timeout, format } => drain(system, timeout, &format),
             Word::Resume => system.resume(),
         }

@@ -103,6 +103,7 @@ pub fn of(program: &str) -> Page {
                 ("openmosix init", "create a cluster and print the join command"),
                 ("openmosix join alpha --token omx1…", "join the cluster that alpha belongs to"),
                 ("openmosix status", "show the cluster state and any warnings"),
+                ("make -j$(openmosix nproc)", "run one job per usable processor of the cluster"),
                 ("openmosix drain", "drain this node before maintenance or shutdown"),
                 ("openmosix resume", "return a drained node to service"),
             ],

@@ -10,6 +10,7 @@ fn offered(tree: &Tree, words: &[&str]) -> Vec<String> {
     let program = match words[0] {
         "migrate" => env!("CARGO_BIN_EXE_migrate"),
         "mosrun" => env!("CARGO_BIN_EXE_mosrun"),
+        "openmosix" => env!("CARGO_BIN_EXE_openmosix"),
         _ => env!("CARGO_BIN_EXE_mosctl"),
     };
     let output = Command::new(program)
@@ -37,6 +38,7 @@ fn nodes_and_processes_are_offered() {
     assert_eq!(offered(&tree, &["mosctl", "getload", "1"]), ["1"]);
     assert_eq!(offered(&tree, &["mosrun", "--node", "be"]), ["beta"]);
     assert!(offered(&tree, &["mosctl", "wh"]).contains(&"why".to_string()));
+    assert_eq!(offered(&tree, &["openmosix", "np"]), ["nproc"]);
     // Without openMosix there are no nodes, only options.
     assert_eq!(offered(&Tree::new(), &["mosctl", "getload", ""]), ["--help"]);
 }

@@ -35,6 +35,8 @@ fn every_program_is_documented() {
     assert!(page.contains("no_root_squash") && page.contains("remote root is mapped"), "{page}");
     let page = tree.read("man/man1/mosctl-node-list.1");
     assert!(page.contains("mosctl node list"), "{page}");
+    let page = tree.read("man/man8/openmosix-nproc.8");
+    assert!(page.contains("affinity mask"), "{page}");
     for name in
         ["nomig", "runhome", "runon", "cpujob", "iojob", "nodecay", "slowdecay", "fastdecay"]
     {

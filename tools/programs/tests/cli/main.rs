@@ -11,6 +11,7 @@ mod mosmon;
 mod mosrun;
 mod mps;
 mod mtop;
+mod nproc;
 mod omdiscd;
 mod omsim;
 mod openmosix;
