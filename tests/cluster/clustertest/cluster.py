@@ -11,13 +11,18 @@ from .failed import Failed
 from .node import Node
 from .place import OMLAB
 
+BALANCE = "/proc/hpc/admin/balance"
+CACHE_MODE = "/proc/hpc/admin/cache"
+
 
 class Cluster:
     """One cluster by name. Nodes are numbered from 1."""
 
-    def __init__(self, name, nodes, *, mem=None, debug=False, cpus=1, page_levels=4, options=()):
+    def __init__(self, name, nodes, *, mem=None, debug=False, cpus=1, page_levels=4, cache="on",
+                 options=()):
         self.name, self.size, self.page_levels = name, nodes, page_levels
         self.debug = debug
+        self.cache = cache  # the mode of the lookup cache on every node between scenarios
         self.abandoned = False  # the run was interrupted: the cluster must not boot again
         self.wish = ["--nodes", str(nodes)] + (["--mem", str(mem)] if mem else []) + \
             ["--cpus", str(cpus), "--page-levels", str(page_levels)] + \
@@ -57,7 +62,7 @@ class Cluster:
                          command="omlab up")
         self.nodes = {number: Node(self, number) for number in range(1, self.size + 1)}
         for number in self.nodes:
-            self.unbalanced(number)
+            self.apply_settings(number)
         self.read_lines = {number: len(self.log(number).splitlines()) for number in self.nodes}
 
     def down(self):
@@ -116,16 +121,22 @@ class Cluster:
         """Power on, with these options of omlab; returns when the node answers."""
         self.omlab("start", number, *options, seconds=600)
         self.nodes[number].hang_up()
-        self.unbalanced(number)
+        self.apply_settings(number)
 
     def quota(self, number, percent):
         """That node gets only so much of the time; 100 is all of it."""
         self.omlab("quota", number, percent)
 
-    def unbalanced(self, number):
-        """A node moves no process by itself: scenarios say where theirs are, but for those of balancing."""
-        policy = "/proc/hpc/admin/balance"
-        self.omlab("exec", number, "--", "sh", "-c", "[ ! -e %s ] || echo off > %s" % (policy, policy))
+    def apply_settings(self, number):
+        """Configure a node that has booted, skipping the settings that its kernel lacks.
+
+        Balancing is off, because scenarios place their processes themselves.
+        """
+        settings = {BALANCE: "off"}
+        if self.cache != "on":  # Otherwise the health check tests the kernel's default.
+            settings[CACHE_MODE] = self.cache
+        script = "".join(f"[ ! -e {path} ] || echo {value} > {path}\n" for path, value in settings.items())
+        self.omlab("exec", number, "--", "sh", "-ec", script)
 
     def whole(self, seconds=90):
         """Wait until every node sees every other."""

@@ -3,6 +3,7 @@
 
 import sys
 
+from .cluster import CACHE_MODE
 from .failed import Failed
 
 LEAVE = 60  # seconds that guests have to be gone after their process
@@ -22,6 +23,15 @@ def leftovers(cluster, node):
         return "\n".join(["guests left on node %d: %s" % (node.number, names), *stacks])
 
 
+def restore_cache_mode(cluster, node):
+    """Restore the mode of a node's lookup cache, and return a list of complaints."""
+    mode = node.read(CACHE_MODE)
+    if mode is None or mode.strip() == cluster.cache:
+        return []
+    node.write(CACHE_MODE, cluster.cache)
+    return ["%s on node %d is %r instead of %r" % (CACHE_MODE, node.number, mode.strip(), cluster.cache)]
+
+
 def complaints(cluster):
     """(what is wrong, numbers of the nodes to restart)."""
     wrong, sick, status = [], set(), cluster.status()
@@ -38,6 +48,7 @@ def complaints(cluster):
             wrong.append("node %d is %s" % (number, state["state"]))
         elif number not in sick:
             try:
+                wrong += restore_cache_mode(cluster, cluster[number])
                 left = leftovers(cluster, cluster[number])
             except Failed as error:
                 left = "node %d does not answer: %s" % (number, error)

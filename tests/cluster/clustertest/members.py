@@ -341,7 +341,7 @@ def switches(cluster):
                             ("fast-decay", "900", "1001"), ("loadlimit", "300", "-1"), ("llimitmode", "2", "3"),
                             ("cpulimit", "150", "1.5"), ("climitmode", "1", "3"), ("maxguests", "7", "65536"),
                             ("silence_ms", "50000", "100001"), ("silence_ms", "60000", "1999"),
-                            ("balance", "exec", "maybe")):
+                            ("balance", "exec", "maybe"), ("cache", "off", "maybe")):
         with switched(node, **{name: good}):
             expect(name, good, node.read(ADMIN + name).strip(), 1)
             done = node.run(["sh", "-c", "echo '%s' > %s%s" % (bad, ADMIN, name)])
