@@ -78,6 +78,12 @@ CASES = (
     Case("threads unknown_call", "Unknown system call numbers fail with ENOSYS"),
     Case("threads many_threads", "A process with 1,000 threads migrates and returns", (), ("",)),
     Case("threads loaded_home", "One request migrates threads from an overloaded node", (), ("",)),
+    Case("limits stack", "A guest raises and lowers its stack limit without a migration",
+         ("setrlimit", "thread"), ("prlimit",)),
+    Case("limits space", "A guest raises and lowers its address space limit without a migration",
+         ("prlimit",), ("setrlimit", "thread")),
+    Case("limits no_recall", "Home does not recall a guest for limits that the guest has set",
+         ("prlimit",), ("thread",)),
     Case("vfork rlimit", "A vfork() child sets a resource limit before execve()"),
     Case("vfork traced", "A traced vfork() child exits after a failed execve()"),
     Case("vfork killed", "The parent of a killed vfork() child survives"),
@@ -228,7 +234,8 @@ def name_of(command):
 
 # The scenarios that run on the debug kernel.
 DEBUG = ("read-only-tmpfs-threads", "stores-disk-exec", "member-dies", "truncated-disk",
-         "signalled-lock-pi", "closed-fd", "map-fixed", "vfork/rlimit", "vfork/killed")
+         "signalled-lock-pi", "closed-fd", "map-fixed", "vfork/rlimit", "vfork/killed",
+         "limits/stack-thread")
 
 
 def register():
