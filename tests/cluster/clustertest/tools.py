@@ -7,7 +7,8 @@ import re
 
 from .failed import expect
 from .kit import probe
-from .members import ADMIN
+from .members import ADMIN, switched
+from .patience import until
 from .place import TOP
 from .scenario import single
 from .strangers import refused
@@ -102,6 +103,45 @@ def begins(cluster):
             expect("whether why tells so", lock == "1", "why: locked" in process.proc("why"), 1, process.command)
 
 
+POOL_SIZE = """
+import multiprocessing, os
+with multiprocessing.Pool():
+    print(os.cpu_count(), len(multiprocessing.active_children()))
+"""
+
+# Runs make with $1 jobs, none of which ends before all have started. Prints make's job limit.
+PARALLEL_MAKE = r"""
+cd "$(mktemp -d)"
+trap 'rm -r "$PWD"' EXIT
+cat >Makefile <<'END'
+all: $(JOBS) ; @echo $(filter -j%,$(MAKEFLAGS))
+$(JOBS): ; @: >$@; until ls $(JOBS) >/dev/null 2>&1; do sleep 0.1; done
+END
+mosrun --wide make JOBS="$(seq -s ' ' -f job%g "$1")"
+"""
+
+
+def wide(cluster):
+    """openmosix nproc counts the cluster's processors, and mosrun --wide passes the count on."""
+    home = cluster[1]
+    cpus = cluster.each(lambda node: int(node.must(["nproc"])))
+    total = sum(cpus.values())
+
+    def count():
+        return int(home.must(["openmosix", "nproc"]))
+
+    expect("processors while balancing is off", cpus[1], count(), 1, "openmosix nproc")
+    with switched(home, balance="on"):
+        until(lambda: f"{count()} processors instead of {total}", lambda: count() == total)
+        for argv, output in ((["mosrun", "--wide", "nproc"], f"{total}\n"),
+                             (["mosrun", "--wide", "python3", "-c", POOL_SIZE], f"{total} {total}\n"),
+                             (["sh", "-ec", PARALLEL_MAKE, "sh", str(total)], f"-j{total}\n")):
+            with home.start(argv) as process:
+                done = process.finish(120)
+            expect("exit status, stdout and stderr", (0, output, ""),
+                   (done["status"], done["out"]["text"], done["err"]["text"]), 1, process.command)
+
+
 SAMPLES = os.path.join(TOP, "samples", "openmosix")
 
 
@@ -128,5 +168,5 @@ def samples(cluster):
 
 def register():
     """The family."""
-    for name, run in (("tell", tells), ("begin", begins), ("samples", samples)):
+    for name, run in (("tell", tells), ("begin", begins), ("wide", wide), ("samples", samples)):
         single("tools/" + name, run, slow=run is samples, debug=run is begins)
