@@ -34,7 +34,12 @@ def make(cluster, config):
     shutil.copy(os.path.join(place.LAB, "lab", "frame.py"), home)
     if os.path.isdir(place.TOOLS):
         for tool in os.scandir(place.TOOLS):
-            if tool.is_file() and os.access(tool.path, os.X_OK):
+            if tool.name.startswith("wide-"):  # a wrapper of mosrun --wide; see tools/install
+                name = tool.name.removeprefix("wide-")
+                directory = os.path.join(root, "lib", "openmosix", "wide", name)
+                os.makedirs(directory)
+                shutil.copy(tool.path, os.path.join(directory, name))
+            elif tool.is_file() and os.access(tool.path, os.X_OK):
                 shutil.copy(tool.path, os.path.join(root, "sbin"), follow_symlinks=False)
     count = config["nodes"]
     write(home, "hosts", "127.0.0.1\tlocalhost\n" + "".join(

@@ -1,11 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Users: their numbers and names.
 
-use nix::unistd::{Uid, User};
+use std::path::Path;
+
+use nix::unistd::{AccessFlags, Uid, User, access};
 
 /// The user who runs this program.
 pub fn myself() -> u32 {
     nix::unistd::geteuid().as_raw()
+}
+
+/// Returns whether `path` is a regular file that the caller may execute.
+pub fn can_execute(path: &Path) -> bool {
+    path.is_file() && access(path, AccessFlags::X_OK).is_ok()
 }
 
 /// The name of a user, or the number if nobody knows a name.

@@ -24,3 +24,4 @@ pub mod random;
 pub mod screen;
 pub mod setpe;
 pub mod showmap;
+pub mod wide;

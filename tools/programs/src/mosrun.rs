@@ -22,6 +22,7 @@ use crate::cli::{Program, nodes, place};
 use crate::complete;
 use crate::output::say;
 use crate::random;
+use crate::wide;
 
 /// Other names of the program, and the options that they stand for.
 pub const WRAPPERS: &[(&str, &[&str])] = &[
@@ -51,8 +52,8 @@ const WITH_VALUE: &[&str] =
 /// for the decay options (-c, -i, -n, -s, -f, -t).
 ///
 /// -l, -L and -k control the lock explicitly. Otherwise, -ID, --node, --pick and -h lock the
-/// program; --nodes and --except unlock it; a decay option alone leaves the lock unchanged; and
-/// with none of these options the program is locked. When mosrun locks a program without -L and
+/// program; --nodes, --except and --wide unlock it; a decay option alone leaves the lock unchanged;
+/// and with none of these options the program is locked. When mosrun locks a program without -L and
 /// standard error is a terminal, it prints a note.
 ///
 /// Aliases: nomig (mosrun -L), runhome (mosrun -h), runon ID (mosrun -ID), cpujob (mosrun -c),
@@ -64,7 +65,7 @@ const WITH_VALUE: &[&str] =
     disable_help_flag = true,
     override_usage = "\
     mosrun [-{h|ID|jLIST} [-F]] [-{l|L|k}] [-{c|i|n|s|f|-t SECONDS -d RATE} [-{e|E}] [-{r|R}]]
-           [-z] [--] CMD [ARG]...",
+           [--wide] [-z] [--] CMD [ARG]...",
     group = ArgGroup::new("where"),
     group = ArgGroup::new("lock-or-not"),
     group = ArgGroup::new("how"),
@@ -107,6 +108,15 @@ pub struct Mosrun {
     /// Exclude these nodes from automatic migration
     #[arg(long, value_name = "LIST", value_parser = nodes, group = "mask")]
     except: Option<Nodes>,
+
+    /// Make nproc, Python, make, ninja and cargo size their jobs for the cluster
+    ///
+    /// Sets OPENMOSIX_NPROC, PYTHON_CPU_COUNT, CARGO_BUILD_JOBS, CMAKE_BUILD_PARALLEL_LEVEL and -j
+    /// in MAKEFLAGS to the result of "openmosix nproc", and puts wrappers for nproc and ninja first
+    /// in PATH. Variables that are already set and explicit -j options take precedence.
+    /// OMP_NUM_THREADS and the CPU affinity do not change.
+    #[arg(long)]
+    wide: bool,
 
     /// Treat the program as CPU-bound: the balancer ignores its traffic with the home node
     #[arg(short = 'c', long, group = "how")]
@@ -217,6 +227,10 @@ impl Program for Mosrun {
         if let Some(name) = self.zero.then(|| words.next()).flatten() {
             command.arg0(name);
         }
+        if self.wide {
+            // The count depends on the node mask, which `tell` has just set.
+            wide::configure(&mut command, system);
+        }
         let source = command.args(words).exec();
         Err(Error::Exec { command: program.to_string_lossy().into(), source })
     }
@@ -274,7 +288,7 @@ impl Mosrun {
             (_, true, _) => Some(true),
             (.., true) => None,
             _ if placed => Some(true),
-            _ if self.mask().is_some() => Some(false),
+            _ if self.wide || self.mask().is_some() => Some(false),
             _ => (!decays).then_some(true),
         }
     }

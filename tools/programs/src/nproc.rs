@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! The processor count that `openmosix nproc` prints.
+//! The processor count that `openmosix nproc` prints and `mosrun --wide` passes on.
 
 use mosix::{System, processors};
 use serde::Serialize;

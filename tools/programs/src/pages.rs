@@ -44,14 +44,16 @@ pub fn of(program: &str) -> Page {
                 ("mosrun -l -3 CMD", "start CMD on node 3 and allow further migration"),
                 ("mosrun -j1,3-5 CMD", "run CMD on a random listed node and lock it there"),
                 ("mosrun --nodes 1,3-5 CMD", "balance CMD only among these nodes and home"),
+                ("mosrun --wide make", "run one job per usable processor of the cluster"),
                 ("mosrun -L CMD", "lock CMD to the node on which it starts"),
             ],
             files: &[
                 ("/proc/self/goto", "node on which the next program starts"),
                 ("/proc/self/lock", "lock against automatic migration"),
                 ("/proc/hpc/decay", "decay policy of the calling process"),
+                ("/usr/lib/openmosix/wide", "wrappers for nproc and ninja"),
             ],
-            see_also: &["migrate(1)", "mosctl(1)"],
+            see_also: &["migrate(1)", "mosctl(1)", "openmosix(8)"],
         },
         "mosctl" => Page {
             examples: &[

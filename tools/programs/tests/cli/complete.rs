@@ -39,6 +39,7 @@ fn nodes_and_processes_are_offered() {
     assert_eq!(offered(&tree, &["mosrun", "--node", "be"]), ["beta"]);
     assert!(offered(&tree, &["mosctl", "wh"]).contains(&"why".to_string()));
     assert_eq!(offered(&tree, &["openmosix", "np"]), ["nproc"]);
+    assert_eq!(offered(&tree, &["mosrun", "--wi"]), ["--wide"]);
     // Without openMosix there are no nodes, only options.
     assert_eq!(offered(&Tree::new(), &["mosctl", "getload", ""]), ["--help"]);
 }

@@ -19,3 +19,4 @@ mod setpe;
 mod showmap;
 mod terminal;
 mod unread;
+mod wide;
