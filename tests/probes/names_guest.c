@@ -290,6 +290,25 @@ static void arguments(void)
 	expect_stayed();
 }
 
+/* Following a symbolic link updates an access time that has been set back. */
+static void link_atime(void)
+{
+	const struct timespec old[] = { { .tv_sec = 1 }, { .tv_sec = 1 } };
+	struct stat status;
+
+	create_tree();
+	must(symlink("one/file", "link"));
+	leave();
+	for (int i = 0; i < ROUNDS; i++) {
+		expect_size("link", 1);
+		must(utimensat(AT_FDCWD, "link", old, AT_SYMLINK_NOFOLLOW));
+		expect_size("link", 1);
+		must(lstat("link", &status));
+		expect(status.st_atime > 1, "%ld", status.st_atime);
+	}
+	expect_stayed();
+}
+
 /* A process at home shares the guest's working directory (CLONE_FS), and changes it. */
 static void shared_cwd(void)
 {
@@ -357,6 +376,37 @@ static void thread_cwd(void)
 		expect_size("file", i & 1 ? 1 : 2);
 	}
 	join_thread(thread);
+	expect_stayed();
+}
+
+static void *fill_descriptors(void *unused)
+{
+	await_turn(1);
+	while (dup(STDERR_FILENO) >= 0)
+		;
+	expect_equal(errno, EMFILE);
+	turn++;
+	await_turn(3);
+	return unused;
+}
+
+/* open() reports a descriptor table that another thread has filled. */
+static void thread_descriptors(void)
+{
+	struct rlimit limit = { 32, 32 };
+	pthread_t thread;
+
+	create_tree();
+	must(setrlimit(RLIMIT_NOFILE, &limit));
+	leave();
+	thread = start_thread(fill_descriptors, NULL);
+	expect_result(open("missing", O_RDONLY), -ENOENT);
+	turn++;
+	await_turn(2);
+	expect_result(open("missing", O_RDONLY), -EMFILE);
+	turn++;
+	join_thread(thread);
+	must(close(limit.rlim_cur - 1));
 	expect_stayed();
 }
 
@@ -480,5 +530,6 @@ static void outage(void)
 }
 
 CASES(NAMED(cwd), NAMED(root), NAMED(credentials), NAMED(users), NAMED(descriptors),
-      NAMED(arguments), NAMED(shared_cwd), NAMED(thread_cwd), NAMED(thread_user), NAMED(repeat),
-      NAMED(many), NAMED(revival), NAMED(outage))
+      NAMED(arguments), NAMED(link_atime), NAMED(shared_cwd), NAMED(thread_cwd),
+      NAMED(thread_descriptors), NAMED(thread_user), NAMED(repeat), NAMED(many), NAMED(revival),
+      NAMED(outage))

@@ -22,7 +22,7 @@ class Cluster:
                  options=()):
         self.name, self.size, self.page_levels = name, nodes, page_levels
         self.debug = debug
-        self.cache = cache  # the mode of the lookup cache on every node between scenarios
+        self.cache = cache  # the mode of the name cache on every node between scenarios
         self.abandoned = False  # the run was interrupted: the cluster must not boot again
         self.wish = ["--nodes", str(nodes)] + (["--mem", str(mem)] if mem else []) + \
             ["--cpus", str(cpus), "--page-levels", str(page_levels)] + \

@@ -24,7 +24,7 @@ def leftovers(cluster, node):
 
 
 def restore_cache_mode(cluster, node):
-    """Restore the mode of a node's lookup cache, and return a list of complaints."""
+    """Restore the mode of a node's name cache, and return a list of complaints."""
     mode = node.read(CACHE_MODE)
     if mode is None or mode.strip() == cluster.cache:
         return []

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""The lookup cache: a guest's node answers path lookups, and the answers are those of home.
+"""The name cache: a guest's node answers path lookups, and the answers are those of home.
 
 The probes tests/probes/names_*.c migrate themselves, and assert their results and their node. The
 scenarios add checks of the counters. Lower bounds for hits are a fraction of the usual number,
@@ -8,10 +8,12 @@ because a node that has not heard from home for 100 ms forwards a lookup.
 
 import contextlib
 import json
+import os
 import re
 from functools import partial
 
 from .failed import Failed, expect
+from .files import DATA, Caller, mounted
 from .integrity import TIMEOUT, finish, output_of
 from .kit import probe
 from .members import ADMIN, switched
@@ -121,7 +123,7 @@ def told(methods, cluster):
 
 def caller(cluster):
     """Lookups follow the caller's directories, credentials, descriptor table and arguments."""
-    for case in ("cwd", "root", "credentials", "users", "descriptors", "arguments"):
+    for case in ("cwd", "root", "credentials", "users", "descriptors", "arguments", "link_atime"):
         run_case(cluster, case, hits=3)
     # A process that shares its working directory with another one need not use the cache.
     run_case(cluster, "shared_cwd", hits=0)
@@ -130,6 +132,8 @@ def caller(cluster):
 def threads(cluster):
     told(["thread"], cluster)
     run_case(cluster, "thread_cwd", hits=3)
+    # The failed opens of a process with several threads are not cached.
+    run_case(cluster, "thread_descriptors", hits=0)
     # Threads with different credentials need not use the cache.
     run_case(cluster, "thread_user", hits=0)
 
@@ -210,6 +214,43 @@ def revival(cluster):
     """A new file in /tmp does not make every lookup below a directory of /tmp miss."""
     # The probe looks up each path once in each of 10 rounds, so only a revived answer can hit.
     run_case(cluster, "revival", 40, hits=100)
+
+
+# For each line of input, prints all distinct results of many lookups of one file.
+OBSERVER = """
+import os, sys
+
+def look():
+    try:
+        status = os.stat("file")
+    except FileNotFoundError:
+        return "missing"
+    return f"{status.st_mode & 0o777:o}/{status.st_size}"
+
+for line in sys.stdin:
+    print(f"={line.strip()}", *{look() for _ in range(100)}, "end", flush=True)
+"""
+
+
+def through_omfs(cluster):
+    """A guest's lookups follow the changes that an oMFS client makes, and caches, at its home node."""
+    steps = ((("open", "fd", "file", os.O_CREAT | os.O_WRONLY, 0o600), "600/0"),
+             (("write", "fd", "abc"), "600/3"), (("close", "fd"), "600/3"),
+             (("chmod", "file", 0o640), "640/3"), (("open", "fd", "file", os.O_WRONLY | os.O_APPEND), "640/3"),
+             (("write", "fd", "de"), "640/5"), (("close", "fd"), "640/5"),
+             (("rename", "file", "other"), "missing"), (("rename", "other", "file"), "640/5"),
+             (("unlink", "file"), "missing"))
+    command, before = ["mosrun", "-l", f"-{AWAY}", "python3", "-c", OBSERVER], uses(cluster)
+    with mounted(cluster, HOME, AWAY), cluster[HOME].start(command, cwd=DATA, tty=True) as guest:
+        client = Caller(cluster[AWAY], f"/mfs/{HOME}{DATA}")
+        with client.process:
+            for number, (call, wanted) in enumerate(((None, "missing"), *steps)):
+                if call:
+                    client(*call)
+                guest.type(f"{number}\n")
+                expect(f"lookups after {call}", [wanted], guest.expect(f"^={number} .* end", 120).split()[1:-1], HOME)
+        expect("node of the guest", str(AWAY), guest.where(), HOME)
+    at_least("cached lookups", 100, uses(cluster) - before, AWAY)
 
 
 HEADERS = ("errno", "fcntl", "stdint", "stdio", "stdlib", "string", "unistd")
@@ -296,6 +337,7 @@ def register():
     add("names/family", "A guest sees a change of which it learns through shared memory",
         partial(with_and_without_verify, partial(told, ["process"])), cpus=2)
     single("names/caller", caller)
+    single("names/omfs", through_omfs, debug=True)
     single("names/setting", setting)
     single("names/counters", counted)
     single("names/revival", revival)

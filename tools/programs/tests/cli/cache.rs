@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! The `cache` setting, on kernels with and without the lookup cache.
+//! The `cache` setting, on kernels with and without the name cache.
 
 use fake::{Ended, Tree};
 
