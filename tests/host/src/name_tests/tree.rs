@@ -21,7 +21,7 @@ pub(super) type Answer = (i64, Vec<u8>);
 #[derive(Clone, Copy)]
 pub(super) struct File {
     pub(super) kind: FileType,
-    /// One bit for each user who may search or read the file.
+    /// The users with search or read permission, one bit each.
     pub(super) users: u8,
     pub(super) ctime: u32,
     pub(super) entries: [Option<usize>; NAMES.len()],
