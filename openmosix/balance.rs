@@ -11,9 +11,11 @@
 //! the kernel or a simulator, tells it the time, in milliseconds of a clock that never goes back.
 
 pub(crate) mod admission;
+pub(crate) mod at_exec;
 pub(crate) mod choice;
 pub(crate) mod cost;
 pub(crate) mod decision;
+pub(crate) mod gain;
 pub(crate) mod gossip;
 pub(crate) mod in_flight;
 pub(crate) mod load;
@@ -21,6 +23,7 @@ pub(crate) mod local_node;
 pub(crate) mod mask;
 pub(crate) mod membership;
 mod offers;
+pub(crate) mod programs;
 pub(crate) mod random;
 pub(crate) mod rules;
 pub(crate) mod top_n;
@@ -120,6 +123,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         self.answers = ANSWERS;
         for slot in self.view.slots_mut() {
             slot.sent = 0;
+            slot.exec_slots.tick();
         }
         if self.own.status.has(Status::QUIET) {
             let mut asked = [None; ASKED];

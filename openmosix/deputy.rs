@@ -15,7 +15,9 @@
 
 pub(crate) mod clone;
 mod copies;
+mod descriptors;
 pub(crate) mod execute;
+mod journal;
 mod mapped_files;
 pub(crate) mod memory;
 pub(crate) mod mirror;
@@ -31,6 +33,7 @@ pub(crate) mod table;
 mod writeback;
 
 use crate::{
+    grants::pins::JournalHolder,
     limits::PEER_TIMEOUT_MS,
     link::{
         pool,
@@ -64,6 +67,7 @@ use kernel::{
     sync::{
         Arc,
         Mutex,
+        SetOnce,
         SpinLock, //
     }, //
 };
@@ -102,6 +106,8 @@ pub(crate) struct Deputy {
     /// The walk for the current call, if that is a cacheable lookup. Also kept off the stack.
     #[pin]
     walk: Mutex<Option<FinishedWalk>>,
+    /// Set when the guest is first allowed to keep a journal.
+    holder: SetOnce<JournalHolder>,
 }
 
 impl Deputy {
@@ -132,6 +138,7 @@ impl Deputy {
                 state <- new_spinlock!(state, "Deputy::state"),
                 outbox <- new_mutex!(KVVec::new(), "Deputy::outbox"),
                 walk <- new_mutex!(None, "Deputy::walk"),
+                holder: SetOnce::new(),
             }),
             GFP_KERNEL,
         )
@@ -255,6 +262,7 @@ impl Deputy {
 
     /// Ends this thread of the guest.
     pub(crate) fn dismiss_thread(&self) {
+        self.end_journal();
         match self.stream.send(0, &Kill {}) {
             Ok(()) => pool::keep(&self.stream),
             // The guest treats the end of the stream like `Kill`.

@@ -1,13 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! How the errors of pure code become errors of the kernel.
+//! The kernel's adapters for the errors and the buffers of pure code.
 
-use kernel::prelude::*;
+use kernel::{
+    alloc::flags::__GFP_NOWARN,
+    prelude::*, //
+};
 
-use crate::wire::{
-    Full,
-    Malformed,
-    Put, //
+use crate::{
+    names::slots::SlotStorage,
+    wire::{
+        Full,
+        Malformed,
+        Put, //
+    }, //
 };
 
 impl From<Malformed> for Error {
@@ -30,5 +36,16 @@ impl Put for Growing<'_> {
         self.0
             .extend_from_slice(bytes, GFP_KERNEL)
             .map_err(|_| Full)
+    }
+}
+
+/// Allocates the tables of pure code.
+pub(crate) struct KernelSlots;
+
+impl SlotStorage for KernelSlots {
+    type Slice<T> = KVVec<T>;
+
+    fn filled<T: Clone>(value: T, len: usize) -> Option<KVVec<T>> {
+        KVVec::from_elem(value, len, GFP_KERNEL | __GFP_NOWARN).ok()
     }
 }

@@ -73,6 +73,8 @@ points! {
     Clone = "birth";
     /// A guest's system call arrives at home.
     Call = "call";
+    /// Home replays an entry of a journal.
+    Replay = "replay";
     /// Home writes back pages of a delegated mapping.
     Writeback = "writeback";
     /// The file server drops the connection instead of replying to a change.

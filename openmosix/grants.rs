@@ -6,6 +6,8 @@
 //! [non-blocking](crate::lease::nonblocking) ones, which pin nothing: evicting an inode breaks
 //! its lease, so the inode cache bounds their number, and they never keep a mount busy.
 
+pub(crate) mod pins;
+
 use crate::{
     lease::{
         contention::Backoff,
@@ -20,7 +22,7 @@ use crate::{
     sys::{
         crypto,
         machine::now_ms,
-        names::mount_version,
+        names::node_version,
         vfs::{
             LeaseMarks,
             VfsInode, //
@@ -93,9 +95,19 @@ pub(crate) struct LeaseState {
     pub(crate) table: LeaseTable<KernelMaps>,
     /// The files for which blocking leases are not offered at present.
     pub(crate) backoffs: KVVec<Backoff>,
+    pins: pins::PinTable,
 }
 
 impl LeaseState {
+    /// Ends all cached answers after a change that no lease covers. Such changes are rare.
+    fn follow_node_version(&mut self) {
+        let version = node_version();
+        if NODE_VERSION.load(Relaxed) != version {
+            invalidate_all_locked(self);
+            NODE_VERSION.store(version, Release);
+        }
+    }
+
     /// Returns the marks that the table's entries for `inode` require.
     pub(crate) fn marks(&mut self, inode: &VfsInode) -> LeaseMarks {
         LeaseMarks {
@@ -120,10 +132,10 @@ static CHANGES: Atomic<u64> = Atomic::new(0);
 
 static LAST_ID: Atomic<u64> = Atomic::new(0);
 
-/// The number of the latest notice, and the mount version that the log accounts for. Both are
+/// The number of the latest notice, and the node version that the log accounts for. Both are
 /// written under the table's lock, in this order, and spare most replies that lock.
 static LATEST_NOTICE: Atomic<u64> = Atomic::new(0);
-static MOUNT_VERSION: Atomic<u32> = Atomic::new(0);
+static NODE_VERSION: Atomic<u32> = Atomic::new(0);
 
 /// Creates the table.
 pub(crate) fn start() -> Result {
@@ -134,6 +146,7 @@ pub(crate) fn start() -> Result {
     let mut state = LeaseState {
         table: LeaseTable::default(),
         backoffs: KVVec::from_elem(Backoff::default(), CONTENTION_ENTRIES, GFP_KERNEL)?,
+        pins: pins::PinTable::default(),
     };
     state.table.nonblocking.start_at(origin);
     LEASES.populate(KBox::pin_init(
@@ -143,7 +156,7 @@ pub(crate) fn start() -> Result {
         }),
         GFP_KERNEL,
     )?);
-    Ok(())
+    pins::start()
 }
 
 /// Returns a new identifier for a lease, or for a holder, a handle or a reply. Fully ordered.
@@ -220,11 +233,19 @@ pub(crate) fn grant_nonblocking(inode: &VfsInode) -> Option<LeaseId> {
     })
 }
 
+/// Returns whether `lease` is still the non-blocking lease on `inode`.
+pub(crate) fn holds_nonblocking(inode: &VfsInode, lease: LeaseId) -> bool {
+    locked(|state, _| state.table.nonblocking.find(inode.key()) == Some(lease))
+}
+
 /// Breaks the non-blocking lease on an inode that is about to be changed or evicted.
 pub(crate) fn break_nonblocking(inode: &VfsInode) {
     locked(|state, _| {
-        state.table.nonblocking.break_lease(inode.key());
-        LATEST_NOTICE.store(state.table.nonblocking.latest(), Release);
+        if let Some(lease) = state.table.nonblocking.find(inode.key()) {
+            state.table.nonblocking.break_lease(inode.key());
+            LATEST_NOTICE.store(state.table.nonblocking.latest(), Release);
+            state.pins.retire(Some(lease));
+        }
         // Fully ordered, so a change that finds no mark follows the notice.
         inode.set_marks(state.marks(inode));
     });
@@ -238,6 +259,7 @@ pub(crate) fn invalidate_all() {
 fn invalidate_all_locked(state: &mut LeaseState) {
     state.table.nonblocking.invalidate_all();
     LATEST_NOTICE.store(state.table.nonblocking.latest(), Release);
+    state.pins.retire(None);
 }
 
 /// Returns the number of non-blocking leases.
@@ -248,17 +270,12 @@ pub(crate) fn count_nonblocking() -> u64 {
 /// Returns the number of the latest notice, and the encoded leases of the notices after `seen`.
 /// Without these, the node that has asked must discard all its answers.
 pub(crate) fn notices_after(seen: u64) -> (u64, Option<KVVec<u8>>) {
-    if MOUNT_VERSION.load(Acquire) == mount_version() && LATEST_NOTICE.load(Acquire) == seen {
+    if NODE_VERSION.load(Acquire) == node_version() && LATEST_NOTICE.load(Acquire) == seen {
         return (seen, Some(KVVec::new()));
     }
     let room = KVVec::with_capacity(MAX_NOTICES * size_of::<LeaseId>(), GFP_KERNEL).ok();
     locked(|state, _| {
-        // No lease covers the mounts, which rarely change.
-        let mounts = mount_version();
-        if MOUNT_VERSION.load(Relaxed) != mounts {
-            invalidate_all_locked(state);
-            MOUNT_VERSION.store(mounts, Release);
-        }
+        state.follow_node_version();
         let log = &state.table.nonblocking;
         let encoded = room.zip(log.notices_after(seen)).and_then(|(mut to, ids)| {
             let mut bytes = ids.flat_map(LeaseId::to_le_bytes);

@@ -12,10 +12,13 @@
 
 mod clocks;
 pub(crate) mod clone;
+mod descriptors;
 pub(crate) mod dispatch;
 mod forward;
 mod futex;
 pub(crate) mod ids;
+mod journal;
+mod layout;
 pub(crate) mod mmap;
 pub(crate) mod names;
 pub(crate) mod pages;
@@ -205,7 +208,7 @@ impl Guest {
         let memory = mm.weak();
         let has_home_shmem = Atomic::new(shmem::maps_home_shmem(&mm));
         let has_family_shmem = Atomic::new(mm.range_has(0, u64::MAX, family::KINDS));
-        let claim = mm.claim();
+        let claim = mm.claim_as_guest();
         Arc::pin_init(
             pin_init!(Self {
                 origin,

@@ -13,11 +13,15 @@
 //! pointer if it finds that flag under the lock.
 
 mod clone;
+mod processes;
 pub(crate) mod task_entry;
 
 use crate::{
     deputy,
-    grants,
+    grants::{
+        self,
+        pins, //
+    },
     guest,
     migrate::{
         self,
@@ -28,18 +32,13 @@ use crate::{
         NextStep, //
     },
     placement,
-    process::{
-        stay::Stay,
-        Destination,
-        MigrationRequest,
-        Process, //
-    },
     procfs::pid,
     sys::{
         self,
         cpu::Regs,
         mm::AddressSpace,
-        signal, //
+        signal,
+        vfs::VfsPath, //
     }, //
 };
 use core::ptr::NonNull;
@@ -55,11 +54,18 @@ use kernel::{
     },
     prelude::*,
     seq_file::SeqFile,
-    sync::{
-        aref::ARef,
-        Arc, //
-    },
+    sync::Arc,
     task::Task, //
+};
+use processes::{
+    join,
+    return_and_wait, //
+};
+
+pub(crate) use processes::{
+    attach_process,
+    find_or_make,
+    request_return, //
 };
 
 /// Returns the state of the current task, if it has one.
@@ -124,49 +130,6 @@ kernel::sync::global_lock! {
 pub(crate) fn start() {
     // SAFETY: This runs once, and the hooks are disabled until the last step of initialization.
     unsafe { ATTACH_LOCK.init() };
-}
-
-/// Attaches a task to `process` as a thread, unless the task has a state or is exiting.
-fn join(task: &Task, process: &Arc<Process>, role: Role) -> Result<Arc<TaskState>> {
-    let state = TaskState::new(process.clone(), role)?;
-    // Count the thread before its exit hook can run.
-    let must_quiesce = process.threads().join();
-    let attached = attach(task, state.clone());
-    if !matches!(&attached, Ok(current) if Arc::ptr_eq(current, &state)) {
-        process.threads().leave();
-    } else if must_quiesce {
-        sys::task::quiesce(task);
-    }
-    attached
-}
-
-/// Returns the state of any task. If it has none, attaches all threads of its process.
-pub(crate) fn find_or_make(task: &Task) -> Result<Arc<TaskState>> {
-    if let Some(state) = state_of(task) {
-        return Ok(state);
-    }
-    let _ = attach_process(task)?;
-    state_of(task).ok_or(ESRCH)
-}
-
-/// Returns the process of any task, after attaching all its threads that have no state.
-pub(crate) fn attach_process(task: &Task) -> Result<Arc<Process>> {
-    let _guard = ATTACH_LOCK.lock();
-    let live = sys::task::live_thread(task).ok_or(ESRCH)?;
-    let process = match state_of(&live) {
-        Some(state) => state.process().clone(),
-        None => Process::new(live)?,
-    };
-    // A thread created concurrently is on the thread list before `__openmosix_forked()` checks its
-    // parent, so either that hook or this loop attaches it.
-    let mut last = ARef::from(task);
-    while let Some(thread) = sys::task::unknown_thread(&last) {
-        match join(&thread, &process, Role::Local) {
-            Err(error) if error != ESRCH => return Err(error),
-            _ => last = thread,
-        }
-    }
-    Ok(process)
 }
 
 /// Returns the node on which the current process runs, or 0 at home.
@@ -280,7 +243,8 @@ pub(crate) unsafe extern "C" fn __openmosix_forked(child: *mut bindings::task_st
 #[export]
 pub(crate) extern "C" fn __openmosix_exec(secure: bool) {
     // SAFETY: The exit hook cannot run before this returns.
-    if let Some(state) = unsafe { current_state() } {
+    let state = unsafe { current_state() };
+    if let Some(state) = state {
         // In these cases the files in `/proc/PID` no longer belong to the previous owner.
         let changes_owner = secure || !sys::task::is_dumpable();
         state.process().exec(changes_owner);
@@ -288,16 +252,7 @@ pub(crate) extern "C" fn __openmosix_exec(secure: bool) {
         // A request that waited for this `execve()` is due now.
         sys::task::raise_resume();
     }
-    if !placement::is_at_exec() {
-        return;
-    }
-    let task = sys::task::current();
-    if Stay::of(&task, None).is_any() {
-        return;
-    }
-    if let Ok(state) = find_or_make(&task) {
-        placement::at_exec(&state);
-    }
+    placement::at_exec(state);
 }
 
 /// C: `__openmosix_exit()`. In `do_exit()`; may sleep; no locks held; memory and files still there.
@@ -315,12 +270,14 @@ pub(crate) unsafe extern "C" fn __openmosix_exit(task: *mut bindings::task_struc
         bindings::task_unlock(task);
         raw.cast::<TaskState>().cast_const()
     };
-    if raw.is_null() {
-        return;
-    }
     // SAFETY: This takes over the reference that the pointer owned.
-    let state = unsafe { Arc::from_raw(raw) };
-    migrate::ended(&state);
+    let state = (!raw.is_null()).then(|| unsafe { Arc::from_raw(raw) });
+    if sys::task::is_process(&sys::task::current()) {
+        placement::programs::add_run(state.as_ref().map(|it| &**it.process()));
+    }
+    if let Some(state) = state {
+        migrate::ended(&state);
+    }
 }
 
 /// C: `__openmosix_force_sig()`. Any context; does not sleep.
@@ -411,28 +368,6 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
         }
         _ => sys::fault::REFUSED,
     }
-}
-
-/// Recalls the process that owns `mm`, and waits until its memory is at home.
-fn return_and_wait(mm: usize) -> Result {
-    let Some(entry) = deputy::table::find(mm) else {
-        // The process has just returned. If it exited instead, the mark left on `mm` shows that.
-        return Ok(());
-    };
-    request_return(&entry.task)?;
-    deputy::table::await_return(mm)
-}
-
-/// Requests the return of a process whose home is this node, unless it is already returning.
-pub(crate) fn request_return(task: &Task) -> Result {
-    // The thread that departed may have exited.
-    let live = sys::task::live_thread(task).ok_or(ESRCH)?;
-    let state = state_of(&live).ok_or(ESRCH)?;
-    let process = state.process();
-    if process.destination() != Some(Destination::Home) {
-        process.request(MigrationRequest::HOME);
-    }
-    Ok(())
 }
 
 /// C: `openmosix_recall()`. The current task needs a file that is delegated to the process with
@@ -535,6 +470,17 @@ pub(crate) unsafe extern "C" fn openmosix_fill(
     filled.map_or_else(|error| error.to_errno() as c_long, |count| count as c_long)
 }
 
+/// C: `openmosix_grant_nonblocking()`. May sleep, but does not allocate memory in a way that waits.
+///
+/// # Safety
+///
+/// `inode` is valid.
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_grant_nonblocking(inode: *mut bindings::inode) -> u64 {
+    // SAFETY: By the safety requirements; `VfsInode` is transparent.
+    grants::grant_nonblocking(unsafe { &*inode.cast() }).unwrap_or(0)
+}
+
 /// C: `openmosix_break_nonblocking()`. May sleep, and may be called in reclaim.
 ///
 /// # Safety
@@ -544,6 +490,34 @@ pub(crate) unsafe extern "C" fn openmosix_fill(
 pub(crate) unsafe extern "C" fn openmosix_break_nonblocking(inode: *mut bindings::inode) {
     // SAFETY: By the safety requirements; `VfsInode` is transparent.
     grants::break_nonblocking(unsafe { &*inode.cast() });
+}
+
+/// C: `__openmosix_unpin_files()`. Before an unmount; may sleep; no locks held.
+///
+/// # Safety
+///
+/// The caller holds a reference to `mount`.
+#[export]
+pub(crate) unsafe extern "C" fn __openmosix_unpin_files(mount: *const bindings::path) {
+    // SAFETY: By the safety requirements; `VfsPath` is transparent.
+    pins::release_mount(unsafe { &*mount.cast::<VfsPath>() });
+}
+
+/// C: `openmosix_unpin_deleted()`. On the way to user mode; may sleep; no locks held.
+#[export]
+pub(crate) extern "C" fn openmosix_unpin_deleted(lease: u64) {
+    pins::release_deleted(lease);
+}
+
+/// C: `openmosix_await_descriptors()`. In `pidfd_getfd()`; may sleep; no locks held.
+///
+/// # Safety
+///
+/// `task` is alive.
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_await_descriptors(task: *mut bindings::task_struct) {
+    // SAFETY: By the safety requirements.
+    pins::await_descriptors(unsafe { &*task.cast::<Task>() });
 }
 
 /// C: `openmosix_write()`. Writing a file of `/proc/PID`; may sleep.

@@ -29,7 +29,10 @@ use crate::{
             Token, //
         }, //
     },
-    sys::mm::AddressSpace,
+    sys::mm::{
+        AddressSpace,
+        Claim, //
+    },
     wire::{
         image::{
             ImageEnd,
@@ -46,7 +49,7 @@ use thread::ThreadImage;
 pub(crate) fn send_head(
     target: &Target,
     parts: &[ThreadPart],
-    mm: &AddressSpace,
+    claim: &Claim,
     family: Token,
 ) -> Result {
     let stream = &target.stream;
@@ -57,7 +60,7 @@ pub(crate) fn send_head(
     let first = ThreadImage::decode(&first.bytes)?;
     stream.send(0, &ImageStart {})?;
     first.task.send_from_home(stream, target.ahead)?;
-    vmas::capture(stream, mm, family)?;
+    vmas::capture(stream, claim, family)?;
     first.cpu.send(stream)?;
     signals::capture(stream, first.blocked)?;
     for part in parts.iter().filter(|part| part.id != target.leader) {

@@ -17,6 +17,7 @@
 //! See Documentation/openmosix/internals/names.rst.
 
 pub(crate) mod cache;
+pub(crate) mod descriptors;
 pub(crate) mod lookup;
 pub(crate) mod slots;
 pub(crate) mod walk;

@@ -24,7 +24,7 @@
 //! limits       timeouts that depend on each other
 //! error        kernel adapters for the errors and buffers of pure code
 //! sys          safe wrappers for C
-//! names        [pure] the cache of path lookups
+//! names        [pure] the cache of path lookups, and local descriptors
 //! lease        [pure] the right of a node to cache a file
 //! syscall      [pure] the system call table and argument marshalling
 //! wire         [pure] messages

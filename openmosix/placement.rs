@@ -8,6 +8,7 @@
 
 mod decide;
 pub(crate) mod evict;
+pub(crate) mod programs;
 mod run;
 mod sample;
 
@@ -28,8 +29,7 @@ use run::Loop;
 
 pub(crate) use decide::{
     at_exec,
-    decide_now,
-    is_at_exec, //
+    decide_now, //
 };
 
 /// Finds what is known of a task, or begins to know it.
@@ -39,6 +39,7 @@ static LOOP: SetOnce<Arc<Loop>> = SetOnce::new();
 
 /// Makes ready; nothing runs before the first configuration.
 pub(crate) fn start(find: Finder) -> Result {
+    programs::start()?;
     LOOP.populate(Loop::new(find)?);
     placing::start(decide::over);
     Ok(())

@@ -32,6 +32,7 @@ pub(crate) mod gossip;
 pub(crate) mod hello;
 pub(crate) mod id;
 pub(crate) mod image;
+pub(crate) mod journal;
 pub(crate) mod life;
 pub(crate) mod pages;
 pub(crate) mod prepare;
@@ -54,7 +55,7 @@ pub(crate) use frame::{
 pub(crate) use hello::Purpose;
 
 /// The protocol that this file and its modules describe.
-pub(crate) const VERSION: u16 = 18;
+pub(crate) const VERSION: u16 = 19;
 
 /// Where nodes listen, as openMosix always did.
 pub(crate) const PORT: u16 = 4660;

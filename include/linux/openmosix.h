@@ -19,6 +19,8 @@
 
 struct file_operations;
 struct kernel_siginfo;
+struct path;
+struct pid;
 struct pt_regs;
 struct vfsmount;
 
@@ -57,6 +59,9 @@ void __openmosix_stopped(void);
 bool __openmosix_leave_signals(void);
 int __openmosix_recall_file(struct inode *inode);
 void __openmosix_close_fd(unsigned int fd);
+int __openmosix_share_file(struct pid *pid, struct file *file);
+void __openmosix_note_marks(u32 mask);
+void __openmosix_unpin_files(const struct path *mount);
 
 /**
  * openmosix_syscall - intercept a guest's system call, to run it locally or on the home node
@@ -279,6 +284,46 @@ static __always_inline int openmosix_recall_file(struct inode *inode)
 }
 
 /**
+ * openmosix_share_file - prepare for a second user of another process's open file
+ * @pid: that process
+ * @file: the file, on which the current task already holds a reference
+ *
+ * Like openmosix_recall_file(), and also waits until the guest has returned the file position.
+ *
+ * Context: process context, may sleep, no locks held.
+ * Return: 0 or -ERESTARTNOINTR.
+ */
+static __always_inline int openmosix_share_file(struct pid *pid, struct file *file)
+{
+	return static_branch_unlikely(&openmosix_active) ? __openmosix_share_file(pid, file) : 0;
+}
+
+/**
+ * openmosix_note_marks - make guests forward the file accesses that fsnotify has to see
+ * @mask: the events that are now watched on some object
+ *
+ * Context: any.
+ */
+static __always_inline void openmosix_note_marks(u32 mask)
+{
+	if (static_branch_unlikely(&openmosix_active))
+		__openmosix_note_marks(mask);
+}
+
+/**
+ * openmosix_unpin_files - release the files of a mount that are pinned for the opens of guests
+ * @mount: the mount that is about to be unmounted
+ * @is_lazy: the unmount succeeds even if the mount is busy
+ *
+ * Context: process context, may sleep, no locks held.
+ */
+static __always_inline void openmosix_unpin_files(const struct path *mount, bool is_lazy)
+{
+	if (static_branch_unlikely(&openmosix_active) && !is_lazy)
+		__openmosix_unpin_files(mount);
+}
+
+/**
  * openmosix_close_fd - mark threads that are blocked on a descriptor being closed
  * @file: the file that leaves the descriptor table
  * @fd: its descriptor
@@ -355,6 +400,12 @@ static __always_inline int openmosix_recall_file(struct inode *inode)
 {
 	return 0;
 }
+static __always_inline int openmosix_share_file(struct pid *pid, struct file *file)
+{
+	return 0;
+}
+static __always_inline void openmosix_note_marks(u32 mask) { }
+static __always_inline void openmosix_unpin_files(const struct path *mount, bool is_lazy) { }
 static __always_inline void openmosix_close_fd(struct file *file, unsigned int fd) { }
 static __always_inline int openmosix_mount_flags(const struct vfsmount *mnt)
 {

@@ -22,6 +22,8 @@
 #include <linux/mman.h>
 #include <linux/namei.h>
 #include <linux/net.h>
+#include <linux/openmosix_files.h>
+#include <linux/openmosix_huge.h>
 #include <linux/openmosix_mm.h>
 #include <linux/openmosix_names.h>
 #include <linux/proc_fs.h>
@@ -123,8 +125,7 @@ enum openmosix_vma_kind {
 /**
  * struct openmosix_file_ref - file mapping reference: a position in a file on the home node
  * @file: id of the file, valid while the process maps the file
- * @version: id of the content, the same for all processes of that home node; 0 if the content can
- *	change undetected
+ * @version: the non-blocking lease that covers the content; 0 if there is none
  * @page: page offset of the mapping in the file
  */
 struct openmosix_file_ref {
@@ -139,6 +140,7 @@ struct openmosix_file_ref {
  * @end: end address, exclusive
  * @prot: PROT_* bits
  * @growsdown: the mapping is a stack
+ * @advice: MADV_HUGEPAGE, MADV_NOHUGEPAGE or 0
  * @kind: enum openmosix_vma_kind
  * @may_write: the mapping is shared, and writable now or after mprotect()
  * @stay: OPENMOSIX_STAY_* bits
@@ -153,6 +155,7 @@ struct openmosix_vma {
 	unsigned long end;
 	u32 prot;
 	u32 growsdown;
+	u32 advice;
 	u32 kind;
 	u32 may_write;
 	u32 stay;
@@ -257,7 +260,7 @@ unsigned long openmosix_needed(struct mm_struct *mm);
 long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, unsigned long shown,
 			     u64 bytes);
 unsigned long openmosix_peak(struct mm_struct *mm);
-bool openmosix_mm_claim(struct mm_struct *mm);
+bool openmosix_mm_claim(struct mm_struct *mm, bool is_guest);
 void openmosix_mm_free(struct mm_struct *mm, bool no_huge);
 
 /**
@@ -364,10 +367,13 @@ struct openmosix_registrations {
 /**
  * struct openmosix_usage - a sample of the resource usage of a process
  * @task: the sampled task
+ * @program: a hash of the executable, the command name and the user; 0 for a guest
  * @cpu_ns: CPU time
+ * @system_ns: the part of @cpu_ns in the kernel; a migrated process adds only its deputy's
  * @age_ns: time since the task started
- * @calls: read and write system calls, as counted by task I/O accounting
- * @bytes: bytes that those calls transferred
+ * @calls: read calls and write calls, as counted by task I/O accounting
+ * @bytes: bytes that each kind has transferred
+ * @reaped: a number that increases whenever the process has waited for a child
  * @resident: bytes of memory needed, including swap; not valid for a migrated process
  * @running: number of runnable threads
  * @privileged: the process runs as root or has capabilities on this node
@@ -375,10 +381,12 @@ struct openmosix_registrations {
  */
 struct openmosix_usage {
 	struct task_struct *task;
+	u64 program;
 	u64 cpu_ns;
+	u64 system_ns;
 	u64 age_ns;
-	u64 calls;
-	u64 bytes;
+	u64 calls[2], bytes[2];
+	u64 reaped;
 	u64 resident;
 	u32 running;
 	bool privileged;

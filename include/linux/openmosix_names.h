@@ -57,11 +57,14 @@ struct openmosix_place {
 };
 
 /* kernel/openmosix/names.c */
-u32 openmosix_mount_version(void);
+u32 openmosix_node_version(void);
+void openmosix_change_node_version(void);
 u64 openmosix_fs_version(void);
 void openmosix_get_scope(bool is_private, struct openmosix_scope *scope);
 void openmosix_walk_start(bool at_root, struct path *start);
 struct inode *openmosix_path_inode(const struct path *path);
+bool openmosix_reports_changes(const struct inode *inode);
+bool openmosix_updates_atime(const struct path *path);
 bool openmosix_identify(const struct path *path, struct openmosix_place *place);
 bool openmosix_may_search(const struct path *dir);
 int openmosix_walk_child(const struct path *dir, const char *name, size_t len, struct path *child);

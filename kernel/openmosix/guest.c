@@ -108,7 +108,7 @@ int openmosix_become_guest(void)
 	ret = kernel_execve("/", argv, envp);
 	set_fs_root(current->fs, &root);
 	path_put(&root);
-	/* Pages arrive individually, and ownership is tracked per base page from the start. */
+	/* See openmosix_allow_huge(). */
 	if (!ret)
 		mm_flags_set(MMF_DISABLE_THP_COMPLETELY, current->mm);
 	/*
@@ -218,8 +218,13 @@ int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace)
 	unsigned long flags = (replace ? MAP_FIXED : MAP_FIXED_NOREPLACE) | MAP_NORESERVE;
 	unsigned long len = vma->end - vma->start;
 	unsigned long offset = 0;
+	/* In shared memory, the rest of a huge page would be mistaken for content. */
+	vma_flags_t huge = mk_vma_flags(VMA_NOHUGEPAGE_BIT);
 	struct file *file = NULL;
 	unsigned long addr, populate;
+
+	if (vma->kind == OPENMOSIX_VMA_ANON && vma->advice != MADV_NOHUGEPAGE)
+		huge = vma->advice ? mk_vma_flags(VMA_HUGEPAGE_BIT) : EMPTY_VMA_FLAGS;
 
 	switch (vma->kind) {
 	case OPENMOSIX_VMA_ANON:
@@ -255,8 +260,8 @@ int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace)
 		return PTR_ERR(file);
 	/* No other thread may fault on a home-resident mapping before its flag is set. */
 	mmap_write_lock(current->mm);
-	addr = do_mmap(file, vma->start, len, vma->prot, flags, EMPTY_VMA_FLAGS,
-		       offset >> PAGE_SHIFT, &populate, NULL);
+	addr = do_mmap(file, vma->start, len, vma->prot, flags, huge, offset >> PAGE_SHIFT,
+		       &populate, NULL);
 	if (!IS_ERR_VALUE(addr) && vma->kind == OPENMOSIX_VMA_KEPT)
 		vm_flags_set(vma_lookup(current->mm, addr), VM_OPENMOSIX_KEPT);
 	mmap_write_unlock(current->mm);

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Proxies for the home node's files that guests map.
+ * Proxies for the home node's files that guests map or read.
  *
  * A home file is an inode on the guest's node that represents a file on the home node. Pages are
- * fetched on demand and stay cached for the next guest that maps the same version of the file,
+ * fetched on demand and stay cached for the next guest that uses the file under the same lease,
  * until reclaim evicts them. The home node sends a guest the invalidations for its mapped files
  * before any later message (openmosix/deputy/mapped_files.rs).
  *
@@ -12,13 +12,14 @@
  */
 #include <linux/fs.h>
 #include <linux/fs_context.h>
+#include <linux/highmem.h>
+#include <linux/magic.h>
 #include <linux/mm.h>
 #include <linux/mount.h>
 #include <linux/openmosix_edge.h>
 #include <linux/openmosix_mm.h>
 #include <linux/pagemap.h>
 #include <linux/pseudo_fs.h>
-#include <linux/shmem_fs.h>
 #include <linux/siphash.h>
 
 #define OPENMOSIX_FS_MAGIC	0x6f4d6f78
@@ -69,14 +70,11 @@ u64 openmosix_file_id(const struct file *file)
 	return siphash_3u64((unsigned long)inode, inode->i_ino, inode->i_sb->s_dev, file_id_key());
 }
 
-/*
- * Check whether every writer updates the ctime. On tmpfs, a store through a mapping does not if the
- * page was read first.
- */
-static bool ctime_is_reliable(const struct inode *inode)
+/* On Btrfs, only changes of directories escape the hooks. */
+static bool lease_covers_content(const struct inode *inode)
 {
-	return S_ISREG(inode->i_mode) && is_mgtime(inode) && !IS_NOCMTIME(inode) &&
-	       inode->i_sb->s_time_gran == 1 && !shmem_mapping(inode->i_mapping);
+	return S_ISREG(inode->i_mode) &&
+	       (openmosix_reports_changes(inode) || inode->i_sb->s_magic == BTRFS_SUPER_MAGIC);
 }
 
 /**
@@ -87,20 +85,10 @@ static bool ctime_is_reliable(const struct inode *inode)
 void openmosix_get_file_ref(struct vm_area_struct *vma, struct openmosix_file_ref *file_ref)
 {
 	struct inode *inode = file_inode(vma->vm_file);
-	struct kstat stat = {};
 
 	file_ref->file = openmosix_file_id(vma->vm_file);
 	file_ref->page = vma->vm_pgoff;
-	file_ref->version = 0;
-	if (!ctime_is_reliable(inode))
-		return;
-	fill_mg_cmtime(&stat, STATX_CTIME, inode);
-	/* A writer may have updated the ctime but not yet the content. */
-	smp_mb();
-	if (inode_is_open_for_write(inode))
-		return;
-	file_ref->version = siphash_4u64(file_ref->file, inode->i_generation, stat.ctime.tv_sec,
-					stat.ctime.tv_nsec, file_id_key()) | 1;
+	file_ref->version = lease_covers_content(inode) ? openmosix_grant_nonblocking(inode) : 0;
 }
 
 /* ---- guest node ---- */
@@ -259,6 +247,30 @@ static int home_inode_set(struct inode *inode, void *wanted)
 	return 0;
 }
 
+/* Find or create the proxy for a version of a file. */
+static struct inode *get_home_inode(u16 node, const struct openmosix_file_ref *file_ref)
+{
+	struct home_inode wanted = {
+		.node = node,
+		.file = file_ref->file,
+		.version = file_ref->version,
+	};
+	struct inode *inode;
+
+	/* If the content can change undetected, each mapping gets a separate inode. */
+	if (!file_ref->version) {
+		inode = new_inode(mount->mnt_sb);
+		if (inode)
+			home_inode_set(inode, &wanted);
+		return inode;
+	}
+	inode = iget5_locked(mount->mnt_sb, file_ref->file ^ file_ref->version, home_inode_test,
+			     home_inode_set, &wanted);
+	if (inode && inode_state_read_once(inode) & I_NEW)
+		unlock_new_inode(inode);
+	return inode;
+}
+
 /**
  * openmosix_home_file - open the proxy for a file on a home node
  * @node: the home node
@@ -268,31 +280,90 @@ static int home_inode_set(struct inode *inode, void *wanted)
  */
 struct file *openmosix_home_file(u16 node, const struct openmosix_file_ref *file_ref)
 {
-	struct home_inode wanted = {
-		.node = node,
-		.file = file_ref->file,
-		.version = file_ref->version,
-	};
-	struct super_block *sb = mount->mnt_sb;
-	struct inode *inode;
+	struct inode *inode = get_home_inode(node, file_ref);
 	struct file *file;
 
-	/* If the content can change undetected, each mapping gets a separate inode. */
-	if (file_ref->version)
-		inode = iget5_locked(sb, file_ref->file ^ file_ref->version, home_inode_test,
-				     home_inode_set, &wanted);
-	else
-		inode = new_inode(sb);
 	if (!inode)
 		return ERR_PTR(-ENOMEM);
-	if (!file_ref->version)
-		home_inode_set(inode, &wanted);
-	else if (inode_state_read_once(inode) & I_NEW)
-		unlock_new_inode(inode);
 	file = alloc_file_pseudo(inode, mount, "home", O_RDONLY, &home_fops);
 	if (IS_ERR(file))
 		iput(inode);
 	return file;
+}
+
+/**
+ * openmosix_read_cached - copy cached bytes of a file on a home node
+ * @node: the home node
+ * @file_ref: the file, its version and the first page
+ * @offset: the position in that page
+ * @data: the destination
+ * @len: its size
+ *
+ * Return: 0, -ENODATA if a page is missing, or -ENOMEM.
+ */
+int openmosix_read_cached(u16 node, const struct openmosix_file_ref *file_ref, size_t offset,
+			  void *data, size_t len)
+{
+	struct inode *inode = get_home_inode(node, file_ref);
+
+	if (!inode)
+		return -ENOMEM;
+	for (pgoff_t index = file_ref->page; len && offset < PAGE_SIZE; index++, offset = 0) {
+		struct folio *folio = __filemap_get_folio(inode->i_mapping, index, FGP_ACCESSED, 0);
+		size_t part = min(len, PAGE_SIZE - offset);
+		bool is_valid;
+
+		if (IS_ERR(folio))
+			break;
+		is_valid = folio_test_uptodate(folio);
+		if (is_valid)
+			memcpy_from_folio(data, folio, offset, part);
+		folio_put(folio);
+		if (!is_valid)
+			break;
+		data += part;
+		len -= part;
+	}
+	iput(inode);
+	return len ? -ENODATA : 0;
+}
+
+/**
+ * openmosix_write_cached - add pages to the cache of a file on a home node
+ * @node: the home node
+ * @file_ref: the file, its version and the first page
+ * @data: the content; the rest of the last page is filled with zeros
+ * @len: its size
+ *
+ * No guest may map the same proxy, or it could see these pages after an invalidation.
+ *
+ * Return: 0 or -errno.
+ */
+int openmosix_write_cached(u16 node, const struct openmosix_file_ref *file_ref, const void *data,
+			   size_t len)
+{
+	struct inode *inode = get_home_inode(node, file_ref);
+	int ret = 0;
+
+	if (!inode)
+		return -ENOMEM;
+	for (size_t done = 0; done < len && !ret; done += PAGE_SIZE) {
+		size_t part = min(len - done, PAGE_SIZE);
+		struct folio *folio;
+
+		folio = filemap_alloc_folio(mapping_gfp_mask(inode->i_mapping) | __GFP_NORETRY, 0,
+					    NULL);
+		if (!folio) {
+			ret = -ENOMEM;
+			break;
+		}
+		memcpy_to_folio(folio, 0, data + done, part);
+		folio_zero_segment(folio, part, PAGE_SIZE);
+		ret = cache_page(inode->i_mapping, folio, file_ref->page + done / PAGE_SIZE, 0);
+		folio_put(folio);
+	}
+	iput(inode);
+	return ret;
 }
 
 /* Return the next home file that the current guest maps in the range, with a reference. */

@@ -3,6 +3,7 @@
  * The home node's side of the name cache: the state of a task on which its path lookups depend, and
  * the single steps of the walk in openmosix/names/walk.rs.
  */
+#include <linux/audit.h>
 #include <linux/cred.h>
 #include <linux/fdtable.h>
 #include <linux/fs_struct.h>
@@ -19,12 +20,36 @@
 
 /* ---- the scope of a task ---- */
 
-/**
- * openmosix_mount_version - get a number that changes with every change of any mount
- */
-u32 openmosix_mount_version(void)
+static atomic_t node_changes;
+
+/* Audit rules have to see every call. */
+static bool has_audit_rules(void)
 {
-	return raw_read_seqcount(&mount_lock.seqcount);
+#ifdef CONFIG_AUDITSYSCALL
+	return READ_ONCE(audit_n_rules);
+#else
+	return false;
+#endif
+}
+
+/**
+ * openmosix_node_version - get a number that changes with all that no lease covers
+ *
+ * That is any change of any mount, the first audit rule, and each call of
+ * openmosix_change_node_version().
+ */
+u32 openmosix_node_version(void)
+{
+	return raw_read_seqcount(&mount_lock.seqcount) + atomic_read(&node_changes) +
+	       (has_audit_rules() ? BIT(31) : 0);
+}
+
+/**
+ * openmosix_change_node_version - make all nodes discard their answers, without sleeping
+ */
+void openmosix_change_node_version(void)
+{
+	atomic_inc_return(&node_changes);
 }
 
 /**
@@ -125,7 +150,7 @@ void openmosix_get_scope(bool is_private, struct openmosix_scope *scope)
 
 	*scope = (struct openmosix_scope){ .fs_version = openmosix_fs_version() };
 	if (!has_uniform_ids(cred) || !has_id_maps(cred->user_ns) || is_confined() || shares_fs() ||
-	    !has_free_fd())
+	    !has_free_fd() || (audit_context() && has_audit_rules()))
 		return;
 	get_random_once(&key, sizeof(key));
 	user = hash_cred(cred, &key);
@@ -155,14 +180,21 @@ struct inode *openmosix_path_inode(const struct path *path)
 	return d_inode(path->dentry);
 }
 
-/*
- * Does every change pass the hooks of <linux/openmosix_fs.h>? Not on network, stacked or synthetic
- * file systems, nor on Btrfs, whose ioctls create and delete subvolumes without them.
+/**
+ * openmosix_reports_changes - check whether every change of a file passes the VFS hooks
+ * @inode: the file
+ *
+ * That is not so on network, stacked or synthetic file systems, nor on Btrfs, whose ioctls create
+ * and delete subvolumes without the hooks. The names in an encrypted directory change when its key
+ * is added or removed. The files of the kernel's own tmpfs mounts do not count their writers.
  */
-static bool reports_changes(const struct super_block *sb)
+bool openmosix_reports_changes(const struct inode *inode)
 {
-	return sb->s_magic == EXT4_SUPER_MAGIC || sb->s_magic == XFS_SUPER_MAGIC ||
-	       sb->s_magic == TMPFS_MAGIC;
+	const struct super_block *sb = inode->i_sb;
+
+	return (sb->s_magic == EXT4_SUPER_MAGIC || sb->s_magic == XFS_SUPER_MAGIC ||
+		sb->s_magic == TMPFS_MAGIC) &&
+	       !(sb->s_flags & (SB_KERNMOUNT | SB_NOUSER)) && !IS_ENCRYPTED(inode);
 }
 
 /**
@@ -183,8 +215,7 @@ bool openmosix_identify(const struct path *path, struct openmosix_place *place)
 		.is_mount_root = path->dentry == path->mnt->mnt_root,
 		.is_subtree = path->mnt->mnt_root != inode->i_sb->s_root,
 	};
-	/* The names in an encrypted directory change when its key is added or removed. */
-	return reports_changes(inode->i_sb) && !IS_ENCRYPTED(inode) && !IS_DEADDIR(inode);
+	return openmosix_reports_changes(inode) && !IS_DEADDIR(inode);
 }
 
 bool openmosix_may_search(const struct path *dir)
@@ -236,12 +267,24 @@ bool openmosix_walk_parent(const struct path *dir, struct path *parent)
 	return true;
 }
 
-/* Would following @link update its access time now, or with strictatime at the next tick? */
-static bool updates_atime(const struct path *link)
+/**
+ * openmosix_updates_atime - check whether reading a file would update its access time
+ * @path: the file
+ *
+ * Unlike atime_needs_update(), this does not depend on the current tick.
+ */
+bool openmosix_updates_atime(const struct path *path)
 {
-	return !__mnt_is_readonly(link->mnt) &&
-	       (!(link->mnt->mnt_flags & (MNT_RELATIME | MNT_NOATIME)) ||
-		atime_needs_update(link, d_inode(link->dentry)));
+	struct inode *inode = d_inode(path->dentry);
+	struct timespec64 atime = inode_get_atime(inode), mtime = inode_get_mtime(inode);
+	struct timespec64 ctime = inode_get_ctime(inode);
+	int flags = path->mnt->mnt_flags;
+
+	if (__mnt_is_readonly(path->mnt) || flags & MNT_NOATIME || inode->i_flags & S_NOATIME ||
+	    (flags & MNT_NODIRATIME && S_ISDIR(inode->i_mode)))
+		return false;
+	return !(flags & MNT_RELATIME) || timespec64_compare(&mtime, &atime) >= 0 ||
+	       timespec64_compare(&ctime, &atime) >= 0 || atime_needs_update(path, inode);
 }
 
 /**
@@ -261,7 +304,7 @@ ssize_t openmosix_read_link(const struct path *dir, const struct path *link, cha
 
 	/* fs.protected_symlinks applies in such a directory, and depends on the link's owner. */
 	if ((d_inode(dir->dentry)->i_mode & (S_ISVTX | S_IWOTH)) == (S_ISVTX | S_IWOTH) ||
-	    updates_atime(link))
+	    openmosix_updates_atime(link))
 		return -EAGAIN;
 	target = vfs_get_link(link->dentry, &done);
 	if (IS_ERR_OR_NULL(target))

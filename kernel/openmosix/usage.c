@@ -8,6 +8,7 @@
 #include <linux/sched/cputime.h>
 #include <linux/sched/mm.h>
 #include <linux/sched/signal.h>
+#include <linux/siphash.h>
 
 /* ---- local processes ---- */
 
@@ -30,6 +31,16 @@ static u64 needed_bytes(struct mm_struct *mm)
 		     get_mm_counter(mm, MM_SWAPENTS)) << PAGE_SHIFT;
 }
 
+static void add_io(const struct task_io_accounting *io, struct openmosix_usage *out)
+{
+#ifdef CONFIG_TASK_XACCT
+	out->calls[READ] += io->syscr;
+	out->calls[WRITE] += io->syscw;
+	out->bytes[READ] += io->rchar;
+	out->bytes[WRITE] += io->wchar;
+#endif
+}
+
 /* Add the usage of the other threads of the process, including those that have exited. */
 static void add_other_threads(struct task_struct *task, struct openmosix_usage *out)
 {
@@ -38,20 +49,16 @@ static void add_other_threads(struct task_struct *task, struct openmosix_usage *
 
 	guard(rcu)();
 	out->cpu_ns += READ_ONCE(signal->sum_sched_runtime);
+	out->system_ns += READ_ONCE(signal->stime);
 	for_each_thread(task, thread) {
 		if (thread == task)
 			continue;
 		out->cpu_ns += READ_ONCE(thread->se.sum_exec_runtime);
+		out->system_ns += READ_ONCE(thread->stime);
 		out->running += task_is_running(thread);
-#ifdef CONFIG_TASK_XACCT
-		out->calls += thread->ioac.syscr + thread->ioac.syscw;
-		out->bytes += thread->ioac.rchar + thread->ioac.wchar;
-#endif
+		add_io(&thread->ioac, out);
 	}
-#ifdef CONFIG_TASK_XACCT
-	out->calls += signal->ioac.syscr + signal->ioac.syscw;
-	out->bytes += signal->ioac.rchar + signal->ioac.wchar;
-#endif
+	add_io(&signal->ioac, out);
 }
 
 /**
@@ -86,6 +93,25 @@ u32 openmosix_memory_users(struct task_struct *task)
 	return count;
 }
 
+/* The caller holds the task's lock. A child that has not called exec is a program of its own. */
+static u64 program_id(struct task_struct *task)
+{
+	static siphash_aligned_key_t key;
+	struct file *exe;
+
+	if (!task->mm || task->flags & PF_KTHREAD || test_task_syscall_work(task, OPENMOSIX))
+		return 0;
+	get_random_once(&key, sizeof(key));
+	guard(rcu)();
+	/* The file may be reused meanwhile, but only the address of its inode is read. */
+	exe = rcu_dereference(task->mm->exe_file);
+	if (!exe)
+		return 0;
+	return siphash_4u64((unsigned long)READ_ONCE(exe->f_inode), __kuid_val(task_uid(task)),
+			    task->flags & PF_FORKNOEXEC,
+			    siphash(task->comm, strnlen(task->comm, TASK_COMM_LEN), &key), &key) ?: 1;
+}
+
 /**
  * openmosix_sample - sample the resource usage of a process
  * @task: any thread of the process
@@ -98,19 +124,19 @@ void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 	*out = (struct openmosix_usage) {
 		.task = task,
 		.cpu_ns = READ_ONCE(task->se.sum_exec_runtime),
+		.system_ns = READ_ONCE(task->stime),
+		.reaped = READ_ONCE(task->signal->cmin_flt),
 		.age_ns = ktime_get_ns() - task->start_time,
 		.running = task_is_running(task),
 		.privileged = is_privileged(task),
 		.bound = READ_ONCE(task->user_cpus_ptr) &&
 			 READ_ONCE(task->nr_cpus_allowed) < num_online_cpus(),
-#ifdef CONFIG_TASK_XACCT
-		.calls = task->ioac.syscr + task->ioac.syscw,
-		.bytes = task->ioac.rchar + task->ioac.wchar,
-#endif
 	};
+	add_io(&task->ioac, out);
 	task_lock(task);
 	if (task->mm)
 		out->resident = needed_bytes(task->mm);
+	out->program = program_id(task);
 	task_unlock(task);
 	if (!thread_group_empty(task))
 		add_other_threads(task, out);

@@ -146,7 +146,29 @@ static int hold_pte(pte_t *pte, unsigned long addr, unsigned long next, struct m
 	return 0;
 }
 
+/* Without this callback the walk would split the mapping of a huge page. */
+static int hold_pmd(pmd_t *pmd, unsigned long addr, unsigned long next, struct mm_walk *walk)
+{
+	spinlock_t *ptl = pmd_trans_huge_lock(pmd, walk->vma);
+	struct page **page = walk->private;
+	struct folio *folio;
+
+	if (!ptl)
+		return 0;
+	if (pmd_present(*pmd)) {
+		folio = vm_normal_folio_pmd(walk->vma, addr, *pmd);
+		if (folio && folio_test_anon(folio)) {
+			*page = pmd_page(*pmd) + pte_index(addr);
+			get_page(*page);
+		}
+		walk->action = ACTION_CONTINUE;
+	}
+	spin_unlock(ptl);
+	return 0;
+}
+
 static const struct mm_walk_ops hold_ops = {
+	.pmd_entry = hold_pmd,
 	.pte_entry = hold_pte,
 	.walk_lock = PGWALK_RDLOCK,
 };

@@ -425,6 +425,6 @@ int openmosix_map_object(struct file *object, const struct openmosix_vma *vma)
 	addr = vm_mmap(object, vma->start, len, vma->prot, flags, vma->offset);
 	if (IS_ERR_VALUE(addr))
 		return (long)addr;
-	openmosix_mark(addr, VM_OPENMOSIX_FAMILY);
+	openmosix_mark(addr, VM_OPENMOSIX_FAMILY | VM_NOHUGEPAGE);
 	return addr == vma->start ? 0 : -EINVAL;
 }

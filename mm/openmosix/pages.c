@@ -309,6 +309,25 @@ static bool ptes_are_none(pte_t *pte, unsigned long nr)
 	return true;
 }
 
+/* Like get_locked_pte(), but splits the mapping of a huge page. */
+static pte_t *lock_ptes(struct vm_area_struct *vma, unsigned long addr, spinlock_t **ptl)
+{
+	struct mm_struct *mm = vma->vm_mm;
+	p4d_t *p4d = p4d_alloc(mm, pgd_offset(mm, addr), addr);
+	pud_t *pud = p4d ? pud_alloc(mm, p4d, addr) : NULL;
+	pmd_t *pmd = pud ? pmd_alloc(mm, pud, addr) : NULL;
+	pte_t *pte = NULL;
+
+	/* Another thread may fault in a huge page until there is a page table. */
+	while (pmd && !pte) {
+		split_huge_pmd(vma, pmd, addr);
+		if (pte_alloc(mm, pmd))
+			break;
+		pte = pte_offset_map_lock(mm, pmd, addr, ptl);
+	}
+	return pte;
+}
+
 /*
  * Map new pages, replacing existing entries. The range lies within one page table, and the pages
  * are either one large folio or all order 0.
@@ -333,7 +352,7 @@ static int put_anon(struct vm_area_struct *vma, unsigned long addr, struct page 
 			return -ENOMEM;
 	}
 	for (;;) {
-		pte = get_locked_pte(mm, addr, &ptl);
+		pte = lock_ptes(vma, addr, &ptl);
 		if (!pte)
 			return -ENOMEM;
 		if (ptes_are_none(pte, nr))
@@ -360,8 +379,8 @@ static int put_anon(struct vm_area_struct *vma, unsigned long addr, struct page 
 }
 
 /*
- * Allocate through ->fault(), which honors MMF_DISABLE_THP_COMPLETELY. With a huge page, the
- * neighboring pages would be mistaken for content.
+ * Allocate through ->fault(), which does not use huge pages for these mappings. With a huge page,
+ * the neighboring pages would be mistaken for content.
  */
 static int put_shmem(struct vm_area_struct *vma, unsigned long addr, struct page **pages,
 		     unsigned long nr)

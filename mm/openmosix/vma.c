@@ -225,6 +225,8 @@ bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmos
 			    (vma->vm_flags & VM_WRITE ? PROT_WRITE : 0) |
 			    (vma->vm_flags & VM_EXEC ? PROT_EXEC : 0);
 		out->growsdown = !!(vma->vm_flags & VM_GROWSDOWN);
+		out->advice = vma->vm_flags & VM_NOHUGEPAGE ? MADV_NOHUGEPAGE :
+			      vma->vm_flags & VM_HUGEPAGE ? MADV_HUGEPAGE : 0;
 		out->kind = vma_kind(vma);
 		out->may_write = openmosix_may_write(vma);
 		out->stay = out->kind == OPENMOSIX_VMA_SPECIAL ? 0 : openmosix_vma_stay(vma);
@@ -390,17 +392,6 @@ bool openmosix_range_writable(unsigned long start, unsigned long len)
 	return start >= end && !(file && fault_in_safe_writeable(range, len));
 }
 
-/* Set a soft limit of the current process to @soft, if the limit still equals @was. */
-static void set_limit(unsigned int which, unsigned long was, unsigned long soft)
-{
-	struct rlimit *limit = current->signal->rlim + which;
-
-	task_lock(current->group_leader);
-	if (limit->rlim_cur == was)
-		WRITE_ONCE(limit->rlim_cur, soft);
-	task_unlock(current->group_leader);
-}
-
 /**
  * openmosix_grow_stack - expand a stack mapping to the size that it has on the guest's node
  * @mm: address space of the current task
@@ -422,11 +413,11 @@ struct vm_area_struct *openmosix_grow_stack(struct mm_struct *mm, unsigned long 
 	if (vma)
 		return vma;
 	mmap_read_lock(mm);
-	set_limit(RLIMIT_STACK, stack, max_stack);
-	set_limit(RLIMIT_AS, space, max_space);
+	openmosix_set_limit(RLIMIT_STACK, stack, max_stack);
+	openmosix_set_limit(RLIMIT_AS, space, max_space);
 	vma = expand_stack(mm, addr);
-	set_limit(RLIMIT_STACK, max_stack, stack);
-	set_limit(RLIMIT_AS, max_space, space);
+	openmosix_set_limit(RLIMIT_STACK, max_stack, stack);
+	openmosix_set_limit(RLIMIT_AS, max_space, space);
 	return vma;
 }
 
@@ -467,19 +458,20 @@ void openmosix_zap_truncated(struct mm_struct *mm, unsigned long start, unsigned
 /**
  * openmosix_mm_claim - mark an address space as belonging to a migrated process
  * @mm: address space
+ * @is_guest: the address space has the pages of the process
  *
- * Disables huge pages, because ownership is tracked per base page. Remote accessors test the mark
- * under mmap_lock, so any accessor that missed the mark has finished, or has pinned its pages,
- * before the mark is set.
+ * At home this disables huge pages, because a huge fault bypasses openmosix_fault(). Remote
+ * accessors test the mark under mmap_lock, so any accessor that missed the mark has finished, or
+ * has pinned its pages, before the mark is set.
  *
- * Return: true if huge pages were already disabled; pass the value to openmosix_mm_free().
+ * Return: false if this call has disabled huge pages; pass the value to openmosix_mm_free().
  */
-bool openmosix_mm_claim(struct mm_struct *mm)
+bool openmosix_mm_claim(struct mm_struct *mm, bool is_guest)
 {
 	mmap_write_lock(mm);
 	mm_flags_set(MMF_OPENMOSIX, mm);
 	mmap_write_unlock(mm);
-	return mm_flags_test_and_set(MMF_DISABLE_THP_COMPLETELY, mm);
+	return is_guest || mm_flags_test_and_set(MMF_DISABLE_THP_COMPLETELY, mm);
 }
 
 /**

@@ -153,8 +153,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         self.own.cancel(&offer.as_move(MoveKind::In));
     }
 
-    /// A guest left this node; it may have ended.
+    /// A guest left this node; it may have ended. Another one may take its place in this period.
     pub(crate) fn guest_left(&mut self, share: u32) {
         self.own.guest_left(share);
+        self.door.let_in = self.door.let_in.saturating_sub(1);
     }
 }

@@ -16,7 +16,8 @@ use super::{
         Cost,
         Demand,
         NodeLoad,
-        Scale, //
+        Scale,
+        MAX_DELAY, //
     },
     decision::{
         Candidate,
@@ -88,7 +89,10 @@ impl Member {
             0 => 0,
             doubt => doubt + DOUBT_PER_SECOND * self.age_ms(now_ms) / 1_000,
         };
-        let running = u64::from(self.vector.running)
+        let running = self
+            .exec_slots
+            .correct(self.vector.running, self.vector.running_guests);
+        let running = u64::from(running)
             .saturating_add(promised.running.into())
             .saturating_add(doubt);
         NodeLoad {
@@ -181,6 +185,8 @@ pub(super) struct Survey {
 struct Bid {
     node: NodeId,
     cost: Cost,
+    /// The process would lose more than [`MAX_DELAY`] there.
+    is_costly: bool,
 }
 
 impl<S: DerefMut<Target = [Member]>> Balancer<S> {
@@ -269,23 +275,6 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         decision
     }
 
-    /// Decides for a process at the moment of its `execve()`: it has next to no memory then, and is expected to use
-    /// `expected_ms` of CPU time.
-    pub(crate) fn choose_at_exec(
-        &mut self,
-        now_ms: u64,
-        process: &ProcessView<'_>,
-        expected_ms: u64,
-    ) -> Decision {
-        let process = ProcessView {
-            cpu_ms: expected_ms.max(YOUNG_MS),
-            settled_ms: u64::MAX,
-            resident: 0,
-            ..*process
-        };
-        self.choose_one(now_ms, &process)
-    }
-
     /// Returns the decision for a process that does not depend on costs, if there is one.
     fn without_cost(&self, process: &ProcessView<'_>) -> Option<Decision> {
         let away = process.at != self.own.node;
@@ -337,6 +326,16 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         };
         let scale = Scale::new(survey.nodes, load);
         let here = there.map(|(place, demand)| scale.cost(&place, &demand));
+        if process.loses && urgent.is_none() && process.rules.kind != JobKind::Cpu {
+            let to = self
+                .bid_home(scale, process)
+                .filter(|_| away)
+                .map(|bid| bid.node);
+            return Decision {
+                to,
+                ..Decision::stay(Why::Loss)
+            };
+        }
         let best = self.best_other(now_ms, survey, scale, process);
         let mut decision = Decision {
             to: None,
@@ -355,6 +354,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             }
             (None, _, None) => decision.why = Why::Unknown,
             (_, None, _) => decision.why = Why::Nowhere,
+            (None, Some(best), Some(here)) if best.is_costly && best.cost < here => {
+                decision.why = Why::Costly;
+            }
             (None, Some(best), Some(here)) if best.cost.and_an_eighth() < here => {
                 decision.to = Some(best.node);
                 decision.why = Why::Balance;
@@ -424,10 +426,10 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         scale: Scale,
         process: &ProcessView<'_>,
     ) -> Option<Bid> {
-        let mut bids = Best::<Reverse<Cost>, Bid, SHORT>::new();
+        let mut bids = Best::<Reverse<(bool, Cost)>, Bid, SHORT>::new();
         let mut take = |bid: Option<Bid>| {
             if let Some(bid) = bid {
-                bids.offer(Reverse(bid.cost), bid);
+                bids.offer(Reverse((bid.is_costly, bid.cost)), bid);
             }
             bid.is_some()
         };
@@ -449,8 +451,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
                 }
             }
         }
-        let least = bids.iter().next()?.cost;
-        let good = |bid: &Bid| bid.cost <= least.and_an_eighth();
+        let least = bids.iter().next()?;
+        let good =
+            |bid: &Bid| bid.is_costly == least.is_costly && bid.cost <= least.cost.and_an_eighth();
         self.random.pick(bids.iter().filter(good))
     }
 
@@ -470,15 +473,26 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if node == process.at || !allowed || full || !place.memory.has_room(process.resident) {
             return None;
         }
-        let travelling = travel(self.travelling_ms(process, node), process.cpu_ms);
-        let delay = travelling.saturating_add(self.talks(process, slot.path));
+        let travelling = travel(self.travelling_ms(process, node), process.expected_ms);
+        let talking = self.talks(process, slot.path);
+        let delay = travelling.saturating_add(talking);
+        // A guess from the age is only the median, and the long runs repay the moves of many others.
+        let at_stake = if process.has_history {
+            delay
+        } else {
+            talking.saturating_add(travelling / 4)
+        };
         let demand = Demand {
             share,
             resident: process.resident,
             delay,
         };
         let cost = scale.cost(&place, &demand);
-        Some(Bid { node, cost })
+        Some(Bid {
+            node,
+            cost,
+            is_costly: at_stake > MAX_DELAY && process.pushed.is_none(),
+        })
     }
 
     /// Returns the cost at home of a process that is away.
@@ -499,12 +513,16 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         let demand = Demand {
             share,
             resident: process.resident,
-            delay: travel(self.travelling_ms(process, self.own.node), process.cpu_ms),
+            delay: travel(
+                self.travelling_ms(process, self.own.node),
+                process.expected_ms,
+            ),
         };
         let cost = scale.cost(&place, &demand);
         Some(Bid {
             node: self.own.node,
             cost,
+            is_costly: false,
         })
     }
 

@@ -23,9 +23,10 @@
 //!   is there delays nobody as long as it is not scarce;
 //! * `B`: the number of nodes, but at least 64.
 //!
-//! The cost of moving is spread over the time that the process will still run. That is not known, but processes that
-//! have used much CPU time will use as much again, every second time (Harchol-Balter, Downey, "Exploiting process
-//! lifetime distributions for dynamic load balancing", ACM TOCS 15(3), 1997). Hence who is young does not move.
+//! The cost of moving is spread over the time that the process will still run. Unless its [program](super::programs)
+//! has run before, that is not known, but processes that have used much CPU time will use as much again, every second
+//! time (Harchol-Balter, Downey, "Exploiting process lifetime distributions for dynamic load balancing", ACM TOCS 15(3),
+//! 1997). Hence who is young does not move.
 
 use core::fmt;
 
@@ -153,7 +154,10 @@ impl Scale {
     pub(crate) fn cost(self, place: &NodeLoad, demand: &Demand) -> Cost {
         let found = u64::from(place.processors.found(place.running));
         let own = u64::from(place.processors.own(demand.share));
-        let after = found.saturating_add(own).saturating_add(demand.delay);
+        // Threads or a family that share a processor lose that time for each of their shares.
+        let shares = place.processors.each(demand.share).max(PROCESS);
+        let delay = demand.delay.saturating_mul(shares.into()) / u64::from(PROCESS);
+        let after = found.saturating_add(own).saturating_add(delay);
         let cpu = self.rise(found, after, self.load);
 
         let NodeMemory { free, total, .. } = place.memory;
@@ -165,6 +169,12 @@ impl Scale {
         Cost(cpu.saturating_add(memory))
     }
 }
+
+/// The most hundredths of a second that a process may lose in each second of CPU time by leaving.
+///
+/// The delay of a process is mostly CPU time, which the deputy takes from the other processes at
+/// home. At twice this value the home node would not be relieved at all, however loaded it is.
+pub(crate) const MAX_DELAY: u64 = 50;
 
 /// Milliseconds that a move takes beside sending the memory.
 const SETUP_MS: u64 = 20;
@@ -184,7 +194,7 @@ pub(crate) fn travel_ms(resident: u64, path: Path) -> u64 {
 }
 
 /// Hundredths of a second that a move of `travel_ms` costs each second of the CPU time that the process will still
-/// use, which is as much as it has used.
-pub(crate) fn travel(travel_ms: u64, used_cpu_ms: u64) -> u64 {
-    travel_ms.saturating_mul(100) / used_cpu_ms.max(1)
+/// use.
+pub(crate) fn travel(travel_ms: u64, expected_ms: u64) -> u64 {
+    travel_ms.saturating_mul(100) / expected_ms.max(1)
 }

@@ -28,6 +28,12 @@ pub(crate) struct ProcessView<'a> {
     pub(crate) settled_ms: u64,
     /// Milliseconds of CPU time that it has used.
     pub(crate) cpu_ms: u64,
+    /// Milliseconds of CPU time that it is expected to use from now on.
+    pub(crate) expected_ms: u64,
+    /// That time follows from earlier runs of its program, not only from its age.
+    pub(crate) has_history: bool,
+    /// It belongs at home, because a migration has been [measured](super::gain) to lose.
+    pub(crate) loses: bool,
     /// Its use of processors, and its talk with home.
     pub(crate) usage: Rates,
     /// Bytes of memory that would have to move.
@@ -63,6 +69,10 @@ pub(crate) enum Why {
     Best,
     /// Another node would be better, but not by enough.
     Little,
+    /// The migration and the forwarded calls would take too much of the time that it gains.
+    Costly,
+    /// A migration has cost more CPU time at home than it has saved.
+    Loss,
     /// A node would be better, and others go first.
     Later,
     /// A node is better.
@@ -92,6 +102,8 @@ impl Why {
             Self::Nowhere => "nowhere",
             Self::Best => "best",
             Self::Little => "little",
+            Self::Costly => "costly",
+            Self::Loss => "loss",
             Self::Later => "later",
             Self::Balance => "balance",
             Self::Memory => "memory",
@@ -120,6 +132,8 @@ impl Why {
             Self::Nowhere => "no other node can accept the process",
             Self::Best => "the current node has the lowest cost",
             Self::Little => "the gain on another node is too small",
+            Self::Costly => "a migration would cost too much of the time that it gains",
+            Self::Loss => "running away from home was measured to be slower",
             Self::Later => "other processes migrate first",
             Self::Balance => "the target node has a lower cost",
             Self::Memory => "the node ran low on memory",

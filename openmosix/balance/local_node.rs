@@ -4,6 +4,7 @@
 
 use super::load::{
     memory::Trend,
+    metric::PROCESS,
     Average,
     NodeMemory,
     Processors, //
@@ -62,6 +63,8 @@ pub(crate) struct LocalNode {
     pub(crate) limits: LoadLimits,
     /// With whom it can exchange processes.
     pub(crate) platform: Platform,
+    /// The programs that have a [slot](super::at_exec) here.
+    pub(super) slots: u16,
     local: Average,
     begun: Begun,
     guests: Average,
@@ -151,6 +154,7 @@ impl LocalNode {
             bring: false,
             limits: LoadLimits::NONE,
             platform: Platform::default(),
+            slots: 0,
             local: Average::new(HALF_MS),
             begun: Begun::default(),
             guests: Average::new(HALF_MS),
@@ -164,8 +168,7 @@ impl LocalNode {
 
     /// Takes a sample.
     pub(crate) fn sample(&mut self, now_ms: u64, sample: &Sample) {
-        let hundredths =
-            |processes: u32| processes.saturating_mul(crate::balance::load::metric::PROCESS);
+        let hundredths = |processes: u32| processes.saturating_mul(PROCESS);
         self.local.add(now_ms, hundredths(sample.local));
         self.begun.seen = hundredths(sample.local);
         self.guests.add(now_ms, hundredths(sample.guests));
@@ -266,7 +269,11 @@ impl LocalNode {
     /// Returns the processes that run.
     pub(crate) fn running(&self) -> Running {
         Running {
-            local: self.local.get().max(self.begun.running()),
+            local: self
+                .local
+                .get()
+                .max(self.begun.running())
+                .max(u32::from(self.slots) * PROCESS),
             guests: self.guests.get(),
         }
     }

@@ -13,6 +13,7 @@ use super::load::{
     Processors, //
 };
 use super::{
+    at_exec::ExecSlots,
     in_flight::Promises,
     rules::LoadLimits,
     vector::{
@@ -64,6 +65,8 @@ pub(crate) struct Member {
     pub(crate) news_ms: u64,
     /// The processes that it has been sent.
     pub(crate) promises: Promises,
+    /// The programs that were placed there when they started.
+    pub(crate) exec_slots: ExecSlots,
     /// Processes that it was sent in this period.
     pub(crate) sent: u16,
     /// Until when it is not asked to take a process, because it refused one.
@@ -108,6 +111,7 @@ impl Member {
         news: 0,
         news_ms: 0,
         promises: Promises::NONE,
+        exec_slots: ExecSlots::NONE,
         sent: 0,
         spared_ms: 0,
         refusals: 0,

@@ -21,9 +21,9 @@ use crate::{
 pub(crate) enum BalancePolicy {
     /// Only by hand.
     Off,
-    /// By load, memory and communication.
+    /// By load, memory and communication; a program that has run long before also when it starts.
     On,
-    /// Also when they begin to run a program.
+    /// Like `On`, but every program is expected to run long.
     Exec,
 }
 

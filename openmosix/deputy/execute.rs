@@ -19,6 +19,7 @@ use crate::{
     },
     image,
     link::stream::Frame,
+    names::descriptors::clear_padding,
     process::{
         restart::{
             is_exec,
@@ -41,6 +42,10 @@ use crate::{
     },
     syscall::{
         self,
+        request::{
+            COUNT_LEN,
+            LEN_LEN, //
+        },
         Args,
         Placed,
         Request,
@@ -85,8 +90,10 @@ impl Deputy {
         if !syscall::is_forwarded(u64::from(nr), &args) {
             return Err(EPROTO);
         }
-        let header = CallHeader::new(frame.seq(), &call);
+        let mut header = CallHeader::new(frame.seq(), &call);
         self.report(process, call.totals);
+        self.replay(call.journal)?;
+        self.end_journal();
         self.pages.close_left();
         // Copies made for another thread's call may be out of date.
         self.flush_copies()?;
@@ -127,6 +134,7 @@ impl Deputy {
             self.leave_window();
             return Ok(AfterCall::Replaced);
         }
+        header.was_signalled = kernel::current!().signal_pending();
         // The result alone does not imply a restart: `F_GETOWN` returns a process group as a
         // negative number.
         let ended_early =
@@ -259,6 +267,9 @@ impl Deputy {
         let mut reply = core::mem::take(&mut *self.outbox.lock());
         reply.resize(len, 0, GFP_KERNEL)?;
         placed.reply(done, &User, &mut reply).map_err(|_| EFAULT)?;
+        if nr == bindings::__NR_getdents64 {
+            clear_padding(reply.get_mut(COUNT_LEN + LEN_LEN..).unwrap_or_default());
+        }
         *self.outbox.lock() = reply;
         Ok(result)
     }
@@ -294,7 +305,7 @@ impl Deputy {
 
     /// Unmaps the window if a call would change or inspect its address range, or may touch unmapped
     /// memory and must fail with `EFAULT` there.
-    fn close_window_for(&self, nr: u32, args: &Args) {
+    pub(super) fn close_window_for(&self, nr: u32, args: &Args) {
         let (start, len) = self.state.lock().window.extent();
         if len == 0 {
             return;

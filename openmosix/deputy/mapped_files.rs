@@ -61,8 +61,8 @@ impl Deputy {
             || (last.needs_home && passed >= RECALL_RETRY_MS)
     }
 
-    /// Waits for the next frame. Returns `None` if an invalidation may be due. A signal or a kick
-    /// interrupts the wait.
+    /// Waits for the next frame. Returns `None` if a pause may be due. A signal or a kick interrupts
+    /// the wait.
     pub(super) fn recv_or_file_event(&self, timeout_ms: u32) -> Result<Option<Frame>> {
         // Events that are already queued are not due yet.
         let had_events = self.files.has_events();
@@ -72,7 +72,7 @@ impl Deputy {
         } else {
             timeout_ms
         });
-        let has_new_event = || !had_events && self.files.has_events();
+        let has_new_event = || (!had_events && self.files.has_events()) || self.is_journal_due();
         let woken = self.files.during(|| {
             let connection = self.stream.connection();
             connection.wait(Wait::Interruptible, deadline, has_new_event)

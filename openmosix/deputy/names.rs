@@ -54,10 +54,15 @@ pub(super) struct FinishedWalk {
     steps: KVVec<u8>,
 }
 
+/// Returns whether the administrator has switched caching off.
+pub(super) fn is_off() -> bool {
+    caching::mode() == CacheMode::Off
+}
+
 impl Deputy {
     /// Returns the scope of the current thread.
     fn scope(&self, process: &Process) -> LookupScope {
-        if caching::mode() == CacheMode::Off || self.is_vfork_child() {
+        if is_off() || self.is_vfork_child() {
             return CurrentNamespace.scope_without_view();
         }
         // A call of another thread can overwrite this thread's window, and so forge an answer. No
@@ -71,7 +76,7 @@ impl Deputy {
         // Another thread may fill the descriptor table, which turns `ENOENT` into `EMFILE`.
         let is_threaded = process.threads().count() > 1;
         let walk = PathLookup::parse(request)
-            .filter(|lookup| !is_threaded || lookup.kind != LookupKind::Open)
+            .filter(|lookup| !is_threaded || !lookup.kind.opens())
             .and_then(|lookup| walk(&lookup, self.scope(process)));
         *self.walk.lock() = walk;
     }

@@ -5,8 +5,10 @@
 use super::Deputy;
 use crate::{
     grants,
+    names::descriptors,
     process::Process,
     sys::{
+        self,
         machine,
         signal,
         task, //
@@ -15,12 +17,19 @@ use crate::{
     wire::{
         call::{
             Call,
+            Handover,
             Reply, //
         },
+        codec::Field,
         List, //
     }, //
 };
-use kernel::prelude::*;
+use kernel::{
+    bindings,
+    prelude::*, //
+};
+
+const FILE_LEN: usize = <Handover as Field<'_>>::MIN;
 
 /// The parts of a call that its reply needs, which outlive the frame.
 pub(super) struct CallHeader {
@@ -30,6 +39,8 @@ pub(super) struct CallHeader {
     notices_seen: u64,
     data_len: usize,
     received_ns: i64,
+    /// A signal may have cut the output short, so it must not be cached.
+    pub(super) was_signalled: bool,
 }
 
 impl CallHeader {
@@ -41,6 +52,7 @@ impl CallHeader {
             notices_seen: call.notices_seen,
             data_len: call.data.len(),
             received_ns: machine::now_ns(),
+            was_signalled: false,
         }
     }
 }
@@ -66,10 +78,30 @@ impl Deputy {
             flags |= u64::from(pidfd) << Reply::MADE_SHIFT;
         }
         let (scope, steps) = self.finish_walk(process, call.wants_view, result);
+        // The guest's next step must be the restarted call, the migration, or a new task.
+        let runs_on =
+            flags & (Reply::RESTARTS | Reply::RECALL) == 0 && call.nr != bindings::__NR_clone;
+        flags |= self.permit_journal(process, if runs_on { scope.view } else { 0 });
+        let (mut free_descriptors, mut encoded, mut file_len) = (0, [0; FILE_LEN], 0);
+        if flags & Reply::MAY_DEFER != 0 {
+            free_descriptors = sys::descriptors::free_numbers();
+            let is_cached_open = !steps.is_empty() && free_descriptors != 0;
+            let fd =
+                descriptors::handed_over(call.nr, args, result).filter(|_| !call.was_signalled);
+            if let Some(file) =
+                fd.and_then(|fd| self.hand_over(fd, is_cached_open.then_some(scope.view)))
+            {
+                file.put(&mut encoded.as_mut_slice())?;
+                file_len = FILE_LEN;
+            }
+        }
         // Last, so that the notices cover every change of which the reply can tell the guest.
         let (latest_notice, notices) = grants::notices_after(call.notices_seen);
         if notices.is_none() {
             flags |= Reply::NOTICES_LOST;
+        }
+        if !steps.is_empty() || file_len > 0 {
+            process.calls().add_fill();
         }
         let data = core::mem::take(&mut *self.outbox.lock());
         process.calls().add_forwarded(call.data_len + data.len());
@@ -85,6 +117,8 @@ impl Deputy {
             latest_notice,
             notices: List::new(notices.as_deref().unwrap_or_default())?,
             steps: List::new(&steps)?,
+            free_descriptors,
+            file: List::new(encoded.get(..file_len).unwrap_or_default())?,
             data: &[],
         };
         self.stream.send_with(call.seq, &reply, &data)

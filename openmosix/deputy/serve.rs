@@ -4,6 +4,7 @@
 //!
 //! ```text
 //!  guest: Call ───────────▶ execute, handle signals ──▶ Signal…, Reply
+//!  guest: Journal ────────▶ replay
 //!  guest: FetchFile ──────▶ read the file ────────────▶ Pages
 //!  guest: Quiesced, … ────▶ end the loop; the thread's group returns home or is relayed
 //!  guest's node: Evict ───▶ request a migration
@@ -38,6 +39,7 @@ use crate::{
         signal, //
     },
     wire::{
+        journal::Journal,
         life,
         prepare::Reason,
         Kind, //
@@ -112,7 +114,7 @@ fn step(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
         let state = deputy.state.lock();
         (state.recall.is_held, state.timers)
     };
-    if !holding && (deputy.requested_recall(process).is_some() || deputy.is_invalidation_due()) {
+    if !holding && (deputy.requested_recall(process).is_some() || deputy.is_pause_due()) {
         return handle_event(deputy, process);
     }
     if now_ms().saturating_sub(timers.polled_ms) >= u64::from(BUSY_POLL_MS) {
@@ -211,6 +213,7 @@ fn check_stay_reasons(deputy: &Deputy, process: &Process) {
     if deputy.is_vfork_child() {
         return;
     }
+    deputy.check_permit(process);
     let stays = Stay::of(&process.leader(), None).needs_home() || deputy.mirror.is_outdated();
     if stays && process.destination() != Some(Destination::Home) {
         process.request(MigrationRequest::HOME);
@@ -243,23 +246,12 @@ fn handle_frame(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Afte
             execute::AfterCall::Leaves => AfterFrame::Leaves,
             execute::AfterCall::Replaced => AfterFrame::Left(ServeEnd::Replaced),
         }),
-        Kind::FetchFile => deputy.send_file_pages(&frame).map(|()| AfterFrame::Runs),
-        Kind::Grown => {
-            deputy.mm().grow(frame.read::<life::Grown>()?.start);
-            Ok(AfterFrame::Runs)
+        Kind::FetchFile => {
+            process.calls().add_fill();
+            deputy.send_file_pages(&frame).map(|()| AfterFrame::Runs)
         }
-        Kind::Masked => {
-            signal::set_blocked(frame.read::<life::Masked>()?.blocked);
-            if signal::pending() {
-                // The guest is behind a fast timer: let the program run before the next signal.
-                deputy.defer_pause_for(u64::from(MIN_POLL_MS));
-            }
-            Ok(AfterFrame::Runs)
-        }
-        Kind::SignalAction => {
-            let acts: life::SignalAction = frame.read()?;
-            // An action that the guest could not set has not changed.
-            let _ = signal::take_action(acts.number, acts.action.into());
+        Kind::Journal => {
+            deputy.replay(frame.read::<Journal<'_>>()?.entries)?;
             Ok(AfterFrame::Runs)
         }
         // The guest has changed its mask, and waits for the signals that are now unblocked.
@@ -269,6 +261,7 @@ fn handle_frame(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Afte
             handle_paused(deputy, process, &paused)
         }
         Kind::Quiesced => {
+            deputy.end_journal();
             let stopped = QuiescedThread::receive(deputy, process, frame.read()?)?;
             Ok(AfterFrame::Left(ServeEnd::Quiesced(stopped)))
         }
@@ -355,7 +348,13 @@ impl Deputy {
         self.defer_pause_for(u64::try_from(since.elapsed().as_millis()).unwrap_or(0));
     }
 
-    fn defer_pause_for(&self, ms: u64) {
+    /// Returns whether the guest must be paused for a mapped file or for its journal.
+    fn is_pause_due(&self) -> bool {
+        self.is_invalidation_due() || self.is_journal_due()
+    }
+
+    /// Lets the guest run for `ms` before the next pause.
+    pub(super) fn defer_pause_for(&self, ms: u64) {
         let until_ms = now_ms().saturating_add(ms.min(MAX_PAUSE_DELAY_MS));
         self.state.lock().timers.next_pause_ms = until_ms;
     }
@@ -372,7 +371,7 @@ fn handle_event(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> 
 
 fn pause_guest(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
     sys::task::after_call();
-    let wanted = deputy.recall_reason(process).is_some() || deputy.is_invalidation_due();
+    let wanted = deputy.recall_reason(process).is_some() || deputy.is_pause_due();
     if !wanted && !signal::pending() {
         // Only a kick. A signal that races with this check is handled at the next pause.
         signal::forget_kick();
@@ -399,6 +398,7 @@ fn pause_guest(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
 /// Handles signals and recalls for a guest that has paused on its way to user mode.
 #[inline(never)]
 fn handle_paused(deputy: &Deputy, process: &Process, paused: &life::Paused) -> Result<AfterFrame> {
+    deputy.end_journal();
     deputy.charge(paused.cpu_ns);
     signal::set_blocked(paused.blocked);
     let (ip, sp) = (paused.ip, paused.sp);

@@ -5,6 +5,7 @@
 //! Locks: `Deputy::state` is a leaf spinlock that page faults take too. Its guard must not be alive
 //! across code that sleeps, accesses user memory or may end the task.
 
+use super::journal::JournalPermit;
 use crate::sys::guest::Window;
 
 /// The data behind `Deputy::state`.
@@ -15,6 +16,7 @@ pub(super) struct DeputyState {
     pub(super) timers: Timers,
     pub(super) files: FileState,
     pub(super) window: WindowSlot,
+    pub(super) permit: JournalPermit,
 }
 
 /// The part of the guest's usage that has been charged at home.

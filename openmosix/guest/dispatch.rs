@@ -34,10 +34,7 @@ use crate::{
     },
     wire::{
         call::Reply,
-        life::{
-            Masked,
-            SignalAction, //
-        },
+        journal::Deferred,
         prepare::Reason, //
     }, //
 };
@@ -92,6 +89,8 @@ pub(super) enum CallOutcome {
     Result(i64),
     /// The process must return home and repeat the call there.
     HomeFirst,
+    /// A signal has arrived with a reply. Its frame is set up here, and the call is repeated.
+    Repeat,
 }
 
 impl GuestThread {
@@ -127,13 +126,12 @@ impl GuestThread {
                 self.finish(&regs);
                 true
             }
-            Ok(CallOutcome::HomeFirst) if signal::pending() => {
-                // A signal arrived with a reply. Set up its frame here, then repeat the call.
-                regs.rewind();
+            Ok(CallOutcome::HomeFirst) if !signal::pending() => {
+                self.call_at_home(&mut regs);
                 true
             }
-            Ok(CallOutcome::HomeFirst) => {
-                self.call_at_home(&mut regs);
+            Ok(CallOutcome::HomeFirst | CallOutcome::Repeat) => {
+                regs.rewind();
                 true
             }
             Err(error) => {
@@ -208,7 +206,11 @@ impl GuestThread {
         }
         match route {
             Route::Guest => Ok(CallOutcome::Native),
-            Route::Home => self.forward(nr, args, regs).map(CallOutcome::Result),
+            Route::Home => match self.descriptor_call(nr, args, regs)? {
+                Some(result) => Ok(CallOutcome::Result(result)),
+                None if signal::pending() => Ok(CallOutcome::Repeat),
+                None => self.forward(nr, args, regs).map(CallOutcome::Result),
+            },
             Route::Both => self.both(nr, args, regs),
             Route::HomeFirst => {
                 pr_debug!(
@@ -223,6 +225,12 @@ impl GuestThread {
 
     /// Runs a call at home and, if it succeeds there, also locally.
     fn both(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
+        if nr == bindings::__NR_set_robust_list && self.may_defer(Reply::MAY_DEFER) {
+            // Both nodes accept the same arguments.
+            let [head, len, ..] = *args;
+            self.record(Deferred::RobustList { head, len })?;
+            return Ok(CallOutcome::Native);
+        }
         let result = self.forward(nr, args, regs)?;
         if result < 0 {
             return Ok(CallOutcome::Result(result));
@@ -238,13 +246,13 @@ impl GuestThread {
         regs: &mut Regs<'_>,
     ) -> Result<CallOutcome> {
         match special {
-            Special::Mmap => self.change_layout(|| self.mmap(nr, args, regs)),
-            Special::Munmap => self.change_layout(|| self.munmap(nr, args, regs)),
-            Special::Mprotect => self.change_layout(|| self.mprotect(nr, args, regs)),
-            Special::Mremap => self.change_layout(|| self.mremap(nr, args, regs)),
+            Special::Mmap => self.change_layout(nr, args, || self.mmap(nr, args, regs)),
+            Special::Munmap => self.change_layout(nr, args, || self.munmap(nr, args, regs)),
+            Special::Mprotect => self.change_layout(nr, args, || self.mprotect(nr, args, regs)),
+            Special::Mremap => self.change_layout(nr, args, || self.mremap(nr, args, regs)),
             // `brk(0)` only queries the end of the heap.
             Special::Brk if args[0] == 0 => Ok(CallOutcome::Result(sys::guest::brk().1 as i64)),
-            Special::Brk => self.change_layout(|| self.brk(nr, args, regs)),
+            Special::Brk => self.change_layout(nr, args, || self.brk(nr, args, regs)),
             Special::Madvise => self.madvise(nr, args, regs),
             Special::Mincore => self.mincore(nr, args, regs),
             Special::SigAction => {
@@ -349,7 +357,7 @@ impl GuestThread {
             return self.forward(nr, args, regs).map(CallOutcome::Result);
         };
         if blocked != now {
-            self.rpc.stream().send(0, &Masked { blocked })?;
+            self.send_signal_state(Deferred::Mask { blocked })?;
         }
         Ok(CallOutcome::Native)
     }
@@ -368,10 +376,10 @@ impl GuestThread {
             // The action is set even if the old one cannot be written.
             if action != 0 && (result == 0 || result == FAULT) {
                 let action = signal::action(signal as usize).into();
-                let number = signal;
-                self.rpc
-                    .stream()
-                    .send(0, &SignalAction { number, action })?;
+                self.send_signal_state(Deferred::Action {
+                    signal: signal as u32,
+                    action,
+                })?;
             }
             return Ok(CallOutcome::Result(result));
         }

@@ -4,7 +4,10 @@
 
 use super::{
     dispatch::FAULT,
-    names::PendingLookup,
+    names::{
+        self,
+        PendingLookup, //
+    },
     thread::GuestThread, //
 };
 use crate::{
@@ -21,15 +24,18 @@ use crate::{
     syscall::{
         request::Broken,
         Args,
+        Memory,
         Plan,
-        Request, //
+        Request,
+        UserMemory, //
     },
     wire::{
         call::{
             Call,
             Reply, //
         },
-        pages::FileRef, //
+        pages::FileRef,
+        List, //
     }, //
 };
 use kernel::{
@@ -40,8 +46,13 @@ use kernel::{
 };
 
 /// Writes the output of a call to the program's memory, and returns the result of the call.
-fn copy_out(request: &Request<'_>, result: i64, data: &[u8]) -> Result<i64> {
-    match request.finish(result, data, &mut User) {
+fn copy_out(
+    memory: &mut impl Memory,
+    request: &Request<'_>,
+    result: i64,
+    data: &[u8],
+) -> Result<i64> {
+    match request.finish(result, data, memory) {
         Ok(()) => Ok(result),
         // The buffer was writable earlier, but its file may have been truncated.
         Err(Broken::Fault) => Ok(FAULT),
@@ -75,21 +86,49 @@ impl GuestThread {
         regs: &mut Regs<'_>,
         finish: impl FnOnce(&Reply<'_>, u32) -> i64,
     ) -> Result<(i64, (u32, FileRef))> {
+        self.forward_from(&mut User, nr, args, regs, finish)
+    }
+
+    /// Completes a lookup from the cache, if possible.
+    fn answer_lookup(
+        &self,
+        request: &Request<'_>,
+        lookup: &PendingLookup<'_>,
+    ) -> Result<Option<i64>> {
+        let Some(answer) = lookup.answer() else {
+            return Ok(None);
+        };
+        let result = match lookup.open_flags().filter(|_| answer.result >= 0) {
+            Some(flags) => self.open_locally(answer, flags)?.map(i64::from),
+            None => Some(copy_out(&mut User, request, answer.result, answer.data())?),
+        };
+        Ok(result.inspect(|_| names::count_hit()))
+    }
+
+    /// Like [`Self::forward_with`], for a call whose arguments point into `memory`.
+    pub(super) fn forward_from(
+        &self,
+        memory: &mut impl UserMemory,
+        nr: u32,
+        args: &Args,
+        regs: &mut Regs<'_>,
+        finish: impl FnOnce(&Reply<'_>, u32) -> i64,
+    ) -> Result<(i64, (u32, FileRef))> {
         let mut bytes = KVVec::new();
-        let request = match Plan::new(u64::from(nr), args, &User) {
+        let request = match Plan::new(u64::from(nr), args, memory) {
             // The call has only scalar arguments.
             Ok(plan) if plan.is_empty() => None,
             Ok(plan) if bytes.resize(plan.request_len(), 0, GFP_KERNEL).is_ok() => {
-                plan.encode(&User, &mut bytes).ok()
+                plan.encode(memory, &mut bytes).ok()
             }
             // Without a request buffer, home fetches the pages on demand.
             _ => None,
         };
         let lookup = request.as_ref().and_then(|it| self.begin_lookup(it));
-        let hit = lookup.as_ref().and_then(PendingLookup::hit);
-        if let (Some(request), Some(answer)) = (&request, hit) {
-            let result = copy_out(request, answer.result, answer.data())?;
-            return Ok((result, (0, FileRef::NONE)));
+        if let (Some(request), Some(lookup)) = (&request, &lookup) {
+            if let Some(result) = self.answer_lookup(request, lookup)? {
+                return Ok((result, (0, FileRef::NONE)));
+            }
         }
         // Home now handles the next `restart_syscall()`, and any wait that the migration
         // interrupted.
@@ -98,10 +137,11 @@ impl GuestThread {
         self.sync_stacks()?;
         let CodePlace { ip, sp } = regs.place();
         let mut flags = if request.is_some() { Call::CARRIED } else { 0 };
-        if lookup.is_some() || self.view().is_some() {
+        if self.wants_view(nr, lookup.is_some()) {
             flags |= Call::WANTS_VIEW;
         }
         let ticket = self.cache_ticket()?;
+        let entries = self.entries_for_call(nr, args);
         let call = Call {
             nr,
             flags,
@@ -113,6 +153,7 @@ impl GuestThread {
             resident: self.guest.resident(),
             totals: self.guest.totals(),
             notices_seen: ticket.notices_seen(),
+            journal: List::new(entries.bytes())?,
             data: &[],
         };
         let process_ns = sys::task::process_cpu_ns();
@@ -120,11 +161,13 @@ impl GuestThread {
         let sent_ns = machine::now_ns();
         let frame = self.rpc.call(&call, data)?;
         let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
+        self.return_buffer(entries);
         // The reply satisfies earlier pause requests. A request that arrives from now on, while the
         // reply is copied out, remains pending.
         self.rpc.discard_pauses();
         let mut reply: Reply<'_> = frame.read()?;
         self.update_cache(&ticket, &reply, lookup.as_ref());
+        self.renew_journal(&ticket, nr, args, &reply);
         let overhead_ns = waited_ns.saturating_sub(reply.home_ns);
         self.guest.overhead_ns.add(overhead_ns, Relaxed);
         self.guest.cpu_clock.record_cpu(process_ns, reply.cpu_ns);
@@ -133,7 +176,7 @@ impl GuestThread {
             self.invalidate(&stale);
         }
         if let (Some(request), true) = (request, reply.flags & Reply::ANSWERED != 0) {
-            reply.result = copy_out(&request, reply.result, reply.data)?;
+            reply.result = copy_out(memory, &request, reply.result, reply.data)?;
         }
         let created = u32::try_from(reply.flags >> Reply::MADE_SHIFT).map_err(|_| EPROTO)?;
         reply.result = finish(&reply, created);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! System calls that change the address space. Home decides, and this node mirrors the change.
+//! System calls that change the address space. Unless the guest can [make the change
+//! first](super::layout), home decides, and this node mirrors the change.
 
 use super::{
     dispatch::CallOutcome,
@@ -29,9 +30,9 @@ use crate::{
         }, //
     },
     syscall::Args,
-    wire::life::{
-        Grown,
-        Stale, //
+    wire::{
+        journal::Deferred,
+        life::Stale, //
     }, //
 };
 use kernel::{
@@ -112,6 +113,15 @@ fn cuts_shared(mm: &AddressSpace, start: u64, len: u64) -> bool {
         || is_inside(end)
 }
 
+/// Returns the advice on huge pages that the `flags` of `mmap()` imply.
+pub(super) fn advice_of(flags: u64) -> u32 {
+    if flags & u64::from(bindings::MAP_STACK) != 0 {
+        bindings::MADV_NOHUGEPAGE
+    } else {
+        0
+    }
+}
+
 /// Unmaps a range that home has unmapped.
 fn unmap(start: u64, len: u64) -> Result {
     retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || {
@@ -120,10 +130,12 @@ fn unmap(start: u64, len: u64) -> Result {
 }
 
 impl GuestThread {
-    /// Runs a call that changes the layout, after bringing home's view of the layout up to date.
+    /// Runs a call that changes the layout: on this node if possible, otherwise by `forward`.
     pub(super) fn change_layout(
         &self,
-        call: impl FnOnce() -> Result<CallOutcome>,
+        nr: u32,
+        args: &Args,
+        forward: impl FnOnce() -> Result<CallOutcome>,
     ) -> Result<CallOutcome> {
         // Otherwise home could give another thread an address that is still mapped here.
         let _guard = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
@@ -134,7 +146,10 @@ impl GuestThread {
             return Ok(CallOutcome::HomeFirst);
         }
         self.sync_stacks()?;
-        let outcome = call()?;
+        let outcome = match self.change_layout_locally(&mm, nr, args)? {
+            Some(outcome) => outcome,
+            None => forward()?,
+        };
         self.guest.stack_pages.store(mm.stack_pages(), Relaxed);
         Ok(outcome)
     }
@@ -163,7 +178,7 @@ impl GuestThread {
             let place = (vma.end, vma.start);
             if !self.guest.grown.lock().contains(&place) {
                 let start = vma.start as u64;
-                self.rpc.stream().send(0, &Grown { start })?;
+                self.record(Deferred::Grown { start })?;
             }
             now.push(place, GFP_KERNEL)?;
         }
@@ -209,6 +224,7 @@ impl GuestThread {
             end: end as usize,
             prot: (prot & 7) as u32,
             growsdown: u32::from(flags & map::GROWSDOWN != 0),
+            advice: advice_of(flags),
             kind,
             file_ref: file_ref.into(),
             ..Vma::default()
@@ -377,9 +393,15 @@ impl GuestThread {
             | bindings::MADV_WIPEONFORK
             | bindings::MADV_KEEPONFORK
             | bindings::MADV_DONTDUMP
-            | bindings::MADV_DODUMP
-            | bindings::MADV_HUGEPAGE
-            | bindings::MADV_NOHUGEPAGE => self.forward(nr, args, regs).map(CallOutcome::Result),
+            | bindings::MADV_DODUMP => self.forward(nr, args, regs).map(CallOutcome::Result),
+            bindings::MADV_HUGEPAGE | bindings::MADV_NOHUGEPAGE => {
+                let result = self.forward(nr, args, regs)?;
+                // Only private memory has huge pages here. A failure costs no more than speed.
+                if !AddressSpace::current()?.range_has(args[0], args[1], !(1 << ANON)) {
+                    cpu::call(nr, args);
+                }
+                Ok(CallOutcome::Result(result))
+            }
             _ => Ok(CallOutcome::HomeFirst),
         }
     }

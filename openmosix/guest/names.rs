@@ -10,6 +10,7 @@ use crate::{
         self,
         CacheMode, //
     },
+    error::KernelSlots,
     names::{
         cache::{
             CacheTicket,
@@ -18,8 +19,11 @@ use crate::{
             NameTables,
             ThreadView, //
         },
-        lookup::PathLookup,
-        slots::SlotStorage, //
+        descriptors,
+        lookup::{
+            LookupKind,
+            PathLookup, //
+        }, //
     },
     sys::{
         atomic::fetch_max,
@@ -44,7 +48,7 @@ use crate::{
     }, //
 };
 use kernel::{
-    alloc::flags::__GFP_NOWARN,
+    bindings,
     new_spinlock,
     prelude::*,
     sync::{
@@ -67,16 +71,6 @@ const FREE_MULTIPLE: u64 = 8;
 
 /// The time after a failed attempt to allocate the tables before the next one.
 const ALLOCATE_INTERVAL_MS: u64 = 1_000;
-
-struct KernelSlots;
-
-impl SlotStorage for KernelSlots {
-    type Slice<T> = KVVec<T>;
-
-    fn filled<T: Clone>(value: T, len: usize) -> Option<KVVec<T>> {
-        KVVec::from_elem(value, len, GFP_KERNEL | __GFP_NOWARN).ok()
-    }
-}
 
 #[pin_data]
 struct SharedNames {
@@ -103,7 +97,9 @@ pub(crate) fn start() -> Result {
 }
 
 /// Runs `work` under the lock. The caller drops the result.
-fn with_cache<R>(work: impl FnOnce(&mut NameCache<KernelSlots>) -> Option<R>) -> Option<R> {
+pub(super) fn with_cache<R>(
+    work: impl FnOnce(&mut NameCache<KernelSlots>) -> Option<R>,
+) -> Option<R> {
     work(&mut NAMES.as_ref()?.cache.lock())
 }
 
@@ -165,14 +161,20 @@ pub(super) struct PendingLookup<'a> {
     cached: Option<(ThreadView, CachedAnswer)>,
     /// The cache's position in home's log before it was consulted, if the answer is to be verified.
     verify_at: Option<u64>,
+    /// The descriptor that a cached open would return, if the answer is to be verified.
+    next_descriptor: Option<u32>,
 }
 
 impl PendingLookup<'_> {
-    /// Returns the cached answer if the call need not be forwarded, and counts that as a hit.
-    pub(super) fn hit(&self) -> Option<&CachedAnswer> {
+    /// Returns the cached answer, unless it is to be verified.
+    pub(super) fn answer(&self) -> Option<&CachedAnswer> {
         let (_, answer) = self.cached.as_ref().filter(|_| self.verify_at.is_none())?;
-        HITS.add(1, Relaxed);
         Some(answer)
+    }
+
+    /// Returns the flags of the call, if it is an `open()`.
+    pub(super) fn open_flags(&self) -> Option<u32> {
+        self.lookup.kind.opens().then_some(self.lookup.variant[1])
     }
 
     /// Compares the cached answer with the native one, unless something has changed meanwhile.
@@ -190,25 +192,55 @@ impl PendingLookup<'_> {
         {
             return;
         }
-        VERIFIED.add(1, Relaxed);
         let PathLookup {
             path,
             kind,
             variant: [nr, ..],
             ..
         } = self.lookup;
-        if cached.result != reply.result || !kind.is_same_data(cached.data(), reply.data) {
-            pr_err!(
-                "wrong cached answer for {}({:?}): {} {:02x?} instead of {} {:02x?}\n",
-                syscall::name(nr.into()),
-                kernel::str::BStr::from_bytes(path),
-                cached.result,
-                cached.data(),
-                reply.result,
-                reply.data
-            );
-            warn_on!(true);
-        }
+        let is_same = match cached.opened().filter(|_| kind.opens()) {
+            Some(file) => {
+                let mut files = reply.file.iter();
+                reply.result >= 0
+                    && self
+                        .next_descriptor
+                        .is_none_or(|fd| reply.result == fd.into())
+                    && files.all(|it| LookupKind::STAT.is_same_output(&it.stat, &file.stat))
+            }
+            None => cached.result == reply.result && kind.is_same_data(cached.data(), reply.data),
+        };
+        report_difference(is_same, nr, path, (cached.result, cached.data()), reply);
+    }
+}
+
+/// Counts a call that the cache has answered.
+pub(super) fn count_hit() {
+    HITS.add(1, Relaxed);
+}
+
+/// Counts a verified answer, and raises a kernel warning unless it `is_same` as the native one.
+pub(super) fn report_difference(
+    is_same: bool,
+    nr: u32,
+    path: &[u8],
+    (result, data): (i64, &[u8]),
+    reply: &Reply<'_>,
+) {
+    /// The most bytes of an answer that are logged.
+    const SHOWN: usize = 160;
+
+    VERIFIED.add(1, Relaxed);
+    if !is_same {
+        pr_err!(
+            "wrong cached answer for {}({:?}): {} {:02x?} instead of {} {:02x?}\n",
+            syscall::name(nr.into()),
+            kernel::str::BStr::from_bytes(path),
+            result,
+            data.get(..SHOWN).unwrap_or(data),
+            reply.result,
+            reply.data.get(..SHOWN).unwrap_or(reply.data)
+        );
+        warn_on!(true);
     }
 }
 
@@ -226,14 +258,30 @@ impl GuestThread {
         let mode = caching::mode();
         let lookup = PathLookup::parse(request).filter(|_| mode != CacheMode::Off)?;
         let (home, view, now_ms) = (self.guest.origin.node, self.view(), now_ms());
+        let verifies = mode == CacheMode::Verify;
+        let next_descriptor = verifies.then(|| self.with_descriptors(|table| table.next_free()));
         with_cache(|cache| {
-            let verifies = mode == CacheMode::Verify;
             Some(PendingLookup {
                 lookup,
                 cached: view.and_then(|it| Some((it, cache.find(home, &it, &lookup, now_ms)?))),
                 verify_at: verifies.then(|| cache.ticket(home, now_ms).notices_seen()),
+                next_descriptor: next_descriptor.flatten(),
             })
         })
+    }
+
+    /// Returns whether the thread may answer later calls on its own after call `nr`.
+    pub(super) fn wants_view(&self, nr: u32, is_lookup: bool) -> bool {
+        let starts_journal = || {
+            (descriptors::may_hand_over(nr)
+                || (bindings::__NR_mmap..=bindings::__NR_brk).contains(&nr))
+                && self.is_isolated()
+        };
+        caching::mode() != CacheMode::Off
+            && (is_lookup
+                || self.view().is_some()
+                || self.may_defer(Reply::MAY_DEFER)
+                || starts_journal())
     }
 
     /// Records that the thread is about to send a call.
@@ -250,7 +298,7 @@ impl GuestThread {
         reply: &Reply<'_>,
         pending: Option<&PendingLookup<'_>>,
     ) {
-        if !reply.steps.is_empty() {
+        if !reply.steps.is_empty() || !reply.file.is_empty() {
             allocate_tables();
         }
         let lookup = pending.map(|pending| &pending.lookup);

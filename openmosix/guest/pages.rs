@@ -313,7 +313,14 @@ fn poke(
 /// Writes `data`, which lies within one page.
 fn change(memory: &AddressSpace, addr: u64, data: &[u8], page: &mut [u8; PAGE]) -> Result {
     if data.len() == PAGE {
-        return memory.put(addr, data);
+        // Replacing a part of a huge page would split it.
+        let is_patched =
+            memory.peek(addr, page) == Ok(PageContent::Copied) && memory.patch(addr, data).is_ok();
+        return if is_patched {
+            Ok(())
+        } else {
+            memory.put(addr, data)
+        };
     }
     let start = addr & !(PAGE as u64 - 1);
     match memory.patch(addr, data) {

@@ -40,6 +40,7 @@ use crate::{
         task::PriorityBoost, //
     },
     wire::{
+        journal::Deferred,
         life,
         prepare::{
             Abort,
@@ -75,6 +76,7 @@ impl GuestThread {
     }
 
     fn try_resume(&self, regs: &mut Regs<'_>) -> Result {
+        self.send_due_journal()?;
         let connection = self.rpc.stream().connection();
         self.process
             .threads()
@@ -128,7 +130,7 @@ impl GuestThread {
             // the next signal.
             self.update(|state| state.timers = TimerStreak::ProgramTurn);
             let blocked = signal::blocked();
-            self.rpc.stream().send(0, &life::Masked { blocked })?;
+            self.send_signal_state(Deferred::Mask { blocked })?;
         } else if report_mask || pause {
             // Signals that the new mask unblocks must be delivered before the program continues.
             self.pause(regs)?;
@@ -214,6 +216,7 @@ impl GuestThread {
 
     /// Reports the thread's state, and waits until home resumes or recalls it.
     fn pause(&self, regs: &Regs<'_>) -> Result {
+        self.end_journal()?;
         let CodePlace { ip, sp } = regs.place();
         self.rpc.stream().send(
             0,
@@ -342,6 +345,7 @@ impl GuestThread {
         let stream = self.rpc.stream();
         let cpu_ns = sys::task::cpu_time(&self.task);
         let together = stream.connection().together();
+        self.end_journal()?;
         stream.send(
             0,
             &life::Quiesced {

@@ -3,6 +3,7 @@
 //! One task of a guest: its RPC channel, and the work pending for its return to user mode.
 
 use super::{
+    journal::JournalState,
     rpc::HomeRpc,
     state::PrivateState,
     Guest, //
@@ -55,6 +56,9 @@ pub(crate) struct GuestThread {
     /// call copies.
     #[pin]
     pub(super) view: SpinLock<Option<ThreadView>>,
+    /// The [journal](super::journal), once the thread has been allowed to keep one.
+    #[pin]
+    pub(super) journal: SpinLock<Option<KBox<JournalState>>>,
     /// Accessed only through [`Self::state`] and [`Self::update`], so that no guard escapes.
     #[pin]
     state: SpinLock<PrivateState>,
@@ -84,6 +88,7 @@ impl GuestThread {
                 signals <- new_mutex!(KVVec::new()),
                 fault <- new_spinlock!(None),
                 view <- new_spinlock!(None, "GuestThread::view"),
+                journal <- new_spinlock!(None, "GuestThread::journal"),
                 state <- new_spinlock!(PrivateState::default(), "GuestThread::state"),
                 is_vfork_child,
             }),
@@ -137,6 +142,8 @@ impl GuestThread {
         file_ref: FileRef,
         pages: &mut [&mut [u8]],
     ) -> Result<usize> {
+        // Home must have the mapping.
+        self.send_journal()?;
         self.rpc.read_files(addr, file_ref, pages)
     }
 

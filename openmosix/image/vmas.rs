@@ -10,11 +10,12 @@ use crate::{
     },
     process::target::Token,
     sys::{
-        guest,
+        guest, huge,
         mm::{
-            AddressSpace,
+            Claim,
             Vma, //
         },
+        replay,
     },
     wire::{
         image::{
@@ -41,10 +42,15 @@ fn to_wire(vma: &Vma) -> image::VmaRecord {
     } else {
         0
     };
+    let advice = match vma.advice {
+        bindings::MADV_HUGEPAGE => image::VmaRecord::HUGE,
+        bindings::MADV_NOHUGEPAGE => image::VmaRecord::NO_HUGE,
+        _ => 0,
+    };
     image::VmaRecord {
         start: vma.start as u64,
         end: vma.end as u64,
-        flags: u64::from(vma.prot) | stack,
+        flags: u64::from(vma.prot) | stack | advice,
         kind: u64::from(vma.kind),
         file_ref: vma.file_ref.into(),
         object: vma.object,
@@ -62,6 +68,11 @@ fn from_wire(vma: &image::VmaRecord) -> Result<Vma> {
     out.end = vma.end as usize;
     out.prot = (vma.flags & 7) as u32;
     out.growsdown = u32::from(vma.flags & image::VmaRecord::GROWS_DOWN != 0);
+    if vma.flags & image::VmaRecord::NO_HUGE != 0 {
+        out.advice = bindings::MADV_NOHUGEPAGE;
+    } else if vma.flags & image::VmaRecord::HUGE != 0 {
+        out.advice = bindings::MADV_HUGEPAGE;
+    }
     out.kind = u32::try_from(vma.kind).map_err(|_| EPROTO)?;
     out.file_ref = vma.file_ref.into();
     (out.object, out.offset, out.size) = (vma.object, vma.offset, vma.size);
@@ -69,7 +80,8 @@ fn from_wire(vma: &image::VmaRecord) -> Result<Vma> {
 }
 
 /// Sends the layout of the current task. `family` is its family's token, or all zeros.
-pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, family: Token) -> Result {
+pub(crate) fn capture(stream: &Stream, claim: &Claim, family: Token) -> Result {
+    let mm = claim.mm();
     let (start_brk, brk) = guest::brk();
     stream.send(
         0,
@@ -77,6 +89,8 @@ pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, family: Token) -> Resu
             start_brk,
             brk,
             vdso: mm.vdso(),
+            mmap_base: replay::mmap_base() as u64,
+            huge: huge::policy(claim),
             family,
         },
     )?;
@@ -111,14 +125,15 @@ fn put<'a, T: Fixed<'a>>(record: &T, to: &mut KVVec<u8>) -> Result {
 }
 
 /// Maps the vDSO, which precedes all other mappings, and sets the heap bounds of the current guest.
-/// Returns the family's token, or all zeros.
-pub(crate) fn install_numbers(frame: &Frame) -> Result<Token> {
+/// Returns the message, for its other fields.
+pub(crate) fn install_numbers(frame: &Frame) -> Result<Mm> {
     let numbers: Mm = frame.read()?;
     if numbers.vdso != 0 {
         guest::map_vdso(numbers.vdso)?;
     }
     guest::set_brk(numbers.start_brk, numbers.brk)?;
-    Ok(numbers.family)
+    replay::set_mmap_base(numbers.mmap_base as usize);
+    Ok(numbers)
 }
 
 /// Calls `map` to create each mapping of the current guest.

@@ -277,6 +277,8 @@ impl Connection {
         let mut payload = KVVec::new();
         retry::on_enomem(Deadline::ms(PEER_TIMEOUT_MS), || {
             payload.clear();
+            // Growing field by field would reallocate several times.
+            payload.reserve(M::MIN, GFP_KERNEL)?;
             Ok(message.encode(&mut crate::error::Growing(&mut payload))?)
         })?;
         self.send(M::KIND, epoch, seq, &[&payload, more])

@@ -43,10 +43,7 @@ use crate::{
     sys::{
         self,
         fsnotify::FileWatch,
-        mm::{
-            AddressSpace,
-            Claim, //
-        }, //
+        mm::Claim, //
     },
     wire::{
         call::ResourceLimits,
@@ -89,7 +86,7 @@ impl Transfer {
     fn send_head(
         group: &MigrationGroup<'_>,
         mut target: Target,
-        mm: &AddressSpace,
+        claim: &Claim,
     ) -> Result<Self, MigrationError> {
         fault_inject::hit(Point::DepartCopy)?;
         let parts = group.take_parts()?;
@@ -99,7 +96,7 @@ impl Transfer {
             .family()
             .map_or(Token::default(), |family| family.token());
         let _together = target.stream.connection().together();
-        image::send_head(&target, &parts, mm, family)?;
+        image::send_head(&target, &parts, claim, family)?;
         Ok(Self {
             target,
             streams,

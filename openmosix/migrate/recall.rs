@@ -232,6 +232,7 @@ fn return_home(
         process.cool_down(timer.record().total_ms());
     }
     deputy.release_claim();
+    sys::huge::collapse(deputy.mm());
     process.migrated(timer.done());
     group.resume(KVec::new());
     Ok(())

@@ -15,6 +15,7 @@
 
 use super::{
     lookup::{
+        LookupKind,
         PathLookup,
         MAX_ANSWER, //
     },
@@ -26,11 +27,18 @@ use super::{
 };
 use crate::wire::{
     call::{
+        Handover,
         LookupScope,
         Reply,
         MAX_STEPS, //
     },
-    id::NodeId, //
+    codec::{
+        Field,
+        Reader, //
+    },
+    id::NodeId,
+    Full,
+    Put, //
 };
 
 /// How long the cache is used after the sending of the latest call that home has answered. A guest
@@ -52,7 +60,7 @@ const STEPS_PER_ANSWER: usize = 2;
 pub(crate) struct CachedAnswer {
     pub(crate) result: i64,
     last_step: u64,
-    expires_ms: u64,
+    pub(crate) expires_ms: u64,
     len: u16,
     data: [u8; MAX_ANSWER],
 }
@@ -69,6 +77,21 @@ impl CachedAnswer {
     /// Returns the reply data.
     pub(crate) fn data(&self) -> &[u8] {
         self.data.get(..self.len.into()).unwrap_or_default()
+    }
+
+    /// Returns the file, if this is the answer to a successful [`LookupKind::OpenRead`].
+    pub(crate) fn opened(&self) -> Option<Handover> {
+        Reader::new(self.data()).get().ok()
+    }
+}
+
+impl Put for CachedAnswer {
+    fn put(&mut self, bytes: &[u8]) -> Result<(), Full> {
+        let free = self.data.get_mut(self.len.into()..).ok_or(Full)?;
+        let to = free.get_mut(..bytes.len()).ok_or(Full)?;
+        to.copy_from_slice(bytes);
+        self.len += bytes.len() as u16;
+        Ok(())
     }
 }
 
@@ -153,6 +176,11 @@ impl CacheTicket {
     pub(crate) fn notices_seen(&self) -> u64 {
         self.progress.notices_seen
     }
+
+    /// Returns the time from which the answer to the call must not be used.
+    pub(crate) fn expires_ms(&self) -> u64 {
+        self.sent_ms + MAX_AGE_MS
+    }
 }
 
 /// A thread's right to use the cache. Each reply to the thread replaces it.
@@ -160,6 +188,13 @@ impl CacheTicket {
 pub(crate) struct ThreadView {
     generation: u64,
     pub(crate) scope: LookupScope,
+}
+
+impl ThreadView {
+    /// Returns whether the views differ at most in the working directory.
+    pub(crate) fn continues(&self, other: &Self) -> bool {
+        self.generation == other.generation && self.scope.view == other.scope.view
+    }
 }
 
 /// See the module documentation.
@@ -215,6 +250,27 @@ impl<S: SlotStorage> NameCache<S> {
         }
     }
 
+    /// Returns whether the cache has had the notices of `home` recently enough to be used.
+    pub(crate) fn is_fresh(&mut self, home: NodeId, view: &ThreadView, now_ms: u64) -> bool {
+        self.progress(home)
+            .is_some_and(|it| it.generation == view.generation && now_ms < it.fresh_until_ms)
+    }
+
+    /// Returns whether no notice that has been applied has ended a lease of `file`.
+    pub(crate) fn has_leases(&mut self, view: &ThreadView, file: &Handover) -> bool {
+        let keys = file
+            .leases
+            .map(|id| self.hash.of(&[view.generation, id], &[]));
+        self.tables
+            .as_mut()
+            .is_some_and(|tables| keys.iter().all(|key| tables.leases.get(*key).is_some()))
+    }
+
+    /// Returns a number that stands for `words`, and that no user can make collide with another.
+    pub(crate) fn key_of(&self, words: &[u64]) -> u64 {
+        self.hash.of(words, &[])
+    }
+
     /// Returns the valid answer to a lookup.
     pub(crate) fn find(
         &mut self,
@@ -223,8 +279,7 @@ impl<S: SlotStorage> NameCache<S> {
         lookup: &PathLookup<'_>,
         now_ms: u64,
     ) -> Option<CachedAnswer> {
-        let progress = self.progress(home)?;
-        if progress.generation != view.generation || now_ms >= progress.fresh_until_ms {
+        if !self.is_fresh(home, view, now_ms) {
             return None;
         }
         let key = answer_key(self.hash, view, lookup);
@@ -262,6 +317,10 @@ impl<S: SlotStorage> NameCache<S> {
                 .steps
                 .insert(last_step, CachedStep { previous, lease });
         }
+        let files = reply.file.iter().filter(|_| !is_overtaken);
+        for lease in files.flat_map(|file| file.leases) {
+            tables.leases.insert(key(lease), ());
+        }
         for lease in reply.notices.iter() {
             tables.leases.remove(key(lease));
         }
@@ -269,7 +328,7 @@ impl<S: SlotStorage> NameCache<S> {
         // the steps would then revive a wrong answer.
         if let (Some(view), Some(lookup)) = (&view, lookup) {
             if last_step != 0 && tables.is_leased(last_step) {
-                if let Some(answer) = answer_of(ticket, reply, last_step) {
+                if let Some(answer) = answer_of(ticket, reply, lookup, last_step) {
                     tables
                         .answers
                         .insert(answer_key(hash, view, lookup), answer);
@@ -309,15 +368,24 @@ fn answer_key(hash: KeyedHash, view: &ThreadView, lookup: &PathLookup<'_>) -> u6
 }
 
 /// Returns the answer in a reply, unless it is too long.
-fn answer_of(ticket: &CacheTicket, reply: &Reply<'_>, last_step: u64) -> Option<CachedAnswer> {
+fn answer_of(
+    ticket: &CacheTicket,
+    reply: &Reply<'_>,
+    lookup: &PathLookup<'_>,
+    last_step: u64,
+) -> Option<CachedAnswer> {
     let mut answer = CachedAnswer {
         result: reply.result,
         last_step,
-        expires_ms: ticket.sent_ms + MAX_AGE_MS,
-        len: u16::try_from(reply.data.len()).ok()?,
+        expires_ms: ticket.expires_ms(),
         ..CachedAnswer::EMPTY
     };
-    let data = answer.data.get_mut(..reply.data.len())?;
-    data.copy_from_slice(reply.data);
+    if lookup.kind.opens() && reply.result >= 0 {
+        let is_pinned = |file: &Handover| file.pin != 0 && lookup.kind == LookupKind::OpenRead;
+        let file = reply.file.iter().find(is_pinned)?;
+        file.put(&mut answer).ok()?;
+    } else {
+        answer.put(reply.data).ok()?;
+    }
     (reply.flags & Reply::ANSWERED != 0).then_some(answer)
 }

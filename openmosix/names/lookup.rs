@@ -21,6 +21,11 @@ const O_NOFOLLOW: u32 = 0o400_000;
 const O_TMPFILE: u32 = 0o20_000_000;
 const W_OK: u32 = 2;
 
+/// The flags that a cached `open()` may have: `O_NOCTTY`, `O_NONBLOCK`, `O_LARGEFILE`,
+/// `O_DIRECTORY`, `O_NOFOLLOW` and `O_CLOEXEC`.
+pub(crate) const READ_FLAGS: u32 =
+    0o400 | 0o4000 | 0o100_000 | 0o200_000 | O_NOFOLLOW | 0o2_000_000;
+
 const ENOENT: i64 = -2;
 const EACCES: i64 = -13;
 const ENOTDIR: i64 = -20;
@@ -38,14 +43,26 @@ pub(crate) enum LookupKind {
     Access,
     /// The target of a symbolic link.
     Target,
-    /// An `open()`, which is cached only if the file does not exist.
+    /// An `open()` for reading, whose answer is a [local descriptor](super::descriptors).
+    OpenRead,
+    /// Any other `open()`, which is cached only if the file does not exist.
     Open,
+    /// The path of the working directory.
+    WorkingDirectory,
 }
 
 impl LookupKind {
+    /// The attributes as a `struct stat`.
+    pub(crate) const STAT: Self = Self::Attributes(64);
+
     /// Returns whether the answer depends on more of the file than its type and link target.
     pub(crate) fn reads_inode(self) -> bool {
-        matches!(self, Self::Attributes(_) | Self::Access)
+        matches!(self, Self::Attributes(_) | Self::Access | Self::OpenRead)
+    }
+
+    /// Returns whether the call needs a free descriptor.
+    pub(crate) fn opens(self) -> bool {
+        matches!(self, Self::OpenRead | Self::Open)
     }
 
     /// Returns whether a walk that ended in `end` explains the native `result`. Any other result
@@ -58,15 +75,27 @@ impl LookupKind {
             (_, Self::Access) => result == 0 || result == EACCES,
             (WalkEnd::Link, Self::Target) => result > 0,
             (WalkEnd::File, Self::Target) => result == EINVAL,
-            (_, Self::Open) => false,
+            (WalkEnd::File, Self::OpenRead | Self::WorkingDirectory) => result >= 0,
+            (_, Self::OpenRead | Self::WorkingDirectory | Self::Open) => false,
         }
     }
 
     /// Compares the reply data of two calls. The counts of blocks may differ, because a file system
     /// changes them on its own during writeback.
     pub(crate) fn is_same_data(self, one: &[u8], other: &[u8]) -> bool {
+        let (head, other_head) = (
+            one.get(..COUNT_LEN + LEN_LEN),
+            other.get(..COUNT_LEN + LEN_LEN),
+        );
+        let skipped = head.map_or(0, <[u8]>::len);
+        let rest = one.get(skipped..).zip(other.get(skipped..));
+        head == other_head && rest.is_some_and(|(one, other)| self.is_same_output(one, other))
+    }
+
+    /// Like [`Self::is_same_data`], for the content of the output buffer.
+    pub(crate) fn is_same_output(self, one: &[u8], other: &[u8]) -> bool {
         let blocks = match self {
-            Self::Attributes(at) => COUNT_LEN + LEN_LEN + at..COUNT_LEN + LEN_LEN + at + 8,
+            Self::Attributes(at) => at..at + 8,
             _ => 0..0,
         };
         let mut pairs = one.iter().zip(other).enumerate();
@@ -93,6 +122,7 @@ impl<'a> PathLookup<'a> {
         const STAT: u32 = 4;
         const LSTAT: u32 = 6;
         const ACCESS: u32 = 21;
+        const GETCWD: u32 = 79;
         const READLINK: u32 = 89;
         const OPENAT: u32 = 257;
         const NEWFSTATAT: u32 = 262;
@@ -103,6 +133,15 @@ impl<'a> PathLookup<'a> {
 
         let nr = u32::try_from(request.nr()).ok()?;
         let [first, second, third, fourth, fifth, _] = *request.args();
+        if nr == GETCWD {
+            let size = u32::try_from(second).ok().filter(|_| first != 0)?;
+            return Some(Self {
+                path: b".",
+                kind: LookupKind::WorkingDirectory,
+                follows: true,
+                variant: [nr, 0, size],
+            });
+        }
         // The arguments after the path. All that are not pointers have 32 bits.
         let (dir, path_arg, rest) = match nr {
             OPEN | STAT | LSTAT | ACCESS | READLINK => (AT_FDCWD, 0, [second, third, 0]),
@@ -110,15 +149,11 @@ impl<'a> PathLookup<'a> {
         };
         let [a, b, _] = rest.map(|arg| arg as u32);
         let (kind, output, flags, extra) = match nr {
+            OPEN | OPENAT if a & !READ_FLAGS == 0 => (LookupKind::OpenRead, None, a, 0),
             OPEN | OPENAT if a & (O_CREAT | O_TMPFILE) == 0 => (LookupKind::Open, None, a, 0),
-            STAT => (LookupKind::Attributes(64), rest.first(), 0, 0),
-            LSTAT => (
-                LookupKind::Attributes(64),
-                rest.first(),
-                AT_SYMLINK_NOFOLLOW,
-                0,
-            ),
-            NEWFSTATAT => (LookupKind::Attributes(64), rest.first(), b, 0),
+            STAT => (LookupKind::STAT, rest.first(), 0, 0),
+            LSTAT => (LookupKind::STAT, rest.first(), AT_SYMLINK_NOFOLLOW, 0),
+            NEWFSTATAT => (LookupKind::STAT, rest.first(), b, 0),
             STATX => (LookupKind::Attributes(48), rest.last(), a, b),
             // Write access also depends on whether the file system has become read-only.
             ACCESS | FACCESSAT if a & W_OK == 0 => (LookupKind::Access, None, 0, a),
@@ -128,9 +163,10 @@ impl<'a> PathLookup<'a> {
             }
             _ => return None,
         };
-        let no_follow = match kind {
-            LookupKind::Open => O_NOFOLLOW,
-            _ => AT_SYMLINK_NOFOLLOW,
+        let no_follow = if kind.opens() {
+            O_NOFOLLOW
+        } else {
+            AT_SYMLINK_NOFOLLOW
         };
         let path = request.string(path_arg)?;
         let has_known_start = *path.first()? == b'/' || dir == AT_FDCWD;

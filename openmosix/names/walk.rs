@@ -11,7 +11,10 @@
 //! The walk leases a directory before it reads from the directory.
 
 use super::{
-    lookup::PathLookup,
+    lookup::{
+        LookupKind,
+        PathLookup, //
+    },
     KeyedHash, //
 };
 use crate::{
@@ -146,6 +149,9 @@ impl<'a, N: Namespace> PathWalk<'a, N> {
         let mut at = scratch.len().checked_sub(lookup.path.len())?;
         scratch.get_mut(at..)?.copy_from_slice(lookup.path);
         let mut here = self.reach(self.namespace.start(lookup.is_absolute()))?;
+        if lookup.kind == LookupKind::WorkingDirectory {
+            return self.ancestors(here).map(|()| WalkEnd::File);
+        }
         loop {
             at += scratch.get(at..)?.iter().take_while(is_slash).count();
             let (free, rest) = scratch.split_at_mut_checked(at)?;
@@ -296,6 +302,23 @@ impl<'a, N: Namespace> PathWalk<'a, N> {
             ancestor = self.climb(&ancestor)?;
         }
         Some(parent)
+    }
+
+    /// Leases `dir` and every directory between it and the root, which hold the names of its path.
+    fn ancestors(&mut self, mut dir: Reached<N::Path>) -> Option<()> {
+        let root = self.namespace.identify(&self.namespace.start(true))?;
+        // Another directory may reuse the address of an evicted one.
+        self.unchanged(&dir.identity, (self.lease)(&dir.path)?)?;
+        while dir.identity != root {
+            dir = if dir.identity.is_mount_root {
+                self.reach(self.namespace.mount_point(dir.path)?)?
+            } else {
+                let (parent, lease) = self.container(&dir.path)??;
+                self.unchanged(&parent.identity, lease)?;
+                parent
+            };
+        }
+        Some(())
     }
 
     /// Leases the file at the end of the path, if the call reads its inode.

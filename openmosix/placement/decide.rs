@@ -4,15 +4,22 @@
 //!
 //! Locks: none of its own. The balancer is used for moments, with nothing else held.
 
-use super::Finder;
+use super::{
+    programs,
+    sample,
+    Finder, //
+};
 use crate::{
     balance::{
+        admission::Offer,
         choice,
         decision::{
             Candidate,
-            ProcessView, //
+            Decision,
+            ProcessView,
+            Why, //
         },
-        load::process::Rates,
+        programs::ProgramHistory,
         rules::{
             Mask,
             MaskPolicy, //
@@ -32,17 +39,23 @@ use crate::{
             TaskState, //
         },
     },
-    process::policy::placing::{
-        MoveEnd,
-        PlannedMove,
-        Snapshot, //
+    process::{
+        policy::placing::{
+            MoveEnd,
+            PlannedMove,
+            Snapshot, //
+        },
+        stay::Stay,
+        Process, //
     },
     sys::{
         machine::now_ms,
         process_scan::{
             self,
-            Seen, //
+            Seen,
+            Uses, //
         },
+        task,
     },
     wire::id::NodeId,
 };
@@ -57,8 +70,11 @@ const CPU_NS: u64 = choice::YOUNG_MS * 1_000_000;
 /// Bytes of memory of a process that is worth moving when memory runs out.
 const LARGE: u64 = 4 << 20;
 
-/// Milliseconds of CPU time that a program is expected to use when it begins.
+/// Milliseconds of CPU time that the policy `exec` expects of a program without a history.
 const EXPECTED_MS: u64 = 1_000;
+
+/// Milliseconds of CPU time below which a program is not worth placing when it starts.
+const SHORT_MS: u64 = 250;
 
 /// A process that may have to move.
 struct Looked {
@@ -83,6 +99,15 @@ impl Moment {
             settings,
             short: balancer.own.shortage() > 0,
         })
+    }
+
+    /// Samples a process.
+    fn sample(&self, process: &Process, uses: &Uses) -> Snapshot {
+        let mut snapshot = process.sample(uses, self.settings.slow, self.settings.fast);
+        if let Some(history) = programs::history(uses.program) {
+            snapshot.apply(&history);
+        }
+        snapshot
     }
 
     /// Whether the balancer leaves a process where it is, unless it cannot stay there.
@@ -150,10 +175,8 @@ fn look(find: Finder, seen: &Seen, moment: &Moment) -> Option<Looked> {
     if !matches!(state.role(), Role::Local | Role::Deputy(_)) {
         return None;
     }
-    let settings = &moment.settings;
-    let snapshot = state
-        .process()
-        .sample(&seen.uses, settings.slow, settings.fast);
+    let snapshot = moment.sample(state.process(), &seen.uses);
+    state.process().check_slot(&snapshot, moment.home);
     moment
         .concerns(&snapshot)
         .then_some(Looked { state, snapshot })
@@ -181,6 +204,9 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
         }
     });
     for ((looked, candidate), sent) in looked.iter().zip(&candidates).zip(&sent) {
+        if candidate.decision.why == Why::Loss && sent.is_some() {
+            programs::add_loss(looked.snapshot.program);
+        }
         let process = looked.state.process();
         let target = process.decided(candidate.process.at, &candidate.decision, *sent);
         if let Some(target) = target {
@@ -190,65 +216,88 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
     Ok(())
 }
 
-/// Decides for one process alone, and gives the order that follows.
-fn decide_one(state: &Arc<TaskState>, at_exec: bool) {
-    let process = state.process();
-    let uses = process_scan::sample(&process.leader());
-    let Some(moment) = Moment::now() else {
+/// Decides for a process now, because somebody asks for it (`/proc/PID/goto`).
+pub(crate) fn decide_now(state: &Arc<TaskState>) {
+    let (process, Some(moment)) = (state.process(), Moment::now()) else {
         return;
     };
-    let settings = &moment.settings;
-    let snapshot = process.sample(&uses, settings.slow, settings.fast);
+    let snapshot = moment.sample(process, &process_scan::sample(&process.leader()));
     if snapshot.unavailable {
         return;
     }
-    let mut view = moment.view(&snapshot);
-    if at_exec {
-        // The past of the process says nothing of the new program.
-        view = ProcessView {
-            usage: Rates {
-                share: 1_000,
-                ..Rates::default()
-            },
-            resident: 0,
-            ..view
-        };
-    }
+    let view = moment.view(&snapshot);
     let decided = cluster::with(|balancer| {
         let now_ms = now_ms();
-        let decision = if at_exec {
-            balancer.choose_at_exec(now_ms, &view, EXPECTED_MS)
-        } else {
-            balancer.choose_one(now_ms, &view)
-        };
-        let sent = decision.to.map(|to| PlannedMove {
-            from: view.at,
-            to,
-            offer: balancer.offer(now_ms, &view, to),
-        });
-        (decision, sent)
+        let decision = balancer.choose_one(now_ms, &view);
+        (
+            decision,
+            decision.to.map(|to| balancer.offer(now_ms, &view, to)),
+        )
     });
-    if let Some((decision, sent)) = decided {
-        if let Some(target) = process.decided(view.at, &decision, sent) {
-            request::reserve(state, target);
-        }
+    if let Some(decided) = decided {
+        order(state, view.at, decided);
     }
 }
 
-/// Decides for a process now, because somebody asks for it (`/proc/PID/goto`).
-pub(crate) fn decide_now(state: &Arc<TaskState>) {
-    decide_one(state, false);
+/// Records the decision for a process that runs on `from`, and requests its migration.
+fn order(state: &Arc<TaskState>, from: NodeId, (decision, offer): (Decision, Option<Offer>)) {
+    let planned = decision
+        .to
+        .zip(offer)
+        .map(|(to, offer)| PlannedMove { from, to, offer });
+    if let Some(target) = state.process().decided(from, &decision, planned) {
+        request::reserve(state, target);
+    }
 }
 
-/// Whether programs are placed when they begin.
-pub(crate) fn is_at_exec() -> bool {
-    cluster::settings().policy == BalancePolicy::Exec
+/// Places the program that the current task has just executed. `state` is the task's, if it has one.
+pub(crate) fn at_exec(state: Option<&TaskState>) {
+    let policy = cluster::settings().policy;
+    if policy == BalancePolicy::Off {
+        return;
+    }
+    let task = task::current();
+    let uses = process_scan::sample(&task);
+    let assumed = (policy == BalancePolicy::Exec).then(|| ProgramHistory::computing(EXPECTED_MS));
+    let history = assumed.or_else(|| programs::history(uses.program));
+    let history = history.filter(|it| it.remaining_ms(0) >= SHORT_MS);
+    match (
+        state.filter(|it| !matches!(it.role(), Role::Local)),
+        history,
+    ) {
+        (Some(deputy), None) => deputy.process().set_short(),
+        (None, Some(history)) if !Stay::of(&task, None).is_any() => {
+            if let Ok(state) = super::find(&task) {
+                place_program(&state, &uses, &history);
+            }
+        }
+        _ => {}
+    }
 }
 
-/// The current task, whose process this is, has begun another program.
-pub(crate) fn at_exec(state: &Arc<TaskState>) {
-    if matches!(state.role(), Role::Local) {
-        decide_one(state, true);
+fn place_program(state: &Arc<TaskState>, uses: &Uses, history: &ProgramHistory) {
+    let (process, Some(moment)) = (state.process(), Moment::now()) else {
+        return;
+    };
+    let snapshot = moment.sample(process, uses);
+    if snapshot.unavailable {
+        return;
+    }
+    // The past of the process says nothing of the new program.
+    let view = ProcessView {
+        settled_ms: u64::MAX,
+        cpu_ms: history.remaining_ms(0),
+        expected_ms: history.remaining_ms(0),
+        has_history: true,
+        loses: history.loses(now_ms(), 0),
+        usage: history.rates(),
+        resident: 0,
+        ..moment.view(&snapshot)
+    };
+    let runnable = sample::runnable();
+    if let Some(decided) = cluster::with(|it| it.choose_at_exec(now_ms(), &view, runnable)) {
+        process.take_slot(decided.0.to.unwrap_or(moment.home));
+        order(state, view.at, decided);
     }
 }
 

@@ -10,12 +10,17 @@ use crate::{
     sys::machine, //
 };
 
+/// Returns the number of tasks that run or wait for a processor.
+pub(super) fn runnable() -> u32 {
+    // Deputies do not count: their processes compute elsewhere. They are awake for moments, often in the same tick as the
+    // task that takes the sample.
+    machine::running().saturating_sub(deputy::table::running())
+}
+
 /// Takes a sample.
 pub(super) fn take() -> Sample {
     let (present, running) = guest::table::present();
-    // Deputies do not count: their processes compute elsewhere. They are awake for moments, often in the same tick as the
-    // task that takes the sample.
-    let all = machine::running().saturating_sub(deputy::table::running());
+    let all = runnable();
     Sample {
         local: all.saturating_sub(running),
         guests: running.min(all),

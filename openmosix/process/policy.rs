@@ -4,6 +4,7 @@
 
 pub(crate) mod calls;
 pub(crate) mod cooldown;
+mod exec;
 pub(crate) mod history;
 pub(crate) mod placing;
 pub(crate) mod rules;

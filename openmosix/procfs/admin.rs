@@ -134,6 +134,7 @@ fn show_calls(_: &(), to: &SeqFile) -> Result {
         ("forwarded", calls.forwarded),
         ("overhead_us", calls.overhead_us),
         ("leases", grants::count_nonblocking()),
+        ("pins", grants::pins::count() as u64),
     ];
     for (name, number) in [&as_home[..], &guest::names::counters()]
         .into_iter()

@@ -4,7 +4,10 @@
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
-use super::mm::AddressSpace;
+use super::{
+    mm::AddressSpace,
+    vfs::VfsInode, //
+};
 use core::ptr::NonNull;
 use kernel::{
     bindings,
@@ -32,6 +35,12 @@ unsafe impl Sync for FileWatch {}
 pub(crate) fn start() -> Result {
     // SAFETY: Called once, before there is any watch.
     to_result(unsafe { bindings::openmosix_watch_start() })
+}
+
+/// Makes every watch on `inode` report a change.
+pub(crate) fn invalidate(inode: &VfsInode) {
+    // SAFETY: The inode is valid.
+    unsafe { bindings::openmosix_watch_invalidate(inode.0.get()) };
 }
 
 impl FileWatch {

@@ -402,7 +402,14 @@ impl AddressSpace {
     /// Marks the address space, and returns whether huge pages were already disabled.
     pub(crate) fn mark(&self) -> bool {
         // SAFETY: By the type invariant.
-        unsafe { bindings::openmosix_mm_claim(self.0.as_ptr()) }
+        unsafe { bindings::openmosix_mm_claim(self.0.as_ptr(), false) }
+    }
+
+    /// Like [`Self::claim`], for the address space of a guest, which keeps its huge pages.
+    pub(crate) fn claim_as_guest(self) -> Claim {
+        // SAFETY: By the type invariant.
+        let no_huge = unsafe { bindings::openmosix_mm_claim(self.0.as_ptr(), true) };
+        self.claimed(no_huge)
     }
 
     fn claimed(self, no_huge: bool) -> Claim {
@@ -481,7 +488,7 @@ pub(crate) struct Claim {
     /// Whether the mark still has to be cleared.
     marked: AtomicBool,
     /// Whether huge pages were disabled before the claim.
-    no_huge: bool,
+    pub(super) no_huge: bool,
     /// The number of remote pages accounted to the address space.
     shown: AtomicUsize,
     /// An owned reference to the cgroup that is charged for those pages, or null.

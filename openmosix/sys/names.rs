@@ -19,8 +19,8 @@ use kernel::{
 };
 
 safe_calls! {
-    /// Returns a number that changes with every change of any mount.
-    mount_version = openmosix_mount_version() -> u32;
+    /// Returns a number that changes with the mounts, audit rules and fsnotify marks for reads.
+    node_version = openmosix_node_version() -> u32;
 }
 
 /// The namespace of a deputy that serves a call. Such a task has a root and a descriptor table.

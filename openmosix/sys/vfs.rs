@@ -29,6 +29,24 @@ impl VfsPath {
         // SAFETY: The dentry keeps its inode while the path has a reference to it.
         unsafe { &*bindings::openmosix_path_inode(&self.0).cast() }
     }
+
+    /// Returns a number that no other path has while this one exists.
+    pub(crate) fn id(&self) -> u64 {
+        // SAFETY: By the type invariant.
+        unsafe { bindings::openmosix_path_id(&self.0) }
+    }
+
+    /// Returns whether the file has no name.
+    pub(crate) fn is_deleted(&self) -> bool {
+        // SAFETY: By the type invariant.
+        unsafe { bindings::openmosix_path_is_deleted(&self.0) }
+    }
+
+    /// Returns whether this reference can make unmounting `mount` fail.
+    pub(crate) fn uses_mount(&self, mount: &Self) -> bool {
+        // SAFETY: By the type invariant.
+        unsafe { bindings::openmosix_path_uses_mount(&self.0, &mount.0) }
+    }
 }
 
 impl Clone for VfsPath {

@@ -32,6 +32,8 @@ pub(crate) static LINKS: WorkQueue = SetOnce::new();
 /// For the page streams of guests, whose pages may have to be read from a disk, or wait for memory.
 pub(crate) static STREAMS: WorkQueue = SetOnce::new();
 static FILES: WorkQueue = SetOnce::new();
+/// For work that may wait for reclaim or for a file system: the kernel's default queue.
+pub(crate) static BACKGROUND: WorkQueue = SetOnce::new();
 
 /// Makes the queues. They exist for ever.
 pub(crate) fn start() -> Result {
@@ -39,6 +41,7 @@ pub(crate) fn start() -> Result {
     LINKS.populate(make(c"openmosix_links")?);
     STREAMS.populate(make(c"openmosix_streams")?);
     FILES.populate(make(c"openmosix_files")?);
+    BACKGROUND.populate(kernel::workqueue::system_dfl());
     Ok(())
 }
 
@@ -77,6 +80,11 @@ pub(crate) fn spawn_stream(work: impl FnOnce() + Send + 'static) -> Result {
 /// The same for work that lasts as long as another node uses a file lane.
 pub(crate) fn spawn_lane(work: impl FnOnce() + Send + 'static) -> Result {
     spawn_on(&FILES, work)
+}
+
+/// Like [`spawn`], on [`BACKGROUND`].
+pub(crate) fn spawn_background(work: impl FnOnce() + Send + 'static) -> Result {
+    spawn_on(&BACKGROUND, work)
 }
 
 fn spawn_on(queue: &WorkQueue, work: impl FnOnce() + Send + 'static) -> Result {

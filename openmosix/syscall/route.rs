@@ -205,7 +205,7 @@ fn prctl(option: u64) -> Route {
         // Kept where the exit-time write happens.
         GET_TID_ADDRESS => Route::Guest,
         // State of the CPU, of the entry code or of the scheduler, which a move has to know of.
-        // Huge pages are kept out of both halves, whatever the program wants.
+        // The setting for huge pages travels with the image, and home has it disabled meanwhile.
         SET_THP_DISABLE
         | GET_THP_DISABLE
         | SET_SECCOMP

@@ -7,6 +7,7 @@ use super::{
         message,
         record, //
     },
+    journal::JournalEntries,
     pages::FileRef,
     List, //
 };
@@ -16,6 +17,9 @@ pub(crate) const MAX_NOTICES: usize = 512;
 
 /// The maximum number of steps of a cached lookup.
 pub(crate) const MAX_STEPS: usize = 64;
+
+/// The size of `struct stat`.
+pub(crate) const STAT_LEN: usize = 144;
 
 record! {
     /// The running totals of a guest process since its arrival.
@@ -61,6 +65,47 @@ record! {
     }
 }
 
+record! {
+    /// An open file that the guest may read on its own node, until one of its leases is broken.
+    pub(crate) struct Handover {
+        /// A set of `Handover::…` bits.
+        flags: u64,
+        /// The non-blocking lease on the file, and that on the parent of a directory. A regular
+        /// file repeats its own.
+        leases: [u64; 2],
+        /// As [`FileRef::file`].
+        file: u64,
+        /// Identifies the file for a [cached open](super::journal::Deferred::Open), or 0.
+        pin: u64,
+        /// The file position.
+        position: u64,
+        /// The result of `fstat()`.
+        stat: [u8; STAT_LEN],
+    }
+}
+
+impl Handover {
+    /// The file is a directory.
+    pub(crate) const DIRECTORY: u64 = 1;
+
+    /// The guest may map the file with `PROT_EXEC`.
+    pub(crate) const MAY_EXEC: u64 = 2;
+
+    /// The guest may map the file with `MAP_SHARED`.
+    pub(crate) const MAY_SHARE: u64 = 4;
+
+    /// Returns whether the file has one of the `Handover::…` bits.
+    pub(crate) fn has(&self, flag: u64) -> bool {
+        self.flags & flag != 0
+    }
+
+    /// Returns `st_size`.
+    pub(crate) fn size(&self) -> u64 {
+        let bytes = self.stat.get(48..).and_then(<[u8]>::first_chunk);
+        bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    }
+}
+
 message! {
     /// Asks home to execute a system call.
     pub(crate) struct Call<'a> {
@@ -84,6 +129,8 @@ message! {
         totals: CallTotals,
         /// The number of the latest notice that the guest's node has applied.
         notices_seen: u64,
+        /// The calls that the guest has completed since its last message.
+        journal: JournalEntries<'a>,
         /// Bytes that the call reads from user memory, laid out by the system-call table.
         data: &'a [u8],
     }
@@ -112,6 +159,10 @@ message! {
         notices: List<'a, u64, MAX_NOTICES>,
         /// The facts on which the result depends, if the call is a lookup that may be cached.
         steps: List<'a, WalkStep, MAX_STEPS>,
+        /// The numbers below 64 that a cached open may use, as a mask.
+        free_descriptors: u64,
+        /// The file that the call has opened or used, if it becomes a local descriptor.
+        file: List<'a, Handover, 1>,
         /// Bytes that the call wrote to user memory, laid out by the system-call table.
         data: &'a [u8],
     }
@@ -121,7 +172,7 @@ impl Call<'_> {
     /// `data` holds the memory that the arguments point to.
     pub(crate) const CARRIED: u32 = 1;
 
-    /// The thread uses the name cache, and needs its view and the steps of a lookup.
+    /// The thread answers calls on its own node, and needs its view and the steps of a lookup.
     pub(crate) const WANTS_VIEW: u32 = 2;
 }
 
@@ -140,6 +191,12 @@ impl Reply<'_> {
 
     /// Home no longer has all notices after [`Call::notices_seen`], and `notices` is empty.
     pub(crate) const NOTICES_LOST: u64 = 16;
+
+    /// Until its next call or pause, the guest may keep a journal and use local descriptors.
+    pub(crate) const MAY_DEFER: u64 = 32;
+
+    /// The journal may also change the layout of the address space.
+    pub(crate) const MAY_DEFER_LAYOUT: u64 = 64;
 
     /// The position in `flags` of the kind of a new mapping, or of the pidfd of a new child.
     pub(crate) const MADE_SHIFT: u32 = 8;

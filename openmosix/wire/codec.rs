@@ -21,6 +21,18 @@ pub(crate) trait Put {
     fn put(&mut self, bytes: &[u8]) -> Result<(), Full>;
 }
 
+/// Fills a slice from its start.
+impl Put for &mut [u8] {
+    fn put(&mut self, bytes: &[u8]) -> Result<(), Full> {
+        let (to, rest) = core::mem::take(self)
+            .split_at_mut_checked(bytes.len())
+            .ok_or(Full)?;
+        to.copy_from_slice(bytes);
+        *self = rest;
+        Ok(())
+    }
+}
+
 /// Takes values from the front of bytes that a peer sent.
 #[derive(Clone, Copy)]
 pub(crate) struct Reader<'a> {

@@ -156,20 +156,16 @@ kinds! {
     Usage = 0x0049, max 72;
     /// Ends the guest immediately.
     Kill = 0x004a, max 0;
-    /// The guest's stack has grown.
-    Grown = 0x004b, max 16;
     /// A fault of the program that has no handler.
     Fault = 0x004c, max 256;
     /// Asks home to migrate the guest elsewhere.
     Evict = 0x004d, max 16;
-    /// The guest has changed its signal mask.
-    Masked = 0x004e, max 8;
     /// Requests the memory of a quiesced process.
     MemoryRequest = 0x0050, max 0;
     /// The pid of a guest's child at home.
     Forked = 0x0051, max 4;
-    /// The guest has changed the action of a signal.
-    SignalAction = 0x0052, max 40;
+    /// Calls that the guest has completed on its own.
+    Journal = 0x0053, max FIELDS;
 
     // Pages.
 

@@ -82,7 +82,7 @@ record! {
         start: u64,
         /// The end address, exclusive.
         end: u64,
-        /// `PROT_…`, and [`VmaRecord::GROWS_DOWN`].
+        /// `PROT_…`, and a set of `VmaRecord::…` bits.
         flags: u64,
         /// The content of a mapping: `enum openmosix_vma_kind` of C.
         kind: u64,
@@ -100,6 +100,10 @@ record! {
 impl VmaRecord {
     /// A stack that grows down.
     pub(crate) const GROWS_DOWN: u64 = 1 << 8;
+
+    /// The effects of `MADV_HUGEPAGE` and `MADV_NOHUGEPAGE`.
+    pub(crate) const HUGE: u64 = 1 << 9;
+    pub(crate) const NO_HUGE: u64 = 1 << 10;
 }
 
 record! {
@@ -129,6 +133,10 @@ message! {
         brk: u64,
         /// The address of the vDSO and its data, or 0.
         vdso: u64,
+        /// The address below which new mappings are placed.
+        mmap_base: u64,
+        /// Where the process may use huge pages: `enum openmosix_huge` of C.
+        huge: u32,
         /// The token by which the members of a family find their shared objects, or all zeros.
         family: [u8; 16],
     }

@@ -69,18 +69,6 @@ message! {
         kept: u64,
     }
 
-    /// A mapping that grows down has grown. Guest to home.
-    pub(crate) struct Grown {
-        /// The new start address.
-        start: u64,
-    }
-
-    /// The program has changed its signal mask, and continues without a reply. Guest to home.
-    pub(crate) struct Masked {
-        /// Signals blocked on the guest.
-        blocked: u64,
-    }
-
     /// Requests the memory of the process after all threads have quiesced. Home to guest.
     pub(crate) struct MemoryRequest {
     }
@@ -91,14 +79,6 @@ message! {
     pub(crate) struct Forked {
         /// The child's pid at home.
         pid: u32,
-    }
-
-    /// The program has changed the action of a signal. Guest to home, without a reply.
-    pub(crate) struct SignalAction {
-        /// The signal.
-        number: u64,
-        /// The new action.
-        action: ActionRecord,
     }
 
     /// The guest's resource usage. Guest to home.

@@ -74,6 +74,7 @@ use crate::{
         id::NodeId,
         image::{
             Installed,
+            Mm,
             THREADS, //
         },
         life::Resume,
@@ -360,6 +361,7 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
     }
     fault_inject::hit(Point::ArriveInstall)?;
     let task = parts.task.ok_or(EPROTO)?;
+    sys::huge::allow(parts.huge);
     let cpu = parts.cpu.ok_or(EPROTO)?;
     let traits = HomeTraits {
         realtime_ahead: task.realtime_ahead(),
@@ -428,6 +430,7 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
     arrival.reservation.arrived(&guest);
     start.update(|barrier| barrier.decide(round, true));
 
+    sys::huge::collapse(&AddressSpace::current()?);
     sys::task::intercept();
     stream
         .connection()
@@ -459,6 +462,8 @@ struct ArrivedParts {
     /// Held until the process has arrived, because other members may still look up its objects.
     family: Option<FamilyMember>,
     pages: u64,
+    /// Where the process may use huge pages.
+    huge: u32,
 }
 
 impl ArrivedParts {
@@ -477,7 +482,8 @@ impl ArrivedParts {
             // All other frames need the address space that `Task` creates.
             _ if self.task.is_none() => return Err(EPROTO),
             Kind::Mm => {
-                let family = image::vmas::install_numbers(&frame)?;
+                let Mm { family, huge, .. } = image::vmas::install_numbers(&frame)?;
+                self.huge = huge;
                 let has_family = family != Token::default();
                 self.family = has_family
                     .then(|| FamilyMember::new(home, family))

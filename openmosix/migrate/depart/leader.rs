@@ -118,7 +118,7 @@ fn attempt(
     }
 
     group.add_part(ThreadImage::capture(state.thread())?.to_part()?)?;
-    let mut transfer = Transfer::send_head(&group, target, claim.mm())?;
+    let mut transfer = Transfer::send_head(&group, target, &claim)?;
     let together = transfer.target.stream.connection().together();
     timer.add_pages(image::send_memory(
         &transfer.target.stream,

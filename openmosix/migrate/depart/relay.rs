@@ -92,7 +92,7 @@ fn attempt(
     process.show_progress(timer);
     source.pages().close_left();
 
-    let mut transfer = Transfer::send_head(group, target, mm)?;
+    let mut transfer = Transfer::send_head(group, target, source.claim())?;
     let stream = &transfer.target.stream;
     let mut pages = source.recv_memory(|frame| {
         let count = if frame.kind() == Kind::Pages {

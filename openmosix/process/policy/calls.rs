@@ -12,7 +12,7 @@ use kernel::sync::atomic::{
 pub(crate) static NODE_CALLS: CallCounters = CallCounters::new();
 
 /// The values of [`CallCounters`].
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct CallCounts {
     /// The calls that needed no round trip.
     pub(crate) local: u64,
@@ -21,6 +21,16 @@ pub(crate) struct CallCounts {
     pub(crate) bytes: u64,
     /// The time of all round trips, without the time spent at home.
     pub(crate) overhead_us: u64,
+    /// The calls and page fetches whose results the guest's node caches.
+    fills: u64,
+}
+
+impl CallCounts {
+    /// Returns whether most round trips since `before` have filled the caches of the guest's node.
+    pub(crate) fn is_filling_since(&self, before: &Self) -> bool {
+        let fills = self.fills.saturating_sub(before.fills);
+        fills > self.forwarded.saturating_sub(before.forwarded) / 2
+    }
 }
 
 /// See the module documentation.
@@ -29,6 +39,7 @@ pub(crate) struct CallCounters {
     forwarded: Atomic<u64>,
     bytes: Atomic<u64>,
     overhead_ns: Atomic<u64>,
+    fills: Atomic<u64>,
 }
 
 impl CallCounters {
@@ -38,6 +49,7 @@ impl CallCounters {
             forwarded: Atomic::new(0),
             bytes: Atomic::new(0),
             overhead_ns: Atomic::new(0),
+            fills: Atomic::new(0),
         }
     }
 
@@ -47,6 +59,11 @@ impl CallCounters {
             counters.forwarded.add(1, Relaxed);
             counters.bytes.add(bytes as u64, Relaxed);
         }
+    }
+
+    /// Counts a call or a page fetch whose result the guest's node caches.
+    pub(crate) fn add_fill(&self) {
+        self.fills.add(1, Relaxed);
     }
 
     /// Adds the figures that only the guest can measure, for a process and for the node.
@@ -64,6 +81,7 @@ impl CallCounters {
             forwarded: self.forwarded.load(Relaxed),
             bytes: self.bytes.load(Relaxed),
             overhead_us: self.overhead_ns.load(Relaxed) / 1_000,
+            fills: self.fills.load(Relaxed),
         }
     }
 }

@@ -27,7 +27,8 @@ use crate::{
         load::process::{
             Decay,
             Rates, //
-        }, //
+        },
+        programs::ProgramHistory, //
     },
     cluster,
     process::{
@@ -113,9 +114,9 @@ pub(in crate::process) fn report(report: Report) {
 /// See the module documentation.
 #[derive(Default)]
 pub(in crate::process) struct Placing {
-    rules: Rules,
+    pub(super) rules: Rules,
     /// The process runs where a user has sent it.
-    ordered: bool,
+    pub(super) ordered: bool,
     /// The time of the last migration.
     since_ms: Option<u64>,
     /// The reason and the time of the latest eviction by the guest's node.
@@ -128,6 +129,10 @@ pub(in crate::process) struct Placing {
     failures: u32,
     backoff_until_ms: u64,
     watch: Option<UsageWatch>,
+    /// The node on which the program has a [slot](crate::balance::at_exec).
+    pub(super) slot: Option<NodeId>,
+    /// The program that the guest has just executed does not follow it, unless it was ordered there.
+    pub(super) is_short: bool,
     /// The resident bytes and the runnable threads that the guest's node has reported.
     resident: u64,
     running: u32,
@@ -207,6 +212,11 @@ pub(crate) struct Snapshot {
     age_ms: u64,
     settled_ms: u64,
     cpu_ms: u64,
+    expected_ms: u64,
+    has_history: bool,
+    loses: bool,
+    /// Identifies the program.
+    pub(crate) program: u64,
     usage: Rates,
     resident: u64,
     rules: Rules,
@@ -235,10 +245,19 @@ impl Snapshot {
         self.companions == other.companions && matches!(self.companions, Companions::Family(_))
     }
 
+    /// Takes into account how the program has behaved before.
+    pub(crate) fn apply(&mut self, history: &ProgramHistory) {
+        self.expected_ms = history.remaining_ms(self.cpu_ms);
+        self.has_history = history.covers(self.cpu_ms);
+        self.loses |= !self.is_away() && history.loses(now_ms(), self.cpu_ms);
+    }
+
     /// Adds another member of the family.
     pub(crate) fn add(&mut self, other: &Self) {
         self.usage = self.usage.with(other.usage);
         self.cpu_ms = self.cpu_ms.saturating_add(other.cpu_ms);
+        self.expected_ms = self.expected_ms.saturating_add(other.expected_ms);
+        self.loses |= other.loses;
         self.resident = self.resident.saturating_add(other.resident);
         self.settled_ms = self.settled_ms.min(other.settled_ms);
         self.pushed = self.pushed.or(other.pushed);
@@ -262,6 +281,9 @@ impl Snapshot {
             age_ms: self.age_ms,
             settled_ms: self.settled_ms,
             cpu_ms: self.cpu_ms,
+            expected_ms: self.expected_ms,
+            has_history: self.has_history,
+            loses: self.loses,
             usage: self.usage,
             resident: self.resident,
             rules: self.rules.view(self.ordered, self.stays),
@@ -322,15 +344,6 @@ impl Process {
         }
     }
 
-    /// Records a successful `execve()`. If the process has gained privileges, the users who made
-    /// requests may no longer control it.
-    pub(crate) fn exec(&self, gains_privileges: bool) {
-        self.inner.lock().placing.rules.character.exec();
-        if gains_privileges {
-            self.revoke_requests();
-        }
-    }
-
     /// Places a child on the node of its parent, which is away.
     pub(crate) fn inherit_node(&self, parent: &Self) {
         let (node, ordered) = {
@@ -339,25 +352,6 @@ impl Process {
         };
         let mut inner = self.inner.lock();
         (inner.node, inner.placing.ordered) = (node, ordered);
-    }
-
-    /// Records that `execve()` has ended the guest. If the new program `may_leave` and there is no
-    /// other request, it migrates to the node of the old one.
-    pub(crate) fn exec_at_home(&self, may_leave: bool) {
-        let exec_id = sys::task::exec_id(&self.leader());
-        let mut inner = self.inner.lock();
-        let before = NodeId::new(core::mem::take(&mut inner.node));
-        if let Some(before) = before.filter(|_| may_leave && inner.requests.latest().is_none()) {
-            let (to, sticky) = (Destination::Node(before), inner.placing.ordered);
-            inner.enqueue(
-                MigrationRequest {
-                    to,
-                    at_exec: false,
-                    sticky,
-                },
-                exec_id,
-            );
-        }
     }
 
     /// Hands the process back to the balancer.
@@ -405,8 +399,7 @@ impl Process {
         let stays = Stay::of(&leader, None).is_any()
             || sys::task::is_stopped(&leader)
             || companions == Companions::Foreign;
-        let calls = self.calls.read();
-        let traffic = (calls.forwarded, calls.bytes);
+        let traffic = self.calls.read();
         let (now_ms, age_ms) = (now_ms(), uses.age_ns / MS);
         let threads = self.threads.count();
         let mut inner = self.inner.lock();
@@ -438,6 +431,10 @@ impl Process {
                 .since_ms
                 .map_or(age_ms, |since| now_ms.saturating_sub(since)),
             cpu_ms: uses.cpu_ns / MS,
+            expected_ms: uses.cpu_ns / MS,
+            has_history: false,
+            loses: watch.gain.loses(now_ms),
+            program: uses.program,
             usage: watch.statistics.usage(),
             resident,
             rules: placing.rules.clone(),
@@ -534,6 +531,7 @@ impl Process {
         inner.placing.exited = true;
         let decision = inner.placing.decision.take();
         drop(inner);
+        self.free_slot();
         report(decision.map(|decision| (decision, MoveEnd::Withdrawn)));
     }
 }

@@ -2,17 +2,28 @@
 
 //! Samples the resource usage of a process.
 
+use super::calls::CallCounts;
 use crate::{
-    balance::load::process::{
-        Counters,
-        Decay,
-        Statistics, //
+    balance::{
+        gain::{
+            AwayTime,
+            GainMeter, //
+        },
+        load::process::{
+            Counters,
+            Decay,
+            Statistics, //
+        }, //
     },
     sys::process_scan::Uses, //
 };
 
 /// The maximum age in milliseconds at which the first sample covers the whole life of a process.
 const FRESH_MS: u64 = 8_000;
+
+/// The calls that count for a sample in which a process has waited for children. A guest creates
+/// each child on two nodes, and its program starts at home, so `make` and shells are better there.
+const CHILD_CALLS: u64 = 200;
 
 /// Nanoseconds per millisecond.
 pub(super) const MS: u64 = 1_000_000;
@@ -29,26 +40,36 @@ pub(super) struct ThreadWidth {
 pub(super) struct UsageWatch {
     at_ms: u64,
     cpu_ns: u64,
+    /// The system time, if the process was away.
+    system_ns: Option<u64>,
+    pub(super) gain: GainMeter,
     /// The calls and bytes counted at home, and those forwarded by the guest.
     home: (u64, u64),
-    traffic: (u64, u64),
+    traffic: CallCounts,
+    reaped: u64,
     counters: Counters,
     pub(super) statistics: Statistics,
 }
 
+/// Returns the calls that read or write, and their bytes.
+fn io_of(uses: &Uses) -> (u64, u64) {
+    let sum = |[read, written]: [u64; 2]| read.saturating_add(written);
+    (sum(uses.calls), sum(uses.bytes))
+}
+
 impl UsageWatch {
     /// Takes the first sample, which covers the whole life of a young process.
-    pub(super) fn begin(now_ms: u64, age_ms: u64, uses: &Uses, traffic: (u64, u64)) -> Self {
+    pub(super) fn begin(now_ms: u64, age_ms: u64, uses: &Uses, traffic: CallCounts) -> Self {
         let known_ms = if age_ms <= FRESH_MS { age_ms } else { 0 };
-        let cpu_ms = uses.cpu_ns / MS;
+        let (cpu_ms, (calls, bytes)) = (uses.cpu_ns / MS, io_of(uses));
         let counters = Counters {
             wanted_ms: match uses.running {
                 0 => cpu_ms,
                 running => known_ms.saturating_mul(running.into()),
             },
             cpu_ms,
-            calls: uses.calls,
-            bytes: uses.bytes,
+            calls: calls.saturating_add(u64::from(uses.reaped > 0) * CHILD_CALLS),
+            bytes,
         };
         let mut statistics = if known_ms > 0 {
             let begin_ms = now_ms.saturating_sub(known_ms);
@@ -60,8 +81,11 @@ impl UsageWatch {
         Self {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
-            home: (uses.calls, uses.bytes),
+            system_ns: None,
+            gain: GainMeter::default(),
+            home: io_of(uses),
             traffic,
+            reaped: uses.reaped,
             counters,
             statistics,
         }
@@ -72,16 +96,17 @@ impl UsageWatch {
         mut self,
         now_ms: u64,
         uses: &Uses,
-        traffic: (u64, u64),
+        traffic: CallCounts,
         away: bool,
         width: ThreadWidth,
     ) -> Self {
         let elapsed_ms = now_ms.saturating_sub(self.at_ms);
         let used_ms = uses.cpu_ns.saturating_sub(self.cpu_ns) / MS;
         let (then, now) = if away {
-            (self.traffic, traffic)
+            let of = |calls: CallCounts| (calls.forwarded, calls.bytes);
+            (of(self.traffic), of(traffic))
         } else {
-            (self.home, (uses.calls, uses.bytes))
+            (self.home, io_of(uses))
         };
         let wanted_ms = match width.running {
             0 => used_ms.min(elapsed_ms.saturating_mul(width.threads.into())),
@@ -91,13 +116,26 @@ impl UsageWatch {
         counters.wanted_ms = counters.wanted_ms.saturating_add(wanted_ms);
         counters.cpu_ms = counters.cpu_ms.saturating_add(used_ms);
         counters.calls = counters.calls.saturating_add(now.0.saturating_sub(then.0));
+        if uses.reaped != self.reaped {
+            counters.calls = counters.calls.saturating_add(CHILD_CALLS);
+        }
         counters.bytes = counters.bytes.saturating_add(now.1.saturating_sub(then.1));
         self.statistics.add(now_ms, *counters);
+        match self.system_ns.filter(|_| away) {
+            Some(then_ns) => self.gain.add(AwayTime {
+                total_ms: used_ms,
+                home_ms: uses.system_ns.saturating_sub(then_ns) / MS,
+                is_filling: traffic.is_filling_since(&self.traffic),
+            }),
+            None => self.gain.at_home(now_ms),
+        }
         Self {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
-            home: (uses.calls, uses.bytes),
+            system_ns: away.then_some(uses.system_ns),
+            home: io_of(uses),
             traffic,
+            reaped: uses.reaped,
             ..self
         }
     }

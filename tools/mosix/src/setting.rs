@@ -59,7 +59,7 @@ pub const ALL: &[Setting] = &[
     ),
     Setting::new(
         "balance",
-        "load balancing: off, on, or exec (on, plus placement at exec)",
+        "load balancing: off, on, or exec (place every program at exec)",
         Kind::Words(&[("off", "off"), ("on", "on"), ("exec", "exec")]),
     ),
     Setting::new(

@@ -129,6 +129,8 @@ pub fn meaning(word: &str) -> Option<&'static str> {
         "nowhere" => "no other node can accept the process",
         "best" => "the current node has the lowest cost",
         "little" => "the gain on another node is too small",
+        "costly" => "a migration would cost too much of the time that it gains",
+        "loss" => "running away from home was measured to be slower",
         "later" => "other processes migrate first",
         "balance" => "the target node has a lower cost",
         "memory" => "the node ran low on memory",

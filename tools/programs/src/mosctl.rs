@@ -187,7 +187,7 @@ enum Word {
         #[arg(value_name = "MAX")]
         most: Option<String>,
     },
-    /// Show or set the load balancing policy: off, on, or exec (on, plus placement at exec)
+    /// Show or set the load balancing policy: off, on, or exec (place every program at exec)
     Balance {
         /// off, on or exec
         policy: Option<String>,

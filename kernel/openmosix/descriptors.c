@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * The home node's side of local descriptors: which open files a guest may read on its own node, and
+ * the replay of the opens that it has completed there.
+ */
+#include <linux/fdtable.h>
+#include <linux/file.h>
+#include <linux/filelock.h>
+#include <linux/fsnotify_backend.h>
+#include <linux/magic.h>
+#include <linux/openmosix.h>
+#include <linux/openmosix_edge.h>
+#include <linux/pid.h>
+
+#include "../../fs/mount.h"
+
+#ifdef CONFIG_SECURITY_LANDLOCK
+#include "../../security/landlock/cred.h"
+#endif
+
+/* The events that a replay cannot generate, or that must precede the access. */
+#define SYNCHRONOUS_EVENTS	(FS_ACCESS | ALL_FSNOTIFY_PERM_EVENTS)
+
+/* Landlock restricts open() without a security label, so it is not part of a view. */
+static bool is_landlocked(void)
+{
+#ifdef CONFIG_SECURITY_LANDLOCK
+	return landlock_initialized && landlock_get_current_domain();
+#else
+	return false;
+#endif
+}
+
+/**
+ * openmosix_owns_descriptors - check that only the current task can change its descriptor table
+ */
+bool openmosix_owns_descriptors(void)
+{
+	return thread_group_empty(current) && atomic_read(&current->files->count) == 1;
+}
+
+/**
+ * openmosix_free_descriptors - get the numbers below 64 that a cached open() may use, as a mask
+ */
+u64 openmosix_free_descriptors(void)
+{
+	unsigned long limit = rlimit(RLIMIT_NOFILE);
+
+	if (is_landlocked())
+		return 0;
+	guard(rcu)();
+	return ~files_fdtable(current->files)->open_fds[0] &
+	       (limit < BITS_PER_LONG ? BIT(limit) - 1 : ~0UL);
+}
+
+static bool is_local_file(struct file *file)
+{
+	struct inode *inode = file_inode(file);
+
+	return (file->f_mode & (FMODE_READ | FMODE_WRITE)) == FMODE_READ &&
+	       !(file->f_flags & O_DIRECT) && (S_ISREG(inode->i_mode) || S_ISDIR(inode->i_mode)) &&
+	       openmosix_reports_changes(inode) && !IS_DAX(inode);
+}
+
+/**
+ * openmosix_descriptor_path - get the path of a descriptor of the kind that becomes a local one
+ * @fd: a descriptor of the current task
+ * @unshared: @fd must be the only reference to the open file
+ * @path: receives a reference
+ *
+ * Return: false if there is no such descriptor.
+ */
+bool openmosix_descriptor_path(u32 fd, bool unshared, struct path *path)
+{
+	CLASS(fd, f)(fd);
+
+	if (fd_empty(f) || !is_local_file(fd_file(f)) || (unshared && file_count(fd_file(f)) != 1))
+		return false;
+	*path = fd_file(f)->f_path;
+	path_get(path);
+	return true;
+}
+
+static bool is_watched(const struct path *path)
+{
+#ifdef CONFIG_FSNOTIFY
+	struct dentry *parent = dget_parent(path->dentry);
+	u32 mask = READ_ONCE(d_inode(parent)->i_fsnotify_mask);
+
+	dput(parent);
+	mask |= READ_ONCE(d_inode(path->dentry)->i_fsnotify_mask) |
+		READ_ONCE(path->dentry->d_sb->s_fsnotify_mask) |
+		READ_ONCE(real_mount(path->mnt)->mnt_fsnotify_mask);
+	return mask & SYNCHRONOUS_EVENTS;
+#else
+	return false;
+#endif
+}
+
+/* Slow path of openmosix_note_marks(). */
+void __openmosix_note_marks(u32 mask)
+{
+	if (mask & SYNCHRONOUS_EVENTS)
+		openmosix_change_node_version();
+}
+
+static bool has_file_leases(struct inode *inode)
+{
+	struct file_lock_context *context = locks_inode_context(inode);
+
+	return context && !list_empty_careful(&context->flc_lease);
+}
+
+/**
+ * openmosix_describe_descriptor - describe a descriptor whose file has a non-blocking lease
+ * @fd: a descriptor for which openmosix_descriptor_path() has succeeded
+ * @out: filled in
+ *
+ * Return: false if a read has an effect at home.
+ */
+bool openmosix_describe_descriptor(u32 fd, struct openmosix_open_file *out)
+{
+	CLASS(fd, f)(fd);
+	struct file *file = fd_file(f);
+
+	if (!file || openmosix_updates_atime(&file->f_path) || is_watched(&file->f_path) ||
+	    has_file_leases(file_inode(file)))
+		return false;
+	*out = (struct openmosix_open_file){
+		.id = openmosix_file_id(file),
+		.position = file->f_pos,
+		.may_exec = !path_noexec(&file->f_path),
+		/* If the file is unlinked before the replay, tmpfs maps it as anonymous memory. */
+		.may_share = file_inode(file)->i_sb->s_magic != TMPFS_MAGIC,
+		/* Otherwise no later event would release the pin. */
+		.may_pin = is_mounted(file->f_path.mnt) && !d_unlinked(file->f_path.dentry),
+	};
+	return true;
+}
+
+/**
+ * openmosix_reopen - replay an open() that the guest has completed
+ * @path: the file
+ * @fd: the descriptor that the guest has returned to the program
+ * @flags: the flags of the call, without any that create or change a file
+ *
+ * The limit on descriptors is ignored, because it may have been lowered since.
+ *
+ * Return: 0, -EPROTO if @fd is not the lowest free descriptor, or the error of the open.
+ */
+int openmosix_reopen(const struct path *path, u32 fd, u32 flags)
+{
+	/* The call has succeeded, so it waits for a lease that was set later. */
+	int open_flags = (flags & ~(O_CLOEXEC | O_NONBLOCK)) | O_LARGEFILE;
+	int got = __get_unused_fd_flags(flags, BITS_PER_LONG);
+	struct file *file;
+
+	if (got < 0)
+		return got;
+	file = got == fd ? dentry_open(path, open_flags, current_cred()) : ERR_PTR(-EPROTO);
+	/* The call has preceded the fanotify mark that denies it now. */
+	if (file == ERR_PTR(-EPERM))
+		file = dentry_open_nonotify(path, open_flags, current_cred());
+	if (IS_ERR(file)) {
+		put_unused_fd(got);
+		return PTR_ERR(file);
+	}
+	file->f_flags |= flags & O_NONBLOCK;
+	fd_install(got, file);
+	return 0;
+}
+
+/**
+ * openmosix_count_reads - add the guest's local reads to the current task's /proc/PID/io
+ * @calls: the number of calls
+ * @bytes: the bytes that they have returned
+ *
+ * Both may wrap, which subtracts the reads that have only filled the cache of the guest's node.
+ */
+void openmosix_count_reads(u64 calls, u64 bytes)
+{
+#ifdef CONFIG_TASK_XACCT
+	current->ioac.syscr += calls;
+	current->ioac.rchar += bytes;
+#endif
+}
+
+/**
+ * openmosix_path_id - get a number that no other path has while @path exists
+ */
+u64 openmosix_path_id(const struct path *path)
+{
+	static siphash_aligned_key_t key;
+
+	get_random_once(&key, sizeof(key));
+	return siphash_2u64((unsigned long)path->mnt, (unsigned long)path->dentry, &key);
+}
+
+/**
+ * openmosix_path_uses_mount - check whether a reference to @path can make unmounting @mount fail
+ *
+ * An unmount propagates to the copies of the mount, which have the same root.
+ */
+bool openmosix_path_uses_mount(const struct path *path, const struct path *mount)
+{
+	return path->mnt->mnt_root == mount->mnt->mnt_root;
+}
+
+/**
+ * openmosix_path_is_deleted - check whether @path keeps a file that has no name
+ */
+bool openmosix_path_is_deleted(const struct path *path)
+{
+	return !READ_ONCE(d_inode(path->dentry)->i_nlink);
+}
+
+struct unpin_work {
+	struct callback_head head;
+	u64 lease;
+};
+
+static void unpin_on_return(struct callback_head *head)
+{
+	struct unpin_work *work = container_of(head, struct unpin_work, head);
+
+	openmosix_unpin_deleted(work->lease);
+	kfree(work);
+}
+
+/**
+ * openmosix_unpin_on_return - call openmosix_unpin_deleted() before the current call returns
+ * @lease: the argument for that function
+ *
+ * Context: does not sleep. If this fails, a worker releases the pins a little later.
+ */
+void openmosix_unpin_on_return(u64 lease)
+{
+	struct unpin_work *work;
+
+	if (current->flags & (PF_KTHREAD | PF_EXITING))
+		return;
+	work = kmalloc_obj(*work, GFP_NOWAIT);
+	if (!work)
+		return;
+	init_task_work(&work->head, unpin_on_return);
+	work->lease = lease;
+	if (task_work_add(current, &work->head, TWA_RESUME))
+		kfree(work);
+}
+
+/* Slow path of openmosix_share_file(). */
+int __openmosix_share_file(struct pid *pid, struct file *file)
+{
+	struct task_struct *task = is_local_file(file) ? get_pid_task(pid, PIDTYPE_PID) : NULL;
+
+	if (task) {
+		openmosix_await_descriptors(task);
+		put_task_struct(task);
+	}
+	return __openmosix_recall_file(file_inode(file));
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Measures whether a migration pays.
+//!
+//! A forwarded call costs about the same CPU time on both nodes. The time that a deputy uses is
+//! therefore spent once more by its guest, and only the rest of the guest's time is work that the
+//! home node has been relieved of. A migration loses if the deputy uses more than that rest.
+
+/// The CPU time, of deputy and guest together, over which one measurement is made.
+const WINDOW_MS: u64 = 500;
+
+/// The [weight](AwayTime::loss_weight) of one loss.
+pub(super) const LOSS: u8 = 4;
+
+/// The weight of the losing measurements in a row that undo a migration. A single one may only
+/// cover the start of a program.
+const UNDO_WEIGHT: u8 = 2 * LOSS;
+
+/// The time for which a process stays home after its first loss, and how often that time doubles.
+const BACKOFF_MS: u64 = 60_000;
+const MAX_DOUBLINGS: u32 = 6;
+
+/// CPU time that a process has used while it was away.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AwayTime {
+    /// The time of the guest and the deputy together.
+    pub(crate) total_ms: u64,
+    /// The time of the deputy.
+    pub(crate) home_ms: u64,
+    /// Most round trips have filled the caches of the guest's node.
+    pub(crate) is_filling: bool,
+}
+
+impl AwayTime {
+    /// Returns the CPU time that the process would have used at home.
+    pub(crate) fn useful_ms(self) -> u64 {
+        let overhead_ms = self.home_ms.saturating_mul(2);
+        self.total_ms
+            .saturating_sub(overhead_ms)
+            .max(self.total_ms / 3)
+    }
+
+    /// Returns whether the process has cost its home node more time than it would have at home.
+    pub(crate) fn is_loss(self) -> bool {
+        self.home_ms > self.useful_ms()
+    }
+
+    /// Returns how much a loss counts. Filling the caches also serves the processes that follow.
+    pub(super) fn loss_weight(self) -> u8 {
+        if self.is_filling {
+            1
+        } else {
+            LOSS
+        }
+    }
+}
+
+/// The measurements of one process.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct GainMeter {
+    window: AwayTime,
+    losing_weight: u8,
+    /// The number of migrations that have lost.
+    losses: u32,
+    stays_until_ms: u64,
+}
+
+impl GainMeter {
+    /// Adds the time that the process has used away since the last call.
+    pub(crate) fn add(&mut self, used: AwayTime) {
+        self.window.total_ms = self.window.total_ms.saturating_add(used.total_ms);
+        self.window.home_ms = self.window.home_ms.saturating_add(used.home_ms);
+        if self.window.total_ms >= WINDOW_MS {
+            let window = AwayTime {
+                is_filling: used.is_filling,
+                ..core::mem::take(&mut self.window)
+            };
+            let weight = self.losing_weight.saturating_add(window.loss_weight());
+            self.losing_weight = if window.is_loss() { weight } else { 0 };
+        }
+    }
+
+    /// Records that the process is at home. If it was losing, it stays for a while.
+    pub(crate) fn at_home(&mut self, now_ms: u64) {
+        if self.losing_weight >= UNDO_WEIGHT {
+            self.stays_until_ms =
+                now_ms.saturating_add(BACKOFF_MS << self.losses.min(MAX_DOUBLINGS));
+            self.losses = self.losses.saturating_add(1);
+        }
+        (self.window, self.losing_weight) = (AwayTime::default(), 0);
+    }
+
+    /// Returns whether the process belongs at home, because it loses or has recently lost.
+    pub(crate) fn loses(&self, now_ms: u64) -> bool {
+        self.losing_weight >= UNDO_WEIGHT || now_ms < self.stays_until_ms
+    }
+}

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Changes of the address space that the guest makes first, and that home replays from the journal.
+//!
+//! Each function returns `None`, with nothing changed, if the call must be [forwarded](super::mmap).
+
+use super::{
+    dispatch::CallOutcome,
+    mmap::advice_of,
+    thread::GuestThread, //
+};
+use crate::{
+    sys::{
+        self,
+        cpu,
+        mm::{
+            AddressSpace,
+            Vma,
+            PAGE, //
+        },
+        replay::{
+            self,
+            SPECIAL_KINDS, //
+        }, //
+    },
+    syscall::{
+        layout::{
+            self,
+            MAX_COMMIT, //
+        },
+        Args, //
+    },
+    wire::{
+        call::{
+            Handover,
+            Reply, //
+        },
+        journal::{
+            Deferred,
+            NewMapping, //
+        },
+        pages::FileRef, //
+    }, //
+};
+use kernel::{
+    bindings,
+    prelude::*, //
+};
+
+const ANON: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_ANON;
+const FILE: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_FILE;
+const SHARED: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHARED;
+
+impl GuestThread {
+    /// Completes `mmap()`, `munmap()`, `mprotect()` or `brk()` without a round trip, if possible.
+    pub(super) fn change_layout_locally(
+        &self,
+        mm: &AddressSpace,
+        nr: u32,
+        args: &Args,
+    ) -> Result<Option<CallOutcome>> {
+        if !self.may_defer(Reply::MAY_DEFER_LAYOUT) {
+            return Ok(None);
+        }
+        let [addr, len, prot, ..] = *args;
+        let has_only_plain = |others: u32| {
+            layout::page_len(addr, len).is_some_and(|len| !mm.range_has(addr, len, others))
+        };
+        // If a native call fails after a partial change, the forwarded one has the same effect.
+        let (entry, result) = match nr {
+            bindings::__NR_mmap => match self.map_locally(mm, args) {
+                Some(mapping) => (Deferred::Map(mapping), mapping.addr),
+                None => return Ok(None),
+            },
+            bindings::__NR_munmap if has_only_plain(SPECIAL_KINDS) && cpu::call(nr, args) == 0 => {
+                (Deferred::Unmap { addr, len }, 0)
+            }
+            bindings::__NR_mprotect
+                if layout::is_plain_protection(len, prot)
+                    && has_only_plain(SPECIAL_KINDS | 1 << SHARED)
+                    && cpu::call(nr, args) == 0 =>
+            {
+                (Deferred::Protect { addr, len, prot }, 0)
+            }
+            bindings::__NR_brk if is_plain_brk(mm, addr) && cpu::call(nr, args) as u64 == addr => {
+                (Deferred::Brk { end: addr }, addr)
+            }
+            _ => return Ok(None),
+        };
+        self.record_layout(entry)?;
+        Ok(Some(CallOutcome::Result(result as i64)))
+    }
+
+    fn map_locally(&self, mm: &AddressSpace, args: &Args) -> Option<NewMapping> {
+        let mut mapping = NewMapping::from_args(args)?;
+        let (kind, file_ref) = if mapping.is_anonymous() {
+            (ANON, FileRef::NONE)
+        } else {
+            self.mapped_file(&mapping)?
+        };
+        mapping.lease = file_ref.version;
+        if !mapping.is_fixed() {
+            mapping.addr = replay::find_room(mapping.addr as usize, mapping.len as usize) as u64;
+        }
+        mapping.replay_args()?;
+        if mapping.is_fixed() && mm.range_has(mapping.addr, mapping.len, SPECIAL_KINDS) {
+            return None;
+        }
+        let vma = Vma {
+            start: mapping.addr as usize,
+            end: (mapping.addr + mapping.len) as usize,
+            prot: mapping.prot,
+            advice: advice_of(mapping.flags.into()),
+            kind,
+            file_ref: file_ref.into(),
+            ..Vma::default()
+        };
+        sys::guest::map(self.guest.origin.node, &vma, true).ok()?;
+        Some(mapping)
+    }
+
+    /// Returns the kind and the content of a mapping of a local descriptor.
+    fn mapped_file(&self, mapping: &NewMapping) -> Option<(u32, FileRef)> {
+        let file = self.current_descriptor(mapping.fd)?.file;
+        let is_allowed = !file.has(Handover::DIRECTORY)
+            && (!mapping.is_executable() || file.has(Handover::MAY_EXEC))
+            && (!mapping.is_shared() || file.has(Handover::MAY_SHARE));
+        let file_ref = FileRef {
+            file: file.file,
+            version: file.leases[0],
+            page: mapping.offset / PAGE as u64,
+        };
+        is_allowed.then_some((if mapping.is_shared() { SHARED } else { FILE }, file_ref))
+    }
+}
+
+/// Returns whether home would move the end of the heap to `end` in the same way.
+fn is_plain_brk(mm: &AddressSpace, end: u64) -> bool {
+    let (start, now) = sys::guest::brk();
+    let frees_only_heap = || end >= now || !mm.range_has(end, now - end, !(1 << ANON));
+    start <= end && end <= now.saturating_add(MAX_COMMIT) && frees_only_heap()
+}

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The journal: changes that a guest has made without a round trip, and that its deputy replays.
+
+use super::{
+    codec::{
+        message,
+        record,
+        Malformed, //
+    },
+    image::ActionRecord,
+    List, //
+};
+
+/// The maximum number of entries in a message.
+pub(crate) const MAX_ENTRIES: usize = 256;
+
+record! {
+    /// An encoded [`Deferred`].
+    pub(crate) struct JournalEntry {
+        /// The number of the variant.
+        kind: u32,
+        /// A descriptor or a signal.
+        number: u32,
+        /// The other fields.
+        args: [u64; 5],
+    }
+}
+
+/// Entries in the order of the calls.
+pub(crate) type JournalEntries<'a> = List<'a, JournalEntry, MAX_ENTRIES>;
+
+message! {
+    /// Entries that cannot wait for the next [`Call`](super::call::Call). Guest to home, without a
+    /// reply.
+    pub(crate) struct Journal<'a> {
+        /// The entries.
+        entries: JournalEntries<'a>,
+    }
+}
+
+/// The arguments of a successful `mmap()`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NewMapping {
+    /// The address that the guest has chosen.
+    pub(crate) addr: u64,
+    pub(crate) len: u64,
+    pub(crate) prot: u32,
+    pub(crate) flags: u32,
+    /// The descriptor and the offset of a file mapping.
+    pub(crate) fd: u32,
+    pub(crate) offset: u64,
+    /// The lease under which the guest's node has cached the file.
+    pub(crate) lease: u64,
+}
+
+/// A change that the home node has yet to make.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Deferred {
+    /// A mapping that grows down has a new start address.
+    Grown { start: u64 },
+    /// The signal mask has changed.
+    Mask { blocked: u64 },
+    /// The action of a signal has changed.
+    Action { signal: u32, action: ActionRecord },
+    /// `set_robust_list()`.
+    RobustList { head: u64, len: u64 },
+    /// `mmap()`.
+    Map(NewMapping),
+    /// `munmap()`.
+    Unmap { addr: u64, len: u64 },
+    /// `mprotect()`.
+    Protect { addr: u64, len: u64, prot: u64 },
+    /// `brk()`.
+    Brk { end: u64 },
+    /// `open()` of the file that home has pinned under `lease` and `pin`.
+    Open {
+        fd: u32,
+        flags: u32,
+        lease: u64,
+        pin: u64,
+    },
+    /// The position of a file has changed.
+    Seek { fd: u32, position: u64 },
+    /// `close()`.
+    Close { fd: u32 },
+    /// The difference between the reads of the program and those that home has seen. Both wrap.
+    Reads { calls: u64, bytes: u64 },
+}
+
+impl From<Deferred> for JournalEntry {
+    fn from(deferred: Deferred) -> Self {
+        let (kind, number, args) = match deferred {
+            Deferred::Grown { start } => (1, 0, [start, 0, 0, 0, 0]),
+            Deferred::Mask { blocked } => (2, 0, [blocked, 0, 0, 0, 0]),
+            Deferred::Action { signal, action: it } => {
+                (3, signal, [it.handler, it.flags, it.restorer, it.mask, 0])
+            }
+            Deferred::RobustList { head, len } => (4, 0, [head, len, 0, 0, 0]),
+            Deferred::Map(it) => {
+                let mode = u64::from(it.prot) | u64::from(it.flags) << 32;
+                (5, it.fd, [it.addr, it.len, mode, it.offset, it.lease])
+            }
+            Deferred::Unmap { addr, len } => (6, 0, [addr, len, 0, 0, 0]),
+            Deferred::Protect { addr, len, prot } => (7, 0, [addr, len, prot, 0, 0]),
+            Deferred::Brk { end } => (8, 0, [end, 0, 0, 0, 0]),
+            Deferred::Open {
+                fd,
+                flags,
+                lease,
+                pin,
+            } => (9, fd, [flags.into(), lease, pin, 0, 0]),
+            Deferred::Seek { fd, position } => (10, fd, [position, 0, 0, 0, 0]),
+            Deferred::Close { fd } => (11, fd, [0; 5]),
+            Deferred::Reads { calls, bytes } => (12, 0, [calls, bytes, 0, 0, 0]),
+        };
+        Self { kind, number, args }
+    }
+}
+
+impl TryFrom<JournalEntry> for Deferred {
+    type Error = Malformed;
+
+    fn try_from(entry: JournalEntry) -> Result<Self, Malformed> {
+        let (fd, [a, b, c, d, e]) = (entry.number, entry.args);
+        let deferred = match entry.kind {
+            1 => Self::Grown { start: a },
+            2 => Self::Mask { blocked: a },
+            3 => Self::Action {
+                signal: entry.number,
+                action: ActionRecord {
+                    handler: a,
+                    flags: b,
+                    restorer: c,
+                    mask: d,
+                },
+            },
+            4 => Self::RobustList { head: a, len: b },
+            5 => Self::Map(NewMapping {
+                addr: a,
+                len: b,
+                prot: c as u32,
+                flags: (c >> 32) as u32,
+                fd,
+                offset: d,
+                lease: e,
+            }),
+            6 => Self::Unmap { addr: a, len: b },
+            7 => Self::Protect {
+                addr: a,
+                len: b,
+                prot: c,
+            },
+            8 => Self::Brk { end: a },
+            9 => Self::Open {
+                fd,
+                flags: a as u32,
+                lease: b,
+                pin: c,
+            },
+            10 => Self::Seek { fd, position: a },
+            11 => Self::Close { fd },
+            12 => Self::Reads { calls: a, bytes: b },
+            _ => return Err(Malformed),
+        };
+        // Unused fields must be zero.
+        (JournalEntry::from(deferred) == entry)
+            .then_some(deferred)
+            .ok_or(Malformed)
+    }
+}
