@@ -103,7 +103,11 @@ class Node:
         self.state = "off"
         self.writer.close()
         if not self.hello.done():
-            self.hello.set_exception(Gone("node %d went off while it booted" % self.number))
+            # The next cluster of this name overwrites the console.
+            with open("node%d.console" % self.number, errors="replace") as console:
+                last = "".join(console.readlines()[-40:])
+            self.hello.set_exception(Gone("node %d went off while it booted (QEMU's status: %s)\n%s" % (
+                self.number, process.returncode, last)))
             self.hello.exception()  # it may be that nobody waits
         if self.clock_waiter and not self.clock_waiter.done():
             self.clock_waiter.set_exception(Gone("node %d went off" % self.number))
