@@ -68,16 +68,16 @@ static void run_steps(const struct step *steps, size_t count)
 		steps[i].operation(absolute(steps[i].path), absolute(steps[i].to));
 }
 
-/* Lookups. openat() is last, because its round trip after a success brings the invalidations. */
+/* Lookups. openat() is last, because a success may take a round trip, which brings notices. */
 
 enum {
-	STAT, LSTAT, FSTATAT, STATX, ACCESS, FACCESSAT, FACCESSAT2, READLINK, READLINKAT, OPEN,
-	CALLS
+	STAT, LSTAT, FSTATAT, STATX, ACCESS, FACCESSAT, FACCESSAT2, READLINK, READLINKAT, GETCWD,
+	OPEN, CALLS
 };
 
 static const char *const call_names[CALLS] = {
 	"stat", "lstat", "newfstatat", "statx", "access(R_OK)", "faccessat(F_OK)",
-	"faccessat2(X_OK)", "readlink", "readlinkat", "openat",
+	"faccessat2(X_OK)", "readlink", "readlinkat", "getcwd", "openat",
 };
 
 struct result {
@@ -108,6 +108,8 @@ static long look_up(int call, const char *path, void *data)
 		return syscall(SYS_readlink, path, data, sizeof(struct statx));
 	case READLINKAT:
 		return syscall(SYS_readlinkat, AT_FDCWD, path, data, 3);
+	case GETCWD:
+		return syscall(SYS_getcwd, data, sizeof(struct statx));
 	default:
 		fd = syscall(SYS_openat, AT_FDCWD, path, O_RDONLY);
 		return fd < 0 ? fd : close(fd);

@@ -111,7 +111,7 @@ def passing(point, way):
         return ()
     if point.startswith("arrive-"):
         return nodes[-1:]
-    if point.startswith("depart-") or point in ("call", "return-memory", "writeback"):
+    if point.startswith("depart-") or point in ("call", "replay", "return-memory", "writeback"):
         return (1,)
     return {"leave-copy": (2,), "birth": ()}.get(point, nodes)
 
@@ -140,8 +140,8 @@ def complete(cluster):
     for way in WAYS:
         if way not in REACHED:
             all_points(way, cluster)
-    # children/refused, fault/fetch and integrity/* reach these.
-    unreached = set(points(cluster[1])).difference({"birth", "fetch", "writeback"}, *REACHED.values())
+    # children/refused, fault/fetch, fault/replay and integrity/* reach these.
+    unreached = set(points(cluster[1])).difference({"birth", "fetch", "replay", "writeback"}, *REACHED.values())
     expect("points that no move reached", set(), unreached - FILE_POINTS, 1, "cat " + FAULT)
 
 
@@ -171,6 +171,31 @@ def fetch(cluster):
     finally:
         home.write(FAULT, "fetch 0")
         home.must(["rm", path])
+
+
+REPLAYED = """
+import ctypes, mmap, sys
+sys.stdin.readline()
+areas = [mmap.mmap(-1, 4096, flags=mmap.MAP_PRIVATE) for _ in range(20)]
+starts = [ctypes.addressof(ctypes.c_char.from_buffer(area)) for area in areas]
+with open("/proc/self/maps") as maps:
+    ranges = [range(*(int(end, 16) for end in line.split()[0].split("-"))) for line in maps]
+sys.exit(not all(any(start in known for known in ranges) for start in starts))
+"""
+
+
+def replay(cluster):
+    """Home repeats the replay of a journal entry for which it had no memory."""
+    home = cluster[1]
+    try:
+        with home.start(["python3", "-c", REPLAYED], tty=True) as process:
+            process.move(2)
+            home.write(FAULT, "replay 3")
+            process.type("\n")
+            expect("exit status", 0, process.finish(PROMPTLY)["status"], 1, process.command)
+            expect("is the fault still armed?", 0, points(home)["replay"], 1)
+    finally:
+        home.write(FAULT, "replay 0")
 
 
 def copying(process):
@@ -449,6 +474,7 @@ def register():
         add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), 3,
             slow=True)
     single("fault/fetch", fetch, debug=True)
+    single("fault/replay", replay)
     single("fault/queued", queued, 3)
     for way in WAYS:
         add("fault/family/%s" % way, "every fault point, processes that share memory going %s" % way,

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Forged frames: a node that has the key and lies ends its own processes, and nothing else happens."""
 
+import contextlib
 import functools
 import re
 
@@ -22,6 +23,7 @@ AS_HOME = {
     "damage": (20, "images with damage"),
     "phases": (8, "a transaction in another order"),
     "replies": (10, "answers that are none"),
+    "descriptors": (5, "open files and free descriptors that are impossible"),
     "notes": (12, "signals and orders that are none"),
     "survivors": (0, "a guest that cannot be killed"),
     "flood": (0, "no end of notes"),
@@ -33,10 +35,13 @@ AS_TARGET = {
     "moves": (4, "answers to a move that are none"),
     "calls": (4, "system calls of all numbers"),
     "life": (4, "what a guest says, and its pages"),
+    "journal": (0, "journals that home must not replay"),
     "return": (6, "images that come home"),
 }
-QUICK = ("images", "files", "calls")
-SLOW = ("replies", "lanes", "gossip", "moves", "return")
+QUICK = ("images", "descriptors", "files", "calls")
+SLOW = ("replies", "lanes", "gossip", "moves", "journal", "return")
+# Storms that check whether home ends a process, which must therefore not be killed during a lie.
+UNDISTURBED = ("journal",)
 
 
 def available(node):
@@ -45,8 +50,9 @@ def available(node):
     return int(re.search(r"MemAvailable:\s*(\d+)", node.read("/proc/meminfo")).group(1))
 
 
+@contextlib.contextmanager
 def victim(cluster):
-    """A process is sent to the forger, looked at, and killed."""
+    """A process is sent to the forger, looked at, and killed after the body of the `with` statement."""
     with cluster[1].start(["sleep", "1000"], user=NOBODY) as process:
         try:
             process.try_move(LIAR, 60)
@@ -57,7 +63,13 @@ def victim(cluster):
                 process.proc(name)
             except Failed:
                 pass  # it has ended, or its memory cannot be read
+        yield
         # kill -9 must end it at the end of this block, whatever it was told.
+
+
+def wants_process(forger):
+    """Wait until the forger asks for another process or is done. Return whether it has asked."""
+    return forger.expect(r"^(next|done)[^\n]*\n", 300).strip().startswith("next")
 
 
 def storm(name, rounds, cluster):
@@ -73,11 +85,13 @@ def storm(name, rounds, cluster):
         cluster[LIAR].write("/proc/hpc/admin/mospe", "0")
         with cluster[LIAR].start(["python3", THERE + "/forger.py", *arguments, *others]) as forger:
             cluster[1].until("/proc/hpc/nodes/%d/status" % LIAR, r"^\s*3\s*$", 60)
-            while True:
-                said = forger.expect(r"^(next|done)[^\n]*\n", 300).strip()
-                if said.startswith("done"):
-                    break
-                victim(cluster)
+            goes_on = wants_process(forger)
+            while goes_on:
+                with victim(cluster):
+                    if name in UNDISTURBED:
+                        goes_on = wants_process(forger)
+                if name not in UNDISTURBED:
+                    goes_on = wants_process(forger)
             result = forger.finish(30)
     finally:
         configure(cluster[LIAR], lambda _: table.splitlines() + ["key " + cluster[LIAR].must(

@@ -17,9 +17,11 @@ import threading
 import time
 
 import images
+import journal
 import liar_files
 import liar_guest
 import liar_home
+import liar_journal
 from wire import CONTROL, PAGE, PAGES, PORT, PROCESS, Over, answer, dial
 
 ASK = 1             # a bit of Gossip's flags
@@ -111,12 +113,12 @@ class Arrival:
         elif kind == "UsageRequest":
             self.pages.send("Usage", struct.pack("<9Q", 0, 1 << 20, 1 << 20, *[0] * 6), seq)
 
-    def call(self, number, *args, data=b"", flags=0, cpu_ns=0, seconds=2):
+    def call(self, number, *args, data=b"", flags=0, cpu_ns=0, entries=(), seconds=2):
         """A system call at home: its reply's payload, None if none comes in time."""
         self.seq += 1
         words = [arg & (1 << 64) - 1 for arg in (args + (0,) * 6)[:6]]
         head = struct.pack("<II6Q8Q", number & 0xffffffff, flags, *words, 0, cpu_ns, *[0] * 6)
-        self.lane.send("Call", head + data, self.seq)
+        self.lane.send("Call", head + journal.counted(entries) + data, self.seq)
         while True:
             try:
                 kind, payload, seq = self.lane.hear(seconds)
@@ -254,6 +256,8 @@ def main():
     recorded = forger.model = forger.next()
     if storm == "files":
         liar_files.storm(forger, rounds)
+    elif storm == "journal":
+        liar_journal.storm(forger)
     elif storm in liar_home.STORMS:
         liar_home.STORMS[storm](forger, recorded, rounds)
     else:

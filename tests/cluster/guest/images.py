@@ -9,12 +9,14 @@ TASK = "<16sQIIIIIQQQQQqqqQQQQIIQI"
 CLOCKS, STACK = 12, 15                        # places in it
 REGISTERS = "<27Q"
 AREA = "<10Q"
+MM = "<QQQQI16x"
 AX, ORIG_AX, IP, CS, FLAGS, SP, SS, FS_BASE, DS = 10, 15, 16, 17, 18, 19, 20, 21, 23
 XSTATE_HEADER = 27 * 8 + 512
 ANON, FILE, SHARED, SHMEM = 1, 2, 3, 4
 READ, WRITE, EXEC, GROWS = 1, 2, 4, 1 << 8
 
 CODE, DATA, MAPPED, SHARE, STACK_END = 0x400000, 0x10000000, 0x20000000, 0x30000000, 0x7ff000000000
+MMAP_BASE = 0x7f0000000000
 KERNEL, HOLE, TOP = 0xffffffff81000000, 0x800000000000, (1 << 64) - PAGE
 ODD = (0, 1, 0xfff, PAGE, CODE, DATA, HOLE - PAGE, HOLE, 1 << 63, 0xffff800000000000, KERNEL, TOP, (1 << 64) - 1)
 
@@ -57,7 +59,8 @@ def own(recorded, code):
     registers[IP], registers[SP], registers[ORIG_AX] = CODE, STACK_END - PAGE, (1 << 64) - 1
     registers[CS], registers[SS], registers[FLAGS] = 0x33, 0x2b, 0x202
     return [
-        ("ImageStart", b""), ("Task", struct.pack(TASK, *task)), ("Mm", struct.pack("<QQQ16x", DATA, DATA + PAGE, 0)),
+        ("ImageStart", b""), ("Task", struct.pack(TASK, *task)),
+        ("Mm", struct.pack(MM, DATA, DATA + PAGE, 0, MMAP_BASE, 0)),
         vmas((CODE, CODE + PAGE, READ | EXEC, ANON), (DATA, DATA + 16 * PAGE, READ | WRITE, ANON),
              (MAPPED, MAPPED + 16 * PAGE, READ | WRITE, FILE), (SHARE, SHARE + 16 * PAGE, READ | WRITE, SHMEM),
              (STACK_END - 16 * PAGE, STACK_END, READ | WRITE | GROWS, ANON)),
@@ -144,11 +147,14 @@ def forged_layouts(frames):
         for end in (addr, addr + PAGE, addr + 1, HOLE, (1 << 64) - 1):
             yield "mapping %#x-%#x" % (addr, end), with_parts(
                 frames, vmas((addr, end & (1 << 64) - 1, READ, ANON)))
-        yield "vdso %#x" % addr, changed(frames, "Mm", field("<QQQ", 2, addr))
-        yield "heap from %#x" % addr, changed(frames, "Mm", field("<QQQ", 0, addr))
-        yield "heap to %#x" % addr, changed(frames, "Mm", field("<QQQ", 1, addr))
+        yield "vdso %#x" % addr, changed(frames, "Mm", field(MM, 2, addr))
+        yield "heap from %#x" % addr, changed(frames, "Mm", field(MM, 0, addr))
+        yield "heap to %#x" % addr, changed(frames, "Mm", field(MM, 1, addr))
+        yield "mappings below %#x" % addr, changed(frames, "Mm", field(MM, 3, addr))
+    for policy in (1, 2, 3, 0xffffffff):
+        yield "huge pages %d" % policy, changed(frames, "Mm", field(MM, 4, policy))
     for kind in (0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 0xffffffff, 1 << 32, (1 << 64) - 1):
-        for flags in (0, 7, 0x107, (1 << 64) - 1):
+        for flags in (0, 7, 0x107, 0x203, 0x603, (1 << 64) - 1):
             area = (good[0], good[1], flags, kind)
             yield "kind %d flags %#x" % (kind, flags), with_parts(frames, vmas(area), pages(good[0], bytes(PAGE)))
     yield "the same mapping", with_parts(frames, vmas(good), vmas(good))

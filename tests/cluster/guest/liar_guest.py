@@ -6,6 +6,7 @@ import struct
 import time
 
 import images
+import journal
 from images import DATA, ODD, PAGE
 from wire import Over
 
@@ -107,17 +108,21 @@ def fetches(guest, _payload, _seq):
 
 
 def notes(guest, _payload, _seq):
-    """Stacks and masks that cannot be."""
+    """Stacks, masks and other journal entries that need no permit, with impossible values."""
     for value in ODD:
-        guest.lane.send("Grown", struct.pack("<Q", value))
+        guest.lane.send("Journal", journal.counted([
+            journal.entry(journal.GROWN, 0, value), journal.entry(journal.MASK, 0, value),
+            journal.entry(journal.ACTION, value & 0xffffffff, *[value] * 4),
+            journal.entry(journal.ROBUST_LIST, 0, value, value), journal.entry(journal.READS, 0, value, value),
+            journal.entry(journal.SEEK, value & 0xffffffff, value), journal.entry(journal.CLOSE, value & 0xffffffff)]))
         guest.lane.send("Paused", struct.pack("<QQQQ", value, value, value, value))
     guest.call(NR_GETPID)
 
 
 def flood(guest, _payload, _seq):
     """Talks without a stop, while somebody kills the process."""
-    frame = guest.rng.choice((("Grown", bytes(8), None), ("Paused", bytes(32), None),
-                              ("Call", bytes(120), 99)))
+    frame = guest.rng.choice((("Journal", journal.counted([journal.entry(journal.GROWN)]), None),
+                              ("Paused", bytes(32), None), ("Call", bytes(journal.CALL_LEN + 2), 99)))
     end = time.monotonic() + 4
     while time.monotonic() < end:
         for _ in range(64):

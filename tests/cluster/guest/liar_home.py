@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Lies of a home: to the node where its guest is."""
 
+import os
 import struct
 import time
 
 import images
+import journal
 from images import CODE, DATA, HOLE, KERNEL, MAPPED, ODD, PAGE, SHARE, STACK_END, TOP
 from wire import PAGES, PROCESS, Over, dial
 
@@ -12,8 +14,8 @@ NODE = 2
 PREPARE = "<32sQQIHHIIQIIi16sQI"
 NR_READ, NR_MMAP, NR_MPROTECT, NR_MUNMAP, NR_BRK, NR_SIGACTION, NR_SIGMASK = 0, 9, 10, 11, 12, 13, 14
 NR_MREMAP, NR_NANOSLEEP, NR_GETPID, NR_CHDIR = 25, 35, 39, 80
-NR_STAT, NR_ACCESS = 4, 21
-ENOENT, ENOSYS = -2, -38
+NR_OPEN, NR_CLOSE, NR_STAT, NR_FSTAT, NR_LSEEK, NR_PREAD, NR_ACCESS, NR_GETDENTS = 2, 3, 4, 5, 8, 17, 21, 217
+ENOENT, EIO, ENOSYS = -2, -5, -38
 ANSWERED, NOTICES_LOST = 2, 16  # bits of a reply's flags
 MAX_NOTICES, MAX_STEPS = 512, 64
 UNLIMITED = (1 << 64) - 1
@@ -28,10 +30,11 @@ BUSY = b"".join((
     b"\x48\xb8" + struct.pack("<Q", MAPPED) + b"\x8a\x00"))  # mov rax, MAPPED; mov al, [rax]
 # Asks home all the time, and goes on whatever it says.
 TALKS = images.call(NR_CHDIR, DATA)
-# Writes the path "/a" to DATA, and repeats lookups that the node may cache.
+# Writes the path "/a" to DATA.
+STORES_PATH = b"\x48\xb8" + struct.pack("<Q", DATA) + b"\xc7\x00/a\0\0"  # mov rax, DATA; mov [rax], "/a"
+# Repeats lookups that the node may cache.
 LOOKS_UP = b"".join((
-    b"\x48\xb8" + struct.pack("<Q", DATA) + b"\xc7\x00/a\0\0",  # mov rax, DATA; mov [rax], "/a"
-    images.call(NR_STAT, DATA, DATA + 64), images.call(NR_ACCESS, DATA, 0),
+    STORES_PATH, images.call(NR_STAT, DATA, DATA + 64), images.call(NR_ACCESS, DATA, 0),
     images.call(NR_STAT, DATA, DATA + 64), images.call(NR_CHDIR, DATA)))
 # Never in the kernel by itself.
 IDLE = b"\x90" * 64
@@ -39,13 +42,15 @@ IDLE = b"\x90" * 64
 SLOW = 30
 
 
-def cache_fields(scope=(0, 0, 0), latest=0, notices=(), steps=()):
-    """Returns the fields of a reply that concern the name cache. A step is (identifier, lease)."""
+def cache_fields(scope=(0, 0, 0), latest=0, notices=(), steps=(), free=0, files=()):
+    """Returns the fields of a reply that concern names and descriptors. A step is (identifier, lease)."""
     return b"".join((
         struct.pack("<4QH", *scope, latest, len(notices)),
         *(struct.pack("<Q", lease) for lease in notices),
         struct.pack("<H", len(steps)),
-        *(struct.pack("<QQ", *step) for step in steps)))
+        *(struct.pack("<QQ", *step) for step in steps),
+        struct.pack("<Q", free),
+        journal.counted([journal.OPEN_FILE.pack(*file) for file in files])))
 
 
 class Refused(Exception):
@@ -201,7 +206,8 @@ def nonsense_for_cache(guest, payload, seq):
 def cache_replies(forger, model):
     """A guest survives nonsense for the name cache, but a list that is too long ends it."""
     for cache in (cache_fields(notices=[1] * (MAX_NOTICES + 1)),
-                  cache_fields(steps=[(1, 1)] * (MAX_STEPS + 1))):
+                  cache_fields(steps=[(1, 1)] * (MAX_STEPS + 1)),
+                  cache_fields(files=[(0,) * 7] * 2)):
         with begin(forger, model, LOOKS_UP) as guest:
             try:
                 for _ in range(200):
@@ -215,6 +221,60 @@ def cache_replies(forger, model):
                 forger.fault("a node accepts a list that is too long")
             except Over:
                 forger.note("ended")
+
+
+def uses_file():
+    """Returns code that opens a file, and makes every call that a local descriptor can answer."""
+    def on_file(number, *args, move=b"\x48\x89\xdf"):  # mov rdi, rbx
+        return images.call(number, *args)[:-2] + move + b"\x0f\x05"
+
+    buffer = DATA + PAGE
+    return b"".join((
+        STORES_PATH, images.call(NR_OPEN, DATA, 0), b"\x48\x89\xc3",  # mov rbx, rax
+        on_file(NR_FSTAT, 0, buffer),
+        on_file(NR_MMAP, 1 << 40, PAGE, 1, 0x12, 0, 0, move=b"\x49\x89\xd8"),  # mov r8, rbx
+        on_file(NR_LSEEK, 0, 1, os.SEEK_CUR), on_file(NR_READ, 0, buffer, 64), on_file(NR_READ, 0, buffer, 8 * PAGE),
+        on_file(NR_PREAD, 0, buffer, 64, (1 << 62) - 1), on_file(NR_GETDENTS, 0, buffer, PAGE),
+        on_file(NR_LSEEK, 0, UNLIMITED, os.SEEK_END), on_file(NR_READ, 0, buffer, 64),
+        on_file(NR_LSEEK, 0, 7, os.SEEK_SET), images.call(NR_CHDIR, DATA), on_file(NR_FSTAT, 0, buffer), on_file(NR_CLOSE, 0)))
+
+
+def nonsense_file(guest, payload, seq):
+    """Sends a well-formed reply that hands over an impossible file, with arbitrary free descriptors."""
+    rng, number = guest.rng, struct.unpack_from("<I", payload)[0]
+    sizes = ODD + (64, (1 << 62) - 1, 1 << 62, (1 << 63) - 1)
+    lease = rng.choice((1, 2, UNLIMITED))
+    file = journal.Handover(rng.choice((0, 0, 1, 6, UNLIMITED)), lease, lease, rng.choice(ODD),
+                            rng.choice((1, UNLIMITED)), rng.choice(sizes), rng.choice(sizes))
+    free = rng.choice((0, 1, 3, 1 << 63, 3 << 62, UNLIMITED, rng.getrandbits(64)))
+    cache = cache_fields((1, 2, 0), 0, [lease] * (rng.randrange(8) == 0), [(1, lease)], free, [file])
+    permits = journal.MAY_DEFER | journal.MAY_DEFER_LAYOUT
+    if number == NR_OPEN:
+        guest.reply(seq, rng.choice((0, 3, 63, 64, (1 << 32) - 1)), ANSWERED | permits, bytes(2), cache=cache)
+    elif number in (NR_PREAD, NR_READ, NR_GETDENTS):
+        data = bytes(rng.choice((0, 1, 64)))
+        guest.reply(seq, len(data), ANSWERED | permits, struct.pack("<HI", 1, len(data)) + data, cache=cache)
+    else:
+        guest.reply(seq, EIO if number == NR_MMAP else 0, permits, cache=cache)
+
+
+def descriptors(forger, model, rounds):
+    """A guest survives impossible open files, and does use them on its own node."""
+    unseen, calls = {journal.OPEN, journal.MAP, journal.SEEK, journal.CLOSE, journal.READS}, 0
+    try:
+        with begin(forger, model, uses_file()) as guest:
+            while calls < 200 * rounds or unseen and calls < 2000 * rounds:
+                kind, payload, seq = guest.lane.until("Call", "Journal", seconds=SLOW)
+                unseen.difference_update(journal.kinds(payload, journal.CALL_LEN if kind == "Call" else 0))
+                forger.note(kind)
+                if kind == "Call":
+                    calls += 1
+                    nonsense_file(guest, payload, seq)
+    except Over as over:
+        forger.fault("a well-formed open file ends a guest at call %d: %s" % (calls, over))
+    if unseen:
+        forger.fault("no journal has entries of the kinds %s" % sorted(unseen))
+    sound(forger, model)
 
 
 def replies(forger, model, rounds):
@@ -425,4 +485,4 @@ def gossip(forger, model, rounds):
 
 
 STORMS = {"gossip": gossip, "images": lying_images, "damage": damaged_images, "replies": replies, "notes": notes,
-          "survivors": survivors, "flood": flood, "lanes": lanes, "phases": phases}
+          "survivors": survivors, "flood": flood, "lanes": lanes, "phases": phases, "descriptors": descriptors}

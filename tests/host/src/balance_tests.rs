@@ -10,13 +10,17 @@
     reason = "a test fails by panicking"
 )]
 
+mod at_exec;
 mod choice;
 mod cluster;
 mod cost;
 mod door;
+mod gain;
 mod gossip;
 mod mask;
 mod membership;
+mod programs;
 mod promise;
+mod unprofitable;
 mod usher;
 mod world;

@@ -3,7 +3,7 @@
 //! Tests of `openmosix/names/` and `openmosix/lease/nonblocking.rs`.
 //!
 //! The tests run the kernel's parser, walk, lease log, wire encoding and cache. [`tree`] simulates
-//! the VFS. [`home`] and [`node`] stand in for `deputy/names.rs`, `deputy/reply.rs` and
+//! the VFS. [`home`] and [`node`] stand in for `deputy/{names,reply,descriptors}.rs` and
 //! `guest/names.rs`, which need the kernel, and must make the same calls in the same order.
 
 #![allow(
@@ -15,6 +15,7 @@
 )]
 
 mod cache;
+mod descriptors;
 mod home;
 mod node;
 mod parse;

@@ -15,6 +15,7 @@ mod clones;
 mod forward;
 mod golden;
 mod hostile;
+mod layout;
 mod programs;
 mod random;
 mod rest;

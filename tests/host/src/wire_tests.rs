@@ -19,6 +19,7 @@ mod frames;
 mod golden;
 mod hello;
 mod hostile;
+mod journal;
 mod lists;
 mod resume;
 mod samples;

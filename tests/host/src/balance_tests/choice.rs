@@ -119,6 +119,7 @@ fn the_young_and_those_that_just_came_stay() {
 fn a_large_process_moves_when_it_is_old_enough() {
     let large = |cpu_ms| ProcessView {
         cpu_ms,
+        expected_ms: cpu_ms,
         resident: GIB,
         ..process(1, 1)
     };
@@ -350,6 +351,7 @@ fn a_large_process_finds_the_one_node_that_has_room() {
     });
     let large = ProcessView {
         cpu_ms: 3_600_000,
+        expected_ms: 3_600_000,
         resident: GIB,
         ..process(1, 1)
     };
@@ -566,24 +568,6 @@ fn who_is_stopped_comes_home_when_it_is_expelled() {
     });
     let decision = cluster.node(1).choose_one(now, &stopped);
     assert_eq!((decision.to, decision.why), (Some(id(1)), Why::Expel));
-}
-
-#[test]
-fn a_burst_is_placed_when_it_begins() {
-    let mut cluster = loaded(4, 3);
-    let now = cluster.now;
-    let newborn = ProcessView {
-        age_ms: 1,
-        settled_ms: 1,
-        cpu_ms: 1,
-        ..process(1, 1)
-    };
-    assert_eq!(cluster.node(1).choose_one(now, &newborn).why, Why::Young);
-    assert!(cluster
-        .node(1)
-        .choose_at_exec(now, &newborn, 1_000)
-        .to
-        .is_some());
 }
 
 #[test]

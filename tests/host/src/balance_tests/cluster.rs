@@ -66,6 +66,9 @@ pub(super) fn process(pid: u32, at: usize) -> ProcessView<'static> {
         age_ms: 10_000,
         settled_ms: 10_000,
         cpu_ms: 10_000,
+        expected_ms: 10_000,
+        has_history: false,
+        loses: false,
         usage: Rates {
             share: 1_000,
             calls: 0,

@@ -10,7 +10,7 @@ fn begins_one(cluster: &mut Cluster) -> u32 {
     let burst = process(1, 1);
     let node = cluster.node(1);
     node.own.sample(now, &sample(16));
-    let decision = node.choose_at_exec(now, &burst, 1_000);
+    let decision = node.choose_one(now, &burst);
     assert_eq!(decision.to, Some(id(2)), "{decision}");
     node.offer(now, &burst, id(2)).believed / 100
 }

@@ -4,7 +4,7 @@
 
 use super::{
     node::{Asked, Outgoing},
-    tree::{Caller, File, Mount, Place, Tree},
+    tree::{Caller, File, Mount, Place, Question, Tree, ATTRIBUTES_LEN},
 };
 use crate::{
     lease::{nonblocking::NonBlockingLeases, LeaseId},
@@ -13,7 +13,7 @@ use crate::{
         walk::{FileIdentity, FileType, Namespace, PathWalk},
         KeyedHash,
     },
-    wire::call::{LookupScope, Reply},
+    wire::call::{Handover, LookupScope, Reply, STAT_LEN},
     wire_tests::every::Grow,
 };
 use std::cell::RefCell;
@@ -268,6 +268,17 @@ impl Home {
             if end.is_some_and(|end| lookup.kind.is_explained(end, reply.answer.0)) {
                 reply.steps = steps.0;
             }
+            if asked.question == Question::Open && reply.answer.0 >= 0 {
+                let place = self.tree.find(&caller, &asked.path, true).unwrap();
+                self.held.push(place.file);
+                let walker = Walker {
+                    caller,
+                    shared: RefCell::new((&mut *self, &mut *meanwhile)),
+                };
+                reply.answer.1.clear();
+                reply.file = walker.hand_over(place, !reply.steps.is_empty());
+                self.held.clear();
+            }
         }
         meanwhile(self);
         reply.latest_notice = self.leases.latest();
@@ -298,6 +309,35 @@ impl Walker<'_> {
     /// Like [`Self::with`], and takes a reference to the result.
     fn hold(&self, work: impl FnOnce(&Tree) -> Option<Place>) -> Option<Place> {
         self.with(|home| work(&home.tree).inspect(|place| home.held.push(place.file)))
+    }
+
+    /// Describes an open file, as `deputy/descriptors.rs` does.
+    fn hand_over(&self, place: Place, pins: bool) -> Option<Handover> {
+        let file_type = self.identify(&place)?.file_type;
+        if file_type == FileType::Special {
+            return None;
+        }
+        let own = self.with(|home| home.grant(place.file))?;
+        let mut leases = [own; 2];
+        let is_dir = file_type == FileType::Directory;
+        if let Some(parent) = is_dir.then(|| self.parent(&place)).flatten() {
+            leases[1] = self.with(|home| home.grant(parent.file))?;
+            (self.parent(&place)? == parent).then_some(())?;
+        }
+        let mut stat = [0; STAT_LEN];
+        stat[..ATTRIBUTES_LEN].copy_from_slice(&self.with(|home| home.tree.attributes(place)));
+        let is_leased = self.with(|home| {
+            let key = home.address(place.file);
+            home.leases.find(key) == Some(own)
+        });
+        Some(Handover {
+            flags: u64::from(is_dir) * Handover::DIRECTORY,
+            leases,
+            file: place.file as u64,
+            pin: (pins && is_leased).into(),
+            position: 0,
+            stat,
+        })
     }
 }
 

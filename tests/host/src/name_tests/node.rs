@@ -2,7 +2,7 @@
 
 //! The guest's node, and the requests and replies that it exchanges with home.
 
-use super::tree::{Answer, Question};
+use super::tree::{Answer, Question, ATTRIBUTES_LEN};
 use crate::{
     names::{
         cache::{CacheTicket, NameCache, NameTables, ThreadView},
@@ -13,12 +13,13 @@ use crate::{
     syscall::{Args, Plan, Request},
     syscall_tests::space::Space,
     wire::{
-        call::{LookupScope, Reply, ResourceLimits},
+        call::{Handover, LookupScope, Reply, ResourceLimits},
+        codec::Field,
         id::NodeId,
         pages::FileRef,
         List, Message,
     },
-    wire_tests::every::encode,
+    wire_tests::every::{encode, Grow},
 };
 
 pub(super) const HOME: NodeId = NodeId::new(1).unwrap();
@@ -60,6 +61,7 @@ impl Asked {
         let args = match question {
             Question::Open => [PATH, 0, 0, 0, 0, 0],
             Question::Access => [PATH, libc::R_OK as u64, 0, 0, 0, 0],
+            Question::Getcwd => [OUT, 256, 0, 0, 0, 0],
             _ => [PATH, OUT, 64, 0, 0, 0],
         };
         let bytes = request(question as u64, &args, path).unwrap();
@@ -85,6 +87,7 @@ pub(super) struct Outgoing {
     pub(super) latest_notice: u64,
     pub(super) notices: Vec<u8>,
     pub(super) steps: Vec<u8>,
+    pub(super) file: Option<Handover>,
 }
 
 impl Outgoing {
@@ -96,10 +99,13 @@ impl Outgoing {
             latest_notice: 0,
             notices: vec![],
             steps: vec![],
+            file: None,
         }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
+        let mut file = Grow(vec![]);
+        self.file.iter().for_each(|it| it.put(&mut file).unwrap());
         encode(&Reply {
             result: self.answer.0,
             blocked: 0,
@@ -116,6 +122,8 @@ impl Outgoing {
             latest_notice: self.latest_notice,
             notices: List::new(&self.notices).unwrap(),
             steps: List::new(&self.steps).unwrap(),
+            free_descriptors: 0,
+            file: List::new(&file.0).unwrap(),
             data: &self.answer.1,
         })
     }
@@ -140,6 +148,11 @@ impl Node {
         lookup: &PathLookup<'_>,
     ) -> Option<Answer> {
         let answer = self.cache.find(home, &view?, lookup, self.now_ms)?;
+        if lookup.kind.opens() && answer.result >= 0 {
+            let file = answer.opened().expect("a cached open has a file");
+            assert_ne!(file.pin, 0);
+            return Some((answer.result, file.stat[..ATTRIBUTES_LEN].into()));
+        }
         Some((answer.result, answer.data().into()))
     }
 

@@ -3,10 +3,13 @@
 //! Which calls are cacheable lookups.
 
 use super::node::{request, OUT, PATH};
-use crate::{names::lookup::PathLookup, syscall::Request};
+use crate::{
+    names::lookup::{LookupKind, PathLookup},
+    syscall::Request,
+};
 use libc::{
-    SYS_access, SYS_faccessat, SYS_faccessat2, SYS_lstat, SYS_newfstatat, SYS_open, SYS_openat,
-    SYS_readlink, SYS_readlinkat, SYS_stat, SYS_statx, SYS_unlink,
+    SYS_access, SYS_faccessat, SYS_faccessat2, SYS_getcwd, SYS_lstat, SYS_newfstatat, SYS_open,
+    SYS_openat, SYS_readlink, SYS_readlinkat, SYS_stat, SYS_statx, SYS_unlink,
 };
 
 const CWD: u64 = libc::AT_FDCWD as u64;
@@ -81,6 +84,39 @@ fn a_descriptor_matters_only_for_a_relative_path() {
     assert!(!is_lookup(3, "a"));
     assert!(is_lookup(CWD & 0xffff_ffff, "a"));
     assert!(!is_lookup(CWD, ""));
+}
+
+fn kind(nr: i64, first: u64, second: u64) -> Option<LookupKind> {
+    let args = [first, second, 0, 0, 0, 0];
+    let bytes = request(nr as u64, &args, "/a")?;
+    Some(PathLookup::parse(&Request::parse(nr as u64, &args, &bytes).unwrap())?.kind)
+}
+
+#[test]
+fn only_an_open_for_plain_reading_yields_a_descriptor() {
+    // The C library defines `O_LARGEFILE` as zero.
+    let plain = 0o100_000
+        | libc::O_NOCTTY
+        | libc::O_NONBLOCK
+        | libc::O_DIRECTORY
+        | libc::O_NOFOLLOW
+        | libc::O_CLOEXEC;
+    for flag in (0..31).map(|bit| 1 << bit) {
+        let is_read = kind(SYS_open, PATH, flag as u64) == Some(LookupKind::OpenRead);
+        assert_eq!(is_read, plain & flag != 0, "{flag:#o}");
+    }
+}
+
+#[test]
+fn getcwd_is_a_lookup_if_it_has_a_buffer() {
+    assert_eq!(
+        kind(SYS_getcwd, OUT, 64),
+        Some(LookupKind::WorkingDirectory)
+    );
+    assert_eq!(kind(SYS_getcwd, 0, 64), None);
+    assert_eq!(kind(SYS_getcwd, OUT, 1 << 32 | 64), None);
+    let variant = |size| parse(SYS_getcwd, &[OUT, size], ".").unwrap();
+    assert_ne!(variant(64), variant(65));
 }
 
 #[test]

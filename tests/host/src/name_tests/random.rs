@@ -5,7 +5,7 @@
 use super::{
     home::{Entry, Home},
     node::{Asked, Node, HOME},
-    tree::{Place, Question, Tree, NAMES},
+    tree::{Place, Question, Tree, ATTRIBUTES_LEN, NAMES},
 };
 use crate::{
     lease_tests::map::FAIL_AFTER,
@@ -13,8 +13,12 @@ use crate::{
         cache::{CacheTicket, NameTables, ThreadView, FRESH_MS},
         walk::FileType,
     },
-    wire::call::MAX_NOTICES,
+    wire::{
+        call::{Handover, Reply, MAX_NOTICES},
+        Message,
+    },
 };
+use std::collections::BTreeMap;
 
 const HISTORIES: u64 = 400;
 const EVENTS: usize = 3000;
@@ -22,17 +26,17 @@ const THREADS: usize = 4;
 const TARGETS: [&str; 9] = ["a", "b", "..", "../c", "/", "/a/b", "c/", ".", "/b/../a"];
 
 /// SplitMix64.
-struct Dice(u64);
+pub(super) struct Dice(pub(super) u64);
 
 impl Dice {
-    fn below(&mut self, bound: usize) -> usize {
+    pub(super) fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         (mixed ^ (mixed >> 31)) as usize % bound
     }
 
-    fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+    pub(super) fn pick<T: Copy>(&mut self, from: &[T]) -> T {
         from[self.below(from.len())]
     }
 
@@ -134,15 +138,19 @@ struct History {
     pool: Vec<Asked>,
     views: [Option<ThreadView>; THREADS],
     flights: [Option<Flight>; THREADS],
+    /// The latest file that home has handed over to each thread.
+    files: [Option<(Handover, ThreadView)>; THREADS],
     /// The latest state of which a message has told the node.
     known: usize,
     lookups: u64,
     hits: u64,
+    /// The number of hits that were not errors. `None` stands for `fstat()`.
+    successes: BTreeMap<Option<Question>, u64>,
 }
 
 impl History {
     fn new(seed: u64) -> Self {
-        use Question::{Access, Lstat, Open, Readlink, Stat};
+        use Question::{Access, Getcwd, Lstat, Open, Readlink, Stat};
         let (mut dice, mut home) = (Dice(seed), Home::new(THREADS));
         FAIL_AFTER.set(None);
         (0..30).for_each(|_| dice.create(&mut home));
@@ -152,7 +160,7 @@ impl History {
                 home.mount(dice.pick(&[1, subtree, subtree]), at);
             }
         }
-        let questions = [Stat, Stat, Lstat, Access, Readlink, Open];
+        let questions = [Stat, Stat, Lstat, Access, Readlink, Open, Open, Getcwd];
         let pool = (0..8)
             .map(|_| Asked::new(dice.pick(&questions), &dice.path()))
             .collect();
@@ -173,10 +181,25 @@ impl History {
             pool,
             views: Default::default(),
             flights: Default::default(),
+            files: Default::default(),
             known: 0,
             lookups: 0,
             hits: 0,
+            successes: BTreeMap::new(),
         }
+    }
+
+    /// Returns whether `holds` is true of a state that the guests may still see.
+    fn was_recently(&self, holds: impl Fn(&Tree) -> bool) -> bool {
+        for (tree, since_ms) in self.changer.states[self.known..].iter().rev() {
+            if holds(tree) {
+                return true;
+            }
+            if since_ms + FRESH_MS <= self.node.now_ms {
+                break;
+            }
+        }
+        false
     }
 
     /// Returns whether the cache has an answer, and checks that answer.
@@ -187,18 +210,38 @@ impl History {
             return false;
         };
         self.hits += 1;
-        for (tree, since_ms) in self.changer.states[self.known..].iter().rev() {
-            if tree.answer(caller, asked.question, &asked.path) == cached {
-                return true;
-            }
-            if since_ms + FRESH_MS <= self.node.now_ms {
-                break;
-            }
-        }
-        panic!(
+        *self.successes.entry(Some(asked.question)).or_default() += u64::from(cached.0 >= 0);
+        assert!(
+            self.was_recently(|tree| tree.answer(caller, asked.question, &asked.path) == cached),
             "seed {}: {:?} of {} by {caller:?} gave {cached:?}",
-            self.seed, asked.question, asked.path
+            self.seed,
+            asked.question,
+            asked.path
         );
+        true
+    }
+
+    /// Checks the attributes of a thread's local descriptor, if the thread may use them.
+    fn check_descriptor(&mut self, thread: usize) {
+        let (Some((file, view)), Some(now)) = (self.files[thread], self.views[thread]) else {
+            return;
+        };
+        let cache = &mut self.node.cache;
+        if view.continues(&now)
+            && cache.is_fresh(HOME, &view, self.node.now_ms)
+            && cache.has_leases(&view, &file)
+        {
+            let place = Place {
+                mount: file.stat[0].into(),
+                file: file.file as usize,
+            };
+            assert!(
+                self.was_recently(|tree| tree.attributes(place) == file.stat[..ATTRIBUTES_LEN]),
+                "seed {}: the attributes of {place:?} are out of date",
+                self.seed
+            );
+            *self.successes.entry(None).or_default() += 1;
+        }
     }
 
     fn change_scope(&mut self, thread: usize) {
@@ -217,6 +260,7 @@ impl History {
         let now_ms = self.node.now_ms;
         self.flights[thread] = match self.flights[thread].take() {
             None => {
+                self.check_descriptor(thread);
                 let asked = (self.dice.below(24) != 0).then(|| self.dice.below(self.pool.len()));
                 if asked.is_some_and(|asked| self.is_hit(thread, asked)) {
                     return;
@@ -234,6 +278,8 @@ impl History {
             }) => {
                 let lookup = asked.map(|asked| self.pool[asked].lookup());
                 self.views[thread] = self.node.receive(&ticket, &reply, lookup);
+                let file = Reply::decode(&reply).unwrap().file.iter().next();
+                self.files[thread] = file.zip(self.views[thread]).or(self.files[thread]);
                 self.known = self.known.max(state);
                 None
             }
@@ -264,7 +310,7 @@ impl History {
             0 => {
                 // The guests end with their home node, but the cache keeps its entries.
                 self.home.boot((self.dice.below(1 << 60) | 1) as u64);
-                (self.views, self.flights) = Default::default();
+                (self.views, self.flights, self.files) = Default::default();
             }
             1 => self.node.cache.tables = None,
             2..20 if self.node.cache.tables.is_none() => {
@@ -289,13 +335,17 @@ impl History {
 /// home nor more than `FRESH_MS` ago.
 #[test]
 fn every_hit_is_a_recent_native_answer() {
-    let (mut lookups, mut hits) = (0, 0);
+    let (mut lookups, mut hits, mut successes) = (0, 0, BTreeMap::new());
     for seed in 0..HISTORIES {
         let mut history = History::new(seed);
         (0..EVENTS).for_each(|_| history.event());
         lookups += history.lookups;
         hits += history.hits;
+        for (question, count) in history.successes {
+            *successes.entry(question).or_insert(0) += count;
+        }
     }
-    println!("{hits} hits in {lookups} lookups");
+    println!("{hits} hits in {lookups} lookups, successes: {successes:?}");
     assert!(hits * 3 > lookups);
+    assert!(successes.len() == 7 && successes.values().all(|count| *count > 100));
 }

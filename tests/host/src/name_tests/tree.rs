@@ -14,6 +14,9 @@ const EINVAL: i64 = -22;
 const ELOOP: i64 = -40;
 const MAXSYMLINKS: u32 = 40;
 
+/// The size of [`Tree::attributes`].
+pub(super) const ATTRIBUTES_LEN: usize = 12;
+
 /// The result of a call and its reply data.
 pub(super) type Answer = (i64, Vec<u8>);
 
@@ -80,12 +83,13 @@ pub(super) struct Caller {
 }
 
 /// The system calls that the simulation makes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Question {
     Open = 2,
     Stat = 4,
     Lstat = 6,
     Access = 21,
+    Getcwd = 79,
     Readlink = 89,
 }
 
@@ -178,8 +182,43 @@ impl Tree {
         self.resolve(caller, caller.cwd, path, follows, &mut 0)
     }
 
-    /// Makes the native call.
+    /// Implements `getcwd()` and `prepend_path()`.
+    fn working_directory(&self, caller: &Caller) -> Answer {
+        if self.files[caller.cwd.file].is_removed {
+            return (ENOENT, vec![]);
+        }
+        let (mut place, mut path) = (caller.cwd, vec![]);
+        while place != caller.root {
+            let (mount, parent) = (self.mounts[place.mount], self.files[place.file].parent);
+            match mount.at {
+                Some(at) if place.file == mount.root => place = at,
+                _ if place.file == mount.root || place.file == parent => {
+                    path.splice(..0, *b"(unreachable)");
+                    break;
+                }
+                _ => {
+                    let mut entries = self.files[parent].entries.iter();
+                    let name = entries.position(|it| *it == Some(place.file));
+                    path.splice(..0, [b'/', name.map_or(b'?', |name| NAMES[name])]);
+                    place.file = parent;
+                }
+            }
+        }
+        (path.len() as i64 + 1, path)
+    }
+
+    /// Returns the part of a `struct stat` that the simulation has.
+    pub(super) fn attributes(&self, place: Place) -> Vec<u8> {
+        let ctime = self.files[place.file].ctime;
+        let words = [place.mount as u32, place.file as u32, ctime];
+        words.map(u32::to_le_bytes).concat()
+    }
+
+    /// Makes the native call. The data of a successful `open()` is that of a following `fstat()`.
     pub(super) fn answer(&self, caller: &Caller, question: Question, path: &str) -> Answer {
+        if question == Question::Getcwd {
+            return self.working_directory(caller);
+        }
         let follows = !matches!(question, Question::Lstat | Question::Readlink);
         let place = match self.find(caller, path, follows) {
             Ok(place) => place,
@@ -187,17 +226,14 @@ impl Tree {
         };
         let file = &self.files[place.file];
         match question {
-            Question::Stat | Question::Lstat => {
-                let words = [place.mount as u32, place.file as u32, file.ctime];
-                (0, words.map(u32::to_le_bytes).concat())
-            }
+            Question::Stat | Question::Lstat => (0, self.attributes(place)),
             Question::Readlink if file.kind == FileType::Link => {
                 (file.target.len() as i64, file.target.into())
             }
             Question::Readlink => (EINVAL, vec![]),
             _ if !file.allows(caller.user) => (EACCES, vec![]),
-            Question::Access => (0, vec![]),
-            Question::Open => (3, vec![]),
+            Question::Open => (3, self.attributes(place)),
+            _ => (0, vec![]),
         }
     }
 }

@@ -8,9 +8,10 @@ use crate::wire::{
     files::{Cancel, Operation, Outcome},
     gossip::Gossip,
     image::{Cpu, ImageEnd, ImageStart, Installed, Mm, Signals, Task, Thread, Vmas},
+    journal::{Deferred, Journal, JournalEntries, JournalEntry, MAX_ENTRIES},
     life::{
-        Evict, Fault, Forked, Grown, Kill, Masked, MemoryRequest, Pause, Paused, Quiesced, Recall,
-        Resume, Signal, SignalAction, Stale, Usage,
+        Evict, Fault, Forked, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall, Resume, Signal,
+        Stale, Usage,
     },
     pages::{
         Bytes, Done, Fetch, FetchFile, FetchShared, NoPage, Pages, Peek, Poke, Terminate,
@@ -76,10 +77,38 @@ fn gossip(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
     Ok(encode(&gossip))
 }
 
+fn check_entries(entries: JournalEntries<'_>) {
+    assert!(entries.iter().count() <= MAX_ENTRIES);
+    for entry in entries.iter() {
+        if let Ok(deferred) = Deferred::try_from(entry) {
+            assert_eq!(JournalEntry::from(deferred), entry);
+            if let Deferred::Map(mapping) = deferred {
+                assert!(
+                    mapping.replay_args().is_none()
+                        || mapping.addr.checked_add(mapping.len).is_some()
+                );
+            }
+        }
+    }
+}
+
+fn call(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
+    let call = Call::decode(payload)?;
+    check_entries(call.journal);
+    Ok(encode(&call))
+}
+
+fn journal(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
+    let journal = Journal::decode(payload)?;
+    check_entries(journal.entries);
+    Ok(encode(&journal))
+}
+
 fn reply(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
     let reply = Reply::decode(payload)?;
     assert!(reply.notices.iter().count() <= MAX_NOTICES);
     assert!(reply.steps.iter().count() <= MAX_STEPS);
+    assert!(reply.file.iter().count() <= 1);
     Ok(encode(&reply))
 }
 
@@ -122,7 +151,7 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::Commit => again::<Commit>(payload),
         Kind::Committed => again::<Committed>(payload),
         Kind::Abort => again::<Abort<'_>>(payload),
-        Kind::Call => again::<Call<'_>>(payload),
+        Kind::Call => call(payload),
         Kind::Reply => reply(payload),
         Kind::Signal => again::<Signal>(payload),
         Kind::Pause => again::<Pause>(payload),
@@ -131,10 +160,8 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::Recall => again::<Recall>(payload),
         Kind::Quiesced => again::<Quiesced>(payload),
         Kind::Stale => again::<Stale>(payload),
-        Kind::Grown => again::<Grown>(payload),
-        Kind::Masked => again::<Masked>(payload),
+        Kind::Journal => journal(payload),
         Kind::MemoryRequest => again::<MemoryRequest>(payload),
-        Kind::SignalAction => again::<SignalAction>(payload),
         Kind::Forked => again::<Forked>(payload),
         Kind::Usage => again::<Usage>(payload),
         Kind::Kill => again::<Kill>(payload),

@@ -7,34 +7,49 @@ use crate::wire::{
     List, Malformed, Message,
 };
 
-/// The size of the fields before the lists, which `tests/cluster/guest/liar_home.py` also assumes.
+/// The size of the fields before the lists, which `tests/cluster/guest/journal.py` also assumes.
 const FIXED: usize = 120;
 
-fn payload(notices: usize, steps: usize) -> Vec<u8> {
+const FILE_LEN: usize = 192;
+
+fn payload(notices: usize, steps: usize, files: usize) -> Vec<u8> {
     let mut bytes = vec![0; FIXED];
     for (count, words) in [(notices, notices), (steps, 2 * steps)] {
         bytes.extend(u16::try_from(count).unwrap().to_le_bytes());
         bytes.extend((0..words as u64).flat_map(u64::to_le_bytes));
     }
+    bytes.extend(0xf0_u64.to_le_bytes());
+    bytes.extend(u16::try_from(files).unwrap().to_le_bytes());
+    bytes.extend(vec![0xff; files * FILE_LEN]);
     bytes
 }
 
 #[test]
 fn lists_keep_their_order_and_end_before_the_data() {
-    let bytes = [payload(3, 2).as_slice(), b"data"].concat();
+    let bytes = [payload(3, 2, 1).as_slice(), b"data"].concat();
     let reply = Reply::decode(&bytes).unwrap();
     assert!(reply.notices.iter().eq([0, 1, 2]));
     let steps = [(0, 1), (2, 3)].map(|(id, lease)| WalkStep { id, lease });
     assert!(reply.steps.iter().eq(steps));
+    assert_eq!(reply.free_descriptors, 0xf0);
+    assert!(reply.file.iter().map(|file| file.size()).eq([u64::MAX]));
     assert_eq!(reply.data, b"data");
 }
 
 #[test]
 fn lists_are_bounded() {
-    assert!(Reply::decode(&payload(0, 0)).unwrap().steps.is_empty());
-    assert!(Reply::decode(&payload(MAX_NOTICES, MAX_STEPS)).is_ok());
-    for (notices, steps) in [(MAX_NOTICES + 1, 0), (0, MAX_STEPS + 1), (0xffff, 0)] {
-        assert_eq!(Reply::decode(&payload(notices, steps)), Err(Malformed));
+    assert!(Reply::decode(&payload(0, 0, 0)).unwrap().steps.is_empty());
+    assert!(Reply::decode(&payload(MAX_NOTICES, MAX_STEPS, 1)).is_ok());
+    for (notices, steps, files) in [
+        (MAX_NOTICES + 1, 0, 0),
+        (0, MAX_STEPS + 1, 0),
+        (0, 0, 2),
+        (0xffff, 0, 0),
+    ] {
+        assert_eq!(
+            Reply::decode(&payload(notices, steps, files)),
+            Err(Malformed)
+        );
     }
     assert_eq!(List::<u64, 2>::new(&[0; 24]), Err(Malformed));
     assert_eq!(List::<u64, 2>::new(&[0; 9]), Err(Malformed));
@@ -42,7 +57,7 @@ fn lists_are_bounded() {
 
 #[test]
 fn a_truncated_list_is_malformed() {
-    let bytes = payload(3, 2);
+    let bytes = payload(3, 2, 1);
     for len in 0..bytes.len() {
         assert_eq!(Reply::decode(&bytes[..len]), Err(Malformed), "{len}");
     }

@@ -2,10 +2,14 @@
 
 //! One message of each kind, in which no two fields are the same.
 
-use super::every::{encode, Grow};
+use super::{
+    every::{encode, Grow},
+    journal,
+};
 use crate::wire::{
-    call::{Call, CallTotals, LookupScope, Reply, ResourceLimits},
+    call::{Call, CallTotals, Handover, LookupScope, Reply, ResourceLimits},
     changes::{put, Changes},
+    codec::Field,
     control::{Free, HostName, Leave, Ping, Pong},
     files::{
         Cancel, FileAttributes, FileDescription, FileReply, FileRequest, FileTime, FileTimes,
@@ -16,9 +20,10 @@ use crate::wire::{
         Cpu, ImageEnd, ImageStart, Installed, Mm, Signals, Task, TaskRecord, Thread, Vmas,
         REGISTERS,
     },
+    journal::Journal,
     life::{
-        Evict, Fault, Forked, Grown, Kill, Masked, MemoryRequest, Pause, Paused, Quiesced, Recall,
-        Resume, Signal, SignalAction, Stale, Usage,
+        Evict, Fault, Forked, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall, Resume, Signal,
+        Stale, Usage,
     },
     pages::{
         Bytes, Done, Fetch, FetchFile, FetchShared, FileRef, NoPage, Pages, Peek, Poke, Terminate,
@@ -117,6 +122,20 @@ fn file_reply() -> FileReply {
     }
 }
 
+fn open_file() -> Vec<u8> {
+    let file = Handover {
+        flags: 16,
+        leases: [17, 18],
+        file: 19,
+        pin: 20,
+        position: 21,
+        stat: array(0x60),
+    };
+    let mut bytes = Grow(Vec::new());
+    file.put(&mut bytes).unwrap();
+    bytes.0
+}
+
 fn task() -> TaskRecord {
     TaskRecord {
         comm: *b"another name\0\0\0\0",
@@ -195,6 +214,8 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             start_brk: 1,
             brk: 2,
             vdso: 3,
+            mmap_base: 4,
+            huge: 5,
             family: array(0x70),
         }),
         Kind::Vmas => encode(&Vmas {
@@ -244,6 +265,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
                 overhead_ns: 17,
             },
             notices_seen: 18,
+            journal: List::new(&count(0x20, 2 * 48)).unwrap(),
             data: b"/etc/passwd\0",
         }),
         Kind::Reply => encode(&Reply {
@@ -270,6 +292,8 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             latest_notice: 14,
             notices: List::new(&count(0x20, 3 * 8)).unwrap(),
             steps: List::new(&count(0x40, 2 * 16)).unwrap(),
+            free_descriptors: 15,
+            file: List::new(&open_file()).unwrap(),
             data: b"root",
         }),
         Kind::Signal => encode(&Signal {
@@ -299,20 +323,10 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             len: 0x2000,
             kept: 0x1000,
         }),
-        Kind::Masked => encode(&Masked { blocked: 6 }),
         Kind::MemoryRequest => encode(&MemoryRequest {}),
-        Kind::SignalAction => encode(&SignalAction {
-            number: 10,
-            action: crate::wire::image::ActionRecord {
-                handler: 1,
-                flags: 2,
-                restorer: 3,
-                mask: 4,
-            },
-        }),
         Kind::Forked => encode(&Forked { pid: 8 }),
-        Kind::Grown => encode(&Grown {
-            start: 0x7fff_0000_3000,
+        Kind::Journal => encode(&Journal {
+            entries: List::new(&journal::samples()).unwrap(),
         }),
         Kind::Usage => encode(&Usage {
             cpu_ns: 7,

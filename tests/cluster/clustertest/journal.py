@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""The journal: home replays the changes that a guest has made without a round trip.
+
+The probe tests/probes/journal.c asserts its results, its node and the number of its round trips.
+"""
+
+from functools import partial
+
+from .descriptors import run_case
+from .faults import FAULT
+from .names import HOME, cache_modes
+from .scenario import add, seed, single
+
+
+def run(case, *arguments, cluster):
+    with cache_modes(cluster, "on", "on"):
+        run_case(cluster, "journal", case, *arguments, file_system="ext4")
+
+
+def layout(rounds, cluster):
+    run("layout", seed(), rounds, cluster=cluster)
+
+
+def no_memory(cluster):
+    """A replay that runs out of memory for a moment loses nothing."""
+    try:
+        run("no_memory", seed(), cluster=cluster)
+    finally:
+        cluster[HOME].write(FAULT, "replay 0")
+
+
+def catch_up(cluster):
+    """/proc/PID/maps, fd and fdinfo catch up with a guest that only computes."""
+    run("catch_up", cluster=cluster)
+
+
+def limits(cluster):
+    """Limits that are lowered from outside spare the journal, and apply to later calls."""
+    run("limits", cluster=cluster)
+
+
+def signals(cluster):
+    """A guest that installs a handler or unblocks a signal gets it while it only computes."""
+    run("signals", cluster=cluster)
+
+
+def unmigrated(cluster):
+    """The results that the cases expect are those of a process that stays at home."""
+    for case in (("layout", seed(), 2), ("catch_up",), ("limits",), ("signals",)):
+        run_case(cluster, "journal", *case, node=0)
+
+
+def register():
+    """Register all scenarios of this module."""
+    about = "After random mmap(), munmap(), mprotect() and brk(), a child and home have the guest's layout"
+    add("journal/layout", about, partial(layout, 2), debug=True)
+    add("journal/layout-long", about, partial(layout, 40), long=True)
+    single("journal/catch-up", catch_up, debug=True)
+    single("journal/limits", limits, debug=True)
+    single("journal/no-memory", no_memory, debug=True)
+    single("journal/signals", signals, debug=True)
+    single("journal/unmigrated", unmigrated, slow=True)

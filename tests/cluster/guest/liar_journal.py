@@ -1,0 +1,143 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Journals of a guest. Home must replay a valid one, and end the process that sends an invalid one."""
+
+import os
+import struct
+
+import images
+import journal
+from images import DATA, KERNEL, PAGE, READ, WRITE
+from journal import BRK, CLOSE, MAP, MAX_ENTRIES, OPEN, PROTECT, SEEK, UNMAP, entry
+from wire import Over
+
+NR_READ, NR_OPEN, NR_CLOSE, NR_LSEEK, NR_MPROTECT = 0, 2, 3, 8, 10
+EBADF, ENOMEM = -9, -12
+PRIVATE, SHARED, ANONYMOUS, LOCKED = 0x2, 0x1, 0x20, 0x2000
+PERMITS = journal.MAY_DEFER | journal.MAY_DEFER_LAYOUT
+
+PATH = b"/etc/passwd\0"
+# The path as input of the first argument, and one byte of output of the second: see openmosix/syscall/request.rs.
+OPEN_REQUEST = struct.pack("<HBBHIQ", 1, 0, 1, 0, len(PATH), DATA) + PATH
+READ_REQUEST = struct.pack("<HBBHIQ", 1, 1, 2, 0, 1, DATA)
+UNUSED = 1 << 40  # an address at which the process has no mapping
+SECONDS = 30      # for which a busy home node may be silent
+ATTEMPTS = 100    # to get a file whose access time is up to date
+
+
+class NotPrepared(Exception):
+    """Home has not given the guest what a case needs."""
+
+
+class Keeper:
+    """A guest that may keep a journal, and for which home has pinned a file."""
+
+    def __init__(self, guest):
+        self.guest = guest
+        self.brk, self.vdso = struct.unpack_from(images.MM, dict(guest.frames)["Mm"])[1:3]
+        self.file = None
+        for _ in range(ATTEMPTS):
+            self.fd, reply = self.call(NR_OPEN, DATA, 0, data=OPEN_REQUEST)
+            self.file = journal.handed_over(reply)
+            self.call(NR_READ, self.fd, DATA, 1, data=READ_REQUEST)
+            flags = struct.unpack_from("<Q", self.call(NR_CLOSE, self.fd)[1], 24)[0]
+            if self.file and self.file.pin and flags & PERMITS == PERMITS:
+                return
+        raise NotPrepared("descriptor %d, flags %#x, %s" % (self.fd, flags, self.file))
+
+    def call(self, number, *args, data=b"", entries=(), flags=journal.WANTS_VIEW):
+        """Returns the result of a call, and its reply."""
+        flags |= journal.CARRIED if data else 0
+        reply = self.guest.call(number, *args, data=data, flags=flags, entries=entries, seconds=SECONDS)
+        if reply is None:
+            raise NotPrepared("no reply to call %d" % number)
+        return struct.unpack_from("<q", reply)[0], reply
+
+    def position(self, entries=(), alone=False):
+        """Sends ENTRIES, in a Journal frame if ALONE, and returns the position of the descriptor."""
+        if alone:
+            self.guest.lane.send("Journal", journal.counted(entries))
+        return self.call(NR_LSEEK, self.fd, 0, os.SEEK_CUR, entries=() if alone else entries)[0]
+
+    def lose_permit(self):
+        """Makes a call whose reply gives no permit. Returns no entries."""
+        self.call(NR_LSEEK, self.fd, 0, os.SEEK_CUR, flags=0)
+        return []
+
+    def open(self, flags=os.O_RDONLY, fd=None, **changes):
+        """Returns an entry that opens the pinned file."""
+        file = self.file._replace(**changes)
+        return entry(OPEN, self.fd if fd is None else fd, flags, file.lease, file.pin)
+
+    def map(self, addr=UNUSED, prot=READ, flags=PRIVATE | ANONYMOUS):
+        """Returns an entry that maps memory, or the pinned file."""
+        return entry(MAP, self.fd, addr, PAGE, prot | flags << 32, 0, 0 if flags & ANONYMOUS else self.file.lease)
+
+
+def valid(keeper):
+    """The entries from which the invalid ones are derived have their effects."""
+    def check(what, expected, got):
+        if got != expected:
+            keeper.guest.forger.fault("%s gives %d instead of %d" % (what, got, expected))
+
+    for alone in (False, True):
+        seeks = [entry(SEEK, keeper.fd, position) for position in range(1, MAX_ENTRIES)]
+        check("a full journal", MAX_ENTRIES - 1, keeper.position([keeper.open()] + seeks, alone))
+        maps = [keeper.map(), keeper.map(UNUSED + PAGE, flags=PRIVATE), entry(PROTECT, 0, UNUSED, PAGE, READ | WRITE),
+                entry(BRK, 0, keeper.brk + PAGE)]
+        check("a closed descriptor", EBADF, keeper.position(maps + [entry(CLOSE, keeper.fd)], alone))
+        check("mapped memory", 0, keeper.call(NR_MPROTECT, UNUSED, 2 * PAGE, READ)[0])
+        keeper.position([entry(UNMAP, 0, UNUSED, 2 * PAGE)], alone)
+        check("unmapped memory", ENOMEM, keeper.call(NR_MPROTECT, UNUSED, PAGE, READ)[0])
+
+
+INVALID = {
+    "an unknown kind": lambda it: [entry(journal.READS + 1)],
+    "a field that is not zero": lambda it: [entry(CLOSE, it.fd, 1)],
+    "too many entries": lambda it: [entry(journal.MASK)] * (MAX_ENTRIES + 1),
+    "an open with a wrong pin": lambda it: [it.open(pin=it.file.pin ^ 1)],
+    "an open with a wrong lease": lambda it: [it.open(lease=it.file.lease ^ 1 << 62)],
+    "an open for writing": lambda it: [it.open(os.O_RDWR)],
+    "an open that truncates": lambda it: [it.open(os.O_TRUNC)],
+    "an open with a wrong descriptor": lambda it: [it.open(fd=it.fd + 1)],
+    "an open without a permit": lambda it: it.lose_permit() + [it.open()],
+    "a mapping without a permit": lambda it: it.lose_permit() + [it.map()],
+    "a mapping over the vDSO": lambda it: [it.map(it.vdso)],
+    "a mapping at address zero": lambda it: [it.map(0)],
+    "a mapping in the kernel": lambda it: [it.map(KERNEL)],
+    "a locked mapping": lambda it: [it.map(flags=PRIVATE | ANONYMOUS | LOCKED)],
+    "a mapping of a closed file": lambda it: [it.map(flags=PRIVATE)],
+    "a writable shared mapping": lambda it: [it.open(), it.map(prot=READ | WRITE, flags=SHARED)],
+    "an unmapping of the vDSO": lambda it: [entry(UNMAP, 0, it.vdso, PAGE)],
+    "a writable vDSO": lambda it: [entry(PROTECT, 0, it.vdso, PAGE, READ | WRITE)],
+    "a heap without a permit": lambda it: it.lose_permit() + [entry(BRK, 0, it.brk + PAGE)],
+}
+
+
+def invalid(name, alone):
+    """Returns a case that sends the journal NAME."""
+    def case(keeper):
+        entries = INVALID[name](keeper)
+        try:
+            keeper.position(entries, alone)
+            keeper.guest.forger.fault("home replays %s" % name)
+        except Over:
+            keeper.guest.forger.note("ended")
+    return case
+
+
+def run(forger, name, case):
+    """Runs a case with a new process."""
+    def lie(guest, _payload, _seq):
+        try:
+            case(Keeper(guest))
+            forger.note("cases")
+        except (NotPrepared, Over) as error:
+            forger.fault("%s: %r" % (name, error))
+    forger.next(("Resume", name, lie)).close()
+
+
+def storm(forger):
+    """Runs every case. The invalid journals alternate between a Call and a Journal frame."""
+    run(forger, "a valid journal", valid)
+    for index, name in enumerate(INVALID, forger.rng.randrange(2)):
+        run(forger, name, invalid(name, index % 2 == 1))

@@ -1,0 +1,264 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The placement of programs when they start.
+
+use super::cluster::{id, loaded, process, sample, Cluster};
+use crate::balance::{
+    admission::{NoRoom, Offer},
+    decision::{Decision, ProcessView, Why},
+    load::{metric::STANDARD_SPEED, Processors},
+    rules::{Mask, MaskPolicy, RulesView},
+    vector::Status,
+    PERIOD_MS,
+};
+
+/// A program of node 1 that is expected to compute for a second, as the kernel describes it.
+fn program() -> ProcessView<'static> {
+    ProcessView {
+        age_ms: 1,
+        settled_ms: u64::MAX,
+        cpu_ms: 1_000,
+        expected_ms: 1_000,
+        resident: 0,
+        ..process(1, 1)
+    }
+}
+
+/// Decides for `program` while `runnable` tasks, itself included, want the processors of node 1.
+fn decide(cluster: &mut Cluster, program: &ProcessView<'_>, runnable: u32) -> Decision {
+    let now = cluster.now;
+    let (decision, offer) = cluster.node(1).choose_at_exec(now, program, runnable);
+    assert_eq!(decision.to.is_some(), offer.is_some(), "{decision}");
+    if let Some((to, offer)) = decision.to.zip(offer) {
+        cluster.node(1).moved(id(1), to, &offer);
+    }
+    decision
+}
+
+/// Starts a program, and returns the number of its node.
+fn start(cluster: &mut Cluster, runnable: u32) -> usize {
+    let to = decide(cluster, &program(), runnable).to;
+    to.map_or(1, |to| to.get().into())
+}
+
+/// Starts `count` programs at once, and returns how many of them each of `N` nodes gets.
+fn burst<const N: usize>(cluster: &mut Cluster, count: u32) -> [u32; N] {
+    let mut counts = [0; N];
+    for _ in 0..count {
+        counts[start(cluster, counts[0] + 1) - 1] += 1;
+    }
+    counts
+}
+
+/// Begins a period, in which node 2 reports its own processes and its guests.
+fn report(cluster: &mut Cluster, local: u32, guests: u32) {
+    cluster.now += PERIOD_MS;
+    let now = cluster.now;
+    cluster.node(1).tick(now, &[], &mut |_| ());
+    cluster.tell(1, 2, |it| {
+        it.running = 100 * (local + guests);
+        it.running_guests = 100 * guests;
+    });
+}
+
+/// Returns the hundredths of processes that node 1 assumes on node 2.
+fn assumed(cluster: &mut Cluster) -> u32 {
+    let now = cluster.now;
+    let idle = &mut process(1, 1);
+    idle.usage.share = 0;
+    cluster.node(1).offer(now, idle, id(2)).believed
+}
+
+#[test]
+fn a_burst_of_four_splits_evenly_on_two_nodes() {
+    // No load average knows of any of them.
+    assert_eq!(burst(&mut loaded(0, 1), 4), [2, 2]);
+}
+
+#[test]
+fn a_burst_fills_all_nodes_and_processors() {
+    assert_eq!(burst(&mut loaded(0, 3), 4), [1; 4]);
+    assert_eq!(burst(&mut loaded(0, 3), 8), [2; 4]);
+    let mut cluster = loaded(0, 1);
+    let four = Processors::new(4, STANDARD_SPEED);
+    cluster.node(1).own.processors = four;
+    cluster.now += PERIOD_MS;
+    cluster.tell(1, 2, |it| it.processors = four);
+    assert_eq!(burst(&mut cluster, 8), [4, 4]);
+}
+
+#[test]
+fn a_sequential_loop_stays_home() {
+    // Even if the average still includes processes that have ended.
+    for average in [0, 1, 8] {
+        let mut cluster = loaded(average, 1);
+        for _ in 0..100 {
+            let decision = decide(&mut cluster, &program(), 1);
+            assert_eq!((decision.to, decision.why), (None, Why::Best));
+            cluster.node(1).free_slot(id(1));
+        }
+    }
+}
+
+#[test]
+fn a_task_that_is_runnable_for_a_moment_drives_no_program_away() {
+    // The shell has not begun to wait for its child yet.
+    let mut cluster = loaded(0, 1);
+    for _ in 0..100 {
+        assert_eq!(start(&mut cluster, 2), 1);
+        cluster.node(1).free_slot(id(1));
+    }
+}
+
+#[test]
+fn slots_at_home_count_as_load_until_they_are_freed() {
+    let mut cluster = loaded(0, 0);
+    assert_eq!(burst(&mut cluster, 3), [3]);
+    for left in [300, 200, 100, 0, 0] {
+        assert_eq!(cluster.node(1).own.vector().running, left);
+        cluster.node(1).free_slot(id(1));
+    }
+}
+
+#[test]
+fn the_next_program_takes_the_place_of_one_that_has_exited() {
+    let mut cluster = loaded(0, 1);
+    assert_eq!(burst(&mut cluster, 4), [2, 2]);
+    // No time passes, and nothing is reported.
+    for node in [2, 1, 2, 2, 1, 1, 2, 2, 2] {
+        cluster.node(1).free_slot(id(node));
+        assert_eq!(start(&mut cluster, if node == 1 { 2 } else { 3 }), node);
+    }
+}
+
+#[test]
+fn a_node_is_sent_no_more_than_it_admits_until_one_exits() {
+    let mut cluster = loaded(16, 1);
+    assert_eq!([(); 3].map(|()| start(&mut cluster, 17)), [2, 2, 1]);
+    cluster.node(1).free_slot(id(2));
+    assert_eq!([(); 2].map(|()| start(&mut cluster, 17)), [2, 1]);
+}
+
+#[test]
+fn an_exit_frees_admission_on_the_target() {
+    let mut cluster = loaded(0, 0);
+    let target = cluster.node(1);
+    let offer = Offer {
+        believed: 1_000,
+        share: 100,
+        resident: 0,
+        ordered: false,
+    };
+    assert_eq!(target.accept(&offer), Ok(()));
+    target.arrived(&offer);
+    for _ in 0..10 {
+        assert_eq!(target.accept(&offer), Ok(()));
+        target.arrived(&offer);
+        assert_eq!(target.accept(&offer), Err(NoRoom::Busy));
+        target.guest_left(offer.share);
+    }
+}
+
+#[test]
+fn the_target_accepts_a_program_before_its_predecessor_has_left() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.pass(3);
+    let now = cluster.now + 10;
+    cluster.node(1).own.sample(now, &sample(16));
+    cluster.node(1).own.sample(now + 1, &sample(16));
+    for _ in 0..2 {
+        let (decision, offer) = cluster.node(1).choose_at_exec(now + 1, &program(), 17);
+        let offer = offer.unwrap_or_else(|| panic!("{decision}"));
+        assert_eq!(cluster.node(2).accept(&offer), Ok(()));
+        cluster.node(2).arrived(&offer);
+        cluster.node(1).free_slot(id(2));
+    }
+}
+
+#[test]
+fn a_slot_counts_once_whether_or_not_it_is_reported() {
+    let mut cluster = loaded(16, 1);
+    assert_eq!([(); 2].map(|()| start(&mut cluster, 17)), [2, 2]);
+    for reported in [0, 1, 2, 2, 2] {
+        report(&mut cluster, 0, reported);
+        assert_eq!(assumed(&mut cluster), 200, "{reported}");
+    }
+}
+
+#[test]
+fn a_report_of_programs_that_have_exited_is_corrected() {
+    let mut cluster = loaded(0, 1);
+    assert_eq!(burst(&mut cluster, 4), [2, 2]);
+    report(&mut cluster, 0, 2);
+    cluster.node(1).free_slot(id(2));
+    assert_eq!(assumed(&mut cluster), 100);
+    cluster.node(1).free_slot(id(2));
+    assert_eq!(assumed(&mut cluster), 0);
+    // The average on node 2 lags.
+    report(&mut cluster, 0, 1);
+    assert_eq!(assumed(&mut cluster), 0);
+    assert_eq!(start(&mut cluster, 3), 2);
+}
+
+#[test]
+fn the_load_of_others_is_not_corrected_away() {
+    let mut cluster = loaded(16, 1);
+    assert_eq!(start(&mut cluster, 17), 2);
+    cluster.node(1).free_slot(id(2));
+    report(&mut cluster, 3, 0);
+    assert_eq!(assumed(&mut cluster), 300);
+    // Guests that are still reported after some periods belong to other nodes.
+    for _ in 0..3 {
+        report(&mut cluster, 3, 1);
+    }
+    assert_eq!(assumed(&mut cluster), 400);
+}
+
+#[test]
+fn a_refused_program_leaves_no_load_on_the_target() {
+    let mut cluster = loaded(4, 1);
+    let now = cluster.now;
+    let home = cluster.node(1);
+    let offer = home.choose_at_exec(now, &program(), 5).1.unwrap();
+    home.refused(now, id(1), id(2), &offer);
+    home.free_slot(id(2));
+    assert_eq!(home.own.place().running, 400);
+    assert_eq!(assumed(&mut cluster), 0);
+    assert_eq!(decide(&mut cluster, &program(), 5).why, Why::Nowhere);
+}
+
+#[test]
+fn rules_and_switches_hold_at_exec() {
+    let why = |program| decide(&mut loaded(8, 1), &program, 9).why;
+    let with = |rules| ProcessView { rules, ..program() };
+    let free = RulesView::default();
+    assert_eq!(why(with(free)), Why::Balance);
+    let locked = RulesView {
+        locked: true,
+        ..free
+    };
+    assert_eq!(why(with(locked)), Why::Locked);
+    let mask = Some(Mask {
+        policy: MaskPolicy::Allow,
+        nodes: &[],
+    });
+    assert_eq!(why(with(RulesView { mask, ..free })), Why::Nowhere);
+    let mut cluster = loaded(8, 1);
+    let own = &mut cluster.node(1).own;
+    own.status = own.status.with(Status::LSTAY, true);
+    assert_eq!(decide(&mut cluster, &program(), 9).why, Why::Stay);
+}
+
+#[test]
+fn a_program_that_would_not_gain_starts_at_home() {
+    let mut talker = program();
+    talker.usage.calls = 5_000;
+    let loser = ProcessView {
+        loses: true,
+        ..program()
+    };
+    for (program, why) in [(talker, Why::Costly), (loser, Why::Loss)] {
+        let decision = decide(&mut loaded(8, 1), &program, 9);
+        assert_eq!((decision.to, decision.why), (None, why));
+    }
+}

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Migrations that would not pay (`costly`), and those that have not paid (`loss`).
+
+use super::cluster::{id, loaded, process, Cluster, GIB};
+use crate::{
+    balance::{
+        cost::MAX_DELAY,
+        decision::{Candidate, ProcessView, Why},
+        rules::JobKind,
+        view::Path,
+    },
+    wire::id::NodeId,
+};
+
+fn decide(cluster: &mut Cluster, process: &ProcessView<'_>) -> (Option<NodeId>, Why) {
+    let now = cluster.now;
+    let decision = cluster.node(1).choose_one(now, process);
+    (decision.to, decision.why)
+}
+
+/// A process on node `at` whose calls would cost `delay` hundredths of its CPU time.
+fn talker(at: usize, delay: u64) -> ProcessView<'static> {
+    let mut talker = process(1, at);
+    talker.usage.calls = delay * 10_000 / Path::ASSUMED.round_trip_us;
+    talker.resident = 0;
+    talker
+}
+
+/// A process on node `at` that has been measured to lose.
+fn loser(at: usize) -> ProcessView<'static> {
+    ProcessView {
+        loses: true,
+        ..process(1, at)
+    }
+}
+
+#[test]
+fn no_load_drives_out_a_process_beyond_the_greatest_delay() {
+    for load in [4, 16, 256] {
+        let with = |delay| decide(&mut loaded(load, 1), &talker(1, delay));
+        assert_eq!(with(MAX_DELAY), (Some(id(2)), Why::Balance), "{load}");
+        assert_eq!(with(MAX_DELAY + 1), (None, Why::Costly), "{load}");
+    }
+}
+
+#[test]
+fn costly_is_the_reason_only_if_another_node_is_cheaper() {
+    let decided = decide(&mut loaded(1, 1), &talker(1, 2 * MAX_DELAY));
+    assert_eq!(decided, (None, Why::Best));
+}
+
+#[test]
+fn the_transfer_is_weighed_against_the_time_that_remains() {
+    let large = |expected_ms| ProcessView {
+        resident: GIB,
+        cpu_ms: 60_000,
+        expected_ms,
+        ..process(1, 1)
+    };
+    assert_eq!(decide(&mut loaded(16, 1), &large(2_000)).1, Why::Costly);
+    assert_eq!(decide(&mut loaded(16, 1), &large(600_000)).1, Why::Balance);
+    // The transfer takes about 11 s, which only a program with a history is sure not to regain.
+    let known = ProcessView {
+        has_history: true,
+        ..large(12_000)
+    };
+    assert_eq!(decide(&mut loaded(16, 1), &known).1, Why::Costly);
+    assert_eq!(decide(&mut loaded(16, 1), &large(12_000)).1, Why::Balance);
+}
+
+#[test]
+fn a_near_node_is_chosen_although_a_costly_one_is_cheaper() {
+    let mut cluster = loaded(16, 2);
+    cluster.now += 1_000;
+    cluster.tell(1, 3, |it| it.running = 400);
+    let near = Path {
+        round_trip_us: 10,
+        ..Path::ASSUMED
+    };
+    cluster.node(1).measured(id(3), near);
+    let decided = decide(&mut cluster, &talker(1, 2 * MAX_DELAY));
+    assert_eq!(decided, (Some(id(3)), Why::Balance));
+}
+
+#[test]
+fn a_process_that_must_leave_does_so_at_any_delay() {
+    let pushed = ProcessView {
+        pushed: Some(Why::Memory),
+        ..talker(2, 2 * MAX_DELAY)
+    };
+    let decided = decide(&mut loaded(16, 2), &pushed);
+    assert_eq!(decided, (Some(id(3)), Why::Memory));
+}
+
+#[test]
+fn a_loser_returns_to_a_busy_home_and_stays() {
+    assert_eq!(decide(&mut loaded(16, 2), &process(1, 2)).0, None);
+    let mut cluster = loaded(16, 2);
+    let now = cluster.now;
+    let mut both = [Candidate::new(loser(2)), Candidate::new(loser(1))];
+    assert_eq!(cluster.node(1).choose(now, &mut both), 1);
+    let decided = both.map(|it| (it.decision.to, it.decision.why));
+    assert_eq!(decided, [(Some(id(1)), Why::Loss), (None, Why::Loss)]);
+}
+
+#[test]
+fn a_loser_stays_away_if_home_has_no_room() {
+    let large = ProcessView {
+        resident: 3 * GIB,
+        ..loser(2)
+    };
+    assert_eq!(decide(&mut loaded(1, 2), &large), (None, Why::Loss));
+}
+
+#[test]
+fn the_placement_by_the_owner_is_never_undone() {
+    let (mut ordered, mut locked) = (loser(2), loser(2));
+    ordered.rules.ordered = true;
+    locked.rules.locked = true;
+    assert_eq!(decide(&mut loaded(0, 2), &ordered), (None, Why::Ordered));
+    assert_eq!(decide(&mut loaded(0, 2), &locked), (None, Why::Locked));
+}
+
+#[test]
+fn a_declared_cpu_job_is_neither_costly_nor_losing() {
+    for mut job in [loser(1), talker(1, 2 * MAX_DELAY)] {
+        job.rules.kind = JobKind::Cpu;
+        assert_eq!(decide(&mut loaded(8, 1), &job), (Some(id(2)), Why::Balance));
+    }
+}
+
+#[test]
+fn an_evicted_loser_leaves_for_the_reason_of_the_eviction() {
+    let pushed = ProcessView {
+        pushed: Some(Why::Expel),
+        ..loser(2)
+    };
+    let (to, why) = decide(&mut loaded(16, 2), &pushed);
+    assert_eq!((to.is_some(), why), (true, Why::Expel));
+}
