@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from clustertest.failed import Failed
-from clustertest.strangers import anew
+from policy import set_plain
 
 if TYPE_CHECKING:
     from clustertest.cluster import Cluster
@@ -99,19 +99,10 @@ class Files:
             self.user.shell("umount %s" % NFS)
             self.owner.shell("echo 0 > /proc/fs/nfsd/threads")
 
-    def set_plain(self, plain: bool) -> None:
-        """Switch encryption off or on. This affects only new connections, so both nodes rejoin."""
-        setting, value = "/proc/hpc/admin/plain", str(int(plain))
-        if self.user.read(setting).strip() != value:
-            for node in (self.user, self.owner):
-                node.write(setting, value)
-                anew(node)
-        self.user.until("/proc/hpc/nodes/2/plain", f"^{value}$")
-
     @contextlib.contextmanager
     def mfs(self, plain: bool) -> Iterator[str]:
         """The files by oMFS."""
-        self.set_plain(plain)
+        set_plain(self.bench.cluster, plain)
         for node in (self.user, self.owner):
             node.shell("mkdir -p /mfs; mount -t mfs mfs /mfs; echo no_root_squash > /proc/hpc/admin/export")
         try:

@@ -4,6 +4,7 @@
 import os
 import subprocess
 import tempfile
+from collections.abc import Callable
 from typing import Any
 
 from alternate import SAMPLES, medians, timed
@@ -23,8 +24,8 @@ def seconds(cluster: Cluster, choice: str, compiler: str, settings: str = "") ->
         return timed(cluster, ["sh", "-c", "%s make -C %s -j4 CC='%s'" % (settings, PROJECT, compiler)])[0]
 
 
-def make_j(bench: Any, source: str, options: list[str]) -> list[tuple[int, str, str]]:
-    """Measures on a cluster of its own, which has distcc."""
+def make_j(bench: Any, source: str, options: list[str], then: Callable[[Any, Cluster], None]) -> list[tuple[int, str, str]]:
+    """Measures on a cluster of its own, which has distcc. `then` measures more with the same project."""
     cluster = Cluster("bench-make", 2, mem=1024, options=options)
     os.environ["OMLAB_PACKAGES"] = "distcc"
     try:
@@ -36,13 +37,15 @@ def make_j(bench: Any, source: str, options: list[str]) -> list[tuple[int, str, 
         home.shell("mkdir /tmp/project; tar -xf /tmp/project.tar -C /tmp/project")
         cluster[2].shell("update-distcc-symlinks; distccd --daemon --user nobody --allow %s/24" % peer)
         hosts = "DISTCC_FALLBACK=0 DISTCC_HOSTS='localhost/2 %s/2'" % peer
-        alone, spread, distcc = medians([
-            lambda: seconds(cluster, "off", "gcc"),
-            lambda: seconds(cluster, "exec", "gcc"),
-            lambda: seconds(cluster, "off", "distcc gcc", hosts),
-        ], SAMPLES if bench.scale == 1 else 1)
-        bench.result("make_j", spread, alone, "s")
-        bench.result("make_j_distcc", distcc, alone, "s")
+        if any(bench.wants(name) for name in FIGURES):
+            alone, spread, distcc = medians([
+                lambda: seconds(cluster, "off", "gcc"),
+                lambda: seconds(cluster, "on", "gcc"),
+                lambda: seconds(cluster, "off", "distcc gcc", hosts),
+            ], SAMPLES if bench.scale == 1 else 1)
+            bench.result("make_j", spread, alone, "s")
+            bench.result("make_j_distcc", distcc, alone, "s")
+        then(bench, cluster)
         reports: list[tuple[int, str, str]] = cluster.reports()
         return reports
     finally:

@@ -9,7 +9,7 @@
  *	measure fork|spawn COUNT		nanoseconds of a child that ends at once, or that runs true
  *	measure serve PORT			the peer of the next two
  *	measure ping ADDRESS PORT OUT IN COUNT	nanoseconds of a round trip of OUT and IN bytes over TCP
- *	measure stream ADDRESS PORT MIB		nanoseconds until so much has arrived
+ *	measure stream ADDRESS PORT MIB plain|aes|chacha	nanoseconds until so much has arrived
  *	measure small DIR BLOCK COUNT		nanoseconds of so many small files in DIR, written in blocks
  *
  * call, spin, hold, pass, fork and spawn are ready first (see tests/probes/probe.h), may then be moved, and begin when
@@ -18,6 +18,7 @@
 #include "../tests/probes/probe.h"
 #include <arpa/inet.h>
 #include <fcntl.h>
+#include <linux/tls.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <pthread.h>
@@ -245,7 +246,29 @@ static int quick(int stream)
 /* What the caller wants: so many turns of IN bytes from it and OUT bytes back. */
 struct wish {
 	uint64_t in, out, count;
+	uint64_t cipher;	/* TLS_CIPHER_* for the caller's bytes, or 0 */
 };
+
+/* Makes the kernel encrypt one direction, as between nodes. The key does not affect the speed. */
+static void encrypt_stream(int stream, int direction, int cipher)
+{
+	union {
+		struct tls_crypto_info info;
+		struct tls12_crypto_info_aes_gcm_128 aes;
+		struct tls12_crypto_info_chacha20_poly1305 chacha;
+	} key;
+	int yes = 1;
+
+	if (!cipher)
+		return;
+	memset(&key, 1, sizeof(key));
+	key.info = (struct tls_crypto_info){ TLS_1_3_VERSION, cipher };
+	must(setsockopt(stream, IPPROTO_TCP, TCP_ULP, "tls", sizeof("tls")));
+	must(setsockopt(stream, SOL_TLS, direction, &key,
+			cipher == TLS_CIPHER_AES_GCM_128 ? sizeof(key.aes) : sizeof(key.chacha)));
+	if (direction == TLS_RX)
+		must(setsockopt(stream, SOL_TLS, TLS_RX_EXPECT_NO_PAD, &yes, sizeof(yes)));
+}
 
 static int serve(int port)
 {
@@ -262,6 +285,7 @@ static int serve(int port)
 		struct wish wish;
 
 		expect(recv(stream, &wish, sizeof(wish), MSG_WAITALL) == sizeof(wish), "no wish");
+		encrypt_stream(stream, TLS_RX, wish.cipher);
 		for (uint64_t i = 0; i < wish.count; i++) {
 			whole(stream, wish.in);
 			send_whole(stream, wish.out);
@@ -279,15 +303,16 @@ static void ping(void)
 	whole(stream, wish.out);
 }
 
-static int measure(const char *peer, int port, uint64_t out, uint64_t in, long count, int batches)
+static int measure(const char *peer, int port, uint64_t out, uint64_t in, long count, int batches, int cipher)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons(port) };
 
 	expect(inet_pton(AF_INET, peer, &address.sin_addr) == 1, "%s is no address", peer);
 	stream = quick(must(socket(AF_INET, SOCK_STREAM, 0)));
 	must(connect(stream, (struct sockaddr *)&address, sizeof(address)));
-	wish = (struct wish){ out, in, count * batches };
+	wish = (struct wish){ out, in, count * batches, cipher };
 	must(send(stream, &wish, sizeof(wish), 0));
+	encrypt_stream(stream, TLS_TX, cipher);
 	if (batches == BATCHES) {
 		printf("%.0f\n", best(ping, count));
 	} else {
@@ -352,6 +377,12 @@ static int small(const char *place, size_t step, long count)
 	return 0;
 }
 
+static int cipher_of(const char *name)
+{
+	return !strcmp(name, "aes") ? TLS_CIPHER_AES_GCM_128 :
+	       !strcmp(name, "chacha") ? TLS_CIPHER_CHACHA20_POLY1305 : 0;
+}
+
 int main(int argc, char **argv)
 {
 	const char *what = argc > 1 ? argv[1] : "";
@@ -373,9 +404,9 @@ int main(int argc, char **argv)
 	if (!strcmp(what, "serve") && argc == 3)
 		return serve(atoi(argv[2]));
 	if (!strcmp(what, "ping") && argc == 7)
-		return measure(argv[2], atoi(argv[3]), atol(argv[4]), atol(argv[5]), atol(argv[6]), BATCHES);
-	if (!strcmp(what, "stream") && argc == 5)
-		return measure(argv[2], atoi(argv[3]), (uint64_t)atol(argv[4]) << 20, 1, 1, 1);
+		return measure(argv[2], atoi(argv[3]), atol(argv[4]), atol(argv[5]), atol(argv[6]), BATCHES, 0);
+	if (!strcmp(what, "stream") && argc == 6)
+		return measure(argv[2], atoi(argv[3]), (uint64_t)atol(argv[4]) << 20, 1, 1, 1, cipher_of(argv[5]));
 	if (!strcmp(what, "small") && argc == 5)
 		return small(argv[2], atol(argv[3]), atol(argv[4]));
 	fputs("usage: see the head of measure.c\n", stderr);
