@@ -372,7 +372,7 @@ struct openmosix_registrations {
  * @system_ns: the part of @cpu_ns in the kernel; a migrated process adds only its deputy's
  * @age_ns: time since the task started
  * @calls: read calls and write calls, as counted by task I/O accounting
- * @bytes: bytes that each kind has transferred
+ * @bytes: bytes read and bytes written
  * @reaped: a number that increases whenever the process has waited for a child
  * @resident: bytes of memory needed, including swap; not valid for a migrated process
  * @running: number of runnable threads

@@ -26,7 +26,7 @@
 //! The cost of moving is spread over the time that the process will still run. Unless its [program](super::programs)
 //! has run before, that is not known, but processes that have used much CPU time will use as much again, every second
 //! time (Harchol-Balter, Downey, "Exploiting process lifetime distributions for dynamic load balancing", ACM TOCS 15(3),
-//! 1997). Hence who is young does not move.
+//! 1997). The balancer therefore does not migrate a young process.
 
 use core::fmt;
 

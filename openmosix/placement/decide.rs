@@ -216,7 +216,7 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
     Ok(())
 }
 
-/// Decides for a process now, because somebody asks for it (`/proc/PID/goto`).
+/// Decides for a process now, on a request through `/proc/PID/goto`.
 pub(crate) fn decide_now(state: &Arc<TaskState>) {
     let (process, Some(moment)) = (state.process(), Moment::now()) else {
         return;

@@ -147,7 +147,7 @@ static void by_recall(int fd)
 	leave();
 }
 
-/* Whoever shares an open file continues at the offset that the guest's local reads have reached. */
+/* A process that shares an open file continues at the offset of the guest's local reads. */
 static void offsets(void)
 {
 	static void (*const ways[])(int fd) = {
