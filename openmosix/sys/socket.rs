@@ -79,7 +79,12 @@ impl Raw {
             )
         })?;
         // INVARIANT: It was just made, and it is ours.
-        NonNull::new(socket).map(Self).ok_or(ENOMEM)
+        let raw = NonNull::new(socket).map(Self).ok_or(ENOMEM)?;
+        // Otherwise closing stops the timers, and a peer that has missed the last data and the FIN
+        // waits for ever. Accepted sockets inherit this.
+        // SAFETY: The socket is a new kernel socket.
+        unsafe { bindings::sk_net_refcnt_upgrade(raw.sk()) };
+        Ok(raw)
     }
 
     /// The next connection of a socket that listens. Waits for it.
