@@ -12,9 +12,13 @@ const WINDOW_MS: u64 = 500;
 /// The [weight](AwayTime::loss_weight) of one loss.
 pub(super) const LOSS: u8 = 4;
 
-/// The weight of the losing measurements in a row that undo a migration. A single one may only
+/// The weight of the losing measurements that undo a migration. A single one may only
 /// cover the start of a program.
 const UNDO_WEIGHT: u8 = 2 * LOSS;
+
+/// The highest weight. Each measurement that gains cancels one loss, so a single one does not end
+/// a series: the guest's time is reported later than the deputy's, and may arrive all at once.
+const MAX_WEIGHT: u8 = UNDO_WEIGHT + 2 * LOSS;
 
 /// The time for which a process stays home after its first loss, and how often that time doubles.
 const BACKOFF_MS: u64 = 60_000;
@@ -75,8 +79,11 @@ impl GainMeter {
                 is_filling: used.is_filling,
                 ..core::mem::take(&mut self.window)
             };
-            let weight = self.losing_weight.saturating_add(window.loss_weight());
-            self.losing_weight = if window.is_loss() { weight } else { 0 };
+            self.losing_weight = if window.is_loss() {
+                (self.losing_weight + window.loss_weight()).min(MAX_WEIGHT)
+            } else {
+                self.losing_weight.saturating_sub(LOSS)
+            };
         }
     }
 

@@ -154,3 +154,17 @@ fn filling_the_caches_is_undone_later_but_not_never() {
     let usual = lose(&mut GainMeter::default(), 0, LOSING);
     assert_eq!(lose(&mut GainMeter::default(), 0, filling), 4 * usual);
 }
+
+#[test]
+fn one_gaining_measurement_does_not_end_a_series_of_losses() {
+    let mut meter = GainMeter::default();
+    for _ in 0..100 {
+        meter.add(LOSING);
+    }
+    meter.add(GAINING);
+    assert!(meter.loses(0));
+    for _ in 0..2 {
+        meter.add(GAINING);
+    }
+    assert!(!meter.loses(0));
+}
