@@ -15,6 +15,7 @@ pub(crate) mod at_exec;
 pub(crate) mod choice;
 pub(crate) mod cost;
 pub(crate) mod decision;
+mod delay;
 pub(crate) mod gain;
 pub(crate) mod gossip;
 pub(crate) mod in_flight;

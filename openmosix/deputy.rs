@@ -16,6 +16,7 @@
 pub(crate) mod clone;
 mod copies;
 mod descriptors;
+mod direct;
 pub(crate) mod execute;
 mod journal;
 mod mapped_files;
@@ -31,6 +32,7 @@ pub(crate) mod shmem;
 mod state;
 pub(crate) mod table;
 mod writeback;
+mod writes;
 
 use crate::{
     grants::pins::JournalHolder,
@@ -40,6 +42,7 @@ use crate::{
         stream::Stream,
         Deadline, //
     },
+    omfs::direct::DirectShares,
     process::{
         thread::ThreadState,
         Process, //
@@ -75,6 +78,7 @@ use memory::PageStream;
 use mirror::GuestMirror;
 use names::FinishedWalk;
 use state::DeputyState;
+use writes::PendingWrites;
 
 /// The minimum duration of a page fault in nanoseconds.
 const MIN_FAULT_NS: u64 = 100;
@@ -108,6 +112,12 @@ pub(crate) struct Deputy {
     walk: Mutex<Option<FinishedWalk>>,
     /// Set when the guest is first allowed to keep a journal.
     holder: SetOnce<JournalHolder>,
+    /// The deferred writes that a fatal signal has interrupted.
+    #[pin]
+    pending_writes: Mutex<Option<PendingWrites>>,
+    /// The files that the guest accesses directly.
+    #[pin]
+    shares: DirectShares,
 }
 
 impl Deputy {
@@ -139,6 +149,8 @@ impl Deputy {
                 outbox <- new_mutex!(KVVec::new(), "Deputy::outbox"),
                 walk <- new_mutex!(None, "Deputy::walk"),
                 holder: SetOnce::new(),
+                pending_writes <- new_mutex!(None, "Deputy::pending_writes"),
+                shares <- DirectShares::new(*node),
             }),
             GFP_KERNEL,
         )
@@ -268,6 +280,7 @@ impl Deputy {
             // The guest treats the end of the stream like `Kill`.
             Err(_) => self.stream.close(),
         }
+        self.shares.revoke_all();
         self.close_window();
     }
 }

@@ -13,7 +13,8 @@
 mod clocks;
 pub(crate) mod clone;
 mod descriptors;
-pub(crate) mod dispatch;
+pub(crate) mod direct;
+mod dispatch;
 mod forward;
 mod futex;
 pub(crate) mod ids;
@@ -30,6 +31,7 @@ mod state;
 pub(crate) mod table;
 pub(crate) mod thread;
 pub(crate) mod thread_table;
+mod writes;
 
 use crate::{
     balance::decision::Why,

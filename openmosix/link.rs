@@ -48,6 +48,7 @@ pub(crate) use directory::{
 };
 pub(crate) use handshake::{
     is_plain,
+    measure_ciphers,
     set_plain, //
 };
 pub(crate) use registry::cut;

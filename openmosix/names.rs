@@ -18,7 +18,9 @@
 
 pub(crate) mod cache;
 pub(crate) mod descriptors;
+pub(crate) mod direct;
 pub(crate) mod lookup;
+mod nr;
 pub(crate) mod slots;
 pub(crate) mod walk;
 

@@ -8,6 +8,7 @@
 //! See Documentation/openmosix/internals/leases.rst.
 
 mod client;
+pub(crate) mod direct;
 pub(crate) mod export;
 mod monitor;
 mod replay;

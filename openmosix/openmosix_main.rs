@@ -7,12 +7,12 @@
 //! ```text
 //! hooks        entry points for C
 //! procfs       the files in /proc/hpc and /proc/PID
-//! omfs         the client and server of the cluster file system
 //! placement    the balancer's loop: samples, decisions, evictions
 //! quiesce_test quiesces processes repeatedly, for tests
 //! migrate      the transaction that migrates a process
 //! guest        the remote side of a migrated process
 //! deputy       the home side of a migrated process
+//! omfs         the client and server of the cluster file system
 //! image        the state that a migration transfers
 //! process      per-process state: migration requests, rules, history
 //! cluster      membership, load information and settings
@@ -49,8 +49,9 @@ mod lease;
 mod limits;
 mod link;
 mod migrate;
+#[cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code))]
 mod names;
-#[cfg(CONFIG_OPENMOSIX_MFS)]
+#[cfg_attr(not(CONFIG_OPENMOSIX_MFS), path = "no_omfs.rs")]
 mod omfs;
 mod placement;
 mod process;

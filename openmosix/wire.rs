@@ -23,9 +23,12 @@
 
 pub(crate) mod call;
 pub(crate) mod changes;
+pub(crate) mod cipher;
 pub(crate) mod codec;
 pub(crate) mod control;
+pub(crate) mod direct;
 pub(crate) mod file_ops;
+mod file_replies;
 pub(crate) mod files;
 pub(crate) mod frame;
 pub(crate) mod gossip;
@@ -55,7 +58,7 @@ pub(crate) use frame::{
 pub(crate) use hello::Purpose;
 
 /// The protocol that this file and its modules describe.
-pub(crate) const VERSION: u16 = 19;
+pub(crate) const VERSION: u16 = 20;
 
 /// Where nodes listen, as openMosix always did.
 pub(crate) const PORT: u16 = 4660;

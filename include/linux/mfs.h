@@ -12,6 +12,7 @@
 #ifndef _LINUX_MFS_H
 #define _LINUX_MFS_H
 
+#include <linux/file.h>
 #include <linux/path.h>
 #include <linux/time64.h>
 #include <linux/uio.h>
@@ -252,6 +253,40 @@ struct mfs_call {
 	struct mfs_reply reply;
 };
 
+/**
+ * struct mfs_direct - a descriptor of a deputy that is a file of another node
+ * @ref: the reference to the file
+ * @file: the file
+ * @position: its position
+ * @write_flags: the RWF_* flags that its open flags imply
+ * @may_read: it is open for reading
+ * @may_write: it is open for writing
+ * @is_permitted: a read or write has no effect on this node that direct access would lack
+ * @is_large: the file is too large to be read through this node's cache
+ * @is_private: no other descriptor refers to the open file, and nobody must permit each access
+ */
+struct mfs_direct {
+	struct fd ref;
+	struct file *file;
+	u64 position;
+	u32 write_flags;
+	bool may_read;
+	bool may_write;
+	bool is_permitted;
+	bool is_large;
+	bool is_private;
+};
+
+/**
+ * struct mfs_buffers - the user memory of a call that reads or writes
+ * @iter: all of the memory; users advance a copy
+ * @iov: the array to which @iter refers, or NULL
+ */
+struct mfs_buffers {
+	struct iov_iter iter;
+	struct iovec *iov;
+};
+
 /* Implemented in Rust, and documented in openmosix/sys/mfs/entry.rs. */
 u16 mfs_self(void);
 u16 mfs_here(void);
@@ -299,6 +334,17 @@ long mfs_invalidate(struct inode *inode);
 void mfs_write_back_all(void);
 u64 mfs_lease_clock(void);
 
+/* fs/mfs/client/direct.c */
+bool mfs_direct_get(unsigned int fd, bool lock_position, struct mfs_direct *out);
+void mfs_direct_put(struct mfs_direct *direct);
+long mfs_direct_verify(struct file *file, bool write, s64 pos, size_t len);
+void mfs_direct_count(struct file *file, bool write, u64 calls, u64 bytes, u32 generation);
+void mfs_direct_seek(struct file *file, s64 pos);
+void mfs_direct_expect_writes(struct file *file, u32 generation);
+long mfs_import_buffers(u64 addr, u64 count, bool vector, bool write, struct mfs_buffers *out);
+bool mfs_check_buffers(const struct mfs_buffers *buffers);
+size_t mfs_copy_buffers(const struct mfs_buffers *buffers, size_t skip, struct kvec data);
+
 /* fs/mfs/server/, for Rust. Functions that return long return a negative error on failure. */
 void mfs_vfs_set_secret(u64 low, u64 high);
 long mfs_vfs_root(struct path *root);
@@ -341,6 +387,8 @@ bool mfs_vfs_permits(struct file *file, bool write);
 long mfs_vfs_read(struct file *file, s64 pos, struct kvec buffer);
 long mfs_vfs_read_pages(struct file *file, s64 pos, size_t len, struct page **pages);
 long mfs_vfs_write(struct file *file, s64 *pos, struct kvec data, u32 flags);
+long mfs_vfs_transfer(struct file *file, s64 *pos, const struct mfs_buffers *buffers, size_t len,
+		      u32 flags);
 long mfs_vfs_readdir(struct file *file, s64 *pos, struct kvec buffer);
 long mfs_vfs_ftruncate(struct file *file, s64 size);
 long mfs_vfs_fallocate(struct file *file, u32 mode, s64 pos, s64 len);
@@ -354,6 +402,7 @@ bool mfs_vfs_has_other_opens(struct inode *inode, bool write, u32 readers, u32 w
 bool mfs_vfs_unmap(struct file *file, bool write);
 bool mfs_vfs_pins_mount(const struct path *path, struct super_block *sb, const struct path *mount);
 const struct cred *mfs_vfs_new_cred(const struct mfs_user *user);
+const struct cred *mfs_vfs_current_cred(void);
 const struct cred *mfs_vfs_begin_serving(const struct cred *cred);
 void mfs_vfs_end_serving(const struct cred *previous);
 const void **mfs_vfs_exemption(void);

@@ -112,6 +112,7 @@ static __always_inline void openmosix_fork(struct task_struct *child)
 	child->openmosix_asleep = false;
 	child->openmosix_closed_fd = false;
 	child->openmosix_cpus = 0;
+	memset(child->openmosix_data, 0, sizeof(child->openmosix_data));
 	if (static_branch_unlikely(&openmosix_active))
 		__openmosix_fork(child);
 }

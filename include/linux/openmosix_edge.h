@@ -26,6 +26,7 @@
 #include <linux/openmosix_huge.h>
 #include <linux/openmosix_mm.h>
 #include <linux/openmosix_names.h>
+#include <linux/openmosix_usage.h>
 #include <linux/proc_fs.h>
 #include <linux/random.h>
 #include <linux/sched/coredump.h>
@@ -298,7 +299,8 @@ size_t openmosix_hold_parts(struct page **pages, size_t most, const struct kvec 
 long openmosix_send_pages(struct socket *sock, struct page *const *pages, size_t nr, size_t done);
 long openmosix_recv_pages(struct socket *sock, struct page *const *pages, size_t nr, size_t done);
 long openmosix_recv_nothing(struct socket *sock, size_t len);
-int openmosix_sk_encrypt(struct sock *sk, const u8 *send, const u8 *receive);
+int openmosix_sk_encrypt(struct sock *sk, const u8 *send, const u8 *receive, bool chacha);
+u64 openmosix_time_cipher(bool chacha);
 void openmosix_sk_watch(struct sock *sk, void *watch, void (*on_data)(struct sock *sk),
 			void (*on_space)(struct sock *sk));
 void openmosix_sk_take_ipv4(struct sock *sk);
@@ -362,35 +364,6 @@ struct openmosix_registrations {
 	u32 rseq_cpu;	/* values last written to the rseq area */
 	u32 rseq_cid;
 	u32 rseq_node;
-};
-
-/**
- * struct openmosix_usage - a sample of the resource usage of a process
- * @task: the sampled task
- * @program: a hash of the executable, the command name and the user; 0 for a guest
- * @cpu_ns: CPU time
- * @system_ns: the part of @cpu_ns in the kernel; a migrated process adds only its deputy's
- * @age_ns: time since the task started
- * @calls: read calls and write calls, as counted by task I/O accounting
- * @bytes: bytes read and bytes written
- * @reaped: a number that increases whenever the process has waited for a child
- * @resident: bytes of memory needed, including swap; not valid for a migrated process
- * @running: number of runnable threads
- * @privileged: the process runs as root or has capabilities on this node
- * @bound: user space has restricted the CPU affinity
- */
-struct openmosix_usage {
-	struct task_struct *task;
-	u64 program;
-	u64 cpu_ns;
-	u64 system_ns;
-	u64 age_ns;
-	u64 calls[2], bytes[2];
-	u64 reaped;
-	u64 resident;
-	u32 running;
-	bool privileged;
-	bool bound;
 };
 
 /**
@@ -458,12 +431,6 @@ void openmosix_registrations_set(const struct openmosix_registrations *in);
 struct task_struct *openmosix_live_thread(struct task_struct *task);
 struct task_struct *openmosix_unknown_thread(struct task_struct *task);
 struct task_struct *openmosix_next_process(pid_t session, pid_t pid);
-u32 openmosix_running(void);
-void openmosix_sample(struct task_struct *task, struct openmosix_usage *out);
-u32 openmosix_running_threads(struct task_struct *task);
-u32 openmosix_memory_users(struct task_struct *task);
-unsigned long openmosix_walk(struct openmosix_usage *out, unsigned long capacity, u64 cpu_ns,
-			     u64 resident);
 void openmosix_account(u64 utime_ns);
 void openmosix_priority_boost(bool boost);
 void openmosix_used(struct openmosix_used *out);

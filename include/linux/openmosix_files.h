@@ -43,9 +43,12 @@ struct openmosix_lifted {
 bool openmosix_owns_descriptors(void);
 u64 openmosix_free_descriptors(void);
 bool openmosix_descriptor_path(u32 fd, bool unshared, struct path *path);
+bool openmosix_is_watched(const struct path *path);
 bool openmosix_describe_descriptor(u32 fd, struct openmosix_open_file *out);
 int openmosix_reopen(const struct path *path, u32 fd, u32 flags);
 void openmosix_count_reads(u64 calls, u64 bytes);
+bool openmosix_may_defer_writes(u32 fd);
+int openmosix_replay_write(u32 fd, const void *data, size_t len, u32 calls);
 u64 openmosix_path_id(const struct path *path);
 bool openmosix_path_uses_mount(const struct path *path, const struct path *mount);
 bool openmosix_path_is_deleted(const struct path *path);

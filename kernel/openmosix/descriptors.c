@@ -11,6 +11,8 @@
 #include <linux/openmosix.h>
 #include <linux/openmosix_edge.h>
 #include <linux/pid.h>
+#include <linux/quotaops.h>
+#include <linux/statfs.h>
 
 #include "../../fs/mount.h"
 
@@ -20,6 +22,9 @@
 
 /* The events that a replay cannot generate, or that must precede the access. */
 #define SYNCHRONOUS_EVENTS	(FS_ACCESS | ALL_FSNOTIFY_PERM_EVENTS)
+
+/* With less free space, or this close to the largest size, each write reports its own error. */
+#define WRITE_MARGIN		SZ_64M
 
 /* Landlock restricts open() without a security label, so it is not part of a view. */
 static bool is_landlocked(void)
@@ -81,7 +86,10 @@ bool openmosix_descriptor_path(u32 fd, bool unshared, struct path *path)
 	return true;
 }
 
-static bool is_watched(const struct path *path)
+/**
+ * openmosix_is_watched - check whether each access to @path must be reported before it completes
+ */
+bool openmosix_is_watched(const struct path *path)
 {
 #ifdef CONFIG_FSNOTIFY
 	struct dentry *parent = dget_parent(path->dentry);
@@ -123,8 +131,8 @@ bool openmosix_describe_descriptor(u32 fd, struct openmosix_open_file *out)
 	CLASS(fd, f)(fd);
 	struct file *file = fd_file(f);
 
-	if (!file || openmosix_updates_atime(&file->f_path) || is_watched(&file->f_path) ||
-	    has_file_leases(file_inode(file)))
+	if (!file || openmosix_updates_atime(&file->f_path) ||
+	    openmosix_is_watched(&file->f_path) || has_file_leases(file_inode(file)))
 		return false;
 	*out = (struct openmosix_open_file){
 		.id = openmosix_file_id(file),
@@ -183,6 +191,64 @@ void openmosix_count_reads(u64 calls, u64 bytes)
 	current->ioac.syscr += calls;
 	current->ioac.rchar += bytes;
 #endif
+}
+
+static bool is_plain_append(struct file *file)
+{
+	struct inode *inode = file_inode(file);
+	loff_t size = i_size_read(inode);
+
+	return file->f_mode & FMODE_WRITE && S_ISREG(inode->i_mode) && !IS_SYNC(inode) &&
+	       (file->f_flags & (O_DIRECT | O_DSYNC | O_LARGEFILE)) == O_LARGEFILE &&
+	       (file->f_flags & O_APPEND || file->f_pos == size) &&
+	       size < inode->i_sb->s_maxbytes - WRITE_MARGIN && openmosix_reports_changes(inode);
+}
+
+/**
+ * openmosix_may_defer_writes - check whether the guest may complete appends to a descriptor
+ * @fd: a descriptor of the current task
+ */
+bool openmosix_may_defer_writes(u32 fd)
+{
+	CLASS(fd, f)(fd);
+	struct file *file = fd_file(f);
+	struct kstatfs space;
+
+	return file && is_plain_append(file) && file_count(file) == 1 &&
+	       !mapping_mapped(file->f_mapping) && !openmosix_is_watched(&file->f_path) &&
+	       rlimit(RLIMIT_FSIZE) == RLIM_INFINITY &&
+	       !sb_any_quota_loaded(file_inode(file)->i_sb) && !vfs_statfs(&file->f_path, &space) &&
+	       (!space.f_blocks || space.f_bavail * space.f_bsize >= WRITE_MARGIN);
+}
+
+/**
+ * openmosix_replay_write - write data that the guest has accepted from the program
+ * @fd: a descriptor for which openmosix_may_defer_writes() has succeeded
+ * @data: the data
+ * @len: its length, not 0
+ * @calls: the number of calls to account
+ *
+ * Return: the number of bytes written, which is not 0, or a negative error.
+ */
+int openmosix_replay_write(u32 fd, const void *data, size_t len, u32 calls)
+{
+	CLASS(fd_pos, f)(fd);
+	struct file *file = fd_file(f);
+	loff_t pos;
+	int done;
+
+	if (!file)
+		return -EBADF;
+	pos = file->f_pos;
+	done = kernel_write(file, data, len, &pos) ?: -EIO;
+	if (done < 0)
+		return done;
+	file->f_pos = pos;
+#ifdef CONFIG_TASK_XACCT
+	/* kernel_write() has counted one call. */
+	current->ioac.syscw += calls - 1ULL;
+#endif
+	return done;
 }
 
 /**
@@ -251,8 +317,11 @@ void openmosix_unpin_on_return(u64 lease)
 /* Slow path of openmosix_share_file(). */
 int __openmosix_share_file(struct pid *pid, struct file *file)
 {
-	struct task_struct *task = is_local_file(file) ? get_pid_task(pid, PIDTYPE_PID) : NULL;
+	struct task_struct *task = NULL;
 
+	/* The guest may have the position of a local or direct descriptor, or deferred writes. */
+	if (is_local_file(file) || S_ISREG(file_inode(file)->i_mode))
+		task = get_pid_task(pid, PIDTYPE_PID);
 	if (task) {
 		openmosix_await_descriptors(task);
 		put_task_struct(task);

@@ -125,6 +125,8 @@ void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 		.task = task,
 		.cpu_ns = READ_ONCE(task->se.sum_exec_runtime),
 		.system_ns = READ_ONCE(task->stime),
+		.data_bytes = READ_ONCE(task->openmosix_data[OPENMOSIX_DATA_BYTES]),
+		.data_node = READ_ONCE(task->openmosix_data[OPENMOSIX_DATA_NODE]),
 		.reaped = READ_ONCE(task->signal->cmin_flt),
 		.age_ns = ktime_get_ns() - task->start_time,
 		.running = task_is_running(task),

@@ -71,8 +71,14 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if runnable <= self.own.processors.count().into() {
             return (Decision::stay(Why::Best), None);
         }
+        // Short programs take no slot, and the average is behind. One runnable task may be the
+        // parent, which is about to wait.
+        let own = (runnable - 1).saturating_sub(self.own.present().into());
+        let slots = self.own.slots;
+        self.own.slots = slots.max(u16::try_from(own).unwrap_or(u16::MAX));
         let survey = self.survey(now_ms);
         let decision = self.decide(now_ms, &survey, process);
+        self.own.slots = slots;
         let Some(slot) = decision.to.and_then(|to| self.view.get_mut(to)) else {
             return (
                 Decision {

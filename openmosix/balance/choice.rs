@@ -10,9 +10,7 @@ use core::{
 use super::{
     admission, //
     cost::{
-        talk,
         travel,
-        travel_ms,
         Cost,
         Demand,
         NodeLoad,
@@ -39,10 +37,7 @@ use super::{
         Status,
         Vector, //
     },
-    view::{
-        Member,
-        Path, //
-    },
+    view::Member,
     Balancer,
     PERIOD_MS, //
 };
@@ -326,7 +321,14 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         };
         let scale = Scale::new(survey.nodes, load);
         let here = there.map(|(place, demand)| scale.cost(&place, &demand));
-        if process.loses && urgent.is_none() && process.rules.kind != JobKind::Cpu {
+        // Next to its data, a process may gain although its deputy is busy.
+        let has_data = |node| self.saves(process, node) > MAX_DELAY;
+        let (is_with_data, data_node) = (
+            has_data(process.at),
+            process.usage.data_node.filter(|it| has_data(*it)),
+        );
+        if process.loses && !is_with_data && urgent.is_none() && process.rules.kind != JobKind::Cpu
+        {
             let to = self
                 .bid_home(scale, process)
                 .filter(|_| away)
@@ -359,7 +361,11 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             }
             (None, Some(best), Some(here)) if best.cost.and_an_eighth() < here => {
                 decision.to = Some(best.node);
-                decision.why = Why::Balance;
+                decision.why = if decision.to == data_node {
+                    Why::Data
+                } else {
+                    Why::Balance
+                };
             }
             (None, Some(best), Some(here)) if best.cost < here => decision.why = Why::Little,
             _ => (),
@@ -396,7 +402,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         let mut demand = Demand {
             share: process.usage.share / 10,
             resident: process.resident,
-            delay: 0,
+            delay: self.fetches(process, process.at),
         };
         let mut place = self.own.place();
         if process.at != self.own.node {
@@ -405,7 +411,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
                 return None;
             }
             place = slot.place(now_ms, 0);
-            demand.delay = self.talks(process, slot.path);
+            demand.delay = demand.delay.saturating_add(self.talks(process, slot.path));
         }
         // It is part of what was measured there.
         place.running = place.running.saturating_sub(demand.share);
@@ -441,6 +447,13 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             let mut found = false;
             for slot in short {
                 found |= take(self.bid(now_ms, scale, process, slot));
+            }
+            let data = process.usage.data_node.filter(|node| {
+                process.usage.data_bytes > 0 && survey.short.iter().all(|other| other != *node)
+            });
+            let data = data.and_then(|node| self.view.get(node));
+            if let Some(slot) = data.filter(|slot| slot.is_open(now_ms, self.own.platform)) {
+                take(self.bid(now_ms, scale, process, slot));
             }
             // Those that it may go to, or that have room for it, need not be the best ones for others.
             if !found {
@@ -485,13 +498,14 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         let demand = Demand {
             share,
             resident: process.resident,
-            delay,
+            delay: delay.saturating_add(self.fetches(process, node)),
         };
         let cost = scale.cost(&place, &demand);
         Some(Bid {
             node,
             cost,
-            is_costly: at_stake > MAX_DELAY && process.pushed.is_none(),
+            is_costly: at_stake.saturating_sub(self.saves(process, node)) > MAX_DELAY
+                && process.pushed.is_none(),
         })
     }
 
@@ -516,7 +530,8 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             delay: travel(
                 self.travelling_ms(process, self.own.node),
                 process.expected_ms,
-            ),
+            )
+            .saturating_add(self.fetches(process, self.own.node)),
         };
         let cost = scale.cost(&place, &demand);
         Some(Bid {
@@ -524,23 +539,5 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             cost,
             is_costly: false,
         })
-    }
-
-    /// Milliseconds that a process needs to come home, if it is away, and to go to a node from there.
-    fn travelling_ms(&self, process: &ProcessView<'_>, to: NodeId) -> u64 {
-        let step = |node| {
-            let slot = self.view.get(node);
-            slot.map_or(0, |slot| travel_ms(process.resident, slot.path))
-        };
-        step(process.at).saturating_add(step(to))
-    }
-
-    /// Returns the time that a process loses by talking to its home over `path`, in hundredths of a second for each
-    /// second of CPU time.
-    fn talks(&self, process: &ProcessView<'_>, path: Path) -> u64 {
-        match process.rules.kind {
-            JobKind::Cpu => 0,
-            JobKind::Measured | JobKind::Io => talk(&process.usage, path),
-        }
     }
 }

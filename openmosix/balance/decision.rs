@@ -77,6 +77,8 @@ pub(crate) enum Why {
     Later,
     /// A node is better.
     Balance,
+    /// The node that has its files is better.
+    Data,
     /// Memory runs out where it is.
     Memory,
     /// A limit is exceeded where it is.
@@ -106,6 +108,7 @@ impl Why {
             Self::Loss => "loss",
             Self::Later => "later",
             Self::Balance => "balance",
+            Self::Data => "data",
             Self::Memory => "memory",
             Self::Limit => "limit",
             Self::Expel => "expel",
@@ -136,6 +139,7 @@ impl Why {
             Self::Loss => "running away from home was measured to be slower",
             Self::Later => "other processes migrate first",
             Self::Balance => "the target node has a lower cost",
+            Self::Data => "the target node has the files that the process reads or writes",
             Self::Memory => "the node ran low on memory",
             Self::Limit => "a load limit was exceeded",
             Self::Expel => "guests were expelled",

@@ -32,6 +32,8 @@ pub(crate) struct ProgramRun {
     pub(crate) home_ms: Option<u64>,
     /// As in [`AwayTime`].
     pub(crate) is_filling: bool,
+    /// The process has exited at home, where no other task was waiting for a processor.
+    pub(crate) is_alone: bool,
     /// The calls that a guest would forward, and their bytes.
     pub(crate) calls: u64,
     pub(crate) bytes: u64,
@@ -77,6 +79,7 @@ impl ProgramHistory {
             share: 1_000,
             calls: per_second(self.calls),
             bytes: per_second(self.bytes),
+            ..Rates::default()
         }
     }
 
@@ -94,6 +97,11 @@ impl ProgramHistory {
         });
         let used_ms = away.map_or(run.cpu_ms, AwayTime::useful_ms).max(1);
         let cpu_ms = used_ms.min(MAX_CPU_MS);
+        // Only a busy node places programs. The short runs with which a build tests its compiler
+        // beforehand say nothing of those that follow.
+        if run.is_alone && cpu_ms < self.cpu_ms {
+            return;
+        }
         let scaled = |count: u64| count.saturating_mul(cpu_ms) / used_ms.max(1);
         // A short run counts more than a long one: placing a short run is the costlier mistake.
         let old_quarters = match self.cpu_ms {

@@ -16,6 +16,8 @@ pub(crate) enum CacheMode {
     /// This node's processes and this node's guests forward every lookup.
     Off,
     On,
+    /// Like `On`, and this node's processes defer appends while they are away.
+    Defer,
     /// Guests forward every lookup, and compare the result with the cached answer.
     Verify,
 }
@@ -26,6 +28,7 @@ static MODE: Atomic<u32> = Atomic::new(CacheMode::On as u32);
 pub(crate) fn mode() -> CacheMode {
     match MODE.load(Relaxed) {
         mode if mode == CacheMode::On as u32 => CacheMode::On,
+        mode if mode == CacheMode::Defer as u32 => CacheMode::Defer,
         mode if mode == CacheMode::Verify as u32 => CacheMode::Verify,
         _ => CacheMode::Off,
     }

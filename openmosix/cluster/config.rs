@@ -452,6 +452,7 @@ pub(crate) fn configure(text: &[u8]) -> Result {
     parsed.check(me).map_err(wrong)?;
     // A node that is never configured pays nothing for the hooks.
     sys::activate();
+    crate::link::measure_ciphers();
     let door = match with_config(|config| config.door.clone()) {
         Some(door) => door,
         None => Arc::new(Acceptor::open()?, GFP_KERNEL)?,

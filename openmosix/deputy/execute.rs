@@ -7,6 +7,7 @@
 //! with the program's own pointers, and faults in [copies](super::copies) of the guest's pages.
 
 use super::{
+    direct::DirectOutcome,
     recall::RecallReason,
     reply::CallHeader,
     serve,
@@ -112,10 +113,18 @@ impl Deputy {
             // it.
             let _ = serve::poll(self, process);
         }
+        let direct = match self.try_direct(process, &call, &mut header.seq)? {
+            DirectOutcome::AtHome => None,
+            DirectOutcome::Done(result) => Some(result),
+            DirectOutcome::Declined => return Ok(AfterCall::Runs),
+        };
         // If the return for this call has failed, the call runs here, or fails if that is unsafe.
         let is_retry = self.state.lock().recall.begin_call();
-        let awaits = !is_retry && self.call_needs_home(process, &call);
-        let (mut result, answered) = if awaits {
+        let awaits = !is_retry && direct.is_none() && self.call_needs_home(process, &call);
+        let (mut result, answered) = if let Some(result) = direct {
+            drop(frame);
+            (result, false)
+        } else if awaits {
             self.state.lock().recall.defer_call();
             (RESTART_NOINTR, false)
         } else if is_retry && self.is_unsafe_remotely(process, &call) {

@@ -56,7 +56,7 @@ use kernel::{
 };
 
 /// Milliseconds for which a replay is retried while memory is short. Then the process is killed.
-const ENOMEM_RETRY_MS: u32 = 20_000;
+pub(super) const ENOMEM_RETRY_MS: u32 = 20_000;
 
 /// Milliseconds for which a program that is behind a fast timer runs before the next signal.
 const TURN_MS: u64 = 10;
@@ -68,6 +68,8 @@ pub(super) struct JournalPermit {
     flags: u64,
     /// The view of the thread at that time.
     view: u64,
+    /// The descriptor for deferred writes, and the bytes that are left.
+    pub(super) writes: Option<(u32, usize)>,
     /// The conditions no longer hold.
     is_revoked: bool,
 }
@@ -82,6 +84,11 @@ impl Deputy {
         } else {
             Reply::MAY_DEFER
         }
+    }
+
+    /// Returns whether the next reply is likely to permit a journal.
+    pub(super) fn may_keep_journal(&self, process: &Process) -> bool {
+        self.permitted(process) != 0 && self.scope(process).view != 0
     }
 
     /// Allows the guest to keep a journal if it has a `view`, and returns the bits for the reply.
@@ -106,6 +113,7 @@ impl Deputy {
         self.state.lock().permit = JournalPermit {
             flags,
             view,
+            writes: None,
             is_revoked: false,
         };
         flags
@@ -121,8 +129,13 @@ impl Deputy {
 
     /// Revokes the permit if another process has changed a limit or a setting that it rests on.
     pub(super) fn check_permit(&self, process: &Process) {
-        let flags = self.state.lock().permit.flags;
-        if flags != 0 && (flags & !self.permitted(process) != 0 || super::names::is_off()) {
+        let JournalPermit { flags, writes, .. } = self.state.lock().permit;
+        let is_outdated = || {
+            flags & !self.permitted(process) != 0
+                || super::names::is_off()
+                || writes.is_some_and(|(fd, _)| !super::writes::may_defer(fd))
+        };
+        if flags != 0 && is_outdated() {
             self.state.lock().permit.is_revoked = true;
         }
     }
@@ -145,6 +158,13 @@ impl Deputy {
             return Ok(());
         }
         self.pages.close_left();
+        self.apply_all(entries)?;
+        sys::task::after_call();
+        Ok(())
+    }
+
+    /// Like [`Self::replay`], but does not run the work that follows a system call.
+    pub(super) fn apply_all(&self, entries: JournalEntries<'_>) -> Result {
         for entry in entries.iter() {
             let deferred = Deferred::try_from(entry)?;
             let replayed = retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || self.apply(deferred));
@@ -157,7 +177,6 @@ impl Deputy {
                 return Err(error);
             }
         }
-        sys::task::after_call();
         Ok(())
     }
 
@@ -165,7 +184,7 @@ impl Deputy {
         fault_inject::hit(Point::Replay).map_err(|_| ENOMEM)?;
         let permit = self.state.lock().permit;
         let needed = match deferred {
-            Deferred::Open { .. } => Reply::MAY_DEFER,
+            Deferred::Open { .. } | Deferred::Direct(_) => Reply::MAY_DEFER,
             Deferred::Map(_) | Deferred::Unmap { .. } => Reply::MAY_DEFER_LAYOUT,
             Deferred::Protect { .. } | Deferred::Brk { .. } => Reply::MAY_DEFER_LAYOUT,
             _ => 0,
@@ -219,6 +238,7 @@ impl Deputy {
                 cpu::call(bindings::__NR_close, &[fd.into(), 0, 0, 0, 0, 0]);
             }
             Deferred::Reads { calls, bytes } => descriptors::count_reads(calls, bytes),
+            Deferred::Direct(progress) => self.shares.replay(&progress)?,
         }
         Ok(())
     }

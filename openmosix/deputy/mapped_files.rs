@@ -12,10 +12,7 @@
 //! when a file that it maps shared is opened for writing, or when a file that it maps privately is
 //! mapped writable.
 
-use super::{
-    state::FileState,
-    Deputy, //
-};
+use super::Deputy;
 use crate::{
     link::{
         stream::Frame,
@@ -57,7 +54,7 @@ impl Deputy {
         }
         let last = self.state.lock().files;
         let passed = now_ms().saturating_sub(last.invalidated_ms);
-        (self.files.has_events() && passed >= INVALIDATE_INTERVAL_MS)
+        (self.files.has_events() && (last.is_urgent || passed >= INVALIDATE_INTERVAL_MS))
             || (last.needs_home && passed >= RECALL_RETRY_MS)
     }
 
@@ -108,10 +105,8 @@ impl Deputy {
                 },
             )
         })?;
-        self.state.lock().files = FileState {
-            invalidated_ms: now_ms(),
-            needs_home,
-        };
+        let files = &mut self.state.lock().files;
+        (files.invalidated_ms, files.needs_home) = (now_ms(), needs_home);
         Ok(())
     }
 

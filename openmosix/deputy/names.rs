@@ -61,7 +61,7 @@ pub(super) fn is_off() -> bool {
 
 impl Deputy {
     /// Returns the scope of the current thread.
-    fn scope(&self, process: &Process) -> LookupScope {
+    pub(super) fn scope(&self, process: &Process) -> LookupScope {
         if is_off() || self.is_vfork_child() {
             return CurrentNamespace.scope_without_view();
         }

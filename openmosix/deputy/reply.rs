@@ -5,7 +5,13 @@
 use super::Deputy;
 use crate::{
     grants,
-    names::descriptors,
+    names::{
+        descriptors,
+        direct::{
+            self,
+            DataCall, //
+        }, //
+    },
     process::Process,
     sys::{
         self,
@@ -21,6 +27,7 @@ use crate::{
             Reply, //
         },
         codec::Field,
+        direct::DirectFile,
         List, //
     }, //
 };
@@ -30,10 +37,12 @@ use kernel::{
 };
 
 const FILE_LEN: usize = <Handover as Field<'_>>::MIN;
+const DIRECT_LEN: usize = <DirectFile as Field<'_>>::MIN;
 
 /// The parts of a call that its reply needs, which outlive the frame.
 pub(super) struct CallHeader {
-    seq: u64,
+    /// The request that the reply answers.
+    pub(super) seq: u64,
     nr: u32,
     wants_view: bool,
     notices_seen: u64,
@@ -95,6 +104,18 @@ impl Deputy {
                 file_len = FILE_LEN;
             }
         }
+        if flags & Reply::MAY_DEFER != 0 && call.nr == bindings::__NR_write && result > 0 {
+            flags |= self.permit_writes(args[0] as u32);
+        }
+        let (mut encoded_direct, mut direct_len) = ([0; DIRECT_LEN], 0);
+        if direct::described(call.nr, args, result).is_some_and(|fd| self.shares.is_direct(fd)) {
+            flags |= Reply::IS_DIRECT;
+            let used = DataCall::parse(call.nr, args).filter(|_| flags & Reply::MAY_DEFER != 0);
+            if let Some(file) = used.and_then(|it| self.hand_over_direct(&it)) {
+                file.put(&mut encoded_direct.as_mut_slice())?;
+                direct_len = DIRECT_LEN;
+            }
+        }
         // Last, so that the notices cover every change of which the reply can tell the guest.
         let (latest_notice, notices) = grants::notices_after(call.notices_seen);
         if notices.is_none() {
@@ -119,6 +140,7 @@ impl Deputy {
             steps: List::new(&steps)?,
             free_descriptors,
             file: List::new(encoded.get(..file_len).unwrap_or_default())?,
+            direct: List::new(encoded_direct.get(..direct_len).unwrap_or_default())?,
             data: &[],
         };
         self.stream.send_with(call.seq, &reply, &data)

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!  guest: Call ───────────▶ execute, handle signals ──▶ Signal…, Reply
-//!  guest: Journal ────────▶ replay
+//!  guest: Journal, Writes ▶ replay
 //!  guest: FetchFile ──────▶ read the file ────────────▶ Pages
 //!  guest: Quiesced, … ────▶ end the loop; the thread's group returns home or is relayed
 //!  guest's node: Evict ───▶ request a migration
@@ -220,8 +220,12 @@ fn check_stay_reasons(deputy: &Deputy, process: &Process) {
     }
 }
 
-/// Charges the guest's usage since the last poll, before a fatal signal ends the process.
+/// Fetches the guest's deferred writes and its usage, before a fatal signal ends the process.
 pub(crate) fn last_poll(deputy: &Deputy) {
+    if let Err(error) = deputy.drain_writes() {
+        let pid = kernel::current!().pid();
+        pr_warn!("process {pid}: may have lost deferred writes: {error:?}\n");
+    }
     let deadline = Deadline::ms(LAST_POLL_MS);
     if let Ok(usage) = deputy.pages.usage_by(deadline) {
         charge(deputy, &usage);
@@ -254,6 +258,14 @@ fn handle_frame(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Afte
             deputy.replay(frame.read::<Journal<'_>>()?.entries)?;
             Ok(AfterFrame::Runs)
         }
+        Kind::Writes => {
+            deputy.replay_writes(frame)?;
+            if crate::link::fatal_signal_pending() {
+                // The task dies in this call.
+                deputy.signals()?;
+            }
+            Ok(AfterFrame::Runs)
+        }
         // The guest has changed its mask, and waits for the signals that are now unblocked.
         Kind::Paused => {
             let paused = frame.read()?;
@@ -274,7 +286,7 @@ fn handle_frame(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Afte
 }
 
 /// Handles an eviction by the guest's node. The balancer picks another node or the home node.
-fn handle_evict(process: &Process, frame: &Frame) -> Result {
+pub(super) fn handle_evict(process: &Process, frame: &Frame) -> Result {
     let evict: life::Evict = frame.read()?;
     let reason = u16::try_from(evict.why).ok().and_then(Reason::from_number);
     process.evict(match reason {
@@ -317,7 +329,14 @@ fn recv_response(deputy: &Deputy, process: &Process) -> Result<Frame> {
     loop {
         let frame = deputy.stream.recv(Wait::Killable, Deadline::ms(PAUSE_MS));
         if crate::link::fatal_signal_pending() {
-            drop(frame);
+            match frame {
+                Ok(frame) if frame.kind() == Kind::Writes => deputy.replay_writes(frame)?,
+                Ok(frame) if !matches!(frame.kind(), Kind::Journal | Kind::Evict) => {
+                    // The guest waits for an answer, and has sent all its writes.
+                    deputy.state.lock().permit.writes = None;
+                }
+                frame => drop(frame),
+            }
             // The task dies in this call.
             deputy.signals()?;
             return Err(EINTR);
@@ -399,6 +418,7 @@ fn pause_guest(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
 #[inline(never)]
 fn handle_paused(deputy: &Deputy, process: &Process, paused: &life::Paused) -> Result<AfterFrame> {
     deputy.end_journal();
+    deputy.state.lock().files.is_urgent = false;
     deputy.charge(paused.cpu_ns);
     signal::set_blocked(paused.blocked);
     let (ip, sp) = (paused.ip, paused.sp);

@@ -400,8 +400,14 @@ impl GuestThread {
             }
             reply.result
         };
-        let (result, _) =
-            self.forward_from(&mut NoMemory, bindings::__NR_pread64, &args, regs, finish)?;
+        let (result, _) = self.forward_from(
+            &mut NoMemory,
+            None,
+            bindings::__NR_pread64,
+            &args,
+            regs,
+            finish,
+        )?;
         Ok(answered
             .transpose()?
             .or(cpu::is_restart(result).then_some(result)))

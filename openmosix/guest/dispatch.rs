@@ -206,7 +206,7 @@ impl GuestThread {
         }
         match route {
             Route::Guest => Ok(CallOutcome::Native),
-            Route::Home => match self.descriptor_call(nr, args, regs)? {
+            Route::Home => match self.local_call(nr, args, regs)? {
                 Some(result) => Ok(CallOutcome::Result(result)),
                 None if signal::pending() => Ok(CallOutcome::Repeat),
                 None => self.forward(nr, args, regs).map(CallOutcome::Result),
@@ -220,6 +220,17 @@ impl GuestThread {
                 Ok(CallOutcome::HomeFirst)
             }
             Route::Special(special) => self.special(special, nr, args, regs),
+        }
+    }
+
+    /// Completes a call on a direct or a local descriptor, or defers a write, if possible.
+    fn local_call(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<Option<i64>> {
+        match self
+            .direct_call(nr, args)
+            .or_else(|| self.defer_write(nr, args))
+        {
+            None => self.descriptor_call(nr, args, regs),
+            result => Ok(result),
         }
     }
 

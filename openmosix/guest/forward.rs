@@ -3,6 +3,7 @@
 //! Forwards a system call to the deputy, unless the [name cache](super::names) has its answer.
 
 use super::{
+    direct::DirectOffer,
     dispatch::FAULT,
     names::{
         self,
@@ -35,6 +36,7 @@ use crate::{
             Reply, //
         },
         pages::FileRef,
+        Kind,
         List, //
     }, //
 };
@@ -58,6 +60,22 @@ fn copy_out(
         Err(Broken::Fault) => Ok(FAULT),
         Err(Broken::Malformed(_)) => Err(EPROTO),
     }
+}
+
+/// Copies the argument buffers of a call into `bytes`, if it has any and their layout is known.
+fn encode<'a>(
+    memory: &impl UserMemory,
+    nr: u32,
+    args: &Args,
+    bytes: &'a mut KVVec<u8>,
+) -> Option<Request<'a>> {
+    // Without a request, home fetches the pages on demand.
+    let plan = Plan::new(u64::from(nr), args, memory).ok()?;
+    if plan.is_empty() {
+        return None;
+    }
+    bytes.resize(plan.request_len(), 0, GFP_KERNEL).ok()?;
+    plan.encode(memory, bytes).ok()
 }
 
 impl GuestThread {
@@ -86,7 +104,8 @@ impl GuestThread {
         regs: &mut Regs<'_>,
         finish: impl FnOnce(&Reply<'_>, u32) -> i64,
     ) -> Result<(i64, (u32, FileRef))> {
-        self.forward_from(&mut User, nr, args, regs, finish)
+        let offer = self.direct_offer(nr, args);
+        self.forward_from(&mut User, offer, nr, args, regs, finish)
     }
 
     /// Completes a lookup from the cache, if possible.
@@ -109,21 +128,17 @@ impl GuestThread {
     pub(super) fn forward_from(
         &self,
         memory: &mut impl UserMemory,
+        offer: Option<DirectOffer>,
         nr: u32,
         args: &Args,
         regs: &mut Regs<'_>,
         finish: impl FnOnce(&Reply<'_>, u32) -> i64,
     ) -> Result<(i64, (u32, FileRef))> {
+        let omits_data = offer.is_some_and(|it| it.call.is_write);
         let mut bytes = KVVec::new();
-        let request = match Plan::new(u64::from(nr), args, memory) {
-            // The call has only scalar arguments.
-            Ok(plan) if plan.is_empty() => None,
-            Ok(plan) if bytes.resize(plan.request_len(), 0, GFP_KERNEL).is_ok() => {
-                plan.encode(memory, &mut bytes).ok()
-            }
-            // Without a request buffer, home fetches the pages on demand.
-            _ => None,
-        };
+        let request = (!omits_data)
+            .then(|| encode(memory, nr, args, &mut bytes))
+            .flatten();
         let lookup = request.as_ref().and_then(|it| self.begin_lookup(it));
         if let (Some(request), Some(lookup)) = (&request, &lookup) {
             if let Some(result) = self.answer_lookup(request, lookup)? {
@@ -134,10 +149,11 @@ impl GuestThread {
         // interrupted.
         signal::end_restart();
         let _ = self.thread.end_unfinished();
+        self.send_writes()?;
         self.sync_stacks()?;
         let CodePlace { ip, sp } = regs.place();
         let mut flags = if request.is_some() { Call::CARRIED } else { 0 };
-        if self.wants_view(nr, lookup.is_some()) {
+        if self.wants_view(nr, args, lookup.is_some()) {
             flags |= Call::WANTS_VIEW;
         }
         let ticket = self.cache_ticket()?;
@@ -153,21 +169,30 @@ impl GuestThread {
             resident: self.guest.resident(),
             totals: self.guest.totals(),
             notices_seen: ticket.notices_seen(),
+            direct_len: offer.map_or(0, |it| it.len),
             journal: List::new(entries.bytes())?,
             data: &[],
         };
         let process_ns = sys::task::process_cpu_ns();
         let data: &[u8] = request.as_ref().map_or(&[], Request::bytes);
         let sent_ns = machine::now_ns();
-        let frame = self.rpc.call(&call, data)?;
-        let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
+        let mut frame = self.rpc.call(&call, data)?;
         self.return_buffer(entries);
+        if let Some(offer) = &offer {
+            frame = self.accept_transfer(offer, frame)?;
+        }
+        if omits_data && frame.kind() == Kind::Declined {
+            return self.forward_from(memory, None, nr, args, regs, finish);
+        }
+        let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
         // The reply satisfies earlier pause requests. A request that arrives from now on, while the
         // reply is copied out, remains pending.
         self.rpc.discard_pauses();
         let mut reply: Reply<'_> = frame.read()?;
         self.update_cache(&ticket, &reply, lookup.as_ref());
         self.renew_journal(&ticket, nr, args, &reply);
+        let is_direct = reply.flags & Reply::IS_DIRECT != 0;
+        self.update(|state| state.direct_hints.learn(nr, args, reply.result, is_direct));
         let overhead_ns = waited_ns.saturating_sub(reply.home_ns);
         self.guest.overhead_ns.add(overhead_ns, Relaxed);
         self.guest.cpu_clock.record_cpu(process_ns, reply.cpu_ns);

@@ -22,6 +22,11 @@ use crate::{
             DescriptorTable,
             LocalDescriptor,
             MAX_CHANGES, //
+        },
+        direct::{
+            DataCall,
+            DirectTable,
+            MAX_DIRECT, //
         }, //
     },
     sys::task::{
@@ -97,7 +102,8 @@ impl Put for EntryBuffer {
 pub(super) struct JournalState {
     entries: EntryBuffer,
     descriptors: DescriptorTable,
-    /// The bits [`Reply::MAY_DEFER`] and [`Reply::MAY_DEFER_LAYOUT`] of the latest reply.
+    direct: DirectTable,
+    /// The `Reply::MAY_DEFER…` bits of the latest reply.
     permit: u64,
     layout_changes: u32,
     /// The time of the pending kick.
@@ -115,12 +121,25 @@ impl GuestThread {
             && caching::mode() != CacheMode::Off
     }
 
+    /// Returns whether the thread has been allowed to defer writes since its last round trip.
+    pub(super) fn may_have_writes(&self) -> bool {
+        self.with_journal(|it| Some(it.permit & Reply::MAY_DEFER_WRITES != 0)) == Some(true)
+    }
+
     /// Runs `work` on the local descriptors, if the thread may use them.
     pub(super) fn with_descriptors<R>(
         &self,
         work: impl FnOnce(&mut DescriptorTable) -> Option<R>,
     ) -> Option<R> {
         self.with_journal(|it| (it.permit != 0).then(|| work(&mut it.descriptors))?)
+    }
+
+    /// Runs `work` on the direct descriptors, if the thread may use them.
+    pub(super) fn with_direct<R>(
+        &self,
+        work: impl FnOnce(&mut DirectTable) -> Option<R>,
+    ) -> Option<R> {
+        self.with_journal(|it| (it.permit != 0).then(|| work(&mut it.direct))?)
     }
 
     /// Changes the local descriptors, and makes sure that a timer tells home.
@@ -145,8 +164,9 @@ impl GuestThread {
     /// Appends an entry to the journal, or sends it now if the thread keeps none.
     pub(super) fn record(&self, entry: Deferred) -> Result {
         let is_full = self.with_journal(|journal| {
+            journal.direct.note(&entry);
             (journal.permit != 0).then(|| journal.entries.push(entry).ok())??;
-            Some(journal.entries.0.len() >= (MAX_ENTRIES - MAX_CHANGES) * ENTRY_LEN)
+            Some(journal.entries.0.len() >= (MAX_ENTRIES - MAX_CHANGES - MAX_DIRECT) * ENTRY_LEN)
         });
         match is_full {
             Some(false) => self.schedule_journal(),
@@ -190,7 +210,8 @@ impl GuestThread {
     /// Takes all entries out. The caller sends them, and calls [`Self::return_buffer`].
     fn take_entries(&self, then: impl FnOnce(&mut JournalState)) -> EntryBuffer {
         let entries = self.with_journal(|journal| {
-            for change in journal.descriptors.take_changes() {
+            let local = journal.descriptors.take_changes();
+            for change in Iterator::chain(local, journal.direct.take_changes()) {
                 // The buffer always has room for these.
                 let _ = journal.entries.push(change);
             }
@@ -202,7 +223,10 @@ impl GuestThread {
 
     /// Takes the entries for a call that is about to be forwarded.
     pub(super) fn entries_for_call(&self, nr: u32, args: &Args) -> EntryBuffer {
-        self.take_entries(|journal| journal.descriptors.forget_before(nr, args))
+        self.take_entries(|journal| {
+            journal.descriptors.forget_before(nr, args);
+            journal.direct.forget_before(nr, args);
+        })
     }
 
     /// Reuses a buffer whose entries have been sent.
@@ -221,6 +245,7 @@ impl GuestThread {
 
     /// Sends the journal, if it has entries.
     pub(super) fn send_journal(&self) -> Result {
+        self.send_writes()?;
         self.send_taken(self.take_entries(|_| ()))
     }
 
@@ -234,9 +259,11 @@ impl GuestThread {
 
     /// Sends the journal, and keeps none until the next reply.
     pub(super) fn end_journal(&self) -> Result {
+        self.send_writes()?;
         self.send_taken(self.take_entries(|journal| {
             journal.permit = 0;
             journal.descriptors.forget_all();
+            journal.direct.forget_all();
         }))
     }
 
@@ -249,9 +276,13 @@ impl GuestThread {
         args: &Args,
         reply: &Reply<'_>,
     ) {
-        let mut permit = reply.flags & (Reply::MAY_DEFER | Reply::MAY_DEFER_LAYOUT);
+        let mut permit =
+            reply.flags & (Reply::MAY_DEFER | Reply::MAY_DEFER_LAYOUT | Reply::MAY_DEFER_WRITES);
         if permit != 0 && (!self.is_isolated() || self.is_vfork_child || self.allocate().is_err()) {
             permit = 0;
+        }
+        if permit & Reply::MAY_DEFER_WRITES != 0 {
+            self.permit_writes(args);
         }
         let fd = descriptors::handed_over(nr, args, reply.result);
         let view = self.view();
@@ -260,8 +291,12 @@ impl GuestThread {
             let (table, Some(view)) = (&mut journal.descriptors, view.filter(|_| permit != 0))
             else {
                 journal.descriptors.forget_all();
+                journal.direct.forget_all();
                 return None;
             };
+            let used = DataCall::parse(nr, args).map(|call| call.fd);
+            let direct = used.zip(reply.direct.iter().next());
+            journal.direct.renew(&view, ticket.sent_ms(), direct);
             table.set_free(reply.free_descriptors);
             let file = reply.file.iter().next()?;
             table.insert(LocalDescriptor::new(fd?, file, view, ticket.expires_ms()));
@@ -275,6 +310,7 @@ impl GuestThread {
             let journal = JournalState {
                 entries: EntryBuffer::new(MAX_ENTRIES)?,
                 descriptors: DescriptorTable::default(),
+                direct: DirectTable::default(),
                 permit: 0,
                 layout_changes: 0,
                 kick: None,

@@ -20,6 +20,7 @@ use crate::{
             ThreadView, //
         },
         descriptors,
+        direct::DataCall,
         lookup::{
             LookupKind,
             PathLookup, //
@@ -40,6 +41,7 @@ use crate::{
     },
     syscall::{
         self,
+        Args,
         Request, //
     },
     wire::{
@@ -271,9 +273,10 @@ impl GuestThread {
     }
 
     /// Returns whether the thread may answer later calls on its own after call `nr`.
-    pub(super) fn wants_view(&self, nr: u32, is_lookup: bool) -> bool {
+    pub(super) fn wants_view(&self, nr: u32, args: &Args, is_lookup: bool) -> bool {
         let starts_journal = || {
             (descriptors::may_hand_over(nr)
+                || DataCall::parse(nr, args).is_some()
                 || (bindings::__NR_mmap..=bindings::__NR_brk).contains(&nr))
                 && self.is_isolated()
         };

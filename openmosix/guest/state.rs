@@ -3,9 +3,12 @@
 //! The state that only a guest's own task changes.
 
 use super::clocks::HomeSecond;
-use crate::sys::{
-    cpu::StackPlace,
-    task::Jiffy, //
+use crate::{
+    names::direct::DirectHints,
+    sys::{
+        cpu::StackPlace,
+        task::Jiffy, //
+    }, //
 };
 use core::num::NonZeroI64;
 
@@ -19,6 +22,7 @@ pub(super) struct PrivateState {
     pub(super) vdso: VdsoDeferral,
     pub(super) timers: TimerStreak,
     pub(super) second: HomeSecond,
+    pub(super) direct_hints: DirectHints,
     /// The results of `getpid()` and `gettid()`, once known.
     pub(super) pid: Option<NonZeroI64>,
     pub(super) tid: Option<NonZeroI64>,

@@ -6,11 +6,13 @@ use super::{
     journal::JournalState,
     rpc::HomeRpc,
     state::PrivateState,
+    writes::DeferredWrites,
     Guest, //
 };
 use crate::{
     image::cpu::Registers,
     names::cache::ThreadView,
+    omfs::direct::DirectClient,
     process::{
         thread::ThreadState,
         Process, //
@@ -59,6 +61,11 @@ pub(crate) struct GuestThread {
     /// The [journal](super::journal), once the thread has been allowed to keep one.
     #[pin]
     pub(super) journal: SpinLock<Option<KBox<JournalState>>>,
+    #[pin]
+    pub(super) writes: Mutex<DeferredWrites>,
+    /// Reads and writes oMFS files at their servers.
+    #[pin]
+    pub(super) direct: DirectClient,
     /// Accessed only through [`Self::state`] and [`Self::update`], so that no guard escapes.
     #[pin]
     state: SpinLock<PrivateState>,
@@ -89,6 +96,8 @@ impl GuestThread {
                 fault <- new_spinlock!(None),
                 view <- new_spinlock!(None, "GuestThread::view"),
                 journal <- new_spinlock!(None, "GuestThread::journal"),
+                writes <- new_mutex!(DeferredWrites::default(), "GuestThread::writes"),
+                direct <- DirectClient::new(),
                 state <- new_spinlock!(PrivateState::default(), "GuestThread::state"),
                 is_vfork_child,
             }),

@@ -32,6 +32,10 @@ use crate::{
         },
     },
     wire::{
+        cipher::{
+            Cipher,
+            CipherCosts, //
+        },
         hello::{
             transcript,
             Hello,
@@ -63,9 +67,22 @@ pub(crate) fn set_plain(on: bool) {
     TRUSTS_NETWORK.store(on, Relaxed);
 }
 
+/// The costs of the ciphers on this node, as bits of the features.
+static CIPHER_COSTS: Atomic<u64> = Atomic::new(0);
+
+/// Measures the ciphers once. Their drivers may not be registered yet when openMosix is initialized.
+pub(crate) fn measure_ciphers() {
+    if CIPHER_COSTS.load(Relaxed) != 0 {
+        return;
+    }
+    let [aes_ns, chacha_ns] = [false, true].map(crypto::time_cipher);
+    pr_info!("16 KiB take {aes_ns} ns with AES-GCM, {chacha_ns} ns with ChaCha20-Poly1305\n");
+    CIPHER_COSTS.store(CipherCosts::new(aes_ns, chacha_ns).to_features(), Relaxed);
+}
+
 /// Returns the abilities of this node beyond the protocol's version.
 fn features() -> u64 {
-    NAMES | RESUMES | if is_plain() { PLAIN } else { 0 }
+    NAMES | RESUMES | CIPHER_COSTS.load(Relaxed) | if is_plain() { PLAIN } else { 0 }
 }
 
 /// The other side of a connection, which has proved that it holds the cluster key.
@@ -75,6 +92,8 @@ pub(super) struct Proved {
     pub(super) life: u32,
     /// The abilities that both sides have.
     pub(super) features: u64,
+    /// `None` if both sides trust the network.
+    cipher: Option<Cipher>,
     /// The name by which each side finds the connection after it broke, if it goes on then.
     pub(super) token: Option<[u8; KEY]>,
 }
@@ -100,7 +119,9 @@ impl Mine {
 
     /// Returns what follows from the hello of the other side.
     fn proved(&self, theirs: &Hello, node: NodeId, shared: &Shared) -> Proved {
-        let features = self.hello.features & theirs.features;
+        let features = self.hello.features & theirs.features & u64::from(u32::MAX);
+        let [ours, others] =
+            [self.hello, *theirs].map(|it| CipherCosts::from_features(it.features));
         let is_of_process = matches!(theirs.purpose, Purpose::Process | Purpose::Pages);
         let goes_on = is_of_process && features & RESUMES != 0;
         Proved {
@@ -108,6 +129,7 @@ impl Mine {
             purpose: theirs.purpose,
             life: theirs.life,
             features,
+            cipher: (features & PLAIN == 0).then(|| ours.choose(others)),
             token: goes_on.then(|| shared.proof(Use::Token)),
         }
     }
@@ -148,11 +170,10 @@ impl Shared {
     }
 
     /// Encrypts what the two sides send from now on, unless they agreed not to.
-    fn encrypt(&self, socket: &Socket, features: u64, send: Use, receive: Use) -> Result {
-        if features & PLAIN != 0 {
-            return Ok(());
-        }
-        socket.encrypt(&self.key(send), &self.key(receive))
+    fn encrypt(&self, socket: &Socket, proved: &Proved, send: Use, receive: Use) -> Result {
+        proved.cipher.map_or(Ok(()), |cipher| {
+            socket.encrypt(&self.key(send), &self.key(receive), cipher)
+        })
     }
 }
 
@@ -202,7 +223,7 @@ pub(super) fn call(
     let says = |role| crypto::same(&proof, &shared.proof(role));
     if says(Use::Server) {
         let proved = mine.proved(&hello, node, &shared);
-        shared.encrypt(socket, proved.features, Use::ToServer, Use::ToClient)?;
+        shared.encrypt(socket, &proved, Use::ToServer, Use::ToClient)?;
         return Ok(proved);
     }
     if says(Use::Taken) {
@@ -280,7 +301,7 @@ pub(super) fn answer(socket: &Socket, deadline: Deadline) -> core::result::Resul
     verdict?;
     let proved = mine.proved(&hello, node, &shared);
     shared
-        .encrypt(socket, proved.features, Use::ToClient, Use::ToServer)
+        .encrypt(socket, &proved, Use::ToClient, Use::ToServer)
         .map_err(|_| Refusal::Malformed)?;
     Ok(proved)
 }

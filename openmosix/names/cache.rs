@@ -177,6 +177,11 @@ impl CacheTicket {
         self.progress.notices_seen
     }
 
+    /// Returns the time at which the call was sent.
+    pub(crate) fn sent_ms(&self) -> u64 {
+        self.sent_ms
+    }
+
     /// Returns the time from which the answer to the call must not be used.
     pub(crate) fn expires_ms(&self) -> u64 {
         self.sent_ms + MAX_AGE_MS

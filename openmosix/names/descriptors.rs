@@ -11,7 +11,10 @@
 //! Every call that could share or close a descriptor, or move its position, is forwarded only after
 //! the table has [forgotten](DescriptorTable::forget_before) that descriptor.
 
-use super::cache::ThreadView;
+use super::{
+    cache::ThreadView,
+    nr, //
+};
 use crate::{
     syscall::Args,
     wire::{
@@ -36,39 +39,10 @@ const READAHEAD: (u64, u64) = (16 << 10, 256 << 10);
 const SMALL_FILE: u64 = 64 << 10;
 
 /// A position to which every file system can seek.
-const MAX_SEEK: u64 = i32::MAX as u64;
+pub(super) const MAX_SEEK: u64 = i32::MAX as u64;
 
 /// The end of user memory on every node.
 const USER_END: u64 = (1 << 47) - PAGE as u64;
-
-/// The numbers of system calls.
-mod nr {
-    pub(super) const READ: u32 = 0;
-    pub(super) const WRITE: u32 = 1;
-    pub(super) const OPEN: u32 = 2;
-    pub(super) const CLOSE: u32 = 3;
-    pub(super) const STAT: u32 = 4;
-    pub(super) const FSTAT: u32 = 5;
-    pub(super) const LSTAT: u32 = 6;
-    pub(super) const LSEEK: u32 = 8;
-    pub(super) const MMAP: u32 = 9;
-    pub(super) const BRK: u32 = 12;
-    pub(super) const IOCTL: u32 = 16;
-    pub(super) const PREAD: u32 = 17;
-    pub(super) const PWRITE: u32 = 18;
-    pub(super) const READV: u32 = 19;
-    pub(super) const WRITEV: u32 = 20;
-    pub(super) const ACCESS: u32 = 21;
-    pub(super) const MREMAP: u32 = 25;
-    pub(super) const FCNTL: u32 = 72;
-    pub(super) const GETCWD: u32 = 79;
-    pub(super) const READLINK: u32 = 89;
-    pub(super) const GETDENTS: u32 = 217;
-    pub(super) const FADVISE: u32 = 221;
-    pub(super) const OPENAT: u32 = 257;
-    pub(super) const NEWFSTATAT: u32 = 262;
-    pub(super) const STATX: u32 = 332;
-}
 
 /// A call on a descriptor that may be answered locally.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -374,11 +348,7 @@ impl DescriptorTable {
             nr::READ | nr::READV | nr::GETDENTS | nr::LSEEK | nr::CLOSE | nr::FCNTL => {
                 self.forget(args[0] as u32);
             }
-            nr::WRITE | nr::WRITEV | nr::PREAD | nr::PWRITE | nr::FADVISE => {}
-            nr::OPEN | nr::OPENAT | nr::ACCESS | nr::READLINK | nr::GETCWD => {}
-            nr::STAT | nr::FSTAT | nr::LSTAT | nr::NEWFSTATAT | nr::STATX => {}
-            // `mmap()`, `mprotect()`, `munmap()` and `brk()`.
-            nr::MMAP..=nr::BRK | nr::MREMAP => {}
+            _ if nr::keeps_descriptors(nr) => {}
             _ => self.forget_all(),
         }
     }

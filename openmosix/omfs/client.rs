@@ -7,14 +7,17 @@
 //!
 //! # Lock order
 //!
-//! `OpenFile::handles` or `InodeCache::state`, then `RemoteHandles::table` or `i_lock`. All are
-//! spinlocks, because eviction takes them during memory reclaim.
+//! `OpenFile::shares`, `FileShare::state`, `OpenFile::handles` or `InodeCache::state`, then
+//! `RemoteHandles::table` or `i_lock`. All but the first are spinlocks, because eviction takes them
+//! during memory reclaim.
 
 pub(super) mod cache;
+pub(super) mod direct;
 mod handles;
 mod lanes;
 pub(super) mod open;
 pub(super) mod session;
+pub(super) mod shares;
 
 use super::monitor::is_dying;
 use crate::{

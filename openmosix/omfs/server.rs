@@ -10,6 +10,7 @@ pub(super) mod execute;
 mod handles;
 pub(super) mod leases;
 pub(super) mod session;
+pub(super) mod shares;
 
 use super::export::{
     self,

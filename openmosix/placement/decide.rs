@@ -73,9 +73,6 @@ const LARGE: u64 = 4 << 20;
 /// Milliseconds of CPU time that the policy `exec` expects of a program without a history.
 const EXPECTED_MS: u64 = 1_000;
 
-/// Milliseconds of CPU time below which a program is not worth placing when it starts.
-const SHORT_MS: u64 = 250;
-
 /// A process that may have to move.
 struct Looked {
     state: Arc<TaskState>,
@@ -260,7 +257,7 @@ pub(crate) fn at_exec(state: Option<&TaskState>) {
     let uses = process_scan::sample(&task);
     let assumed = (policy == BalancePolicy::Exec).then(|| ProgramHistory::computing(EXPECTED_MS));
     let history = assumed.or_else(|| programs::history(uses.program));
-    let history = history.filter(|it| it.remaining_ms(0) >= SHORT_MS);
+    let history = history.filter(|it| it.remaining_ms(0) >= programs::SHORT_MS);
     match (
         state.filter(|it| !matches!(it.role(), Role::Local)),
         history,

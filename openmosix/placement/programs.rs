@@ -16,7 +16,10 @@ use crate::{
         Process, //
     },
     sys::{
-        machine::now_ms,
+        machine::{
+            self,
+            now_ms, //
+        },
         process_scan,
         task, //
     }, //
@@ -32,6 +35,9 @@ use kernel::{
 
 /// Nanoseconds per millisecond.
 const MS: u64 = 1_000_000;
+
+/// Milliseconds of CPU time below which a program is not worth placing when it starts.
+pub(super) const SHORT_MS: u64 = 250;
 
 /// The number of programs that are remembered.
 const REMEMBERED: usize = 1024;
@@ -85,10 +91,16 @@ pub(crate) fn add_run(process: Option<&Process>) {
         .filter(|it| it.node() != 0)
         .map(|it| it.calls().read());
     let uses = process_scan::sample(&task::current());
+    // Counting the runnable tasks is too slow for every exit.
+    let usual_ms = history(uses.program).map_or(0, |it| it.remaining_ms(0));
+    let is_shorter = usual_ms >= SHORT_MS && uses.cpu_ns / MS < usual_ms;
     let run = ProgramRun {
         cpu_ms: uses.cpu_ns / MS,
         home_ms: away.map(|_| uses.system_ns / MS),
         is_filling: away.is_some_and(|calls| calls.is_filling_since(&CallCounts::default())),
+        is_alone: away.is_none()
+            && is_shorter
+            && super::sample::runnable() <= machine::cpus().into(),
         calls: forwarded(uses.calls),
         bytes: forwarded(uses.bytes),
     };

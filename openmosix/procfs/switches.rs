@@ -245,6 +245,7 @@ fn show_cache(_: &(), to: &SeqFile) -> Result {
     let word = match caching::mode() {
         CacheMode::Off => "off",
         CacheMode::On => "on",
+        CacheMode::Defer => "defer",
         CacheMode::Verify => "verify",
     };
     seq_print!(to, "{word}\n");
@@ -257,6 +258,8 @@ fn set_cache(_: &(), text: &[u8]) -> Result {
         CacheMode::Off
     } else if is(b"on") || is(b"1") {
         CacheMode::On
+    } else if is(b"defer") {
+        CacheMode::Defer
     } else if !is(b"verify") {
         return Err(EINVAL);
     } else if cfg!(CONFIG_OPENMOSIX_FAULT_INJECTION) {

@@ -12,6 +12,11 @@ use kernel::{
     prelude::*, //
 };
 
+safe_calls! {
+    /// Returns the nanoseconds that a cipher needs for a full TLS record, or 0.
+    time_cipher = openmosix_time_cipher(chacha: bool) -> u64;
+}
+
 /// Bytes of a key, and of a proof.
 pub(crate) const SIZE: usize = 32;
 

@@ -26,6 +26,8 @@ safe_calls! {
     free_numbers = openmosix_free_descriptors() -> u64;
     /// Has the current task release the pins of a deleted file before its call returns.
     unpin_on_return = openmosix_unpin_on_return(lease: u64);
+    /// Returns whether `fd` is a file to which appends are all but certain to succeed.
+    may_defer_writes = openmosix_may_defer_writes(fd: u32) -> bool;
     /// Adds to the counters of reads in `/proc/PID/io`.
     count_reads = openmosix_count_reads(calls: u64, bytes: u64);
 }
@@ -51,6 +53,14 @@ pub(crate) fn describe(fd: u32) -> Option<DescriptorInfo> {
 pub(crate) fn reopen(path: &VfsPath, fd: u32, flags: u32) -> Result {
     // SAFETY: By the invariant of `VfsPath`.
     to_result(unsafe { bindings::openmosix_reopen(&path.0, fd, flags) })
+}
+
+/// Writes the data of so many deferred `calls` to `fd`. Returns the number of bytes, which is not 0.
+pub(crate) fn replay_write(fd: u32, data: &[u8], calls: u32) -> Result<usize> {
+    // SAFETY: The function reads `data` within its length.
+    let done =
+        unsafe { bindings::openmosix_replay_write(fd, data.as_ptr().cast(), data.len(), calls) };
+    to_result(done).map(|()| done as usize)
 }
 
 /// Immutable bytes of a home node in this node's page cache. Reclaim may drop any of the pages.

@@ -5,6 +5,7 @@
 //! C header: [`include/linux/mfs.h`](srctree/include/linux/mfs.h)
 
 pub(crate) mod call;
+pub(crate) mod direct;
 pub(crate) mod entry;
 pub(crate) mod inode;
 pub(crate) mod task;

@@ -2,7 +2,7 @@
 
 //! Sampling the resource usage of this node's processes.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C header: [`include/linux/openmosix_usage.h`](srctree/include/linux/openmosix_usage.h)
 
 use core::ptr::NonNull;
 use kernel::{

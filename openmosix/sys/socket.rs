@@ -8,6 +8,7 @@
 //!
 //! C header: [`include/linux/net.h`](srctree/include/linux/net.h)
 
+use crate::wire::cipher::Cipher;
 use core::{
     cell::UnsafeCell,
     ptr::{
@@ -176,10 +177,11 @@ impl Socket {
     }
 
     /// Encrypts all that follows in both directions, each with its own key.
-    pub(crate) fn encrypt(&self, send: &Secret, receive: &Secret) -> Result {
+    pub(crate) fn encrypt(&self, send: &Secret, receive: &Secret, cipher: Cipher) -> Result {
+        let chacha = cipher == Cipher::ChaCha20Poly1305;
         // SAFETY: The socket is valid and has its call-backs, and secrets have 32 bytes.
         to_result(unsafe {
-            bindings::openmosix_sk_encrypt(self.raw.sk(), send.as_ptr(), receive.as_ptr())
+            bindings::openmosix_sk_encrypt(self.raw.sk(), send.as_ptr(), receive.as_ptr(), chacha)
         })
     }
 

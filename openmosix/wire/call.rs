@@ -7,6 +7,7 @@ use super::{
         message,
         record, //
     },
+    direct::DirectFile,
     journal::JournalEntries,
     pages::FileRef,
     List, //
@@ -129,6 +130,8 @@ message! {
         totals: CallTotals,
         /// The number of the latest notice that the guest's node has applied.
         notices_seen: u64,
+        /// The bytes of a read or write that the guest offers to [transfer](super::direct), or 0.
+        direct_len: u64,
         /// The calls that the guest has completed since its last message.
         journal: JournalEntries<'a>,
         /// Bytes that the call reads from user memory, laid out by the system-call table.
@@ -163,6 +166,8 @@ message! {
         free_descriptors: u64,
         /// The file that the call has opened or used, if it becomes a local descriptor.
         file: List<'a, Handover, 1>,
+        /// The file that the call has read or written, if it becomes a direct descriptor.
+        direct: List<'a, DirectFile, 1>,
         /// Bytes that the call wrote to user memory, laid out by the system-call table.
         data: &'a [u8],
     }
@@ -198,6 +203,12 @@ impl Reply<'_> {
     /// The journal may also change the layout of the address space.
     pub(crate) const MAY_DEFER_LAYOUT: u64 = 64;
 
+    /// The descriptor that the call has opened or used is a file for direct access.
+    pub(crate) const IS_DIRECT: u64 = 128;
+
+    /// The guest may defer further appends to the descriptor that it has written to.
+    pub(crate) const MAY_DEFER_WRITES: u64 = 256;
+
     /// The position in `flags` of the kind of a new mapping, or of the pidfd of a new child.
-    pub(crate) const MADE_SHIFT: u32 = 8;
+    pub(crate) const MADE_SHIFT: u32 = 16;
 }

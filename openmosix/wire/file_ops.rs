@@ -1,20 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Validation of file requests and replies.
-//!
-//! The server executes only a [`FileOp`], and the client uses only replies that have passed
-//! [`FileReply::check`].
+//! Validation of file requests. The server executes only a [`FileOp`].
 
 use super::{
     codec::{
         Reader,
         Records, //
     },
+    direct::DirectFile,
     files::{
         level,
         option,
-        FileDescription,
-        FileReply,
         FileRequest,
         FileTime,
         FileTimes,
@@ -22,6 +18,7 @@ use super::{
         OperationParts,
         RangeLock, //
     },
+    id::NodeId,
     Malformed, //
 };
 use core::ffi::CStr;
@@ -130,6 +127,8 @@ op_codes! {
     Duplicate = 41, STATEFUL;
     Syncfs = 42, STATEFUL;
     Parent = 43, 0;
+    Share = 44, STATEFUL;
+    Revoke = 45, 0;
 }
 
 /// The reason why a request is refused.
@@ -162,6 +161,31 @@ pub(crate) enum FileOp<'a> {
     Entry(&'a CStr, EntryOp<'a>),
     /// Acts on the open file `handle`.
     Handle(HandleOp<'a>),
+    /// Reads or writes through a handle that this node has shared with the client.
+    Shared(NodeId, HandleOp<'a>),
+}
+
+/// The access to an open file that a client grants to another node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ShareTerms {
+    /// Chosen by the client.
+    pub(crate) id: u64,
+    pub(crate) node: NodeId,
+    /// The bits [`DirectFile::READ`] and [`DirectFile::WRITE`].
+    access: u32,
+}
+
+impl ShareTerms {
+    /// Returns whether the node may write, or read if `write` is false.
+    pub(crate) fn permits(&self, write: bool) -> bool {
+        self.access
+            & u32::from(if write {
+                DirectFile::WRITE
+            } else {
+                DirectFile::READ
+            })
+            != 0
+    }
 }
 
 /// See [`FileOp::Object`].
@@ -290,14 +314,23 @@ pub(crate) enum HandleOp<'a> {
         required: bool,
     },
     Duplicate,
+    Share(ShareTerms),
+    /// Ends a share, and waits for its running operations.
+    Revoke {
+        id: u64,
+    },
 }
 
-fn ensure(condition: bool) -> Result<(), Malformed> {
+pub(super) fn ensure(condition: bool) -> Result<(), Malformed> {
     condition.then_some(()).ok_or(Malformed)
 }
 
-fn offset(value: u64) -> Result<i64, Malformed> {
+pub(super) fn offset(value: u64) -> Result<i64, Malformed> {
     value.try_into().map_err(|_| Malformed)
+}
+
+fn node(value: u64) -> Result<NodeId, Malformed> {
+    value.try_into().ok().and_then(NodeId::new).ok_or(Malformed)
 }
 
 fn short_name(name: Option<&CStr>) -> Result<&CStr, InvalidFileRequest> {
@@ -315,13 +348,13 @@ fn entry_name(name: Option<&CStr>) -> Result<&CStr, InvalidFileRequest> {
 }
 
 impl FileTime {
-    fn is_valid(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         (0..1_000_000_000).contains(&self.nanoseconds)
     }
 }
 
 impl FileTimes {
-    fn are_valid(&self) -> bool {
+    pub(super) fn are_valid(&self) -> bool {
         self.atime.is_valid() && self.mtime.is_valid() && self.ctime.is_valid()
     }
 }
@@ -365,6 +398,7 @@ impl FileRequest {
         self.modifies()
             || (self.is(OpCode::Open) && self.flags & O_ACCMODE != 0)
             || (self.is(OpCode::Lease) && self.flags & flag::LEASE_WRITE != 0)
+            || (self.is(OpCode::Share) && self.flags & u32::from(DirectFile::WRITE) != 0)
     }
 
     /// Returns whether the operation reads or writes file content.
@@ -390,6 +424,21 @@ impl FileRequest {
 
     /// Validates the request together with its names and data.
     pub(crate) fn parse<'a>(
+        &'a self,
+        parts: &OperationParts<'a>,
+    ) -> Result<FileOp<'a>, InvalidFileRequest> {
+        match self.parse_operation(parts)? {
+            op if !self.wants(option::SHARED) => Ok(op),
+            FileOp::Handle(op @ (HandleOp::Read { .. } | HandleOp::Write { .. }))
+                if self.options == option::SHARED =>
+            {
+                Ok(FileOp::Shared(node(self.pos2)?, op))
+            }
+            _ => Err(InvalidFileRequest::InvalidArgument),
+        }
+    }
+
+    fn parse_operation<'a>(
         &'a self,
         parts: &OperationParts<'a>,
     ) -> Result<FileOp<'a>, InvalidFileRequest> {
@@ -526,73 +575,13 @@ impl FileRequest {
                     required: flags & flag::LEASE_REQUIRED != 0,
                 }),
                 OpCode::Duplicate => Handle(HandleOp::Duplicate),
+                OpCode::Share => Handle(HandleOp::Share(ShareTerms {
+                    id: self.pos,
+                    node: node(self.len)?,
+                    access: flags,
+                })),
+                OpCode::Revoke => Handle(HandleOp::Revoke { id: self.pos }),
             },
         )
-    }
-}
-
-impl FileDescription {
-    fn check(&self) -> Result<(), Malformed> {
-        let attr = &self.attr;
-        let max_lease = match attr.mode >> 12 {
-            0o10 => level::WRITE,
-            0o04 => level::READ,
-            0o01 | 0o02 | 0o06 | 0o12 | 0o14 => level::NONE,
-            0 if attr.mode == 0 => level::NONE,
-            _ => return Err(Malformed),
-        };
-        offset(attr.size)?;
-        offset(self.handle)?;
-        ensure(attr.times.are_valid() && attr.btime.is_valid())?;
-        ensure(self.lease <= max_lease.into() && (self.lease == 0 || self.handle != 0))
-    }
-}
-
-impl FileReply {
-    /// The result if the server does not know the session. It is not an error number.
-    pub(crate) const NO_SESSION: i64 = -4096;
-
-    /// The result of a lock request whose wait was cancelled: `-ERESTARTSYS`.
-    pub(crate) const CANCELLED: i64 = -512;
-
-    /// Validates the reply to `request`, which carried `sent` bytes of data and had `room` for the
-    /// reply's `received` bytes.
-    pub(crate) fn check(
-        &self,
-        request: &FileRequest,
-        sent: usize,
-        room: usize,
-        received: usize,
-    ) -> Result<(), Malformed> {
-        self.target.check()?;
-        self.found.check()?;
-        offset(self.pos)?;
-        ensure(received <= room && self.time >= 0)?;
-        let code = OpCode::new(request.code).ok_or(Malformed)?;
-        let Ok(result) = usize::try_from(self.result) else {
-            return ensure(match self.result {
-                Self::CANCELLED => request.waits() || code == OpCode::Withdraw,
-                Self::NO_SESSION | -511..=-1 => true,
-                _ => false,
-            });
-        };
-        ensure(match code {
-            OpCode::Getxattr | OpCode::Listxattr if room == 0 => result <= i32::MAX as usize,
-            OpCode::Getxattr
-            | OpCode::Listxattr
-            | OpCode::Read
-            | OpCode::Readdir
-            | OpCode::Readlink => result == received,
-            OpCode::Statfs | OpCode::Getflags | OpCode::Lock => result == room && received == room,
-            OpCode::Write => result <= sent,
-            OpCode::Copy => result as u64 <= request.len,
-            OpCode::Seek | OpCode::Clone | OpCode::Poll | OpCode::Withdraw => true,
-            OpCode::Create | OpCode::Tmpfile => {
-                self.found.handle != 0 && self.found.attr.mode >> 12 == 0o10
-            }
-            OpCode::Open | OpCode::Duplicate => result == 0 && self.target.handle != 0,
-            OpCode::Root | OpCode::Parent => result == 0 && self.found.attr.mode >> 12 == 0o04,
-            _ => result == 0,
-        })
     }
 }

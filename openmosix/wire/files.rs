@@ -172,6 +172,8 @@ pub(crate) mod option {
     pub(crate) const UNDER_LEASE: u64 = 4;
     /// The server keeps the file that is found accessible for some seconds, even without a name.
     pub(crate) const RETAIN: u64 = 8;
+    /// A read or write uses the `handle` of node `pos2`, through its share `handle2`.
+    pub(crate) const SHARED: u64 = 16;
 }
 
 message! {

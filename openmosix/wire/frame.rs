@@ -18,6 +18,7 @@ use super::{
         VectorRecord,
         VECTORS, //
     },
+    journal::MAX_DEFERRED_BYTES,
     prepare::TEXT,
     BULK, //
 };
@@ -123,7 +124,7 @@ kinds! {
     /// The state of one thread.
     Thread = 0x002b, max 33 << 10;
 
-    // Transfer of ownership.
+    // Redirect of ownership.
 
     /// Transfers ownership of the process to the receiver.
     Commit = 0x0030, max 16;
@@ -166,6 +167,14 @@ kinds! {
     Forked = 0x0051, max 4;
     /// Calls that the guest has completed on its own.
     Journal = 0x0053, max FIELDS;
+    /// Has the guest read or write at a file's server.
+    Redirect = 0x0054, max 32;
+    /// The result of `Redirect`.
+    Transferred = 0x0055, max 16;
+    /// Home needs a write again, with its data.
+    Declined = 0x0056, max 0;
+    /// Appends that the guest has completed on its own.
+    Writes = 0x0057, max 8 + MAX_DEFERRED_BYTES;
 
     // Pages.
 

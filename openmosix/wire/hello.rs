@@ -86,6 +86,7 @@ pub(crate) struct Hello {
     /// The purpose of the connection; the server repeats the client's.
     pub(crate) purpose: Purpose,
     /// Abilities of the sender beyond the protocol's version; both sides use those that both have.
+    /// The upper half has its [costs of the ciphers](super::cipher).
     pub(crate) features: u64,
     /// The life of the sender: another number after each start of openMosix there. 0 is not told.
     pub(crate) life: u32,

@@ -8,12 +8,16 @@ use super::{
         record,
         Malformed, //
     },
+    direct::Transferred,
     image::ActionRecord,
     List, //
 };
 
 /// The maximum number of entries in a message.
 pub(crate) const MAX_ENTRIES: usize = 256;
+
+/// The most bytes that a guest appends to a file between two round trips.
+pub(crate) const MAX_DEFERRED_BYTES: usize = 256 << 10;
 
 record! {
     /// An encoded [`Deferred`].
@@ -37,6 +41,15 @@ message! {
         /// The entries.
         entries: JournalEntries<'a>,
     }
+
+    /// Deferred writes. Guest to home, without a reply.
+    pub(crate) struct Writes<'a> {
+        /// The descriptor of the latest call.
+        fd: u32,
+        /// The number of calls, and all their data.
+        calls: u32,
+        data: &'a [u8],
+    }
 }
 
 /// The arguments of a successful `mmap()`.
@@ -52,6 +65,50 @@ pub(crate) struct NewMapping {
     pub(crate) offset: u64,
     /// The lease under which the guest's node has cached the file.
     pub(crate) lease: u64,
+}
+
+/// The calls that a guest has made on a direct descriptor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DirectProgress {
+    pub(crate) fd: u32,
+    /// The file position after them.
+    pub(crate) position: u64,
+    /// The reads and the writes, and their bytes.
+    pub(crate) calls: [u32; 2],
+    pub(crate) bytes: [u64; 2],
+    /// The highest position that a write has reached.
+    pub(crate) end: u64,
+}
+
+impl DirectProgress {
+    /// Starts without any calls.
+    pub(crate) fn new(fd: u32, position: u64) -> Self {
+        Self {
+            fd,
+            position,
+            calls: [0; 2],
+            bytes: [0; 2],
+            end: 0,
+        }
+    }
+
+    /// Adds a call. It moves the position if it `advances` and has transferred any bytes.
+    pub(crate) fn add(&mut self, is_write: bool, advances: bool, done: &Transferred) {
+        let ([reads, writes], [read, written]) = (&mut self.calls, &mut self.bytes);
+        let (calls, bytes) = if is_write {
+            (writes, written)
+        } else {
+            (reads, read)
+        };
+        let len = u64::try_from(done.result).unwrap_or(0);
+        (*calls, *bytes) = (calls.wrapping_add(1), bytes.wrapping_add(len));
+        if is_write && len > 0 {
+            self.end = self.end.max(done.position);
+        }
+        if advances && len > 0 {
+            self.position = done.position;
+        }
+    }
 }
 
 /// A change that the home node has yet to make.
@@ -86,6 +143,8 @@ pub(crate) enum Deferred {
     Close { fd: u32 },
     /// The difference between the reads of the program and those that home has seen. Both wrap.
     Reads { calls: u64, bytes: u64 },
+    /// Reads, writes and seeks on a direct descriptor.
+    Direct(DirectProgress),
 }
 
 impl From<Deferred> for JournalEntry {
@@ -113,6 +172,11 @@ impl From<Deferred> for JournalEntry {
             Deferred::Seek { fd, position } => (10, fd, [position, 0, 0, 0, 0]),
             Deferred::Close { fd } => (11, fd, [0; 5]),
             Deferred::Reads { calls, bytes } => (12, 0, [calls, bytes, 0, 0, 0]),
+            Deferred::Direct(it) => {
+                let ([reads, writes], [read, written]) = (it.calls, it.bytes);
+                let calls = u64::from(reads) | u64::from(writes) << 32;
+                (13, it.fd, [it.position, calls, read, written, it.end])
+            }
         };
         Self { kind, number, args }
     }
@@ -161,6 +225,13 @@ impl TryFrom<JournalEntry> for Deferred {
             10 => Self::Seek { fd, position: a },
             11 => Self::Close { fd },
             12 => Self::Reads { calls: a, bytes: b },
+            13 => Self::Direct(DirectProgress {
+                fd,
+                position: a,
+                calls: [b as u32, (b >> 32) as u32],
+                bytes: [c, d],
+                end: e,
+            }),
             _ => return Err(Malformed),
         };
         // Unused fields must be zero.

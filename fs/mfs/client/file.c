@@ -3,6 +3,7 @@
 #include <linux/fs.h>
 #include <linux/falloc.h>
 #include <linux/file.h>
+#include <linux/fsnotify.h>
 #include <linux/pagemap.h>
 #include <linux/splice.h>
 #include <linux/uio.h>
@@ -71,6 +72,9 @@ static int flush(struct file *file, fl_owner_t owner)
 
 	if (!(file->f_mode & FMODE_WRITE))
 		return 0;
+	/* A killed guest has not reported its last writes. */
+	if (READ_ONCE(mfs_file(file)->has_direct_writes) && current->flags & PF_SIGNALED)
+		fsnotify_modify(file);
 	/* The error stays pending: the close() of a duplicate, as in a child, must not consume it. */
 	return mfs_write_back(file_inode(file), 0, LLONG_MAX) ?:
 	       filemap_check_wb_err(file->f_mapping, since) ?: mfs_is_intact(file) ? 0 : -EIO;
@@ -121,6 +125,7 @@ static noinline ssize_t read_through(struct kiocb *iocb, struct iov_iter *to)
 		result = mfs_do_file(iocb->ki_filp, &call);
 		if (result <= 0)
 			break;
+		mfs_count_traffic(file_inode(iocb->ki_filp), result);
 		copied = copy_to_iter(buffer, result, to);
 		iocb->ki_pos += copied;
 		done += copied;
@@ -223,6 +228,7 @@ static ssize_t write_iter(struct kiocb *iocb, struct iov_iter *from)
 		done += result;
 	}
 	inode_unlock(inode);
+	mfs_count_traffic(inode, done);
 	return done ? generic_write_sync(iocb, done) : result;
 }
 

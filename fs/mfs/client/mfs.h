@@ -12,6 +12,8 @@
  * @node: the node; 0 for the directory of all
  * @wire: use the network even if @node is this node
  * @local: this node's server is called directly
+ * @no_direct: migrated processes access the files through this node
+ * @has_direct_writes: a migrated process may have written without this node
  * @server: from mfs_get_server()
  * @root: the root directory
  * @attr: its attributes at mount time
@@ -30,6 +32,8 @@ struct mfs_super {
 	u16 node;
 	bool wire;
 	bool local;
+	bool no_direct;
+	bool has_direct_writes;
 	const void *server;
 	struct mfs_object root;
 	struct mfs_attr attr;
@@ -91,6 +95,7 @@ struct mfs_listing {
  * @local: the underlying file, if the server is local
  * @synced: the mapping's error state at open or at the last fsync(); close() reports changes
  * @since: the same, or at the last report by write()
+ * @has_direct_writes: as in &struct mfs_super
  * @listing: the directory entries that were read last
  * @next: the offset of the first entry that has not been returned
  */
@@ -99,6 +104,7 @@ struct mfs_file {
 	struct file *local;
 	errseq_t synced;
 	errseq_t since;
+	bool has_direct_writes;
 	struct mfs_listing *listing;
 	size_t next;
 };
@@ -140,6 +146,10 @@ int mfs_setattr(struct mnt_idmap *idmap, struct dentry *dentry, struct iattr *at
 /* dir.c */
 extern const struct dentry_operations mfs_dentry_operations;
 extern const struct inode_operations mfs_dir_inode_operations;
+
+/* direct.c */
+void __mfs_count_traffic(struct inode *inode, u64 bytes);
+void mfs_count_traffic(struct inode *inode, u64 bytes);
 
 /* export.c */
 extern const struct export_operations mfs_export_operations;
@@ -198,6 +208,7 @@ void mfs_flush_work(struct work_struct *work);
 int mfs_start_pages(struct mfs_super *super);
 
 /* super.c */
+void mfs_note_change(struct mfs_super *super, u32 generation);
 long mfs_do(struct inode *inode, struct mfs_call *call);
 long mfs_do_file(struct file *file, struct mfs_call *call);
 struct vfsmount *mfs_automount(struct path *path);

@@ -136,6 +136,8 @@ static void readahead(struct readahead_control *control)
 	struct batch *batch = NULL;
 	struct folio *folio;
 
+	if (lease)
+		mfs_count_traffic(inode, readahead_length(control));
 	/* Folios that are skipped here are read on demand. */
 	while (lease && (folio = readahead_folio(control))) {
 		if (batch && batch->size + folio_size(folio) > MFS_DATA) {

@@ -113,6 +113,14 @@ u64 mfs_lease_clock(void)
 	return ktime_to_ms(ktime_get_coarse_boottime());
 }
 
+/** mfs_note_change - record a modification that the server has acknowledged in session @generation */
+void mfs_note_change(struct mfs_super *super, u32 generation)
+{
+	guard(spinlock)(&super->lock);
+	if (super->changes++ == super->synced)
+		super->generation = generation;
+}
+
 /** mfs_do - execute an operation whose target is @inode; returns its result or an error */
 long mfs_do(struct inode *inode, struct mfs_call *call)
 {
@@ -124,11 +132,8 @@ long mfs_do(struct inode *inode, struct mfs_call *call)
 	result = mfs_call(super->server, call);
 	if (result == -ESTALE)
 		WRITE_ONCE(super->stale_until, jiffies + HZ);
-	if (call->modified) {
-		guard(spinlock)(&super->lock);
-		if (super->changes++ == super->synced)
-			super->generation = call->generation;
-	}
+	if (call->modified)
+		mfs_note_change(super, call->generation);
 	return result;
 }
 
@@ -171,7 +176,8 @@ static int sync_fs(struct super_block *sb, int wait)
 		return 0;
 	error = write_back_super(sb);
 	changes = READ_ONCE(super->changes);
-	if (error || (changes == READ_ONCE(super->synced) && !super->local))
+	if (error || (changes == READ_ONCE(super->synced) && !super->local &&
+		      !READ_ONCE(super->has_direct_writes)))
 		return error;
 	error = mfs_do(d_inode(sb->s_root), &call);
 	guard(spinlock)(&super->lock);
@@ -223,6 +229,8 @@ static int show_options(struct seq_file *m, struct dentry *root)
 {
 	if (mfs_super(root->d_sb)->wire)
 		seq_puts(m, ",nolocal");
+	if (mfs_super(root->d_sb)->no_direct)
+		seq_puts(m, ",dfsa=0");
 	return 0;
 }
 
@@ -280,18 +288,20 @@ enum { OPT_NOLOCAL, OPT_DFSA };
 
 static const struct fs_parameter_spec parameters[] = {
 	fsparam_flag("nolocal", OPT_NOLOCAL),
-	/* Accepted without effect: /etc/fstab of older clusters has it. */
 	fsparam_string("dfsa", OPT_DFSA),
 	{}
 };
 
 static int parse_param(struct fs_context *fc, struct fs_parameter *parameter)
 {
+	struct mfs_super *super = fc->s_fs_info;
 	struct fs_parse_result result;
 	int option = fs_parse(fc, parameters, parameter, &result);
 
 	if (option == OPT_NOLOCAL)
-		((struct mfs_super *)fc->s_fs_info)->wire = true;
+		super->wire = true;
+	else if (option == OPT_DFSA)
+		super->no_direct = !strcmp(parameter->string, "0");
 	return min(option, 0);
 }
 
@@ -301,6 +311,7 @@ static int is_same(struct super_block *sb, struct fs_context *fc)
 	const struct mfs_super *a = mfs_super(sb), *b = fc->s_fs_info;
 
 	return a->node == b->node && a->wire == b->wire && a->server == b->server &&
+	       a->no_direct == b->no_direct &&
 	       !memcmp(&a->root.fs, &b->root.fs, sizeof(a->root) - 8);
 }
 
@@ -399,6 +410,7 @@ static int find(struct dentry *at, struct mfs_super *super)
 	long error;
 
 	super->wire = above->wire;
+	super->no_direct = above->no_direct;
 	super->node = above->node ?: inode->inode.i_ino;
 	super->local = !super->wire && super->node == mfs_self();
 	server = mfs_get_server(super->node, super->local);

@@ -172,14 +172,30 @@ long mfs_vfs_read(struct file *file, s64 pos, struct kvec buffer)
 	return vfs_iter_read(file, &iter, &pos, 0);
 }
 
+static long write_iter(struct file *file, s64 *pos, struct iov_iter *iter, u32 flags)
+{
+	if (IS_APPEND(file_inode(file)) && !(flags & RWF_APPEND))
+		return -EPERM;
+	return vfs_iter_write(file, iter, pos, flags & (RWF_APPEND | RWF_DSYNC | RWF_SYNC));
+}
+
 long mfs_vfs_write(struct file *file, s64 *pos, struct kvec data, u32 flags)
 {
 	struct iov_iter iter;
 
-	if (IS_APPEND(file_inode(file)) && !(flags & RWF_APPEND))
-		return -EPERM;
 	iov_iter_kvec(&iter, ITER_SOURCE, &data, 1, data.iov_len);
-	return vfs_iter_write(file, &iter, pos, flags & (RWF_APPEND | RWF_DSYNC | RWF_SYNC));
+	return write_iter(file, pos, &iter, flags);
+}
+
+/* Reads or writes at most @len bytes for a guest that runs on this node. */
+long mfs_vfs_transfer(struct file *file, s64 *pos, const struct mfs_buffers *buffers, size_t len,
+		      u32 flags)
+{
+	struct iov_iter iter = buffers->iter;
+
+	iov_iter_truncate(&iter, len);
+	return iov_iter_rw(&iter) == WRITE ? write_iter(file, pos, &iter, flags) :
+					     vfs_iter_read(file, &iter, pos, 0);
 }
 
 struct listing {

@@ -35,6 +35,11 @@ const struct cred *mfs_vfs_new_cred(const struct mfs_user *user)
 	return cred;
 }
 
+const struct cred *mfs_vfs_current_cred(void)
+{
+	return get_current_cred();
+}
+
 const struct cred *mfs_vfs_begin_serving(const struct cred *cred)
 {
 	/* Two nodes that write to each other must not throttle each other indefinitely. */

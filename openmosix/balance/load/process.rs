@@ -5,6 +5,8 @@
 //! As in openMosix, statistics decay: at the end of each interval a part of them is kept. The use and the time in which
 //! it was made decay together, so that their quotient is the rate of the time that is remembered.
 
+use crate::wire::id::NodeId;
+
 /// How fast statistics are forgotten (`/proc/hpc/admin/decay-interval`, `slow-decay`, `fast-decay`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Decay {
@@ -53,6 +55,8 @@ pub(crate) struct Counters {
     pub(crate) calls: u64,
     /// Bytes which these calls read and wrote.
     pub(crate) bytes: u64,
+    /// Bytes of oMFS files that cross the network unless it runs on their node.
+    pub(crate) data_bytes: u64,
 }
 
 /// The rates at which a process uses its node.
@@ -64,6 +68,9 @@ pub(crate) struct Rates {
     pub(crate) calls: u64,
     /// Bytes of these calls in each second of CPU time.
     pub(crate) bytes: u64,
+    /// Bytes of oMFS files in each second of CPU time, and the node that has these files.
+    pub(crate) data_bytes: u64,
+    pub(crate) data_node: Option<NodeId>,
 }
 
 impl Rates {
@@ -76,10 +83,24 @@ impl Rates {
                 .saturating_add(others.saturating_mul(other.share.into()));
             sum / u64::from(share.max(1))
         };
+        let busier = if other.data_bytes > self.data_bytes {
+            other
+        } else {
+            self
+        };
+        let data = |it: Self| {
+            if it.data_node == busier.data_node {
+                it.data_bytes
+            } else {
+                0
+            }
+        };
         Self {
             share,
             calls: mean(self.calls, other.calls),
             bytes: mean(self.bytes, other.bytes),
+            data_bytes: mean(data(self), data(other)),
+            data_node: busier.data_node,
         }
     }
 }
@@ -109,6 +130,7 @@ impl Statistics {
                 cpu_ms: 0,
                 calls: 0,
                 bytes: 0,
+                data_bytes: 0,
             },
             kept_ms: 0,
         }
@@ -142,6 +164,11 @@ impl Statistics {
         grow(&mut self.kept.cpu_ms, now.cpu_ms, self.last.cpu_ms);
         grow(&mut self.kept.calls, now.calls, self.last.calls);
         grow(&mut self.kept.bytes, now.bytes, self.last.bytes);
+        grow(
+            &mut self.kept.data_bytes,
+            now.data_bytes,
+            self.last.data_bytes,
+        );
         self.kept_ms = self.kept_ms.saturating_add(elapsed);
         self.last = now;
     }
@@ -153,8 +180,16 @@ impl Statistics {
             cpu_ms,
             calls,
             bytes,
+            data_bytes,
         } = &mut self.kept;
-        for kept in [wanted_ms, cpu_ms, calls, bytes, &mut self.kept_ms] {
+        for kept in [
+            wanted_ms,
+            cpu_ms,
+            calls,
+            bytes,
+            data_bytes,
+            &mut self.kept_ms,
+        ] {
             *kept = *kept / 1_000 * keep + *kept % 1_000 * keep / 1_000;
         }
     }
@@ -168,6 +203,8 @@ impl Statistics {
             share: u32::try_from(share).unwrap_or(u32::MAX),
             calls: per_second(self.kept.calls),
             bytes: per_second(self.kept.bytes),
+            data_bytes: per_second(self.kept.data_bytes),
+            data_node: None,
         }
     }
 }

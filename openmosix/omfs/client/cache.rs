@@ -90,6 +90,8 @@ struct CachedFile {
     unlocks: u32,
     /// Counts changes of the content.
     writes: u64,
+    /// Migrated processes that may be writing at the server.
+    direct_writers: u32,
     /// The session in which the server has acknowledged data that is not on its disk yet.
     unsynced: Option<u32>,
     /// Counts the occasions on which acknowledged data may have been lost.
@@ -193,6 +195,39 @@ impl InodeCache {
 
     pub(crate) fn note_loss(&self) {
         self.state.lock().losses += 1;
+    }
+
+    /// Takes a reference to the inode, unless it is being evicted.
+    pub(super) fn grab(&self) -> Option<InodeRef> {
+        self.inode.grab()
+    }
+
+    /// Records that a migrated process begins or ceases to write directly in session `generation`.
+    pub(super) fn count_direct_writer(&self, begins: bool, generation: u32) {
+        let mut state = self.state.lock();
+        state.writes += 1;
+        if begins {
+            state.check_unsynced(generation);
+            state.unsynced = Some(generation);
+            state.direct_writers += 1;
+        } else {
+            state.direct_writers -= 1;
+        }
+    }
+
+    /// Records that a direct write has reached `end`. Some calls read the size without a refresh.
+    pub(crate) fn note_direct_write(&self, inode: &MfsInode, end: u64) {
+        let mut state = self.state.lock();
+        // A lease is newer than the write, and has the right size.
+        if state.cache.lease().is_none() && end > state.attr.size && i64::try_from(end).is_ok() {
+            state.attr.size = end;
+            inode.set_attributes(&state.attr, false);
+        }
+    }
+
+    /// Returns whether no change of a killed task is in doubt.
+    pub(super) fn is_settled(&self) -> bool {
+        self.state.lock().cache.may_change(false)
     }
 
     /// Reports once that a crash of the server has truncated the file. It must not replace another
@@ -383,6 +418,7 @@ impl InodeCache {
             }
             if !required
                 && (state.requesting
+                    || state.direct_writers > 0
                     || now < state.refused_until
                     || !self.server.term().is_running(now))
             {
@@ -473,7 +509,8 @@ impl PendingCall<'_> {
                 state.unsynced = Some(call.generation());
             }
             let is_whole = request.pos == 0 && request.len.saturating_add(1) >= state.attr.size;
-            if request.is(OpCode::Fsync) && is_whole && state.writes == self.writes {
+            let is_quiet = state.writes == self.writes && state.direct_writers == 0;
+            if request.is(OpCode::Fsync) && is_whole && is_quiet {
                 state.unsynced = None;
             }
         });

@@ -175,6 +175,11 @@ impl RequestId {
         Ok(this)
     }
 
+    /// Returns whether the server may have received the request without answering it.
+    pub(super) fn was_sent(&self) -> bool {
+        self.sent_in.is_some()
+    }
+
     /// Returns whether an unanswered request may still have effects in the current session.
     pub(super) fn is_in_doubt(&self) -> bool {
         self.slot.is_some() && self.sent_in == Some(self.server.term().generation)
@@ -243,6 +248,7 @@ impl FileServer {
                         }
                         Err(error) if error == EPROTO || error == EMSGSIZE => {
                             self.end_session(generation, "protocol error");
+                            identity.sent_in = Some(generation);
                             return Err(EIO);
                         }
                         Err(_) => identity.sent_in = Some(generation),

@@ -10,7 +10,8 @@ use super::{
     cache::InodeCache,
     execute,
     handles::HandleRef,
-    lanes::RequestId, //
+    lanes::RequestId,
+    shares::FileShare, //
 };
 use crate::{
     error::Growing,
@@ -50,10 +51,11 @@ use kernel::{
         O_ACCMODE,
         O_NOATIME, //
     },
-    new_spinlock,
+    new_mutex, new_spinlock,
     prelude::*,
     sync::{
         Arc,
+        Mutex,
         SpinLock, //
     },
 };
@@ -74,6 +76,8 @@ pub(crate) struct OpenFile {
     losses: u32,
     #[pin]
     handles: SpinLock<FileHandles>,
+    #[pin]
+    shares: Mutex<KVec<Arc<FileShare>>>,
 }
 
 fn is_writable(flags: u32) -> bool {
@@ -109,6 +113,7 @@ impl OpenFile {
                 flags,
                 losses: inode.state().losses(),
                 handles <- new_spinlock!(handles, "OpenFile::handles"),
+                shares <- new_mutex!(KVec::new(), "OpenFile::shares"),
             }),
             GFP_KERNEL,
         )
@@ -129,6 +134,9 @@ impl OpenFile {
     pub(crate) fn close(this: Pin<KBox<Self>>) {
         let server = this.cache.server;
         let queued = server.handles.queued();
+        let shares = core::mem::take(&mut *this.shares.lock());
+        shares.iter().for_each(FileShare::end);
+        shares.into_iter().for_each(|share| share.wait_revoked());
         let locks = this.handles.lock().locks.take();
         if let Some(locks) = locks {
             server.count_lockers(locks.generation(), -1);
@@ -155,6 +163,28 @@ impl OpenFile {
         } else {
             Ok(())
         }
+    }
+
+    /// Returns whether a migrated process may use the file at the server.
+    pub(crate) fn may_share(&self) -> bool {
+        self.check(false).is_ok() && self.cache.is_settled()
+    }
+
+    /// Ends `share` when the file is closed.
+    pub(crate) fn add_share(&self, share: Arc<FileShare>) -> Result {
+        let mut shares = self.shares.lock();
+        shares.retain(|share| !share.has_ended());
+        Ok(shares.push(share, GFP_KERNEL)?)
+    }
+
+    /// Returns whether `share` belongs to this file.
+    pub(crate) fn has_share(&self, share: &Arc<FileShare>) -> bool {
+        self.shares.lock().iter().any(|it| Arc::ptr_eq(it, share))
+    }
+
+    /// Returns the session in which the file is open.
+    pub(crate) fn generation(&self) -> u32 {
+        self.handles.lock().io.generation()
     }
 
     /// Returns the handle for I/O, after reopening `file` if its session has ended.

@@ -194,6 +194,11 @@ impl FileServer {
     /// Unregisters a mount. Waits briefly for its leases to be released, in case of a shutdown.
     pub(crate) fn unmount(&self) {
         self.handles.wait_released();
+        self.leave();
+    }
+
+    /// Undoes [`Self::mount`] for a user without handles. Does not sleep.
+    pub(super) fn leave(&self) {
         self.state.lock().mounts -= 1;
     }
 

@@ -12,7 +12,8 @@ use super::{
         self,
         LeaseGuard, //
     },
-    session::FileSession, //
+    session::FileSession,
+    shares, //
 };
 use crate::{
     error::Growing,
@@ -112,7 +113,7 @@ impl Response {
     }
 
     /// Lets `produce` fill the data. It returns the number of bytes.
-    fn fill(&mut self, produce: impl FnOnce(&mut [u8]) -> Result<i64>) -> Result<i64> {
+    pub(super) fn fill(&mut self, produce: impl FnOnce(&mut [u8]) -> Result<i64>) -> Result<i64> {
         let mut data = KVVec::zeroed(self.room, GFP_KERNEL)?;
         let len = produce(&mut data)?;
         data.truncate(len as usize);
@@ -227,6 +228,10 @@ impl Execution<'_> {
                     self.on_handle(op)
                 })
             }
+            FileOp::Shared(owner, op) => {
+                shares::serve(owner, self.session.node, request, op, self.response)
+            }
+            FileOp::Handle(op @ HandleOp::Revoke { .. }) => self.on_handle(op),
             FileOp::Handle(op @ HandleOp::Lock { lock, .. }) if lock.kind == F_UNLCK => {
                 self.on_handle(op)
             }
@@ -489,6 +494,13 @@ impl Execution<'_> {
                 Ok(0)
             }
             HandleOp::Lease { write, required } => self.lease(&file, unchecked, write, required),
+            HandleOp::Share(terms) => {
+                if terms.permits(false) {
+                    self.readable(request.handle)?;
+                }
+                shares::grant(self.session, request.handle, terms, self.rights)
+            }
+            HandleOp::Revoke { id } => shares::revoke(self.session, request.handle, id),
         }
     }
 

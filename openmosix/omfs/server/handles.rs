@@ -5,9 +5,12 @@
 //! A handle is an open file, with at most one lease that has the handle's number. Its access only
 //! ever decreases, so releases may be repeated and may arrive in any order.
 
-use super::leases::{
-    self,
-    LeaseGuard, //
+use super::{
+    leases::{
+        self,
+        LeaseGuard, //
+    },
+    shares::ServedShare, //
 };
 use crate::{
     lease::{
@@ -77,6 +80,9 @@ pub(super) struct ServedHandle {
 #[derive(Default)]
 struct HandleSet {
     open: RBTree<u64, ServedHandle>,
+    /// By the numbers of the handle and of the share.
+    shares: RBTree<(u64, u64), Arc<ServedShare>>,
+    /// The number of handles and shares.
     count: u32,
     /// Releases that are still closing their file.
     releasing: u32,
@@ -118,6 +124,31 @@ impl ServedHandles {
         Ok((handle.file.clone(), handle.unchecked))
     }
 
+    /// Adds a share of a handle.
+    pub(super) fn add_share(&self, handle: u64, share: Arc<ServedShare>) -> Result {
+        let node = RBTreeNode::new((handle, share.terms.id), share, GFP_KERNEL)?;
+        let mut set = self.set.lock();
+        set.open.get(&handle).ok_or(EBADF)?;
+        if set.count >= MAX_HANDLES {
+            return Err(ENFILE);
+        }
+        set.count += u32::from(set.shares.insert(node).is_none());
+        Ok(())
+    }
+
+    /// Returns a share, and the file of its handle.
+    pub(super) fn shared(&self, handle: u64, id: u64) -> Option<(Arc<VfsFile>, Arc<ServedShare>)> {
+        let set = self.set.lock();
+        let (handle, share) = set.open.get(&handle).zip(set.shares.get(&(handle, id)))?;
+        Some((handle.file.clone(), share.clone()))
+    }
+
+    /// Removes a share, if it exists.
+    pub(super) fn remove_share(&self, handle: u64, id: u64) {
+        let mut set = self.set.lock();
+        set.count -= u32::from(set.shares.remove(&(handle, id)).is_some());
+    }
+
     /// Ends the lease of a handle, and closes or downgrades its file.
     pub(super) fn release(&self, release: &HandleRelease) {
         let id = release.handle;
@@ -147,6 +178,12 @@ impl ServedHandles {
         let replaced = read_only.map(|file| core::mem::replace(&mut handle.file, file));
         let closed = (release.keep == level::NONE).then(|| set.open.remove(&id));
         set.count -= u32::from(closed.is_some());
+        while let Some(share) = (set.shares.cursor_lower_bound_mut(&(id, 0)))
+            .filter(|share| closed.is_some() && share.current().0 .0 == id)
+        {
+            share.remove_current();
+            set.count -= 1;
+        }
         set.releasing += 1;
         drop(set);
         without_recalls(|| drop((replaced, closed, lease)));

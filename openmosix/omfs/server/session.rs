@@ -162,6 +162,12 @@ impl FileSession {
         Self::new(node, 0, 0)
     }
 
+    /// Returns the current session of `node`.
+    pub(super) fn of(node: NodeId) -> Option<Arc<Self>> {
+        let list = sessions().ok()?.lock();
+        list.iter().find(|session| session.node == node).cloned()
+    }
+
     /// Finds a session. With `create`, a new one replaces the node's previous session.
     pub(super) fn find(node: NodeId, id: u64, create: bool) -> Result<Option<Arc<Self>>> {
         let mut list = sessions()?.lock();

@@ -435,7 +435,10 @@ impl Process {
             has_history: false,
             loses: watch.gain.loses(now_ms),
             program: uses.program,
-            usage: watch.statistics.usage(),
+            usage: Rates {
+                data_node: u16::try_from(uses.data_node).ok().and_then(NodeId::new),
+                ..watch.statistics.usage()
+            },
             resident,
             rules: placing.rules.clone(),
             ordered: placing.ordered,

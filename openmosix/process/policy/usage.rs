@@ -46,6 +46,7 @@ pub(super) struct UsageWatch {
     /// The calls and bytes counted at home, and those forwarded by the guest.
     home: (u64, u64),
     traffic: CallCounts,
+    data_bytes: u64,
     reaped: u64,
     counters: Counters,
     pub(super) statistics: Statistics,
@@ -57,11 +58,22 @@ fn io_of(uses: &Uses) -> (u64, u64) {
     (sum(uses.calls), sum(uses.bytes))
 }
 
+/// Removes from calls and bytes the part that `data_bytes` of direct file access would take over.
+fn without_data((calls, bytes): (u64, u64), data_bytes: u64) -> (u64, u64) {
+    let rest = bytes.saturating_sub(data_bytes);
+    let calls = calls
+        .saturating_mul(rest)
+        .checked_div(bytes)
+        .unwrap_or(calls);
+    (calls, rest)
+}
+
 impl UsageWatch {
     /// Takes the first sample, which covers the whole life of a young process.
     pub(super) fn begin(now_ms: u64, age_ms: u64, uses: &Uses, traffic: CallCounts) -> Self {
         let known_ms = if age_ms <= FRESH_MS { age_ms } else { 0 };
-        let (cpu_ms, (calls, bytes)) = (uses.cpu_ns / MS, io_of(uses));
+        let cpu_ms = uses.cpu_ns / MS;
+        let (calls, bytes) = without_data(io_of(uses), uses.data_bytes);
         let counters = Counters {
             wanted_ms: match uses.running {
                 0 => cpu_ms,
@@ -70,6 +82,7 @@ impl UsageWatch {
             cpu_ms,
             calls: calls.saturating_add(u64::from(uses.reaped > 0) * CHILD_CALLS),
             bytes,
+            data_bytes: uses.data_bytes,
         };
         let mut statistics = if known_ms > 0 {
             let begin_ms = now_ms.saturating_sub(known_ms);
@@ -85,6 +98,7 @@ impl UsageWatch {
             gain: GainMeter::default(),
             home: io_of(uses),
             traffic,
+            data_bytes: uses.data_bytes,
             reaped: uses.reaped,
             counters,
             statistics,
@@ -108,6 +122,11 @@ impl UsageWatch {
         } else {
             (self.home, io_of(uses))
         };
+        let data_bytes = uses.data_bytes.saturating_sub(self.data_bytes);
+        let (calls, bytes) = without_data(
+            (now.0.saturating_sub(then.0), now.1.saturating_sub(then.1)),
+            if away { 0 } else { data_bytes },
+        );
         let wanted_ms = match width.running {
             0 => used_ms.min(elapsed_ms.saturating_mul(width.threads.into())),
             running => elapsed_ms.saturating_mul(running.into()),
@@ -115,11 +134,12 @@ impl UsageWatch {
         let counters = &mut self.counters;
         counters.wanted_ms = counters.wanted_ms.saturating_add(wanted_ms);
         counters.cpu_ms = counters.cpu_ms.saturating_add(used_ms);
-        counters.calls = counters.calls.saturating_add(now.0.saturating_sub(then.0));
+        counters.calls = counters.calls.saturating_add(calls);
         if uses.reaped != self.reaped {
             counters.calls = counters.calls.saturating_add(CHILD_CALLS);
         }
-        counters.bytes = counters.bytes.saturating_add(now.1.saturating_sub(then.1));
+        counters.bytes = counters.bytes.saturating_add(bytes);
+        counters.data_bytes = counters.data_bytes.saturating_add(data_bytes);
         self.statistics.add(now_ms, *counters);
         match self.system_ns.filter(|_| away) {
             Some(then_ns) => self.gain.add(AwayTime {
@@ -135,6 +155,7 @@ impl UsageWatch {
             system_ns: away.then_some(uses.system_ns),
             home: io_of(uses),
             traffic,
+            data_bytes: uses.data_bytes,
             reaped: uses.reaped,
             ..self
         }

@@ -40,6 +40,15 @@ impl FileUser<'_> {
     }
 }
 
+/// Returns the credentials with which the current task acts.
+pub(crate) fn current_cred() -> ARef<Credential> {
+    // SAFETY: Every task has credentials, and the function returns a reference that we own.
+    unsafe {
+        let cred = bindings::mfs_vfs_current_cred();
+        ARef::from_raw(NonNull::new_unchecked(cred.cast_mut()).cast())
+    }
+}
+
 /// Runs `work` with the credentials of a client's user.
 pub(crate) fn serve_as<T>(cred: &Credential, work: impl FnOnce() -> T) -> T {
     // SAFETY: `cred` outlives the override, which ends below.

@@ -113,11 +113,11 @@ class Arrival:
         elif kind == "UsageRequest":
             self.pages.send("Usage", struct.pack("<9Q", 0, 1 << 20, 1 << 20, *[0] * 6), seq)
 
-    def call(self, number, *args, data=b"", flags=0, cpu_ns=0, entries=(), seconds=2):
+    def call(self, number, *args, data=b"", flags=0, cpu_ns=0, entries=(), direct_len=0, seconds=2):
         """A system call at home: its reply's payload, None if none comes in time."""
         self.seq += 1
         words = [arg & (1 << 64) - 1 for arg in (args + (0,) * 6)[:6]]
-        head = struct.pack("<II6Q8Q", number & 0xffffffff, flags, *words, 0, cpu_ns, *[0] * 6)
+        head = struct.pack("<II6Q9Q", number & 0xffffffff, flags, *words, 0, cpu_ns, *[0] * 6, direct_len)
         self.lane.send("Call", head + journal.counted(entries) + data, self.seq)
         while True:
             try:

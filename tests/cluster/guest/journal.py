@@ -5,12 +5,12 @@ import collections
 import struct
 
 ENTRY = struct.Struct("<II5Q")
-GROWN, MASK, ACTION, ROBUST_LIST, MAP, UNMAP, PROTECT, BRK, OPEN, SEEK, CLOSE, READS = range(1, 13)
+GROWN, MASK, ACTION, ROBUST_LIST, MAP, UNMAP, PROTECT, BRK, OPEN, SEEK, CLOSE, READS, DIRECT = range(1, 14)
 MAX_ENTRIES = 256
 
 CARRIED, WANTS_VIEW = 1, 2            # bits of a call's flags
 MAY_DEFER, MAY_DEFER_LAYOUT = 32, 64  # bits of a reply's flags
-CALL_LEN = REPLY_LEN = 120            # the fields before the lists
+CALL_LEN, REPLY_LEN = 128, 120        # the fields before the lists
 
 OPEN_FILE = struct.Struct("<6Q48xQ88x")
 Handover = collections.namedtuple("Handover", "flags lease parent_lease file pin position size")

@@ -50,7 +50,8 @@ def cache_fields(scope=(0, 0, 0), latest=0, notices=(), steps=(), free=0, files=
         struct.pack("<H", len(steps)),
         *(struct.pack("<QQ", *step) for step in steps),
         struct.pack("<Q", free),
-        journal.counted([journal.OPEN_FILE.pack(*file) for file in files])))
+        journal.counted([journal.OPEN_FILE.pack(*file) for file in files]),
+        journal.counted([])))
 
 
 class Refused(Exception):
@@ -285,7 +286,7 @@ def replies(forger, model, rounds):
     def answer(guest, payload, seq):
         number = struct.unpack_from("<I", payload)[0]
         ways = (
-            lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((0, 0, 1, 1 << 8, 2 << 8, 3 << 8, 4 << 8, 5 << 8))),
+            lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((0, 0, 1, *(kind << 16 for kind in range(1, 6))))),
             lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((2, 3, 1 << 40, (1 << 64) - 1)), rng.randbytes(rng.choice(
                 (0, 2, 6, 70, PAGE)))),
             lambda: guest.reply(seq, 64, 2, struct.pack("<HI", 1, rng.choice((64, 65, 0xffffffff))) + bytes(64)),

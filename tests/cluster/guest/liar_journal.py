@@ -91,7 +91,8 @@ def valid(keeper):
 
 
 INVALID = {
-    "an unknown kind": lambda it: [entry(journal.READS + 1)],
+    "an unknown kind": lambda it: [entry(journal.DIRECT + 1)],
+    "direct access to a file of the home node": lambda it: [entry(journal.DIRECT, it.fd, 1)],
     "a field that is not zero": lambda it: [entry(CLOSE, it.fd, 1)],
     "too many entries": lambda it: [entry(journal.MASK)] * (MAX_ENTRIES + 1),
     "an open with a wrong pin": lambda it: [it.open(pin=it.file.pin ^ 1)],

@@ -14,6 +14,7 @@ mod at_exec;
 mod choice;
 mod cluster;
 mod cost;
+mod data;
 mod door;
 mod gain;
 mod gossip;

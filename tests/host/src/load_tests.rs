@@ -64,7 +64,7 @@ proptest! {
         trend.add(now, memory);
         trend.add(now.wrapping_add(1), memory);
         let _ = (trend.shortage(), memory.has_room(free));
-        let counters = Counters { wanted_ms: now, cpu_ms: free, calls: total, bytes: total };
+        let counters = Counters { wanted_ms: now, cpu_ms: free, calls: total, bytes: total, data_bytes: total };
         let mut statistics = Statistics::new(0, Counters::default(), Decay::FAST);
         statistics.add(now, counters);
         prop_assert!(statistics.usage().share <= 1_000);
@@ -169,6 +169,7 @@ fn statistics_forget_at_their_pace() {
         cpu_ms: 500 * seconds,
         calls: 10 * seconds,
         bytes: 0,
+        ..Counters::default()
     };
     let usage = |decay| {
         let mut statistics = Statistics::new(0, Counters::default(), decay);
@@ -228,6 +229,7 @@ fn statistics_forget_at_a_pace_of_their_own() {
             cpu_ms: 1_000,
             wanted_ms: 1_000,
             bytes: 0,
+            ..Counters::default()
         };
         let mut statistics = Statistics::new(0, Counters::default(), own);
         statistics.add(0, counters);
@@ -259,6 +261,7 @@ fn two_processes_are_weighed_as_one() {
         share,
         calls,
         bytes,
+        ..Rates::default()
     };
     let both = rates(1_000, 30, 900).with(rates(500, 0, 0));
     assert_eq!(both, rates(1_500, 20, 600));

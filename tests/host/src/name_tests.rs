@@ -16,6 +16,7 @@
 
 mod cache;
 mod descriptors;
+mod direct;
 mod home;
 mod node;
 mod parse;

@@ -11,6 +11,7 @@
 )]
 
 mod changes;
+mod cipher;
 pub(crate) mod every;
 mod file_input;
 mod file_ops;

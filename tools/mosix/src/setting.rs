@@ -48,8 +48,8 @@ pub const ALL: &[Setting] = &[
     ),
     Setting::new(
         "cache",
-        "cache the path lookups of guests: on, off, or verify (test kernels only)",
-        Kind::Words(&[("on", "on"), ("off", "off"), ("verify", "verify")]),
+        "cache the path lookups of guests: on, off, defer (appends too), or verify (test kernels)",
+        Kind::Words(&[("on", "on"), ("off", "off"), ("defer", "defer"), ("verify", "verify")]),
     ),
     Setting::new("nomfs", "do not export files to other nodes (requires oMFS)", Kind::Switch),
     Setting::new(

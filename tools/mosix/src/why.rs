@@ -129,6 +129,7 @@ pub fn meaning(word: &str) -> Option<&'static str> {
         "nowhere" => "no other node can accept the process",
         "best" => "the current node has the lowest cost",
         "little" => "the gain on another node is too small",
+        "data" => "the target node has the files that the process reads or writes",
         "costly" => "a migration would cost too much of the time that it gains",
         "loss" => "running away from home was measured to be slower",
         "later" => "other processes migrate first",

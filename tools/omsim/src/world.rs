@@ -481,7 +481,7 @@ impl World {
                 expected_ms: ((it.work - left) * 1e3) as u64,
                 has_history: false,
                 loses: false,
-                usage: Rates { share: 1_000, calls: 0, bytes: 0 },
+                usage: Rates { share: 1_000, ..Rates::default() },
                 resident: it.resident(left),
                 rules: RulesView::default(),
                 pushed: it.pushed,

@@ -135,6 +135,7 @@ fn who_talks_to_its_home_all_the_time_stays_there() {
             share: 1_000,
             calls,
             bytes: 0,
+            ..Rates::default()
         },
         rules: RulesView {
             kind,

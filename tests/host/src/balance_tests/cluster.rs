@@ -73,6 +73,7 @@ pub(super) fn process(pid: u32, at: usize) -> ProcessView<'static> {
             share: 1_000,
             calls: 0,
             bytes: 0,
+            ..Rates::default()
         },
         resident: 10 << 20,
         rules: RulesView::default(),

@@ -73,7 +73,7 @@ proptest! {
         };
         let _ = scale.cost(&place, &demand(share, resident, delay));
         let path = Path { round_trip_us: rtt, rate };
-        let usage = Rates { share, calls, bytes: calls };
+        let usage = Rates { share, calls, bytes: calls, ..Rates::default() };
         let _ = (talk(&usage, path), travel(travel_ms(resident, path), calls));
     }
 }
@@ -128,6 +128,7 @@ fn talking_and_travelling_are_loads() {
         share: 1_000,
         calls: 1_000,
         bytes: 10_000_000,
+        ..Rates::default()
     };
     // A fifth of a second of waiting, and a tenth of sending.
     assert_eq!(talk(&usage, path), 20 + 10);

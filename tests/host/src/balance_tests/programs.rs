@@ -145,3 +145,16 @@ fn extreme_runs_do_not_overflow() {
     }
     assert!(history.loses(u64::MAX - 1, 0));
 }
+
+#[test]
+fn short_runs_on_an_idle_node_leave_the_history_alone() {
+    let probe = ProgramRun {
+        is_alone: true,
+        ..at_home(10)
+    };
+    assert_eq!(
+        after(&[at_home(2_000), probe, probe]).remaining_ms(0),
+        2_000
+    );
+    assert_eq!(after(&[probe]).remaining_ms(0), 10);
+}

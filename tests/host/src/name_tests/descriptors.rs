@@ -42,7 +42,7 @@ const EXTREMES: [u64; 12] = [
     u64::MAX,
 ];
 
-fn view_of(view: u64, cwd: u64) -> ThreadView {
+pub(super) fn view_of(view: u64, cwd: u64) -> ThreadView {
     let mut node = Node::new(0);
     let reply = Outgoing::new(LookupScope {
         view,

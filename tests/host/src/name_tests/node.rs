@@ -124,6 +124,7 @@ impl Outgoing {
             steps: List::new(&self.steps).unwrap(),
             free_descriptors: 0,
             file: List::new(&file.0).unwrap(),
+            direct: List::new(&[]).unwrap(),
             data: &self.answer.1,
         })
     }

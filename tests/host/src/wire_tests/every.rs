@@ -5,10 +5,11 @@
 use crate::wire::{
     call::{Call, Reply, MAX_NOTICES, MAX_STEPS},
     control::{Free, HostName, Leave, Ping, Pong},
+    direct::{Declined, Redirect, Transferred},
     files::{Cancel, Operation, Outcome},
     gossip::Gossip,
     image::{Cpu, ImageEnd, ImageStart, Installed, Mm, Signals, Task, Thread, Vmas},
-    journal::{Deferred, Journal, JournalEntries, JournalEntry, MAX_ENTRIES},
+    journal::{Deferred, Journal, JournalEntries, JournalEntry, Writes, MAX_ENTRIES},
     life::{
         Evict, Fault, Forked, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall, Resume, Signal,
         Stale, Usage,
@@ -161,6 +162,10 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::Quiesced => again::<Quiesced>(payload),
         Kind::Stale => again::<Stale>(payload),
         Kind::Journal => journal(payload),
+        Kind::Writes => again::<Writes<'_>>(payload),
+        Kind::Redirect => again::<Redirect>(payload),
+        Kind::Transferred => again::<Transferred>(payload),
+        Kind::Declined => again::<Declined>(payload),
         Kind::MemoryRequest => again::<MemoryRequest>(payload),
         Kind::Forked => again::<Forked>(payload),
         Kind::Usage => again::<Usage>(payload),

@@ -65,6 +65,7 @@ fn exactly_the_known_codes_are_accepted() {
     for code in 0..=u16::MAX {
         let request = FileRequest {
             code,
+            len: 1,
             ..flagged(Root, 3)
         };
         let data: &[u8] = if request.is(Release) { &[] } else { &[0; 32] };
@@ -72,6 +73,35 @@ fn exactly_the_known_codes_are_accepted() {
             parse(request, [Some(c"a"); 2], data),
             OpCode::new(code).map(|_| ()).ok_or(UnknownCode),
             "{code}"
+        );
+    }
+}
+
+#[test]
+fn a_share_serves_only_reads_and_writes_of_a_valid_node() {
+    for (code, pos2, options, expected) in [
+        (Read, 1, option::SHARED, Ok(())),
+        (Write, 1, option::SHARED, Ok(())),
+        (Read, 0, option::SHARED, Err(InvalidArgument)),
+        (Read, 1 << 16, option::SHARED, Err(InvalidArgument)),
+        (Truncate, 1, option::SHARED, Err(InvalidArgument)),
+        (
+            Write,
+            1,
+            option::SHARED | option::UNDER_LEASE,
+            Err(InvalidArgument),
+        ),
+    ] {
+        let request = FileRequest {
+            handle: 1,
+            pos2,
+            options,
+            ..flagged(code, 0)
+        };
+        assert_eq!(
+            parse(request, [None; 2], &[]),
+            expected,
+            "{code:?} {pos2} {options}"
         );
     }
 }

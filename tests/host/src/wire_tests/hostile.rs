@@ -12,7 +12,7 @@ fn unit_of_rest(kind: Kind) -> Option<usize> {
         Kind::Refused | Kind::Abort | Kind::Cpu | Kind::Thread | Kind::Call | Kind::Reply => {
             Some(1)
         }
-        Kind::Bytes | Kind::Operation | Kind::Outcome | Kind::HostName => Some(1),
+        Kind::Bytes | Kind::Writes | Kind::Operation | Kind::Outcome | Kind::HostName => Some(1),
         Kind::Vmas => Some(80),
         Kind::Gossip => Some(88),
         _ => None,

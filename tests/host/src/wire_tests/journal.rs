@@ -7,7 +7,7 @@ use crate::wire::{
     call::Call,
     codec::Field,
     image::ActionRecord,
-    journal::{Deferred, Journal, JournalEntry, NewMapping, MAX_ENTRIES},
+    journal::{Deferred, DirectProgress, Journal, JournalEntry, NewMapping, MAX_ENTRIES},
     Full, Kind, Malformed, Message, Put,
 };
 use proptest::prelude::*;
@@ -15,10 +15,10 @@ use proptest::prelude::*;
 const ENTRY_LEN: usize = 48;
 
 /// The size of the fields before the journal, which `tests/cluster/guest/journal.py` also assumes.
-const CALL_FIXED: usize = 120;
+const CALL_FIXED: usize = 128;
 
 /// Returns one change of each kind, in the order of their numbers, with the given field values.
-fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 12] {
+fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 13] {
     let fd = number;
     [
         Deferred::Grown { start: a },
@@ -58,6 +58,13 @@ fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 12] {
         Deferred::Seek { fd, position: a },
         Deferred::Close { fd },
         Deferred::Reads { calls: a, bytes: b },
+        Deferred::Direct(DirectProgress {
+            fd,
+            position: a,
+            calls: [b as u32, (b >> 32) as u32],
+            bytes: [c, d],
+            end: e,
+        }),
     ]
 }
 
@@ -136,7 +143,7 @@ fn journals_are_bounded() {
 fn the_journal_of_a_call_ends_before_its_data() {
     let bytes = [&[0; CALL_FIXED][..], &counted(&samples()), b"data"].concat();
     let call = Call::decode(&bytes).unwrap();
-    assert_eq!(call.journal.iter().count(), 12);
+    assert_eq!(call.journal.iter().count(), 13);
     assert_eq!(call.data, b"data");
     for len in 0..bytes.len() - call.data.len() {
         assert_eq!(Call::decode(&bytes[..len]), Err(Malformed), "{len}");

@@ -11,6 +11,7 @@ use crate::wire::{
     changes::{put, Changes},
     codec::Field,
     control::{Free, HostName, Leave, Ping, Pong},
+    direct::{Declined, DirectFile, Redirect, Transferred},
     files::{
         Cancel, FileAttributes, FileDescription, FileReply, FileRequest, FileTime, FileTimes,
         HandleRelease, Operation, Outcome,
@@ -20,7 +21,7 @@ use crate::wire::{
         Cpu, ImageEnd, ImageStart, Installed, Mm, Signals, Task, TaskRecord, Thread, Vmas,
         REGISTERS,
     },
-    journal::Journal,
+    journal::{Journal, Writes},
     life::{
         Evict, Fault, Forked, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall, Resume, Signal,
         Stale, Usage,
@@ -265,6 +266,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
                 overhead_ns: 17,
             },
             notices_seen: 18,
+            direct_len: 19,
             journal: List::new(&count(0x20, 2 * 48)).unwrap(),
             data: b"/etc/passwd\0",
         }),
@@ -294,6 +296,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             steps: List::new(&count(0x40, 2 * 16)).unwrap(),
             free_descriptors: 15,
             file: List::new(&open_file()).unwrap(),
+            direct: List::new(&count(0x70, 32)).unwrap(),
             data: b"root",
         }),
         Kind::Signal => encode(&Signal {
@@ -325,6 +328,26 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         }),
         Kind::MemoryRequest => encode(&MemoryRequest {}),
         Kind::Forked => encode(&Forked { pid: 8 }),
+        Kind::Redirect => encode(&Redirect {
+            file: DirectFile {
+                server: 1,
+                access: 2,
+                write_flags: 3,
+                handle: 4,
+                share: 5,
+                position: 6,
+            },
+        }),
+        Kind::Transferred => encode(&Transferred {
+            result: 1,
+            position: 2,
+        }),
+        Kind::Declined => encode(&Declined {}),
+        Kind::Writes => encode(&Writes {
+            fd: 1,
+            calls: 2,
+            data: b"text",
+        }),
         Kind::Journal => encode(&Journal {
             entries: List::new(&journal::samples()).unwrap(),
         }),

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: GPL-2.0-only */
+/* Samples of the resource usage of processes, for openmosix/sys/process_scan.rs. */
+#ifndef _LINUX_OPENMOSIX_USAGE_H
+#define _LINUX_OPENMOSIX_USAGE_H
+
+#include <linux/types.h>
+
+struct task_struct;
+
+/**
+ * enum openmosix_data - indices into the @openmosix_data of a thread group leader
+ * @OPENMOSIX_DATA_NODE: as @data_node in &struct openmosix_usage
+ * @OPENMOSIX_DATA_BYTES: as @data_bytes
+ * @OPENMOSIX_DATA_LEAD: the bytes by which that node is ahead of all others
+ */
+enum openmosix_data {
+	OPENMOSIX_DATA_NODE,
+	OPENMOSIX_DATA_BYTES,
+	OPENMOSIX_DATA_LEAD,
+};
+
+/**
+ * struct openmosix_usage - a sample of the resource usage of a process
+ * @task: the sampled task
+ * @program: a hash of the executable, the command name and the user; 0 for a guest
+ * @cpu_ns: CPU time
+ * @system_ns: the part of @cpu_ns in the kernel; a migrated process adds only its deputy's
+ * @age_ns: time since the task started
+ * @calls: read calls and write calls, as counted by task I/O accounting
+ * @bytes: bytes read and bytes written
+ * @data_bytes: bytes exchanged with @data_node, or that would have been without direct access
+ * @data_node: the oMFS server with which the process has lately exchanged most data, or 0
+ * @reaped: a number that increases whenever the process has waited for a child
+ * @resident: bytes of memory needed, including swap; not valid for a migrated process
+ * @running: number of runnable threads
+ * @privileged: the process runs as root or has capabilities on this node
+ * @bound: user space has restricted the CPU affinity
+ */
+struct openmosix_usage {
+	struct task_struct *task;
+	u64 program;
+	u64 cpu_ns;
+	u64 system_ns;
+	u64 age_ns;
+	u64 calls[2], bytes[2];
+	u64 data_bytes;
+	u64 data_node;
+	u64 reaped;
+	u64 resident;
+	u32 running;
+	bool privileged;
+	bool bound;
+};
+
+/* kernel/openmosix/{sched,usage}.c */
+u32 openmosix_running(void);
+void openmosix_sample(struct task_struct *task, struct openmosix_usage *out);
+u32 openmosix_running_threads(struct task_struct *task);
+u32 openmosix_memory_users(struct task_struct *task);
+unsigned long openmosix_walk(struct openmosix_usage *out, unsigned long capacity, u64 cpu_ns,
+			     u64 resident);
+
+#endif /* _LINUX_OPENMOSIX_USAGE_H */

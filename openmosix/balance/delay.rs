@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The time that a process loses on the network: by migrating, by forwarded calls, and by reading
+//! and writing the files of another node.
+
+use core::ops::DerefMut;
+
+use super::{
+    cost::{
+        talk,
+        travel_ms, //
+    },
+    decision::ProcessView,
+    rules::JobKind,
+    view::{
+        Member,
+        Path, //
+    },
+    Balancer, //
+};
+use crate::wire::id::NodeId;
+
+impl<S: DerefMut<Target = [Member]>> Balancer<S> {
+    /// Milliseconds that a process needs to come home, if it is away, and to go to a node from there.
+    pub(super) fn travelling_ms(&self, process: &ProcessView<'_>, to: NodeId) -> u64 {
+        let step = |node| {
+            let slot = self.view.get(node);
+            slot.map_or(0, |slot| travel_ms(process.resident, slot.path))
+        };
+        step(process.at).saturating_add(step(to))
+    }
+
+    /// Returns the time that a process loses by talking to its home over `path`, in hundredths of a second for each
+    /// second of CPU time.
+    pub(super) fn talks(&self, process: &ProcessView<'_>, path: Path) -> u64 {
+        match process.rules.kind {
+            JobKind::Cpu => 0,
+            JobKind::Measured | JobKind::Io => talk(&process.usage, path),
+        }
+    }
+
+    /// Returns the time that a process on `node` loses by transferring oMFS data, in the unit of
+    /// [`Self::talks`]. The path from this node to the data stands for that from any other.
+    pub(super) fn fetches(&self, process: &ProcessView<'_>, node: NodeId) -> u64 {
+        let server = process.usage.data_node.filter(|server| *server != node);
+        server
+            .and_then(|server| self.view.get(server))
+            .map_or(0, |server| {
+                process.usage.data_bytes.saturating_mul(100) / server.path.rate.max(1)
+            })
+    }
+
+    /// Returns the time that a process saves on `node`, compared with home, by having its data there.
+    pub(super) fn saves(&self, process: &ProcessView<'_>, node: NodeId) -> u64 {
+        self.fetches(process, self.own.node)
+            .saturating_sub(self.fetches(process, node))
+    }
+}

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Direct descriptors, and the hints for them.
+
+use super::descriptors::view_of;
+use crate::{
+    names::direct::{DataCall, DirectHints, DirectTable, MAX_DIRECT},
+    wire::{
+        direct::{DirectFile, Transferred},
+        journal::Deferred,
+    },
+};
+use libc::{
+    SYS_close, SYS_dup, SYS_dup2, SYS_fcntl, SYS_fork, SYS_fsync, SYS_lseek, SYS_mmap, SYS_openat,
+    SYS_pread64, SYS_preadv2, SYS_pwritev, SYS_read, SYS_sendfile, SYS_write, SYS_writev,
+};
+
+const FD: u32 = 3;
+const FILE: DirectFile = DirectFile {
+    server: 2,
+    access: DirectFile::READ | DirectFile::WRITE,
+    write_flags: 0,
+    handle: 7,
+    share: 8,
+    position: 100,
+};
+
+fn call(nr: i64, fd: u32, offset: u64) -> DataCall {
+    DataCall::parse(nr as u32, &[fd.into(), 0x1000, 10, offset, 0, 0]).unwrap()
+}
+
+fn table() -> DirectTable {
+    let mut table = DirectTable::default();
+    table.renew(&view_of(1, 1), 0, Some((FD, FILE)));
+    table
+}
+
+fn is_usable(table: &mut DirectTable, nr: i64) -> bool {
+    table.begin(&call(nr, FD, 0), 0).is_some()
+}
+
+#[test]
+fn calls_with_flags_or_negative_offsets_are_left_to_home() {
+    let parse = |nr: i64, offset: i64, flags| {
+        DataCall::parse(nr as u32, &[3, 0, 1, offset as u64, 0, flags])
+    };
+    assert_eq!(parse(SYS_pread64, -1, 0), None);
+    assert_eq!(parse(SYS_preadv2, -2, 0), None);
+    assert_eq!(parse(SYS_preadv2, 0, libc::RWF_NOWAIT as u64), None);
+    assert_eq!(parse(SYS_preadv2, -1, 0).unwrap().offset, None);
+    let write = parse(SYS_pwritev, 5, 9).unwrap();
+    assert_eq!(
+        (write.is_write, write.is_vector, write.offset),
+        (true, true, Some(5))
+    );
+}
+
+#[test]
+fn home_learns_the_position_and_the_counts_once() {
+    let mut table = table();
+    for (nr, start, result) in [
+        (SYS_read, 100, 10),
+        (SYS_pread64, 5, 10),
+        (SYS_write, 110, -28),
+        (SYS_writev, 110, 4),
+    ] {
+        let call = call(nr, FD, 5);
+        assert_eq!(table.begin(&call, 0).unwrap().position, start);
+        let position = start.wrapping_add_signed(result);
+        table.complete(&call, &Transferred { result, position });
+    }
+    let [Deferred::Direct(progress)] = table.take_changes().collect::<Vec<_>>()[..] else {
+        panic!("not one entry");
+    };
+    assert_eq!(
+        (progress.position, progress.calls, progress.bytes),
+        (114, [2, 2], [20, 4])
+    );
+    assert_eq!(progress.end, 114);
+    assert_eq!(table.take_changes().count(), 0);
+}
+
+#[test]
+fn only_seeks_that_cannot_fail_are_local() {
+    let mut table = table();
+    assert_eq!(table.seek(FD, -100, 1), Some(0));
+    for (offset, whence) in [(-1, 0), (-1, 1), (1 << 31, 0), (0, 2), (0, 3)] {
+        assert_eq!(table.seek(FD, offset, whence), None);
+    }
+    assert_eq!(table.take_changes().count(), 1);
+}
+
+#[test]
+fn calls_that_could_use_the_file_end_the_descriptor() {
+    let survives = |nr: i64, fd: u32, flags: i32| {
+        let mut table = table();
+        table.forget_before(nr as u32, &[fd.into(), 0, 0, flags as u64, 0, 0]);
+        is_usable(&mut table, SYS_read)
+    };
+    for nr in [SYS_read, SYS_write, SYS_lseek, SYS_close, SYS_fcntl] {
+        assert!(!survives(nr, FD, 0) && survives(nr, FD + 1, 0), "{nr}");
+    }
+    for nr in [SYS_dup, SYS_fork, SYS_fsync, SYS_sendfile, SYS_mmap] {
+        assert!(!survives(nr, FD + 1, 0), "{nr}");
+    }
+    assert!(survives(SYS_mmap, 0, libc::MAP_ANONYMOUS) && survives(SYS_openat, FD, 0));
+}
+
+#[test]
+fn a_descriptor_ends_with_its_term_and_its_view() {
+    assert_eq!(table().begin(&call(SYS_read, FD, 0), 1_000), None);
+    for (view, is_kept) in [(view_of(1, 2), true), (view_of(2, 1), false)] {
+        let mut table = table();
+        table.renew(&view, 0, None);
+        assert_eq!(is_usable(&mut table, SYS_read), is_kept);
+    }
+}
+
+#[test]
+fn a_write_does_not_overtake_the_journal() {
+    let mut table = table();
+    table.note(&Deferred::Close { fd: 4 });
+    assert!(is_usable(&mut table, SYS_read) && !is_usable(&mut table, SYS_write));
+    table.forget_before(SYS_openat as u32, &[0; 6]);
+    assert!(is_usable(&mut table, SYS_write));
+}
+
+#[test]
+fn a_full_table_drops_the_oldest_descriptor() {
+    let mut table = table();
+    for more in 1..=MAX_DIRECT as u32 {
+        assert!(is_usable(&mut table, SYS_read));
+        table.renew(&view_of(1, 1), more.into(), Some((FD + more, FILE)));
+    }
+    assert!(!is_usable(&mut table, SYS_read));
+}
+
+#[test]
+fn hints_follow_the_replies() {
+    let mut hints = DirectHints::default();
+    assert_eq!(hints.get(FD), None);
+    hints.learn(SYS_openat as u32, &[0; 6], FD.into(), true);
+    assert_eq!(hints.get(FD), Some(true));
+    hints.learn(SYS_write as u32, &[FD.into(), 0, 0, 0, 0, 0], 1, false);
+    assert_eq!(hints.get(FD), Some(false));
+    hints.learn(
+        SYS_dup2 as u32,
+        &[9, FD.into(), 0, 0, 0, 0],
+        FD.into(),
+        false,
+    );
+    assert_eq!(hints.get(FD), None);
+}
+
+#[test]
+fn home_refuses_impossible_results() {
+    let is_valid = |result, position| Transferred { result, position }.check(10).is_ok();
+    assert!(is_valid(10, 0) && is_valid(-5, 0) && is_valid(Transferred::UNAVAILABLE, 0));
+    assert!(
+        !is_valid(11, 0) && !is_valid(1, u64::MAX) && !is_valid(-512, 0) && !is_valid(i64::MIN, 0)
+    );
+}
