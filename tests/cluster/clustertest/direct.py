@@ -1,0 +1,209 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Direct file access: a migrated process reads and writes oMFS files at their server.
+
+The cases of guest/direct.py migrate themselves and assert their results. The scenarios add the
+traffic on the home node's link, and failures.
+"""
+
+import contextlib
+import time
+from functools import partial
+
+from . import fileops
+from .balance import balanced, why
+from .failed import Failed, expect
+from .fileops import DISK, MIB, disconnected, exported, seen_from
+from .files import DATA, mounted
+from .gains import moves
+from .kit import THERE
+from .members import switched
+from .names import at_least
+from .outages import retransmitted
+from .patience import LONG, until
+from .scenario import add, single
+
+SERVER, HOME, THIRD = 1, 2, 3
+PLACES = {"server": SERVER, "third": THIRD}
+FILE = "/file"
+SECONDS = 600
+# More than a case needs for its migration and its code, and much less than its data.
+OVERHEAD = 3 * MIB
+
+
+def command(case, node, place=DISK):
+    return ["python3", THERE + "/direct.py", case, str(node), seen_from(HOME, place) + FILE]
+
+
+def traffic(cluster):
+    """Return the bytes that the home node has sent and received."""
+    counts = cluster[HOME].shell("cat /sys/class/net/e*/statistics/[rt]x_bytes")
+    return sum(map(int, counts.split()))
+
+
+def run_case(cluster, case, node):
+    """Return the output of a case, and the traffic at home beyond that of an empty case."""
+    used = []
+    for name in ("nothing", case):
+        cluster[SERVER].must(["rm", "-f", DATA + FILE])
+        before = traffic(cluster)
+        output = cluster[HOME].must(command(name, node, DATA), SECONDS)
+        used.append(traffic(cluster) - before)
+    return output, used[1] - used[0]
+
+
+def bypasses(cases, node, cluster):
+    with mounted(cluster, SERVER, HOME):
+        for case in cases:
+            output, used = run_case(cluster, case, node)
+            if used > OVERHEAD:
+                raise Failed(f"{case}: {used} bytes have crossed the home node's link", HOME)
+            if case == "stream":
+                _, forwarded, _, calls = output.split()
+                at_least("ten times the calls without a round trip", 9 * int(calls),
+                         10 * (int(calls) - int(forwarded)), HOME)
+
+
+def behaves(cases, node, cluster):
+    with mounted(cluster, SERVER, HOME):
+        for case in cases:
+            cluster[SERVER].must(["rm", "-f", DATA + FILE])
+            cluster[HOME].must(command(case, node, DATA), SECONDS)
+
+
+def switched_off(cluster):
+    """With dfsa=0 the data goes through the home node."""
+    with mounted(cluster, SERVER, HOME, options="dfsa=0"):
+        at_least("bytes on the home node's link", 18 * MIB, run_case(cluster, "stream", SERVER)[1], HOME)
+
+
+@contextlib.contextmanager
+def appending(cluster, node):
+    """Provide a process that appends records directly."""
+    with exported(cluster, HOME), cluster[HOME].start(command("append", node)) as writer:
+        writer.expect("written 299", SECONDS)
+        yield writer
+
+
+def records(cluster):
+    """Return the number of appended records, each of which must be there once."""
+    script = f"tail -c +{MIB + 1} {DISK}{FILE} | awk '$1 != NR - 1 {{ exit 1 }} END {{ print NR }}'"
+    return int(cluster[SERVER].shell(script))
+
+
+def stop(writer):
+    """End a writer, and return the number of its records."""
+    writer.node.must(["kill", str(writer.pid)])
+    _, number, result = writer.expect(r"ended .*\n", SECONDS).split()
+    expect("the last write", "16", result, HOME)
+    return int(number) + 1
+
+
+def killed(node, cluster):
+    for _ in range(3):
+        with appending(cluster, node) as writer:
+            # The next holder of the lock must find the file as it stays.
+            waiter = ["flock", DISK + FILE, "stat", "-c", "%s", DISK + FILE]
+            with cluster[SERVER].start(waiter) as successor:
+                cluster[HOME].must(["kill", "-9", str(writer.pid)])
+                size = int(successor.expect(r"\d+\n", LONG))
+            until(cluster[node].guests, lambda node=node: not cluster[node].guests())
+            expect("the size after the guest has ended", size, MIB + 16 * records(cluster), SERVER)
+
+
+def outage(seconds, cut, cluster):
+    with appending(cluster, THIRD) as writer:
+        # The server holds a write until the cut, so that it is the reply that gets lost.
+        server = cluster[SERVER]
+        server.must(["fsfreeze", "-f", DISK])
+        with contextlib.ExitStack() as stack:
+            try:
+                is_held = ["sh", "-c", "grep -qs percpu_rwsem_wait /proc/[0-9]*/stack"]
+                until(lambda: "no write waits", lambda: not server.run(is_held)["status"])
+                stack.enter_context(disconnected(cluster, cut))
+                end, segments = time.monotonic() + seconds, retransmitted(server)
+            finally:
+                server.must(["fsfreeze", "-u", DISK])
+            until(lambda: "no segment was lost", lambda: retransmitted(server) > segments)
+            time.sleep(max(0, end - time.monotonic()))
+        before = records(cluster)
+        until(lambda: "the writer does not continue", lambda: records(cluster) > before + 100)
+        expect("records", stop(writer), records(cluster), SERVER)
+
+
+def lost_reply(cluster):
+    """A direct append whose reply is lost is executed once."""
+    with appending(cluster, THIRD) as writer:
+        with fileops.injected(cluster[SERVER], "file-reply", 3):
+            pass
+        expect("records", stop(writer), records(cluster), SERVER)
+
+
+def lost_guest(cluster):
+    """The writes that have returned survive the loss of the guest's node."""
+    with appending(cluster, THIRD) as writer:
+        written = int(writer.expect(r"written \d+\n").split()[1]) + 1
+        cluster.kill(THIRD)
+        try:
+            at_least("records", written, records(cluster), SERVER)
+        finally:
+            cluster.start(THIRD)
+            cluster.whole()
+        at_least("the signal that has ended the writer", 1, abs(writer.finish(SECONDS)["status"]), HOME)
+
+
+def lost_server(cluster):
+    """A direct writer gets an error after its server has crashed with unsynced data."""
+    with appending(cluster, THIRD) as writer:
+        with disconnected(cluster, HOME, THIRD):
+            fileops.reboot_server(cluster)
+        expect("the last write", "EIO", writer.expect(r"ended .*\n", SECONDS).split()[2], HOME)
+
+
+def refused(node, cluster):
+    """A new export policy and a full disk reach a direct writer as errors."""
+    for error in ("EROFS", "ENOSPC"):
+        with appending(cluster, node) as writer:
+            if error == "EROFS":
+                cluster[SERVER].write("/proc/hpc/admin/export", "ro no_root_squash")
+            else:
+                fileops.fill_disk(cluster[SERVER])
+            _, number, result = writer.expect(r"ended .*\n", SECONDS).split()
+            expect("the last write and the records", (error, int(number)), (result, records(cluster)), HOME)
+
+
+def follows_data(cluster):
+    """The balancer moves a process that reads much to the node of the file, although its home node is idle."""
+    with mounted(cluster, SERVER, HOME):
+        cluster[SERVER].shell(f"head -c 16M /dev/zero >{DATA}{FILE}")
+        with (balanced(cluster), switched(cluster[HOME], balance="on", root="1"),
+              cluster[HOME].start(command("reread", 0, DATA)) as reader):
+            until(lambda: reader.proc("why"), lambda: reader.where() == str(SERVER))
+            expect("the last migration", (str(SERVER), "data"), moves(reader)[-1][1:], HOME, reader.proc("why"))
+            until(lambda: reader.proc("why"), lambda: why(reader)[0]["why"] == "best")
+            expect("node", str(SERVER), reader.where(), HOME, reader.proc("why"))
+
+
+def register():
+    """Register all scenarios of this module."""
+    for place, node in PLACES.items():
+        traits = {"nodes": 3, "slow": node == THIRD, "debug": True}
+        add(f"direct/bypass/{place}", "No file data crosses the home node's link",
+            partial(bypasses, ("stream", "whole", "children", "threads"), node), **traits)
+        add(f"direct/results/{place}", "Direct reads and writes have the results of native ones",
+            partial(behaves, ("compared", "errors", "mapped", "watched", "told", "copied", "large_appends"),
+                    node), **traits)
+        add(f"direct/killed/{place}", "A killed process does not write after its lock has been released",
+            partial(killed, node), **traits)
+        add(f"direct/refused/{place}", refused.__doc__.rstrip("."), partial(refused, node), 3, slow=True)
+    add("direct/unmigrated", "The cases expect the results of a process at home",
+        partial(behaves, ("children", "threads", "errors", "mapped", "watched", "told"), 0), 3, slow=True)
+    single("direct/off", switched_off, 3, slow=True)
+    single("direct/lost-reply", lost_reply, 3, debug=True)
+    add("direct/outage/short", "Direct appends wait while the guest's node is cut off",
+        partial(outage, 0, THIRD), 3, slow=True)
+    for name, cut in (("server", SERVER), ("guest", THIRD)):
+        add(f"direct/outage/{name}", "Each append is executed once across a cut of 90 s",
+            partial(outage, 90, cut), 3, long=True, idle=True)
+    single("direct/lost-guest", lost_guest, 3, long=True, idle=True)
+    single("direct/lost-server", lost_server, 3, long=True, idle=True)
+    single("direct/follows-data", follows_data, 3, alone=True, slow=True)
