@@ -9,7 +9,7 @@ GROUPS = (
     ("Forwarded system calls", ("forwarded_", "fork")),
     ("Migration", ("freeze_", "image_")),
     ("Computation, and calls of unmigrated processes", ("cpu_bound", "futex_", "unmoved_call")),
-    ("oMFS", ("files_",)),
+    ("oMFS", ("files_", "direct_")),
     ("Load balancing", ("makespan_", "idle_", "spread_")),
     ("Balancer overhead", ("balancer_", "gossip_")),
 )
