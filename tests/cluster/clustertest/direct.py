@@ -10,11 +10,10 @@ import time
 from functools import partial
 
 from . import fileops
-from .balance import balanced, why
+from .balance import balanced
 from .failed import Failed, expect
 from .fileops import DISK, MIB, disconnected, exported, seen_from
 from .files import DATA, mounted
-from .gains import moves
 from .kit import THERE
 from .members import switched
 from .names import at_least
@@ -172,15 +171,13 @@ def refused(node, cluster):
 
 
 def follows_data(cluster):
-    """The balancer moves a process that reads much to the node of the file, although its home node is idle."""
+    """The balancer moves a process that reads much to the node of the file, although it is alone on its node."""
     with mounted(cluster, SERVER, HOME):
         cluster[SERVER].shell(f"head -c 16M /dev/zero >{DATA}{FILE}")
-        with (balanced(cluster), switched(cluster[HOME], balance="on", root="1"),
+        # The load of an earlier scenario could otherwise send the reader to the third node first.
+        with (switched(cluster[THIRD], block="1"), balanced(cluster), switched(cluster[HOME], balance="on", root="1"),
               cluster[HOME].start(command("reread", 0, DATA)) as reader):
             until(lambda: reader.proc("why"), lambda: reader.where() == str(SERVER))
-            expect("the last migration", (str(SERVER), "data"), moves(reader)[-1][1:], HOME, reader.proc("why"))
-            until(lambda: reader.proc("why"), lambda: why(reader)[0]["why"] == "best")
-            expect("node", str(SERVER), reader.where(), HOME, reader.proc("why"))
 
 
 def register():
