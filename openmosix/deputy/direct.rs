@@ -71,7 +71,11 @@ impl Deputy {
                     && self.may_keep_journal(process)
                     && self.has_quiet_mappings()
             },
-            |file| self.await_transfer(process, file, call.direct_len, seq),
+            |file| {
+                let done = self.await_transfer(process, file, seq)?;
+                done.check(call.direct_len, file.start(data_call.is_write))?;
+                Ok(done)
+            },
         );
         match done {
             // The task dies before the reply.
@@ -107,18 +111,21 @@ impl Deputy {
         &self,
         process: &Process,
         file: DirectFile,
-        len: u64,
         seq: &mut u64,
     ) -> Result<Transferred> {
         self.stream.send(*seq, &Redirect { file })?;
         let mut grace = None;
         loop {
+            // A receive that need not wait checks neither signals nor its deadline.
+            if grace.is_none() && fatal_signal_pending() {
+                grace = Some(Deadline::ms(KILLED_MS));
+            }
             let frame = match grace {
                 None => self.stream.recv(Wait::Killable, Deadline::NEVER),
+                Some(deadline) if deadline.is_over() => return Err(ETIMEDOUT),
                 Some(deadline) => self.stream.recv(Wait::Uninterruptible, deadline),
             };
             if frame.is_err() && grace.is_none() && fatal_signal_pending() {
-                grace = Some(Deadline::ms(KILLED_MS));
                 continue;
             }
             let frame = frame?;
@@ -136,10 +143,8 @@ impl Deputy {
                     self.apply_all(entries)?;
                 }
                 _ => {
-                    let done: Transferred = frame.read()?;
-                    done.check(len)?;
                     *seq = frame.seq();
-                    return Ok(done);
+                    return Ok(frame.read()?);
                 }
             }
         }

@@ -49,6 +49,11 @@ impl DirectFile {
         self.write_flags & RWF_APPEND != 0
     }
 
+    /// Returns the position at which a transfer starts, unless only the server knows it.
+    pub(crate) fn start(&self, write: bool) -> Option<u64> {
+        (!(write && self.appends())).then_some(self.position)
+    }
+
     /// Returns whether the file is open for writing, or for reading if `write` is false.
     pub(crate) fn permits(&self, write: bool) -> bool {
         self.access & if write { Self::WRITE } else { Self::READ } != 0
@@ -108,10 +113,17 @@ impl Transferred {
         matches!(self.result, Self::UNAVAILABLE | Self::BAD_BUFFER)
     }
 
-    /// Validates the result of a transfer of `len` bytes.
-    pub(crate) fn check(&self, len: u64) -> Result<(), Malformed> {
+    /// Validates the result of a transfer of `len` bytes from [`DirectFile::start`].
+    pub(crate) fn check(&self, len: u64, start: Option<u64>) -> Result<(), Malformed> {
         let is_valid = match u64::try_from(self.result) {
-            Ok(done) => done <= len && i64::try_from(self.position).is_ok(),
+            // The position is not used.
+            Ok(0) => true,
+            Ok(done) => {
+                let began = self.position.checked_sub(done);
+                done <= len
+                    && i64::try_from(self.position).is_ok()
+                    && began.is_some_and(|began| start.is_none_or(|start| start == began))
+            }
             // Lower numbers are the kernel's restart codes.
             Err(_) => self.call_result() >= -511 || self.falls_back(),
         };

@@ -154,9 +154,10 @@ fn hints_follow_the_replies() {
 
 #[test]
 fn home_refuses_impossible_results() {
-    let is_valid = |result, position| Transferred { result, position }.check(10).is_ok();
-    assert!(is_valid(10, 0) && is_valid(-5, 0) && is_valid(Transferred::UNAVAILABLE, 0));
-    assert!(
-        !is_valid(11, 0) && !is_valid(1, u64::MAX) && !is_valid(-512, 0) && !is_valid(i64::MIN, 0)
-    );
+    let check = |result, position, start| Transferred { result, position }.check(10, start).is_ok();
+    let is_valid = |result, position| check(result, position, Some(5));
+    assert!(is_valid(10, 15) && is_valid(-5, 0) && is_valid(Transferred::UNAVAILABLE, 0));
+    assert!(!is_valid(11, 16) && !is_valid(10, 14) && !is_valid(-512, 0) && !is_valid(i64::MIN, 0));
+    // An append ends wherever the file does.
+    assert!(check(10, 99, None) && !check(10, 9, None) && !check(1, u64::MAX, None));
 }
