@@ -306,7 +306,8 @@ def tells(cluster):
         for process in jobs:
             values, decisions, where = settled(process)
             expect("node", where.replace("0", "1"), values["node"], 1, process.command)
-            expect("both costs are told", True, float(values["cost"]) > 0 and float(values["best_cost"]) > 0, 1)
+            costs = [values[name].replace("beyond measure", "inf") for name in ("cost", "best_cost")]
+            expect("both costs are told", True, min(map(float, costs)) > 0, 1)
             expect("the best other node is another one", True, values["best"] != values["node"], 1)
             if where != "0":
                 ago, start, to, word, outcome = next(past for past in decisions if past[4] == "moved")
