@@ -54,6 +54,7 @@ struct openmosix_usage {
 
 /* kernel/openmosix/{sched,usage}.c */
 u32 openmosix_running(void);
+bool openmosix_parent_is_running(void);
 void openmosix_sample(struct task_struct *task, struct openmosix_usage *out);
 u32 openmosix_running_threads(struct task_struct *task);
 u32 openmosix_memory_users(struct task_struct *task);

@@ -317,6 +317,17 @@ u32 openmosix_running(void)
 	return running;
 }
 
+/** openmosix_parent_is_running - check whether the current task's parent computes on this node */
+bool openmosix_parent_is_running(void)
+{
+	struct task_struct *parent;
+
+	guard(rcu)();
+	parent = rcu_dereference(current->real_parent);
+	return task_is_running(parent) && !(parent->flags & PF_KTHREAD) &&
+	       !READ_ONCE(parent->openmosix_away);
+}
+
 /* ---- guest usage ---- */
 
 /* Return the CPU time until the first of @timers expires, given the time used so far. */

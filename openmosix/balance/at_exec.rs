@@ -57,8 +57,8 @@ impl ExecSlots {
 }
 
 impl<S: DerefMut<Target = [Member]>> Balancer<S> {
-    /// Decides for a process at its `execve()`, while `runnable` tasks want this node's processors.
-    /// The process takes a slot on the node of the decision, or else here.
+    /// Decides for a process at its `execve()`, while `runnable` tasks other than its parent want
+    /// this node's processors. The process takes a slot on the node of the decision, or else here.
     ///
     /// The caller moves the process with the returned offer, and later calls [`Self::free_slot`].
     pub(crate) fn choose_at_exec(
@@ -71,13 +71,19 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if runnable <= self.own.processors.count().into() {
             return (Decision::stay(Why::Best), None);
         }
-        // Short programs take no slot, and the average is behind. One runnable task may be the
-        // parent, which is about to wait.
-        let own = (runnable - 1).saturating_sub(self.own.present().into());
         let slots = self.own.slots;
-        self.own.slots = slots.max(u16::try_from(own).unwrap_or(u16::MAX));
-        let survey = self.survey(now_ms);
-        let decision = self.decide(now_ms, &survey, process);
+        // Short programs take no slot, and the average is behind. But a task may be runnable only
+        // for a moment, as is likely for all of them on an idle node.
+        if self.own.has_been_busy() {
+            let own = (runnable - 1).saturating_sub(self.own.present().into());
+            self.own.slots = slots.max(u16::try_from(own).unwrap_or(u16::MAX));
+        }
+        let decision = if self.own.is_crowded() {
+            let survey = self.survey(now_ms).without_margin();
+            self.decide(now_ms, &survey, process)
+        } else {
+            Decision::stay(Why::Best)
+        };
         self.own.slots = slots;
         let Some(slot) = decision.to.and_then(|to| self.view.get_mut(to)) else {
             return (

@@ -173,6 +173,30 @@ pub(super) struct Survey {
     nodes: usize,
     /// The nodes where one more process costs least.
     short: Best<Reverse<(Cost, u64)>, NodeId, SHORT>,
+    /// Another node must be clearly better, so that a process does not move back and forth.
+    has_margin: bool,
+}
+
+impl Survey {
+    /// Adapts the survey to a program that starts, and is placed only once.
+    pub(super) fn without_margin(self) -> Self {
+        Self {
+            has_margin: false,
+            ..self
+        }
+    }
+
+    fn doubt(&self) -> u64 {
+        if self.has_margin {
+            DOUBT
+        } else {
+            0
+        }
+    }
+
+    fn is_better(&self, other: Cost, here: Cost) -> bool {
+        other.and_an_eighth() < here || !self.has_margin && other < here
+    }
 }
 
 /// The cost of a process on a node to which it may go.
@@ -197,7 +221,11 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
                 short.offer(Reverse((cost, self.random.next())), slot.vector.node);
             }
         }
-        Survey { nodes, short }
+        Survey {
+            nodes,
+            short,
+            has_margin: true,
+        }
     }
 
     /// Decides for processes whose home is this node, and says how many shall move.
@@ -359,7 +387,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             (None, Some(best), Some(here)) if best.is_costly && best.cost < here => {
                 decision.why = Why::Costly;
             }
-            (None, Some(best), Some(here)) if best.cost.and_an_eighth() < here => {
+            (None, Some(best), Some(here)) if survey.is_better(best.cost, here) => {
                 decision.to = Some(best.node);
                 decision.why = if decision.to == data_node {
                     Why::Data
@@ -446,20 +474,20 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             let short = survey.short.iter().filter_map(|node| self.view.get(node));
             let mut found = false;
             for slot in short {
-                found |= take(self.bid(now_ms, scale, process, slot));
+                found |= take(self.bid(now_ms, survey, scale, process, slot));
             }
             let data = process.usage.data_node.filter(|node| {
                 process.usage.data_bytes > 0 && survey.short.iter().all(|other| other != *node)
             });
             let data = data.and_then(|node| self.view.get(node));
             if let Some(slot) = data.filter(|slot| slot.is_open(now_ms, self.own.platform)) {
-                take(self.bid(now_ms, scale, process, slot));
+                take(self.bid(now_ms, survey, scale, process, slot));
             }
             // Those that it may go to, or that have room for it, need not be the best ones for others.
             if !found {
                 for slot in self.view.slots() {
                     if slot.is_open(now_ms, self.own.platform) {
-                        take(self.bid(now_ms, scale, process, slot));
+                        take(self.bid(now_ms, survey, scale, process, slot));
                     }
                 }
             }
@@ -474,12 +502,13 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     fn bid(
         &self,
         now_ms: u64,
+        survey: &Survey,
         scale: Scale,
         process: &ProcessView<'_>,
         slot: &Member,
     ) -> Option<Bid> {
         let node = slot.vector.node;
-        let place = slot.place(now_ms, DOUBT);
+        let place = slot.place(now_ms, survey.doubt());
         let allowed = process.rules.mask.is_none_or(|mask| mask.allows(node));
         let share = process.usage.share / 10;
         let full = !admission::takes(slot.vector.processors, slot.sent) || slot.keeps_out(share);

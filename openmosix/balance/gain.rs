@@ -6,7 +6,8 @@
 //! therefore spent once more by its guest, and only the rest of the guest's time is work that the
 //! home node has been relieved of. A migration loses if the deputy uses more than that rest.
 
-/// The CPU time, of deputy and guest together, over which one measurement is made.
+/// One measurement covers this much CPU time of deputy and guest together, or this much time in
+/// round trips. On a loaded home node, a process that loses gets little CPU time.
 const WINDOW_MS: u64 = 500;
 
 /// The [weight](AwayTime::loss_weight) of one loss.
@@ -63,6 +64,7 @@ impl AwayTime {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct GainMeter {
     window: AwayTime,
+    waited_ms: u64,
     losing_weight: u8,
     /// The number of migrations that have lost.
     losses: u32,
@@ -70,11 +72,14 @@ pub(crate) struct GainMeter {
 }
 
 impl GainMeter {
-    /// Adds the time that the process has used away since the last call.
-    pub(crate) fn add(&mut self, used: AwayTime) {
+    /// Adds the time that the process has used away since the last call, and the time that it has
+    /// waited in round trips.
+    pub(crate) fn add(&mut self, used: AwayTime, waited_ms: u64) {
         self.window.total_ms = self.window.total_ms.saturating_add(used.total_ms);
         self.window.home_ms = self.window.home_ms.saturating_add(used.home_ms);
-        if self.window.total_ms >= WINDOW_MS {
+        self.waited_ms = self.waited_ms.saturating_add(waited_ms);
+        if self.window.total_ms.max(self.waited_ms) >= WINDOW_MS {
+            self.waited_ms = 0;
             let window = AwayTime {
                 is_filling: used.is_filling,
                 ..core::mem::take(&mut self.window)
@@ -94,7 +99,7 @@ impl GainMeter {
                 now_ms.saturating_add(BACKOFF_MS << self.losses.min(MAX_DOUBLINGS));
             self.losses = self.losses.saturating_add(1);
         }
-        (self.window, self.losing_weight) = (AwayTime::default(), 0);
+        (self.window, self.waited_ms, self.losing_weight) = (AwayTime::default(), 0, 0);
     }
 
     /// Returns whether the process belongs at home, because it loses or has recently lost.

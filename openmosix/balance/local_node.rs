@@ -266,6 +266,16 @@ impl LocalNode {
         self.present.saturating_add(self.coming.guests)
     }
 
+    /// Returns whether this node's own processes have recently used most of its processors.
+    pub(super) fn has_been_busy(&self) -> bool {
+        self.local.get() >= u32::from(self.processors.count()) * PROCESS * 3 / 4
+    }
+
+    /// Returns whether a process has to wait for a processor at least half of the time.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.place().running >= u32::from(self.processors.count()) * PROCESS + PROCESS / 2
+    }
+
     /// Returns the processes that run.
     pub(crate) fn running(&self) -> Running {
         Running {

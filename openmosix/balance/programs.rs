@@ -32,7 +32,7 @@ pub(crate) struct ProgramRun {
     pub(crate) home_ms: Option<u64>,
     /// As in [`AwayTime`].
     pub(crate) is_filling: bool,
-    /// The process has exited at home, where no other task was waiting for a processor.
+    /// At its exit, the process would have had a processor of its home node to itself.
     pub(crate) is_alone: bool,
     /// The calls that a guest would forward, and their bytes.
     pub(crate) calls: u64,
@@ -103,17 +103,13 @@ impl ProgramHistory {
             return;
         }
         let scaled = |count: u64| count.saturating_mul(cpu_ms) / used_ms.max(1);
-        // A short run counts more than a long one: placing a short run is the costlier mistake.
-        let old_quarters = match self.cpu_ms {
-            0 => 0,
-            old_ms if cpu_ms < old_ms => 1,
-            _ => 2,
-        };
+        let is_first = self.cpu_ms == 0;
         let mix = |old: u64, new: u64| {
-            let sum = old
-                .saturating_mul(old_quarters)
-                .saturating_add(new.saturating_mul(4 - old_quarters));
-            sum.div_ceil(4)
+            if is_first {
+                new
+            } else {
+                old.saturating_add(new).div_ceil(2)
+            }
         };
         self.calls = mix(self.calls, scaled(run.calls));
         self.bytes = mix(self.bytes, scaled(run.bytes));

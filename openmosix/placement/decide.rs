@@ -291,7 +291,7 @@ fn place_program(state: &Arc<TaskState>, uses: &Uses, history: &ProgramHistory) 
         resident: 0,
         ..moment.view(&snapshot)
     };
-    let runnable = sample::runnable();
+    let runnable = sample::runnable_without_parent();
     if let Some(decided) = cluster::with(|it| it.choose_at_exec(now_ms(), &view, runnable)) {
         process.take_slot(decided.0.to.unwrap_or(moment.home));
         order(state, view.at, decided);

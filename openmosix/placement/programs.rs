@@ -94,13 +94,12 @@ pub(crate) fn add_run(process: Option<&Process>) {
     // Counting the runnable tasks is too slow for every exit.
     let usual_ms = history(uses.program).map_or(0, |it| it.remaining_ms(0));
     let is_shorter = usual_ms >= SHORT_MS && uses.cpu_ns / MS < usual_ms;
+    let wanting = || super::sample::runnable_without_parent() + u32::from(away.is_some());
     let run = ProgramRun {
         cpu_ms: uses.cpu_ns / MS,
         home_ms: away.map(|_| uses.system_ns / MS),
         is_filling: away.is_some_and(|calls| calls.is_filling_since(&CallCounts::default())),
-        is_alone: away.is_none()
-            && is_shorter
-            && super::sample::runnable() <= machine::cpus().into(),
+        is_alone: is_shorter && wanting() <= machine::cpus().into(),
         calls: forwarded(uses.calls),
         bytes: forwarded(uses.bytes),
     };

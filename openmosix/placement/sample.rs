@@ -11,10 +11,15 @@ use crate::{
 };
 
 /// Returns the number of tasks that run or wait for a processor.
-pub(super) fn runnable() -> u32 {
+fn runnable() -> u32 {
     // Deputies do not count: their processes compute elsewhere. They are awake for moments, often in the same tick as the
     // task that takes the sample.
     machine::running().saturating_sub(deputy::table::running())
+}
+
+/// Like [`runnable`], without the parent of the current task, which is usually about to wait.
+pub(super) fn runnable_without_parent() -> u32 {
+    runnable().saturating_sub(machine::parent_is_running().into())
 }
 
 /// Takes a sample.

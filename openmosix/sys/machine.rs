@@ -21,6 +21,12 @@ pub(crate) fn running() -> u32 {
     unsafe { bindings::openmosix_running() }
 }
 
+/// Returns whether the parent of the current task is runnable, and not a deputy.
+pub(crate) fn parent_is_running() -> bool {
+    // SAFETY: Always safe to call.
+    unsafe { bindings::openmosix_parent_is_running() }
+}
+
 /// Bytes of memory.
 pub(crate) fn memory() -> u64 {
     let mut info = bindings::sysinfo::default();

@@ -142,11 +142,15 @@ impl UsageWatch {
         counters.data_bytes = counters.data_bytes.saturating_add(data_bytes);
         self.statistics.add(now_ms, *counters);
         match self.system_ns.filter(|_| away) {
-            Some(then_ns) => self.gain.add(AwayTime {
-                total_ms: used_ms,
-                home_ms: uses.system_ns.saturating_sub(then_ns) / MS,
-                is_filling: traffic.is_filling_since(&self.traffic),
-            }),
+            Some(then_ns) => {
+                let used = AwayTime {
+                    total_ms: used_ms,
+                    home_ms: uses.system_ns.saturating_sub(then_ns) / MS,
+                    is_filling: traffic.is_filling_since(&self.traffic),
+                };
+                let waited_us = traffic.overhead_us.saturating_sub(self.traffic.overhead_us);
+                self.gain.add(used, waited_us / 1_000);
+            }
             None => self.gain.at_home(now_ms),
         }
         Self {

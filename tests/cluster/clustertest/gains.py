@@ -109,7 +109,7 @@ def history(cluster):
             return bool(moves(process))
 
         stack.enter_context(balanced(cluster))
-        home.until(LOAD, r"^\d\d?$", LONG)
+        home.until(LOAD, r"^\d$", LONG)
         expect("a long program leaves an idle node", False, is_placed(long), 1, long)
         stack.enter_context(burning(home, 2, LOCK))
         home.until(LOAD, r"^(1[7-9]\d|[2-9]\d\d)$", LONG)

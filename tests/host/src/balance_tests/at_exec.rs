@@ -88,6 +88,16 @@ fn a_burst_fills_all_nodes_and_processors() {
 }
 
 #[test]
+fn a_slightly_slower_node_gets_its_half() {
+    let mut cluster = loaded(0, 1);
+    cluster.now += PERIOD_MS;
+    cluster.tell(1, 2, |it| {
+        it.processors = Processors::new(1, STANDARD_SPEED * 88 / 100);
+    });
+    assert_eq!(burst(&mut cluster, 4), [2, 2]);
+}
+
+#[test]
 fn a_sequential_loop_stays_home() {
     // Even if the average still includes processes that have ended.
     for average in [0, 1, 8] {
@@ -102,10 +112,10 @@ fn a_sequential_loop_stays_home() {
 
 #[test]
 fn a_task_that_is_runnable_for_a_moment_drives_no_program_away() {
-    // The shell has not begun to wait for its child yet.
+    // Daemons have woken up.
     let mut cluster = loaded(0, 1);
-    for _ in 0..100 {
-        assert_eq!(start(&mut cluster, 2), 1);
+    for runnable in 2..100 {
+        assert_eq!(start(&mut cluster, runnable), 1);
         cluster.node(1).free_slot(id(1));
     }
 }

@@ -19,7 +19,7 @@ const fn away(total_ms: u64, home_ms: u64) -> AwayTime {
 /// Adds `used` until the process loses, and returns how often that was.
 fn lose(meter: &mut GainMeter, now_ms: u64, used: AwayTime) -> usize {
     let is_enough = |_: &usize| {
-        meter.add(used);
+        meter.add(used, 0);
         meter.loses(now_ms)
     };
     (1..10_000).find(is_enough).expect("it never loses")
@@ -57,7 +57,7 @@ fn a_process_that_computes_or_sleeps_never_loses() {
     for used in [GAINING, AwayTime::default()] {
         let mut meter = GainMeter::default();
         for _ in 0..1_000 {
-            meter.add(used);
+            meter.add(used, 0);
             assert!(!meter.loses(0));
         }
     }
@@ -67,9 +67,9 @@ fn a_process_that_computes_or_sleeps_never_loses() {
 fn single_losing_measurements_undo_nothing() {
     let mut meter = GainMeter::default();
     for _ in 0..100 {
-        meter.add(away(60_000, 60_000));
+        meter.add(away(60_000, 60_000), 0);
         assert!(!meter.loses(0));
-        meter.add(GAINING);
+        meter.add(GAINING, 0);
     }
 }
 
@@ -81,10 +81,21 @@ fn small_samples_add_up() {
 }
 
 #[test]
+fn waiting_for_a_loaded_home_node_ends_a_measurement() {
+    for (used, loses) in [(away(100, 50), true), (away(100, 10), false)] {
+        let mut meter = GainMeter::default();
+        meter.add(used, 800);
+        assert!(!meter.loses(0));
+        meter.add(used, 800);
+        assert_eq!(meter.loses(0), loses);
+    }
+}
+
+#[test]
 fn a_process_that_recovers_before_it_returns_may_stay_away() {
     let mut meter = GainMeter::default();
     lose(&mut meter, 0, LOSING);
-    meter.add(GAINING);
+    meter.add(GAINING, 0);
     assert!(!meter.loses(0));
     meter.at_home(0);
     assert!(!meter.loses(0));
@@ -95,7 +106,7 @@ fn a_return_discards_an_unfinished_measurement() {
     let needed = lose(&mut GainMeter::default(), 0, away(10, 5));
     let mut meter = GainMeter::default();
     for _ in 1..needed {
-        meter.add(away(10, 5));
+        meter.add(away(10, 5), 0);
     }
     meter.at_home(0);
     assert!(!meter.loses(0));
@@ -136,9 +147,9 @@ fn samples_at_home_do_not_extend_the_stay() {
 #[test]
 fn extreme_times_do_not_overflow() {
     let mut meter = GainMeter::default();
-    meter.add(away(1, 1));
+    meter.add(away(1, 1), 0);
     for _ in 0..1_000 {
-        meter.add(away(u64::MAX, u64::MAX));
+        meter.add(away(u64::MAX, u64::MAX), 0);
     }
     assert!(meter.loses(0));
     meter.at_home(u64::MAX - 1);
@@ -159,12 +170,12 @@ fn filling_the_caches_is_undone_later_but_not_never() {
 fn one_gaining_measurement_does_not_end_a_series_of_losses() {
     let mut meter = GainMeter::default();
     for _ in 0..100 {
-        meter.add(LOSING);
+        meter.add(LOSING, 0);
     }
-    meter.add(GAINING);
+    meter.add(GAINING, 0);
     assert!(meter.loses(0));
     for _ in 0..2 {
-        meter.add(GAINING);
+        meter.add(GAINING, 0);
     }
     assert!(!meter.loses(0));
 }

@@ -61,11 +61,9 @@ fn little_remains_near_the_typical_time_and_much_beyond_it() {
 }
 
 #[test]
-fn a_short_run_counts_more_than_a_long_one() {
-    let (short, long) = (at_home(400), at_home(4_000));
-    let fell = 4_000 - after(&[long, short]).remaining_ms(0);
-    let rose = after(&[short, long]).remaining_ms(0) - 400;
-    assert!(rose > 0 && fell > rose, "{fell} {rose}");
+fn two_short_runs_do_not_hide_that_a_program_runs_long() {
+    let history = after(&[at_home(1_500), at_home(60), at_home(60)]);
+    assert_eq!(history.remaining_ms(0), 420);
 }
 
 #[test]
@@ -77,7 +75,7 @@ fn a_run_without_measurable_time_still_counts() {
 #[test]
 fn one_very_long_run_is_soon_outweighed() {
     let mut runs = vec![at_home(DAY_MS)];
-    runs.extend([at_home(10); 6]);
+    runs.extend([at_home(10); 10]);
     let expected_ms = after(&runs).remaining_ms(0);
     assert!(expected_ms < 100, "{expected_ms}");
 }
