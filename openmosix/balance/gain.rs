@@ -10,6 +10,9 @@
 /// round trips. On a loaded home node, a process that loses gets little CPU time.
 const WINDOW_MS: u64 = 500;
 
+/// The least CPU time of a measurement. A few clock ticks say nothing.
+const MIN_CPU_MS: u64 = 100;
+
 /// The [weight](AwayTime::loss_weight) of one loss.
 pub(super) const LOSS: u8 = 4;
 
@@ -78,7 +81,8 @@ impl GainMeter {
         self.window.total_ms = self.window.total_ms.saturating_add(used.total_ms);
         self.window.home_ms = self.window.home_ms.saturating_add(used.home_ms);
         self.waited_ms = self.waited_ms.saturating_add(waited_ms);
-        if self.window.total_ms.max(self.waited_ms) >= WINDOW_MS {
+        let total_ms = self.window.total_ms;
+        if total_ms >= MIN_CPU_MS && total_ms.max(self.waited_ms) >= WINDOW_MS {
             self.waited_ms = 0;
             let window = AwayTime {
                 is_filling: used.is_filling,
