@@ -183,6 +183,10 @@ impl DirectTable {
     pub(crate) fn complete(&mut self, call: &DataCall, done: &Transferred) {
         if let Some(it) = self.find(call.fd) {
             it.progress.add(call.is_write, call.offset.is_none(), done);
+            if it.progress.is_in_doubt {
+                // Home orders the next access after the write.
+                it.expires_ms = 0;
+            }
         }
     }
 

@@ -212,6 +212,9 @@ impl DirectShares {
     /// Replays the calls that the guest has made on a descriptor that was handed over.
     pub(crate) fn replay(&self, progress: &DirectProgress) -> Result {
         RemoteDescriptor::with(progress.fd, true, |descriptor| {
+            if let Some(share) = self.find(descriptor).filter(|_| progress.is_in_doubt) {
+                share.abandon();
+            }
             let generation = descriptor.file().state().generation();
             account(descriptor, progress, true, generation);
         })

@@ -78,6 +78,8 @@ pub(crate) struct DirectProgress {
     pub(crate) bytes: [u64; 2],
     /// The highest position that a write has reached.
     pub(crate) end: u64,
+    /// The last call is a write that is [in doubt](Transferred::IN_DOUBT).
+    pub(crate) is_in_doubt: bool,
 }
 
 impl DirectProgress {
@@ -89,6 +91,7 @@ impl DirectProgress {
             calls: [0; 2],
             bytes: [0; 2],
             end: 0,
+            is_in_doubt: false,
         }
     }
 
@@ -102,6 +105,7 @@ impl DirectProgress {
         };
         let len = u64::try_from(done.result).unwrap_or(0);
         (*calls, *bytes) = (calls.wrapping_add(1), bytes.wrapping_add(len));
+        self.is_in_doubt |= done.result == Transferred::IN_DOUBT;
         if is_write && len > 0 {
             self.end = self.end.max(done.position);
         }
@@ -175,7 +179,8 @@ impl From<Deferred> for JournalEntry {
             Deferred::Direct(it) => {
                 let ([reads, writes], [read, written]) = (it.calls, it.bytes);
                 let calls = u64::from(reads) | u64::from(writes) << 32;
-                (13, it.fd, [it.position, calls, read, written, it.end])
+                let kind = if it.is_in_doubt { 14 } else { 13 };
+                (kind, it.fd, [it.position, calls, read, written, it.end])
             }
         };
         Self { kind, number, args }
@@ -225,12 +230,13 @@ impl TryFrom<JournalEntry> for Deferred {
             10 => Self::Seek { fd, position: a },
             11 => Self::Close { fd },
             12 => Self::Reads { calls: a, bytes: b },
-            13 => Self::Direct(DirectProgress {
+            13 | 14 => Self::Direct(DirectProgress {
                 fd,
                 position: a,
                 calls: [b as u32, (b >> 32) as u32],
                 bytes: [c, d],
                 end: e,
+                is_in_doubt: entry.kind == 14,
             }),
             _ => return Err(Malformed),
         };

@@ -211,8 +211,10 @@ impl OpenFile {
 
     #[inline(never)]
     fn lock_handle(&self, file: &MfsFile) -> Result<HandleRef> {
-        if let Some(locks) = &self.handles.lock().locks {
-            return Ok(locks.clone());
+        let known = self.handles.lock().locks.clone();
+        if let Some(locks) = known {
+            // The request may convert a lock, which admits others like an unlock.
+            return self.cache.server.wait_for_abandoned().map(|()| locks);
         }
         let mut call = FileCall::new(OpCode::Duplicate, 0);
         call.set_file(file);
@@ -225,7 +227,8 @@ impl OpenFile {
         Ok(locks.clone())
     }
 
-    /// Releases a lock. A dying task leaves that to a worker, which waits for its last changes.
+    /// Releases a lock. A worker does that for a dying task, and while an abandoned change, which the
+    /// lock may protect, can still be running.
     pub(super) fn unlock(&self, lock: RangeLock, flags: u32) -> Result {
         let server = self.cache.server;
         let handle = match &*self.handles.lock() {
@@ -258,7 +261,7 @@ impl OpenFile {
                 .map(drop)
                 .or_else(|error| handle.is_stale().then_some(()).ok_or(error))
         };
-        if !is_dying() || server.local.is_some() {
+        if !(is_dying() || server.has_abandoned()) || server.local.is_some() {
             match send() {
                 Err(error) if error == EINTR => {}
                 result => return result,

@@ -120,7 +120,7 @@ pub(crate) fn start() -> Result {
     Ok(())
 }
 
-/// Delays the release of killed tasks' locks until it is dropped.
+/// Delays the release of locks until it is dropped.
 pub(super) struct UnlockBarrier(&'static FileServer);
 
 impl Drop for UnlockBarrier {

@@ -27,6 +27,8 @@ FILE = "/file"
 SECONDS = 600
 # More than a case needs for its migration and its code, and much less than its data.
 OVERHEAD = 3 * MIB
+# Takes a shared lock with the given option, and prints the size of the file.
+LOCKER = f"exec 3<{DISK}{FILE}.lock; flock -s %s 3 && stat -c %%s {DISK}{FILE}"
 
 
 def command(case, node, place=DISK):
@@ -109,19 +111,61 @@ def killed(node, cluster):
             expect("the size after the guest has ended", size, MIB + 16 * records(cluster), SERVER)
 
 
+@contextlib.contextmanager
+def held_write(server):
+    """Freeze the disk, and wait until a write is blocked there."""
+    server.must(["fsfreeze", "-f", DISK])
+    try:
+        is_held = ["sh", "-c", "grep -qs percpu_rwsem_wait /proc/[0-9]*/stack"]
+        until(lambda: "no write waits", lambda: not server.run(is_held)["status"])
+        yield
+    finally:
+        server.must(["fsfreeze", "-u", DISK])
+
+
+@contextlib.contextmanager
+def unreachable_server(cluster):
+    """Cut only the path from the third node to the server."""
+    third = cluster[THIRD]
+    route = ["blackhole", third.read(f"/proc/hpc/nodes/{SERVER}/address").strip()]
+    third.must(["ip", "route", "add", *route])
+    try:
+        yield
+    finally:
+        third.must(["ip", "route", "del", *route])
+        cluster.whole()
+
+
+def fenced(case, is_killed, cluster):
+    """A lock stays exclusive while a write under it may still run, whichever process gives it up."""
+    home, server = cluster[HOME], cluster[SERVER]
+    with (switched(cluster[THIRD], silence_ms=10000), exported(cluster, HOME),
+          home.start(command(case, THIRD)) as job, contextlib.ExitStack() as stack):
+        child = job.expect(r"child \d+\n", SECONDS).split()[1]
+        job.expect("written 299", SECONDS)
+        with held_write(server):
+            if is_killed:
+                home.must(["kill", "-9", child])
+            else:
+                stack.enter_context(unreachable_server(cluster))
+            pid = job.expect(r"converting \d+\n", SECONDS).split()[1]
+            # An unlock returns, and a downgrade waits in flock().
+            home.until(f"/proc/{pid}/syscall", "^(34|73) " if case == "downgrade" else "^34 ", LONG)
+            expect("the status of another locker", 1, server.run(["sh", "-c", LOCKER % "-n"])["status"], SERVER)
+        size = int(server.shell(LOCKER % "", LONG))
+        expect("the size that the next holder has seen", size, MIB + 16 * records(cluster), SERVER)
+        if not is_killed:
+            home.must(["kill", "-9", child])
+
+
 def outage(seconds, cut, cluster):
     with appending(cluster, THIRD) as writer:
         # The server holds a write until the cut, so that it is the reply that gets lost.
         server = cluster[SERVER]
-        server.must(["fsfreeze", "-f", DISK])
         with contextlib.ExitStack() as stack:
-            try:
-                is_held = ["sh", "-c", "grep -qs percpu_rwsem_wait /proc/[0-9]*/stack"]
-                until(lambda: "no write waits", lambda: not server.run(is_held)["status"])
+            with held_write(server):
                 stack.enter_context(disconnected(cluster, cut))
                 end, segments = time.monotonic() + seconds, retransmitted(server)
-            finally:
-                server.must(["fsfreeze", "-u", DISK])
             until(lambda: "no segment was lost", lambda: retransmitted(server) > segments)
             time.sleep(max(0, end - time.monotonic()))
         before = records(cluster)
@@ -194,6 +238,10 @@ def register():
         add(f"direct/refused/{place}", refused.__doc__.rstrip("."), partial(refused, node), 3, slow=True)
     add("direct/unmigrated", "The cases expect the results of a process at home",
         partial(behaves, ("children", "threads", "errors", "mapped", "watched", "told"), 0), 3, slow=True)
+    for name, case, is_killed in (("unlock", "unlock", True), ("downgrade", "downgrade", True),
+                                  ("in-doubt", "unlock", False)):
+        add(f"direct/fenced/{name}", fenced.__doc__.rstrip("."), partial(fenced, case, is_killed), 3,
+            slow=is_killed, long=not is_killed, debug=name == "unlock")
     single("direct/off", switched_off, 3, slow=True)
     single("direct/lost-reply", lost_reply, 3, debug=True)
     add("direct/outage/short", "Direct appends wait while the guest's node is cut off",

@@ -271,6 +271,28 @@ def append(node, path):
             print("written", number, flush=True)
 
 
+def guarded(conversion, node, path):
+    """Holds a lock for a child that appends, and converts it when the child has failed or died."""
+    lock = os.open(path + ".lock", CREATE)
+    fcntl.flock(lock, fcntl.LOCK_EX)
+    if os.fork():
+        os.wait()
+    else:
+        print("child", os.getpid(), flush=True)
+        append(node, path)
+    print("converting", os.getpid(), flush=True)
+    fcntl.flock(lock, conversion)
+    signal.pause()
+
+
+def unlock(node, path):
+    guarded(fcntl.LOCK_UN, node, path)
+
+
+def downgrade(node, path):
+    guarded(fcntl.LOCK_SH, node, path)
+
+
 def reread(node, path):
     """Reads the file again and again, as if it were larger than the cache."""
     fd = os.open(path, os.O_RDONLY)

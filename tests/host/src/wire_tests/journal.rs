@@ -18,8 +18,18 @@ const ENTRY_LEN: usize = 48;
 const CALL_FIXED: usize = 128;
 
 /// Returns one change of each kind, in the order of their numbers, with the given field values.
-fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 13] {
+fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 14] {
     let fd = number;
+    let direct = |is_in_doubt| {
+        Deferred::Direct(DirectProgress {
+            fd,
+            position: a,
+            calls: [b as u32, (b >> 32) as u32],
+            bytes: [c, d],
+            end: e,
+            is_in_doubt,
+        })
+    };
     [
         Deferred::Grown { start: a },
         Deferred::Mask { blocked: a },
@@ -58,13 +68,8 @@ fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 13] {
         Deferred::Seek { fd, position: a },
         Deferred::Close { fd },
         Deferred::Reads { calls: a, bytes: b },
-        Deferred::Direct(DirectProgress {
-            fd,
-            position: a,
-            calls: [b as u32, (b >> 32) as u32],
-            bytes: [c, d],
-            end: e,
-        }),
+        direct(false),
+        direct(true),
     ]
 }
 
@@ -143,7 +148,7 @@ fn journals_are_bounded() {
 fn the_journal_of_a_call_ends_before_its_data() {
     let bytes = [&[0; CALL_FIXED][..], &counted(&samples()), b"data"].concat();
     let call = Call::decode(&bytes).unwrap();
-    assert_eq!(call.journal.iter().count(), 13);
+    assert_eq!(call.journal.iter().count(), 14);
     assert_eq!(call.data, b"data");
     for len in 0..bytes.len() - call.data.len() {
         assert_eq!(Call::decode(&bytes[..len]), Err(Malformed), "{len}");
