@@ -6,8 +6,8 @@ import math
 
 GROUPS = (
     ("Everyday jobs on two nodes", ("everyday_", "make_j")),
-    ("Forwarded system calls", ("forwarded_", "fork")),
-    ("Migration", ("freeze_", "image_")),
+    ("System calls of guests", ("local_", "forwarded_", "fork")),
+    ("Migration", ("freeze_", "image_", "tls_")),
     ("Computation, and calls of unmigrated processes", ("cpu_bound", "futex_", "unmoved_call")),
     ("oMFS", ("files_", "direct_")),
     ("Load balancing", ("makespan_", "idle_", "spread_")),
@@ -23,8 +23,8 @@ TICKS = (1, 2, 5)
 
 
 def more_is_better(one):
-    """A rate of data: of all other figures less is better."""
-    return one["unit"] == "MB/s"
+    """Returns whether the figure is a data rate or a count of local calls."""
+    return one["unit"] in ("MB/s", "calls")
 
 
 def reach(results):
