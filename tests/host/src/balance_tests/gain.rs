@@ -82,7 +82,11 @@ fn small_samples_add_up() {
 
 #[test]
 fn waiting_for_a_loaded_home_node_ends_a_measurement() {
-    for (used, loses) in [(away(100, 50), true), (away(100, 10), false), (away(4, 4), false)] {
+    for (used, loses) in [
+        (away(100, 50), true),
+        (away(100, 10), false),
+        (away(4, 4), false),
+    ] {
         let mut meter = GainMeter::default();
         meter.add(used, 800);
         assert!(!meter.loses(0));

@@ -83,7 +83,10 @@ fn home_learns_the_position_and_the_counts_once() {
 #[test]
 fn home_learns_of_a_write_in_doubt_before_the_next_access() {
     let mut table = table();
-    table.complete(&call(SYS_write, FD, 0), &Transferred::failed(Transferred::IN_DOUBT));
+    table.complete(
+        &call(SYS_write, FD, 0),
+        &Transferred::failed(Transferred::IN_DOUBT),
+    );
     assert!(!is_usable(&mut table, SYS_write) && !is_usable(&mut table, SYS_read));
     let sent = JournalEntry::from(table.take_changes().next().unwrap());
     assert!(matches!(Deferred::try_from(sent), Ok(Deferred::Direct(it)) if it.is_in_doubt));
