@@ -116,7 +116,7 @@ impl Deputy {
         self.stream.send(*seq, &Redirect { file })?;
         let mut grace = None;
         loop {
-            // A receive that need not wait checks neither signals nor its deadline.
+            // A receive that need not wait does not check its deadline.
             if grace.is_none() && fatal_signal_pending() {
                 grace = Some(Deadline::ms(KILLED_MS));
             }
@@ -144,7 +144,7 @@ impl Deputy {
                 }
                 _ => {
                     *seq = frame.seq();
-                    return Ok(frame.read()?);
+                    return frame.read();
                 }
             }
         }
