@@ -94,7 +94,11 @@ fn a_slightly_slower_node_gets_its_half() {
     cluster.tell(1, 2, |it| {
         it.processors = Processors::new(1, STANDARD_SPEED * 88 / 100);
     });
-    assert_eq!(burst(&mut cluster, 4), [2, 2]);
+    // Like a compiler, it loses a fifth of its time in calls to home.
+    let mut compiler = program();
+    compiler.usage.calls = 1_000;
+    let targets = [1, 2, 2, 3].map(|runnable| decide(&mut cluster, &compiler, runnable).to);
+    assert_eq!(targets, [None, Some(id(2)), None, Some(id(2))]);
 }
 
 #[test]
