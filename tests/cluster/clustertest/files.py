@@ -174,7 +174,7 @@ def own(cluster):
         home.shell(f"mkdir {early} {late}; mount -t tmpfs early {early}; echo one > {early}/file")
         ends_all.callback(home.shell, f"umount {early}")
         for _ in range(20):
-            has("all who come first", "one\n" * 8, f"for i in 1 2 3 4 5 6 7 8; do {user} cat /mfs/1{early}/file & done; wait")
+            has("all who come first", "one\n" * 8, f"for i in 1 2 3 4 5 6 7 8; do {user} cat /mfs/1{early}/file 2>&1 & done; wait")
             has("what is mounted after umount", "", "umount /mfs; ! grep ' /mfs' /proc/mounts; mount -t mfs mfs /mfs")
         has("the same file", "one\n", f"test /mfs/1{early}/file -ef {early}/file && cat /mfs/1{early}/file")
         has("its name", f"/mfs/1{early}\n", f"cd /mfs/1{early} && pwd -P")
