@@ -195,8 +195,7 @@ struct inode *mfs_nodes_root(struct super_block *sb);
 
 /* own.c */
 int mfs_bind_own(const struct path *at);
-int mfs_await_own(void);
-bool mfs_is_own_complete(void);
+int mfs_manage(const struct path *at, bool rcu);
 
 /* pages.c */
 extern const struct address_space_operations mfs_address_space_operations;

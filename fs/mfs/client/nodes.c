@@ -91,7 +91,13 @@ static struct inode *find(struct super_block *sb, const char *name)
 
 static struct dentry *lookup(struct inode *dir, struct dentry *dentry, unsigned int flags)
 {
-	return d_splice_alias(find(dir->i_sb, dentry->d_name.name), dentry);
+	struct inode *inode = find(dir->i_sb, dentry->d_name.name);
+
+	if (!IS_ERR_OR_NULL(inode) && IS_AUTOMOUNT(inode)) {
+		guard(spinlock)(&dentry->d_lock);
+		dentry->d_flags |= DCACHE_MANAGE_TRANSIT;
+	}
+	return d_splice_alias(inode, dentry);
 }
 
 static int revalidate(struct inode *dir, const struct qstr *name, struct dentry *dentry,
@@ -102,20 +108,16 @@ static int revalidate(struct inode *dir, const struct qstr *name, struct dentry 
 	if (inode && !S_ISDIR(inode->i_mode))
 		return 1;
 	/* The list of nodes is behind a lock that sleeps: a node that is mounted is used without it. */
-	if (flags & LOOKUP_RCU) {
-		bool mounted = inode && d_mountpoint(dentry);
-
-		/* Mounted first, then complete. */
-		smp_rmb();
-		return mounted && mfs_is_own_complete() ? 1 : -ECHILD;
-	}
+	if (flags & LOOKUP_RCU)
+		return inode && d_mountpoint(dentry) ? 1 : -ECHILD;
 	/* Nodes come and go. */
-	return mfs_await_own() ?: inode && is_node(inode->i_ino);
+	return inode && is_node(inode->i_ino);
 }
 
 static const struct dentry_operations dentry_operations = {
 	.d_revalidate = revalidate,
 	.d_automount = mfs_automount,
+	.d_manage = mfs_manage,
 };
 
 static int iterate(struct file *file, struct dir_context *context)
@@ -151,13 +153,10 @@ static const struct file_operations root_operations = {
 /** mfs_nodes_root - the directory of all nodes */
 struct inode *mfs_nodes_root(struct super_block *sb)
 {
-	static struct lock_class_key above_nodes;
 	struct inode *inode = new_inode_of(sb, ROOT_INO, S_IFDIR | 0555);
 
 	if (IS_ERR(inode))
 		return inode;
-	/* A look-up in here waits for own files to be bound, and that locks the directory of this node. */
-	lockdep_set_class(&inode->i_rwsem, &above_nodes);
 	set_default_d_op(sb, &dentry_operations);
 	inode->i_op = &root_inode_operations;
 	inode->i_fop = &root_operations;

@@ -28,22 +28,6 @@
 /* Held until all file systems are there: without them a path would lead to the directories that they cover. */
 static DEFINE_MUTEX(binding);
 
-/** mfs_await_own - wait until the files of this node are complete; %-EINTR if the task is killed */
-int mfs_await_own(void)
-{
-	int error = mutex_lock_killable(&binding);
-
-	if (!error)
-		mutex_unlock(&binding);
-	return error;
-}
-
-/** mfs_is_own_complete - need nobody wait for the files of this node? */
-bool mfs_is_own_complete(void)
-{
-	return !mutex_is_locked(&binding);
-}
-
 /* Is @at the directory of this node, and not one of tests that go by the network? */
 static bool is_own(const struct path *at)
 {
@@ -166,4 +150,37 @@ int mfs_bind_own(const struct path *at)
 	}
 	path_put(&root);
 	return error;
+}
+
+/**
+ * mfs_manage - hold a path walk back until the files of this node are complete
+ * @at: the directory of a node, which the walk is about to enter
+ * @rcu: the walk may not sleep
+ *
+ * The walk looks for a mount only after this. If there were none yet, it could find one that another task has only
+ * begun to fill. So this mounts the directory itself, even for a walk that does not trigger automounts.
+ *
+ * Return: 0, %-ECHILD if the walk has to sleep, or %-EINTR if the task is killed
+ */
+int mfs_manage(const struct path *at, bool rcu)
+{
+	struct path point = *at;
+	bool mounted;
+
+	if (!is_own(at))
+		return 0;
+	mounted = path_is_mountpoint(at);
+	/* Pairs with the lock of the mounts, which bind() takes while it holds @binding. */
+	smp_rmb();
+	if (mounted && !mutex_is_locked(&binding))
+		return 0;
+	if (rcu)
+		return -ECHILD;
+	/* If this fails and the walk needs the mount, its own attempt reports the error. */
+	if (!mounted)
+		finish_automount(mfs_automount(&point), at);
+	if (mutex_lock_killable(&binding))
+		return -EINTR;
+	mutex_unlock(&binding);
+	return 0;
 }

@@ -14,6 +14,27 @@ from .scenario import add, single
 DATA = "/var/tmp/files"
 SHOWN = 60  # lines of a difference
 
+# Threads race to be the first in a new mount of /mfs, and print their errors.
+FIRST_READERS = """
+import ctypes, os, sys, threading
+ROUNDS, READERS = 1000, 8
+libc, barrier = ctypes.CDLL(None), threading.Barrier(READERS + 1)
+def read():
+    for _ in range(ROUNDS):
+        barrier.wait()
+        try:
+            os.close(os.open("/mfs/1" + sys.argv[1] + "/file", os.O_RDONLY))
+        except OSError as error:
+            print(error)
+        barrier.wait()
+for _ in range(READERS):
+    threading.Thread(target=read, daemon=True).start()
+for _ in range(ROUNDS):
+    barrier.wait()
+    barrier.wait()
+    assert libc.umount(b"/mfs") == libc.mount(b"mfs", b"/mfs", b"mfs", 0, None) == 0
+"""
+
 
 @contextlib.contextmanager
 def mounted(cluster, *numbers, options="defaults"):
@@ -173,9 +194,9 @@ def own(cluster):
     with mounted(cluster, 1), contextlib.ExitStack() as ends_all:
         home.shell(f"mkdir {early} {late}; mount -t tmpfs early {early}; echo one > {early}/file")
         ends_all.callback(home.shell, f"umount {early}")
-        for _ in range(20):
-            has("all who come first", "one\n" * 8, f"for i in 1 2 3 4 5 6 7 8; do {user} cat /mfs/1{early}/file 2>&1 & done; wait")
-            has("what is mounted after umount", "", "umount /mfs; ! grep ' /mfs' /proc/mounts; mount -t mfs mfs /mfs")
+        expect("failures of concurrent first readers", "", home.must(["python3", "-c", FIRST_READERS, early], seconds=300), 1)
+        has("a first reader who is not root", "one\n", f"{user} cat /mfs/1{early}/file")
+        has("what is mounted after umount", "", "umount /mfs; ! grep ' /mfs' /proc/mounts; mount -t mfs mfs /mfs")
         has("the same file", "one\n", f"test /mfs/1{early}/file -ef {early}/file && cat /mfs/1{early}/file")
         has("its name", f"/mfs/1{early}\n", f"cd /mfs/1{early} && pwd -P")
         has("what is not for other nodes", "", "ls /mfs/1/proc /mfs/1/sys /mfs/1/mfs | sed '/:$/d; /^$/d'")
