@@ -24,7 +24,7 @@ enum openmosix_data {
  * @task: the sampled task
  * @program: a hash of the executable, the command name and the user; 0 for a guest
  * @cpu_ns: CPU time
- * @system_ns: the part of @cpu_ns in the kernel; a migrated process adds only its deputy's
+ * @user_ns: the part of @cpu_ns in user mode; a migrated process adds all of its guest's time
  * @age_ns: time since the task started
  * @calls: read calls and write calls, as counted by task I/O accounting
  * @bytes: bytes read and bytes written
@@ -40,7 +40,7 @@ struct openmosix_usage {
 	struct task_struct *task;
 	u64 program;
 	u64 cpu_ns;
-	u64 system_ns;
+	u64 user_ns;
 	u64 age_ns;
 	u64 calls[2], bytes[2];
 	u64 data_bytes;

@@ -30,21 +30,18 @@
  */
 void openmosix_account(u64 utime_ns)
 {
-	unsigned long flags;
-
+	guard(irqsave)();
 	scoped_guard (task_rq_lock, current) {
 		current->se.sum_exec_runtime += utime_ns;
 		current->se.prev_sum_exec_runtime += utime_ns;
 		cgroup_account_cputime(current, utime_ns);
 	}
-	local_irq_save(flags);
 	current->utime += utime_ns;
 	account_group_user_time(current, utime_ns);
 	cgroup_account_cputime_field(current, task_nice(current) > 0 ? CPUTIME_NICE : CPUTIME_USER,
 				     utime_ns);
 	account_group_exec_runtime(current, utime_ns);
 	run_posix_cpu_timers();
-	local_irq_restore(flags);
 }
 
 /**

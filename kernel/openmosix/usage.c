@@ -49,12 +49,12 @@ static void add_other_threads(struct task_struct *task, struct openmosix_usage *
 
 	guard(rcu)();
 	out->cpu_ns += READ_ONCE(signal->sum_sched_runtime);
-	out->system_ns += READ_ONCE(signal->stime);
+	out->user_ns += READ_ONCE(signal->utime);
 	for_each_thread(task, thread) {
 		if (thread == task)
 			continue;
 		out->cpu_ns += READ_ONCE(thread->se.sum_exec_runtime);
-		out->system_ns += READ_ONCE(thread->stime);
+		out->user_ns += READ_ONCE(thread->utime);
 		out->running += task_is_running(thread);
 		add_io(&thread->ioac, out);
 	}
@@ -124,7 +124,7 @@ void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 	*out = (struct openmosix_usage) {
 		.task = task,
 		.cpu_ns = READ_ONCE(task->se.sum_exec_runtime),
-		.system_ns = READ_ONCE(task->stime),
+		.user_ns = READ_ONCE(task->utime),
 		.data_bytes = READ_ONCE(task->openmosix_data[OPENMOSIX_DATA_BYTES]),
 		.data_node = READ_ONCE(task->openmosix_data[OPENMOSIX_DATA_NODE]),
 		.reaped = READ_ONCE(task->signal->cmin_flt),

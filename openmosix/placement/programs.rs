@@ -97,7 +97,7 @@ pub(crate) fn add_run(process: Option<&Process>) {
     let wanting = || super::sample::runnable_without_parent() + u32::from(away.is_some());
     let run = ProgramRun {
         cpu_ms: uses.cpu_ns / MS,
-        home_ms: away.map(|_| uses.system_ns / MS),
+        home_ms: away.map(|_| uses.cpu_ns.saturating_sub(uses.user_ns) / MS),
         is_filling: away.is_some_and(|calls| calls.is_filling_since(&CallCounts::default())),
         is_alone: is_shorter && wanting() <= machine::cpus().into(),
         calls: forwarded(uses.calls),

@@ -40,8 +40,8 @@ pub(super) struct ThreadWidth {
 pub(super) struct UsageWatch {
     at_ms: u64,
     cpu_ns: u64,
-    /// The system time, if the process was away.
-    system_ns: Option<u64>,
+    /// The user time, if the process was away.
+    user_ns: Option<u64>,
     pub(super) gain: GainMeter,
     /// The calls and bytes counted at home, and those forwarded by the guest.
     home: (u64, u64),
@@ -94,7 +94,7 @@ impl UsageWatch {
         Self {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
-            system_ns: None,
+            user_ns: None,
             gain: GainMeter::default(),
             home: io_of(uses),
             traffic,
@@ -141,11 +141,12 @@ impl UsageWatch {
         counters.bytes = counters.bytes.saturating_add(bytes);
         counters.data_bytes = counters.data_bytes.saturating_add(data_bytes);
         self.statistics.add(now_ms, *counters);
-        match self.system_ns.filter(|_| away) {
+        match self.user_ns.filter(|_| away) {
             Some(then_ns) => {
+                let guest_ms = uses.user_ns.saturating_sub(then_ns) / MS;
                 let used = AwayTime {
                     total_ms: used_ms,
-                    home_ms: uses.system_ns.saturating_sub(then_ns) / MS,
+                    home_ms: used_ms.saturating_sub(guest_ms),
                     is_filling: traffic.is_filling_since(&self.traffic),
                 };
                 let waited_us = traffic.overhead_us.saturating_sub(self.traffic.overhead_us);
@@ -156,7 +157,7 @@ impl UsageWatch {
         Self {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
-            system_ns: away.then_some(uses.system_ns),
+            user_ns: away.then_some(uses.user_ns),
             home: io_of(uses),
             traffic,
             data_bytes: uses.data_bytes,
