@@ -66,11 +66,20 @@ def balanced(cluster, policy="on", **speeds):
 
 
 @contextlib.contextmanager
+def ruled(node, rules, argv):
+    """Run ARGV after the shell commands RULES. The balancer cannot place the process before they apply."""
+    with contextlib.ExitStack() as stack:
+        with switched(node, balance="off"):
+            process = stack.enter_context(node.start(["sh", "-ec", rules + ' echo ruled; exec "$@"', "sh", *argv]))
+            process.expect("ruled")
+        yield process
+
+
+@contextlib.contextmanager
 def burning(node, count, rules=""):
     """So many processes that compute, with these rules: what a shell does before it becomes the process."""
     with contextlib.ExitStack() as ends_all:
-        yield [ends_all.enter_context(node.start(["sh", "-ec", rules + " exec \"$@\"", "sh"] + BURN))
-               for _ in range(count)]
+        yield [ends_all.enter_context(ruled(node, rules, BURN) if rules else node.start(BURN)) for _ in range(count)]
 
 
 def places(processes):
@@ -201,8 +210,7 @@ def usher(cluster):
         ends_all.enter_context(balanced(cluster))
         kills, swapped = vmstat(home, "oom_kill"), vmstat(home, "pswpout")
         watch = ends_all.enter_context(home.start(["python3", "-c", WATCH, *(str(process.pid) for process in others)]))
-        ends_all.enter_context(home.start(
-            ["sh", "-ec", "echo 1 > /proc/$$/lock; exec python3 -c \"$1\"", "sh", HOG]))
+        ends_all.enter_context(ruled(home, "echo 1 > /proc/$$/lock;", ["python3", "-c", HOG]))
         until(lambda: fates(others), lambda: places(others) != ["0", "0"])
         moved = next(process for process in others if process.where() != "0")
         expect("why", "memory", next(past[3] for past in why(moved)[1] if past[4] == "moved"), 1, moved.command)

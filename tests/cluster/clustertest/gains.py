@@ -4,7 +4,7 @@
 import contextlib
 import os
 
-from .balance import balanced, burning, heard, reason, why
+from .balance import balanced, burning, heard, reason, ruled, why
 from .failed import expect
 from .members import switched
 from .patience import LONG, until
@@ -71,7 +71,7 @@ def python(node, source):
     with directory(node) as path:
         name = new_name(path)
         node.shell("ln -s $(command -v python3) " + name)
-        with node.start(["sh", "-ec", LOCK + ' exec "$@"', "sh", name, "-Sc", source]) as process:
+        with ruled(node, LOCK, [name, "-Sc", source]) as process:
             process.expect("ready")
             yield process
 
