@@ -200,7 +200,10 @@ FAMILIES = {
     "writers": ["python3", "-c", WRITERS],
 }
 # The moves that there have to be at least.
-MOVES = {"bash": 4, "make": 4, "pool": 0, "writers": 0}
+MOVES = {"bash": 4, "make": 4, "pool": 2, "writers": 0}
+# An order to any member of a family migrates all of them. On a slow host, orders without a limit
+# keep the family frozen nearly all the time.
+MOST_MOVES = {"pool": 6}
 
 ABOUT = {"third": "goes to node 2 and on to node 3", "tour": "goes from node to node, thirty times at most"}
 HOPS = {"third": ["2", "3"], "tour": ["2", "3", "home"] * 10}
@@ -232,7 +235,7 @@ def single(name, argv, route, cluster):
         raise Failed("it ended after %d moves: too short to show anything" % len(moves), home.number, name)
 
 
-def family(name, argv, least, cluster, pause=0.4):
+def family(name, argv, least, cluster, pause=0.4, most=None):
     """A program with children: all of them are moved about."""
     home = cluster[1]
     prepare(home)
@@ -240,7 +243,7 @@ def family(name, argv, least, cluster, pause=0.4):
     expect("the unmoved program's exit status", 0, reference["status"], home.number, name)
     with home.start([*argv, "1"]) as process:
         moved = home.ask("swarm", name, 600,
-                         {"job": process.job, "nodes": ["2", "3", "0"], "seconds": 600, "pause": pause})
+                         {"job": process.job, "nodes": ["2", "3", "0"], "seconds": 600, "pause": pause, "most": most})
         result = process.finish()
     same(home, name, reference, result)
     if moved["moves"] < least:
@@ -258,5 +261,5 @@ def register():
                 slow=name != "xz-threads", debug=quick and name == "xz-threads")
     for name, argv in FAMILIES.items():
         add("program/%s" % name, "%s and all its children go from node to node" % name,
-            functools.partial(family, name, argv, MOVES[name]), 3, cpus=2,
+            functools.partial(family, name, argv, MOVES[name], most=MOST_MOVES.get(name)), 3, cpus=2,
             slow=True, long=name in ("make", "writers"))

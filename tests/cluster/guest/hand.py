@@ -99,9 +99,9 @@ class Hand:
         if job in self.jobs:
             self.jobs.pop(job).kill()
 
-    def swarm(self, job, nodes, seconds, pause):
+    def swarm(self, job, nodes, seconds, pause, most):
         """Move a job and its descendants about until it ends; see swarm.py."""
-        return swarm.drive(self.jobs[job], nodes, seconds, pause)
+        return swarm.drive(self.jobs[job], nodes, seconds, pause, most)
 
 
 def stay_home() -> None:

@@ -17,8 +17,11 @@ def descendants(pid):
     return found
 
 
-def drive(job, nodes, seconds, pause):
-    """Give each descendant its next node PAUSE seconds after it has got somewhere. How many moves there were."""
+def drive(job, nodes, seconds, pause, most):
+    """Give each descendant its next node PAUSE seconds after it has arrived, and return the number of migrations.
+
+    A process that has migrated MOST times gets no further order, unless MOST is None.
+    """
     routes, seen, settled = {}, {}, {}
     end = time.monotonic() + seconds
     while job.process.poll() is None:
@@ -30,6 +33,8 @@ def drive(job, nodes, seconds, pause):
                 continue
             # One that has just ended tells of no moves any more.
             seen[pid] = max(int(count), seen.get(pid, 0))
+            if most is not None and seen[pid] >= most:
+                continue
             now = time.monotonic()
             if (read("/proc/%d/goto" % pid) or "0").strip() != "0":
                 settled.pop(pid, None)
