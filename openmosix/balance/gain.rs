@@ -96,13 +96,19 @@ impl GainMeter {
         }
     }
 
-    /// Records that the process is at home. If it was losing, it stays for a while.
-    pub(crate) fn at_home(&mut self, now_ms: u64) {
-        if self.losing_weight >= UNDO_WEIGHT {
+    /// Records that the process is called home. If it is losing, it will stay there for a while,
+    /// whatever is measured until it arrives.
+    pub(crate) fn undo(&mut self, now_ms: u64) {
+        if self.losing_weight >= UNDO_WEIGHT && now_ms >= self.stays_until_ms {
             self.stays_until_ms =
                 now_ms.saturating_add(BACKOFF_MS << self.losses.min(MAX_DOUBLINGS));
             self.losses = self.losses.saturating_add(1);
         }
+    }
+
+    /// Records that the process is at home. If it was losing, it stays for a while.
+    pub(crate) fn at_home(&mut self, now_ms: u64) {
+        self.undo(now_ms);
         (self.window, self.waited_ms, self.losing_weight) = (AwayTime::default(), 0, 0);
     }
 

@@ -484,6 +484,9 @@ impl Process {
                 inner.requests.reserve();
             }
             inner.placing.decision = planned;
+            if let (Why::Loss, Some(watch)) = (decision.why, &mut inner.placing.watch) {
+                watch.gain.undo(now_ms());
+            }
         }
         drop(inner);
         if is_new {

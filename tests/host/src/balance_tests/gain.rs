@@ -106,6 +106,19 @@ fn a_process_that_recovers_before_it_returns_may_stay_away() {
 }
 
 #[test]
+fn a_gain_during_the_return_does_not_cancel_the_stay() {
+    let stay_ms = backoff_ms(&mut GainMeter::default(), 0);
+    for during in [GAINING, LOSING] {
+        let mut meter = GainMeter::default();
+        lose(&mut meter, 0, LOSING);
+        meter.undo(0);
+        meter.add(during, 0);
+        meter.at_home(1_000);
+        assert!(meter.loses(stay_ms - 1) && !meter.loses(stay_ms));
+    }
+}
+
+#[test]
 fn a_return_discards_an_unfinished_measurement() {
     let needed = lose(&mut GainMeter::default(), 0, away(10, 5));
     let mut meter = GainMeter::default();
