@@ -36,6 +36,7 @@ class Files:
         screen, home = self.screen, self.cluster[1]
         screen.step("Access the files of any node through oMFS: /mfs/1 is node 1")
         for number, node in self.cluster.nodes.items():
+            node.write("/proc/hpc/admin/balance", "off")
             node.must(["mkdir", "-p", "/mfs"])
             node.must(["mount", "-t", "mfs", "mfs", "/mfs"])
             screen.command(number, "mount -t mfs mfs /mfs")
@@ -46,7 +47,8 @@ class Files:
         screen.command(1, "python3 /tmp/notes.py &       # appends a line on each node it runs on")
         with home.start([*USER, "python3", "/tmp/notes.py"]) as program:
             home.until(FILE, "program on node 1")
-            program.move(2)
+            # The program ends as soon as it has arrived. The file shows that it did.
+            home.write("/proc/%d/goto" % program.pid, "2")
             screen.command(1, "migrate %d 2" % program.pid)
             status = program.finish(120)["status"]
         seen = [self.type(1, "cat %s" % FILE), self.type(2, "cat %s" % SHARED)]

@@ -11,6 +11,7 @@ from .patience import LONG, until
 from .scenario import add, single
 
 STANDARD = 10000
+LOCK = "echo 1 > /proc/$$/lock;"
 BURN = ["python3", "-c", "while True: pass"]
 FACTOR, TERM, MODULUS = 1103515245, 12345, 1 << 48
 JOB = """
@@ -204,17 +205,20 @@ def usher(cluster):
     with contextlib.ExitStack() as ends_all:
         ends_all.enter_context(swapping(home))
         # They compute nothing: only their memory is a reason to move them.
-        others = [ends_all.enter_context(home.start(["python3", "-c", IDLER])) for _ in range(2)]
+        forgetful = "echo 1 0 > /proc/hpc/decay/own;"
+        others = [ends_all.enter_context(ruled(home, forgetful, ["python3", "-c", IDLER])) for _ in range(2)]
         for process in others:
             process.expect("ready")
+            home.until("/proc/%d/why" % process.pid, r"(?m)^wants: 0\.00$", LONG)
         ends_all.enter_context(balanced(cluster))
         kills, swapped = vmstat(home, "oom_kill"), vmstat(home, "pswpout")
-        watch = ends_all.enter_context(home.start(["python3", "-c", WATCH, *(str(process.pid) for process in others)]))
-        ends_all.enter_context(ruled(home, "echo 1 > /proc/$$/lock;", ["python3", "-c", HOG]))
+        watch = ends_all.enter_context(ruled(home, LOCK, ["python3", "-c", WATCH, *(str(one.pid) for one in others)]))
+        ends_all.enter_context(ruled(home, LOCK, ["python3", "-c", HOG]))
         until(lambda: fates(others), lambda: places(others) != ["0", "0"])
         moved = next(process for process in others if process.where() != "0")
         expect("why", "memory", next(past[3] for past in why(moved)[1] if past[4] == "moved"), 1, moved.command)
-        expect("pages swapped out", "pswpout %d\n" % swapped, watch.finish()["out"]["text"], 1, "when the first had left")
+        expect("pages swapped out", "pswpout %d\n" % swapped, watch.finish()["out"]["text"].removeprefix("ruled\n"), 1,
+               "when the first had left")
         expect("processes killed because memory ran out", kills, vmstat(home, "oom_kill"), 1)
         for process in others:
             home.must(["kill", "-USR1", str(process.pid)])
@@ -230,7 +234,7 @@ def obeyed(cluster):
         ends_all.enter_context(balanced(cluster))
         with switched(home, lstay=0):
             with switched(home, stay=1):
-                locked, = ends_all.enter_context(burning(home, 1, "echo 1 > /proc/$$/lock;"))
+                locked, = ends_all.enter_context(burning(home, 1, LOCK))
                 masked = ends_all.enter_context(burning(home, 1, only_3)) + ends_all.enter_context(burning(home, 1, not_2))
                 for process in masked:
                     reason(process, "stay")
@@ -417,7 +421,7 @@ def inherited(cluster):
 def at_exec(cluster):
     """With the policy exec a program begins where it runs best."""
     with balanced(cluster, "exec"), contextlib.ExitStack() as ends_all:
-        ends_all.enter_context(burning(cluster[1], 2, "echo 1 > /proc/$$/lock;"))
+        ends_all.enter_context(burning(cluster[1], 2, LOCK))
         cluster[1].until("/proc/hpc/nodes/1/load", r"^(1[5-9]\d|[2-9]\d\d)$", 60)
         # It computes too little to be placed in any other way. What is known when one begins may be old: then the next.
         # One that is away comes home for the next program.

@@ -181,8 +181,9 @@ def register():
         partial(verified, [first]), debug=True)
     add("descriptors/verify/others", "The other cases pass in the verify mode", partial(verified, rest), slow=True)
     single("descriptors/off", off)
-    single("descriptors/python", python)
-    single("descriptors/git", git, slow=True)
+    # The share of local calls falls with the speed of the host, since the cache needs a recent reply.
+    single("descriptors/python", python, alone=True)
+    single("descriptors/git", git, slow=True, alone=True)
     single("descriptors/unmigrated", unmigrated, slow=True)
     add("descriptors/outage/short", "A file that is deleted during a cut stays usable for a cached open",
         partial(outage, 0), slow=True)

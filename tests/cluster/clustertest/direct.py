@@ -219,7 +219,9 @@ def follows_data(cluster):
     with mounted(cluster, SERVER, HOME):
         cluster[SERVER].shell(f"head -c 16M /dev/zero >{DATA}{FILE}")
         # The load of an earlier scenario could otherwise send the reader to the third node first.
-        with (switched(cluster[THIRD], block="1"), balanced(cluster), switched(cluster[HOME], balance="on", root="1"),
+        # Fast nodes make the margin of the balancer small beside the delay, however slow the reader is on this host.
+        with (switched(cluster[THIRD], block="1"), balanced(cluster, node1=100000, node2=100000),
+              switched(cluster[HOME], balance="on", root="1"),
               cluster[HOME].start(command("reread", 0, DATA)) as reader):
             until(lambda: reader.proc("why"), lambda: reader.where() == str(SERVER))
 

@@ -4,13 +4,12 @@
 import contextlib
 import os
 
-from .balance import balanced, burning, heard, reason, ruled, why
+from .balance import LOCK, balanced, burning, heard, reason, ruled, why
 from .failed import expect
 from .members import switched
 from .patience import LONG, until
 from .scenario import single
 
-LOCK = "echo 1 > /proc/$$/lock;"
 LOAD = "/proc/hpc/nodes/1/load"
 UPDATES = 10  # gossip messages during which a process that must stay is watched
 
@@ -66,14 +65,20 @@ def new_name(path):
 
 
 @contextlib.contextmanager
-def python(node, source):
-    """Run SOURCE as a program without a history. The process is locked, and has printed "ready"."""
+def without_history(node, program):
+    """Provide a new name for a program."""
     with directory(node) as path:
         name = new_name(path)
-        node.shell("ln -s $(command -v python3) " + name)
-        with ruled(node, LOCK, [name, "-Sc", source]) as process:
-            process.expect("ready")
-            yield process
+        node.shell("ln -s $(command -v %s) %s" % (program, name))
+        yield name
+
+
+@contextlib.contextmanager
+def python(node, source):
+    """Run SOURCE as a program without a history. The process is locked, and has printed "ready"."""
+    with without_history(node, "python3") as name, ruled(node, LOCK, [name, "-Sc", source]) as process:
+        process.expect("ready")
+        yield process
 
 
 def unlock(process):
@@ -123,7 +128,7 @@ def costly(cluster):
     """A process that reads or writes much stays on a loaded node, although another node is cheaper."""
     home = cluster[1]
     with balanced(cluster), python(home, READER) as reader, burning(home, 3, LOCK), \
-            home.start(["dd", "if=/dev/zero", "of=/dev/null", "bs=1"]) as copier:
+            without_history(home, "dd") as dd, home.start([dd, "if=/dev/zero", "of=/dev/null", "bs=1"]) as copier:
         unlock(reader)
         until(lambda: reader.proc("why"), lambda: why(reader)[0]["why"] in ("best", "costly"))
         if why(reader)[0]["why"] == "best":

@@ -4,7 +4,7 @@
 import contextlib
 import re
 
-from .balance import IDLER, balanced, burning, places, vmstat, why
+from .balance import IDLER, LOCK, balanced, burning, places, vmstat, why
 from .failed import Failed, expect
 from .kit import probe
 from .members import switched
@@ -13,8 +13,9 @@ from .scenario import single
 
 FAST = 20000     # the speed of node 2: a process is half the load there, and all of one in hundredths of a processor
 KNOWN_MS = 8000
-LOCKED = "echo 1 > /proc/$$/lock;"
-ONLY = "echo %d > /proc/$$/mignodes; echo 1 > /proc/$$/migpolicy; echo 1 > /proc/$$/migfilter;"
+# A cpujob is not brought back for the calls that Python makes when it starts.
+ONLY = ("echo %d > /proc/$$/mignodes; echo 1 > /proc/$$/migpolicy; echo 1 > /proc/$$/migfilter;"
+        "echo 1 > /proc/hpc/decay/cpujob;")
 
 # What makes one of two guests leave, beside a local process: load 150, 100 of it guests; the processor 200 of guests.
 GUESTS = {
@@ -60,8 +61,8 @@ def crowd(cluster):
     """Node 2 is fast, node 1 is full: whoever may goes from node 1 to node 2, where there is a local process."""
     with contextlib.ExitStack() as ends_all:
         ends_all.enter_context(balanced(cluster, node2=FAST))
-        ends_all.enter_context(burning(cluster[1], 3, LOCKED))
-        ends_all.enter_context(burning(cluster[2], 1, LOCKED))
+        ends_all.enter_context(burning(cluster[1], 3, LOCK))
+        ends_all.enter_context(burning(cluster[2], 1, LOCK))
         yield
 
 
