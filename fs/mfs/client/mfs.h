@@ -194,8 +194,9 @@ int mfs_mmap(struct file *file, struct vm_area_struct *vma);
 struct inode *mfs_nodes_root(struct super_block *sb);
 
 /* own.c */
+#define MFS_STAGE	".binding"
 int mfs_bind_own(const struct path *at);
-int mfs_manage(const struct path *at, bool rcu);
+bool mfs_is_binding(void);
 
 /* pages.c */
 extern const struct address_space_operations mfs_address_space_operations;

@@ -11,6 +11,7 @@
 /* Inode numbers: nodes have their own. */
 #define ROOT_INO	(1 << 16)
 #define NAMES_INO	(ROOT_INO + 1)
+#define STAGE_INO	(NAMES_INO + ARRAY_SIZE(names))
 
 static const struct {
 	const char *name;
@@ -77,6 +78,12 @@ static struct inode *find(struct super_block *sb, const char *name)
 			return inode;
 		}
 	}
+	if (!strcmp(name, MFS_STAGE)) {
+		inode = mfs_is_binding() ? new_inode_of(sb, STAGE_INO, S_IFDIR | 0555) : ERR_PTR(-ENOENT);
+		if (!IS_ERR(inode))
+			inode->i_op = &node_inode_operations;
+		return inode;
+	}
 	/* Each node has one name. */
 	if (name[0] < '1' || name[0] > '9' || kstrtou16(name, 10, &node) || !is_node(node))
 		return NULL;
@@ -91,13 +98,7 @@ static struct inode *find(struct super_block *sb, const char *name)
 
 static struct dentry *lookup(struct inode *dir, struct dentry *dentry, unsigned int flags)
 {
-	struct inode *inode = find(dir->i_sb, dentry->d_name.name);
-
-	if (!IS_ERR_OR_NULL(inode) && IS_AUTOMOUNT(inode)) {
-		guard(spinlock)(&dentry->d_lock);
-		dentry->d_flags |= DCACHE_MANAGE_TRANSIT;
-	}
-	return d_splice_alias(inode, dentry);
+	return d_splice_alias(find(dir->i_sb, dentry->d_name.name), dentry);
 }
 
 static int revalidate(struct inode *dir, const struct qstr *name, struct dentry *dentry,
@@ -107,6 +108,9 @@ static int revalidate(struct inode *dir, const struct qstr *name, struct dentry 
 
 	if (inode && !S_ISDIR(inode->i_mode))
 		return 1;
+	/* Returning 0 would detach the mounts there. */
+	if (inode && inode->i_ino == STAGE_INO)
+		return mfs_is_binding() ? 1 : -ENOENT;
 	/* The list of nodes is behind a lock that sleeps: a node that is mounted is used without it. */
 	if (flags & LOOKUP_RCU)
 		return inode && d_mountpoint(dentry) ? 1 : -ECHILD;
@@ -117,7 +121,6 @@ static int revalidate(struct inode *dir, const struct qstr *name, struct dentry 
 static const struct dentry_operations dentry_operations = {
 	.d_revalidate = revalidate,
 	.d_automount = mfs_automount,
-	.d_manage = mfs_manage,
 };
 
 static int iterate(struct file *file, struct dir_context *context)

@@ -25,8 +25,15 @@
 /* Limits of the mount at /mfs, which hold for all that is below it. */
 #define LIMITS	(MNT_READONLY | MNT_NOSUID | MNT_NODEV | MNT_NOEXEC | MNT_NOSYMFOLLOW)
 
-/* Held until all file systems are there: without them a path would lead to the directories that they cover. */
+/* The task that holds @binding. It builds the tree at MFS_STAGE, and then moves it as a whole. */
 static DEFINE_MUTEX(binding);
+static const struct task_struct *binder;
+
+/** mfs_is_binding - may the current task see the directory MFS_STAGE? */
+bool mfs_is_binding(void)
+{
+	return READ_ONCE(binder) == current;
+}
 
 /* Is @at the directory of this node, and not one of tests that go by the network? */
 static bool is_own(const struct path *at)
@@ -50,13 +57,28 @@ static bool may_bind(const struct path *at, const struct path *root)
 	       real_mount(at->mnt)->mnt_ns == mount->mnt_ns && !(at->mnt->mnt_flags & LIMITS);
 }
 
+/* Like path_mount(), but the source is no name, which a user could redirect. It is the task's root meanwhile. */
+static int mount_from(const struct path *from, const struct path *to, unsigned long flags)
+{
+	struct fs_struct *fs = copy_fs_struct(current->fs);
+	int error;
+
+	if (!fs)
+		return -ENOMEM;
+	set_fs_root(fs, from);
+	fs = mfs_switch_fs(fs);
+	error = path_mount("/", to, NULL, flags, NULL);
+	free_fs_struct(mfs_switch_fs(fs));
+	return error;
+}
+
 /*
  * Binds the file system at @from to @to, which becomes the root of the copy. Later mounts below @from reach the copy,
  * and not the other way round.
  */
-static int bind(const char *from, struct path *to)
+static int bind(const struct path *from, struct path *to)
 {
-	int error = path_mount(from, to, NULL, MS_BIND, NULL);
+	int error = mount_from(from, to, MS_BIND);
 
 	if (error)
 		return error;
@@ -80,6 +102,14 @@ static bool is_covered(const struct path *path)
 	return above;
 }
 
+/* Does @name lead to @path, or has another mount hidden that? */
+static bool is_visible(const char *name, const struct path *path)
+{
+	struct path found __free(path_put) = {};
+
+	return !kern_path(name, 0, &found) && path_equal(&found, path);
+}
+
 /* Binds all that is mounted at @paths for other nodes, in the same places below @top. */
 static void bind_rest(const struct path *paths, const struct path *top, char *room)
 {
@@ -88,42 +118,55 @@ static void bind_rest(const struct path *paths, const struct path *top, char *ro
 		char *name;
 
 		/* A file system that is bound below another mount of mfs would be here twice. */
-		if (paths->mnt->mnt_flags & MNT_SHRINKABLE ||
-		    !mfs_is_exported(paths->mnt->mnt_sb) || is_covered(paths))
+		if (paths->mnt->mnt_flags & MNT_SHRINKABLE || !mfs_is_exported(paths->mnt->mnt_sb))
 			continue;
 		name = d_path(paths, room, PATH_MAX);
 		/* Its place may be below a file system that is not for other nodes. */
 		if (IS_ERR(name) || *name != '/' ||
 		    vfs_path_lookup(top->dentry, top->mnt, name + 1, 0, &to))
 			continue;
-		bind(name, &to);
+		if (is_visible(name, paths))
+			bind(paths, &to);
 		path_put(&to);
 	}
+}
+
+/* Binds all @paths at the directory MFS_STAGE of the mount @whole, and moves them to @at. */
+static int bind_staged(const struct path *at, const struct path *whole, const struct path *paths)
+{
+	char *room __free(kfree) = kmalloc(PATH_MAX, GFP_KERNEL);
+	struct path top;
+	int error;
+
+	if (!room)
+		return -ENOMEM;
+	error = vfs_path_lookup(whole->dentry, whole->mnt, MFS_STAGE, 0, &top);
+	if (error)
+		return error;
+	error = bind(paths, &top);
+	if (!error) {
+		bind_rest(paths + 1, &top, room);
+		error = mount_from(&top, at, MS_MOVE);
+	}
+	/* path_umount() drops the references. */
+	if (error && top.mnt != whole->mnt)
+		path_umount(&top, MNT_DETACH);
+	else
+		path_put(&top);
+	return error;
 }
 
 static int bind_all(const struct path *at, const struct path *root)
 {
 	const struct path whole = { .mnt = at->mnt, .dentry = at->mnt->mnt_root };
-	char *room = kmalloc(PATH_MAX, GFP_KERNEL);
-	const struct path *paths;
-	struct path top = *at;
+	const struct path *paths = collect_paths(root, NULL, 0);
 	int error;
 
-	if (!room)
-		return -ENOMEM;
-	paths = collect_paths(root, NULL, 0);
-	error = PTR_ERR_OR_ZERO(paths);
-	if (error)
-		goto free;
-	path_get(&top);
-	/* Other namespaces would get the root alone. They mount for themselves when somebody goes there. */
-	error = path_mount(NULL, &whole, NULL, MS_PRIVATE, NULL) ?: bind("/", &top);
-	if (!error)
-		bind_rest(paths + 1, &top, room);
-	path_put(&top);
+	if (IS_ERR(paths))
+		return PTR_ERR(paths);
+	/* No mount can move out of a shared one. Other namespaces mount for themselves when somebody goes there. */
+	error = path_mount(NULL, &whole, NULL, MS_PRIVATE, NULL) ?: bind_staged(at, &whole, paths);
 	drop_collected_paths(paths, NULL);
-free:
-	kfree(room);
 	return error;
 }
 
@@ -139,48 +182,17 @@ int mfs_bind_own(const struct path *at)
 	struct path root;
 	int error;
 
-	if (!is_own(at) || mfs_vfs_root(&root))
+	if (!is_own(at) || mfs_is_binding() || mfs_vfs_root(&root))
 		return -EOPNOTSUPP;
 	error = may_bind(at, &root) ? mutex_lock_killable(&binding) : -EOPNOTSUPP;
 	if (!error) {
+		WRITE_ONCE(binder, current);
 		/* The task that goes there need not have the right to mount. */
 		scoped_with_kernel_creds()
 			error = is_covered(at) ? 0 : bind_all(at, &root);
+		WRITE_ONCE(binder, NULL);
 		mutex_unlock(&binding);
 	}
 	path_put(&root);
 	return error;
-}
-
-/**
- * mfs_manage - hold a path walk back until the files of this node are complete
- * @at: the directory of a node, which the walk is about to enter
- * @rcu: the walk may not sleep
- *
- * The walk looks for a mount only after this. If there were none yet, it could find one that another task has only
- * begun to fill. So this mounts the directory itself, even for a walk that does not trigger automounts.
- *
- * Return: 0, %-ECHILD if the walk has to sleep, or %-EINTR if the task is killed
- */
-int mfs_manage(const struct path *at, bool rcu)
-{
-	struct path point = *at;
-	bool mounted;
-
-	if (!is_own(at))
-		return 0;
-	mounted = path_is_mountpoint(at);
-	/* Pairs with the lock of the mounts, which bind() takes while it holds @binding. */
-	smp_rmb();
-	if (mounted && !mutex_is_locked(&binding))
-		return 0;
-	if (rcu)
-		return -ECHILD;
-	/* If this fails and the walk needs the mount, its own attempt reports the error. */
-	if (!mounted)
-		finish_automount(mfs_automount(&point), at);
-	if (mutex_lock_killable(&binding))
-		return -EINTR;
-	mutex_unlock(&binding);
-	return 0;
 }

@@ -14,7 +14,8 @@
 #include "../../internal.h"
 #include "server.h"
 
-static struct fs_struct *switch_fs(struct fs_struct *fs)
+/** mfs_switch_fs - give the current task other directories, and return the previous ones */
+struct fs_struct *mfs_switch_fs(struct fs_struct *fs)
 {
 	guard(task_lock)(current);
 	swap(current->fs, fs);
@@ -29,9 +30,9 @@ static struct fs_struct *switch_fs(struct fs_struct *fs)
 											\
 	if (d_can_lookup(fs.root.dentry)) {						\
 		seqlock_init(&fs.seq);							\
-		previous = switch_fs(&fs);						\
+		previous = mfs_switch_fs(&fs);						\
 		result = (call);							\
-		switch_fs(previous);							\
+		mfs_switch_fs(previous);						\
 	}										\
 	result;										\
 })

@@ -15,5 +15,6 @@ bool mfs_has_pinned_pages(struct address_space *mapping);
 long mfs_return_file(struct file *opened, struct file **file);
 void mfs_drop_locks(struct file *file);
 void mfs_forget_mount(struct vfsmount *mnt);
+struct fs_struct *mfs_switch_fs(struct fs_struct *fs);
 
 #endif /* _MFS_SERVER_H */

@@ -195,11 +195,17 @@ def own(cluster):
         home.shell(f"mkdir {early} {late}; mount -t tmpfs early {early}; echo one > {early}/file")
         ends_all.callback(home.shell, f"umount {early}")
         expect("failures of concurrent first readers", "", home.must(["python3", "-c", FIRST_READERS, early], seconds=300), 1)
+        has("what a listing mounts", "", "ls -la /mfs >/dev/null; ! grep ' /mfs/' /proc/mounts")
         has("a first reader who is not root", "one\n", f"{user} cat /mfs/1{early}/file")
         has("what is mounted after umount", "", "umount /mfs; ! grep ' /mfs' /proc/mounts; mount -t mfs mfs /mfs")
         has("the same file", "one\n", f"test /mfs/1{early}/file -ef {early}/file && cat /mfs/1{early}/file")
         has("its name", f"/mfs/1{early}\n", f"cd /mfs/1{early} && pwd -P")
         has("what is not for other nodes", "", "ls /mfs/1/proc /mfs/1/sys /mfs/1/mfs | sed '/:$/d; /^$/d'")
+        has("a file that is mounted, and a mount that is hidden", "one\n", f"""
+            cd {DATA}; touch one/file; mount --bind {early}/file one/file
+            mkdir two/sub; mount --bind {early} two/sub; mount -t tmpfs cover two; mkdir two/sub
+            trap 'umount one/file two two/sub' EXIT
+            umount -R /mfs; mount -t mfs mfs /mfs; cat /mfs/1{DATA}/one/file; ls /mfs/1{DATA}/two/sub""")
         has("a container", "one\n", f"umount /mfs; mount -t mfs mfs /mfs; unshare --mount cat /mfs/1{early}/file")
         home.shell(f"ls /mfs/1; mount -t tmpfs late {late}; echo two > {late}/file")
         has("a later mount", "two\n", f"cat /mfs/1{late}/file; umount {late}")
