@@ -41,15 +41,13 @@ static void add_io(const struct task_io_accounting *io, struct openmosix_usage *
 #endif
 }
 
-/* Add the usage of the other threads of the process, including those that have exited. */
+/* Add the usage of the other threads of the process, and the I/O of those that have exited. */
 static void add_other_threads(struct task_struct *task, struct openmosix_usage *out)
 {
 	struct signal_struct *signal = task->signal;
 	struct task_struct *thread;
 
 	guard(rcu)();
-	out->cpu_ns += READ_ONCE(signal->sum_sched_runtime);
-	out->user_ns += READ_ONCE(signal->utime);
 	for_each_thread(task, thread) {
 		if (thread == task)
 			continue;
@@ -134,6 +132,9 @@ void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 		.bound = READ_ONCE(task->user_cpus_ptr) &&
 			 READ_ONCE(task->nr_cpus_allowed) < num_online_cpus(),
 	};
+	/* The time of threads that have exited. */
+	out->cpu_ns += READ_ONCE(task->signal->sum_sched_runtime);
+	out->user_ns += READ_ONCE(task->signal->utime);
 	add_io(&task->ioac, out);
 	task_lock(task);
 	if (task->mm)
