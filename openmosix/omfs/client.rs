@@ -7,9 +7,9 @@
 //!
 //! # Lock order
 //!
-//! `OpenFile::shares`, `FileShare::state`, `OpenFile::handles` or `InodeCache::state`, then
-//! `RemoteHandles::table` or `i_lock`. All but the first are spinlocks, because eviction takes them
-//! during memory reclaim.
+//! `OpenFile::shares` or `DelayedUnlocks::queue`, `FileShare::state`, `OpenFile::handles` or
+//! `InodeCache::state`, then `RemoteHandles::table` or `i_lock`. All but the first two are
+//! spinlocks, because eviction takes them during memory reclaim.
 
 pub(super) mod cache;
 pub(super) mod direct;
@@ -18,6 +18,7 @@ mod lanes;
 pub(super) mod open;
 pub(super) mod session;
 pub(super) mod shares;
+mod unlocks;
 
 use super::monitor::is_dying;
 use crate::{
@@ -25,6 +26,7 @@ use crate::{
         LeaseId,
         LeaseMode, //
     },
+    link::Wait,
     sys::{
         mfs::{
             call::FileCall,
@@ -41,6 +43,7 @@ use crate::{
         file_ops::{
             flag,
             OpCode,
+            F_RDLCK,
             F_UNLCK, //
         },
         files::{
@@ -72,7 +75,10 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
     if let (true, [Some(file), _]) = (call.request().is(OpCode::Lock), call.files()) {
         let lock = RangeLock::parse(call.data().next().unwrap_or_default())?;
         let flags = call.request().flags;
-        if lock.kind == F_UNLCK && flags & flag::LOCK_TEST == 0 {
+        if flags & flag::LOCK_TEST == 0 {
+            if lock.kind != F_UNLCK {
+                return take_lock(server, file, &lock, call).and(Ok(0));
+            }
             // Closing a file of an earlier session also releases the locks of the current one.
             if flags & flag::LOCK_FLOCK == 0 && !is_dying() {
                 let _ = file.state().handle(file);
@@ -82,6 +88,34 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
     }
     execute(server, call)?;
     Ok(call.reply().result)
+}
+
+/// Takes or converts a lock, in order with the unlocks that have returned but not taken effect.
+fn take_lock(
+    server: &'static FileServer,
+    file: &MfsFile,
+    lock: &RangeLock,
+    call: &mut FileCall<'_>,
+) -> Result {
+    let (cache, flags) = (file.inode().state(), call.request().flags);
+    let wait = match flags & flag::LOCK_WAIT {
+        0 => Wait::Killable,
+        _ => Wait::Interruptible,
+    };
+    // A conversion admits others like an unlock. Any descriptor can downgrade a POSIX lock.
+    if file.state().has_had_locks() || (flags & flag::LOCK_FLOCK == 0 && lock.kind == F_RDLCK) {
+        server.unlocks.wait_for_barriers(wait)?;
+    }
+    cache.wait_for_unlocks(wait)?;
+    loop {
+        let before = server.unlocks.counted(lock.owner);
+        execute(server, call)?;
+        if server.unlocks.counted(lock.owner) == before {
+            return Ok(());
+        }
+        // Another thread's unlock has returned meanwhile, and may remove the new lock when it
+        // takes effect. The next request waits for that.
+    }
 }
 
 /// Executes an operation, and returns the handle that it has opened on its target.
@@ -233,7 +267,8 @@ pub(super) fn adopt_found(
 fn abandon(server: &'static FileServer, call: &FileCall<'_>, mut identity: RequestId) {
     let request = call.request();
     let under_lease = request.wants(option::UNDER_LEASE);
-    let barrier = (request.modifies() || request.is(OpCode::Lock)).then(|| server.delay_unlocks());
+    let barrier =
+        (request.modifies() || request.is(OpCode::Lock)).then(|| server.unlocks.barrier());
     let changes = call.inodes().map(|inode| {
         let inode = inode.filter(|_| request.modifies())?.grab()?;
         Some(cache::AbandonedChange::new(inode, under_lease))
@@ -250,7 +285,7 @@ fn abandon(server: &'static FileServer, call: &FileCall<'_>, mut identity: Reque
     if spawned.is_err() {
         server.end_session(generation, "out of memory");
     } else if has_effects && is_dying() {
-        server.linger_for_abandoned();
+        server.unlocks.linger_for_barriers();
     }
 }
 

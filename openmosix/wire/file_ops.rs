@@ -34,6 +34,9 @@ const O_ACCMODE: u32 = 3;
 /// [`RangeLock::kind`] of an unlock request.
 pub(crate) const F_UNLCK: u32 = 2;
 
+/// [`RangeLock::kind`] of a read lock.
+pub(crate) const F_RDLCK: u32 = 0;
+
 /// The size of `struct mfs_flags`.
 pub(crate) const FILE_FLAGS: usize = 32;
 

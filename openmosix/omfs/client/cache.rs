@@ -437,6 +437,11 @@ impl InodeCache {
         DeferredUnlock(self.clone())
     }
 
+    pub(super) fn wait_for_unlocks(&self, wait: Wait) -> Result {
+        self.state
+            .wait_until(wait, Deadline::NEVER, |state| state.unlocks == 0)
+    }
+
     pub(super) fn linger_for_unlocks(&self) {
         self.state.linger(|state| state.unlocks == 0);
     }

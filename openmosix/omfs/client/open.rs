@@ -20,18 +20,15 @@ use crate::{
         LeaseMode, //
     },
     omfs::monitor::is_dying,
-    sys::{
-        mfs::{
-            call::FileCall,
-            checked,
-            inode::{
-                MfsFile,
-                MfsInode, //
-            },
-            vfs::VfsFile,
-            OPEN_EXEC, //
+    sys::mfs::{
+        call::FileCall,
+        checked,
+        inode::{
+            MfsFile,
+            MfsInode, //
         },
-        workqueue, //
+        vfs::VfsFile,
+        OPEN_EXEC, //
     },
     wire::{
         codec::Field,
@@ -140,9 +137,10 @@ impl OpenFile {
         let locks = this.handles.lock().locks.take();
         if let Some(locks) = locks {
             server.count_lockers(locks.generation(), -1);
-            if server.has_abandoned() {
+            if server.unlocks.has_barrier() {
                 // Closing the handle releases its locks. Without memory that happens early.
-                let _ = workqueue::spawn(move || drop((server.wait_for_abandoned(), locks)));
+                let mut locks = Some(locks);
+                let _ = server.unlocks.delay(move || drop(locks.take()));
             }
         }
         drop(this);
@@ -209,12 +207,15 @@ impl OpenFile {
         }
     }
 
+    pub(super) fn has_had_locks(&self) -> bool {
+        self.handles.lock().locks.is_some()
+    }
+
     #[inline(never)]
     fn lock_handle(&self, file: &MfsFile) -> Result<HandleRef> {
         let known = self.handles.lock().locks.clone();
         if let Some(locks) = known {
-            // The request may convert a lock, which admits others like an unlock.
-            return self.cache.server.wait_for_abandoned().map(|()| locks);
+            return Ok(locks);
         }
         let mut call = FileCall::new(OpCode::Duplicate, 0);
         call.set_file(file);
@@ -261,16 +262,17 @@ impl OpenFile {
                 .map(drop)
                 .or_else(|error| handle.is_stale().then_some(()).ok_or(error))
         };
-        if !(is_dying() || server.has_abandoned()) || server.local.is_some() {
+        if !(is_dying() || server.unlocks.has_barrier()) || server.local.is_some() {
             match send() {
                 Err(error) if error == EINTR => {}
                 result => return result,
             }
         }
-        let deferred = self.cache.defer_unlock();
-        workqueue::spawn(move || {
-            let _ = server.wait_for_abandoned().and_then(|()| send());
-            drop((send, deferred));
+        let mut deferred = Some(self.cache.defer_unlock());
+        server.unlocks.count(lock.owner);
+        server.unlocks.delay(move || {
+            let _ = send();
+            drop(deferred.take());
         })?;
         self.cache.linger_for_unlocks();
         Ok(())

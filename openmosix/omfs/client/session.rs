@@ -11,6 +11,7 @@ use super::{
         LanePool, //
         RequestId,
     },
+    unlocks::DelayedUnlocks,
 };
 use crate::{
     lease::Term,
@@ -80,8 +81,6 @@ struct SessionState {
     established: bool,
     mounts: u32,
     polling: bool,
-    /// Requests of killed tasks that must settle before their locks are released.
-    abandoned: u32,
     /// Files that have taken locks in this session.
     lockers: u32,
 }
@@ -108,6 +107,8 @@ pub(crate) struct FileServer {
     pub(super) lanes: LanePool,
     #[pin]
     pub(super) handles: RemoteHandles,
+    #[pin]
+    pub(super) unlocks: DelayedUnlocks,
 }
 
 static SERVERS: SetOnce<Pin<KBox<Mutex<KVVec<&'static FileServer>>>>> = SetOnce::new();
@@ -118,15 +119,6 @@ pub(crate) fn start() -> Result {
         GFP_KERNEL,
     )?);
     Ok(())
-}
-
-/// Delays the release of locks until it is dropped.
-pub(super) struct UnlockBarrier(&'static FileServer);
-
-impl Drop for UnlockBarrier {
-    fn drop(&mut self) {
-        self.0.state.update(|state| state.abandoned -= 1);
-    }
 }
 
 impl FileServer {
@@ -145,6 +137,7 @@ impl FileServer {
                 state <- Monitor::new(new_spinlock!(SessionState::default(), "FileServer::state")),
                 lanes <- LanePool::new(),
                 handles <- RemoteHandles::new(),
+                unlocks <- DelayedUnlocks::new(),
             }),
             GFP_KERNEL,
         )?;
@@ -307,24 +300,6 @@ impl FileServer {
     /// Returns whether this node has lost locks in session `generation` or later.
     pub(super) fn has_lost_locks(&self, generation: u32) -> bool {
         generation <= self.lost_locks.load(Relaxed)
-    }
-
-    pub(super) fn delay_unlocks(&'static self) -> UnlockBarrier {
-        self.state.lock().abandoned += 1;
-        UnlockBarrier(self)
-    }
-
-    pub(super) fn has_abandoned(&self) -> bool {
-        self.state.lock().abandoned > 0
-    }
-
-    /// Waits until no [`UnlockBarrier`] is left.
-    pub(super) fn wait_for_abandoned(&self) -> Result {
-        self.state.wait(|state| state.abandoned == 0)
-    }
-
-    pub(super) fn linger_for_abandoned(&self) {
-        self.state.linger(|state| state.abandoned == 0);
     }
 
     fn run_polls(&'static self) {

@@ -13,7 +13,7 @@ use super::{
     execute,
     handles::HandleRef,
     send,
-    session::UnlockBarrier, //
+    unlocks::UnlockBarrier, //
 };
 use crate::{
     grants,
@@ -163,7 +163,7 @@ impl FileShare {
     pub(crate) fn abandon(self: &Arc<Self>) {
         if self.is_writing() {
             let change = self.cache.grab().map(|it| AbandonedChange::new(it, false));
-            let mut fence = Some((self.cache.server.delay_unlocks(), change));
+            let mut fence = Some((self.cache.server.unlocks.barrier(), change));
             let mut state = self.state.lock();
             if !state.is_revoked && state.fence.is_none() {
                 state.fence = fence.take();

@@ -12,7 +12,7 @@ from functools import partial
 from . import fileops
 from .balance import balanced
 from .failed import Failed, expect
-from .fileops import DISK, MIB, disconnected, exported, seen_from
+from .fileops import DISK, MIB, disconnected, exported, held_write, seen_from
 from .files import DATA, mounted
 from .kit import THERE
 from .members import switched
@@ -109,18 +109,6 @@ def killed(node, cluster):
                 size = int(successor.expect(r"\d+\n", LONG))
             until(cluster[node].guests, lambda node=node: not cluster[node].guests())
             expect("the size after the guest has ended", size, MIB + 16 * records(cluster), SERVER)
-
-
-@contextlib.contextmanager
-def held_write(server):
-    """Freeze the disk, and wait until a write is blocked there."""
-    server.must(["fsfreeze", "-f", DISK])
-    try:
-        is_held = ["sh", "-c", "grep -qs percpu_rwsem_wait /proc/[0-9]*/stack"]
-        until(lambda: "no write waits", lambda: not server.run(is_held)["status"])
-        yield
-    finally:
-        server.must(["fsfreeze", "-u", DISK])
 
 
 @contextlib.contextmanager
