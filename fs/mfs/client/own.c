@@ -43,6 +43,15 @@ static bool is_own(const struct path *at)
 	return !super->node && !super->wire && d_inode(at->dentry)->i_ino == mfs_self();
 }
 
+/* Is something else mounted on top of it? */
+static bool is_covered(const struct path *path)
+{
+	struct vfsmount *above = lookup_mnt(path);
+
+	mntput(above);
+	return above;
+}
+
 /* Sees the current task the same files at @root as the node, and may mounts change below @at? */
 static bool may_bind(const struct path *at, const struct path *root)
 {
@@ -54,7 +63,8 @@ static bool may_bind(const struct path *at, const struct path *root)
 	same = path_equal(&own, root);
 	path_put(&own);
 	return same && mount->mnt_ns == current->nsproxy->mnt_ns && IS_MNT_SHARED(mount) &&
-	       real_mount(at->mnt)->mnt_ns == mount->mnt_ns && !(at->mnt->mnt_flags & LIMITS);
+	       real_mount(at->mnt)->mnt_ns == mount->mnt_ns && !(at->mnt->mnt_flags & LIMITS) &&
+	       !is_covered(root);
 }
 
 /* Like path_mount(), but the source is no name, which a user could redirect. It is the task's root meanwhile. */
@@ -72,9 +82,25 @@ static int mount_from(const struct path *from, const struct path *to, unsigned l
 	return error;
 }
 
+/* Is @bottom, or a mount on top of it, a file system for other nodes? */
+static bool leads_to_export(const struct path *bottom)
+{
+	struct path at __free(path_put) = *bottom;
+
+	path_get(&at);
+	do {
+		if (mfs_is_exported(at.mnt->mnt_sb))
+			return true;
+	} while (follow_down_one(&at));
+	return false;
+}
+
 /*
- * Binds the file system at @from to @to, which becomes the root of the copy. Later mounts below @from reach the copy,
- * and not the other way round.
+ * Binds the mount @from to @to, which becomes the root of the copy. Later mounts below @from reach the copy, and not
+ * the other way round.
+ *
+ * The bind must not be recursive. The copy is a peer at first, and a concurrent "umount -l /mfs" would then propagate
+ * from its submounts to the originals.
  */
 static int bind(const struct path *from, struct path *to)
 {
@@ -93,61 +119,83 @@ static int bind(const struct path *from, struct path *to)
 	return path_mount(NULL, to, NULL, MS_SLAVE, NULL);
 }
 
-/* Is something else mounted on top of it? */
-static bool is_covered(const struct path *path)
+/* Binds @paths[@i] at its place in the copy of its parent, if the parent has one, and sets @copies[@i]. */
+static int bind_child(const struct path *paths, struct vfsmount **copies, size_t i)
 {
-	struct vfsmount *above = lookup_mnt(path);
-
-	mntput(above);
-	return above;
-}
-
-/* Does @name lead to @path, or has another mount hidden that? */
-static bool is_visible(const char *name, const struct path *path)
-{
-	struct path found __free(path_put) = {};
-
-	return !kern_path(name, 0, &found) && path_equal(&found, path);
-}
-
-/* Binds all that is mounted at @paths for other nodes, in the same places below @top. */
-static void bind_rest(const struct path *paths, const struct path *top, char *room)
-{
-	for (; paths->mnt; paths++) {
-		struct path to;
-		char *name;
-
-		/* A file system that is bound below another mount of mfs would be here twice. */
-		if (paths->mnt->mnt_flags & MNT_SHRINKABLE || !mfs_is_exported(paths->mnt->mnt_sb))
-			continue;
-		name = d_path(paths, room, PATH_MAX);
-		/* Its place may be below a file system that is not for other nodes. */
-		if (IS_ERR(name) || *name != '/' ||
-		    vfs_path_lookup(top->dentry, top->mnt, name + 1, 0, &to))
-			continue;
-		if (is_visible(name, paths))
-			bind(paths, &to);
-		path_put(&to);
-	}
-}
-
-/* Binds all @paths at the directory MFS_STAGE of the mount @whole, and moves them to @at. */
-static int bind_staged(const struct path *at, const struct path *whole, const struct path *paths)
-{
-	char *room __free(kfree) = kmalloc(PATH_MAX, GFP_KERNEL);
-	struct path top;
+	struct path to __free(path_put) = paths[i];
+	size_t parent = i;
 	int error;
 
-	if (!room)
+	path_get(&to);
+	if (!follow_up(&to))
+		return -EAGAIN;
+	do {
+		if (!parent)
+			return -EAGAIN;
+	} while (paths[--parent].mnt != to.mnt);
+	if (!copies[parent])
+		return 0;
+	mntput(to.mnt);
+	to.mnt = mntget(copies[parent]);
+	error = bind(&paths[i], &to);
+	if (!error)
+		copies[i] = mntget(to.mnt);
+	return error;
+}
+
+/* Binds the submounts in @paths below @top. That includes hidden ones, so that every unmount propagates. */
+static int bind_children(const struct path *paths, const struct path *top)
+{
+	struct vfsmount **copies;
+	size_t count = 0;
+	int error = 0;
+
+	while (paths[count].mnt)
+		count++;
+	copies = kvcalloc(count, sizeof(*copies), GFP_KERNEL);
+	if (!copies)
 		return -ENOMEM;
-	error = vfs_path_lookup(whole->dentry, whole->mnt, MFS_STAGE, 0, &top);
+	copies[0] = mntget(top->mnt);
+	for (size_t i = 1; i < count && !error; i++) {
+		if (leads_to_export(&paths[i]))
+			error = bind_child(paths, copies, i);
+	}
+	while (count--)
+		mntput(copies[count]);
+	kvfree(copies);
+	return error;
+}
+
+/* Fails if a mount outside of @whole is missing from @paths. It may have come too early to propagate. */
+static int check_complete(const struct path *paths, const struct path *whole)
+{
+	const struct path *now = collect_paths(paths, NULL, 0);
+	int error = 0;
+
+	if (IS_ERR(now))
+		return PTR_ERR(now);
+	/* Both lists have the same order. */
+	for (const struct path *at = now; at->mnt && !error; at++) {
+		if (path_is_under(at, whole) || !leads_to_export(at))
+			continue;
+		while (paths->mnt && paths->mnt != at->mnt)
+			paths++;
+		error = paths->mnt ? 0 : -EAGAIN;
+	}
+	drop_collected_paths(now, NULL);
+	return error;
+}
+
+/* Binds @paths at the directory MFS_STAGE of the mount @whole, and moves them to @at. */
+static int bind_staged(const struct path *at, const struct path *whole, const struct path *paths)
+{
+	struct path top;
+	int error = vfs_path_lookup(whole->dentry, whole->mnt, MFS_STAGE, 0, &top);
+
 	if (error)
 		return error;
-	error = bind(paths, &top);
-	if (!error) {
-		bind_rest(paths + 1, &top, room);
-		error = mount_from(&top, at, MS_MOVE);
-	}
+	error = bind(paths, &top) ?: bind_children(paths, &top) ?: check_complete(paths, whole) ?:
+		mount_from(&top, at, MS_MOVE);
 	/* path_umount() drops the references. */
 	if (error && top.mnt != whole->mnt)
 		path_umount(&top, MNT_DETACH);

@@ -17,7 +17,7 @@ SHOWN = 60  # lines of a difference
 # Threads race to be the first in a new mount of /mfs, and print their errors.
 FIRST_READERS = """
 import ctypes, os, sys, threading
-ROUNDS, READERS = 1000, 8
+ROUNDS, READERS = 300, 8
 libc, barrier = ctypes.CDLL(None), threading.Barrier(READERS + 1)
 def read():
     for _ in range(ROUNDS):
@@ -33,6 +33,21 @@ for _ in range(ROUNDS):
     barrier.wait()
     barrier.wait()
     assert libc.umount(b"/mfs") == libc.mount(b"mfs", b"/mfs", b"mfs", 0, None) == 0
+"""
+# Detaches /mfs at various moments of a first access.
+DETACHER = """
+import ctypes, os, sys, threading, time
+MNT_DETACH, libc = 2, ctypes.CDLL(None)
+for index in range(300):
+    reader = threading.Thread(target=os.path.exists, args=["/mfs/1/etc"])
+    reader.start()
+    end = time.monotonic() + index % 30 / 20000
+    while time.monotonic() < end:
+        pass
+    assert libc.umount2(b"/mfs", MNT_DETACH) == 0
+    reader.join()
+    assert os.path.ismount(sys.argv[1]), "the unmount has reached the original"
+    assert libc.mount(b"mfs", b"/mfs", b"mfs", 0, None) == 0
 """
 
 
@@ -195,6 +210,7 @@ def own(cluster):
         home.shell(f"mkdir {early} {late}; mount -t tmpfs early {early}; echo one > {early}/file")
         ends_all.callback(home.shell, f"umount {early}")
         expect("failures of concurrent first readers", "", home.must(["python3", "-c", FIRST_READERS, early], seconds=300), 1)
+        home.must(["python3", "-c", DETACHER, early], seconds=300)
         has("what a listing mounts", "", "ls -la /mfs >/dev/null; ! grep ' /mfs/' /proc/mounts")
         has("a first reader who is not root", "one\n", f"{user} cat /mfs/1{early}/file")
         has("what is mounted after umount", "", "umount /mfs; ! grep ' /mfs' /proc/mounts; mount -t mfs mfs /mfs")
@@ -206,6 +222,13 @@ def own(cluster):
             mkdir two/sub; mount --bind {early} two/sub; mount -t tmpfs cover two; mkdir two/sub
             trap 'umount one/file two two/sub' EXIT
             umount -R /mfs; mount -t mfs mfs /mfs; cat /mfs/1{DATA}/one/file; ls /mfs/1{DATA}/two/sub""")
+        has("stacked mounts, before and after an unmount", "top\none\n", f"""
+            mount -t tmpfs top {early}; echo top > {early}/file
+            umount -R /mfs; mount -t mfs mfs /mfs; cat /mfs/1{early}/file
+            umount {early}; cat /mfs/1{early}/file; ! grep ^top /proc/mounts""")
+        has("an unbindable mount", "one\n", f"""
+            umount /mfs; mount --make-unbindable {early}; trap 'umount -l /mfs; mount -t mfs mfs /mfs' EXIT
+            mount -t mfs mfs /mfs; cat /mfs/1{early}/file; mount --make-shared {early}""")
         has("a container", "one\n", f"umount /mfs; mount -t mfs mfs /mfs; unshare --mount cat /mfs/1{early}/file")
         home.shell(f"ls /mfs/1; mount -t tmpfs late {late}; echo two > {late}/file")
         has("a later mount", "two\n", f"cat /mfs/1{late}/file; umount {late}")
