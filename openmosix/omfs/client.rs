@@ -85,6 +85,7 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
             }
             return file.state().unlock(lock, flags).and(Ok(0));
         }
+        server.unlocks.wait_for_delayed(Wait::Killable)?;
     }
     execute(server, call)?;
     Ok(call.reply().result)
@@ -97,8 +98,8 @@ fn take_lock(
     lock: &RangeLock,
     call: &mut FileCall<'_>,
 ) -> Result {
-    let (cache, flags) = (file.inode().state(), call.request().flags);
-    let wait = match flags & flag::LOCK_WAIT {
+    let flags = call.request().flags;
+    let mut wait = match flags & flag::LOCK_WAIT {
         0 => Wait::Killable,
         _ => Wait::Interruptible,
     };
@@ -106,15 +107,16 @@ fn take_lock(
     if file.state().has_had_locks() || (flags & flag::LOCK_FLOCK == 0 && lock.kind == F_RDLCK) {
         server.unlocks.wait_for_barriers(wait)?;
     }
-    cache.wait_for_unlocks(wait)?;
     loop {
         let before = server.unlocks.counted(lock.owner);
+        server.unlocks.wait_for_delayed(wait)?;
         execute(server, call)?;
         if server.unlocks.counted(lock.owner) == before {
             return Ok(());
         }
         // Another thread's unlock has returned meanwhile, and may remove the new lock when it
-        // takes effect. The next request waits for that.
+        // takes effect. Until then the task may hold the lock, so a signal must not fail the call.
+        wait = Wait::Killable;
     }
 }
 

@@ -86,8 +86,6 @@ struct CachedFile {
     /// Operations in flight, and the time of their last progress.
     calls: u32,
     progress_at: u64,
-    /// Unlock requests that workers have not completed.
-    unlocks: u32,
     /// Counts changes of the content.
     writes: u64,
     /// Migrated processes that may be writing at the server.
@@ -358,13 +356,13 @@ impl InodeCache {
 
     /// Waits until `request` may be sent.
     pub(super) fn prepare(self: &Arc<Self>, request: &FileRequest) -> Result {
-        let (under_lease, is_lock) = (request.wants(option::UNDER_LEASE), request.is(OpCode::Lock));
+        if request.is(OpCode::Lock) {
+            return Ok(());
+        }
+        let under_lease = request.wants(option::UNDER_LEASE);
         let is_ordered =
             request.modifies() || request.is(OpCode::Lease) || request.is(OpCode::Fsync);
         self.state.wait(|state| {
-            if is_lock {
-                return state.unlocks == 0;
-            }
             // Neither node has the right size until an unusable write lease has been returned.
             let unusable = state
                 .cache
@@ -429,21 +427,6 @@ impl InodeCache {
             outcome != Ok(false)
         })?;
         Ok(outcome?.then(|| LeaseRequest(self)))
-    }
-
-    /// Delays lock requests on this inode until the result is dropped.
-    pub(super) fn defer_unlock(self: &Arc<Self>) -> DeferredUnlock {
-        self.state.lock().unlocks += 1;
-        DeferredUnlock(self.clone())
-    }
-
-    pub(super) fn wait_for_unlocks(&self, wait: Wait) -> Result {
-        self.state
-            .wait_until(wait, Deadline::NEVER, |state| state.unlocks == 0)
-    }
-
-    pub(super) fn linger_for_unlocks(&self) {
-        self.state.linger(|state| state.unlocks == 0);
     }
 }
 
@@ -533,15 +516,6 @@ impl Drop for LeaseRequest<'_> {
                 state.refused_until = lease_clock() + REFUSED_MS;
             }
         });
-    }
-}
-
-/// See [`InodeCache::defer_unlock`].
-pub(super) struct DeferredUnlock(Arc<InodeCache>);
-
-impl Drop for DeferredUnlock {
-    fn drop(&mut self) {
-        self.0.state.update(|state| state.unlocks -= 1);
     }
 }
 

@@ -140,7 +140,10 @@ impl OpenFile {
             if server.unlocks.has_barrier() {
                 // Closing the handle releases its locks. Without memory that happens early.
                 let mut locks = Some(locks);
-                let _ = server.unlocks.delay(move || drop(locks.take()));
+                let _ = server.unlocks.delay(None, move || {
+                    drop(locks.take());
+                    server.handles.wait_released();
+                });
             }
         }
         drop(this);
@@ -268,13 +271,10 @@ impl OpenFile {
                 result => return result,
             }
         }
-        let mut deferred = Some(self.cache.defer_unlock());
-        server.unlocks.count(lock.owner);
-        server.unlocks.delay(move || {
+        server.unlocks.delay(Some(lock.owner), move || {
             let _ = send();
-            drop(deferred.take());
         })?;
-        self.cache.linger_for_unlocks();
+        server.unlocks.linger_for_delayed();
         Ok(())
     }
 

@@ -4,6 +4,9 @@
 //!
 //! A single worker executes the delayed unlocks, in order. With one worker each, they could fill
 //! the work queue, which also runs the work that they wait for.
+//!
+//! A lock request waits for all earlier unlocks at the server, because the client cannot tell which
+//! concern the same file: that file may have several inodes here, one for each mount at the server.
 
 use crate::{
     link::{
@@ -26,8 +29,11 @@ const OWNER_BITS: u32 = 5;
 #[derive(Default)]
 struct UnlockCounts {
     barriers: u32,
+    /// The number of delayed unlocks so far, and how many of them have taken effect.
+    delayed: u64,
+    completed: u64,
     /// The number of delayed unlocks so far, for each hash of an owner.
-    delayed: [u32; 1 << OWNER_BITS],
+    by_owner: [u32; 1 << OWNER_BITS],
 }
 
 #[derive(Default)]
@@ -87,26 +93,48 @@ impl DelayedUnlocks {
         self.counts.linger(|counts| counts.barriers == 0);
     }
 
-    /// Records that an unlock by `owner` returns before it takes effect.
-    pub(super) fn count(&self, owner: u64) {
-        let count = &mut self.counts.lock().delayed[hash(owner)];
-        *count = count.wrapping_add(1);
+    /// Returns a condition that holds once the unlocks delayed so far have taken effect.
+    fn have_completed(&self) -> impl Fn(&mut UnlockCounts) -> bool {
+        let delayed = self.counts.lock().delayed;
+        move |counts| counts.completed >= delayed
     }
 
-    /// Returns a number that changes with each [`Self::count`] for `owner`, and for some others.
+    /// Waits until the unlocks delayed so far have taken effect.
+    pub(super) fn wait_for_delayed(&self, wait: Wait) -> Result {
+        self.counts
+            .wait_until(wait, Deadline::NEVER, self.have_completed())
+    }
+
+    pub(super) fn linger_for_delayed(&self) {
+        self.counts.linger(self.have_completed());
+    }
+
+    /// Returns a number that changes with each delayed unlock of `owner`, and of some others.
     pub(super) fn counted(&self, owner: u64) -> u32 {
-        self.counts.lock().delayed[hash(owner)]
+        self.counts.lock().by_owner[hash(owner)]
     }
 
-    /// Has the worker call and drop `job`, once the current barriers are gone.
-    pub(super) fn delay(&'static self, job: impl FnMut() + Send + 'static) -> Result {
+    /// Has the worker call and drop `job`, once the current barriers are gone. The job releases
+    /// locks of `owner`, or those of a closed file, for which no request can be running.
+    pub(super) fn delay(
+        &'static self,
+        owner: Option<u64>,
+        job: impl FnMut() + Send + 'static,
+    ) -> Result {
         let job = KBox::new(job, GFP_KERNEL)?;
         let mut queue = self.queue.lock();
         if !queue.has_worker {
             workqueue::spawn(|| self.run())?;
             queue.has_worker = true;
         }
-        Ok(queue.jobs.push(job, GFP_KERNEL)?)
+        queue.jobs.push(job, GFP_KERNEL)?;
+        let mut counts = self.counts.lock();
+        counts.delayed += 1;
+        if let Some(owner) = owner {
+            let count = &mut counts.by_owner[hash(owner)];
+            *count = count.wrapping_add(1);
+        }
+        Ok(())
     }
 
     fn run(&self) {
@@ -120,7 +148,10 @@ impl DelayedUnlocks {
             drop(queue);
             // A worker cannot be killed.
             let _ = self.wait_for_barriers(Wait::Killable);
-            jobs.into_iter().for_each(|mut job| job());
+            for mut job in jobs {
+                job();
+                self.counts.update(|counts| counts.completed += 1);
+            }
         }
     }
 }

@@ -17,9 +17,17 @@ WORKERS = 2048  # the size of a work queue
 
 @contextlib.contextmanager
 def lockers(cluster):
-    """Start a process on the server and one on the client. Their file is not on the disk that gets frozen."""
+    """Start a process on the server and one on the client. Their file is not on the disk that gets frozen.
+
+    Descriptors 0 and 1 have the same path, and 2 reaches the file through another mount at the server.
+    """
     with exported(cluster, 2), contextlib.ExitStack() as stack:
-        argvs = {number: ["python3", THERE + "/locker.py", seen_from(number, DATA + "/lock")] for number in (1, 2)}
+        cluster[1].shell(f"cd {DATA}; mkdir locks alias; mount --bind locks alias")
+        for number in (1, 2):
+            stack.callback(cluster[number].must, ["umount", "--lazy", seen_from(number, DATA + "/alias")])
+        paths = [f"{DATA}/{name}/file" for name in ("locks", "locks", "alias")]
+        argvs = {number: ["python3", THERE + "/locker.py", *(seen_from(number, path) for path in paths)]
+                 for number in (1, 2)}
         yield [Driven(stack.enter_context(cluster[number].start(argv, tty=True))) for number, argv in argvs.items()]
 
 
@@ -81,6 +89,19 @@ def later_grant(cluster):
         server("main", 0, "try", 1, 1, 1, gives="EAGAIN")
 
 
+def alias(cluster):
+    """A delayed unlock does not remove a later lock that is taken through another inode of the file."""
+    with lockers(cluster) as (server, client):
+        client("main", 0, "write", 0, 2, 1)
+        with abandoned(cluster):
+            client("main", 0, "unlock", 0, 0, 1)
+            blocks(client, 2, "write", 1, 1, 1)
+        client.returns(0)
+        # This is granted once the unlock has taken effect.
+        server("main", 0, "write", 0, 1, 1)
+        server("main", 0, "try", 1, 1, 1, gives="EAGAIN")
+
+
 def many(cluster):
     """More delayed unlocks than a work queue has workers all take effect."""
     with lockers(cluster) as (server, client):
@@ -95,5 +116,5 @@ def many(cluster):
 
 def register():
     """Register the scenarios."""
-    for name, run in (("downgrade", downgrade), ("later-grant", later_grant), ("many", many)):
+    for name, run in (("downgrade", downgrade), ("later-grant", later_grant), ("alias", alias), ("many", many)):
         single("files/unlock/" + name, run, cpus=2, slow=run is many, debug=run is later_grant)

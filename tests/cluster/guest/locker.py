@@ -27,9 +27,9 @@ def execute(fd, kind, start, length, count):
 
 
 def main():
-    """A command is: main|thread DESCRIPTOR KIND START LENGTH COUNT. There are two descriptors, 0 and 1."""
+    """A command is: main|thread DESCRIPTOR KIND START LENGTH COUNT. Each argument is opened as a descriptor."""
     signal.signal(signal.SIGUSR1, interrupt)
-    fds = [os.open(sys.argv[1], os.O_RDWR | os.O_CREAT) for _ in range(2)]
+    fds = [os.open(path, os.O_RDWR | os.O_CREAT) for path in sys.argv[1:]]
     for line in sys.stdin:
         where, index, kind, *numbers = line.split()
         request = (fds[int(index)], kind, *map(int, numbers))
