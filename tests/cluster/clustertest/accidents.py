@@ -14,6 +14,7 @@ OUTAGE = 90  # seconds: a switch reboots
 BRIEF = 12   # seconds: longer than a control connection survives
 STALL = 20   # seconds: a node is short of memory
 SLEEP = 5    # seconds: what a kernel takes for a test of sleeping
+FREEZE = 600  # seconds that the freezer may wait
 
 # Reads a file by a mapping, until SIGUSR1: there is always a page that comes from home.
 READER = """
@@ -46,9 +47,9 @@ def sleep(cluster):
     """Each node falls asleep as far as its programs are concerned, and wakes up again."""
     for node in (cluster[1], cluster[2]):
         # The freezer waits for the migration in progress, which is slow on a loaded host.
-        node.write("/sys/power/pm_freeze_timeout", "100000")
+        node.write("/sys/power/pm_freeze_timeout", str(FREEZE * 1000))
         node.write("/sys/power/pm_test", "freezer")
-        node.write("/sys/power/state", "freeze")
+        node.shell("echo freeze > /sys/power/state", FREEZE + SLEEP)
         node.write("/sys/power/pm_test", "none")
 
 
