@@ -43,7 +43,7 @@ static bool is_own(const struct path *at)
 	return !super->node && !super->wire && d_inode(at->dentry)->i_ino == mfs_self();
 }
 
-/* Is something else mounted on top of it? */
+/* Is another mount on top of @path? */
 static bool is_covered(const struct path *path)
 {
 	struct vfsmount *above = lookup_mnt(path);
@@ -67,7 +67,7 @@ static bool may_bind(const struct path *at, const struct path *root)
 	       !is_covered(root);
 }
 
-/* Like path_mount(), but the source is no name, which a user could redirect. It is the task's root meanwhile. */
+/* path_mount() takes its source by name, which a user could redirect. Pass @from as the task's root instead. */
 static int mount_from(const struct path *from, const struct path *to, unsigned long flags)
 {
 	struct fs_struct *fs = copy_fs_struct(current->fs);
@@ -82,7 +82,7 @@ static int mount_from(const struct path *from, const struct path *to, unsigned l
 	return error;
 }
 
-/* Is @bottom, or a mount on top of it, a file system for other nodes? */
+/* Is @bottom, or a mount on top of it, an exported file system? */
 static bool leads_to_export(const struct path *bottom)
 {
 	struct path at __free(path_put) = *bottom;
@@ -166,7 +166,7 @@ static int bind_children(const struct path *paths, const struct path *top)
 	return error;
 }
 
-/* Fails if a mount outside of @whole is missing from @paths. It may have come too early to propagate. */
+/* Fails if a mount outside @whole is missing from @paths. A mount propagates only once its parent is bound. */
 static int check_complete(const struct path *paths, const struct path *whole)
 {
 	const struct path *now = collect_paths(paths, NULL, 0);
@@ -212,7 +212,7 @@ static int bind_all(const struct path *at, const struct path *root)
 
 	if (IS_ERR(paths))
 		return PTR_ERR(paths);
-	/* No mount can move out of a shared one. Other namespaces mount for themselves when somebody goes there. */
+	/* MS_MOVE needs a parent that is not shared. Other namespaces automount on their own first access. */
 	error = path_mount(NULL, &whole, NULL, MS_PRIVATE, NULL) ?: bind_staged(at, &whole, paths);
 	drop_collected_paths(paths, NULL);
 	return error;
