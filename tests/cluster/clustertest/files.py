@@ -17,7 +17,7 @@ SHOWN = 60  # lines of a difference
 # Threads race to be the first in a new mount of /mfs, and print their errors.
 FIRST_READERS = """
 import ctypes, os, sys, threading
-ROUNDS, READERS = 300, 8
+ROUNDS, READERS = 1000, 8
 libc, barrier = ctypes.CDLL(None), threading.Barrier(READERS + 1)
 def read():
     for _ in range(ROUNDS):
@@ -209,7 +209,7 @@ def own(cluster):
     with mounted(cluster, 1), contextlib.ExitStack() as ends_all:
         home.shell(f"mkdir {early} {late}; mount -t tmpfs early {early}; echo one > {early}/file")
         ends_all.callback(home.shell, f"umount {early}")
-        expect("failures of concurrent first readers", "", home.must(["python3", "-c", FIRST_READERS, early], seconds=300), 1)
+        expect("failures of concurrent first readers", "", home.must(["python3", "-c", FIRST_READERS, early], seconds=900), 1)
         home.must(["python3", "-c", DETACHER, early], seconds=300)
         has("what a listing mounts", "", "ls -la /mfs >/dev/null; ! grep ' /mfs/' /proc/mounts")
         has("a first reader who is not root", "one\n", f"{user} cat /mfs/1{early}/file")

@@ -58,6 +58,13 @@ def blocks(locker, *command):
     locker.node.until(f"/proc/{locker.process.pid}/syscall", f"^{FCNTL} ", LONG)
 
 
+def expect_lock_kept(server, client):
+    """The client's pending request gets byte 1, and keeps it after the unlock of byte 0 has taken effect."""
+    client.returns(0)
+    server("main", 0, "write", 0, 1, 1)
+    server("main", 0, "try", 1, 1, 1, gives="EAGAIN")
+
+
 def downgrade(cluster):
     """A downgrade through another descriptor waits for an abandoned write, and a signal interrupts it."""
     with lockers(cluster) as (server, client):
@@ -83,10 +90,7 @@ def later_grant(cluster):
             client("main", 0, "unlock", 0, 0, 1)
             server("main", 0, "unlock", 0, 0, 1)
             until(lambda: "the thread still waits", lambda: "->" not in cluster[1].read("/proc/locks"))
-        client.returns(0)
-        # This is granted once the unlock has taken effect.
-        server("main", 0, "write", 0, 1, 1)
-        server("main", 0, "try", 1, 1, 1, gives="EAGAIN")
+        expect_lock_kept(server, client)
 
 
 def alias(cluster):
@@ -96,10 +100,7 @@ def alias(cluster):
         with abandoned(cluster):
             client("main", 0, "unlock", 0, 0, 1)
             blocks(client, 2, "write", 1, 1, 1)
-        client.returns(0)
-        # This is granted once the unlock has taken effect.
-        server("main", 0, "write", 0, 1, 1)
-        server("main", 0, "try", 1, 1, 1, gives="EAGAIN")
+        expect_lock_kept(server, client)
 
 
 def many(cluster):
