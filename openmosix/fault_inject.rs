@@ -81,6 +81,10 @@ points! {
     FileReply = "file-reply";
     /// The file server is short of memory for a client's writeback.
     FileWriteback = "file-writeback";
+    /// A frozen process sends its memory to a checkpoint tool.
+    CheckpointCopy = "checkpoint-copy";
+    /// A restarted process receives its memory.
+    RestartCopy = "restart-copy";
 }
 
 #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]

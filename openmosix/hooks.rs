@@ -17,6 +17,7 @@ mod processes;
 pub(crate) mod task_entry;
 
 use crate::{
+    checkpoint::file::ImageFile,
     deputy,
     grants::{
         self,
@@ -563,4 +564,38 @@ pub(crate) unsafe extern "C" fn openmosix_show(
         Ok(()) => 0,
         Err(error) => error.to_errno(),
     }
+}
+
+/// C: `openmosix_image_open()`. Opening `/proc/PID/image`; may sleep.
+///
+/// # Safety
+///
+/// `task` is alive, and the caller holds a reference on the users of `mm`.
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_image_open(
+    task: *mut bindings::task_struct,
+    mm: *mut bindings::mm_struct,
+) -> *mut c_void {
+    // SAFETY: By the safety requirements.
+    let (task, mm) = unsafe {
+        (
+            &*task.cast(),
+            AddressSpace::from_raw(NonNull::new_unchecked(mm)),
+        )
+    };
+    sys::image_file::into_private_data(ImageFile::open(task, &mm))
+}
+
+/// C: `openmosix_divert_kill()`. In `kill()`; does not sleep.
+///
+/// # Safety
+///
+/// `task` is alive.
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_divert_kill(
+    sig: u32,
+    task: *mut bindings::task_struct,
+) -> bool {
+    // SAFETY: By the safety requirements.
+    crate::process::subscription::divert(sig, unsafe { &*task.cast() })
 }

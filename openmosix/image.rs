@@ -21,7 +21,7 @@ pub(crate) mod thread;
 pub(crate) mod vmas;
 
 use crate::{
-    link::stream::Stream,
+    link::stream::ImageSink,
     process::{
         group::threads::ThreadPart,
         target::{
@@ -31,7 +31,8 @@ use crate::{
     },
     sys::mm::{
         AddressSpace,
-        Claim, //
+        Claim,
+        PageScope, //
     },
     wire::{
         image::{
@@ -69,9 +70,13 @@ pub(crate) fn send_head(
     Ok(())
 }
 
-/// Sends the memory of `mm`, with that of its family if `objects`. Returns the number of pages.
-pub(crate) fn send_memory(stream: &Stream, mm: &AddressSpace, objects: bool) -> Result<u64> {
-    let pages = memory::capture(stream, mm, objects)?;
-    stream.send(0, &ImageEnd { pages })?;
+/// Sends the pages of `mm` that are in `scope`. Returns their number.
+pub(crate) fn send_memory(
+    sink: &impl ImageSink,
+    mm: &AddressSpace,
+    scope: PageScope,
+) -> Result<u64> {
+    let pages = memory::capture(sink, mm, scope)?;
+    sink.send_part(&ImageEnd { pages })?;
     Ok(pages)
 }

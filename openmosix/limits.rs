@@ -50,7 +50,17 @@ pub(crate) const RESERVED_MS: u32 = 10_000;
 /// The timeout for polling a guest's usage. The deputy reads nothing else meanwhile.
 pub(crate) const USAGE_POLL_MS: u32 = 5_000;
 
+/// The silence of a checkpoint tool after which a frozen process continues.
+pub(crate) const TOOL_SILENCE_MS: u32 = 20_000;
+
+/// The time for which a process that has lost its guest waits for its supervisor to end the job.
+pub(crate) const SUPERVISOR_MS: u32 = 30_000;
+
 const _: () = {
+    assert!(
+        TOOL_SILENCE_MS < RELAY_MS,
+        "a silent tool times out before the frame that it does not read"
+    );
     assert!(
         SILENCE_MS < PEER_TIMEOUT_MS,
         "a silent connection times out before its process does"

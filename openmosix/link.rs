@@ -10,6 +10,7 @@
 //! [`Directory`] answers what that needs to know about the cluster.
 
 mod carrier;
+pub(crate) mod channel;
 pub(crate) mod connection;
 mod directory;
 mod handshake;

@@ -29,6 +29,7 @@ pub(crate) mod request;
 pub(crate) mod task_state;
 
 use crate::{
+    checkpoint,
     cluster,
     deputy::{
         self,
@@ -41,17 +42,23 @@ use crate::{
     },
     guest,
     link::{
+        fatal_signal_pending,
         Connection,
+        Deadline,
         Purpose, //
     },
     process::{
         log::Name,
+        subscription,
         Destination,
         Process, //
     },
     sys::{
         self,
-        cpu::Regs,
+        cpu::{
+            self,
+            Regs, //
+        },
         mm::AddressSpace,
         signal,
         workqueue, //
@@ -60,7 +67,8 @@ use crate::{
 };
 use kernel::{
     prelude::*,
-    sync::Arc, //
+    sync::Arc,
+    time::Delta, //
 };
 use task_state::{
     Role,
@@ -113,8 +121,12 @@ pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextSt
         Role::Deputy(_) | Role::Arriving => NextStep::UserMode,
         Role::Local => {
             let (process, thread) = (state.process(), state.thread());
+            let was_stopped = sys::checkpoint::end_unstop();
             if !process.was_kicked() {
                 return NextStep::UserMode;
+            }
+            if process.is_held() {
+                return at_home(state, regs);
             }
             // Hide the kick from the program, whichever request caused it.
             if let Some(slept) = sys::task::take_kick() {
@@ -129,8 +141,12 @@ pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextSt
                     let (nr, args) = regs.call();
                     thread.restarts(nr, &args, slept);
                 }
+            } else if was_stopped && regs.is_rewound() && regs.repeat_futex_call() {
+                let (nr, args) = regs.call();
+                thread.restarts(nr, &args, Delta::ZERO);
             }
-            if is_wanted(state.process()) && regs.in_vdso() {
+            // A stopped thread cannot leave the vDSO.
+            if is_wanted(state.process()) && regs.in_vdso() && !was_stopped {
                 let _ = sys::task::kick_later(1);
                 return NextStep::UserMode;
             }
@@ -145,7 +161,7 @@ pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextSt
 fn is_wanted(process: &Process) -> bool {
     let is_due = || process.due_request().is_some() && process.cooldown().remaining_ms() == 0;
     process.threads().quiescing().is_some()
-        || (process.is_leader() && (process.is_summoned() || is_due()))
+        || (process.is_leader() && (process.is_summoned() || process.must_freeze() || is_due()))
 }
 
 /// Called before the current task enters a virtual machine, where its user registers are
@@ -162,12 +178,23 @@ fn at_home(state: &TaskState, regs: &mut Regs<'_>) -> NextStep {
     let threads = process.threads();
     let is_quiescing = || threads.quiescing().is_some();
     loop {
+        if process.is_held() {
+            checkpoint::load::install_thread(process, thread);
+            let is_next = || is_quiescing() || (process.is_leader() && process.must_freeze());
+            let woken = threads.await_held(Deadline::NEVER, || is_next() || !process.is_held());
+            if woken.is_err() || fatal_signal_pending() {
+                return NextStep::UserMode;
+            }
+        }
         if threads.count() > 1 && regs.awaits_futex_next() {
             threads.begin_requeue(thread);
         }
         let lead = |regs| process.is_leader().then(|| lead(state, regs)).flatten();
         if let Some(deputy) = depart::thread::follow(state, regs).or_else(|| lead(regs)) {
             return NextStep::Serve(deputy);
+        }
+        if process.is_held() {
+            continue;
         }
         threads.await_requeue(thread, is_quiescing);
         if is_quiescing() {
@@ -181,8 +208,21 @@ fn at_home(state: &TaskState, regs: &mut Regs<'_>) -> NextStep {
     }
 }
 
-/// Carries out the family's summons and the due requests. Returns the deputy if the process left.
+/// Carries out the requests of the process, a freeze last. Returns the deputy if the process left.
 fn lead(state: &TaskState, regs: &mut Regs<'_>) -> Option<Arc<Deputy>> {
+    let process = state.process();
+    if signal::stop_pending() {
+        // The program would run for a moment on another node, so the requests wait for `SIGCONT`.
+        sys::task::raise_resume();
+    } else if let Some(deputy) = depart_on_request(state, regs) {
+        return Some(deputy);
+    }
+    checkpoint::at_home(process, state.thread());
+    None
+}
+
+/// Carries out the family's summons and the due requests. Returns the deputy if the process left.
+fn depart_on_request(state: &TaskState, regs: &mut Regs<'_>) -> Option<Arc<Deputy>> {
     let process = state.process();
     let summons = process.take_summons();
     let mut deputy = summons.and_then(|(to, it)| depart::leader::depart(state, to, it, regs));
@@ -220,6 +260,11 @@ fn restart(state: &TaskState, regs: &mut Regs<'_>) -> bool {
         return true;
     }
     let (nr, args) = regs.call();
+    if !cpu::is_nestable(nr) {
+        // Only a forged image has progress for such a call. User mode repeats it.
+        let _ = thread.end_unfinished();
+        return true;
+    }
     signal::forget_kick();
     if is_wanted(state.process()) {
         return false;
@@ -262,7 +307,7 @@ pub(crate) fn run_deputy(state: &TaskState, deputy: &Deputy) -> DeputyEnd {
             Err(error) => break error,
         }
     };
-    if !crate::link::fatal_signal_pending() {
+    if !fatal_signal_pending() {
         pr_warn!(
             "process {} ({}) lost its guest on node {}, which was silent for {} s: {:?}\n",
             process.leader().pid(),
@@ -271,6 +316,7 @@ pub(crate) fn run_deputy(state: &TaskState, deputy: &Deputy) -> DeputyEnd {
             deputy.stream().connection().silence_s(),
             error
         );
+        subscription::report_loss();
         signal::kill_self();
     }
     // The page stream stays open for the exit protocol, and for the parent of a `vfork()` child.

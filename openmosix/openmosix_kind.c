@@ -16,7 +16,7 @@
  * The version of the format of process images and forwarded calls. Host tests
  * read this line; see "Versions" in Documentation/openmosix/internals/wire.rst.
  */
-static const u32 format = 8;
+static const u32 format = 9;
 
 /* CPUID bits for user instructions, excluding device, power and virtualization features. */
 static const struct {

@@ -10,6 +10,7 @@
 //! placement    the balancer's loop: samples, decisions, evictions
 //! quiesce_test quiesces processes repeatedly, for tests
 //! migrate      the transaction that migrates a process
+//! checkpoint   /proc/PID/image, through which tools save and restart processes
 //! guest        the remote side of a migrated process
 //! deputy       the home side of a migrated process
 //! omfs         the client and server of the cluster file system
@@ -35,6 +36,7 @@
 //! See Documentation/openmosix/internals/architecture.rst.
 
 mod balance;
+mod checkpoint;
 mod cluster;
 mod deputy;
 mod error;
@@ -119,7 +121,10 @@ fn start() -> Result {
     quiesce_test::start(hooks::attach_process);
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     omfs::start(hooks::current_node)?;
-    procfs::start()
+    process::subscription::start()?;
+    procfs::start()?;
+    checkpoint::load::start(hooks::attach_process);
+    Ok(())
 }
 
 /// Dispatches a connection from another node.

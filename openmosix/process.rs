@@ -12,6 +12,7 @@
 
 pub(crate) mod clock;
 pub(crate) mod error;
+pub(crate) mod freeze;
 pub(crate) mod group;
 pub(crate) mod log;
 pub(crate) mod policy;
@@ -20,6 +21,7 @@ pub(crate) mod record;
 mod request;
 pub(crate) mod restart;
 pub(crate) mod stay;
+pub(crate) mod subscription;
 pub(crate) mod target;
 pub(crate) mod thread;
 mod vfork;
@@ -31,6 +33,7 @@ use crate::sys::{
         Jiffy, //
     }, //
 };
+use freeze::FreezeState;
 use group::{
     family::Membership,
     sharing::Sharing,
@@ -95,6 +98,8 @@ pub(crate) struct Process {
     sharing: Sharing,
     #[pin]
     vfork: Vfork,
+    #[pin]
+    freeze: SpinLock<FreezeState>,
     /// Defers requests after the process has returned home of its own accord.
     cooldown: Cooldown,
     /// The process has been kicked at least once.
@@ -115,6 +120,7 @@ impl Process {
             membership <- new_spinlock!(None, "Process::membership"),
             sharing <- Sharing::new(),
             vfork <- Vfork::new(),
+            freeze <- new_spinlock!(FreezeState::default(), "Process::freeze"),
             cooldown: Cooldown::new(),
             kicked: Atomic::new(false),
             kick_due: Atomic::new(Jiffy::now().0),

@@ -23,6 +23,7 @@ macro_rules! safe_calls {
 
 pub(crate) mod address;
 pub(crate) mod atomic;
+pub(crate) mod checkpoint;
 pub(crate) mod cpu;
 pub(crate) mod crypto;
 pub(crate) mod descriptors;
@@ -31,6 +32,7 @@ pub(crate) mod fault;
 pub(crate) mod fsnotify;
 pub(crate) mod guest;
 pub(crate) mod huge;
+pub(crate) mod image_file;
 pub(crate) mod killable_mutex;
 mod layout;
 pub(crate) mod listener;
@@ -55,7 +57,8 @@ pub(crate) mod wait;
 pub(crate) mod watcher;
 pub(crate) mod workqueue;
 
-/// Enables the hooks permanently. Called when the node is first configured.
+/// Enables the hooks permanently. Called when the node is first configured, or a tool first opens
+/// `/proc/PID/image`.
 pub(crate) fn activate() {
     // SAFETY: Only enables the openMosix static key.
     unsafe { kernel::bindings::openmosix_activate() };

@@ -23,6 +23,7 @@
 
 pub(crate) mod call;
 pub(crate) mod changes;
+pub(crate) mod checkpoint;
 pub(crate) mod cipher;
 pub(crate) mod codec;
 pub(crate) mod control;
@@ -58,7 +59,7 @@ pub(crate) use frame::{
 pub(crate) use hello::Purpose;
 
 /// The protocol that this file and its modules describe.
-pub(crate) const VERSION: u16 = 21;
+pub(crate) const VERSION: u16 = 22;
 
 /// Where nodes listen, as openMosix always did.
 pub(crate) const PORT: u16 = 4660;

@@ -200,6 +200,46 @@ const struct file_operations openmosix_selected_fops = {
 };
 #endif
 
+/* Like /proc/PID/mem, the file is bound to the address space that the opener may access. */
+static int image_open(struct inode *inode, struct file *file)
+{
+	struct task_struct *task __free(put_task) = get_live_thread(inode);
+	struct mm_struct *mm = task ? mm_access(task, PTRACE_MODE_ATTACH_FSCREDS) : ERR_PTR(-ESRCH);
+	void *image;
+
+	if (IS_ERR(mm))
+		return PTR_ERR(mm);
+	image = openmosix_image_open(task, mm);
+	mmput(mm);
+	if (IS_ERR(image))
+		return PTR_ERR(image);
+	file->private_data = image;
+	return stream_open(inode, file);
+}
+
+static ssize_t image_read(struct kiocb *iocb, struct iov_iter *to)
+{
+	return openmosix_image_read(iocb->ki_filp->private_data, to);
+}
+
+static ssize_t image_write(struct kiocb *iocb, struct iov_iter *from)
+{
+	return openmosix_image_write(iocb->ki_filp->private_data, from);
+}
+
+static int image_release(struct inode *inode, struct file *file)
+{
+	openmosix_image_release(file->private_data);
+	return 0;
+}
+
+const struct file_operations openmosix_image_fops = {
+	.open = image_open,
+	.read_iter = image_read,
+	.write_iter = image_write,
+	.release = image_release,
+};
+
 OPENMOSIX_FILE(where, OPENMOSIX_FILE_WHERE);
 OPENMOSIX_FILE(cantmove, OPENMOSIX_FILE_CANTMOVE);
 OPENMOSIX_FILE(nmigs, OPENMOSIX_FILE_NMIGS);

@@ -57,6 +57,8 @@ void __openmosix_exit(struct task_struct *task);
 bool __openmosix_force_sig(struct kernel_siginfo *info, struct task_struct *task, bool fatal);
 void __openmosix_stopped(void);
 bool __openmosix_leave_signals(void);
+bool __openmosix_divert_signal(int sig, const struct kernel_siginfo *info,
+			       struct task_struct *task);
 int __openmosix_recall_file(struct inode *inode);
 void __openmosix_close_fd(unsigned int fd);
 int __openmosix_share_file(struct pid *pid, struct file *file);
@@ -190,19 +192,36 @@ static __always_inline void openmosix_stopped(void)
 }
 
 /**
- * openmosix_leave_signals - check whether a deputy must return home before a signal or trap
+ * openmosix_leave_signals - check whether openMosix needs the current task before a signal or trap
  *
  * A tracer or a core dump needs the registers, which the guest holds. The deputy may have been
  * stopped inside get_signal() when the tracer, the signal or a request to return home arrived.
+ * Any stopped task also leaves get_signal() to be saved in a checkpoint.
  *
  * Context: get_signal(), siglock held.
  * Return: true if get_signal() must return as if no signal were pending. get_signal() runs again
- * after the return home.
+ * after the return home or the checkpoint.
  */
 static __always_inline bool openmosix_leave_signals(void)
 {
-	return static_branch_unlikely(&openmosix_active) && current->openmosix_away &&
+	return static_branch_unlikely(&openmosix_active) && current->openmosix &&
 	       __openmosix_leave_signals();
+}
+
+/**
+ * openmosix_divert_signal - pass a signal that requests a checkpoint to the process that takes it
+ * @sig: the signal, which the sender is permitted to send
+ * @info: its siginfo, or one of the SEND_SIG_* values
+ * @task: the receiver
+ *
+ * Context: any; does not sleep.
+ * Return: true if the signal was diverted and must not be queued for @task.
+ */
+static __always_inline bool openmosix_divert_signal(int sig, const struct kernel_siginfo *info,
+						    struct task_struct *task)
+{
+	return static_branch_unlikely(&openmosix_active) &&
+	       __openmosix_divert_signal(sig, info, task);
 }
 
 /**
@@ -256,6 +275,7 @@ static __always_inline unsigned int openmosix_cpu(const struct task_struct *task
 	return unlikely(task->openmosix_cpus) ? cpu % task->openmosix_cpus : cpu;
 }
 
+extern const struct file_operations openmosix_image_fops;
 extern const struct file_operations openmosix_where_fops;
 extern const struct file_operations openmosix_goto_fops;
 extern const struct file_operations openmosix_cantmove_fops;
@@ -358,6 +378,7 @@ static __always_inline int openmosix_mount_flags(const struct vfsmount *mnt)
 /* Entries for the /proc/PID table in fs/proc/base.c. */
 #define OPENMOSIX_PROC_PID						\
 	OPENMOSIX_PROC_MFS						\
+	REG("image",	 S_IRUSR|S_IWUSR, openmosix_image_fops),	\
 	REG("where",	 S_IRUGO,	  openmosix_where_fops),	\
 	REG("goto",	 S_IRUGO|S_IWUSR, openmosix_goto_fops),		\
 	REG("migrate",	 S_IRUGO|S_IWUSR, openmosix_goto_fops),		\
@@ -393,6 +414,11 @@ static __always_inline bool openmosix_force_sig(struct kernel_siginfo *info,
 	return false;
 }
 static __always_inline void openmosix_stopped(void) { }
+static __always_inline bool openmosix_divert_signal(int sig, const struct kernel_siginfo *info,
+						    struct task_struct *task)
+{
+	return false;
+}
 static __always_inline bool openmosix_leave_signals(void)
 {
 	return false;

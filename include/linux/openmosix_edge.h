@@ -22,6 +22,7 @@
 #include <linux/mman.h>
 #include <linux/namei.h>
 #include <linux/net.h>
+#include <linux/openmosix_checkpoint.h>
 #include <linux/openmosix_files.h>
 #include <linux/openmosix_huge.h>
 #include <linux/openmosix_mm.h>
@@ -97,7 +98,7 @@ enum openmosix_at {
 #define OPENMOSIX_STAY_SYSTEM		0x40000	/* kernel thread */
 #define OPENMOSIX_STAY_INIT		0x80000
 #define OPENMOSIX_STAY_GUEST		0x100000	/* a guest; controlled by its home node */
-#define OPENMOSIX_STAY_TIME_NS		0x200000	/* in a time namespace */
+#define OPENMOSIX_STAY_CLOSED_FD	0x200000	/* blocked on a closed descriptor */
 #define OPENMOSIX_STAY_PKEY		0x400000	/* memory with a protection key */
 #define OPENMOSIX_STAY_PERF		0x800000	/* monitored by perf_event_open() */
 #define OPENMOSIX_STAY_MSEAL		0x1000000	/* sealed memory */
@@ -105,7 +106,6 @@ enum openmosix_at {
 #define OPENMOSIX_STAY_AMX		0x4000000	/* may use AMX tiles */
 #define OPENMOSIX_STAY_LAM		0x8000000	/* uses tagged addresses */
 #define OPENMOSIX_STAY_NBD		0x10000000	/* runs a network block device */
-#define OPENMOSIX_STAY_CLOSED_FD	0x20000000	/* blocked on a closed descriptor */
 
 /**
  * enum openmosix_vma_kind - how a mapping is backed
@@ -200,12 +200,21 @@ struct openmosix_area {
 	bool changed;
 };
 
+/**
+ * enum openmosix_page_scope - the pages that an image contains
+ */
+enum openmosix_page_scope {
+	OPENMOSIX_PAGES_PRIVATE,	/* those of private mappings */
+	OPENMOSIX_PAGES_OWN,	/* also shared memory that has no other user */
+	OPENMOSIX_PAGES_FAMILY,	/* also the objects of the family */
+};
+
 struct openmosix_watch;
 
 /* mm/openmosix/{access,pages,shared,size,vma}.c */
 bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmosix_vma *out);
 long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long max,
-			bool objects, bool *blank);
+			enum openmosix_page_scope scope, bool *blank);
 unsigned long openmosix_next_shared_run(struct mm_struct *mm, unsigned long *addr,
 					unsigned long end, unsigned long max);
 long openmosix_get_pages(struct mm_struct *mm, unsigned long addr, unsigned long nr,
@@ -376,7 +385,7 @@ struct openmosix_used {
 	u64 stime;
 };
 
-/* Value of task->openmosix_kick in a stopped deputy that was woken for a migration request. */
+/* Value of task->openmosix_kick in a stopped task that was woken for a request. */
 #define OPENMOSIX_UNSTOPPED U64_MAX
 
 /* kernel/openmosix/ids.c */
@@ -511,9 +520,10 @@ bool openmosix_ended_call(struct pt_regs *regs, long *result);
 bool openmosix_is_interrupted(struct pt_regs *regs);
 void openmosix_repeat_call(struct pt_regs *regs);
 void openmosix_end_call(struct pt_regs *regs);
-void openmosix_repeat_futex_call(struct pt_regs *regs);
+bool openmosix_repeat_futex_call(struct pt_regs *regs);
 void openmosix_end_rewound_call(struct pt_regs *regs, long result);
 bool openmosix_is_rewound(struct pt_regs *regs);
+bool openmosix_is_nestable(u32 nr);
 void openmosix_make_rewound_call(struct pt_regs *regs);
 unsigned long openmosix_stack_place(const struct pt_regs *regs);
 void openmosix_place(const struct pt_regs *regs, u64 *ip, u64 *sp);

@@ -20,28 +20,46 @@
 
 #include "../sched/sched.h"
 
-/**
- * openmosix_account - charge the guest's CPU time to the current deputy
- * @utime_ns: nanoseconds of user time
- *
+/*
  * Only the local tick updates user time, so disabling interrupts is sufficient. Any CPU that holds
  * the runqueue lock may update the runtime. prev_sum_exec_runtime advances too, because the charged
  * time is not part of the deputy's current time slice.
  */
-void openmosix_account(u64 utime_ns)
+static void add_user_time(u64 utime_ns, bool charges_cgroup)
 {
 	guard(irqsave)();
 	scoped_guard (task_rq_lock, current) {
 		current->se.sum_exec_runtime += utime_ns;
 		current->se.prev_sum_exec_runtime += utime_ns;
-		cgroup_account_cputime(current, utime_ns);
+		if (charges_cgroup)
+			cgroup_account_cputime(current, utime_ns);
 	}
 	current->utime += utime_ns;
 	account_group_user_time(current, utime_ns);
-	cgroup_account_cputime_field(current, task_nice(current) > 0 ? CPUTIME_NICE : CPUTIME_USER,
-				     utime_ns);
+	if (charges_cgroup)
+		cgroup_account_cputime_field(current,
+					     task_nice(current) > 0 ? CPUTIME_NICE : CPUTIME_USER,
+					     utime_ns);
 	account_group_exec_runtime(current, utime_ns);
 	run_posix_cpu_timers();
+}
+
+/**
+ * openmosix_account - charge the guest's CPU time to the current deputy
+ * @utime_ns: nanoseconds of user time
+ */
+void openmosix_account(u64 utime_ns)
+{
+	add_user_time(utime_ns, true);
+}
+
+/**
+ * openmosix_inherit_cpu_time - let the CPU clocks of a restarted thread continue
+ * @ns: the CPU time that the current thread had at its checkpoint
+ */
+void openmosix_inherit_cpu_time(u64 ns)
+{
+	add_user_time(ns, false);
 }
 
 /**

@@ -5,6 +5,7 @@
  */
 #include <linux/openmosix.h>
 #include <linux/openmosix_edge.h>
+#include <linux/resume_user_mode.h>
 #include <linux/sched/signal.h>
 
 static u64 sigset_bits(const sigset_t *set)
@@ -46,27 +47,58 @@ bool openmosix_dumps_core(void)
 	return dumps_core();
 }
 
-/**
- * openmosix_unstop - wake a stopped deputy so that it handles a migration request
- * @task: any task; ignored unless it is a stopped deputy
- *
- * The stop is rearmed as in __ptrace_unlink(): the task stops again when it next checks for
- * signals, and the parent is not notified a second time.
- *
- * Context: any, but siglock must not be held.
+/*
+ * Wake a stopped task. The stop is rearmed as in __ptrace_unlink(): the task stops again when it
+ * next checks for signals, and the parent is not notified a second time.
  */
-void openmosix_unstop(struct task_struct *task)
+static void unstop(struct task_struct *task, bool deputy_only)
 {
 	unsigned long flags;
 
 	if (!lock_task_sighand(task, &flags))
 		return;
-	if (READ_ONCE(task->openmosix_away) && openmosix_is_stopped(task) && !task->ptrace) {
+	if (READ_ONCE(task->openmosix) && (READ_ONCE(task->openmosix_away) || !deputy_only) &&
+	    openmosix_is_stopped(task) && !task->ptrace) {
 		WRITE_ONCE(task->openmosix_kick, OPENMOSIX_UNSTOPPED);
 		task->jobctl |= JOBCTL_STOP_PENDING;
+		set_notify_resume(task);
 		signal_wake_up(task, true);
 	}
 	unlock_task_sighand(task, &flags);
+}
+
+/**
+ * openmosix_unstop - wake a stopped deputy so that it handles a migration request
+ * @task: any task; ignored unless it is a stopped deputy
+ *
+ * Context: any, but siglock must not be held.
+ */
+void openmosix_unstop(struct task_struct *task)
+{
+	unstop(task, true);
+}
+
+/**
+ * openmosix_unstop_threads - wake the stopped threads of a process so that they can be saved
+ * @task: any thread of the process
+ *
+ * A thread that runs at home calls openmosix_end_unstop() in its resume hook.
+ */
+void openmosix_unstop_threads(struct task_struct *task)
+{
+	struct task_struct *thread;
+
+	guard(rcu)();
+	for_each_thread(task, thread)
+		unstop(thread, false);
+}
+
+/**
+ * openmosix_end_unstop - test and clear whether the current task was woken from a stop
+ */
+bool openmosix_end_unstop(void)
+{
+	return cmpxchg(&current->openmosix_kick, OPENMOSIX_UNSTOPPED, 0) == OPENMOSIX_UNSTOPPED;
 }
 
 /**
@@ -80,7 +112,7 @@ bool openmosix_is_stopped(struct task_struct *task)
 /* Slow path of openmosix_leave_signals(). */
 bool __openmosix_leave_signals(void)
 {
-	if (!current->ptrace && !dumps_core() &&
+	if (!(current->openmosix_away && (current->ptrace || dumps_core())) &&
 	    READ_ONCE(current->openmosix_kick) != OPENMOSIX_UNSTOPPED)
 		return false;
 	/* Signals that arrived while the task was stopped did not set TIF_SIGPENDING. */
@@ -105,8 +137,7 @@ bool openmosix_next_signal(struct openmosix_signal *out)
 
 	memset(out, 0, sizeof(*out));
 	found = get_signal(&ksig);
-	unstopped = cmpxchg(&current->openmosix_kick, OPENMOSIX_UNSTOPPED,
-			    0) == OPENMOSIX_UNSTOPPED;
+	unstopped = openmosix_end_unstop();
 	if (!found) {
 		/* get_signal() may have returned early. The task refreezes at home if required. */
 		if (cgroup_task_frozen(current))

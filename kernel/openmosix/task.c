@@ -12,7 +12,6 @@
 #include <linux/mmu_notifier.h>
 #include <linux/nbd.h>
 #include <linux/net.h>
-#include <linux/nsproxy.h>
 #include <linux/openmosix.h>
 #include <linux/openmosix_edge.h>
 #include <linux/perf_event.h>
@@ -20,7 +19,6 @@
 #include <linux/rseq.h>
 #include <linux/sched/deadline.h>
 #include <linux/sched/rt.h>
-#include <linux/time_namespace.h>
 #include <linux/uaccess.h>
 
 #include <asm/syscall.h>
@@ -239,8 +237,6 @@ static u32 thread_stay(struct task_struct *task)
 	if (READ_ONCE(task->user_event_mm))
 		stay |= OPENMOSIX_STAY_PINNED;
 #endif
-	if (task->nsproxy && task->nsproxy->time_ns != &init_time_ns)
-		stay |= OPENMOSIX_STAY_TIME_NS;
 	task_unlock(task);
 	return stay | rcu_state_stay(task) | call_stay(task) | openmosix_cpu_stay(task);
 }

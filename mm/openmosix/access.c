@@ -236,7 +236,7 @@ static int swap_in(struct mm_struct *mm, unsigned long addr)
 	unsigned long start = addr;
 	struct page *page;
 	bool blank;
-	long ret = openmosix_next_run(mm, &start, 1, false, &blank);
+	long ret = openmosix_next_run(mm, &start, 1, OPENMOSIX_PAGES_OWN, &blank);
 
 	if (ret <= 0 || start != addr)
 		return 0;

@@ -149,7 +149,7 @@ static void object_run(struct vm_area_struct *vma, unsigned long addr, struct ru
  * @mm: address space
  * @addr: start of the search; set to the start of the run
  * @max: maximum length of the run
- * @objects: include family objects, because the process is leaving its home node
+ * @scope: the shared memory to include
  * @blank: set if all pages of the run are zero
  *
  * Anonymous pages, resident or swapped, and shared memory must migrate. Untouched pages and clean
@@ -158,7 +158,7 @@ static void object_run(struct vm_area_struct *vma, unsigned long addr, struct ru
  * Return: the number of pages, 0 at the end, or -errno.
  */
 long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long max,
-			bool objects, bool *blank)
+			enum openmosix_page_scope scope, bool *blank)
 {
 	struct run run = { .max = max };
 	struct vm_area_struct *vma;
@@ -171,7 +171,9 @@ long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long
 
 		if (openmosix_is_special(vma) || openmosix_is_home_resident(vma))
 			continue;
-		if ((vma->vm_flags & VM_OPENMOSIX_FAMILY) && !objects)
+		if ((vma->vm_flags & VM_MAYSHARE) && scope == OPENMOSIX_PAGES_PRIVATE)
+			continue;
+		if ((vma->vm_flags & VM_OPENMOSIX_FAMILY) && scope != OPENMOSIX_PAGES_FAMILY)
 			continue;
 		if (vma->vm_flags & VM_OPENMOSIX_FAMILY)
 			object_run(vma, start, &run);

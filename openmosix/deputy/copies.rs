@@ -22,6 +22,7 @@ use crate::{
         Deadline,
         Wait, //
     },
+    process::subscription,
     retry,
     sys::{
         fault::{
@@ -203,7 +204,10 @@ impl Deputy {
             // The call fails, as it would without migration.
             Err(error) if error == EFAULT => self.pages.copies.lock().missing = Some(addr),
             // The guest no longer responds, which is fatal only for this process.
-            Err(_) => signal::kill_self(),
+            Err(_) => {
+                subscription::report_loss();
+                signal::kill_self();
+            }
         }
     }
 

@@ -217,7 +217,7 @@ impl PageStream {
     }
 
     /// Returns the first run of shared memory in `range` as a `Pages` frame, if there is one.
-    pub(super) fn fetch_shared(&self, range: &Range<u64>, extent: Extent) -> Result<Option<Frame>> {
+    pub(crate) fn fetch_shared(&self, range: &Range<u64>, extent: Extent) -> Result<Option<Frame>> {
         let fetch = pages::FetchShared {
             start: range.start,
             end: range.end,

@@ -29,6 +29,8 @@ pub(super) enum RecallReason {
     Settings,
     /// Another thread, or a member of the family, is leaving.
     Group,
+    /// A tool has asked the process to freeze, after which the guest continues on its node.
+    Freeze,
     /// A migration request is due.
     Request,
 }
@@ -36,7 +38,7 @@ pub(super) enum RecallReason {
 impl RecallReason {
     /// Returns whether only a return home satisfies the reason.
     fn needs_home(self) -> bool {
-        !matches!(self, Self::Group | Self::Request)
+        !matches!(self, Self::Group | Self::Freeze | Self::Request)
     }
 
     /// Returns whether pending signals wait until the process has migrated. A request yields to
@@ -63,11 +65,14 @@ impl Deputy {
         }
     }
 
-    /// Returns the last two reasons of [`Self::recall_reason`]. Only these are polled: they end
+    /// Returns the last three reasons of [`Self::recall_reason`]. Only these are polled: they end
     /// with a failed migration, while the others would recall the guest again at once.
     pub(super) fn requested_recall(&self, process: &Process) -> Option<RecallReason> {
         if process.threads().is_recalled() || process.family().is_some_and(|it| it.is_recalled()) {
             return Some(RecallReason::Group);
+        }
+        if process.must_freeze() && !self.is_vfork_child() {
+            return Some(RecallReason::Freeze);
         }
         let request = process
             .is_leader()

@@ -54,6 +54,7 @@ use crate::{
 };
 use kernel::{
     prelude::*,
+    sync::Arc,
     time::{
         Instant,
         Monotonic, //
@@ -182,10 +183,10 @@ impl ReturnedThread {
     }
 
     /// Encodes the thread for its migration to another node.
-    pub(crate) fn encode(&mut self) -> Result<ThreadPart> {
+    pub(crate) fn encode(&mut self, thread: &Arc<ThreadState>) -> Result<ThreadPart> {
         let is_signalled = self.is_signalled();
         self.thread.task.set_signalled(is_signalled);
-        self.thread.to_part()
+        self.thread.to_part(thread)
     }
 
     /// Makes this the state of the current task, whose address space is an ordinary one again.

@@ -424,7 +424,7 @@ fn handle_paused(deputy: &Deputy, process: &Process, paused: &life::Paused) -> R
     let (ip, sp) = (paused.ip, paused.sp);
     CodePlace { ip, sp }.show();
     let holding = deputy.state.lock().recall.is_held;
-    if holding {
+    if holding && !process.is_held() {
         // The pause is for a file invalidation. Signals and recalls must meet the restarted call.
         deputy.send_invalidations(process)?;
         deputy.stream.send(0, &life::Resume {})?;

@@ -27,6 +27,7 @@ use crate::{
     },
     process::{
         group::family::Family,
+        subscription,
         Process, //
     },
     retry,
@@ -104,11 +105,11 @@ impl Deputy {
             self.node,
             error
         );
-        signal::fail_exit(if error == ENOSPC {
-            bindings::SIGBUS
-        } else {
-            bindings::SIGKILL
-        });
+        if error == ENOSPC {
+            return signal::fail_exit(bindings::SIGBUS);
+        }
+        subscription::report_loss();
+        signal::fail_exit(bindings::SIGKILL);
     }
 
     /// Writes back the pages that a system call is about to synchronize, if it is such a call.

@@ -35,7 +35,10 @@ use crate::{
             CodePlace,
             Regs, //
         },
-        mm::AddressSpace,
+        mm::{
+            AddressSpace,
+            PageScope, //
+        },
         signal,
         task::PriorityBoost, //
     },
@@ -407,7 +410,7 @@ impl GuestThread {
         self.process.threads().await_exits(&self.task, quiesced)?;
         fault_inject::hit(Point::LeaveCopy)?;
         let _together = stream.connection().together();
-        image::send_memory(stream, &AddressSpace::current()?, false).map(drop)
+        image::send_memory(stream, &AddressSpace::current()?, PageScope::Own).map(drop)
     }
 }
 

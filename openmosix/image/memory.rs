@@ -7,11 +7,12 @@
 use crate::{
     link::stream::{
         Frame,
-        Stream, //
+        ImageSink, //
     },
     sys::mm::{
         AddressSpace,
         OwnPages,
+        PageScope,
         PAGE, //
     },
     sys::pages::NewPages,
@@ -31,20 +32,19 @@ const RUN: usize = wire::BULK / PAGE;
 
 /// Sends the pages of a quiesced address space. Returns the number of nonzero pages.
 ///
-/// With `objects`, this includes the family's shared memory. Pages are sent without a copy. If the
-/// process resumes here, it may modify pages that are still queued, but the peer then discards the
-/// image.
-pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, objects: bool) -> Result<u64> {
+/// Pages are sent without a copy. If the process resumes here, it may modify pages that are still
+/// queued, but the receiver then discards the image.
+pub(crate) fn capture(sink: &impl ImageSink, mm: &AddressSpace, scope: PageScope) -> Result<u64> {
     let mut total = 0;
     let mut from = 0;
     while let Some(OwnPages {
         addr,
         count,
         are_zeros,
-    }) = mm.next_run(from, RUN, objects)?
+    }) = mm.next_run(from, RUN, scope)?
     {
         if are_zeros {
-            stream.send(0, &Zeros::new(addr, count))?;
+            sink.send_part(&Zeros::new(addr, count))?;
             from = addr + (count * PAGE) as u64;
             continue;
         }
@@ -55,7 +55,7 @@ pub(crate) fn capture(stream: &Stream, mm: &AddressSpace, objects: bool) -> Resu
         }
         from = addr + held.len() as u64;
         total += held.count() as u64;
-        stream.send_pages(addr, held)?;
+        sink.send_pages(addr, held)?;
     }
     Ok(total)
 }

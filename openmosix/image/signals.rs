@@ -7,6 +7,7 @@ use crate::{
     link::{
         stream::{
             Frame,
+            ImageSink,
             Stream, //
         },
         Deadline, //
@@ -87,19 +88,16 @@ pub(crate) fn read(frame: &Frame) -> Result<signal::Delivery> {
 }
 
 /// Sends the signal actions of the current process, with the mask of its first thread.
-pub(super) fn capture(stream: &Stream, blocked: u64) -> Result {
+pub(crate) fn capture(sink: &impl ImageSink, blocked: u64) -> Result {
     let mut bytes = KVVec::new();
     for number in 1..=SIGNALS {
         let action = ActionRecord::from(signal::action(number));
         action.put(&mut Growing(&mut bytes)).map_err(|_| ENOMEM)?;
     }
-    stream.send(
-        0,
-        &Signals {
-            blocked,
-            actions: Table::new(&bytes).map_err(|_| EINVAL)?,
-        },
-    )
+    sink.send_part(&Signals {
+        blocked,
+        actions: Table::new(&bytes).map_err(|_| EINVAL)?,
+    })
 }
 
 /// Installs the signal actions and the mask in the current guest.

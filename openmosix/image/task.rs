@@ -80,8 +80,10 @@ impl TaskImage {
     /// Sends the record to a target, with the clocks and limits that home owns.
     pub(super) fn send_from_home(mut self, stream: &Stream, ahead: ClockOffsets) -> Result {
         let (stack_soft, stack_hard) = sys::task::stack_limit();
-        self.0.monotonic_ahead = ahead.monotonic;
-        self.0.boottime_ahead = ahead.boottime;
+        // The process may have a time namespace of its own.
+        let (monotonic, boottime) = sys::checkpoint::time_offsets();
+        self.0.monotonic_ahead = ahead.monotonic.saturating_add(monotonic);
+        self.0.boottime_ahead = ahead.boottime.saturating_add(boottime);
         self.0.realtime_ahead = ahead.realtime;
         self.0.stack_soft = stack_soft;
         self.0.stack_hard = stack_hard;
@@ -110,7 +112,7 @@ impl TaskImage {
         }
     }
 
-    /// Sets the name of the current guest.
+    /// Sets the name of the current task.
     pub(crate) fn install_name(&self) {
         sys::task::set_comm(&self.0.comm);
     }
@@ -137,8 +139,13 @@ impl TaskImage {
     /// Installs the per-thread state of the current guest thread.
     pub(crate) fn install_own(&self) -> Result {
         sys::task::set_cpus(self.0.cpus);
-        sys::task::set_personality(self.0.personality);
+        self.install_personality();
         self.install_registrations()
+    }
+
+    /// Sets the personality of the current task.
+    pub(crate) fn install_personality(&self) {
+        sys::task::set_personality(self.0.personality);
     }
 
     /// Installs the registrations of the current task. Its memory must be in place.

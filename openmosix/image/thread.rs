@@ -26,7 +26,10 @@ use crate::{
         Message, //
     }, //
 };
-use kernel::prelude::*;
+use kernel::{
+    prelude::*,
+    sync::Arc, //
+};
 
 /// See the module documentation.
 pub(crate) struct ThreadImage {
@@ -77,12 +80,14 @@ impl ThreadImage {
     }
 
     /// Encodes the image of the current thread for the coordinator of its migration.
-    pub(crate) fn to_part(&self) -> Result<ThreadPart> {
+    pub(crate) fn to_part(&self, thread: &Arc<ThreadState>) -> Result<ThreadPart> {
         let (message, mut bytes) = (self.message(), KVVec::new());
         message.encode(&mut Growing(&mut bytes))?;
         Ok(ThreadPart {
             id: message.id,
             bytes,
+            task: sys::task::current(),
+            thread: thread.clone(),
         })
     }
 }

@@ -12,6 +12,7 @@ use crate::{
     sys::{
         guest, huge,
         mm::{
+            AddressSpace,
             Claim,
             Vma, //
         },
@@ -79,21 +80,24 @@ fn from_wire(vma: &image::VmaRecord) -> Result<Vma> {
     Ok(out)
 }
 
+/// Returns the fields of `mm`, the current address space, other than its mappings.
+pub(crate) fn numbers(mm: &AddressSpace, huge: u32, family: Token) -> Mm {
+    let (start_brk, brk) = guest::brk();
+    Mm {
+        start_brk,
+        brk,
+        vdso: mm.vdso(),
+        mmap_base: replay::mmap_base() as u64,
+        huge,
+        family,
+    }
+}
+
 /// Sends the layout of the current task. `family` is its family's token, or all zeros.
 pub(crate) fn capture(stream: &Stream, claim: &Claim, family: Token) -> Result {
     let mm = claim.mm();
-    let (start_brk, brk) = guest::brk();
-    stream.send(
-        0,
-        &Mm {
-            start_brk,
-            brk,
-            vdso: mm.vdso(),
-            mmap_base: replay::mmap_base() as u64,
-            huge: huge::policy(claim),
-            family,
-        },
-    )?;
+    stream.send(0, &numbers(mm, huge::policy(claim), family))?;
+
     let mut from = 0;
     loop {
         let mut bytes = KVVec::new();
@@ -124,7 +128,7 @@ fn put<'a, T: Fixed<'a>>(record: &T, to: &mut KVVec<u8>) -> Result {
     record.put(&mut Growing(to)).map_err(|_| ENOMEM)
 }
 
-/// Maps the vDSO, which precedes all other mappings, and sets the heap bounds of the current guest.
+/// Maps the vDSO, which precedes all other mappings, and sets the heap bounds of the current task.
 /// Returns the message, for its other fields.
 pub(crate) fn install_numbers(frame: &Frame) -> Result<Mm> {
     let numbers: Mm = frame.read()?;

@@ -37,6 +37,15 @@ pub(crate) struct Frame {
 }
 
 impl Frame {
+    /// Creates a frame that has not come from a connection.
+    pub(crate) fn new(header: Header, payload: KVVec<u8>, pages: NewPages) -> Self {
+        Self {
+            header,
+            payload,
+            pages,
+        }
+    }
+
     /// Returns the kind of the message.
     pub(crate) fn kind(&self) -> Kind {
         self.header.kind
@@ -74,6 +83,33 @@ impl Frame {
     pub(crate) fn into_pages(self) -> NewPages {
         self.pages
     }
+
+    /// Returns the encoded message and the image pages that follow it.
+    pub(super) fn into_parts(self) -> Result<(KVVec<u8>, Held)> {
+        Ok((self.payload, self.pages.into_full()?))
+    }
+}
+
+/// The receiver of an image: another node, or a checkpoint tool.
+pub(crate) trait ImageSink {
+    /// Sends a message.
+    fn send_part<'a, M: Message<'a>>(&self, message: &M) -> Result;
+
+    /// Sends image pages without copying them. They must not change until the receiver has them.
+    fn send_pages(&self, addr: u64, pages: Held) -> Result;
+}
+
+impl ImageSink for Stream {
+    fn send_part<'a, M: Message<'a>>(&self, message: &M) -> Result {
+        self.send(0, message)
+    }
+
+    fn send_pages(&self, addr: u64, pages: Held) -> Result {
+        let head = Pages::head(addr, u32::try_from(pages.count())?);
+        let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
+        self.connection
+            .send_with(deadline, Kind::Pages, self.epoch, 0, &[&head], pages)
+    }
 }
 
 /// A connection that is bound to the epoch of one migration.
@@ -94,12 +130,7 @@ impl Stream {
         let mut payload = KVVec::new();
         let header = connection.recv(Wait::Killable, deadline, &mut payload)?;
         let epoch = header.epoch;
-        let pages = NewPages::none();
-        let first = Frame {
-            header,
-            payload,
-            pages,
-        };
+        let first = Frame::new(header, payload, NewPages::none());
         Ok((Self { connection, epoch }, first))
     }
 
@@ -133,22 +164,14 @@ impl Stream {
         self.connection.send(kind, self.epoch, seq, parts)
     }
 
-    /// Sends image pages without copying them. They must not change until the peer has them.
-    pub(crate) fn send_pages(&self, addr: u64, pages: Held) -> Result {
-        let head = Pages::head(addr, u32::try_from(pages.count())?);
-        let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
-        self.connection
-            .send_with(deadline, Kind::Pages, self.epoch, 0, &[&head], pages)
-    }
-
     /// Forwards a part of an image from another stream. That stream is not read meanwhile, so the
     /// timeout is shorter than its sender's.
     pub(crate) fn forward(&self, frame: Frame) -> Result {
         let deadline = Deadline::ms(limits::RELAY_MS);
         let (kind, seq) = (frame.kind(), frame.seq());
-        let pages = frame.pages.into_full()?;
+        let (payload, pages) = frame.into_parts()?;
         self.connection
-            .send_with(deadline, kind, self.epoch, seq, &[&frame.payload], pages)
+            .send_with(deadline, kind, self.epoch, seq, &[&payload], pages)
     }
 
     /// Waits for the next frame.
@@ -177,11 +200,7 @@ impl Stream {
         loop {
             let (header, pages) = recv(&mut payload)?;
             if header.epoch == self.epoch {
-                return Ok(Frame {
-                    header,
-                    payload,
-                    pages,
-                });
+                return Ok(Frame::new(header, payload, pages));
             }
             if deadline.is_over() {
                 return Err(ETIMEDOUT);

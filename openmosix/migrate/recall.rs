@@ -24,6 +24,7 @@ use super::{
     DeputyEnd, //
 };
 use crate::{
+    checkpoint,
     deputy::{
         self,
         receive::QuiescedThread,
@@ -148,7 +149,7 @@ fn migrate(state: &TaskState, deputy: &Deputy, stopped: &mut QuiescedThread) -> 
         // The window is not part of the image, but would count towards `RLIMIT_AS`.
         deputy.close_window();
         if image
-            .encode()
+            .encode(state.thread())
             .and_then(|part| process.threads().add_part(round, part))
             .is_err()
         {
@@ -177,6 +178,11 @@ fn coordinate(
     stopped: &QuiescedThread,
 ) -> Result<NewPlace, MigrationError> {
     let process = state.process();
+    let is_family_recalled = process.family().is_some_and(|it| it.is_recalled());
+    if vote == Vote::Anywhere && process.must_freeze() && !is_family_recalled {
+        checkpoint::away(process, deputy, &group).map_err(MigrationError::GuestLost)?;
+        return Ok(NewPlace::Unchanged);
+    }
     match group.choose_destination(vote) {
         Ok(None) => Ok(NewPlace::Unchanged),
         Ok(Some(Destination::Node(to))) => {

@@ -27,6 +27,7 @@ use super::{
 use crate::{
     link::stream::Stream,
     sys::{
+        checkpoint,
         task,
         wait::{
             sleep_ms,
@@ -123,6 +124,9 @@ impl<'a> MigrationGroup<'a> {
             family: None,
         };
         if threads.count() > 1 {
+            if process.must_freeze() {
+                checkpoint::unstop_threads(&leader);
+            }
             match threads.stop_others(&leader, round, ms) {
                 Err(error) if error == EINTR => return Err(MigrationError::Killed),
                 stopped => stopped.map_err(|_| MigrationError::QuiesceTimeout)?,
@@ -152,7 +156,9 @@ impl<'a> MigrationGroup<'a> {
     pub(crate) fn recall(process: &Process) -> Result<Round> {
         let kick = || task::kick_threads(&process.leader());
         let round = process.threads().barrier.recall(kick)?;
-        if let Some(family) = process.family() {
+        // The members of a family freeze one by one. If this process has to migrate after all,
+        // `choose_destination()` recalls the others.
+        if let Some(family) = process.family().filter(|_| !process.must_freeze()) {
             family.recall()?;
         }
         Ok(round)

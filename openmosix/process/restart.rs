@@ -38,10 +38,12 @@ use crate::{
         },
         Args,
         Memory, //
-    }, //
+    },
+    wire::checkpoint::CallProgress, //
 };
 use kernel::{
     bindings,
+    prelude::*,
     time::Delta, //
 };
 use timeout::FileTimeout;
@@ -154,6 +156,46 @@ impl ThreadState {
     /// Returns whether there is a call to resume.
     pub(crate) fn has_unfinished(&self) -> bool {
         self.unfinished.lock().is_some()
+    }
+
+    /// Describes the call to resume, for a checkpoint.
+    pub(crate) fn progress(&self) -> CallProgress {
+        let call = *self.unfinished.lock();
+        let waited = |begin| nanoseconds_since(begin) as i64;
+        let (kind, value) = match call.map(|call| call.done) {
+            None => (CallProgress::NONE, 0),
+            Some(PartDone::Nothing) => (CallProgress::NOTHING, 0),
+            Some(PartDone::Part(count)) => (CallProgress::PART, count as i64),
+            Some(PartDone::Since(begin)) => (CallProgress::WAITED, waited(begin)),
+            Some(PartDone::Restarts(begin)) => (CallProgress::RESTARTS, waited(begin)),
+            Some(PartDone::Ended(result)) => (CallProgress::ENDED, result),
+        };
+        let (nr, args) = call.map_or((0, [0; 6]), |call| (call.nr, call.args));
+        CallProgress {
+            kind,
+            nr,
+            args,
+            value,
+        }
+    }
+
+    /// Installs the result of [`Self::progress`].
+    pub(crate) fn set_progress(&self, progress: &CallProgress) -> Result {
+        let CallProgress {
+            nr, args, value, ..
+        } = *progress;
+        let begin = WaitStart::ago(Delta::from_nanos(value.max(0)));
+        let done = match progress.kind {
+            CallProgress::NONE => None,
+            CallProgress::NOTHING => Some(PartDone::Nothing),
+            CallProgress::PART => Some(PartDone::Part(u32::try_from(value)?.into())),
+            CallProgress::WAITED => Some(PartDone::Since(begin)),
+            CallProgress::RESTARTS => Some(PartDone::Restarts(begin)),
+            CallProgress::ENDED => Some(PartDone::Ended(value)),
+            _ => return Err(EINVAL),
+        };
+        *self.unfinished.lock() = done.map(|done| Unfinished { nr, args, done });
+        Ok(())
     }
 
     /// Returns the number of bytes or messages already transferred, if this call is being resumed.

@@ -46,7 +46,6 @@ const NAMES: &[(u32, &str)] = &[
     (bindings::OPENMOSIX_STAY_SYSTEM, "system"),
     (bindings::OPENMOSIX_STAY_INIT, "init"),
     (bindings::OPENMOSIX_STAY_GUEST, "guest"),
-    (bindings::OPENMOSIX_STAY_TIME_NS, "time_ns"),
     (bindings::OPENMOSIX_STAY_PKEY, "pkey"),
     (bindings::OPENMOSIX_STAY_PERF, "perf"),
     (bindings::OPENMOSIX_STAY_MSEAL, "mseal"),

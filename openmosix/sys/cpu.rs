@@ -92,6 +92,8 @@ safe_calls! {
     /// the frame has been overwritten, which means that `longjmp()` left the handler.
     returns_to_vdso = openmosix_returns_to_vdso(frame: usize) -> bool;
 
+    /// Returns whether the current task can make this call from its resume hook.
+    is_nestable = openmosix_is_nestable(nr: u32) -> bool;
     /// Returns a hash of the CPU's instruction set.
     features = openmosix_cpu_features() -> u64;
 }
@@ -258,10 +260,10 @@ impl<'a> Regs<'a> {
     }
 
     /// Makes a rewound futex wait repeat `futex()` instead of calling `restart_syscall()`, because
-    /// the restart block does not migrate.
-    pub(crate) fn repeat_futex_call(&mut self) {
+    /// the restart block does not migrate. Returns whether there was such a wait.
+    pub(crate) fn repeat_futex_call(&mut self) -> bool {
         // SAFETY: The registers are valid and exclusively borrowed.
-        unsafe { bindings::openmosix_repeat_futex_call(self.0) };
+        unsafe { bindings::openmosix_repeat_futex_call(self.0) }
     }
 
     /// Completes a rewound call with `result`, which may be a restart code.

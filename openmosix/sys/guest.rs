@@ -104,6 +104,11 @@ pub(crate) trait FirstStep: Send + 'static {
 
     /// Runs the setup.
     fn take(&self) -> Result;
+
+    /// Returns the wait status with which the task exits if the setup fails.
+    fn exit_status(&self) -> u16 {
+        0
+    }
 }
 
 /// Calls `start`, which creates a task that runs [`first`] and returns the pid or an error.
@@ -125,14 +130,14 @@ fn begin<S: FirstStep>(step: S, start: impl FnOnce(*mut c_void) -> c_int) -> Res
 unsafe extern "C" fn first<S: FirstStep>(step: *mut c_void) -> c_int {
     // SAFETY: By the safety requirements.
     let step = unsafe { KBox::from_raw(step.cast::<S>()) };
-    let taken = step.take();
+    let (taken, status) = (step.take(), step.exit_status());
     drop(step);
     match taken {
         Ok(()) => 0,
         // SAFETY: The task has no user context yet, and holds no locks.
-        Err(_) if S::ENDS_ALL => unsafe { bindings::do_group_exit(0) },
+        Err(_) if S::ENDS_ALL => unsafe { bindings::do_group_exit(status.into()) },
         // SAFETY: As above.
-        Err(_) => unsafe { bindings::do_exit(0) },
+        Err(_) => unsafe { bindings::do_exit(status as c_long) },
     }
 }
 

@@ -54,6 +54,18 @@ impl From<FileRef> for bindings::openmosix_file_ref {
 /// The sizes of an address space in pages, as in `/proc/PID/statm`.
 pub(crate) type Statm = bindings::openmosix_statm;
 
+/// The pages that an image contains.
+#[derive(Clone, Copy)]
+#[repr(u32)]
+pub(crate) enum PageScope {
+    /// The pages of private mappings.
+    Private = bindings::openmosix_page_scope_OPENMOSIX_PAGES_PRIVATE,
+    /// Also shared memory that has no other user.
+    Own = bindings::openmosix_page_scope_OPENMOSIX_PAGES_OWN,
+    /// Also the objects of the family.
+    Family = bindings::openmosix_page_scope_OPENMOSIX_PAGES_FAMILY,
+}
+
 /// A run of pages that must migrate with the process.
 pub(crate) struct OwnPages {
     /// The address of the first page.
@@ -165,19 +177,18 @@ impl AddressSpace {
             .then_some(vma)
     }
 
-    /// Returns the next run of up to `max` pages, at or above `addr`, that must migrate with the
-    /// process. With `objects`, family memory is included.
+    /// Returns the next run of up to `max` pages, at or above `addr`, in `scope`.
     pub(crate) fn next_run(
         &self,
         addr: u64,
         max: usize,
-        objects: bool,
+        scope: PageScope,
     ) -> Result<Option<OwnPages>> {
         let (mut at, mut are_zeros) = (addr as usize, false);
         let mm = self.0.as_ptr();
         // SAFETY: By the type invariant; `at` and `are_zeros` are used during the call only.
         let count =
-            unsafe { bindings::openmosix_next_run(mm, &mut at, max, objects, &mut are_zeros) };
+            unsafe { bindings::openmosix_next_run(mm, &mut at, max, scope as u32, &mut are_zeros) };
         if count < 0 {
             return Err(Error::from_errno(count as i32));
         }
@@ -537,6 +548,11 @@ impl Claim {
     pub(crate) fn keep(&self) {
         self.hide();
         self.marked.store(false, Ordering::Release);
+    }
+
+    /// Returns whether the process itself had disabled huge pages.
+    pub(crate) fn had_no_huge(&self) -> bool {
+        self.no_huge
     }
 
     /// Returns the address space.

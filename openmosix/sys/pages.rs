@@ -133,20 +133,26 @@ impl NewPages {
         })
     }
 
-    /// Allocates `count` zeroed pages.
-    pub(crate) fn zeros(count: usize) -> Result<Self> {
+    /// Allocates `count` pages, and has `fill` overwrite each of them completely.
+    pub(crate) fn filled(count: usize, mut fill: impl FnMut(&mut [u8]) -> Result) -> Result<Self> {
         let mut new = Self::new(count)?;
         for &page in &new.pages.0 {
             // SAFETY: By the type invariant the page is valid. The page is new and not yet shared,
             // and x86-64 has no highmem.
-            unsafe {
-                bindings::page_address(page)
-                    .cast::<u8>()
-                    .write_bytes(0, PAGE)
-            };
+            fill(unsafe {
+                core::slice::from_raw_parts_mut(bindings::page_address(page).cast::<u8>(), PAGE)
+            })?;
         }
         new.got = new.pages.len();
         Ok(new)
+    }
+
+    /// Allocates `count` zeroed pages.
+    pub(crate) fn zeros(count: usize) -> Result<Self> {
+        Self::filled(count, |page| {
+            page.fill(0);
+            Ok(())
+        })
     }
 
     /// Reuses `pages` as a receive buffer. [`NewPages::refill`] sets the expected length.

@@ -39,6 +39,8 @@ safe_calls! {
     /// Runs the work that is pending for the return to user mode.
     after_call = openmosix_after_call();
 
+    /// Runs the task work of the current task, such as the release of closed files.
+    run_work = task_work_run();
     /// Returns the nanoseconds of CPU time until the current process's next CPU timer or limit
     /// expires, or `u64::MAX` if there is none.
     cpu_time_left = openmosix_cpu_time_left() -> u64;
@@ -552,7 +554,7 @@ pub(crate) fn personality() -> u32 {
     unsafe { (*Task::current_raw()).personality }
 }
 
-/// Gives the current guest the personality that the process has at home.
+/// Sets the personality of the current task.
 pub(crate) fn set_personality(personality: u32) {
     // SAFETY: Only the task itself writes this field.
     unsafe { (*Task::current_raw()).personality = personality };

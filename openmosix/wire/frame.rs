@@ -8,6 +8,10 @@
 //! ```
 
 use super::{
+    checkpoint::{
+        MAX_QUEUED,
+        QUEUED_INFO, //
+    },
     codec::{
         Malformed,
         Reader, //
@@ -207,6 +211,32 @@ kinds! {
     Outcome = 0x0081, max BULK + FIELDS;
     /// Cancels a wait for a lock.
     Cancel = 0x0082, max 0;
+
+    // Between a tool and a process, on `/proc/PID/image`.
+    /// Asks the process to stop all its threads.
+    Freeze = 0x0090, max 0;
+    /// The process serves requests.
+    Frozen = 0x0091, max 64;
+    /// Requests the state of the process other than its memory.
+    HeadRequest = 0x0092, max 0;
+    /// The signals that are pending for the process.
+    SharedSignals = 0x0093, max MAX_QUEUED * QUEUED_INFO;
+    /// The state of a thread that a migration leaves at home.
+    HomeState = 0x0094, max 256 + MAX_QUEUED * QUEUED_INFO;
+    /// Requests part of a mapped file.
+    BackingRequest = 0x0095, max 24;
+    /// The reply to `BackingRequest`.
+    BackingData = 0x0096, max BULK + 256;
+    /// Has the process make a system call.
+    RemoteCall = 0x0097, max BULK + 256;
+    /// The reply to `RemoteCall` and `ForkRequest`.
+    CallResult = 0x0098, max BULK + 256;
+    /// Has the process create a child.
+    ForkRequest = 0x0099, max 12;
+    /// Asks for a signal on an event of the process.
+    Subscribe = 0x009a, max 8;
+    /// The process no longer serves the tool.
+    Failure = 0x009b, max 256;
 }
 
 /// The header that precedes each payload.

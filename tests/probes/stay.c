@@ -286,19 +286,6 @@ static void take_mmap_dev(void)
 	page = map(MAP_SHARED, fd);
 }
 
-/* A child is in the new namespace; it goes on as the probe. */
-static void take_time_ns(void)
-{
-	int status;
-
-	offered(unshare(CLONE_NEWTIME));
-	child = must(fork());
-	if (child) {
-		must(waitpid(child, &status, 0));
-		_exit(WIFEXITED(status) ? WEXITSTATUS(status) : 1);
-	}
-}
-
 /* What cannot be given up has no second function. */
 static const struct reason {
 	const char *name;
@@ -322,7 +309,6 @@ static const struct reason {
 	{ "debug", take_debug, drop_debug },
 	{ "perf", take_perf, drop_perf },
 	{ "mmap_dev", take_mmap_dev, drop_page },
-	{ "time_ns", take_time_ns, NULL },
 	{ "mseal", take_mseal, NULL },
 	{ "amx", take_amx, NULL },
 	{ "lam", take_lam, NULL },

@@ -320,11 +320,15 @@ void openmosix_repeat_call(struct pt_regs *regs)
 /**
  * openmosix_repeat_futex_call - make a rewound futex wait repeat futex() from the start
  * @regs: user registers; changed only if restart_syscall() would resume a futex wait
+ *
+ * Return: true if @regs has changed.
  */
-void openmosix_repeat_futex_call(struct pt_regs *regs)
+bool openmosix_repeat_futex_call(struct pt_regs *regs)
 {
-	if (regs->ax == __NR_restart_syscall && openmosix_restarts_futex(regs->di))
-		regs->ax = regs->orig_ax = __NR_futex;
+	if (regs->ax != __NR_restart_syscall || !openmosix_restarts_futex(regs->di))
+		return false;
+	regs->ax = regs->orig_ax = __NR_futex;
+	return true;
 }
 
 /**
@@ -357,12 +361,9 @@ bool openmosix_is_rewound(struct pt_regs *regs)
 	       !memcmp(next, instruction, sizeof(next));
 }
 
-/* Check whether a call needs syscall entry work, or changes the registers it returns to. */
-static bool needs_entry(u32 nr)
+/** openmosix_is_nestable - check that a call leaves the registers that it returns to alone */
+bool openmosix_is_nestable(u32 nr)
 {
-	if (READ_ONCE(current_thread_info()->syscall_work) & SYSCALL_WORK_ENTER ||
-	    nr >= NR_syscalls)
-		return true;
 	switch (nr) {
 	case __NR_clone:
 	case __NR_clone3:
@@ -371,9 +372,9 @@ static bool needs_entry(u32 nr)
 	case __NR_execve:
 	case __NR_execveat:
 	case __NR_rt_sigreturn:
-		return true;
-	default:
 		return false;
+	default:
+		return nr < NR_syscalls;
 	}
 }
 
@@ -389,7 +390,8 @@ void openmosix_make_rewound_call(struct pt_regs *regs)
 	const u64 args[] = { regs->di, regs->si, regs->dx, regs->r10, regs->r8, regs->r9 };
 	u32 nr = regs->ax;
 
-	if (needs_entry(nr))
+	if (READ_ONCE(current_thread_info()->syscall_work) & SYSCALL_WORK_ENTER ||
+	    !openmosix_is_nestable(nr))
 		return;
 	regs->orig_ax = nr;
 	openmosix_end_rewound_call(regs, openmosix_call_native(nr, args));

@@ -13,10 +13,7 @@ use crate::{
         table::Departing,
         Deputy, //
     },
-    image::{
-        self,
-        thread::ThreadImage, //
-    },
+    image,
     migrate::task_state::{
         Role,
         TaskState, //
@@ -42,7 +39,10 @@ use crate::{
         self,
         cpu::Regs,
         fsnotify::FileWatch,
-        mm::AddressSpace,
+        mm::{
+            AddressSpace,
+            PageScope, //
+        },
         task::PriorityBoost, //
     },
     wire::id::NodeId, //
@@ -117,13 +117,13 @@ fn attempt(
         family::await_exits(family)?;
     }
 
-    group.add_part(ThreadImage::capture(state.thread())?.to_part()?)?;
+    group.add_part(super::thread::capture(state)?)?;
     let mut transfer = Transfer::send_head(&group, target, &claim)?;
     let together = transfer.target.stream.connection().together();
     timer.add_pages(image::send_memory(
         &transfer.target.stream,
         claim.mm(),
-        true,
+        PageScope::Family,
     )?);
     drop(together);
     let deputy = transfer.commit(state, &mut group, (claim, files), timer)?;

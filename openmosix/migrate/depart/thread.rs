@@ -19,6 +19,7 @@ use crate::{
         Role,
         TaskState, //
     },
+    process::group::threads::ThreadPart,
     retry,
     sys::{
         self,
@@ -35,6 +36,14 @@ use kernel::{
 /// Milliseconds for which the allocation of a deputy is retried: the process has already left.
 const ALLOC_MS: u32 = 60_000;
 
+/// Returns the current thread's part of the image.
+pub(super) fn capture(state: &TaskState) -> Result<ThreadPart> {
+    let mut image = ThreadImage::capture(state.thread())?;
+    // The guest of a held process must ask home before it enters user mode, and is frozen then.
+    image.task.set_signalled(state.process().is_held());
+    image.to_part(state.thread())
+}
+
 /// Stops the current thread at home if its process is quiescing. Returns its deputy if the process
 /// has left.
 pub(in crate::migrate) fn follow(state: &TaskState, regs: &mut Regs<'_>) -> Option<Arc<Deputy>> {
@@ -42,8 +51,7 @@ pub(in crate::migrate) fn follow(state: &TaskState, regs: &mut Regs<'_>) -> Opti
     let round = threads.quiescing()?;
     // These read the program's code, which is about to leave.
     let (calls_home, awaits_futex) = (regs.calls_home_next(false), regs.awaits_futex_next());
-    let part = ThreadImage::capture(state.thread()).and_then(|image| image.to_part());
-    let stream = threads.stop(round, part)?;
+    let stream = threads.stop(round, capture(state))?;
     // The guest's thread cannot run without its deputy.
     let deputy = new_deputy(state, stream)
         .inspect_err(|_| signal::kill_self())

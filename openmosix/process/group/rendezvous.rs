@@ -79,6 +79,11 @@ impl Rendezvous {
         result
     }
 
+    /// Sleeps until `done` returns true. The condition is checked after each [`Self::update`].
+    pub(super) fn observe(&self, deadline: Deadline, done: impl FnMut() -> bool) -> Result {
+        self.observers.wait(Wait::Freezable, deadline, done)
+    }
+
     /// Returns the recall round in progress, or opens one and calls `kick`. Waits for the end of a
     /// round of another kind.
     pub(super) fn recall(&self, kick: impl Fn()) -> Result<Round> {

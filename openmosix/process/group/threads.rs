@@ -35,7 +35,9 @@ use kernel::{
     new_mutex,
     prelude::*,
     sync::{
+        aref::ARef,
         atomic::Relaxed,
+        Arc,
         Mutex, //
     },
     task::Task, //
@@ -54,6 +56,9 @@ pub(crate) struct ThreadPart {
     pub(crate) id: u32,
     /// A `Thread` message.
     pub(crate) bytes: KVVec<u8>,
+    /// The thread's task at home, and its state there.
+    pub(crate) task: ARef<Task>,
+    pub(crate) thread: Arc<ThreadState>,
 }
 
 /// The call streams of threads, with their ids.
@@ -177,6 +182,17 @@ impl ThreadGroup {
         self.barrier
             .follow(round, vote)
             .then(|| self.take_stream())?
+    }
+
+    /// Blocks a thread of a [held](crate::process::freeze) process until `done` returns true. The
+    /// condition is checked after each change of the barrier, and after [`Self::wake_held`].
+    pub(crate) fn await_held(&self, deadline: Deadline, done: impl FnMut() -> bool) -> Result {
+        self.barrier.observe(deadline, done)
+    }
+
+    /// Wakes the threads in [`Self::await_held`].
+    pub(in crate::process) fn wake_held(&self) {
+        self.barrier.update(|_| ());
     }
 
     /// Leaves the image of the current thread for the coordinator of `round`.

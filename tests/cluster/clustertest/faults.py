@@ -18,8 +18,8 @@ SHORT = 10       # the same, for scenarios that shorten the limit
 # Points whose fault is that of a link in use: the process may end, as it does when a peer is lost.
 MAY_END = {"send", "receive", "fetch", "call", "depart-committed", "arrive-committed"}
 
-# Points of the file server, which no migration passes. files/retries reaches them.
-FILE_POINTS = {"file-reply", "file-writeback"}
+# Points that no migration passes. files/retries and checkpoint/faults reach them.
+OTHER_POINTS = {"file-reply", "file-writeback", "checkpoint-copy", "restart-copy"}
 
 # Where the process is before, and where it is asked to go.
 WAYS = {"there": ((), "2"), "back": (("2",), "home"), "third": (("2",), "3")}
@@ -105,7 +105,7 @@ def verified(process):
 def passing(point, way):
     """Return the nodes that may pass a fault point on a way. By default, all that take part."""
     nodes = (1, 2, 3) if way == "third" else (1, 2)
-    if point in FILE_POINTS:
+    if point in OTHER_POINTS:
         return ()
     if point.startswith(("depart-", "arrive-")) and way == "back":
         return ()
@@ -142,7 +142,7 @@ def complete(cluster):
             all_points(way, cluster)
     # children/refused, fault/fetch, fault/replay and integrity/* reach these.
     unreached = set(points(cluster[1])).difference({"birth", "fetch", "replay", "writeback"}, *REACHED.values())
-    expect("points that no move reached", set(), unreached - FILE_POINTS, 1, "cat " + FAULT)
+    expect("points that no move reached", set(), unreached - OTHER_POINTS, 1, "cat " + FAULT)
 
 
 MAPS = """

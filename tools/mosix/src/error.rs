@@ -147,6 +147,13 @@ pub enum Error {
     NotFound(String),
     /// A word on the command line that makes no sense.
     Usage(String),
+    /// A job could not be saved or restarted.
+    Checkpoint {
+        /// The cause.
+        text: String,
+        /// Whether the caller lacks a permission.
+        is_denied: bool,
+    },
 }
 
 impl Error {
@@ -165,7 +172,9 @@ impl Error {
         use io::ErrorKind as Kind;
         match self {
             Self::Usage(_) => Exit::Usage,
-            Self::NotSteered { .. } | Self::NotRoot => Exit::NotPermitted,
+            Self::NotSteered { .. } | Self::NotRoot | Self::Checkpoint { is_denied: true, .. } => {
+                Exit::NotPermitted
+            }
             Self::Off
             | Self::NoNode(_)
             | Self::NodeDown(_)
@@ -200,6 +209,7 @@ impl fmt::Display for Error {
             | Self::NotFound(what)
             | Self::Usage(what)
             | Self::NoAnswer(what)
+            | Self::Checkpoint { text: what, .. }
             | Self::Left(what) => f.write_str(what),
             Self::NotRoot => f.write_str("this command requires root privileges; run it with sudo"),
             Self::Key { path, what } => write!(f, "cluster key {} {what}", path.display()),

@@ -23,6 +23,13 @@ pub fn places() -> Vec<CompletionCandidate> {
     words.into_iter().chain(nodes()).collect()
 }
 
+/// The targets of `migrate`: places, and the words that save a job.
+pub fn targets() -> Vec<CompletionCandidate> {
+    let words = crate::migrate::SAVES.iter();
+    let words = words.map(|(word, _, help)| CompletionCandidate::new(word).help(Some(help.into())));
+    places().into_iter().chain(words).collect()
+}
+
 /// The processes that the caller may move: all for root.
 pub fn processes() -> Vec<CompletionCandidate> {
     let me = user::myself();

@@ -13,7 +13,8 @@ use mosix::{conf, setting};
 
 use crate::cli::Program;
 use crate::{
-    migrate, mosctl, mosmon, mosrun, mps, mtop, omdiscd, omsim, openmosix, pages, setpe, showmap,
+    chpoxctl, migrate, mosctl, mosmon, mosrestore, mosrun, mps, mtop, omdiscd, omsim, openmosix,
+    pages, setpe, showmap,
 };
 
 /// Write the documentation of all programs below `share`, laid out as in `/usr/share`.
@@ -22,6 +23,8 @@ pub fn write_all(share: &Path) -> io::Result<()> {
     write::<showmap::Showmap>(share)?;
     write::<migrate::Migrate>(share)?;
     write::<mosrun::Mosrun>(share)?;
+    write::<mosrestore::Mosrestore>(share)?;
+    write::<chpoxctl::Chpoxctl>(share)?;
     write::<mosctl::Mosctl>(share)?;
     write::<mosmon::Mosmon>(share)?;
     write::<mps::Mps>(share)?;
@@ -30,9 +33,10 @@ pub fn write_all(share: &Path) -> io::Result<()> {
     write::<omsim::Omsim>(share)?;
     write::<openmosix::Openmosix>(share)?;
     // Programs with several names have one page, and complete the same words.
-    for (name, _) in mosrun::WRAPPERS {
-        let page = b".so man1/mosrun.1\n";
-        put(&share.join(format!("man/man1/{name}.1")), page)?;
+    let aliases = mosrun::WRAPPERS.iter().map(|(name, _)| (*name, "mosrun"));
+    for (name, program) in aliases.chain([("ld-chpox", "mosrestore")]) {
+        let page = format!(".so man1/{program}.1\n");
+        put(&share.join(format!("man/man1/{name}.1")), page.as_bytes())?;
         completions(name, share)?;
     }
     put(&share.join("man/man7/openmosix.7"), include_bytes!("../../man/openmosix.7"))?;

@@ -4,12 +4,14 @@
 //! Each program is one module with one [`cli::Program`]; its binary only calls [`cli::main`].
 //! Data goes to standard output, talk to standard error.
 
+pub mod chpoxctl;
 pub mod cli;
 pub mod complete;
 pub mod docs;
 pub mod migrate;
 pub mod mosctl;
 pub mod mosmon;
+pub mod mosrestore;
 pub mod mosrun;
 pub mod mps;
 pub mod mtop;
@@ -20,6 +22,7 @@ pub mod omsim;
 pub mod openmosix;
 pub mod output;
 pub mod pages;
+pub mod progress;
 pub mod random;
 pub mod screen;
 pub mod setpe;

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! `mosrun`: start a program on a node, or with a lock, a mask or a decay of its own.
 //!
-//! There is no supervisor: `mosrun` tells the kernel what holds for itself, asks to be moved with
-//! its next `execve`, and becomes the program. Process number, parent, terminal and exit status
-//! are the program's own.
+//! `mosrun` tells the kernel what holds for itself, asks to be moved with its next `execve`, and
+//! becomes the program. Process number, parent, terminal and exit status are the program's own.
+//! Only with `-A` does it remain, as the supervisor of a second instance that does the above.
+
+mod supervise;
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, IsTerminal};
@@ -23,6 +25,7 @@ use crate::complete;
 use crate::output::say;
 use crate::random;
 use crate::wide;
+use supervise::Checkpoints;
 
 /// Other names of the program, and the options that they stand for.
 pub const WRAPPERS: &[(&str, &[&str])] = &[
@@ -41,8 +44,23 @@ const LOCKED: &str =
     "is locked to its initial node; use -l to allow migration, -L to hide this note";
 
 /// Options whose value may be the next word.
-const WITH_VALUE: &[&str] =
-    &["-N", "--node", "-j", "--pick", "--nodes", "--except", "-t", "--interval", "-d", "--decay"];
+const WITH_VALUE: &[&str] = &[
+    "-N",
+    "--node",
+    "-j",
+    "--pick",
+    "--nodes",
+    "--except",
+    "-t",
+    "--interval",
+    "-d",
+    "--decay",
+    "-A",
+    "--auto",
+    "-C",
+    "--file",
+    "--lost",
+];
 
 /// Run a program on a given node or with a given migration policy
 ///
@@ -52,9 +70,13 @@ const WITH_VALUE: &[&str] =
 /// for the decay options (-c, -i, -n, -s, -f, -t).
 ///
 /// -l, -L and -k control the lock explicitly. Otherwise, -ID, --node, --pick and -h lock the
-/// program; --nodes, --except and --wide unlock it; a decay option alone leaves the lock unchanged;
+/// program; --nodes, --except, --wide and -A unlock it; a decay option alone leaves the lock unchanged;
 /// and with none of these options the program is locked. When mosrun locks a program without -L and
 /// standard error is a terminal, it prints a note.
+///
+/// With -A, mosrun saves the job before its first instruction and then periodically. When a node
+/// that runs a part of the job is lost, mosrun ends the rest and restarts the job from the last
+/// checkpoint. Files are rolled back; terminal output and network traffic since then happen twice.
 ///
 /// Aliases: nomig (mosrun -L), runhome (mosrun -h), runon ID (mosrun -ID), cpujob (mosrun -c),
 /// iojob (mosrun -i), nodecay (mosrun -n), slowdecay (mosrun -s) and fastdecay (mosrun -f).
@@ -65,7 +87,7 @@ const WITH_VALUE: &[&str] =
     disable_help_flag = true,
     override_usage = "\
     mosrun [-{h|ID|jLIST} [-F]] [-{l|L|k}] [-{c|i|n|s|f|-t SECONDS -d RATE} [-{e|E}] [-{r|R}]]
-           [--wide] [-z] [--] CMD [ARG]...",
+           [-A MINUTES [-C FILE]] [--wide] [-z] [--] CMD [ARG]...",
     group = ArgGroup::new("where"),
     group = ArgGroup::new("lock-or-not"),
     group = ArgGroup::new("how"),
@@ -164,6 +186,9 @@ pub struct Mosrun {
     #[arg(short = 'R', long, conflicts_with = "inherit", requires = "how")]
     no_inherit: bool,
 
+    #[command(flatten)]
+    checkpoints: Checkpoints,
+
     /// Pass the first ARG to the program as its name (argument 0)
     #[arg(short = 'z', long)]
     zero: bool,
@@ -217,6 +242,10 @@ impl Program for Mosrun {
     }
 
     fn run(self, system: &System) -> Result<()> {
+        let is_supervised = checkpoint::supervisor::is_supervised();
+        if !is_supervised {
+            self.checkpoints.supervise(system, &self.command[0])?;
+        }
         // Without openMosix there is nothing but home, and nobody moves.
         if self.wants_nodes() || system.require_openmosix().is_ok() {
             self.tell(system)?;
@@ -230,6 +259,9 @@ impl Program for Mosrun {
         if self.wide {
             // The count depends on the node mask, which `tell` has just set.
             wide::configure(&mut command, system);
+        }
+        if is_supervised {
+            checkpoint::supervisor::stop_at_exec(&mut command)?;
         }
         let source = command.args(words).exec();
         Err(Error::Exec { command: program.to_string_lossy().into(), source })
@@ -288,7 +320,7 @@ impl Mosrun {
             (_, true, _) => Some(true),
             (.., true) => None,
             _ if placed => Some(true),
-            _ if self.wide || self.mask().is_some() => Some(false),
+            _ if self.wide || self.mask().is_some() || self.checkpoints.are_wanted() => Some(false),
             _ => (!decays).then_some(true),
         }
     }

@@ -20,9 +20,9 @@ pub fn judge(program: &str, key: &Key) {
     }
 }
 
-/// How to print.
+/// The option that selects JSON.
 #[derive(clap::Args, Clone, Debug)]
-pub struct Format {
+pub struct Json {
     /// Print JSON instead of a table
     #[arg(
         short = 'j',
@@ -33,6 +33,37 @@ pub struct Format {
         default_missing_value = "pretty"
     )]
     json: Option<Style>,
+}
+
+impl Json {
+    /// Print `value` as JSON under its `name`, or else the text.
+    pub fn print<T: Serialize>(
+        &self,
+        name: &'static str,
+        value: &T,
+        text: impl FnOnce() -> String,
+    ) -> Result<()> {
+        let document = Document { name, value };
+        let text = match self.json {
+            None => return print(&text()),
+            Some(Style::Pretty) => serde_json::to_string_pretty(&document),
+            Some(Style::Short) => serde_json::to_string(&document),
+        };
+        let text = text.map_err(|error| Error::io("standard output", error.into()))?;
+        print(&format!("{text}\n"))
+    }
+
+    /// Whether the option is given.
+    pub fn is_wanted(&self) -> bool {
+        self.json.is_some()
+    }
+}
+
+/// How to print.
+#[derive(clap::Args, Clone, Debug)]
+pub struct Format {
+    #[command(flatten)]
+    json: Json,
 
     /// Omit the column headers
     #[arg(long)]
@@ -60,14 +91,7 @@ impl Format {
         value: &T,
         table: impl FnOnce() -> Table,
     ) -> Result<()> {
-        let document = Document { name, value };
-        let text = match self.json {
-            None => return print(&self.render(table())),
-            Some(Style::Pretty) => serde_json::to_string_pretty(&document),
-            Some(Style::Short) => serde_json::to_string(&document),
-        };
-        let text = text.map_err(|error| Error::io("standard output", error.into()))?;
-        print(&format!("{text}\n"))
+        self.json.print(name, value, || self.render(table()))
     }
 
     /// The text of a table.
@@ -78,7 +102,7 @@ impl Format {
 
     /// Whether a table is asked for.
     pub fn is_table(&self) -> bool {
-        self.json.is_none()
+        !self.json.is_wanted()
     }
 
     /// Whether there is to be nothing but a table whose cells are words.
@@ -206,7 +230,7 @@ fn width(line: &[String], column: usize) -> usize {
 }
 
 /// A text of somebody else's without what would drive the terminal.
-fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { '?' } else { c }).collect()
 }
 

@@ -16,6 +16,7 @@ pub struct Page {
 }
 
 const CONF: Entry = ("/etc/openmosix/openmosix.conf", "node configuration");
+const CHECKPOINTS: Entry = ("~/.local/state/openmosix", "default directory for checkpoints");
 const KEY: Entry = ("/etc/openmosix/key", "cluster key; identical on all nodes, mode 600");
 const MAP: Entry = ("/etc/openmosix.map", "node numbers and addresses");
 const NODES: Entry = ("/proc/hpc/nodes", "state of each known node");
@@ -29,13 +30,33 @@ pub fn of(program: &str) -> Page {
                 ("migrate 1234 home", "migrate the process home and keep it there"),
                 ("migrate 1234 balance", "return the process to the load balancer"),
                 ("migrate $! 2", "migrate the shell's most recent background job"),
+                ("migrate 1234 checkpoint", "save the job, and print the name of the checkpoint"),
+                ("migrate 1234 chkexit -C run.ckpt", "save the job to run.ckpt, and end it"),
             ],
             files: &[
                 ("/proc/PID/goto", "requested migration target"),
                 ("/proc/PID/migration", "record of the last migration"),
                 ("/proc/PID/cantmove", "stay reasons that prevent migration"),
+                CHECKPOINTS,
             ],
-            see_also: &["mosctl(1)", "mosrun(1)", "mps(1)"],
+            see_also: &["mosctl(1)", "mosrestore(1)", "mosrun(1)", "mps(1)"],
+        },
+        "mosrestore" => Page {
+            examples: &[
+                ("mosrestore run.ckpt", "restart the job; ./run.ckpt does the same"),
+                ("mosrestore -I run.ckpt", "show the job and what prevents its restart"),
+                ("mosrestore -O 1=new.out run.ckpt", "use a moved copy of the job's output"),
+            ],
+            files: &[CHECKPOINTS],
+            see_also: &["migrate(1)", "mosrun(1)", "chpoxctl(1)"],
+        },
+        "chpoxctl" => Page {
+            examples: &[
+                ("chpoxctl add 1234 31 9 run.dump", "let \"kill -31 1234\" save the job"),
+                ("chpoxctl del 1234", "end the registration"),
+            ],
+            files: &[("FILE.log", "reasons why saves to the checkpoint FILE have failed")],
+            see_also: &["mosrestore(1)", "migrate(1)"],
         },
         "mosrun" => Page {
             examples: &[
@@ -46,6 +67,7 @@ pub fn of(program: &str) -> Page {
                 ("mosrun --nodes 1,3-5 CMD", "balance CMD only among these nodes and home"),
                 ("mosrun --wide make", "run one job per usable processor of the cluster"),
                 ("mosrun -L CMD", "lock CMD to the node on which it starts"),
+                ("mosrun -A 10 -C run.ckpt CMD", "save CMD every 10 minutes; survive a lost node"),
             ],
             files: &[
                 ("/proc/self/goto", "node on which the next program starts"),
@@ -53,7 +75,7 @@ pub fn of(program: &str) -> Page {
                 ("/proc/hpc/decay", "decay policy of the calling process"),
                 ("/usr/lib/openmosix/wide", "wrappers for nproc and ninja"),
             ],
-            see_also: &["migrate(1)", "mosctl(1)", "openmosix(8)"],
+            see_also: &["migrate(1)", "mosctl(1)", "mosrestore(1)", "openmosix(8)"],
         },
         "mosctl" => Page {
             examples: &[

@@ -4,6 +4,10 @@
 
 use crate::wire::{
     call::{Call, Reply, MAX_NOTICES, MAX_STEPS},
+    checkpoint::{
+        BackingData, BackingRequest, CallResult, Failure, ForkRequest, Freeze, Frozen, HeadRequest,
+        HomeState, RemoteCall, SharedSignals, Subscribe,
+    },
     control::{Free, HostName, Leave, Ping, Pong},
     direct::{Declined, Redirect, Transferred},
     files::{Cancel, Operation, Outcome},
@@ -185,5 +189,17 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::Operation => again::<Operation<'_>>(payload),
         Kind::Outcome => again::<Outcome<'_>>(payload),
         Kind::Cancel => again::<Cancel>(payload),
+        Kind::Freeze => again::<Freeze>(payload),
+        Kind::Frozen => again::<Frozen>(payload),
+        Kind::HeadRequest => again::<HeadRequest>(payload),
+        Kind::SharedSignals => again::<SharedSignals<'_>>(payload),
+        Kind::HomeState => again::<HomeState<'_>>(payload),
+        Kind::BackingRequest => again::<BackingRequest>(payload),
+        Kind::BackingData => again::<BackingData<'_>>(payload),
+        Kind::RemoteCall => again::<RemoteCall<'_>>(payload),
+        Kind::CallResult => again::<CallResult<'_>>(payload),
+        Kind::ForkRequest => again::<ForkRequest>(payload),
+        Kind::Subscribe => again::<Subscribe>(payload),
+        Kind::Failure => again::<Failure<'_>>(payload),
     }
 }

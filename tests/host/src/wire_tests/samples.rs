@@ -9,6 +9,11 @@ use super::{
 use crate::wire::{
     call::{Call, CallTotals, Handover, LookupScope, Reply, ResourceLimits},
     changes::{put, Changes},
+    checkpoint::{
+        BackingData, BackingRequest, CallProgress, CallResult, Failure, ForkRequest, Freeze,
+        Frozen, HeadRequest, HomeState, RemoteCall, RestartRecord, SharedSignals, Subscribe,
+        QUEUED_INFO,
+    },
     codec::Field,
     control::{Free, HostName, Leave, Ping, Pong},
     direct::{Declined, DirectFile, Redirect, Transferred},
@@ -433,5 +438,73 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             data: b"root",
         }),
         Kind::Cancel => encode(&Cancel {}),
+        Kind::Freeze => encode(&Freeze {}),
+        Kind::Frozen => encode(&Frozen {
+            interface: 1,
+            node: 2,
+            stopped: 3,
+            no_huge: 4,
+        }),
+        Kind::HeadRequest => encode(&HeadRequest {}),
+        Kind::SharedSignals => encode(&SharedSignals {
+            queued: Records::new(&count(1, 2 * QUEUED_INFO)).unwrap(),
+        }),
+        Kind::HomeState => encode(&HomeState {
+            cpu_ns: 1,
+            timer_slack_ns: 2,
+            parent_death_signal: 3,
+            progress: CallProgress {
+                kind: 4,
+                nr: 5,
+                args: [6, 7, 8, 9, 10, 11],
+                value: -12,
+            },
+            restart: RestartRecord {
+                kind: 13,
+                number: 14,
+                addr: 15,
+                left_ns: -16,
+            },
+            queued: Records::new(&count(17, QUEUED_INFO)).unwrap(),
+        }),
+        Kind::BackingRequest => encode(&BackingRequest {
+            addr: 1,
+            offset: 2,
+            end: 3,
+        }),
+        Kind::BackingData => encode(&BackingData {
+            device: 1,
+            inode: 2,
+            size: 3,
+            modified_ns: -4,
+            mode: 5,
+            links: 6,
+            is_away: 7,
+            offset: 8,
+            data: b"data",
+        }),
+        Kind::RemoteCall => encode(&RemoteCall {
+            nr: 1,
+            args: [2, 3, 4, 5, 6, 7],
+            pointers: 8,
+            buffer: b"in",
+        }),
+        Kind::CallResult => encode(&CallResult {
+            result: -1,
+            buffer: b"out",
+        }),
+        Kind::ForkRequest => encode(&ForkRequest {
+            exit_signal: 17,
+            is_sibling: 1,
+            status: -1,
+        }),
+        Kind::Subscribe => encode(&Subscribe {
+            notice: 10,
+            diverted: 31,
+        }),
+        Kind::Failure => encode(&Failure {
+            errno: 524,
+            reason: b"ldt",
+        }),
     }
 }

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: GPL-2.0-only */
+/*
+ * The part of openMosix's C interface that serves checkpoints: /proc/PID/image, and the state that
+ * a migration leaves on the home node.
+ */
+#ifndef _LINUX_OPENMOSIX_CHECKPOINT_H
+#define _LINUX_OPENMOSIX_CHECKPOINT_H
+
+#include <linux/types.h>
+
+struct iov_iter;
+struct mm_struct;
+struct task_struct;
+
+/** enum openmosix_restart_kind - the call that restart_syscall() continues */
+enum openmosix_restart_kind {
+	OPENMOSIX_RESTART_NONE,
+	OPENMOSIX_RESTART_SLEEP,
+	OPENMOSIX_RESTART_POLL,
+	OPENMOSIX_RESTART_OTHER,
+};
+
+/**
+ * struct openmosix_restart - a restart block that is independent of the kernel and of the boot
+ * @kind: enum openmosix_restart_kind
+ * @number: the clock of a sleep, or the number of descriptors of a poll
+ * @addr: user address of the remaining time or of the descriptors, or 0
+ * @left_ns: remaining time, or -1 without a timeout
+ */
+struct openmosix_restart {
+	u32 kind;
+	u32 number;
+	u64 addr;
+	s64 left_ns;
+};
+
+/**
+ * struct openmosix_home_state - per-thread state that only the home node has
+ * @cpu_ns: CPU time
+ * @timer_slack_ns: as for PR_SET_TIMERSLACK
+ * @parent_death_signal: as for PR_SET_PDEATHSIG
+ * @restart: the restart block
+ */
+struct openmosix_home_state {
+	u64 cpu_ns;
+	u64 timer_slack_ns;
+	u32 parent_death_signal;
+	struct openmosix_restart restart;
+};
+
+/**
+ * struct openmosix_mapped_file - attributes of a mapped file, as stat() reports them
+ */
+struct openmosix_mapped_file {
+	u64 device;
+	u64 inode;
+	u64 size;
+	s64 modified_ns;
+	u32 mode;
+	u32 links;
+};
+
+/* kernel/openmosix/checkpoint.c */
+void openmosix_home_state_get(struct task_struct *thread, struct openmosix_home_state *out);
+int openmosix_home_state_set(const struct openmosix_home_state *in);
+u32 openmosix_queued_signals(struct task_struct *thread, bool shared, void *infos, u32 capacity);
+int openmosix_queue_signal(const void *info, bool shared);
+bool openmosix_has_same_owner(struct task_struct *task, struct task_struct *other);
+bool openmosix_descends_from(struct task_struct *task, struct task_struct *ancestor);
+bool openmosix_huge_is_disabled(void);
+void openmosix_time_offsets(s64 *monotonic, s64 *boottime);
+
+/* kernel/openmosix/{sched,signal}.c */
+void openmosix_inherit_cpu_time(u64 ns);
+void openmosix_unstop_threads(struct task_struct *task);
+bool openmosix_end_unstop(void);
+
+/* mm/openmosix/mapped_file.c */
+long openmosix_read_mapped_file(unsigned long addr, u64 *offset, u64 end, void *data, size_t len,
+				struct openmosix_mapped_file *out);
+
+/* openmosix/hooks.rs */
+void *openmosix_image_open(struct task_struct *task, struct mm_struct *mm);
+bool openmosix_divert_kill(u32 sig, struct task_struct *task);
+
+/* openmosix/sys/image_file.rs */
+ssize_t openmosix_image_read(void *image, struct iov_iter *to);
+ssize_t openmosix_image_write(void *image, struct iov_iter *from);
+void openmosix_image_release(void *image);
+
+#endif /* _LINUX_OPENMOSIX_CHECKPOINT_H */

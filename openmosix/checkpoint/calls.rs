@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! System calls that a frozen process makes for a tool.
+//!
+//! Most state of a process can be read and set with ordinary calls, but only by the process
+//! itself. The kernel checks each of these calls as usual, so a restart grants no new right.
+
+use crate::{
+    link::{
+        channel::Channel,
+        stream::{
+            Frame,
+            ImageSink, //
+        }, //
+    },
+    sys::{
+        cpu,
+        guest::Window,
+        mm::PAGE,
+        task,
+        uaccess::User, //
+    },
+    syscall::Memory,
+    wire::checkpoint::{
+        CallResult,
+        RemoteCall,
+        MAX_BUFFER, //
+    }, //
+};
+use kernel::{
+    alloc::KVVec,
+    bindings::*,
+    prelude::{
+        Result,
+        EFAULT,
+        EINVAL,
+        EPERM,
+        GFP_KERNEL, //
+    }, //
+};
+
+/// The calls that any frozen process makes. They change neither its layout nor its signal state,
+/// of which a guest has a copy.
+const QUERIES: &[u32] = &[
+    __NR_clock_gettime,
+    __NR_fcntl,
+    __NR_getitimer,
+    __NR_getpeername,
+    __NR_getpriority,
+    __NR_getsockname,
+    __NR_getsockopt,
+    __NR_ioprio_get,
+    __NR_kcmp,
+    __NR_membarrier,
+    __NR_poll,
+    __NR_recvfrom,
+    __NR_sched_getaffinity,
+    __NR_sched_getscheduler,
+    __NR_setsockopt,
+    __NR_timer_gettime,
+];
+
+/// The options of `prctl()` that count as queries.
+const QUERY_OPTIONS: &[u32] = &[
+    3,  // PR_GET_DUMPABLE
+    27, // PR_GET_SECUREBITS
+    37, // PR_GET_CHILD_SUBREAPER
+    66, // PR_GET_MDWE
+];
+
+/// The further calls of a process that runs at home. Each of them returns, leaves the registers
+/// alone and creates no task.
+const SETUP: &[u32] = &[
+    __NR_bind,
+    __NR_capset,
+    __NR_chdir,
+    __NR_close,
+    __NR_close_range,
+    __NR_connect,
+    __NR_dup3,
+    __NR_epoll_create1,
+    __NR_epoll_ctl,
+    __NR_eventfd2,
+    __NR_flock,
+    __NR_ioctl,
+    __NR_ioprio_set,
+    __NR_listen,
+    __NR_lseek,
+    __NR_madvise,
+    __NR_mmap,
+    __NR_mprotect,
+    __NR_munmap,
+    __NR_openat,
+    __NR_pipe2,
+    __NR_prctl,
+    __NR_prlimit64,
+    __NR_rt_sigtimedwait,
+    __NR_sched_setaffinity,
+    __NR_sched_setscheduler,
+    __NR_sendto,
+    __NR_setitimer,
+    __NR_setpgid,
+    __NR_setpriority,
+    __NR_setsid,
+    __NR_shutdown,
+    __NR_signalfd4,
+    __NR_socket,
+    __NR_socketpair,
+    __NR_timer_create,
+    __NR_timer_settime,
+    __NR_timerfd_create,
+    __NR_timerfd_settime,
+    __NR_umask,
+    __NR_waitid,
+    __NR_write,
+];
+
+fn is_allowed(call: &RemoteCall<'_>, may_set_up: bool) -> bool {
+    QUERIES.contains(&call.nr)
+        || (call.nr == __NR_prctl && QUERY_OPTIONS.contains(&(call.args[0] as u32)))
+        || (may_set_up && SETUP.contains(&call.nr))
+}
+
+/// Makes the call in `frame`, and sends the result.
+pub(super) fn run(channel: &Channel, frame: &Frame, may_set_up: bool) -> Result {
+    let call: RemoteCall<'_> = frame.read()?;
+    if !is_allowed(&call, may_set_up) {
+        return Err(EPERM);
+    }
+    // These calls could unmap the window, whose address the tool does not know.
+    let changes_layout = [__NR_mmap, __NR_munmap, __NR_mprotect].contains(&call.nr);
+    if call.buffer.len() > MAX_BUFFER || (changes_layout && !call.buffer.is_empty()) {
+        return Err(EINVAL);
+    }
+    let mut buffer = KVVec::new();
+    buffer.extend_from_slice(call.buffer, GFP_KERNEL)?;
+    let result = match buffer.is_empty() {
+        true => cpu::call(call.nr, &call.args),
+        false => run_with_buffer(&call, &mut buffer)?,
+    };
+    // A closed file must be released before the tool's next step.
+    task::run_work();
+    channel.send_part(&CallResult {
+        result,
+        buffer: &buffer,
+    })
+}
+
+/// Makes a call with `buffer` in user memory, and reads the buffer back.
+fn run_with_buffer(call: &RemoteCall<'_>, buffer: &mut [u8]) -> Result<i64> {
+    let window = Window::new(buffer.len().next_multiple_of(PAGE))?;
+    let is_pointer = |bit: usize| call.pointers >> bit & 1 != 0;
+    let mut args = call.args;
+    for (_, arg) in args
+        .iter_mut()
+        .enumerate()
+        .filter(|(at, _)| is_pointer(*at))
+    {
+        *arg = arg.wrapping_add(window.addr());
+    }
+    let (words, _) = buffer.as_chunks_mut::<8>();
+    for (bit, word) in (args.len()..u64::BITS as usize).zip(words) {
+        if is_pointer(bit) {
+            *word = u64::from_le_bytes(*word)
+                .wrapping_add(window.addr())
+                .to_le_bytes();
+        }
+    }
+    User.write(window.addr(), buffer).map_err(|_| EFAULT)?;
+    let result = cpu::call(call.nr, &args);
+    User.read(window.addr(), buffer).map_err(|_| EFAULT)?;
+    Ok(result)
+}

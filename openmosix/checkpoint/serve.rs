@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Answers the requests of a tool while all threads of the process are stopped.
+
+use super::{
+    calls,
+    load,
+    FreezeError, //
+};
+use crate::{
+    deputy::Deputy,
+    fault_inject::{
+        self,
+        Point, //
+    },
+    image,
+    link::{
+        channel::Channel,
+        stream::{
+            Frame,
+            ImageSink, //
+        }, //
+    },
+    process::{
+        error::MigrationError,
+        group::{
+            threads::ThreadPart,
+            MigrationGroup, //
+        },
+        target::Token,
+        Process, //
+    },
+    sys::{
+        checkpoint as raw,
+        family::{
+            Extent,
+            DELEGATED, //
+        },
+        mm::{
+            AddressSpace,
+            PageScope, //
+        },
+        pages::Held,
+        signal, //
+    },
+    wire::{
+        self,
+        checkpoint::{
+            BackingData,
+            BackingRequest,
+            Frozen,
+            HomeState,
+            SharedSignals,
+            INTERFACE, //
+        },
+        image::ImageEnd,
+        pages::{
+            Done,
+            FetchShared, //
+        },
+        Kind,
+        Records, //
+    }, //
+};
+use core::cell::Cell;
+use kernel::{
+    alloc::KVVec,
+    bindings,
+    prelude::*, //
+};
+
+/// The kinds of mappings whose current contents a guest has.
+const AT_GUEST: u32 = DELEGATED | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHMEM;
+
+/// The request that ends [`FrozenProcess::serve`].
+pub(super) enum Thaw {
+    /// The process continues.
+    Resume,
+    /// The tool sends an image that replaces the process.
+    Load,
+}
+
+/// The current process, as the thread that coordinates its freeze sees it.
+pub(super) struct FrozenProcess<'a> {
+    process: &'a Process,
+    channel: &'a Channel,
+    parts: KVec<ThreadPart>,
+    mm: AddressSpace,
+    /// The current task's deputy, if the process is away.
+    deputy: Option<&'a Deputy>,
+    /// The error with which the guest was lost.
+    lost: Cell<Option<Error>>,
+}
+
+impl<'a> FrozenProcess<'a> {
+    pub(super) fn new(
+        process: &'a Process,
+        channel: &'a Channel,
+        group: &MigrationGroup<'_>,
+        mm: AddressSpace,
+        deputy: Option<&'a Deputy>,
+    ) -> Result<Self> {
+        Ok(Self {
+            process,
+            channel,
+            parts: group.take_parts()?,
+            mm,
+            deputy,
+            lost: Cell::new(None),
+        })
+    }
+
+    /// Fails if the guest was lost during a request.
+    pub(super) fn guest_state(&self) -> Result {
+        self.lost.get().map_or(Ok(()), Err)
+    }
+
+    /// Announces the freeze, and answers requests until the tool ends it.
+    pub(super) fn serve(&self) -> Result<Thaw, FreezeError> {
+        let no_huge = self
+            .deputy
+            .map_or_else(raw::huge_is_disabled, |it| it.claim().had_no_huge());
+        self.channel.send_part(&Frozen {
+            interface: INTERFACE,
+            node: self.process.node().into(),
+            stopped: signal::stop_pending().into(),
+            no_huge: no_huge.into(),
+        })?;
+        let is_alone_at_home = self.deputy.is_none() && self.parts.len() == 1;
+        loop {
+            let frame = self.channel.recv(|| self.check_waiting())?;
+            match frame.kind() {
+                Kind::Resume => return Ok(Thaw::Resume),
+                Kind::ImageStart if is_alone_at_home => return Ok(Thaw::Load),
+                Kind::ForkRequest if is_alone_at_home => load::fork(self.channel, &frame)?,
+                Kind::RemoteCall => calls::run(self.channel, &frame, is_alone_at_home)?,
+                Kind::HeadRequest => self.send_head()?,
+                Kind::MemoryRequest => self.send_memory()?,
+                Kind::BackingRequest => self.send_file(&frame)?,
+                Kind::FetchShared => self.send_shared(&frame)?,
+                _ => return Err(EPROTO.into()),
+            }
+        }
+    }
+
+    /// Fails if the process must no longer wait for the tool.
+    fn check_waiting(&self) -> Result {
+        if self.process.is_held() {
+            return Ok(());
+        }
+        // A member that is not frozen yet needs the whole family at home.
+        if self.process.family().is_some_and(|it| it.is_recalled()) {
+            return Err(EAGAIN);
+        }
+        self.channel.check_tool()
+    }
+
+    fn send_head(&self) -> Result {
+        let channel = self.channel;
+        channel.send_part(&image::vmas::numbers(&self.mm, 0, Token::default()))?;
+        image::signals::capture(channel, 0)?;
+        let shared = raw::queued_signals(&self.process.leader(), true)?;
+        channel.send_part(&SharedSignals {
+            queued: Records::new(&shared)?,
+        })?;
+        for part in &self.parts {
+            channel.send_encoded(Kind::Thread, &part.bytes, Held::none())?;
+            let state = raw::home_state(&part.task);
+            let queued = raw::queued_signals(&part.task, false)?;
+            channel.send_part(&HomeState {
+                cpu_ns: state.cpu_ns,
+                timer_slack_ns: state.timer_slack_ns,
+                parent_death_signal: state.parent_death_signal,
+                progress: part.thread.progress(),
+                restart: state.restart.into(),
+                queued: Records::new(&queued)?,
+            })?;
+        }
+        channel.send_part(&ImageEnd { pages: 0 })
+    }
+
+    /// Sends the private memory. A guest adds the shared memory that has no other user.
+    fn send_memory(&self) -> Result<(), FreezeError> {
+        fault_inject::hit(Point::CheckpointCopy).map_err(MigrationError::from)?;
+        let Some(deputy) = self.deputy else {
+            let sent = image::send_memory(self.channel, &self.mm, PageScope::Private);
+            return Ok(sent.map(drop).map_err(MigrationError::from)?);
+        };
+        let forwarded = deputy.recv_memory(|frame| {
+            self.channel.forward(frame)?;
+            Ok(0)
+        });
+        if let Err(MigrationError::GuestLost(error)) = forwarded {
+            self.lost.set(Some(error));
+        }
+        forwarded?;
+        Ok(self.channel.send_part(&ImageEnd { pages: 0 })?)
+    }
+
+    /// Returns the deputy if the guest has the current contents of the mapping at `addr`.
+    fn deputy_for(&self, addr: u64) -> Option<&Deputy> {
+        self.deputy
+            .filter(|_| addr < u64::MAX && self.mm.range_has(addr, 1, AT_GUEST))
+    }
+
+    fn send_file(&self, frame: &Frame) -> Result {
+        let BackingRequest {
+            addr,
+            mut offset,
+            end,
+        } = frame.read()?;
+        let room = end.saturating_sub(offset).min(wire::BULK as u64);
+        let mut data = KVVec::from_elem(0, room as usize, GFP_KERNEL)?;
+        let (stat, len) = raw::read_mapped_file(addr, &mut offset, end, &mut data)?;
+        data.truncate(len);
+        self.channel.send_part(&BackingData {
+            device: stat.device,
+            inode: stat.inode,
+            size: stat.size,
+            modified_ns: stat.modified_ns,
+            mode: stat.mode,
+            links: stat.links,
+            is_away: self.deputy_for(addr).is_some().into(),
+            offset,
+            data: &data,
+        })
+    }
+
+    /// Sends the first run of pages that the guest has in a range of shared memory.
+    fn send_shared(&self, frame: &Frame) -> Result {
+        let FetchShared { start, end, .. } = frame.read()?;
+        let deputy = self.deputy_for(start).filter(|_| start < end);
+        let aligned = (start | end) % wire::PAGE as u64 == 0;
+        let pages = deputy.filter(|_| aligned).ok_or(EINVAL)?.pages();
+        match pages.fetch_shared(&(start..end), Extent::All)? {
+            Some(frame) => self.channel.forward(frame),
+            None => self.channel.send_part(&Done { len: 0 }),
+        }
+    }
+}

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The messages of `/proc/PID/image`, other than those that a migration sends too.
+//!
+//! They pass between a tool and a process on its home node, never between nodes. See
+//! Documentation/openmosix/internals/checkpoints.rst.
+
+use super::codec::{
+    message,
+    record,
+    Records, //
+};
+
+/// The version of the frames on `/proc/PID/image`, including those of [`super::image`].
+pub(crate) const INTERFACE: u32 = 1;
+/// The maximum number of signals in one queue.
+pub(crate) const MAX_QUEUED: usize = 4096;
+/// The bytes of a `siginfo_t` that the kernel stores.
+pub(crate) const QUEUED_INFO: usize = 48;
+/// The maximum size of the buffer of a [`RemoteCall`].
+pub(crate) const MAX_BUFFER: usize = super::BULK;
+/// The maximum CPU time of a thread in nanoseconds: more than two years.
+pub(crate) const MAX_CPU_NS: u64 = 1 << 56;
+
+record! {
+    /// The progress of a call that the thread restarts: see `process/restart.rs`.
+    pub(crate) struct CallProgress {
+        /// One of `CallProgress::…`.
+        kind: u32,
+        /// The number of the call.
+        nr: u32,
+        /// The program's arguments.
+        args: [u64; 6],
+        /// A count, a time or a result, depending on `kind`.
+        value: i64,
+    }
+}
+
+impl CallProgress {
+    /// There is no such call.
+    pub(crate) const NONE: u32 = 0;
+    /// The call has done nothing.
+    pub(crate) const NOTHING: u32 = 1;
+    /// The call has transferred `value` bytes or messages.
+    pub(crate) const PART: u32 = 2;
+    /// The call has waited for `value` nanoseconds.
+    pub(crate) const WAITED: u32 = 3;
+    /// Like `WAITED`, for a call that starts over after a job control stop.
+    pub(crate) const RESTARTS: u32 = 4;
+    /// A job control stop has ended the call with the result `value`.
+    pub(crate) const ENDED: u32 = 5;
+}
+
+record! {
+    /// The state with which `restart_syscall()` continues: `struct openmosix_restart` of C.
+    pub(crate) struct RestartRecord {
+        /// One of `RestartRecord::…`.
+        kind: u32,
+        /// The clock of a sleep, or the number of descriptors of a poll.
+        number: u32,
+        /// User address of the remaining time or of the descriptors, or 0.
+        addr: u64,
+        /// The remaining nanoseconds, or -1 without a timeout.
+        left_ns: i64,
+    }
+}
+
+impl RestartRecord {
+    /// No call can be continued.
+    pub(crate) const NONE: u32 = 0;
+    /// A relative sleep.
+    pub(crate) const SLEEP: u32 = 1;
+    /// `poll()`.
+    pub(crate) const POLL: u32 = 2;
+    /// A call that cannot be continued in another task.
+    pub(crate) const OTHER: u32 = 3;
+}
+
+/// Queued signals, oldest first.
+pub(crate) type QueuedSignals<'a> = Records<'a, [u8; QUEUED_INFO]>;
+
+message! {
+    /// Asks the process to stop all its threads.
+    pub(crate) struct Freeze {
+    }
+
+    /// The threads have stopped, and the process serves requests.
+    pub(crate) struct Frozen {
+        /// [`INTERFACE`]. This field stays first in all versions.
+        interface: u32,
+        /// The node on which the process runs, or 0 at home.
+        node: u32,
+        /// 1 if job control has stopped the process, otherwise 0.
+        stopped: u32,
+        /// 1 if the process has disabled huge pages, otherwise 0.
+        no_huge: u32,
+    }
+
+    /// Requests the state of the process other than its memory.
+    pub(crate) struct HeadRequest {
+    }
+
+    /// The signals that are pending for the whole process.
+    pub(crate) struct SharedSignals<'a> {
+        /// The signals.
+        queued: QueuedSignals<'a>,
+    }
+
+    /// The state of a thread that a migration leaves at home. Follows its `Thread` frame.
+    pub(crate) struct HomeState<'a> {
+        /// CPU time in nanoseconds.
+        cpu_ns: u64,
+        /// `PR_SET_TIMERSLACK`.
+        timer_slack_ns: u64,
+        /// `PR_SET_PDEATHSIG`.
+        parent_death_signal: u32,
+        /// The call that the thread resumes.
+        progress: CallProgress,
+        /// The call that `restart_syscall()` continues.
+        restart: RestartRecord,
+        /// The signals that are pending for the thread.
+        queued: QueuedSignals<'a>,
+    }
+
+    /// Requests the attributes and part of the contents of a mapped file.
+    pub(crate) struct BackingRequest {
+        /// A user address in the mapping.
+        addr: u64,
+        /// The offset in the file at which to look for data.
+        offset: u64,
+        /// The offset at which to stop.
+        end: u64,
+    }
+
+    /// The reply to [`BackingRequest`].
+    pub(crate) struct BackingData<'a> {
+        /// The device and the inode number, as `stat()` reports them.
+        device: u64,
+        inode: u64,
+        /// The size in bytes.
+        size: u64,
+        /// The modification time in nanoseconds.
+        modified_ns: i64,
+        /// The type and the permissions.
+        mode: u32,
+        /// The number of hard links.
+        links: u32,
+        /// 1 if the mapping's current pages are on another node, otherwise 0.
+        is_away: u32,
+        /// The offset of `data` in the file. The bytes before it are a hole.
+        offset: u64,
+        /// Home's contents, or nothing at the end of the range.
+        data: &'a [u8],
+    }
+
+    /// Has the process make a system call. The reply is [`CallResult`].
+    pub(crate) struct RemoteCall<'a> {
+        /// The number of the call.
+        nr: u32,
+        /// The arguments.
+        args: [u64; 6],
+        /// The words that are offsets in `buffer` and must become addresses: bits 0 to 5 for the
+        /// arguments, and the further bits for the first words of `buffer`.
+        pointers: u64,
+        /// The input of the call, and the room for its output.
+        buffer: &'a [u8],
+    }
+
+    /// The reply to [`RemoteCall`] and [`ForkRequest`].
+    pub(crate) struct CallResult<'a> {
+        /// The result, or a negative error number.
+        result: i64,
+        /// The buffer after the call.
+        buffer: &'a [u8],
+    }
+
+    /// Has the process create a child, which waits for an image.
+    pub(crate) struct ForkRequest {
+        /// The signal that the parent receives when the child exits.
+        exit_signal: u32,
+        /// 1 if the new process is a sibling instead, otherwise 0.
+        is_sibling: u32,
+        /// The wait status with which the child exits at once, or -1.
+        status: i32,
+    }
+
+    /// Sends the caller a signal for an event of the process, until the file is closed.
+    pub(crate) struct Subscribe {
+        /// The signal that the caller receives.
+        notice: u32,
+        /// The signal that the process no longer receives from `kill()`, or 0 to be notified when
+        /// a descendant has lost its guest.
+        diverted: u32,
+    }
+
+    /// The process no longer serves this file.
+    pub(crate) struct Failure<'a> {
+        /// The error number.
+        errno: u32,
+        /// A stay reason or another cause as in `/proc/PID/migration`, or nothing.
+        reason: &'a [u8],
+    }
+}

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Saves a job to a checkpoint file, and restarts it from there.
+//!
+//! The kernel freezes processes and transfers their state through `/proc/PID/image`. This library
+//! translates between those frames and the stored format, and handles everything that the processes
+//! share with each other or with the system. It never prints.
+//!
+//! See Documentation/openmosix/internals/checkpoints.rst.
+
+mod error;
+mod holders;
+mod image;
+pub mod manifest;
+mod proc;
+mod processor;
+pub mod restart;
+pub mod save;
+mod signals;
+pub mod store;
+pub mod supervisor;
+pub mod watcher;
+
+#[rustfmt::skip]
+#[path = "../../../openmosix"]
+#[allow(dead_code, unused_imports, missing_docs, clippy::all, reason = "code of the kernel, checked there")]
+mod pure {
+    pub(crate) mod wire;
+}
+
+pub use error::{Error, Result};
+pub(crate) use pure::wire;
+pub use signals::exit_like;
+
+/// The size of a page in bytes.
+const PAGE: u64 = wire::PAGE as u64;
+
+/// Receives the progress and the warnings of a long operation.
+pub trait Observer {
+    /// Reports that `done` of about `total` bytes have been transferred.
+    fn progress(&mut self, _done: u64, _total: u64) {}
+
+    /// Reports that a restarted job runs, with the id of its main process unless that has exited.
+    fn running(&mut self, _main: Option<u32>) {}
+
+    /// Reports something that the user should know, as a sentence without a full stop.
+    fn note(&mut self, text: &str);
+}

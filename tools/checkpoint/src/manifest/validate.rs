@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! The limits of a job, and the consistency of a manifest that anybody may have written.
+//!
+//! After [`Manifest::validate`], every index in the manifest is in range. The kernel validates
+//! addresses, registers and the arguments of calls.
+
+use std::collections::{HashMap, HashSet};
+
+use super::{Identity, Manifest, OpenKind, Parent, Process, Role};
+use crate::error::{Error, Result, refuse};
+use crate::wire::checkpoint::{MAX_QUEUED, QUEUED_INFO};
+use crate::wire::image::{SIGNALS, THREADS};
+
+/// The maximum number of processes in a job, including zombies.
+pub const MAX_PROCESSES: usize = 4096;
+/// The maximum number of threads in a process.
+pub const MAX_THREADS: usize = THREADS + 1;
+/// The highest id of a task: `PID_MAX_LIMIT` less one.
+const MAX_ID: u32 = (4 << 20) - 1;
+/// The maximum size of the vDSO's code or data.
+const MAX_VDSO: u64 = 1 << 20;
+
+fn require(condition: bool, what: &str) -> Result<()> {
+    condition.then_some(()).ok_or_else(|| Error::damaged(what))
+}
+
+impl Manifest {
+    /// Fails unless a restart can interpret the manifest.
+    pub(crate) fn validate(&self) -> Result<()> {
+        if let Some(feature) = self.requires.first() {
+            refuse!(
+                "the checkpoint needs the feature \"{feature}\"; restart it with a newer openMosix"
+            );
+        }
+        if self.processes.len() + self.zombies.len() > MAX_PROCESSES {
+            refuse!("the job has more than {MAX_PROCESSES} processes");
+        }
+        require(self.vdso.code_size <= MAX_VDSO && self.vdso.data_size <= MAX_VDSO, "vDSO size")?;
+        require(self.roots().any(|root| root.identity.id == self.main), "no main process")?;
+        self.validate_tree()?;
+        self.processes.iter().try_for_each(|process| self.validate_process(process))?;
+        self.validate_files()
+    }
+
+    fn validate_tree(&self) -> Result<()> {
+        let mut ids = HashSet::from([self.caller]);
+        require((2..=MAX_ID).contains(&self.caller), "id of the caller")?;
+        let threads = self.processes.iter().flat_map(|it| &it.threads).map(|thread| thread.id);
+        for id in threads.chain(self.zombies.iter().map(|zombie| zombie.identity.id)) {
+            require((2..=MAX_ID).contains(&id) && ids.insert(id), "invalid or repeated id")?;
+        }
+        let mut earlier: HashMap<u32, &Identity> = HashMap::new();
+        let is_known = |earlier: &HashMap<_, _>, it: &Identity| match it.parent {
+            Parent::Process(parent) => earlier.contains_key(&parent),
+            Parent::Caller | Parent::Init => true,
+        };
+        for Process { identity, .. } in &self.processes {
+            require(is_known(&earlier, identity), "a process precedes its parent")?;
+            earlier.insert(identity.id, identity);
+        }
+        require(self.zombies.iter().all(|it| is_known(&earlier, &it.identity)), "zombie's parent")
+    }
+
+    fn validate_process(&self, process: &Process) -> Result<()> {
+        if process.threads.len() > MAX_THREADS {
+            refuse!("{process} has more than {MAX_THREADS} threads");
+        }
+        require(process.threads.iter().any(|it| it.id == process.identity.id), "no main thread")?;
+        let files = process.mappings.iter().filter_map(|mapping| mapping.file);
+        require(files.chain([process.program]).all(|file| file < self.files.len()), "file index")?;
+        require(process.mappings.iter().all(|it| it.start < it.end), "empty mapping")?;
+        require(process.mappings.is_sorted_by(|a, b| a.end <= b.start), "mappings overlap")?;
+        require(process.descriptors.iter().all(|it| it.open < self.opens.len()), "descriptor")?;
+        require(process.descriptors.is_sorted_by(|a, b| a.number < b.number), "descriptor order")?;
+        require(
+            process.descriptors.iter().all(|it| i32::try_from(it.number).is_ok()),
+            "descriptor",
+        )?;
+        let is_signal = |signal: u32| (1..=SIGNALS as u32).contains(&signal);
+        require(process.actions.iter().all(|action| is_signal(action.signal)), "signal action")?;
+        let queues = process.threads.iter().map(|thread| &thread.pending);
+        for queue in queues.chain([&process.pending]) {
+            require(queue.len() <= MAX_QUEUED, "too many pending signals")?;
+            require(queue.iter().all(|info| info.0.len() == QUEUED_INFO), "pending signal")?;
+        }
+        Ok(())
+    }
+
+    fn validate_files(&self) -> Result<()> {
+        for file in &self.files {
+            require(file.role == Role::Memory || file.path.path().is_absolute(), "relative path")?;
+            require(
+                i64::try_from(file.size).is_ok() && file.copied_from <= file.size,
+                "file size",
+            )?;
+            let needs_copy = !matches!(file.role, Role::Input | Role::Output | Role::Other);
+            require(!needs_copy || file.full_copy().is_some(), "a copy of a file is missing")?;
+        }
+        require(self.pipes.iter().all(|pipe| pipe.size <= pipe.capacity), "pipe size")?;
+        for (index, open) in self.opens.iter().enumerate() {
+            let is_valid = match &open.kind {
+                OpenKind::File { file, .. } => *file < self.files.len(),
+                OpenKind::Pipe(pipe) => *pipe < self.pipes.len(),
+                OpenKind::Inherited { number, .. } => *number <= 2,
+                OpenKind::SocketPair(end) => end.peer.is_none_or(|peer| {
+                    let other = self.opens.get(peer).filter(|_| peer != index).map(|it| &it.kind);
+                    matches!(other, Some(OpenKind::SocketPair(other)) if other.peer == Some(index))
+                }),
+                _ => true,
+            };
+            require(is_valid, "open file description")?;
+        }
+        Ok(())
+    }
+}

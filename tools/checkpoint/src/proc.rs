@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! The files in `/proc/PID` that describe a process. Names in them need not be valid UTF-8.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use crate::error::{Context, Error, Result};
+use crate::manifest::Mapping;
+
+/// The device and the inode number of a file.
+pub(crate) type FileId = (u64, u64);
+
+pub(crate) fn path(pid: u32, file: impl std::fmt::Display) -> PathBuf {
+    format!("/proc/{pid}/{file}").into()
+}
+
+pub(crate) fn read(pid: u32, file: impl std::fmt::Display) -> Result<Vec<u8>> {
+    let path = path(pid, file);
+    fs::read(&path).about(path.display())
+}
+
+pub(crate) fn text(pid: u32, file: impl std::fmt::Display) -> Result<String> {
+    Ok(String::from_utf8_lossy(&read(pid, file)?).trim_end().to_string())
+}
+
+pub(crate) fn link(pid: u32, file: impl std::fmt::Display) -> Result<PathBuf> {
+    let path = path(pid, file);
+    fs::read_link(&path).about(path.display())
+}
+
+/// Returns the entries of a directory whose names are numbers, in ascending order.
+pub(crate) fn numbered(directory: impl Into<PathBuf>) -> Result<Vec<u32>> {
+    let directory = directory.into();
+    let entries = fs::read_dir(&directory).about(directory.display())?.flatten();
+    let mut numbers: Vec<u32> =
+        entries.flat_map(|it| it.file_name().to_string_lossy().parse()).collect();
+    numbers.sort_unstable();
+    Ok(numbers)
+}
+
+/// Returns the children of all threads of a process. The list is exact if the process is frozen.
+pub(crate) fn children(pid: u32) -> Vec<u32> {
+    let threads = numbered(path(pid, "task")).unwrap_or_default().into_iter();
+    let lists = threads.flat_map(|thread| text(pid, format_args!("task/{thread}/children")));
+    lists.flat_map(|list| list.split(' ').flat_map(str::parse).collect::<Vec<u32>>()).collect()
+}
+
+fn malformed(what: &str) -> Error {
+    Error::new(format_args!("/proc has an unexpected value for \"{what}\""))
+}
+
+pub(crate) fn number<T: FromStr>(word: Option<&str>, what: &str) -> Result<T> {
+    word.and_then(|word| word.parse().ok()).ok_or_else(|| malformed(what))
+}
+
+pub(crate) fn radix(word: Option<&str>, radix: u32, what: &str) -> Result<u64> {
+    word.and_then(|word| u64::from_str_radix(word, radix).ok()).ok_or_else(|| malformed(what))
+}
+
+/// A file with lines of the form `key: value`, such as `status`.
+pub(crate) struct Fields(pub(crate) String);
+
+impl Fields {
+    pub(crate) fn read(pid: u32, file: impl std::fmt::Display) -> Result<Self> {
+        text(pid, file).map(Self)
+    }
+
+    /// Returns the value of each line with this key.
+    pub(crate) fn all<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
+        self.0
+            .lines()
+            .filter_map(move |line| Some(line.strip_prefix(key)?.strip_prefix(':')?.trim()))
+    }
+
+    pub(crate) fn get<'a>(&'a self, key: &'a str) -> Option<&'a str> {
+        self.all(key).next()
+    }
+
+    /// Returns the last word of a value as a number: for `NSpid`, the id that the process sees.
+    pub(crate) fn last<T: FromStr>(&self, key: &str) -> Result<T> {
+        number(self.get(key).and_then(|value| value.split_whitespace().last()), key)
+    }
+
+    /// Returns the first word of a value as a number.
+    pub(crate) fn first<T: FromStr>(&self, key: &str) -> Result<T> {
+        number(self.get(key).and_then(|value| value.split_whitespace().next()), key)
+    }
+
+    pub(crate) fn radix(&self, key: &str, base: u32) -> Result<u64> {
+        radix(self.get(key), base, key)
+    }
+}
+
+/// `/proc/PID/stat`.
+pub(crate) struct Stat(Vec<String>);
+
+impl Stat {
+    pub(crate) fn read(pid: u32) -> Result<Self> {
+        let text = text(pid, "stat")?;
+        let (_, rest) = text.rsplit_once(") ").ok_or_else(|| malformed("stat"))?;
+        Ok(Self(rest.split(' ').map(String::from).collect()))
+    }
+
+    /// Returns a field by its number in proc_pid_stat(5), from 3 on.
+    pub(crate) fn field<T: FromStr>(&self, index: usize) -> Result<T> {
+        number(self.0.get(index - 3).map(String::as_str), "stat")
+    }
+
+    /// Returns whether all threads have exited.
+    pub(crate) fn is_zombie(&self) -> bool {
+        self.0.first().is_some_and(|state| state == "Z")
+            && self.field(20).is_ok_and(|n: u32| n == 1)
+    }
+}
+
+/// An entry of `maps` or `smaps`.
+pub(crate) struct MapsEntry {
+    /// The mapping, without its file. Only `smaps` has the flags.
+    pub(crate) mapping: Mapping,
+    pub(crate) is_shared: bool,
+    /// The mapped file. Some file systems show another device here than in `stat()`.
+    pub(crate) file: FileId,
+    /// The path, in which a line feed is escaped, or a description in brackets.
+    pub(crate) name: String,
+}
+
+/// The codes of `VmFlags` that a checkpoint stores.
+const SAVED_FLAGS: [&str; 16] = [
+    "rd", "wr", "ex", "sh", "ms", "gd", "nr", "dp", "dc", "wf", "dd", "hg", "nh", "sr", "rr", "mg",
+];
+
+fn parse_mapping(line: &str) -> Option<MapsEntry> {
+    let mut words = line.splitn(6, ' ');
+    let hex = |word| u64::from_str_radix(word, 16).ok();
+    let (start, end) = words.next()?.split_once('-')?;
+    let (start, end, is_shared) = (hex(start)?, hex(end)?, words.next()?.ends_with('s'));
+    let (offset, (major, minor)) = (hex(words.next()?)?, words.next()?.split_once(':')?);
+    let device = rustix::fs::makedev(hex(major)? as u32, hex(minor)? as u32);
+    Some(MapsEntry {
+        mapping: Mapping { start, end, offset, ..Mapping::default() },
+        is_shared,
+        file: (device, words.next()?.parse().ok()?),
+        name: words.next().unwrap_or_default().trim_start().into(),
+    })
+}
+
+/// Reads `maps` or `smaps`.
+pub(crate) fn mappings(pid: u32, file: &str) -> Result<Vec<MapsEntry>> {
+    let path = path(pid, file);
+    let mut entries: Vec<MapsEntry> = Vec::new();
+    for line in BufReader::new(fs::File::open(&path).about(path.display())?).split(b'\n') {
+        let line = line.about(path.display())?;
+        if let (Some(flags), Some(entry)) = (line.strip_prefix(b"VmFlags:"), entries.last_mut()) {
+            let flags = String::from_utf8_lossy(flags);
+            let saved: Vec<_> = flags.split(' ').filter(|it| SAVED_FLAGS.contains(it)).collect();
+            entry.mapping.flags = saved.join(" ");
+        } else if !line.first().is_some_and(u8::is_ascii_uppercase) {
+            entries.extend(parse_mapping(&String::from_utf8_lossy(&line)));
+        }
+    }
+    Ok(entries)
+}
+
+/// Raises the soft limit on open files to the hard one. Each process of a job needs a descriptor.
+pub(crate) fn raise_file_limit() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mapping_keeps_blanks_in_its_name() {
+        let line = "7f00-7f02 rw-s 00001000 fe:01 42                   /tmp/a  b (deleted)";
+        let entry = parse_mapping(line).unwrap();
+        assert_eq!(
+            (entry.mapping.start, entry.mapping.end, entry.mapping.offset),
+            (0x7f00, 0x7f02, 4096)
+        );
+        assert_eq!((entry.file, entry.is_shared), ((0xfe01, 42), true));
+        assert_eq!(entry.name, "/tmp/a  b (deleted)");
+        assert_eq!(parse_mapping("1000-2000 rw-p 00000000 00:00 0 ").unwrap().name, "");
+    }
+
+    #[test]
+    fn fields_match_whole_keys() {
+        let fields = Fields("NSpid:\t812\t7\nPid:\t812\nPidX:\t3\nUmask:\t0022".into());
+        assert_eq!(fields.last::<u32>("NSpid").unwrap(), 7);
+        assert_eq!(fields.all("Pid").collect::<Vec<_>>(), ["812"]);
+        assert_eq!(fields.radix("Umask", 8).unwrap(), 0o22);
+        assert!(fields.first::<u32>("Missing").is_err());
+    }
+}

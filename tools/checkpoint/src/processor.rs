@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! The features of the processor, and its layout of the extended registers.
+
+use std::collections::BTreeSet;
+
+use crate::error::{Context, Error, Result, refuse};
+use crate::image::word_at;
+use crate::manifest::{Bytes, ExtendedState, Processor};
+use crate::proc::Fields;
+
+/// The instruction set extensions that programs test for once, and then rely on.
+const EXTENSIONS: &str = "3dnow 3dnowext abm adx aes apx_f bmi1 bmi2 clflushopt clwb clzero cx16 \
+    f16c fma fma4 fsgsbase gfni lahf_lm movbe movdir64b movdiri mpx ospke pclmulqdq pni popcnt \
+    rdpid rdrand rdseed rdtscp rtm serialize sha_ni ssse3 tbm vaes vpclmulqdq waitpkg xop xsave \
+    xsavec xsaveopt";
+/// The beginnings of the names of further extensions.
+const FAMILIES: [&str; 2] = ["sse", "avx"];
+/// The extensions that add registers. The dynamic linker has reserved stack space for the
+/// registers that existed when the program started, and would overflow it with more.
+const WITH_REGISTERS: [&str; 4] = ["apx_f", "avx", "avx512f", "mpx"];
+
+/// The size of the x87 and SSE registers, and the offset of `XSTATE_BV`.
+const LEGACY_SIZE: usize = 416;
+const HEADER_OFFSET: usize = 512;
+
+fn extensions(flags: &str) -> BTreeSet<String> {
+    let is_extension = |flag: &&str| {
+        EXTENSIONS.split(' ').any(|it| it == *flag)
+            || FAMILIES.iter().any(|it| flag.starts_with(it))
+    };
+    flags.split(' ').filter(is_extension).map(String::from).collect()
+}
+
+impl Processor {
+    /// Describes this node's processor.
+    pub(crate) fn current() -> Result<Self> {
+        let info = Fields(std::fs::read_to_string("/proc/cpuinfo").about("/proc/cpuinfo")?);
+        Ok(Self::with(info.get("flags").unwrap_or_default()))
+    }
+
+    fn with(flags: &str) -> Self {
+        let present = extensions(flags);
+        let absent = WITH_REGISTERS.into_iter().filter(|it| !present.contains(*it));
+        Self { absent: absent.map(String::from).collect(), present: present.into_iter().collect() }
+    }
+
+    /// Fails unless a job from this processor can continue on `other`.
+    pub(crate) fn check(&self, other: &Self) -> Result<()> {
+        let names = |list: &[String], are_there: bool| {
+            let found = list.iter().filter(|name| other.present.contains(name) == are_there);
+            found.cloned().collect::<Vec<_>>().join(", ")
+        };
+        let (missing, extra) = (names(&self.present, false), names(&self.absent, true));
+        let remedy = "restart the job on a node with a processor like the one that it ran on";
+        if !missing.is_empty() {
+            refuse!("this processor lacks {missing}; {remedy}");
+        }
+        if !extra.is_empty() {
+            refuse!(
+                "this processor has registers for which the job has no room ({extra}); {remedy}"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Returns the place of a component in this processor's `XSAVE` area.
+fn place(component: u32) -> std::ops::Range<usize> {
+    let leaf = raw_cpuid::cpuid!(0xd, component);
+    leaf.ebx as usize..leaf.ebx as usize + leaf.eax as usize
+}
+
+impl ExtendedState {
+    /// Splits an area in the format of ptrace.
+    pub(crate) fn split(area: &[u8]) -> Result<Self> {
+        let part = |place| area.get(place).map(|it: &[u8]| Bytes(it.to_vec()));
+        let part = |place| part(place).ok_or_else(crate::image::unexpected);
+        let in_use = word_at(area, HEADER_OFFSET / 8);
+        let numbers = (2..u64::BITS).filter(|number| in_use >> number & 1 != 0);
+        let components = numbers.map(|it| Ok((it, part(place(it))?))).collect::<Result<_>>()?;
+        Ok(Self { in_use, legacy: part(0..LEGACY_SIZE)?, components })
+    }
+
+    /// Joins the components to an area of `size` bytes.
+    pub(crate) fn join(&self, size: usize) -> Result<Vec<u8>> {
+        let mut area = vec![0; size];
+        let header = Bytes(self.in_use.to_le_bytes().into());
+        let fixed = [(0..LEGACY_SIZE, &self.legacy), (HEADER_OFFSET..HEADER_OFFSET + 8, &header)];
+        let further = self.components.iter().map(|(number, bytes)| (place(*number), bytes));
+        for (place, Bytes(bytes)) in fixed.into_iter().chain(further) {
+            let room = area.get_mut(place).filter(|room| room.len() == bytes.len());
+            let room =
+                room.ok_or_else(|| Error::new("this processor lacks some of its registers"))?;
+            room.copy_from_slice(bytes);
+        }
+        Ok(area)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(saved: &str, here: &str) -> std::result::Result<(), String> {
+        Processor::with(saved).check(&Processor::with(here)).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn only_instruction_sets_matter() {
+        assert_eq!(check("fpu sse2 avx constant_tsc", "sse2 avx bmi2 hypervisor"), Ok(()));
+    }
+
+    #[test]
+    fn missing_features_and_further_registers_are_named() {
+        assert!(check("sse2 avx avx2 bmi2", "sse2 avx").unwrap_err().contains("lacks avx2, bmi2;"));
+        assert!(check("avx", "avx avx512f").unwrap_err().contains("(avx512f)"));
+    }
+
+    #[test]
+    fn registers_survive_a_round_trip() {
+        let mut area = vec![0; 832];
+        area[..LEGACY_SIZE].fill(7);
+        area[HEADER_OFFSET] = 3;
+        let state = ExtendedState::split(&area).unwrap();
+        assert_eq!(state.join(832).unwrap(), area);
+        assert!(state.join(HEADER_OFFSET).is_err());
+    }
+}

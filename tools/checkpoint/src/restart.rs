@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Restarts a job from a checkpoint.
+//!
+//! Locks in the job's memory contain thread ids, and its deadlines refer to the monotonic clock, so
+//! the job gets pid and time namespaces of its own:
+//!
+//! ```text
+//! mosrestore          checks the files; then forwards signals, and ends like the job
+//! └─ init             pid 1: loads the job, rolls its files back, and adopts its orphans
+//!    └─ parent        has the id of the job's former parent, and reports its exit
+//!       └─ the job
+//! ```
+//!
+//! The two helpers are further instances of the current program: see [`run_helper`].
+
+mod files;
+mod init;
+mod launch;
+mod opens;
+mod plan;
+mod process;
+mod thread;
+mod tree;
+pub(crate) mod vdso;
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::Result;
+
+pub use launch::{become_owner, restart};
+pub use plan::{Obstacle, obstacles};
+
+/// The name of init once the job runs, and that of the parent.
+pub(crate) const INIT_NAME: &str = "mosrestore-init";
+pub(crate) const PARENT_NAME: &str = "mosrestore-wait";
+/// The environment variable that makes the program a helper.
+const HELPER: &str = "OPENMOSIX_RESTART_HELPER";
+
+/// The user's choices for a restart.
+#[derive(Default)]
+pub struct Options {
+    /// The checkpoint. The newer contents of files are kept beside it.
+    pub path: PathBuf,
+    /// Descriptors of the job, and the files that take the place of theirs.
+    pub substitutes: Vec<(u32, PathBuf)>,
+    /// Whether to restart although files have changed or are in use.
+    pub force: bool,
+}
+
+/// A line that a helper sends to `mosrestore`.
+#[derive(Serialize, Deserialize)]
+enum Report {
+    Progress {
+        done: u64,
+        total: u64,
+    },
+    Note(String),
+    Failed(String),
+    /// The job runs.
+    Running,
+    /// The main process has stopped or exited with this wait status.
+    Changed(i32),
+    /// All commands of the job have exited, and init no longer dies with `mosrestore`.
+    Ended,
+}
+
+impl Report {
+    fn send(&self) {
+        use std::io::Write;
+        // One write keeps the lines of the two helpers apart. Without a reader they are killed.
+        let line = serde_json::to_string(self).unwrap_or_default() + "\n";
+        let _ = std::io::stdout().write_all(line.as_bytes());
+    }
+}
+
+/// Does the work of a helper and exits, if [`restart`] has started the program as one.
+pub fn run_helper() {
+    let Ok(role) = std::env::var(HELPER) else { return };
+    let result: Result<()> = match role.parse() {
+        Ok(main) => init::run_parent(main),
+        Err(_) => init::run(),
+    };
+    if let Err(error) = &result {
+        Report::Failed(error.to_string()).send();
+    }
+    std::process::exit(result.is_err().into())
+}

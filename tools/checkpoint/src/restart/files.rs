@@ -1,0 +1,326 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Compares files with their copies, creates the missing ones, and rolls the written ones back.
+
+use std::fs;
+use std::io::{self, Read, Seek, Write};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, FileType, MemfdFlags, Mode, OFlags, SealFlags};
+use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags};
+
+use super::Report;
+use super::plan::{Plan, Step};
+use crate::error::{Context, Error, Result};
+use crate::manifest::{File, Name, Pipe, Role};
+use crate::store::{Checkpoint, is_zero};
+use crate::wire::BULK;
+
+/// The relation of a file to its saved state.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Match {
+    Equal,
+    /// The file begins with the saved contents.
+    Longer,
+    /// The saved contents begin with the file.
+    Shorter,
+    Different,
+}
+
+/// Passes the saved part of a file to `take` in pieces of at most [`BULK`] bytes, each with its
+/// position and its size. A hole has no data.
+fn pieces(
+    checkpoint: &Checkpoint,
+    file: &File,
+    mut take: impl FnMut(u64, usize, Option<&[u8]>) -> Result<()>,
+) -> Result<()> {
+    let mut next = file.copied_from;
+    let mut advance = |position: u64, data: &[u8]| {
+        let end = position.checked_add(data.len() as u64).filter(|end| *end <= file.size);
+        let end = end
+            .filter(|_| position >= next)
+            .ok_or_else(|| Error::damaged("a copy exceeds its file"))?;
+        for hole in (next..position).step_by(BULK) {
+            take(hole, (position - hole).min(BULK as u64) as usize, None)?;
+        }
+        next = end;
+        take(position, data.len(), Some(data))
+    };
+    if let Some(content) = &file.content {
+        checkpoint.extents(content, &mut advance)?;
+    }
+    advance(file.size, &[])
+}
+
+/// Reads as much of `buffer` as the file has.
+fn read_at<'a>(
+    file: &fs::File,
+    size: u64,
+    position: u64,
+    buffer: &'a mut [u8],
+) -> Result<&'a [u8]> {
+    let length = size.saturating_sub(position).min(buffer.len() as u64) as usize;
+    file.read_exact_at(&mut buffer[..length], position)?;
+    Ok(&buffer[..length])
+}
+
+/// Compares `current` with the part of `file` that the checkpoint contains.
+pub(super) fn compare(checkpoint: &Checkpoint, file: &File, current: &fs::File) -> Result<Match> {
+    let (size, mut buffer, mut differs) = (current.metadata()?.len(), vec![0; BULK], false);
+    pieces(checkpoint, file, |position, length, saved| {
+        if !differs {
+            let found = read_at(current, size, position, &mut buffer[..length])?;
+            differs = !saved.map_or_else(|| is_zero(found), |saved| saved.starts_with(found));
+        }
+        Ok(())
+    })?;
+    Ok(match size.cmp(&file.size) {
+        _ if differs => Match::Different,
+        std::cmp::Ordering::Less => Match::Shorter,
+        std::cmp::Ordering::Equal => Match::Equal,
+        std::cmp::Ordering::Greater => Match::Longer,
+    })
+}
+
+/// Gives `current` the saved size and the saved contents. Unchanged parts are not written.
+fn write_back(checkpoint: &Checkpoint, file: &File, current: &fs::File) -> Result<()> {
+    let (size, mut buffer) = (current.metadata()?.len(), vec![0; BULK]);
+    pieces(checkpoint, file, |position, length, saved| {
+        let found = read_at(current, size, position, &mut buffer[..length])?;
+        match saved {
+            Some(saved) if saved != found => current.write_all_at(saved, position)?,
+            None if !is_zero(found) => current.write_all_at(&vec![0; found.len()], position)?,
+            _ => {}
+        }
+        Ok(())
+    })?;
+    Ok(current.set_len(file.size)?)
+}
+
+/// Returns the path by which the other processes of the namespace open a descriptor of init.
+fn through_init(descriptor: &impl AsRawFd) -> Name {
+    Name::Text(format!("/proc/1/fd/{}", descriptor.as_raw_fd()))
+}
+
+/// The files and pipes of a job, ready to be opened. Dropping this value before
+/// [`Provided::finish`] removes the files that were created.
+#[derive(Default)]
+pub(super) struct Provided {
+    /// The path at which each file and each pipe of the manifest can be opened.
+    pub(super) files: Vec<Name>,
+    pub(super) pipes: Vec<Name>,
+    /// The descriptors that keep the objects without a name alive, with the seals that they get.
+    held: Vec<(OwnedFd, u32)>,
+    /// The descriptors that keep the data in the pipes.
+    pipe_ends: Vec<OwnedFd>,
+    /// A tmpfs without a mount point.
+    scratch: Option<OwnedFd>,
+    created: Vec<PathBuf>,
+}
+
+impl Provided {
+    pub(super) fn new(checkpoint: &Checkpoint, plan: &Plan) -> Result<Self> {
+        let mut provided = Self::default();
+        for (file, (path, step)) in checkpoint.manifest.files.iter().zip(&plan.files) {
+            let place = match step {
+                Step::Copy => provided.copy(checkpoint, file),
+                Step::Create => {
+                    provided.create(checkpoint, file, path.path()).map(|()| path.clone())
+                }
+                Step::Use | Step::RollBack | Step::Share => Ok(path.clone()),
+            };
+            provided.files.push(place.about(path)?);
+        }
+        for pipe in &checkpoint.manifest.pipes {
+            let name = pipe.path.as_ref().map_or("a pipe".into(), Name::to_string);
+            let place = provided.pipe(checkpoint, pipe).about(name)?;
+            provided.pipes.push(place);
+        }
+        Ok(provided)
+    }
+
+    /// Returns a file without a name in memory.
+    fn scratch_file(&mut self, name: &Path) -> Result<OwnedFd> {
+        let directory = match &self.scratch {
+            Some(directory) => directory,
+            None => {
+                let context = rustix::mount::fsopen("tmpfs", FsOpenFlags::FSOPEN_CLOEXEC)?;
+                rustix::mount::fsconfig_create(&context)?;
+                self.scratch.insert(rustix::mount::fsmount(
+                    context,
+                    FsMountFlags::FSMOUNT_CLOEXEC,
+                    MountAttrFlags::empty(),
+                )?)
+            }
+        };
+        let name = name.file_name().unwrap_or("file".as_ref());
+        let file = rustix::fs::openat(
+            directory,
+            name,
+            OFlags::RDWR | OFlags::CREATE | OFlags::CLOEXEC,
+            Mode::RWXU,
+        )?;
+        rustix::fs::unlinkat(directory, name, rustix::fs::AtFlags::empty())?;
+        Ok(file)
+    }
+
+    fn copy(&mut self, checkpoint: &Checkpoint, file: &File) -> Result<Name> {
+        let path = file.path.path();
+        let in_place = || {
+            let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
+            rustix::fs::open(
+                path.parent().filter(|_| file.role == Role::Deleted)?,
+                flags,
+                Mode::RWXU,
+            )
+            .ok()
+        };
+        if file.role == Role::Memory {
+            let memory = fs::File::from(rustix::fs::memfd_create(
+                path,
+                MemfdFlags::ALLOW_SEALING | MemfdFlags::CLOEXEC,
+            )?);
+            write_back(checkpoint, file, &memory)?;
+            let place = through_init(&memory);
+            self.held.push((memory.into(), file.seals));
+            return Ok(place);
+        }
+        let copy = fs::File::from(in_place().map_or_else(|| self.scratch_file(path), Ok)?);
+        write_back(checkpoint, file, &copy)?;
+        copy.set_permissions(fs::Permissions::from_mode(file.mode & 0o777 | 0o600))?;
+        // A program must not be open for writing.
+        let handle = rustix::fs::open(
+            through_init(&copy).path(),
+            OFlags::PATH | OFlags::CLOEXEC,
+            Mode::empty(),
+        )?;
+        let place = through_init(&handle);
+        self.held.push((handle, 0));
+        Ok(place)
+    }
+
+    fn create_directories(&mut self, path: &Path) -> Result<()> {
+        let missing: Vec<_> = path.ancestors().skip(1).take_while(|it| !it.exists()).collect();
+        for directory in missing.into_iter().rev() {
+            fs::DirBuilder::new().mode(0o700).create(directory)?;
+            self.created.push(directory.into());
+        }
+        Ok(())
+    }
+
+    fn create(&mut self, checkpoint: &Checkpoint, file: &File, path: &Path) -> Result<()> {
+        self.create_directories(path)?;
+        let new =
+            fs::File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?;
+        self.created.push(path.into());
+        write_back(checkpoint, file, &new)?;
+        Ok(new.set_permissions(fs::Permissions::from_mode(file.mode & 0o777 | 0o600))?)
+    }
+
+    fn pipe(&mut self, checkpoint: &Checkpoint, pipe: &Pipe) -> Result<Name> {
+        let (input, place) = match &pipe.path {
+            Some(name) => {
+                if !name.path().exists() {
+                    self.create_directories(name.path())?;
+                    rustix::fs::mknodat(
+                        CWD,
+                        name.path(),
+                        FileType::Fifo,
+                        Mode::from_raw_mode(pipe.mode),
+                        0,
+                    )?;
+                    self.created.push(name.path().into());
+                }
+                (
+                    rustix::fs::open(
+                        name.path(),
+                        OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC,
+                        Mode::empty(),
+                    )?,
+                    name.clone(),
+                )
+            }
+            None => {
+                let (output, input) = rustix::pipe::pipe_with(
+                    rustix::pipe::PipeFlags::NONBLOCK | rustix::pipe::PipeFlags::CLOEXEC,
+                )?;
+                let place = through_init(&output);
+                self.pipe_ends.push(output);
+                (input, place)
+            }
+        };
+        if rustix::io::ioctl_fionread(&input)? > 0 {
+            return Err(Error::new("another process is using the FIFO"));
+        }
+        rustix::pipe::fcntl_setpipe_size(&input, pipe.capacity as usize)?;
+        let mut input = fs::File::from(input);
+        input.write_all(&checkpoint.bytes(&pipe.content)?)?;
+        self.pipe_ends.push(input.into());
+        Ok(place)
+    }
+
+    /// Seals the shared memory, which the job has mapped by now, and lets go of all objects.
+    pub(super) fn finish(mut self) -> Result<()> {
+        for (memory, seals) in self.held.iter().filter(|(_, seals)| *seals != 0) {
+            rustix::fs::fcntl_add_seals(memory, SealFlags::from_bits_retain(*seals))
+                .about("sealing shared memory")?;
+        }
+        self.created.clear();
+        Ok(())
+    }
+}
+
+impl Drop for Provided {
+    fn drop(&mut self) {
+        for path in self.created.iter().rev() {
+            let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
+        }
+    }
+}
+
+/// Copies the part of a file that a rollback destroys to the disk, beside the checkpoint.
+fn keep(plan: &Plan, path: &Path, mut current: &fs::File, from: u64) -> Result<()> {
+    let size = current.metadata()?.len();
+    if size <= from {
+        return Ok(());
+    }
+    let kept = plan.keep_path(path);
+    let mut copy = fs::File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&kept)
+        .about(kept.display())?;
+    current.seek(io::SeekFrom::Start(from))?;
+    let copied = io::copy(&mut current.take(size - from), &mut copy).and_then(|_| copy.sync_all());
+    copied.inspect_err(|_| drop(fs::remove_file(&kept))).about(kept.display())?;
+    fs::File::open(kept.parent().unwrap_or(Path::new("/")))?.sync_all()?;
+    let (part, kept) = (if from == 0 { "contents" } else { "end" }, kept.display());
+    Report::Note(format!(
+        "{} returns to the checkpoint; its newer {part} can be found in {kept}",
+        path.display()
+    ))
+    .send();
+    Ok(())
+}
+
+/// Returns the files that the job writes to their saved state. Their newer contents are kept first.
+pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
+    let mut due = Vec::new();
+    for (file, (path, step)) in checkpoint.manifest.files.iter().zip(&plan.files) {
+        if *step == Step::RollBack {
+            let current =
+                fs::File::options().read(true).write(true).open(path.path()).about(path)?;
+            let from = match compare(checkpoint, file, &current).about(path)? {
+                Match::Different => 0,
+                _ => file.size,
+            };
+            keep(plan, path.path(), &current, from)
+                .about(format_args!("keeping the newer {path}"))?;
+            due.push((file, path, current));
+        }
+    }
+    due.into_iter()
+        .try_for_each(|(file, path, current)| write_back(checkpoint, file, &current).about(path))
+}

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! The two helpers within the job's namespaces.
+
+use std::ffi::CString;
+use std::fs;
+use std::io;
+use std::os::fd::AsFd;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use nix::sched::CloneFlags;
+use nix::sys::signal::SigSet;
+use rustix::mount::{MountFlags, MountPropagationFlags};
+use rustix::process::{Signal, WaitOptions};
+
+use super::files::{self, Provided};
+use super::plan::Plan;
+use super::process::Loader;
+use super::{HELPER, INIT_NAME, PARENT_NAME, Report, opens, tree, vdso};
+use crate::error::{Context, Result, refuse};
+use crate::image::{Arg, Image, KeepAlive, call};
+use crate::proc;
+use crate::store::Checkpoint;
+
+/// The time between reports of progress.
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+
+fn set_name(name: &str) -> Result<()> {
+    Ok(rustix::thread::set_name(&CString::new(name).map_err(io::Error::from)?)?)
+}
+
+/// Reaps children until there are none, and passes each one's id and wait status to `changed`.
+fn reap(options: WaitOptions, mut changed: impl FnMut(u32, i32)) {
+    loop {
+        // A child need not exit with `SIGCHLD`.
+        match rustix::process::wait(options | WaitOptions::from_bits_retain(libc::__WALL as u32)) {
+            Ok(Some((pid, status))) => changed(pid.as_raw_pid() as u32, status.as_raw()),
+            Err(rustix::io::Errno::INTR) | Ok(None) => {}
+            Err(_) => return,
+        }
+    }
+}
+
+/// Runs the job's parent. Init creates its children while it waits for the end of its input.
+pub(super) fn run_parent(main: u32) -> Result<()> {
+    SigSet::all().thread_block()?;
+    set_name(PARENT_NAME)?;
+    // Init waits for the end of this stream.
+    nix::unistd::close(libc::STDERR_FILENO)?;
+    io::copy(&mut io::stdin(), &mut io::sink())?;
+    reap(WaitOptions::UNTRACED, |pid, status| {
+        if pid == main {
+            Report::Changed(status).send();
+        }
+    });
+    Ok(())
+}
+
+/// Runs init, whose input is the checkpoint, and whose output is a socket to `mosrestore`.
+pub(super) fn run() -> Result<()> {
+    if std::process::id() != 1 {
+        refuse!("{HELPER} is set, but this is not a helper of a restart");
+    }
+    SigSet::all().thread_block()?;
+    rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
+    let socket = fs::File::from(io::stdout().as_fd().try_clone_to_owned()?);
+    let plan: Plan =
+        serde_json::from_reader(io::BufReader::new(socket)).map_err(io::Error::from)?;
+    let checkpoint = Checkpoint::read(io::stdin().as_fd().try_clone_to_owned()?.into())?;
+    if plan.files.len() != checkpoint.manifest.files.len() {
+        refuse!("the checkpoint has changed during the restart");
+    }
+    mount_proc().about("mounting /proc for the job")?;
+    load(&checkpoint, &plan)?;
+    let caller = checkpoint.manifest.caller;
+    drop(checkpoint);
+    // An open file would keep a pipe from ending, or a replaced checkpoint on the disk.
+    for number in proc::numbered("/proc/self/fd")?.into_iter().filter(|it| !matches!(it, 1 | 2)) {
+        let _ = nix::unistd::close(number as i32);
+    }
+    std::env::set_current_dir("/")?;
+    reap(WaitOptions::empty(), |pid, _| {
+        if pid == caller {
+            // The kernel would kill the job's background processes together with init.
+            let _ = rustix::process::set_parent_process_death_signal(None);
+            Report::Ended.send();
+        }
+    });
+    Ok(())
+}
+
+fn mount_proc() -> Result<()> {
+    nix::sched::unshare(CloneFlags::CLONE_NEWNS)?;
+    rustix::mount::mount_change(
+        "/",
+        MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC,
+    )?;
+    let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
+    Ok(rustix::mount::mount("proc", "/proc", "proc", flags, None)?)
+}
+
+/// Creates the job, and lets it run. After a failure its processes die without having run.
+fn load(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
+    let manifest = &checkpoint.manifest;
+    let ids = manifest.processes.iter().flat_map(|it| &it.threads).map(|thread| thread.id);
+    let ids = ids.chain(manifest.zombies.iter().map(|zombie| zombie.identity.id));
+    let highest = ids.chain([manifest.caller]).max().unwrap_or(1);
+    // The thread that keeps the parent frozen takes an id too.
+    tree::set_next_id(highest + 1)?;
+    let keep_alive = KeepAlive::start()?;
+
+    tree::set_next_id(manifest.caller)?;
+    let mut command = Command::new("/proc/self/exe");
+    command.env(HELPER, manifest.main.to_string()).stdin(Stdio::piped()).stderr(Stdio::piped());
+    let mut helper = command.spawn().about("starting the parent of the job")?;
+    helper.stderr.take().map(|mut it| io::copy(&mut it, &mut io::sink())).transpose()?;
+    let parent = Image::open(helper.id())?;
+    parent.freeze(|| Ok(())).about("a restart is impossible from this process")?;
+    keep_alive.add(&parent);
+
+    let provided = Provided::new(checkpoint, plan)?;
+    let descriptions = opens::create(&parent, checkpoint, plan, &provided)?;
+    let images = tree::create(&parent, manifest)?;
+    let total = manifest.processes.iter().map(|process| process.memory.length).sum();
+    let (mut done, mut reported) = (0, Instant::now());
+    let mut loader = Loader {
+        checkpoint,
+        paths: &provided.files,
+        descriptions: &descriptions,
+        extended_size: super::thread::extended_size(&parent)?,
+        vdso: vdso::Replacement::new(checkpoint)?,
+        advance: &mut |bytes| {
+            done += bytes as u64;
+            if reported.elapsed() >= REPORT_INTERVAL {
+                reported = Instant::now();
+                Report::Progress { done, total }.send();
+            }
+        },
+    };
+    for (image, process) in images.iter().zip(&manifest.processes) {
+        loader.load(image, process).about(process)?;
+    }
+    call!(parent, SYS_close_range, 3, u32::MAX, 0)?;
+    call!(parent, SYS_chdir, Arg::Data(b"/\0"))?;
+    tree::set_next_id(highest + 1)?;
+    files::roll_back(checkpoint, plan)?;
+    provided.finish()?;
+
+    let is_job_stopped = manifest.roots().any(|root| root.is_stopped);
+    for (image, process) in images.iter().zip(&manifest.processes) {
+        image.check_frozen().about(process)?;
+        // A job that was saved while stopped continues, but a stop within it lasts.
+        if process.is_stopped && !is_job_stopped {
+            crate::signals::send(image.pid as i32, nix::sys::signal::Signal::SIGSTOP);
+        }
+    }
+    for image in images.into_iter().rev() {
+        // A process that is already running may have killed this one.
+        let _ = image.resume();
+    }
+    set_name(INIT_NAME)?;
+    Report::Running.send();
+    parent.resume()?;
+    manifest.processes.iter().for_each(super::process::release_placement);
+    Ok(())
+}

@@ -1,0 +1,266 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Saves a running job.
+//!
+//! The job is frozen, described, and copied. Everything that cannot be saved is refused during the
+//! description, before any large copy. The job continues after every failure.
+
+mod descriptors;
+mod files;
+mod pipes;
+mod process;
+pub(crate) mod sockets;
+mod thread;
+mod tree;
+
+use std::cell::OnceCell;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+use serde::Serialize;
+
+use crate::error::{Context, Error, Result, refuse};
+use crate::holders::{self, Holders};
+use crate::image::{Arg, KeepAlive, call, word_at};
+use crate::manifest::{Clocks, Manifest, Processor};
+use crate::store::Writer;
+use crate::{Observer, proc, signals};
+use descriptors::Opens;
+use files::Files;
+use tree::Job;
+
+/// The time for which a save is repeated while the job is in a passing state.
+const PATIENCE: Duration = Duration::from_secs(30);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+
+/// The state of the job after a successful save.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Afterwards {
+    /// It continues.
+    Continue,
+    /// It is stopped until it receives `SIGCONT`.
+    Stop,
+    /// It is killed.
+    Exit,
+}
+
+/// The result of a save.
+#[derive(Serialize, Debug)]
+pub struct Saved {
+    /// The checkpoint.
+    pub file: String,
+    /// Its size.
+    pub bytes: u64,
+    /// The number of live processes in the job.
+    pub processes: usize,
+    /// The number of their threads.
+    pub threads: usize,
+    /// The microseconds for which the job was frozen.
+    pub freeze_us: u64,
+    /// The microseconds until the checkpoint was on the disk.
+    pub total_us: u64,
+    /// Whether a standard stream is a pipe or a socket to a process outside the job.
+    pub has_outside_stream: bool,
+}
+
+/// A request to save a job.
+pub struct Request<'a> {
+    /// A process of the job, or the `mosrun` or `mosrestore` that stands in for it.
+    pub pid: u32,
+    /// The checkpoint to create or to replace.
+    pub file: &'a Path,
+    /// The state of the job afterwards.
+    pub afterwards: Afterwards,
+    /// Returns true to abandon the save.
+    pub is_cancelled: &'a dyn Fn() -> bool,
+}
+
+/// The state of one attempt that all its parts share.
+struct Attempt<'a> {
+    request: &'a Request<'a>,
+    observer: &'a mut dyn Observer,
+    job: &'a Job,
+    outsiders: OnceCell<Holders>,
+    /// The bytes copied so far, and an estimate of all.
+    done: u64,
+    total: u64,
+}
+
+impl Request<'_> {
+    fn check_cancelled(&self) -> Result<()> {
+        if (self.is_cancelled)() {
+            refuse!("the save was cancelled");
+        }
+        Ok(())
+    }
+}
+
+impl Attempt<'_> {
+    /// Returns the other processes that use files. They are only looked for on demand.
+    fn outsiders(&self) -> &Holders {
+        self.outsiders.get_or_init(|| Holders::scan(&self.job.pids()))
+    }
+
+    fn advance(&mut self, bytes: usize) -> Result<()> {
+        self.done += bytes as u64;
+        self.observer.progress(self.done, self.total.max(self.done));
+        self.request.check_cancelled()
+    }
+}
+
+/// Returns a new name for a checkpoint of `program`, in the user's state directory.
+pub fn default_file(program: &str, pid: u32) -> Result<PathBuf> {
+    use std::os::unix::fs::DirBuilderExt;
+    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
+    let state = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
+    let Some(directory) = state.map(|state| state.join("openmosix")) else {
+        refuse!("HOME is not set; name the checkpoint with -C FILE");
+    };
+    let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory);
+    created.about(directory.display())?;
+    let is_plain = |c: char| c.is_alphanumeric() || "+_.".contains(c);
+    let program = program.replace(|c| !is_plain(c), "_");
+    // A process id is used again after a reboot, when the old checkpoint matters most.
+    let mut names = (1..).map(|number| directory.join(format!("{program}-{pid}-{number}.ckpt")));
+    Ok(names.find(|path| path.symlink_metadata().is_err()).unwrap_or_default())
+}
+
+/// Returns [`default_file`] for a running process.
+pub fn file_for_process(pid: u32) -> Result<PathBuf> {
+    default_file(&proc::text(pid, "comm").unwrap_or_default(), pid)
+}
+
+/// Saves a job.
+pub fn save(request: &Request<'_>, observer: &mut dyn Observer) -> Result<Saved> {
+    proc::raise_file_limit();
+    let (begin, mut backoff) = (Instant::now(), Duration::from_millis(10));
+    let keep_alive = KeepAlive::start()?;
+    loop {
+        match attempt(request, observer, &keep_alive) {
+            Err(error) if error.is_transient() && begin.elapsed() < PATIENCE => {
+                std::thread::sleep(backoff);
+                backoff = MAX_BACKOFF.min(2 * backoff);
+            }
+            Ok(saved) => {
+                return Ok(Saved { total_us: begin.elapsed().as_micros() as u64, ..saved });
+            }
+            failed => return failed,
+        }
+    }
+}
+
+fn attempt(
+    request: &Request<'_>,
+    observer: &mut dyn Observer,
+    keep_alive: &KeepAlive,
+) -> Result<Saved> {
+    let mut writer = Writer::create(request.file)?;
+    let begin = Instant::now();
+    let job = Job::freeze(request, keep_alive)?;
+    if job.owner.0 != nix::unistd::geteuid().as_raw() {
+        // Root restarts a checkpoint as the owner of its file.
+        writer.set_owner(job.owner.0, job.owner.1)?;
+    }
+    let mut attempt =
+        Attempt { request, observer, job: &job, outsiders: OnceCell::new(), done: 0, total: 0 };
+    let (manifest, outputs) = copy(&mut attempt, &mut writer)?;
+    manifest.validate()?;
+    for member in &job.members {
+        member.image.check_frozen().about(&member.name)?;
+    }
+
+    let job = Some(job).filter(|_| request.afterwards != Afterwards::Continue);
+    let thawed = job.is_none().then(|| begin.elapsed());
+    for (path, output) in outputs {
+        output.sync_data().about(path)?;
+    }
+    let bytes = writer.commit(&manifest)?;
+    let frozen = thawed.unwrap_or(begin.elapsed());
+    if let Some(job) = job {
+        end(job, request.afterwards)?;
+    }
+    Ok(Saved {
+        file: request.file.to_string_lossy().into(),
+        bytes,
+        processes: manifest.processes.len(),
+        threads: manifest.processes.iter().map(|process| process.threads.len()).sum(),
+        freeze_us: frozen.as_micros() as u64,
+        total_us: 0,
+        has_outside_stream: manifest.has_outside_stream(),
+    })
+}
+
+/// Writes the data section. Returns the manifest, and the files that must be on the disk first.
+fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, files::Outputs)> {
+    let job = attempt.job;
+    let (mut files, mut opens, mut processes) = (Files::default(), Opens::default(), Vec::new());
+    for (index, member) in job.members.iter().enumerate() {
+        let described = process::describe(job, index, &mut files).and_then(|mut process| {
+            process.descriptors = opens.add_descriptors(job, index, &mut files)?;
+            Ok(process)
+        });
+        processes.push(described.about(&member.name)?);
+    }
+    // The clocks are read after all timers, so that no timer expires early by the job's clock.
+    let clocks = read_clocks(job)?;
+    let (opens, pipes) = opens.finish(attempt, &mut processes, writer)?;
+    files.classify(attempt)?;
+
+    attempt.total =
+        files.bytes_to_copy() + job.members.iter().map(|it| it.memory_size).sum::<u64>();
+    for (member, process) in job.members.iter().zip(&mut processes) {
+        process.memory =
+            process::copy_memory(attempt, member, process, writer).about(&member.name)?;
+    }
+    let (files, outputs) = files.copy(attempt, writer)?;
+    let system = rustix::system::uname();
+    let manifest = Manifest {
+        requires: Vec::new(),
+        host: system.nodename().to_string_lossy().into(),
+        kernel: system.release().to_string_lossy().into(),
+        clocks,
+        processor: Processor::current()?,
+        vdso: crate::restart::vdso::save(writer)?,
+        caller: job.caller,
+        main: job.main,
+        processes,
+        zombies: job.zombies(),
+        files,
+        pipes,
+        opens,
+    };
+    Ok((manifest, outputs))
+}
+
+fn read_clocks(job: &Job) -> Result<Clocks> {
+    let read = |clock: i32| -> Result<i64> {
+        let time =
+            &call!(job.members[0].image, SYS_clock_gettime, clock, Arg::Room(16))?.buffers[0];
+        Ok((word_at(time, 0) * 1_000_000_000 + word_at(time, 1)) as i64)
+    };
+    Ok(Clocks {
+        realtime: read(libc::CLOCK_REALTIME)?,
+        monotonic: read(libc::CLOCK_MONOTONIC)?,
+        boottime: read(libc::CLOCK_BOOTTIME)?,
+    })
+}
+
+/// Stops or kills a frozen job, so that none of its processes runs again.
+fn end(job: Job, afterwards: Afterwards) -> Result<()> {
+    let signal = if afterwards == Afterwards::Stop { Signal::SIGSTOP } else { Signal::SIGKILL };
+    let pids: Vec<u32> = job.members.iter().map(|member| member.image.pid).collect();
+    let exits: Vec<_> = pids.iter().flat_map(|pid| signals::exit_event(*pid)).collect();
+    for &pid in &pids {
+        let sent = nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid as i32), signal);
+        sent.or_else(
+            |errno| if errno == nix::Error::ESRCH { Ok(()) } else { Err(Error::from(errno)) },
+        )
+        .about(format_args!("the job is saved, but {} got no {signal}", holders::describe(pid)))?;
+    }
+    drop(job);
+    // A restart that follows at once must find the job's files closed.
+    if afterwards == Afterwards::Exit {
+        exits.iter().for_each(signals::await_exit);
+    }
+    Ok(())
+}

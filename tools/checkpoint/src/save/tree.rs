@@ -1,0 +1,333 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Finds the processes of a job, and freezes them.
+//!
+//! A job consists of a process, the other commands of its pipeline, and their descendants. Parents
+//! freeze first, so the list of their children is final, and no child is within a `vfork()`.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use super::Request;
+use crate::error::{Context, Error, Result, refuse};
+use crate::holders::{ancestors, describe};
+use crate::image::{Image, KeepAlive};
+use crate::manifest::{Identity, MAX_PROCESSES, Parent, Zombie};
+use crate::proc::{self, Fields, Stat};
+use crate::restart::{INIT_NAME, PARENT_NAME};
+use crate::wire::checkpoint::Frozen;
+
+/// The time that a process may take to freeze, unless it is migrating.
+const FREEZE_TIME: Duration = Duration::from_secs(20);
+const RETRY: Duration = Duration::from_millis(5);
+/// The namespaces that a restart creates, and those that it takes from its caller.
+const OWN_NAMESPACES: [&str; 6] =
+    ["mnt", "pid", "pid_for_children", "time", "time_for_children", "user"];
+const CALLERS_NAMESPACES: [&str; 3] = ["ipc", "net", "uts"];
+
+/// A frozen process.
+pub(super) struct Member {
+    pub(super) image: Image,
+    pub(super) frozen: Frozen,
+    /// "process PID (NAME)".
+    pub(super) name: String,
+    pub(super) identity: Identity,
+    pub(super) status: Fields,
+    /// An estimate of its private memory in bytes.
+    pub(super) memory_size: u64,
+}
+
+/// A frozen job. Dropping it lets the processes continue.
+#[derive(Default)]
+pub(super) struct Job {
+    /// The live processes, parents first.
+    pub(super) members: Vec<Member>,
+    exited: Vec<(Identity, u16)>,
+    pub(super) caller: u32,
+    pub(super) main: u32,
+    /// The user and the group.
+    pub(super) owner: (u32, u32),
+}
+
+/// The processes of a job that have no parent in it.
+struct Roots {
+    /// The commands that the caller has started.
+    started: Vec<u32>,
+    /// The process that adopts the job's orphans, and its child that is not one of them.
+    reaper: Option<(u32, u32)>,
+}
+
+fn program(pid: u32) -> Option<String> {
+    let name = proc::link(pid, "exe").ok()?.file_name()?.to_string_lossy().into_owned();
+    Some(name.trim_end_matches(" (deleted)").into())
+}
+
+/// Returns the anonymous pipe behind a descriptor.
+fn pipe(pid: u32, number: u32) -> Option<PathBuf> {
+    let target = proc::link(pid, format_args!("fd/{number}")).ok();
+    target.filter(|target| target.to_string_lossy().starts_with("pipe:"))
+}
+
+fn feeds(writer: u32, reader: u32) -> bool {
+    pipe(writer, 1).is_some_and(|it| Some(it) == pipe(reader, 0))
+}
+
+impl Roots {
+    fn find(pid: u32) -> Result<Self> {
+        let starting = || Error::transient(format_args!("{} has no running job", describe(pid)));
+        let is_named = |pid: &u32, name: &str| proc::text(*pid, "comm").is_ok_and(|it| it == name);
+        let child = |pid, name| proc::children(pid).into_iter().find(|it| is_named(it, name));
+        let Ok(stat) = Stat::read(pid) else { refuse!("no such process: {pid}") };
+        match program(pid).as_deref() {
+            _ if stat.is_zombie() => refuse!("process {pid} has exited"),
+            Some("mosrun") => {
+                let first = *proc::children(pid).first().ok_or_else(starting)?;
+                if program(first).as_deref() == Some("mosrestore") {
+                    return Self::find(first);
+                }
+                Ok(Self { started: vec![first], reaper: Some((pid, first)) })
+            }
+            Some("mosrestore") => {
+                let init = child(pid, INIT_NAME).ok_or_else(starting)?;
+                let parent = child(init, PARENT_NAME).ok_or_else(starting)?;
+                Ok(Self { started: proc::children(parent), reaper: Some((init, parent)) })
+            }
+            _ => Ok(Self { started: pipeline(pid, stat.field(4)?), reaper: None }),
+        }
+    }
+
+    fn orphans(&self) -> Vec<u32> {
+        let others =
+            |(reaper, own)| proc::children(reaper).into_iter().filter(move |it| *it != own);
+        self.reaper.into_iter().flat_map(others).collect()
+    }
+
+    /// Returns the command whose exit status a shell would report.
+    fn last(&self) -> Option<u32> {
+        let is_last = |pid: &&u32| !self.started.iter().any(|other| feeds(**pid, *other));
+        self.started.iter().rfind(is_last).or(self.started.last()).copied()
+    }
+}
+
+/// Returns `pid` and the other children of `parent` that pipes connect with it.
+fn pipeline(pid: u32, parent: u32) -> Vec<u32> {
+    let mut found = vec![pid];
+    if pipe(pid, 0).or(pipe(pid, 1)).is_none() {
+        return found;
+    }
+    let mut others = proc::children(parent);
+    others.retain(|other| *other != pid && *other != std::process::id());
+    let is_connected =
+        |found: &[u32], other| found.iter().any(|it| feeds(*it, other) || feeds(other, *it));
+    while let Some(at) = others.iter().position(|other| is_connected(&found, *other)) {
+        found.push(others.remove(at));
+    }
+    found
+}
+
+fn identity(pid: u32, status: &Fields, parent: Parent) -> Result<Identity> {
+    Ok(Identity {
+        id: status.last("NSpid")?,
+        parent,
+        group: status.last("NSpgid")?,
+        session: status.last("NSsid")?,
+        exit_signal: Stat::read(pid)?.field(38)?,
+    })
+}
+
+/// Freezes a process. Returns `None` if it has exited.
+fn freeze(pid: u32, request: &Request<'_>) -> Result<Option<(Image, Frozen)>> {
+    let mut begin = Instant::now();
+    let mut check = || {
+        if proc::text(pid, "migration").is_ok_and(|it| it.contains("result: running")) {
+            begin = Instant::now();
+        }
+        if begin.elapsed() > FREEZE_TIME {
+            return Err(Error::transient("it is blocked in a call that cannot be interrupted"));
+        }
+        request.check_cancelled()
+    };
+    loop {
+        let stat = match Stat::read(pid) {
+            Ok(stat) if !stat.is_zombie() => stat,
+            _ => return Ok(None),
+        };
+        let is_exiting = stat.field(9).is_ok_and(|flags: i32| flags & libc::PF_EXITING != 0);
+        if proc::text(pid, "cantmove").is_ok_and(|reasons| reasons == "guest") {
+            refuse!("it is a guest; save it on its home node");
+        }
+        let error = match Image::open(pid) {
+            Ok(image) => match image.freeze(&mut check) {
+                Ok(frozen) => return Ok(Some((image, frozen))),
+                Err(error) => error,
+            },
+            Err(error) => error,
+        };
+        if stat.field(3).is_ok_and(|state: char| state == 'Z') && check().is_err() {
+            refuse!("its main thread has exited");
+        }
+        // The files of a process that is exiting belong to root.
+        let is_exiting = is_exiting
+            || Stat::read(pid).map_or(true, |it| it.field(23).is_ok_and(|size: u64| size == 0));
+        if !(error.is(libc::ESRCH)
+            || error.is(libc::ESTALE)
+            || (error.is(libc::EACCES) && is_exiting))
+        {
+            return Err(error);
+        }
+        check()?;
+        std::thread::sleep(RETRY);
+    }
+}
+
+impl Job {
+    pub(super) fn freeze(request: &Request<'_>, keep_alive: &KeepAlive) -> Result<Self> {
+        let roots = Roots::find(request.pid)?;
+        let own = std::process::id();
+        if roots.started.iter().any(|root| ancestors(own).contains(root)) {
+            refuse!("{} includes this program; save it from outside", describe(request.pid));
+        }
+        let (mut job, mut seen) = (Self::default(), HashSet::new());
+        let mut queue: VecDeque<_> =
+            roots.started.iter().map(|pid| (*pid, Parent::Caller)).collect();
+        loop {
+            while let Some((pid, parent)) = queue.pop_front() {
+                if !seen.insert(pid) {
+                    continue;
+                }
+                if job.members.len() + job.exited.len() >= MAX_PROCESSES {
+                    refuse!("the job has more than {MAX_PROCESSES} processes");
+                }
+                let name = describe(pid);
+                if let Some(member) = job.add(pid, parent, request).about(name)? {
+                    keep_alive.add(&member.image);
+                    queue.extend(children(member));
+                }
+            }
+            // A process that has exited meanwhile has left its children to a subreaper.
+            queue.extend(job.members.iter().flat_map(children));
+            queue.extend(roots.orphans().into_iter().map(|pid| (pid, Parent::Init)));
+            queue.retain(|(pid, _)| !seen.contains(pid));
+            if queue.is_empty() {
+                break;
+            }
+        }
+        let main = job.members.iter().find(|member| Some(member.image.pid) == roots.last());
+        let main = main.ok_or_else(|| Error::transient("the job has ended"))?;
+        (job.main, job.caller) = (main.identity.id, caller(main, &job));
+        job.check_credentials()?;
+        job.check_groups()?;
+        Ok(job)
+    }
+
+    fn add(&mut self, pid: u32, parent: Parent, request: &Request<'_>) -> Result<Option<&Member>> {
+        let Some((image, frozen)) = freeze(pid, request)? else {
+            // Only a parent within the job is frozen, and cannot reap the child meanwhile.
+            if let (Parent::Process(_), Ok(status)) = (parent, Fields::read(pid, "status")) {
+                self.exited.push((identity(pid, &status, parent)?, Stat::read(pid)?.field(52)?));
+            }
+            return Ok(None);
+        };
+        let status = Fields::read(pid, "status")?;
+        let kib = |key| status.first::<u64>(key).unwrap_or(0);
+        let (name, memory_size) = (describe(pid), (kib("RssAnon") + kib("VmSwap")) << 10);
+        let identity = identity(pid, &status, parent)?;
+        if identity.id == 1 {
+            refuse!("it is the init process of a namespace");
+        }
+        self.members.push(Member { image, frozen, name, identity, status, memory_size });
+        Ok(self.members.last())
+    }
+
+    /// Fails unless one caller could have started all processes as they are.
+    fn check_credentials(&mut self) -> Result<()> {
+        let first = &self.members[0];
+        self.owner = (first.status.first("Uid")?, first.status.first("Gid")?);
+        let namespace = |pid, name| proc::link(pid, format_args!("ns/{name}")).ok();
+        for Member { image, name, status, .. } in &self.members {
+            for (key, id) in [("Uid", self.owner.0), ("Gid", self.owner.1)] {
+                if status.get(key).unwrap_or_default().split('\t').any(|it| it.parse() != Ok(id)) {
+                    refuse!("{name} runs with the ids of another user or group than the job");
+                }
+            }
+            let own = OWN_NAMESPACES.map(|kind| (kind, first.image.pid));
+            let callers = CALLERS_NAMESPACES.map(|kind| (kind, std::process::id()));
+            for (kind, other) in own.into_iter().chain(callers) {
+                let base = kind.trim_end_matches("_for_children");
+                if namespace(image.pid, kind) != namespace(other, base) {
+                    refuse!("{name} has a {base} namespace of its own");
+                }
+            }
+            if proc::link(image.pid, "root")? != PathBuf::from("/") {
+                refuse!("{name} has changed its root directory");
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the group and the session of the caller with 0. Fails if a restart could not create
+    /// the other ones.
+    fn check_groups(&mut self) -> Result<()> {
+        let live = self.members.iter_mut().map(|member| (&mut member.identity, true));
+        let mut all: Vec<_> =
+            live.chain(self.exited.iter_mut().map(|(it, _)| (it, false))).collect();
+        let groups: HashSet<u32> =
+            all.iter().filter(|(it, _)| it.group == it.id).map(|it| it.0.id).collect();
+        let ids: HashSet<u32> = all.iter().map(|(it, _)| it.id).collect();
+        let (mut outer_group, mut outer_session) = (None, None);
+        // The sessions of each process: its own one, and the one in which it was born.
+        let mut sessions: HashMap<u32, [u32; 2]> = HashMap::new();
+        for (it, is_live) in &mut all {
+            if !ids.contains(&it.session) && *outer_session.get_or_insert(it.session) == it.session
+            {
+                it.session = 0;
+            }
+            let of_parent = match it.parent {
+                Parent::Process(parent) => sessions[&parent],
+                Parent::Caller | Parent::Init => [0; 2],
+            };
+            let is_leader = it.session == it.id;
+            if !groups.contains(&it.group) && it.session == 0 {
+                let is_outer = *outer_group.get_or_insert(it.group) == it.group;
+                it.group = if is_outer { 0 } else { it.group };
+            }
+            let has_group = it.group == 0 || groups.contains(&it.group);
+            if *is_live && !(has_group && (is_leader || of_parent.contains(&it.session))) {
+                refuse!("process {} is in a group or session whose leader has left the job", it.id);
+            }
+            sessions.insert(it.id, [it.session, if is_leader { of_parent[0] } else { it.session }]);
+        }
+        Ok(())
+    }
+
+    pub(super) fn pids(&self) -> HashSet<u32> {
+        self.members.iter().map(|member| member.image.pid).collect()
+    }
+
+    pub(super) fn zombies(&self) -> Vec<Zombie> {
+        self.exited.iter().map(|&(identity, status)| Zombie { identity, status }).collect()
+    }
+}
+
+fn children(member: &Member) -> impl Iterator<Item = (u32, Parent)> {
+    let parent = Parent::Process(member.identity.id);
+    proc::children(member.image.pid).into_iter().map(move |pid| (pid, parent))
+}
+
+/// Returns the id of the main process's parent, or an unused one if that is init or invisible.
+fn caller(main: &Member, job: &Job) -> u32 {
+    let depth = main.status.get("NSpid").map_or(0, |ids| ids.split('\t').count());
+    let parent = main.status.first("PPid").and_then(|pid| Fields::read(pid, "status"));
+    let id = parent.ok().and_then(|it| it.get("NSpid")?.split('\t').nth(depth - 1)?.parse().ok());
+    id.filter(|id| *id > 1).unwrap_or_else(|| {
+        let threads = job.members.iter().flat_map(|member| {
+            let pid = member.image.pid;
+            let threads = proc::numbered(proc::path(pid, "task")).unwrap_or_default().into_iter();
+            threads.flat_map(move |it| {
+                Fields::read(pid, format_args!("task/{it}/status"))?.last("NSpid")
+            })
+        });
+        let used: HashSet<u32> = threads.chain(job.exited.iter().map(|(it, _)| it.id)).collect();
+        (2..).find(|id| !used.contains(id)).unwrap_or_default()
+    })
+}

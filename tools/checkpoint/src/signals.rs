@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Signal handling for the programs that stand in for a job, or wait beside it.
+
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::process::{Pid, Resource, Rlimit};
+
+use crate::error::Result;
+
+/// The signals with which a terminal stops a job.
+pub(crate) const TERMINAL_STOPS: [Signal; 3] = [Signal::SIGTSTP, Signal::SIGTTIN, Signal::SIGTTOU];
+
+/// A signal that has arrived.
+#[derive(Clone, Copy)]
+pub(crate) struct Arrived {
+    pub(crate) signal: Signal,
+    /// Whether the kernel has sent it, as it does for a terminal, and not a process.
+    pub(crate) is_from_kernel: bool,
+}
+
+/// The signals of the current process, which are blocked and read from a descriptor.
+pub(crate) struct Signals(SignalFd);
+
+impl Signals {
+    /// Blocks all signals but those in `except`. Must be called before there are other threads.
+    pub(crate) fn block(except: &[Signal]) -> Result<Self> {
+        let mut set = SigSet::all();
+        except.iter().for_each(|signal| set.remove(*signal));
+        set.thread_block()?;
+        Ok(Self(SignalFd::with_flags(&set, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?))
+    }
+
+    /// Takes the next pending signal. Real-time signals are discarded.
+    pub(crate) fn next(&self) -> Option<Arrived> {
+        std::iter::from_fn(|| self.0.read_signal().ok()?).find_map(|info| {
+            let signal = Signal::try_from(info.ssi_signo as i32).ok()?;
+            Some(Arrived { signal, is_from_kernel: info.ssi_code > 0 })
+        })
+    }
+
+    /// Waits for a signal, for `other` to be readable, or for the timeout. Returns whether `other`
+    /// is readable.
+    pub(crate) fn wait(&self, other: Option<BorrowedFd<'_>>, timeout: Option<Duration>) -> bool {
+        let sources = [self.0.as_fd()].into_iter().chain(other);
+        let mut fds: Vec<_> =
+            sources.map(|it| PollFd::from_borrowed_fd(it, PollFlags::IN)).collect();
+        let timeout = timeout.and_then(|it| Timespec::try_from(it).ok());
+        let _ = rustix::event::poll(&mut fds, timeout.as_ref());
+        fds.get(1).is_some_and(|fd| !fd.revents().is_empty())
+    }
+}
+
+/// Sends a signal to a process, or to a group if `target` is negative. It may have exited.
+pub(crate) fn send(target: i32, signal: Signal) {
+    let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(target), signal);
+}
+
+/// Returns a descriptor that is readable when a process has exited.
+pub(crate) fn exit_event(pid: u32) -> Result<std::os::fd::OwnedFd> {
+    let pid = Pid::from_raw(pid as i32).ok_or(rustix::io::Errno::SRCH)?;
+    Ok(rustix::process::pidfd_open(pid, rustix::process::PidfdFlags::empty())?)
+}
+
+/// Waits for the event of [`exit_event`].
+pub(crate) fn await_exit(event: &std::os::fd::OwnedFd) {
+    let mut fds = [PollFd::new(event, PollFlags::IN)];
+    while rustix::event::poll(&mut fds, None) == Err(rustix::io::Errno::INTR) {}
+}
+
+/// Ends the current process like a job that has ended with `status`: with the same exit code, or
+/// by the same signal.
+pub fn exit_like(status: ExitStatus) -> ! {
+    if let Some(signal) = status.signal().and_then(|number| Signal::try_from(number).ok()) {
+        // The job has dumped its own core.
+        let _ = rustix::process::setrlimit(
+            Resource::Core,
+            Rlimit { current: Some(0), maximum: Some(0) },
+        );
+        let _ = nix::sys::signal::raise(signal);
+        let _ = SigSet::from(signal).thread_unblock();
+    }
+    std::process::exit(status.code().unwrap_or(128 + status.signal().unwrap_or(0)))
+}

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Reads a checkpoint, and passes on no byte before its hash has been verified.
+
+use std::fs::File;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+
+use super::*;
+use crate::error::{Context, Error, Result, refuse};
+use crate::manifest::{Content, Manifest};
+
+/// The maximum size of a content that is read into memory.
+const MAX_IN_MEMORY: u64 = 64 << 20;
+
+/// An open checkpoint whose manifest is valid.
+pub struct Checkpoint {
+    pub(crate) file: File,
+    /// The description of the job.
+    pub manifest: Manifest,
+    /// The size of the file in bytes.
+    pub size: u64,
+}
+
+/// The part of the header that all versions have.
+#[derive(Deserialize)]
+struct Version {
+    format: u32,
+}
+
+fn read_header(file: &File, size: u64) -> Result<Header> {
+    let mut page = vec![0; size.min(PAGE as u64) as usize];
+    file.read_exact_at(&mut page, 0)?;
+    let Some(rest) = page.strip_prefix(INTERPRETER.as_bytes()) else {
+        refuse!("not an openMosix checkpoint");
+    };
+    if page.len() < PAGE {
+        return Err(Error::damaged("it is truncated"));
+    }
+    let line = rest.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    if let Ok(Version { format: format @ 2.. }) = serde_json::from_slice(line) {
+        refuse!("the checkpoint has format {format}; restart it with a newer openMosix");
+    }
+    let header = serde_json::from_slice::<Header>(line).ok();
+    let header = header.filter(|header| header.format == FORMAT && header.encode() == page);
+    header.ok_or_else(|| Error::damaged("invalid header"))
+}
+
+impl Checkpoint {
+    /// Opens the file at `path`.
+    pub fn open(path: &Path) -> Result<Self> {
+        // Without the flag, a FIFO would block this call.
+        let file = File::options().read(true).custom_flags(libc::O_NONBLOCK).open(path);
+        file.map_err(Error::from).and_then(Self::read).about(path.display())
+    }
+
+    /// Reads the manifest of an open file.
+    pub(crate) fn read(file: File) -> Result<Self> {
+        let metadata = file.metadata()?;
+        let size = if metadata.is_file() { metadata.len() } else { 0 };
+        let header = read_header(&file, size)?;
+        match header.manifest_offset.checked_add(header.manifest_length) {
+            Some(end) if end == size => {}
+            Some(end) if end > size => {
+                return Err(Error::damaged(format_args!(
+                    "it is truncated to {size} of {end} bytes"
+                )));
+            }
+            _ => return Err(Error::damaged("its size differs from that in its header")),
+        }
+        if header.manifest_length > MAX_MANIFEST {
+            refuse!("the description of the job exceeds {} MiB", MAX_MANIFEST >> 20);
+        }
+        let mut text = vec![0; header.manifest_length as usize];
+        file.read_exact_at(&mut text, header.manifest_offset)?;
+        if hash(&text) != header.manifest_hash {
+            return Err(Error::damaged("the manifest does not match its hash"));
+        }
+        let manifest = parse_manifest(&text)?;
+        check_coverage(&manifest, header.manifest_offset)?;
+        Ok(Self { file, manifest, size })
+    }
+
+    /// Passes each extent of `content` to `take`, with its position.
+    pub(crate) fn extents(
+        &self,
+        content: &Content,
+        mut take: impl FnMut(u64, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        let mut segment = vec![0; content.length.min((PAGE + MAX_SEGMENT_DATA) as u64) as usize];
+        let (mut offset, end) = (content.offset, content.offset + content.length);
+        let (mut chained, mut next_position) = (0, 0);
+        while offset < end {
+            let altered = || Error::damaged(format_args!("the data at offset {offset} is altered"));
+            let index = segment.get_mut(..PAGE).ok_or_else(altered)?;
+            self.file.read_exact_at(index, offset)?;
+            let (own_hash, extents) = parse_index(index).ok_or_else(altered)?;
+            let size =
+                extents.iter().map(|(_, length)| length.next_multiple_of(PAGE)).sum::<usize>();
+            let whole = segment.get_mut(..PAGE + size).filter(|it| it.len() as u64 <= end - offset);
+            let whole = whole.ok_or_else(altered)?;
+            self.file.read_exact_at(&mut whole[PAGE..], offset + PAGE as u64)?;
+            if hash(&whole[8..]) != own_hash {
+                return Err(altered());
+            }
+            let mut at = PAGE;
+            for (position, length) in extents {
+                let after =
+                    position.checked_add(length as u64).filter(|_| position >= next_position);
+                next_position = after.ok_or_else(altered)?;
+                take(position, &whole[at..at + length])?;
+                at += length.next_multiple_of(PAGE);
+            }
+            chained = chain(chained, own_hash);
+            offset += whole.len() as u64;
+        }
+        let is_complete = chained == content.hash;
+        is_complete.then_some(()).ok_or_else(|| Error::damaged("a segment has been replaced"))
+    }
+
+    /// Fails if `content` is damaged.
+    pub(crate) fn verify(&self, content: &Content) -> Result<()> {
+        self.extents(content, |_, _| Ok(()))
+    }
+
+    /// Returns a content that [`Writer::bytes`] has stored.
+    pub(crate) fn bytes(&self, content: &Content) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.extents(content, |position, data| {
+            if position != bytes.len() as u64 || position > MAX_IN_MEMORY {
+                return Err(Error::damaged("a buffer has a hole or is too large"));
+            }
+            bytes.extend_from_slice(data);
+            Ok(())
+        })?;
+        Ok(bytes)
+    }
+}
+
+pub(super) fn parse_manifest(text: &[u8]) -> Result<Manifest> {
+    #[derive(Deserialize)]
+    struct Requirements {
+        requires: Vec<String>,
+    }
+    let manifest = serde_json::from_slice(text).or_else(|error| {
+        // An unknown feature may come with values that this release cannot parse.
+        match serde_json::from_slice(text) {
+            Ok(Requirements { requires }) if !requires.is_empty() => {
+                Ok(Manifest { requires, ..Manifest::default() })
+            }
+            _ => Err(Error::damaged(error)),
+        }
+    })?;
+    manifest.validate().map(|()| manifest)
+}
+
+/// Fails unless the contents lie in the data section without overlapping.
+fn check_coverage(manifest: &Manifest, data_end: u64) -> Result<()> {
+    let mut contents: Vec<_> = manifest.contents().map(|it| (it.offset, it.length)).collect();
+    contents.sort_unstable();
+    let end = contents.into_iter().try_fold(PAGE as u64, |end, (offset, length)| {
+        offset.checked_add(length).filter(|_| offset >= end)
+    });
+    let is_inside = end.is_some_and(|end| end <= data_end);
+    is_inside.then_some(()).ok_or_else(|| Error::damaged("contents overlap"))
+}
+
+/// Returns the hash and the extents in an index page.
+fn parse_index(page: &[u8]) -> Option<(u64, Vec<(u64, usize)>)> {
+    let mut words = page.chunks_exact(8).flat_map(<[u8; 8]>::try_from).map(u64::from_le_bytes);
+    let (own_hash, count) = (words.next()?, words.next()?);
+    let extent = |_| {
+        let (position, length) = (words.next()?, words.next()?);
+        (1..=MAX_EXTENT as u64).contains(&length).then_some((position, length as usize))
+    };
+    Some((own_hash, (0..count).map(extent).collect::<Option<_>>()?))
+}

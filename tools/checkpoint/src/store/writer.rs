@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Writes a checkpoint, which replaces the previous one only when it is complete and on the disk.
+
+use std::fs::{self, File};
+use std::num::NonZeroU64;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Advice, AtFlags, CWD};
+
+use super::*;
+use crate::error::{Context, Result, refuse};
+use crate::manifest::{Content, Manifest};
+
+/// The bytes after which the writer starts writeback, so that the disk works during the save.
+const WRITEBACK_BYTES: u64 = 16 << 20;
+
+/// A checkpoint that has no name yet. Dropping it leaves nothing behind.
+pub(crate) struct Writer {
+    file: File,
+    target: PathBuf,
+    /// The name under which the file is renamed to `target`, and whether it exists.
+    temporary: (PathBuf, bool),
+    /// The size so far.
+    end: u64,
+    /// The size at which writeback was last started.
+    flushed: u64,
+    segment: Vec<u8>,
+}
+
+fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+impl Writer {
+    /// Creates the file in the directory of `target`.
+    pub(crate) fn create(target: &Path) -> Result<Self> {
+        if fs::symlink_metadata(target).is_ok_and(|it| !it.is_file() && !it.is_symlink()) {
+            refuse!("{} exists, and is not a regular file", target.display());
+        }
+        let directory = directory_of(target);
+        let unique = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
+        let temporary = directory.join(format!(".checkpoint.{}.{unique:x}", std::process::id()));
+        let mut options = File::options();
+        options.write(true).mode(0o700);
+        let (file, is_named) = match options.clone().custom_flags(libc::O_TMPFILE).open(directory) {
+            Ok(file) => (file, false),
+            Err(_) => (options.create_new(true).open(&temporary).about(directory.display())?, true),
+        };
+        Ok(Self {
+            file,
+            target: target.into(),
+            temporary: (temporary, is_named),
+            end: PAGE as u64,
+            flushed: 0,
+            segment: vec![0; PAGE + MAX_SEGMENT_DATA],
+        })
+    }
+
+    /// Gives the file to another user.
+    pub(crate) fn set_owner(&self, user: u32, group: u32) -> Result<()> {
+        std::os::unix::fs::fchown(&self.file, Some(user), Some(group)).about(self.target.display())
+    }
+
+    /// Stores the data that `fill` appends, in ascending order of position.
+    pub(crate) fn content(
+        &mut self,
+        fill: impl FnOnce(&mut ContentWriter<'_>) -> Result<()>,
+    ) -> Result<Content> {
+        let content = Content { offset: self.end, ..Content::default() };
+        let mut writer = ContentWriter { writer: self, content, extents: Vec::new(), used: PAGE };
+        fill(&mut writer)?;
+        writer.flush()?;
+        Ok(writer.content)
+    }
+
+    /// Stores `bytes` at position 0, including their zeros.
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result<Content> {
+        self.content(|content| content.append(0, bytes))
+    }
+
+    /// Completes the file, and replaces the target with it. Returns its size.
+    pub(crate) fn commit(mut self, manifest: &Manifest) -> Result<u64> {
+        let text = serde_json::to_vec(manifest).map_err(std::io::Error::from)?;
+        if text.len() as u64 > MAX_MANIFEST {
+            refuse!("the description of the job exceeds {} MiB", MAX_MANIFEST >> 20);
+        }
+        let header = Header {
+            format: FORMAT,
+            manifest_offset: self.end,
+            manifest_length: text.len() as u64,
+            manifest_hash: hash(&text),
+        };
+        let publish = |this: &mut Self| -> Result<()> {
+            this.file.write_all_at(&text, this.end)?;
+            this.file.write_all_at(&header.encode(), 0)?;
+            this.file.sync_all()?;
+            if !this.temporary.1 {
+                let own = format!("/proc/self/fd/{}", this.file.as_raw_fd());
+                rustix::fs::linkat(CWD, own, CWD, &this.temporary.0, AtFlags::SYMLINK_FOLLOW)?;
+                this.temporary.1 = true;
+            }
+            fs::rename(&this.temporary.0, &this.target)?;
+            this.temporary.1 = false;
+            Ok(File::open(directory_of(&this.target))?.sync_all()?)
+        };
+        publish(&mut self).about(self.target.display())?;
+        Ok(self.end + header.manifest_length)
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        if self.temporary.1 {
+            let _ = fs::remove_file(&self.temporary.0);
+        }
+    }
+}
+
+/// Appends extents to one content.
+pub(crate) struct ContentWriter<'a> {
+    writer: &'a mut Writer,
+    content: Content,
+    /// The position and length of each extent of the current segment.
+    extents: Vec<[u64; 2]>,
+    /// The size of that segment so far.
+    used: usize,
+}
+
+impl ContentWriter<'_> {
+    /// Returns the room for the next extent, which [`Self::commit`] then adds.
+    pub(crate) fn room(&mut self) -> Result<&mut [u8]> {
+        if self.extents.len() == MAX_EXTENTS || self.used + MAX_EXTENT > self.writer.segment.len() {
+            self.flush()?;
+        }
+        Ok(&mut self.writer.segment[self.used..self.used + MAX_EXTENT])
+    }
+
+    /// Adds the first `length` bytes of [`Self::room`].
+    pub(crate) fn commit(&mut self, position: u64, length: usize) {
+        let end = (self.used + length).next_multiple_of(PAGE);
+        self.writer.segment[self.used + length..end].fill(0);
+        self.extents.push([position, length as u64]);
+        self.used = end;
+    }
+
+    fn append(&mut self, position: u64, bytes: &[u8]) -> Result<()> {
+        for (part, at) in bytes.chunks(MAX_EXTENT).zip((position..).step_by(MAX_EXTENT)) {
+            self.room()?[..part.len()].copy_from_slice(part);
+            self.commit(at, part.len());
+        }
+        Ok(())
+    }
+
+    /// Adds `bytes` without the pages that are all zeros.
+    pub(crate) fn append_sparse(&mut self, position: u64, bytes: &[u8]) -> Result<()> {
+        let mut start = 0;
+        for (page, at) in bytes.chunks(PAGE).zip((0..).step_by(PAGE)) {
+            if is_zero(page) {
+                self.append(position + start as u64, &bytes[start..at])?;
+                start = at + page.len();
+            }
+        }
+        self.append(position + start as u64, &bytes[start..])
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        if self.extents.is_empty() {
+            return Ok(());
+        }
+        let writer = &mut *self.writer;
+        let segment = &mut writer.segment[..self.used];
+        segment[..PAGE].fill(0);
+        let words = [self.extents.len() as u64].into_iter().chain(self.extents.drain(..).flatten());
+        for (to, word) in segment[8..].chunks_exact_mut(8).zip(words) {
+            to.copy_from_slice(&word.to_le_bytes());
+        }
+        let own_hash = hash(&segment[8..]);
+        segment[..8].copy_from_slice(&own_hash.to_le_bytes());
+        writer.file.write_all_at(segment, writer.end).about(writer.target.display())?;
+        self.content.hash = chain(self.content.hash, own_hash);
+        self.content.length += self.used as u64;
+        writer.end += self.used as u64;
+        self.used = PAGE;
+        if writer.end - writer.flushed >= WRITEBACK_BYTES {
+            // The pages are still dirty, so this advice only starts their writeback.
+            let length = NonZeroU64::new(writer.end - writer.flushed);
+            let _ = rustix::fs::fadvise(&writer.file, writer.flushed, length, Advice::DontNeed);
+            writer.flushed = writer.end;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,310 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Runs a job, saves it periodically, and restarts it after a node has been lost.
+//!
+//! The supervisor stays at home as the job's parent and subreaper. A process of the job that loses
+//! its guest waits until the supervisor has stopped the others, so that none reacts to its death.
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashSet;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+use rustix::process::WaitOptions;
+
+use crate::error::{Context, Result, refuse};
+use crate::image::Image;
+use crate::save::{self, Afterwards, Request};
+use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
+use crate::{Observer, proc};
+
+/// The environment variable that makes the program call [`stop_at_exec`].
+const SUPERVISED: &str = "OPENMOSIX_SUPERVISED";
+/// The signal with which the kernel reports a lost guest. No process sends it.
+const LOSS: Signal = Signal::SIGSTKFLT;
+/// The number of restarts from one checkpoint after which the supervisor gives up.
+const MAX_RESTARTS: u32 = 3;
+
+/// The jobs that are restarted after the loss of a node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OnLoss {
+    /// Those without a pipe or a socket to the outside, which a restart cannot rewind.
+    Auto,
+    /// All.
+    Always,
+    /// None.
+    Never,
+}
+
+/// The user's choices.
+pub struct Supervision {
+    /// The checkpoint.
+    pub file: PathBuf,
+    /// The time from the end of one save to the next.
+    pub interval: Duration,
+    /// The reaction to a lost node.
+    pub on_loss: OnLoss,
+}
+
+/// Brings the current process home, and keeps it there.
+pub fn stay_at_home() -> Result<()> {
+    let system = mosix::System::at("/");
+    system.require_openmosix()?;
+    system.lock_myself(true)?;
+    if proc::text(std::process::id(), "where")? != "0" {
+        mosix::system::write_once(Path::new("/proc/self/goto"), "home\n")?;
+    }
+    Ok(())
+}
+
+/// Returns whether [`Supervision::run`] has started this instance of the program.
+pub fn is_supervised() -> bool {
+    std::env::var_os(SUPERVISED)
+        .is_some_and(|parent| *parent == *std::os::unix::process::parent_id().to_string())
+}
+
+/// Makes `command`, which the current process is about to execute, stop before its first
+/// instruction, so that the supervisor can save it.
+pub fn stop_at_exec(command: &mut Command) -> Result<()> {
+    command.env_remove(SUPERVISED);
+    nix::sys::ptrace::traceme().about("stopping the program for its first checkpoint")
+}
+
+struct Supervisor<'a> {
+    options: &'a Supervision,
+    observer: &'a mut dyn Observer,
+    signals: Signals,
+    /// The job's main process, or the `mosrestore` that stands in for it.
+    child: u32,
+    has_lost: Cell<bool>,
+    /// The signals that have arrived during a save.
+    deferred: RefCell<Vec<Arrived>>,
+    /// Whether the job can be restarted from the file, or else the reason.
+    protection: std::result::Result<(), &'static str>,
+    restarts: u32,
+}
+
+impl Supervision {
+    /// Runs `command`, another instance of this program that calls [`stop_at_exec`], until the job
+    /// has ended. The calling process must have one thread.
+    pub fn run(&self, mut command: Command, observer: &mut dyn Observer) -> Result<ExitStatus> {
+        // The directory must be usable before the job has done any work.
+        drop(crate::store::Writer::create(&self.file)?);
+        rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
+        let mut subscription = subscribe()?;
+        let child = command.env(SUPERVISED, std::process::id().to_string()).spawn()?.id();
+        // The child has inherited the caller's signal mask and lock.
+        let signals = Signals::block(&TERMINAL_STOPS)?;
+        stay_at_home()?;
+        if let Some(status) = await_exec(child)? {
+            return Ok(status);
+        }
+        self.keep_previous(observer)?;
+        let mut supervisor = Supervisor {
+            options: self,
+            observer,
+            signals,
+            child,
+            has_lost: Cell::new(false),
+            deferred: RefCell::default(),
+            protection: Err("it has no checkpoint"),
+            restarts: 0,
+        };
+        supervisor.save();
+        signals::send(child as i32, Signal::SIGCONT);
+        let mut due = Instant::now() + self.interval;
+        loop {
+            supervisor.take_signals();
+            supervisor.forward_signals();
+            if supervisor.has_lost.take() {
+                supervisor.recover(subscription)?;
+                subscription = subscribe()?;
+                due = Instant::now() + self.interval;
+            }
+            if let Some(status) = supervisor.reap() {
+                return Ok(status);
+            }
+            match due.checked_duration_since(Instant::now()) {
+                Some(left) => drop(supervisor.signals.wait(None, Some(left))),
+                None => {
+                    supervisor.save();
+                    due = Instant::now() + self.interval;
+                }
+            }
+        }
+    }
+
+    /// Moves an existing checkpoint aside. It may hold weeks of work of an earlier run.
+    fn keep_previous(&self, observer: &mut dyn Observer) -> Result<()> {
+        if self.file.symlink_metadata().is_ok() {
+            let name = |number: u64| {
+                PathBuf::from(
+                    [self.file.as_os_str(), format!(".old{number}").as_ref()].join("".as_ref()),
+                )
+            };
+            let old =
+                (1..).map(name).find(|path| path.symlink_metadata().is_err()).unwrap_or_default();
+            std::fs::rename(&self.file, &old).about(self.file.display())?;
+            observer.note(&format!(
+                "the previous {} is now {}",
+                self.file.display(),
+                old.display()
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn subscribe() -> Result<Image> {
+    Image::subscribe(std::process::id(), 0, LOSS as i32)
+}
+
+/// Waits until the child has executed the program and is stopped. Returns its status if it has
+/// ended instead.
+fn await_exec(child: u32) -> Result<Option<ExitStatus>> {
+    let (pid, mut is_traced) = (Pid::from_raw(child as i32), true);
+    loop {
+        match waitpid(pid, (!is_traced).then_some(WaitPidFlag::WUNTRACED))? {
+            WaitStatus::Exited(_, code) => return Ok(Some(ExitStatus::from_raw(code << 8))),
+            WaitStatus::Signaled(_, signal, _) => {
+                return Ok(Some(ExitStatus::from_raw(signal as i32)));
+            }
+            WaitStatus::Stopped(..) if !is_traced => return Ok(None),
+            WaitStatus::Stopped(_, Signal::SIGTRAP) => {
+                nix::sys::ptrace::detach(pid, Signal::SIGSTOP)?;
+                is_traced = false;
+            }
+            WaitStatus::Stopped(_, signal) => nix::sys::ptrace::cont(pid, signal)?,
+            _ => {}
+        }
+    }
+}
+
+/// Sorts the signals that have arrived. Returns whether one of them ends or has ended the job.
+fn take_signals(
+    signals: &Signals,
+    has_lost: &Cell<bool>,
+    deferred: &RefCell<Vec<Arrived>>,
+) -> bool {
+    while let Some(arrived) = signals.next() {
+        match arrived {
+            Arrived { signal: LOSS, is_from_kernel: true } => has_lost.set(true),
+            Arrived { signal: Signal::SIGCHLD | Signal::SIGPIPE | Signal::SIGXFSZ, .. } => {}
+            _ => deferred.borrow_mut().push(arrived),
+        }
+    }
+    let ends =
+        |it: &Arrived| matches!(it.signal, Signal::SIGINT | Signal::SIGQUIT | Signal::SIGTERM);
+    has_lost.get() || deferred.borrow().iter().any(ends)
+}
+
+impl Supervisor<'_> {
+    fn take_signals(&self) {
+        take_signals(&self.signals, &self.has_lost, &self.deferred);
+    }
+
+    fn forward_signals(&self) {
+        // A terminal signals the whole group.
+        for arrived in self.deferred.take().into_iter().filter(|it| !it.is_from_kernel) {
+            signals::send(self.child as i32, arrived.signal);
+        }
+    }
+
+    /// Reaps the children that have exited. Returns the status of the job if it has ended.
+    fn reap(&self) -> Option<ExitStatus> {
+        let mut exited = std::iter::from_fn(|| rustix::process::wait(WaitOptions::NOHANG).ok()?);
+        let own = exited.find(|(pid, _)| pid.as_raw_pid() as u32 == self.child);
+        own.map(|(_, status)| ExitStatus::from_raw(status.as_raw()))
+    }
+
+    fn save(&mut self) {
+        let has_ended = || proc::Stat::read(self.child).is_ok_and(|stat| stat.is_zombie());
+        let is_cancelled =
+            || take_signals(&self.signals, &self.has_lost, &self.deferred) || has_ended();
+        let request = Request {
+            pid: std::process::id(),
+            file: &self.options.file,
+            afterwards: Afterwards::Continue,
+            is_cancelled: &is_cancelled,
+        };
+        let saved = match save::save(&request, self.observer) {
+            Ok(saved) => saved,
+            Err(_) if is_cancelled() => return,
+            Err(error) => {
+                return self.observer.note(&format!("the checkpoint has failed: {error}"));
+            }
+        };
+        let protection = match self.options.on_loss {
+            OnLoss::Never => Err("--lost never is in effect"),
+            OnLoss::Auto if saved.has_outside_stream => {
+                Err("it has a pipe or a socket to the outside, and --lost always is not in effect")
+            }
+            _ => Ok(()),
+        };
+        if let (Err(reason), OnLoss::Auto, true) =
+            (protection, self.options.on_loss, protection != self.protection)
+        {
+            self.observer
+                .note(&format!("the job will not be restarted after the loss of a node: {reason}"));
+        }
+        (self.protection, self.restarts) = (protection, 0);
+    }
+
+    /// Handles a lost guest, whose process waits as long as `subscription` exists.
+    fn recover(&mut self, subscription: Image) -> Result<()> {
+        if let Err(reason) = self.protection {
+            self.observer.note(&format!(
+                "a process has lost its node, and the job is not restarted: {reason}"
+            ));
+            return Ok(());
+        }
+        kill_descendants();
+        drop(subscription);
+        // Each process has its direct access to files revoked as it exits.
+        while !matches!(rustix::process::wait(WaitOptions::empty()), Err(rustix::io::Errno::CHILD))
+        {
+            kill_descendants();
+        }
+        self.take_signals();
+        self.has_lost.set(false);
+        let file = self.options.file.display();
+        if self.restarts == MAX_RESTARTS {
+            refuse!(
+                "the job has lost a node again after {MAX_RESTARTS} restarts; continue it with mosrestore {file}"
+            );
+        }
+        self.restarts += 1;
+        self.observer.note(&format!("a process has lost its node; the job restarts from {file}"));
+        let program = std::env::current_exe()?.with_file_name("mosrestore");
+        self.child = Command::new(&program)
+            .arg("--")
+            .arg(&self.options.file)
+            .spawn()
+            .about(program.display())?
+            .id();
+        Ok(())
+    }
+}
+
+/// Stops all descendants, parents first, and then kills them.
+fn kill_descendants() {
+    let (own, mut stopped) = (std::process::id(), Vec::new());
+    let mut seen = HashSet::new();
+    loop {
+        let before = stopped.len();
+        let all: Vec<u32> =
+            [own].iter().chain(&stopped).flat_map(|pid| proc::children(*pid)).collect();
+        for pid in all.into_iter().filter(|pid| seen.insert(*pid)) {
+            signals::send(pid as i32, Signal::SIGSTOP);
+            stopped.push(pid);
+        }
+        if stopped.len() == before {
+            break;
+        }
+    }
+    stopped.into_iter().for_each(|pid| signals::send(pid as i32, Signal::SIGKILL));
+}

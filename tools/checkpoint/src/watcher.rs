@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Saves a job whenever its process is sent a certain signal, as the chpox module did.
+//!
+//! Each registered process has a watcher, to which the kernel diverts that signal. The name of the
+//! watcher is the only record of a registration.
+
+use std::ffi::CString;
+use std::io::{self, Read, Write};
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use nix::sys::signal::Signal;
+use serde::Serialize;
+
+use crate::error::{Context, Error, Result};
+use crate::image::Image;
+use crate::save::{self, Afterwards, Request};
+use crate::signals::{self, Signals};
+use crate::{Observer, proc};
+
+/// The environment variable that makes the program a watcher. Its arguments are the process, the
+/// signal and the file.
+const WATCHER: &str = "OPENMOSIX_CHPOX_WATCHER";
+/// The beginning of a watcher's name, which the id of its process follows.
+const PREFIX: &str = "chpox-";
+const REQUEST: Signal = Signal::SIGUSR1;
+const READY: &str = "ready";
+
+/// A registered process.
+#[derive(Serialize, Debug)]
+pub struct Registration {
+    /// The process.
+    pub pid: u32,
+    /// The signal that requests a checkpoint.
+    pub signal: u32,
+    /// The checkpoint.
+    pub file: String,
+    /// The watcher.
+    pub watcher: u32,
+}
+
+/// Parses a signal that can be registered: a number, or a name such as `sys` or `SIGUSR1`.
+pub fn parse_signal(word: &str) -> std::result::Result<u32, &'static str> {
+    let word = word.trim().to_ascii_uppercase();
+    let named = || format!("SIG{}", word.trim_start_matches("SIG")).parse::<Signal>().ok();
+    match word.parse().ok().or_else(|| Some(named()? as i32)) {
+        Some(libc::SIGKILL | libc::SIGSTOP | libc::SIGCONT) => {
+            Err("this signal cannot be diverted")
+        }
+        Some(number @ 1..=64) => Ok(number as u32),
+        _ => Err("expected a signal, such as 31 or USR1"),
+    }
+}
+
+/// Returns the registrations of the calling user, or all of them for root.
+pub fn list() -> Result<Vec<Registration>> {
+    let read = |watcher: u32| {
+        let pid = proc::text(watcher, "comm").ok()?.strip_prefix(PREFIX)?.parse().ok()?;
+        // Only the owner and root may read this link, and an exited watcher has none.
+        proc::link(watcher, "exe").ok()?;
+        let arguments = proc::text(watcher, "cmdline").ok()?;
+        let mut arguments = arguments.split('\0').skip(2);
+        Some(Registration {
+            pid,
+            signal: arguments.next()?.parse().ok()?,
+            file: arguments.next()?.into(),
+            watcher,
+        })
+    };
+    Ok(proc::numbered("/proc")?.into_iter().filter_map(read).collect())
+}
+
+impl Registration {
+    /// Ends the registration. A save in progress is completed first.
+    pub fn remove(&self) -> Result<()> {
+        let Ok(exit) = signals::exit_event(self.watcher) else { return Ok(()) };
+        rustix::process::pidfd_send_signal(&exit, rustix::process::Signal::TERM)?;
+        signals::await_exit(&exit);
+        Ok(())
+    }
+}
+
+/// Registers a process, or changes its registration.
+pub fn add(pid: u32, signal: u32, file: &Path) -> Result<()> {
+    let (before, file) = (list()?, std::path::absolute(file).about(file.display())?);
+    drop(crate::store::Writer::create(&file)?);
+    let mut command = Command::new(std::env::current_exe()?);
+    command
+        .env(WATCHER, "1")
+        .args([pid.to_string(), signal.to_string()])
+        .arg(file)
+        .current_dir("/");
+    let mut watcher =
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+    let mut answer = String::new();
+    watcher.stderr.take().map(|mut it| it.read_to_string(&mut answer)).transpose()?;
+    if answer != READY {
+        watcher.wait()?;
+        return Err(Error::new(answer));
+    }
+    before.iter().filter(|it| it.pid == pid).try_for_each(Registration::remove)
+}
+
+/// Does the work of a watcher and exits, if [`add`] has started the program as one.
+pub fn run_helper() {
+    if std::env::var_os(WATCHER).is_none() {
+        return;
+    }
+    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    let number =
+        |index: usize| arguments.get(index).and_then(|it| it.to_str()?.parse().ok()).unwrap_or(0);
+    let result = watch(number(0), number(1), arguments.get(2).map_or(Path::new(""), Path::new));
+    if let Err(error) = &result {
+        let _ = write!(io::stderr(), "{error}");
+    }
+    std::process::exit(result.is_err().into())
+}
+
+/// Appends to a file beside the checkpoint, because a watcher has no terminal.
+struct Log(PathBuf);
+
+impl Observer for Log {
+    fn note(&mut self, text: &str) {
+        let file = std::fs::File::options().append(true).create(true).open(&self.0);
+        let _ = file.and_then(|mut file| writeln!(file, "{text}"));
+    }
+}
+
+fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
+    let signals = Signals::block(&[])?;
+    let exit = signals::exit_event(pid).about(format_args!("process {pid}"))?;
+    let _subscription = Image::subscribe(pid, signal, REQUEST as i32)?;
+    crate::supervisor::stay_at_home()?;
+    nix::unistd::setsid()?;
+    rustix::thread::set_name(&CString::new(format!("{PREFIX}{pid}")).map_err(io::Error::from)?)?;
+    write!(io::stderr(), "{READY}")?;
+    nix::unistd::dup2_stderr(io::stdout())?;
+
+    let mut log = Log([file.as_os_str(), ".log".as_ref()].join("".as_ref()).into());
+    while !signals.wait(Some(exit.as_fd()), None) {
+        match signals.next().map(|arrived| arrived.signal) {
+            Some(Signal::SIGTERM) => break,
+            Some(REQUEST) => {
+                let request = Request {
+                    pid,
+                    file,
+                    afterwards: Afterwards::Continue,
+                    is_cancelled: &|| false,
+                };
+                if let Err(error) = save::save(&request, &mut log) {
+                    log.note(&format!("the checkpoint has failed: {error}"));
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}

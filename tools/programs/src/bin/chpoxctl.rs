@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Save a job when it receives a signal: see [`programs::chpoxctl`].
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    checkpoint::watcher::run_helper();
+    programs::cli::main::<programs::chpoxctl::Chpoxctl>()
+}
