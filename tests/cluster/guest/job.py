@@ -173,6 +173,10 @@ class Job:
         except (Failed, BrokenPipeError) as error:
             raise Failed("no sign of life: %s; %s" % (error, self.diagnose())) from None
 
+    def follow(self, pid):
+        """Make PID the process that later requests refer to."""
+        self.pid = pid
+
     # Moves.
 
     def proc(self, name):

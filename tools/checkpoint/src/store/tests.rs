@@ -1,1 +1,118 @@
 // SPDX-License-Identifier: GPL-2.0-only
+//! Tests of the container format and of the manifest's validation.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+use super::reader::parse_manifest;
+use super::*;
+use crate::error::Result;
+use crate::manifest::{File, Identity, Manifest, Process, Role, Thread};
+
+/// Returns the smallest valid manifest.
+fn manifest() -> Manifest {
+    let process = Process {
+        identity: Identity { id: 7, ..Identity::default() },
+        threads: vec![Thread { id: 7, ..Thread::default() }],
+        ..Process::default()
+    };
+    let file = File { path: b"/program".to_vec().into(), role: Role::Other, ..File::default() };
+    Manifest { caller: 2, main: 7, processes: vec![process], files: vec![file], ..Manifest::default() }
+}
+
+/// Writes a checkpoint whose process has `memory`.
+fn write(path: &Path, memory: &[u8]) {
+    let (mut writer, mut manifest) = (Writer::create(path).unwrap(), manifest());
+    manifest.vdso.code = writer.bytes(b"code").unwrap();
+    manifest.processes[0].memory = writer.content(|to| to.append_sparse(0, memory)).unwrap();
+    writer.commit(&manifest).unwrap();
+}
+
+/// Verifies a checkpoint, and returns the extents of its memory.
+fn read(path: &Path) -> Result<BTreeMap<usize, Vec<u8>>> {
+    let (checkpoint, mut extents) = (Checkpoint::open(path)?, BTreeMap::new());
+    checkpoint.verify(&checkpoint.manifest.vdso.code)?;
+    checkpoint.extents(&checkpoint.manifest.processes[0].memory, |position, data| {
+        extents.insert(position as usize, data.to_vec());
+        Ok(())
+    })?;
+    Ok(extents)
+}
+
+fn refusal(change: impl FnOnce(&mut Value)) -> String {
+    let mut value = serde_json::to_value(manifest()).unwrap();
+    change(&mut value);
+    parse_manifest(value.to_string().as_bytes()).unwrap_err().to_string()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(16))]
+
+    #[test]
+    fn sparse_data_is_read_back(pages in prop::collection::vec(0..3u8, 0..1500), cut in 0..PAGE) {
+        let mut memory = pages.iter().map(|byte| [*byte; PAGE]).collect::<Vec<_>>().into_flattened();
+        memory.truncate(memory.len().saturating_sub(cut));
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("file");
+        write(&path, &memory);
+        let mut found = vec![0; memory.len()];
+        for (position, data) in read(&path).unwrap() {
+            prop_assert!(!data.chunks(PAGE).any(is_zero));
+            found[position..][..data.len()].copy_from_slice(&data);
+        }
+        prop_assert!(found == memory);
+    }
+}
+
+#[test]
+fn any_altered_or_missing_byte_is_detected() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("file");
+    write(&path, b"memory");
+    let good = fs::read(&path).unwrap();
+    // The header and the indexes begin with their fields, and the rest of them is alike.
+    for at in (0..good.len()).filter(|at| at % PAGE < 160 || at % 61 == 0) {
+        let mut bad = good.clone();
+        bad[at] ^= 1;
+        for bytes in [&bad[..], &good[..at]] {
+            fs::write(&path, bytes).unwrap();
+            assert!(read(&path).is_err(), "byte {at} of {}", bytes.len());
+        }
+    }
+}
+
+#[test]
+fn an_abandoned_writer_leaves_the_previous_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("file");
+    write(&path, b"previous");
+    Writer::create(&path).unwrap().bytes(b"next").unwrap();
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
+    assert_eq!(read(&path).unwrap()[&0], b"previous");
+}
+
+#[test]
+fn inconsistent_manifests_are_refused() {
+    for (pointer, value, words) in [
+        ("/main", json!(8), "no main process"),
+        ("/caller", json!(7), "repeated id"),
+        ("/processes/0/program", json!(1), "file index"),
+        ("/files/0/path", json!("program"), "relative path"),
+        ("/files/0/role", json!("deleted"), "a copy of a file is missing"),
+        ("/vdso/code_size", json!(u64::MAX), "vDSO size"),
+        ("/requires", json!(["future"]), "newer openMosix"),
+    ] {
+        let text = refusal(|manifest| *manifest.pointer_mut(pointer).unwrap() = value);
+        assert!(text.contains(words), "{pointer}: {text}");
+    }
+}
+
+#[test]
+fn too_many_processes_are_refused() {
+    let text = refusal(|it| it["processes"] = vec![it["processes"][0].clone(); 4097].into());
+    assert_eq!(text, "the job has more than 4096 processes");
+}

@@ -13,6 +13,8 @@ fn every_program_is_documented() {
         ("showmap", 8),
         ("migrate", 1),
         ("mosrun", 1),
+        ("mosrestore", 1),
+        ("chpoxctl", 1),
         ("mosctl", 1),
         ("mps", 1),
         ("mosmon", 1),
@@ -44,6 +46,7 @@ fn every_program_is_documented() {
         let bash = tree.read(&format!("bash-completion/completions/{name}"));
         assert!(bash.contains(&format!(" {name}\n")), "{bash}");
     }
+    assert_eq!(tree.read("man/man1/ld-chpox.1"), ".so man1/mosrestore.1\n");
     let page = tree.read("man/man5/openmosix.conf.5");
     assert!(page.contains(".B join\n") && page.contains(".B slow\\-decay\n"), "{page}");
     assert!(page.contains(".B export\naccess of other nodes "), "{page}");

@@ -2,6 +2,7 @@
 //! The programs as their users meet them: output, messages, exit status.
 
 mod awk;
+mod checkpoints;
 mod cache;
 mod complete;
 mod docs;

@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Checkpoints: saving and restarting a job of 1 GiB, beside dd, the link and CRIU."""
+
+import os
+import time
+from typing import Any
+
+from alternate import medians
+from clustertest.cluster import Cluster
+
+FIGURES = ("checkpoint_save", "checkpoint_save_away", "checkpoint_save_criu", "checkpoint_restart_criu",
+           "checkpoint_memory")
+MIB = 1024
+MEMORY_LIMIT_MIB = 64
+DIRECTORY = "/var/tmp/bench"
+# CRIU needs a session without outside descriptors.
+JOB = """
+import os, signal, sys
+signal.signal(signal.SIGUSR1, lambda *_: sys.exit())
+data = os.urandom(1 << 20) * int(sys.argv[1])
+os.closerange(3, 1024)
+open("pid", "w").write("%d\\n" % os.getpid())
+while True:
+    signal.pause()
+"""
+DROP_CACHES = "sync; echo 1 >/proc/sys/vm/drop_caches"
+
+
+class Job:
+    """A process with much memory on node 1."""
+
+    def __init__(self, cluster: Cluster, mib: int) -> None:
+        self.home, self.mib, self.pid = cluster[1], mib, 0
+        self.home.must(["install", "-D", "/dev/stdin", DIRECTORY + "/job.py"], stdin=JOB)
+
+    def timed(self, script: str, before: str = "true") -> float:
+        """Return the seconds that a script takes."""
+        self.home.shell(f"cd {DIRECTORY}; {before}; sync", 900)
+        begin = time.monotonic()
+        self.home.shell(f"cd {DIRECTORY}; {script}", 1800)
+        return time.monotonic() - begin
+
+    def start(self) -> None:
+        """Start the process."""
+        self.timed(f"rm -f pid; setsid -f python3 job.py {self.mib} </dev/null >/dev/null 2>&1")
+        self.pid = int(self.home.until(DIRECTORY + "/pid", r"\d\n", 600))
+
+    def end(self) -> None:
+        """End the process, restarted or not, and wait until its id is free."""
+        self.timed("pkill -USR1 -f '^python3 job.py'; while pgrep -x 'mosrestore.*' || "
+                   f"[ -e /proc/{self.pid} ]; do sleep 0.1; done")
+
+    def save(self) -> float:
+        """Save it with openMosix."""
+        return self.timed(f"/usr/bin/time -f %M -o kib migrate {self.pid} checkpoint -C file", "rm -f file")
+
+    def copy(self) -> float:
+        """Write as many bytes with dd."""
+        return self.timed(f"dd if=/dev/zero of=copy bs=1M count={self.mib} conv=fsync", "rm -f copy")
+
+    def dump(self) -> float:
+        """Save it with CRIU, which does not sync its files itself."""
+        return self.timed(f"criu dump -R -t {self.pid} -D criu; sync criu/*", "rm -rf criu; mkdir criu")
+
+    def restart(self, script: str) -> float:
+        """Restart it from a file that is not cached, and end it again."""
+        seconds = self.timed(script, DROP_CACHES)
+        self.end()
+        return seconds
+
+
+def measure(bench: Any, cluster: Cluster, link_seconds: float) -> None:
+    """Measure all figures."""
+    job = Job(cluster, MIB // bench.scale)
+    job.start()
+    save, disk, criu = medians([job.save, job.copy, job.dump])
+    bench.result("checkpoint_save", save, disk, "s")
+    bench.result("checkpoint_save_criu", save, criu, "s")
+    bench.result("checkpoint_memory", int(job.home.read(DIRECTORY + "/kib")) / 1024, MEMORY_LIMIT_MIB, "MiB")
+    job.end()
+    ours, theirs = medians([
+        # The job runs once init has its final name.
+        lambda: job.restart("setsid -f mosrestore file </dev/null >/dev/null 2>&1; "
+                            "timeout 900 sh -c 'until pgrep -x mosrestore-init; do sleep 0.2; done'"),
+        lambda: job.restart("criu restore -d -D criu"),
+    ])
+    bench.result("checkpoint_restart_criu", ours, theirs, "s")
+    if bench.wants("checkpoint_save_away"):
+        job.start()
+        job.timed(f"migrate {job.pid} 2")
+        bench.result("checkpoint_save_away", job.save(), max(link_seconds, disk), "s")
+
+
+def checkpoints(bench: Any, program: str, there: str, port: str, options: list[str]) -> list[Any]:
+    """Run the benchmarks on a cluster of their own. `program` measures the link."""
+    cluster = Cluster("bench-checkpoints", 2, mem=3072, options=options)
+    os.environ["OMLAB_PACKAGES"] = "criu"
+    try:
+        cluster.up()
+        cluster.each(lambda node: cluster.omlab("push", node.number, program, there))
+        bench.use(cluster)
+        with cluster[2].start([there, "serve", port]) as server:
+            server.expect("listening")
+            link_seconds = 4 * bench.stream(MIB // bench.scale // 4, "aes")
+        measure(bench, cluster, link_seconds)
+        reports: list[Any] = cluster.reports()
+        return reports
+    finally:
+        del os.environ["OMLAB_PACKAGES"]
+        cluster.down()

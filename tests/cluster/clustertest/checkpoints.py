@@ -1,0 +1,271 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Checkpoints: a restarted job behaves like an undisturbed one."""
+
+import functools
+import os
+
+from . import matrix, packaged
+from .failed import Skip, expect
+from .kit import THERE, probe
+from .place import TOP
+from .scenario import add, single
+from .workspace import DIRECTORY, GATE, succeeds, workspace
+
+# Runs a probe on its standard streams, which a restart reconnects, and restarts it whenever it is killed.
+RESTARTING = """
+eval "exec 0<&$PROBE_ASK 2>&$PROBE_ANSWER $PROBE_ASK<&- $PROBE_ANSWER>&-"
+PROBE_ASK=0 PROBE_ANSWER=2 {command}
+while status=$?; [ $status = 137 ]; do mosrestore job.ckpt; done
+exit $status
+"""
+
+# The probes of the matrix whose state can be saved, and those of them that `make test` runs.
+PROBES = ("avx", "pipe", "parts", "sleep", "siginfo", "restart", "altstack", "sigmask", "timers", "cputime",
+          "mapfile", "shared", "family", "model", "heap", "stack", "fork")
+QUICK_PROBES = ("avx", "pipe", "timers", "family")
+
+
+def state(name, cluster):
+    """Save a probe at home and restart it; then save it on node 2 and restart it again."""
+    with workspace(cluster[1]) as work, work.start(RESTARTING.format(command=probe(name)), True) as shell:
+        stand_in = f"$(pgrep -P {shell.pid})"
+        shell.ready()
+        shell.alive()
+        work.save(stand_in)
+        shell.alive()
+        shell.do("follow", pid=work.find(f"probe-{name}"))
+        shell.move(2)
+        shell.alive()
+        work.save(stand_in)
+        expect("node of the saved process", 2, work.describe()["processes"][0]["node"])
+        shell.alive()
+        expect("last line", f"probe-{name}: right", succeeds(shell).splitlines()[-1])
+
+
+def resources(node, cluster):
+    """Threads, children, shared memory, descriptors of every kind, locks and pending signals survive."""
+    with workspace(cluster[1]) as work:
+        with work.start(f"exec python3 {THERE}/resources.py >out") as job:
+            work.until("out", "ready")
+            if node:
+                job.move(node)
+            work.save(job.pid)
+        work.run("touch go; ./job.ckpt")
+        expect("output", "ready\nverified\n", work.output("cat out"))
+
+
+def in_place(cluster):
+    """A guest is saved where it runs and continues there; chkstop leaves it stopped."""
+    with workspace(cluster[1]) as work, work.start(f"exec python3 {THERE}/resources.py >out") as job:
+        work.until("out", "ready")
+        job.move(2)
+        migrations = job.proc("nmigs")
+        name = work.output(f"migrate {job.pid} checkpoint").strip()
+        expect("directory of the checkpoint", "/home/user/.local/state/openmosix", os.path.dirname(name))
+        expect("node and migrations", ("2", migrations), (job.where(), job.proc("nmigs")))
+        work.save(job.pid, "chkstop")
+        cluster[1].until(f"/proc/{job.pid}/status", r"^State:\s*T")
+        work.run(f"touch go; kill -CONT -- -{job.pid}")
+        succeeds(job)
+        for file in (name, "job.ckpt"):
+            work.run(f"mosrestore {file}")
+            expect("output", "ready\nverified\n", work.output("cat out"))
+
+
+POOL = """
+import multiprocessing, os, time
+def work(seed):
+    if seed == 20:
+        open("begun", "w").write("yes")
+        while not os.path.exists("go"):
+            time.sleep(0.2)
+    return pow(seed, 10 ** 50, 10 ** 20 + 39)
+with multiprocessing.Pool(3) as pool:
+    for value in pool.imap(work, range(60)):
+        print(value, flush=True)
+"""
+
+MAKEFILE = f"""
+sum: $(addsuffix .o,a b c) ; @cat $^ | sha256sum
+b.o: a.o
+%.o: ; @echo 'int $*(void) {{ return 1; }}' | gcc -c -xc -o $@ -; [ $* = a ] || {{ echo yes >begun; {GATE}; }}
+"""
+
+JAVA = """
+import java.nio.file.*;
+import java.util.stream.*;
+public class Work {
+  public static void main(String[] args) throws Exception {
+    for (int round = 0; round < 6; round++) {
+      final int seed = round;
+      System.out.println(IntStream.range(0, 200000).parallel().mapToLong(i -> ("" + i * seed).hashCode()).sum());
+      if (round == 2) Files.writeString(Path.of("begun"), "yes");
+      while (round == 2 && !Files.exists(Path.of("go"))) Thread.sleep(200);
+    }
+  }
+}
+"""
+
+# Reads a part of its input, and the rest after the gate. The writer is then blocked on the full pipe.
+READER = f"{{ dd bs=1000 count=1 iflag=fullblock status=none; echo yes >begun; {GATE}; cat; }}"
+
+# Each job writes `begun` when it is under way, and cannot end before `go` exists: (files, command).
+JOBS = {
+    "xz": ({}, f"xz -0 -T4 --block-size=64K -c /usr/bin/bash | {READER}"),
+    "pool": ({"pool.py": POOL}, "python3 pool.py"),
+    "pipeline": ({}, f"seq 60000 | tr 0-9 a-j | {READER} | sort -r | gawk 'NR % 7'"),
+    "make": ({"Makefile": MAKEFILE}, "make -j3"),
+    "java": ({"Work.java": JAVA}, "java -Xmx128m Work.java"),
+}
+
+
+def reboot(names, cluster):
+    """Save jobs, power their node off and on, and restart them."""
+    home = cluster[1]
+    with workspace(home) as work:
+        for name in names:
+            files, command = JOBS[name]
+            work.run(f"mkdir {name} {name}-undisturbed")
+            for file, text in files.items():
+                work.write(f"{name}/{file}", text)
+                work.write(f"{name}-undisturbed/{file}", text)
+            work.run(f"cd {name}-undisturbed; touch go; {command} >out", seconds=600)
+            with work.start(f"cd {name}; exec >out 2>&1; {command}; exit") as job:
+                work.until(f"{name}/begun", "yes", 600)
+                work.save(job.pid, file=f"{name}.ckpt")
+        with work.backup() as unpack:
+            cluster.kill(1)
+            cluster.start(1)
+            unpack(home)
+        cluster.whole()
+        for name in names:
+            work.run(f"touch {name}/go; mosrestore {name}.ckpt; cmp {name}/out {name}-undisturbed/out", seconds=600)
+
+
+def other_node(cluster):
+    """A pipeline is saved by one of its commands, and root restarts it on another node as its owner."""
+    with workspace(cluster[1]) as work, workspace(cluster[2]) as other:
+        with work.start(f"seq 40000 | bash -c '{READER}; id -un; exit 7' >out"):
+            work.until("begun", "yes")
+            work.save(work.find("seq"))
+        with work.backup() as unpack:
+            unpack(cluster[2])
+        other.run("touch go")
+        expect("exit status", 7, cluster[2].run(["mosrestore", f"{DIRECTORY}/job.ckpt"], 180)["status"])
+        other.run("{ seq 40000; echo user; } | cmp - out")
+
+
+def terminal(cluster):
+    """A restarted job uses the caller's terminal, and obeys Ctrl-Z, fg and Ctrl-C."""
+    with workspace(cluster[1]) as work, work.start("PS1='$ ' exec bash --norc -i", tty=True) as shell:
+        shell.type("gawk '{ print \"sum\", sum += $1 }'\n5\n")
+        shell.expect("^sum 5")
+        work.save(work.find("gawk"))
+        shell.expect("Killed")
+        shell.type("./job.ckpt\n")
+        shell.expect(r"the job continues as process \d+")
+        for keys, reply in (("6\n", "^sum 11"), ("\x1a", "Stopped"), ("fg\n", r"^\S*\./job.ckpt"),
+                            ("7\n", "^sum 18"), ("\x03", r"\$ $"), ("echo status $?\n", "status 130")):
+            shell.type(keys)
+            shell.expect(reply)
+
+
+CLOCKS = f"""
+import os, time
+before = time.monotonic()
+print("ready", flush=True)
+os.system("{GATE}")
+assert time.monotonic() > before and abs(time.time() - os.stat("go").st_mtime) < 3600
+print(sum("vdso" in line for line in open("/proc/self/maps")), time.clock_getres(time.CLOCK_MONOTONIC) > 0)
+"""
+
+
+def upgrade(cluster):
+    """A job restarts after its program and a library have been replaced, and on a kernel with another vDSO."""
+    with workspace(cluster[1]) as work:
+        work.write("clocks.py", CLOCKS)
+        work.run("cp /usr/bin/python3 /usr/lib/x86_64-linux-gnu/libc.so.6 .")
+        with work.start("LD_LIBRARY_PATH=. exec ./python3 <clocks.py >out") as job:
+            work.until("out", "ready")
+            work.save(job.pid)
+        work.run(f"echo new >python3; rm libc.so.6; python3 {THERE}/checkpoint_file.py job.ckpt vdso")
+        with work.start("exec mosrestore job.ckpt") as restarted:
+            work.output(f"migrate {restarted.pid} checkpoint -C again.ckpt")
+            work.run(f"migrate {work.find('python3')} 2; touch go")
+            succeeds(restarted)
+        work.run("mosrestore again.ckpt")
+        expect("output", "ready\n1 True\n", work.output("cat out"))
+
+
+def format_1(cluster):
+    """The stored sample of format 1 restarts."""
+    with workspace(cluster[1]) as work:
+        cluster.omlab("push", 1, os.path.join(TOP, "tests/samples/checkpoint-1.xz"), "/tmp/sample.xz")
+        output = work.output("xz -dc /tmp/sample.xz >job.ckpt; echo input | mosrestore job.ckpt | cat")
+        expect("output", "input\nprivate\nshared\ndeleted\npipe\nsignal\nchild\n", output)
+
+
+def time_namespace(cluster):
+    """A process in a time namespace migrates, and keeps its clocks."""
+    script = "import sys, time\nfor line in sys.stdin: print('days', int(time.monotonic() / 86400), flush=True)"
+    argv = ["unshare", "--time", "--monotonic", str(100 * 86400), "python3", "-c", script]
+    with cluster[1].start(argv, tty=True) as process:
+        for node in ("home", 2, "home"):
+            process.move(node)
+            process.type("\n")
+            process.expect("^days 100")
+
+
+def chpox(cluster):
+    """A registered signal saves the job and does not reach it; ld-chpox restarts it."""
+    with workspace(cluster[1]) as work:
+        with work.start(f"exec >out; echo before; {GATE}; echo after") as job:
+            work.until("out", "before")
+            work.run(f"chpoxctl addlib /lib/ld-linux.so.2; chpoxctl add {job.pid} 31 9 job.dump")
+            listed = work.output("chpoxctl list --no-legend").split()
+            expect("registrations", [str(job.pid), "31", f"{DIRECTORY}/job.dump"], listed)
+            work.run(f"kill -31 {job.pid}")
+            cluster[1].until(DIRECTORY, r"job\.dump\b", 180)
+            work.run(f"chpoxctl del {job.pid}; kill -31 {job.pid}")
+            expect("exit status after the registration has ended", -31, job.finish()["status"])
+        work.refuses(f"chpoxctl del {job.pid}", 1, "not registered")
+        work.run("touch go; ld-chpox job.dump")
+        expect("output", "before\nafter\n", work.output("cat out"))
+
+
+def criu(cluster):
+    """Debian's CRIU dumps and restores a migrated process, which then migrates again."""
+    home = cluster[1]
+    if home.run(["sh", "-c", "command -v criu"])["status"]:
+        raise Skip("the disk has no CRIU: make test-programs")
+    with workspace(home) as work:
+        script = 'print("before", flush=True)\nimport signal\nsignal.sigwait([])'
+        with work.start(f"exec python3 -c '{script}' >out 2>&1") as job:
+            work.until("out", "before")
+            job.move(2)
+            home.must(["criu", "dump", "-t", str(job.pid), "-D", DIRECTORY], 180)
+        home.must(["criu", "restore", "-d", "-D", DIRECTORY], 180)
+        work.run(f"migrate {job.pid} 2")
+        expect("node", "2\n", home.read(f"/proc/{job.pid}/where"))
+
+
+def register():
+    """Register the scenarios."""
+    for name in PROBES:
+        add(f"checkpoint/state/{name}", f"A checkpoint keeps {matrix.PROBES[name]}", functools.partial(state, name),
+            slow=name not in QUICK_PROBES, debug=name in ("timers", "family"))
+    for name, node in (("home", 0), ("away", 2)):
+        add(f"checkpoint/resources-{name}", f"Resources of every kind survive a checkpoint ({name})",
+            functools.partial(resources, node), cpus=2, slow=not node, debug=True)
+    single("checkpoint/in-place", in_place, debug=True)
+    add("checkpoint/reboot", "xz -T4, a process pool, a pipeline and make -j restart after a reboot",
+        functools.partial(reboot, ("xz", "pool", "pipeline", "make")), slow=True)
+    add("packaged/java-checkpoint", "Java restarts after a reboot",
+        functools.partial(packaged.packaged, functools.partial(reboot, ("java",))), 3, cpus=2, long=True)
+    single("packaged/criu", criu, 3, cpus=2, long=True)
+    single("checkpoint/other-node", other_node)
+    single("checkpoint/terminal", terminal)
+    single("checkpoint/upgrade", upgrade, slow=True)
+    single("checkpoint/format-1", format_1, debug=True)
+    single("checkpoint/time-namespace", time_namespace, debug=True)
+    single("checkpoint/chpox", chpox, debug=True)

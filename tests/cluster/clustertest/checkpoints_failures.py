@@ -1,0 +1,183 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Checkpoints: a failed save keeps the job and the previous file, and a refused restart modifies nothing."""
+
+import contextlib
+
+from .failed import expect
+from .faults import FAULT, points
+from .kit import THERE
+from .scenario import seed, single
+from .workspace import DIRECTORY, GATE, REFUSED, succeeds, workspace
+
+EDIT = f"python3 {THERE}/checkpoint_file.py"
+# Keeps an input file open, and writes a line before and after the gate.
+COPIER = f"exec <in >out; read a; echo $a; {GATE}; read b; echo $b"
+# Has 24 MiB of memory, and answers each line on its terminal.
+LARGE = """exec python3 -c '
+import sys
+data = b"x" * (24 << 20)
+for line in sys.stdin: print("intact", data.count(b"x") >> 20, flush=True)'
+"""
+
+# Python code that acquires a resource, and the words with which a save refuses it.
+UNSAVABLE = {
+    "kept = os.openpty()": "descriptor 3: /dev/.*ptmx is the master of a pseudoterminal",
+    "kept = libc.inotify_init()": "descriptor 3: inotify cannot be saved",
+    "kept = open('/proc/self/stat')": r"descriptor 3: /proc/\d+/stat describes a process",
+    "libc.mlockall(1)": "locked",
+    "s = socket.create_server(('127.0.0.1', 0)); kept = socket.create_connection(s.getsockname())": "descriptor 4",
+    "key = libc.shmget(0, 4096, 0o600); libc.shmat(key, 0, 0); libc.shmctl(key, 0, 0)": "System V shared memory",
+}
+
+
+def answers(job):
+    """Check that the job LARGE runs and has its memory."""
+    job.type("\n")
+    job.expect("^intact 24", 120)
+
+
+@contextlib.contextmanager
+def saved_copier(work):
+    """Save COPIER, and let it end. Its output must be unchanged after the block."""
+    work.write("in", "one\ntwo\n")
+    with work.start(COPIER) as job:
+        work.until("out", "one")
+        work.save(job.pid, "checkpoint")
+        work.run("touch go")
+        succeeds(job)
+    yield
+    expect("output after refused restarts", "one\ntwo\n", work.output("cat out"))
+
+
+def unsavable(cluster):
+    """A resource that cannot be saved is refused by name, and the job continues."""
+    with workspace(cluster[1]) as work:
+        for code, words in UNSAVABLE.items():
+            head = "import ctypes, os, socket\nlibc = ctypes.CDLL(None)\n"
+            work.write("job.py", f"{head}{code}\nprint('ready', flush=True)\ninput()")
+            with work.start("exec python3 job.py", tty=True) as job:
+                job.expect("ready")
+                work.refuses(f"migrate {job.pid} chkexit -C job.ckpt", 1, rf"process {job.pid} \(python3\).*{words}")
+                job.type("\n")
+                succeeds(job)
+        expect("files", ["job.py"], cluster[1].list(DIRECTORY))
+
+
+def damaged(cluster):
+    """A truncated or altered file, a changed input and an unsuitable processor are refused."""
+    with workspace(cluster[1]) as work:
+        with saved_copier(work):
+            for change, words in (("truncate -s -1 bad", "truncated"), ("truncate -s 100 bad", "truncated"),
+                                  ("echo text >bad", "not an openMosix checkpoint"),
+                                  (f"{EDIT} bad flip-memory", "altered"), (f"{EDIT} bad flip-manifest", "hash"),
+                                  (f"{EDIT} bad processor", "processor.*avx9"),
+                                  (f"{EDIT} bad feature", "newer openMosix")):
+                work.refuses(f"cp job.ckpt bad; {change}; mosrestore bad", REFUSED, words)
+            work.refuses("printf 'one\\nTWO\\n' >in; mosrestore job.ckpt", REFUSED, "input file .*/in has changed")
+            expect("obstacles", [True], [it["can_force"] for it in work.describe()["obstacles"]])
+        work.run("mosrestore -f job.ckpt")
+        expect("output, and the newer one that was kept", "one\nTWO\none\ntwo\n", work.output("cat out job.ckpt.out.1"))
+
+
+def rights(cluster):
+    """A user can neither save the process of another, nor gain a right by editing a checkpoint."""
+    home = cluster[1]
+    with workspace(home) as work:
+        with home.start(["sleep", "1000"]) as other:
+            work.refuses(f"migrate {other.pid} checkpoint -C job.ckpt", 4, "Permission denied")
+        home.shell(f"echo secret >{DIRECTORY}/../secret; chmod 600 {DIRECTORY}/../secret")
+        with saved_copier(work):
+            work.run(f"cp job.ckpt bad; {EDIT} bad rename {DIRECTORY}/in /home/user/secret")
+            work.refuses("mosrestore -f bad", REFUSED, "secret.*Permission denied")
+            done = home.run(["mosrestore", "-f", f"{DIRECTORY}/bad"])
+            expect(f"exit status for root; stderr: {done['err']}", REFUSED, done["status"])
+        home.must(["rm", "/home/user/secret"])
+
+
+@contextlib.contextmanager
+def disk(work, megabytes):
+    """Mount a new journalling file system at `disk`."""
+    work.node.shell(f"cd {DIRECTORY}; truncate -s {megabytes}M /tmp/disk; mkfs.ext4 -q -m0 /tmp/disk; mkdir disk;"
+                    "mount -o loop /tmp/disk disk; chown user disk", 120)
+    try:
+        yield
+    finally:
+        work.node.shell(f"umount {DIRECTORY}/disk; rm /tmp/disk", 120)
+
+
+def full_disk(cluster):
+    """A full disk leaves the previous checkpoint intact, and chkexit does not end the job."""
+    with workspace(cluster[1]) as work, disk(work, 64), work.start(LARGE, tty=True) as job:
+        answers(job)
+        work.save(job.pid, "checkpoint", "disk/job.ckpt")
+        before = work.output("ls -Ai disk")
+        work.refuses(f"migrate {job.pid} chkexit -C disk/job.ckpt", 1, "No space left on device")
+        expect("files", before, work.output("ls -Ai disk"))
+        work.run("mosrestore -I disk/job.ckpt")
+        answers(job)
+
+
+def interrupted(cluster):
+    """A killed tool or a power cut during a save leaves the previous checkpoint intact, and the job continues."""
+    home = cluster[1]
+    with workspace(home) as work, disk(work, 160), work.start(LARGE, tty=True) as job:
+        answers(job)
+        work.save(job.pid, "checkpoint", "disk/job.ckpt")
+        before = work.output("ls -Ai disk")
+        for node, accident in (("home", "kill"), (2, "kill"), (2, "power")):
+            job.move(node)
+            home.must(["python3", f"{THERE}/interrupt_save.py", accident, str(job.pid), "disk/job.ckpt"], 180,
+                      cwd=DIRECTORY)
+            answers(job)
+            home.shell(f"cd {DIRECTORY}; umount disk; mount -o loop /tmp/disk disk", 120)
+            expect(f"files after {accident}", before, work.output("ls -Ai disk"))
+        work.run("mosrestore -I disk/job.ckpt")
+
+
+def silent_tool(cluster):
+    """A job continues when the tool that has frozen it makes no progress, and that save fails."""
+    with workspace(cluster[1]) as work, work.start(LARGE, tty=True) as job:
+        answers(job)
+        argv = ["python3", f"{THERE}/interrupt_save.py", "stop", str(job.pid), "job.ckpt"]
+        with cluster[1].start(argv, cwd=DIRECTORY, tty=True) as tool:
+            tool.expect("^stopped", 120)
+            answers(job)
+            tool.type("\n")
+            succeeds(tool)
+        expect("files", [], cluster[1].list(DIRECTORY))
+
+
+def faults(cluster):
+    """A fault in the kernel's copy of the memory fails the save or the restart cleanly."""
+    home = cluster[1]
+    with workspace(home) as work:
+        with work.start(LARGE, tty=True) as job:
+            answers(job)
+            for node in ("home", 2):
+                job.move(node)
+                home.write(FAULT, "checkpoint-copy 1")
+                work.refuses(f"migrate {job.pid} chkexit -C job.ckpt", 1, f"process {job.pid}")
+                expect("armed faults", 0, points(home)["checkpoint-copy"])
+                answers(job)
+        with saved_copier(work):
+            home.write(FAULT, "restart-copy 1")
+            work.refuses("mosrestore job.ckpt", REFUSED, "process")
+            expect("armed faults", 0, points(home)["restart-copy"])
+
+
+def fuzz(cluster):
+    """The kernel survives mutated frames on /proc/PID/image."""
+    with workspace(cluster[1]) as work:
+        work.run(f"python3 {THERE}/image_fuzz.py {seed()} 300", seconds=600)
+
+
+def register():
+    """Register the scenarios."""
+    single("checkpoint/unsavable", unsavable, slow=True)
+    single("checkpoint/damaged", damaged)
+    single("checkpoint/rights", rights)
+    single("checkpoint/full-disk", full_disk, slow=True)
+    single("checkpoint/interrupted", interrupted, slow=True, debug=True)
+    single("checkpoint/silent-tool", silent_tool, slow=True, idle=True)
+    single("checkpoint/faults", faults, slow=True, debug=True)
+    single("checkpoint/fuzz", fuzz, slow=True, debug=True)
