@@ -89,6 +89,13 @@ fn finish(process: &Process, request: &FreezeRequest, result: Result<(), FreezeE
     process.end_freeze();
 }
 
+/// Fails the request to freeze, if there is one, because the process cannot return home for it.
+pub(crate) fn refuse(process: &Process, error: MigrationError) {
+    if let Some(request) = process.begin_freeze() {
+        finish(process, &request, Err(error.into()));
+    }
+}
+
 /// Serves the request to freeze, if there is one, in the leader of a process that runs at home.
 /// If the tool loads an image, the process is held afterwards and the request is still pending.
 #[inline(never)]

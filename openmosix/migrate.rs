@@ -255,6 +255,11 @@ fn restart(state: &TaskState, regs: &mut Regs<'_>) -> bool {
         let _ = thread.end_unfinished();
         return true;
     }
+    if signal::stop_pending() {
+        // A stopped thread must not make the call. It returns here after `SIGCONT`.
+        sys::task::raise_resume();
+        return true;
+    }
     if !thread.has_unfinished() {
         regs.make_rewound_call();
         return true;

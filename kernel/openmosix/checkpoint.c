@@ -245,8 +245,12 @@ int openmosix_queue_signal(const void *raw, bool shared)
 /* Slow path of openmosix_divert_signal(). Only kill() and its equivalents request checkpoints. */
 bool __openmosix_divert_signal(int sig, const struct kernel_siginfo *info, struct task_struct *task)
 {
-	return sig && info > SEND_SIG_PRIV && info->si_code == SI_USER && in_task() &&
-	       openmosix_divert_kill(sig, task);
+	if (!sig || info == SEND_SIG_PRIV || (info != SEND_SIG_NOINFO && info->si_code != SI_USER))
+		return false;
+	/* The parent death signal has no siginfo either, and is sent with interrupts disabled. */
+	if (!in_task() || irqs_disabled() || (current->flags & (PF_EXITING | PF_KTHREAD)))
+		return false;
+	return openmosix_divert_kill(sig, task);
 }
 
 /**

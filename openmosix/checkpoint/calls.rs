@@ -52,7 +52,6 @@ const QUERIES: &[u32] = &[
     __NR_ioprio_get,
     __NR_kcmp,
     __NR_membarrier,
-    __NR_poll,
     __NR_recvfrom,
     __NR_sched_getaffinity,
     __NR_sched_getscheduler,
@@ -88,10 +87,8 @@ const SETUP: &[u32] = &[
     __NR_lseek,
     __NR_madvise,
     __NR_mmap,
-    __NR_mprotect,
     __NR_munmap,
     __NR_openat,
-    __NR_pipe2,
     __NR_prctl,
     __NR_prlimit64,
     __NR_rt_sigtimedwait,
@@ -128,7 +125,7 @@ pub(super) fn run(channel: &Channel, frame: &Frame, may_set_up: bool) -> Result 
         return Err(EPERM);
     }
     // These calls could unmap the window, whose address the tool does not know.
-    let changes_layout = [__NR_mmap, __NR_munmap, __NR_mprotect].contains(&call.nr);
+    let changes_layout = [__NR_mmap, __NR_munmap].contains(&call.nr);
     if call.buffer.len() > MAX_BUFFER || (changes_layout && !call.buffer.is_empty()) {
         return Err(EINVAL);
     }

@@ -182,9 +182,14 @@ impl ReturnedThread {
         signal::pending() && !cpu.is_interrupted() && !cpu.await_futex_next()
     }
 
-    /// Encodes the thread for its migration to another node.
-    pub(crate) fn encode(&mut self, thread: &Arc<ThreadState>) -> Result<ThreadPart> {
-        let is_signalled = self.is_signalled();
+    /// Encodes the thread for its migration to another node. The guest of a process that `is_held`
+    /// asks home before it enters user mode.
+    pub(crate) fn encode(
+        &mut self,
+        thread: &Arc<ThreadState>,
+        is_held: bool,
+    ) -> Result<ThreadPart> {
+        let is_signalled = is_held || self.is_signalled();
         self.thread.task.set_signalled(is_signalled);
         self.thread.to_part(thread)
     }

@@ -106,7 +106,9 @@ pub(super) fn run(
         signal::end_call_mask();
     }
     let end = match place {
-        NewPlace::Unchanged => return resume_guest(deputy, &stopped).map(|()| None),
+        NewPlace::Unchanged => {
+            return resume_guest(state.process(), deputy, &stopped).map(|()| None)
+        }
         // The guest cannot continue on its stale copy of the memory.
         NewPlace::Home => DeputyEnd::Returned(stopped.image.map_err(|_| ENOMEM)?),
         NewPlace::Node(next) => {
@@ -124,11 +126,12 @@ pub(super) fn run(
 }
 
 /// Lets the guest continue as if it had never been stopped.
-fn resume_guest(deputy: &Deputy, stopped: &QuiescedThread) -> Result {
+fn resume_guest(process: &Process, deputy: &Deputy, stopped: &QuiescedThread) -> Result {
     if stopped.restarts_at_home {
         deputy.hold();
     }
-    if stopped.vote == Vote::Anywhere && stopped.image.as_ref().is_ok_and(|it| it.is_signalled()) {
+    let is_signalled = || stopped.image.as_ref().is_ok_and(|it| it.is_signalled());
+    if process.is_held() || (stopped.vote == Vote::Anywhere && is_signalled()) {
         deputy.stream().send(0, &Pause {})?;
     }
     deputy.defer_pause(stopped.since);
@@ -149,7 +152,7 @@ fn migrate(state: &TaskState, deputy: &Deputy, stopped: &mut QuiescedThread) -> 
         // The window is not part of the image, but would count towards `RLIMIT_AS`.
         deputy.close_window();
         if image
-            .encode(state.thread())
+            .encode(state.thread(), process.is_held())
             .and_then(|part| process.threads().add_part(round, part))
             .is_err()
         {
@@ -209,9 +212,10 @@ fn start_return(process: &Process, stopped: &QuiescedThread) -> Timer {
     timer
 }
 
-/// Records a failed return. The due request fails with it, or it would be retried at once.
+/// Records a failed return. The due requests fail with it, or they would be retried at once.
 fn fail_return(process: &Process, timer: Timer, error: MigrationError) {
     drop(process.begin_request(|_| true));
+    checkpoint::refuse(process, error);
     process.failed(timer, error);
 }
 

@@ -7,9 +7,11 @@
 
 use crate::{
     limits,
+    link::fatal_signal_pending,
     sys::{
         checkpoint::{
             descends_from,
+            exec_id,
             has_same_owner,
             is_same_process,
             notify, //
@@ -37,7 +39,9 @@ use kernel::{
 };
 
 /// The maximum number of subscriptions on this node, which bounds the cost of `kill()`.
-const MAX_SUBSCRIPTIONS: usize = 1024;
+const MAX_SUBSCRIPTIONS: usize = 4096;
+/// The maximum number of subscriptions of one user.
+const MAX_PER_USER: usize = 1024;
 /// Milliseconds between checks whether the supervisor has ended the job.
 const POLL_MS: u32 = 20;
 
@@ -45,6 +49,9 @@ const POLL_MS: u32 = 20;
 struct SubscriptionEntry {
     target: ARef<Task>,
     subscriber: ARef<Task>,
+    /// A later program of the subscriber may have privileges, and is not notified.
+    exec_id: u64,
+    user: bindings::uid_t,
     event: Subscribe,
 }
 
@@ -62,7 +69,8 @@ pub(crate) fn start() -> Result {
 
 fn find(wanted: impl Fn(&SubscriptionEntry) -> bool) -> Option<Arc<SubscriptionEntry>> {
     let list = SUBSCRIPTIONS.as_ref()?.lock();
-    list.iter().rfind(|entry| wanted(entry)).cloned()
+    let is_valid = |entry: &SubscriptionEntry| exec_id(&entry.subscriber) == entry.exec_id;
+    list.iter().rfind(|it| wanted(it) && is_valid(it)).cloned()
 }
 
 /// A subscription of the current process, which ends on drop.
@@ -73,7 +81,7 @@ impl Subscription {
     ///
     /// # Errors
     ///
-    /// `EINVAL` for an invalid signal, or one that cannot be caught. `ENOSPC` if the list is full.
+    /// `EINVAL` for an invalid signal, or one that cannot be caught. `ENOSPC` at a limit.
     pub(crate) fn new(target: ARef<Task>, event: Subscribe) -> Result<Self> {
         let is_catchable = |number| {
             (1..=signal::COUNT as u32).contains(&number)
@@ -85,10 +93,16 @@ impl Subscription {
         let entry = SubscriptionEntry {
             target,
             subscriber: task::current(),
+            exec_id: exec_id(&task::current()),
+            user: task::current().uid().into_raw().val,
             event,
         };
         let entry = Arc::new(entry, GFP_KERNEL)?;
         let mut list = SUBSCRIPTIONS.as_ref().ok_or(ENODEV)?.lock();
+        let is_own = |it: &&Arc<SubscriptionEntry>| it.user == entry.user;
+        if list.iter().filter(is_own).count() >= MAX_PER_USER {
+            return Err(ENOSPC);
+        }
         list.push_within_capacity(entry.clone())
             .map_err(|_| ENOSPC)?;
         Ok(Self(entry))
@@ -116,6 +130,10 @@ pub(crate) fn divert(number: u32, task: &Task) -> bool {
 /// Reports that the current process has lost its guest, if an ancestor supervises it. Then waits
 /// until the supervisor has ended the job, so that no other process reacts to the death.
 pub(crate) fn report_loss() {
+    if fatal_signal_pending() {
+        // A signal has ended the process, and its guest with it.
+        return;
+    }
     let me = task::current();
     let Some(entry) = find(|it| it.event.diverted == 0 && descends_from(&me, &it.target)) else {
         return;

@@ -146,6 +146,12 @@ pub(crate) fn is_same_process(task: &Task, other: &Task) -> bool {
     unsafe { (*task.as_ptr()).signal == (*other.as_ptr()).signal }
 }
 
+/// Returns a number that changes whenever `task` executes a program.
+pub(crate) fn exec_id(task: &Task) -> u64 {
+    // SAFETY: The reference keeps the task alive. The kernel writes the field with `WRITE_ONCE()`.
+    unsafe { core::ptr::read_volatile(&raw const (*task.as_ptr()).self_exec_id) }
+}
+
 /// Sends a signal to the process of `task` on behalf of the kernel. Does not sleep.
 pub(crate) fn notify(task: &Task, signal: u32) {
     let privileged = core::ptr::without_provenance_mut(1);

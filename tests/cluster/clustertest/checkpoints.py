@@ -72,6 +72,46 @@ def in_place(cluster):
             expect("output", "ready\nverified\n", work.output("cat out"))
 
 
+STOPPED = """
+import os, threading
+event = threading.Event()
+threading.Thread(target=event.wait, args=(1000,)).start()
+print("ready", flush=True)
+print(os.read(os.open("fifo", os.O_RDWR), 9), flush=True)
+event.set()
+"""
+
+
+def stopped(cluster):
+    """A stopped job makes no call while it is saved, even with a second SIGSTOP and a migration pending."""
+    home = cluster[1]
+    with workspace(home) as work:
+        work.write("job.py", STOPPED)
+        with work.start("mkfifo fifo; exec python3 job.py >out") as job:
+            work.until("out", "ready")
+            home.until(f"/proc/{job.pid}/syscall", "^0 0x3 ")
+            work.run(f"kill -STOP {job.pid}")
+            home.until(f"/proc/{job.pid}/status", r"^State:\s*T")
+            work.run(f"printf data >fifo; kill -STOP {job.pid}; migrate -n {job.pid} 2")
+            work.save(job.pid, "checkpoint")
+            for thread in home.list(f"/proc/{job.pid}/task"):
+                home.until(f"/proc/{thread}/status", r"^State:\s*T")
+            expect("data in the FIFO", "data", work.output("timeout 60 head -c 4 fifo"))
+        work.run("mosrestore job.ckpt")
+        expect("output", "ready\nb'data'\n", work.output("cat out"))
+
+
+def rollback(cluster):
+    """Overwritten and write-protected outputs roll back, an inherited lock stays, and no note gets in between."""
+    job = f"exec 3>status 4>sealed; chmod 444 sealed; echo one | tee /dev/fd/3; {GATE}; echo two >&4; " \
+          "echo over >status; echo two"
+    with workspace(cluster[1]) as work:
+        work.run(f"""exec 9>lock; flock 9; {{ bash -c '{job}' </dev/null &
+            until [ -s status ]; do sleep 0.2; done
+            migrate $! checkpoint -C job.ckpt >/dev/null; touch go; wait; mosrestore job.ckpt; }} >out 2>&1""")
+        expect("files", "one\ntwo\nover\ntwo\n444\n", work.output("cat out status sealed; stat -c %a sealed"))
+
+
 POOL = """
 import multiprocessing, os, time
 def work(seed):
@@ -258,6 +298,8 @@ def register():
         add(f"checkpoint/resources-{name}", f"Resources of every kind survive a checkpoint ({name})",
             functools.partial(resources, node), cpus=2, slow=not node, debug=True)
     single("checkpoint/in-place", in_place, debug=True)
+    single("checkpoint/stopped", stopped, debug=True)
+    single("checkpoint/rollback", rollback)
     add("checkpoint/reboot", "xz -T4, a process pool, a pipeline and make -j restart after a reboot",
         functools.partial(reboot, ("xz", "pool", "pipeline", "make")), slow=True)
     add("packaged/java-checkpoint", "Java restarts after a reboot",

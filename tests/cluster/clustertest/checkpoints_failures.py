@@ -24,8 +24,10 @@ UNSAVABLE = {
     "kept = os.openpty()": "descriptor 3: /dev/.*ptmx is the master of a pseudoterminal",
     "kept = libc.inotify_init()": "descriptor 3: inotify cannot be saved",
     "kept = open('/proc/self/stat')": r"descriptor 3: /proc/\d+/stat describes a process",
-    "libc.mlockall(1)": "locked",
+    "libc.mlock(libc.mlock, 1)": "locked",
     "s = socket.create_server(('127.0.0.1', 0)); kept = socket.create_connection(s.getsockname())": "descriptor 4",
+    "s = socket.create_server(('127.0.0.1', 0)); kept = socket.create_connection(s.getsockname())\n"
+    "kept.shutdown(socket.SHUT_WR); s.accept()[0].close(); kept.recv(1)": "descriptor 4",
     "key = libc.shmget(0, 4096, 0o600); libc.shmat(key, 0, 0); libc.shmctl(key, 0, 0)": "System V shared memory",
 }
 
@@ -76,7 +78,7 @@ def damaged(cluster):
             work.refuses("printf 'one\\nTWO\\n' >in; mosrestore job.ckpt", REFUSED, "input file .*/in has changed")
             expect("obstacles", [True], [it["can_force"] for it in work.describe()["obstacles"]])
         work.run("mosrestore -f job.ckpt")
-        expect("output, and the newer one that was kept", "one\nTWO\none\ntwo\n", work.output("cat out job.ckpt.out.1"))
+        expect("output, and the part that was kept", "one\nTWO\ntwo\n", work.output("cat out job.ckpt.out.1"))
 
 
 def rights(cluster):

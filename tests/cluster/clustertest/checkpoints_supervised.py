@@ -64,7 +64,7 @@ def never(cluster):
                 expect("exit status", -9, job.finish()["status"])
             finally:
                 restore(cluster, "cut")
-        work.run("touch go; mosrestore job.ckpt", 7)
+        work.run("touch go; mosrun -A 10 -C job.ckpt mosrestore job.ckpt", 7)
         work.run("seq $(wc -l <out) | cmp - out")
 
 
@@ -74,11 +74,13 @@ def transparent(cluster):
         report = "grep -E '^Sig(Blk|Ign)' /proc/self/status"
         expect("signal state", work.output(report), work.output(f"mosrun -A 10 -C job.ckpt {report}"))
         work.run("mosrun -A 10 -C other.ckpt no-such-program", 127)
+        work.run("env --ignore-signal=CHLD mosrun -A 10 -C other.ckpt false", 1)
+        work.run("env --ignore-signal=CHLD mosrestore other.ckpt", 1)
         with work.start("exec mosrun -A 10 -C job.ckpt sh -c 'echo ready; exec sleep 1000'") as job:
             job.expect("ready", 120)
             work.run(f"kill {job.pid}")
             expect("exit status", -15, job.finish()["status"])
-        expect("checkpoints", "job.ckpt\njob.ckpt.old1\n", work.output("ls"))
+        expect("checkpoints", "job.ckpt\njob.ckpt.old1\nother.ckpt\n", work.output("ls"))
 
 
 def register():

@@ -103,9 +103,10 @@ def queues():
 
 def timers():
     signal.setitimer(signal.ITIMER_REAL, 50000, 7)
+    signal.setitimer(signal.ITIMER_VIRTUAL, 0, 9)
     yield
     left, interval = signal.getitimer(signal.ITIMER_REAL)
-    assert 0 < left < 50000 and interval == 7
+    assert 0 < left < 50000 and interval == 7 and signal.getitimer(signal.ITIMER_VIRTUAL) == (0, 9)
 
 
 def main():

@@ -219,7 +219,9 @@ impl Image {
     pub(crate) fn subscribe(pid: u32, diverted: u32, notice: i32) -> Result<Self> {
         let image = Self::open(pid).about(format_args!("process {pid}"))?;
         match image.send(&Subscribe { notice: notice as u32, diverted }) {
-            Err(error) if error.is(libc::ENOSPC) => refuse!("this node watches too many jobs"),
+            Err(error) if error.is(libc::ENOSPC) => {
+                refuse!("this user or this node watches too many jobs")
+            }
             sent => sent.map(|()| image),
         }
     }

@@ -30,6 +30,12 @@ pub(crate) fn link(pid: u32, file: impl std::fmt::Display) -> Result<PathBuf> {
     fs::read_link(&path).about(path.display())
 }
 
+/// Returns the file name of the program that a process runs.
+pub(crate) fn program(pid: u32) -> Option<String> {
+    let name = link(pid, "exe").ok()?.file_name()?.to_string_lossy().into_owned();
+    Some(name.trim_end_matches(" (deleted)").into())
+}
+
 /// Returns the entries of a directory whose names are numbers, in ascending order.
 pub(crate) fn numbered(directory: impl Into<PathBuf>) -> Result<Vec<u32>> {
     let directory = directory.into();

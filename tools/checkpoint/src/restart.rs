@@ -47,6 +47,8 @@ pub struct Options {
     pub substitutes: Vec<(u32, PathBuf)>,
     /// Whether to restart although files have changed or are in use.
     pub force: bool,
+    /// Whether `mosrun -A` restarts the job, which may itself have deleted an input since the save.
+    pub is_supervised: bool,
 }
 
 /// A line that a helper sends to `mosrestore`.

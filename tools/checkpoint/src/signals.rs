@@ -33,6 +33,8 @@ impl Signals {
         let mut set = SigSet::all();
         except.iter().for_each(|signal| set.remove(*signal));
         set.thread_block()?;
+        // The caller may have ignored this signal, which would discard the status of each child.
+        signal_hook::flag::register(libc::SIGCHLD, Default::default())?;
         Ok(Self(SignalFd::with_flags(&set, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?))
     }
 

@@ -114,8 +114,14 @@ impl Supervision {
             protection: Err("it has no checkpoint"),
             restarts: 0,
         };
-        supervisor.save();
-        signals::send(child as i32, Signal::SIGCONT);
+        if proc::program(child).is_some_and(|name| name == "mosrestore") {
+            // The job is the one that this program restarts.
+            signals::send(child as i32, Signal::SIGCONT);
+            supervisor.save();
+        } else {
+            supervisor.save();
+            signals::send(child as i32, Signal::SIGCONT);
+        }
         let mut due = Instant::now() + self.interval;
         loop {
             supervisor.take_signals();
@@ -138,7 +144,7 @@ impl Supervision {
         }
     }
 
-    /// Moves an existing checkpoint aside. It may hold weeks of work of an earlier run.
+    /// Gives an existing checkpoint a second name. It may hold weeks of work of an earlier run.
     fn keep_previous(&self, observer: &mut dyn Observer) -> Result<()> {
         if self.file.symlink_metadata().is_ok() {
             let name = |number: u64| {
@@ -148,9 +154,11 @@ impl Supervision {
             };
             let old =
                 (1..).map(name).find(|path| path.symlink_metadata().is_err()).unwrap_or_default();
-            std::fs::rename(&self.file, &old).about(self.file.display())?;
+            std::fs::hard_link(&self.file, &old)
+                .or_else(|_| std::fs::copy(&self.file, &old).map(drop))
+                .about(self.file.display())?;
             observer.note(&format!(
-                "the previous {} is now {}",
+                "the previous {} is kept as {}",
                 self.file.display(),
                 old.display()
             ));
@@ -203,8 +211,8 @@ fn take_signals(
 }
 
 impl Supervisor<'_> {
-    fn take_signals(&self) {
-        take_signals(&self.signals, &self.has_lost, &self.deferred);
+    fn take_signals(&self) -> bool {
+        take_signals(&self.signals, &self.has_lost, &self.deferred)
     }
 
     fn forward_signals(&self) {
@@ -272,6 +280,9 @@ impl Supervisor<'_> {
         self.take_signals();
         self.has_lost.set(false);
         let file = self.options.file.display();
+        if self.take_signals() {
+            refuse!("a process has lost its node; continue the job with mosrestore {file}");
+        }
         if self.restarts == MAX_RESTARTS {
             refuse!(
                 "the job has lost a node again after {MAX_RESTARTS} restarts; continue it with mosrestore {file}"
@@ -281,7 +292,7 @@ impl Supervisor<'_> {
         self.observer.note(&format!("a process has lost its node; the job restarts from {file}"));
         let program = std::env::current_exe()?.with_file_name("mosrestore");
         self.child = Command::new(&program)
-            .arg("--")
+            .args(["--supervised", "--"])
             .arg(&self.options.file)
             .spawn()
             .about(program.display())?

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! `migrate`: move a process to another node or back home, or save its job to a checkpoint.
 
+use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -133,6 +134,12 @@ impl Migrate {
         let request =
             Request { pid: self.pid, file: &file, afterwards, is_cancelled: &is_cancelled };
         let saved = save::save(&request, &mut Progress::new("migrate", "saving"))?;
+        if saved.has_outside_stream && std::io::stderr().is_terminal() {
+            say(
+                "migrate",
+                "the job has a pipe or socket to the outside; mosrestore replaces it with its own stream",
+            );
+        }
         self.json.print("checkpoint", &saved, || format!("{}\n", saved.file))
     }
 

@@ -47,6 +47,10 @@ pub struct Mosrestore {
     #[arg(short, long)]
     force: bool,
 
+    /// Used by mosrun -A: create missing inputs, and share logs with other programs
+    #[arg(long, hide = true)]
+    supervised: bool,
+
     #[command(flatten)]
     json: Json,
 
@@ -70,7 +74,12 @@ impl Program for Mosrestore {
     fn run(self, system: &System) -> Result<()> {
         let checkpoint = Checkpoint::open(&self.file)?;
         restart::become_owner(&checkpoint)?;
-        let options = Options { path: self.file, substitutes: self.open, force: self.force };
+        let options = Options {
+            path: self.file,
+            substitutes: self.open,
+            force: self.force,
+            is_supervised: self.supervised,
+        };
         if self.info {
             return info::show(&checkpoint, &options, &self.json);
         }

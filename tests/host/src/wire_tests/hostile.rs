@@ -13,6 +13,8 @@ fn unit_of_rest(kind: Kind) -> Option<usize> {
             Some(1)
         }
         Kind::Bytes | Kind::Writes | Kind::Operation | Kind::Outcome | Kind::HostName => Some(1),
+        Kind::BackingData | Kind::RemoteCall | Kind::CallResult | Kind::Failure => Some(1),
+        Kind::SharedSignals | Kind::HomeState => Some(48),
         Kind::Vmas => Some(80),
         Kind::Gossip => Some(88),
         _ => None,

@@ -119,10 +119,10 @@ pub(crate) fn countdown(bytes: &[u8], unit: u64) -> Countdown {
     Countdown { interval: time(0), left: time(2) }
 }
 
-/// The inverse of [`countdown`]. A periodic timer that has expired shows no time left until its
-/// signal is taken, and continues with a full period.
-pub(crate) fn setting(countdown: Countdown, unit: u64) -> Vec<u8> {
+/// The inverse of [`countdown`]. A periodic timer without time left continues with a full period
+/// if it `has_expired`, and is otherwise disarmed.
+pub(crate) fn setting(countdown: Countdown, unit: u64, has_expired: bool) -> Vec<u8> {
     let Countdown { left, interval } = countdown;
-    let times = [interval, if left == 0 { interval } else { left }];
+    let times = [interval, if left == 0 && has_expired { interval } else { left }];
     words(times.map(|time| [time / SECOND, time % SECOND / unit]).as_flattened())
 }

@@ -7,7 +7,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, FileType, MemfdFlags, Mode, OFlags, SealFlags};
+use rustix::fs::{Access, CWD, FileType, MemfdFlags, Mode, OFlags, SealFlags};
 use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags};
 
 use super::Report;
@@ -117,6 +117,8 @@ pub(super) struct Provided {
     /// A tmpfs without a mount point.
     scratch: Option<OwnedFd>,
     created: Vec<PathBuf>,
+    /// The permissions that files get back, once the job has opened them.
+    modes: Vec<(PathBuf, u32)>,
 }
 
 impl Provided {
@@ -128,7 +130,9 @@ impl Provided {
                 Step::Create => {
                     provided.create(checkpoint, file, path.path()).map(|()| path.clone())
                 }
-                Step::Use | Step::RollBack | Step::Share => Ok(path.clone()),
+                Step::Use | Step::RollBack | Step::Share => {
+                    provided.unprotect(file, path.path()).map(|()| path.clone())
+                }
             };
             provided.files.push(place.about(path)?);
         }
@@ -138,6 +142,18 @@ impl Provided {
             provided.pipes.push(place);
         }
         Ok(provided)
+    }
+
+    /// Lets the job open one of its own files again that was write-protected while it was open.
+    fn unprotect(&mut self, file: &File, path: &Path) -> Result<()> {
+        if matches!(file.role, Role::Output | Role::Mutable)
+            && rustix::fs::access(path, Access::WRITE_OK).is_err()
+        {
+            let mode = fs::metadata(path)?.permissions().mode();
+            fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o200))?;
+            self.modes.push((path.into(), mode));
+        }
+        Ok(())
     }
 
     /// Returns a file without a name in memory.
@@ -214,8 +230,8 @@ impl Provided {
         let new =
             fs::File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?;
         self.created.push(path.into());
-        write_back(checkpoint, file, &new)?;
-        Ok(new.set_permissions(fs::Permissions::from_mode(file.mode & 0o777 | 0o600))?)
+        self.modes.push((path.into(), file.mode & 0o777));
+        write_back(checkpoint, file, &new)
     }
 
     fn pipe(&mut self, checkpoint: &Checkpoint, pipe: &Pipe) -> Result<Name> {
@@ -273,6 +289,9 @@ impl Provided {
 
 impl Drop for Provided {
     fn drop(&mut self) {
+        for (path, mode) in &self.modes {
+            let _ = fs::set_permissions(path, fs::Permissions::from_mode(*mode));
+        }
         for path in self.created.iter().rev() {
             let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
         }
@@ -309,6 +328,9 @@ fn keep(plan: &Plan, path: &Path, mut current: &fs::File, from: u64) -> Result<(
 pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
     let mut due = Vec::new();
     for (file, (path, step)) in checkpoint.manifest.files.iter().zip(&plan.files) {
+        if *step == Step::Share {
+            Report::Note(format!("other programs write to {path} too, so the job's output since the checkpoint may appear twice")).send();
+        }
         if *step == Step::RollBack {
             let current =
                 fs::File::options().read(true).write(true).open(path.path()).about(path)?;

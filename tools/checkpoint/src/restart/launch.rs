@@ -152,7 +152,8 @@ pub fn restart(
     drop((init, streams));
     socket.write_all(&serde_json::to_vec(&plan).map_err(io::Error::from)?)?;
     socket.shutdown(std::net::Shutdown::Write)?;
-    StandIn { init: child, main, is_running: false, lent_terminal: None }
+    let is_quiet = plan.owns_standard_error();
+    StandIn { init: child, main, is_quiet, is_running: false, lent_terminal: None }
         .wait(socket, &signals, observer)
 }
 
@@ -160,6 +161,8 @@ pub fn restart(
 struct StandIn {
     init: Child,
     main: Identity,
+    /// Whether a note would end up within the job's output.
+    is_quiet: bool,
     is_running: bool,
     /// The controlling terminal, while the job's own group is in the foreground.
     lent_terminal: Option<fs::File>,
@@ -190,6 +193,7 @@ impl StandIn {
                 let line: Vec<u8> = unread.drain(..=end).collect();
                 match serde_json::from_slice(&line).map_err(io::Error::from)? {
                     Report::Progress { done, total } => observer.progress(done, total),
+                    Report::Note(_) if self.is_quiet => {}
                     Report::Note(text) => observer.note(&Error::new(text).to_string()),
                     Report::Failed(text) => {
                         // The processes of the job end with init.

@@ -100,7 +100,8 @@ impl Creator<'_> {
 
     fn add(&mut self, index: usize, Open { flags, kind }: &Open) -> Result<()> {
         let (parent, flags) = (self.parent, *flags as i32);
-        let stream = |number: u32| self.plan.inherited[number as usize] as u32;
+        let stream =
+            |number: u32| self.plan.inherited.get(number as usize).map_or(number, |it| *it as u32);
         let number = match kind {
             OpenKind::File { file, position } => {
                 let (name, step) = &self.plan.files[*file];
@@ -177,7 +178,7 @@ impl Creator<'_> {
             SYS_timerfd_settime,
             number,
             flags,
-            Arg::Data(&setting(countdown, 1)),
+            Arg::Data(&setting(countdown, 1, ticks != 0)),
             0
         )?;
         if ticks != 0 {

@@ -6,7 +6,6 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind};
-use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -18,6 +17,7 @@ use super::files::{Match, compare};
 use crate::error::{Context, Result, refuse};
 use crate::holders::{Holder, Holders, ancestors, describe};
 use crate::manifest::{File, Manifest, Name, OpenKind, Processor, Role};
+use crate::proc::{self, Fields};
 use crate::store::Checkpoint;
 
 /// The treatment of one file.
@@ -41,7 +41,7 @@ pub(super) struct Plan {
     pub(super) checkpoint: Name,
     /// The path and the treatment of each file of the manifest.
     pub(super) files: Vec<(Name, Step)>,
-    /// The descriptions for which the job gets a standard stream of the caller, with its number.
+    /// The descriptions for which the job gets a descriptor of the caller, with its number.
     pub(super) streams: BTreeMap<usize, u32>,
     /// The files that replace outside streams.
     pub(super) redirected: BTreeMap<usize, Name>,
@@ -60,6 +60,7 @@ pub struct Obstacle {
 
 struct Planner<'a> {
     checkpoint: &'a Checkpoint,
+    options: &'a Options,
     plan: Plan,
     obstacles: Vec<Obstacle>,
     holders: OnceCell<Holders>,
@@ -81,7 +82,8 @@ pub(super) fn make(checkpoint: &Checkpoint, options: &Options) -> Result<(Plan, 
         files: manifest.files.iter().map(|file| (file.path.clone(), Step::Use)).collect(),
         ..Plan::default()
     };
-    let mut planner = Planner { checkpoint, plan, obstacles: Vec::new(), holders: OnceCell::new() };
+    let mut planner =
+        Planner { checkpoint, options, plan, obstacles: Vec::new(), holders: OnceCell::new() };
     for (number, path) in &options.substitutes {
         planner.substitute(*number, path)?;
     }
@@ -100,16 +102,21 @@ pub(super) fn make(checkpoint: &Checkpoint, options: &Options) -> Result<(Plan, 
     Ok((planner.plan, planner.obstacles))
 }
 
-fn with_streams<T>(look: impl FnOnce([BorrowedFd<'_>; 3]) -> T) -> T {
-    look([io::stdin().as_fd(), io::stdout().as_fd(), io::stderr().as_fd()])
+/// Returns whether the caller has passed `file` as descriptor `number`, opened like `flags`.
+fn is_passed(number: u32, file: &Metadata, flags: u32) -> bool {
+    let own = std::process::id();
+    let mode = |flags: u32| flags as i32 & (libc::O_ACCMODE | libc::O_APPEND);
+    let found = fs::metadata(proc::path(own, format_args!("fd/{number}")));
+    let info = || Fields::read(own, format_args!("fdinfo/{number}"))?.radix("flags", 8);
+    found.is_ok_and(|it| (it.dev(), it.ino()) == (file.dev(), file.ino()))
+        && info().is_ok_and(|it| mode(it as u32) == mode(flags) && it as i32 & libc::O_CLOEXEC == 0)
 }
 
 /// Returns the descriptions of a file, each with the numbers of its descriptors.
 fn descriptions(manifest: &Manifest, index: usize) -> impl Iterator<Item = (usize, u32)> {
     let descriptors = manifest.processes.iter().flat_map(|process| &process.descriptors);
-    let standard = descriptors.filter(|descriptor| descriptor.number <= 2);
     let is_of_file = move |open: usize| matches!(manifest.opens[open].kind, OpenKind::File { file, .. } if file == index);
-    standard.map(|it| (it.open, it.number)).filter(move |(open, _)| is_of_file(*open))
+    descriptors.map(|it| (it.open, it.number)).filter(move |(open, _)| is_of_file(*open))
 }
 
 impl Planner<'_> {
@@ -125,6 +132,12 @@ impl Planner<'_> {
         };
         let path = Name::from(std::path::absolute(path).about(path.display())?);
         match manifest.opens[descriptor.open].kind {
+            OpenKind::File { file, .. } if manifest.files[file].role == Role::Other => {
+                refuse!(
+                    "descriptor {number} of the job is {}, which cannot be replaced",
+                    manifest.files[file].path
+                )
+            }
             OpenKind::File { file, .. }
                 if !matches!(manifest.files[file].role, Role::Deleted | Role::Memory) =>
             {
@@ -197,7 +210,9 @@ impl Planner<'_> {
                 Ok(Step::Use)
             }
             Role::Output | Role::Mutable => {
-                rustix::fs::access(path, Access::READ_OK | Access::WRITE_OK)?;
+                if metadata.uid() != rustix::process::geteuid().as_raw() {
+                    rustix::fs::access(path, Access::READ_OK | Access::WRITE_OK)?;
+                }
                 let found = found()?;
                 self.decide_written(index, file, name, (&metadata, found))
             }
@@ -214,7 +229,7 @@ impl Planner<'_> {
                 refuse!("it is missing; name its new place with -O")
             }
             // Temporary files disappear when the job continues after a save, and with a reboot.
-            Role::Input if !file.is_volatile => {
+            Role::Input if !file.is_volatile && !self.options.is_supervised => {
                 self.add(format_args!("the input file {name} is missing"), true)
             }
             _ if file.full_copy().is_none() => {
@@ -234,11 +249,21 @@ impl Planner<'_> {
     ) -> Result<Step> {
         let is_stream = self.find_streams(index, metadata);
         // The shell that starts the restart may have opened the file for it.
-        let holders = self.holders.get_or_init(|| Holders::scan(&ancestors(std::process::id())));
-        let conflicts = |holder: &Holder| holder.may_write || file.role == Role::Mutable;
+        let holders = self.holders.get_or_init(|| Holders::scan(&Default::default()));
+        let callers = ancestors(std::process::id());
+        let is_caller = |pid| (is_stream || file.role == Role::Output) && callers.contains(&pid);
+        let conflicts = |holder: &Holder| {
+            !is_caller(holder.pid) && (holder.may_write || file.role == Role::Mutable)
+        };
         let user = holders.of((metadata.dev(), metadata.ino())).find(conflicts).map(|it| it.pid);
         match user {
-            Some(_) if is_stream && file.role == Role::Output => return Ok(Step::Share),
+            Some(_)
+                if is_stream
+                    && file.role == Role::Output
+                    && (self.options.is_supervised || self.options.force) =>
+            {
+                return Ok(Step::Share);
+            }
             Some(pid) => {
                 self.add(format_args!("{} has {name} open; end it first", describe(pid)), true)
             }
@@ -246,8 +271,8 @@ impl Planner<'_> {
         }
         let is_repairable = match found {
             Match::Equal | Match::Longer => true,
-            Match::Shorter => file.full_copy().is_some(),
-            Match::Different => false,
+            // The job may have overwritten the file. The newer contents are kept.
+            Match::Shorter | Match::Different => file.full_copy().is_some(),
         };
         if file.role == Role::Output && !is_repairable {
             self.add(
@@ -260,21 +285,14 @@ impl Planner<'_> {
         Ok(if found == Match::Equal { Step::Use } else { Step::RollBack })
     }
 
-    /// Gives the job those standard streams of the caller that are the same file, opened in the same
-    /// way. A script that writes after the job then continues at the job's position.
+    /// Gives the job those descriptors of the caller that are the same file, opened in the same
+    /// way. A script that writes after the job then continues at the job's position, and a lock that
+    /// the job has inherited is still its own.
     fn find_streams(&mut self, index: usize, metadata: &Metadata) -> bool {
         let manifest = &self.checkpoint.manifest;
         let mut is_stream = false;
         for (open, number) in descriptions(manifest, index) {
-            let mode = |flags: u32| flags as i32 & (libc::O_ACCMODE | libc::O_APPEND);
-            let is_same = with_streams(|streams| {
-                let stream = streams[number as usize];
-                rustix::fs::fstat(stream)
-                    .is_ok_and(|it| (it.st_dev, it.st_ino) == (metadata.dev(), metadata.ino()))
-                    && rustix::fs::fcntl_getfl(stream)
-                        .is_ok_and(|it| mode(it.bits()) == mode(manifest.opens[open].flags))
-            });
-            if is_same {
+            if is_passed(number, metadata, manifest.opens[open].flags) {
                 self.plan.streams.entry(open).or_insert(number);
                 is_stream = true;
             }
@@ -284,6 +302,16 @@ impl Planner<'_> {
 }
 
 impl Plan {
+    /// Returns whether standard error is a file in which the job continues at its saved position.
+    pub(super) fn owns_standard_error(&self) -> bool {
+        let Ok(stream) = rustix::fs::fstat(io::stderr()) else { return false };
+        let is_stream =
+            |it: Metadata| it.is_file() && (it.dev(), it.ino()) == (stream.st_dev, stream.st_ino);
+        self.files.iter().any(|(path, step)| {
+            *step != Step::Share && fs::metadata(path.path()).is_ok_and(is_stream)
+        })
+    }
+
     /// Returns an unused path beside the checkpoint for the newer contents of `file`.
     pub(super) fn keep_path(&self, file: &Path) -> PathBuf {
         let name = file.file_name().unwrap_or_default().to_string_lossy();

@@ -207,7 +207,9 @@ fn drop_capabilities(image: &Image, settings: &Settings) -> Result<()> {
 fn start_timers(image: &Image, process: &Process) -> Result<()> {
     for (which, timer) in process.interval_timers.iter().enumerate() {
         if *timer != Default::default() {
-            call!(image, SYS_setitimer, which, Arg::Data(&setting(*timer, 1000)), 0)?;
+            // Only this timer waits for the delivery of its signal, and only it forgets its period.
+            let setting = setting(*timer, 1000, which == libc::ITIMER_REAL as usize);
+            call!(image, SYS_setitimer, which, Arg::Data(&setting), 0)?;
         }
     }
     if process.timers.is_empty() {
@@ -232,17 +234,8 @@ fn start_timers(image: &Image, process: &Process) -> Result<()> {
             Arg::Data(&event),
             Arg::Data(&timer.id.to_le_bytes())
         )?;
-        // Unlike an interval timer, a POSIX timer shows no time left only if it is disarmed.
-        if timer.countdown.left != 0 {
-            call!(
-                image,
-                SYS_timer_settime,
-                timer.id,
-                0,
-                Arg::Data(&setting(timer.countdown, 1)),
-                0
-            )?;
-        }
+        let setting = setting(timer.countdown, 1, false);
+        call!(image, SYS_timer_settime, timer.id, 0, Arg::Data(&setting), 0)?;
     }
     call!(image, SYS_prctl, PR_TIMER_CREATE_RESTORE_IDS, false).map(drop)
 }

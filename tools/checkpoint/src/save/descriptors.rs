@@ -11,7 +11,7 @@ use super::{Attempt, pipes, sockets};
 use crate::error::{Context, Result, refuse};
 use crate::image::{Arg, Image, call};
 use crate::manifest::{
-    Countdown, Descriptor, Lock, LockKind, Open, OpenKind, Pipe, Process, Watch,
+    Countdown, Descriptor, Lock, LockKind, Open, OpenKind, Parent, Pipe, Process, Watch,
 };
 use crate::proc::{self, Fields, FileId};
 use crate::store::Writer;
@@ -20,6 +20,7 @@ const KCMP_FILE: i32 = 0;
 const KCMP_EPOLL_TFD: i32 = 7;
 /// The lowest descriptor in which shells keep a standard stream during a redirection.
 const FIRST_SHELL_COPY: u32 = 10;
+const SHELLS: [&str; 6] = ["bash", "busybox", "dash", "ksh93", "mksh", "zsh"];
 const MQUEUE_MAGIC: i64 = 0x1980_0202;
 const SECRETMEM_MAGIC: i64 = 0x5345_434d;
 /// The file systems whose files the kernel generates.
@@ -58,6 +59,15 @@ impl Found {
     /// Returns "process PID (NAME): descriptor N".
     pub(super) fn name(&self, job: &Job) -> String {
         format!("{}: descriptor {}", job.members[self.member].name, self.number)
+    }
+
+    /// Returns whether a shell keeps a standard stream here during a redirection.
+    fn is_shell_copy(&self, job: &Job, processes: &[Process]) -> bool {
+        let mut descriptors = processes[self.member].descriptors.iter();
+        self.number >= FIRST_SHELL_COPY
+            && descriptors.any(|it| it.number == self.number && it.close_on_exec)
+            && proc::program(job.members[self.member].image.pid)
+                .is_some_and(|it| SHELLS.contains(&&*it))
     }
 
     pub(super) fn access(&self) -> i32 {
@@ -206,30 +216,38 @@ impl Opens {
         processes: &[Process],
     ) -> Result<HashMap<usize, Vec<u32>>> {
         let is_outside = |open: usize| matches!(self.found[open].state, State::Outside { .. });
+        let is_terminal =
+            |open: usize| matches!(self.found[open].state, State::Outside { is_terminal: true });
+        // Only a description that a command of the caller has can come from the caller.
+        let is_callers = |open: usize| {
+            let parent = processes[self.found[open].member].identity.parent;
+            is_terminal(open) || !matches!(parent, Parent::Process(_))
+        };
         let mut streams: HashMap<usize, Vec<u32>> = HashMap::new();
         for process in processes {
             let standard = process.descriptors.iter().take_while(|it| it.number <= 2);
             let new: Vec<_> = standard
-                .filter(|it| is_outside(it.open) && !streams.contains_key(&it.open))
+                .filter(|it| {
+                    is_outside(it.open) && is_callers(it.open) && !streams.contains_key(&it.open)
+                })
                 .collect();
             new.into_iter().for_each(|it| streams.entry(it.open).or_default().push(it.number));
         }
-        for (open, found) in self.found.iter().enumerate().filter(|(open, _)| is_outside(*open)) {
-            if streams.contains_key(&open) {
-                continue;
-            }
-            let is_terminal = matches!(found.state, State::Outside { is_terminal: true });
-            let descriptor =
-                processes[found.member].descriptors.iter().find(|it| it.number == found.number);
-            let is_shell_copy =
-                found.number >= FIRST_SHELL_COPY && descriptor.is_some_and(|it| it.close_on_exec);
-            let fitting: &[u32] = if found.access() == libc::O_RDONLY { &[0] } else { &[1, 2] };
+        let others: Vec<_> = (0..self.found.len())
+            .filter(|it| is_outside(*it) && !streams.contains_key(it))
+            .collect();
+        let is_input = |open: usize| self.found[open].access() == libc::O_RDONLY;
+        for &open in &others {
+            let found = &self.found[open];
+            let fitting: &[u32] = if is_input(open) { &[0] } else { &[1, 2] };
             let free =
                 fitting.iter().find(|number| !streams.values().any(|it| it.contains(number)));
+            let has_rival = others.iter().any(|it| *it != open && is_input(*it) == is_input(open));
+            let is_copy = is_callers(open) && found.is_shell_copy(job, processes);
             let number = match free {
-                Some(number) if is_shell_copy => *number,
+                Some(number) if is_copy && !has_rival => *number,
                 // The program has opened its terminal again, for example as /dev/tty.
-                _ if is_terminal => fitting[fitting.len() - 1],
+                _ if is_terminal(open) => fitting[fitting.len() - 1],
                 _ => refuse!(
                     "{} leads to a process outside the job, or to another machine",
                     found.name(job)

@@ -29,8 +29,9 @@ use crate::wire::{BULK, Kind};
 /// The size up to which an input or output file is copied, so that a restart can compare all of it,
 /// and can create it again.
 const SMALL_FILE: u64 = 16 << 20;
-/// The size up to which a mapped file without code counts as a library.
+/// The size up to which a mapped file without code counts as a library, in these directories.
 const SMALL_LIBRARY: u64 = 64 << 20;
+const PACKAGED: [&str; 5] = ["/usr", "/lib", "/etc", "/opt", "/var/cache"];
 /// The directories that a reboot may clear, in addition to those on tmpfs.
 const VOLATILE: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/dev/shm"];
 const DELETED: &[u8] = b" (deleted)";
@@ -114,6 +115,12 @@ impl Used {
         }
     }
 
+    /// Returns whether a mapped file belongs to a package, like the data of a locale.
+    fn is_library_data(&self) -> bool {
+        self.file.size <= SMALL_LIBRARY
+            && PACKAGED.iter().any(|it| self.file.path.path().starts_with(it))
+    }
+
     fn role(&self) -> Role {
         match self {
             _ if self.is_kernels || self.file.mode & libc::S_IFMT != libc::S_IFREG => Role::Other,
@@ -121,7 +128,7 @@ impl Used {
             Self { is_unlinked: true, .. } => Role::Deleted,
             Self { is_rewritten: true, .. } => Role::Mutable,
             Self { is_written: true, .. } => Role::Output,
-            Self { is_open: false, .. } if self.is_executed || self.file.size <= SMALL_LIBRARY => {
+            Self { is_open: false, .. } if self.is_executed || self.is_library_data() => {
                 Role::Program
             }
             _ => Role::Input,

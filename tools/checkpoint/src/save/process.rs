@@ -31,10 +31,11 @@ pub(super) fn describe(job: &Job, index: usize, files: &mut Files) -> Result<Pro
     let member = &job.members[index];
     let (image, pid) = (&member.image, member.image.pid);
     let command = proc::text(pid, "cmdline")?.replace('\0', " ");
+    let pending_signals = member.status.radix("ShdPnd", 16)?;
     let mut process = Process {
         identity: member.identity,
         command: command.trim_end().chars().take(COMMAND_LENGTH).collect(),
-        is_stopped: member.frozen.stopped != 0,
+        is_stopped: member.frozen.stopped != 0 || pending_signals >> (libc::SIGSTOP - 1) & 1 != 0,
         placement: placement(member)?,
         directory: directory(pid)?.into(),
         settings: settings(member)?,

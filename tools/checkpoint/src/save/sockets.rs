@@ -48,11 +48,12 @@ const OPTIONS: [(i32, i32); 29] = [
     (IPPROTO_TCP, libc::TCP_NODELAY),
 ];
 /// The size of the largest address and option.
-const ROOM: usize = 128;
+const ROOM: usize = 144;
 /// The most data that one read of a queue returns.
 const PEEK_SIZE: usize = MAX_BUFFER - 8;
 const TCP_CLOSE: u8 = 7;
-const TCP_LISTEN: u8 = 10;
+/// The word of `struct tcp_info` that counts the segments sent and received.
+const TCP_SEGMENTS: usize = 17;
 
 /// A socket of a frozen process.
 pub(crate) struct Remote<'a>(pub(crate) &'a Image, pub(crate) u32);
@@ -194,10 +195,10 @@ fn describe(
     let is_named = |address: &[u8]| address.len() > size_of::<libc::sa_family_t>();
     let is_bound = match family.map(|number| number as i32) {
         [libc::AF_INET | libc::AF_INET6, _, IPPROTO_TCP] => {
-            if !matches!(
-                socket.option(IPPROTO_TCP, libc::TCP_INFO)?.first(),
-                Some(&(TCP_CLOSE | TCP_LISTEN))
-            ) {
+            let info = socket.option(IPPROTO_TCP, libc::TCP_INFO)?;
+            // A connection that has ended may have left data or an error behind.
+            let is_unused = info.first() == Some(&TCP_CLOSE) && word_at(&info, TCP_SEGMENTS) == 0;
+            if !is_unused && !is_listening {
                 return Ok(None);
             }
             !crate::store::is_zero(&address[2..])

@@ -18,8 +18,11 @@ const RESTART_BLOCK: i64 = -516;
 const MASK_SIZE: usize = 1024;
 const IOPRIO_WHO_PROCESS: i32 = 1;
 
+/// Returns the signals without `SIGSTOP`, which cannot wait in a process that is being loaded.
+/// `Process::is_stopped` stands for it.
 pub(super) fn pending(queued: QueuedSignals<'_>) -> Vec<Bytes> {
-    queued.iter().flatten().map(|info| Bytes(info.into())).collect()
+    let is_stop = |info: &[u8]| info.starts_with(&libc::SIGSTOP.to_le_bytes());
+    queued.iter().flatten().filter(|info| !is_stop(info)).map(|info| Bytes(info.into())).collect()
 }
 
 /// Makes the registers repeat an interrupted call. The kernel has done so for a thread at home.

@@ -57,11 +57,6 @@ struct Roots {
     reaper: Option<(u32, u32)>,
 }
 
-fn program(pid: u32) -> Option<String> {
-    let name = proc::link(pid, "exe").ok()?.file_name()?.to_string_lossy().into_owned();
-    Some(name.trim_end_matches(" (deleted)").into())
-}
-
 /// Returns the anonymous pipe behind a descriptor.
 fn pipe(pid: u32, number: u32) -> Option<PathBuf> {
     let target = proc::link(pid, format_args!("fd/{number}")).ok();
@@ -78,11 +73,11 @@ impl Roots {
         let is_named = |pid: &u32, name: &str| proc::text(*pid, "comm").is_ok_and(|it| it == name);
         let child = |pid, name| proc::children(pid).into_iter().find(|it| is_named(it, name));
         let Ok(stat) = Stat::read(pid) else { refuse!("no such process: {pid}") };
-        match program(pid).as_deref() {
+        match proc::program(pid).as_deref() {
             _ if stat.is_zombie() => refuse!("process {pid} has exited"),
             Some("mosrun") => {
                 let first = *proc::children(pid).first().ok_or_else(starting)?;
-                if program(first).as_deref() == Some("mosrestore") {
+                if proc::program(first).as_deref() == Some("mosrestore") {
                     return Self::find(first);
                 }
                 Ok(Self { started: vec![first], reaper: Some((pid, first)) })
@@ -143,7 +138,12 @@ fn freeze(pid: u32, request: &Request<'_>) -> Result<Option<(Image, Frozen)>> {
             begin = Instant::now();
         }
         if begin.elapsed() > FREEZE_TIME {
-            return Err(Error::transient("it is blocked in a call that cannot be interrupted"));
+            return Err(match proc::text(pid, "where") {
+                Ok(node) if node != "0" => {
+                    Error::transient(format_args!("it does not respond on node {node}"))
+                }
+                _ => Error::transient("it is blocked in a call that cannot be interrupted"),
+            });
         }
         request.check_cancelled()
     };

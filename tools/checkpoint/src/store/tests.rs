@@ -21,7 +21,13 @@ fn manifest() -> Manifest {
         ..Process::default()
     };
     let file = File { path: b"/program".to_vec().into(), role: Role::Other, ..File::default() };
-    Manifest { caller: 2, main: 7, processes: vec![process], files: vec![file], ..Manifest::default() }
+    Manifest {
+        caller: 2,
+        main: 7,
+        processes: vec![process],
+        files: vec![file],
+        ..Manifest::default()
+    }
 }
 
 /// Writes a checkpoint whose process has `memory`.
@@ -115,4 +121,14 @@ fn inconsistent_manifests_are_refused() {
 fn too_many_processes_are_refused() {
     let text = refusal(|it| it["processes"] = vec![it["processes"][0].clone(); 4097].into());
     assert_eq!(text, "the job has more than 4096 processes");
+}
+
+#[test]
+fn other_files_are_not_replaced() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    assert!(Writer::create(file.path()).is_ok());
+    fs::write(file.path(), "results").unwrap();
+    assert!(
+        Writer::create(file.path()).is_err_and(|it| it.to_string().contains("not a checkpoint"))
+    );
 }

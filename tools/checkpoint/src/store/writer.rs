@@ -2,6 +2,7 @@
 //! Writes a checkpoint, which replaces the previous one only when it is complete and on the disk.
 
 use std::fs::{self, File};
+use std::io::Read;
 use std::num::NonZeroU64;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
@@ -36,8 +37,16 @@ fn directory_of(path: &Path) -> &Path {
 impl Writer {
     /// Creates the file in the directory of `target`.
     pub(crate) fn create(target: &Path) -> Result<Self> {
-        if fs::symlink_metadata(target).is_ok_and(|it| !it.is_file() && !it.is_symlink()) {
+        if fs::metadata(target).is_ok_and(|it| !it.is_file()) {
             refuse!("{} exists, and is not a regular file", target.display());
+        }
+        let target =
+            &fs::canonicalize(target).ok().filter(|_| target.is_symlink()).unwrap_or(target.into());
+        let mut head = Vec::new();
+        let read = File::open(target)
+            .and_then(|it| it.take(INTERPRETER.len() as u64).read_to_end(&mut head));
+        if read.map_or(target.exists(), |_| !INTERPRETER.as_bytes().starts_with(&head)) {
+            refuse!("{} exists, and is not a checkpoint; choose another name", target.display());
         }
         let directory = directory_of(target);
         let unique = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();

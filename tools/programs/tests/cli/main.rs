@@ -2,8 +2,8 @@
 //! The programs as their users meet them: output, messages, exit status.
 
 mod awk;
-mod checkpoints;
 mod cache;
+mod checkpoints;
 mod complete;
 mod docs;
 mod migrate;
