@@ -577,13 +577,9 @@ pub(crate) unsafe extern "C" fn openmosix_image_open(
     mm: *mut bindings::mm_struct,
 ) -> *mut c_void {
     // SAFETY: By the safety requirements.
-    let (task, mm) = unsafe {
-        (
-            &*task.cast(),
-            AddressSpace::from_raw(NonNull::new_unchecked(mm)),
-        )
-    };
-    sys::image_file::into_private_data(ImageFile::open(task, &mm))
+    let mm = unsafe { AddressSpace::from_raw(NonNull::new_unchecked(mm)) };
+    // SAFETY: By the safety requirements.
+    sys::image_file::into_private_data(ImageFile::open(unsafe { &*task.cast() }, &mm))
 }
 
 /// C: `openmosix_divert_kill()`. In `kill()`; does not sleep.

@@ -2,7 +2,7 @@
 
 //! Replaces the state of the current process with an image from a tool.
 //!
-//! The tool creates the mappings and all other resources with [calls](super::calls). The frames
+//! The tool creates the mappings and all other resources with [`calls`]. The frames
 //! are those of a save. A `HomeState` frame follows each `Thread` frame, and the current thread's
 //! pair is the last one. New tasks get the next free id, which the owner of the pid namespace can
 //! set.

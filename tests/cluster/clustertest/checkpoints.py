@@ -20,7 +20,7 @@ exit $status
 """
 
 # The probes of the matrix whose state can be saved, and those of them that `make test` runs.
-PROBES = ("avx", "pipe", "parts", "sleep", "siginfo", "restart", "altstack", "sigmask", "timers", "cputime",
+PROBES = ("avx", "pipe", "sleep", "siginfo", "restart", "altstack", "sigmask", "timers", "cputime",
           "mapfile", "shared", "family", "model", "heap", "stack", "fork")
 QUICK_PROBES = ("avx", "pipe", "timers", "family")
 
@@ -195,6 +195,29 @@ def other_node(cluster):
         other.run("{ seq 40000; echo user; } | cmp - out")
 
 
+PART = """
+import os, sys, time
+data = os.urandom(1 << 20) * int(sys.argv[1])
+print("ready", flush=True)
+while not os.path.exists("go"):
+    time.sleep(0.2)
+print(data[:1 << 20] == data[-1 << 20:])
+"""
+
+
+def larger_than_home(cluster):
+    """A job that has more memory than its home node is saved and restarted."""
+    home = cluster[1]
+    megabytes = int(home.read("/proc/meminfo").split()[1]) * 55 // 100 >> 10
+    with workspace(home) as work:
+        work.write("part.py", PART)
+        with work.start(f"for node in 2 3; do mosrun -$node python3 part.py {megabytes} & done >out; wait") as job:
+            work.until("out", "ready\nready", 600)
+            work.run(f"migrate {job.pid} chkexit -C job.ckpt", seconds=900)
+        work.run("touch go; mosrestore job.ckpt", seconds=900)
+        expect("output", "ready\nready\nTrue\nTrue\n", work.output("cat out"))
+
+
 def terminal(cluster):
     """A restarted job uses the caller's terminal, and obeys Ctrl-Z, fg and Ctrl-C."""
     with workspace(cluster[1]) as work, work.start("PS1='$ ' exec bash --norc -i", tty=True) as shell:
@@ -306,6 +329,7 @@ def register():
         functools.partial(packaged.packaged, functools.partial(reboot, ("java",))), 3, cpus=2, long=True)
     single("packaged/criu", criu, 3, cpus=2, long=True)
     single("checkpoint/other-node", other_node)
+    single("checkpoint/larger-than-home", larger_than_home, 3, long=True)
     single("checkpoint/terminal", terminal)
     single("checkpoint/upgrade", upgrade, slow=True)
     single("checkpoint/format-1", format_1, debug=True)

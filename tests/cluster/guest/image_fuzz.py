@@ -81,7 +81,7 @@ def call(number, *args, pointers=0, buffer=b""):
 def image(head):
     """Return a valid image with one page."""
     page = [call(NR_MMAP, ADDRESS, 4096, 3, MAP_PRIVATE_FIXED_ANONYMOUS),
-            (PAGES, struct.pack("<QI", ADDRESS, 1) + bytes(4096))]
+            (PAGES, struct.pack("<2Q", ADDRESS, 1) + bytes(4096))]
     return [(IMAGE_START, b""), call(NR_MUNMAP, 0, (1 << 47) - 4096), head[0], *page, *head[1:], (IMAGE_END, bytes(8))]
 
 
@@ -90,7 +90,7 @@ def requests():
     with open("/proc/self/maps", encoding="ascii") as maps:
         mapped = int(maps.read().partition("-")[0], 16)
     return [(BACKING_REQUEST, struct.pack("<3Q", mapped, 0, 4096)),
-            (FETCH_SHARED, struct.pack("<2QI", mapped, mapped + 4096, 0)),
+            (FETCH_SHARED, struct.pack("<3Q", mapped, mapped + 4096, 0)),
             (FORK_REQUEST, struct.pack("<IIi", signal.SIGCHLD, 0, 0)),
             (SUBSCRIBE, struct.pack("<II", signal.SIGURG, signal.SIGSYS)),
             call(NR_GETITIMER, 0, 0, pointers=2, buffer=bytes(32))]

@@ -101,6 +101,19 @@ def queues():
     assert server.getsockname() == address and server.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
 
 
+def partial_write():
+    (reader, writer), data, results = os.pipe(), os.urandom(200000), []
+    thread = threading.Thread(target=lambda: results.append((os.write(writer, data), os.close(writer))))
+    thread.start()
+    select.select([reader], [], [])
+    yield
+    with open(reader, "rb") as file:
+        found = file.read()
+    thread.join()
+    # A stop ends the call early, as on any kernel. No byte may be written twice or go unreported.
+    assert found == data[:results[0][0]]
+
+
 def timers():
     signal.setitimer(signal.ITIMER_REAL, 50000, 7)
     signal.setitimer(signal.ITIMER_VIRTUAL, 0, 9)
@@ -110,7 +123,8 @@ def timers():
 
 
 def main():
-    checks = [check() for check in (identity, children, pending_signals, threads, files, queues, timers)]
+    kinds = identity, children, pending_signals, threads, files, queues, partial_write, timers
+    checks = [check() for check in kinds]
     for check in checks:
         next(check)
     print("ready", flush=True)

@@ -138,6 +138,7 @@ pub fn save(request: &Request<'_>, observer: &mut dyn Observer) -> Result<Saved>
     loop {
         match attempt(request, observer, &keep_alive) {
             Err(error) if error.is_transient() && begin.elapsed() < PATIENCE => {
+                request.check_cancelled()?;
                 std::thread::sleep(backoff);
                 backoff = MAX_BACKOFF.min(2 * backoff);
             }
@@ -169,7 +170,8 @@ fn attempt(
         member.image.check_frozen().about(&member.name)?;
     }
 
-    let job = Some(job).filter(|_| request.afterwards != Afterwards::Continue);
+    // A job that continues does not wait for the disk.
+    let job = (request.afterwards != Afterwards::Continue).then_some(job);
     let thawed = job.is_none().then(|| begin.elapsed());
     for (path, output) in outputs {
         output.sync_data().about(path)?;

@@ -5,7 +5,7 @@
 //! freeze first, so the list of their children is final, and no child is within a `vfork()`.
 
 use std::collections::{HashMap, HashSet, VecDeque};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::Request;
@@ -258,7 +258,7 @@ impl Job {
                     refuse!("{name} has a {base} namespace of its own");
                 }
             }
-            if proc::link(image.pid, "root")? != PathBuf::from("/") {
+            if proc::link(image.pid, "root")? != Path::new("/") {
                 refuse!("{name} has changed its root directory");
             }
         }
