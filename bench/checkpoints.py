@@ -7,6 +7,7 @@ from typing import Any
 
 from alternate import medians
 from clustertest.cluster import Cluster
+from clustertest.criu import criu_command
 
 FIGURES = ("checkpoint_save", "checkpoint_save_away", "checkpoint_save_criu", "checkpoint_restart_criu",
            "checkpoint_memory")
@@ -31,6 +32,7 @@ class Job:
 
     def __init__(self, cluster: Cluster, mib: int) -> None:
         self.home, self.mib, self.pid = cluster[1], mib, 0
+        self.criu = criu_command(self.home)
         self.home.must(["install", "-D", "/dev/stdin", DIRECTORY + "/job.py"], stdin=JOB)
 
     def timed(self, script: str, before: str = "true") -> float:
@@ -60,7 +62,7 @@ class Job:
 
     def dump(self) -> float:
         """Save it with CRIU, which does not sync its files itself."""
-        return self.timed(f"criu dump -R -t {self.pid} -D criu; sync criu/*", "rm -rf criu; mkdir criu")
+        return self.timed(f"{self.criu} dump -R -t {self.pid} -D criu; sync criu/*", "rm -rf criu; mkdir criu")
 
     def restart(self, script: str) -> float:
         """Restart it from a file that is not cached, and end it again."""
@@ -82,7 +84,7 @@ def measure(bench: Any, cluster: Cluster, link_seconds: float) -> None:
         # The job runs once init has its final name.
         lambda: job.restart("setsid -f mosrestore file </dev/null >/dev/null 2>&1; "
                             "timeout 900 sh -c 'until pgrep -x mosrestore-init; do sleep 0.2; done'"),
-        lambda: job.restart("criu restore -d -D criu"),
+        lambda: job.restart(f"{job.criu} restore -d -D criu"),
     ])
     bench.result("checkpoint_restart_criu", ours, theirs, "s")
     if bench.wants("checkpoint_save_away"):

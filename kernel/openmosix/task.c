@@ -106,8 +106,12 @@ static u32 rcu_state_stay(struct task_struct *task)
 #endif
 #ifdef CONFIG_PERF_EVENTS
 	struct perf_event_context *context = rcu_dereference(task->perf_event_ctxp);
+	int breakpoints = 0;
 
-	if (context && READ_ONCE(context->nr_events))
+	/* A debugger leaves disabled breakpoints behind. Enabled ones are OPENMOSIX_STAY_DEBUG. */
+	for (int i = 0; i < ARRAY_SIZE(task->thread.ptrace_bps); i++)
+		breakpoints += !!READ_ONCE(task->thread.ptrace_bps[i]);
+	if (context && READ_ONCE(context->nr_events) > breakpoints)
 		stay |= OPENMOSIX_STAY_PERF;
 #endif
 	return stay;

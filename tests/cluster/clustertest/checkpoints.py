@@ -5,6 +5,7 @@ import functools
 import os
 
 from . import matrix, packaged
+from .criu import criu_command
 from .failed import Skip, expect
 from .kit import THERE, probe
 from .place import TOP
@@ -301,13 +302,14 @@ def criu(cluster):
     home = cluster[1]
     if home.run(["sh", "-c", "command -v criu"])["status"]:
         raise Skip("the disk has no CRIU: make test-programs")
+    command = criu_command(home)
     with workspace(home) as work:
         script = 'print("before", flush=True)\nimport signal\nsignal.sigwait([])'
         with work.start(f"exec python3 -c '{script}' >out 2>&1") as job:
             work.until("out", "before")
             job.move(2)
-            home.must(["criu", "dump", "-t", str(job.pid), "-D", DIRECTORY], 180)
-        home.must(["criu", "restore", "-d", "-D", DIRECTORY], 180)
+            home.shell(f"{command} dump -t {job.pid} -D {DIRECTORY}", 180)
+        home.shell(f"{command} restore -d -D {DIRECTORY}", 180)
         work.run(f"migrate {job.pid} 2")
         expect("node", "2\n", home.read(f"/proc/{job.pid}/where"))
 

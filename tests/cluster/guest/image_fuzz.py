@@ -5,11 +5,14 @@ The frames start as those of a real process. The kernel must answer or refuse ea
 child must remain killable.
 """
 
+import contextlib
 import os
+import queue
 import random
 import signal
 import struct
 import sys
+import threading
 import time
 
 HEADER = struct.Struct("<IH18x")
@@ -34,24 +37,32 @@ class Frozen:
             os._exit(0)
         self.file = os.open(f"/proc/{self.pid}/image", os.O_RDWR)
         self.send(FREEZE)
+        self.replies = queue.SimpleQueue()
+        self.reader = threading.Thread(target=self.read_replies)
+        self.reader.start()
         assert self.receive()[0] == FROZEN
         return self
 
     def __exit__(self, *_):
         os.kill(self.pid, signal.SIGKILL)
+        self.reader.join()
         os.close(self.file)
         os.waitpid(self.pid, 0)
 
     def send(self, kind, payload=b""):
         os.write(self.file, HEADER.pack(len(payload), kind) + payload)
 
+    def read_replies(self):
+        """Read until the session ends. The child takes no further frame while a reply is unread."""
+        kind, buffer = None, bytearray(2 << 20)
+        while kind != FAILURE:
+            with contextlib.suppress(BlockingIOError):
+                size = os.readv(self.file, [buffer])
+                kind = HEADER.unpack_from(buffer)[1]
+                self.replies.put((kind, bytes(buffer[HEADER.size:size])))
+
     def receive(self):
-        while True:
-            try:
-                frame = os.read(self.file, 1 << 20)
-                return HEADER.unpack_from(frame)[1], frame[HEADER.size:]
-            except BlockingIOError:
-                pass
+        return self.replies.get()
 
     def head(self):
         """Return the frames that describe the child, without the last."""

@@ -67,7 +67,7 @@ pub fn of(program: &str) -> Page {
                 ("mosrun --nodes 1,3-5 CMD", "balance CMD only among these nodes and home"),
                 ("mosrun --wide make", "run one job per usable processor of the cluster"),
                 ("mosrun -L CMD", "lock CMD to the node on which it starts"),
-                ("mosrun -A 10 -C run.ckpt CMD", "save CMD every 10 minutes; survive a lost node"),
+                ("mosrun -A 10 CMD", "save CMD every 10 minutes; restart it if a node is lost"),
             ],
             files: &[
                 ("/proc/self/goto", "node on which the next program starts"),
