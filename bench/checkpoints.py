@@ -2,6 +2,7 @@
 """Checkpoints: saving and restarting a job of 1 GiB, beside dd, the link and CRIU."""
 
 import os
+import shlex
 import time
 from typing import Any
 
@@ -23,6 +24,16 @@ os.closerange(3, 1024)
 open("pid", "w").write("%d\\n" % os.getpid())
 while True:
     signal.pause()
+"""
+# The job runs once init has its final name. The loop starts no program, which would slow the restart.
+RESTART = """
+exec 9<> <(:)
+setsid mosrestore file </dev/null >/dev/null 2>&1 9>&- &
+until [ "$name" = mosrestore-init ]; do
+    read -rt 0.05 -u 9
+    read -r init </proc/$!/task/$!/children || [ -e /proc/$! ] || exit
+    [ -z "$init" ] || read -r name </proc/$init/comm
+done
 """
 DROP_CACHES = "sync; echo 1 >/proc/sys/vm/drop_caches"
 
@@ -81,9 +92,7 @@ def measure(bench: Any, cluster: Cluster, link_seconds: float) -> None:
     bench.result("checkpoint_memory", int(job.home.read(DIRECTORY + "/kib")) / 1024, MEMORY_LIMIT_MIB, "MiB")
     job.end()
     ours, theirs = medians([
-        # The job runs once init has its final name.
-        lambda: job.restart("setsid -f mosrestore file </dev/null >/dev/null 2>&1; "
-                            "timeout 900 sh -c 'until pgrep -x mosrestore-init; do sleep 0.2; done'"),
+        lambda: job.restart("bash -c " + shlex.quote(RESTART)),
         lambda: job.restart(f"{job.criu} restore -d -D criu"),
     ])
     bench.result("checkpoint_restart_criu", ours, theirs, "s")
