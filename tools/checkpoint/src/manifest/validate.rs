@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! The limits of a job, and the consistency of a manifest that anybody may have written.
+//! The limits of a job, and the consistency of an untrusted manifest.
 //!
 //! After [`Manifest::validate`], every index in the manifest is in range. The kernel validates
 //! addresses, registers and the arguments of calls.

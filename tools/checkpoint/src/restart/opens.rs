@@ -271,7 +271,7 @@ fn create_socket(
         ));
         let path = crate::proc::path(parent.pid, "cwd").join(path);
         if path.symlink_metadata().is_ok_and(|it| it.file_type().is_socket()) {
-            // The job has left its socket behind, unless somebody answers there.
+            // The socket file is stale unless a process accepts connections on it.
             let probe = new()?;
             let answer = call!(parent, SYS_connect, probe, Arg::Data(&address.0), address.0.len());
             call!(parent, SYS_close, probe)?;
