@@ -20,6 +20,7 @@
 //! balance      [pure] gossip, load metrics and placement decisions
 //! link         connections between nodes
 //! grants       the leases that this node has granted
+//! event_log    migrations and membership changes, for /proc/hpc/events
 //! retry        retries of operations while memory is short
 //! fault_inject fault injection for tests
 //! limits       timeouts that depend on each other
@@ -40,6 +41,7 @@ mod checkpoint;
 mod cluster;
 mod deputy;
 mod error;
+mod event_log;
 mod fault_inject;
 #[cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code))]
 mod grants;
@@ -105,6 +107,7 @@ fn start() -> Result {
     sys::guest::start()?;
     sys::fsnotify::start()?;
     sys::workqueue::start()?;
+    event_log::start()?;
     grants::start()?;
     cluster::start(procfs::nodes_changed)?;
     link::start(cluster::DIRECTORY, incoming)?;

@@ -7,6 +7,7 @@
 //! /proc/hpc/nodes/N/   one node each             nodes
 //! /proc/hpc/remote/P/  one guest each            crate::guest::proc
 //! /proc/hpc/decay/     how processes are seen    decay
+//! /proc/hpc/events     migrations and membership crate::event_log
 //! /proc/PID/           orders, and where it is    pid, rules, why
 //! ```
 
@@ -32,12 +33,14 @@ use kernel::{
 };
 
 use crate::{
+    event_log::EventReader,
     guest,
     sys::{
         proc::{
             Dir,
             Files, //
         },
+        proc_stream,
         workqueue, //
     },
 };
@@ -66,6 +69,8 @@ pub(crate) fn start() -> Result {
     guest::proc::start(Dir::new(c"remote", Some(&root))?);
     let admin = admin::files(&root)?;
     let decay = decay::files(&root)?;
+    // Only for root: the log names the processes of all users, whatever `hidepid` says.
+    proc_stream::create::<EventReader>(&root, c"events", 0o400)?;
     let tree = KBox::pin_init(
         pin_init!(Tree {
             _admin: admin,

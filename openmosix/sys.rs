@@ -43,6 +43,7 @@ pub(crate) mod mm;
 pub(crate) mod names;
 pub(crate) mod pages;
 pub(crate) mod proc;
+pub(crate) mod proc_stream;
 pub(crate) mod process_scan;
 pub(crate) mod replay;
 pub(crate) mod shrinker;

@@ -39,6 +39,7 @@ use crate::wire::id::{
     NodeId, //
 };
 use crate::{
+    event_log,
     link::{
         listener::Acceptor,
         reject::Refusal,
@@ -183,6 +184,21 @@ fn with_config<R>(look: impl FnOnce(&Config) -> R) -> Option<R> {
 /// This node's id; none while openMosix is off. Any context.
 pub(crate) fn id_self() -> Option<NodeId> {
     NodeId::new(u16::try_from(ME.load(Relaxed)).ok()?)
+}
+
+/// Sets this node's id, and logs a change. The caller holds the state's lock.
+fn set_id(new: Option<NodeId>) {
+    let old = id_self();
+    ME.store(new.map_or(0, |id| id.get().into()), Relaxed);
+    if old == new {
+        return;
+    }
+    if let Some(id) = old {
+        event_log::node(id, "off", "");
+    }
+    if let Some(id) = new {
+        event_log::node(id, "on", "");
+    }
 }
 
 /// This node's address; 0.0.0.0 while it is not known.
@@ -497,7 +513,7 @@ pub(crate) fn configure(text: &[u8]) -> Result {
             closed: parsed.closed,
             door,
         });
-        ME.store(me.get().into(), Relaxed);
+        set_id(Some(me));
         Ok(core::mem::replace(&mut state.peers, peers))
     })
     .ok_or(ENODEV)??;
@@ -516,7 +532,7 @@ pub(crate) fn configure(text: &[u8]) -> Result {
 /// Switches openMosix off: says farewell to all nodes, and forgets map and key.
 pub(crate) fn off() {
     let state = with_state(|state| {
-        ME.store(0, Relaxed);
+        set_id(None);
         core::mem::take(state)
     });
     // There is always memory for nothing.

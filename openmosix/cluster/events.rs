@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     balance::membership::Event,
+    event_log,
     link::reject::Refusal,
     sys::trace::{
         self,
@@ -68,6 +69,7 @@ pub(super) fn happened(events: &[Event]) {
             }
         };
         trace::member(node.get(), what);
+        event_log::node(node, what.name(), "");
     }
     if changed {
         nodes_changed();

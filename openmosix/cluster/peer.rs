@@ -45,6 +45,7 @@ use crate::wire::{
     },
 };
 use crate::{
+    event_log,
     limits::{
         BEAT_MS,
         PING_BEATS, //
@@ -239,7 +240,10 @@ impl Peer {
             contact.unanswered = 0;
             contact.beats = 0;
             contact.told = None;
-            peer.up.store(true, Relaxed);
+            // Logged under the lock, so that the events of a node are in order.
+            if !peer.up.xchg(true, Relaxed) {
+                event_log::node(peer.id, "up", "");
+            }
             contact.connection.replace(connection.clone())
         };
         let was_up = old.is_some();
@@ -262,18 +266,19 @@ impl Peer {
         }
     }
 
-    fn lost(&self, why: &str) {
+    fn lost(&self, why: &'static str) {
         self.lose(None, why);
     }
 
     /// Gives up the link, if it is that one or whichever it is; false if it is not.
-    fn lose(&self, which: Option<&Connection>, why: &str) -> bool {
+    fn lose(&self, which: Option<&Connection>, why: &'static str) -> bool {
         let old = {
             let mut contact = self.contact.lock();
             let same = |now: &mut Arc<Connection>| which.is_none_or(|it| core::ptr::eq(&**now, it));
             let old = contact.connection.take_if(same);
             if old.is_some() {
                 self.up.store(false, Relaxed);
+                event_log::node(self.id, "down", why);
             }
             old
         };
@@ -374,7 +379,7 @@ impl Peer {
     }
 
     /// The link is lost, unless there is a new one already.
-    fn lost_if(&self, connection: &Connection, why: &str) {
+    fn lost_if(&self, connection: &Connection, why: &'static str) {
         if self.lose(Some(connection), why) {
             gossip::down(self.id);
         }

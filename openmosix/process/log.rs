@@ -1,13 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Logs migrations. The home node writes one line to the kernel log when a migration ends.
+//! Logs migrations. When a migration ends, the home node appends an event to `/proc/hpc/events` and
+//! writes one line to the kernel log.
 //!
 //! The lines have the debug level, which consoles do not show.
 
-use super::record::Record;
-use crate::sys::{
-    self,
-    machine, //
+use super::{
+    error::MigrationError,
+    record::Record, //
+};
+use crate::{
+    event_log::{
+        self,
+        line::{
+            EventKind,
+            MigrationEvent, //
+        }, //
+    },
+    sys::{
+        self,
+        machine, //
+    }, //
 };
 use core::fmt;
 use kernel::{
@@ -55,7 +68,23 @@ impl kernel::fmt::Display for Location {
     }
 }
 
-/// Logs the outcome of a migration.
+/// Appends the outcome of a migration, or of a request that never began, to the event log. Does not
+/// sleep.
+pub(super) fn event(task: &Task, record: &Record) {
+    event_log::record(EventKind::Migration(MigrationEvent {
+        pid: task.tgid(),
+        uid: task.uid().into_raw().val,
+        comm: sys::task::comm(task),
+        from: record.from,
+        to: record.to,
+        bytes: record.bytes(),
+        freeze_us: record.freeze_us(),
+        total_us: record.total_us(),
+        failure: record.reason.map(MigrationError::as_str),
+    }));
+}
+
+/// Writes the outcome of a migration to the kernel log.
 pub(super) fn migration(task: &Task, record: &Record) {
     if !has_room() {
         return;

@@ -71,7 +71,7 @@ impl Record {
     }
 
     /// Returns the freeze time in microseconds. The process still runs in the prepare stage.
-    fn freeze_us(&self) -> i64 {
+    pub(super) fn freeze_us(&self) -> i64 {
         self.copy_us + self.commit_us
     }
 

@@ -35,7 +35,8 @@ use crate::{
 };
 use kernel::{
     prelude::*,
-    sync::SpinLockGuard, //
+    sync::SpinLockGuard,
+    task::Task, //
 };
 
 /// The shortest cooldown, in milliseconds, after a return that was not requested.
@@ -47,6 +48,13 @@ impl Inner {
         self.exec_id = exec_id;
         // A user's request is not a duplicate of the balancer's, even for the same node.
         self.requests.set(request, self.placing.decision.is_some())
+    }
+
+    /// Publishes the final record of a migration. The event is logged under the process's lock, so
+    /// it exists as soon as `/proc/PID/migration` shows the outcome.
+    fn conclude(&mut self, leader: &Task, record: Record) {
+        self.record = record;
+        log::event(leader, &record);
     }
 
     fn start_timer(&mut self, to: Destination) -> Timer {
@@ -131,13 +139,12 @@ impl Process {
 
     /// Makes the next request ready. Without a reservation the process contacts the target itself.
     pub(crate) fn target_accepted(&self, reservation: Option<KBox<Reservation>>) {
+        let leader = self.leader();
         let mut inner = self.inner.lock();
         let unused = inner.requests.accepted(reservation);
         if let Some(reservation) = &unused {
-            inner.record = reservation
-                .timer
-                .clone()
-                .failed(MigrationError::PrivilegesChanged);
+            let timer = reservation.timer.clone();
+            inner.conclude(&leader, timer.failed(MigrationError::PrivilegesChanged));
         }
         drop(inner);
         self.cancel(unused);
@@ -147,9 +154,10 @@ impl Process {
 
     /// Drops the next request, of which the process has noticed nothing.
     pub(crate) fn target_refused(&self, timer: Timer, error: MigrationError) {
+        let leader = self.leader();
         let mut inner = self.inner.lock();
         inner.requests.advance();
-        inner.record = timer.failed(error);
+        inner.conclude(&leader, timer.failed(error));
         let (decision, node) = (inner.placing.decision.take(), inner.node);
         let finished = inner.placing.finish(None, decision, node, Err(error));
         let has_next = inner.requests.next().is_some();
@@ -192,7 +200,8 @@ impl Process {
 
     /// Lets a recall of a stopped process replace a request that would wait for `SIGCONT`.
     pub(super) fn promote_recall(&self) {
-        if !task::is_stopped(&self.leader()) {
+        let leader = self.leader();
+        if !task::is_stopped(&leader) {
             return;
         }
         let mut inner = self.inner.lock();
@@ -202,7 +211,8 @@ impl Process {
         }
         let replaced = inner.requests.promote_recall();
         if let Some(reservation) = &replaced {
-            inner.record = reservation.timer.clone().failed(MigrationError::Recalled);
+            let timer = reservation.timer.clone();
+            inner.conclude(&leader, timer.failed(MigrationError::Recalled));
         }
         drop(inner);
         self.cancel(replaced);
@@ -210,15 +220,15 @@ impl Process {
 
     /// Drops users' requests other than recalls: the process has gained privileges by `execve()`.
     pub(super) fn revoke_requests(&self) {
+        let leader = self.leader();
         let mut inner = self.inner.lock();
         inner.requests.withdraw_queued();
         if inner.placing.decision.is_some() {
             return;
         }
         if let Some((request, reservation)) = inner.requests.withdraw() {
-            inner.record = inner
-                .start_timer(request.to)
-                .failed(MigrationError::PrivilegesChanged);
+            let timer = inner.start_timer(request.to);
+            inner.conclude(&leader, timer.failed(MigrationError::PrivilegesChanged));
             drop(inner);
             self.cancel(reservation);
         }
@@ -227,6 +237,7 @@ impl Process {
     /// Drops a request of the balancer that the process has not begun for too long: the balancer
     /// already counts the process at the target.
     pub(super) fn expire_decision(&self) {
+        let leader = self.leader();
         let mut inner = self.inner.lock();
         let Pending::Ready(request, reservation) = &inner.requests.pending else {
             return;
@@ -238,7 +249,8 @@ impl Process {
         if is_reserved || inner.requests.active.is_some() || !inner.placing.is_late() {
             return;
         }
-        inner.record = inner.start_timer(to).failed(MigrationError::Late);
+        let timer = inner.start_timer(to);
+        inner.conclude(&leader, timer.failed(MigrationError::Late));
         let (reservation, expired) = (inner.requests.advance(), inner.placing.expire());
         drop(inner);
         self.cancel(reservation);
@@ -319,20 +331,22 @@ impl Process {
 
     /// Records a failed migration. The process continues where it was.
     pub(crate) fn failed(&self, timer: Timer, error: MigrationError) {
-        let record = timer.failed(error);
+        let (leader, record) = (self.leader(), timer.failed(error));
         let mut inner = self.inner.lock();
-        inner.record = record;
+        inner.conclude(&leader, record);
         let request = inner.requests.active.take();
         let finished = inner.finish(request, Err(error));
         drop(inner);
-        log::migration(&self.leader(), &record);
+        log::migration(&leader, &record);
         report(finished);
     }
 
     /// Records a completed migration. All files in `/proc` that show it change at once.
     pub(crate) fn migrated(&self, record: Record) {
+        let leader = self.leader();
         let mut inner = self.inner.lock();
-        (inner.node, inner.record) = (record.to, record);
+        inner.node = record.to;
+        inner.conclude(&leader, record);
         inner.migrations += 1;
         let recall = (record.to == 0)
             .then(|| inner.requests.returned_home())
@@ -343,8 +357,8 @@ impl Process {
         if record.to == 0 && recall.is_none() {
             self.cool_down(record.total_ms());
         }
-        trace::moved(self.leader().pid(), record.from, record.to, record.pages);
-        log::migration(&self.leader(), &record);
+        trace::moved(leader.pid(), record.from, record.to, record.pages);
+        log::migration(&leader, &record);
         report(finished);
     }
 

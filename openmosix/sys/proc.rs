@@ -46,6 +46,11 @@ impl Dir {
         NonNull::new(entry).map(Self).ok_or(ENOMEM)
     }
 
+    /// Returns the entry, which is valid for as long as `self`.
+    pub(super) fn as_raw(&self) -> *mut bindings::proc_dir_entry {
+        self.0.as_ptr()
+    }
+
     /// Makes a directory whose name is a number.
     pub(crate) fn numbered(number: u32, parent: &Dir) -> Result<Self> {
         Self::new(&CString::try_from_fmt(fmt!("{number}"))?, Some(parent))

@@ -85,6 +85,20 @@ pub(crate) enum MemberEvent {
     Conflict = 5,
 }
 
+impl MemberEvent {
+    /// Returns the name that the tracepoint and `/proc/hpc/events` show.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Joined => "joined",
+            Self::Suspect => "suspect",
+            Self::Cleared => "cleared",
+            Self::Gone => "gone",
+            Self::Left => "left",
+            Self::Conflict => "conflict",
+        }
+    }
+}
+
 /// A decision for a guest; the tracepoint has names for the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u32)]

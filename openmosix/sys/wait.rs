@@ -247,6 +247,11 @@ impl WaitQueue {
         result.inspect_err(|_| self.wake_one())
     }
 
+    /// Returns the initialized C queue.
+    pub(super) fn as_raw(&self) -> *mut bindings::wait_queue_head {
+        self.queue.get()
+    }
+
     /// Wakes the first exclusive waiter.
     pub(super) fn wake_one(&self) {
         // SAFETY: The queue is initialised, and pinned.

@@ -24,6 +24,12 @@ mod cluster {
     pub(crate) mod map;
 }
 
+#[path = "../../../openmosix/event_log"]
+mod event_log {
+    pub(crate) mod line;
+    pub(crate) mod ring;
+}
+
 #[path = "../../../openmosix/omfs"]
 mod omfs {
     pub(crate) mod replay;
@@ -40,6 +46,8 @@ pub(crate) use pure::{balance, lease, names, syscall, wire};
 mod balance_tests;
 #[cfg(test)]
 mod barrier_tests;
+#[cfg(test)]
+mod event_log_tests;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Events, and their lines in `/proc/hpc/events`.
+//!
+//! A line is a type followed by `name=value` words. The last field, `reason`, extends to the end of
+//! the line. The format is a released interface: new fields go before `reason`.
+
+use super::ring::Fetched;
+use core::fmt::{
+    self,
+    Write, //
+};
+
+/// The maximum length of a line, including its newline.
+const MAX_LINE: usize = 384;
+
+/// The outcome of a migration of a process whose home is this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MigrationEvent {
+    /// The process id in the initial namespace.
+    pub(crate) pid: i32,
+    /// The real user id in the initial namespace.
+    pub(crate) uid: u32,
+    /// The name of the process, padded with zeros.
+    pub(crate) comm: [u8; 16],
+    /// The source node, or 0 for home.
+    pub(crate) from: u16,
+    /// The destination node, or 0 for home.
+    pub(crate) to: u16,
+    pub(crate) bytes: u64,
+    pub(crate) freeze_us: i64,
+    pub(crate) total_us: i64,
+    /// The cause of a failure.
+    pub(crate) failure: Option<&'static str>,
+}
+
+/// The subject of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EventKind {
+    /// A migration has ended.
+    Migration(MigrationEvent),
+    /// The membership state of a node has changed.
+    Node {
+        node: u16,
+        state: &'static str,
+        reason: &'static str,
+    },
+}
+
+/// An entry of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LoggedEvent {
+    /// Milliseconds since the epoch.
+    pub(crate) time_ms: i64,
+    pub(crate) kind: EventKind,
+}
+
+/// A name chosen by a user, as one word of printable ASCII. Other bytes become `\xNN`.
+struct Escaped<'a>(&'a [u8]);
+
+impl fmt::Display for Escaped<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for &byte in self.0.iter().take_while(|byte| **byte != 0) {
+            if byte.is_ascii_graphic() && !matches!(byte, b'\\' | b'=') {
+                f.write_char(byte.into())?;
+            } else {
+                write!(f, "\\x{byte:02x}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The part of a line that the reader has not received yet.
+pub(crate) struct EventLine {
+    text: [u8; MAX_LINE],
+    start: usize,
+    end: usize,
+}
+
+impl EventLine {
+    /// A line with nothing left to read.
+    pub(crate) const EMPTY: Self = Self {
+        text: [0; MAX_LINE],
+        start: 0,
+        end: 0,
+    };
+
+    /// Replaces the content with the line for `fetched`.
+    pub(crate) fn set(&mut self, fetched: &Fetched<LoggedEvent>) {
+        (self.start, self.end) = (0, 0);
+        // Only an overlong reason can overflow the line, and it is truncated.
+        let _ = self.format(fetched);
+        if let Some(last) = self.text.get_mut(self.end) {
+            *last = b'\n';
+            self.end += 1;
+        }
+    }
+
+    fn format(&mut self, fetched: &Fetched<LoggedEvent>) -> fmt::Result {
+        let (seq, LoggedEvent { time_ms, kind }) = match fetched {
+            Fetched::Missed(count) => return write!(self, "missed count={count}"),
+            Fetched::Entry(seq, event) => (seq, event),
+        };
+        match kind {
+            EventKind::Node {
+                node,
+                state,
+                reason,
+            } => write!(
+                self,
+                "node seq={seq} time_ms={time_ms} node={node} state={state} reason={reason}"
+            ),
+            EventKind::Migration(it) => write!(
+                self,
+                "migration seq={seq} time_ms={time_ms} pid={} uid={} comm={} from={} to={} \
+                 result={} bytes={} freeze_us={} total_us={} reason={}",
+                it.pid,
+                it.uid,
+                Escaped(&it.comm),
+                it.from,
+                it.to,
+                it.failure.map_or("ok", |_| "failed"),
+                it.bytes,
+                it.freeze_us,
+                it.total_us,
+                it.failure.unwrap_or_default()
+            ),
+        }
+    }
+
+    /// Returns the bytes that are left to read.
+    pub(crate) fn unread(&self) -> &[u8] {
+        self.text.get(self.start..self.end).unwrap_or_default()
+    }
+
+    /// Marks `len` more bytes as read.
+    pub(crate) fn consume(&mut self, len: usize) {
+        self.start = self.start.saturating_add(len).min(self.end);
+    }
+}
+
+impl Write for EventLine {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        // The last byte is reserved for the newline.
+        let room = self.text.iter_mut().take(MAX_LINE - 1).skip(self.end);
+        let written = room.zip(text.bytes()).map(|(to, byte)| *to = byte).count();
+        self.end += written;
+        if written == text.len() {
+            Ok(())
+        } else {
+            Err(fmt::Error)
+        }
+    }
+}
