@@ -19,6 +19,7 @@ else
 	setpe -w -f /etc/openmosix.map >/run/setpe.log 2>&1 || { echo "setpe failed:"; cat /run/setpe.log; exit 1; }
 	# Most that is tried here is done by root.
 	[ ! -e /proc/hpc/admin/root ] || echo 1 >/proc/hpc/admin/root
+	! command -v omd >/dev/null || omd --detach >/run/omd.log 2>&1 || { cat /run/omd.log; exit 1; }
 	echo "status UP in /proc/hpc/nodes"
 fi
 """

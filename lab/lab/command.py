@@ -8,7 +8,7 @@ import re
 import subprocess
 import sys
 
-from lab import network, place, quota, transfer
+from lab import network, place, quota, transfer, web
 from lab.cluster import Cluster, NotUp, say
 from lab.execute import Execution
 from lab.stall import LONGEST
@@ -58,6 +58,11 @@ Copy a file or a directory from a node.
 As with cp -r: an existing directory DST gets SRC inside.  Modes are kept.
 A file of /proc may be pulled, too.""",
     "shell": "Log in to a node: an interactive shell on a terminal of its own.",
+    "web": """\
+Make the cluster page of a node reachable from this computer's browser.
+
+Prints a link that works once, and forwards a port of the loopback address
+until it is interrupted.  Run it again for a new link.""",
     "cut": """\
 Take a node's network away, in both directions, until `heal`.
 
@@ -198,6 +203,11 @@ def parser():
     command("push", "NODE", "SRC", "DST")
     command("pull", "NODE", "SRC", "DST")
     command("shell", "NODE").add_argument("--user", default="root", metavar="U", help="log in as (default: root)")
+    page = command("web")
+    page.add_argument("node", type=node_number, nargs="?", default=1, metavar="NODE", help="default: 1")
+    page.add_argument("--user", default="root", metavar="U", help="with this user's rights (default: root)")
+    page.add_argument("--port", type=count(65535), metavar="P",
+                      help="port on this computer (default: 4680, or any if that is in use)")
     for verb in ("cut", "heal", "kill"):
         command(verb, "NODE")
     start = command("start", "NODE")
@@ -270,6 +280,12 @@ def do_pull(cluster, options):
     return transfer.pull(cluster, options.node, options.src, options.dst)
 
 
+def do_web(cluster, options):
+    """Forward the cluster page."""
+    web.serve(cluster, options.node, options.user, options.port)
+    return 0
+
+
 def do_request(cluster, options):
     """cut, heal, kill."""
     cluster.connect().request(options.command, node=options.node)
@@ -333,7 +349,7 @@ def do_down(cluster, _options):
 
 DO = {"up": do_up, "exec": do_exec, "push": do_push, "pull": do_pull, "shell": do_shell, "cut": do_request,
       "heal": do_request, "kill": do_request, "start": do_start, "quota": do_quota, "stall": do_stall,
-      "status": do_status, "logs": do_logs, "down": do_down}
+      "web": do_web, "status": do_status, "logs": do_logs, "down": do_down}
 
 
 def main(arguments):

@@ -98,10 +98,19 @@ impl Key {
         self.mac(purpose, message).verify_slice(seal).is_ok()
     }
 
+    /// Derives keys for one `purpose`: from the current key, then from the old one if there is one.
+    pub fn derived(&self, purpose: &str) -> Vec<[u8; 32]> {
+        let hashes = [&self.hash].into_iter().chain(&self.old);
+        hashes.map(|hash| Self::derive(hash, purpose)).collect()
+    }
+
+    fn derive(hash: &[u8; 32], purpose: &str) -> [u8; 32] {
+        Self::hmac(hash).chain_update(purpose).finalize().into_bytes().into()
+    }
+
     /// The message under a key of its own for each purpose.
     fn mac(&self, purpose: &str, message: &[u8]) -> Hmac<Sha256> {
-        let own = Self::hmac(&self.hash).chain_update(purpose).finalize().into_bytes();
-        Self::hmac(&own.into()).chain_update(message)
+        Self::hmac(&Self::derive(&self.hash, purpose)).chain_update(message)
     }
 
     fn hmac(key: &[u8; 32]) -> Hmac<Sha256> {

@@ -124,14 +124,9 @@ impl System {
     /// The node with number `id`.
     pub fn node(&self, id: u16) -> Result<Node> {
         let status = self.status(id)?;
-        let text = self.read_hpc(format!("nodes/{id}/address"))?;
-        let address = text.parse().map_err(|_| {
-            let path = self.hpc(format!("nodes/{id}/address"));
-            Error::format(path, format!("'{text}' is not an IP address"))
-        })?;
         Ok(Node {
             id,
-            address,
+            address: self.address(id)?,
             status,
             up: status.is_up(),
             cpus: self.fact(id, status, "CPUs")?,
@@ -152,6 +147,21 @@ impl System {
             plain: self.fact(id, status, "plain")? == Some(1),
             name: self.name(id),
         })
+    }
+
+    /// Returns the address of node `id`.
+    pub fn address(&self, id: u16) -> Result<IpAddr> {
+        let file = format!("nodes/{id}/address");
+        let text = self.read_hpc(&file)?;
+        let wrong = |_| Error::format(self.hpc(&file), format!("'{text}' is not an IP address"));
+        text.parse().map_err(wrong)
+    }
+
+    /// Returns the numbers of the nodes that are up, including this one.
+    pub fn nodes_up(&self) -> Result<Vec<u16>> {
+        let mut ids: Vec<u16> = self.numbered("proc/hpc/nodes")?;
+        ids.retain(|id| self.status(*id).is_ok_and(Status::is_up));
+        Ok(ids)
     }
 
     /// The state bits of node `id`.

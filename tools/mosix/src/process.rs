@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nix::unistd::{SysconfVar, sysconf};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 use crate::nodes::Nodes;
@@ -37,7 +37,7 @@ pub enum Mask {
 }
 
 /// What a table of processes shows about one of them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
     /// Its number.
     pub pid: u32,
@@ -62,10 +62,10 @@ pub struct Snapshot {
     /// Its terminal.
     pub tty: Option<String>,
     /// The CPU time that it has used.
-    #[serde(rename = "cpu_seconds", serialize_with = "seconds")]
+    #[serde(rename = "cpu_seconds", serialize_with = "seconds", deserialize_with = "duration")]
     pub time: Duration,
     /// How long it has been there.
-    #[serde(rename = "elapsed_seconds", serialize_with = "seconds")]
+    #[serde(rename = "elapsed_seconds", serialize_with = "seconds", deserialize_with = "duration")]
     pub elapsed: Duration,
     /// Its memory here in bytes; what is on another node does not count.
     pub resident: u64,
@@ -105,9 +105,21 @@ impl System {
 
     /// All processes that can be read, in the order of their numbers.
     pub fn processes(&self) -> Result<Vec<Snapshot>> {
+        self.read_processes(|process, up| process.snapshot(up))
+    }
+
+    /// Like [`Self::processes`], but leaves `args` empty, and so never waits for another node.
+    pub fn processes_without_args(&self) -> Result<Vec<Snapshot>> {
+        self.read_processes(|process, up| process.snapshot_without_args(up))
+    }
+
+    fn read_processes(
+        &self,
+        read: impl Fn(Process<'_>, Duration) -> Result<Snapshot>,
+    ) -> Result<Vec<Snapshot>> {
         let pids: Vec<u32> = self.numbered("proc")?;
         let up = self.uptime()?;
-        let read = pids.into_iter().map(|pid| Process { system: self, pid }.snapshot(up));
+        let read = pids.into_iter().map(|pid| read(Process { system: self, pid }, up));
         read.filter(|snapshot| !snapshot.as_ref().is_err_and(is_hidden)).collect()
     }
 }
@@ -213,13 +225,24 @@ impl<'a> Process<'a> {
         self.explain(file, error)
     }
 
+    /// Returns the command line. It is in the memory of the process, so the kernel fetches it from
+    /// the node where the process runs.
+    pub fn args(&self) -> Result<Vec<String>> {
+        let cmdline = self.read("cmdline")?;
+        let args = cmdline.trim_end_matches('\0').split('\0').filter(|_| !cmdline.is_empty());
+        Ok(args.map(str::to_string).collect())
+    }
+
     /// Everything that a table shows about it. `up` is how long the machine has been up.
     pub fn snapshot(&self, up: Duration) -> Result<Snapshot> {
+        let snapshot = self.snapshot_without_args(up)?;
+        Ok(Snapshot { args: self.args()?, ..snapshot })
+    }
+
+    fn snapshot_without_args(&self, up: Duration) -> Result<Snapshot> {
         let stat = self.stat()?;
         let uid = effective_uid(&self.read("status")?)
             .ok_or_else(|| Error::format(self.path("status"), "no valid Uid line"))?;
-        let cmdline = self.read("cmdline")?;
-        let args = cmdline.trim_end_matches('\0').split('\0').filter(|_| !cmdline.is_empty());
         Ok(Snapshot {
             pid: self.pid,
             ppid: stat.ppid,
@@ -236,7 +259,7 @@ impl<'a> Process<'a> {
             elapsed: up.saturating_sub(stat.started),
             resident: stat.pages * page_size(),
             comm: stat.comm,
-            args: args.map(str::to_string).collect(),
+            args: Vec::new(),
         })
     }
 }
@@ -341,6 +364,11 @@ pub(crate) fn seconds<S: serde::Serializer>(
     serializer: S,
 ) -> std::result::Result<S::Ok, S::Error> {
     serializer.serialize_f64(time.as_secs_f64())
+}
+
+/// Reads a number of seconds.
+fn duration<'de, D: serde::Deserializer<'de>>(from: D) -> std::result::Result<Duration, D::Error> {
+    Duration::try_from_secs_f64(f64::deserialize(from)?).map_err(serde::de::Error::custom)
 }
 
 #[cfg(test)]

@@ -39,6 +39,9 @@ pub fn write_all(share: &Path) -> io::Result<()> {
         put(&share.join(format!("man/man1/{name}.1")), page.as_bytes())?;
         completions(name, share)?;
     }
+    // The daemon's crate depends on this one, so its page is not generated.
+    put(&share.join("man/man8/omd.8"), include_bytes!("../../man/omd.8"))?;
+    completions("omd", share)?;
     put(&share.join("man/man7/openmosix.7"), include_bytes!("../../man/openmosix.7"))?;
     put(&share.join("man/man5/openmosix.conf.5"), configuration().as_bytes())
 }

@@ -27,4 +27,5 @@ pub mod random;
 pub mod screen;
 pub mod setpe;
 pub mod showmap;
+pub mod web;
 pub mod wide;

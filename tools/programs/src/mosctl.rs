@@ -25,7 +25,7 @@ pub mod explain;
 mod steer;
 
 /// Words of the program `openmosix`, which people look for here, too.
-const ELSEWHERE: [&str; 5] = ["init", "join", "nproc", "drain", "resume"];
+const ELSEWHERE: [&str; 6] = ["init", "join", "nproc", "web", "drain", "resume"];
 
 /// Query cluster nodes, guests and processes, and control this node
 ///

@@ -14,8 +14,8 @@ use serde::Serialize;
 
 use crate::cli::{Program, seconds};
 use crate::nproc::Nproc;
-use crate::output::{Format, Table, print, say};
-use crate::random;
+use crate::output::{Format, Json, Table, print, say};
+use crate::{random, web};
 
 /// Create, join and inspect a cluster, or drain a node
 ///
@@ -55,6 +55,11 @@ enum Word {
     },
     /// Show the state of this node and the cluster, with warnings
     Status(Format),
+    /// Print a link that opens the cluster page with the caller's rights
+    ///
+    /// The link works once, within ten minutes. The page is served by omd(8), by default on the
+    /// loopback address only. To open it on another computer, forward its port with "ssh -L".
+    Web(Json),
     /// Print the number of processors that a job started on this node can use
     ///
     /// Counts the processors in the caller's CPU affinity mask, plus those of every other node that
@@ -92,6 +97,7 @@ impl Program for Openmosix {
             Word::Init { own, format } => init(system, own.id, &format),
             Word::Join { host, token, own, format } => join(system, host, token, own.id, &format),
             Word::Status(format) => status(system, &format),
+            Word::Web(json) => web::print_link(system, &json),
             Word::Nproc(format) => {
                 let nproc = Nproc::count(system, "openmosix");
                 show(&format, "nproc", &nproc, || format!("{}\n", nproc.cpus))

@@ -5,13 +5,11 @@ use std::env;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
+use mosix::document::Document;
 use mosix::key::Key;
 use mosix::{Error, Result};
 use ratatui::crossterm::terminal;
-use serde::ser::{Serialize, SerializeMap, Serializer};
-
-/// The version of all JSON documents; it grows when a field changes its meaning or goes away.
-const JSON_VERSION: u32 = 1;
+use serde::Serialize;
 
 /// Say what is wrong with the cluster key, if anything.
 pub fn judge(program: &str, key: &Key) {
@@ -140,21 +138,6 @@ pub fn window() -> Option<usize> {
     let said = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
     let seen = || terminal::size().ok().map(|(columns, _)| columns.into());
     said.or_else(seen).filter(|columns| *columns > 0)
-}
-
-/// A JSON document: its version, and one thing by its name.
-struct Document<'a, T> {
-    name: &'static str,
-    value: &'a T,
-}
-
-impl<T: Serialize> Serialize for Document<'_, T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(2))?;
-        map.serialize_entry("version", &JSON_VERSION)?;
-        map.serialize_entry(self.name, self.value)?;
-        map.end()
-    }
 }
 
 /// A table in the making.

@@ -127,12 +127,13 @@ pub fn of(program: &str) -> Page {
                 ("openmosix init", "create a cluster and print the join command"),
                 ("openmosix join alpha --token omx1…", "join the cluster that alpha belongs to"),
                 ("openmosix status", "show the cluster state and any warnings"),
+                ("openmosix web", "print a link to the live page of the cluster"),
                 ("make -j$(openmosix nproc)", "run one job per usable processor of the cluster"),
                 ("openmosix drain", "drain this node before maintenance or shutdown"),
                 ("openmosix resume", "return a drained node to service"),
             ],
             files: &[CONF, KEY],
-            see_also: &["mosctl(1)", "openmosix.conf(5)"],
+            see_also: &["mosctl(1)", "omd(8)", "openmosix.conf(5)"],
         },
         "setpe" => Page {
             examples: &[

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0-only
+// The client of the daemon's API.
+
+/** The storage key of the session. Unlike cookies, storage is private to one port. */
+const SESSION = "omd-session";
+/** The time in milliseconds after which a query counts as unanswered. */
+const TIMEOUT = 8000;
+/** The time in milliseconds after which a stream without even a comment counts as broken. */
+const STREAM_TIMEOUT = 30000;
+
+/** A refusal by the daemon, as opposed to a failure to reach it. */
+export class Refusal extends Error {
+  /**
+   * @param {number} status
+   * @param {string} message
+   */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/** @type {(path: string, options: RequestInit) => Promise<Response>} */
+const request = async (path, options) => {
+  const headers = { Authorization: `Bearer ${localStorage.getItem(SESSION) ?? ""}` };
+  const response = await fetch(`v1/${path}`, { ...options, headers });
+  if (response.ok) return response;
+  const answer = await response.json().catch(() => null);
+  throw new Refusal(response.status, answer?.error?.message ?? `HTTP status ${response.status}`);
+};
+
+/** @type {(path: string) => Promise<any>} */
+export const get = async (path) =>
+  (await request(path, { signal: AbortSignal.timeout(TIMEOUT) })).json();
+
+/** @type {(path: string, body?: object) => Promise<any>} */
+export const post = async (path, body = {}) =>
+  (await request(path, { method: "POST", body: JSON.stringify(body) })).json();
+
+/** @type {(token: string) => Promise<void>} */
+export const signIn = async (token) => {
+  localStorage.setItem(SESSION, (await post("session", { token })).session.secret);
+};
+
+/** @type {() => Promise<void>} */
+export const signOut = async () => {
+  await request("session", { method: "DELETE" }).catch(() => null);
+  localStorage.removeItem(SESSION);
+};
+
+/**
+ * Reads server-sent events until the stream breaks or `controller` aborts it. EventSource cannot
+ * send the session header.
+ * @type {(path: string, controller: AbortController, each: (data: any) => void) => Promise<void>}
+ */
+export const follow = async (path, controller, each) => {
+  const response = await request(path, { signal: controller.signal });
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  while (reader) {
+    const watchdog = setTimeout(() => controller.abort(), STREAM_TIMEOUT);
+    const { done, value } = await reader.read().finally(() => clearTimeout(watchdog));
+    if (done) return;
+    const lines = (rest + value).split("\n");
+    rest = lines.pop() ?? "";
+    for (const line of lines) if (line.startsWith("data:")) each(JSON.parse(line.slice(5)));
+  }
+};

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Requests between the daemons of a cluster. Each uses a connection of its own.
+
+mod channel;
+mod server;
+
+use std::io;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use mosix::System;
+use mosix::event::Event;
+use mosix::process::Snapshot;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use self::channel::{Channel, Key};
+pub use self::server::serve;
+use crate::action::Action;
+use crate::events::{Cursor, Start};
+use crate::failure::{Failure, Result};
+use crate::state::Daemon;
+
+/// The time for the connection, the handshake and the request.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval at which a daemon that has no answer yet sends a sign of life.
+const HEARTBEAT: Duration = Duration::from_secs(5);
+/// The time after which a peer counts as silent.
+const SILENCE: Duration = Duration::from_secs(15);
+/// The time for a process list, even if the peer sends signs of life.
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum size of a process list, and of any other answer.
+const MAX_LIST: usize = 32 << 20;
+const MAX_ANSWER: usize = 1 << 20;
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    /// Answered with `Vec<Snapshot>`.
+    Processes,
+    /// Answered with the action's document.
+    Act(Action),
+    /// Answered repeatedly with a [`Batch`].
+    Events(Start),
+}
+
+/// A message from the responder. `None` is a sign of life.
+type Reply<T> = Option<Result<T>>;
+
+/// Events, and the position after them.
+type Batch = (Vec<Event>, Cursor);
+
+/// Returns the keys for the channel. They are read for each connection, so a new key applies at once.
+fn keys(system: &System) -> mosix::Result<Vec<Key>> {
+    Ok(system.key_of(&system.conf(None)?)?.derived("omd channel"))
+}
+
+/// A request that has been sent.
+struct Call {
+    node: u16,
+    channel: Channel<TcpStream>,
+}
+
+fn unreachable(node: u16, error: &io::Error, port: u16) -> Failure {
+    use io::ErrorKind::{ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
+    let message = match error.kind() {
+        ConnectionRefused => {
+            format!("omd is not running on node {node}; run 'sudo systemctl start omd' there")
+        }
+        TimedOut => format!(
+            "omd on node {node} does not answer; check that no firewall blocks TCP port {port}"
+        ),
+        UnexpectedEof | ConnectionReset => format!(
+            "omd on node {node} refused the connection; check that both nodes have the same key"
+        ),
+        _ => format!("cannot reach omd on node {node}: {error}"),
+    };
+    Failure::new(StatusCode::BAD_GATEWAY, message)
+}
+
+impl Call {
+    async fn send(daemon: &Daemon, node: u16, request: &Request) -> Result<Self> {
+        let look_up = move |system: &System| {
+            system.require_up(node)?;
+            Ok((system.address(node)?, keys(system)?))
+        };
+        let (address, keys) = daemon.read(look_up).await?;
+        let mut error = io::Error::from(io::ErrorKind::TimedOut);
+        // During a key change, the peer may still have only the old key.
+        for key in &keys {
+            let connect = async {
+                let stream = TcpStream::connect((address, daemon.peer_port)).await?;
+                stream.set_nodelay(true)?;
+                let mut channel = Channel::initiate(stream, key, node).await?;
+                channel.send(request).await.map(|()| channel)
+            };
+            match timeout(CONNECT_TIMEOUT, connect).await {
+                Ok(Ok(channel)) => return Ok(Self { node, channel }),
+                Ok(Err(failed)) => error = failed,
+                Err(_) => break,
+            }
+        }
+        Err(unreachable(node, &error, daemon.peer_port))
+    }
+
+    fn broken(&self, cause: &str) -> Failure {
+        let message = format!("no answer from omd on node {}: {cause}", self.node);
+        Failure::new(StatusCode::BAD_GATEWAY, message)
+    }
+
+    async fn answer<T: DeserializeOwned>(&mut self, max: usize) -> Result<T> {
+        loop {
+            match timeout(SILENCE, self.channel.receive::<Reply<T>>(max)).await {
+                Ok(Ok(None)) => (),
+                Ok(Ok(Some(Ok(answer)))) => return Ok(answer),
+                // A peer must not be able to report success this way, or to end the user's session.
+                Ok(Ok(Some(Err(it)))) if !matches!(it.status, 400 | 402..600) => {
+                    return Err(self.broken(&it.message));
+                }
+                Ok(Ok(Some(Err(failure)))) => return Err(failure),
+                Ok(Err(error)) => return Err(self.broken(&error.to_string())),
+                Err(_) => return Err(self.broken("the node is silent")),
+            }
+        }
+    }
+}
+
+/// Returns the processes whose home is `node`.
+pub async fn processes(daemon: &Daemon, node: u16) -> Result<Vec<Snapshot>> {
+    let mut call = Call::send(daemon, node, &Request::Processes).await?;
+    let answer = timeout(LIST_TIMEOUT, call.answer(MAX_LIST)).await;
+    answer.unwrap_or_else(|_| Err(call.broken("reading /proc takes too long")))
+}
+
+/// Runs an action on `node`.
+pub async fn act(daemon: &Daemon, node: u16, action: Action) -> Result<Value> {
+    Call::send(daemon, node, &Request::Act(action)).await?.answer(MAX_ANSWER).await
+}
+
+/// The events of another node.
+pub struct Subscription(Call);
+
+impl Subscription {
+    pub async fn open(daemon: &Daemon, node: u16, start: Start) -> Result<Self> {
+        Call::send(daemon, node, &Request::Events(start)).await.map(Self)
+    }
+
+    pub async fn next(&mut self) -> Result<Batch> {
+        self.0.answer(MAX_ANSWER).await
+    }
+}

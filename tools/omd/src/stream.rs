@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! `/v1/events`: server-sent events from this node and, for the administrator, from its peers.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::fs::File;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::sse::{self, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::poll_fn;
+use mosix::document::Document;
+use mosix::event::Event;
+use mosix::{System, stay};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::sync::mpsc;
+use tokio::task::{AbortHandle, JoinSet};
+
+use crate::api::Parameters;
+use crate::caller::Caller;
+use crate::events::{Cursor, Start};
+use crate::failure::{Failure, Result};
+use crate::guard::SignedIn;
+use crate::peer::Subscription;
+use crate::state::{Daemon, lock};
+
+/// The interval of the comments that keep an idle stream open.
+const KEEP_ALIVE: Duration = Duration::from_secs(10);
+/// The interval at which a stream connects to new peers, and to peers that it has lost.
+const RECONNECT: Duration = Duration::from_secs(3);
+/// The number of events that are buffered for a client. Beyond it, they wait in the logs.
+const BUFFER: usize = 64;
+
+type Sender = mpsc::Sender<sse::Event>;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EventQuery {
+    /// The number of past events of each node that the stream starts with.
+    #[serde(default)]
+    backlog: usize,
+}
+
+#[derive(Serialize)]
+struct Report<'a> {
+    /// The node that has logged the event. For a migration, this is the home node.
+    source: u16,
+    #[serde(flatten)]
+    event: &'a Event,
+    /// The reason as a sentence, if it is a stay reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stay: Option<String>,
+}
+
+fn to_sse(source: u16, event: &Event) -> sse::Event {
+    let reason = if let Event::Migration(it) = event { it.reason.as_deref() } else { None };
+    let stay = reason.filter(|it| stay::meaning(it).is_some()).map(|it| stay::sentence([it]));
+    let document = json!(Document { name: "event", value: &Report { source, event, stay } });
+    sse::Event::default().data(document.to_string())
+}
+
+pub async fn events(
+    State(daemon): State<Arc<Daemon>>,
+    SignedIn(caller): SignedIn,
+    Parameters(query): Parameters<EventQuery>,
+    headers: HeaderMap,
+) -> Result<Response> {
+    let permit = daemon.streams.acquire(caller.uid).ok_or_else(|| {
+        Failure::new(StatusCode::TOO_MANY_REQUESTS, "too many event streams are open; close one")
+    })?;
+    let resumed = headers.get("last-event-id").and_then(|id| {
+        let (boot, seq) = id.to_str().ok()?.split_once('/')?;
+        Some(Start::After(Cursor { boot: boot.into(), seq: seq.parse().ok()? }))
+    });
+    let start = resumed.unwrap_or(Start::Backlog { count: query.backlog, ago: Duration::ZERO });
+    let cursor = daemon.events.cursor(&start);
+
+    let (sender, mut receiver) = mpsc::channel(BUFFER);
+    // The first comment flushes the headers.
+    let _ = sender.try_send(sse::Event::default().comment("connected"));
+    let mut tasks = JoinSet::new();
+    if caller.is_admin() {
+        tasks.spawn(follow_peers(Arc::clone(&daemon), query.backlog, sender.clone()));
+    }
+    tasks.spawn(follow_local(daemon, caller, cursor, sender));
+    let stream = poll_fn(move |context| {
+        // The response owns both, so a disconnect ends the tasks and frees the permit.
+        let _owned = (&tasks, &permit);
+        receiver.poll_recv(context).map(|event| event.map(Ok::<_, Infallible>))
+    });
+    Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response())
+}
+
+/// Returns whether `/proc` shows the caller the processes of other users, which `hidepid` prevents.
+async fn sees_others(daemon: &Daemon, caller: &Caller) -> bool {
+    let init = daemon.system.path("proc/1/stat");
+    caller.is_admin()
+        || caller.impersonate(move || Ok(File::open(init).is_ok())).await.unwrap_or(false)
+}
+
+async fn follow_local(daemon: Arc<Daemon>, caller: Arc<Caller>, mut cursor: Cursor, to: Sender) {
+    loop {
+        let batch = daemon.events.next(&mut cursor).await;
+        let (me, sees_others) = (daemon.me(), sees_others(&daemon, &caller).await);
+        for event in batch {
+            if matches!(&event, Event::Migration(it) if it.uid != caller.uid && !sees_others) {
+                continue;
+            }
+            let mut message = to_sse(me, &event);
+            if let Some((seq, _)) = event.stamp() {
+                message = message.id(format!("{}/{seq}", cursor.boot));
+            }
+            if to.send(message).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+/// Keeps a subscription to every peer that is up.
+async fn follow_peers(daemon: Arc<Daemon>, backlog: usize, to: Sender) {
+    let opened = Instant::now();
+    let cursors = Arc::new(std::sync::Mutex::new(HashMap::<u16, Cursor>::new()));
+    let (mut tasks, mut running) = (JoinSet::new(), HashMap::<u16, AbortHandle>::new());
+    loop {
+        while tasks.try_join_next().is_some() {}
+        running.retain(|_, task| !task.is_finished());
+        let me = daemon.me();
+        for node in daemon.read(System::nodes_up).await.unwrap_or_default() {
+            if node == me || running.contains_key(&node) {
+                continue;
+            }
+            let resumed = lock(&cursors).get(&node).cloned().map(Start::After);
+            let start = resumed.unwrap_or(Start::Backlog { count: backlog, ago: opened.elapsed() });
+            let (daemon, cursors, to) = (Arc::clone(&daemon), Arc::clone(&cursors), to.clone());
+            let follow = async move {
+                let mut subscription = Subscription::open(&daemon, node, start).await.ok()?;
+                while let Ok((batch, cursor)) = subscription.next().await {
+                    // This node reports membership changes itself.
+                    for event in batch.iter().filter(|event| !matches!(event, Event::Node(_))) {
+                        to.send(to_sse(node, event)).await.ok()?;
+                    }
+                    lock(&cursors).insert(node, cursor);
+                }
+                Some(())
+            };
+            running.insert(node, tasks.spawn(follow));
+        }
+        tokio::time::sleep(RECONNECT).await;
+    }
+}
