@@ -34,7 +34,6 @@ use crate::{
     wire::id::NodeId, //
 };
 use kernel::{
-    iov::IovIterDest,
     new_spinlock,
     prelude::*,
     static_lock_class,
@@ -46,7 +45,8 @@ use kernel::{
         SetOnce,
         SpinLock, //
     },
-    time::NSEC_PER_MSEC, //
+    time::NSEC_PER_MSEC,
+    uaccess::UserSliceWriter, //
 };
 
 /// The number of events that the log keeps.
@@ -110,7 +110,7 @@ pub(crate) struct EventReader {
 
 impl EventReader {
     /// Copies the available lines. Splits a line only if it is the first one and does not fit.
-    fn copy(&self, to: &mut IovIterDest<'_>) -> Result<usize> {
+    fn copy(&self, to: &mut UserSliceWriter) -> Result<usize> {
         let mut line = self.line.enter(Wait::Killable, Deadline::NEVER)?;
         let mut total = 0;
         loop {
@@ -122,15 +122,17 @@ impl EventReader {
                 line.text.set(&fetched);
                 line.next += fetched.count();
             }
-            if total > 0 && line.text.unread().len() > to.len() {
+            let unread = line.text.unread();
+            if total > 0 && unread.len() > to.len() {
                 return Ok(total);
             }
-            let copied = to.copy_to_iter(line.text.unread());
+            let part = unread.get(..to.len()).unwrap_or(unread);
+            if let Err(error) = to.write_slice(part) {
+                return if total == 0 { Err(error) } else { Ok(total) };
+            }
+            let copied = part.len();
             line.text.consume(copied);
             total += copied;
-            if !line.text.unread().is_empty() {
-                return if total == 0 { Err(EFAULT) } else { Ok(total) };
-            }
         }
     }
 }
@@ -148,7 +150,7 @@ impl StreamReader for EventReader {
         KBox::pin_init(reader, GFP_KERNEL_ACCOUNT)
     }
 
-    fn read(&self, to: &mut IovIterDest<'_>, wait: Wait) -> Result<usize> {
+    fn read(&self, to: &mut UserSliceWriter, wait: Wait) -> Result<usize> {
         while !to.is_empty() {
             self.queue()
                 .wait(wait, Deadline::NEVER, || self.is_readable())?;

@@ -10,16 +10,25 @@ use crate::{
     balance::membership::Event,
     event_log,
     link::reject::Refusal,
-    sys::trace::{
-        self,
-        MemberEvent, //
+    sys::{
+        machine,
+        trace::{
+            self,
+            MemberEvent, //
+        }, //
     },
     wire::id::{
         Ip,
         NodeId, //
     },
 };
-use kernel::sync::SetOnce;
+use kernel::sync::{
+    atomic::{
+        Atomic,
+        Relaxed, //
+    },
+    SetOnce, //
+};
 
 static NODES_CHANGED: SetOnce<fn()> = SetOnce::new();
 
@@ -41,13 +50,25 @@ fn host(address: &[u8; 16]) -> Option<Ip> {
     ip.is_host().then_some(ip)
 }
 
+/// Limits conflicts in the event log to one per minute.
+fn is_conflict_due() -> bool {
+    const INTERVAL_MS: u64 = 60_000;
+    static DUE_MS: Atomic<u64> = Atomic::new(0);
+
+    let (now, due) = (machine::now_ms(), DUE_MS.load(Relaxed));
+    now >= due && DUE_MS.cmpxchg(due, now + INTERVAL_MS, Relaxed).is_ok()
+}
+
 /// These things happened, in this order.
 pub(super) fn happened(events: &[Event]) {
     let mut changed = false;
     for event in events {
+        // Every gossip message repeats a conflict, and a node that the map excludes.
+        let mut is_news = true;
         let (node, what) = match *event {
             Event::Joined(node) => {
-                changed |= joined(node);
+                is_news = joined(node);
+                changed |= is_news;
                 (node, MemberEvent::Joined)
             }
             Event::Suspect(node) => (node, MemberEvent::Suspect),
@@ -65,11 +86,14 @@ pub(super) fn happened(events: &[Event]) {
                 if let Some(claimant) = host(&claimant) {
                     Refusal::Conflict.note(claimant);
                 }
+                is_news = is_conflict_due();
                 (node, MemberEvent::Conflict)
             }
         };
         trace::member(node.get(), what);
-        event_log::node(node, what.name(), "");
+        if is_news {
+            event_log::node(node, what.name(), "");
+        }
     }
     if changed {
         nodes_changed();

@@ -2,7 +2,7 @@
 
 //! Events, and their lines in `/proc/hpc/events`.
 //!
-//! A line is a type followed by `name=value` words. The last field, `reason`, extends to the end of
+//! A line is a type followed by `name=value` words. A last field `reason` extends to the end of
 //! the line. The format is a released interface: new fields go before `reason`.
 
 use super::ring::Fetched;
@@ -14,15 +14,36 @@ use core::fmt::{
 /// The maximum length of a line, including its newline.
 const MAX_LINE: usize = 384;
 
-/// The outcome of a migration of a process whose home is this node.
+/// A process whose home is this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MigrationEvent {
+pub(crate) struct LoggedProcess {
     /// The process id in the initial namespace.
     pub(crate) pid: i32,
     /// The real user id in the initial namespace.
     pub(crate) uid: u32,
     /// The name of the process, padded with zeros.
     pub(crate) comm: [u8; 16],
+}
+
+impl fmt::Display for LoggedProcess {
+    /// Writes the name as one word of printable ASCII. Other bytes become `\xNN`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "pid={} uid={} comm=", self.pid, self.uid)?;
+        for &byte in self.comm.iter().take_while(|byte| **byte != 0) {
+            if byte.is_ascii_graphic() && !matches!(byte, b'\\' | b'=') {
+                f.write_char(byte.into())?;
+            } else {
+                write!(f, "\\x{byte:02x}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The outcome of a migration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MigrationEvent {
+    pub(crate) process: LoggedProcess,
     /// The source node, or 0 for home.
     pub(crate) from: u16,
     /// The destination node, or 0 for home.
@@ -39,6 +60,8 @@ pub(crate) struct MigrationEvent {
 pub(crate) enum EventKind {
     /// A migration has ended.
     Migration(MigrationEvent),
+    /// `execve()` has ended the guest of a process on a node, which leaves the process at home.
+    Exec(LoggedProcess, u16),
     /// The membership state of a node has changed.
     Node {
         node: u16,
@@ -53,22 +76,6 @@ pub(crate) struct LoggedEvent {
     /// Milliseconds since the epoch.
     pub(crate) time_ms: i64,
     pub(crate) kind: EventKind,
-}
-
-/// A name chosen by a user, as one word of printable ASCII. Other bytes become `\xNN`.
-struct Escaped<'a>(&'a [u8]);
-
-impl fmt::Display for Escaped<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for &byte in self.0.iter().take_while(|byte| **byte != 0) {
-            if byte.is_ascii_graphic() && !matches!(byte, b'\\' | b'=') {
-                f.write_char(byte.into())?;
-            } else {
-                write!(f, "\\x{byte:02x}")?;
-            }
-        }
-        Ok(())
-    }
 }
 
 /// The part of a line that the reader has not received yet.
@@ -111,13 +118,17 @@ impl EventLine {
                 self,
                 "node seq={seq} time_ms={time_ms} node={node} state={state} reason={reason}"
             ),
+            EventKind::Exec(process, from) => {
+                write!(
+                    self,
+                    "exec seq={seq} time_ms={time_ms} {process} from={from}"
+                )
+            }
             EventKind::Migration(it) => write!(
                 self,
-                "migration seq={seq} time_ms={time_ms} pid={} uid={} comm={} from={} to={} \
-                 result={} bytes={} freeze_us={} total_us={} reason={}",
-                it.pid,
-                it.uid,
-                Escaped(&it.comm),
+                "migration seq={seq} time_ms={time_ms} {} from={} to={} result={} bytes={} \
+                 freeze_us={} total_us={} reason={}",
+                it.process,
                 it.from,
                 it.to,
                 it.failure.map_or("ok", |_| "failed"),

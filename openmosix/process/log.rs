@@ -14,13 +14,15 @@ use crate::{
         self,
         line::{
             EventKind,
+            LoggedProcess,
             MigrationEvent, //
         }, //
     },
     sys::{
         self,
         machine, //
-    }, //
+    },
+    wire::id::NodeId, //
 };
 use core::fmt;
 use kernel::{
@@ -68,13 +70,24 @@ impl kernel::fmt::Display for Location {
     }
 }
 
+fn identify(task: &Task) -> LoggedProcess {
+    LoggedProcess {
+        pid: task.tgid(),
+        uid: task.uid().into_raw().val,
+        comm: sys::task::comm(task),
+    }
+}
+
+/// Appends to the event log that `execve()` has ended the guest on `node`. Does not sleep.
+pub(super) fn exec(task: &Task, node: NodeId) {
+    event_log::record(EventKind::Exec(identify(task), node.get()));
+}
+
 /// Appends the outcome of a migration, or of a request that never began, to the event log. Does not
 /// sleep.
 pub(super) fn event(task: &Task, record: &Record) {
     event_log::record(EventKind::Migration(MigrationEvent {
-        pid: task.tgid(),
-        uid: task.uid().into_raw().val,
-        comm: sys::task::comm(task),
+        process: identify(task),
         from: record.from,
         to: record.to,
         bytes: record.bytes(),

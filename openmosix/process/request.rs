@@ -57,6 +57,16 @@ impl Inner {
         log::event(leader, &record);
     }
 
+    /// Concludes a migration that has reserved its target, if the process can no longer begin it.
+    pub(super) fn conclude_if_exited(&mut self, leader: &Task) {
+        if let (Pending::Ready(_, Some(reservation)), true) =
+            (&self.requests.pending, self.placing.exited)
+        {
+            let timer = reservation.timer.clone();
+            self.conclude(leader, timer.failed(MigrationError::Exited));
+        }
+    }
+
     fn start_timer(&mut self, to: Destination) -> Timer {
         self.epoch = self.epoch.wrapping_add(1);
         Timer::start(self.epoch, self.node, to.number())
@@ -143,8 +153,11 @@ impl Process {
         let mut inner = self.inner.lock();
         let unused = inner.requests.accepted(reservation);
         if let Some(reservation) = &unused {
+            // The withdrawal of the request has logged its event.
             let timer = reservation.timer.clone();
-            inner.conclude(&leader, timer.failed(MigrationError::PrivilegesChanged));
+            inner.record = timer.failed(MigrationError::PrivilegesChanged);
+        } else {
+            inner.conclude_if_exited(&leader);
         }
         drop(inner);
         self.cancel(unused);
@@ -156,8 +169,12 @@ impl Process {
     pub(crate) fn target_refused(&self, timer: Timer, error: MigrationError) {
         let leader = self.leader();
         let mut inner = self.inner.lock();
+        inner.record = timer.failed(error);
+        // The withdrawal of a request has logged its event.
+        if !matches!(inner.requests.pending, Pending::Cancelled) {
+            log::event(&leader, &inner.record);
+        }
         inner.requests.advance();
-        inner.conclude(&leader, timer.failed(error));
         let (decision, node) = (inner.placing.decision.take(), inner.node);
         let finished = inner.placing.finish(None, decision, node, Err(error));
         let has_next = inner.requests.next().is_some();

@@ -15,11 +15,17 @@ use core::marker::PhantomData;
 use kernel::{
     bindings,
     error::from_result,
-    ffi::c_int,
+    ffi::{
+        c_char,
+        c_int, //
+    },
     fs::file::flags::O_NONBLOCK,
-    iov::IovIterDest,
     prelude::*,
-    types::ForeignOwnable, //
+    types::ForeignOwnable,
+    uaccess::{
+        UserSlice,
+        UserSliceWriter, //
+    }, //
 };
 
 /// The state of one open stream. Several tasks may use it at once.
@@ -28,7 +34,7 @@ pub(crate) trait StreamReader: Send + Sync + Sized + 'static {
     fn open() -> Result<Pin<KBox<Self>>>;
 
     /// Copies data to the caller, first waiting for some as `wait` allows.
-    fn read(&self, to: &mut IovIterDest<'_>, wait: Wait) -> Result<usize>;
+    fn read(&self, to: &mut UserSliceWriter, wait: Wait) -> Result<usize>;
 
     /// Returns whether a read would not wait.
     fn is_readable(&self) -> bool;
@@ -54,7 +60,8 @@ struct StreamOperations<R>(PhantomData<R>);
 impl<R: StreamReader> StreamOperations<R> {
     const TABLE: bindings::proc_ops = bindings::proc_ops {
         proc_open: Some(Self::open),
-        proc_read_iter: Some(Self::read),
+        // With `proc_read_iter`, `splice()` would wait while it holds the lock of its pipe.
+        proc_read: Some(Self::read),
         proc_poll: Some(Self::poll),
         proc_release: Some(Self::release),
         ..pin_init::zeroed()
@@ -88,18 +95,22 @@ impl<R: StreamReader> StreamOperations<R> {
     /// # Safety
     ///
     /// Called by `/proc` for a read of a file that [`Self::open`] has opened.
-    unsafe extern "C" fn read(kiocb: *mut bindings::kiocb, to: *mut bindings::iov_iter) -> isize {
-        // SAFETY: By the safety requirements. Like C code, this reads the flags without a lock.
-        let (reader, flags, to) = unsafe {
-            let file = (*kiocb).ki_filp;
-            let flags = (&raw const (*file).f_flags).read_volatile();
-            (Self::reader(file), flags, IovIterDest::from_raw(to))
-        };
+    unsafe extern "C" fn read(
+        file: *mut bindings::file,
+        to: *mut c_char,
+        len: usize,
+        _: *mut bindings::loff_t,
+    ) -> isize {
+        // SAFETY: By the safety requirements.
+        let reader = unsafe { Self::reader(file) };
+        // SAFETY: `file` is valid. Like C code, this reads the flags without a lock.
+        let flags = unsafe { (&raw const (*file).f_flags).read_volatile() };
+        let mut to = UserSlice::new(UserPtr::from_ptr(to.cast()), len).writer();
         let wait = match flags & O_NONBLOCK {
             0 => Wait::Interruptible,
             _ => Wait::Poll,
         };
-        from_result(|| reader.read(to, wait).map(|len| len as isize))
+        from_result(|| reader.read(&mut to, wait).map(|len| len as isize))
     }
 
     /// # Safety

@@ -6,6 +6,7 @@ use super::placing::Snapshot;
 use crate::{
     cluster,
     process::{
+        log,
         Destination,
         MigrationRequest,
         Process, //
@@ -28,9 +29,13 @@ impl Process {
     /// Records that `execve()` has ended the guest. If the new program `may_leave` and there is no
     /// other request, it migrates to the node of the old one.
     pub(crate) fn exec_at_home(&self, may_leave: bool) {
-        let exec_id = sys::task::exec_id(&self.leader());
+        let leader = self.leader();
+        let exec_id = sys::task::exec_id(&leader);
         let mut inner = self.inner.lock();
         let before = NodeId::new(core::mem::take(&mut inner.node));
+        if let Some(node) = before {
+            log::exec(&leader, node);
+        }
         let follows = !core::mem::take(&mut inner.placing.is_short) || inner.placing.ordered;
         if let Some(before) =
             before.filter(|_| may_leave && follows && inner.requests.latest().is_none())

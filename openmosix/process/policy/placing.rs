@@ -124,7 +124,7 @@ pub(in crate::process) struct Placing {
     /// The balancer's move that is requested or in progress.
     pub(in crate::process) decision: Option<PlannedMove>,
     /// The process has exited, so no thread would carry out a request.
-    exited: bool,
+    pub(in crate::process) exited: bool,
     /// The number of failures in a row that the process has caused, and the end of the backoff.
     failures: u32,
     backoff_until_ms: u64,
@@ -533,8 +533,11 @@ impl Process {
 
     /// Records that the last thread exits.
     pub(in crate::process) fn exited(&self) {
+        let leader = self.leader();
         let mut inner = self.inner.lock();
-        inner.placing.exited = true;
+        if !core::mem::replace(&mut inner.placing.exited, true) {
+            inner.conclude_if_exited(&leader);
+        }
         let decision = inner.placing.decision.take();
         drop(inner);
         self.free_slot();

@@ -3,15 +3,19 @@
 //! The ring and the lines of `/proc/hpc/events`.
 
 use crate::event_log::{
-    line::{EventKind, EventLine, LoggedEvent, MigrationEvent},
+    line::{EventKind, EventLine, LoggedEvent, LoggedProcess, MigrationEvent},
     ring::{Fetched, Ring},
 };
 use proptest::prelude::*;
 
-const MIGRATION: MigrationEvent = MigrationEvent {
+const PROCESS: LoggedProcess = LoggedProcess {
     pid: 42,
     uid: 1000,
     comm: *b"xz\0old name\0\0\0\0\0",
+};
+
+const MIGRATION: MigrationEvent = MigrationEvent {
+    process: PROCESS,
     from: 0,
     to: 2,
     bytes: 8192,
@@ -52,17 +56,20 @@ fn lines_have_the_documented_format() {
 #[test]
 fn a_name_cannot_forge_a_field_or_a_line() {
     let comm = *b"a to=9\n\\\xc3\xa9\0\0\0\0\0\0";
-    let line = line_of(EventKind::Migration(MigrationEvent { comm, ..MIGRATION }));
-    assert!(line.contains(r" comm=a\x20to\x3d9\x0a\x5c\xc3\xa9 from=0 "));
+    let line = line_of(EventKind::Exec(LoggedProcess { comm, ..PROCESS }, 2));
+    let expected = r"exec seq=7 time_ms=5 pid=42 uid=1000 comm=a\x20to\x3d9\x0a\x5c\xc3\xa9 from=2";
+    assert_eq!(line.strip_suffix('\n'), Some(expected));
 }
 
 #[test]
 fn the_longest_fields_fit_and_a_long_reason_is_truncated() {
     let longest = |reason| {
         let kind = EventKind::Migration(MigrationEvent {
-            pid: i32::MIN,
-            uid: u32::MAX,
-            comm: [0xff; 16],
+            process: LoggedProcess {
+                pid: i32::MIN,
+                uid: u32::MAX,
+                comm: [0xff; 16],
+            },
             from: u16::MAX,
             to: u16::MAX,
             bytes: u64::MAX,

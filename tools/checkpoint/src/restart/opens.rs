@@ -110,7 +110,9 @@ impl Creator<'_> {
                 let number = inherited
                     .map_or_else(|| open(parent, path, flags & !LOOKUP_FLAGS), Ok)
                     .about(name)?;
-                if flags & O_PATH == 0 && *step != Step::Share {
+                // A new descriptor needs no seek to 0, which a stream in /proc would refuse.
+                let needs_seek = *position != 0 || inherited.is_some();
+                if flags & O_PATH == 0 && *step != Step::Share && needs_seek {
                     call!(parent, SYS_lseek, number, *position, libc::SEEK_SET).about(name)?;
                 }
                 if inherited.is_some() {
