@@ -11,6 +11,8 @@ use crate::place::Place;
 pub enum Event {
     /// A migration has ended.
     Migration(Migration),
+    /// `execve()` has ended a guest, which leaves the process at home.
+    Exec(Exec),
     /// The membership state of a node has changed.
     Node(Membership),
     /// The reader was too slow.
@@ -20,6 +22,17 @@ pub enum Event {
     },
 }
 
+/// The process that an event is about.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subject {
+    /// The process id.
+    pub pid: u32,
+    /// The real user id.
+    pub uid: u32,
+    /// The name.
+    pub comm: String,
+}
+
 /// The outcome of a migration, as reported by the home node of the process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Migration {
@@ -27,12 +40,9 @@ pub struct Migration {
     pub seq: u64,
     /// Milliseconds since the epoch.
     pub time_ms: u64,
-    /// The process id.
-    pub pid: u32,
-    /// The real user id of the process.
-    pub uid: u32,
-    /// The name of the process.
-    pub comm: String,
+    /// The process.
+    #[serde(flatten)]
+    pub process: Subject,
     /// The source.
     pub from: Place,
     /// The destination.
@@ -47,6 +57,20 @@ pub struct Migration {
     pub total_us: u64,
     /// The cause of a failure.
     pub reason: Option<String>,
+}
+
+/// A process that has returned home by executing a new program.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exec {
+    /// The sequence number of the event.
+    pub seq: u64,
+    /// Milliseconds since the epoch.
+    pub time_ms: u64,
+    /// The process.
+    #[serde(flatten)]
+    pub process: Subject,
+    /// The node on which the old program ran.
+    pub from: u16,
 }
 
 /// A change in the state of a node.
@@ -74,13 +98,21 @@ impl Event {
             fields.split(' ').find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
         };
         let number = |name| text(name)?.parse::<u64>().ok();
+        let process = || {
+            let (pid, uid) = (text("pid")?.parse().ok()?, text("uid")?.parse().ok()?);
+            Some(Subject { pid, uid, comm: unescape(text("comm")?)? })
+        };
         Some(match kind {
+            "exec" => Self::Exec(Exec {
+                seq: number("seq")?,
+                time_ms: number("time_ms")?,
+                process: process()?,
+                from: text("from")?.parse().ok()?,
+            }),
             "migration" => Self::Migration(Migration {
                 seq: number("seq")?,
                 time_ms: number("time_ms")?,
-                pid: text("pid")?.parse().ok()?,
-                uid: text("uid")?.parse().ok()?,
-                comm: unescape(text("comm")?)?,
+                process: process()?,
                 from: text("from")?.parse().ok()?,
                 to: text("to")?.parse().ok()?,
                 result: text("result")?.into(),
@@ -105,8 +137,19 @@ impl Event {
     pub fn stamp(&self) -> Option<(u64, u64)> {
         match self {
             Self::Migration(it) => Some((it.seq, it.time_ms)),
+            Self::Exec(it) => Some((it.seq, it.time_ms)),
             Self::Node(it) => Some((it.seq, it.time_ms)),
             Self::Missed { .. } => None,
+        }
+    }
+
+    /// Returns the process that the event is about.
+    pub fn process(&self) -> Option<&Subject> {
+        match self {
+            Self::Migration(Migration { process, .. }) | Self::Exec(Exec { process, .. }) => {
+                Some(process)
+            }
+            Self::Node(_) | Self::Missed { .. } => None,
         }
     }
 }
@@ -131,7 +174,7 @@ mod tests {
     fn a_migration_with_an_escaped_name_and_a_new_field() {
         let line = r"migration seq=7 time_ms=5 pid=42 uid=9 comm=a\x20reason\x3d\xc3\xa9\xff from=0 to=2 result=failed bytes=1 freeze_us=2 total_us=3 new=1 reason=link lost";
         let Some(Event::Migration(it)) = Event::parse(line) else { panic!("{line}") };
-        assert_eq!((it.comm.as_str(), it.to), ("a reason=é\u{fffd}", Place::Node(2)));
+        assert_eq!((it.process.comm.as_str(), it.to), ("a reason=é\u{fffd}", Place::Node(2)));
         assert_eq!(it.reason.as_deref(), Some("link lost"));
     }
 
@@ -139,6 +182,8 @@ mod tests {
     fn other_lines() {
         let up = Event::parse("node seq=1 time_ms=2 node=3 state=up reason=").unwrap();
         assert!(matches!(up, Event::Node(Membership { node: 3, reason: None, .. })));
+        let exec = Event::parse("exec seq=1 time_ms=2 pid=3 uid=4 comm=sh from=5").unwrap();
+        assert_eq!((exec.stamp(), exec.process().map(|it| it.uid)), (Some((1, 2)), Some(4)));
         assert_eq!(Event::parse("missed count=12"), Some(Event::Missed { count: 12 }));
         for line in ["", "future seq=1", "node seq=1", "missed count=-1"] {
             assert_eq!(Event::parse(line), None, "{line}");

@@ -71,7 +71,8 @@ impl System {
         let identity = format!("remote/{pid}/identity");
         let text = self.read_hpc(&identity)?;
         let wrong = || Error::format(self.hpc(&identity), "expected a PID and a command name");
-        let (home_pid, comm) = text.split_once(' ').ok_or_else(wrong)?;
+        // The name can be empty.
+        let (home_pid, comm) = text.split_once(' ').unwrap_or((&text, ""));
         let home_pid = home_pid.parse().map_err(|_| wrong())?;
         let file = format!("remote/{pid}/stats");
         let stats = Stats::parse(&self.read_hpc(&file)?)
@@ -98,6 +99,8 @@ mod tests {
         };
         let comm = "Web Content".to_string();
         assert_eq!(guests, [Guest { pid: 99, home: 2, home_pid: 1234, comm, stats }]);
+        tree.guest(99, 2, "1234 ");
+        assert_eq!(System::at(tree.root()).guests().unwrap()[0].comm, "");
     }
 
     #[test]

@@ -6,7 +6,7 @@ import { nodeName } from "./model.js";
 
 /**
  * @typedef {object} Migration
- * @property {"migration"} type
+ * @property {"migration" | "exec"} type An exec has only the next three fields.
  * @property {number} pid
  * @property {string} comm
  * @property {number} from
@@ -54,9 +54,10 @@ const describe = (event) => {
     return [nodeLabel(event.node), element("span", event.state === "up" ? "good" : "bad", text)];
   }
   const [from, to] = [event.from, event.to].map((place) => nodeLabel(place || event.source));
+  const parts = [element("b", "clipped", event.comm), element("span", "route", from, "→", to)];
+  if (event.type === "exec") return [...parts, element("span", "muted", "started a program")];
   return [
-    element("b", "clipped", event.comm),
-    element("span", "route", from, "→", to),
+    ...parts,
     event.reason
       ? element("span", "bad", `failed: ${event.stay ?? event.reason}`)
       : element("span", "muted", `${bytes(event.bytes)} in ${duration(event.total_us / 1e6)}`),

@@ -7,6 +7,11 @@ const SESSION = "omd-session";
 const TIMEOUT = 8000;
 /** The time in milliseconds after which a stream without even a comment counts as broken. */
 const STREAM_TIMEOUT = 30000;
+/** The milliseconds for which one request waits for an action, and between two polls for it. */
+const ACTION_POLL = 400;
+
+/** A tab keeps its own session. A new tab without a link takes the latest one. */
+let secret = sessionStorage.getItem(SESSION) ?? localStorage.getItem(SESSION) ?? "";
 
 /** A refusal by the daemon, as opposed to a failure to reach it. */
 export class Refusal extends Error {
@@ -22,7 +27,7 @@ export class Refusal extends Error {
 
 /** @type {(path: string, options: RequestInit) => Promise<Response>} */
 const request = async (path, options) => {
-  const headers = { Authorization: `Bearer ${localStorage.getItem(SESSION) ?? ""}` };
+  const headers = { Authorization: `Bearer ${secret}` };
   const response = await fetch(`v1/${path}`, { ...options, headers });
   if (response.ok) return response;
   const answer = await response.json().catch(() => null);
@@ -33,19 +38,35 @@ const request = async (path, options) => {
 export const get = async (path) =>
   (await request(path, { signal: AbortSignal.timeout(TIMEOUT) })).json();
 
-/** @type {(path: string, body?: object) => Promise<any>} */
-export const post = async (path, body = {}) =>
+/** @type {(path: string, body: object) => Promise<any>} */
+const post = async (path, body) =>
   (await request(path, { method: "POST", body: JSON.stringify(body) })).json();
+
+/**
+ * Runs an action, or a query if there is no body. A browser has only six connections to a host, so
+ * this polls for the outcome instead of occupying one. `path` must have a query string.
+ * @type {(path: string, body?: object) => Promise<any>}
+ */
+export const perform = async (path, body) => {
+  const url = `${path}&wait_ms=${ACTION_POLL}`;
+  let answer = await (body ? post(url, body) : get(url));
+  while (answer.action) {
+    await new Promise((resolve) => setTimeout(resolve, ACTION_POLL));
+    answer = await get(`actions/${answer.action.id}`);
+  }
+  return answer;
+};
 
 /** @type {(token: string) => Promise<void>} */
 export const signIn = async (token) => {
-  localStorage.setItem(SESSION, (await post("session", { token })).session.secret);
+  secret = (await post("session", { token })).session.secret;
+  for (const storage of [sessionStorage, localStorage]) storage.setItem(SESSION, secret);
 };
 
 /** @type {() => Promise<void>} */
 export const signOut = async () => {
   await request("session", { method: "DELETE" }).catch(() => null);
-  localStorage.removeItem(SESSION);
+  for (const storage of [sessionStorage, localStorage]) storage.removeItem(SESSION);
 };
 
 /**

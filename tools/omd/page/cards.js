@@ -40,6 +40,16 @@ const createChip = (process) => {
   return chip;
 };
 
+/**
+ * Returns why the balancer cannot move a process, or "".
+ * @type {(process: Process) => string}
+ */
+const restraint = ({ stay, lock, why }) => {
+  if (stay) return `Cannot migrate: ${stay}`;
+  if (lock) return "Locked to this node";
+  return why === "ordered" ? "Placed by hand; the balancer leaves it here" : "";
+};
+
 /** @type {(process: Process, index: number) => HTMLElement} */
 const renderChip = (process, index) => {
   const chip = chips.get(process.key) ?? createChip(process);
@@ -50,13 +60,12 @@ const renderChip = (process, index) => {
   setText(origin, process.node ? `← ${nodeName(process.home)}` : "");
   chip.classList.toggle("away", Boolean(process.node));
   chip.classList.toggle("idle", !isBusy(process));
-  chip.classList.toggle("held", Boolean(process.stay || process.lock));
+  chip.classList.toggle("held", Boolean(restraint(process)));
   chip.classList.toggle("pending", model.pending.has(process.key));
   // Tab visits each card once. The arrow keys move between chips.
   chip.tabIndex = index === 0 ? 0 : -1;
-  const held = process.stay ? `\nCannot migrate: ${process.stay}` : process.lock ? "\nLocked" : "";
   const owner = `process ${process.pid} of ${process.user} from ${nodeName(process.home)}`;
-  chip.title = `${process.comm}, ${owner}${held}`;
+  chip.title = `${process.comm}, ${owner}\n${restraint(process)}`.trim();
   return chip;
 };
 
@@ -122,7 +131,10 @@ const note = (node, shown) => {
   if (!node.up) return "Unreachable";
   if (missing?.reason) return "Process list unavailable";
   if (missing || !model.hasProcesses) return "Waiting for the process list…";
-  return shown > 0 || view.search || model.nodes.size > COMPACT_NODES ? "" : "No jobs";
+  if (shown > 0 || view.search || model.nodes.size > COMPACT_NODES) return "";
+  if (view.filter === "mine") return "None of your jobs";
+  const { id } = model.status;
+  return model.session.admin || !id || node.id === id ? "No jobs" : `No jobs from ${nodeName(id)}`;
 };
 
 /** @type {(process: Process) => boolean} */

@@ -44,7 +44,8 @@ const draw = (figure, { title, layers, step, capacity, format }) => {
   const width = Math.max(figure.clientWidth, 200), count = layers[0].values.length;
   const sums = layers[0].values.map((_, at) =>
     layers.reduce((sum, layer) => sum + (layer.values[at] ?? 0), 0));
-  const highest = Math.max(capacity, ...sums, 1);
+  // An even number, so that the middle of the axis is a whole number.
+  const highest = 2 * Math.ceil(Math.max(capacity, ...sums, 1) / 2);
   /** @type {(index: number) => number} */
   const x = (index) => LEFT + ((width - LEFT) * index) / (count - 1);
   /** @type {(value: number) => number} */
@@ -115,7 +116,7 @@ export const renderCharts = async (parent, range, only) => {
 
   const [load, memory] = [element("figure", "chart"), element("figure", "chart")];
   const legend = [...(isStacked ? model.nodes.keys() : [])].map(nodeLabel);
-  const key = element("p", "legend muted", ...legend, element("span", "", "- - processors, and memory size"));
+  const key = element("p", "legend muted", ...legend, element("span", "", "┄ capacity"));
   parent.replaceChildren(element("div", "charts", load, memory, key));
   const step = 1000 * histories[0].step_seconds;
   const title = "Runnable processes";

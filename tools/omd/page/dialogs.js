@@ -2,10 +2,12 @@
 // The dialogs: details of a process, details of a node, and the choice of a target.
 
 import { activityItems, nodeLabel } from "./activity.js";
-import { get } from "./api.js";
+import { perform } from "./api.js";
 import { renderCharts } from "./charts.js";
 import { button, byId, capitalize, clock, cpuTime, decimal, element, plural } from "./dom.js";
-import { act, control, migrate, model, nodeName, obstacle, placeOf, running } from "./model.js";
+import {
+  act, control, mayControl, migrate, model, nodeName, obstacle, placeOf, running,
+} from "./model.js";
 
 /** @typedef {import("./model.js").Process} Process */
 /** @typedef {{ago_ms: number, to: ?number, why: string, result: string}} Decision */
@@ -16,6 +18,8 @@ const MAX_CHOICES = 10;
 const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
 // The content fills the dialog, so only a click on the backdrop has the dialog as its target.
 dialog.addEventListener("click", (event) => event.target === dialog && dialog.close());
+// The second half of a slow double click must not press a button that has appeared under it.
+dialog.addEventListener("click", (event) => event.detail > 1 && event.stopPropagation(), true);
 
 /** @type {() => void} */
 export const closeDialog = () => dialog.close();
@@ -51,15 +55,17 @@ export const chooseTarget = (process) => {
   input.placeholder = input.ariaLabel = "Name or number of a node";
   const filter = () => {
     const word = input.value.trim().toLowerCase();
-    const nodes = [...model.nodes.values()].filter((node) => node.id !== placeOf(process));
+    const nodes = [...model.nodes.values()];
     /** @type {(id: number) => string[]} */
     const names = (id) => [`${id}`, nodeName(id).toLowerCase(), id === process.home ? "home" : `${id}`];
     const exact = nodes.filter((node) => names(node.id).includes(word));
-    const partial = nodes.filter((node) => names(node.id).some((name) => name.includes(word)));
+    const partial = nodes.filter((node) =>
+      node.id !== placeOf(process) && names(node.id).some((name) => name.includes(word)));
     const choices = (exact.length > 0 ? exact : partial).slice(0, MAX_CHOICES).map((node) => {
       const choice = command(nodeLabel(node.id), () => migrate(process, node.id));
       const load = `load ${decimal(running(node))} on ${plural(node.cpus ?? 0, "CPU")}`;
-      choice.append(element("span", "muted", obstacle(process, node) || load));
+      const remark = node.id === placeOf(process) ? "runs here" : obstacle(process, node) || load;
+      choice.append(element("span", "muted", remark));
       return choice;
     });
     list.replaceChildren(...(choices.length > 0 ? choices : [element("p", "muted", "No other node matches.")]));
@@ -80,7 +86,7 @@ export const chooseTarget = (process) => {
 
 /** @type {(process: Process, table: Element, decisions: Element) => Promise<void>} */
 const explain = async (process, table, decisions) => {
-  const { why, meanings } = await get(`processes/${process.pid}/why?home=${process.home}`);
+  const { why, meanings } = await perform(`processes/${process.pid}/why?home=${process.home}`);
   /** @type {(word: string) => string} */
   const meaning = (word) => capitalize(meanings[word] ?? word ?? "unknown");
   table.append(...facts([["Placement", meaning(why.why)]]));
@@ -103,14 +109,20 @@ export const showProcess = (process) => {
     ["Can migrate", process.stay ? `No: ${process.stay}` : process.lock ? "Only by hand: it is locked" : "Yes"],
   ]));
   const lock = process.lock ? "unlock" : "lock";
-  const buttons = element("div", "buttons",
+  /** @type {(answer: {checkpoint: {file: string}}) => string} */
+  const saved = ({ checkpoint }) => `Saved to ${checkpoint.file} on ${nodeName(process.home)}.`;
+  const commands = [
     button("Migrate…", () => chooseTarget(process)),
-    ...(process.node ? [command("Send home", () => migrate(process, "home"))] : []),
+    ...(process.node ? [command("Send home", () => migrate(process, process.home))] : []),
     command("Leave to balancer", () => migrate(process, "balance")),
-    command(capitalize(lock), () => control(process, lock)),
-    command("Save checkpoint", () => control(process, "checkpoint")));
+    command(capitalize(lock), () => control(process, lock, {}, () => `${process.comm} is ${lock}ed.`)),
+    command("Save checkpoint", () => control(process, "checkpoint", {}, saved)),
+  ];
+  const buttons = mayControl(process)
+    ? element("div", "buttons", ...commands)
+    : element("p", "muted", "Only its owner or root can control this process.");
   const moves = activityItems(5, (it) =>
-    it.type === "migration" && it.source === process.home && it.pid === process.pid);
+    "pid" in it && it.source === process.home && it.pid === process.pid);
   const decisions = element("div");
   open(`${process.comm} (${process.pid})`, table, buttons,
     element("div", "", element("h3", "", "Migrations"), element("ol", "activity", ...moves)), decisions);
@@ -133,7 +145,8 @@ export const showNode = (id) => {
     ["Limits", limits.join(", ") || "None"],
   ]));
   const buttons = ["drain", "resume"].map((operation) => {
-    const send = () => act(`node/${operation}?id=${id}`, {}, `${nodeName(id)} is back in service`);
+    const success = () => `${nodeName(id)} is ${operation === "drain" ? "drained" : "back in service"}.`;
+    const send = () => act(`node/${operation}?id=${id}`, {}, success);
     return Object.assign(command(capitalize(operation), send), { disabled: !model.session.admin });
   });
   const help = element("p", "muted", model.session.admin

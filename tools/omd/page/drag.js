@@ -2,7 +2,7 @@
 // Controls chips with the pointer and the keyboard. Pointer events also cover touch screens, where
 // HTML drag and drop is unreliable.
 
-import { get } from "./api.js";
+import { perform } from "./api.js";
 import { view } from "./cards.js";
 import { chooseTarget, showProcess } from "./dialogs.js";
 import { byId, capitalize, decimal, setText } from "./dom.js";
@@ -15,7 +15,7 @@ const THRESHOLD = 6;
 /** The height in pixels of the window edges at which a drag scrolls. */
 const EDGE = 50;
 /** The time in milliseconds for which a click waits to become a double click. */
-const DOUBLE_CLICK = 300;
+const DOUBLE_CLICK = 400;
 
 /** @type {(event: Event) => [HTMLElement, Process] | undefined} */
 const chipOf = ({ target }) => {
@@ -77,7 +77,7 @@ const track = (press, chip, process, dragged) => {
     markTargets(process);
     scroll();
     // The cost is only a hint, so a failure is ignored.
-    get(`processes/${process.pid}/why?home=${process.home}`)
+    perform(`processes/${process.pid}/why?home=${process.home}`)
       .then(({ why }) => listeners.signal.aborted || markTargets(process, why), () => null);
   };
   /** @type {(isDrop: boolean) => void} */
@@ -118,8 +118,9 @@ const onKey = (event, chip, process) => {
     all[all.findIndex((it) => it === chip) + step]?.focus();
   };
   const key = event.ctrlKey || event.metaKey || event.altKey ? "" : event.key.toLowerCase();
+  if (event.repeat && !key.startsWith("arrow")) return;
   if (key === "m") chooseTarget(process);
-  else if (key === "h") migrate(process, "home");
+  else if (key === "h") migrate(process, process.home);
   else if (key === "arrowright" || key === "arrowdown") focus(1);
   else if (key === "arrowleft" || key === "arrowup") focus(-1);
   else return;
@@ -140,7 +141,7 @@ export const enableChips = () => {
     // The keyboard reports a click count of 0.
     if (!process || (wasDrag && event.detail > 0)) return;
     clearTimeout(clickTimer);
-    if (event.detail === 2) migrate(process, "home");
+    if (event.detail === 2) migrate(process, process.home);
     if (event.detail < 2) clickTimer = setTimeout(showProcess, event.detail * DOUBLE_CLICK, process);
   });
   grid.addEventListener("keydown", (event) => {

@@ -33,7 +33,7 @@ const setHealth = (text, tone) => {
 
 /** @type {(label: string, value: string, rest: string) => Element} */
 const tile = (label, value, rest) =>
-  element("div", "", element("dt", "", label), element("dd", "", element("b", "", value), ` ${rest}`));
+  element("div", "", element("dt", "", label), element("dd", "", element("b", "", value), rest));
 
 /** @type {() => void} */
 const renderSummary = () => {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 // The state of the cluster as the page knows it, and the actions that change it.
 
-import { post, Refusal } from "./api.js";
+import { perform, Refusal } from "./api.js";
 import { capitalize, toast } from "./dom.js";
 
 /**
@@ -30,10 +30,10 @@ import { capitalize, toast } from "./dom.js";
  * @property {?number} node
  * @property {?number} nmigs
  * @property {?boolean} lock
+ * @property {?string} why
  * @property {string[]} cantmove
  * @property {string} [stay]
  * @property {string} state
- * @property {?string} tty
  * @property {number} cpu_seconds
  * @property {number} elapsed_seconds
  * @property {string} comm
@@ -74,6 +74,7 @@ export const setProcesses = (list) => {
   model.processes = new Map();
   for (const process of list.filter((it) => !it.cantmove.includes("system"))) {
     process.key = `${process.home}/${process.pid}`;
+    process.comm ||= `[${process.pid}]`;
     const old = previous.get(process.key);
     const interval = process.elapsed_seconds - (old?.elapsed_seconds ?? 0);
     const recent = (process.cpu_seconds - (old?.cpu_seconds ?? 0)) / Math.max(interval, 1);
@@ -115,12 +116,15 @@ export const usedMemory = (node) => Math.max((node.tmem ?? 0) - (node.mem ?? 0),
 export const total = (value) =>
   [...model.nodes.values()].reduce((sum, node) => sum + (value(node) ?? 0), 0);
 
+/** @type {(process: Process) => boolean} */
+export const mayControl = (process) => model.session.admin || process.uid === model.session.uid;
+
 /**
  * Predicts why a node would refuse a process, or returns "". The kernel still decides.
  * @type {(process: Process, node: ClusterNode) => string}
  */
 export const obstacle = (process, node) => {
-  if (!model.session.admin && process.uid !== model.session.uid) return "not your process";
+  if (!mayControl(process)) return "not your process";
   if (node.id === process.home) return "";
   if (process.stay) return process.stay;
   if (!node.up) return "unreachable";
@@ -130,13 +134,12 @@ export const obstacle = (process, node) => {
 };
 
 /**
- * Sends an action, and shows its outcome.
- * @type {(path: string, body: object, success: string) => Promise<void>}
+ * Sends an action, and shows its outcome. `success` returns the text for the daemon's answer.
+ * @type {(path: string, body: object, success: (answer: any) => string) => Promise<void>}
  */
 export const act = async (path, body, success) => {
   try {
-    const { result, checkpoint } = await post(path, body);
-    toast(checkpoint ? `Saved to ${checkpoint.file}` : capitalize(result.message || success), false);
+    toast(success(await perform(path, body)), false);
   } catch (error) {
     const unknown = "the connection broke, so the outcome of the action is unknown";
     toast(capitalize(error instanceof Refusal ? error.message : unknown), true);
@@ -144,14 +147,25 @@ export const act = async (path, body, success) => {
   await model.refresh();
 };
 
-/** @type {(process: Process, operation: string, body?: object) => Promise<void>} */
-export const control = async ({ key, pid, home }, operation, body = {}) => {
+/** @type {(it: Process, name: string, body: object, success: (answer: any) => string) => Promise<void>} */
+export const control = async ({ key, pid, home }, name, body, success) => {
   model.pending.add(key);
   model.render();
-  await act(`processes/${pid}/${operation}?home=${home}`, body, `process ${pid} is ${operation}ed`);
+  await act(`processes/${pid}/${name}?home=${home}`, body, success);
   model.pending.delete(key);
   model.render();
 };
 
-/** @type {(process: Process, target: number | string) => Promise<void>} */
-export const migrate = (process, target) => control(process, "goto", { target });
+/** @type {(process: Process, target: number | "balance") => void} */
+export const migrate = (process, target) => {
+  const { comm, key, state } = process;
+  // A request would have no visible effect, but would exclude the process from balancing.
+  if (target === placeOf(process) && !model.pending.has(key)) {
+    toast(`${comm} already runs on ${nodeName(target)}.`, false);
+    return;
+  }
+  if (state === "T" && target !== process.home) toast(`${comm} is stopped, and migrates when it continues.`, false);
+  control(process, "goto", { target }, ({ result }) => (target === "balance"
+    ? capitalize(result.message)
+    : `${comm} runs on ${nodeName(target)}, and stays there until you leave it to the balancer.`));
+};

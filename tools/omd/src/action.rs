@@ -4,10 +4,9 @@
 use std::process::Stdio;
 use std::sync::Arc;
 
-use axum::http::StatusCode;
 use mosix::document::Document;
 use mosix::system::ROOT_VARIABLE;
-use mosix::{Error, Place, why};
+use mosix::{Error, Exit, Place, why};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -20,7 +19,7 @@ use crate::state::Daemon;
 /// The time for which a tool waits for a migration or a drain. The kernel continues afterwards.
 const TIMEOUT: &str = "--timeout=120";
 /// The maximum size of a tool's output. The user controls the tool, and could make it print forever.
-const MAX_OUTPUT: u64 = 1 << 20;
+const MAX_OUTPUT: u64 = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
@@ -63,10 +62,7 @@ impl Action {
 
 /// Runs an action on this node, and returns its document.
 pub async fn run(daemon: &Arc<Daemon>, caller: &Caller, action: Action) -> Result<Value> {
-    let permit = daemon.actions.acquire(caller.uid).ok_or_else(|| {
-        let message = "too many actions are in progress; wait until one has finished";
-        Failure::new(StatusCode::TOO_MANY_REQUESTS, message)
-    })?;
+    let permit = daemon.actions.acquire(caller.uid).ok_or_else(Failure::busy)?;
     let (tool, arguments) = action.command_line();
     if !action.is_query() {
         daemon.log(&format!("user {} runs {tool} {arguments}", caller.uid));
@@ -114,6 +110,11 @@ fn to_failure(action: Action, code: i32, tool: &str, errors: &str) -> Failure {
     match action {
         Action::Process(pid, _) if message == Error::NoProcess(pid).to_string() => {
             Error::NoProcess(pid).into()
+        }
+        Action::Process(pid, _)
+            if code == Exit::NotPermitted as i32 && message.starts_with("/proc/") =>
+        {
+            Failure::forbidden(format!("only its owner or root can control process {pid}"))
         }
         _ => Failure::of_exit(code, message),
     }

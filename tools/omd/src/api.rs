@@ -24,6 +24,7 @@ use crate::caller::Caller;
 use crate::failure::{Failure, Result};
 use crate::guard::{self, Channel, SignedIn};
 use crate::history::Range;
+use crate::outcomes::Outcome;
 use crate::session::TOKEN_LIFE;
 use crate::state::{Daemon, lock};
 use crate::{metrics, page, peer, processes, stream};
@@ -46,6 +47,7 @@ pub fn routes(daemon: &Arc<Daemon>) -> Router {
         .route("/v1/processes", get(list_processes))
         .route("/v1/processes/{pid}/why", get(why))
         .route("/v1/processes/{pid}/{operation}", post(control_process))
+        .route("/v1/actions/{id}", get(outcome))
         .route("/v1/node/{operation}", post(control_node));
     finish(routes, daemon)
 }
@@ -58,6 +60,12 @@ fn finish(routes: Router<Arc<Daemon>>, daemon: &Arc<Daemon>) -> Router {
     routes
         .route("/metrics", get(metrics::scrape))
         .fallback(async || not_found())
+        .method_not_allowed_fallback(async || {
+            Failure::new(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "use GET for a query and POST for an action",
+            )
+        })
         .layer(middleware::from_fn(guard::check))
         .with_state(Arc::clone(daemon))
 }
@@ -92,7 +100,7 @@ async fn link(State(daemon): Shared, Extension(channel): Extension<Channel>) -> 
     let Channel::Unix(caller) = channel else {
         return Err(Failure::forbidden("only 'openmosix web' can create a link"));
     };
-    let token = lock(&daemon.sessions).invite(caller, Instant::now())?;
+    let token = lock(&daemon.sessions).invite(caller?, Instant::now())?;
     let port = daemon.page.port();
     let address = match daemon.page.ip().is_unspecified() {
         true => SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
@@ -174,42 +182,70 @@ async fn list_processes(
     Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response())
 }
 
-/// The node that executes an action. A misspelled parameter must not select this node instead.
+/// The parameters of an action. A misspelled one must not select this node instead of another.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Executor {
+struct ActionQuery {
+    /// The node that executes the action.
     #[serde(alias = "id")]
     home: Option<u16>,
+    wait_ms: Option<u64>,
+}
+
+impl IntoResponse for Outcome {
+    fn into_response(self) -> Response {
+        match self {
+            Self::Running(id) => {
+                (StatusCode::ACCEPTED, document("action", &json!({ "id": id }))).into_response()
+            }
+            Self::Finished(result) => result.map(Json).into_response(),
+        }
+    }
 }
 
 async fn execute(
-    daemon: &Arc<Daemon>,
-    caller: &Caller,
-    executor: Executor,
+    daemon: Arc<Daemon>,
+    caller: Arc<Caller>,
+    query: ActionQuery,
     action: Action,
-) -> Result<Json<Value>> {
-    let Some(node) = executor.home.filter(|node| ![0, daemon.me()].contains(node)) else {
-        return action::run(daemon, caller, action).await.map(Json);
-    };
-    if !caller.is_admin() {
+) -> Result<Outcome> {
+    let remote = query.home.filter(|node| ![0, daemon.me()].contains(node));
+    if remote.is_some() && !caller.is_admin() {
         return Err(Failure::forbidden(
             "only root can control another node or its processes; log in on that node instead",
         ));
     }
-    peer::act(daemon, node, action).await.map(Json)
+    let (shared, uid) = (Arc::clone(&daemon), caller.uid);
+    let run = async move {
+        match remote {
+            Some(node) => peer::act(&shared, node, action).await,
+            None => action::run(&shared, &caller, action).await,
+        }
+    };
+    let wait = query.wait_ms.map_or(Duration::MAX, Duration::from_millis);
+    daemon.outcomes.start(uid, wait, run).await
+}
+
+async fn outcome(
+    State(daemon): Shared,
+    SignedIn(caller): SignedIn,
+    Path(id): Path<String>,
+) -> Result<Outcome> {
+    daemon.outcomes.get(caller.uid, id.parse().map_err(|_| not_found())?)
 }
 
 fn pid(word: &str) -> Result<u32> {
-    word.parse().map_err(|_| Failure::invalid(format!("'{word}' is not a process id")))
+    let pid = word.parse().ok().filter(|pid| *pid != 0);
+    pid.ok_or_else(|| Failure::invalid(format!("'{word}' is not a process id")))
 }
 
 async fn why(
     State(daemon): Shared,
     SignedIn(caller): SignedIn,
     Path(word): Path<String>,
-    Parameters(executor): Parameters<Executor>,
-) -> Result<Json<Value>> {
-    execute(&daemon, &caller, executor, Action::Process(pid(&word)?, Operation::Why)).await
+    Parameters(query): Parameters<ActionQuery>,
+) -> Result<Outcome> {
+    execute(daemon, caller, query, Action::Process(pid(&word)?, Operation::Why)).await
 }
 
 /// Resolves the target of a migration. The tool receives only a number, never the client's text.
@@ -239,9 +275,9 @@ async fn control_process(
     State(daemon): Shared,
     SignedIn(caller): SignedIn,
     Path((word, operation)): Path<(String, String)>,
-    Parameters(executor): Parameters<Executor>,
+    Parameters(query): Parameters<ActionQuery>,
     body: Bytes,
-) -> Result<Json<Value>> {
+) -> Result<Outcome> {
     let operation = match operation.as_str() {
         "goto" | "migrate" => target(&daemon, &body).await?,
         "lock" => Operation::Lock,
@@ -249,19 +285,19 @@ async fn control_process(
         "checkpoint" => Operation::Checkpoint,
         _ => return Err(not_found()),
     };
-    execute(&daemon, &caller, executor, Action::Process(pid(&word)?, operation)).await
+    execute(daemon, caller, query, Action::Process(pid(&word)?, operation)).await
 }
 
 async fn control_node(
     State(daemon): Shared,
     SignedIn(caller): SignedIn,
     Path(operation): Path<String>,
-    Parameters(executor): Parameters<Executor>,
-) -> Result<Json<Value>> {
+    Parameters(query): Parameters<ActionQuery>,
+) -> Result<Outcome> {
     let action = match operation.as_str() {
         "drain" => Action::Drain,
         "resume" => Action::Resume,
         _ => return Err(not_found()),
     };
-    execute(&daemon, &caller, executor, action).await
+    execute(daemon, caller, query, action).await
 }

@@ -2,12 +2,14 @@
 //! The user behind a request, and two ways to act with that user's credentials.
 
 use std::ffi::CString;
-use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use nix::unistd::{self, User};
 use rustix::thread::{Gid, Uid, set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use serde::Serialize;
+use tokio::net::unix::UCred;
 use tokio::process::Command;
 use tokio::sync::oneshot;
 
@@ -40,6 +42,28 @@ impl Caller {
             groups: groups.into_iter().map(unistd::Gid::as_raw).collect(),
             home: entry.map(|entry| entry.dir),
         }
+    }
+
+    /// Identifies the process at the other end of the Unix socket.
+    pub fn of_peer(peer: &UCred) -> Result<Self> {
+        let mut caller = Self::look_up(peer.uid(), peer.gid());
+        if caller.is_admin() {
+            return Ok(caller);
+        }
+        // Another /proc can hide processes, or number them differently.
+        let process = PathBuf::from(format!("/proc/{}", peer.pid().unwrap_or(0)));
+        let device = |path: &Path| path.metadata().map(|it| it.dev()).ok();
+        if device(&process.join("root/proc")) != device("/proc".as_ref()) {
+            return Err(Failure::forbidden(
+                "the caller has its own /proc; connect from outside the container or sandbox",
+            ));
+        }
+        // The process may have dropped groups. If its id was reused, this still grants none.
+        let status = fs::read(process.join("status")).unwrap_or_default();
+        let status = String::from_utf8_lossy(&status);
+        let held = status.lines().find_map(|line| line.strip_prefix("Groups:")).unwrap_or_default();
+        caller.groups.retain(|group| held.split_whitespace().any(|it| it.parse() == Ok(*group)));
+        Ok(caller)
     }
 
     /// Returns whether the caller is the daemon's own user, who can read the cluster key.

@@ -4,10 +4,13 @@
 use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 
 use mosix::System;
 use mosix::event::Event;
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -69,8 +72,7 @@ impl EventLog {
             Start::After(cursor) if cursor.boot == self.boot => cursor.seq,
             Start::After(_) => 0,
             Start::Backlog { count, ago } => {
-                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-                let since = now.saturating_sub(*ago).as_millis();
+                let since = u128::from(now_ms()).saturating_sub(ago.as_millis());
                 let is_recent = |event: &&Event| {
                     !ago.is_zero() && event.stamp().is_some_and(|(_, time)| since <= time.into())
                 };
@@ -104,24 +106,41 @@ impl EventLog {
     }
 }
 
-/// Copies the kernel's events to the log, the metrics and the journal.
-pub fn read_forever(daemon: &Daemon) {
-    let path = daemon.system.hpc("events");
-    let copy = || {
-        for line in BufReader::new(File::open(&path)?).lines() {
-            let line = line?;
-            let Some(event) = Event::parse(&line) else { continue };
-            daemon.counters.count(&event);
-            if event.stamp().is_some() {
-                daemon.events.push(event);
-            }
+fn copy_events(daemon: &Daemon, path: &Path) -> io::Result<()> {
+    let file = File::options().read(true).custom_flags(OFlag::O_NONBLOCK.bits()).open(path)?;
+    // An earlier daemon may have written the events that exist now to the journal.
+    let mut is_live = false;
+    for line in BufReader::new(&file).lines() {
+        if line.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+            fcntl(&file, FcntlArg::F_SETFL(OFlag::empty()))?;
+            is_live = true;
+            continue;
+        }
+        let line = line?;
+        let Some(event) = Event::parse(&line) else { continue };
+        daemon.counters.count(&event);
+        if event.stamp().is_some() {
+            daemon.events.push(event);
+        }
+        if is_live {
             // The kernel has escaped the user's text.
             daemon.log(&line);
         }
-        io::Result::Ok(())
-    };
-    let cause = copy().map_or_else(|error| error.to_string(), |()| "end of file".into());
+    }
+    Ok(())
+}
+
+/// Copies the kernel's events to the log, the metrics and the journal.
+pub fn read_forever(daemon: &Daemon) {
+    let path = daemon.system.hpc("events");
+    let cause =
+        copy_events(daemon, &path).map_or_else(|it| it.to_string(), |()| "end of file".into());
     daemon.log(&format!("{}: {cause}; events are unavailable", path.display()));
+}
+
+/// Returns the milliseconds since the epoch.
+pub fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
 }
 
 #[cfg(test)]

@@ -31,6 +31,11 @@ impl Failure {
         Self::new(StatusCode::FORBIDDEN, message)
     }
 
+    pub fn busy() -> Self {
+        let message = "too many actions are in progress; wait until one has finished";
+        Self::new(StatusCode::TOO_MANY_REQUESTS, message)
+    }
+
     pub fn internal(message: impl Display) -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, message)
     }
@@ -51,6 +56,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match error {
             Error::NoProcess(_) | Error::NoNode(_) => Self::new(StatusCode::NOT_FOUND, error),
+            _ if error.exit() == Exit::Failed => Self::internal(error),
             _ => Self::of_exit(error.exit() as i32, error),
         }
     }

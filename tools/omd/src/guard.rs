@@ -39,7 +39,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
 #[derive(Clone)]
 pub enum Channel {
     /// The Unix socket, where the kernel identifies the user.
-    Unix(Arc<Caller>),
+    Unix(Result<Arc<Caller>>),
     /// The page's port, with the local address of the connection.
     Web(IpAddr),
     /// The port that serves only metrics.
@@ -118,7 +118,7 @@ impl FromRequestParts<Arc<Daemon>> for SignedIn {
 
     async fn from_request_parts(parts: &mut Parts, daemon: &Arc<Daemon>) -> Result<Self> {
         if let Some(Channel::Unix(caller)) = parts.extensions.get() {
-            return Ok(Self(Arc::clone(caller)));
+            return caller.clone().map(Self);
         }
         let owner = |secret| lock(&daemon.sessions).owner(secret, Instant::now());
         bearer(&parts.headers).and_then(owner).map(Self).ok_or_else(|| {

@@ -12,7 +12,7 @@
 //! stream     server-sent events                 events     the kernel's events on this node
 //! action     runs the tools                     caller     a user's credentials
 //! history    load and memory of 24 hours        metrics    /metrics
-//! peer       requests between daemons
+//! peer       requests between daemons           outcomes   results of slow actions
 //! ```
 
 mod action;
@@ -23,6 +23,7 @@ mod failure;
 mod guard;
 mod history;
 mod metrics;
+mod outcomes;
 mod page;
 mod peer;
 mod processes;

@@ -71,7 +71,7 @@ impl Counters {
                 }
             }
             Event::Missed { count } => drop(self.missed.inc_by(*count)),
-            Event::Node(_) => (),
+            Event::Exec(_) | Event::Node(_) => (),
         }
     }
 

@@ -5,6 +5,7 @@ mod channel;
 mod server;
 
 use std::io;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -22,7 +23,7 @@ pub use self::server::serve;
 use crate::action::Action;
 use crate::events::{Cursor, Start};
 use crate::failure::{Failure, Result};
-use crate::state::Daemon;
+use crate::state::{Daemon, lock};
 
 /// The time for the connection, the handshake and the request.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -52,9 +53,30 @@ type Reply<T> = Option<Result<T>>;
 /// Events, and the position after them.
 type Batch = (Vec<Event>, Cursor);
 
-/// Returns the keys for the channel. They are read for each connection, so a new key applies at once.
-fn keys(system: &System) -> mosix::Result<Vec<Key>> {
-    Ok(system.key_of(&system.conf(None)?)?.derived("omd channel"))
+/// The last valid keys for the channel, and the last error in reading them.
+#[derive(Default)]
+pub struct Keyring(Mutex<(Vec<Key>, Option<String>)>);
+
+impl Keyring {
+    /// Reads the keys, so that a new one applies at once. Like the kernel, the daemon keeps its keys
+    /// while the configuration is invalid, and logs each new error.
+    async fn current(&self, daemon: &Daemon) -> Result<Vec<Key>> {
+        let read = |system: &System| Ok(system.key_of(&system.conf(None)?)?.derived("omd channel"));
+        let read = daemon.read(read).await;
+        let (keys, last_error) = &mut *lock(&self.0);
+        match read {
+            Ok(new) => (*keys, *last_error) = (new, None),
+            Err(failure) => {
+                if last_error.replace(failure.message.clone()).as_ref() != Some(&failure.message) {
+                    daemon.log(&failure.message);
+                }
+                if keys.is_empty() {
+                    return Err(failure);
+                }
+            }
+        }
+        Ok(keys.clone())
+    }
 }
 
 /// A request that has been sent.
@@ -73,20 +95,26 @@ fn unreachable(node: u16, error: &io::Error, port: u16) -> Failure {
             "omd on node {node} does not answer; check that no firewall blocks TCP port {port}"
         ),
         UnexpectedEof | ConnectionReset => format!(
-            "omd on node {node} refused the connection; check that both nodes have the same key"
+            "omd on node {node} refused the connection; check that both nodes have the same key, \
+             and see 'journalctl -u omd' there"
         ),
         _ => format!("cannot reach omd on node {node}: {error}"),
     };
-    Failure::new(StatusCode::BAD_GATEWAY, message)
+    let is_silent = error.kind() == TimedOut;
+    Failure::new(
+        if is_silent { StatusCode::GATEWAY_TIMEOUT } else { StatusCode::BAD_GATEWAY },
+        message,
+    )
 }
 
 impl Call {
     async fn send(daemon: &Daemon, node: u16, request: &Request) -> Result<Self> {
         let look_up = move |system: &System| {
             system.require_up(node)?;
-            Ok((system.address(node)?, keys(system)?))
+            system.address(node)
         };
-        let (address, keys) = daemon.read(look_up).await?;
+        let address = daemon.read(look_up).await?;
+        let keys = daemon.keyring.current(daemon).await?;
         let mut error = io::Error::from(io::ErrorKind::TimedOut);
         // During a key change, the peer may still have only the old key.
         for key in &keys {
@@ -110,6 +138,10 @@ impl Call {
         Failure::new(StatusCode::BAD_GATEWAY, message)
     }
 
+    fn silent(&self, cause: &str) -> Failure {
+        Failure::new(StatusCode::GATEWAY_TIMEOUT, self.broken(cause).message)
+    }
+
     async fn answer<T: DeserializeOwned>(&mut self, max: usize) -> Result<T> {
         loop {
             match timeout(SILENCE, self.channel.receive::<Reply<T>>(max)).await {
@@ -121,7 +153,7 @@ impl Call {
                 }
                 Ok(Ok(Some(Err(failure)))) => return Err(failure),
                 Ok(Err(error)) => return Err(self.broken(&error.to_string())),
-                Err(_) => return Err(self.broken("the node is silent")),
+                Err(_) => return Err(self.silent("the node is silent")),
             }
         }
     }
@@ -131,7 +163,7 @@ impl Call {
 pub async fn processes(daemon: &Daemon, node: u16) -> Result<Vec<Snapshot>> {
     let mut call = Call::send(daemon, node, &Request::Processes).await?;
     let answer = timeout(LIST_TIMEOUT, call.answer(MAX_LIST)).await;
-    answer.unwrap_or_else(|_| Err(call.broken("reading /proc takes too long")))
+    answer.unwrap_or_else(|_| Err(call.silent("reading /proc takes too long")))
 }
 
 /// Runs an action on `node`.

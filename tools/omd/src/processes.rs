@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use mosix::process::Snapshot;
 use mosix::{System, document, stay};
 use serde::Serialize;
@@ -115,8 +116,9 @@ fn refresh(
         });
         (Instant::now(), end)
     });
-    let has_failed = matches!(slot.last, Some((_, Err(_))));
-    (!has_failed).then(|| running.clone())
+    let is_silent =
+        matches!(&slot.last, Some((_, Err(it))) if it.status == StatusCode::GATEWAY_TIMEOUT);
+    (!is_silent).then(|| running.clone())
 }
 
 /// Returns the document of `/v1/processes`. Only the administrator sees other nodes' processes,

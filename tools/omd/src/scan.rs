@@ -5,8 +5,9 @@
 //! are therefore read by one helper thread per node, and a scan uses those that it has in time.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fs::File;
 use std::sync::{Arc, Mutex, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mosix::process::Snapshot;
 use mosix::{Place, Result, System};
@@ -15,6 +16,8 @@ use crate::state::lock;
 
 /// The time for which a scan waits for command lines.
 const ARGS_WAIT: Duration = Duration::from_millis(250);
+/// The age at which the command line of a migrated process is read again.
+const AWAY_MAX_AGE: Duration = Duration::from_secs(30);
 /// The length in bytes beyond which a command line is cut.
 const MAX_ARGS: usize = 1024;
 
@@ -23,7 +26,7 @@ type Key = (u32, String);
 
 #[derive(Default)]
 struct CommandLines {
-    known: HashMap<Key, Vec<String>>,
+    known: HashMap<Key, (Instant, Vec<String>)>,
     /// The nodes for which a helper is running.
     busy: HashSet<Place>,
 }
@@ -36,11 +39,21 @@ fn key(process: &Snapshot) -> Key {
     (process.pid, process.comm.clone())
 }
 
+/// Returns whether `/proc` shows the calling thread the processes of other users, which `hidepid`
+/// prevents.
+pub fn sees_other_users(system: &System) -> bool {
+    File::open(system.path("proc/1/stat")).is_ok()
+}
+
 impl Scanner {
     /// Returns the entries of `mps -e`, without the guests of this node.
     pub fn scan(&self, system: &System) -> Result<Vec<Snapshot>> {
         let mut processes = system.processes_without_args()?;
         processes.retain(|process| !process.cantmove.iter().any(|reason| reason == "guest"));
+        // A thread can always see its own process.
+        if !sees_other_users(system) {
+            processes.retain(|process| process.pid != std::process::id());
+        }
 
         let (done, helpers) = mpsc::channel::<()>();
         for (place, keys) in self.claim(&processes) {
@@ -59,7 +72,9 @@ impl Scanner {
 
         let lines = lock(&self.0);
         for process in &mut processes {
-            process.args = lines.known.get(&key(process)).cloned().unwrap_or_default();
+            if let Some((_, args)) = lines.known.get(&key(process)) {
+                process.args.clone_from(args);
+            }
         }
         Ok(processes)
     }
@@ -72,8 +87,8 @@ impl Scanner {
         let mut work: BTreeMap<Place, Vec<Key>> = BTreeMap::new();
         for process in processes {
             let place = process.node.unwrap_or(Place::Home);
-            // A guest is disturbed only once.
-            let is_due = place == Place::Home || !lines.known.contains_key(&key(process));
+            let is_old = |(time, _): &(Instant, _)| time.elapsed() > AWAY_MAX_AGE;
+            let is_due = place == Place::Home || lines.known.get(&key(process)).is_none_or(is_old);
             if is_due && !lines.busy.contains(&place) {
                 work.entry(place).or_default().push(key(process));
             }
@@ -85,7 +100,7 @@ impl Scanner {
     fn read_args(&self, system: &System, place: Place, keys: Vec<Key>) {
         for key in keys {
             if let Ok(args) = system.process(key.0).and_then(|process| process.args()) {
-                lock(&self.0).known.insert(key, shorten(args));
+                lock(&self.0).known.insert(key, (Instant::now(), shorten(args)));
             }
         }
         lock(&self.0).busy.remove(&place);

@@ -19,10 +19,10 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use socket2::{Domain, SockRef, Socket, Type};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
+use tokio::task::AbortHandle;
 
 use crate::caller::Caller;
 use crate::guard::{Channel, REQUEST_TIMEOUT};
-use crate::quota::{Permit, Quota};
 use crate::state::Daemon;
 use crate::{api, peer};
 
@@ -127,67 +127,81 @@ impl Listeners {
         tokio::spawn(serve_web(TcpListener::from_std(self.web)?, routes.clone(), Channel::Web));
         tokio::spawn(serve_unix(UnixListener::from_std(self.unix)?, routes, Arc::clone(&daemon)));
         let cluster = TcpListener::from_std(self.cluster)?;
-        let quota = Quota::new(MAX_PER_CLIENT, MAX_CONNECTIONS);
+        let mut connections = Connections::new(MAX_PER_CLIENT);
         daemon.log(&format!("serving the cluster page at http://{}/", daemon.page));
         loop {
-            let (stream, from, permit) = accept(&cluster, &quota).await;
+            let (stream, from) = accept(&cluster).await;
             let daemon = Arc::clone(&daemon);
-            tokio::spawn(async move {
-                peer::serve(&daemon, stream, from).await;
-                drop(permit);
-            });
+            connections.spawn(from, async move { peer::serve(&daemon, stream, from).await });
         }
     }
 }
 
-/// Returns the next connection that is within the quota, and closes the others.
-async fn accept(
-    listener: &TcpListener,
-    quota: &Quota<IpAddr>,
-) -> (TcpStream, IpAddr, Permit<IpAddr>) {
+/// The tasks that serve the connections of one socket, oldest first.
+///
+/// At a limit, a new connection replaces the oldest. Refusing it would let anonymous clients lock
+/// the users out by holding connections open.
+struct Connections<Client> {
+    per_client: usize,
+    tasks: Vec<(Client, AbortHandle)>,
+}
+
+impl<Client: PartialEq> Connections<Client> {
+    fn new(per_client: usize) -> Self {
+        Self { per_client, tasks: Vec::new() }
+    }
+
+    fn spawn(&mut self, client: Client, serve: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.retain(|(_, task)| !task.is_finished());
+        let is_own = |(other, _): &(Client, AbortHandle)| *other == client;
+        let oldest = if self.tasks.iter().filter(|it| is_own(it)).count() >= self.per_client {
+            self.tasks.iter().position(is_own)
+        } else {
+            (self.tasks.len() >= MAX_CONNECTIONS).then_some(0)
+        };
+        if let Some(oldest) = oldest {
+            self.tasks.remove(oldest).1.abort();
+        }
+        self.tasks.push((client, tokio::spawn(serve).abort_handle()));
+    }
+}
+
+async fn accept(listener: &TcpListener) -> (TcpStream, IpAddr) {
     loop {
         let Ok((stream, from)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let from = from.ip().to_canonical();
-        let configured = stream.set_nodelay(true).is_ok()
-            && SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT)).is_ok();
-        if let Some(permit) = quota.acquire(from).filter(|_| configured) {
-            return (stream, from, permit);
+        if stream.set_nodelay(true).is_ok()
+            && SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT)).is_ok()
+        {
+            return (stream, from.ip().to_canonical());
         }
     }
 }
 
 async fn serve_web(listener: TcpListener, routes: Router, channel: fn(IpAddr) -> Channel) {
-    let quota = Quota::new(MAX_PER_ADDRESS, MAX_CONNECTIONS);
+    let mut connections = Connections::new(MAX_PER_ADDRESS);
     loop {
-        let (stream, _, permit) = accept(&listener, &quota).await;
+        let (stream, from) = accept(&listener).await;
         let Ok(local) = stream.local_addr() else { continue };
-        let routes = routes.clone();
-        tokio::spawn(async move {
-            serve_http(stream, routes, channel(local.ip().to_canonical())).await;
-            drop(permit);
-        });
+        let channel = channel(local.ip().to_canonical());
+        connections.spawn(from, serve_http(stream, routes.clone(), channel));
     }
 }
 
 async fn serve_unix(listener: UnixListener, routes: Router, daemon: Arc<Daemon>) {
-    let quota = Quota::new(MAX_PER_CLIENT, MAX_CONNECTIONS);
+    let mut connections = Connections::new(MAX_PER_CLIENT);
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         let Ok(peer) = stream.peer_cred() else { continue };
-        let Some(permit) = quota.acquire(peer.uid()) else { continue };
         let (routes, daemon) = (routes.clone(), Arc::clone(&daemon));
-        tokio::spawn(async move {
-            let caller = daemon.read(move |_| Ok(Caller::look_up(peer.uid(), peer.gid()))).await;
-            if let Ok(caller) = caller {
-                serve_http(stream, routes, Channel::Unix(Arc::new(caller))).await;
-            }
-            drop(permit);
+        connections.spawn(peer.uid(), async move {
+            let caller = daemon.read(move |_| Ok(Caller::of_peer(&peer))).await;
+            serve_http(stream, routes, Channel::Unix(caller.and_then(|it| it.map(Arc::new)))).await;
         });
     }
 }

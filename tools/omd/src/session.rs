@@ -14,7 +14,7 @@ use crate::failure::Result;
 
 /// The time for which a token is valid.
 pub const TOKEN_LIFE: Duration = Duration::from_secs(10 * 60);
-/// The time after its last use at which a session ends.
+/// The time for which a session is valid. Use does not extend it: the account may have been closed.
 const SESSION_LIFE: Duration = Duration::from_secs(24 * 3600);
 /// The maximum number of tokens, and of sessions, of one user. A new one replaces the oldest.
 const MAX_PER_USER: usize = 32;
@@ -58,10 +58,8 @@ impl Sessions {
         found.map(|(caller, _)| self.sessions.issue(caller, now, SESSION_LIFE)).transpose()
     }
 
-    /// Returns the owner of a session, and extends the session.
-    pub fn owner(&mut self, secret: &str, now: Instant) -> Option<Arc<Caller>> {
-        let (caller, expiry) = self.sessions.0.get_mut(secret).filter(|(_, end)| *end > now)?;
-        *expiry = now + SESSION_LIFE;
+    pub fn owner(&self, secret: &str, now: Instant) -> Option<Arc<Caller>> {
+        let (caller, _) = self.sessions.0.get(secret).filter(|(_, expiry)| *expiry > now)?;
         Some(Arc::clone(caller))
     }
 
@@ -79,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_and_idle_sessions_expire() {
+    fn tokens_and_sessions_expire() {
         let (mut all, now) = (Sessions::default(), Instant::now());
         let late = all.invite(user(7), now).unwrap();
         assert_eq!(all.redeem(&late, now + TOKEN_LIFE).unwrap(), None);
@@ -88,8 +86,7 @@ mod tests {
         let secret = all.redeem(&token, now).unwrap().unwrap();
         let later = now + SESSION_LIFE / 2;
         assert_eq!(all.owner(&secret, later).unwrap().uid, 7);
-        assert!(all.owner(&secret, now + SESSION_LIFE).is_some());
-        assert!(all.owner(&secret, now + 2 * SESSION_LIFE).is_none());
+        assert!(all.owner(&secret, now + SESSION_LIFE).is_none());
     }
 
     #[test]

@@ -12,6 +12,8 @@ use crate::events::EventLog;
 use crate::failure::{Failure, Result};
 use crate::history::History;
 use crate::metrics::Counters;
+use crate::outcomes::Outcomes;
+use crate::peer::Keyring;
 use crate::processes::Sources;
 use crate::quota::Quota;
 use crate::session::Sessions;
@@ -43,8 +45,10 @@ pub struct Daemon {
     pub events: EventLog,
     pub counters: Counters,
     pub sources: Sources,
-    pub actions: Quota<u32>,
-    pub streams: Quota<u32>,
+    pub keyring: Keyring,
+    pub outcomes: Outcomes,
+    pub actions: Quota,
+    pub streams: Quota,
     log: Log,
 }
 
@@ -68,6 +72,8 @@ impl Daemon {
             history: Mutex::default(),
             counters: Counters::default(),
             sources: Sources::default(),
+            keyring: Keyring::default(),
+            outcomes: Outcomes::default(),
             actions: Quota::new(MAX_ACTIONS, MAX_TOTAL),
             streams: Quota::new(MAX_STREAMS, MAX_TOTAL),
             log,

@@ -3,15 +3,16 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::fs::File;
 use std::sync::Arc;
+use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{self, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use futures_util::stream::poll_fn;
+use futures_util::stream::{StreamExt, iter, poll_fn};
 use mosix::document::Document;
 use mosix::event::Event;
 use mosix::{System, stay};
@@ -22,10 +23,11 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use crate::api::Parameters;
 use crate::caller::Caller;
-use crate::events::{Cursor, Start};
+use crate::events::{Cursor, Start, now_ms};
 use crate::failure::{Failure, Result};
-use crate::guard::SignedIn;
+use crate::guard::{Channel, SignedIn, bearer};
 use crate::peer::Subscription;
+use crate::scan;
 use crate::state::{Daemon, lock};
 
 /// The interval of the comments that keep an idle stream open.
@@ -35,7 +37,12 @@ const RECONNECT: Duration = Duration::from_secs(3);
 /// The number of events that are buffered for a client. Beyond it, they wait in the logs.
 const BUFFER: usize = 64;
 
-type Sender = mpsc::Sender<sse::Event>;
+/// The time before a disconnect from which a resumed stream repeats the events of other nodes. They
+/// may have been on their way.
+const OVERLAP: Duration = Duration::from_secs(30);
+
+/// Carries events to the response: each with its source, and whether that is this node.
+type Sender = mpsc::Sender<(u16, Event, bool)>;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -63,43 +70,75 @@ fn to_sse(source: u16, event: &Event) -> sse::Event {
     sse::Event::default().data(document.to_string())
 }
 
+/// Parses an event id: the position in this node's log, and the time at which the event was sent.
+fn parse_id(id: &str) -> Option<(Cursor, Duration)> {
+    let [boot, seq, time_ms] = id.split('/').collect::<Vec<_>>()[..] else { return None };
+    let age = Duration::from_millis(now_ms().saturating_sub(time_ms.parse().ok()?));
+    Some((Cursor { boot: boot.into(), seq: seq.parse().ok()? }, age))
+}
+
 pub async fn events(
     State(daemon): State<Arc<Daemon>>,
     SignedIn(caller): SignedIn,
     Parameters(query): Parameters<EventQuery>,
+    Extension(channel): Extension<Channel>,
     headers: HeaderMap,
 ) -> Result<Response> {
     let permit = daemon.streams.acquire(caller.uid).ok_or_else(|| {
         Failure::new(StatusCode::TOO_MANY_REQUESTS, "too many event streams are open; close one")
     })?;
-    let resumed = headers.get("last-event-id").and_then(|id| {
-        let (boot, seq) = id.to_str().ok()?.split_once('/')?;
-        Some(Start::After(Cursor { boot: boot.into(), seq: seq.parse().ok()? }))
-    });
-    let start = resumed.unwrap_or(Start::Backlog { count: query.backlog, ago: Duration::ZERO });
-    let cursor = daemon.events.cursor(&start);
+    let resumed = headers.get("last-event-id").and_then(|id| parse_id(id.to_str().ok()?));
+    let (start, backlog, ago) = match resumed {
+        Some((cursor, age)) => (Start::After(cursor), 0, age + OVERLAP),
+        None => (
+            Start::Backlog { count: query.backlog, ago: Duration::ZERO },
+            query.backlog,
+            Duration::ZERO,
+        ),
+    };
+    let mut sent = daemon.events.cursor(&start);
 
     let (sender, mut receiver) = mpsc::channel(BUFFER);
-    // The first comment flushes the headers.
-    let _ = sender.try_send(sse::Event::default().comment("connected"));
     let mut tasks = JoinSet::new();
     if caller.is_admin() {
-        tasks.spawn(follow_peers(Arc::clone(&daemon), query.backlog, sender.clone()));
+        tasks.spawn(follow_peers(Arc::clone(&daemon), backlog, ago, sender.clone()));
     }
-    tasks.spawn(follow_local(daemon, caller, cursor, sender));
+    tasks.spawn(follow_local(Arc::clone(&daemon), caller, sent.clone(), sender));
+
+    let secret = bearer(&headers).filter(|_| matches!(channel, Channel::Web(_))).map(String::from);
+    // The keep-alive timer polls an idle stream, too.
     let stream = poll_fn(move |context| {
         // The response owns both, so a disconnect ends the tasks and frees the permit.
         let _owned = (&tasks, &permit);
-        receiver.poll_recv(context).map(|event| event.map(Ok::<_, Infallible>))
+        if secret
+            .as_ref()
+            .is_some_and(|it| lock(&daemon.sessions).owner(it, Instant::now()).is_none())
+        {
+            return Poll::Ready(None);
+        }
+        let Some((source, event, is_local)) = ready!(receiver.poll_recv(context)) else {
+            return Poll::Ready(None);
+        };
+        if let Some((seq, _)) = event.stamp().filter(|_| is_local) {
+            sent.seq = seq;
+        }
+        Poll::Ready(Some(to_sse(source, &event).id(format!(
+            "{}/{}/{}",
+            sent.boot,
+            sent.seq,
+            now_ms()
+        ))))
     });
-    Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response())
+    // The first comment flushes the headers.
+    let stream = iter([sse::Event::default().comment("connected")]).chain(stream);
+    let stream = Sse::new(stream.map(Ok::<_, Infallible>));
+    Ok(stream.keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response())
 }
 
-/// Returns whether `/proc` shows the caller the processes of other users, which `hidepid` prevents.
 async fn sees_others(daemon: &Daemon, caller: &Caller) -> bool {
-    let init = daemon.system.path("proc/1/stat");
-    caller.is_admin()
-        || caller.impersonate(move || Ok(File::open(init).is_ok())).await.unwrap_or(false)
+    let system = daemon.system.clone();
+    let check = move || Ok(scan::sees_other_users(&system));
+    caller.is_admin() || caller.impersonate(check).await.unwrap_or(false)
 }
 
 async fn follow_local(daemon: Arc<Daemon>, caller: Arc<Caller>, mut cursor: Cursor, to: Sender) {
@@ -107,22 +146,18 @@ async fn follow_local(daemon: Arc<Daemon>, caller: Arc<Caller>, mut cursor: Curs
         let batch = daemon.events.next(&mut cursor).await;
         let (me, sees_others) = (daemon.me(), sees_others(&daemon, &caller).await);
         for event in batch {
-            if matches!(&event, Event::Migration(it) if it.uid != caller.uid && !sees_others) {
+            if !sees_others && event.process().is_some_and(|it| it.uid != caller.uid) {
                 continue;
             }
-            let mut message = to_sse(me, &event);
-            if let Some((seq, _)) = event.stamp() {
-                message = message.id(format!("{}/{seq}", cursor.boot));
-            }
-            if to.send(message).await.is_err() {
+            if to.send((me, event, true)).await.is_err() {
                 return;
             }
         }
     }
 }
 
-/// Keeps a subscription to every peer that is up.
-async fn follow_peers(daemon: Arc<Daemon>, backlog: usize, to: Sender) {
+/// Keeps a subscription to every peer that is up, from `backlog` events before `ago`.
+async fn follow_peers(daemon: Arc<Daemon>, backlog: usize, ago: Duration, to: Sender) {
     let opened = Instant::now();
     let cursors = Arc::new(std::sync::Mutex::new(HashMap::<u16, Cursor>::new()));
     let (mut tasks, mut running) = (JoinSet::new(), HashMap::<u16, AbortHandle>::new());
@@ -135,14 +170,16 @@ async fn follow_peers(daemon: Arc<Daemon>, backlog: usize, to: Sender) {
                 continue;
             }
             let resumed = lock(&cursors).get(&node).cloned().map(Start::After);
-            let start = resumed.unwrap_or(Start::Backlog { count: backlog, ago: opened.elapsed() });
+            let start =
+                resumed.unwrap_or(Start::Backlog { count: backlog, ago: ago + opened.elapsed() });
             let (daemon, cursors, to) = (Arc::clone(&daemon), Arc::clone(&cursors), to.clone());
             let follow = async move {
                 let mut subscription = Subscription::open(&daemon, node, start).await.ok()?;
                 while let Ok((batch, cursor)) = subscription.next().await {
                     // This node reports membership changes itself.
-                    for event in batch.iter().filter(|event| !matches!(event, Event::Node(_))) {
-                        to.send(to_sse(node, event)).await.ok()?;
+                    for event in batch.into_iter().filter(|event| !matches!(event, Event::Node(_)))
+                    {
+                        to.send((node, event, false)).await.ok()?;
                     }
                     lock(&cursors).insert(node, cursor);
                 }

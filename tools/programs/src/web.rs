@@ -30,8 +30,15 @@ pub struct Link {
 }
 
 #[derive(Deserialize)]
-struct Answer {
-    link: Link,
+#[serde(untagged)]
+enum Answer {
+    Link { link: Link },
+    Error { error: Refusal },
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    message: String,
 }
 
 /// Sends the request, and returns the whole response. HTTP/1.0 rules out a chunked body.
@@ -58,8 +65,11 @@ pub fn print_link(system: &System, json: &Json) -> Result<()> {
         _ => Error::io(&socket, error),
     })?;
     let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    let Answer { link } = serde_json::from_str(body)
-        .map_err(|_| Error::format(&socket, format!("unexpected answer from omd: '{body}'")))?;
+    let link = match serde_json::from_str(body) {
+        Ok(Answer::Link { link }) => link,
+        Ok(Answer::Error { error }) => return Err(Error::Me(error.message)),
+        Err(_) => return Err(Error::format(&socket, format!("unexpected answer '{body}'"))),
+    };
     json.print("link", &link, || format!("{}\n", link.url))?;
     if io::stderr().is_terminal() {
         let (minutes, port) = (link.expires_seconds / 60, link.port);

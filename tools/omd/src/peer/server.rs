@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::channel::Channel;
-use super::{CONNECT_TIMEOUT, HEARTBEAT, Reply, Request, keys};
+use super::{CONNECT_TIMEOUT, HEARTBEAT, Reply, Request};
 use crate::action::{self, Action};
 use crate::caller::Caller;
 use crate::failure::{Failure, Result};
@@ -55,15 +55,12 @@ async fn accept(
     stream: TcpStream,
     from: IpAddr,
 ) -> Option<(Channel<TcpStream>, Request)> {
-    let admit = move |system: &System| {
-        let table = system.table()?;
-        // Like the kernel, a closed cluster admits only the addresses in its map.
-        let is_admitted = !table.closed || table.map.owner(from).is_some();
-        Ok((table.me, if is_admitted { keys(system)? } else { Vec::new() }))
-    };
     // An idle connection costs no file access.
     stream.readable().await.ok()?;
-    let (me, keys) = daemon.read(admit).await.ok()?;
+    // Like the kernel, a closed cluster admits only the addresses in its map.
+    let table = daemon.read(System::table).await.ok();
+    let me = table.filter(|table| !table.closed || table.map.owner(from).is_some())?.me;
+    let keys = daemon.keyring.current(daemon).await.ok()?;
     let mut channel = Channel::respond(stream, &keys, me).await.ok()?;
     let request = channel.receive(MAX_REQUEST).await.ok()?;
     Some((channel, request))

@@ -19,6 +19,7 @@ fn every_program_is_documented() {
         ("mps", 1),
         ("mosmon", 1),
         ("mtop", 1),
+        ("omd", 8),
         ("omdiscd", 8),
         ("omsim", 1),
         ("openmosix", 8),
