@@ -18,8 +18,8 @@ from .place import TOP
 
 IN_WEB_ROOT = [os.path.join(TOP, "scripts", "inroot"), "--web"]
 # The web root has only uid 0, for which Chromium needs --no-sandbox.
-FLAGS = """--headless --no-sandbox --disable-gpu --disable-quic --disable-dev-shm-usage --no-first-run
-    --disable-background-networking --disable-component-update --disable-sync --no-proxy-server""".split()
+FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--disable-dev-shm-usage", "--no-first-run",
+         "--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-proxy-server"]
 ENTER, ESCAPE = "\ue007", "\ue00c"
 # Requests to the loopback address must not follow $http_proxy.
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
