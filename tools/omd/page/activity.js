@@ -70,6 +70,7 @@ const describe = (event) => {
  */
 export const activityItems = (limit, wanted = () => true) => {
   const items = entries.filter(wanted).slice(0, limit).map((event) =>
-    element("li", "", element("time", "muted", clock(event.time_ms)), ...describe(event)));
+    element("li", "", element("time", "muted", clock(event.time_ms)), ...describe(event))
+  );
   return items.length > 0 ? items : [element("li", "muted", "No migrations yet.")];
 };

@@ -3,10 +3,29 @@
 
 import { showNode } from "./dialogs.js";
 import {
-  button, byId, bytes, cpuTime, decimal, element, plural, reconcile, setText, svg, tint, update,
+  button,
+  byId,
+  bytes,
+  cpuTime,
+  decimal,
+  element,
+  plural,
+  reconcile,
+  setText,
+  svg,
+  tint,
+  update,
 } from "./dom.js";
 import {
-  BLOCK, isBusy, isJob, LSTAY, model, nodeName, placeOf, running, usedMemory,
+  BLOCK,
+  isBusy,
+  isJob,
+  LSTAY,
+  model,
+  nodeName,
+  placeOf,
+  running,
+  usedMemory,
 } from "./model.js";
 
 /** @typedef {import("./model.js").Process} Process */
@@ -147,8 +166,13 @@ const matches = (process) => {
 };
 
 /** @type {(process: Process) => number} */
-const rank = (process) =>
-  (model.pending.has(process.key) || process.node || isBusy(process) ? 0 : process.nmigs ? 1 : 2);
+const rank = (
+  process,
+) => (model.pending.has(process.key) || process.node || isBusy(process)
+  ? 0
+  : process.nmigs
+  ? 1
+  : 2);
 
 /** @type {(a: Process, b: Process) => number} */
 const byRelevance = (a, b) => rank(a) - rank(b) || a.home - b.home || b.pid - a.pid;
@@ -184,9 +208,10 @@ const ordered = (grid) => {
   const positions = new Map([...grid.children].map((root, index) => [root, index]));
   const isFrozen = grid.matches(":hover, :has(:focus-visible)");
   /** @type {(node: ClusterNode) => number} */
-  const order = (node) => isFrozen
-    ? positions.get(cards.get(node.id)?.root ?? grid) ?? nodes.length
-    : -Math.round((4 * running(node)) / (node.cpus ?? 1));
+  const order = (node) =>
+    isFrozen
+      ? positions.get(cards.get(node.id)?.root ?? grid) ?? nodes.length
+      : -Math.round((4 * running(node)) / (node.cpus ?? 1));
   return nodes.sort((a, b) => order(a) - order(b) || a.id - b.id);
 };
 
@@ -200,7 +225,9 @@ const animateArrival = (chip, from) => {
 
 /** @type {(matching: number) => string} */
 const emptyText = (matching) => {
-  if (model.nodes.size === 0) return "This node is not in a cluster, so there are no nodes to show.";
+  if (model.nodes.size === 0) {
+    return "This node is not in a cluster, so there are no nodes to show.";
+  }
   if (view.search && matching === 0) return `No process matches “${view.search}”.`;
   if (model.nodes.size > 1) return "";
   return "This is the only node. To add another, run “sudo openmosix init” here and follow its output.";
@@ -230,10 +257,13 @@ export const renderCards = () => {
   const limit = Math.min(MAX_PER_CARD, Math.ceil(MAX_CHIPS / model.nodes.size));
   grid.classList.toggle("compact", isCompact);
   grid.classList.toggle("dense", isCompact && matching > DENSE_PROCESSES);
-  reconcile(grid, ordered(grid).map((node) => {
-    const [matched, others] = lists.get(node.id) ?? [[], []];
-    return renderCard(node, matched, others, limit);
-  }));
+  reconcile(
+    grid,
+    ordered(grid).map((node) => {
+      const [matched, others] = lists.get(node.id) ?? [[], []];
+      return renderCard(node, matched, others, limit);
+    }),
+  );
   setText(byId("empty"), emptyText(matching));
 
   for (const [key, chip] of chips) if (!chip.isConnected) chips.delete(key);

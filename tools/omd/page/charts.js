@@ -43,7 +43,8 @@ const runs = (values) => {
 const draw = (figure, { title, layers, step, capacity, format }) => {
   const width = Math.max(figure.clientWidth, 200), count = layers[0].values.length;
   const sums = layers[0].values.map((_, at) =>
-    layers.reduce((sum, layer) => sum + (layer.values[at] ?? 0), 0));
+    layers.reduce((sum, layer) => sum + (layer.values[at] ?? 0), 0)
+  );
   // An even number, so that the middle of the axis is a whole number.
   const highest = 2 * Math.ceil(Math.max(capacity, ...sums, 1) / 2);
   /** @type {(index: number) => number} */
@@ -58,7 +59,8 @@ const draw = (figure, { title, layers, step, capacity, format }) => {
   for (const value of [0, highest / 2, highest]) {
     plot.append(
       svg("path", { class: "grid", d: `M${LEFT} ${y(value)}H${width}` }),
-      svg("text", { x: LEFT - 6, y: y(value) + 4, "text-anchor": "end" }, format(value)));
+      svg("text", { x: LEFT - 6, y: y(value) + 4, "text-anchor": "end" }, format(value)),
+    );
   }
   ["start", "middle", "end"].forEach((anchor, third) => {
     const index = ((count - 1) * third) / 2;
@@ -69,10 +71,11 @@ const draw = (figure, { title, layers, step, capacity, format }) => {
     const group = tint(svg("g", {}), node);
     for (const run of runs(values)) {
       const lower = run.map((at) => `${x(at)} ${y(base[at])}`).reverse();
-      const upper = run.map((at) => `${x(at)} ${y((base[at] += values[at] ?? 0))}`).join("L");
+      const upper = run.map((at) => `${x(at)} ${y(base[at] += values[at] ?? 0)}`).join("L");
       group.append(
         svg("path", { class: "area", d: `M${upper}L${lower.join("L")}z` }),
-        svg("path", { class: "edge", d: `M${upper}h0` }));
+        svg("path", { class: "edge", d: `M${upper}h0` }),
+      );
     }
     plot.append(group);
   }
@@ -80,8 +83,9 @@ const draw = (figure, { title, layers, step, capacity, format }) => {
 
   const readout = element("span", "muted");
   /** @type {(index: number) => string} */
-  const valueAt = (index) =>
-    (layers.some((layer) => layer.values[index] !== null) ? format(sums[index]) : "no data");
+  const valueAt = (
+    index,
+  ) => (layers.some((layer) => layer.values[index] !== null) ? format(sums[index]) : "no data");
   const showLatest = () => setText(readout, valueAt(count - 1));
   plot.addEventListener("pointermove", (event) => {
     const share = (event.clientX - plot.getBoundingClientRect().x - LEFT) / (width - LEFT);
@@ -101,11 +105,14 @@ export const renderCharts = async (parent, range, only) => {
   const isStacked = only === undefined && model.nodes.size > 0 && model.nodes.size <= MAX_LAYERS;
   const ids = isStacked ? [...model.nodes.keys()] : [only];
   /** @type {History[]} */
-  const histories = await Promise.all(ids.map(async (id) =>
-    (await get(`history?range=${range}${id ? `&node=${id}` : ""}`)).history));
+  const histories = await Promise.all(
+    ids.map(async (id) => (await get(`history?range=${range}${id ? `&node=${id}` : ""}`)).history),
+  );
 
   // The axis starts at the first sample. The last period may not have been sampled yet.
-  const sampled = histories[0].running.map((_, at) => histories.some((it) => it.running[at] !== null));
+  const sampled = histories[0].running.map((_, at) =>
+    histories.some((it) => it.running[at] !== null)
+  );
   const end = sampled.length - (sampled.at(-1) ? 0 : 1);
   const start = Math.min(Math.max(sampled.indexOf(true), 0), end - MIN_POINTS);
   /** @type {(field: "running" | "memory") => Layer[]} */
@@ -120,6 +127,18 @@ export const renderCharts = async (parent, range, only) => {
   parent.replaceChildren(element("div", "charts", load, memory, key));
   const step = 1000 * histories[0].step_seconds;
   const title = "Runnable processes";
-  draw(load, { title, layers: layers("running"), step, capacity: capacity("cpus"), format: decimal });
-  draw(memory, { title: "Memory", layers: layers("memory"), step, capacity: capacity("tmem"), format: bytes });
+  draw(load, {
+    title,
+    layers: layers("running"),
+    step,
+    capacity: capacity("cpus"),
+    format: decimal,
+  });
+  draw(memory, {
+    title: "Memory",
+    layers: layers("memory"),
+    step,
+    capacity: capacity("tmem"),
+    format: bytes,
+  });
 };

@@ -6,7 +6,15 @@ import { perform } from "./api.js";
 import { renderCharts } from "./charts.js";
 import { button, byId, capitalize, clock, cpuTime, decimal, element, plural } from "./dom.js";
 import {
-  act, control, mayControl, migrate, model, nodeName, obstacle, placeOf, running,
+  act,
+  control,
+  mayControl,
+  migrate,
+  model,
+  nodeName,
+  obstacle,
+  placeOf,
+  running,
 } from "./model.js";
 
 /** @typedef {import("./model.js").Process} Process */
@@ -37,10 +45,11 @@ const open = (title, ...content) => {
  * Returns a button that closes the dialog, so that the outcome of its action is visible.
  * @type {(label: Node | string, action: () => unknown) => HTMLButtonElement}
  */
-const command = (label, action) => button(label, () => {
-  closeDialog();
-  action();
-});
+const command = (label, action) =>
+  button(label, () => {
+    closeDialog();
+    action();
+  });
 
 /** @type {(rows: [string, Node | string][]) => Element[]} */
 const facts = (rows) =>
@@ -57,10 +66,13 @@ export const chooseTarget = (process) => {
     const word = input.value.trim().toLowerCase();
     const nodes = [...model.nodes.values()];
     /** @type {(id: number) => string[]} */
-    const names = (id) => [`${id}`, nodeName(id).toLowerCase(), id === process.home ? "home" : `${id}`];
+    const names = (
+      id,
+    ) => [`${id}`, nodeName(id).toLowerCase(), id === process.home ? "home" : `${id}`];
     const exact = nodes.filter((node) => names(node.id).includes(word));
     const partial = nodes.filter((node) =>
-      node.id !== placeOf(process) && names(node.id).some((name) => name.includes(word)));
+      node.id !== placeOf(process) && names(node.id).some((name) => name.includes(word))
+    );
     const choices = (exact.length > 0 ? exact : partial).slice(0, MAX_CHOICES).map((node) => {
       const choice = command(nodeLabel(node.id), () => migrate(process, node.id));
       const load = `load ${decimal(running(node))} on ${plural(node.cpus ?? 0, "CPU")}`;
@@ -68,7 +80,9 @@ export const chooseTarget = (process) => {
       choice.append(element("span", "muted", remark));
       return choice;
     });
-    list.replaceChildren(...(choices.length > 0 ? choices : [element("p", "muted", "No other node matches.")]));
+    list.replaceChildren(
+      ...(choices.length > 0 ? choices : [element("p", "muted", "No other node matches.")]),
+    );
   };
   input.addEventListener("input", filter);
   input.addEventListener("keydown", (event) => {
@@ -90,24 +104,42 @@ const explain = async (process, table, decisions) => {
   /** @type {(word: string) => string} */
   const meaning = (word) => capitalize(meanings[word] ?? word ?? "unknown");
   table.append(...facts([["Placement", meaning(why.why)]]));
-  const items = (/** @type {Decision[]} */ (why.decided ?? [])).map((it) => element("li", "",
-    element("time", "muted", clock(Date.now() - it.ago_ms)),
-    it.to === null ? "stay" : nodeLabel(it.to || process.home),
-    element("span", "muted", meaning(it.why))));
+  const items = (/** @type {Decision[]} */ (why.decided ?? [])).map((it) =>
+    element(
+      "li",
+      "",
+      element("time", "muted", clock(Date.now() - it.ago_ms)),
+      it.to === null ? "stay" : nodeLabel(it.to || process.home),
+      element("span", "muted", meaning(it.why)),
+    )
+  );
   if (items.length === 0) return;
-  decisions.append(element("h3", "", "Decisions of the balancer"), element("ol", "activity", ...items));
+  decisions.append(
+    element("h3", "", "Decisions of the balancer"),
+    element("ol", "activity", ...items),
+  );
 };
 
 /** @type {(process: Process) => void} */
 export const showProcess = (process) => {
-  const table = element("dl", "facts", ...facts([
-    ["Command", element("code", "", process.args.join(" ") || process.comm)],
-    ["User", process.user],
-    ["Home node", nodeLabel(process.home)],
-    ["Runs on", nodeLabel(placeOf(process))],
-    ["CPU time", `${cpuTime(process.cpu_seconds)} (now ${Math.round(100 * Math.max(process.usage, 0))} %)`],
-    ["Can migrate", process.stay ? `No: ${process.stay}` : process.lock ? "Only by hand: it is locked" : "Yes"],
-  ]));
+  const table = element(
+    "dl",
+    "facts",
+    ...facts([
+      ["Command", element("code", "", process.args.join(" ") || process.comm)],
+      ["User", process.user],
+      ["Home node", nodeLabel(process.home)],
+      ["Runs on", nodeLabel(placeOf(process))],
+      [
+        "CPU time",
+        `${cpuTime(process.cpu_seconds)} (now ${Math.round(100 * Math.max(process.usage, 0))} %)`,
+      ],
+      [
+        "Can migrate",
+        process.stay ? `No: ${process.stay}` : process.lock ? "Only by hand: it is locked" : "Yes",
+      ],
+    ]),
+  );
   const lock = process.lock ? "unlock" : "lock";
   /** @type {(answer: {checkpoint: {file: string}}) => string} */
   const saved = ({ checkpoint }) => `Saved to ${checkpoint.file} on ${nodeName(process.home)}.`;
@@ -115,17 +147,27 @@ export const showProcess = (process) => {
     button("Migrate…", () => chooseTarget(process)),
     ...(process.node ? [command("Send home", () => migrate(process, process.home))] : []),
     command("Leave to balancer", () => migrate(process, "balance")),
-    command(capitalize(lock), () => control(process, lock, {}, () => `${process.comm} is ${lock}ed.`)),
+    command(
+      capitalize(lock),
+      () => control(process, lock, {}, () => `${process.comm} is ${lock}ed.`),
+    ),
     command("Save checkpoint", () => control(process, "checkpoint", {}, saved)),
   ];
   const buttons = mayControl(process)
     ? element("div", "buttons", ...commands)
     : element("p", "muted", "Only its owner or root can control this process.");
-  const moves = activityItems(5, (it) =>
-    "pid" in it && it.source === process.home && it.pid === process.pid);
+  const moves = activityItems(
+    5,
+    (it) => "pid" in it && it.source === process.home && it.pid === process.pid,
+  );
   const decisions = element("div");
-  open(`${process.comm} (${process.pid})`, table, buttons,
-    element("div", "", element("h3", "", "Migrations"), element("ol", "activity", ...moves)), decisions);
+  open(
+    `${process.comm} (${process.pid})`,
+    table,
+    buttons,
+    element("div", "", element("h3", "", "Migrations"), element("ol", "activity", ...moves)),
+    decisions,
+  );
   explain(process, table, decisions).catch((error) => decisions.append(failure(error)));
 };
 
@@ -138,20 +180,32 @@ export const showNode = (id) => {
     node.cpulimit ? `CPU ${node.cpulimit} %` : "",
     node.maxguests ? plural(node.maxguests, "guest") : "",
   ].filter(Boolean);
-  const table = element("dl", "facts", ...facts([
-    ["Address", node.address],
-    ["Processors", node.up ? `${node.cpus} of speed ${node.speed}` : "Unknown: the node is unreachable"],
-    ["Guests", `${node.guests ?? "Unknown"}`],
-    ["Limits", limits.join(", ") || "None"],
-  ]));
+  const table = element(
+    "dl",
+    "facts",
+    ...facts([
+      ["Address", node.address],
+      [
+        "Processors",
+        node.up ? `${node.cpus} of speed ${node.speed}` : "Unknown: the node is unreachable",
+      ],
+      ["Guests", `${node.guests ?? "Unknown"}`],
+      ["Limits", limits.join(", ") || "None"],
+    ]),
+  );
   const buttons = ["drain", "resume"].map((operation) => {
-    const success = () => `${nodeName(id)} is ${operation === "drain" ? "drained" : "back in service"}.`;
+    const success = () =>
+      `${nodeName(id)} is ${operation === "drain" ? "drained" : "back in service"}.`;
     const send = () => act(`node/${operation}?id=${id}`, {}, success);
     return Object.assign(command(capitalize(operation), send), { disabled: !model.session.admin });
   });
-  const help = element("p", "muted", model.session.admin
-    ? "Draining migrates all guests away and recalls the node's own processes."
-    : "Only root can drain a node. For root's page, run “sudo openmosix web”.");
+  const help = element(
+    "p",
+    "muted",
+    model.session.admin
+      ? "Draining migrates all guests away and recalls the node's own processes."
+      : "Only root can drain a node. For root's page, run “sudo openmosix web”.",
+  );
   const charts = element("div");
   open(`${nodeName(id)} (node ${id})`, table, charts, element("div", "buttons", ...buttons), help);
   const range = byId("range").querySelector(":checked")?.getAttribute("value") ?? "hour";

@@ -60,7 +60,8 @@ const track = (press, chip, process, dragged) => {
   };
   const scroll = () => {
     if (listeners.signal.aborted) return;
-    const step = Math.min(pointer.clientY - EDGE, 0) + Math.max(pointer.clientY + EDGE - innerHeight, 0);
+    const step = Math.min(pointer.clientY - EDGE, 0) +
+      Math.max(pointer.clientY + EDGE - innerHeight, 0);
     if (step !== 0) {
       scrollBy(0, step / 3);
       hover();
@@ -105,7 +106,11 @@ const track = (press, chip, process, dragged) => {
     ghost.style.top = `${event.clientY}px`;
     hover();
   }, options);
-  addEventListener("pointerup", (event) => event.pointerId === press.pointerId && end(true), options);
+  addEventListener(
+    "pointerup",
+    (event) => event.pointerId === press.pointerId && end(true),
+    options,
+  );
   addEventListener("pointercancel", () => end(false), options);
   addEventListener("keydown", (event) => event.key === "Escape" && end(false), options);
 };
@@ -134,7 +139,9 @@ export const enableChips = () => {
   grid.addEventListener("pointerdown", (event) => {
     const found = chipOf(event);
     wasDrag = false;
-    if (found && event.button === 0 && event.isPrimary) track(event, ...found, () => (wasDrag = true));
+    if (found && event.button === 0 && event.isPrimary) {
+      track(event, ...found, () => (wasDrag = true));
+    }
   });
   grid.addEventListener("click", (event) => {
     const process = chipOf(event)?.[1];
@@ -142,7 +149,9 @@ export const enableChips = () => {
     if (!process || (wasDrag && event.detail > 0)) return;
     clearTimeout(clickTimer);
     if (event.detail === 2) migrate(process, process.home);
-    if (event.detail < 2) clickTimer = setTimeout(showProcess, event.detail * DOUBLE_CLICK, process);
+    if (event.detail < 2) {
+      clickTimer = setTimeout(showProcess, event.detail * DOUBLE_CLICK, process);
+    }
   });
   grid.addEventListener("keydown", (event) => {
     const found = chipOf(event);

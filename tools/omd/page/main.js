@@ -6,7 +6,17 @@ import { follow, get, Refusal, signIn, signOut } from "./api.js";
 import { renderCards, view } from "./cards.js";
 import { renderCharts } from "./charts.js";
 import { closeDialog } from "./dialogs.js";
-import { byId, bytes, capitalize, clock, decimal, element, plural, setText, update } from "./dom.js";
+import {
+  byId,
+  bytes,
+  capitalize,
+  clock,
+  decimal,
+  element,
+  plural,
+  setText,
+  update,
+} from "./dom.js";
 import { enableChips } from "./drag.js";
 import { model, nodeName, running, setProcesses, total, usedMemory } from "./model.js";
 
@@ -46,8 +56,12 @@ const renderSummary = () => {
     tile("Away from home", `${away}`, away === 1 ? "process" : "processes"),
   ]);
 
-  const unlisted = model.missing.flatMap(({ node, reason }) =>
-    (reason ? [{ what: `the processes of ${nodeName(node)} are not shown`, cure: reason }] : []));
+  const unlisted = model.missing.flatMap((
+    { node, reason },
+  ) => (reason
+    ? [{ what: `the processes of ${nodeName(node)} are not shown`, cure: reason }]
+    : [])
+  );
   const warnings = [...model.status.warnings, ...unlisted];
   const boxes = warnings.slice(0, MAX_WARNINGS).map(({ what, cure }) => {
     const remedy = element(cure.startsWith("sudo ") ? "code" : "span", "", cure);
@@ -161,10 +175,11 @@ model.refresh = async () => {
 };
 
 /** @type {(id: string, changed: (value: string) => void) => void} */
-const onInput = (id, changed) => byId(id).addEventListener("input", ({ target }) => {
-  if (target instanceof HTMLInputElement) changed(target.value);
-  model.render();
-});
+const onInput = (id, changed) =>
+  byId(id).addEventListener("input", ({ target }) => {
+    if (target instanceof HTMLInputElement) changed(target.value);
+    model.render();
+  });
 
 /** @type {() => void} */
 const enableControls = () => {
@@ -181,7 +196,10 @@ const enableControls = () => {
     localStorage.setItem("omd-theme", root.dataset.theme === system ? "" : root.dataset.theme);
   });
   byId("sign-out").addEventListener("click", () => signOut().then(() => location.reload()));
-  document.addEventListener("visibilitychange", () => (document.hidden ? stream?.abort() : model.refresh()));
+  document.addEventListener(
+    "visibilitychange",
+    () => (document.hidden ? stream?.abort() : model.refresh()),
+  );
   // The charts are drawn in pixels, so the next poll redraws them.
   addEventListener("resize", () => (lastCharts = 0));
   // A new link that is pasted into this tab changes only the fragment.
@@ -199,7 +217,9 @@ const start = async () => {
       await signIn(token);
     } catch (error) {
       // An earlier session may belong to another user, so it is not used instead.
-      showSignedOut(error instanceof Refusal ? "This link is used or has expired" : "No connection to omd");
+      showSignedOut(
+        error instanceof Refusal ? "This link is used or has expired" : "No connection to omd",
+      );
       return;
     }
   }

@@ -164,8 +164,17 @@ export const migrate = (process, target) => {
     toast(`${comm} already runs on ${nodeName(target)}.`, false);
     return;
   }
-  if (state === "T" && target !== process.home) toast(`${comm} is stopped, and migrates when it continues.`, false);
-  control(process, "goto", { target }, ({ result }) => (target === "balance"
-    ? capitalize(result.message)
-    : `${comm} runs on ${nodeName(target)}, and stays there until you leave it to the balancer.`));
+  if (state === "T" && target !== process.home) {
+    toast(`${comm} is stopped, and migrates when it continues.`, false);
+  }
+  control(
+    process,
+    "goto",
+    { target },
+    (
+      { result },
+    ) => (target === "balance"
+      ? capitalize(result.message)
+      : `${comm} runs on ${nodeName(target)}, and stays there until you leave it to the balancer.`),
+  );
 };

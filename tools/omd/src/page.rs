@@ -6,11 +6,14 @@ use axum::http::header;
 use axum::routing::get;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
+const STYLE: &str = "text/css; charset=utf-8";
 
 /// The path, media type and content of each file.
-const FILES: [(&str, &str, &str); 12] = [
+const FILES: [(&str, &str, &str); 14] = [
     ("/", "text/html; charset=utf-8", include_str!("../page/index.html")),
-    ("/style.css", "text/css; charset=utf-8", include_str!("../page/style.css")),
+    ("/style.css", STYLE, include_str!("../page/style.css")),
+    ("/cards.css", STYLE, include_str!("../page/cards.css")),
+    ("/panels.css", STYLE, include_str!("../page/panels.css")),
     ("/icon.svg", "image/svg+xml", include_str!("../page/icon.svg")),
     ("/activity.js", SCRIPT, include_str!("../page/activity.js")),
     ("/api.js", SCRIPT, include_str!("../page/api.js")),
