@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! A process as `/proc/PID` shows it, openMosix's files included.
 
+use std::collections::HashMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -105,21 +106,26 @@ impl System {
 
     /// All processes that can be read, in the order of their numbers.
     pub fn processes(&self) -> Result<Vec<Snapshot>> {
-        self.read_processes(|process, up| process.snapshot(up))
+        self.read_processes(|process| process.args())
     }
 
     /// Like [`Self::processes`], but leaves `args` empty, and so never waits for another node.
     pub fn processes_without_args(&self) -> Result<Vec<Snapshot>> {
-        self.read_processes(|process, up| process.snapshot_without_args(up))
+        self.read_processes(|_| Ok(Vec::new()))
     }
 
     fn read_processes(
         &self,
-        read: impl Fn(Process<'_>, Duration) -> Result<Snapshot>,
+        args: impl Fn(&Process<'_>) -> Result<Vec<String>>,
     ) -> Result<Vec<Snapshot>> {
         let pids: Vec<u32> = self.numbered("proc")?;
         let up = self.uptime()?;
-        let read = pids.into_iter().map(|pid| read(Process { system: self, pid }, up));
+        let mut users = HashMap::new();
+        let read = pids.into_iter().map(|pid| {
+            let process = Process { system: self, pid };
+            let snapshot = process.snapshot(up, &mut users)?;
+            Ok(Snapshot { args: args(&process)?, ..snapshot })
+        });
         read.filter(|snapshot| !snapshot.as_ref().is_err_and(is_hidden)).collect()
     }
 }
@@ -233,13 +239,9 @@ impl<'a> Process<'a> {
         Ok(args.map(str::to_string).collect())
     }
 
-    /// Everything that a table shows about it. `up` is how long the machine has been up.
-    pub fn snapshot(&self, up: Duration) -> Result<Snapshot> {
-        let snapshot = self.snapshot_without_args(up)?;
-        Ok(Snapshot { args: self.args()?, ..snapshot })
-    }
-
-    fn snapshot_without_args(&self, up: Duration) -> Result<Snapshot> {
+    /// Reads everything but the command line. `up` is the uptime, and `users` caches user names,
+    /// whose lookup can ask a directory service.
+    fn snapshot(&self, up: Duration, users: &mut HashMap<u32, String>) -> Result<Snapshot> {
         let stat = self.stat()?;
         let uid = effective_uid(&self.read("status")?)
             .ok_or_else(|| Error::format(self.path("status"), "no valid Uid line"))?;
@@ -247,7 +249,7 @@ impl<'a> Process<'a> {
             pid: self.pid,
             ppid: stat.ppid,
             uid,
-            user: crate::user::name(uid),
+            user: users.entry(uid).or_insert_with(|| crate::user::name(uid)).clone(),
             node: said(self.place())?,
             nmigs: said(self.nmigs())?,
             lock: said(self.is_locked())?,
@@ -404,7 +406,7 @@ mod tests {
         tree.write("proc/42/nmigs", "3\n");
         tree.write("proc/42/cantmove", "shm\nmlock\n");
         let system = System::at(tree.root());
-        let snapshot = system.process(42).unwrap().snapshot(Duration::from_secs(10)).unwrap();
+        let snapshot = system.processes().unwrap().remove(0);
         assert_eq!(snapshot.node, Some(Place::Node(2)));
         assert_eq!(snapshot.nmigs, Some(3));
         assert_eq!(snapshot.cantmove, ["shm", "mlock"]);

@@ -24,12 +24,14 @@ import { model, nodeName, running, setProcesses, total, usedMemory } from "./mod
 const POLL = 2000, AFTER_EVENT = 400, CHARTS = 10000;
 /** The milliseconds for which the daemon may wait for a node's process list. */
 const WAIT = 500;
+/** The milliseconds between polls while a process list is outstanding. */
+const RETRY = 250;
 /** The number of warnings shown in full. */
 const MAX_WARNINGS = 4;
 
 const { body, documentElement: root } = document;
 let [range, lastUpdate, lastCharts] = ["hour", 0, 0];
-let [pollTimer, eventTimer, isOutdated] = [0, 0, false];
+let [pollTimer, eventTimer, isOutdated, isRetry] = [0, 0, false, false];
 /** @type {?Promise<void>} */
 let polling = null;
 /** @type {?AbortController} */
@@ -146,7 +148,10 @@ const poll = async () => {
     body.classList.add("has-data");
     if (!model.hasProcesses) model.render();
   });
-  const [{ processes, missing }] = await Promise.all([get(`processes?wait_ms=${WAIT}`), overview]);
+  // A retry does not fetch the lists again that have just arrived.
+  const lists = get(`processes?wait_ms=${WAIT}&max_age_ms=${isRetry ? POLL : 0}`);
+  isRetry = false;
+  const [{ processes, missing }] = await Promise.all([lists, overview]);
   setProcesses(processes);
   model.missing = missing;
   lastUpdate = Date.now();
@@ -169,7 +174,10 @@ model.refresh = async () => {
   polling ??= poll().catch(showFailure).then(() => {
     polling = null;
     const isWaiting = model.missing.some((it) => !it.reason);
-    pollTimer = setTimeout(model.refresh, isWaiting ? WAIT : POLL);
+    pollTimer = setTimeout(() => {
+      isRetry = isWaiting;
+      model.refresh();
+    }, isWaiting ? RETRY : POLL);
   });
   return polling;
 };

@@ -170,6 +170,8 @@ async fn history(
 #[serde(deny_unknown_fields)]
 struct ProcessQuery {
     wait_ms: Option<u64>,
+    #[serde(default)]
+    max_age_ms: u64,
 }
 
 async fn list_processes(
@@ -178,7 +180,8 @@ async fn list_processes(
     Parameters(query): Parameters<ProcessQuery>,
 ) -> Result<Response> {
     let wait = Duration::from_millis(query.wait_ms.unwrap_or(WAIT_MS).min(MAX_WAIT_MS));
-    let text = processes::document(&daemon, &caller, wait).await?;
+    let max_age = Duration::from_millis(query.max_age_ms);
+    let text = processes::document(&daemon, &caller, wait, max_age).await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response())
 }
 

@@ -94,15 +94,20 @@ pub async fn scan(daemon: &Daemon, caller: &Caller) -> Result<Vec<Snapshot>> {
     caller.impersonate(move || Ok(scanner.scan(&system)?)).await
 }
 
-/// Starts a fetch unless one is running. Returns the fetch if it is worth waiting for.
+/// Starts a fetch unless one is running or the last result is younger than `max_age`. Returns the
+/// fetch if it is worth waiting for.
 fn refresh(
     daemon: &Arc<Daemon>,
     caller: &Arc<Caller>,
     source: Source,
     node: u16,
+    max_age: Duration,
 ) -> Option<(Instant, watch::Receiver<()>)> {
     let mut slots = lock(&daemon.sources.slots);
     let slot = slots.entry(source).or_default();
+    if slot.last.as_ref().is_some_and(|(time, _)| time.elapsed() < max_age) {
+        return None;
+    }
     let running = slot.running.get_or_insert_with(|| {
         let (daemon, caller, (ended, end)) = (daemon.clone(), caller.clone(), watch::channel(()));
         tokio::spawn(async move {
@@ -127,6 +132,7 @@ pub async fn document(
     daemon: &Arc<Daemon>,
     caller: &Arc<Caller>,
     wait: Duration,
+    max_age: Duration,
 ) -> Result<String> {
     let me = daemon.me();
     let mut sources = vec![(Source::Local(caller.uid), me)];
@@ -137,7 +143,7 @@ pub async fn document(
     daemon.sources.expire();
     let fetches: Vec<_> = sources
         .iter()
-        .filter_map(|&(source, node)| refresh(daemon, caller, source, node))
+        .filter_map(|&(source, node)| refresh(daemon, caller, source, node, max_age))
         .collect();
     for (start, mut end) in fetches {
         // Counting from the start of the fetch delays only the first request for a silent node.

@@ -119,3 +119,16 @@ fn a_command_line_that_cannot_be_read_delays_no_list() {
     std::fs::write(file, "late\0").unwrap();
     until(|| args() == json!(["/usr/bin/xz", ["late"]]));
 }
+
+#[test]
+fn a_client_can_accept_a_recent_list() {
+    let network = Network::new();
+    let alpha = network.start(1);
+    let count = |query| {
+        let list = alpha.get(&format!("/v1/processes?wait_ms=10000{query}"));
+        list["processes"].as_array().unwrap().len()
+    };
+    assert_eq!(count("&max_age_ms=15000"), 0);
+    alpha.tree.process(41, 0, "xz");
+    assert_eq!((count("&max_age_ms=15000"), count("")), (0, 1));
+}
