@@ -169,6 +169,14 @@ def optional(cluster):
         follower.expect(f'"pid": {process.pid},')
 
 
+def stays_home(cluster):
+    """omd returns home if it has migrated while it was starting."""
+    home = cluster[1]
+    home.shell("pkill -x omd || true; flock /run/openmosix/omd.lock true; mosrun -l -2 omd --detach")
+    pid = home.must(["pgrep", "-x", "-r", "S,R,D", "omd"]).strip()
+    expect("place and lock", ["0", "1"], [home.read(f"/proc/{pid}/{name}").strip() for name in ("where", "lock")])
+
+
 def event_file(check, cluster):
     """Run a check of event_file.py."""
     cluster[1].must([*EVENT_FILE, check], 1200)
@@ -189,3 +197,4 @@ def register():
     single("omd/hidepid", hidden)
     single("omd/silent", silent)
     single("omd/optional", optional)
+    single("omd/stays-home", stays_home)

@@ -64,6 +64,12 @@ impl System {
         self.myself().write("lock", if locked { "1\n" } else { "0\n" })
     }
 
+    /// Locks the calling process, and sends it home in case it has already migrated.
+    pub fn lock_myself_at_home(&self) -> Result<()> {
+        self.lock_myself(true)?;
+        self.myself().write("goto", "home\n")
+    }
+
     /// Say where the calling program may go.
     pub fn mask_myself(&self, mask: &Mask) -> Result<()> {
         mask.files().into_iter().try_for_each(|(file, text)| self.myself().write(file, &text))

@@ -72,8 +72,8 @@ impl Program for Omd {
 
     fn run(self, system: &System) -> Result<()> {
         system.require_root()?;
-        // A migrated daemon would depend on another node. A kernel without the lock has no balancer.
-        let _ = system.lock_myself(true);
+        // A migrated daemon would depend on another node. This fails only without openMosix.
+        let _ = system.lock_myself_at_home();
         let listeners = Listeners::bind(system, self.listen, self.metrics, self.cluster)?;
         if self.detach {
             mosix::daemon::detach()?;
