@@ -23,6 +23,18 @@ FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--dis
 ENTER, ESCAPE = "\ue007", "\ue00c"
 # Requests to the loopback address must not follow $http_proxy.
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+# Records whether the next press hits the element arguments[0], and hides a miss from the page.
+WATCH_PRESS = """
+const press = window.press = {isHit: null, listeners: new AbortController()};
+for (const type of ["pointerdown", "pointerup", "click"]) {
+    addEventListener(type, (event) => {
+        press.isHit ??= event.target.closest(arguments[0]) !== null;
+        if (press.isHit) return;
+        event.stopImmediatePropagation();
+        event.preventDefault();
+    }, {capture: true, signal: press.listeners.signal});
+}
+"""
 
 
 def http(url, body=None, method=None, headers=None, seconds=180):
@@ -120,19 +132,33 @@ class Browser:
         actions = [{"type": it, "button": 0} if isinstance(it, str) else it for it in actions]
         self.call("/actions", {"actions": [{"type": "pointer", "id": "mouse", "actions": actions}]})
 
+    def mouse_on(self, selector, *actions):
+        """Perform actions on an element. The page is live, so the element can move before the press."""
+        def is_hit():
+            self.script(WATCH_PRESS, selector)
+            self.mouse(self.center(selector), *actions)
+            hit = self.script("return press.isHit")
+            if not hit:
+                self.mouse("pointerUp")
+            self.script("press.listeners.abort()")
+            return hit
+        patience.until(lambda: f"{selector} is covered", is_hit)
+
     def click(self, selector, times=1):
         """Click an element."""
-        self.mouse(self.center(selector), *["pointerDown", "pointerUp"] * times)
+        self.mouse_on(selector, *["pointerDown", "pointerUp"] * times)
 
-    def hold_over(self, source, target):
-        """Drag an element over another one, and keep the button down."""
-        start = self.center(source)
-        self.mouse(start, "pointerDown", dict(start, x=start["x"] + 10))
-        self.mouse(self.center(target))
+    def hold_over(self, source, card):
+        """Drag an element until the page highlights a card as the target, and keep the button down."""
+        def is_over():
+            self.mouse(self.center(card))
+            return self.texts(card + ".over")
+        self.mouse_on(source, "pointerDown")
+        patience.until(lambda: f"{card} is not highlighted", is_over)
 
-    def drag(self, source, target):
-        """Drag an element, and drop it on another one."""
-        self.hold_over(source, target)
+    def drag(self, source, card):
+        """Drag an element, and drop it on a card."""
+        self.hold_over(source, card)
         self.mouse("pointerUp")
 
     def press(self, label):

@@ -15,6 +15,14 @@ from .scenario import single
 
 # The kernel keeps 15 bytes of a name, and the command line keeps all.
 MARKUP = "<img src=x onerror=document.title=1>"
+# Holds a chip above the middle of another card, which the chip crosses when its process migrates.
+IN_FLIGHT = """
+const [chip, card] = [...arguments].map((it) => document.querySelector(it));
+chip.getAnimations().forEach((animation) => animation.cancel());
+const [from, to] = [chip, card].map((it) => it.getBoundingClientRect());
+const translate = `${to.x - from.x}px ${to.y - from.y}px`;
+chip.animate([{translate, transformOrigin: "0 0", scale: "4 8", zIndex: 5, offset: 0}], {duration: 1e9});
+"""
 
 
 @contextlib.contextmanager
@@ -69,6 +77,7 @@ def migrate(cluster):
         browser.type("h")
         arrives(browser, job, 1)
 
+        browser.script(IN_FLIGHT, chip(job), card(2))
         browser.hold_over(chip(held), card(2))
         browser.wait(card(2) + " .verdict", "has locked memory")
         browser.mouse("pointerUp")

@@ -50,12 +50,14 @@ const track = (press, chip, process, dragged) => {
   const options = { signal: listeners.signal };
   const ghost = /** @type {HTMLElement} */ (chip.cloneNode(true));
   let pointer = press;
-  /** @type {Element | null | undefined} */
+  /** @type {Element | undefined} */
   let over;
 
   const hover = () => {
     over?.classList.remove("over");
-    over = document.elementFromPoint(pointer.clientX, pointer.clientY)?.closest(".node");
+    // The topmost element can be a chip that is on its way to another card.
+    const stack = document.elementsFromPoint(pointer.clientX, pointer.clientY);
+    over = stack.find((it) => it.matches(".node"));
     over?.classList.add("over");
   };
   const scroll = () => {

@@ -86,7 +86,7 @@ struct Call {
 }
 
 fn unreachable(node: u16, error: &io::Error, port: u16) -> Failure {
-    use io::ErrorKind::{ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
+    use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
     let message = match error.kind() {
         ConnectionRefused => {
             format!("omd is not running on node {node}; run 'sudo systemctl start omd' there")
@@ -94,7 +94,7 @@ fn unreachable(node: u16, error: &io::Error, port: u16) -> Failure {
         TimedOut => format!(
             "omd on node {node} does not answer; check that no firewall blocks TCP port {port}"
         ),
-        UnexpectedEof | ConnectionReset => format!(
+        UnexpectedEof | ConnectionReset | BrokenPipe => format!(
             "omd on node {node} refused the connection; check that both nodes have the same key, \
              and see 'journalctl -u omd' there"
         ),
