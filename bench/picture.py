@@ -12,6 +12,7 @@ GROUPS = (
     ("oMFS", ("files_", "direct_")),
     ("Load balancing", ("makespan_", "idle_", "spread_")),
     ("Balancer overhead", ("balancer_", "gossip_")),
+    ("Daemon and cluster page", ("omd_",)),
 )
 WIDTH, LEFT, RIGHT = 960, 210, 240      # of all, of the names, of the numbers
 ROW, BAR, HEAD, TOP, BOTTOM = 22, 12, 34, 78, 64
