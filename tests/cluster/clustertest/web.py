@@ -151,7 +151,7 @@ def pending(cluster):
     start_daemons(cluster)
     home = cluster[1]
     with contextlib.ExitStack() as stack:
-        jobs = [stack.enter_context(home.start(SLEEP, user="user")) for _ in range(7)]
+        jobs = [stack.enter_context(home.start(SLEEP, user="user")) for _ in range(8)]
         pids = [str(job.pid) for job in jobs]
         home.must(["kill", "-STOP", *pids])
         browser = stack.enter_context(chromium())

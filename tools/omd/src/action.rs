@@ -62,7 +62,8 @@ impl Action {
 
 /// Runs an action on this node, and returns its document.
 pub async fn run(daemon: &Arc<Daemon>, caller: &Caller, action: Action) -> Result<Value> {
-    let permit = daemon.actions.acquire(caller.uid).ok_or_else(Failure::busy)?;
+    let quota = if action.is_query() { &daemon.queries } else { &daemon.actions };
+    let permit = quota.acquire(caller.uid).ok_or_else(Failure::busy)?;
     let (tool, arguments) = action.command_line();
     if !action.is_query() {
         daemon.log(&format!("user {} runs {tool} {arguments}", caller.uid));

@@ -18,7 +18,7 @@ use crate::processes::Sources;
 use crate::quota::Quota;
 use crate::session::Sessions;
 
-/// The maximum number of tools that run at once for one user.
+/// The maximum number of actions, and of queries, that run at once for one user.
 const MAX_ACTIONS: usize = 8;
 /// The maximum number of event streams of one user.
 const MAX_STREAMS: usize = 16;
@@ -48,6 +48,8 @@ pub struct Daemon {
     pub keyring: Keyring,
     pub outcomes: Outcomes,
     pub actions: Quota,
+    /// Separate, because the page sends a query just before each drop.
+    pub queries: Quota,
     pub streams: Quota,
     log: Log,
 }
@@ -75,6 +77,7 @@ impl Daemon {
             keyring: Keyring::default(),
             outcomes: Outcomes::default(),
             actions: Quota::new(MAX_ACTIONS, MAX_TOTAL),
+            queries: Quota::new(MAX_ACTIONS, MAX_TOTAL),
             streams: Quota::new(MAX_STREAMS, MAX_TOTAL),
             log,
         }))
