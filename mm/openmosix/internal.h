@@ -12,6 +12,8 @@ void openmosix_set_limit(unsigned int which, unsigned long was, unsigned long so
 bool openmosix_is_own(struct vm_area_struct *vma, unsigned long addr, pte_t pte);
 int openmosix_find_page(struct vm_area_struct *vma, unsigned long addr, enum fault_flag flags,
 			struct page **page);
+bool openmosix_accepts_anon_pages(const struct vm_area_struct *vma);
+int openmosix_share_anon_vma(struct mm_struct *mm, unsigned long addr);
 void openmosix_drop_shmem(struct vm_area_struct *vma, unsigned long start, unsigned long len);
 long openmosix_open_files(struct inode *inode);
 bool openmosix_is_retained(const struct vm_area_struct *vma);

@@ -408,7 +408,7 @@ static int put_shmem(struct vm_area_struct *vma, unsigned long addr, struct page
 }
 
 /* Check whether private base pages can be installed in @vma. */
-static bool accepts_anon_pages(const struct vm_area_struct *vma)
+bool openmosix_accepts_anon_pages(const struct vm_area_struct *vma)
 {
 	return !openmosix_is_special(vma) && !is_vm_hugetlb_page(vma) &&
 	       !(vma->vm_flags & (VM_MAYSHARE | VM_IO | VM_PFNMAP | VM_MIXEDMAP | VM_SHADOW_STACK));
@@ -436,6 +436,9 @@ int openmosix_map_pages(struct mm_struct *mm, unsigned long addr, struct page **
 
 	mmap_read_lock(mm);
 	for (; nr && !ret; addr += batch * PAGE_SIZE, pages += batch, nr -= batch) {
+		ret = openmosix_share_anon_vma(mm, addr);
+		if (ret)
+			break;
 		vma = find_vma(mm, addr);
 		if (!vma || addr < vma->vm_start) {
 			stack = vma && (vma->vm_flags & VM_GROWSDOWN);
@@ -457,7 +460,7 @@ int openmosix_map_pages(struct mm_struct *mm, unsigned long addr, struct page **
 			ret = openmosix_store_pages(vma, addr, pages, batch);
 		else if (openmosix_is_shmem(vma))
 			ret = put_shmem(vma, addr, pages, batch);
-		else if (accepts_anon_pages(vma))
+		else if (openmosix_accepts_anon_pages(vma))
 			ret = put_anon(vma, addr, pages, batch);
 	}
 	mmap_read_unlock(mm);

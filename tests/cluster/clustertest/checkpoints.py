@@ -22,7 +22,7 @@ exit $status
 
 # The probes of the matrix whose state can be saved, and those of them that `make test` runs.
 PROBES = ("avx", "pipe", "sleep", "siginfo", "restart", "altstack", "sigmask", "timers", "cputime",
-          "mapfile", "shared", "family", "model", "heap", "stack", "fork")
+          "mapfile", "shared", "family", "model", "heap", "merge", "stack", "fork")
 QUICK_PROBES = ("avx", "pipe", "timers", "family")
 
 

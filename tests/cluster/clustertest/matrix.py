@@ -38,6 +38,7 @@ PROBES = {
     "model": "memory of all kinds, beside a model of what is in it",
     "whole": "one call for megabytes: files, pipes, sockets",
     "heap": "the layout of the address space changes while away",
+    "merge": "mappings that can merge again after a split",
     "paths": "relative paths, umask, identity",
     "stack": "a deep stack that grows while away",
     "memory": "much memory",
