@@ -72,14 +72,17 @@ impl Program for Omd {
 
     fn run(self, system: &System) -> Result<()> {
         system.require_root()?;
-        // A migrated daemon would depend on another node. This fails only without openMosix.
-        let _ = system.lock_myself_at_home();
+        // A migrated daemon would depend on another node.
+        let locked = system.lock_myself_at_home();
         let listeners = Listeners::bind(system, self.listen, self.metrics, self.cluster)?;
         if self.detach {
             mosix::daemon::detach()?;
         }
         let log = if self.detach { Log::Syslog } else { Log::Stderr };
         let daemon = Daemon::new(system.clone(), listeners.page, self.cluster.port(), log)?;
+        if let (Err(error), Ok(Some(_))) = (locked, system.me()) {
+            daemon.log(&format!("cannot lock itself to this node: {error}"));
+        }
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .max_blocking_threads(16)
