@@ -16,7 +16,10 @@
 /* Maximum number of mappings to inspect in each direction. */
 #define MAX_DISTANCE	256
 
-/* Find the nearest mapping with an anon_vma. A mapping of another object ends the search. */
+/*
+ * Find the nearest mapping whose anon_vma can be shared, which excludes those that were inherited
+ * through fork(). A mapping of another object ends the search.
+ */
 static struct vm_area_struct *nearest_faulted(struct vm_area_struct *vma, bool upwards)
 {
 	VMA_ITERATOR(vmi, vma->vm_mm, upwards ? vma->vm_end : vma->vm_start);
@@ -26,7 +29,7 @@ static struct vm_area_struct *nearest_faulted(struct vm_area_struct *vma, bool u
 
 		if (!other || other->vm_file != vma->vm_file || other->vm_ops != vma->vm_ops)
 			break;
-		if (READ_ONCE(other->anon_vma))
+		if (READ_ONCE(other->anon_vma) && list_is_singular(&other->anon_vma_chain))
 			return other;
 	}
 	return NULL;
@@ -34,13 +37,12 @@ static struct vm_area_struct *nearest_faulted(struct vm_area_struct *vma, bool u
 
 static struct vm_area_struct *find_source(struct vm_area_struct *vma)
 {
-	struct vm_area_struct *source;
-
 	if (!vma || READ_ONCE(vma->anon_vma) || !openmosix_accepts_anon_pages(vma))
 		return NULL;
-	source = nearest_faulted(vma, false) ?: nearest_faulted(vma, true);
-	/* A mapping that was inherited through fork() cannot share its anon_vma. */
-	return source && list_is_singular(&source->anon_vma_chain) ? source : NULL;
+	/* anon_vma_prepare() chooses an adjacent mapping, as a local fault would. */
+	if (find_mergeable_anon_vma(vma))
+		return NULL;
+	return nearest_faulted(vma, false) ?: nearest_faulted(vma, true);
 }
 
 /**

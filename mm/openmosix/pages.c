@@ -6,7 +6,8 @@
  * (Documentation/openmosix/internals/memory.rst). These functions walk, populate and clear page
  * tables. The policy is in openmosix/.
  *
- * The entry points take mmap_lock for reading and hold no lock on return.
+ * The entry points take mmap_lock for reading and hold no lock on return. Installing a page may
+ * also take it for writing, to grow a stack or to share an anon_vma.
  */
 #include <linux/highmem.h>
 #include <linux/hugetlb.h>

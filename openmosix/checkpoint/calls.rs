@@ -87,6 +87,7 @@ const SETUP: &[u32] = &[
     __NR_lseek,
     __NR_madvise,
     __NR_mmap,
+    __NR_mprotect,
     __NR_munmap,
     __NR_openat,
     __NR_prctl,

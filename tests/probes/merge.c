@@ -61,16 +61,43 @@ static void join(enum shape shape, char *area)
 	must(munmap(area, 2 * SIZE));
 }
 
+/* A new mapping below an old read-only one, which remains for the life of the process. */
+static void prepend(char *area)
+{
+	must(mmap(area, PART, RW, PRIVATE | MAP_FIXED_NOREPLACE, -1, 0));
+	area[0] = 'n';
+}
+
+static void join_prepended(char *area)
+{
+	must(mprotect(area + PART, PART, RW));
+	expect(mremap(area, 2 * PART, SIZE, 0) == area, "prepended: %s", strerror(errno));
+	expect(area[0] == 'n' && area[PART] == 'o', "%#x %#x", area[0], area[PART]);
+	must(munmap(area + 2 * PART, PART));
+	must(munmap(area, PART));
+	must(mprotect(area + PART, PART, PROT_READ));
+}
+
 int main(void)
 {
 	for (enum shape shape = 0; shape < SHAPES; shape++)
 		split(shape, place(shape, 0));
+	for (int i = 0; i < 2; i++) {
+		char *old = place(SHAPES, i) + PART;
+
+		must(mmap(old, PART, RW, PRIVATE | MAP_FIXED_NOREPLACE, -1, 0));
+		old[0] = 'o';
+		must(mprotect(old, PART, PROT_READ));
+	}
+	prepend(place(SHAPES, 0));
 	probe_ready();
 	for (unsigned long round = 0; probe_more(); round++) {
 		for (enum shape shape = 0; shape < SHAPES; shape++) {
 			split(shape, place(shape, round + 1));
 			join(shape, place(shape, round));
 		}
+		prepend(place(SHAPES, round + 1));
+		join_prepended(place(SHAPES, round));
 	}
 	return probe_done();
 }

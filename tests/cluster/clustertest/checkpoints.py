@@ -318,7 +318,7 @@ def register():
     """Register the scenarios."""
     for name in PROBES:
         add(f"checkpoint/state/{name}", f"A checkpoint keeps {matrix.PROBES[name]}", functools.partial(state, name),
-            slow=name not in QUICK_PROBES, debug=name in ("timers", "family"))
+            slow=name not in QUICK_PROBES, debug=name in ("timers", "family", "merge"))
     for name, node in (("home", 0), ("away", 2)):
         add(f"checkpoint/resources-{name}", f"Resources of every kind survive a checkpoint ({name})",
             functools.partial(resources, node), cpus=2, slow=not node, debug=True)

@@ -133,8 +133,9 @@ pub(crate) struct MapsEntry {
 }
 
 /// The codes of `VmFlags` that a checkpoint stores.
-const SAVED_FLAGS: [&str; 16] = [
+const SAVED_FLAGS: [&str; 17] = [
     "rd", "wr", "ex", "sh", "ms", "gd", "nr", "dp", "dc", "wf", "dd", "hg", "nh", "sr", "rr", "mg",
+    "ac",
 ];
 
 fn parse_mapping(line: &str) -> Option<MapsEntry> {

@@ -23,6 +23,8 @@ const MAP_DROPPABLE: i32 = 8;
 const PR_TIMER_CREATE_RESTORE_IDS: i32 = 77;
 const CAPABILITY_VERSION: u32 = 0x2008_0522;
 
+const PROTECTION: [(&str, i32); 3] = [("rd", PROT_READ), ("wr", PROT_WRITE), ("ex", PROT_EXEC)];
+
 /// The advice that changes what a program observes, and the advice that only affects its speed.
 const ADVICE: [(&str, i32); 3] =
     [("dc", libc::MADV_DONTFORK), ("wf", libc::MADV_WIPEONFORK), ("dd", libc::MADV_DONTDUMP)];
@@ -104,6 +106,7 @@ impl Loader<'_> {
             (self.advance)(data.len());
             Ok(())
         })?;
+        restore_accounting(image, process).about("charging its read-only memory")?;
         // This call also waits for the last pages.
         call!(image, SYS_umask, process.settings.umask).about("loading its memory").map(drop)
     }
@@ -113,10 +116,7 @@ impl Loader<'_> {
         let file =
             run[0].file.map(|file| opens::open(image, &self.paths[file], access)).transpose()?;
         for mapping in run {
-            let bits = |codes: &[(&str, i32)]| {
-                codes.iter().filter(|it| mapping.has(it.0)).fold(0, |all, it| all | it.1)
-            };
-            let protection = bits(&[("rd", PROT_READ), ("wr", PROT_WRITE), ("ex", PROT_EXEC)]);
+            let protection = flag_bits(mapping, &PROTECTION);
             let kind = match file {
                 Some(_) if mapping.has("ms") => MAP_SHARED,
                 Some(_) => MAP_PRIVATE,
@@ -125,7 +125,7 @@ impl Loader<'_> {
             };
             let flags = kind
                 | MAP_FIXED_NOREPLACE
-                | bits(&[("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)]);
+                | flag_bits(mapping, &[("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)]);
             let (start, size) = (mapping.start, mapping.end - mapping.start);
             let (number, offset) = file.map_or((u32::MAX, 0), |number| (number, mapping.offset));
             call!(image, SYS_mmap, start, size, protection, flags, number, offset)?;
@@ -156,6 +156,23 @@ impl Loader<'_> {
         )?;
         call!(image, SYS_close, program).map(drop)
     }
+}
+
+/// Returns the union of the values whose codes `mapping` has.
+fn flag_bits(mapping: &Mapping, codes: &[(&str, i32)]) -> i32 {
+    codes.iter().filter(|it| mapping.has(it.0)).fold(0, |all, it| all | it.1)
+}
+
+/// Charges the anonymous mappings that were writable earlier to the commit limit again. The kernel
+/// merges only mappings that agree in this, and keeps the charge only if the pages are loaded.
+fn restore_accounting(image: &Image, process: &Process) -> Result<()> {
+    let was_writable = |it: &&Mapping| it.file.is_none() && it.has("ac") && !it.has("wr");
+    for mapping in process.mappings.iter().filter(was_writable) {
+        for protection in [PROT_READ | PROT_WRITE, flag_bits(mapping, &PROTECTION)] {
+            call!(image, SYS_mprotect, mapping.start, mapping.end - mapping.start, protection)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the numbers of the bits that are set.
