@@ -3,11 +3,13 @@
 
 import contextlib
 import functools
+import signal
 
 from .failed import Failed, expect
 from .kit import probe
 from .lifecycle import NR_CLOCK_NANOSLEEP, TRACER
 from .members import log_says, switched
+from .patience import until
 from .scenario import add, same, single, unmoved
 
 FAULT = "/proc/hpc/admin/fault"
@@ -64,6 +66,10 @@ def strike(point, struck, way, cluster, program=("memory", "4")):
         finally:
             reached = points(cluster[struck])[point] == 0
             cluster[struck].write(FAULT, "%s 0" % point)
+        if not died and not has_page_stream(process):
+            # The guest runs until the deputy next uses the stream.
+            await_death(process, "it has lost its page stream")
+            died = True
         if died:
             if not reached or point not in MAY_END:
                 raise Failed("the process did not survive: %s" % record["why"], 1, command)
@@ -91,15 +97,25 @@ def dead(process):
     return (process.proc("status") or "State: Z").partition("State:")[2].split()[0] in "ZX"
 
 
+def await_death(process, cause):
+    """Wait until the process has ended. Unlike finish(), this does not tell a probe to exit."""
+    until(lambda: f"the process still exists: {cause}", lambda: dead(process), PROMPTLY)
+
+
+def has_page_stream(process):
+    """Return whether home can read the memory of the process, which holds its command line."""
+    return bool(process.proc("cmdline"))
+
+
 def verified(process):
     """Whether the process gives a sign of life; if it has ended, it does not. A wrong state is a failure."""
     try:
         process.alive()
         return True
-    except Failed:
-        if dead(process):
-            return False
-        raise
+    except Failed as error:
+        # An exiting process closes its pipes before it becomes a zombie.
+        await_death(process, error.text)
+        return False
 
 
 def passing(point, way):
@@ -171,6 +187,32 @@ def fetch(cluster):
     finally:
         home.write(FAULT, "fetch 0")
         home.must(["rm", path])
+
+
+def page_stream(cluster):
+    """A process that loses only its page stream cannot be relayed, and is killed at the next poll."""
+    home = cluster[1]
+    with home.start(["sh", "-c", "read line; echo away; read line; while :; do :; done"], tty=True) as process:
+        process.move(2)
+        process.type("\n")
+        process.expect("^away")
+        # During this read() the deputy does not poll, and the guest sends nothing on its call stream.
+        home.until(f"/proc/{process.pid}/stack", "tty_read")
+        expect("the page stream works before the fault", True, has_page_stream(process), 1)
+        lines = len(cluster.log(1).splitlines())
+        # Gossip could consume a single fault.
+        cluster[2].write(FAULT, "send 1000000")
+        try:
+            expect("the page stream works during the fault", False, has_page_stream(process), 1)
+        finally:
+            cluster[2].write(FAULT, "send 0")
+            cluster.whole()
+        expect("the page stream works after the fault", False, has_page_stream(process), 1)
+        expect("the relay", "failed: link lost", process.try_move(3)["why"], 1)
+        process.type("\n")
+        expect("exit status", -signal.SIGKILL, process.finish(PROMPTLY)["status"], 1, process.command)
+        log_says(cluster, 1, rf"process {process.pid} \(sh\) lost its guest on node 2", lines)
+        cluster[2].until("/proc/hpc/remote", r"^\s*$", PROMPTLY)
 
 
 REPLAYED = """
@@ -474,6 +516,7 @@ def register():
         add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), 3,
             slow=True)
     single("fault/fetch", fetch, debug=True)
+    single("fault/page-stream", page_stream, 3, debug=True)
     single("fault/replay", replay)
     single("fault/queued", queued, 3)
     for way in WAYS:
