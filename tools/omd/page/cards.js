@@ -42,7 +42,7 @@ const MORE = 100;
 /** The maximum number of bars for the processors of a node. */
 const MAX_BARS = 16;
 
-export const view = { filter: "jobs", search: "", isDragging: false };
+export const view = { filter: "jobs", search: "", isDragging: false, isDense: false };
 
 /** @type {Map<string, HTMLElement>} */
 const chips = new Map();
@@ -51,12 +51,25 @@ const cards = new Map();
 
 /** @type {(process: Process) => HTMLElement} */
 const createChip = (process) => {
-  const shape = svg("path", { d: "M1 5.5h9V11H1zM3 5.5v-2a2.5 2.5 0 0 1 5 0v2" });
-  const lock = svg("svg", { viewBox: "0 0 11 12" }, shape);
-  const parts = [element("b", "clipped"), element("small"), element("small", "clipped"), lock];
-  const chip = tint(element("button", "chip", ...parts), process.home);
+  const chip = tint(element("button", "chip"), process.home);
   chip.dataset.key = process.key;
   return chip;
+};
+
+/**
+ * Creates or updates the label of a chip. The squares of the dense view need none.
+ * @type {(chip: HTMLElement, process: Process) => void}
+ */
+export const labelChip = (chip, process) => {
+  if (!chip.firstChild) {
+    const shape = svg("path", { d: "M1 5.5h9V11H1zM3 5.5v-2a2.5 2.5 0 0 1 5 0v2" });
+    const lock = svg("svg", { viewBox: "0 0 11 12" }, shape);
+    chip.append(element("b", "clipped"), element("small"), element("small", "clipped"), lock);
+  }
+  const [name, time, origin] = chip.children;
+  setText(name, process.comm);
+  setText(time, process.cpu_seconds >= 1 ? cpuTime(process.cpu_seconds) : "");
+  setText(origin, process.node ? `← ${nodeName(process.home)}` : "");
 };
 
 /**
@@ -73,10 +86,7 @@ const restraint = ({ stay, lock, why }) => {
 const renderChip = (process, index) => {
   const chip = chips.get(process.key) ?? createChip(process);
   chips.set(process.key, chip);
-  const [name, time, origin] = chip.children;
-  setText(name, process.comm);
-  setText(time, process.cpu_seconds >= 1 ? cpuTime(process.cpu_seconds) : "");
-  setText(origin, process.node ? `← ${nodeName(process.home)}` : "");
+  if (!view.isDense) labelChip(chip, process);
   chip.classList.toggle("away", Boolean(process.node));
   chip.classList.toggle("idle", !isBusy(process));
   chip.classList.toggle("held", Boolean(restraint(process)));
@@ -255,8 +265,9 @@ export const renderCards = () => {
 
   const isCompact = model.nodes.size > COMPACT_NODES;
   const limit = Math.min(MAX_PER_CARD, Math.ceil(MAX_CHIPS / model.nodes.size));
+  view.isDense = isCompact && matching > DENSE_PROCESSES;
   grid.classList.toggle("compact", isCompact);
-  grid.classList.toggle("dense", isCompact && matching > DENSE_PROCESSES);
+  grid.classList.toggle("dense", view.isDense);
   reconcile(
     grid,
     ordered(grid).map((node) => {

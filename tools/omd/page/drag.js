@@ -3,7 +3,7 @@
 // HTML drag and drop is unreliable.
 
 import { perform } from "./api.js";
-import { view } from "./cards.js";
+import { labelChip, view } from "./cards.js";
 import { chooseTarget, showProcess } from "./dialogs.js";
 import { byId, capitalize, decimal, setText } from "./dom.js";
 import { migrate, model, obstacle, placeOf } from "./model.js";
@@ -72,6 +72,7 @@ const track = (press, chip, process, dragged) => {
   };
   const lift = () => {
     view.isDragging = true;
+    labelChip(ghost, process);
     ghost.classList.add("ghost");
     ghost.removeAttribute("data-key");
     chip.classList.add("lifted");

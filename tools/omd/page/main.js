@@ -22,8 +22,11 @@ import { model, nodeName, running, setProcesses, total, usedMemory } from "./mod
 
 /** Intervals in milliseconds: between polls, from an event to the next poll, and between charts. */
 const POLL = 2000, AFTER_EVENT = 400, CHARTS = 10000;
-/** The milliseconds for which the daemon may wait for a node's process list. */
-const WAIT = 500;
+/**
+ * The milliseconds for which the daemon may wait for a node's process list. A list that arrives
+ * later costs another poll and another redraw.
+ */
+const WAIT = 750;
 /** The milliseconds between polls while a process list is outstanding. */
 const RETRY = 250;
 /** The number of warnings shown in full. */
