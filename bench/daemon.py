@@ -39,11 +39,13 @@ done
 echo started
 wait
 """
-# Records the time of the first frame in which every card has its processes.
+# Records the time of the first frame in which every card has its processes. A card can show guests
+# before its own list has arrived, but then it also shows a note.
 WATCH = """
 new MutationObserver((_, observer) => {
     const cards = [...document.querySelectorAll(".node")];
-    if (cards.length < NODES || !cards.every((card) => card.querySelector(".chip"))) return;
+    const isComplete = (card) => card.querySelector(".chip") && card.querySelector("p.muted").hidden;
+    if (cards.length < NODES || !cards.every(isComplete)) return;
     observer.disconnect();
     requestAnimationFrame(() => setTimeout(() => { window.drawnAt = performance.now(); }));
 }).observe(document, {childList: true, subtree: true});
