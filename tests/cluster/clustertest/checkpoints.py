@@ -102,6 +102,55 @@ def stopped(cluster):
         expect("output", "ready\nb'data'\n", work.output("cat out"))
 
 
+# Fills 512 MiB in steps of 64 MiB, and makes each step read-only.
+ARENA = """
+import ctypes, mmap, os, time
+libc = ctypes.CDLL(None)
+libc.mmap.restype = ctypes.c_long
+STEP = 64 << 20
+start = libc.mmap(None, 8 * STEP, 0, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, ctypes.c_long(0))
+steps = [ctypes.c_void_p(start + index * STEP) for index in range(8)]
+for step in steps:
+    assert libc.mprotect(step, STEP, mmap.PROT_READ | mmap.PROT_WRITE) == 0
+    ctypes.memset(step, ord("x"), 1)
+    assert libc.mprotect(step, STEP, mmap.PROT_READ) == 0
+print("ready", flush=True)
+while not os.path.exists("go"):
+    time.sleep(0.2)
+zeros = os.open("/dev/zero", os.O_RDONLY)
+assert all(ctypes.string_at(step) == b"x" and libc.read(zeros, step, 1) == -1 for step in steps)
+print("verified")
+"""
+
+# Splits a written private file mapping, and later rejoins and resizes it.
+SPLIT_FILE = """
+import ctypes, mmap, os, time
+libc = ctypes.CDLL(None)
+libc.mmap.restype = libc.mremap.restype = ctypes.c_long
+PAGE, RW, MREMAP_MAYMOVE = 4096, mmap.PROT_READ | mmap.PROT_WRITE, 1
+file = os.open("/bin/bash", os.O_RDONLY)
+area = ctypes.c_void_p(libc.mmap(None, 2 * PAGE, RW, mmap.MAP_PRIVATE, file, ctypes.c_long(0)))
+ctypes.memset(area, 1, 2 * PAGE)
+assert libc.mprotect(area, PAGE, mmap.PROT_READ) == 0
+print("ready", flush=True)
+while not os.path.exists("go"):
+    time.sleep(0.2)
+assert libc.mprotect(area, 2 * PAGE, mmap.PROT_READ) == 0
+print("failed" if libc.mremap(area, 2 * PAGE, 3 * PAGE, MREMAP_MAYMOVE) == -1 else "verified")
+"""
+
+
+def read_only(program, cluster):
+    """Save and restart a program with write-protected memory, under a data limit of 256 MiB."""
+    with workspace(cluster[1]) as work:
+        work.write("job.py", program)
+        with work.start("ulimit -d 262144; exec python3 job.py >out") as job:
+            work.until("out", "ready")
+            work.save(job.pid)
+        work.run("ulimit -d 262144; touch go; mosrestore job.ckpt")
+        expect("output", "ready\nverified\n", work.output("cat out"))
+
+
 def rollback(cluster):
     """Overwritten and write-protected outputs roll back, an inherited lock stays, and no note gets in between."""
     job = f"exec 3>status 4>sealed; chmod 444 sealed; echo one | tee /dev/fd/3; {GATE}; echo two >&4; " \
@@ -324,6 +373,10 @@ def register():
             functools.partial(resources, node), cpus=2, slow=not node, debug=True)
     single("checkpoint/in-place", in_place, debug=True)
     single("checkpoint/stopped", stopped, debug=True)
+    add("checkpoint/read-only/arena", "Read-only memory that exceeds the data limit restarts",
+        functools.partial(read_only, ARENA))
+    add("checkpoint/read-only/file", "The read-only part of a private file mapping merges again after a restart",
+        functools.partial(read_only, SPLIT_FILE))
     single("checkpoint/rollback", rollback)
     add("checkpoint/reboot", "xz -T4, a process pool, a pipeline and make -j restart after a reboot",
         functools.partial(reboot, ("xz", "pool", "pipeline", "make")), slow=True)

@@ -106,9 +106,9 @@ impl Loader<'_> {
             (self.advance)(data.len());
             Ok(())
         })?;
-        restore_accounting(image, process).about("charging its read-only memory")?;
         // This call also waits for the last pages.
-        call!(image, SYS_umask, process.settings.umask).about("loading its memory").map(drop)
+        call!(image, SYS_umask, process.settings.umask).about("loading its memory")?;
+        restore_accounting(image, process).about("protecting its read-only memory")
     }
 
     fn map(&self, image: &Image, run: &[Mapping]) -> Result<()> {
@@ -163,14 +163,15 @@ fn flag_bits(mapping: &Mapping, codes: &[(&str, i32)]) -> i32 {
     codes.iter().filter(|it| mapping.has(it.0)).fold(0, |all, it| all | it.1)
 }
 
-/// Charges the anonymous mappings that were writable earlier to the commit limit again. The kernel
+/// Charges the private mappings that were writable earlier to the commit limit again. The kernel
 /// merges only mappings that agree in this, and keeps the charge only if the pages are loaded.
 fn restore_accounting(image: &Image, process: &Process) -> Result<()> {
-    let was_writable = |it: &&Mapping| it.file.is_none() && it.has("ac") && !it.has("wr");
-    for mapping in process.mappings.iter().filter(was_writable) {
-        for protection in [PROT_READ | PROT_WRITE, flag_bits(mapping, &PROTECTION)] {
-            call!(image, SYS_mprotect, mapping.start, mapping.end - mapping.start, protection)?;
-        }
+    for mapping in process.mappings.iter().filter(|it| it.has("ac") && !it.has("wr")) {
+        let (start, size) = (mapping.start, mapping.end - mapping.start);
+        let protection = flag_bits(mapping, &PROTECTION);
+        // A memory limit or `PR_SET_MDWE` can refuse this, which must not prevent the restart.
+        let _ = call!(image, SYS_mprotect, start, size, protection | PROT_WRITE);
+        call!(image, SYS_mprotect, start, size, protection)?;
     }
     Ok(())
 }
