@@ -50,12 +50,19 @@ static void reader(int from, size_t size, size_t piece)
 	exit(0);
 }
 
-/* Write slowly, the same again and again, until nobody reads. */
-static void writer(int to, size_t size, size_t piece)
+/*
+ * Write slowly, the same again and again, until nobody reads.
+ *
+ * If @paced, wait for a byte from the reader before each repetition. A TCP writer that runs ahead
+ * can stall MSG_PEEK | MSG_WAITALL forever, even without migration: a partly read skb keeps the
+ * receive window closed, and peeking does not free it.
+ */
+static void writer(int to, size_t size, size_t piece, bool paced)
 {
 	struct timespec moment = { .tv_nsec = 2 * MILLISECOND };
+	char request;
 
-	while (send(to, data, piece, MSG_NOSIGNAL) > 0) {
+	while ((!paced || read(to, &request, 1) == 1) && send(to, data, piece, MSG_NOSIGNAL) > 0) {
 		for (size_t at = piece; at < size; at += piece) {
 			nanosleep(&moment, NULL);
 			if (send(to, data + at, piece, MSG_NOSIGNAL) <= 0)
@@ -77,9 +84,9 @@ static pid_t start(enum way way)
 		if (way <= TERMINAL)
 			reader(ends[way][0], way == TERMINAL ? LINE : SIZE, way == SENDMMSG ? PIECE : 4 << 10);
 		else if (way == RECVMMSG)
-			writer(ends[way][0], MESSAGES, 1);
+			writer(ends[way][0], MESSAGES, 1, false);
 		else
-			writer(ends[way][0], SIZE, 4 << 10);
+			writer(ends[way][0], SIZE, 4 << 10, way == PEEK);
 	}
 	close(ends[way][0]);
 	return child;
@@ -207,6 +214,7 @@ int main(void)
 		verify("recv");
 		WHOLE(recvmsg(ends[RECVMSG][1], &wanted, MSG_WAITALL), SIZE);
 		verify("recvmsg");
+		WHOLE(write(ends[PEEK][1], "?", 1), 1);
 		WHOLE(recv(ends[PEEK][1], received, PIECE, MSG_PEEK | MSG_WAITALL), PIECE);
 		expect(!memcmp(received, data, PIECE), "other bytes are to be seen");
 		WHOLE(recv(ends[PEEK][1], received, PIECE, MSG_WAITALL), PIECE);
