@@ -5,7 +5,7 @@ from . import balance
 from .failed import Failed, expect
 from .kit import probe
 from .mappings import PROMPTLY
-from .patience import until
+from .patience import LONG, until
 from .scenario import single
 
 # Each child counts in a place of its own until the first byte is set; a line has the parent tell who still does. There is memory
@@ -187,12 +187,12 @@ def named(cluster):
         worker = home.shell("pgrep -P %d" % process.pid).split()[-1]
         for _ in range(2):
             home.write("/proc/%s/goto" % worker, "2")
-            home.until("/proc/%s/where" % worker, r"^2$", PROMPTLY)
+            home.until("/proc/%s/where" % worker, r"^2$", LONG)
             before = count()
-            home.until("/proc/%s/where" % worker, r"^0$", PROMPTLY)
+            home.until("/proc/%s/where" % worker, r"^0$", LONG)
             until(lambda: "the counter is still %d" % count(), lambda old=before: old < count())
         home.write("/proc/%s/goto" % worker, "2")
-        home.until("/proc/%s/where" % worker, r"^2$", PROMPTLY)
+        home.until("/proc/%s/where" % worker, r"^2$", LONG)
         process.type("\n")
         process.expect(r"^counted True\r\n", PROMPTLY)
         expect("exit status", 0, process.finish()["status"], 1, process.command)
