@@ -102,7 +102,7 @@ def stopped(cluster):
         expect("output", "ready\nb'data'\n", work.output("cat out"))
 
 
-# Fills 512 MiB in steps of 64 MiB, and makes each step read-only.
+# Maps 512 MiB, writes one byte in each step of 64 MiB, and makes that step read-only.
 ARENA = """
 import ctypes, mmap, os, time
 libc = ctypes.CDLL(None)

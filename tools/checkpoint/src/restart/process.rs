@@ -164,7 +164,7 @@ fn flag_bits(mapping: &Mapping, codes: &[(&str, i32)]) -> i32 {
 }
 
 /// Charges the private mappings that were writable earlier to the commit limit again. The kernel
-/// merges only mappings that agree in this, and keeps the charge only if the pages are loaded.
+/// merges only mappings that agree in this, and anonymous ones stay charged only if they have pages.
 fn restore_accounting(image: &Image, process: &Process) -> Result<()> {
     for mapping in process.mappings.iter().filter(|it| it.has("ac") && !it.has("wr")) {
         let (start, size) = (mapping.start, mapping.end - mapping.start);
