@@ -78,6 +78,8 @@ def storm(name, rounds, cluster):
     command = "forger.py " + " ".join(arguments)
     print("# forged/%s: OPENMOSIX_SEED=%d" % (name, seed()), flush=True)
     cluster.whole()
+    # Whatever ran before, node 2 has cached state of the home node that the forger replaces.
+    cluster[LIAR].must(["mosrun", "-2", "ls", "/"])
     before = {number: available(cluster[number]) for number in (1, 2)}
     others = ["%d=%s" % (number, cluster[1].read("/proc/hpc/nodes/%d/address" % number).strip()) for number in (1, 2)]
     table = cluster[LIAR].read("/proc/hpc/admin/config")

@@ -264,6 +264,9 @@ def descriptors(forger, model, rounds):
     unseen, calls = {journal.OPEN, journal.MAP, journal.SEEK, journal.CLOSE, journal.READS}, 0
     try:
         with begin(forger, model, uses_file()) as guest:
+            # Start a new log of notices, as a rebooted home does. The node would otherwise compare
+            # these replies with the log of the real node, and cache none of them.
+            guest.reply(guest.lane.until("Call", seconds=SLOW)[2], flags=NOTICES_LOST)
             while calls < 200 * rounds or unseen and calls < 2000 * rounds:
                 kind, payload, seq = guest.lane.until("Call", "Journal", seconds=SLOW)
                 unseen.difference_update(journal.kinds(payload, journal.CALL_LEN if kind == "Call" else 0))
