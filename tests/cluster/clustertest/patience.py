@@ -22,14 +22,14 @@ def scaled(args):
 
 
 def until(what, wanted, seconds=LONG):
-    """Wait until WANTED() is true; WHAT() is what there was instead."""
+    """Wait until WANTED() is true, and return its value. WHAT() describes the state at a timeout."""
     seconds *= scale
     end = time.monotonic() + seconds
     while True:
         # The computer may stand still between a look and the clock: the last look is one after the end.
         late = time.monotonic() > end
-        if wanted():
-            return
+        if value := wanted():
+            return value
         if late:
             raise Failed("not within %d s; at the end %s" % (seconds, what()))
         time.sleep(0.5)

@@ -18,6 +18,7 @@ CLOSE_PROBE_PIPES = 'eval "exec $PROBE_ASK<&- $PROBE_ANSWER>&-"\n'
 # Shell code that waits until the test has created the file `go`.
 GATE = "until [ -e go ]; do sleep 0.2; done"
 REFUSED = 125  # the exit status of a refused restart
+LIVE_STATES = "D,I,R,S,T,t"  # a process that is frozen for a save is in state I
 
 
 class Workspace:
@@ -67,9 +68,8 @@ class Workspace:
     def find(self, name):
         """Wait for the user's oldest process with this name, and return its id."""
         def look():
-            return self.node.run(["pgrep", "-o", "-u", "user", "-r", "D,R,S,T", "-x", name])["out"]
-        patience.until(lambda: f"there is no process {name}", look)
-        return int(look())
+            return self.node.run(["pgrep", "-o", "-u", "user", "-r", LIVE_STATES, "-x", name])["out"]
+        return int(patience.until(lambda: f"there is no process {name}", look))
 
     @contextlib.contextmanager
     def backup(self):
