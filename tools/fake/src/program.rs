@@ -20,6 +20,18 @@ pub struct Ended {
 /// A program that goes on until it is dropped.
 pub struct Running(Child);
 
+impl Running {
+    /// Keeps the program stopped while `work` runs.
+    pub fn while_stopped<T>(&self, work: impl FnOnce() -> T) -> T {
+        use nix::sys::signal::{Signal, kill};
+        let pid = nix::unistd::Pid::from_raw(self.0.id().try_into().expect("a process id"));
+        kill(pid, Signal::SIGSTOP).expect("SIGSTOP");
+        let result = work();
+        kill(pid, Signal::SIGCONT).expect("SIGCONT");
+        result
+    }
+}
+
 impl Drop for Running {
     fn drop(&mut self) {
         // It may have ended by itself.

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use mosix::System;
 use mosix::event::Event;
@@ -41,6 +41,18 @@ pub enum Start {
     },
 }
 
+impl Start {
+    /// Converts a point that is relative to `then` to one that is relative to the present.
+    pub fn aged(&self, then: Instant) -> Self {
+        match *self {
+            Self::After(_) => self.clone(),
+            Self::Backlog { count, ago } => {
+                Self::Backlog { count, ago: ago.saturating_add(then.elapsed()) }
+            }
+        }
+    }
+}
+
 pub struct EventLog {
     boot: String,
     events: watch::Sender<VecDeque<Event>>,
@@ -72,7 +84,7 @@ impl EventLog {
             Start::After(cursor) if cursor.boot == self.boot => cursor.seq,
             Start::After(_) => 0,
             Start::Backlog { count, ago } => {
-                let since = u128::from(now_ms()).saturating_sub(ago.as_millis());
+                let since = u128::from(now_ms()).saturating_sub(ago.as_nanos().div_ceil(1_000_000));
                 let is_recent = |event: &&Event| {
                     !ago.is_zero() && event.stamp().is_some_and(|(_, time)| since <= time.into())
                 };

@@ -6,7 +6,7 @@ mod server;
 
 use std::io;
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use mosix::System;
@@ -108,7 +108,12 @@ fn unreachable(node: u16, error: &io::Error, port: u16) -> Failure {
 }
 
 impl Call {
-    async fn send(daemon: &Daemon, node: u16, request: &Request) -> Result<Self> {
+    /// Connects to `node`. `request` is called after the handshake.
+    async fn send(
+        daemon: &Daemon,
+        node: u16,
+        request: impl Fn() -> Request + Sync,
+    ) -> Result<Self> {
         let look_up = move |system: &System| {
             system.require_up(node)?;
             system.address(node)
@@ -122,7 +127,7 @@ impl Call {
                 let stream = TcpStream::connect((address, daemon.peer_port)).await?;
                 stream.set_nodelay(true)?;
                 let mut channel = Channel::initiate(stream, key, node).await?;
-                channel.send(request).await.map(|()| channel)
+                channel.send(&request()).await.map(|()| channel)
             };
             match timeout(CONNECT_TIMEOUT, connect).await {
                 Ok(Ok(channel)) => return Ok(Self { node, channel }),
@@ -161,22 +166,26 @@ impl Call {
 
 /// Returns the processes whose home is `node`.
 pub async fn processes(daemon: &Daemon, node: u16) -> Result<Vec<Snapshot>> {
-    let mut call = Call::send(daemon, node, &Request::Processes).await?;
+    let mut call = Call::send(daemon, node, || Request::Processes).await?;
     let answer = timeout(LIST_TIMEOUT, call.answer(MAX_LIST)).await;
     answer.unwrap_or_else(|_| Err(call.silent("reading /proc takes too long")))
 }
 
 /// Runs an action on `node`.
 pub async fn act(daemon: &Daemon, node: u16, action: Action) -> Result<Value> {
-    Call::send(daemon, node, &Request::Act(action)).await?.answer(MAX_ANSWER).await
+    Call::send(daemon, node, || Request::Act(action)).await?.answer(MAX_ANSWER).await
 }
 
 /// The events of another node.
 pub struct Subscription(Call);
 
 impl Subscription {
-    pub async fn open(daemon: &Daemon, node: u16, start: Start) -> Result<Self> {
-        Call::send(daemon, node, &Request::Events(start)).await.map(Self)
+    /// Subscribes from `start`, which is relative to the time `opened`.
+    ///
+    /// The nodes' clocks may differ, so the request has an age instead of a time. Both sides add
+    /// the duration of the handshake: a delay can add earlier events, but cannot skip any.
+    pub async fn open(daemon: &Daemon, node: u16, start: &Start, opened: Instant) -> Result<Self> {
+        Call::send(daemon, node, || Request::Events(start.aged(opened))).await.map(Self)
     }
 
     pub async fn next(&mut self) -> Result<Batch> {

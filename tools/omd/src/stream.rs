@@ -101,7 +101,8 @@ pub async fn events(
     let (sender, mut receiver) = mpsc::channel(BUFFER);
     let mut tasks = JoinSet::new();
     if caller.is_admin() {
-        tasks.spawn(follow_peers(Arc::clone(&daemon), backlog, ago, sender.clone()));
+        let start = Start::Backlog { count: backlog, ago };
+        tasks.spawn(follow_peers(Arc::clone(&daemon), start, Instant::now(), sender.clone()));
     }
     tasks.spawn(follow_local(Arc::clone(&daemon), caller, sent.clone(), sender));
 
@@ -156,9 +157,8 @@ async fn follow_local(daemon: Arc<Daemon>, caller: Arc<Caller>, mut cursor: Curs
     }
 }
 
-/// Keeps a subscription to every peer that is up, from `backlog` events before `ago`.
-async fn follow_peers(daemon: Arc<Daemon>, backlog: usize, ago: Duration, to: Sender) {
-    let opened = Instant::now();
+/// Keeps a subscription to every peer that is up, from `start`, which is relative to `opened`.
+async fn follow_peers(daemon: Arc<Daemon>, start: Start, opened: Instant, to: Sender) {
     let cursors = Arc::new(std::sync::Mutex::new(HashMap::<u16, Cursor>::new()));
     let (mut tasks, mut running) = (JoinSet::new(), HashMap::<u16, AbortHandle>::new());
     loop {
@@ -170,11 +170,11 @@ async fn follow_peers(daemon: Arc<Daemon>, backlog: usize, ago: Duration, to: Se
                 continue;
             }
             let resumed = lock(&cursors).get(&node).cloned().map(Start::After);
-            let start =
-                resumed.unwrap_or(Start::Backlog { count: backlog, ago: ago + opened.elapsed() });
+            let start = resumed.unwrap_or_else(|| start.clone());
             let (daemon, cursors, to) = (Arc::clone(&daemon), Arc::clone(&cursors), to.clone());
             let follow = async move {
-                let mut subscription = Subscription::open(&daemon, node, start).await.ok()?;
+                let mut subscription =
+                    Subscription::open(&daemon, node, &start, opened).await.ok()?;
                 while let Ok((batch, cursor)) = subscription.next().await {
                     // This node reports membership changes itself.
                     for event in batch.into_iter().filter(|event| !matches!(event, Event::Node(_)))

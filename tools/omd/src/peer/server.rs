@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Instant;
 
 use mosix::{Error, System};
 use serde::Serialize;
@@ -25,6 +26,7 @@ const MAX_REQUEST: usize = 1024;
 
 /// Serves one connection. A peer without the key gets no answer and causes no log message.
 pub async fn serve(daemon: &Arc<Daemon>, stream: TcpStream, from: IpAddr) {
+    let accepted = Instant::now();
     let Ok(Some((mut channel, request))) =
         timeout(CONNECT_TIMEOUT, accept(daemon, stream, from)).await
     else {
@@ -39,7 +41,7 @@ pub async fn serve(daemon: &Arc<Daemon>, stream: TcpStream, from: IpAddr) {
         }
         Request::Act(action) => reply(&mut channel, act(daemon, from, action)).await,
         Request::Events(start) => {
-            let mut cursor = daemon.events.cursor(&start);
+            let mut cursor = daemon.events.cursor(&start.aged(accepted));
             let mut sent = reply(&mut channel, async { Ok(([(); 0], &cursor)) }).await;
             while sent.is_ok() {
                 let batch = async { Ok((daemon.events.next(&mut cursor).await, cursor.clone())) };

@@ -64,3 +64,17 @@ fn migrations_of_other_nodes_arrive_once() {
     let mut resumed = alpha.follow("", &[&header]);
     while resumed.next()["seq"] != 1002 {}
 }
+
+#[test]
+fn a_slow_handshake_loses_no_event() {
+    let network = Network::new();
+    let (alpha, beta) = (network.start(1), network.start(2));
+    let mut stream = beta.daemon.while_stopped(|| {
+        let stream = alpha.follow("", &[]);
+        beta.migrated(1, "");
+        assert_eq!(alpha.get("/v1/processes?wait_ms=500")["missing"][0]["node"], 2);
+        stream
+    });
+    beta.migrated(2, "");
+    assert_eq!(stream.next()["seq"], 1);
+}

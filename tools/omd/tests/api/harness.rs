@@ -54,10 +54,10 @@ impl Network {
             File::options().read(true).write(true).open(tree.root().join("proc/hpc/events"));
         let [web, metrics, peers] =
             [WEB_PORT, METRICS_PORT, PEER_PORT].map(|port| format!("{address}:{port}"));
-        let _daemon =
+        let daemon =
             tree.start(OMD, &["--listen", &web, "--metrics", &metrics, "--cluster", &peers]);
         until(|| TcpStream::connect(&peers).is_ok());
-        Node { _daemon, tree, address, events: events.unwrap() }
+        Node { daemon, tree, address, events: events.unwrap() }
     }
 }
 
@@ -108,7 +108,7 @@ fn request(line: &str, headers: &[&str], body: &str) -> String {
 }
 
 pub struct Node {
-    _daemon: Running,
+    pub daemon: Running,
     pub tree: Tree,
     pub address: Ipv4Addr,
     events: File,
