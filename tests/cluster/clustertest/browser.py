@@ -144,9 +144,16 @@ class Browser:
             return hit
         patience.until(lambda: f"{selector} is covered", is_hit)
 
-    def click(self, selector, times=1):
+    def click(self, selector):
         """Click an element."""
-        self.mouse_on(selector, *["pointerDown", "pointerUp"] * times)
+        self.mouse_on(selector, "pointerDown", "pointerUp")
+
+    def double_click(self, selector):
+        """Dispatch the events of a double click. On a busy host, two real clicks can be too far apart."""
+        self.wait(selector)
+        self.script("""const it = document.querySelector(arguments[0]);
+            it.dispatchEvent(new PointerEvent("pointerdown", {bubbles: true}));
+            for (const detail of [1, 2]) it.dispatchEvent(new MouseEvent("click", {bubbles: true, detail}))""", selector)
 
     def hold_over(self, source, card):
         """Drag an element until the page highlights a card as the target, and keep the button down."""

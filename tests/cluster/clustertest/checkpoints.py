@@ -286,6 +286,8 @@ def terminal(cluster):
 CLOCKS = f"""
 import os, time
 before = time.monotonic()
+# A child whose dynamic loader has the library open would be saved with it as an input file.
+os.unsetenv("LD_LIBRARY_PATH")
 print("ready", flush=True)
 os.system("{GATE}")
 assert time.monotonic() > before and abs(time.time() - os.stat("go").st_mtime) < 3600

@@ -40,7 +40,8 @@ def lost(how, cluster):
             await_checkpoint(work, 2)
             getattr(cluster, how)(2)
             try:
-                work.until("err", "the job restarts from job.ckpt")
+                # The restart rolls the job's stderr back, and keeps its newer contents here.
+                work.until("job.ckpt.err.1", "the job restarts from job.ckpt")
                 await_checkpoint(work, 0)
             finally:
                 restore(cluster, how)

@@ -20,6 +20,13 @@ def start_daemons(cluster):
     cluster.each(lambda node: node.shell("pgrep -x -r S,R,D omd || omd --detach"))
 
 
+def stop_daemon(node):
+    """End omd, and wait until it has exited."""
+    node.run(["pkill", "-x", "omd"])
+    node.must(["flock", "/run/openmosix/omd.lock", "true"])
+    patience.until(lambda: "omd is still running", lambda: node.run(["pgrep", "-x", "-r", "S,R,D", "omd"])["status"])
+
+
 def ask(node, line, body=None, user=False, status=200):
     """Send a request that must get STATUS, and return its document."""
     argv = [*(AS_USER if user else []), *CLIENT, *line.split(), *([json.dumps(body)] if body else [])]
@@ -156,7 +163,7 @@ def silent(cluster):
 def optional(cluster):
     """Processes migrate without omd, and a new omd reports the migrations that it has not seen."""
     home = cluster[1]
-    cluster.each(lambda node: node.shell("pkill -x omd || true; flock /run/openmosix/omd.lock true"))
+    cluster.each(stop_daemon)
     try:
         with home.start(SLEEP) as process:
             process.move(2)
@@ -172,7 +179,8 @@ def optional(cluster):
 def stays_home(cluster):
     """omd returns home if it has migrated while it was starting."""
     home = cluster[1]
-    home.shell("pkill -x omd || true; flock /run/openmosix/omd.lock true; mosrun -l -2 omd --detach")
+    stop_daemon(home)
+    home.shell("mosrun -l -2 omd --detach")
     pid = home.must(["pgrep", "-x", "-r", "S,R,D", "omd"]).strip()
     expect("place and lock", ["0", "1"], [home.read(f"/proc/{pid}/{name}").strip() for name in ("where", "lock")])
 

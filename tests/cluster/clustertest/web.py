@@ -10,7 +10,7 @@ from . import patience
 from .browser import ENTER, ESCAPE, IN_WEB_ROOT, build_web_root, chromium, http, server
 from .failed import expect
 from .kit import probe
-from .omd import SLEEP, start_daemons
+from .omd import SLEEP, start_daemons, stop_daemon
 from .scenario import single
 
 # The kernel keeps 15 bytes of a name, and the command line keeps all.
@@ -111,15 +111,18 @@ def administer(cluster):
         browser.wait("#charts .edge")
         browser.drag(chip(job), card(3))
         arrives(browser, job, 3)
-        browser.click(chip(job), times=2)
+        browser.double_click(chip(job))
         arrives(browser, job, 2)
 
         try:
             browser.click(card(1) + " .name")
+            # The charts move the buttons when they arrive, as a warning moves the cards.
+            browser.wait("dialog .edge")
             browser.press("Drain")
             browser.wait("#warnings", "sudo openmosix resume")
         finally:
             home.must(["openmosix", "resume"])
+        browser.wait("#health", "healthy")
         browser.click(card(2) + " .name")
         browser.wait("dialog .edge")
         browser.type(ESCAPE)
@@ -136,9 +139,9 @@ def administer(cluster):
         patience.until(lambda: "the page scrolls sideways", lambda: browser.script(overflow) == 0)
 
         try:
-            cluster[3].must(["pkill", "-x", "omd"])
+            stop_daemon(cluster[3])
             browser.wait("#warnings", "omd is not running on node 3")
-            home.must(["pkill", "-x", "omd"])
+            stop_daemon(home)
             browser.wait("#disconnected", "No connection to omd")
         finally:
             start_daemons(cluster)

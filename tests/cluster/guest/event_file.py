@@ -94,11 +94,23 @@ def count(times):
     print(pid)
 
 
+def next_migration(fd):
+    """Read the next migration byte by byte. On a busy host, a node can become suspect at any time."""
+    while True:
+        line = os.read(fd, 1)
+        while not line.endswith(b"\n"):
+            assert select.select([fd], [], [], 0)[0], "the rest of a line is readable"
+            line += os.read(fd, 1)
+        if not line.startswith(b"node "):
+            return parse(line[:-1])
+
+
 def reads():
     """The file behaves like a pipe, for readers with positions of their own."""
     fd, other = open_at_end(), open_at_end()
     with subject(can_migrate=False) as pid:
-        assert not select.select([fd], [], [], 0)[0]
+        if select.select([fd], [], [], 0)[0]:
+            assert {parse(line)["type"] for line in drain(fd)} == {"node"}
         event = migrate(fd, pid, 2)
         expected = {"result": "failed", "reason": "mlock", "comm": r"a\x20b\x3d\x0a\x5c\xff"}
         assert expected.items() <= event.items(), event
@@ -108,16 +120,12 @@ def reads():
         assert os.read(other, 0) == b""
         with contextlib.suppress(OSError):
             raise AssertionError(f"splice() has moved {os.splice(other, os.pipe()[1], 100)} bytes")
-        line = b""
-        while not line.endswith(b"\n"):
-            assert select.select([other], [], [], 0)[0], "the rest of a line is readable"
-            line += os.read(other, 1)
-        assert parse(line[:-1]) == event, line
+        assert next_migration(other) == event
 
         os.set_blocking(other, True)
         signal.signal(signal.SIGALRM, lambda *_: request(pid, 2))
         signal.setitimer(signal.ITIMER_REAL, 0.2)
-        assert parse(os.read(other, 4096)[:-1])["pid"] == str(pid), "a signal interrupts a read"
+        assert next_migration(other)["pid"] == str(pid), "a signal interrupts a read"
     denied = subprocess.run(["cat", EVENTS], user=1000, capture_output=True, check=False)
     assert b"Permission denied" in denied.stderr
 
