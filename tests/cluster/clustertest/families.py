@@ -116,6 +116,8 @@ def killed(cluster):
         family.go(0, 2)
         first, second, third = family.children
         home.must(["kill", "-KILL", str(first)])
+        # Its guest can count until the signal has arrived there.
+        home.until(f"/proc/{first}/status", r"^State:\s*Z", LONG)
         family.count(2, 3)
         home.shell("echo home >/proc/%d/goto; kill -TERM %d" % (family.process.pid, second))
         family.are(0, family.process.pid, third)

@@ -61,7 +61,7 @@ class Refused(Exception):
 class Guest:
     """A process of ours that a node has taken. Closed with the `with` statement."""
 
-    def __init__(self, forger, model, frames, epoch=None):
+    def __init__(self, forger, model, frames, epoch=None, seconds=SLOW):
         self.forger, self.rng, self.address = forger, forger.rng, forger.others[NODE]
         epoch = forger.rng.randrange(1 << 32) if epoch is None else epoch
         self.lane, self.pages = dial(self.address, forger.me, PROCESS, epoch), None
@@ -74,7 +74,7 @@ class Guest:
                 raise Refused("refused: %r" % self.token)
             for kind, payload in frames:
                 self.lane.send(kind, payload)
-            if self.lane.until("Installed", "Abort", seconds=3)[0] == "Abort":
+            if self.lane.until("Installed", "Abort", seconds=seconds)[0] == "Abort":
                 raise Refused("abort")
         except Over as over:
             self.close()
@@ -86,12 +86,12 @@ class Guest:
     def __exit__(self, *_):
         self.close()
 
-    def join(self, token=None, purpose=PAGES):
+    def join(self, token=None, purpose=PAGES, seconds=5):
         """Another page lane; whether it was taken."""
         lane = dial(self.address, self.forger.me, purpose, self.lane.epoch)
         try:
             lane.send("Join", (token or self.token) + bytes(4))
-            lane.until("Done", seconds=5)
+            lane.until("Done", seconds=seconds)
             return lane
         except Over:
             lane.close()
@@ -99,7 +99,7 @@ class Guest:
 
     def begin(self):
         """Give it away, and let it run."""
-        self.pages = self.join()
+        self.pages = self.join(seconds=SLOW)
         if not self.pages:
             raise Refused("the page lane is not taken")
         self.lane.send("Commit")
@@ -153,7 +153,8 @@ def sound(forger, model):
 def attempt(forger, model, frames):
     """One image; it lives for a moment if it is taken."""
     try:
-        with Guest(forger, model, frames) as guest:
+        # An incomplete image gets no answer.
+        with Guest(forger, model, frames, seconds=3) as guest:
             forger.note("taken")
             guest.begin().live(0.15)
     except Refused:
@@ -414,7 +415,7 @@ def lanes(forger, model, rounds):
                 forger.fault("a page lane is taken that says %s" % token.hex())
         # It ends with its guest, even if home does not hang up.
         guest.lane.send("Kill")
-        if not guest.pages.ended(10):
+        if not guest.pages.ended(SLOW):
             forger.fault("a page lane outlives its guest")
     ranges = [(addr, count) for addr in ODD + (MAPPED, SHARE, STACK_END - PAGE, STACK_END - 17 * PAGE)
               for count in (0, 1, 2, 63, 64, 65, 0xffffffff)]
