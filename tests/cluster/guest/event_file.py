@@ -125,7 +125,11 @@ def reads():
         os.set_blocking(other, True)
         signal.signal(signal.SIGALRM, lambda *_: request(pid, 2))
         signal.setitimer(signal.ITIMER_REAL, 0.2)
-        assert next_migration(other)["pid"] == str(pid), "a signal interrupts a read"
+        # The signal interrupts the read, and the next one returns without filling its buffer.
+        pids = []
+        while not pids:
+            pids = [it["pid"] for it in map(parse, os.read(other, 4096).splitlines()) if it["type"] != "node"]
+        assert pids == [str(pid)], pids
     denied = subprocess.run(["cat", EVENTS], user=1000, capture_output=True, check=False)
     assert b"Permission denied" in denied.stderr
 
