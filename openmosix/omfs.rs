@@ -3,16 +3,23 @@
 //! oMFS: the files of every node, on every node.
 //!
 //! The [`client`] keeps leases, open files and sessions for the VFS tables in `fs/mfs/client/`. The
-//! [`server`] executes the requests of other nodes, within the policy of [`mod@export`].
+//! [`server`] executes the requests of other nodes, within the policies of [`mod@export`] and
+//! [`users`].
 //!
 //! See Documentation/openmosix/internals/leases.rst.
 
 mod client;
 pub(crate) mod direct;
 pub(crate) mod export;
+mod folders;
 mod monitor;
 mod replay;
 mod server;
+mod user_table;
+pub(crate) mod users;
+
+pub(crate) use client::users::show_comparison;
+pub(crate) use user_table::MAX_USER_TABLE;
 
 use crate::{
     cluster,
@@ -82,6 +89,7 @@ pub(crate) fn start(whereabouts: Whereabouts) -> Result {
     WHEREABOUTS.populate(whereabouts);
     client::session::start()?;
     server::start()?;
+    users::start()?;
     export::start()
 }
 

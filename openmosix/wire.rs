@@ -28,6 +28,7 @@ pub(crate) mod cipher;
 pub(crate) mod codec;
 pub(crate) mod control;
 pub(crate) mod direct;
+mod file_codes;
 pub(crate) mod file_ops;
 mod file_replies;
 pub(crate) mod files;
@@ -59,7 +60,7 @@ pub(crate) use frame::{
 pub(crate) use hello::Purpose;
 
 /// The protocol that this file and its modules describe.
-pub(crate) const VERSION: u16 = 22;
+pub(crate) const VERSION: u16 = 23;
 
 /// Where nodes listen, as openMosix always did.
 pub(crate) const PORT: u16 = 4660;

@@ -350,6 +350,8 @@ void mfs_vfs_set_secret(u64 low, u64 high);
 long mfs_vfs_root(struct path *root);
 long mfs_vfs_decode(const struct mfs_object *object, struct path *path);
 long mfs_vfs_encode(const struct path *path, struct mfs_object *object);
+long mfs_vfs_absolute_name(const struct path *path, struct kvec buffer);
+long mfs_vfs_alias(const struct path *path, u32 index, struct path *found);
 
 long mfs_vfs_lookup(const struct path *dir, const char *name, struct path *found);
 long mfs_vfs_parent(const struct path *dir, struct path *found);

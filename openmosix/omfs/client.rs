@@ -19,6 +19,7 @@ pub(super) mod open;
 pub(super) mod session;
 pub(super) mod shares;
 mod unlocks;
+pub(super) mod users;
 
 use super::monitor::is_dying;
 use crate::{

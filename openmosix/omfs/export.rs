@@ -11,7 +11,10 @@ use crate::{
         },
         rules::Mask, //
     },
-    omfs::server::session::recall_all,
+    omfs::{
+        folders::is_folder,
+        server::session::recall_all, //
+    },
     wire::id::NodeId, //
 };
 use kernel::{
@@ -24,6 +27,7 @@ use kernel::{
             Atomic,
             Relaxed, //
         },
+        Arc,
         Mutex,
         SetOnce, //
     },
@@ -33,11 +37,20 @@ use kernel::{
 pub(super) const NOBODY: u32 = 65_534;
 
 /// The rights of a node over the files of this one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 pub(crate) struct ServedRights {
     pub(super) read_only: bool,
     /// Its root is mapped to [`NOBODY`].
     pub(super) squash: bool,
+    /// The exported folders, each after a comma. `None` exports the whole tree.
+    folders: Option<Arc<KVVec<u8>>>,
+}
+
+impl ServedRights {
+    /// Returns the folders to which the node is confined.
+    pub(super) fn folders(&self) -> Option<&[u8]> {
+        self.folders.as_deref().map(KVVec::as_slice)
+    }
 }
 
 /// The policy of this node.
@@ -62,6 +75,14 @@ static EXPORT: SetOnce<Pin<KBox<Export>>> = SetOnce::new();
 const DEFAULT: ServedRights = ServedRights {
     read_only: false,
     squash: true,
+    folders: None,
+};
+
+/// The rights of this node over its own files.
+pub(super) static OWN_RIGHTS: ServedRights = ServedRights {
+    read_only: false,
+    squash: false,
+    folders: None,
 };
 
 /// Makes ready.
@@ -101,14 +122,11 @@ pub(super) fn trusts(node: NodeId, own: Option<NodeId>) -> bool {
 /// Returns the rights of a node, if it has any. This node has all rights.
 pub(super) fn rights(node: NodeId, own: Option<NodeId>) -> Option<ServedRights> {
     if own == Some(node) {
-        return Some(ServedRights {
-            read_only: false,
-            squash: false,
-        });
+        return Some(OWN_RIGHTS.clone());
     }
     let policy = EXPORT.as_ref()?.policy.lock();
     let meant = policy.nodes.is_empty() || Mask::has(&policy.nodes, node);
-    (meant && !policy.closed).then_some(policy.rights)
+    (meant && !policy.closed).then(|| policy.rights.clone())
 }
 
 /// Whether files are closed to all other nodes.
@@ -126,11 +144,12 @@ pub(crate) fn close(closed: bool) {
     recall_all();
 }
 
-/// Reads a policy: `rw` or `ro`, `root_squash` or `no_root_squash`, and nodes if it is not for all, as in `ro 1,3-5`.
+/// Parses a policy: `rw` or `ro`, `root_squash` or `no_root_squash`, and optional nodes and
+/// folders, as in `ro 1,3-5 /srv`.
 fn parse(text: &str) -> Result<(ServedRights, KVVec<u64>)> {
     let mut rights = DEFAULT;
     let mut words: Pin<KBox<[u64; WORDS]>> = KBox::pin([0; WORDS], GFP_KERNEL)?;
-    let mut used = 0;
+    let (mut used, mut folders) = (0, KVVec::new());
     let parts = text.split([',', ' ', '\t', '\n']);
     for part in parts.filter(|part| !part.is_empty()) {
         match part {
@@ -138,8 +157,15 @@ fn parse(text: &str) -> Result<(ServedRights, KVVec<u64>)> {
             "ro" => rights.read_only = true,
             "root_squash" => rights.squash = true,
             "no_root_squash" => rights.squash = false,
+            folder if is_folder(folder.as_bytes()) => {
+                folders.push(b',', GFP_KERNEL)?;
+                folders.extend_from_slice(folder.as_bytes(), GFP_KERNEL)?;
+            }
             nodes => used = used.max(mask::parse(nodes, &mut words).map_err(|_| EINVAL)?),
         }
+    }
+    if !folders.is_empty() {
+        rights.folders = Some(Arc::new(folders, GFP_KERNEL)?);
     }
     let mut nodes = KVVec::new();
     nodes.extend_from_slice(words.get(..used).ok_or(EINVAL)?, GFP_KERNEL)?;
@@ -167,7 +193,8 @@ pub(crate) fn show(to: &SeqFile) -> Result {
     if !policy.nodes.is_empty() {
         seq_print!(to, ",{}", NodeList(&policy.nodes));
     }
-    seq_print!(to, "\n");
+    let folders = core::str::from_utf8(policy.rights.folders().unwrap_or_default());
+    seq_print!(to, "{}\n", folders.unwrap_or_default());
     Ok(())
 }
 
@@ -185,19 +212,16 @@ mod tests {
 
     #[test]
     fn a_policy_is_words_in_any_order() -> Result {
-        let ro = ServedRights {
-            read_only: true,
-            squash: true,
-        };
-        for (text, rights, nodes) in [
-            ("", DEFAULT, &[][..]),
-            ("rw,root_squash\n", DEFAULT, &[]),
-            ("ro", ro, &[]),
-            (" ro, 1-2, 4 ", ro, &[0b1011]),
-            ("1,ro", ro, &[1]),
+        for (text, read_only, nodes) in [
+            ("", false, &[][..]),
+            ("rw,root_squash\n", false, &[]),
+            ("ro", true, &[]),
+            (" ro, 1-2, 4 ", true, &[0b1011]),
+            ("1,ro", true, &[1]),
         ] {
             let (told, set) = parse(text)?;
-            assert_eq!(told, rights);
+            assert_eq!(told.read_only, read_only);
+            assert!(told.squash && told.folders.is_none());
             assert_eq!(&set[..], nodes);
         }
         Ok(())
@@ -205,7 +229,7 @@ mod tests {
 
     #[test]
     fn anything_else_is_refused() {
-        for text in ["rx", "ro 0", "root", "2-1", "65536", "-1"] {
+        for text in ["rx", "ro 0", "root", "2-1", "65536", "-1", "/srv/..", "srv"] {
             assert!(parse(text).is_err());
         }
     }

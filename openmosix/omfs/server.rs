@@ -5,6 +5,7 @@
 //! Each lane has its own thread, so an operation that waits for a lease or a lock delays no other.
 //! The lanes of a client share one [`FileSession`].
 
+mod confine;
 mod described;
 pub(super) mod execute;
 mod handles;
@@ -13,12 +14,10 @@ pub(super) mod session;
 pub(super) mod shares;
 
 use super::export::{
-    self,
     ServedRights,
     NOBODY, //
 };
 use crate::{
-    cluster,
     error::Growing,
     fault_inject::{
         self,
@@ -168,7 +167,8 @@ impl ServedLane {
             return Ok(());
         };
         leases::hear(session.holder, request.is(OpCode::Hello));
-        let rights = export::rights(peer, cluster::id_self());
+        let rights = session.rights();
+        let rights = rights.as_ref();
         let cred = self.credential(operation, &parts, rights)?;
         if request.needs_slot()
             && !session.begin(
@@ -205,7 +205,7 @@ impl ServedLane {
         &mut self,
         operation: &Operation<'_>,
         parts: &OperationParts<'_>,
-        rights: Option<ServedRights>,
+        rights: Option<&ServedRights>,
     ) -> Result<ARef<Credential>> {
         let squash = rights.is_none_or(|rights| rights.squash);
         let is_allowed = |id: &u32| *id != u32::MAX && !(squash && *id == 0);

@@ -148,7 +148,11 @@ fn show_calls(_: &(), to: &SeqFile) -> Result {
 #[cfg(CONFIG_OPENMOSIX_MFS)]
 mod mfs {
     use super::*;
-    use crate::omfs::export;
+    use crate::omfs::{
+        export,
+        users,
+        MAX_USER_TABLE, //
+    };
 
     /// The rights of other nodes over files of this one.
     pub(super) const FILES: &[ProcFile<()>] = &[
@@ -158,6 +162,14 @@ mod mfs {
         ProcFile::new(
             c"export_refused",
             Show::Text(|(), to| export::show_refused(to)),
+        ),
+        ProcFile::new(c"users", Show::Text(|(), to| users::show_table(to)))
+            .writable_up_to(MAX_USER_TABLE, |(), text| users::write_table(text)),
+        ProcFile::new(c"trustuids", Show::Text(|(), to| users::show_trusted(to)))
+            .writable_up_to(MAX_TEXT, |(), text| users::write_trusted(text)),
+        ProcFile::new(
+            c"peer_users",
+            Show::Text(|(), to| omfs::show_comparison(to)),
         ),
     ];
 

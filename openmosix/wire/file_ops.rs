@@ -8,6 +8,11 @@ use super::{
         Records, //
     },
     direct::DirectFile,
+    file_codes::{
+        CONTENT,
+        MODIFIES,
+        STATEFUL, //
+    },
     files::{
         level,
         option,
@@ -22,6 +27,11 @@ use super::{
     Malformed, //
 };
 use core::ffi::CStr;
+
+pub(crate) use super::file_codes::{
+    flag,
+    OpCode, //
+};
 
 const NAME_MAX: usize = 255;
 const XATTR_SIZE_MAX: usize = 1 << 16;
@@ -39,100 +49,6 @@ pub(crate) const F_RDLCK: u32 = 0;
 
 /// The size of `struct mfs_flags`.
 pub(crate) const FILE_FLAGS: usize = 32;
-
-/// Values of [`FileRequest::flags`].
-pub(crate) mod flag {
-    pub(crate) const LOCK_TEST: u32 = 1;
-    pub(crate) const LOCK_WAIT: u32 = 2;
-    pub(crate) const LOCK_FLOCK: u32 = 4;
-    pub(crate) const LEASE_WRITE: u32 = 1;
-    /// Recall conflicting leases instead of refusing.
-    pub(crate) const LEASE_REQUIRED: u32 = 2;
-    /// Wait for a recall before replying.
-    pub(crate) const POLL_WAIT: u32 = 1;
-}
-
-/// The operation modifies the file system.
-const MODIFIES: u8 = 1;
-/// The operation changes the state of the session.
-const STATEFUL: u8 = 2;
-/// The operation reads or writes file content, which the client's own cache must not bypass.
-const CONTENT: u8 = 4;
-
-macro_rules! op_codes {
-    ( $( $name:ident = $number:literal, $properties:expr; )* ) => {
-        /// [`FileRequest::code`]; `enum mfs_code` in C.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(crate) enum OpCode {
-            $( $name = $number, )*
-        }
-
-        impl OpCode {
-            /// Decodes an operation code.
-            pub(crate) fn new(code: u16) -> Option<Self> {
-                match code {
-                    $( $number => Some(Self::$name), )*
-                    _ => None,
-                }
-            }
-
-            fn has(self, properties: u8) -> bool {
-                let own: u8 = match self {
-                    $( Self::$name => $properties, )*
-                };
-                own & properties != 0
-            }
-        }
-    };
-}
-
-op_codes! {
-    Root = 1, 0;
-    Lookup = 2, STATEFUL;
-    Getattr = 3, 0;
-    Access = 4, 0;
-    Readlink = 5, 0;
-    Statfs = 6, 0;
-    Open = 7, STATEFUL;
-    Create = 8, MODIFIES;
-    Tmpfile = 9, MODIFIES;
-    Release = 10, 0;
-    Read = 11, CONTENT;
-    Write = 12, MODIFIES | CONTENT;
-    Readdir = 13, 0;
-    Fsync = 14, STATEFUL;
-    Seek = 15, CONTENT;
-    Fallocate = 16, MODIFIES | CONTENT;
-    Copy = 17, MODIFIES | CONTENT;
-    Clone = 18, MODIFIES | CONTENT;
-    Lock = 19, STATEFUL;
-    Mkdir = 20, MODIFIES;
-    Mknod = 21, MODIFIES;
-    Symlink = 22, MODIFIES;
-    Link = 23, MODIFIES;
-    Unlink = 24, MODIFIES;
-    Rmdir = 25, MODIFIES;
-    Rename = 26, MODIFIES;
-    Chmod = 27, MODIFIES;
-    Chown = 28, MODIFIES;
-    Utimes = 29, MODIFIES;
-    Truncate = 30, MODIFIES | CONTENT;
-    Getxattr = 31, 0;
-    Setxattr = 32, MODIFIES;
-    Removexattr = 33, MODIFIES;
-    Listxattr = 34, 0;
-    Getflags = 35, 0;
-    Setflags = 36, MODIFIES;
-    Lease = 37, STATEFUL;
-    Poll = 38, 0;
-    Hello = 39, 0;
-    Withdraw = 40, STATEFUL;
-    Duplicate = 41, STATEFUL;
-    Syncfs = 42, STATEFUL;
-    Parent = 43, 0;
-    Share = 44, STATEFUL;
-    Revoke = 45, 0;
-}
 
 /// The reason why a request is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,6 +73,13 @@ pub(crate) enum FileOp<'a> {
         wait: bool,
     },
     Release(Records<'a, HandleRelease>),
+    /// Announces the client's users. The server validates the table.
+    SetUsers {
+        version: u64,
+        flags: u32,
+        table: &'a [u8],
+    },
+    GetUsers,
     Root,
     /// Acts on the object `at`.
     Object(ObjectOp<'a>),
@@ -471,6 +394,12 @@ impl FileRequest {
                     releases.iter().try_for_each(|release| release?.check())?;
                     FileOp::Release(releases)
                 }
+                OpCode::SetUsers => FileOp::SetUsers {
+                    version: self.pos,
+                    flags,
+                    table: parts.data,
+                },
+                OpCode::GetUsers => FileOp::GetUsers,
                 OpCode::Root => FileOp::Root,
 
                 OpCode::Getattr => Object(ObjectOp::Getattr {

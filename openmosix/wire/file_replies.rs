@@ -65,6 +65,7 @@ impl FileReply {
         ensure(match code {
             OpCode::Getxattr | OpCode::Listxattr if room == 0 => result <= i32::MAX as usize,
             OpCode::Getxattr
+            | OpCode::GetUsers
             | OpCode::Listxattr
             | OpCode::Read
             | OpCode::Readdir

@@ -217,6 +217,44 @@ long mfs_vfs_encode(const struct path *path, struct mfs_object *object)
 	return object->fs ? 0 : -ENOMEM;
 }
 
+/*
+ * Stores the name of @path below the exported root, and returns its length. Returns -ENOENT if the
+ * dentry is not connected to that root, as after decoding a file whose name has left the cache.
+ */
+long mfs_vfs_absolute_name(const struct path *path, struct kvec buffer)
+{
+	struct path root;
+	char *name;
+	size_t len;
+
+	get_fs_root(userspace_init_fs, &root);
+	name = __d_path(path, &root, buffer.iov_base, buffer.iov_len);
+	path_put(&root);
+	if (IS_ERR_OR_NULL(name))
+		return name ? PTR_ERR(name) : -ENOENT;
+	len = strlen(name);
+	memmove(buffer.iov_base, name, len);
+	return len;
+}
+
+/* Finds the cached name number @index of a file. The result need not be below its mount's root. */
+long mfs_vfs_alias(const struct path *path, u32 index, struct path *found)
+{
+	struct inode *inode = d_inode(path->dentry);
+	struct dentry *alias;
+
+	guard(spinlock)(&inode->i_lock);
+	for_each_alias(alias, inode) {
+		if (index) {
+			index--;
+		} else if (dget_alias_ilocked(alias)) {
+			*found = (struct path){ .mnt = mntget(path->mnt), .dentry = alias };
+			return 0;
+		}
+	}
+	return -ENOENT;
+}
+
 /* Returns -EOPNOTSUPP if the root file system cannot be exported. */
 long mfs_vfs_root(struct path *path)
 {

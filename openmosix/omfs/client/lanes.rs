@@ -285,7 +285,7 @@ impl FileServer {
         let mut response = Response::new(call.room(), false);
         execute::run(
             session,
-            export::rights(self.node, Some(self.node)),
+            Some(&export::OWN_RIGHTS),
             call.request(),
             &parts,
             &mut response,

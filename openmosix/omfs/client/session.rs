@@ -24,6 +24,7 @@ use crate::{
         monitor::Monitor,
         server::session::FileSession,
         session_timeout_ms,
+        users,
         POLL_WAIT_MS,
         RECALL_BATCH, //
     },
@@ -79,6 +80,8 @@ const SWEEPS: u32 = 3;
 #[derive(Default)]
 struct SessionState {
     established: bool,
+    /// The version of this node's users that the server has in this session.
+    announced: u64,
     mounts: u32,
     polling: bool,
     /// Files that have taken locks in this session.
@@ -222,17 +225,32 @@ impl FileServer {
         self.state.lock().established
     }
 
-    /// Returns the current generation, after opening its session if necessary.
+    /// Returns the current generation, after opening its session and announcing this node's users
+    /// if necessary.
     ///
     /// The lane must exist before this is called. A greeting then cannot recreate, on a rebooted
     /// server, a session in which requests have already been sent.
     pub(super) fn establish(&'static self, lane: &Connection, limit: Deadline) -> Result<u32> {
         let state = self.state.lock();
         let generation = self.term().generation;
-        if state.established {
-            return Ok(generation);
-        }
+        let (is_established, announced) = (state.established, state.announced);
         drop(state);
+        if !is_established {
+            self.greet(lane, generation, limit)?;
+        }
+        if announced != users::version() {
+            let deadline = Deadline::ms(REPLY_MS).min(limit);
+            let version = self.announce_users(lane, generation, deadline)?;
+            let mut state = self.state.lock();
+            if self.term().generation == generation {
+                state.announced = state.announced.max(version);
+            }
+        }
+        Ok(generation)
+    }
+
+    #[inline(never)]
+    fn greet(&'static self, lane: &Connection, generation: u32, limit: Deadline) -> Result {
         let sent = lease_clock();
         let mut call = FileCall::new(OpCode::Hello, 0);
         let deadline = Deadline::ms(REPLY_MS).min(limit);
@@ -247,7 +265,7 @@ impl FileServer {
             return Err(EIO);
         }
         self.renew(generation, sent);
-        Ok(generation)
+        Ok(())
     }
 
     fn renew(&self, generation: u32, sent: u64) {
@@ -264,7 +282,7 @@ impl FileServer {
         if core::mem::take(&mut state.lockers) > 0 {
             self.lost_locks.store(generation, Relaxed);
         }
-        state.established = false;
+        (state.established, state.announced) = (false, 0);
         self.term
             .store(Term::new(generation + 1).to_bits(), Relaxed);
     }

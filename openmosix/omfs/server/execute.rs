@@ -3,6 +3,7 @@
 //! Dispatch of one request to the VFS.
 
 use super::{
+    confine::Confinement,
     described::DescribedFile,
     handles::{
         reopen,
@@ -28,6 +29,7 @@ use crate::{
             self,
             ServedRights, //
         },
+        folders::Exposure,
         POLL_WAIT_MS,
         RECALL_BATCH, //
     },
@@ -124,7 +126,8 @@ impl Response {
 
 struct Execution<'a> {
     session: &'a FileSession,
-    rights: Option<ServedRights>,
+    rights: Option<&'a ServedRights>,
+    folders: Confinement<'a>,
     request: &'a FileRequest,
     response: &'a mut Response,
     target: DescribedFile,
@@ -134,7 +137,7 @@ struct Execution<'a> {
 /// Executes a request with the credentials of the current task.
 pub(crate) fn run(
     session: &FileSession,
-    rights: Option<ServedRights>,
+    rights: Option<&ServedRights>,
     request: &FileRequest,
     parts: &OperationParts<'_>,
     response: &mut Response,
@@ -152,6 +155,7 @@ pub(crate) fn run(
     let mut execution = Execution {
         session,
         rights,
+        folders: Confinement(rights.and_then(ServedRights::folders)),
         request,
         response,
         target,
@@ -177,7 +181,7 @@ pub(crate) fn run(
     });
 }
 
-fn resolve(object: &ObjectName) -> Result<VfsPath> {
+fn decode(object: &ObjectName) -> Result<VfsPath> {
     vfs::decode(object).map_err(|error| {
         if error != EKEYREJECTED {
             return error;
@@ -221,6 +225,12 @@ impl Execution<'_> {
                     .for_each(|release| self.session.handles.release(&release));
                 Ok(0)
             }
+            FileOp::SetUsers {
+                version,
+                flags,
+                table,
+            } => self.session.set_users(version, flags, table),
+            FileOp::GetUsers => self.session.report_users(self.response),
             // A new policy recalls all leases. Their writeback and unlocking must still succeed.
             FileOp::Handle(op) if request.wants(option::UNDER_LEASE) => {
                 let mode = LeaseMode::new(request.modifies());
@@ -242,13 +252,13 @@ impl Execution<'_> {
             _ if self.is_read_only() && request.needs_write_access() => Err(EROFS),
             FileOp::Root => self.find(&vfs::root()?),
             FileOp::Object(op) => {
-                let path = resolve(&request.at)?;
+                let path = self.resolve(&request.at)?;
                 let result = self.on_object(&path, op);
                 self.target.path = Some(path);
                 result
             }
             FileOp::Entry(name, op) => {
-                let dir = resolve(&request.at)?;
+                let dir = self.resolve(&request.at)?;
                 // The lease precedes the operation, so that it covers the result.
                 if self.wants(option::LEASE_TARGET) {
                     self.target.offer(self.session, &dir);
@@ -257,8 +267,31 @@ impl Execution<'_> {
                 self.target.path = Some(dir);
                 result
             }
-            FileOp::Handle(op) => self.on_handle(op),
+            FileOp::Handle(op) => {
+                self.admit_handle(request.handle, request.needs_write_access())?;
+                self.on_handle(op)
+            }
         }
+    }
+
+    /// Finds the file of an object. `ESTALE` makes the client repeat the lookup of its name.
+    fn resolve(&self, object: &ObjectName) -> Result<VfsPath> {
+        let (path, write) = (decode(object)?, self.request.needs_write_access());
+        self.folders.admit(path, write, ESTALE)
+    }
+
+    fn admit_handle(&self, handle: u64, write: bool) -> Result {
+        if self.folders.0.is_none() {
+            return Ok(());
+        }
+        let (file, _) = self.session.handles.get(handle)?;
+        self.folders.admit_file(&file, write)
+    }
+
+    /// Returns the file from which the request copies.
+    fn source(&self) -> Result<Arc<VfsFile>> {
+        self.admit_handle(self.request.handle2, false)?;
+        self.readable(self.request.handle2)
     }
 
     fn is_read_only(&self) -> bool {
@@ -332,17 +365,17 @@ impl Execution<'_> {
             EntryOp::Create { flags, mode } => {
                 return self.created(vfs::create(dir, name, flags, mode, *umask)?, flags)
             }
-            EntryOp::Link => return vfs::link(dir, name, &resolve(to)?),
+            EntryOp::Link => return vfs::link(dir, name, &self.resolve(to)?),
             EntryOp::Remove { directory } => return vfs::remove(dir, name, directory),
             EntryOp::Rename { new_name, flags } => {
-                return vfs::rename(dir, name, &resolve(to)?, new_name, flags)
+                return vfs::rename(dir, name, &self.resolve(to)?, new_name, flags)
             }
             EntryOp::Lookup => 0,
             EntryOp::Mkdir { mode } => vfs::mkdir(dir, name, mode, *umask)?,
             EntryOp::Mknod { mode, rdev } => vfs::mknod(dir, name, mode, *umask, rdev)?,
             EntryOp::Symlink { target } => vfs::symlink(dir, name, target)?,
         };
-        let path = match vfs::lookup(dir, name) {
+        let path = match self.folders.lookup(dir, name) {
             // Another program has removed the new entry. The operation has succeeded all the same.
             Err(_) if self.request.modifies() => return Ok(0),
             found => found?,
@@ -381,7 +414,10 @@ impl Execution<'_> {
                 self.created(vfs::tmpfile(path, flags, mode, self.request.umask)?, flags)
             }
             ObjectOp::Parent => self.find(&vfs::parent(path)?),
-            ObjectOp::Access { mask } => vfs::access(path, mask, self.is_read_only()),
+            ObjectOp::Access { mask } => {
+                let is_ancestor = self.folders.locate(path.clone())?.0 != Exposure::Inside;
+                vfs::access(path, mask, self.is_read_only() || is_ancestor)
+            }
             ObjectOp::Readlink => self.response.fill(|buffer| vfs::readlink(path, buffer)),
             ObjectOp::Statfs => self.response.fill(|buffer| vfs::statfs(path, buffer)),
             ObjectOp::Syncfs => vfs::syncfs(path),
@@ -421,7 +457,7 @@ impl Execution<'_> {
         if !matches!(op, HandleOp::Lock { .. } | HandleOp::Duplicate) {
             self.target.path = Some(file.path().clone());
         }
-        let response = &mut *self.response;
+        let (folders, response) = (self.folders, &mut *self.response);
         match op {
             HandleOp::Read { pos } if response.in_pages => {
                 let (len, pages) = file.read_pages(pos, response.room)?;
@@ -439,7 +475,7 @@ impl Execution<'_> {
             } => vfs::write(&file, &mut pos, data, flags)
                 .inspect(|_| response.reply.pos = pos as u64),
             HandleOp::Readdir { mut pos } => {
-                let len = response.fill(|buffer| vfs::readdir(&file, &mut pos, buffer))?;
+                let len = response.fill(|buffer| folders.readdir(&file, &mut pos, buffer))?;
                 response.reply.pos = pos.try_into().map_err(|_| EOVERFLOW)?;
                 Ok(len)
             }
@@ -456,26 +492,13 @@ impl Execution<'_> {
                 pos,
                 source_pos,
                 len,
-            } => vfs::copy(
-                &*self.readable(request.handle2)?,
-                source_pos,
-                &file,
-                pos,
-                len as usize,
-                0,
-            ),
+            } => vfs::copy(&*self.source()?, source_pos, &file, pos, len as usize, 0),
             HandleOp::Clone {
                 pos,
                 source_pos,
                 len,
                 may_shorten,
-            } => file.clone_range(
-                pos,
-                &*self.readable(request.handle2)?,
-                source_pos,
-                len,
-                may_shorten,
-            ),
+            } => file.clone_range(pos, &*self.source()?, source_pos, len, may_shorten),
             HandleOp::Lock { mut lock, flags } => {
                 set_lock(self.session, &file, &mut lock, flags)?;
                 if flags & flag::LOCK_TEST != 0 {

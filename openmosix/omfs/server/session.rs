@@ -6,11 +6,12 @@
 //! leases and locks are released when the last running operation has dropped its reference.
 
 use super::{
+    execute::Response,
     handles::ServedHandles,
     leases, //
 };
 use crate::{
-    grants,
+    cluster, grants,
     lease::{
         table::{
             HolderId,
@@ -20,11 +21,20 @@ use crate::{
     },
     link::Connection,
     omfs::{
+        export::{
+            self,
+            ServedRights, //
+        },
         replay::{
             ReplaySlot,
             SlotVerdict, //
         },
-        session_timeout_ms, //
+        session_timeout_ms,
+        users::{
+            self,
+            ClientUsers,
+            UserClaim, //
+        },
     },
     sys::{
         machine::now_ms,
@@ -84,6 +94,8 @@ pub(crate) struct FileSession {
     pub(crate) handles: ServedHandles,
     #[pin]
     slots: Mutex<KVVec<SessionSlot>>,
+    #[pin]
+    users: Mutex<ClientUsers>,
     #[pin]
     expiry: DelayedWork<FileSession>,
 }
@@ -151,6 +163,7 @@ impl FileSession {
                 closed: Atomic::new(false),
                 handles <- ServedHandles::new(*holder),
                 slots <- new_mutex!(KVVec::new(), "FileSession::slots"),
+                users <- new_mutex!(ClientUsers::default(), "FileSession::users"),
                 expiry <- new_delayed_work!("FileSession::expiry"),
             }),
             GFP_KERNEL,
@@ -191,6 +204,35 @@ impl FileSession {
             workqueue::run_now(previous);
         }
         Ok(Some(new))
+    }
+
+    /// Returns the client's rights under the export policy and the comparison of users.
+    pub(super) fn rights(&self) -> Option<ServedRights> {
+        let own = cluster::id_self();
+        let is_accepted = own == Some(self.node) || self.users.lock().are_accepted(self.node);
+        export::rights(self.node, own).filter(|_| is_accepted)
+    }
+
+    /// Stores the client's users. If they end its access, that applies to cached files too.
+    pub(super) fn set_users(&self, version: u64, flags: u32, table: &[u8]) -> Result<i64> {
+        let claim = UserClaim::decode(version, flags, table)?;
+        let is_new = self.users.lock().update(claim);
+        if is_new && self.rights().is_none() {
+            self.handles.recall_all();
+        }
+        Ok(0)
+    }
+
+    /// Replies with the users of this node.
+    pub(super) fn report_users(&self, response: &mut Response) -> Result<i64> {
+        let claim = users::claim(self.node)?;
+        let (flags, table) = claim.encode();
+        response.reply.pos = flags.into();
+        response.fill(|buffer| {
+            let place = buffer.get_mut(..table.len()).ok_or(ERANGE)?;
+            place.copy_from_slice(table);
+            Ok(table.len() as i64)
+        })
     }
 
     /// Interrupts the operations that wait on behalf of the client.

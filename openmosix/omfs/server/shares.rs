@@ -6,16 +6,13 @@
 //! share ends with its handle, or when the client revokes it.
 
 use super::{
+    confine::Confinement,
     execute::Response,
     session::FileSession, //
 };
 use crate::{
-    cluster,
     omfs::{
-        export::{
-            self,
-            ServedRights, //
-        },
+        export::ServedRights,
         monitor::Monitor, //
     },
     sys::mfs::{
@@ -66,9 +63,9 @@ pub(super) fn grant(
     session: &FileSession,
     handle: u64,
     terms: ShareTerms,
-    rights: Option<ServedRights>,
+    rights: Option<&ServedRights>,
 ) -> Result<i64> {
-    let rights = rights.ok_or(EACCES)?;
+    let rights = rights.ok_or(EACCES)?.clone();
     let share = pin_init!(ServedShare {
         terms,
         rights,
@@ -123,7 +120,11 @@ pub(crate) fn with_shared<R>(
     let (file, share) = session.handles.shared(handle, id)?;
     let is_permitted = share.terms.node == user
         && share.terms.permits(write)
-        && export::rights(owner, cluster::id_self()) == Some(share.rights);
+        && session.rights().is_some_and(|now| {
+            let folders = Confinement(now.folders());
+            (now.read_only, now.squash) == (share.rights.read_only, share.rights.squash)
+                && folders.admit_file(&file, write).is_ok()
+        });
     let mut users = share.users.lock();
     if !is_permitted || users.is_revoked {
         return None;

@@ -223,6 +223,10 @@ vfs_calls! {
     /// Fails with `EKEYREJECTED` for a forged name, and with `ESTALE` if the file is gone.
     decode = mfs_vfs_decode(object: &ObjectName) -> path;
     encode = mfs_vfs_encode(path: &VfsPath, object: &mut ObjectName) -> count;
+    /// Fails with `ENOENT` if the path is not connected to the root.
+    absolute_name = mfs_vfs_absolute_name(path: &VfsPath, buffer: &mut [u8]) -> count;
+    /// Returns one of the cached names of a file. Fails with `ENOENT` after the last.
+    alias = mfs_vfs_alias(path: &VfsPath, index: u32) -> path;
 
     lookup = mfs_vfs_lookup(dir: &VfsPath, name: &CStr) -> path;
     parent = mfs_vfs_parent(dir: &VfsPath) -> path;

@@ -6,18 +6,21 @@ import struct
 from wire import FILES, Over, dial
 
 NOBODY = 65534
-ROOT, LOOKUP, GETATTR, OPEN, READ, MKNOD, RENAME, HELLO, CODES = 1, 2, 3, 7, 11, 21, 26, 39, 44  # OpCode
+ROOT, LOOKUP, GETATTR, OPEN, READ, MKNOD, RENAME, HELLO, SET_USERS, CODES = 1, 2, 3, 7, 11, 21, 26, 39, 46, 47  # OpCode
 ESTALE, EACCES, EINVAL, EBADF, ENOTDIR = -116, -13, -22, -9, -20
+TABLE, STRICT = 1, 2            # flags of SET_USERS
 OBJECT = 64                     # bytes of struct mfs_object
 
 
 class Client:
     """A lane for operations."""
 
-    def __init__(self, forger, node):
+    def __init__(self, forger, node, announces=True):
         self.lane = dial(forger.others[node], forger.me, FILES)
         self.session, self.seq = forger.rng.getrandbits(64), 0
         self.ask(request(HELLO))
+        if announces:
+            self.ask(request(SET_USERS, pos=1))
 
     def ask(self, request, names=(b"", b""), data=b"", user=NOBODY, room=4096, flags=0, caps=0, seconds=20):
         """An operation: its result, the object that it tells of, and the number of what it has opened."""
@@ -72,9 +75,24 @@ def rights(forger, client):
     return [root, etc, shadow]
 
 
+def users(forger, client):
+    """A session has access only while its latest valid announcement of users is accepted."""
+    for what, version, flags, table, wanted in (
+            ("version 0", 0, 0, b"", (0, EACCES)),
+            ("an unordered table", 1, TABLE, b"2 b\n1 a", (EINVAL, EACCES)),
+            ("no table to compare", 2, STRICT, b"", (0, EACCES)),
+            ("an overtaken announcement", 1, 0, b"", (0, EACCES)),
+            ("another name", 3, TABLE | STRICT, b"1000 bob", (0, EACCES)),
+            ("the same name", 4, TABLE | STRICT, b"1000 user", (0, 0))):
+        got = client.ask(request(SET_USERS, flags=flags, pos=version), data=table)[0], client.ask(request(ROOT))[0]
+        if got != wanted:
+            forger.fault("announcing %s and asking for the root give %s" % (what, got))
+
+
 def storm(forger, rounds):
     """Right operations with wrong parts, as a user who owns nothing."""
     rng, node = forger.rng, 2
+    users(forger, Client(forger, node, announces=False))
     known = rights(forger, Client(forger, node))
     for _ in range(rounds):
         client = Client(forger, node)

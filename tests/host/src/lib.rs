@@ -32,7 +32,9 @@ mod event_log {
 
 #[path = "../../../openmosix/omfs"]
 mod omfs {
+    pub(crate) mod folders;
     pub(crate) mod replay;
+    pub(crate) mod user_table;
 }
 
 #[path = "../../../openmosix/process/group"]
@@ -48,6 +50,8 @@ mod balance_tests;
 mod barrier_tests;
 #[cfg(test)]
 mod event_log_tests;
+#[cfg(test)]
+mod export_tests;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]
