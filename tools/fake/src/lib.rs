@@ -42,6 +42,7 @@ impl Tree {
         let tree = Self::new();
         tree.write("proc/hpc/admin/mospe", "1\n");
         tree.write("proc/hpc/admin/version", "openMosix 0.1 protocol 1 linux 7.3.4\n");
+        tree.write("proc/hpc/admin/join", "");
         tree.write("proc/hpc/admin/refused", "no-key 2\nversion 0\nmalformed 1\n");
         tree.write("proc/hpc/admin/config", "me 1\nnode 1 10.0.0.1 3\nalias 2 10.9.0.2\n");
         for (id, status) in [(1, 3), (2, 3), (3, 1)] {

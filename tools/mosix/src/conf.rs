@@ -21,7 +21,7 @@ pub const WORDS: &[(&str, &str)] = &[
     ("key", "path of the cluster key file"),
     ("oldkey", "path of the previous cluster key, accepted during a rolling key change"),
     ("map", "path of the map file, which must be identical on all nodes"),
-    ("join", "addresses of existing nodes through which this node joins the cluster"),
+    ("join", "host names or addresses of existing nodes through which this node joins the cluster"),
     ("closed", "admit only the nodes listed in the map (yes or no)"),
     ("discover", "let omdiscd discover other nodes by multicast (yes or no)"),
     ("interface", "network interfaces that omdiscd uses"),
@@ -44,6 +44,8 @@ pub struct Conf {
     pub closed: bool,
     /// Whether neighbours are looked for by multicast.
     pub discover: bool,
+    /// The names that the file sets.
+    pub given: Vec<String>,
     /// The interfaces to look on; none means all.
     pub interfaces: Vec<String>,
     /// Settings, each with the kernel's value.
@@ -56,7 +58,9 @@ impl Conf {
         let mut conf = Self::default();
         let mut seen: Vec<(String, usize)> = vec![];
         for (index, line) in text.lines().enumerate() {
-            let line = line.split('#').next().unwrap_or_default().trim();
+            let (line, has_comment) = line.split_once('#').map_or((line, false), |it| (it.0, true));
+            let ends_in_word = has_comment && !line.ends_with(char::is_whitespace);
+            let line = line.trim();
             let number = index + 1;
             let wrong = |what: String| LineError { line: Some(number), what };
             if line.is_empty() {
@@ -73,9 +77,22 @@ impl Conf {
             if value.is_empty() {
                 return Err(wrong(format!("{name} has no value")));
             }
+            // The part of a path before the # would export more than the whole path.
+            if name == "export" && ends_in_word && value.contains('/') {
+                return Err(wrong(
+                    r"export: write # in a folder as \043, or put a space before a comment".into(),
+                ));
+            }
             conf.take(name, value).map_err(wrong)?;
         }
+        conf.given = seen.into_iter().map(|(name, _)| name).collect();
         Ok(conf)
+    }
+
+    /// Returns whether only `omdiscd` switches the node on, once it has found another node. With a
+    /// number and a join list, the node needs no multicast.
+    pub fn waits_for_discovery(&self) -> bool {
+        self.discover && (self.id.is_none() || self.join.is_empty())
     }
 
     fn take(&mut self, name: &str, value: &str) -> std::result::Result<(), String> {
@@ -156,6 +173,14 @@ mod tests {
 
     fn error(text: &str) -> String {
         Conf::parse(text).expect_err(text).to_string()
+    }
+
+    #[test]
+    fn a_comment_does_not_shorten_an_exported_folder() {
+        assert!(error("export = /home/ann/#public").contains(r"\043"));
+        for text in ["export = /srv # ours", "export = ro# ours", r"export = /a/\043b"] {
+            assert!(Conf::parse(text).is_ok(), "{text}");
+        }
     }
 
     #[test]

@@ -102,6 +102,21 @@ impl Discovery {
         &self.key
     }
 
+    /// Replaces the cluster key.
+    pub fn set_key(&mut self, key: Key) {
+        self.key = key;
+    }
+
+    /// Replaces this node's addresses.
+    pub fn set_addresses(&mut self, addresses: Vec<IpAddr>) {
+        self.addresses = addresses;
+    }
+
+    /// Forgets the neighbours that `keep` rejects, so that they are found again if they are alive.
+    pub fn retain(&mut self, mut keep: impl FnMut(u16) -> bool) {
+        self.known.retain(|id, _| keep(*id));
+    }
+
     /// Begin a new round with a fresh nonce.
     pub fn round(&mut self, nonce: Nonce) {
         self.nonces = [nonce, self.nonces[0]];

@@ -17,6 +17,11 @@ pub fn addresses(name: &str) -> Result<Vec<IpAddr>, String> {
     Ok(found.map(|address| address.ip()).collect())
 }
 
+/// Returns whether `word` is meant as a host name, and not as an address.
+pub fn is_name(word: &str) -> bool {
+    !word.contains(':') && !word.split('.').all(is_number)
+}
+
 fn is_number(word: &str) -> bool {
     let hex = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X"));
     hex.map_or_else(

@@ -99,6 +99,16 @@ impl Map {
         self.nodes.iter().any(|range| (range.first..=range.last()).contains(&id))
     }
 
+    /// Returns the primary address of node `id`.
+    pub fn address(&self, id: u16) -> Option<IpAddr> {
+        let range = self.nodes.iter().find(|range| (range.first..=range.last()).contains(&id))?;
+        let offset = id - range.first;
+        Some(match range.address {
+            IpAddr::V4(first) => IpAddr::V4((first.to_bits() + u32::from(offset)).into()),
+            IpAddr::V6(first) => IpAddr::V6((first.to_bits() + u128::from(offset)).into()),
+        })
+    }
+
     /// The node that has `address`, as its first or another one.
     pub fn owner(&self, address: IpAddr) -> Option<u16> {
         let alias = || self.aliases.iter().find(|alias| alias.address == address);

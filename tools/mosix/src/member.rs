@@ -1,25 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Becoming a member of a cluster: the first node begins it, the others join with its token.
+//! [`System::resign`] undoes both.
 //!
 //! Nothing is written before the kernel has taken the configuration, or has a link. A failure leaves
 //! the node as it was.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
-use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::conf::{self, Conf};
 use crate::error::{Error, Result};
 use crate::key::{self, Key};
+use crate::leave::Left;
 use crate::map::Map;
 use crate::node::Node;
+use crate::resolver::Lookups;
 use crate::system::{System, replace};
 use crate::table::Table;
 use crate::token::Token;
-use crate::{host, interface, setup, text};
+use crate::{host, interface, setting, setup, sharing, table, text};
 
 /// How long a node that does not answer is called.
 const PATIENCE: Duration = Duration::from_secs(12);
@@ -36,18 +39,34 @@ const CALM: u32 = 5;
 /// The most addresses that are kept to join by after the next start.
 const MOST: usize = 8;
 
-/// The unit that takes part in the cluster at each start. It brings the one for sleep with it.
-const UNIT: &str = "openmosix.service";
-
 /// The first line of a new configuration.
 const HEADER: &str = "# openMosix node configuration; see openmosix.conf(5)\n";
 
 /// An address that this node joins by, as `/proc/hpc/admin/join` shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Link {
-    address: IpAddr,
+pub(crate) struct Link {
+    pub(crate) address: IpAddr,
     state: String,
 }
+
+impl Link {
+    /// Returns why there is no link, as the end of a sentence.
+    pub(crate) fn problem(&self) -> Option<&'static str> {
+        Some(match self.state.as_str() {
+            "up" | "self" | "calling" => return None,
+            "off" => "has openMosix switched off",
+            "conflict" => "knows another node with this node's number",
+            "no-key" => "has another cluster key",
+            "version" => "has another protocol version",
+            "unknown-node" => "belongs to a closed cluster",
+            "malformed" => "is not an openMosix node",
+            _ => "does not answer",
+        })
+    }
+}
+
+/// A line of the configuration: a name, and its value or `None` to remove it.
+type Line = (&'static str, Option<String>);
 
 impl System {
     /// Begin a cluster, unless this node is in one already; the number of this node, and the token
@@ -76,25 +95,27 @@ impl System {
             (Some(me), _) => return Ok((me, token)),
             (None, id) => conf.id = id.or(conf.id),
         }
-        let knows_others = !conf.join.is_empty() || conf.discover || conf.map.is_some();
-        let begins = !knows_others && self.map_file().is_err();
+        let begins = !self.has_method(&conf);
+        let mut lines = vec![];
+        if begins || !has_key {
+            lines = add_defaults(&mut conf, begins);
+        }
         if begins {
             // The own address alone begins a cluster, and this one never changes.
             conf.join = vec![Ipv4Addr::LOCALHOST.to_string()];
         }
-        let table = self.table_of(&conf)?;
+        let (table, _) = self.table_of(&conf)?;
         self.apply_settings(&conf)?;
         self.configure(&table, &self.with_old_key(Key::new(&token.secret), &conf)?)?;
-        if !has_key {
-            replace(&path, &token.secret, 0o600)?;
+        if begins || id.is_some() {
+            lines.push(("id", Some(table.me.to_string())));
         }
         if begins {
-            self.change_conf(&[
-                ("id", Some(table.me.to_string())),
-                ("join", Some(conf.join.join(", "))),
-            ])?;
-        } else if id.is_some() {
-            self.change_conf(&[("id", Some(table.me.to_string()))])?;
+            lines.push(("join", Some(conf.join.join(", "))));
+        }
+        self.change_conf(&lines)?;
+        if !has_key {
+            replace(&path, &token.secret, 0o600)?;
         }
         Ok((table.me, token))
     }
@@ -103,16 +124,15 @@ impl System {
     /// already.
     pub fn join(&self, token: &Token, host: Option<&str>, id: Option<u16>) -> Result<()> {
         self.require_root()?;
-        let conf = self.conf(None)?;
+        let mut conf = self.conf(None)?;
         let path = self.key_path(&conf);
         let before = self.me()?.map(|_| self.table()).transpose()?;
         let is_other =
             if path.exists() { key::secret(&path)? != token.secret } else { before.is_some() };
         if is_other {
             return Err(Error::Me(format!(
-                "this node already belongs to another cluster (key file {0}); to leave that \
-                 cluster, run: sudo systemctl disable --now openmosix; sudo setpe -off; sudo rm \
-                 {0}",
+                "this node already belongs to another cluster (key file {}); to leave that \
+                 cluster, run: sudo openmosix leave",
                 path.display()
             )));
         }
@@ -129,7 +149,14 @@ impl System {
         if let Some(id) = id.filter(|id| *id != table.me) {
             return Err(already(table.me, id));
         }
-        if !self.has_others()? {
+        let is_new = before.is_none() && !(path.exists() && self.has_method(&conf));
+        let keeps_list = conf.map.is_some() || (conf.waits_for_discovery() && !is_new);
+        let mut lines = vec![];
+        if is_new {
+            lines = add_defaults(&mut conf, !keeps_list);
+        }
+        let connects = !self.has_others()?;
+        if connects {
             table.join = addresses;
             let key = self.with_old_key(Key::new(&token.secret), &conf)?;
             self.apply_settings(&conf)?;
@@ -143,39 +170,92 @@ impl System {
             }
         }
         self.settle()?;
-        replace(&path, &token.secret, 0o600)?;
-        if conf.map.is_some() || conf.discover {
-            return Ok(());
+        if !keeps_list {
+            let join = self.join_list(host, table.me)?;
+            if connects {
+                // Drop the addresses of the token that belong to other networks.
+                table.join = Lookups::default().join(&join)?;
+                self.configure(&table, &self.with_old_key(Key::new(&token.secret), &conf)?)?;
+            }
+            lines.push(("id", Some(table.me.to_string())));
+            // An empty list would be invalid.
+            lines.extend((!join.is_empty()).then(|| ("join", Some(join.join(", ")))));
         }
-        // Any of the nodes may be down at the next start.
-        let others = self.nodes()?.into_iter().filter(|node| node.up && node.id != table.me);
-        let join: Vec<String> = others.take(MOST).map(|node| node.address.to_string()).collect();
-        self.change_conf(&[("id", Some(table.me.to_string())), ("join", Some(join.join(", ")))])
+        // The key comes last: with it, a repeated command takes the node for an existing member.
+        self.change_conf(&lines)?;
+        replace(&path, &token.secret, 0o600)
     }
 
-    /// Have the node take part in its cluster at each start; why not, if that fails.
-    pub fn enable(&self) -> std::result::Result<(), String> {
-        const BY_HAND: &str = "run 'mosctl apply' after each boot";
-
-        if !self.path("run/systemd/system").is_dir() {
-            return Err(format!("systemd is not running; {BY_HAND}"));
+    /// Leaves the cluster for good: switches openMosix off, and removes the key and the lines that
+    /// `init` and `join` write. Returns whether the node was a member.
+    ///
+    /// A key file that the configuration names remains, because other machines may use it.
+    ///
+    /// Fails without any change unless the node has been drained.
+    pub fn resign(&self) -> Result<bool> {
+        self.require_root()?;
+        let conf = self.conf(None)?;
+        let was_member = self.me()?.is_some() || self.key_path(&conf).exists();
+        let left = self.left()?;
+        if left != Left::default() {
+            return Err(Error::Left(format!("{left}; this node remains in the cluster")));
         }
-        let systemctl = |words: &[&str]| {
-            let done = Command::new(self.path("usr/bin/systemctl")).args(words).output();
-            let done = done.map_err(|error| error.to_string())?;
-            let said = String::from_utf8_lossy(&done.stderr).trim().to_string();
-            if done.status.success() { Ok(()) } else { Err(said) }
+        self.disable().map_err(Error::Me)?;
+        let mounts = fs::read_to_string(self.path("proc/self/mounts")).unwrap_or_default();
+        if mounts.lines().any(|mount| mount.split(' ').nth(2) == Some("mfs")) {
+            let unmounted = self.run("umount", &["--all", "--lazy", "--types", "mfs"]);
+            unmounted.map_err(|why| Error::Me(format!("cannot unmount /mfs ({why})")))?;
+        }
+        self.switch_off()?;
+        self.resume()?;
+        let key = self.key_file();
+        match fs::remove_file(&key) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(Error::io(key, error)),
+            _ => (),
+        }
+        let path = self.path(conf::PATH);
+        if path.exists() {
+            let names = ["id", "join", "discover", "key", "oldkey", sharing::TRUST];
+            self.change_conf(&names.map(|name| (name, None)))?;
+            if fs::read(&path).is_ok_and(|rest| rest == HEADER.as_bytes()) {
+                fs::remove_file(&path).map_err(|error| Error::io(&path, error))?;
+            }
+        }
+        Ok(was_member)
+    }
+
+    /// Returns whether the configuration already says how to find other nodes.
+    fn has_method(&self, conf: &Conf) -> bool {
+        !conf.join.is_empty() || conf.discover || conf.map.is_some() || self.map_file().is_ok()
+    }
+
+    /// Lists other nodes to join through at the next boot, when any of them may be down. A node is
+    /// listed by a name that resolves to it, or else by its address.
+    fn join_list(&self, host: Option<&str>, me: u16) -> Result<Vec<String>> {
+        let host = host.filter(|host| host::is_name(host));
+        let host = host.and_then(|host| Some((host, table::address(host).ok()?)));
+        let entry = |node: Node| {
+            let typed = host.filter(|(_, address)| *address == node.address);
+            let resolves = |name: &String| {
+                host::is_name(name) && table::address(name).is_ok_and(|it| it == node.address)
+            };
+            typed
+                .map(|(name, _)| name.to_string())
+                .or_else(|| node.name.clone().filter(resolves))
+                .unwrap_or_else(|| node.address.to_string())
         };
-        systemctl(&["enable", "--quiet", UNIT])
-            .and_then(|()| systemctl(&["start", UNIT]))
-            .map_err(|why| format!("cannot enable or start openmosix.service ({why}); {BY_HAND}"))
+        let others = self.nodes()?.into_iter().filter(|node| node.up && node.id != me);
+        Ok(others.take(MOST).map(entry).collect())
     }
 
     fn key_path(&self, conf: &Conf) -> PathBuf {
         conf.key.as_ref().map_or_else(|| self.key_file(), |path| self.named_file(path))
     }
 
-    fn change_conf(&self, values: &[(&str, Option<String>)]) -> Result<()> {
+    fn change_conf(&self, values: &[Line]) -> Result<()> {
+        if values.is_empty() {
+            return Ok(());
+        }
         let path = self.path(conf::PATH);
         let old = if path.exists() {
             let bytes = fs::read(&path).map_err(|error| Error::io(&path, error))?;
@@ -192,7 +272,7 @@ impl System {
     }
 
     /// The addresses that this node joins by.
-    fn links(&self) -> Result<Vec<Link>> {
+    pub(crate) fn links(&self) -> Result<Vec<Link>> {
         const FILE: &str = "admin/join";
         let text = self.read_hpc(FILE)?;
         let link = |line: &str| {
@@ -236,6 +316,21 @@ impl System {
         }
         Ok(())
     }
+}
+
+/// Adds the comparison of users to the settings of a new member. Returns the lines to write for it
+/// and, if `discovers`, for discovery. Values that the administrator has set remain.
+fn add_defaults(conf: &mut Conf, discovers: bool) -> Vec<Line> {
+    let is_given = |name: &str| conf.given.iter().any(|given| given == name);
+    let mut lines = vec![];
+    if discovers && !is_given("discover") {
+        lines.push(("discover", Some("yes".into())));
+    }
+    if !is_given(sharing::TRUST) {
+        lines.push((sharing::TRUST, Some("none".into())));
+        conf.settings.extend(setting::find(sharing::TRUST).map(|it| (it, "none".into())));
+    }
+    lines
 }
 
 fn already(me: u16, id: u16) -> Error {

@@ -28,6 +28,8 @@ pub struct Overview {
     pub drained: bool,
     /// The trouble.
     pub warnings: Vec<Warning>,
+    /// The settings that keep processes at home.
+    pub notes: Vec<Warning>,
 }
 
 /// Something that is wrong.
@@ -106,6 +108,7 @@ impl System {
             away: left.away,
             drained,
             warnings,
+            notes: id.map_or(vec![], |_| self.placement_notes(drained)),
         })
     }
 }

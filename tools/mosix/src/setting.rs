@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 
 use crate::error::{Error, Result};
 use crate::export;
+use crate::nodes::Nodes;
 use crate::system::System;
 
 /// One setting.
@@ -30,6 +31,8 @@ enum Kind {
     Words(&'static [(&'static str, &'static str)]),
     /// A policy over files: [`export::parse`].
     Export,
+    /// `all`, `none`, or a list of nodes.
+    Nodes,
 }
 
 /// Whose load a limit is about.
@@ -54,8 +57,13 @@ pub const ALL: &[Setting] = &[
     Setting::new("nomfs", "do not export files to other nodes (requires oMFS)", Kind::Switch),
     Setting::new(
         "export",
-        "access of other nodes to local files, such as ro,root_squash,1,3-5",
+        "access of other nodes to local files, such as ro,root_squash,1,3-5,/srv",
         Kind::Export,
+    ),
+    Setting::new(
+        "trustuids",
+        "nodes that share files with this one even if user names differ: all, none, or a list",
+        Kind::Nodes,
     ),
     Setting::new(
         "balance",
@@ -111,6 +119,18 @@ pub fn find(name: &str) -> Option<&'static Setting> {
     ALL.iter().find(|setting| setting.name == name)
 }
 
+/// Converts a value of [`Kind::Nodes`] to the kernel's form.
+fn parse_nodes(text: &str) -> Option<String> {
+    match text.trim().to_lowercase().as_str() {
+        "all" | "yes" => Some("all".into()),
+        "none" | "no" => Some("none".into()),
+        list => {
+            let parts = list.split([',', ' ', '\t']).filter(|part| !part.is_empty());
+            Some(parts.collect::<Vec<_>>().join(",").parse::<Nodes>().ok()?.to_string())
+        }
+    }
+}
+
 impl Setting {
     const fn new(name: &'static str, meaning: &'static str, kind: Kind) -> Self {
         Self { name, meaning, kind }
@@ -137,6 +157,9 @@ impl Setting {
                 })
             }
             Kind::Export => export::parse(text),
+            Kind::Nodes => parse_nodes(text).ok_or_else(|| {
+                format!("{name} must be all, none or node numbers such as 1,3-5, not '{text}'")
+            }),
         }
     }
 
@@ -213,7 +236,10 @@ mod tests {
         assert_eq!(parse("llimitmode", "2").as_deref(), Ok("2"));
         assert_eq!(parse("slow-decay", "0975").as_deref(), Ok("975"));
         assert_eq!(parse("export", "RO, 2").as_deref(), Ok("ro,root_squash,2"));
+        assert_eq!(parse("trustuids", "None").as_deref(), Ok("none"));
+        assert_eq!(parse("trustuids", "4 2, 3").as_deref(), Ok("2-4"));
         let wrong = |name, text| parse(name, text).unwrap_err();
+        assert!(wrong("trustuids", "beta").starts_with("trustuids must be all, none or node"));
         assert_eq!(wrong("stay", "maybe"), "stay must be yes or no, not 'maybe'");
         assert_eq!(wrong("balance", "2"), "balance must be one of off, on, exec, not '2'");
         assert_eq!(

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! From a configuration to the kernel: who this node is, whom it knows, its settings.
 
-use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
@@ -11,8 +10,10 @@ use crate::error::{Error, Result};
 use crate::interface;
 use crate::key::{self, Key};
 use crate::map::Map;
+use crate::resolver::Lookups;
+use crate::sharing;
 use crate::system::System;
-use crate::table::{self, Table};
+use crate::table::Table;
 
 /// The address by which others best know this machine: IPv4 if it has one.
 pub fn own_address() -> Result<IpAddr> {
@@ -42,14 +43,6 @@ pub fn id_in_map(path: &Path, map: &Map, given: Option<u16>) -> Result<u16> {
     }
 }
 
-/// The addresses of nodes to join by, without those of this machine: so all nodes can have the same
-/// list, and the first of them begins the cluster.
-pub fn others(names: &[String]) -> Result<Vec<IpAddr>> {
-    let mine = own_addresses()?;
-    let addresses = names.iter().map(|name| table::address(name));
-    addresses.filter(|it| !it.as_ref().is_ok_and(|it| mine.contains(it))).collect()
-}
-
 /// All addresses of this machine.
 pub fn own_addresses() -> Result<Vec<IpAddr>> {
     interface::addresses()
@@ -57,18 +50,21 @@ pub fn own_addresses() -> Result<Vec<IpAddr>> {
 }
 
 impl System {
-    /// The table that a configuration asks for.
-    pub fn table_of(&self, conf: &Conf) -> Result<Table> {
-        let path = match &conf.map {
+    /// Returns the map file that a configuration uses, if it uses one.
+    pub(crate) fn map_path(&self, conf: &Conf) -> Result<Option<PathBuf>> {
+        Ok(match &conf.map {
             Some(path) => Some(self.named_file(path)),
             None if conf.join.is_empty() && !conf.discover => Some(self.map_file()?),
             None => None,
-        };
-        let join = others(&conf.join)?;
-        let (me, map) = match path {
+        })
+    }
+
+    /// Returns the table that a configuration asks for, and the host names that it involves.
+    pub fn table_of(&self, conf: &Conf) -> Result<(Table, Lookups)> {
+        let mut lookups = Lookups::default();
+        let (me, map) = match self.map_path(conf)? {
             Some(path) => {
-                let text = fs::read(&path).map_err(|error| Error::io(&path, error))?;
-                let map = table::read_map(&path, &text)?;
+                let map = lookups.map(&path)?;
                 (id_in_map(&path, &map, conf.id)?, map)
             }
             None => {
@@ -76,7 +72,24 @@ impl System {
                 (conf.id.map_or_else(by_address, Ok)?, Map::default())
             }
         };
-        Ok(Table { me, map, join, closed: conf.closed })
+        let join = lookups.join(&conf.join)?;
+        Ok((Table { me, map, join, closed: conf.closed }, lookups))
+    }
+
+    /// Fails if `table` omits a node that is up and in the kernel's map, because a host name did
+    /// not resolve. Loading that table could end the node's guests.
+    pub fn require_mapped(&self, table: &Table, lookups: &Lookups) -> Result<()> {
+        let Some((name, old)) = lookups.failed().next().zip(self.table().ok()) else {
+            return Ok(());
+        };
+        let is_dropped = |id: &u16| old.map.contains(*id) && !table.map.contains(*id);
+        match self.nodes_up()?.into_iter().find(is_dropped) {
+            None => Ok(()),
+            Some(id) => Err(Error::NotFound(format!(
+                "the host name '{name}' does not resolve, and the new map lacks node {id}, which \
+                 is up; nothing was changed"
+            ))),
+        }
     }
 
     /// The key that a configuration names, and the one before it.
@@ -103,6 +116,8 @@ impl System {
         conf.settings.iter().try_for_each(|(setting, value)| match self.set(setting, value) {
             // A kernel without the cache forwards every lookup, which is safe for every value.
             Err(Error::Missing(_)) if setting.name == "cache" => Ok(()),
+            // A kernel without oMFS shares no files.
+            Err(Error::Missing(_)) if setting.name == sharing::TRUST && !self.has_omfs() => Ok(()),
             result => result,
         })
     }
@@ -114,7 +129,7 @@ mod tests {
     use fake::Tree;
 
     fn table_of(tree: &Tree, conf: &str) -> Result<Table> {
-        System::at(tree.root()).table_of(&Conf::parse(conf).unwrap())
+        System::at(tree.root()).table_of(&Conf::parse(conf).unwrap()).map(|(table, _)| table)
     }
 
     #[test]
@@ -131,9 +146,9 @@ mod tests {
         tree.write("etc/other.map", "9 10.0.0.9 1\n");
         let table = table_of(&tree, "id = 9\nmap = /etc/other.map\njoin = 10.0.0.1").unwrap();
         assert_eq!((table.map.len(), table.join.len()), (1, 1));
-        assert!(table_of(&tree, "id = 9\njoin = no such host").is_err());
+        assert!(table_of(&tree, "id = 9\njoin = 10.0.1").is_err());
         let table = table_of(&tree, "id = 9\njoin = 127.0.0.1, 10.0.0.1").unwrap();
-        assert_eq!(table.join, [table::address("10.0.0.1").unwrap()], "not this machine");
+        assert_eq!(table.join, [IpAddr::from([10, 0, 0, 1])], "not this machine");
     }
 
     #[test]

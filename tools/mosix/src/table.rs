@@ -35,9 +35,9 @@ pub struct Table {
 
 impl Table {
     /// The text that the kernel takes.
-    fn config(&self, key: &Key) -> String {
+    fn config(&self, key: Option<&Key>) -> String {
         use std::fmt::Write;
-        let mut text = format!("me {}\n{}", self.me, key.lines());
+        let mut text = format!("me {}\n{}", self.me, key.map(Key::lines).unwrap_or_default());
         for Range { first, address, count } in &self.map.nodes {
             let _ = writeln!(text, "node {first} {address} {count}");
         }
@@ -115,9 +115,15 @@ impl System {
         table.ok_or(Error::Off)
     }
 
-    /// Give the kernel a new table.
+    /// Gives the kernel a new table and key, and this node's users before any peer can connect.
     pub fn configure(&self, table: &Table, key: &Key) -> Result<()> {
-        self.write_hpc(FILE, &table.config(key)).map_err(|error| table.refused(error))
+        self.publish_users()?;
+        self.write_hpc(FILE, &table.config(Some(key))).map_err(|error| table.refused(error))
+    }
+
+    /// Gives the kernel a new table, and keeps its keys. Fails if openMosix is off.
+    pub fn reconfigure(&self, table: &Table) -> Result<()> {
+        self.write_hpc(FILE, &table.config(None)).map_err(|error| table.refused(error))
     }
 
     /// The map file of this machine.

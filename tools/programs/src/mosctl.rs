@@ -25,7 +25,7 @@ pub mod explain;
 mod steer;
 
 /// Words of the program `openmosix`, which people look for here, too.
-const ELSEWHERE: [&str; 6] = ["init", "join", "nproc", "web", "drain", "resume"];
+const ELSEWHERE: [&str; 7] = ["init", "join", "leave", "nproc", "web", "drain", "resume"];
 
 /// Query cluster nodes, guests and processes, and control this node
 ///
@@ -139,7 +139,8 @@ enum Word {
     /// and write with the permissions of their users, and remote root is mapped to the user
     /// "nobody".
     Export {
-        /// rw or ro, root_squash or no_root_squash, and an optional node list such as 1,3-5
+        /// rw or ro, root_squash or no_root_squash, an optional node list such as 1,3-5, and
+        /// optional folders such as /srv
         policy: Vec<String>,
     },
 
@@ -316,7 +317,13 @@ impl Program for Mosctl {
             Word::Mfs => steer::switch(system, "nomfs", false),
             Word::Nomfs => steer::switch(system, "nomfs", true),
             Word::Export { policy } => {
-                let policy = (!policy.is_empty()).then(|| policy.join(" "));
+                // The shell has removed the quotes around a folder with spaces.
+                let escaped = |word: &String| match word.starts_with('/') && !word.contains(',') {
+                    true => mosix::export::escape(word),
+                    false => word.clone(),
+                };
+                let words: Vec<String> = policy.iter().map(escaped).collect();
+                let policy = (!words.is_empty()).then(|| words.join(" "));
                 steer::get_or_set(system, "export", policy)
             }
             Word::Expel(Waiting { timeout }) => system.leave(Leave::Expel, timeout),

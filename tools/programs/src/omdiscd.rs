@@ -6,15 +6,15 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::thread;
+use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
 use mosix::answers::{Answers, LONGEST};
 use mosix::conf::Conf;
-use mosix::discovery::{Discovery, LENGTH, Neighbour};
+use mosix::discovery::{Discovery, Neighbour};
 use mosix::interface::{self, Interface};
+use mosix::key::Key;
 use mosix::{Error, Result, System, daemon, setup};
 
 use crate::cli::Program;
@@ -23,7 +23,7 @@ use crate::random;
 
 mod channel;
 
-use channel::Channel;
+use channel::{Channel, Packet};
 
 /// The pauses between announcements: at first, and at last.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(8));
@@ -39,6 +39,8 @@ const MOST_JOINS: usize = 16;
 ///
 /// By default, the node number is the last two bytes of the node's address: 192.168.10.220 is node
 /// 2780. If another node already uses that number, omdiscd reports its address and exits.
+///
+/// omdiscd follows changes of the interfaces, their addresses and the key file.
 ///
 /// Options that are not given on the command line are read from /etc/openmosix/openmosix.conf. The
 /// settings in that file are applied when the first node is discovered, before this node joins.
@@ -87,14 +89,15 @@ impl Program for Omdiscd {
         if let Some(key) = &self.key {
             conf.key = Some(key.clone());
         }
-        let key = match &self.key {
-            Some(path) => mosix::key::Key::read(path)?,
-            None => system.key_of(&conf)?,
-        };
+        let key = self.read_key(system, &conf)?;
         judge("omdiscd", &key);
-        let channels = self.channels(&conf)?;
-        let mut addresses: Vec<IpAddr> = channels.iter().map(|it| it.address).collect();
-        addresses.dedup();
+        let interfaces = self.usable(&conf)?;
+        let channels = self.channels(&interfaces);
+        // At boot, a node that is already on may have to wait for its network.
+        if !(self.configured && system.me()?.is_some()) {
+            self.require(&conf, &interfaces, &channels)?;
+        }
+        let addresses = addresses(&channels);
         let id = self.id(system, &conf, &addresses)?;
         conf.id = Some(id);
         conf.discover = true;
@@ -105,14 +108,15 @@ impl Program for Omdiscd {
             daemon::detach()?;
         }
         let mut node = Node {
+            options: &self,
             system,
             conf,
+            interfaces,
             id,
             discovery,
             answers: Answers::default(),
             pending: vec![],
             joined: vec![],
-            detached: !self.nodaemon,
         };
         let done = node.live(channels);
         if let (Err(error), false) = (&done, self.nodaemon) {
@@ -138,34 +142,50 @@ impl Omdiscd {
         }
     }
 
-    /// All places to speak, of which there has to be one.
-    fn channels(&self, conf: &Conf) -> Result<Vec<Channel>> {
-        let named = if self.interfaces.is_empty() { &conf.interfaces } else { &self.interfaces };
-        let all = interface::all().map_err(|error| Error::io("interfaces", error))?;
-        if let Some(name) = named.iter().find(|name| !all.iter().any(|it| it.name == **name)) {
-            return Err(Error::NotFound(format!("interface '{name}' does not exist or is down")));
-        }
-        let used = all.iter().filter(|it| match named.is_empty() {
-            true => it.multicast && (it.ip6 || !it.ip4.is_empty()),
-            false => named.contains(&it.name),
+    fn read_key(&self, system: &System, conf: &Conf) -> Result<Key> {
+        self.key.as_deref().map_or_else(|| system.key_of(conf), Key::read)
+    }
+
+    fn named<'a>(&'a self, conf: &'a Conf) -> &'a [String] {
+        if self.interfaces.is_empty() { &conf.interfaces } else { &self.interfaces }
+    }
+
+    /// Returns the selected interfaces that are up.
+    fn usable(&self, conf: &Conf) -> Result<Vec<Interface>> {
+        let mut all = interface::all().map_err(|error| Error::io("interfaces", error))?;
+        all.retain(|it| match self.named(conf) {
+            [] => it.multicast && (it.ip6 || !it.ip4.is_empty()),
+            named => named.contains(&it.name),
         });
-        let mut channels = vec![];
-        for interface in used {
-            self.open(interface, &mut channels)?;
+        Ok(all)
+    }
+
+    /// Fails unless all named interfaces are up and there is a channel.
+    fn require(&self, conf: &Conf, usable: &[Interface], channels: &[Channel]) -> Result<()> {
+        let is_missing = |name: &&String| !usable.iter().any(|it| it.name == **name);
+        if let Some(name) = self.named(conf).iter().find(is_missing) {
+            return Err(Error::NotFound(format!("interface '{name}' does not exist or is down")));
         }
         if channels.is_empty() {
             return Err(Error::NotFound(
-                "no multicast-capable interface found; specify one with -i".into(),
+                "no multicast-capable interface with an address found; specify one with -i".into(),
             ));
         }
-        Ok(channels)
+        Ok(())
+    }
+
+    fn channels(&self, interfaces: &[Interface]) -> Vec<Channel> {
+        let mut channels = vec![];
+        interfaces.iter().for_each(|interface| self.open(interface, &mut channels));
+        channels
     }
 
     /// Open what an interface has; one protocol is enough.
-    fn open(&self, on: &Interface, channels: &mut Vec<Channel>) -> Result<()> {
+    fn open(&self, on: &Interface, channels: &mut Vec<Channel>) {
         let first = on.ip4.first().copied();
         let own = first.map(IpAddr::V4).or(on.wide.map(IpAddr::V6));
-        let address = self.address.or(own).map_or_else(setup::own_address, Ok)?;
+        let other = || setup::own_addresses().ok()?.into_iter().find(interface::is_host);
+        let Some(address) = self.address.or(own).or_else(other) else { return };
         let ttl = self.multicast_ttl;
         let ip4 = first.map(|own| Channel::ip4(on, own, address, ttl));
         let ip6 = (on.ip6 && on.multicast).then(|| Channel::ip6(on, address, ttl));
@@ -178,31 +198,37 @@ impl Omdiscd {
                 None => {}
             }
         }
-        Ok(())
     }
+}
+
+/// Returns the addresses that are announced.
+fn addresses(channels: &[Channel]) -> Vec<IpAddr> {
+    let mut addresses: Vec<IpAddr> = channels.iter().map(|it| it.address).collect();
+    addresses.dedup();
+    addresses
 }
 
 /// This node while it looks for others.
 struct Node<'a> {
+    options: &'a Omdiscd,
     system: &'a System,
     conf: Conf,
+    /// The interfaces for which the channels were opened.
+    interfaces: Vec<Interface>,
     id: u16,
     discovery: Discovery,
     answers: Answers,
     /// Neighbours that the kernel has still to be told of.
     pending: Vec<Neighbour>,
-    /// Where those are that the kernel was told of.
-    joined: Vec<IpAddr>,
-    detached: bool,
+    /// The nodes and addresses that the kernel was told of, the oldest first.
+    joined: Vec<(u16, IpAddr)>,
 }
-
-/// A message, and the number of the channel that it came by.
-type Packet = (usize, Vec<u8>);
 
 impl Node<'_> {
     /// Announce and listen, until something is so wrong that it makes no sense.
     fn live(&mut self, mut channels: Vec<Channel>) -> Result<()> {
-        let packets = listen(&channels)?;
+        // Keeping the sender makes the receiver wait even if there is no channel.
+        let (mut _sender, mut packets) = listen(&channels)?;
         let (mut pause, longest) = PAUSES;
         let mut due = Instant::now();
         loop {
@@ -219,21 +245,44 @@ impl Node<'_> {
                         self.hear(index, channel, &bytes)?;
                     }
                 }
-                Err(RecvTimeoutError::Timeout) if Instant::now() < due => {}
-                Err(RecvTimeoutError::Timeout) => {
+                Err(_) if Instant::now() < due => {}
+                Err(_) => {
+                    if self.reopen(&mut channels) {
+                        (_sender, packets) = listen(&channels)?;
+                        pause = PAUSES.0;
+                    }
                     self.announce(&mut channels)?;
                     due = Instant::now() + pause;
                     pause = (pause * 2).min(longest);
-                }
-                Err(RecvTimeoutError::Disconnected) => {
-                    return Err(Error::NotFound("receiving failed on all interfaces".into()));
                 }
             }
         }
     }
 
+    /// Replaces the channels if an interface or an address has changed. Returns whether it has.
+    fn reopen(&mut self, channels: &mut Vec<Channel>) -> bool {
+        // Listing fails if an interface disappears meanwhile. The next round tries again.
+        let Ok(now) = self.options.usable(&self.conf) else { return false };
+        if now == self.interfaces {
+            return false;
+        }
+        *channels = self.options.channels(&now);
+        (self.interfaces, self.answers) = (now, Answers::default());
+        self.discovery.set_addresses(addresses(channels));
+        true
+    }
+
+    fn is_up(system: &System, id: u16) -> bool {
+        system.status(id).is_ok_and(|status| status.is_up())
+    }
+
     fn announce(&mut self, channels: &mut [Channel]) -> Result<()> {
         self.look()?;
+        // Keep the previous key while the file is being replaced.
+        if let Ok(key) = self.options.read_key(self.system, &self.conf) {
+            self.discovery.set_key(key);
+        }
+        self.discovery.retain(|id| Self::is_up(self.system, id));
         self.discovery.round(random::bytes()?);
         for channel in channels {
             let bytes = self.discovery.announcement(channel.address);
@@ -280,7 +329,10 @@ impl Node<'_> {
         }
         if let Some(neighbour) = heard.found {
             self.look()?;
-            self.say(&format!("found node {} at {}", neighbour.id, neighbour.address));
+            if !self.joined.contains(&(neighbour.id, neighbour.address)) {
+                self.say(&format!("found node {} at {}", neighbour.id, neighbour.address));
+            }
+            self.pending.retain(|it| it.id != neighbour.id);
             self.pending.push(neighbour);
             self.tell_kernel();
         }
@@ -309,54 +361,55 @@ impl Node<'_> {
         }
     }
 
-    /// Join by those neighbours that the kernel does not know.
+    /// Joins through the neighbours to which the kernel has no link.
     fn join(&mut self) -> Result<()> {
         let on = self.system.me()?.is_some();
-        let known = |it: &Neighbour| on && self.system.status(it.id).is_ok();
-        let news = self.pending.iter().filter(|it| !known(it));
-        let news: Vec<IpAddr> = news.map(|it| it.address).collect();
+        let news = self.pending.iter().filter(|it| !(on && Self::is_up(self.system, it.id)));
+        let news: Vec<(u16, IpAddr)> = news.map(|it| (it.id, it.address)).collect();
         if news.is_empty() {
             return Ok(());
         }
-        self.joined.retain(|address| !news.contains(address));
-        self.joined.extend(news);
-        let surplus = self.joined.len().saturating_sub(MOST_JOINS);
-        let dropped: Vec<IpAddr> = self.joined.drain(..surplus).collect();
+        // A node's new address replaces its old one.
+        let mut joined = self.joined.clone();
+        joined.retain(|old| news.contains(old) || news.iter().all(|new| new.0 != old.0));
+        joined.extend(news.iter().filter(|new| !self.joined.contains(new)));
+        joined.drain(..joined.len().saturating_sub(MOST_JOINS));
 
-        let by_conf = || self.system.table_of(&self.conf);
-        let mut table = self.system.table().or_else(|_| by_conf())?;
-        table.join.retain(|it| !self.joined.contains(it) && !dropped.contains(it));
-        table.join.extend(&self.joined);
-        if !on {
-            self.system.apply_settings(&self.conf)?;
+        let old = self.system.table().ok();
+        let by_conf = || self.system.table_of(&self.conf).map(|(table, _)| table);
+        let mut table = old.clone().map_or_else(by_conf, Ok)?;
+        let has = |list: &[(u16, IpAddr)], address: &IpAddr| list.iter().any(|it| it.1 == *address);
+        table.join.retain(|address| has(&joined, address) || !has(&self.joined, address));
+        for (_, address) in &joined {
+            if !table.join.contains(address) {
+                table.join.push(*address);
+            }
         }
-        self.system.configure(&table, self.discovery.key())
+        if !on {
+            // The administrator may have changed the settings during the wait.
+            self.system.apply_settings(&self.system.conf(None)?)?;
+            self.system.configure(&table, self.discovery.key())?;
+        } else if old.as_ref() != Some(&table) {
+            self.system.reconfigure(&table)?;
+        }
+        self.joined = joined;
+        Ok(())
     }
 
     fn say(&self, text: &str) {
-        if self.detached {
-            daemon::log("omdiscd", text);
-        } else {
+        if self.options.nodaemon {
             say("omdiscd", text);
+        } else {
+            daemon::log("omdiscd", text);
         }
     }
 }
 
-/// Have a thread listen to each channel.
-fn listen(channels: &[Channel]) -> Result<Receiver<Packet>> {
-    let (tell, told) = mpsc::sync_channel(64);
+/// Starts to receive on all channels.
+fn listen(channels: &[Channel]) -> Result<(SyncSender<Packet>, Receiver<Packet>)> {
+    let (sender, packets) = mpsc::sync_channel(64);
     for (index, channel) in channels.iter().enumerate() {
-        let socket = channel.listener().map_err(|error| Error::io(&channel.name, error))?;
-        let tell = tell.clone();
-        thread::spawn(move || {
-            // One byte more shows what is too long.
-            let mut bytes = [0; LENGTH + 1];
-            while let Ok(length) = socket.recv(&mut bytes) {
-                if tell.send((index, bytes[..length].to_vec())).is_err() {
-                    return;
-                }
-            }
-        });
+        channel.listen(index, sender.clone()).map_err(|error| Error::io(&channel.name, error))?;
     }
-    Ok(told)
+    Ok((sender, packets))
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! `openmosix`: begin a cluster, join it, look at it, and empty a node.
+//! `openmosix`: begin a cluster, join or leave it, look at it, and empty a node.
 
 use std::io::{self, BufRead, IsTerminal};
 use std::time::Duration;
@@ -15,9 +15,9 @@ use serde::Serialize;
 use crate::cli::{Program, seconds};
 use crate::nproc::Nproc;
 use crate::output::{Format, Json, Table, print, say};
-use crate::{random, web};
+use crate::{maintain, random, web};
 
-/// Create, join and inspect a cluster, or drain a node
+/// Create, join, inspect and leave a cluster, or drain a node
 ///
 /// To create a cluster, run "sudo openmosix init" on one machine. It prints the join command to run
 /// on each of the other machines.
@@ -34,6 +34,9 @@ enum Word {
     ///
     /// Creates the cluster key and openmosix.conf, and enables openMosix at boot. On a node that is
     /// already in a cluster, init prints the join command of that cluster.
+    ///
+    /// The nodes of a cluster share their files under /mfs, unless a UID has different names on
+    /// them. See FILE SHARING in openmosix(7).
     Init {
         #[command(flatten)]
         own: Own,
@@ -41,6 +44,9 @@ enum Word {
         format: Format,
     },
     /// Join a cluster now and at every boot
+    ///
+    /// The nodes of a cluster share their files under /mfs, unless a UID has different names on
+    /// them. See FILE SHARING in openmosix(7).
     Join {
         /// Name or address of a cluster node [default: the node that created the token]
         host: Option<String>,
@@ -52,6 +58,16 @@ enum Word {
         own: Own,
         #[command(flatten)]
         format: Format,
+    },
+    /// Drain this node and leave the cluster permanently
+    ///
+    /// Undoes init or join: switches openMosix off, disables it at boot, and removes
+    /// /etc/openmosix/key and the membership lines of openmosix.conf. If draining does not finish,
+    /// the node remains a member.
+    Leave {
+        /// Give up after SECONDS if processes remain, as Ctrl-C does
+        #[arg(short, long, value_name = "SECONDS", value_parser = seconds)]
+        timeout: Option<Duration>,
     },
     /// Show the state of this node and the cluster, with warnings
     Status(Format),
@@ -80,6 +96,12 @@ enum Word {
     },
     /// Accept guests again and allow local processes to migrate
     Resume,
+    /// Keep users and addresses current, and inhibit sleep (run by openmosix-maintain.service)
+    ///
+    /// Runs until it is terminated. Tells the kernel of changes to /etc/passwd, looks the
+    /// configured host names up every 15 seconds, and holds a sleep inhibitor while this node has
+    /// guests or its processes are away.
+    Maintain,
 }
 
 #[derive(clap::Args, Debug)]
@@ -96,7 +118,8 @@ impl Program for Openmosix {
         match self.word {
             Word::Init { own, format } => init(system, own.id, &format),
             Word::Join { host, token, own, format } => join(system, host, token, own.id, &format),
-            Word::Status(format) => status(system, &format),
+            Word::Leave { timeout } => leave(system, timeout),
+            Word::Status(format) => status(system, &format).map_err(|it| system.explain_kernel(it)),
             Word::Web(json) => web::print_link(system, &json),
             Word::Nproc(format) => {
                 let nproc = Nproc::count(system, "openmosix");
@@ -104,6 +127,7 @@ impl Program for Openmosix {
             }
             Word::Drain { timeout, format } => drain(system, timeout, &format),
             Word::Resume => system.resume(),
+            Word::Maintain => maintain::run(system),
         }
     }
 }
@@ -128,9 +152,12 @@ fn init(system: &System, id: Option<u16>, format: &Format) -> Result<()> {
     let token = token.to_string();
     let command = format!("sudo openmosix join {host} --token {token}");
     let invitation = Invitation { id, host, token, command };
+    let sharing = sharing_advice(system)?;
     show(format, "init", &invitation, || {
         let Invitation { host, command, .. } = &invitation;
-        format!("{host} is in a cluster. To add another machine, run on it:\n\n    {command}\n\n")
+        format!(
+            "{host} is in a cluster. To add another machine, run on it:\n\n    {command}\n\n{sharing}"
+        )
     })
 }
 
@@ -148,13 +175,41 @@ fn join(
     let token = if words.is_empty() { ask()? } else { read(&words.concat())? };
     system.join(&token, host.as_deref(), id)?;
     enable(system);
-    let overview = system.overview()?;
+    let mut overview = system.overview()?;
+    let fit = if overview.warnings.is_empty() { ", all compatible" } else { "" };
+    overview.warnings.extend(system.user_conflicts()?);
+    let sharing = sharing_advice(system)?;
     show(format, "status", &overview, || {
         let Overview { up, cpus, warnings, .. } = &overview;
         let host = host.as_deref().map_or(String::new(), |host| format!(" {host}"));
         let (nodes, processors) = (count(*up, "node"), count(*cpus, "processor"));
-        let fit = if warnings.is_empty() { ", all compatible" } else { "" };
-        format!("joined{host}; {nodes}, {processors}{fit}\n{}", told(warnings))
+        format!("joined{host}; {nodes}, {processors}{fit}\n{sharing}{}", told(warnings))
+    })
+}
+
+/// Returns what this node shares, and how to change that.
+fn sharing_advice(system: &System) -> Result<String> {
+    Ok(system.sharing()?.map_or(String::new(), |sharing| {
+        format!(
+            "files: {sharing}\n    to change this, add a line to /etc/openmosix/openmosix.conf and \
+             run 'sudo mosctl apply':\n      export = ro /srv    share only these folders, \
+             read-only\n      nomfs = yes         share nothing\n"
+        )
+    }))
+}
+
+fn leave(system: &System, timeout: Option<Duration>) -> Result<()> {
+    if system.me()?.is_some() {
+        let interrupt = Interrupt::hold()?;
+        let drained = system.drain(timeout, || interrupt.came(), |left| say("openmosix", left));
+        drained.map_err(|error| match error {
+            Error::Left(what) => Error::Left(format!("this node remains in the cluster: {what}")),
+            other => other,
+        })?;
+    }
+    print(match system.resign()? {
+        true => "left the cluster; openMosix is off, also after a reboot\n",
+        false => "this node is not in a cluster\n",
     })
 }
 
@@ -187,13 +242,16 @@ fn enable(system: &System) {
 }
 
 fn status(system: &System, format: &Format) -> Result<()> {
-    let overview = system.overview()?;
+    let mut overview = system.overview()?;
+    overview.warnings.extend(system.network_warnings()?);
+    let files = system.sharing()?.map_or(String::new(), |sharing| format!("files: {sharing}\n"));
+    let notes = listed("note", &overview.notes);
     show(format, "status", &overview, || {
         let Overview { id, name, nodes, up, cpus, guests, away, warnings, .. } = &overview;
         let Some(id) = id else { return told(warnings) };
         let name = name.as_deref().map_or(String::new(), |name| format!(" ({name})"));
         format!(
-            "this is node {id}{name}\n{up} of {} up, with {}\n{} here, {} away\n{}",
+            "this is node {id}{name}\n{up} of {} up, with {}\n{} here, {} away\n{files}{notes}{}",
             if *nodes == 1 { "1 node is".into() } else { format!("{nodes} nodes are") },
             count(*cpus, "processor"),
             count(*guests, "guest"),
@@ -224,7 +282,11 @@ fn show<T: Serialize>(
 }
 
 fn told(warnings: &[Warning]) -> String {
-    warnings.iter().map(|Warning { what, cure }| format!("warning: {what}\n    {cure}\n")).collect()
+    listed("warning", warnings)
+}
+
+fn listed(label: &str, items: &[Warning]) -> String {
+    items.iter().map(|Warning { what, cure }| format!("{label}: {what}\n    {cure}\n")).collect()
 }
 
 /// So many of something.

@@ -18,6 +18,13 @@ pub fn judge(program: &str, key: &Key) {
     }
 }
 
+/// Warns of the host names that did not resolve.
+pub fn report_skipped(program: &str, lookups: &mosix::resolver::Lookups) {
+    for name in lookups.failed() {
+        say(program, format_args!("warning: the host name '{name}' does not resolve; skipping it"));
+    }
+}
+
 /// The option that selects JSON.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Json {

@@ -131,6 +131,7 @@ pub fn of(program: &str) -> Page {
                 ("make -j$(openmosix nproc)", "run one job per usable processor of the cluster"),
                 ("openmosix drain", "drain this node before maintenance or shutdown"),
                 ("openmosix resume", "return a drained node to service"),
+                ("openmosix leave", "undo init or join"),
             ],
             files: &[CONF, KEY],
             see_also: &["mosctl(1)", "omd(8)", "openmosix.conf(5)"],

@@ -9,11 +9,12 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Parser, ValueEnum};
 use mosix::key::Key;
 use mosix::map::Map;
+use mosix::resolver::Lookups;
 use mosix::table::{self, Table};
 use mosix::{Error, Result, System, setup};
 
 use crate::cli::Program;
-use crate::output::{judge, print};
+use crate::output::{judge, print, report_skipped};
 
 /// Configure the kernel's table of cluster nodes
 ///
@@ -113,7 +114,13 @@ impl Setpe {
             // Without it neither map nor key would help.
             system.require_openmosix()?;
         }
-        let join = setup::others(&self.join)?;
+        let mut lookups = Lookups::default();
+        let join = lookups.join(&self.join)?;
+        if let Some(name) = lookups.failed().next().filter(|_| join.is_empty() && !self.write) {
+            let what = format!("'{name}': not an IP address or a known host name");
+            return Err(Error::NotFound(what));
+        }
+        report_skipped("setpe", &lookups);
         let (me, map) = if self.write { self.by_map(system)? } else { self.without_map()? };
         let table = Table { me, map, join, closed: self.closed };
         if self.check {
@@ -124,6 +131,10 @@ impl Setpe {
             None => system.key_of(&system.conf(None)?)?,
         };
         judge("setpe", &key);
+        // A manual start must not expose files that a start by the unit protects.
+        if system.me()?.is_none() {
+            system.restrict_sharing()?;
+        }
         system.configure(&table, &key)
     }
 

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use clap::ValueEnum;
+use mosix::conf::Conf;
 use mosix::nodes::Nodes;
 use mosix::process::Mask;
 use mosix::setting::{self, Setting};
@@ -12,7 +13,7 @@ use mosix::{Error, Result, System};
 use serde::Serialize;
 
 use super::Limit;
-use crate::output::{Format, Table, judge, print, say};
+use crate::output::{Format, Table, judge, print, report_skipped, say};
 
 fn named(name: &str) -> Result<&'static Setting> {
     setting::find(name).ok_or_else(|| Error::Missing(name.into()))
@@ -137,33 +138,39 @@ pub fn decay(system: &System) -> Result<()> {
 /// Do what the configuration says.
 pub fn apply(system: &System, file: Option<&PathBuf>, check: bool) -> Result<()> {
     let conf = system.conf(file)?;
+    if !check {
+        system.require_openmosix()?;
+    }
+    if conf.waits_for_discovery() {
+        return apply_with_discovery(system, &conf, check);
+    }
+    let (key, (table, lookups)) = (system.key_of(&conf)?, system.table_of(&conf)?);
+    judge("mosctl", &key);
+    report_skipped("mosctl", &lookups);
     if check {
-        if !conf.discover {
-            system.table_of(&conf)?;
-        }
         return Ok(());
     }
-    system.require_openmosix()?;
-    if conf.discover {
-        if system.me()?.is_none() {
-            say(
-                "mosctl",
-                "discovery is enabled; omdiscd applies the settings when it finds a node",
-            );
-            return Ok(());
-        }
-        if conf.old_key.is_some() {
-            // The cluster gets another key, and omdiscd has only told the kernel of nodes.
-            system.configure(&system.table()?, &system.key_of(&conf)?)?;
-        }
-    } else {
-        let (key, table) = (system.key_of(&conf)?, system.table_of(&conf)?);
-        judge("mosctl", &key);
-        // Before others know the node: who blocks has no guest even in the first moment.
-        system.apply_settings(&conf)?;
-        return system.configure(&table, &key);
+    system.require_mapped(&table, &lookups)?;
+    // Before others know the node: who blocks has no guest even in the first moment.
+    system.apply_settings(&conf)?;
+    system.configure(&table, &key)
+}
+
+/// Applies a configuration that leaves the table to `omdiscd`.
+fn apply_with_discovery(system: &System, conf: &Conf, check: bool) -> Result<()> {
+    if check {
+        return system.key_of(conf).map(drop);
     }
-    system.apply_settings(&conf)
+    if system.me()?.is_none() {
+        say("mosctl", "discovery is enabled; omdiscd applies the settings when it finds a node");
+        return Ok(());
+    }
+    if conf.old_key.is_some() {
+        // The cluster gets another key, and omdiscd has only told the kernel of nodes.
+        system.configure(&system.table()?, &system.key_of(conf)?)?;
+    }
+    system.publish_users()?;
+    system.apply_settings(conf)
 }
 
 /// Show where a process may go, or change it.

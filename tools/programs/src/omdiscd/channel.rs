@@ -3,7 +3,12 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::sync::Arc;
+use std::sync::mpsc::SyncSender;
+use std::thread;
+use std::time::Duration;
 
+use mosix::discovery::LENGTH;
 use mosix::interface::Interface;
 use socket2::{Domain, Protocol, Socket, Type};
 
@@ -16,9 +21,15 @@ const GROUP4: Ipv4Addr = Ipv4Addr::new(239, 255, 111, 77);
 /// The IPv6 group, of the kind that stays within a site.
 const GROUP6: Ipv6Addr = Ipv6Addr::new(0xff15, 0, 0, 0, 0, 0, 0, 0x6f4d);
 
+/// How long the socket of a dropped channel may stay open.
+const LINGER: Duration = Duration::from_secs(5);
+
+/// A message, and the number of the channel that it came by.
+pub type Packet = (usize, Vec<u8>);
+
 /// Where to speak and listen.
 pub struct Channel {
-    socket: UdpSocket,
+    socket: Arc<UdpSocket>,
     group: SocketAddr,
     /// For people: the interface and the protocol.
     pub name: String,
@@ -58,7 +69,7 @@ impl Channel {
         // Several programs of one machine may listen.
         socket.set_reuse_address(true)?;
         socket.bind(&group.into())?;
-        Ok(Self { socket: socket.into(), group, name, address, dumb: false })
+        Ok(Self { socket: Arc::new(socket.into()), group, name, address, dumb: false })
     }
 
     /// Speak to all.
@@ -66,9 +77,21 @@ impl Channel {
         self.socket.send_to(bytes, self.group).map(|_| ())
     }
 
-    /// The same socket, for whoever listens.
-    pub fn listener(&self) -> io::Result<UdpSocket> {
-        self.socket.try_clone()
+    /// Passes each message to `packets` with the number `index`, until the channel is dropped.
+    pub fn listen(&self, index: usize, packets: SyncSender<Packet>) -> io::Result<()> {
+        self.socket.set_read_timeout(Some(LINGER))?;
+        let socket = Arc::downgrade(&self.socket);
+        thread::spawn(move || {
+            // One byte more shows what is too long.
+            let mut bytes = [0; LENGTH + 1];
+            while let Some(socket) = socket.upgrade() {
+                if let Ok(length) = socket.recv(&mut bytes) {
+                    // The receiver goes away together with the channel.
+                    let _ = packets.send((index, bytes[..length].to_vec()));
+                }
+            }
+        });
+        Ok(())
     }
 }
 

@@ -405,6 +405,49 @@ fn applying_a_configuration() {
 }
 
 #[test]
+fn checking_needs_the_key() {
+    let tree = Tree::cluster();
+    for conf in ["id = 4\njoin = 10.0.0.1\n", "discover = yes\n"] {
+        tree.write("etc/openmosix/openmosix.conf", conf);
+        let text = mosctl(&tree, &["apply", "--check"]).failure(1);
+        assert!(text.contains("etc/openmosix/key is missing"), "{text}");
+    }
+}
+
+#[test]
+fn an_unknown_name_does_not_keep_the_node_off() {
+    let tree = Tree::cluster();
+    tree.write("proc/hpc/admin/mospe", "0\n");
+    tree.write("proc/hpc/admin/config", "");
+    tree.write_mode("etc/openmosix/key", "a key of sixteen bytes or more", 0o600);
+    let conf = "id = 4\njoin = no..name, 10.0.0.1\ndiscover = yes\n";
+    tree.write("etc/openmosix/openmosix.conf", conf);
+    let ended = mosctl(&tree, &["apply"]);
+    let warning = "mosctl: warning: the host name 'no..name' does not resolve; skipping it\n";
+    assert_eq!((ended.status, ended.err.as_str()), (0, warning));
+    assert!(tree.read("proc/hpc/admin/config").ends_with("\njoin 10.0.0.1\n"));
+}
+
+#[test]
+fn a_reload_does_not_drop_a_node_whose_name_is_unknown() {
+    let tree = Tree::cluster();
+    let before = tree.read("proc/hpc/admin/config");
+    tree.write_mode("etc/openmosix/key", "a key of sixteen bytes or more", 0o600);
+    tree.write("etc/openmosix/openmosix.conf", "id = 1\n");
+    tree.write("etc/openmosix.map", "1 10.0.0.1 1\n2 no..name 1\n");
+    assert!(mosctl(&tree, &["apply"]).failure(1).contains("lacks node 2, which is up"));
+    assert_eq!(tree.read("proc/hpc/admin/config"), before);
+}
+
+#[test]
+fn exporting_folders() {
+    let tree = Tree::cluster();
+    tree.write("proc/hpc/admin/export", "rw,root_squash\n");
+    mosctl(&tree, &["export", "/home/ann/My Files", "/srv,ro"]).data();
+    assert_eq!(tree.read("proc/hpc/admin/export"), "ro,root_squash,/home/ann/My\\040Files,/srv\n");
+}
+
+#[test]
 fn discovery_is_left_to_the_daemon() {
     let tree = Tree::cluster();
     tree.write("etc/openmosix/openmosix.conf", "discover = yes\nblock = yes\n");

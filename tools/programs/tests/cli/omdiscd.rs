@@ -63,8 +63,9 @@ fn a_node_that_the_kernel_knows_is_not_joined() {
     joined(&b, 2, "127.0.0.1");
     let c = machine("known");
     let _c = start(&c, &["-a", "127.0.0.8", "-p", "8"]);
-    joined(&a, 1, "127.0.0.8");
+    a.wait_until(CONFIG, |text| text.ends_with("\njoin 127.0.0.8\n"));
     let config = a.read(CONFIG);
+    assert!(!config.contains("key"), "a running kernel keeps its key: {config}");
     assert!(config.contains("\nnode 1 10.0.0.1 3\nalias 2 10.9.0.2\njoin "), "{config}");
     assert!(!config.contains("127.0.0.2"), "{config}");
 }

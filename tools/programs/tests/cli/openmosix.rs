@@ -8,6 +8,7 @@ use fake::{Ended, Tree};
 const CONFIG: &str = "proc/hpc/admin/config";
 const CONF: &str = "etc/openmosix/openmosix.conf";
 const KEY: &str = "etc/openmosix/key";
+const UNITS: &str = "openmosix.service omdiscd.service";
 const SECRET: &str = "a secret of the whole cluster";
 
 fn openmosix(tree: &Tree, args: &[&str]) -> Ended {
@@ -55,8 +56,9 @@ fn a_cluster_begins() {
     assert!(text.contains("\n    sudo openmosix join alpha --token omx1"), "{text}");
     assert!(tree.read(CONFIG).starts_with("me 1\nkey "), "{}", tree.read(CONFIG));
     assert!(!tree.read(CONFIG).contains("join"), "nobody yet");
-    assert!(tree.read(CONF).ends_with("\nid = 1\njoin = 127.0.0.1\n"), "{}", tree.read(CONF));
-    assert_eq!(tree.read("said"), "enable --quiet openmosix.service\nstart openmosix.service\n");
+    let lines = "\ndiscover = yes\ntrustuids = none\nid = 1\njoin = 127.0.0.1\n";
+    assert!(tree.read(CONF).ends_with(lines), "{}", tree.read(CONF));
+    assert_eq!(tree.read("said"), format!("enable --quiet {UNITS}\nstart {UNITS}\n"));
     // Once more it says the same, and changes nothing.
     tree.write("proc/hpc/admin/mospe", "1\n");
     tree.write(CONFIG, "me 1\n");
@@ -80,7 +82,8 @@ fn another_node_joins() {
     let text = join(&tree, &["join", "--id", "2", "--token", first, rest, "203.0.113.1"], "up");
     assert_eq!(text.data(), "joined 203.0.113.1; 3 nodes, 12 processors, all compatible\n");
     assert_eq!(tree.read(KEY), SECRET);
-    let conf = "# ours\ndiscover = no\nmaxguests = 7\nid = 2\njoin = 10.0.0.1, 10.0.0.3\n";
+    let conf = "# ours\ndiscover = no\nmaxguests = 7\ntrustuids = none\nid = 2\n\
+                join = 10.0.0.1, 10.0.0.3\n";
     assert_eq!(tree.read(CONF), conf);
     assert_eq!(tree.read("proc/hpc/admin/maxguests"), "7\n");
     // Once more it is there already; a token may come from standard input, on two lines.
@@ -126,7 +129,7 @@ fn what_cannot_join() {
     tree.write_mode(KEY, "the secret of another cluster", 0o600);
     let text = openmosix(&tree, &["join", "--token", &token()]).failure(1);
     assert!(
-        text.contains("already belongs to another cluster") && text.contains("sudo rm "),
+        text.contains("already belongs to another cluster") && text.contains("openmosix leave"),
         "{text}"
     );
     assert_eq!(tree.read(CONFIG), "", "nothing was asked");
@@ -139,6 +142,7 @@ fn status_says_what_is_wrong_and_what_helps() {
     let tree = fresh();
     tree.write("proc/hpc/admin/mospe", "1\n");
     tree.write("proc/hpc/admin/expel", "1\n");
+    tree.write("proc/hpc/admin/root", "1\n");
     let expected = "this is node 1 (alpha)\n3 of 3 nodes are up, with 12 processors\n\
                     1 guest here, 0 local processes away\n";
     assert_eq!(openmosix(&tree, &["status"]).data(), expected);
@@ -178,4 +182,138 @@ fn drain_and_resume() {
     tree.write("proc/hpc/admin/block", "1\n");
     assert_eq!(openmosix(&tree, &["resume"]).data(), "");
     assert_eq!(tree.read("proc/hpc/admin/block"), "0\n");
+}
+
+/// Gives the kernel the files of oMFS.
+fn with_omfs(tree: Tree) -> Tree {
+    for (name, value) in [
+        ("export", "rw,root_squash"),
+        ("nomfs", "0"),
+        ("trustuids", "all"),
+        ("users", "unknown"),
+        ("peer_users", "1 conflict 1000 bob ann\n3 accepted"),
+    ] {
+        tree.write(&format!("proc/hpc/admin/{name}"), &format!("{value}\n"));
+    }
+    tree.write("etc/passwd", "root:x:0:0::/:\nbob:x:1000:1000::/:\n");
+    tree
+}
+
+#[test]
+fn a_new_member_compares_users_and_says_what_is_shared() {
+    let tree = with_omfs(fresh());
+    let text = join(&tree, &["join", "--id", "2", "--token", &token()], "up").data();
+    for part in [
+        "other nodes can read and write all files of this node under /mfs/2",
+        "nomfs = yes",
+        "no files are shared with node 1 (alpha), in either direction: UID 1000 is bob here and ann",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+    assert!(!text.contains("gamma"), "{text}");
+    assert_eq!(tree.read("proc/hpc/admin/trustuids"), "none\n");
+    assert_eq!(tree.read("proc/hpc/admin/users"), "1000 bob\n");
+    assert!(tree.read(CONF).contains("\ndiscover = yes\ntrustuids = none\n"));
+}
+
+#[test]
+fn an_existing_member_keeps_its_policy() {
+    let tree = with_omfs(fresh());
+    tree.write_mode(KEY, SECRET, 0o600);
+    tree.write(CONF, "id = 2\njoin = 10.0.0.1\n");
+    openmosix(&tree, &["init"]).data();
+    join(&tree, &["join", "--token", &token()], "up").data();
+    assert_eq!(tree.read(CONF), "id = 2\njoin = 10.0.0.1, 10.0.0.3\n");
+    assert_eq!(tree.read("proc/hpc/admin/trustuids"), "all\n");
+}
+
+#[test]
+fn a_kernel_that_cannot_compare_users_does_not_join() {
+    let tree = with_omfs(fresh());
+    tree.remove("proc/hpc/admin/trustuids");
+    let text = openmosix(&tree, &["join", "--id", "2", "--token", &token()]).failure(1);
+    assert_eq!(text, "openmosix: the running kernel does not support trustuids\n");
+    assert_eq!(tree.read(CONFIG), "");
+}
+
+#[test]
+fn leave_undoes_init() {
+    for own in [None, Some("maxguests = 7\n")] {
+        let tree = fresh();
+        own.inspect(|own| tree.write(CONF, own));
+        openmosix(&tree, &["init", "--id", "1"]).data();
+        tree.write("said", "");
+        assert!(openmosix(&tree, &["leave"]).data().starts_with("left the cluster"));
+        let said = format!("disable --quiet {UNITS}\nstop omd.service {UNITS}\n");
+        assert_eq!(tree.read("said"), said);
+        assert!(!tree.root().join(KEY).exists());
+        assert_eq!(std::fs::read_to_string(tree.root().join(CONF)).ok().as_deref(), own);
+        assert_eq!(openmosix(&tree, &["leave"]).data(), "this node is not in a cluster\n");
+    }
+}
+
+#[test]
+fn leave_keeps_a_key_file_in_another_place() {
+    let tree = fresh();
+    tree.write_mode("net/key", SECRET, 0o600);
+    tree.write(CONF, "# ours\nkey = /net/key\nid = 2\njoin = 10.0.0.1\n");
+    assert!(openmosix(&tree, &["leave"]).data().starts_with("left the cluster"));
+    assert_eq!([tree.read("net/key"), tree.read(CONF)], [SECRET, "# ours\n"]);
+}
+
+#[test]
+fn a_node_with_migrated_processes_does_not_leave() {
+    let tree = fresh();
+    tree.write_mode(KEY, SECRET, 0o600);
+    tree.write("proc/hpc/admin/mospe", "1\n");
+    // The fake files keep the 1 that draining writes, and thus report one process each.
+    let text = openmosix(&tree, &["leave"]).failure(1);
+    assert!(text.ends_with("this node remains in the cluster\n"), "{text}");
+    assert_eq!(tree.read("proc/hpc/admin/mospe"), "1\n");
+    assert_eq!(tree.read(KEY), SECRET);
+}
+
+#[test]
+fn status_names_silent_addresses_and_settings_that_keep_processes() {
+    let tree = fresh();
+    tree.write("proc/hpc/admin/mospe", "1\n");
+    tree.write("proc/hpc/admin/join", "10.0.0.2 2 up\n203.0.113.1 0 silent\n");
+    tree.write(CONF, "id = 1\njoin = no..name, 10.0.0.2\n");
+    let text = openmosix(&tree, &["status"]).data();
+    for part in [
+        "note: privileged processes, such as root's jobs, stay at home\n",
+        "warning: the host name 'no..name' does not resolve",
+        "warning: the join address 203.0.113.1 does not answer\n",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+    assert!(!text.contains("10.0.0.2"), "{text}");
+    tree.write("proc/hpc/admin/balance", "off\n");
+    assert!(openmosix(&tree, &["status"]).data().contains("note: load balancing is off"));
+}
+
+#[test]
+fn status_names_the_kernel_to_boot() {
+    let tree = Tree::new();
+    tree.write("boot/vmlinuz-7.4.1-amd64", "");
+    assert!(openmosix(&tree, &["status"]).failure(1).contains("install the openmosix package"));
+    tree.write("boot/vmlinuz-7.3.8-openmosix", "");
+    let text = openmosix(&tree, &["status"]).failure(1);
+    assert!(text.contains("but 7.3.8-openmosix is installed; reboot"), "{text}");
+}
+
+#[test]
+fn maintain_follows_users_and_inhibits_sleep() {
+    let tree = with_omfs(fresh());
+    let lock = tree.root().join("lock").display().to_string();
+    let script = format!("#!/bin/sh\necho $1 $2 >{lock}\ncat\necho released >{lock}\n");
+    tree.write_mode("usr/bin/systemd-inhibit", &script, 0o755);
+    tree.write("proc/hpc/admin/bring", "1\n");
+    let _daemon = tree.start(env!("CARGO_BIN_EXE_openmosix"), &["maintain"]);
+    tree.wait_for("lock", "--what=sleep --mode=block\n");
+    tree.wait_for("proc/hpc/admin/users", "1000 bob\n");
+    tree.write("etc/passwd", "eve:x:1001:1001::/:\n");
+    tree.write("proc/hpc/admin/bring", "0\n");
+    tree.wait_for("lock", "released\n");
+    tree.wait_for("proc/hpc/admin/users", "1001 eve\n");
 }

@@ -32,6 +32,25 @@ fn the_map_reaches_the_kernel() {
 }
 
 #[test]
+fn a_manual_start_keeps_the_restrictions_of_file_sharing() {
+    let defaults = ["all\n", "0\n", "rw,root_squash\n"];
+    for (conf, expected) in [
+        ("trustuids = 2\nnomfs = yes\nexport = /srv\n", ["2\n", "1\n", "rw,root_squash,/srv\n"]),
+        ("export = no_root_squash\n", defaults),
+        ("trustuids = nonw\n", ["none\n", defaults[1], defaults[2]]),
+    ] {
+        let tree = tree();
+        let files = ["trustuids", "nomfs", "export"].map(|it| format!("proc/hpc/admin/{it}"));
+        files.iter().zip(defaults).for_each(|(file, value)| tree.write(file, value));
+        tree.write("proc/hpc/admin/mospe", "0\n");
+        tree.write("etc/openmosix/openmosix.conf", conf);
+        let key = tree.root().join("etc/openmosix/key");
+        setpe(&tree, &["-w", "-p", "2", "-k", key.to_str().unwrap()]).data();
+        assert_eq!(files.map(|file| tree.read(&file)), expected, "{conf}");
+    }
+}
+
+#[test]
 fn joining_without_a_map() {
     let tree = tree();
     tree.remove("etc/openmosix.map");
