@@ -6,7 +6,7 @@ import functools
 
 from .failed import expect
 from .kit import probe
-from .members import ADMIN, SOON, about, configure, left
+from .members import ADMIN, CONF, SOON, about, configure, invitation, left, unconfigured
 from .scenario import add, single
 
 WIDE = "fd00:6::%d"
@@ -159,6 +159,43 @@ def other_key(cluster):
         expect("the stranger still looks", True, "omdiscd" in (apart.proc("cmdline") or ""), 3)
 
 
+@contextlib.contextmanager
+def readdressed(cluster):
+    """Form a cluster with init and join, switch it off, and remove all addresses and host names."""
+    with unconfigured(cluster):
+        line = invitation(cluster[1])
+        for number in (2, 3):
+            cluster[number].shell(line)
+        expect("the join list", True, "\njoin = node1, node2\n" in cluster[3].read(CONF), 3)
+        try:
+            for node in cluster.nodes.values():
+                node.shell("setpe -off; ip -4 address flush dev eth0; cp /etc/hosts /run/hosts; sed -i /node/d /etc/hosts")
+            yield
+        finally:
+            for number, node in cluster.nodes.items():
+                node.shell("setpe -off; ip -4 address flush dev eth0; cp /run/hosts /etc/hosts; "
+                           "ip address add 10.1.0.%d/24 brd + dev eth0" % number)
+
+
+def new_addresses(daemon, cluster):
+    """Start the nodes as their units do, before they get new addresses."""
+    new = {number: "10.1.0.%d" % (100 + number) for number in cluster.nodes}
+    with readdressed(cluster), contextlib.ExitStack() as ends_all:
+        for number, node in cluster.nodes.items():
+            node.must(["mosctl", "apply"])
+            expect("its number", str(number), node.read(ADMIN + "mospe").strip(), number)
+            ends_all.enter_context(node.start(daemon))
+        said = cluster[2].must(["openmosix", "status"])
+        expect(said, True, "'node1' does not resolve" in said, 2)
+        for number, node in cluster.nodes.items():
+            node.must(["ip", "address", "add", new[number] + "/24", "dev", "eth0"])
+            if "maintain" in daemon:
+                node.shell("".join("echo %s node%d >> /etc/hosts\n" % (new[it], it) for it in new))
+        cluster.whole(SOON)
+        expect("address", new[2], cluster[1].read(about(2, "address")).strip(), 1)
+        goes_round(cluster)
+
+
 def register():
     """Both protocols; the key is the same for both."""
     for protocol, name in (("ip4", "IPv4"), ("ip6", "IPv6")):
@@ -167,4 +204,7 @@ def register():
             debug=protocol == "ip6")
     single("discovery/without-ipv4", without_ipv4, 3, idle=True, slow=True)
     single("discovery/mixed", mixed, 3, idle=True, slow=True)
+    for name, daemon in (("multicast", ["omdiscd", "--nodaemon", "--configured"]), ("names", ["openmosix", "maintain"])):
+        add("discovery/dhcp-%s" % name, "After all addresses have changed, the cluster forms again by %s" % name,
+            functools.partial(new_addresses, daemon), 3, idle=True, slow=True, long=name == "names")
     single("discovery/key", other_key, 3, idle=True)

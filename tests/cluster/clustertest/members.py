@@ -11,6 +11,7 @@ from .scenario import single
 from .strangers import refused
 
 ADMIN = "/proc/hpc/admin/"
+CONF = "/etc/openmosix/openmosix.conf"
 SOON = 60     # seconds until gossip has told everybody
 STANDARD = 10000
 LIMITS = {"llimitmode": 2, "loadlimit": 300, "climitmode": 1, "cpulimit": 150, "maxguests": 7}
@@ -153,13 +154,19 @@ def unconfigured(cluster):
             for node in cluster.nodes.values():
                 node.must(["setpe", "-off"])
                 node.shell("rm -rf /etc/openmosix; mv %s/* /etc; rmdir %s" % (away, away))
+                node.shell("echo all > %strustuids; setpe -w" % ADMIN)
+
+
+def invitation(node):
+    """Run init, and return the join command."""
+    return re.search("openmosix join node1 --token .*", node.must(["openmosix", "init"]))[0]
 
 
 def init(cluster):
     """Machines without a configuration become a cluster by two commands, and know each other's names."""
     first, second, third = (cluster[number] for number in (1, 2, 3))
     with unconfigured(cluster):
-        line = re.search("openmosix join node1 --token .*", first.must(["openmosix", "init"]))[0]
+        line = invitation(first)
         expect("how it went", "joined node1; 2 nodes, ", second.shell(line)[:23], 2, line)
         taken = third.run([*line.split(), "--id", "2"])
         expect("a number that is taken", (1, True), (taken["status"], "choose another one with --id" in taken["err"]), 3)
@@ -180,6 +187,29 @@ def init(cluster):
             process.move(2)
             process.alive()
             expect("exit status", 0, process.finish()["status"], 1, process.command)
+
+
+def leave(cluster):
+    """Leave undoes a join and an init without losing a process, and the nodes can join again."""
+    first, second = cluster[1], cluster[2]
+    with unconfigured(cluster):
+        line = invitation(first)
+        second.shell(line + "; mkdir -p /mfs; mount -t mfs mfs /mfs; ls /mfs/1")
+        with first.start([probe("pipe")]) as guest, second.start([probe("pipe")]) as away:
+            for job, target in ((guest, 2), (away, 1)):
+                job.ready()
+                job.move(target)
+            with frozen(guest):
+                done = second.run(["openmosix", "leave", "--timeout", "1"])
+                expect(done["err"], (1, "2"), (done["status"], second.read(ADMIN + "mospe").strip()), 2)
+            for node in (second, first):
+                node.must(["openmosix", "leave"])
+                state = node.shell("cd %s; cat mospe block lstay; ls /etc/openmosix; findmnt -t mfs || :" % ADMIN)
+                expect("what remains", ["0"] * 3, state.split(), node.number)
+            for job in (guest, away):
+                job.alive()
+                expect("exit status", 0, job.finish()["status"], job.node.number, job.command)
+        expect("how it went", "joined node1; 2 nodes, ", second.shell(invitation(first))[:23], 2)
 
 
 def conflict(cluster):
@@ -404,6 +434,7 @@ def other(cluster):
 
 def register():
     """Accidents come last."""
+    single("member/leave", leave, 3, idle=True, slow=True)
     for name, run in (("gossip", gossip), ("quiet", quiet), ("join", join), ("init", init), ("conflict", conflict), ("closed", closed),
                       ("block", block), ("expel", expel), ("bring", bring), ("switches", switches),
                       ("split", split), ("crash", crash), ("other", other)):
