@@ -14,12 +14,12 @@ LIMIT = 6.0  # seconds for what takes one where KVM is worth having
 SLOW = ",erms=off,fsrm=off"
 
 
-def options(accel, without=()):
-    """QEMU's options for ACCEL, and processors that lack the features WITHOUT."""
+def options(accel, without=(), model=None):
+    """QEMU's options for ACCEL, and processors of a MODEL that lack the features WITHOUT."""
     lacks = "".join(",%s=off" % feature for feature in without)
     if accel == "kvm":
-        return ["-accel", "kvm", "-cpu", "host" + lacks]
-    return ["-accel", "tcg,thread=multi", "-cpu", "max" + SLOW + lacks]
+        return ["-accel", "kvm", "-cpu", (model or "host") + lacks]
+    return ["-accel", "tcg,thread=multi", "-cpu", (model or "max") + SLOW + lacks]
 
 
 def clock_argument(accel: str, cpuinfo: str) -> str:

@@ -136,6 +136,27 @@ def feature(text):
     return text
 
 
+def model(text: str) -> str:
+    """Parse a processor model of QEMU, optionally with features: Haswell or Westmere,+rdtscp."""
+    if not re.fullmatch(r"\w[\w.-]*(,[+-]?\w[\w.=-]*)*", text):
+        raise argparse.ArgumentTypeError("not a processor model such as Haswell or Westmere,+rdtscp: %s" % text)
+    return text
+
+
+def node_model(text: str) -> tuple[int, str]:
+    """Parse NODE=MODEL."""
+    node, _, name = text.partition("=")
+    return node_number(node), model(name)
+
+
+def node_parameters(text: str) -> tuple[int, str]:
+    """Parse NODE=PARAMETERS."""
+    node, _, parameters = text.partition("=")
+    if not parameters.strip():
+        raise argparse.ArgumentTypeError("not NODE=PARAMETERS, such as 2=openmosix.cpu=v3: %s" % text)
+    return node_number(node), parameters
+
+
 def mebibytes(text):
     """MEM: 2048, 2048M or 2G."""
     match = re.fullmatch(r"(\d+)([MmGg]?)(?:i?[Bb])?", text)
@@ -196,6 +217,10 @@ def parser():
                     help="show a directory of the host on all nodes, read-write (9p); may be repeated")
     up.add_argument("--quota", type=node_percent, action="append", default=[], metavar="NODE=PERCENT", dest="quotas",
                     help="a node runs only for this part of the time, from the start; may be repeated")
+    up.add_argument("--model", type=node_model, action="append", default=[], metavar="NODE=MODEL", dest="models",
+                    help="a node's processor model, by QEMU's name: 2=Haswell; may be repeated")
+    up.add_argument("--append", type=node_parameters, action="append", default=[], metavar="NODE=PARAMETERS",
+                    dest="appends", help="further kernel parameters of a node: 2=openmosix.cpu=v3; may be repeated")
     run = command("exec", "NODE", usage="omlab exec NODE [--user U] [--tty] -- CMD [ARG ...]")
     run.add_argument("--user", default="root", metavar="U", help="run as this user (default: root)")
     run.add_argument("--tty", "-t", action="store_true",
@@ -214,6 +239,9 @@ def parser():
     start.add_argument("--cpus", type=count(64), metavar="C", help="with so many CPUs (default: as for up)")
     start.add_argument("--without", type=feature, action="append", default=[], metavar="FEATURE",
                        help="whose CPUs lack a feature, by QEMU's name: avx2; may be repeated")
+    start.add_argument("--model", type=model, metavar="MODEL",
+                       help="with this processor model, by QEMU's name: Haswell (default: as for up)")
+    start.add_argument("--append", metavar="PARAMETERS", help="with these further kernel parameters (default: as for up)")
     start.add_argument("--kernel", type=os.path.realpath, metavar="BZIMAGE", help="with this kernel (default: as for up)")
     command("stall", "NODE").add_argument("seconds", type=count(LONGEST), metavar="SECONDS",
                                           help="from 1 to %d" % LONGEST)
@@ -239,6 +267,11 @@ def do_up(cluster, options):
     quotas = dict(options.quotas)
     if max(quotas, default=0) > options.nodes:
         raise place.Failure("a quota for node %d, and there are %d nodes" % (max(quotas), options.nodes))
+    for number, value in options.models + options.appends:
+        if number > options.nodes:
+            raise place.Failure("%s for node %d, and there are %d nodes" % (value, number, options.nodes))
+    appends = {number: " ".join(text for node, text in options.appends if node == number)
+               for number, _ in options.appends}
     # The kernel clears its LA57 flag briefly while it identifies the processor, and KASAN reports
     # an interrupt in that window as a wild access.
     if options.debug and options.page_levels == 5:
@@ -251,7 +284,7 @@ def do_up(cluster, options):
     cluster.up(lock, {
         "nodes": options.nodes, "cpus": options.cpus, "mem": options.mem, "accel": options.accel, "rate": options.rate,
         "debug": options.debug, "shares": options.shares, "quotas": quotas, "kernel": os.path.realpath(kernel),
-        "image": image, "page_levels": options.page_levels})
+        "image": image, "page_levels": options.page_levels, "models": dict(options.models), "appends": appends})
     return 0
 
 
@@ -295,7 +328,7 @@ def do_request(cluster, options):
 def do_start(cluster, options):
     """Power on."""
     cluster.connect().request("start", node=options.node, cpus=options.cpus, without=options.without,
-                              kernel=options.kernel)
+                              kernel=options.kernel, model=options.model, append=options.append)
     return 0
 
 

@@ -100,13 +100,14 @@ class Client:
         await assembly.up(cluster.nodes, cluster.nodes, config["debug"], self.say)
         self.reply()
 
-    async def do_start(self, node, cpus, without, kernel):
+    async def do_start(self, node, cpus, without, kernel, model, append):
         """Power a node on, with so many processors and this kernel, if that is said. They lack these features."""
         node = self.cluster.node(node)
         if node.state != "off":
             raise place.Failure("node %d is already on" % node.number)
         config = self.cluster.config
         node.cpus, node.without, node.kernel = cpus or config["cpus"], without, kernel or config["kernel"]
+        node.choose(model, append)
         await assembly.up(self.cluster.nodes, [node], self.cluster.config["debug"], self.say)
         self.reply()
 

@@ -31,6 +31,7 @@ class Node:
         self.network = network      # or a Switch
         self.cut = False
         self.cpus, self.without, self.kernel = config["cpus"], (), config["kernel"]
+        self.choose(None, None)
         self.quota = Quota(config.get("quotas", {}).get(str(number), 100))
         self.hello = None
         self.process = self.writer = self.receiver = None
@@ -38,6 +39,11 @@ class Node:
         self.last_session = 0
         self.clock_waiter = None
         self.clock_lock = asyncio.Lock()
+
+    def choose(self, model, append):
+        """Select the processor MODEL and the kernel parameters APPEND. None selects those of `up`."""
+        self.model = model or self.config.get("models", {}).get(str(self.number))
+        self.append = self.config.get("appends", {}).get(str(self.number), "") if append is None else append
 
     def command(self, channel, cable):
         """QEMU's command line, with the descriptor of its CHANNEL to the agent, and its end of the network's CABLE."""
@@ -47,8 +53,11 @@ class Node:
             append += accel.clock_argument(config["accel"], cpuinfo.read())
         if config["page_levels"] == 4:
             append += " no5lvl"
+        if self.append:
+            append += " " + self.append
         qemu = ["qemu-system-x86_64", "-name", "node%d" % self.number, "-nodefaults", "-no-user-config",
-                "-nographic", "-no-reboot", "-machine", "pc", *accel.options(config["accel"], self.without),
+                "-nographic", "-no-reboot", "-machine", "pc",
+                *accel.options(config["accel"], self.without, self.model),
                 "-smp", str(self.cpus), "-m", str(config["mem"]),
                 "-kernel", self.kernel, "-append", append,
                 "-device", "virtio-rng-pci",

@@ -42,13 +42,17 @@ class Lines(unittest.TestCase):
         self.assertEqual(parse("exec 1 --user user").user, "user")
         options = parse("start 2 --cpus 4 --without avx2 --without sse4.2")
         self.assertEqual((options.cpus, options.without), (4, ["avx2", "sse4.2"]))
+        options = parse("start 2 --model Westmere,+rdtscp --append openmosix.cpu=v2")
+        self.assertEqual((options.model, options.append), ("Westmere,+rdtscp", "openmosix.cpu=v2"))
+        options = parse("up --model 2=EPYC-Rome --append node1=openmosix.cpu=-pku")
+        self.assertEqual((options.models, options.appends), ([(2, "EPYC-Rome")], [(1, "openmosix.cpu=-pku")]))
         self.assertTrue(parse("status --json").json)
         self.assertEqual(parse("down").command, "down")
 
     def test_mistakes(self):
         for line in ("", "up --nodes 0", "up --nodes 65", "up --mem 64M", "up --accel xen", "up --rate fast", "up --rate 0bit",
                      "up --share /tmp", "up --share /no/such:/there", "up --share /tmp:there", "up --quota 2=4", "up --node 3",
-                     "start 1 --without a,b", "start 1 --cpus 0",
+                     "start 1 --without a,b", "start 1 --cpus 0", "up --model Haswell", "up --model 1=", "up --append 1",
                      "cut", "cut 0", "cut nodes", "quota 1", "quota 1 101", "push 1 here", "dance"):
             with self.subTest(line), contextlib.redirect_stderr(io.StringIO()), self.assertRaises(SystemExit) as end:
                 parse(line)
