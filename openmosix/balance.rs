@@ -19,6 +19,7 @@ mod delay;
 pub(crate) mod gain;
 pub(crate) mod gossip;
 pub(crate) mod in_flight;
+pub(crate) mod isa;
 pub(crate) mod load;
 pub(crate) mod local_node;
 pub(crate) mod mask;

@@ -14,6 +14,7 @@ mod config;
 mod events;
 pub(crate) mod gossip;
 mod instance;
+pub(crate) mod isa;
 mod join;
 pub(crate) mod map;
 pub(crate) mod node_info;

@@ -13,6 +13,7 @@
 //! pointer if it finds that flag under the lock.
 
 mod clone;
+mod isa;
 mod processes;
 pub(crate) mod task_entry;
 
@@ -38,7 +39,6 @@ use crate::{
         self,
         cpu::Regs,
         mm::AddressSpace,
-        signal,
         vfs::VfsPath, //
     }, //
 };
@@ -303,13 +303,7 @@ pub(crate) unsafe extern "C" fn __openmosix_force_sig(
         return false;
     };
     // SAFETY: By the safety requirements.
-    match unsafe { signal::unhandled(&*info, fatal) } {
-        Some(info) => {
-            guest.set_fault(info);
-            true
-        }
-        None => false,
-    }
+    guest.intercept_fault(unsafe { &*info }, fatal)
 }
 
 /// C: `__openmosix_stopped()`. After a stop; no locks held.

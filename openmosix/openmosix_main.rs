@@ -104,6 +104,7 @@ impl kernel::Module for OpenMosix {
 /// be enabled and all hooks stay off.
 fn start() -> Result {
     hooks::start();
+    cluster::isa::start();
     sys::guest::start()?;
     sys::fsnotify::start()?;
     sys::workqueue::start()?;

@@ -14,6 +14,7 @@ pub(crate) mod clock;
 pub(crate) mod error;
 pub(crate) mod freeze;
 pub(crate) mod group;
+mod isa;
 pub(crate) mod log;
 pub(crate) mod policy;
 mod queue;
@@ -26,11 +27,14 @@ pub(crate) mod target;
 pub(crate) mod thread;
 mod vfork;
 
-use crate::sys::{
-    mm::AddressSpace,
-    task::{
-        self,
-        Jiffy, //
+use crate::{
+    balance::isa::IsaNeeds,
+    sys::{
+        mm::AddressSpace,
+        task::{
+            self,
+            Jiffy, //
+        }, //
     }, //
 };
 use freeze::FreezeState;
@@ -82,6 +86,7 @@ struct Inner {
     migrations: u64,
     epoch: u32,
     placing: Placing,
+    needs: IsaNeeds,
 }
 
 /// See the module documentation.

@@ -23,6 +23,7 @@
 #include <linux/namei.h>
 #include <linux/net.h>
 #include <linux/openmosix_checkpoint.h>
+#include <linux/openmosix_cpu.h>
 #include <linux/openmosix_files.h>
 #include <linux/openmosix_huge.h>
 #include <linux/openmosix_mm.h>
@@ -503,7 +504,6 @@ struct openmosix_trap {
 
 size_t openmosix_xstate_size(void);
 u64 openmosix_xfeatures(void);
-u64 openmosix_cpu_features(void);
 void openmosix_kind(u8 *out);
 int openmosix_cpu_get(void *gp, void *xstate, size_t len);
 bool openmosix_user_bases(const void *gp);

@@ -509,7 +509,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     ) -> Option<Bid> {
         let node = slot.vector.node;
         let place = slot.place(now_ms, survey.doubt());
-        let allowed = process.rules.mask.is_none_or(|mask| mask.allows(node));
+        let (home, target) = (&self.own.platform.isa, &slot.vector.platform.isa);
+        let allowed = process.rules.mask.is_none_or(|mask| mask.allows(node))
+            && process.rules.needs.allows(home, node.get(), target);
         let share = process.usage.share / 10;
         let full = !admission::takes(slot.vector.processors, slot.sent) || slot.keeps_out(share);
         if node == process.at || !allowed || full || !place.memory.has_room(process.resident) {

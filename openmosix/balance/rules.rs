@@ -2,7 +2,10 @@
 
 //! The will of users and of the administrator: locks and masks of processes, limits of nodes.
 
-use super::load::Processors;
+use super::{
+    isa::IsaNeeds,
+    load::Processors, //
+};
 use crate::wire::id::NodeId;
 
 /// Guests for each processor, at most, if the administrator does not say.
@@ -69,6 +72,8 @@ pub(crate) struct RulesView<'a> {
     pub(crate) kind: JobKind,
     /// Where it may go, if not everywhere.
     pub(crate) mask: Option<Mask<'a>>,
+    /// The processor features that it needs.
+    pub(crate) needs: IsaNeeds,
 }
 
 /// Which processes a limit counts (`/proc/hpc/admin/llimitmode`).

@@ -2,6 +2,11 @@
 
 //! The knowledge that one node has of another: who it is, how it stands with it, and what it said about itself.
 
+use super::isa::{
+    features::FeatureSet,
+    Isa,
+    IsaConflict, //
+};
 use super::load::{
     NodeMemory,
     Processors, //
@@ -13,6 +18,7 @@ use super::rules::{
 use crate::wire::{
     gossip,
     id::NodeId,
+    prepare::Reason,
     Malformed, //
 };
 
@@ -150,16 +156,48 @@ impl Edition {
     }
 }
 
-/// The properties that two nodes have to share to exchange processes, as hashes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Platform {
-    /// Of the kernel: the format of images and calls, and the vDSO.
-    pub(crate) kernel: u32,
-    /// Of the processor: its instructions and registers.
-    pub(crate) processor: u32,
+impl From<Isa> for gossip::IsaRecord {
+    fn from(isa: Isa) -> Self {
+        Self {
+            has: isa.has.0,
+            hidden: isa.hidden.0,
+            avx512_offset: isa.avx512_offset,
+            pkru_offset: isa.pkru_offset,
+        }
+    }
 }
 
-/// Whether two nodes can exchange processes, or what differs.
+impl From<gossip::IsaRecord> for Isa {
+    fn from(record: gossip::IsaRecord) -> Self {
+        Self {
+            has: FeatureSet(record.has),
+            hidden: FeatureSet(record.hidden),
+            avx512_offset: record.avx512_offset,
+            pkru_offset: record.pkru_offset,
+        }
+    }
+}
+
+impl From<IsaConflict> for Reason {
+    fn from(conflict: IsaConflict) -> Self {
+        match conflict {
+            IsaConflict::TargetLacks(_) => Self::Processor,
+            IsaConflict::HomeLacks(_) => Self::HomeProcessor,
+            IsaConflict::Layout => Self::Layout,
+        }
+    }
+}
+
+/// The properties of a node that decide with which nodes it can exchange processes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Platform {
+    /// A hash of the kernel: the format of images and calls, and the vDSO.
+    pub(crate) kernel: u32,
+    /// The instructions and registers of the processor.
+    pub(crate) isa: Isa,
+}
+
+/// Whether the processes of one node can run on another, or what prevents that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fit {
     /// They can.
@@ -171,11 +209,11 @@ pub(crate) enum Fit {
 }
 
 impl Platform {
-    /// Whether processes can go from one to the other.
+    /// Returns whether a program that has just started on this platform can run on `other`.
     pub(crate) fn fit(self, other: Self) -> Fit {
         if self.kernel != other.kernel {
             Fit::Kernel
-        } else if self.processor != other.processor {
+        } else if self.isa.check_new(&other.isa).is_err() {
             Fit::Processor
         } else {
             Fit::Yes
@@ -249,7 +287,7 @@ impl Vector {
             most_guests: self.limits.guests,
             running_guests: self.running_guests,
             kernel: self.platform.kernel,
-            processor: self.platform.processor,
+            isa: self.platform.isa.into(),
         }
     }
 }
@@ -294,7 +332,7 @@ impl Told {
             },
             platform: Platform {
                 kernel: wire.kernel,
-                processor: wire.processor,
+                isa: wire.isa.into(),
             },
         };
         Ok(Self {

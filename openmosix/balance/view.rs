@@ -15,6 +15,7 @@ use super::load::{
 use super::{
     at_exec::ExecSlots,
     in_flight::Promises,
+    isa::Isa,
     rules::LoadLimits,
     vector::{
         Edition,
@@ -100,7 +101,7 @@ impl Member {
             limits: LoadLimits::NONE,
             platform: Platform {
                 kernel: 0,
-                processor: 0,
+                isa: Isa::NONE,
             },
         },
         born_ms: 0,

@@ -149,6 +149,7 @@ pub(super) fn receive_image(
     channel: &Channel,
 ) -> Result {
     process.set_held(true);
+    process.assume_all_features();
     // These addresses are about to be unmapped.
     task::set_registrations(&Registrations::default());
     // The new threads inherit this mask, so no handler runs before their registers are complete.

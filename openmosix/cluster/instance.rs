@@ -6,6 +6,7 @@
 
 use super::{
     config,
+    isa,
     map::MAX_NODES,
     settings::Settings,
     speed, //
@@ -31,7 +32,6 @@ use crate::{
         view::Member, //
     },
     sys::{
-        cpu,
         crypto,
         machine::{
             self,
@@ -162,17 +162,10 @@ pub(super) fn unheard(id: NodeId, ip: Ip) -> Vector {
 
 /// Returns what another node has to share to exchange processes with this one.
 fn platform() -> Platform {
-    /// The prime of the hash FNV.
-    const PRIME: u64 = 0x0100_0000_01b3;
-
     let [a, b, c, d, ..] = machine::kind();
-    let seen = [cpu::features(), cpu::xfeatures(), cpu::xstate_size() as u64];
-    let hash = seen.iter().fold(0, |hash: u64, part| {
-        (hash ^ part).wrapping_mul(PRIME).rotate_left(32)
-    });
     Platform {
         kernel: u32::from_le_bytes([a, b, c, d]),
-        processor: hash as u32,
+        isa: *isa::own(),
     }
 }
 

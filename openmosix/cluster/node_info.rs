@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     balance::{
+        isa::Isa,
         rules::LoadLimits,
         vector::{
             Edition,
@@ -108,7 +109,7 @@ impl NodeInfo {
         self.vector.guests
     }
 
-    /// Whether this node can exchange processes with it, or what differs.
+    /// Whether the processes of this node can run there, or what prevents that.
     pub(crate) fn fits(&self) -> &'static str {
         match self.fit {
             _ if self.vector.edition == Edition::NONE => "unknown",
@@ -116,6 +117,11 @@ impl NodeInfo {
             Fit::Kernel => "kernel",
             Fit::Processor => "processor",
         }
+    }
+
+    /// Returns its instruction set, unless it has not reported yet.
+    pub(crate) fn isa(&self) -> Option<&Isa> {
+        (self.vector.edition != Edition::NONE).then_some(&self.vector.platform.isa)
     }
 
     /// Returns the limits that its administrator has set.

@@ -96,6 +96,9 @@ impl QuiescedThread {
             // If the return fails, so does the call that the guest was about to make.
             deputy.end_hold();
         }
+        if quiesced.why == Reason::Processor as u64 {
+            process.bar(deputy.node());
+        }
         let mut restarts_at_home = false;
         let image = ReturnedThread::receive(deputy, |frame| {
             let is_alone = process.is_alone() && !deputy.is_vfork_child();

@@ -95,12 +95,16 @@ impl GuestThread {
         }
         let fault = self.fault.lock().take();
         if fault.is_some() {
-            return self.leave_for_fault(fault);
+            return self.leave_for_fault(Reason::Failed, fault);
         }
         let entry = self.state();
         if entry.pending.home_shmem_fault {
             self.update(|state| state.pending.home_shmem_fault = false);
-            return self.leave_for_fault(None);
+            return self.leave_for_fault(Reason::Failed, None);
+        }
+        if entry.pending.invalid_opcode {
+            self.update(|state| state.pending.invalid_opcode = false);
+            return self.leave_for_fault(Reason::Processor, None);
         }
         if let Some(mut handler @ VdsoHandler { frame: None, .. }) = entry.vdso.handler {
             // The handler is about to start, so the stack pointer is at its frame.
@@ -184,9 +188,9 @@ impl GuestThread {
 
     /// Returns home because of a fault, or to access home-resident memory. The thread cannot
     /// continue here, so the return is retried while home is out of memory.
-    fn leave_for_fault(&self, fault: Option<[u8; signal::INFO]>) -> Result {
+    fn leave_for_fault(&self, why: Reason, fault: Option<[u8; signal::INFO]>) -> Result {
         retry::on_enomem(Deadline::ms(FAULT_MS), || {
-            self.leave(Reason::Failed, fault)?;
+            self.leave(why, fault)?;
             self.state().exiting.then_some(()).ok_or(ENOMEM)
         })
     }

@@ -49,6 +49,8 @@ pub(super) struct PendingWork {
     pub(super) report_mask: bool,
     /// The program has faulted on [home-resident memory](super::shmem).
     pub(super) home_shmem_fault: bool,
+    /// The program has executed an instruction that this processor lacks.
+    pub(super) invalid_opcode: bool,
 }
 
 /// The deferral of signals and recalls while the program is inside a vDSO function.

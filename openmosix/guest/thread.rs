@@ -17,12 +17,16 @@ use crate::{
         thread::ThreadState,
         Process, //
     },
-    sys::signal,
+    sys::{
+        cpu,
+        signal, //
+    },
     wire::pages::FileRef, //
 };
 use core::num::NonZeroI64;
 use kernel::{
     alloc::KVVec,
+    bindings,
     new_mutex,
     new_spinlock,
     prelude::*,
@@ -115,10 +119,19 @@ impl GuestThread {
         change(&mut self.state.lock())
     }
 
-    /// Records a fault for home to act on. Does not sleep.
-    pub(crate) fn set_fault(&self, info: [u8; signal::INFO]) {
-        *self.fault.lock() = Some(info);
+    /// Takes over a signal that is being forced on the task, and returns true, if home must act on
+    /// it. With `fatal`, handlers are bypassed. Does not sleep.
+    pub(crate) fn intercept_fault(&self, info: &bindings::kernel_siginfo, fatal: bool) -> bool {
+        if cpu::is_missing_opcode(info) {
+            // The handler must not run either: at home the program would not have faulted.
+            self.update(|state| state.pending.invalid_opcode = true);
+        } else if let Some(info) = signal::unhandled(info, fatal) {
+            *self.fault.lock() = Some(info);
+        } else {
+            return false;
+        }
         crate::sys::task::raise_resume();
+        true
     }
 
     /// Sets the results of `gettid()` and `getpid()`; 0 if only home knows the value.

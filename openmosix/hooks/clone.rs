@@ -7,6 +7,7 @@ use super::{
     join, //
 };
 use crate::{
+    balance::isa::IsaNeeds,
     deputy,
     guest::thread::GuestThread,
     migrate::task_state::{
@@ -56,11 +57,12 @@ fn link_vfork_child(child: &Task, state: &TaskState, parent: &TaskState) {
     }
 }
 
-/// Makes a child inherit the placement rules, the node and the family of its parent.
+/// Makes a child inherit the placement rules, the needs, the node and the family of its parent.
 pub(super) fn inherit(child: &Task, creator: &TaskState, is_away: bool) -> Result {
     let parent = creator.process();
     let rules = parent.rules().inherited();
-    if rules.is_default() && !is_away && parent.family().is_none() {
+    let needs = parent.needs();
+    if rules.is_default() && needs == IsaNeeds::default() && !is_away && parent.family().is_none() {
         return Ok(());
     }
     let state = find_or_make(child)?;
@@ -69,6 +71,7 @@ pub(super) fn inherit(child: &Task, creator: &TaskState, is_away: bool) -> Resul
             .process()
             .set_rules(|current| core::mem::replace(current, rules)),
     );
+    state.process().set_needs(needs);
     let mm = AddressSpace::of(child).ok_or(ESRCH)?;
     if is_away {
         deputy::table::add_child(&mm, child)?;

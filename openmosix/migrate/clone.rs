@@ -158,7 +158,8 @@ pub(super) fn connect_to_deputy(
             let token = child.token();
             guest.threads().ended();
             guest.release(true);
-            stream.send(0, &Ready { token })?;
+            let isa = (*cluster::isa::own()).into();
+            stream.send(0, &Ready { token, isa })?;
             thread
         }
         None => {

@@ -89,6 +89,7 @@ impl Transfer {
         claim: &Claim,
     ) -> Result<Self, MigrationError> {
         fault_inject::hit(Point::DepartCopy)?;
+        group.process().enter_isa(target.node, &target.isa)?;
         let parts = group.take_parts()?;
         let streams = target.call_streams(&parts)?;
         let limits = sys::task::resource_limits();

@@ -52,6 +52,8 @@ pub(crate) enum MigrationError {
     Recalled,
     /// The balancer's request has been withdrawn.
     Withdrawn,
+    /// The program has executed an invalid opcode on the target, or on two other nodes.
+    InvalidOpcode,
 }
 
 impl MigrationError {
@@ -93,6 +95,7 @@ impl MigrationError {
             Self::Late => "the process is stopped, or busy",
             Self::Recalled => "the process was recalled",
             Self::Withdrawn => "withdrawn",
+            Self::InvalidOpcode => "invalid opcode away from home",
         }
     }
 }

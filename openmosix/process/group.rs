@@ -202,6 +202,11 @@ impl<'a> MigrationGroup<'a> {
             .choose_destination(vote)
     }
 
+    /// Returns the process.
+    pub(crate) fn process(&self) -> &Process {
+        self.process
+    }
+
     /// Returns the family, if there is one.
     pub(crate) fn family(&self) -> Option<&Family> {
         self.family.as_ref().map(FamilyMove::family)

@@ -18,7 +18,10 @@ use super::{
     Process, //
 };
 use crate::{
-    balance::load::metric::PROCESS,
+    balance::{
+        isa::Isa,
+        load::metric::PROCESS, //
+    },
     cluster,
     fault_inject::{
         self,
@@ -34,7 +37,6 @@ use crate::{
     },
     sys::{
         self,
-        cpu,
         machine, //
     },
     wire::{
@@ -65,6 +67,8 @@ pub(crate) type Token = [u8; 16];
 pub(crate) struct Target {
     /// The node.
     pub(crate) node: NodeId,
+    /// The instruction set of the node.
+    pub(crate) isa: Isa,
     /// The stream that carries the image, and then becomes the call stream of thread `leader`.
     pub(crate) stream: Stream,
     /// The id of the thread that becomes the first task of the guest.
@@ -92,14 +96,18 @@ impl Target {
         if !cluster::is_up(to) {
             return Err(MigrationError::NodeDown);
         }
+        if process.needs().bars(to.get()) {
+            return Err(MigrationError::InvalidOpcode);
+        }
         fault_inject::hit(Point::DepartPrepare)?;
         let connection = Connection::dial(to, Purpose::Process, limits::DIAL_MS)?;
         let stream = Stream::new(connection, timer.record().epoch);
         let clocks = clock::of(&stream)?;
-        let (token, leader) = prepare(process, &stream, resident)?;
+        let (prepare::Ready { token, isa }, leader) = prepare(process, &stream, resident)?;
         let threads = join_threads(process, &stream, token, leader)?;
         Ok(Self {
             node: to,
+            isa: isa.into(),
             stream,
             leader,
             ahead: clocks.ahead,
@@ -217,12 +225,12 @@ fn dial(to: NodeId) -> Result<Arc<Connection>> {
     Connection::dial(to, Purpose::Pages, limits::DIAL_MS)
 }
 
-/// Sends `Prepare`. Returns the target's token, and the id of the thread that it expects first.
+/// Sends `Prepare`. Returns the target's reply, and the id of the thread that it expects first.
 fn prepare(
     process: &Process,
     stream: &Stream,
     resident: u64,
-) -> Result<(Token, u32), MigrationError> {
+) -> Result<(prepare::Ready, u32), MigrationError> {
     let (leader, offer) = (process.leader(), process.offer());
     // The balancer's offer for one member covers the whole family.
     let family = process.family();
@@ -235,9 +243,8 @@ fn prepare(
     let (namespace, id) = sys::task::id(&leader);
     let message = prepare::Prepare {
         kernel: machine::kind(),
-        cpu: cpu::features(),
-        xfeatures: cpu::xfeatures(),
-        xstate: u32::try_from(cpu::xstate_size()).unwrap_or(0),
+        isa: (*cluster::isa::own()).into(),
+        required: process.needs().required(cluster::isa::own()).0,
         home: cluster::id_self().ok_or(MigrationError::Disabled)?.get(),
         flags: offer.map_or(prepare::Prepare::ORDERED, |_| 0),
         pid: u32::try_from(leader.pid()).unwrap_or(0),
@@ -253,7 +260,7 @@ fn prepare(
     stream.send(0, &message)?;
     let frame = stream.recv(Wait::Killable, Deadline::ms(limits::ANSWER_MS))?;
     match frame.kind() {
-        Kind::Ready => Ok((frame.read::<prepare::Ready>()?.token, id)),
+        Kind::Ready => Ok((frame.read()?, id)),
         _ => Err(MigrationError::from_peer(
             frame.read::<prepare::Refused<'_>>()?.reason,
         )),

@@ -47,6 +47,11 @@ const FILES: &[ProcFile<()>] = &[
     // The id of this node; writing 0 switches openMosix off.
     ProcFile::new(c"mospe", Show::Number(id)).writable(switch_off),
     ProcFile::new(c"version", Show::Text(show_version)),
+    // The instruction set of this node, also while openMosix is off.
+    ProcFile::new(
+        c"processor",
+        Show::Text(|(), to| super::nodes::show_isa(cluster::isa::own(), to)),
+    ),
     // How many strangers were refused, and why.
     ProcFile::new(c"refused", Show::Text(show_refused)),
     // The cost of balancing since boot.

@@ -3,6 +3,7 @@
 //! `/proc/hpc/nodes/N`: the facts that this node knows of each node.
 
 use crate::{
+    balance::isa::Isa,
     cluster::{
         self,
         node_info::NodeInfo, //
@@ -17,6 +18,7 @@ use crate::{
 };
 use kernel::{
     prelude::*,
+    seq_file::SeqFile,
     seq_print, //
 };
 
@@ -97,7 +99,26 @@ const FACTS: &[ProcFile<NodeId>] = &[
             Ok(())
         }),
     ),
+    // The instruction set; empty until the node has reported.
+    ProcFile::new(
+        c"processor",
+        Show::Text(|node, to| info(node)?.isa().map_or(Ok(()), |isa| show_isa(isa, to))),
+    ),
 ];
+
+/// Shows an instruction set as `key: value` lines.
+pub(super) fn show_isa(isa: &Isa, to: &SeqFile) -> Result {
+    for (key, features) in [("features", isa.has), ("hidden", isa.hidden)] {
+        seq_print!(to, "{}:", key);
+        for name in features.names() {
+            seq_print!(to, " {}", name);
+        }
+        seq_print!(to, "\n");
+    }
+    seq_print!(to, "avx512_offset: {}\n", isa.avx512_offset);
+    seq_print!(to, "pkru_offset: {}\n", isa.pkru_offset);
+    Ok(())
+}
 
 fn info(node: &NodeId) -> Result<NodeInfo> {
     NodeInfo::new(*node).ok_or(ENODEV)

@@ -94,8 +94,13 @@ safe_calls! {
 
     /// Returns whether the current task can make this call from its resume hook.
     is_nestable = openmosix_is_nestable(nr: u32) -> bool;
-    /// Returns a hash of the CPU's instruction set.
-    features = openmosix_cpu_features() -> u64;
+}
+
+/// Returns whether a signal that is being forced on the current task reports an instruction that
+/// another processor may execute.
+pub(crate) fn is_missing_opcode(info: &bindings::kernel_siginfo) -> bool {
+    // SAFETY: `info` is valid, and the function tolerates any address in it.
+    unsafe { bindings::openmosix_is_missing_opcode(info) }
 }
 
 /// Reads the registers of the current task.

@@ -4,6 +4,10 @@
 
 use kernel::{
     bindings,
+    error::{
+        to_result,
+        Result, //
+    },
     page::PAGE_SIZE,
     time::NSEC_PER_MSEC, //
 };
@@ -89,4 +93,26 @@ pub(crate) fn kind() -> [u8; 32] {
     // SAFETY: `hash` is room for a SHA-256.
     unsafe { bindings::openmosix_kind(hash.as_mut_ptr()) };
     hash
+}
+
+/// Returns EAX, EBX, ECX and EDX of `CPUID`, including the features that programs do not see.
+pub(crate) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
+    let mut out = [0; 4];
+    // SAFETY: `out` has room for the four registers.
+    unsafe { bindings::openmosix_cpuid(leaf, subleaf, out.as_mut_ptr()) };
+    out
+}
+
+/// Returns the value of the kernel parameter `openmosix.cpu=`, or an empty string.
+pub(crate) fn cpu_parameter() -> &'static str {
+    // SAFETY: The string is terminated and static. Only the parser of early parameters writes it,
+    // and no reference outlives that parser's call into Rust.
+    let value = unsafe { core::ffi::CStr::from_ptr(bindings::openmosix_cpu_parameter().cast()) };
+    value.to_str().unwrap_or("(not UTF-8)")
+}
+
+/// Makes the kernel answer `CPUID` for all programs. Called once, during initialization.
+pub(crate) fn trap_cpuid() -> Result {
+    // SAFETY: The initcall of openMosix may sleep, and runs before read-only data is protected.
+    to_result(unsafe { bindings::openmosix_trap_cpuid() })
 }

@@ -92,7 +92,7 @@ kinds! {
     /// Asks the target to admit a process.
     Prepare = 0x0010, max 256;
     /// The target admits the process.
-    Ready = 0x0011, max 16;
+    Ready = 0x0011, max 44;
     /// The target refuses the process.
     Refused = 0x0012, max 2 + TEXT;
     /// Binds a page stream, or a thread's call stream, to its process.

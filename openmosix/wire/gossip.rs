@@ -12,6 +12,20 @@ use super::codec::{
 pub(crate) const VECTORS: usize = 16;
 
 record! {
+    /// The instruction set of a node: see `balance/isa.rs`.
+    pub(crate) struct IsaRecord {
+        /// The features that programs can execute, one bit each.
+        has: [u8; 12],
+        /// The features that `CPUID` does not report to programs.
+        hidden: [u8; 12],
+        /// The offset of the AVX-512 state in the XSAVE area, or 0.
+        avx512_offset: u16,
+        /// The offset of the protection key register, or 0.
+        pkru_offset: u16,
+    }
+}
+
+record! {
     /// A node, as somebody knows it.
     pub(crate) struct VectorRecord {
         /// Its id.
@@ -56,14 +70,14 @@ record! {
         running_guests: u32,
         /// Nodes exchange processes if this is the same: a hash of what their kernels have to share.
         kernel: u32,
-        /// And this: one of what programs see of their processors.
-        processor: u32,
+        /// The instruction set of its processors.
+        isa: IsaRecord,
     }
 }
 
 impl VectorRecord {
     /// Its bytes.
-    pub(crate) const SIZE: usize = 88;
+    pub(crate) const SIZE: usize = 112;
 
     /// It lives.
     pub(crate) const ALIVE: u16 = 0;

@@ -53,6 +53,7 @@ message! {
     /// The thread has stopped to leave its node, and its image follows. Guest to home.
     pub(crate) struct Quiesced {
         /// A [`Reason`](super::prepare::Reason). Only `Asked` allows a relay to another node.
+        /// `Processor` reports an invalid opcode, which the thread repeats at home.
         why: u64,
         /// The guest's total CPU time.
         cpu_ns: u64,

@@ -19,7 +19,10 @@
 //! Either side may send `Abort` until the source has sent `Commit`. A guest that leaves its node
 //! sends `Abort` in place of the rest of its image.
 
-use super::codec::message;
+use super::{
+    codec::message,
+    gossip::IsaRecord, //
+};
 
 /// The maximum length of a reason's text in bytes.
 pub(crate) const TEXT: usize = 64;
@@ -86,6 +89,10 @@ reasons! {
     Crowded = 15, "more to do than was believed";
     /// All guests have to leave the node.
     Expel = 16, "guests are expelled";
+    /// The target would report a feature that home lacks, so the process could not return.
+    HomeProcessor = 17, "home's processor lacks a feature";
+    /// The nodes store the extended registers at different offsets.
+    Layout = 18, "different register layout";
 }
 
 message! {
@@ -93,12 +100,10 @@ message! {
     pub(crate) struct Prepare {
         /// A hash that is equal for all kernels that can exchange processes.
         kernel: [u8; 32],
-        /// The CPU features that user programs can see and use.
-        cpu: u64,
-        /// User features of xsave.
-        xfeatures: u64,
-        /// Bytes of a full xsave area.
-        xstate: u32,
+        /// The instruction set of the home node.
+        isa: IsaRecord,
+        /// The features that the process requires of the target.
+        required: [u8; 12],
         /// The home node of the process.
         home: u16,
         /// A set of `Prepare::…` bits.
@@ -141,6 +146,8 @@ message! {
     pub(crate) struct Ready {
         /// The secret with which home opens the page stream of this process.
         token: [u8; 16],
+        /// The instruction set of the target.
+        isa: IsaRecord,
     }
 
     /// The target refuses the process.

@@ -52,6 +52,12 @@ static const struct user_regset *regset(unsigned int note)
 	return NULL;
 }
 
+/* Without XSAVE, the extended state is the FXSAVE area. */
+static const struct user_regset *extended_regset(void)
+{
+	return regset(cpu_feature_enabled(X86_FEATURE_XSAVE) ? NT_X86_XSTATE : NT_PRFPREG);
+}
+
 /**
  * openmosix_xstate_size - get the size in bytes of the extended state in user format
  */
@@ -77,7 +83,7 @@ u64 openmosix_xfeatures(void)
 int openmosix_cpu_get(void *gp, void *xstate, size_t len)
 {
 	const struct user_regset *general = regset(NT_PRSTATUS);
-	const struct user_regset *extended = regset(NT_X86_XSTATE);
+	const struct user_regset *extended = extended_regset();
 	int ret;
 
 	if (!general || !extended || len != openmosix_xstate_size())
@@ -155,7 +161,7 @@ int openmosix_cpu_set(const void *gp, const void *xstate, size_t len)
 	struct cpu_install job = {
 		.task = current,
 		.general = regset(NT_PRSTATUS),
-		.extended = regset(NT_X86_XSTATE),
+		.extended = extended_regset(),
 		.gp = gp,
 		.xstate = xstate,
 		.len = len,

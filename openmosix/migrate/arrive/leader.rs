@@ -12,6 +12,10 @@ use crate::{
             NoRoom,
             Offer, //
         },
+        isa::{
+            features::FeatureSet,
+            Isa, //
+        },
         load::metric::PROCESS, //
     },
     cluster,
@@ -64,7 +68,6 @@ use crate::{
     },
     sys::{
         self,
-        cpu,
         machine,
         mm::AddressSpace,
         task::PriorityBoost,
@@ -277,7 +280,8 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
     trace::guest(from.get(), prepare.pid, trace::GuestEvent::Accepted, why);
     let holder = Arc::new(IdHolder::new(from, prepare.namespace)?, GFP_KERNEL)?;
     let arriving = Arriving::begin(&holder, prepare.id, &stream)?;
-    stream.send(first.seq(), &prepare::Ready { token })?;
+    let isa = (*cluster::isa::own()).into();
+    stream.send(first.seq(), &prepare::Ready { token, isa })?;
     let starter = STARTER.as_ref().ok_or(ENODEV)?;
     starter(Arrival {
         stream,
@@ -303,14 +307,8 @@ fn check(prepare: &prepare::Prepare, from: NodeId) -> Result<(), prepare::Reason
     if prepare.kernel != machine::kind() {
         return Err(prepare::Reason::Kernel);
     }
-    let xstate = u32::try_from(cpu::xstate_size()).unwrap_or(0);
-    if prepare.cpu != cpu::features()
-        || prepare.xfeatures != cpu::xfeatures()
-        || prepare.xstate != xstate
-    {
-        return Err(prepare::Reason::Processor);
-    }
-    Ok(())
+    let required = FeatureSet(prepare.required);
+    Ok(Isa::from(prepare.isa).check(required, cluster::isa::own())?)
 }
 
 /// Turns the current task, which is new, into a guest. On success it enters user mode next.

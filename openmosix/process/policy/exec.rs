@@ -4,6 +4,7 @@
 
 use super::placing::Snapshot;
 use crate::{
+    balance::isa::IsaNeeds,
     cluster,
     process::{
         log,
@@ -20,6 +21,7 @@ impl Process {
     /// requests may no longer control it.
     pub(crate) fn exec(&self, gains_privileges: bool) {
         self.inner.lock().placing.rules.character.exec();
+        self.set_needs(IsaNeeds::default());
         self.free_slot();
         if gains_privileges {
             self.revoke_requests();

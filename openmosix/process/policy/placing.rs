@@ -24,6 +24,7 @@ use crate::{
             Decision,
             Why, //
         },
+        isa::IsaNeeds,
         load::process::{
             Decay,
             Rates, //
@@ -220,6 +221,7 @@ pub(crate) struct Snapshot {
     usage: Rates,
     resident: u64,
     rules: Rules,
+    needs: IsaNeeds,
     ordered: bool,
     /// The process has a stay reason, or is stopped.
     pub(crate) stays: bool,
@@ -261,6 +263,7 @@ impl Snapshot {
         self.resident = self.resident.saturating_add(other.resident);
         self.settled_ms = self.settled_ms.min(other.settled_ms);
         self.pushed = self.pushed.or(other.pushed);
+        self.needs.add(&other.needs);
         self.ordered |= other.ordered;
         self.stays |= other.stays;
         self.privileged |= other.privileged;
@@ -286,7 +289,7 @@ impl Snapshot {
             loses: self.loses,
             usage: self.usage,
             resident: self.resident,
-            rules: self.rules.view(self.ordered, self.stays),
+            rules: self.rules.view(self.ordered, self.stays, self.needs),
             pushed: self.pushed,
         }
     }
@@ -405,7 +408,7 @@ impl Process {
         let mut inner = self.inner.lock();
         let next = inner.requests.next();
         let is_migrating = next.is_some_and(|it| !it.at_exec) || inner.requests.active.is_some();
-        let node = NodeId::new(inner.node);
+        let (node, needs) = (NodeId::new(inner.node), inner.needs);
         let placing = &mut inner.placing;
         let (resident, running) = match node {
             None => (uses.resident, uses.running),
@@ -441,6 +444,7 @@ impl Process {
             },
             resident,
             rules: placing.rules.clone(),
+            needs,
             ordered: placing.ordered,
             stays,
             privileged: uses.privileged,

@@ -4,6 +4,7 @@
 //! Children inherit both, unless the owner disables inheritance of the profile.
 
 use crate::balance::{
+    isa::IsaNeeds,
     load::process::Decay,
     rules::{
         self,
@@ -139,11 +140,12 @@ impl Rules {
     }
 
     /// Returns the rules as the balancer sees them.
-    pub(crate) fn view(&self, ordered: bool, stays: bool) -> rules::RulesView<'_> {
+    pub(crate) fn view(&self, ordered: bool, stays: bool, needs: IsaNeeds) -> rules::RulesView<'_> {
         rules::RulesView {
             locked: self.locked,
             ordered,
             stays,
+            needs,
             kind: self.character.kind,
             mask: self.filter.then(|| Mask {
                 policy: self.policy,

@@ -59,7 +59,7 @@ class Arrival:
         elif kind == "Prepare":
             self.prepare = payload
             self.forger.waiting[self.token] = self
-            self.lane.send("Ready", self.token, seq)
+            self.lane.send("Ready", self.token + payload[32:60], seq)
         elif kind == "Commit":
             self.lane.send("Committed")
         elif kind == "Pause":
@@ -146,7 +146,7 @@ class Forger:
     def __init__(self, me, seed, others):
         self.me, self.rng, self.others = me, random.Random(seed), others
         self.lies, self.arrivals, self.waiting = [], queue.Queue(), {}
-        self.life, self.version, self.platform = int(time.time()), 0, bytes(8)
+        self.life, self.version, self.platform = int(time.time()), 0, bytes(32)
         self.greeted = {node: threading.Event() for node in others}
         self.links = {}
         self.faults, self.seen, self.refused, self.model = [], {}, set(), None
@@ -177,7 +177,7 @@ class Forger:
                         lane.send("Pong", b"", seq)
                     elif kind == "Gossip":
                         # Processes come if kernel and processor are like theirs.
-                        self.platform = payload[88:96]
+                        self.platform = payload[88:120]
                         if payload[0] & ASK:
                             lane.send("Gossip", self.gossip(own))
                     self.greeted[node].set()

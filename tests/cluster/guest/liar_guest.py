@@ -22,8 +22,8 @@ def clocks(guest, _payload, seq):
 
 def ready(guest, _payload, seq):
     """Neither ready nor refused."""
-    kind, payload = guest.rng.choice((("Refused", b"\xff" * 66), ("Refused", b""), ("Ready", bytes(15)),
-                                      ("Ready", bytes(17)), ("Installed", bytes(8)), (0xffff, b"")))
+    kind, payload = guest.rng.choice((("Refused", b"\xff" * 66), ("Refused", b""), ("Ready", bytes(43)),
+                                      ("Ready", bytes(45)), ("Installed", bytes(8)), (0xffff, b"")))
     guest.lane.send(kind, payload, seq)
 
 

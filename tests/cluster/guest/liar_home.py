@@ -11,7 +11,7 @@ from images import CODE, DATA, HOLE, KERNEL, MAPPED, ODD, PAGE, SHARE, STACK_END
 from wire import PAGES, PROCESS, Over, dial
 
 NODE = 2
-PREPARE = "<32sQQIHHIIQIIi16sQI"
+PREPARE = "<32s28s12sHHIIQIIi16sQI"
 NR_READ, NR_MMAP, NR_MPROTECT, NR_MUNMAP, NR_BRK, NR_SIGACTION, NR_SIGMASK = 0, 9, 10, 11, 12, 13, 14
 NR_MREMAP, NR_NANOSLEEP, NR_GETPID, NR_CHDIR = 25, 35, 39, 80
 NR_OPEN, NR_CLOSE, NR_STAT, NR_FSTAT, NR_LSEEK, NR_PREAD, NR_ACCESS, NR_GETDENTS = 2, 3, 4, 5, 8, 17, 21, 217
@@ -66,12 +66,13 @@ class Guest:
         epoch = forger.rng.randrange(1 << 32) if epoch is None else epoch
         self.lane, self.pages = dial(self.address, forger.me, PROCESS, epoch), None
         prepare = list(struct.unpack(PREPARE, model.prepare))
-        prepare[4], prepare[7], prepare[8] = forger.me, epoch, 0
+        prepare[3], prepare[6], prepare[7] = forger.me, epoch, 0
         try:
             self.lane.send("Prepare", struct.pack(PREPARE, *prepare), 1)
-            kind, self.token, _ = self.lane.until("Ready", "Refused")
+            kind, reply, _ = self.lane.until("Ready", "Refused")
+            self.token = reply[:16]
             if kind == "Refused":
-                raise Refused("refused: %r" % self.token)
+                raise Refused("refused: %r" % reply)
             for kind, payload in frames:
                 self.lane.send(kind, payload)
             if self.lane.until("Installed", "Abort", seconds=seconds)[0] == "Abort":

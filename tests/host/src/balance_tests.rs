@@ -18,6 +18,7 @@ mod data;
 mod door;
 mod gain;
 mod gossip;
+mod isa;
 mod mask;
 mod membership;
 mod programs;

@@ -170,6 +170,15 @@ fn task() -> TaskRecord {
     }
 }
 
+fn isa() -> crate::wire::gossip::IsaRecord {
+    crate::wire::gossip::IsaRecord {
+        has: array(0x30),
+        hidden: array(0x40),
+        avx512_offset: 0x4c4d,
+        pkru_offset: 0x4e4f,
+    }
+}
+
 /// A payload of every kind.
 pub(super) fn payload(kind: Kind) -> Vec<u8> {
     match kind {
@@ -181,13 +190,12 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::Gossip => encode(&Gossip {
             flags: Gossip::ASK,
             zero: 0,
-            vectors: Records::new(&count(9, 176)).unwrap(),
+            vectors: Records::new(&count(9, 224)).unwrap(),
         }),
         Kind::Prepare => encode(&Prepare {
             kernel: array(0x10),
-            cpu: 0x3031_3233_3435_3637,
-            xfeatures: 0x4041_4243_4445_4647,
-            xstate: 0x5051_5253,
+            isa: isa(),
+            required: array(0x50),
             home: 0x6061,
             flags: Prepare::ORDERED,
             pid: 0x7071_7273,
@@ -200,7 +208,10 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             namespace: 0xc0c1_c2c3_c4c5_c6c7,
             id: 0xd0d1_d2d3,
         }),
-        Kind::Ready => encode(&Ready { token: array(0xa0) }),
+        Kind::Ready => encode(&Ready {
+            token: array(0xa0),
+            isa: isa(),
+        }),
         Kind::Refused => encode(&Refused {
             reason: Reason::Memory as u16,
             text: b"512 MiB are too many",
