@@ -22,6 +22,8 @@ const WITH_REGISTERS: [&str; 4] = ["apx_f", "avx", "avx512f", "mpx"];
 /// The size of the x87 and SSE registers, and the offset of `XSTATE_BV`.
 const LEGACY_SIZE: usize = 416;
 const HEADER_OFFSET: usize = 512;
+/// The components of an `FXSAVE` area, which a node without `XSAVE` uses, and which has no header.
+const LEGACY_COMPONENTS: u64 = 3;
 
 fn extensions(flags: &str) -> BTreeSet<String> {
     let is_extension = |flag: &&str| {
@@ -35,7 +37,16 @@ impl Processor {
     /// Describes this node's processor.
     pub(crate) fn current() -> Result<Self> {
         let info = Fields(std::fs::read_to_string("/proc/cpuinfo").about("/proc/cpuinfo")?);
-        Ok(Self::with(info.get("flags").unwrap_or_default()))
+        let features = mosix::System::at("/").processor_features()?;
+        Ok(Self::with_features(info.get("flags").unwrap_or_default(), &features))
+    }
+
+    /// Adds the `features` that openMosix reports to the `flags` of `/proc/cpuinfo`. The flags omit
+    /// a feature that `clearcpuid=` has cleared, although programs still use it.
+    fn with_features(flags: &str, features: &[&str]) -> Self {
+        // `/proc/cpuinfo` never shows APX, so existing checkpoints list it as absent everywhere.
+        let features = features.iter().copied().filter(|it| *it != "apx_f");
+        Self::with(&features.chain([flags]).collect::<Vec<_>>().join(" "))
     }
 
     fn with(flags: &str) -> Self {
@@ -75,7 +86,8 @@ impl ExtendedState {
     pub(crate) fn split(area: &[u8]) -> Result<Self> {
         let part = |place| area.get(place).map(|it: &[u8]| Bytes(it.to_vec()));
         let part = |place| part(place).ok_or_else(crate::image::unexpected);
-        let in_use = word_at(area, HEADER_OFFSET / 8);
+        let has_header = area.len() > HEADER_OFFSET;
+        let in_use = if has_header { word_at(area, HEADER_OFFSET / 8) } else { LEGACY_COMPONENTS };
         let numbers = (2..u64::BITS).filter(|number| in_use >> number & 1 != 0);
         let components = numbers.map(|it| Ok((it, part(place(it))?))).collect::<Result<_>>()?;
         Ok(Self { in_use, legacy: part(0..LEGACY_SIZE)?, components })
@@ -86,8 +98,11 @@ impl ExtendedState {
         let mut area = vec![0; size];
         let header = Bytes(self.in_use.to_le_bytes().into());
         let fixed = [(0..LEGACY_SIZE, &self.legacy), (HEADER_OFFSET..HEADER_OFFSET + 8, &header)];
+        let has_header = size > HEADER_OFFSET || self.in_use & !LEGACY_COMPONENTS != 0;
         let further = self.components.iter().map(|(number, bytes)| (place(*number), bytes));
-        for (place, Bytes(bytes)) in fixed.into_iter().chain(further) {
+        for (place, Bytes(bytes)) in
+            fixed.into_iter().take(1 + usize::from(has_header)).chain(further)
+        {
             let room = area.get_mut(place).filter(|room| room.len() == bytes.len());
             let room =
                 room.ok_or_else(|| Error::new("this processor lacks some of its registers"))?;
@@ -123,6 +138,26 @@ mod tests {
         area[HEADER_OFFSET] = 3;
         let state = ExtendedState::split(&area).unwrap();
         assert_eq!(state.join(832).unwrap(), area);
+        assert!(state.join(LEGACY_SIZE - 1).is_err());
+    }
+
+    #[test]
+    fn an_area_without_xsave_holds_only_the_legacy_registers() {
+        let mut area = vec![0; HEADER_OFFSET];
+        area[..LEGACY_SIZE].fill(7);
+        let mut state = ExtendedState::split(&area).unwrap();
+        assert_eq!(state.join(HEADER_OFFSET).unwrap(), area);
+        assert_eq!(state.join(832).unwrap()[HEADER_OFFSET], 3);
+        state.in_use = 7;
         assert!(state.join(HEADER_OFFSET).is_err());
+    }
+
+    #[test]
+    fn a_description_from_cpuinfo_alone_still_fits_its_processor() {
+        let flags = "fpu sse sse2 pni pku ospke avx xsave f16c";
+        let here = Processor::with_features(flags, &["apx_f", "avx", "pku", "sha_ni", "xsave"]);
+        Processor::with(flags).check(&here).unwrap();
+        let error = here.check(&Processor::with(flags)).unwrap_err();
+        assert!(error.to_string().contains("lacks sha_ni;"), "{error}");
     }
 }

@@ -21,8 +21,10 @@ pub mod host;
 pub mod inhibitor;
 pub mod interface;
 pub mod interrupt;
+mod isa;
 pub mod key;
 pub mod leave;
+pub mod level;
 pub mod map;
 pub mod member;
 pub mod migration;
@@ -47,6 +49,13 @@ pub mod units;
 pub mod user;
 pub mod why;
 pub mod yard;
+
+#[rustfmt::skip]
+#[path = "../../../openmosix/balance"]
+#[allow(dead_code, clippy::all, reason = "code of the kernel, checked there")]
+mod pure {
+    pub(crate) mod isa;
+}
 
 pub use error::{Error, Exit, Result};
 pub use place::Place;

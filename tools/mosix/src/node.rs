@@ -95,7 +95,7 @@ pub struct Node {
     /// How many milliseconds ago the node said so.
     #[serde(rename = "age_ms")]
     pub age: Option<u64>,
-    /// Whether this node can exchange processes with it: `yes`, or what differs, `kernel` or
+    /// Whether this node's processes can migrate there: `yes`, or the obstacle, `kernel` or
     /// `processor`; `unknown` before it has spoken.
     pub fits: Option<String>,
     /// Whether what travels to it is not encrypted.

@@ -75,14 +75,10 @@ impl System {
                     ),
                     "install the same kernel on both nodes",
                 ),
-                Some("processor") => warn(
-                    format!(
-                        "{who} has an incompatible CPU and cannot exchange processes with this \
-                         node"
-                    ),
-                    "migration requires matching CPU features; file sharing still works",
-                ),
-                _ => (),
+                _ => {
+                    let found = id.map(|me| self.processor_warnings(me, node.id, &who));
+                    found.into_iter().flatten().for_each(|it| warn(it.what, &it.cure));
+                }
             }
         }
         for (name, ids) in names.shared() {

@@ -8,6 +8,7 @@ pub mod chpoxctl;
 pub mod cli;
 pub mod complete;
 pub mod docs;
+pub mod level;
 mod maintain;
 pub mod migrate;
 pub mod mosctl;

@@ -13,6 +13,7 @@ use mosix::{Error, Result, System};
 use serde::Serialize;
 
 use crate::cli::{Program, seconds};
+use crate::level::LevelOptions;
 use crate::nproc::Nproc;
 use crate::output::{Format, Json, Table, print, say};
 use crate::{maintain, random, web};
@@ -86,6 +87,12 @@ enum Word {
     /// Use the result as a number of processes, not of threads: all threads of a process run on one
     /// node. See also mosrun --wide.
     Nproc(Format),
+    /// Set a processor level that all nodes have in common, from the next boot
+    ///
+    /// Works out which registers, such as those of AVX-512, not all nodes have, and adds the kernel
+    /// parameter that turns them off to this node's GRUB configuration. Prints which nodes must run
+    /// the command too and reboot, and which features they lose.
+    Level(LevelOptions),
     /// Migrate all guests away and recall local processes; the node stays drained until resume
     Drain {
         /// Stop waiting after SECONDS, as Ctrl-C does; draining continues
@@ -125,6 +132,7 @@ impl Program for Openmosix {
                 let nproc = Nproc::count(system, "openmosix");
                 show(&format, "nproc", &nproc, || format!("{}\n", nproc.cpus))
             }
+            Word::Level(options) => options.run(system),
             Word::Drain { timeout, format } => drain(system, timeout, &format),
             Word::Resume => system.resume(),
             Word::Maintain => maintain::run(system),

@@ -18,6 +18,7 @@ pub struct Page {
 const CONF: Entry = ("/etc/openmosix/openmosix.conf", "node configuration");
 const CHECKPOINTS: Entry = ("~/.local/state/openmosix", "default directory for checkpoints");
 const KEY: Entry = ("/etc/openmosix/key", "cluster key; identical on all nodes, mode 600");
+const LEVEL: Entry = ("/etc/default/grub.d/openmosix-cpu.cfg", "processor level of this node");
 const MAP: Entry = ("/etc/openmosix.map", "node numbers and addresses");
 const NODES: Entry = ("/proc/hpc/nodes", "state of each known node");
 
@@ -129,11 +130,12 @@ pub fn of(program: &str) -> Page {
                 ("openmosix status", "show the cluster state and any warnings"),
                 ("openmosix web", "print a link to the live page of the cluster"),
                 ("make -j$(openmosix nproc)", "run one job per usable processor of the cluster"),
+                ("openmosix level --dry-run", "show the processor level common to all nodes"),
                 ("openmosix drain", "drain this node before maintenance or shutdown"),
                 ("openmosix resume", "return a drained node to service"),
                 ("openmosix leave", "undo init or join"),
             ],
-            files: &[CONF, KEY],
+            files: &[CONF, KEY, LEVEL],
             see_also: &["mosctl(1)", "omd(8)", "openmosix.conf(5)"],
         },
         "setpe" => Page {

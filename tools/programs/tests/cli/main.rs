@@ -6,6 +6,7 @@ mod cache;
 mod checkpoints;
 mod complete;
 mod docs;
+mod level;
 mod migrate;
 mod mosctl;
 mod mosmon;
