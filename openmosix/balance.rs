@@ -52,6 +52,7 @@ use membership::{
 use random::Random;
 use vector::{
     Edition,
+    NodeAddress,
     Standing,
     Status,
     Told,
@@ -184,12 +185,23 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         Ok(true)
     }
 
+    /// Sets this node's address. The new version supersedes all vectors with the former address.
+    pub(crate) fn set_address(&mut self, address: NodeAddress) {
+        if self.own.address != address {
+            self.own.address = address;
+            self.own.edition = self.own.edition.next();
+        }
+    }
+
     /// Others must not believe anything later than what this node says now.
     fn heard_of_itself(&mut self, told: &Told) -> Option<Event> {
         let vector = &told.vector;
         if vector.address != self.own.address {
             let lives = told.standing == Standing::Alive && told.age_ms < RECENT_MS;
-            return lives.then_some(Event::Conflict {
+            // An earlier vector of this incarnation carries a former address of this node.
+            let is_own = vector.edition.life == self.own.edition.life
+                && self.own.edition.is_later_than(vector.edition);
+            return (lives && !is_own).then_some(Event::Conflict {
                 node: vector.node,
                 holder: self.own.address,
                 claimant: vector.address,

@@ -9,6 +9,7 @@
 //!
 //! Nothing here moves a process: [`crate::placement`] does.
 
+mod admit;
 pub(crate) mod caching;
 mod config;
 mod events;
@@ -20,6 +21,7 @@ pub(crate) mod map;
 pub(crate) mod node_info;
 mod parsed;
 mod peer;
+mod route;
 pub(crate) mod settings;
 pub(crate) mod speed;
 pub(crate) mod stats;

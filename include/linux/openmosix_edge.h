@@ -311,6 +311,7 @@ long openmosix_recv_pages(struct socket *sock, struct page *const *pages, size_t
 long openmosix_recv_nothing(struct socket *sock, size_t len);
 int openmosix_sk_encrypt(struct sock *sk, const u8 *send, const u8 *receive, bool chacha);
 u64 openmosix_time_cipher(bool chacha);
+bool openmosix_is_local_address(const u8 *bytes);
 void openmosix_sk_watch(struct sock *sk, void *watch, void (*on_data)(struct sock *sk),
 			void (*on_space)(struct sock *sk));
 void openmosix_sk_take_ipv4(struct sock *sk);

@@ -7,9 +7,11 @@
  * luck. openmosix/sys/socket.rs is built on these functions.
  */
 #include <linux/openmosix_edge.h>
+#include <net/addrconf.h>
 #include <net/inet_connection_sock.h>
 #include <net/inet_sock.h>
 #include <net/ipv6.h>
+#include <net/route.h>
 #include <net/sock.h>
 #include <net/tcp.h>
 
@@ -138,6 +140,22 @@ void openmosix_sk_defer_accept(struct sock *sk, u8 answers)
 unsigned int openmosix_sk_silence_ms(struct sock *sk)
 {
 	return jiffies_to_msecs(keepalive_time_elapsed(tcp_sk(sk)));
+}
+
+/**
+ * openmosix_is_local_address - check whether an address belongs to this machine
+ * @bytes: the 16 bytes of an IPv6 address, or of an IPv4-mapped one
+ *
+ * Context: any.
+ */
+bool openmosix_is_local_address(const u8 *bytes)
+{
+	struct in6_addr addr;
+
+	memcpy(&addr, bytes, sizeof(addr));
+	if (ipv6_addr_v4mapped(&addr))
+		return inet_addr_type(&init_net, addr.s6_addr32[3]) == RTN_LOCAL;
+	return IS_ENABLED(CONFIG_IPV6) && ipv6_chk_addr(&init_net, &addr, NULL, 0);
 }
 
 /**

@@ -164,7 +164,9 @@ impl<S: DerefMut<Target = [Member]>> View<S> {
         let Some(slot) = self.get_mut(node) else {
             return self.meet(now_ms, told);
         };
-        if slot.vector.address != vector.address {
+        // Within one incarnation, another address means that the node has moved.
+        if slot.vector.address != vector.address && slot.vector.edition.life != vector.edition.life
+        {
             return slot.other_machine(now_ms, told);
         }
         let old = slot.standing;

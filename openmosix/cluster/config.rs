@@ -19,7 +19,7 @@ use kernel::{
 };
 
 use super::{
-    gossip,
+    admit,
     join,
     map::{
         Alias,
@@ -51,7 +51,10 @@ use crate::{
     },
     sys::{
         self,
-        address::Address, //
+        address::{
+            is_local,
+            Address, //
+        },
         crypto::{
             self,
             Secret, //
@@ -64,7 +67,7 @@ use crate::{
 ///
 /// # Locks
 ///
-/// `state` is held for moments and never while anything waits; no other lock is taken inside it.
+/// `state` is held for moments and never while anything waits. Only `Peer::route` nests inside it.
 #[pin_data]
 struct Cluster {
     #[pin]
@@ -93,8 +96,8 @@ impl Directory for Configured {
         is_known(ip)
     }
 
-    fn admits(&self, node: NodeId, from: Ip, purpose: Purpose) -> Result<(), Refusal> {
-        admits(node, from, purpose)
+    fn admits(&self, node: NodeId, life: u32, from: Ip, purpose: Purpose) -> Result<(), Refusal> {
+        admit::check(node, life, from, purpose)
     }
 
     fn has_old_key(&self) -> bool {
@@ -117,7 +120,7 @@ struct ClusterState {
     config: Option<Config>,
     /// All other nodes: those of the map, and those that came or that others told of.
     peers: Peers,
-    /// This node's address, if the map does not say.
+    /// This node's address, once a control connection has confirmed or replaced that of the map.
     ip: Option<Ip>,
 }
 
@@ -148,7 +151,8 @@ impl Config {
 /// This node's id, or 0; a copy for those who cannot sleep.
 static ME: Atomic<u32> = Atomic::new(0);
 
-/// The second in which openMosix was switched on.
+/// This node's incarnation in handshakes. It is random, because it identifies the node at any
+/// address, and two machines with the same id may start in the same second.
 static LIFE: Atomic<u32> = Atomic::new(0);
 
 /// Returns a number for a life that begins now: the time in seconds.
@@ -181,6 +185,11 @@ fn with_config<R>(look: impl FnOnce(&Config) -> R) -> Option<R> {
     with_state(|state| state.config.as_ref().map(look)).flatten()
 }
 
+/// Calls `look` with the map and with whether the cluster is closed, if there is a configuration.
+pub(super) fn with_map<R>(look: impl FnOnce(Map<'_>, bool) -> R) -> Option<R> {
+    with_config(|config| look(config.map(), config.closed))
+}
+
 /// This node's id; none while openMosix is off. Any context.
 pub(crate) fn id_self() -> Option<NodeId> {
     NodeId::new(u16::try_from(ME.load(Relaxed)).ok()?)
@@ -205,16 +214,24 @@ fn set_id(new: Option<NodeId>) {
 pub(super) fn ip_self() -> Ip {
     let ip = with_state(|state| {
         let config = state.config.as_ref()?;
-        config.map().address(config.me).or(state.ip)
+        state.ip.or(config.map().address(config.me))
     });
     ip.flatten().unwrap_or(Ip::UNKNOWN)
 }
 
-/// Learns this node's address from a link, if the map does not say it.
-pub(super) fn note_self(connection: &Connection) {
-    if let Ok((here, _)) = connection.ends() {
-        with_state(|state| state.ip = state.ip.or(Some(here)));
-    }
+/// Takes `here`, the local address of a control connection, as this node's address if the node has
+/// none yet or has lost its previous one.
+pub(super) fn note_self(here: Ip) {
+    with_state(|state| {
+        let config = state.config.as_ref();
+        let mapped = config.and_then(|config| config.map().address(config.me));
+        let mut known = [mapped, state.ip].into_iter().flatten();
+        // An address in the map that has never been local is translated by a router.
+        let is_translated = mapped.is_some() && state.ip.is_none();
+        state.ip = known
+            .find(|ip| is_local(*ip))
+            .or((!is_translated).then_some(here));
+    });
 }
 
 /// A node's address.
@@ -255,40 +272,6 @@ pub(super) fn has_link(ip: Ip, id: Option<NodeId>) -> bool {
         peers.any(|peer| peer.ip() == ip || Some(peer.id()) == id)
     })
     .unwrap_or(false)
-}
-
-/// Whether somebody with the key at this address may be this node, and for what.
-fn admits(id: NodeId, from: Ip, purpose: Purpose) -> Result<(), Refusal> {
-    // A node may use its own files by the network, too.
-    if purpose == Purpose::Files && id_self() == Some(id) && ip(id) == Some(from) {
-        return Ok(());
-    }
-    let by_map = with_config(|config| {
-        let map = config.map();
-        match map.owner(from) {
-            _ if config.me == id => Err(Refusal::Conflict),
-            Some(owner) if owner == id => Ok(true),
-            Some(_) => Err(Refusal::UnknownNode),
-            None if config.closed => Err(Refusal::UnknownNode),
-            None if map.address(id).is_some() => Err(Refusal::Conflict),
-            None => Ok(false),
-        }
-    });
-    if by_map.ok_or(Refusal::UnknownNode)?? {
-        return Ok(());
-    }
-    let known = peer(id);
-    if known.as_ref().is_some_and(|known| known.ip() == from) {
-        return Ok(());
-    }
-    if known.is_some_and(|known| known.is_up()) || gossip::is_elsewhere(id, from) {
-        return Err(Refusal::Conflict);
-    }
-    // A node that comes for the first time says so on a control connection.
-    match purpose {
-        Purpose::Control => Ok(()),
-        _ => Err(Refusal::UnknownNode),
-    }
 }
 
 /// Signs something with a cluster key.
@@ -347,13 +330,11 @@ pub(super) fn send(to: NodeId, kind: Kind, payload: &[u8]) -> Result {
 pub(super) fn joined(connection: Arc<Connection>) -> Result {
     let (_, from) = connection.ends()?;
     let id = connection.peer();
-    admits(id, from, Purpose::Control)?;
-    note_self(&connection);
-    let (known, is_new) = match peer(id) {
-        // The map gives it another address, too: it is an alias.
-        Some(peer) if peer.ip() == from || is_in_map(id) => (peer, false),
-        _ => learn(id, from)?,
-    };
+    admit::check(id, connection.life(), from, Purpose::Control)?;
+    let (known, is_new) = learn(id, from)?;
+    // An alias stands for the node's first address.
+    let mapped = with_map(|map, _| map.address(id).filter(|_| map.owner(from) == Some(id)));
+    known.move_to(mapped.flatten().unwrap_or(from));
     Peer::joined(&known, connection);
     if is_new {
         // Not before: it need not be called.
@@ -371,14 +352,17 @@ pub(super) fn known(id: NodeId, ip: Ip) -> Result {
     let (peer, is_new) = learn(id, ip)?;
     if is_new {
         Peer::begin(peer);
-    } else {
-        peer.call_soon();
+        return Ok(());
     }
+    if !peer.is_up() && !is_in_map(id) {
+        peer.move_to(ip);
+    }
+    peer.call_soon();
     Ok(())
 }
 
-/// Makes a node known that is not in the map, or is at another address than before. If it is a new one, it has yet to
-/// [begin](Peer::begin).
+/// Returns the peer `id`, and whether this call has added it with the address `ip`. An added peer
+/// has yet to [begin](Peer::begin).
 fn learn(id: NodeId, ip: Ip) -> Result<(Arc<Peer>, bool)> {
     let new = Peer::new(id, ip)?;
     let (peer, old) = with_state(|state| {
@@ -386,15 +370,8 @@ fn learn(id: NodeId, ip: Ip) -> Result<(Arc<Peer>, bool)> {
         if config.me == id || config.closed && config.map().address(id).is_none() {
             return Err(EPERM);
         }
-        let place = state.peers.iter_mut().find(|peer| peer.id() == id);
-        match place {
-            Some(peer) if peer.ip() == ip || config.map().address(id).is_some() || peer.is_up() => {
-                Ok((peer.clone(), None))
-            }
-            Some(peer) => {
-                let old = core::mem::replace(peer, new.clone());
-                Ok((new.clone(), Some(old)))
-            }
+        match state.peers.iter().find(|peer| peer.id() == id) {
+            Some(peer) => Ok((peer.clone(), None)),
             None => {
                 let mut old = None;
                 if state.peers.len() >= MAX_NODES {
@@ -458,8 +435,8 @@ pub(crate) fn show(to: &SeqFile) {
     });
 }
 
-/// Replaces the configuration. Nodes that keep id and address keep their links, unless this node itself gets another
-/// id, or a key without saying that the one before is an old one.
+/// Replaces the configuration. Nodes that keep their id keep the connections of their processes,
+/// unless this node gets another id, or a new key without the previous one as `oldkey`.
 ///
 /// Callers take turns.
 pub(crate) fn configure(text: &[u8]) -> Result {
@@ -475,7 +452,7 @@ pub(crate) fn configure(text: &[u8]) -> Result {
     };
 
     if id_self().is_none() {
-        LIFE.store(new_life(), Relaxed);
+        LIFE.store(u32::from_le_bytes(crypto::random()).max(1), Relaxed);
     }
 
     let same_self = with_config(|config| {
@@ -490,10 +467,15 @@ pub(crate) fn configure(text: &[u8]) -> Result {
     let mut joins = KVVec::new();
     joins.extend_from_slice(&parsed.joins, GFP_KERNEL)?;
 
+    let own_ip = parsed.map().address(me);
+
     let old_peers = with_state(|state| {
         // Only now: they come and go as they like.
         parsed.add_strangers(same_self, &state.peers, &mut peers)?;
         let before = state.config.take();
+        if before.as_ref().map(|it| it.map().address(it.me)) != Some(own_ip) {
+            state.ip = state.ip.filter(|_| own_ip.is_none());
+        }
         let seal = before.as_ref().map(|before| before.seal_of_names);
         let (key, old_key) = match (parsed.key, before) {
             (Some(key), _) => (key, parsed.old_key),
@@ -521,6 +503,8 @@ pub(crate) fn configure(text: &[u8]) -> Result {
     for old in old_peers.iter() {
         if !peer(old.id()).is_some_and(|now| Arc::ptr_eq(&now, old)) {
             old.stop();
+        } else if let Some(ip) = with_map(|map, _| map.address(old.id())).flatten() {
+            old.configure(ip);
         }
     }
     for peer in fresh {

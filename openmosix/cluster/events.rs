@@ -45,7 +45,7 @@ pub(super) fn nodes_changed() {
 }
 
 /// An address that a node has told, if it is one of a machine.
-fn host(address: &[u8; 16]) -> Option<Ip> {
+pub(super) fn host(address: &[u8; 16]) -> Option<Ip> {
     let ip = Ip::from_bits(u128::from_be_bytes(*address));
     ip.is_host().then_some(ip)
 }

@@ -53,10 +53,9 @@ pub(crate) fn tick(now_ms: u64, hosts: &[NodeId]) {
 
 /// There is a control connection to this node now.
 pub(super) fn up(node: NodeId) {
-    with(|balancer| {
-        // A node that joins by an address learns its own address from its first connection.
-        balancer.own.address = config::ip_self().to_bytes();
-    });
+    // A node learns its own address, and each change of it, from its control connections.
+    let address = config::ip_self().to_bytes();
+    with(|balancer| balancer.set_address(address));
     events::nodes_changed();
     // So both nodes know at once how the other one is.
     send(node, Gossip::ASK);
@@ -113,15 +112,13 @@ pub(super) fn measured(node: NodeId, round_trip_us: u64) {
     });
 }
 
-/// Whether a node with this id lives at another address, as far as is known.
-pub(super) fn is_elsewhere(node: NodeId, ip: Ip) -> bool {
+/// Returns the address that a node announces, unless the node is unknown or down.
+pub(super) fn address(node: NodeId) -> Option<Ip> {
     with(|balancer| {
-        let member = balancer.view.get(node);
-        member.is_some_and(|member| {
-            member.vector.address != ip.to_bytes() && !member.standing.is_down()
-        })
+        let member = balancer.view.get(node)?;
+        events::host(&member.vector.address).filter(|_| !member.standing.is_down())
     })
-    .unwrap_or(false)
+    .flatten()
 }
 
 fn change_path(node: NodeId, change: impl FnOnce(&mut Path)) {

@@ -128,7 +128,9 @@ pub(crate) fn refresh(sample: fn() -> Sample) -> Result {
         return Ok(());
     };
     let address = config::ip_self().to_bytes();
-    if with(|balancer| balancer.own.node == me && balancer.own.address == address) != Some(true) {
+    if with(|balancer| balancer.own.node == me) == Some(true) {
+        with(|balancer| balancer.set_address(address));
+    } else {
         let mut new = make(me, address, &sample())?;
         let mut state = instance.state.lock();
         state.settings.apply(&mut new.own);

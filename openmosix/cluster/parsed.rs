@@ -93,7 +93,7 @@ impl Parsed {
         let mut peers = KVVec::new();
         let mut fresh = KVVec::new();
         for (id, ip) in map.nodes().filter(|(id, _)| *id != me) {
-            let old = peer(id).filter(|old| old.ip() == ip && same_self);
+            let old = peer(id).filter(|_| same_self);
             let peer = match old {
                 Some(old) => old,
                 None => {
@@ -111,7 +111,10 @@ impl Parsed {
     pub(super) fn add_strangers(&self, same_self: bool, old: &Peers, peers: &mut Peers) -> Result {
         let map = self.map();
         for old in old.iter().filter(|_| same_self && !self.closed) {
-            if map.address(old.id()).is_none() && map.owner(old.ip()).is_none() {
+            // A node that has moved may have been given the former address of a node in the map.
+            let route = old.route();
+            let has_own_address = route.has_moved() || map.owner(route.current).is_none();
+            if map.address(old.id()).is_none() && has_own_address {
                 peers.push(old.clone(), GFP_KERNEL)?;
             }
         }

@@ -2,13 +2,13 @@
 
 //! Another node, and the control link to it.
 //!
-//! Of two nodes the one with the greater id calls. On the link they gossip; what it carries beside that are pings, which
-//! measure it. A link that breaks says nothing about the node, which may be called again; that a node is
-//! [gone](Peer::gone) is known from gossip, which ends no process. A farewell of the node itself ends every connection to
-//! it at once.
+//! Of two nodes, the one with the greater id connects, and so does one whose address has changed.
+//! The link carries gossip, and pings that measure it. A broken link says nothing about the node,
+//! and is reconnected. Gossip reports that a node is [gone](Peer::gone), which ends no process. A
+//! `Leave` frame from the node itself ends every connection to it at once.
 
 use kernel::{
-    impl_has_delayed_work, new_delayed_work, new_mutex,
+    impl_has_delayed_work, new_delayed_work, new_mutex, new_spinlock,
     prelude::*,
     sync::{
         atomic::{
@@ -16,7 +16,8 @@ use kernel::{
             Relaxed, //
         },
         Arc,
-        Mutex, //
+        Mutex,
+        SpinLock, //
     },
     time::{
         Instant,
@@ -31,7 +32,8 @@ use kernel::{
 use super::{
     config,
     gossip,
-    id_self, //
+    id_self,
+    route::PeerRoute, //
 };
 use crate::wire::{
     control::HostName,
@@ -48,7 +50,8 @@ use crate::{
     event_log,
     limits::{
         BEAT_MS,
-        PING_BEATS, //
+        PING_BEATS,
+        SILENCE_MS, //
     },
     link::{
         self,
@@ -66,6 +69,7 @@ use crate::{
         Purpose, //
     },
     sys::{
+        address::is_local,
         machine,
         workqueue, //
     },
@@ -108,15 +112,21 @@ pub(crate) fn is_plain(id: NodeId) -> bool {
     connection.is_some_and(|connection| connection.can(PLAIN))
 }
 
+/// Returns whether the local address of `connection` has been removed. TCP would only time out.
+fn has_lost_address(connection: &Connection) -> bool {
+    connection.ends().is_ok_and(|(here, _)| !is_local(here))
+}
+
 /// Another node.
 ///
 /// # Locks
 ///
-/// `contact` is held for moments and never while anything waits.
+/// `contact` is held for moments and never while anything waits. `route` is a leaf.
 #[pin_data]
 pub(super) struct Peer {
     id: NodeId,
-    ip: Ip,
+    #[pin]
+    route: SpinLock<PeerRoute>,
     /// Whether there is a connection: a copy for those who look in passing.
     up: Atomic<bool>,
     stopped: Atomic<bool>,
@@ -155,6 +165,9 @@ impl WorkItem for Peer {
         if peer.stopped.load(Relaxed) {
             return;
         }
+        if let Some(connection) = peer.connection().filter(|it| has_lost_address(it)) {
+            peer.lost_if(&connection, "local address removed");
+        }
         match peer.connection() {
             Some(connection) if !connection.is_worn() => peer.ping(&connection),
             // A new link takes the place of an old one.
@@ -170,7 +183,7 @@ impl Peer {
         Arc::pin_init(
             pin_init!(Self {
                 id,
-                ip,
+                route <- new_spinlock!(PeerRoute::new(ip), "Peer::route"),
                 up: Atomic::new(false),
                 stopped: Atomic::new(false),
                 contact <- new_mutex!(
@@ -199,7 +212,30 @@ impl Peer {
 
     /// Its address.
     pub(super) fn ip(&self) -> Ip {
-        self.ip
+        self.route.lock().current
+    }
+
+    /// Returns a copy of its route.
+    pub(super) fn route(&self) -> PeerRoute {
+        *self.route.lock()
+    }
+
+    /// Sets the address for new connections to the node.
+    pub(super) fn move_to(&self, ip: Ip) {
+        let old = core::mem::replace(&mut self.route.lock().current, ip);
+        if old != ip {
+            pr_info!("node {} has moved from {old} to {ip}\n", self.id);
+        }
+    }
+
+    /// Applies the node's address in a new map. The connections of processes stay open: they are
+    /// resumed if the same incarnation answers at that address, and end if another one does.
+    pub(super) fn configure(&self, ip: Ip) {
+        let has_changed = self.route.lock().configure(ip);
+        if has_changed {
+            self.lost("its address in the map has changed");
+            self.call_soon();
+        }
     }
 
     /// Whether there is a link to it.
@@ -234,6 +270,12 @@ impl Peer {
 
     /// Takes a new link, in place of one that there may be.
     pub(super) fn joined(peer: &Arc<Self>, connection: Arc<Connection>) {
+        // A connection without addresses has been reset already.
+        let Ok(ends) = connection.ends() else {
+            return;
+        };
+        let has_new_ends = peer.route.lock().connected(connection.life(), ends);
+        config::note_self(ends.0);
         let old = {
             let mut contact = peer.contact.lock();
             contact.heard = Instant::now();
@@ -255,6 +297,10 @@ impl Peer {
         }
         if !was_up {
             pr_info!("node {} is up\n", peer.id);
+        }
+        // Between nodes with several addresses, working connections may use other ones.
+        if has_new_ends {
+            connection.reroute_others(ends);
         }
         gossip::up(peer.id);
         peer.tell_name(&connection);
@@ -311,8 +357,12 @@ impl Peer {
     }
 
     /// Whether it is time for a call. Nodes that are off are called less and less often.
-    fn is_due(&self) -> bool {
+    fn is_due(&self, route: &PeerRoute) -> bool {
         let mut contact = self.contact.lock();
+        // Processes may still be waiting for the node.
+        if route.has_life() && contact.heard.elapsed().as_millis() < i64::from(SILENCE_MS) {
+            return true;
+        }
         let due = contact.pause == 0;
         if due {
             let doubled = contact.unanswered.saturating_sub(PATIENT).min(DOUBLED);
@@ -324,13 +374,23 @@ impl Peer {
     }
 
     fn call(peer: &Arc<Self>) {
-        // The other one calls us.
-        if id_self().is_none_or(|me| me < peer.id) || !peer.is_due() {
+        let route = peer.route();
+        // The node with the greater id calls, but it may not know a new address of this node.
+        let has_moved = route.local().is_some_and(|ip| !is_local(ip));
+        if id_self().is_none_or(|me| me < peer.id && !has_moved) || !peer.is_due(&route) {
             return;
         }
-        // It fails while the node is not there: we try again.
-        if let Ok(connection) = Connection::dial(peer.id, Purpose::Control, CALL_MS) {
-            config::note_self(&connection);
+        // A closed cluster admits only a known incarnation at an address that is not in the map.
+        let may_follow = route.has_life() || config::with_map(|_, closed| closed) == Some(false);
+        let announced = gossip::address(peer.id).filter(|_| may_follow);
+        let ip = match peer.is_up() {
+            true => route.current,
+            false => peer.route.lock().next_address(announced, is_local),
+        };
+        // A failed attempt is repeated at a later beat.
+        if ip != route.current {
+            let _ = Connection::dial_at(peer.id, ip, CALL_MS).and_then(config::joined);
+        } else if let Ok(connection) = Connection::dial(peer.id, Purpose::Control, CALL_MS) {
             Self::joined(peer, connection);
         }
     }

@@ -44,7 +44,10 @@ use crate::{
     },
     wire::{
         hello::KEY,
-        id::NodeId,
+        id::{
+            Ip,
+            NodeId, //
+        },
         Header,
         Purpose, //
     },
@@ -379,6 +382,32 @@ impl Carrier {
         let left_ms = silence::limit_ms().saturating_sub(socket.silence_ms());
         let is_broken = self.token.is_some() && !socket.is_connected() && !socket.was_closed();
         (is_broken && left_ms > 0).then_some(left_ms)
+    }
+
+    /// Gives up the socket unless it connects the addresses `ends`. A resumable connection then
+    /// continues on a new socket, and any other connection fails.
+    pub(super) fn reroute(self: &Arc<Self>, ends: (Ip, Ip)) {
+        let socket = self.current();
+        if socket.was_closed() || socket.ends() == Ok(ends) {
+            return;
+        }
+        if self.token.is_none() {
+            return socket.abort();
+        }
+        // The server keeps its socket, whose timeout ends the connection if no client resumes it.
+        if !self.calls {
+            return;
+        }
+        {
+            let mut state = self.state.lock();
+            if state.phase != CarrierPhase::Open || !Arc::ptr_eq(&state.socket, &socket) {
+                return;
+            }
+            state.phase = CarrierPhase::Broken;
+            state.until = Deadline::ms(silence::limit_ms());
+        }
+        socket.abort();
+        self.call_again();
     }
 
     fn call_again(self: &Arc<Self>) {

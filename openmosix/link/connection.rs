@@ -56,7 +56,8 @@ use crate::{
         Kind,
         Message,
         Purpose,
-        PAGE, //
+        PAGE,
+        PORT, //
     },
 };
 
@@ -159,6 +160,22 @@ impl Connection {
         Self::new(socket, &proved, true)
     }
 
+    /// Opens a control connection to node `to` at the address `ip`, at which it may or may not be.
+    pub(crate) fn dial_at(to: NodeId, ip: Ip, deadline_ms: u32) -> Result<Arc<Connection>> {
+        fault_inject::hit(Point::Dial)?;
+        let deadline = Deadline::ms(deadline_ms);
+        let address = Address {
+            ip: ip.to_bits(),
+            port: PORT,
+        };
+        let (socket, proved) = with_either_key(|key| {
+            let socket = Socket::connect(address, Wait::Killable, deadline)?;
+            let proved = handshake::call(&socket, Some(to), Purpose::Control, key, deadline)?;
+            Ok((socket, proved))
+        })?;
+        Self::new(socket, &proved, true)
+    }
+
     /// As [`Connection::dial`], for whoever is at that address.
     ///
     /// # Errors
@@ -209,9 +226,20 @@ impl Connection {
 
     /// The addresses of this end and of the other one.
     pub(crate) fn ends(&self) -> Result<(Ip, Ip)> {
-        let socket = self.carrier.current();
-        let (here, there) = (socket.local()?, socket.peer()?);
-        Ok((Ip::from_bits(here.ip), Ip::from_bits(there.ip)))
+        self.carrier.current().ends()
+    }
+
+    /// Returns the incarnation of the other node, or 0 if that node has not told it.
+    pub(crate) fn life(&self) -> u32 {
+        self.carrier.life()
+    }
+
+    /// Moves the other connections to the same incarnation of the peer to `ends`, the addresses of
+    /// this connection. A socket whose address has changed does not fail, but only falls silent.
+    pub(crate) fn reroute_others(&self, ends: (Ip, Ip)) {
+        if self.life() != 0 {
+            registry::reroute(self.peer(), self.life(), ends);
+        }
     }
 
     /// Returns the purpose of the connection.

@@ -48,8 +48,8 @@ pub(crate) trait Directory: Sync {
     /// Whether a known node has this address.
     fn is_known(&self, ip: Ip) -> bool;
 
-    /// Whether a caller that has the key may be `node`, for this purpose.
-    fn admits(&self, node: NodeId, from: Ip, purpose: Purpose) -> Result<(), Refusal>;
+    /// Whether a caller that has the key may be incarnation `life` of `node`, for this purpose.
+    fn admits(&self, node: NodeId, life: u32, from: Ip, purpose: Purpose) -> Result<(), Refusal>;
 
     /// Whether there is a [`ClusterKey::Old`].
     fn has_old_key(&self) -> bool;

@@ -289,6 +289,7 @@ pub(super) fn answer(socket: &Socket, deadline: Deadline) -> core::result::Resul
     let node = NodeId::new(hello.node).ok_or(Refusal::Malformed)?;
     let verdict = directory().map_err(|_| Refusal::UnknownNode)?.admits(
         node,
+        hello.life,
         Ip::from_bits(peer.ip),
         hello.purpose,
     );

@@ -15,12 +15,15 @@ use kernel::{
 use super::carrier::Carrier;
 use crate::wire::{
     hello::KEY,
-    id::NodeId, //
+    id::{
+        Ip,
+        NodeId, //
+    },
 };
 
 /// All connections.
 ///
-/// Nothing is called under the lock but what ends a [`Carrier`], or looks at it.
+/// Nothing is called under the lock but what ends or reroutes a [`Carrier`], or looks at it.
 #[pin_data]
 struct Registry {
     #[pin]
@@ -75,6 +78,18 @@ pub(super) fn remove(carrier: &Arc<Carrier>) {
     let removed = place.map(|place| connections.remove(place));
     drop(connections);
     drop(removed);
+}
+
+/// Reroutes the connections to incarnation `life` of a node that do not use the addresses `ends`.
+pub(super) fn reroute(node: NodeId, life: u32, ends: (Ip, Ip)) {
+    let Some(registry) = REGISTRY.as_ref() else {
+        return;
+    };
+    for other in registry.connections.lock().iter() {
+        if other.peer() == node && other.life() == life {
+            other.reroute(ends);
+        }
+    }
 }
 
 /// Ends all connections to a node.

@@ -55,7 +55,9 @@ pub(super) fn spawn(carrier: Arc<Carrier>) -> Result {
 fn call(carrier: &Arc<Carrier>) -> Result {
     let token = *carrier.token().ok_or(ENOENT)?;
     let deadline = Deadline::ms(ATTEMPT_MS);
-    let (socket, proved) = connection::call(carrier.peer(), Purpose::Resume, deadline)?;
+    // A failed handshake says nothing about the peer, whose address another machine may have now.
+    let (socket, proved) =
+        connection::call(carrier.peer(), Purpose::Resume, deadline).map_err(|_| EHOSTUNREACH)?;
     if proved.life != carrier.life() {
         return Err(ENOENT);
     }

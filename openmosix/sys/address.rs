@@ -2,6 +2,7 @@
 
 //! Where a socket is.
 
+use crate::wire::id::Ip;
 use core::ptr;
 use kernel::{
     bindings,
@@ -19,6 +20,13 @@ pub(crate) struct Address {
     pub(crate) ip: u128,
     /// The port.
     pub(crate) port: u16,
+}
+
+/// Returns whether this machine currently has the address `ip`. Does not sleep.
+pub(crate) fn is_local(ip: Ip) -> bool {
+    let bytes = ip.to_bytes();
+    // SAFETY: `bytes` has the 16 bytes that the function reads.
+    unsafe { bindings::openmosix_is_local_address(bytes.as_ptr()) }
 }
 
 /// An address for C.

@@ -8,7 +8,10 @@
 //!
 //! C header: [`include/linux/net.h`](srctree/include/linux/net.h)
 
-use crate::wire::cipher::Cipher;
+use crate::wire::{
+    cipher::Cipher,
+    id::Ip, //
+};
 use core::{
     cell::UnsafeCell,
     ptr::{
@@ -261,6 +264,12 @@ impl Socket {
     /// This end.
     pub(crate) fn local(&self) -> Result<Address> {
         self.end(bindings::kernel_getsockname)
+    }
+
+    /// Returns the local and the remote IP address. Fails if the connection has been reset.
+    pub(crate) fn ends(&self) -> Result<(Ip, Ip)> {
+        let (here, there) = (self.local()?, self.peer()?);
+        Ok((Ip::from_bits(here.ip), Ip::from_bits(there.ip)))
     }
 
     fn end(

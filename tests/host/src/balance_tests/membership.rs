@@ -331,6 +331,24 @@ fn two_machines_with_one_number_are_named() {
 }
 
 #[test]
+fn a_new_address_is_neither_a_conflict_nor_a_crash() {
+    let mut cluster = joined(6);
+    // Node 4 takes over the address of node 5.
+    cluster.node(5).set_address([9; 16]);
+    cluster.node(4).set_address(own(5).address);
+    cluster.pass(10);
+    for node in [1, 2, 3, 6] {
+        let address = |of| cluster.slot(node, of).unwrap().vector.address;
+        assert_eq!((address(4), address(5)), (own(5).address, [9; 16]));
+    }
+    assert_eq!(cluster.events.iter().flatten().next(), None);
+    // A vector from before the change does not restore the former address.
+    let (now, old) = (cluster.now + 500, told(own(5).vector(), Standing::Alive, 0));
+    assert_eq!(cluster.node(1).view.merge(now, old), None);
+    assert_eq!(cluster.slot(1, 5).unwrap().vector.address, [9; 16]);
+}
+
+#[test]
 fn a_link_that_broke_is_a_missed_answer() {
     let mut cluster = joined(3);
     cluster.up[2] = false;

@@ -1,0 +1,112 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Nodes get other addresses while guests run: the cluster re-forms, and no process is lost."""
+
+import contextlib
+import re
+from functools import partial
+
+from .failed import expect
+from .files import mounted
+from .integrity import finish
+from .kit import probe
+from .members import SOON, about, tables
+from .outages import has, recording, stopped
+from .scenario import add, single
+
+# The home node and the guest's node of each process. Every pair of nodes has one.
+ROUTES = ((1, 2), (2, 1), (3, 2), (1, 3))
+
+
+def address(host):
+    return f"10.1.0.{host}"
+
+
+def assign(cluster, hosts):
+    """Replace the addresses of some nodes. All old addresses are gone before a new one appears."""
+    for number in hosts:
+        cluster[number].shell("ip -4 address flush dev eth0")
+    for number, host in hosts.items():
+        cluster[number].shell(f"ip address add {address(host)}/24 brd + dev eth0")
+
+
+def await_addresses(cluster, hosts):
+    """Wait until every node knows these addresses and is connected to all other nodes."""
+    for node in cluster.nodes.values():
+        for number, host in hosts.items():
+            node.until(about(number, "address"), f"^{re.escape(address(host))}$", SOON)
+    cluster.whole(SOON)
+
+
+@contextlib.contextmanager
+def readdressed(cluster, hosts):
+    """Give nodes other addresses, and afterwards their usual ones."""
+    usual = {number: number for number in hosts}
+    try:
+        assign(cluster, hosts)
+        await_addresses(cluster, hosts)
+        yield
+    finally:
+        assign(cluster, usual)
+    await_addresses(cluster, usual)
+
+
+def survive(hosts, cluster):
+    with contextlib.ExitStack() as stack:
+        jobs = [stack.enter_context(cluster[home].start([probe("pipe")])) for home, _ in ROUTES]
+
+        def check(migrations):
+            for job, (home, node) in zip(jobs, ROUTES, strict=True):
+                job.alive()
+                expect("node and migrations", (str(node), str(migrations)),
+                       (job.where(), job.proc("nmigs")), home, job.command)
+
+        for job, (_, node) in zip(jobs, ROUTES, strict=True):
+            job.ready()
+            job.move(node)
+        with readdressed(cluster, hosts):
+            check(1)
+            for job, (_, node) in zip(jobs, ROUTES, strict=True):
+                job.move("home")
+                job.move(node)
+        check(3)
+        for job in jobs:
+            finish(job)
+
+
+def joining(_cluster, number):
+    return [f"join {address(1)}"] if number > 1 else []
+
+
+def closed(cluster, _number):
+    return [f"node 1 {address(1)} {cluster.size}", "closed"]
+
+
+def configured(lines, hosts, cluster):
+    with tables(cluster, {number: [f"me {number}", *lines(cluster, number)] for number in cluster.nodes}):
+        cluster.whole(SOON)
+        survive(hosts, cluster)
+
+
+def files(cluster):
+    """A program keeps writing to an oMFS file while its server gets another address."""
+    with mounted(cluster, 1, 2), recording(cluster[2]) as process, readdressed(cluster, {1: 101}):
+        word, kept = stopped(process)
+        expect("last word", "end", word, 2)
+        has(cluster[1], kept)
+
+
+def register():
+    """Register all scenarios of this module."""
+    for name, about_it, run in (
+        ("guest", "Node 2 gets another address", partial(survive, {2: 102})),
+        ("home", "Node 1 gets another address", partial(survive, {1: 101})),
+        ("both", "Two nodes get other addresses at once", partial(survive, {1: 101, 2: 102})),
+        ("swap", "Two nodes exchange their addresses", partial(survive, {1: 2, 2: 1})),
+        ("joined", "Two nodes of a cluster without a map get other addresses",
+         partial(configured, joining, {1: 101, 3: 103})),
+        ("closed", "A node of a closed cluster gets another address",
+         partial(configured, closed, {2: 102})),
+    ):
+        add(f"address/{name}", f"{about_it}, and no process is lost", run, 3, idle=True,
+            slow=name == "both", long=name != "both", debug=name == "both")
+    single("address/files", files, 3, idle=True, long=True)
