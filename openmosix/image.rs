@@ -5,8 +5,8 @@
 //! An image is a sequence of the messages of [`crate::wire::image`]. Home sends a target:
 //!
 //! ```text
-//! ImageStart  Task  Mm  Vmas…  Cpu  Signals  Thread…  Pages…  ImageEnd
-//! └───────────────────── head ─────────────────────┘  └─── memory ───┘
+//! ImageStart  Task  Mm  Vmas…  Guards…  Cpu  Signals  Thread…  Pages…  ImageEnd
+//! └───────────────────────── head ──────────────────────────┘  └─── memory ───┘
 //! ```
 //!
 //! `Task` and `Cpu` belong to the first thread. Home always sends the head itself, because it owns
@@ -14,6 +14,7 @@
 //! thread, and the memory on request.
 
 pub(crate) mod cpu;
+pub(crate) mod guards;
 pub(crate) mod memory;
 pub(crate) mod signals;
 pub(crate) mod task;
@@ -62,6 +63,7 @@ pub(crate) fn send_head(
     stream.send(0, &ImageStart {})?;
     first.task.send_from_home(stream, target.ahead)?;
     vmas::capture(stream, claim, family)?;
+    guards::capture(stream, claim.mm())?;
     first.cpu.send(stream)?;
     signals::capture(stream, first.blocked)?;
     for part in parts.iter().filter(|part| part.id != target.leader) {

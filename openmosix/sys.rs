@@ -30,6 +30,7 @@ pub(crate) mod descriptors;
 pub(crate) mod family;
 pub(crate) mod fault;
 pub(crate) mod fsnotify;
+pub(crate) mod guards;
 pub(crate) mod guest;
 pub(crate) mod huge;
 pub(crate) mod image_file;

@@ -85,7 +85,7 @@ enum openmosix_at {
 #define OPENMOSIX_STAY_SHM		0x10	/* memory shared with others */
 #define OPENMOSIX_STAY_HUGETLB		0x20
 #define OPENMOSIX_STAY_USERFAULTFD	0x40
-#define OPENMOSIX_STAY_GUARD		0x80	/* guard regions */
+#define OPENMOSIX_STAY_GUARD		0x80	/* guard regions, except in anonymous memory */
 #define OPENMOSIX_STAY_IO_URING		0x100
 #define OPENMOSIX_STAY_AIO		0x200
 #define OPENMOSIX_STAY_PTRACE		0x400
@@ -236,6 +236,8 @@ int openmosix_fresh_page(struct mm_struct *mm, unsigned long addr, void *data);
 int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *data, size_t len);
 bool openmosix_is_held(struct mm_struct *mm, unsigned long addr);
 void openmosix_release(struct mm_struct *mm);
+unsigned long openmosix_next_guard(struct mm_struct *mm, unsigned long *addr);
+int openmosix_install_guard(unsigned long start, unsigned long end);
 void openmosix_zap_truncated(struct mm_struct *mm, unsigned long start, unsigned long len);
 unsigned long openmosix_space_pages(void);
 unsigned long openmosix_private_len(struct mm_struct *mm, unsigned long addr);

@@ -136,6 +136,8 @@ static int hold_pte(pte_t *pte, unsigned long addr, unsigned long next, struct m
 	struct page **page = walk->private;
 	pte_t entry = ptep_get(pte);
 
+	if (openmosix_is_guard(entry))
+		return -EFAULT;
 	if (!openmosix_is_own(walk->vma, addr, entry))
 		return 0;
 	/* The page is swapped out or under page migration. */
@@ -274,8 +276,8 @@ static int own_page(struct mm_struct *mm, unsigned long addr, void *data,
  * @addr: page-aligned address
  * @data: buffer of one page
  *
- * Return: 1 if copied, 0 if there is no private content, -EFAULT if @addr is not mapped, or -ENOMEM
- * or -EIO if the page cannot be read.
+ * Return: 1 if copied, 0 if there is no private content, -EFAULT if @addr is not mapped or is a
+ * guard page, or -ENOMEM or -EIO if the page cannot be read.
  */
 int openmosix_peek_page(struct mm_struct *mm, unsigned long addr, void *data)
 {
@@ -328,6 +330,8 @@ static int part_pte(pte_t *pte, unsigned long addr, unsigned long next, struct m
 	pte_t entry = ptep_get(pte);
 	struct page *page;
 
+	if (openmosix_is_guard(entry))
+		return -EFAULT;
 	if (!pte_present(entry))
 		return openmosix_is_own(walk->vma, addr, entry) ? -EAGAIN : 0;
 	page = vm_normal_page(walk->vma, addr, entry);
@@ -369,8 +373,8 @@ static int copy_part(struct mm_struct *mm, struct vm_area_struct *vma, unsigned 
  *
  * An absent page is not faulted in, because the guest may soon have a private copy.
  *
- * Return: 0, -EFAULT if @addr is not mapped or beyond the end of the file, or -ENOMEM or -EIO if
- * the page cannot be read.
+ * Return: 0, -EFAULT if @addr is not mapped, is a guard page or lies beyond the end of the file, or
+ * -ENOMEM or -EIO if the page cannot be read.
  */
 int openmosix_read(struct mm_struct *mm, unsigned long addr, void *data, size_t len)
 {

@@ -5,6 +5,7 @@
 #ifndef __MM_OPENMOSIX_H
 #define __MM_OPENMOSIX_H
 
+#include <linux/leafops.h>
 #include <linux/mm.h>
 #include <linux/pagemap.h>
 
@@ -21,6 +22,13 @@ void openmosix_delegate(struct file *file);
 unsigned long openmosix_delegatee(struct address_space *mapping);
 int openmosix_store_pages(struct vm_area_struct *vma, unsigned long addr, struct page **pages,
 			  unsigned long nr);
+bool openmosix_has_guards(struct vm_area_struct *vma, unsigned long start, unsigned long end);
+
+/* Check whether @pte is the marker of a guard page. */
+static inline bool openmosix_is_guard(pte_t pte)
+{
+	return softleaf_is_guard_marker(softleaf_from_pte(pte));
+}
 
 /* Check whether the process can store to the file through @vma, now or after mprotect(). */
 static inline bool openmosix_may_write(const struct vm_area_struct *vma)

@@ -361,6 +361,9 @@ static int put_anon(struct vm_area_struct *vma, unsigned long addr, struct page 
 		if (ptes_are_none(pte, nr))
 			break;
 		pte_unmap_unlock(pte, ptl);
+		/* Zapping keeps a guard page. The content is discarded, as by the madvise(). */
+		if (openmosix_has_guards(vma, addr, addr + nr * PAGE_SIZE))
+			return nr == 1 ? 0 : -EFAULT;
 		zap_vma_range(vma, addr, nr * PAGE_SIZE);
 	}
 	for (unsigned long i = 0; i < nr; i += step, addr += step * PAGE_SIZE) {
@@ -423,7 +426,7 @@ bool openmosix_accepts_anon_pages(const struct vm_area_struct *vma)
  *	otherwise use them
  * @nr: number of pages
  *
- * Existing pages in the range are replaced.
+ * Existing pages in the range are replaced. Guard pages stay.
  *
  * Return: 0, -EFAULT without a mapping, -ENOMEM, or as openmosix_store_pages().
  */
@@ -453,6 +456,8 @@ int openmosix_map_pages(struct mm_struct *mm, unsigned long addr, struct page **
 		}
 		/* Stay within one mapping and one page table. */
 		batch = min(nr, (pmd_addr_end(addr, vma->vm_end) - addr) >> PAGE_SHIFT);
+		if (openmosix_has_guards(vma, addr, addr + batch * PAGE_SIZE))
+			batch = 1;
 		ret = -EFAULT;
 		if (batch < nr && folio_test_large(page_folio(*pages)) &&
 		    copy_to_base_pages(pages, nr))
@@ -502,7 +507,8 @@ void openmosix_drop_shmem(struct vm_area_struct *vma, unsigned long start, unsig
  * openmosix_release - free the memory of a process that has migrated away
  * @mm: home address space
  *
- * The mappings stay; their pages and page tables are freed. Files keep their content.
+ * The mappings and guard regions stay; the pages and the empty page tables are freed. Files keep
+ * their content.
  */
 void openmosix_release(struct mm_struct *mm)
 {

@@ -9,13 +9,11 @@
  */
 #include <linux/fs.h>
 #include <linux/hugetlb.h>
-#include <linux/leafops.h>
 #include <linux/mm.h>
 #include <linux/mman.h>
 #include <linux/openmosix_edge.h>
 #include <linux/openmosix_mm.h>
 #include <linux/pagemap.h>
-#include <linux/pagewalk.h>
 #include <linux/pkeys.h>
 #include <linux/shmem_fs.h>
 #include <linux/swapops.h>
@@ -114,19 +112,6 @@ static u32 ring_stay(struct vm_area_struct *vma)
 	return 0;
 }
 
-static int guard_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)
-{
-	pte_t entry = ptep_get(pte);
-
-	return !pte_none(entry) && !pte_present(entry) &&
-	       softleaf_is_guard_marker(softleaf_from_pte(entry));
-}
-
-static const struct mm_walk_ops guard_ops = {
-	.pte_entry = guard_pte,
-	.walk_lock = PGWALK_RDLOCK,
-};
-
 /* Check for a block device, or for device or driver memory that resembles a file mapping. */
 static bool maps_device(struct vm_area_struct *vma)
 {
@@ -136,13 +121,6 @@ static bool maps_device(struct vm_area_struct *vma)
 		return false;
 	mode = file_inode(vma->vm_file)->i_mode;
 	return S_ISBLK(mode) || S_ISCHR(mode) || vma_is_dax(vma);
-}
-
-/* VM_MAYBE_GUARD outlives the guard regions, and spreads when mappings merge. */
-static bool has_guards(struct vm_area_struct *vma)
-{
-	return (vma->vm_flags & VM_MAYBE_GUARD) &&
-	       walk_page_range(vma->vm_mm, vma->vm_start, vma->vm_end, &guard_ops, NULL) > 0;
 }
 
 /**
@@ -169,7 +147,8 @@ u32 openmosix_vma_stay(struct vm_area_struct *vma)
 		stay |= OPENMOSIX_STAY_MSEAL;
 	if (userfaultfd_armed(vma))
 		stay |= OPENMOSIX_STAY_USERFAULTFD;
-	if (has_guards(vma))
+	/* Such markers may hide content that must migrate, and invalidation may remove them. */
+	if (!vma_is_anonymous(vma) && openmosix_has_guards(vma, vma->vm_start, vma->vm_end))
 		stay |= OPENMOSIX_STAY_GUARD;
 	if (vma_pkey(vma))
 		stay |= OPENMOSIX_STAY_PKEY;
@@ -381,7 +360,8 @@ bool openmosix_range_writable(unsigned long start, unsigned long len)
 	mmap_read_lock(mm);
 	VMA_ITERATOR(vmi, mm, start);
 	for_each_vma_range(vmi, vma, end) {
-		if (vma->vm_start > start || !(vma->vm_flags & VM_WRITE))
+		if (vma->vm_start > start || !(vma->vm_flags & VM_WRITE) ||
+		    openmosix_has_guards(vma, start, end))
 			break;
 		file |= vma->vm_file && !openmosix_is_shmem(vma);
 		start = vma->vm_end;

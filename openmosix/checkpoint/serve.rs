@@ -163,6 +163,7 @@ impl<'a> FrozenProcess<'a> {
         channel.send_part(&SharedSignals {
             queued: Records::new(&shared)?,
         })?;
+        image::guards::capture(channel, &self.mm)?;
         for part in &self.parts {
             channel.send_encoded(Kind::Thread, &part.bytes, Held::none())?;
             let state = raw::home_state(&part.task);

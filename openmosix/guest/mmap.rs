@@ -31,6 +31,7 @@ use crate::{
     },
     syscall::Args,
     wire::{
+        call::Reply,
         journal::Deferred,
         life::Stale, //
     }, //
@@ -126,6 +127,29 @@ pub(super) fn advice_of(flags: u64) -> u32 {
 fn unmap(start: u64, len: u64) -> Result {
     retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || {
         sys::guest::unmap(start, len)
+    })
+}
+
+/// Returns whether a range consists of private anonymous memory, without a hole.
+fn is_anonymous(mm: &AddressSpace, start: u64, len: u64) -> bool {
+    let end = start.saturating_add(len);
+    let mut next = start;
+    while next < end {
+        match mm.next_vma(next) {
+            Some(vma) if vma.start as u64 <= next && [ANON, DROPPABLE].contains(&vma.kind) => {
+                next = vma.end as u64;
+            }
+            _ => return false,
+        }
+    }
+    true
+}
+
+/// Installs or removes the guard regions that home has installed or removed.
+fn mirror_guards(nr: u32, args: &Args) -> Result {
+    retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || {
+        // The arguments are valid, so only a lack of memory or a race with faults is left.
+        (cpu::call(nr, args) == 0).then_some(()).ok_or(ENOMEM)
     })
 }
 
@@ -402,7 +426,29 @@ impl GuestThread {
                 }
                 Ok(CallOutcome::Result(result))
             }
+            bindings::MADV_GUARD_INSTALL | bindings::MADV_GUARD_REMOVE => {
+                self.change_layout(nr, args, || self.change_guards(nr, args, regs))
+            }
             _ => Ok(CallOutcome::HomeFirst),
         }
+    }
+
+    /// `MADV_GUARD_INSTALL` and `MADV_GUARD_REMOVE`: at home, then here.
+    fn change_guards(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
+        let [start, len, ..] = *args;
+        if len == 0 || start % PAGE as u64 != 0 {
+            // The call changes nothing.
+            return Ok(CallOutcome::Native);
+        }
+        if !is_anonymous(&AddressSpace::current()?, start, len) {
+            return Ok(CallOutcome::HomeFirst);
+        }
+        // A call that has run out of memory at home may have installed a part of the region.
+        let finish = |reply: &Reply<'_>, _| match reply.result {
+            0 | NO_MEMORY => mirror_guards(nr, args).map_or(NO_MEMORY, |()| reply.result),
+            result => result,
+        };
+        let (result, _) = self.forward_with(nr, args, regs, finish)?;
+        Ok(CallOutcome::Result(result))
     }
 }

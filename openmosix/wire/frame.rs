@@ -127,6 +127,8 @@ kinds! {
     Zeros = 0x002a, max 16;
     /// The state of one thread.
     Thread = 0x002b, max 33 << 10;
+    /// Guard regions of the address space.
+    Guards = 0x002c, max 16 * super::image::GUARDS;
 
     // Redirect of ownership.
 

@@ -106,6 +106,19 @@ impl VmaRecord {
     pub(crate) const NO_HUGE: u64 = 1 << 10;
 }
 
+/// The maximum number of guard regions in a frame.
+pub(crate) const GUARDS: usize = 512;
+
+record! {
+    /// A guard region, which lies within one anonymous mapping.
+    pub(crate) struct GuardRecord {
+        /// The start address.
+        start: u64,
+        /// The end address, exclusive.
+        end: u64,
+    }
+}
+
 record! {
     /// The action of a signal, as `struct sigaction` of the kernel lays it out.
     pub(crate) struct ActionRecord {
@@ -145,6 +158,12 @@ message! {
     pub(crate) struct Vmas<'a> {
         /// The mappings.
         areas: Records<'a, VmaRecord>,
+    }
+
+    /// Guard regions of the address space, in ascending order.
+    pub(crate) struct Guards<'a> {
+        /// The regions.
+        regions: Records<'a, GuardRecord>,
     }
 
     /// The state of the processor.

@@ -210,7 +210,7 @@ static void take_ldt(void)
 
 static void take_guard(void)
 {
-	page = map(MAP_PRIVATE | MAP_ANONYMOUS, -1);
+	page = map(MAP_SHARED | MAP_ANONYMOUS, -1);
 	offered(madvise(page, 4096, 102 /* MADV_GUARD_INSTALL */));
 }
 

@@ -491,6 +491,7 @@ impl ArrivedParts {
                 FAMILY | FAMILY_PART => self.family.as_ref().ok_or(EPROTO)?.map(vma),
                 _ => sys::guest::map(home, vma, false),
             })?,
+            Kind::Guards => image::guards::install(&frame)?,
             Kind::Pages | Kind::Zeros => {
                 fault_inject::hit(Point::ArriveCopy)?;
                 self.pages += image::memory::install(frame, &AddressSpace::current()?)?;

@@ -36,6 +36,11 @@ def vmas(*areas):
     return "Vmas", b"".join(struct.pack(AREA, *area, *bytes(10 - len(area))) for area in areas)
 
 
+def guards(start, end):
+    """A guard region."""
+    return "Guards", struct.pack("<QQ", start, end)
+
+
 def call(number, *args):
     """Code that makes a system call."""
     code = b"\x48\xb8" + struct.pack("<Q", number)
@@ -157,6 +162,10 @@ def forged_layouts(frames):
         for flags in (0, 7, 0x107, 0x203, 0x603, (1 << 64) - 1):
             area = (good[0], good[1], flags, kind)
             yield "kind %d flags %#x" % (kind, flags), with_parts(frames, vmas(area), pages(good[0], bytes(PAGE)))
+    for start, end in ((DATA, DATA), (DATA + 1, DATA + PAGE), (DATA, DATA + 1), (DATA + PAGE, DATA), (DATA, HOLE),
+                       (MAPPED, MAPPED + PAGE), (SHARE, SHARE + PAGE), (KERNEL, TOP)):
+        yield "guard %#x-%#x" % (start, end), with_parts(frames, guards(start, end))
+    yield "pages over a guard", with_parts(frames, guards(DATA + PAGE, DATA + 2 * PAGE), pages(DATA, bytes(4 * PAGE)))
     yield "the same mapping", with_parts(frames, vmas(good), vmas(good))
     yield "overlapping", with_parts(frames, vmas(good, (good[0] - PAGE, good[1] + PAGE, READ, SHMEM)))
     yield "too many", with_parts(frames, *[vmas(*[(1 << 40 | at << 14, (1 << 40 | at << 14) + PAGE, at % 8, ANON)

@@ -19,10 +19,18 @@ pub use files::*;
 pub use process::*;
 pub use validate::{MAX_PROCESSES, MAX_THREADS};
 
+/// The feature of a checkpoint in which a process has [`Process::guards`].
+pub(crate) const GUARD_REGIONS: &str = "guard_regions";
+
+/// Returns the first of the required features that this release does not know.
+pub(crate) fn unknown_feature(requires: &[String]) -> Option<&String> {
+    requires.iter().find(|feature| *feature != GUARD_REGIONS)
+}
+
 /// A saved job.
 #[derive(Serialize, Deserialize, Default, Debug)]
 pub struct Manifest {
-    /// The features that a reader must know. This release knows none.
+    /// The features that a reader must know. This release knows `guard_regions`.
     pub requires: Vec<String>,
     /// The name of the home node.
     pub host: String,

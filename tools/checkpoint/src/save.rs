@@ -22,7 +22,7 @@ use serde::Serialize;
 use crate::error::{Context, Error, Result, refuse};
 use crate::holders::{self, Holders};
 use crate::image::{Arg, KeepAlive, call, word_at};
-use crate::manifest::{Clocks, Manifest, Processor};
+use crate::manifest::{Clocks, GUARD_REGIONS, Manifest, Processor};
 use crate::store::Writer;
 use crate::{Observer, proc, signals};
 use descriptors::Opens;
@@ -216,8 +216,9 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
     }
     let (files, outputs) = files.copy(attempt, writer)?;
     let system = rustix::system::uname();
+    let has_guards = processes.iter().any(|process| !process.guards.is_empty());
     let manifest = Manifest {
-        requires: Vec::new(),
+        requires: has_guards.then(|| GUARD_REGIONS.into()).into_iter().collect(),
         host: system.nodename().to_string_lossy().into(),
         kernel: system.release().to_string_lossy().into(),
         clocks,

@@ -11,7 +11,7 @@ pub fn meaning(reason: &str) -> Option<&'static str> {
         "compat" => "is a 32-bit program",
         "debug" => "uses a debugging or CPU control feature, such as hardware breakpoints",
         "direct_io" => "has access to I/O ports",
-        "guard" => "has guard regions in its memory",
+        "guard" => "has guard regions in a file mapping or in shared memory",
         "guest" => "is a guest, which only its home node controls",
         "hugetlb" => "uses hugetlbfs pages",
         "init" => "is the init process",

@@ -12,7 +12,7 @@ use crate::wire::{
     direct::{Declined, Redirect, Transferred},
     files::{Cancel, Operation, Outcome},
     gossip::Gossip,
-    image::{Cpu, ImageEnd, ImageStart, Installed, Mm, Signals, Task, Thread, Vmas},
+    image::{Cpu, Guards, ImageEnd, ImageStart, Installed, Mm, Signals, Task, Thread, Vmas},
     journal::{Deferred, Journal, JournalEntries, JournalEntry, Writes, MAX_ENTRIES},
     life::{
         Evict, Fault, Forked, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall, Resume, Signal,
@@ -145,6 +145,7 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::ImageStart => again::<ImageStart>(payload),
         Kind::Mm => again::<Mm>(payload),
         Kind::Vmas => vmas(payload),
+        Kind::Guards => again::<Guards<'_>>(payload),
         Kind::Pages => pages(payload),
         Kind::Cpu => again::<Cpu<'_>>(payload),
         Kind::Signals => signals(payload),

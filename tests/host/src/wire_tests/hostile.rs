@@ -16,6 +16,7 @@ fn unit_of_rest(kind: Kind) -> Option<usize> {
         Kind::BackingData | Kind::RemoteCall | Kind::CallResult | Kind::Failure => Some(1),
         Kind::SharedSignals | Kind::HomeState => Some(48),
         Kind::Vmas => Some(80),
+        Kind::Guards => Some(16),
         Kind::Gossip => Some(112),
         _ => None,
     }

@@ -23,7 +23,7 @@ use crate::wire::{
     },
     gossip::Gossip,
     image::{
-        Cpu, ImageEnd, ImageStart, Installed, Mm, Signals, Task, TaskRecord, Thread, Vmas,
+        Cpu, Guards, ImageEnd, ImageStart, Installed, Mm, Signals, Task, TaskRecord, Thread, Vmas,
         REGISTERS,
     },
     journal::{Journal, Writes},
@@ -237,6 +237,9 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         }),
         Kind::Vmas => encode(&Vmas {
             areas: Records::new(&count(1, 240)).unwrap(),
+        }),
+        Kind::Guards => encode(&Guards {
+            regions: Records::new(&count(5, 48)).unwrap(),
         }),
         Kind::Pages => encode(&Pages::new(0x7fff_0000_1000, &count(3, 2 * PAGE)).unwrap()),
         Kind::Cpu => encode(&Cpu {

@@ -63,6 +63,9 @@ pub struct Process {
     pub layout: Layout,
     /// The mappings in ascending order, without the vDSO.
     pub mappings: Vec<Mapping>,
+    /// The start and the end of each guard region, which lies within one anonymous mapping.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub guards: Vec<[u64; 2]>,
     /// The pages of the private mappings that differ from their file, or from zeros.
     pub memory: Content,
     /// The file descriptors in ascending order.

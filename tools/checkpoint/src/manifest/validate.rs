@@ -27,7 +27,7 @@ fn require(condition: bool, what: &str) -> Result<()> {
 impl Manifest {
     /// Fails unless a restart can interpret the manifest.
     pub(crate) fn validate(&self) -> Result<()> {
-        if let Some(feature) = self.requires.first() {
+        if let Some(feature) = super::unknown_feature(&self.requires) {
             refuse!(
                 "the checkpoint needs the feature \"{feature}\"; restart it with a newer openMosix"
             );
@@ -70,6 +70,12 @@ impl Manifest {
         require(files.chain([process.program]).all(|file| file < self.files.len()), "file index")?;
         require(process.mappings.iter().all(|it| it.start < it.end), "empty mapping")?;
         require(process.mappings.is_sorted_by(|a, b| a.end <= b.start), "mappings overlap")?;
+        let is_anonymous = |[start, end]: &[u64; 2]| {
+            let index = process.mappings.partition_point(|mapping| mapping.end <= *start);
+            let mapping = process.mappings.get(index).filter(|it| it.file.is_none());
+            start < end && mapping.is_some_and(|it| it.start <= *start && *end <= it.end)
+        };
+        require(process.guards.iter().all(is_anonymous), "guard region")?;
         require(process.descriptors.iter().all(|it| it.open < self.opens.len()), "descriptor")?;
         require(process.descriptors.is_sorted_by(|a, b| a.number < b.number), "descriptor order")?;
         require(

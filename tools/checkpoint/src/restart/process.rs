@@ -20,6 +20,7 @@ use crate::wire::image::{ImageEnd, ImageStart, Mm};
 /// The end of the addresses that a program gets without asking for higher ones.
 const END_OF_MEMORY: u64 = (1 << 47) - PAGE;
 const MAP_DROPPABLE: i32 = 8;
+const MADV_GUARD_INSTALL: i32 = 102;
 const PR_TIMER_CREATE_RESTORE_IDS: i32 = 77;
 const CAPABILITY_VERSION: u32 = 0x2008_0522;
 
@@ -108,6 +109,10 @@ impl Loader<'_> {
         })?;
         // This call also waits for the last pages.
         call!(image, SYS_umask, process.settings.umask).about("loading its memory")?;
+        for [start, end] in process.guards.iter().copied() {
+            call!(image, SYS_madvise, start, end - start, MADV_GUARD_INSTALL)
+                .about(format_args!("installing the guard region at {start:#x}"))?;
+        }
         restore_accounting(image, process).about("protecting its read-only memory")
     }
 

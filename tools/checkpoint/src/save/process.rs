@@ -12,7 +12,7 @@ use crate::manifest::{Action, Bytes, Content, Layout, Placement, Process, Settin
 use crate::proc::{self, Fields, Stat};
 use crate::store::Writer;
 use crate::wire::checkpoint::{HeadRequest, SharedSignals};
-use crate::wire::image::{ActionRecord, Mm, Signals};
+use crate::wire::image::{ActionRecord, Guards, Mm, Signals};
 use crate::wire::{Kind, life::MemoryRequest};
 
 /// The mappings that each kernel provides.
@@ -145,9 +145,14 @@ fn read_head(image: &Image, process: &mut Process) -> Result<()> {
         .collect();
     process.pending = thread::pending(next()?.read::<SharedSignals<'_>>()?.queued);
     process.threads.clear();
+    process.guards.clear();
     loop {
         let frame = next()?;
         match frame.kind {
+            Kind::Guards => {
+                let regions = frame.read::<Guards<'_>>()?.regions;
+                process.guards.extend(regions.iter().flatten().map(|it| [it.start, it.end]));
+            }
             Kind::Thread => {
                 process.threads.push(thread::translate(&frame.read()?, &next()?.read()?)?)
             }

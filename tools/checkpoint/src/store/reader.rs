@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::*;
 use crate::error::{Context, Error, Result, refuse};
-use crate::manifest::{Content, Manifest};
+use crate::manifest::{Content, Manifest, unknown_feature};
 
 /// The maximum size of a content that is read into memory.
 const MAX_IN_MEMORY: u64 = 64 << 20;
@@ -144,7 +144,7 @@ pub(super) fn parse_manifest(text: &[u8]) -> Result<Manifest> {
     let manifest = serde_json::from_slice(text).or_else(|error| {
         // An unknown feature may come with values that this release cannot parse.
         match serde_json::from_slice(text) {
-            Ok(Requirements { requires }) if !requires.is_empty() => {
+            Ok(Requirements { requires }) if unknown_feature(&requires).is_some() => {
                 Ok(Manifest { requires, ..Manifest::default() })
             }
             _ => Err(Error::damaged(error)),

@@ -118,6 +118,20 @@ fn inconsistent_manifests_are_refused() {
 }
 
 #[test]
+fn guard_regions_must_lie_in_anonymous_memory() {
+    let mapping = |start: u64, file| json!({"start": start, "end": start + 0x2000, "flags": "rd", "file": file, "offset": 0});
+    for region in [[0x2000, 0x2000], [0, 0x2000], [0x2000, 0x4000], [0x3000, 0x4000]] {
+        let text = refusal(|it| {
+            it["requires"] = json!(["guard_regions"]);
+            it["processes"][0]["mappings"] =
+                json!([mapping(0x1000, None), mapping(0x3000, Some(0))]);
+            it["processes"][0]["guards"] = json!([[0x1000, 0x3000], region]);
+        });
+        assert!(text.contains("guard region"), "{region:x?}: {text}");
+    }
+}
+
+#[test]
 fn too_many_processes_are_refused() {
     let text = refusal(|it| it["processes"] = vec![it["processes"][0].clone(); 4097].into());
     assert_eq!(text, "the job has more than 4096 processes");
