@@ -71,7 +71,7 @@ def script(text, command):
 
 PROGRAMS = {
     "ruby": ["ruby", "-e", RUBY],
-    "node": script(NODE, ("work.js", 'node "$f"')),
+    "node": script(NODE, ("work.js", 'mosrun --no-io-uring node "$f"')),
     "java": script(JAVA, ("Work.java", 'java -Xmx192m "$f"')),
     "numpy": ["env", "OPENBLAS_NUM_THREADS=3", "python3", "-c", NUMPY],
     "octave": ["env", "OPENBLAS_NUM_THREADS=3", "octave-cli", "--no-init-file", "--eval",
@@ -80,7 +80,7 @@ PROGRAMS = {
                "-flags", "+bitexact", "-f", "md5", "-"],
     "povray": script(SCENE, ("scene.pov", 'povray -D +WT3 +W200 +H150 +FB "+I$f" +O- 2>/dev/null')),
     "pigz": ["pigz", "-p3", "-9", "-n", "-c", LONG],
-    "fzf": ["sh", "-c", 'fzf --filter "a b" <"$1" | sort | sha256sum', "sh", LONG],
+    "fzf": ["sh", "-c", 'exec fzf --filter "a b" <"$1"', "sh", LONG],
     "sort": ["sort", "--parallel=4", "-S", "64M", "-k2,2", LONG],
 }
 

@@ -208,6 +208,9 @@ MOST_MOVES = {"pool": 6}
 ABOUT = {"third": "goes to node 2 and on to node 3", "tour": "goes from node to node, thirty times at most"}
 HOPS = {"third": ["2", "3"], "tour": ["2", "3", "home"] * 10}
 LEAST = {"third": 2, "tour": 4}
+# The share of its work that a program does before a migration counts. By then it has created its
+# threads and whatever else could keep it at home.
+WARM_UP = 0.25
 
 
 def prepare(home):
@@ -216,10 +219,18 @@ def prepare(home):
         home.must(["python3", "-c", MAKE_TEXT, "1500000"], seconds=300)
 
 
-def run(home, argv, hops):
-    """Run a program, moved along the hops; result and moves."""
+def measure(home, argv):
+    """Run a program at home. Return its result and its seconds of user time."""
     with home.start(argv) as process:
-        moves = process.do("tour", 600, hops=hops, dwell=0.15, seconds=600)
+        work = process.do("await_work", 600, amount=None, seconds=600)
+        return process.finish(600), work
+
+
+def run(home, argv, hops, work):
+    """Move a program that needs WORK seconds of user time along the hops, after its warm-up; result and moves."""
+    with home.start(argv) as process:
+        process.do("await_work", 600, amount=work * WARM_UP, seconds=600)
+        moves = process.do("tour", 600, hops=hops, dwell=min(0.15, work / 20), seconds=600)
         return process.finish(600), moves
 
 
@@ -227,9 +238,9 @@ def single(name, argv, route, cluster):
     """A program of one process."""
     home = cluster[1]
     prepare(home)
-    reference = unmoved(cluster, name, lambda: run(home, argv, [])[0])
+    reference, work = unmoved(cluster, tuple(argv), lambda: measure(home, argv))
     expect("the unmoved program's exit status", 0, reference["status"], home.number, name)
-    result, moves = run(home, argv, HOPS[route])
+    result, moves = run(home, argv, HOPS[route], work)
     same(home, " ".join(argv[:4]), reference, result)
     if len(moves) < LEAST[route]:
         raise Failed("it ended after %d moves: too short to show anything" % len(moves), home.number, name)
@@ -239,7 +250,7 @@ def family(name, argv, least, cluster, pause=0.4, most=None):
     """A program with children: all of them are moved about."""
     home = cluster[1]
     prepare(home)
-    reference = unmoved(cluster, name, lambda: run(home, [*argv, "0"], [])[0])
+    reference = unmoved(cluster, name, lambda: measure(home, [*argv, "0"])[0])
     expect("the unmoved program's exit status", 0, reference["status"], home.number, name)
     with home.start([*argv, "1"]) as process:
         moved = home.ask("swarm", name, 600,
@@ -248,6 +259,8 @@ def family(name, argv, least, cluster, pause=0.4, most=None):
     same(home, name, reference, result)
     if moved["moves"] < least:
         raise Failed("only %(moves)d moves of %(processes)d processes" % moved, home.number, name)
+    if least and moved["last"] < WARM_UP:
+        raise Failed("no move after the first %.0f %% of the run" % (100 * moved["last"]), home.number, name)
 
 
 def register():

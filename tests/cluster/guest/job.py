@@ -248,6 +248,23 @@ class Job:
         time.sleep(milliseconds / 1000)
         os.kill(self.pid, signal.SIGKILL)
 
+    def await_work(self, amount, seconds):
+        """Wait until the job has used AMOUNT seconds of user time, or until its end if AMOUNT is None.
+
+        Return the user time of all its threads.
+        """
+        used = 0
+
+        def is_done():
+            nonlocal used
+            # The zombie still shows its times.
+            has_ended = os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+            used = int(read("/proc/%d/stat" % self.process.pid).rpartition(")")[2].split()[11]) / os.sysconf("SC_CLK_TCK")
+            return has_ended or (amount is not None and used >= amount), "%g s of user time" % used
+
+        until("the job's work", is_done, seconds)
+        return used
+
     def tour(self, hops, dwell, seconds):
         """Go from hop to hop, working DWELL seconds at each place, until all are done or the job ends."""
         moves = []

@@ -20,10 +20,12 @@ def descendants(pid):
 def drive(job, nodes, seconds, pause, most):
     """Give each descendant its next node PAUSE seconds after it has arrived, and return the number of migrations.
 
-    A process that has migrated MOST times gets no further order, unless MOST is None.
+    A process that has migrated MOST times gets no further order, unless MOST is None. The result's
+    "last" is the share of the run that had passed at the last migration.
     """
     routes, seen, settled = {}, {}, {}
-    end = time.monotonic() + seconds
+    start = last = time.monotonic()
+    end = start + seconds
     while job.process.poll() is None:
         if time.monotonic() > end:
             raise Failed("no end in %g s: %s" % (seconds, job.diagnose()))
@@ -31,6 +33,8 @@ def drive(job, nodes, seconds, pause, most):
             count = read("/proc/%d/nmigs" % pid)
             if count is None:
                 continue
+            if int(count) > seen.get(pid, 0):
+                last = time.monotonic()
             # One that has just ended tells of no moves any more.
             seen[pid] = max(int(count), seen.get(pid, 0))
             if most is not None and seen[pid] >= most:
@@ -47,4 +51,4 @@ def drive(job, nodes, seconds, pause, most):
             except OSError:  # it ended just now, or may not move at present
                 pass
         time.sleep(POLL)
-    return {"processes": len(seen), "moves": sum(seen.values())}
+    return {"processes": len(seen), "moves": sum(seen.values()), "last": (last - start) / (time.monotonic() - start)}
