@@ -30,11 +30,17 @@ use crate::{
         error::MigrationError,
         freeze::FreezeRequest,
         group::MigrationGroup,
-        stay::Stay,
+        stay::{
+            Stay,
+            StayReason, //
+        },
         thread::ThreadState,
         Process, //
     },
-    sys::mm::AddressSpace, //
+    sys::{
+        self,
+        mm::AddressSpace, //
+    }, //
 };
 use kernel::{
     prelude::*,
@@ -72,7 +78,11 @@ fn check(process: &Process, request: &FreezeRequest, mm: &AddressSpace) -> Resul
         // The process has executed another program, which the tool may have no right to read.
         return Err(ESTALE.into());
     }
-    // This also keeps `calls` from bypassing a seccomp filter or a tracer.
+    // A checkpoint cannot hold the filters, and `calls` would bypass them.
+    if sys::seccomp::is_used() {
+        return Err(MigrationError::Stay(StayReason::SECCOMP).into());
+    }
+    // This also keeps `calls` from bypassing a tracer.
     let stay = Stay::of(&process.leader(), Some(mm)).without_sharing();
     Ok(stay.check()?)
 }

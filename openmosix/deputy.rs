@@ -13,6 +13,7 @@
 //!
 //! Locks: only killable mutexes are held while the deputy waits for its guest.
 
+mod bandwidth;
 pub(crate) mod clone;
 mod copies;
 mod descriptors;
@@ -27,6 +28,7 @@ mod needs_home;
 mod recall;
 pub(crate) mod receive;
 mod reply;
+mod seccomp;
 pub(crate) mod serve;
 pub(crate) mod shmem;
 mod state;
@@ -213,6 +215,7 @@ impl Deputy {
         if increase_ns > 0 {
             task::charge(increase_ns);
         }
+        self.charge_bandwidth(increase_ns);
     }
 
     /// Ends the claim on the address space, after all memory has returned home. The claim ends

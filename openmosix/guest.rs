@@ -26,6 +26,7 @@ pub(crate) mod pages;
 pub(crate) mod proc;
 pub(crate) mod resume;
 pub(crate) mod rpc;
+mod seccomp;
 pub(crate) mod shmem;
 mod state;
 pub(crate) mod table;
@@ -105,6 +106,8 @@ pub(crate) struct HomeTraits {
     pub(crate) realtime_ahead: i64,
     /// The number of CPUs of the home node.
     pub(crate) cpus: u32,
+    /// A thread of the process has seccomp filters at home.
+    pub(crate) has_seccomp: bool,
     /// The pages by which the address space is larger here.
     pub(crate) extra_pages: i64,
 }

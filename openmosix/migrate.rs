@@ -265,8 +265,9 @@ fn restart(state: &TaskState, regs: &mut Regs<'_>) -> bool {
         return true;
     }
     let (nr, args) = regs.call();
-    if !cpu::is_nestable(nr) {
-        // Only a forged image has progress for such a call. User mode repeats it.
+    let ip = regs.place().ip.wrapping_add(cpu::SYSCALL_LEN);
+    if !cpu::is_nestable(nr) || !sys::seccomp::permits(nr, &args, ip) {
+        // The image is forged, or another thread has added a filter. User mode repeats the call.
         let _ = thread.end_unfinished();
         return true;
     }

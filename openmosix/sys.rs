@@ -47,6 +47,7 @@ pub(crate) mod proc;
 pub(crate) mod proc_stream;
 pub(crate) mod process_scan;
 pub(crate) mod replay;
+pub(crate) mod seccomp;
 pub(crate) mod shrinker;
 pub(crate) mod signal;
 mod silence;

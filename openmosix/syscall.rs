@@ -23,6 +23,7 @@ pub(crate) mod class;
 pub(crate) mod clone;
 pub(crate) mod command;
 pub(crate) mod execute;
+pub(crate) mod filter;
 pub(crate) mod layout;
 pub(crate) mod marshal;
 pub(crate) mod memory;

@@ -42,6 +42,7 @@ pub(crate) mod life;
 pub(crate) mod pages;
 pub(crate) mod prepare;
 pub(crate) mod resume;
+pub(crate) mod seccomp;
 
 pub(crate) use codec::{
     Fixed,

@@ -28,6 +28,7 @@
 #include <linux/openmosix_huge.h>
 #include <linux/openmosix_mm.h>
 #include <linux/openmosix_names.h>
+#include <linux/openmosix_seccomp.h>
 #include <linux/openmosix_usage.h>
 #include <linux/proc_fs.h>
 #include <linux/random.h>
@@ -445,6 +446,8 @@ struct task_struct *openmosix_live_thread(struct task_struct *task);
 struct task_struct *openmosix_unknown_thread(struct task_struct *task);
 struct task_struct *openmosix_next_process(pid_t session, pid_t pid);
 void openmosix_account(u64 utime_ns);
+u64 openmosix_cpu_quota(void);
+u64 openmosix_take_runtime(u64 ns);
 void openmosix_priority_boost(bool boost);
 void openmosix_used(struct openmosix_used *out);
 void openmosix_discount_time(const struct openmosix_used *since);
@@ -532,6 +535,7 @@ unsigned long openmosix_stack_place(const struct pt_regs *regs);
 void openmosix_place(const struct pt_regs *regs, u64 *ip, u64 *sp);
 void openmosix_show_place(u64 ip, u64 sp);
 bool openmosix_in_vdso(const struct pt_regs *regs);
+bool openmosix_calls_from_vdso(const struct pt_regs *regs);
 bool openmosix_returns_to_vdso(unsigned long frame);
 void openmosix_call_args(const struct pt_regs *regs, u32 *nr, u64 *args);
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Operations that need the scheduler's internal locks: accounting CPU time used on another node,
- * and the priority boost during a migration.
+ * Operations that need the scheduler's internal locks: accounting and limiting CPU time used on
+ * another node, and the priority boost during a migration.
  */
 #include <linux/cgroup.h>
 #include <linux/cpuidle.h>
@@ -51,6 +51,59 @@ static void add_user_time(u64 utime_ns, bool charges_cgroup)
 void openmosix_account(u64 utime_ns)
 {
 	add_user_time(utime_ns, true);
+}
+
+/**
+ * openmosix_cpu_quota - get the smallest CPU quota among the control groups of the current task
+ *
+ * Return: nanoseconds per period, or 0 if no group has a limit.
+ */
+u64 openmosix_cpu_quota(void)
+{
+	u64 quota = RUNTIME_INF;
+
+#ifdef CONFIG_CFS_BANDWIDTH
+	guard(rcu)();
+	for (struct task_group *tg = task_group(current); tg; tg = tg->parent)
+		quota = min(quota, READ_ONCE(tg->cfs_bandwidth.quota));
+#endif
+	return quota == RUNTIME_INF ? 0 : quota;
+}
+
+/**
+ * openmosix_take_runtime - take runtime from all limited control groups of the current task
+ * @ns: the nanoseconds wanted
+ *
+ * Return: the nanoseconds taken, which are fewer if a group has used up the quota of its period.
+ */
+u64 openmosix_take_runtime(u64 ns)
+{
+#ifdef CONFIG_CFS_BANDWIDTH
+	struct task_group *first, *tg;
+
+	guard(rcu)();
+	first = task_group(current);
+	for (tg = first; tg && ns; tg = tg->parent) {
+		struct cfs_bandwidth *pool = &tg->cfs_bandwidth;
+
+		if (READ_ONCE(pool->quota) == RUNTIME_INF)
+			continue;
+		guard(raw_spinlock_irqsave)(&pool->lock);
+		/* The timer that refills the pool stops while the group is idle. */
+		start_cfs_bandwidth(pool);
+		ns = min(ns, pool->runtime);
+	}
+	for (tg = first; tg && ns; tg = tg->parent) {
+		struct cfs_bandwidth *pool = &tg->cfs_bandwidth;
+
+		if (READ_ONCE(pool->quota) == RUNTIME_INF)
+			continue;
+		guard(raw_spinlock_irqsave)(&pool->lock);
+		pool->runtime -= min(ns, pool->runtime);
+		pool->idle = 0;
+	}
+#endif
+	return ns;
 }
 
 /**

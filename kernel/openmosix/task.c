@@ -216,7 +216,7 @@ static u32 thread_stay(struct task_struct *task)
 		stay |= OPENMOSIX_STAY_CLOSED_FD;
 	if (rt_or_dl_task_policy(task))
 		stay |= OPENMOSIX_STAY_RT_SCHED;
-	if (task_thread_info(task)->syscall_work & SYSCALL_WORK_SECCOMP)
+	if (openmosix_seccomp_stays(task))
 		stay |= OPENMOSIX_STAY_SECCOMP;
 	if (task_thread_info(task)->syscall_work & SYSCALL_WORK_SYSCALL_USER_DISPATCH)
 		stay |= OPENMOSIX_STAY_DEBUG;

@@ -91,6 +91,7 @@ impl Deputy {
         if !syscall::is_forwarded(u64::from(nr), &args) {
             return Err(EPROTO);
         }
+        self.enforce_filters(&call)?;
         let mut header = CallHeader::new(frame.seq(), &call);
         self.report(process, call.totals);
         self.replay(call.journal)?;
@@ -99,6 +100,11 @@ impl Deputy {
         // Copies made for another thread's call may be out of date.
         self.flush_copies()?;
         self.charge(call.cpu_ns);
+        // Short programs would otherwise run entirely on credit.
+        let is_last = is_exec(nr) || matches!(nr, bindings::__NR_exit | bindings::__NR_exit_group);
+        if is_last || self.is_over_quota() {
+            self.repay_debt(process);
+        }
         if process.is_leader() && !self.is_vfork_child() {
             serve::account_memory(self, call.resident);
         }

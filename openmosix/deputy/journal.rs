@@ -77,9 +77,11 @@ pub(super) struct JournalPermit {
 impl Deputy {
     /// Returns the bits of a reply that the state of the process allows.
     fn permitted(&self, process: &Process) -> u64 {
-        if !process.is_alone() || !descriptors::owns_table() {
+        // The replay bypasses the seccomp filters.
+        let allowed = sys::seccomp::always_allowed();
+        if !process.is_alone() || !descriptors::owns_table() || !allowed.covers_files() {
             0
-        } else if replay::may_defer_layout() {
+        } else if replay::may_defer_layout() && allowed.covers_layout() {
             Reply::MAY_DEFER | Reply::MAY_DEFER_LAYOUT
         } else {
             Reply::MAY_DEFER

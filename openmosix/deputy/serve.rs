@@ -5,10 +5,11 @@
 //! ```text
 //!  guest: Call ───────────▶ execute, handle signals ──▶ Signal…, Reply
 //!  guest: Journal, Writes ▶ replay
+//!  guest: FilterQuery ────▶ evaluate seccomp filters ─▶ FilterReply
 //!  guest: FetchFile ──────▶ read the file ────────────▶ Pages
 //!  guest: Quiesced, … ────▶ end the loop; the thread's group returns home or is relayed
 //!  guest's node: Evict ───▶ request a migration
-//!  signal, migration request or file event
+//!  signal, migration request, file event or exhausted CPU quota
 //!      ──▶ Pause ──▶ Paused ──▶ Stale…, handle signals ──▶ Signal…, Resume or Recall
 //! ```
 
@@ -133,7 +134,8 @@ fn step(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
             received => received.map(Some),
         }
     } else {
-        deputy.recv_or_file_event(poll_interval_ms(process))
+        let limit_ms = deputy.bandwidth_poll_ms().unwrap_or(u32::MAX);
+        deputy.recv_or_file_event(poll_interval_ms(process).min(limit_ms))
     };
     match received {
         Ok(Some(frame)) => dispatch(deputy, process, frame),
@@ -250,6 +252,10 @@ fn handle_frame(deputy: &Deputy, process: &Process, frame: Frame) -> Result<Afte
             execute::AfterCall::Leaves => AfterFrame::Leaves,
             execute::AfterCall::Replaced => AfterFrame::Left(ServeEnd::Replaced),
         }),
+        Kind::FilterQuery => {
+            deputy.answer_query(process, &frame)?;
+            Ok(AfterFrame::Runs)
+        }
         Kind::FetchFile => {
             process.calls().add_fill();
             deputy.send_file_pages(&frame).map(|()| AfterFrame::Runs)
@@ -367,9 +373,9 @@ impl Deputy {
         self.defer_pause_for(u64::try_from(since.elapsed().as_millis()).unwrap_or(0));
     }
 
-    /// Returns whether the guest must be paused for a mapped file or for its journal.
+    /// Returns whether the guest must be paused for a mapped file, its journal or its CPU quota.
     fn is_pause_due(&self) -> bool {
-        self.is_invalidation_due() || self.is_journal_due()
+        self.is_invalidation_due() || self.is_journal_due() || self.is_over_quota()
     }
 
     /// Lets the guest run for `ms` before the next pause.
@@ -429,6 +435,9 @@ fn handle_paused(deputy: &Deputy, process: &Process, paused: &life::Paused) -> R
         deputy.send_invalidations(process)?;
         deputy.stream.send(0, &life::Resume {})?;
         return Ok(AfterFrame::Runs);
+    }
+    if deputy.is_over_quota() {
+        deputy.repay_debt(process);
     }
     let (handles, recall) = deputy.signals_or_recall(process, true)?;
     if handles {

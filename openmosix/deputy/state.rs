@@ -5,8 +5,14 @@
 //! Locks: `Deputy::state` is a leaf spinlock that page faults take too. Its guard must not be alive
 //! across code that sleeps, accesses user memory or may end the task.
 
-use super::journal::JournalPermit;
-use crate::sys::guest::Window;
+use super::{
+    bandwidth::BandwidthState,
+    journal::JournalPermit, //
+};
+use crate::{
+    sys::guest::Window,
+    syscall::Args, //
+};
 
 /// The data behind `Deputy::state`.
 #[derive(Default)]
@@ -17,6 +23,9 @@ pub(super) struct DeputyState {
     pub(super) files: FileState,
     pub(super) window: WindowSlot,
     pub(super) permit: JournalPermit,
+    pub(super) bandwidth: BandwidthState,
+    /// The call of the latest seccomp query, if the filters have allowed it.
+    pub(super) allowed_call: Option<(u32, Args)>,
 }
 
 /// The part of the guest's usage that has been charged at home.

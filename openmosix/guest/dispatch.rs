@@ -102,8 +102,9 @@ impl GuestThread {
         }
         // A signal handler that blocks the migration must be able to make progress.
         let leaves = entry.pending.recall && !self.in_vdso_handler(&regs);
-        if (leaves || entry.pending.signals) && !regs.in_vdso() {
-            // The recall or signal was deferred in a vDSO function, and precedes this call.
+        if (leaves || entry.pending.signals) && !regs.calls_from_vdso() {
+            // The recall or signal was deferred in a vDSO function, and precedes this call. A call of
+            // the vDSO itself completes first, because it may be valid only in a guest.
             regs.rewind();
             sys::task::raise_resume();
             return true;
@@ -116,7 +117,8 @@ impl GuestThread {
         }
         match outcome {
             Ok(CallOutcome::Native) => {
-                if self.state().pending.recall {
+                let pending = self.state().pending;
+                if pending.recall || pending.signals {
                     sys::task::raise_resume();
                 }
                 false
@@ -194,6 +196,9 @@ impl GuestThread {
     fn resolve(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         if regs.is_compat() {
             return Ok(CallOutcome::HomeFirst);
+        }
+        if let Some(outcome) = self.apply_filters(nr, args, regs)? {
+            return Ok(outcome);
         }
         if !self.is_single_threaded() || self.is_vfork_child || self.guest.has_family_shmem() {
             if let Some(outcome) = self.shared_memory_call(nr, args, regs)? {

@@ -21,6 +21,7 @@ use crate::{
         cpu,
         signal, //
     },
+    syscall::filter::CallSet,
     wire::pages::FileRef, //
 };
 use core::num::NonZeroI64;
@@ -34,6 +35,7 @@ use kernel::{
         aref::ARef,
         Arc,
         Mutex,
+        SetOnce,
         SpinLock, //
     },
     task::Task, //
@@ -67,6 +69,8 @@ pub(crate) struct GuestThread {
     pub(super) journal: SpinLock<Option<KBox<JournalState>>>,
     #[pin]
     pub(super) writes: Mutex<DeferredWrites>,
+    /// The calls that need no [seccomp query](super::seccomp), once home has reported them.
+    pub(super) allowed_calls: SetOnce<CallSet>,
     /// Reads and writes oMFS files at their servers.
     #[pin]
     pub(super) direct: DirectClient,
@@ -101,6 +105,7 @@ impl GuestThread {
                 view <- new_spinlock!(None, "GuestThread::view"),
                 journal <- new_spinlock!(None, "GuestThread::journal"),
                 writes <- new_mutex!(DeferredWrites::default(), "GuestThread::writes"),
+                allowed_calls: SetOnce::new(),
                 direct <- DirectClient::new(),
                 state <- new_spinlock!(PrivateState::default(), "GuestThread::state"),
                 is_vfork_child,

@@ -27,6 +27,8 @@ pub(crate) struct ThreadState {
     pub(super) unfinished: SpinLock<Option<Unfinished>>,
     /// The thread restarts a futex wait next: see [`super::group::threads`].
     pub(super) requeues: Atomic<bool>,
+    /// The CPU time on other nodes that the bandwidth limit at home has yet to cover.
+    pub(crate) cpu_debt_ns: Atomic<u64>,
     /// The thread's latest `vfork()` child that was created away from home: see [`super::vfork`].
     #[pin]
     pub(super) vfork_child: SpinLock<Option<Arc<Process>>>,
@@ -39,6 +41,7 @@ impl ThreadState {
             pin_init!(Self {
                 unfinished <- new_spinlock!(None, "ThreadState::unfinished"),
                 requeues: Atomic::new(false),
+                cpu_debt_ns: Atomic::new(0),
                 vfork_child <- new_spinlock!(None, "ThreadState::vfork_child"),
             }),
             GFP_KERNEL,

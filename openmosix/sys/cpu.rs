@@ -13,6 +13,9 @@ use kernel::{
 /// Size of the general registers in bytes.
 pub(crate) const GENERAL: usize = bindings::OPENMOSIX_GP_LEN as usize;
 
+/// Length of the `SYSCALL` instruction in bytes.
+pub(crate) const SYSCALL_LEN: u64 = 2;
+
 /// `-ERESTARTNOINTR`, which restarts a system call even after a signal handler.
 pub(crate) const RESTART_NOINTR: i64 = -513;
 
@@ -221,6 +224,12 @@ impl<'a> Regs<'a> {
     pub(crate) fn in_vdso(&self) -> bool {
         // SAFETY: The registers are valid; `current` has an address space.
         unsafe { bindings::openmosix_in_vdso(self.0) }
+    }
+
+    /// Returns whether the vDSO has made the current system call.
+    pub(crate) fn calls_from_vdso(&self) -> bool {
+        // SAFETY: The registers are valid; `current` has an address space.
+        unsafe { bindings::openmosix_calls_from_vdso(self.0) }
     }
 
     /// Returns the execution position of the program.

@@ -51,6 +51,12 @@ safe_calls! {
     /// Charges user time to the current task.
     charge = openmosix_account(ns: u64);
 
+    /// Returns the smallest CPU quota of the current task's control groups, or 0 without a limit.
+    cpu_quota = openmosix_cpu_quota() -> u64;
+
+    /// Takes up to `ns` from the runtime of those groups, and returns the amount taken.
+    take_runtime = openmosix_take_runtime(ns: u64) -> u64;
+
     /// Returns the size of the current task's file descriptor table.
     fd_room = openmosix_fdtable_size() -> u32;
 

@@ -63,6 +63,14 @@ pub(crate) struct CloneArgs {
 impl CloneArgs {
     /// The one that a call asks for; none if it cannot be read, or has to be made by a process that is at home.
     pub(crate) fn read<M: Memory>(nr: u32, args: &Args, memory: &M) -> Option<Self> {
+        match nr {
+            CLONE3 => Self::read_struct(args, memory)?.if_supported(),
+            _ => Self::from_registers(nr, args),
+        }
+    }
+
+    /// Like [`Self::read`], for the calls that have all their arguments in registers.
+    pub(crate) fn from_registers(nr: u32, args: &Args) -> Option<Self> {
         const CHILD: u64 = 17;
 
         let new = |flags, places| Self {
@@ -81,13 +89,15 @@ impl CloneArgs {
             }
             FORK => new(CHILD, [0; 4]),
             VFORK => new(CHILD | flag::VM | flag::VFORK, [0; 4]),
-            CLONE3 => Self::read_struct(args, memory)?,
             _ => return None,
         };
-        let same_place =
-            birth.flags & flag::PARENT_SETTID != 0 && birth.descriptor == birth.places[1];
-        let clashes = birth.wants_descriptor() && (same_place || birth.flags & flag::DETACHED != 0);
-        (!clashes && (birth.is_thread() || birth.is_child())).then_some(birth)
+        birth.if_supported()
+    }
+
+    fn if_supported(self) -> Option<Self> {
+        let same_place = self.flags & flag::PARENT_SETTID != 0 && self.descriptor == self.places[1];
+        let clashes = self.wants_descriptor() && (same_place || self.flags & flag::DETACHED != 0);
+        (!clashes && (self.is_thread() || self.is_child())).then_some(self)
     }
 
     /// Reads the argument of `clone3()`.

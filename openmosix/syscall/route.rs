@@ -95,7 +95,7 @@ fn int(register: u64) -> u32 {
 pub(crate) const REALTIME_COARSE: u64 = 5;
 
 /// The clock that the vDSO of a guest asks for in `time()`: that clock, behind all that there are (`MAX_CLOCKS`).
-const SECOND: u32 = REALTIME_COARSE as u32 + 16;
+pub(super) const SECOND: u32 = REALTIME_COARSE as u32 + 16;
 
 /// The monotonic clocks run on every node, but for the raw one: nobody adjusts it, and two nodes do not agree on a
 /// second. The time of day is home's, which may set it at any time; CPU-time clocks belong to home's accounting,

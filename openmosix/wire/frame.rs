@@ -181,6 +181,10 @@ kinds! {
     Declined = 0x0056, max 0;
     /// Appends that the guest has completed on its own.
     Writes = 0x0057, max 8 + MAX_DEFERRED_BYTES;
+    /// Asks home to evaluate the seccomp filters for a call.
+    FilterQuery = 0x0058, max 68;
+    /// The reply to `FilterQuery`.
+    FilterReply = 0x0059, max 68;
 
     // Pages.
 

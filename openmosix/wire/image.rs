@@ -70,9 +70,17 @@ record! {
         cpus: u32,
         /// The nanoseconds already spent in a timed futex wait that will be restarted, or 0.
         waited_ns: u64,
-        /// 1 if a signal is pending at home, which the guest must ask for before user mode.
-        signalled: u32,
+        /// A set of `TaskRecord::…` bits.
+        flags: u32,
     }
+}
+
+impl TaskRecord {
+    /// A signal is pending at home, which the guest must ask for before user mode.
+    pub(crate) const SIGNALLED: u32 = 1;
+
+    /// A thread of the process has seccomp filters at home.
+    pub(crate) const SECCOMP: u32 = 2;
 }
 
 record! {

@@ -174,13 +174,14 @@ static void drop_rt_sched(void)
 	must(sched_setscheduler(0, SCHED_OTHER, &priority));
 }
 
+/* A filter with a supervisor. */
 static void take_seccomp(void)
 {
 	struct sock_filter allow = BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW);
 	struct sock_fprog program = { .len = 1, .filter = &allow };
 
 	must(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0));
-	offered(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program));
+	fd = offered(syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_NEW_LISTENER, &program));
 }
 
 static void take_userfaultfd(void)

@@ -390,24 +390,20 @@ bool openmosix_is_nestable(u32 nr)
  *
  * A pending signal then interrupts the call. If the handler ran first, a program that waits for
  * that signal in the call would block forever.
+ *
+ * A call that needs the work of the system call entry is left to user mode.
  */
 void openmosix_make_rewound_call(struct pt_regs *regs)
 {
 	const u64 args[] = { regs->di, regs->si, regs->dx, regs->r10, regs->r8, regs->r9 };
+	unsigned long work = READ_ONCE(current_thread_info()->syscall_work);
 	u32 nr = regs->ax;
 
-	if (READ_ONCE(current_thread_info()->syscall_work) & SYSCALL_WORK_ENTER ||
-	    !openmosix_is_nestable(nr))
+	if (work & SYSCALL_WORK_ENTER & ~SYSCALL_WORK_SECCOMP || !openmosix_is_nestable(nr) ||
+	    !openmosix_seccomp_permits(nr, args, regs->ip + 2))
 		return;
 	regs->orig_ax = nr;
 	openmosix_end_rewound_call(regs, openmosix_call_native(nr, args));
-}
-
-static bool is_vdso_call(unsigned long at)
-{
-	const u8 *code = vdso64_image.data;
-
-	return at + 1 < vdso64_image.size && code[at] == 0x0f && code[at + 1] == 0x05;
 }
 
 /* Return the vDSO address, or 0. context.vdso is stale if the program unmapped the vDSO. */
@@ -424,21 +420,39 @@ static unsigned long vdso_start(struct mm_struct *mm)
 	return mapped ? vdso : 0;
 }
 
-static bool in_vdso(unsigned long ip)
+/* Return the code at the user address @ip if that lies in the vDSO, past its ELF header. */
+static const u8 *vdso_code(unsigned long ip)
 {
 	unsigned long at = ip - (unsigned long)current->mm->context.vdso;
 
-	if (at >= vdso64_image.size || !vdso_start(current->mm))
-		return false;
-	return !is_vdso_call(at) && !(at >= 2 && is_vdso_call(at - 2));
+	if (at < sizeof(Elf64_Ehdr) || at >= vdso64_image.size || !vdso_start(current->mm))
+		return NULL;
+	return vdso64_image.data + at;
+}
+
+static bool in_vdso(unsigned long ip)
+{
+	const u8 *code = vdso_code(ip);
+
+	return code && !(code[-2] == 0x0f && code[-1] == 0x05);
+}
+
+/**
+ * openmosix_calls_from_vdso - check whether the current system call was made by the vDSO
+ * @regs: user registers of the current task
+ */
+bool openmosix_calls_from_vdso(const struct pt_regs *regs)
+{
+	return vdso_code(regs->ip);
 }
 
 /**
  * openmosix_in_vdso - check whether the program is in the middle of a vDSO function
  * @regs: user registers of the current task
  *
- * If so, the registers may hold a partial reading of this node's clock. A system call in the vDSO
- * does not count: that is the fallback path, which has read no time and ends the function.
+ * If so, the registers may hold a partial reading of this node's clock, or the arguments of a system
+ * call that only a guest makes. The return from a system call does not count: that is the fallback
+ * path, which has read no time and ends the function.
  */
 bool openmosix_in_vdso(const struct pt_regs *regs)
 {

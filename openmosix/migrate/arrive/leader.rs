@@ -364,6 +364,7 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
     let traits = HomeTraits {
         realtime_ahead: task.realtime_ahead(),
         cpus: task.cpus(),
+        has_seccomp: task.has_seccomp(),
         extra_pages: task.install_space()?,
     };
     task.continue_wait(state.thread(), &cpu);

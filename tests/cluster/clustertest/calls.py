@@ -24,6 +24,7 @@ THEMES = {
     "net": "sockets and network interfaces",
     "processes": "who they are, what they may, whose children they are",
     "programs": "making processes, beginning programs, and what /proc says",
+    "seccomp": "seccomp filters and their actions",
     "signals": "signals, and calls that wait for something",
     "terminals": "settings, lines made of bytes, sessions",
     "threads": "who waits for whom, and how they end",
@@ -45,7 +46,7 @@ QUICK = {
 # The themes that are not long.
 REGULAR = {
     "there": THEMES,
-    "about": ("files", "io", "ipc", "memory", "net", "processes", "signals", "threads", "time"),
+    "about": ("files", "io", "ipc", "memory", "net", "processes", "seccomp", "signals", "threads", "time"),
     "standing": ("signals", "threads"),
 }
 MOST = 60  # lines of a difference that are shown

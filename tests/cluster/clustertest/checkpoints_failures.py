@@ -21,6 +21,8 @@ for line in sys.stdin: print("intact", data.count(b"x") >> 20, flush=True)'
 
 # Python code that acquires a resource, and the words with which a save refuses it.
 UNSAVABLE = {
+    "allow = ctypes.c_ulong(0x7fff0000_00000006)\nlibc.prctl(38, 1, 0, 0, 0)\n"
+    "libc.prctl(22, 2, (ctypes.c_ulong * 2)(1, ctypes.addressof(allow)))": "seccomp",
     "kept = os.openpty()": "descriptor 3: /dev/.*ptmx is the master of a pseudoterminal",
     "kept = libc.inotify_init()": "descriptor 3: inotify cannot be saved",
     "kept = open('/proc/self/stat')": r"descriptor 3: /proc/\d+/stat describes a process",

@@ -6,7 +6,7 @@ import functools
 import re
 
 from .failed import Failed
-from .kit import THERE
+from .kit import THERE, probe
 from .patience import until
 from .scenario import add, seed
 from .strangers import configure, healthy
@@ -36,12 +36,13 @@ AS_TARGET = {
     "calls": (4, "system calls of all numbers"),
     "life": (4, "what a guest says, and its pages"),
     "journal": (0, "journals that home must not replay"),
+    "seccomp": (0, "calls that a seccomp filter forbids"),
     "return": (6, "images that come home"),
 }
 QUICK = ("images", "descriptors", "files", "calls")
-SLOW = ("replies", "lanes", "gossip", "moves", "journal", "return")
+SLOW = ("replies", "lanes", "gossip", "moves", "journal", "seccomp", "return")
 # Storms that check whether home ends a process, which must therefore not be killed during a lie.
-UNDISTURBED = ("journal",)
+UNDISTURBED = ("journal", "seccomp")
 
 
 def available(node):
@@ -51,9 +52,11 @@ def available(node):
 
 
 @contextlib.contextmanager
-def victim(cluster):
+def victim(cluster, is_filtered):
     """A process is sent to the forger, looked at, and killed after the body of the `with` statement."""
-    with cluster[1].start(["sleep", "1000"], user=NOBODY) as process:
+    with cluster[1].start([probe("filtered")] if is_filtered else ["sleep", "1000"], user=NOBODY) as process:
+        if is_filtered:
+            process.ready()
         try:
             process.try_move(LIAR, 60)
         except Failed:
@@ -89,7 +92,7 @@ def storm(name, rounds, cluster):
             cluster[1].until("/proc/hpc/nodes/%d/status" % LIAR, r"^\s*3\s*$", 60)
             goes_on = wants_process(forger)
             while goes_on:
-                with victim(cluster):
+                with victim(cluster, name == "seccomp"):
                     if name in UNDISTURBED:
                         goes_on = wants_process(forger)
                 if name not in UNDISTURBED:

@@ -22,6 +22,7 @@ import liar_files
 import liar_guest
 import liar_home
 import liar_journal
+import liar_seccomp
 from wire import CONTROL, PAGE, PAGES, PORT, PROCESS, Over, answer, dial
 
 ASK = 1             # a bit of Gossip's flags
@@ -258,6 +259,8 @@ def main():
         liar_files.storm(forger, rounds)
     elif storm == "journal":
         liar_journal.storm(forger)
+    elif storm == "seccomp":
+        liar_seccomp.storm(forger)
     elif storm in liar_home.STORMS:
         liar_home.STORMS[storm](forger, recorded, rounds)
     else:

@@ -12,6 +12,7 @@
 
 mod calls;
 mod clones;
+mod filter;
 mod forward;
 mod golden;
 mod hostile;

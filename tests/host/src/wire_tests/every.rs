@@ -23,6 +23,7 @@ use crate::wire::{
         UsageRequest, Zeros,
     },
     prepare::{Abort, Clock, ClockRequest, Commit, Committed, Join, Prepare, Ready, Refused},
+    seccomp::{FilterQuery, FilterReply},
     Full, Kind, Malformed, Message, Put,
 };
 
@@ -168,6 +169,8 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::Stale => again::<Stale>(payload),
         Kind::Journal => journal(payload),
         Kind::Writes => again::<Writes<'_>>(payload),
+        Kind::FilterQuery => again::<FilterQuery>(payload),
+        Kind::FilterReply => again::<FilterReply>(payload),
         Kind::Redirect => again::<Redirect>(payload),
         Kind::Transferred => again::<Transferred>(payload),
         Kind::Declined => again::<Declined>(payload),

@@ -38,6 +38,7 @@ use crate::wire::{
     prepare::{
         Abort, Clock, ClockRequest, Commit, Committed, Join, Prepare, Ready, Reason, Refused,
     },
+    seccomp::{FilterQuery, FilterReply},
     Kind, List, Records, Table, PAGE,
 };
 
@@ -166,7 +167,7 @@ fn task() -> TaskRecord {
         personality: 19,
         cpus: 20,
         waited_ns: 21,
-        signalled: 22,
+        flags: 22,
     }
 }
 
@@ -360,6 +361,16 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::Transferred => encode(&Transferred {
             result: 1,
             position: 2,
+        }),
+        Kind::FilterQuery => encode(&FilterQuery {
+            nr: 1,
+            args: [2, 3, 4, 5, 6, 7],
+            ip: 8,
+            sp: 9,
+        }),
+        Kind::FilterReply => encode(&FilterReply {
+            action: 1,
+            allowed: [2, 3, 4, 5, 6, 7, 8, 9],
         }),
         Kind::Declined => encode(&Declined {}),
         Kind::Writes => encode(&Writes {

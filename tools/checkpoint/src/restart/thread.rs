@@ -81,7 +81,7 @@ fn task_record(thread: &Thread) -> TaskRecord {
         space: 0,
         space_pages: 0,
         cpus: 0,
-        signalled: 0,
+        flags: 0,
     }
 }
 

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * Evaluation of a task's seccomp filters outside the system call entry.
+ *
+ * kernel/seccomp.c includes this file, because struct seccomp_filter is private to it.
+ */
+#ifdef CONFIG_OPENMOSIX
+
+#include <linux/openmosix_edge.h>
+
+static bool openmosix_is_filtered(struct task_struct *task)
+{
+	return test_task_syscall_work(task, SECCOMP);
+}
+
+/**
+ * openmosix_seccomp_run - evaluate the filters of the current task for a 64-bit system call
+ * @nr: system call number
+ * @args: its six arguments
+ * @ip: user address after the SYSCALL instruction
+ * @log: write the audit record of an action that needs nothing else
+ *
+ * restart_syscall() is allowed if it continues a call, because a migration causes restarts that the
+ * filter's author did not have to expect.
+ *
+ * Return: a SECCOMP_RET_* action with its data. The action is not carried out.
+ */
+u32 openmosix_seccomp_run(u32 nr, const u64 *args, u64 ip, bool log)
+{
+	struct seccomp_data data = {
+		.nr = nr,
+		.arch = SECCOMP_ARCH_NATIVE,
+		.instruction_pointer = ip,
+	};
+	struct seccomp_filter *match = NULL;
+	u32 ret, action;
+
+	if (!openmosix_is_filtered(current))
+		return SECCOMP_RET_ALLOW;
+	/* Pairs with the barrier in seccomp_assign_mode(). */
+	smp_rmb();
+	if (current->seccomp.mode != SECCOMP_MODE_FILTER)
+		return SECCOMP_RET_KILL_THREAD;
+	if (nr == __NR_restart_syscall && openmosix_restarts_here())
+		return SECCOMP_RET_ALLOW;
+	memcpy(data.args, args, sizeof(data.args));
+	ret = seccomp_run_filters(&data, &match);
+	action = ret & SECCOMP_RET_ACTION_FULL;
+	if (log && (action == SECCOMP_RET_ERRNO || action == SECCOMP_RET_LOG))
+		seccomp_log(data.nr, 0, action, match->log);
+	return ret;
+}
+
+/**
+ * openmosix_seccomp_permits - check whether the filters of the current task let a call run
+ *
+ * The arguments are those of openmosix_seccomp_run(). Nothing is logged.
+ */
+bool openmosix_seccomp_permits(u32 nr, const u64 *args, u64 ip)
+{
+	u32 action = openmosix_seccomp_run(nr, args, ip, false) & SECCOMP_RET_ACTION_FULL;
+
+	return action == SECCOMP_RET_ALLOW || action == SECCOMP_RET_LOG;
+}
+
+/**
+ * openmosix_seccomp_allowed - get the calls that the current task may make with any arguments
+ * @set: bitmap of system call numbers, filled in
+ * @words: length of @set
+ */
+void openmosix_seccomp_allowed(u64 *set, unsigned int words)
+{
+	const struct seccomp_filter *filter = READ_ONCE(current->seccomp.filter);
+	size_t size = words * sizeof(*set);
+
+	memset(set, openmosix_is_filtered(current) ? 0 : 0xff, size);
+	if (filter)
+		memcpy(set, filter->cache.allow_native, min(size, sizeof(filter->cache.allow_native)));
+}
+
+/**
+ * openmosix_seccomp_stays - check whether the seccomp state of a task prevents migration
+ * @task: current, or any task if a racy snapshot is acceptable
+ *
+ * Strict mode also disables the time-stamp counter. A migration would cancel a call that waits for
+ * a supervisor, which might then carry out the repeated call twice.
+ */
+bool openmosix_seccomp_stays(struct task_struct *task)
+{
+	const struct seccomp_filter *filter;
+	unsigned long flags;
+	bool stays;
+
+	/* An exiting task releases its filters under siglock. */
+	if (!openmosix_is_filtered(task) || !lock_task_sighand(task, &flags))
+		return false;
+	stays = task->seccomp.mode != SECCOMP_MODE_FILTER;
+	for (filter = task->seccomp.filter; filter && !stays; filter = filter->prev)
+		stays = READ_ONCE(filter->notif);
+	unlock_task_sighand(task, &flags);
+	return stays;
+}
+
+/**
+ * openmosix_has_seccomp - check whether any thread of the current process runs under seccomp
+ */
+bool openmosix_has_seccomp(void)
+{
+	struct task_struct *thread;
+
+	guard(rcu)();
+	for_each_thread(current, thread) {
+		if (openmosix_is_filtered(thread))
+			return true;
+	}
+	return false;
+}
+
+#endif /* CONFIG_OPENMOSIX */
