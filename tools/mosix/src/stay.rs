@@ -38,6 +38,21 @@ pub fn meaning(reason: &str) -> Option<&'static str> {
     })
 }
 
+/// What a user can do about a stay reason, if anything.
+pub fn remedy(reason: &str) -> Option<&'static str> {
+    Some(match reason {
+        "io_uring" => {
+            "most programs work without io_uring: start this one with \"mosrun --no-io-uring\", \
+             or disable io_uring on the node with \"sysctl kernel.io_uring_disabled=2\""
+        }
+        "seccomp" => {
+            "only strict mode and filters with a user-space supervisor prevent migration: \
+             use an ordinary filter"
+        }
+        _ => return None,
+    })
+}
+
 /// Stay reasons as a sentence about "it", each with its name.
 pub fn sentence<'a>(reasons: impl IntoIterator<Item = &'a str>) -> String {
     let one = |name| match meaning(name) {

@@ -5,6 +5,7 @@
 //! becomes the program. Process number, parent, terminal and exit status are the program's own.
 //! Only with `-A` does it remain, as the supervisor of a second instance that does the above.
 
+mod io_uring;
 mod supervise;
 
 use std::ffi::OsString;
@@ -70,9 +71,9 @@ const WITH_VALUE: &[&str] = &[
 /// for the decay options (-c, -i, -n, -s, -f, -t).
 ///
 /// -l, -L and -k control the lock explicitly. Otherwise, -ID, --node, --pick and -h lock the
-/// program; --nodes, --except, --wide and -A unlock it; a decay option alone leaves the lock unchanged;
-/// and with none of these options the program is locked. When mosrun locks a program without -L and
-/// standard error is a terminal, it prints a note.
+/// program; --nodes, --except, --wide, --no-io-uring and -A unlock it; a decay option alone leaves
+/// the lock unchanged; and with none of these options the program is locked. When mosrun locks a
+/// program without -L and standard error is a terminal, it prints a note.
 ///
 /// With -A, mosrun saves the job before its first instruction and then periodically. When a node
 /// that runs a part of the job is lost, mosrun ends the rest and restarts the job from the last
@@ -87,7 +88,7 @@ const WITH_VALUE: &[&str] = &[
     disable_help_flag = true,
     override_usage = "\
     mosrun [-{h|ID|jLIST} [-F]] [-{l|L|k}] [-{c|i|n|s|f|-t SECONDS -d RATE} [-{e|E}] [-{r|R}]]
-           [-A MINUTES [-C FILE]] [--wide] [-z] [--] CMD [ARG]...",
+           [-A MINUTES [-C FILE]] [--wide] [--no-io-uring] [-z] [--] CMD [ARG]...",
     group = ArgGroup::new("where"),
     group = ArgGroup::new("lock-or-not"),
     group = ArgGroup::new("how"),
@@ -139,6 +140,13 @@ pub struct Mosrun {
     /// OMP_NUM_THREADS and the CPU affinity do not change.
     #[arg(long)]
     wide: bool,
+
+    /// Make io_uring unavailable, so that programs such as Node.js can migrate
+    ///
+    /// A seccomp filter makes io_uring_setup(2) fail with ENOSYS in CMD and its descendants. As with
+    /// any filter, set-user-ID programs such as sudo gain no privileges, and checkpoints are refused.
+    #[arg(long, conflicts_with = "auto")]
+    no_io_uring: bool,
 
     /// Treat the program as CPU-bound: the balancer ignores its traffic with the home node
     #[arg(short = 'c', long, group = "how")]
@@ -260,6 +268,10 @@ impl Program for Mosrun {
             // The count depends on the node mask, which `tell` has just set.
             wide::configure(&mut command, system);
         }
+        if self.no_io_uring {
+            io_uring::disable()
+                .map_err(|error| Error::format("--no-io-uring", error.to_string()))?;
+        }
         if is_supervised {
             checkpoint::supervisor::stop_at_exec(&mut command)?;
         }
@@ -320,7 +332,8 @@ impl Mosrun {
             (_, true, _) => Some(true),
             (.., true) => None,
             _ if placed => Some(true),
-            _ if self.wide || self.mask().is_some() || self.checkpoints.are_wanted() => Some(false),
+            _ if self.wide || self.no_io_uring => Some(false),
+            _ if self.mask().is_some() || self.checkpoints.are_wanted() => Some(false),
             _ => (!decays).then_some(true),
         }
     }
@@ -425,6 +438,7 @@ mod tests {
         for words in ["mosrun -l ls", "mosrun -h -l ls", "mosrun --nodes 1,2 ls"] {
             assert_eq!(locked(words), Some(false), "{words}");
         }
+        assert_eq!(locked("mosrun --no-io-uring ls"), Some(false));
         assert_eq!(locked("mosrun -c -L ls"), Some(true));
     }
 

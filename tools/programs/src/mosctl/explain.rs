@@ -117,6 +117,9 @@ impl Why {
                 }
                 None => writeln!(text, "the process cannot migrate: {name}"),
             };
+            if let Some(remedy) = stay::remedy(name) {
+                let _ = writeln!(text, "  {remedy}");
+            }
         }
         text
     }

@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Confined processes: seccomp filters and CPU limits hold on other nodes. See also calls/seccomp/*."""
+
+from .failed import Failed, expect
+from .kit import probe
+from .scenario import single
+
+GROUP = "/sys/fs/cgroup/quota"
+QUOTA_US = 20000  # of each period of 100 ms
+
+# Opens a ring if it can, as libuv does.
+OPENS_RING = """
+import ctypes, errno, sys
+libc = ctypes.CDLL(None, use_errno=True)
+fd = libc.syscall(425, 4, ctypes.create_string_buffer(120))
+print("ring" if fd >= 0 else errno.errorcode[ctypes.get_errno()], flush=True)
+sys.stdin.read()
+"""
+
+# Computes without system calls, for about half a second of CPU time in all.
+COMPUTES = """
+my ($count, $start) = (0, (times)[0]);
+do { $count++ for 1 .. 100_000 } until (times)[0] - $start > 0.5;
+open my $where, "<", "/proc/self/where" or die;
+print <$where>;
+"""
+
+
+def no_io_uring(cluster):
+    """mosctl why names the option with which a user of io_uring migrates."""
+    home = cluster[1]
+    with home.start(["python3", "-c", OPENS_RING], tty=True) as process:
+        process.expect(r"^ring\r\n")
+        why = home.must(["mosctl", "why", str(process.pid)])
+        if "mosrun --no-io-uring" not in why:
+            raise Failed("it said %r" % why, 1, "mosctl why")
+    with home.start(["mosrun", "--no-io-uring", "python3", "-c", OPENS_RING], tty=True) as process:
+        process.expect(r"^ENOSYS\r\n")
+        process.move(2)
+        process.type("\x04")
+        expect("exit status", 0, process.finish()["status"], 1, process.command)
+
+
+def cpu_max(cluster):
+    """Two guests together use no more CPU time than the periods of their group have granted."""
+    home = cluster[1]
+    home.shell(f"echo +cpu > /sys/fs/cgroup/cgroup.subtree_control; mkdir {GROUP} {GROUP}/job; "
+               f"echo {QUOTA_US} 100000 > {GROUP}/cpu.max")
+    try:
+        script = f'echo $$ > {GROUP}/job/cgroup.procs; for _ in 1 2; do mosrun -2 perl -e "$0" & done; wait'
+        expect("where they ran", ["2", "2"], home.must(["sh", "-c", script, COMPUTES], 240).split(), 1, script)
+        stat = {name: int(value) for name, value in map(str.split, home.read(GROUP + "/cpu.stat").splitlines())}
+        # The scheduler forgives the overrun of a local task that exits. Without the limit, the ratio is near 5.
+        if not 1_000_000 <= stat["usage_usec"] <= 1.5 * QUOTA_US * stat["nr_periods"]:
+            raise Failed("cpu.stat: %s" % stat, 1, script)
+    finally:
+        home.shell(f"rmdir {GROUP}/job {GROUP}; echo -cpu > /sys/fs/cgroup/cgroup.subtree_control")
+
+
+def throttled(cluster):
+    """A throttled guest migrates, takes signals, and ends."""
+    home = cluster[1]
+    home.shell(f"echo +cpu > /sys/fs/cgroup/cgroup.subtree_control; mkdir {GROUP}")
+    try:
+        with home.start([probe("compute")]) as process:
+            process.ready()
+            home.shell(f"echo {QUOTA_US} 100000 > {GROUP}/cpu.max; echo {process.pid} > {GROUP}/cgroup.procs")
+            for place in (2, "home", 2):
+                process.move(place)
+                process.alive()
+            expect("exit status", 0, process.finish()["status"], 1, process.command)
+    finally:
+        home.shell(f"rmdir {GROUP}; echo -cpu > /sys/fs/cgroup/cgroup.subtree_control")
+
+
+def register():
+    """The scenarios."""
+    single("confined/no-io-uring", no_io_uring, slow=True)
+    single("confined/cpu-max", cpu_max, slow=True, debug=True)
+    single("confined/throttled", throttled, slow=True)
