@@ -266,9 +266,16 @@ fn restart(state: &TaskState, regs: &mut Regs<'_>) -> bool {
     }
     let (nr, args) = regs.call();
     let ip = regs.place().ip.wrapping_add(cpu::SYSCALL_LEN);
-    if !cpu::is_nestable(nr) || !sys::seccomp::permits(nr, &args, ip) {
-        // The image is forged, or another thread has added a filter. User mode repeats the call.
+    if !cpu::is_nestable(nr) {
+        // Only a forged image has progress for such a call. User mode repeats it.
         let _ = thread.end_unfinished();
+        return true;
+    }
+    if !sys::seccomp::permits(nr, &args, ip) {
+        // Another thread has added a filter. The call ends with what it has transferred so far.
+        if let Some(done) = thread.end_unfinished() {
+            regs.end_rewound_call(done);
+        }
         return true;
     }
     signal::forget_kick();

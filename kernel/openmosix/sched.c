@@ -107,6 +107,27 @@ u64 openmosix_take_runtime(u64 ns)
 }
 
 /**
+ * openmosix_runtime_refill - get the time until the control groups of the current task have runtime
+ *
+ * Return: nanoseconds until the next period of the groups that have used up their quota, or 0.
+ */
+u64 openmosix_runtime_refill(void)
+{
+	s64 ns = 0;
+
+#ifdef CONFIG_CFS_BANDWIDTH
+	guard(rcu)();
+	for (struct task_group *tg = task_group(current); tg; tg = tg->parent) {
+		struct cfs_bandwidth *pool = &tg->cfs_bandwidth;
+
+		if (READ_ONCE(pool->quota) != RUNTIME_INF && !READ_ONCE(pool->runtime))
+			ns = max(ns, ktime_to_ns(hrtimer_get_remaining(&pool->period_timer)));
+	}
+#endif
+	return ns;
+}
+
+/**
  * openmosix_inherit_cpu_time - let the CPU clocks of a restarted thread continue
  * @ns: the CPU time that the current thread had at its checkpoint
  */

@@ -24,7 +24,10 @@ use kernel::{
 const MIN_SLICE_MS: u64 = 10;
 const MAX_SLICE_MS: u64 = 50;
 
-/// Milliseconds between two repayments while the guest is throttled. The scheduler hands out
+/// The slices between two polls of an idle guest.
+const IDLE_SLICES: u64 = 10;
+
+/// Milliseconds between two repayments while the group has runtime left. The scheduler hands out
 /// runtime to local tasks in portions of the same size.
 const REPAY_MS: u32 = 5;
 
@@ -78,7 +81,7 @@ impl Deputy {
     /// Returns the milliseconds between polls that the limit requires, if any.
     pub(super) fn bandwidth_poll_ms(&self) -> Option<u32> {
         let is_idle = self.state.lock().bandwidth.is_idle;
-        slice_ms().filter(|_| !is_idle).map(|ms| ms as u32)
+        slice_ms().map(|ms| (if is_idle { ms * IDLE_SLICES } else { ms }) as u32)
     }
 
     /// Waits until the debt is repaid. The guest must be waiting for home. A migration or a signal
@@ -91,7 +94,9 @@ impl Deputy {
         let signals_ns = now_ns() + MAX_SIGNAL_DELAY_MS * NSEC_PER_MSEC;
         while self.debt_ns() > 0 && self.requested_recall(process).is_none() {
             let is_signalled = kernel::current!().signal_pending() && now_ns() >= signals_ns;
-            if is_signalled || sleep_ms(REPAY_MS).is_err() {
+            // Each wakeup is charged to the group too, and could use up a small quota.
+            let refill_ms = task::runtime_refill_ns().div_ceil(NSEC_PER_MSEC as u64) as u32;
+            if is_signalled || sleep_ms(refill_ms.max(REPAY_MS)).is_err() {
                 break;
             }
             self.charge_bandwidth(0);

@@ -108,7 +108,9 @@ impl Deputy {
         if process.is_leader() && !self.is_vfork_child() {
             serve::account_memory(self, call.resident);
         }
-        signal::set_blocked(call.blocked);
+        if call.flags & Call::HAS_SIGNALS == 0 {
+            signal::set_blocked(call.blocked);
+        }
         let (ip, sp) = (call.ip, call.sp);
         CodePlace { ip, sp }.show();
         if matches!(

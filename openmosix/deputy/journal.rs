@@ -232,6 +232,11 @@ impl Deputy {
                     flags,
                 )?;
             }
+            Deferred::Seek { .. } | Deferred::Close { .. }
+                if !sys::seccomp::always_allowed().covers_files() =>
+            {
+                return Err(EPROTO)
+            }
             // These fail only on a descriptor whose open was denied.
             Deferred::Seek { fd, position } => {
                 cpu::call(bindings::__NR_lseek, &[fd.into(), position, 0, 0, 0, 0]);

@@ -118,10 +118,14 @@ fn step(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
     if !holding && (deputy.requested_recall(process).is_some() || deputy.is_pause_due()) {
         return handle_event(deputy, process);
     }
-    if now_ms().saturating_sub(timers.polled_ms) >= u64::from(BUSY_POLL_MS) {
+    let limit_ms = deputy.bandwidth_poll_ms().unwrap_or(u32::MAX);
+    if now_ms().saturating_sub(timers.polled_ms) >= u64::from(BUSY_POLL_MS.min(limit_ms)) {
         // The guest makes calls so often that the timeout below never expires.
         poll(deputy, process)?;
         check_stay_reasons(deputy, process);
+        if !holding && deputy.is_over_quota() {
+            return handle_event(deputy, process);
+        }
     }
     let pause_delay_ms = timers.pause_delay_ms(now_ms());
     let received = if holding {
@@ -134,7 +138,6 @@ fn step(deputy: &Deputy, process: &Process) -> Result<Option<ServeEnd>> {
             received => received.map(Some),
         }
     } else {
-        let limit_ms = deputy.bandwidth_poll_ms().unwrap_or(u32::MAX);
         deputy.recv_or_file_event(poll_interval_ms(process).min(limit_ms))
     };
     match received {

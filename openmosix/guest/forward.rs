@@ -156,6 +156,9 @@ impl GuestThread {
         if self.wants_view(nr, args, lookup.is_some()) {
             flags |= Call::WANTS_VIEW;
         }
+        if self.has_signals() {
+            flags |= Call::HAS_SIGNALS;
+        }
         let ticket = self.cache_ticket()?;
         let entries = self.entries_for_call(nr, args);
         let call = Call {

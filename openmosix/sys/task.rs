@@ -57,6 +57,9 @@ safe_calls! {
     /// Takes up to `ns` from the runtime of those groups, and returns the amount taken.
     take_runtime = openmosix_take_runtime(ns: u64) -> u64;
 
+    /// Returns the nanoseconds until all of those groups have runtime again.
+    runtime_refill_ns = openmosix_runtime_refill() -> u64;
+
     /// Returns the size of the current task's file descriptor table.
     fd_room = openmosix_fdtable_size() -> u32;
 

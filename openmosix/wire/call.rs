@@ -179,6 +179,9 @@ impl Call<'_> {
 
     /// The thread answers calls on its own node, and needs its view and the steps of a lookup.
     pub(crate) const WANTS_VIEW: u32 = 2;
+
+    /// The thread has yet to deliver signals, so home's signal mask is newer than `blocked`.
+    pub(crate) const HAS_SIGNALS: u32 = 4;
 }
 
 impl Reply<'_> {

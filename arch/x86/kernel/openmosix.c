@@ -391,7 +391,8 @@ bool openmosix_is_nestable(u32 nr)
  * A pending signal then interrupts the call. If the handler ran first, a program that waits for
  * that signal in the call would block forever.
  *
- * A call that needs the work of the system call entry is left to user mode.
+ * A call that needs the work of the system call entry is left to user mode. Under seccomp,
+ * restart_syscall() skips tracing and auditing instead, because the filters may forbid it.
  */
 void openmosix_make_rewound_call(struct pt_regs *regs)
 {
@@ -399,6 +400,8 @@ void openmosix_make_rewound_call(struct pt_regs *regs)
 	unsigned long work = READ_ONCE(current_thread_info()->syscall_work);
 	u32 nr = regs->ax;
 
+	if (nr == __NR_restart_syscall && work & SYSCALL_WORK_SECCOMP)
+		work &= ~(SYSCALL_WORK_SYSCALL_TRACEPOINT | SYSCALL_WORK_SYSCALL_AUDIT);
 	if (work & SYSCALL_WORK_ENTER & ~SYSCALL_WORK_SECCOMP || !openmosix_is_nestable(nr) ||
 	    !openmosix_seccomp_permits(nr, args, regs->ip + 2))
 		return;

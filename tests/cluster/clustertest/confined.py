@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Confined processes: seccomp filters and CPU limits hold on other nodes. See also calls/seccomp/*."""
 
+from .calls import run
 from .failed import Failed, expect
 from .kit import probe
 from .scenario import single
+from .traces import TRACING
 
 GROUP = "/sys/fs/cgroup/quota"
 QUOTA_US = 20000  # of each period of 100 ms
@@ -41,6 +43,18 @@ def no_io_uring(cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
+def traced(cluster):
+    """A filter does not see the restart of a sleep, even while system calls are traced."""
+    home, switch = cluster[1], TRACING + "events/raw_syscalls/sys_enter/enable"
+    reference = run(home, "seccomp", "here", "0", "allow_list")
+    home.shell(f"mountpoint -q {TRACING} || mount -t tracefs tracefs {TRACING}")
+    home.write(switch, "1")
+    try:
+        expect("output", reference, run(home, "seccomp", "about", "2", "allow_list"), 1, probe("calls_seccomp"))
+    finally:
+        home.write(switch, "0")
+
+
 def cpu_max(cluster):
     """Two guests together use no more CPU time than the periods of their group have granted."""
     home = cluster[1]
@@ -76,5 +90,6 @@ def throttled(cluster):
 def register():
     """The scenarios."""
     single("confined/no-io-uring", no_io_uring, slow=True)
+    single("confined/traced", traced, slow=True)
     single("confined/cpu-max", cpu_max, slow=True, debug=True)
     single("confined/throttled", throttled, slow=True)
