@@ -12,8 +12,9 @@ import time
 from lab import accel, frame, network, place
 from lab.quota import Quota
 
+# no_timer_check: on a busy host the kernel's test of the timer interrupt fails, and it panics.
 APPEND = ("console=ttyS0 root=/dev/vda rootfstype=ext4 rw init=/usr/sbin/lab-init panic=-1 loglevel=7 "
-          "net.ifnames=0 omlab.node=%d omlab.accel=%s")
+          "no_timer_check net.ifnames=0 omlab.node=%d omlab.accel=%s")
 
 
 class Gone(place.Failure):

@@ -30,10 +30,10 @@ signal.sigwait([signal.SIGUSR1])
 
 def reboot(cluster, options):
     """Reboot nodes with the omlab options that OPTIONS has for their numbers."""
-    for number in options:
+    for number, words in options.items():
         if cluster.state(number) != "off":
             cluster.kill(number)
-    cluster.each(lambda node: node.number in options and cluster.start(node.number, *options[node.number].split()))
+        cluster.start(number, *words.split())
     cluster.whole()
 
 
