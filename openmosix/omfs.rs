@@ -98,6 +98,11 @@ pub(crate) fn incoming(connection: Arc<Connection>, from: NodeId) {
     server::incoming(connection, from);
 }
 
+/// Waits until the clients have written back what they have cached. Killable.
+pub(crate) fn recall_writes() {
+    server::session::vacate(None, None);
+}
+
 /// Derives the key for object names from the cluster's configuration.
 pub(crate) fn refresh() {
     if let Some(key) = cluster::seal_of_names().and_then(|seal| seal.first_chunk().copied()) {
@@ -236,6 +241,6 @@ impl FileSystem for Omfs {
     }
 
     fn vacate(sb: &VfsSuper, mount: Option<&VfsPath>) {
-        server::session::vacate(sb, mount);
+        server::session::vacate(Some(sb), mount);
     }
 }

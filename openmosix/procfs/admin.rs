@@ -104,6 +104,7 @@ fn switch_off(_: &(), text: &[u8]) -> Result {
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     if cluster::id_self().is_some() {
         crate::sys::mfs::write_back_all();
+        omfs::recall_writes();
     }
     reconfigure(|| {
         cluster::gossip::farewell();

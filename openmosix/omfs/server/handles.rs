@@ -223,9 +223,15 @@ impl ServedHandles {
     }
 
     /// Recalls the leases older than `before` that block an unmount, or without `mount`, a
-    /// read-only remount. Returns true if none is left.
-    pub(super) fn vacate(&self, sb: &VfsSuper, mount: Option<&VfsPath>, before: u64) -> bool {
-        self.drop_retained(|(path, _)| vfs::pins_mount(path, sb, mount));
+    /// read-only remount. Without `sb`, that of all file systems. Returns true if none is left.
+    pub(super) fn vacate(
+        &self,
+        sb: Option<&VfsSuper>,
+        mount: Option<&VfsPath>,
+        before: u64,
+    ) -> bool {
+        let pins = |path: &VfsPath| sb.is_none_or(|sb| vfs::pins_mount(path, sb, mount));
+        self.drop_retained(|(path, _)| pins(path));
         let set = self.set.lock();
         let mut vacated = set.releasing == 0;
         for (_, handle) in set.open.iter().take_while(|(id, _)| **id < before) {
@@ -233,7 +239,7 @@ impl ServedHandles {
                 .lease
                 .as_ref()
                 .filter(|lease| mount.is_some() || lease.is_write());
-            if let Some(lease) = lease.filter(|_| vfs::pins_mount(handle.file.path(), sb, mount)) {
+            if let Some(lease) = lease.filter(|_| pins(handle.file.path())) {
                 lease.recall();
                 vacated = false;
             }

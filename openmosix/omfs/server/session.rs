@@ -136,8 +136,9 @@ pub(crate) fn recall_all() {
     all().for_each(|session| session.handles.recall_all());
 }
 
-/// Ends all leases below `mount`, or without one, the write leases on `sb`. Killable.
-pub(crate) fn vacate(sb: &VfsSuper, mount: Option<&VfsPath>) {
+/// Ends all leases below `mount`, or without one, the write leases on `sb` or on all file systems.
+/// Killable.
+pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
     // A client that keeps using the mount must not delay the caller indefinitely.
     let before = grants::next_id();
     let end = now_ms() + OVERDUE_MS;

@@ -228,6 +228,19 @@ def switched_off(cluster):
             cluster.whole()
 
 
+def server_switched_off(cluster):
+    """Switching openMosix off on a server waits for the dirty data of its clients"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, writer):
+        table = cluster[1].read("/proc/hpc/admin/config").splitlines()
+        try:
+            writer("store", writer.map("file", 4), 0, "kept")
+            cluster[1].write("/proc/hpc/admin/mospe", "0")
+            server("cat", "file", gives="kept")
+        finally:
+            configure(cluster[1], lambda lines: table + lines)
+            cluster.whole()
+
+
 def independent_queues(cluster):
     """Writeback that one server delays neither stalls another server nor opens many connections"""
     def connections():
@@ -351,6 +364,7 @@ def register():
     for name, run in quick.items():
         single("files/" + name, run, cpus=2, slow=run is switched_off,
                debug=run in (retries, killed, switched_off))
+    single("files/server-switched-off", server_switched_off, cpus=2, slow=True)
     long = {"replay": busy_replay, "revoked": revoked, "outage": long_outage, "expired": expired,
             "reboot": server_reboot, "truncated": truncated_by_crash,
             "unreported": unreported_loss, "queues": independent_queues}
