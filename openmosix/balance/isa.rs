@@ -123,7 +123,10 @@ impl IsaNeeds {
     /// Returns the features that a node must have to run the process.
     pub(crate) fn required(&self, home: &Isa) -> FeatureSet {
         match self.barred {
-            Barred::None => home.shows().union(self.told).without(FeatureSet::TRAPPING),
+            Barred::None => {
+                let known = home.shows().union(self.told).without(FeatureSet::TRAPPING);
+                known.union(home.has.common(FeatureSet::MISREAD))
+            }
             Barred::Node(_) | Barred::All => home.has,
         }
     }

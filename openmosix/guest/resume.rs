@@ -189,7 +189,12 @@ impl GuestThread {
     /// Returns home because of a fault, or to access home-resident memory. The thread cannot
     /// continue here, so the return is retried while home is out of memory.
     fn leave_for_fault(&self, why: Reason, fault: Option<[u8; signal::INFO]>) -> Result {
-        retry::on_enomem(Deadline::ms(FAULT_MS), || {
+        // After an invalid opcode the program is healthy, and can wait for any time.
+        let deadline = match why {
+            Reason::Processor => Deadline::NEVER,
+            _ => Deadline::ms(FAULT_MS),
+        };
+        retry::on_enomem(deadline, || {
             self.leave(why, fault)?;
             self.state().exiting.then_some(()).ok_or(ENOMEM)
         })

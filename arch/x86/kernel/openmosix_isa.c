@@ -6,6 +6,7 @@
 #include <linux/cpuhotplug.h>
 #include <linux/init.h>
 #include <linux/openmosix_cpu.h>
+#include <linux/reboot.h>
 #include <linux/sched/signal.h>
 #include <linux/string.h>
 #include <linux/syscore_ops.h>
@@ -105,6 +106,21 @@ static void resume_faulting(void *data)
 static const struct syscore_ops faulting_ops = { .resume = resume_faulting };
 static struct syscore faulting_syscore = { .ops = &faulting_ops };
 
+static void disable_amd_faulting(void *unused)
+{
+	msr_clear_bit(MSR_K7_HWCR, MSR_K7_HWCR_CPUID_USER_DIS_BIT);
+}
+
+/* A kernel that kexec starts resets the setting only on Intel processors. */
+static int before_reboot(struct notifier_block *block, unsigned long action, void *data)
+{
+	if (boot_cpu_data.x86_vendor == X86_VENDOR_AMD)
+		on_each_cpu(disable_amd_faulting, NULL, true);
+	return NOTIFY_DONE;
+}
+
+static struct notifier_block faulting_reboot = { .notifier_call = before_reboot };
+
 /**
  * openmosix_trap_cpuid - make CPUID fault in user mode on all CPUs
  *
@@ -124,6 +140,7 @@ int openmosix_trap_cpuid(void)
 		return ret;
 	}
 	register_syscore(&faulting_syscore);
+	register_reboot_notifier(&faulting_reboot);
 	return 0;
 }
 

@@ -6,6 +6,7 @@
 //! that older processors execute as no-ops.
 
 use Absence::{
+    Misread,
     Registers,
     Required,
     Traps, //
@@ -44,12 +45,16 @@ enum Absence {
     Traps,
     /// The program may fail in another way. This is the class for any doubtful case:
     ///
-    /// * A processor may ignore a prefix, and execute `LZCNT` as `BSR` or `TPAUSE` as `MFENCE`.
+    /// * A processor may ignore a prefix, and execute `TPAUSE` as `MFENCE`.
+    /// * A numerical library that starts without `fma` selects code that rounds differently.
     /// * `XRSTOR` of a compacted area raises a protection fault.
     /// * A processor may execute an instruction that it does not report, such as a defective
     ///   `RDSEED`.
     /// * A program that is compiled for x86-64-v2 would return home at once.
     Required,
+    /// The processor executes `LZCNT` as `BSR` or `TZCNT` as `BSF`. Compilers emit these without a
+    /// test of `CPUID`, so hiding the feature does not help.
+    Misread,
     /// The XSAVE area has another format.
     Registers,
 }
@@ -86,7 +91,7 @@ const FEATURES: &[CpuFeature] = &[
     feature("pni", BASIC_ECX, 0, 0, Required),
     feature("pclmulqdq", BASIC_ECX, 1, 0, Traps),
     feature("ssse3", BASIC_ECX, 9, 0, Required),
-    feature("fma", BASIC_ECX, 12, YMM, Traps),
+    feature("fma", BASIC_ECX, 12, YMM, Required),
     feature("cx16", BASIC_ECX, 13, 0, Required),
     feature("sse4_1", BASIC_ECX, 19, 0, Required),
     feature("sse4_2", BASIC_ECX, 20, 0, Required),
@@ -98,24 +103,24 @@ const FEATURES: &[CpuFeature] = &[
     feature("f16c", BASIC_ECX, 29, YMM, Traps),
     feature("rdrand", BASIC_ECX, 30, 0, Required),
     feature("fsgsbase", EXTENDED_EBX, 0, 0, Required),
-    feature("bmi1", EXTENDED_EBX, 3, 0, Required),
-    feature("avx2", EXTENDED_EBX, 5, YMM, Traps),
+    feature("bmi1", EXTENDED_EBX, 3, 0, Misread),
+    feature("avx2", EXTENDED_EBX, 5, YMM, Required),
     feature("bmi2", EXTENDED_EBX, 8, 0, Traps),
     feature("rtm", EXTENDED_EBX, 11, 0, Traps),
     feature("mpx", EXTENDED_EBX, 14, BOUNDS, Registers),
     feature("avx512f", EXTENDED_EBX, 16, ZMM, Registers),
-    feature("avx512dq", EXTENDED_EBX, 17, ZMM, Traps),
+    feature("avx512dq", EXTENDED_EBX, 17, ZMM, Required),
     feature("rdseed", EXTENDED_EBX, 18, 0, Required),
     feature("adx", EXTENDED_EBX, 19, 0, Traps),
     feature("avx512ifma", EXTENDED_EBX, 21, ZMM, Traps),
     feature("clflushopt", EXTENDED_EBX, 23, 0, Required),
     feature("clwb", EXTENDED_EBX, 24, 0, Required),
     feature("avx512pf", EXTENDED_EBX, 26, ZMM, Traps),
-    feature("avx512er", EXTENDED_EBX, 27, ZMM, Traps),
+    feature("avx512er", EXTENDED_EBX, 27, ZMM, Required),
     feature("avx512cd", EXTENDED_EBX, 28, ZMM, Traps),
     feature("sha_ni", EXTENDED_EBX, 29, 0, Traps),
-    feature("avx512bw", EXTENDED_EBX, 30, ZMM, Traps),
-    feature("avx512vl", EXTENDED_EBX, 31, ZMM, Traps),
+    feature("avx512bw", EXTENDED_EBX, 30, ZMM, Required),
+    feature("avx512vl", EXTENDED_EBX, 31, ZMM, Required),
     feature("avx512vbmi", EXTENDED_ECX, 1, ZMM, Traps),
     feature("pku", EXTENDED_ECX, 4, PKRU, Registers),
     feature("waitpkg", EXTENDED_ECX, 5, 0, Required),
@@ -123,42 +128,42 @@ const FEATURES: &[CpuFeature] = &[
     feature("gfni", EXTENDED_ECX, 8, 0, Traps),
     feature("vaes", EXTENDED_ECX, 9, YMM, Traps),
     feature("vpclmulqdq", EXTENDED_ECX, 10, YMM, Traps),
-    feature("avx512_vnni", EXTENDED_ECX, 11, ZMM, Traps),
+    feature("avx512_vnni", EXTENDED_ECX, 11, ZMM, Required),
     feature("avx512_bitalg", EXTENDED_ECX, 12, ZMM, Traps),
     feature("avx512_vpopcntdq", EXTENDED_ECX, 14, ZMM, Traps),
     feature("rdpid", EXTENDED_ECX, 22, 0, Required),
     feature("movdiri", EXTENDED_ECX, 27, 0, Traps),
     feature("movdir64b", EXTENDED_ECX, 28, 0, Traps),
-    feature("avx512_4vnniw", EXTENDED_EDX, 2, ZMM, Traps),
-    feature("avx512_4fmaps", EXTENDED_EDX, 3, ZMM, Traps),
+    feature("avx512_4vnniw", EXTENDED_EDX, 2, ZMM, Required),
+    feature("avx512_4fmaps", EXTENDED_EDX, 3, ZMM, Required),
     feature("avx512_vp2intersect", EXTENDED_EDX, 8, ZMM, Traps),
     feature("serialize", EXTENDED_EDX, 14, 0, Required),
     feature("tsxldtrk", EXTENDED_EDX, 16, 0, Required),
-    feature("amx_bf16", EXTENDED_EDX, 22, TILES, Traps),
-    feature("avx512_fp16", EXTENDED_EDX, 23, ZMM, Traps),
+    feature("amx_bf16", EXTENDED_EDX, 22, TILES, Required),
+    feature("avx512_fp16", EXTENDED_EDX, 23, ZMM, Required),
     feature("amx_tile", EXTENDED_EDX, 24, TILES, Registers),
-    feature("amx_int8", EXTENDED_EDX, 25, TILES, Traps),
+    feature("amx_int8", EXTENDED_EDX, 25, TILES, Required),
     feature("sha512", EXTENDED_1_EAX, 0, YMM, Traps),
     feature("sm3", EXTENDED_1_EAX, 1, YMM, Traps),
     feature("sm4", EXTENDED_1_EAX, 2, YMM, Traps),
     feature("rao_int", EXTENDED_1_EAX, 3, 0, Traps),
-    feature("avx_vnni", EXTENDED_1_EAX, 4, YMM, Traps),
-    feature("avx512_bf16", EXTENDED_1_EAX, 5, ZMM, Traps),
+    feature("avx_vnni", EXTENDED_1_EAX, 4, YMM, Required),
+    feature("avx512_bf16", EXTENDED_1_EAX, 5, ZMM, Required),
     feature("cmpccxadd", EXTENDED_1_EAX, 7, 0, Traps),
-    feature("amx_fp16", EXTENDED_1_EAX, 21, TILES, Traps),
+    feature("amx_fp16", EXTENDED_1_EAX, 21, TILES, Required),
     feature("avx_ifma", EXTENDED_1_EAX, 23, YMM, Traps),
     feature("movrs", EXTENDED_1_EAX, 31, 0, Traps),
-    feature("avx_vnni_int8", EXTENDED_1_EDX, 4, YMM, Traps),
-    feature("avx_ne_convert", EXTENDED_1_EDX, 5, YMM, Traps),
-    feature("amx_complex", EXTENDED_1_EDX, 8, TILES, Traps),
-    feature("avx_vnni_int16", EXTENDED_1_EDX, 10, YMM, Traps),
-    feature("avx10", EXTENDED_1_EDX, 19, ZMM, Traps),
+    feature("avx_vnni_int8", EXTENDED_1_EDX, 4, YMM, Required),
+    feature("avx_ne_convert", EXTENDED_1_EDX, 5, YMM, Required),
+    feature("amx_complex", EXTENDED_1_EDX, 8, TILES, Required),
+    feature("avx_vnni_int16", EXTENDED_1_EDX, 10, YMM, Required),
+    feature("avx10", EXTENDED_1_EDX, 19, ZMM, Required),
     feature("apx_f", EXTENDED_1_EDX, 21, APX, Registers),
     feature("xsaveopt", XSAVE_EAX, 0, LEGACY, Required),
     feature("xsavec", XSAVE_EAX, 1, LEGACY, Required),
     feature("xgetbv1", XSAVE_EAX, 2, LEGACY, Required),
     feature("lahf_lm", AMD_ECX, 0, 0, Required),
-    feature("abm", AMD_ECX, 5, 0, Required),
+    feature("abm", AMD_ECX, 5, 0, Misread),
     feature("sse4a", AMD_ECX, 6, 0, Required),
     feature("xop", AMD_ECX, 11, YMM, Required),
     feature("fma4", AMD_ECX, 16, YMM, Required),
@@ -200,6 +205,11 @@ impl FeatureSet {
     pub(crate) const NONE: Self = Self([0; BYTES]);
     /// The features whose use on a processor without them raises an invalid opcode exception.
     pub(crate) const TRAPPING: Self = matching!(CpuFeature { absence: Traps, .. });
+    /// The features that a program may rely on unnoticed, even if they are hidden.
+    pub(crate) const MISREAD: Self = matching!(CpuFeature {
+        absence: Misread,
+        ..
+    });
     /// The features that add registers. A kernel can turn these off.
     pub(crate) const REGISTERS: Self = matching!(CpuFeature {
         absence: Registers,

@@ -76,7 +76,7 @@ fn conflicts(nodes: &[(u16, Isa)], name: impl Fn(u16) -> String) -> Vec<String> 
 
 impl System {
     /// Works out the common level of this node and `only`, or of all nodes. The level hides
-    /// features if `hide` is set, or if a node already does so.
+    /// features if `hide` is set, or if this node already does so.
     pub fn level(&self, only: Option<&Nodes>, hide: bool) -> Result<Level> {
         let me = self.me()?.ok_or(Error::Off)?;
         let mut ids: Vec<u16> = match only {
@@ -94,7 +94,7 @@ impl System {
                 None => skipped.push(id),
             }
         }
-        let hides = hide || nodes.iter().any(|(_, isa)| !isa.hidden.is_empty());
+        let hides = hide || nodes.iter().any(|(id, isa)| *id == me && !isa.hidden.is_empty());
         let level = common_level(&nodes, hides);
         let levelled: Vec<_> = nodes.iter().map(|(id, isa)| (*id, level.apply(isa))).collect();
         let hosts = self.names();
@@ -135,7 +135,7 @@ impl System {
         }
         self.configure_grub(Some(&format!(
             "# Written by 'openmosix level'. 'openmosix level --undo' removes this file.\n\
-             GRUB_CMDLINE_LINUX=\"$GRUB_CMDLINE_LINUX {parameter}\"\n"
+             GRUB_CMDLINE_LINUX_DEFAULT=\"$GRUB_CMDLINE_LINUX_DEFAULT {parameter}\"\n"
         )))?;
         Ok(true)
     }

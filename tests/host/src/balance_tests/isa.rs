@@ -113,7 +113,9 @@ fn the_rule() {
     assert_eq!(check(plain, isa("sha_ni", "")), extra("sha_ni"));
     assert_eq!(check(plain, isa("sha_ni", "sha_ni")), Ok(()));
     assert_eq!(check(isa("abm sha_ni", ""), plain), lacks("abm"));
-    assert_eq!(check(isa("abm", "abm"), plain), Ok(()));
+    assert_eq!(check(isa("rdpid", "rdpid"), plain), Ok(()));
+    assert_eq!(check(isa("abm", "abm"), plain), lacks("abm"));
+    assert_eq!(check(isa("fma", ""), plain), lacks("fma"));
     assert_eq!(check(isa("avx", "avx"), plain), lacks("avx"));
     assert_eq!(check(plain, isa("avx", "avx")), extra("avx"));
     let at = |pkru_offset| Isa {
@@ -125,7 +127,7 @@ fn the_rule() {
 
 #[test]
 fn a_process_keeps_what_another_node_has_told_it() {
-    let (home, strong, weak) = (isa("abm", "abm"), isa("abm", ""), isa("", ""));
+    let (home, strong, weak) = (isa("rdpid", "rdpid"), isa("rdpid", ""), isa("", ""));
     let mut needs = IsaNeeds::default();
     assert!(needs.allows(&home, 2, &strong) && needs.allows(&home, 3, &weak));
     needs.tell(&home, weak.shows());

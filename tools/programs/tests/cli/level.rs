@@ -22,8 +22,8 @@ fn cluster(first: (&str, u16), second: (&str, u16)) -> Tree {
     processor(&tree, 1, first.0, first.1);
     processor(&tree, 2, second.0, second.1);
     let script = format!(
-        "#!/bin/sh\ncd {}\nGRUB_CMDLINE_LINUX=quiet\n[ ! -e {GRUB} ] || . ./{GRUB}\n\
-         echo $GRUB_CMDLINE_LINUX >cmdline\n",
+        "#!/bin/sh\ncd {}\nGRUB_CMDLINE_LINUX_DEFAULT=quiet\n[ ! -e {GRUB} ] || . ./{GRUB}\n\
+         echo $GRUB_CMDLINE_LINUX_DEFAULT >cmdline\n",
         tree.root().display()
     );
     tree.write_mode("usr/sbin/update-grub", &script, 0o755);
