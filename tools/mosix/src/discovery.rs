@@ -97,11 +97,6 @@ impl Discovery {
         Self { key, id, run, settled: false, addresses, nonces, known, refused: 0 }
     }
 
-    /// The cluster key.
-    pub fn key(&self) -> &Key {
-        &self.key
-    }
-
     /// Replaces the cluster key.
     pub fn set_key(&mut self, key: Key) {
         self.key = key;

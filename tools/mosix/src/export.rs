@@ -88,6 +88,11 @@ fn split(mut text: &str) -> Result<Vec<String>, String> {
             }
             Some(_) => text.split_once(is_separator).unwrap_or((text, "")),
         };
+        if text.starts_with(['"', '\'']) && rest.starts_with(|it| !is_separator(it)) {
+            return Err(format!(
+                "export: {text} continues after its closing quote; quote the whole path"
+            ));
+        }
         words.push(word.to_string());
         text = rest;
     }
@@ -158,6 +163,7 @@ mod tests {
             ("srv/pub", "the absolute path of a folder"),
             ("/srv/../etc", "contains '..'"),
             ("\"/srv/a", "lacks a closing quote"),
+            ("'/srv/a b'/pub", "quote the whole path"),
             (r"/a\ b", "invalid backslash"),
             ("rw ro", "export options rw and ro are mutually exclusive; remove one"),
             (

@@ -64,7 +64,8 @@ impl System {
         let mut lookups = Lookups::default();
         let (me, map) = match self.map_path(conf)? {
             Some(path) => {
-                let map = lookups.map(&path)?;
+                let old = self.table().map(|table| table.map).unwrap_or_default();
+                let (map, _) = lookups.map(&path, &old)?;
                 (id_in_map(&path, &map, conf.id)?, map)
             }
             None => {
@@ -74,22 +75,6 @@ impl System {
         };
         let join = lookups.join(&conf.join)?;
         Ok((Table { me, map, join, closed: conf.closed }, lookups))
-    }
-
-    /// Fails if `table` omits a node that is up and in the kernel's map, because a host name did
-    /// not resolve. Loading that table could end the node's guests.
-    pub fn require_mapped(&self, table: &Table, lookups: &Lookups) -> Result<()> {
-        let Some((name, old)) = lookups.failed().next().zip(self.table().ok()) else {
-            return Ok(());
-        };
-        let is_dropped = |id: &u16| old.map.contains(*id) && !table.map.contains(*id);
-        match self.nodes_up()?.into_iter().find(is_dropped) {
-            None => Ok(()),
-            Some(id) => Err(Error::NotFound(format!(
-                "the host name '{name}' does not resolve, and the new map lacks node {id}, which \
-                 is up; nothing was changed"
-            ))),
-        }
     }
 
     /// The key that a configuration names, and the one before it.

@@ -27,19 +27,22 @@ const FIRST_UID: u32 = 1000;
 const NOBODY: u32 = 65_534;
 
 /// Converts the content of `/etc/passwd`. As in the C library, the first entry of a UID counts.
+///
+/// A file without root is being rewritten or is damaged, and would conflict with no other node.
 fn table_of(passwd: &[u8]) -> Option<String> {
-    let mut users = BTreeMap::new();
+    let (mut users, mut has_root) = (BTreeMap::new(), false);
     for line in passwd.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii) {
         let mut fields = line.split(|byte| *byte == b':');
         let name = fields.next().filter(|name| !name.is_empty() && !name.starts_with(b"#"));
         let uid = fields.nth(1).and_then(|uid| std::str::from_utf8(uid).ok());
         let uid = uid.and_then(|uid| uid.trim().parse::<u32>().ok());
+        has_root |= uid == Some(0);
         if let Some((name, uid)) = name.zip(uid.filter(|uid| *uid >= FIRST_UID && *uid != NOBODY)) {
             users.entry(uid).or_insert(name.escape_ascii().to_string().replace(' ', "\\x20"));
         }
     }
     let lines: Vec<String> = users.iter().map(|(uid, name)| format!("{uid} {name}")).collect();
-    Some(lines.join("\n") + "\n").filter(|table| table.len() <= MAX_TABLE)
+    Some(lines.join("\n") + "\n").filter(|table| has_root && table.len() <= MAX_TABLE)
 }
 
 impl System {
@@ -180,7 +183,8 @@ mod tests {
             j\xf6 e:x:70000:1::/:";
         let expected = "1000 ann\n1001 bob\n70000 j\\xf6\\x20e\n";
         assert_eq!(table_of(passwd).as_deref(), Some(expected));
-        assert_eq!(table_of(b"").as_deref(), Some("\n"));
+        assert_eq!(table_of(b"root:x:0:0::/:").as_deref(), Some("\n"));
+        assert_eq!(table_of(b""), None);
     }
 
     #[test]
@@ -201,7 +205,7 @@ mod tests {
     #[test]
     fn users_that_cannot_be_listed_are_unknown() {
         let tree = Tree::cluster();
-        let many: String = (1000..9000).map(|uid| format!("user{uid}:x:{uid}:1::/:\n")).collect();
+        let many: String = (0..9000).map(|uid| format!("user{uid}:x:{uid}:1::/:\n")).collect();
         for passwd in [None, Some(many)] {
             tree.write("proc/hpc/admin/users", "1000 ann\n");
             passwd.inspect(|passwd| tree.write("etc/passwd", passwd));

@@ -386,9 +386,11 @@ impl Node<'_> {
             }
         }
         if !on {
-            // The administrator may have changed the settings during the wait.
-            self.system.apply_settings(&self.system.conf(None)?)?;
-            self.system.configure(&table, self.discovery.key())?;
+            // The administrator may have changed the settings during the wait, or left the cluster.
+            let conf = self.system.conf(None)?;
+            let key = self.options.read_key(self.system, &conf)?;
+            self.system.apply_settings(&conf)?;
+            self.system.configure(&table, &key)?;
         } else if old.as_ref() != Some(&table) {
             self.system.reconfigure(&table)?;
         }

@@ -150,7 +150,6 @@ pub fn apply(system: &System, file: Option<&PathBuf>, check: bool) -> Result<()>
     if check {
         return Ok(());
     }
-    system.require_mapped(&table, &lookups)?;
     // Before others know the node: who blocks has no guest even in the first moment.
     system.apply_settings(&conf)?;
     system.configure(&table, &key)

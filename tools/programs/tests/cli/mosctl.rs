@@ -431,12 +431,11 @@ fn an_unknown_name_does_not_keep_the_node_off() {
 #[test]
 fn a_reload_does_not_drop_a_node_whose_name_is_unknown() {
     let tree = Tree::cluster();
-    let before = tree.read("proc/hpc/admin/config");
     tree.write_mode("etc/openmosix/key", "a key of sixteen bytes or more", 0o600);
     tree.write("etc/openmosix/openmosix.conf", "id = 1\n");
     tree.write("etc/openmosix.map", "1 10.0.0.1 1\n2 no..name 1\n");
-    assert!(mosctl(&tree, &["apply"]).failure(1).contains("lacks node 2, which is up"));
-    assert_eq!(tree.read("proc/hpc/admin/config"), before);
+    assert_eq!(mosctl(&tree, &["apply"]).status, 0);
+    assert!(tree.read("proc/hpc/admin/config").contains("node 2 10.0.0.2 1\n"));
 }
 
 #[test]

@@ -312,7 +312,7 @@ fn maintain_follows_users_and_inhibits_sleep() {
     let _daemon = tree.start(env!("CARGO_BIN_EXE_openmosix"), &["maintain"]);
     tree.wait_for("lock", "--what=sleep --mode=block\n");
     tree.wait_for("proc/hpc/admin/users", "1000 bob\n");
-    tree.write("etc/passwd", "eve:x:1001:1001::/:\n");
+    tree.write("etc/passwd", "root:x:0:0::/:\neve:x:1001:1001::/:\n");
     tree.write("proc/hpc/admin/bring", "0\n");
     tree.wait_for("lock", "released\n");
     tree.wait_for("proc/hpc/admin/users", "1001 eve\n");
