@@ -108,6 +108,9 @@ int openmosix_install_guard(unsigned long start, unsigned long end)
 	struct vm_area_struct *vma;
 	int ret = -EINVAL;
 
+	/* The page tables are allocated with the OOM killer enabled, and no room is reserved. */
+	if (start < end && (long)((end - start) >> PMD_SHIFT) >= si_mem_available() / 2)
+		return -ENOMEM;
 	mmap_read_lock(mm);
 	vma = vma_lookup(mm, start);
 	/* Like a first page, a first guard region determines the anon_vma of its mapping. */
