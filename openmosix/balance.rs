@@ -199,8 +199,12 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if vector.address != self.own.address {
             let lives = told.standing == Standing::Alive && told.age_ms < RECENT_MS;
             // An earlier vector of this incarnation carries a former address of this node.
-            let is_own = vector.edition.life == self.own.edition.life
-                && self.own.edition.is_later_than(vector.edition);
+            let is_same_life = vector.edition.life == self.own.edition.life;
+            let is_own = is_same_life && self.own.edition.is_later_than(vector.edition);
+            if is_same_life && !is_own {
+                // Other nodes take this vector for a move, and need a later one.
+                self.own.edition = vector.edition.next();
+            }
             return (lives && !is_own).then_some(Event::Conflict {
                 node: vector.node,
                 holder: self.own.address,

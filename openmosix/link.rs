@@ -52,7 +52,10 @@ pub(crate) use handshake::{
     measure_ciphers,
     set_plain, //
 };
-pub(crate) use registry::cut;
+pub(crate) use registry::{
+    cut,
+    reroute_stranded, //
+};
 
 /// Makes ready for connections; none is made or taken yet. `handler` gets those that are for a process.
 pub(crate) fn start(directory: &'static dyn Directory, handler: listener::Handler) -> Result {

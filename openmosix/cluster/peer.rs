@@ -78,6 +78,10 @@ use crate::{
 /// Milliseconds that a call may take.
 const CALL_MS: u32 = 3_000;
 
+/// Milliseconds of silence after which the node with the lower id calls too. It may still have its
+/// old address, on an interface that is unplugged.
+const CALL_BACK_MS: i64 = 15_000;
+
 /// Calls without an answer after which the node seems to be off: the pause is doubled with each one more, up to a minute.
 const PATIENT: u32 = 20;
 const DOUBLED: u32 = 6;
@@ -376,7 +380,9 @@ impl Peer {
     fn call(peer: &Arc<Self>) {
         let route = peer.route();
         // The node with the greater id calls, but it may not know a new address of this node.
-        let has_moved = route.local().is_some_and(|ip| !is_local(ip));
+        let silent_ms = peer.contact.lock().heard.elapsed().as_millis();
+        let is_overdue = route.has_life() && !peer.is_up() && silent_ms > CALL_BACK_MS;
+        let has_moved = is_overdue || route.local().is_some_and(|ip| !is_local(ip));
         if id_self().is_none_or(|me| me < peer.id && !has_moved) || !peer.is_due(&route) {
             return;
         }

@@ -384,11 +384,11 @@ impl Carrier {
         (is_broken && left_ms > 0).then_some(left_ms)
     }
 
-    /// Gives up the socket unless it connects the addresses `ends`. A resumable connection then
-    /// continues on a new socket, and any other connection fails.
-    pub(super) fn reroute(self: &Arc<Self>, ends: (Ip, Ip)) {
+    /// Gives up the socket unless its local and remote address are `usable`. A resumable connection
+    /// then continues on a new socket, and any other connection fails.
+    pub(super) fn reroute(self: &Arc<Self>, usable: impl FnOnce((Ip, Ip)) -> bool) {
         let socket = self.current();
-        if socket.was_closed() || socket.ends() == Ok(ends) {
+        if socket.was_closed() || socket.ends().map_or(true, usable) {
             return;
         }
         if self.token.is_none() {

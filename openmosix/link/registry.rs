@@ -13,11 +13,14 @@ use kernel::{
 };
 
 use super::carrier::Carrier;
-use crate::wire::{
-    hello::KEY,
-    id::{
-        Ip,
-        NodeId, //
+use crate::{
+    sys::address::is_local,
+    wire::{
+        hello::KEY,
+        id::{
+            Ip,
+            NodeId, //
+        },
     },
 };
 
@@ -87,8 +90,19 @@ pub(super) fn reroute(node: NodeId, life: u32, ends: (Ip, Ip)) {
     };
     for other in registry.connections.lock().iter() {
         if other.peer() == node && other.life() == life {
-            other.reroute(ends);
+            other.reroute(|its| its == ends);
         }
+    }
+}
+
+/// Reroutes the connections whose local address has been removed. A node with several addresses
+/// can lose one that its control connections do not use.
+pub(crate) fn reroute_stranded() {
+    let Some(registry) = REGISTRY.as_ref() else {
+        return;
+    };
+    for carrier in registry.connections.lock().iter() {
+        carrier.reroute(|(here, _)| is_local(here));
     }
 }
 

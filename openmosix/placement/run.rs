@@ -129,6 +129,7 @@ fn tick(now_ms: u64) {
     }
     evict::evict();
     link::pool::prune();
+    link::reroute_stranded();
     if cluster::settings().bring {
         deputy::table::recall_all();
     }

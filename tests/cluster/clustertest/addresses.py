@@ -87,6 +87,48 @@ def configured(lines, hosts, cluster):
         survive(hosts, cluster)
 
 
+def second_address(cluster):
+    """A process survives the loss of a source address that the control connection does not use."""
+    home, extra = cluster[3], address(103)
+    home.shell(f"ip address add {extra}/32 dev eth0; ip route add {address(2)}/32 dev eth0 src {extra}")
+    try:
+        with contextlib.ExitStack() as stack:
+            jobs = []
+            # The first processes may get idle connections from the pool.
+            while extra not in home.must(["ss", "-Htn"]):
+                expect("one of 20 processes uses the address", True, len(jobs) < 20, 3)
+                jobs.append(stack.enter_context(home.start([probe("pipe")])))
+                jobs[-1].ready()
+                jobs[-1].move(2)
+            home.shell(f"ip address del {extra}/32 dev eth0")
+            for job in jobs:
+                job.alive()
+                expect("node", "2", job.where(), 3, job.command)
+                finish(job)
+    finally:
+        home.run(["ip", "address", "del", f"{extra}/32", "dev", "eth0"])
+
+
+def unplugged(cluster):
+    """A process survives a move of its home node, which keeps its old address on an unused interface."""
+    home, arp = cluster[1], "/proc/sys/net/ipv4/conf/all/arp_ignore"
+    with home.start([probe("pipe")]) as job:
+        job.ready()
+        job.move(2)
+        try:
+            home.shell(f"echo 1 >{arp}; ip address add {address(1)}/32 dev lo")
+            assign(cluster, {1: 101})
+            for number in (2, 3):
+                cluster[number].shell("ip neighbour flush all")
+            job.alive()
+            expect("node", "2", job.where(), 1, job.command)
+        finally:
+            home.shell(f"echo 0 >{arp}; ip address del {address(1)}/32 dev lo")
+            assign(cluster, {1: 1})
+        await_addresses(cluster, {1: 1})
+        finish(job)
+
+
 def files(cluster):
     """A program keeps writing to an oMFS file while its server gets another address."""
     with mounted(cluster, 1, 2), recording(cluster[2]) as process, readdressed(cluster, {1: 101}):
@@ -109,4 +151,6 @@ def register():
     ):
         add(f"address/{name}", f"{about_it}, and no process is lost", run, 3, idle=True,
             slow=name == "both", long=name != "both", debug=name == "both")
+    single("address/second", second_address, 3, idle=True, long=True)
+    single("address/unplugged", unplugged, 3, idle=True, long=True)
     single("address/files", files, 3, idle=True, long=True)
