@@ -9,6 +9,10 @@ use kernel::{
         Result, //
     },
     page::PAGE_SIZE,
+    str::{
+        CStr,
+        CStrExt, //
+    },
     time::NSEC_PER_MSEC, //
 };
 
@@ -107,7 +111,7 @@ pub(crate) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
 pub(crate) fn cpu_parameter() -> &'static str {
     // SAFETY: The string is terminated and static. Only the parser of early parameters writes it,
     // and no reference outlives that parser's call into Rust.
-    let value = unsafe { core::ffi::CStr::from_ptr(bindings::openmosix_cpu_parameter().cast()) };
+    let value = unsafe { CStr::from_char_ptr(bindings::openmosix_cpu_parameter()) };
     value.to_str().unwrap_or("(not UTF-8)")
 }
 

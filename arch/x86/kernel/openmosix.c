@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Registers, vDSO and native system calls for openMosix on x86-64.
+ * Registers and native system calls for openMosix on x86-64.
  *
  * Registers are transferred in the regset format of ptrace and core dumps, so the regset code
  * validates values that user space controls.
@@ -24,11 +24,7 @@
 #include <asm/mmu_context.h>
 #include <asm/pkru.h>
 #include <asm/prctl.h>
-#include <asm/sigframe.h>
 #include <asm/syscall.h>
-#include <asm/vdso.h>
-#include <vdso/datapage.h>
-#include <asm/vdso/vsyscall.h>
 
 static_assert(sizeof(struct user_regs_struct) == OPENMOSIX_GP_LEN);
 
@@ -409,75 +405,6 @@ void openmosix_make_rewound_call(struct pt_regs *regs)
 	openmosix_end_rewound_call(regs, openmosix_call_native(nr, args));
 }
 
-/* Return the vDSO address, or 0. context.vdso is stale if the program unmapped the vDSO. */
-static unsigned long vdso_start(struct mm_struct *mm)
-{
-	unsigned long vdso = (unsigned long)mm->context.vdso;
-	struct vm_area_struct *vma;
-	bool mapped;
-
-	mmap_read_lock(mm);
-	vma = vma_lookup(mm, vdso);
-	mapped = vma && openmosix_is_special(vma);
-	mmap_read_unlock(mm);
-	return mapped ? vdso : 0;
-}
-
-/* Return the code at the user address @ip if that lies in the vDSO, past its ELF header. */
-static const u8 *vdso_code(unsigned long ip)
-{
-	unsigned long at = ip - (unsigned long)current->mm->context.vdso;
-
-	if (at < sizeof(Elf64_Ehdr) || at >= vdso64_image.size || !vdso_start(current->mm))
-		return NULL;
-	return vdso64_image.data + at;
-}
-
-static bool in_vdso(unsigned long ip)
-{
-	const u8 *code = vdso_code(ip);
-
-	return code && !(code[-2] == 0x0f && code[-1] == 0x05);
-}
-
-/**
- * openmosix_calls_from_vdso - check whether the current system call was made by the vDSO
- * @regs: user registers of the current task
- */
-bool openmosix_calls_from_vdso(const struct pt_regs *regs)
-{
-	return vdso_code(regs->ip);
-}
-
-/**
- * openmosix_in_vdso - check whether the program is in the middle of a vDSO function
- * @regs: user registers of the current task
- *
- * If so, the registers may hold a partial reading of this node's clock, or the arguments of a system
- * call that only a guest makes. The return from a system call does not count: that is the fallback
- * path, which has read no time and ends the function.
- */
-bool openmosix_in_vdso(const struct pt_regs *regs)
-{
-	return in_vdso(regs->ip);
-}
-
-/**
- * openmosix_returns_to_vdso - check whether a signal handler returns into a vDSO function
- * @frame: user address of the signal frame
- *
- * If the frame has been overwritten, longjmp() has left the handler and the result is false.
- *
- * Context: may sleep.
- */
-bool openmosix_returns_to_vdso(unsigned long frame)
-{
-	const struct rt_sigframe __user *at = (void __user *)frame;
-	u64 ip;
-
-	return !copy_from_user(&ip, &at->uc.uc_mcontext.ip, sizeof(ip)) && in_vdso(ip);
-}
-
 /**
  * openmosix_stack_place - get the stack position of the program
  * @regs: user registers of the current task
@@ -513,34 +440,6 @@ void openmosix_show_place(u64 ip, u64 sp)
 
 	regs->ip = ip;
 	regs->sp = sp;
-}
-
-/**
- * openmosix_vdso_start - get the start address of the vDSO and its data
- * @mm: address space
- *
- * Return: the lowest address, 0 without a vDSO.
- */
-unsigned long openmosix_vdso_start(struct mm_struct *mm)
-{
-	unsigned long vdso = vdso_start(mm);
-
-	return vdso ? vdso - __VDSO_PAGES * PAGE_SIZE : 0;
-}
-
-/**
- * openmosix_map_vdso - map this kernel's vDSO into the current task
- * @addr: address of the vDSO on the home node
- *
- * Return: 0, -EBUSY if the vDSO was placed at another address, or -errno.
- */
-int openmosix_map_vdso(unsigned long addr)
-{
-	int ret = map_vdso_once(&vdso64_image, addr);
-
-	if (ret)
-		return ret;
-	return openmosix_vdso_start(current->mm) == addr ? 0 : -EBUSY;
 }
 
 /* Check for a 64-bit program. The test reads pt_regs, which is freed with the task's stack. */

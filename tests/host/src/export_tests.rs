@@ -2,6 +2,8 @@
 
 //! Exported folders and tables of users.
 
+#![allow(clippy::expect_used, reason = "a test fails by panicking")]
+
 use crate::omfs::{
     folders::{exposure, is_folder, visible_entries, Exposure},
     user_table::{UserConflict, UserTable, MAX_USER_TABLE},
