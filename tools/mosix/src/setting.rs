@@ -43,7 +43,7 @@ pub const ALL: &[Setting] = &[
     Setting::new("stay", "no process migrates away from this node automatically", Kind::Switch),
     Setting::new("lstay", "local processes do not migrate away automatically", Kind::Switch),
     Setting::new("block", "refuse new guests", Kind::Switch),
-    Setting::new("quiet", "do not exchange load information", Kind::Switch),
+    Setting::new("quiet", "stop querying nodes; balancers send no processes here", Kind::Switch),
     Setting::new(
         "plain",
         "disable encryption between nodes that both set this (trusted networks)",

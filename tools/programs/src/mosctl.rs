@@ -125,9 +125,9 @@ enum Word {
     Block,
     /// Accept guests again; also cancels expel
     Noblock,
-    /// Stop exchanging load information
+    /// Stop querying other nodes; their balancers then send no processes here
     Quiet,
-    /// Resume exchanging load information
+    /// Query other nodes again, and receive processes from their balancers
     Noquiet,
     /// Export this node's files to other nodes (requires oMFS)
     Mfs,
