@@ -96,6 +96,11 @@ impl Directory for Configured {
         is_known(ip)
     }
 
+    fn is_mapped_elsewhere(&self, node: NodeId, ip: Ip) -> bool {
+        with_map(|map, _| map.address(node).is_some() && map.owner(ip) != Some(node))
+            .unwrap_or(false)
+    }
+
     fn admits(&self, node: NodeId, life: u32, from: Ip, purpose: Purpose) -> Result<(), Refusal> {
         admit::check(node, life, from, purpose)
     }
@@ -220,14 +225,16 @@ pub(super) fn ip_self() -> Ip {
 }
 
 /// Takes `here`, the local address of a control connection, as this node's address if the node has
-/// none yet or has lost its previous one.
-pub(super) fn note_self(here: Ip) {
+/// none yet or has lost its previous one. `has_moved` is set if the peer sees this node at an
+/// address that is not in its map.
+pub(super) fn note_self(here: Ip, has_moved: bool) {
     with_state(|state| {
         let config = state.config.as_ref();
         let mapped = config.and_then(|config| config.map().address(config.me));
         let mut known = [mapped, state.ip].into_iter().flatten();
-        // An address in the map that has never been local is translated by a router.
-        let is_translated = mapped.is_some() && state.ip.is_none();
+        // An address in the map that has never been local is translated by a router, or this node
+        // has left it before openMosix started. Only the peer can tell these cases apart.
+        let is_translated = mapped.is_some() && state.ip.is_none() && !has_moved;
         state.ip = known
             .find(|ip| is_local(*ip))
             .or((!is_translated).then_some(here));
@@ -468,12 +475,18 @@ pub(crate) fn configure(text: &[u8]) -> Result {
     joins.extend_from_slice(&parsed.joins, GFP_KERNEL)?;
 
     let own_ip = parsed.map().address(me);
+    let is_new_entry = with_config(|config| config.map().address(config.me)) != Some(own_ip);
+    if let Some(ip) = own_ip.filter(|ip| is_new_entry && !is_local(*ip)) {
+        pr_warn!(
+            "node {me} does not have its map address {ip}: if it has moved, update the map on all nodes\n"
+        );
+    }
 
     let old_peers = with_state(|state| {
         // Only now: they come and go as they like.
         parsed.add_strangers(same_self, &state.peers, &mut peers)?;
         let before = state.config.take();
-        if before.as_ref().map(|it| it.map().address(it.me)) != Some(own_ip) {
+        if is_new_entry {
             state.ip = state.ip.filter(|_| own_ip.is_none());
         }
         let seal = before.as_ref().map(|before| before.seal_of_names);

@@ -279,7 +279,7 @@ impl Peer {
             return;
         };
         let has_new_ends = peer.route.lock().connected(connection.life(), ends);
-        config::note_self(ends.0);
+        config::note_self(ends.0, connection.reports_move());
         let old = {
             let mut contact = peer.contact.lock();
             contact.heard = Instant::now();

@@ -113,6 +113,7 @@ pub(crate) struct Connection {
     carrier: Arc<Carrier>,
     purpose: Purpose,
     features: u64,
+    reports_move: bool,
     #[pin]
     receiving: KillableMutex<Incoming>,
 }
@@ -211,6 +212,7 @@ impl Connection {
                 carrier,
                 purpose: proved.purpose,
                 features: proved.features,
+                reports_move: proved.reports_move,
                 receiving <- new_killable_mutex!(Incoming::none(0), "Connection::receiving"),
             }),
             GFP_KERNEL,
@@ -232,6 +234,11 @@ impl Connection {
     /// Returns the incarnation of the other node, or 0 if that node has not told it.
     pub(crate) fn life(&self) -> u32 {
         self.carrier.life()
+    }
+
+    /// Returns whether the peer sees this node at an address that its map does not give to it.
+    pub(crate) fn reports_move(&self) -> bool {
+        self.reports_move
     }
 
     /// Moves the other connections to the same incarnation of the peer to `ends`, the addresses of

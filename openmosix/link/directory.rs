@@ -48,7 +48,10 @@ pub(crate) trait Directory: Sync {
     /// Whether a known node has this address.
     fn is_known(&self, ip: Ip) -> bool;
 
-    /// Whether a caller that has the key may be incarnation `life` of `node`, for this purpose.
+    /// Returns whether the map has `node`, but not at the address `ip`.
+    fn is_mapped_elsewhere(&self, node: NodeId, ip: Ip) -> bool;
+
+    /// Whether a peer that has the key may be incarnation `life` of `node`, for this purpose.
     fn admits(&self, node: NodeId, life: u32, from: Ip, purpose: Purpose) -> Result<(), Refusal>;
 
     /// Whether there is a [`ClusterKey::Old`].

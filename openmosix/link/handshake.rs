@@ -43,6 +43,7 @@ use crate::{
             Unfit,
             Use,
             KEY,
+            MOVED,
             NAMES,
             PLAIN,
             RESUMES, //
@@ -85,6 +86,17 @@ fn features() -> u64 {
     NAMES | RESUMES | CIPHER_COSTS.load(Relaxed) | if is_plain() { PLAIN } else { 0 }
 }
 
+/// Returns [`MOVED`] if that applies to `node` at the other end of `socket`, and otherwise 0.
+fn moved_flag(socket: &Socket, node: Option<NodeId>) -> u64 {
+    let (Some(node), Ok(peer), Ok(directory)) = (node, socket.peer(), directory()) else {
+        return 0;
+    };
+    match directory.is_mapped_elsewhere(node, Ip::from_bits(peer.ip)) {
+        true => MOVED,
+        false => 0,
+    }
+}
+
 /// The other side of a connection, which has proved that it holds the cluster key.
 pub(super) struct Proved {
     pub(super) node: NodeId,
@@ -92,6 +104,8 @@ pub(super) struct Proved {
     pub(super) life: u32,
     /// The abilities that both sides have.
     pub(super) features: u64,
+    /// The other side has set [`MOVED`].
+    pub(super) reports_move: bool,
     /// `None` if both sides trust the network.
     cipher: Option<Cipher>,
     /// The name by which each side finds the connection after it broke, if it goes on then.
@@ -105,12 +119,12 @@ struct Mine {
 }
 
 impl Mine {
-    fn new(purpose: Purpose) -> Result<Self> {
+    fn new(purpose: Purpose, flags: u64) -> Result<Self> {
         let exchange = KeyExchange::new()?;
         let hello = Hello {
             node: directory()?.id().ok_or(ESHUTDOWN)?.get(),
             purpose,
-            features: features(),
+            features: features() | flags,
             life: directory()?.life(),
             public: exchange.public(),
         };
@@ -129,6 +143,7 @@ impl Mine {
             purpose: theirs.purpose,
             life: theirs.life,
             features,
+            reports_move: theirs.features & MOVED != 0,
             cipher: (features & PLAIN == 0).then(|| ours.choose(others)),
             token: goes_on.then(|| shared.proof(Use::Token)),
         }
@@ -191,7 +206,7 @@ pub(super) fn call(
     key: ClusterKey,
     deadline: Deadline,
 ) -> Result<Proved> {
-    let mine = Mine::new(purpose)?;
+    let mine = Mine::new(purpose, moved_flag(socket, to))?;
     let client = mine.hello.encode();
     socket.send(&[&client], Wait::Killable, deadline)?;
 
@@ -265,13 +280,14 @@ pub(super) fn answer(socket: &Socket, deadline: Deadline) -> core::result::Resul
                 reject::tell_version(Ip::from_bits(peer.ip), theirs);
             }
             // It should learn why.
-            if let Ok(mine) = Mine::new(Purpose::Control) {
+            if let Ok(mine) = Mine::new(Purpose::Control, 0) {
                 let _ = send(&mine.hello.encode());
             }
             return Err(Refusal::Version);
         }
     };
-    let mine = Mine::new(hello.purpose).map_err(|_| Refusal::UnknownNode)?;
+    let flags = moved_flag(socket, NodeId::new(hello.node));
+    let mine = Mine::new(hello.purpose, flags).map_err(|_| Refusal::UnknownNode)?;
     let server = mine.hello.encode();
     send(&server)?;
 

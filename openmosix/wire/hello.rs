@@ -37,6 +37,10 @@ pub(crate) const PLAIN: u64 = 2;
 /// An ability of the sender: its connections of processes [go on](super::resume) after they broke.
 pub(crate) const RESUMES: u64 = 4;
 
+/// The sender's map has the receiver, but not at the address that the sender sees on this connection.
+/// This is no ability: it applies even if only one side sets it.
+pub(crate) const MOVED: u64 = 8;
+
 /// Bytes of a key, and of a proof.
 pub(crate) const KEY: usize = 32;
 

@@ -9,7 +9,7 @@ from .failed import expect
 from .files import mounted
 from .integrity import finish
 from .kit import probe
-from .members import SOON, about, tables
+from .members import ADMIN, SOON, about, configure, left, log_says, tables
 from .outages import has, recording, stopped
 from .scenario import add, single
 
@@ -129,6 +129,34 @@ def unplugged(cluster):
         finish(job)
 
 
+def restart(node):
+    """Switch openMosix off and on again, which begins a new incarnation."""
+    table = node.read(ADMIN + "config").splitlines()
+    node.write(ADMIN + "mospe", "0")
+    configure(node, table)
+
+
+def restarted(number, cluster):
+    with readdressed(cluster, {number: 100 + number}):
+        restart(cluster[number])
+        await_addresses(cluster, {number: 100 + number})
+
+
+def booted(cluster):
+    """A node that starts at an address that is not in the map is refused, and both sides log that."""
+    before = {number: len(cluster.log(number).splitlines()) for number in (1, 3)}
+    table = cluster[3].read(ADMIN + "config").splitlines()
+    with left(cluster, [3]):
+        try:
+            assign(cluster, {3: 103})
+            configure(cluster[3], table)
+            log_says(cluster, 3, f"node 3 does not have its map address {address(3)}", before[3])
+            log_says(cluster, 1, f"refused a connection from {address(103)}: conflict", before[1])
+            expect("status of node 3", "1", cluster[1].read(about(3, "status")).strip(), 1)
+        finally:
+            assign(cluster, {3: 3})
+
+
 def files(cluster):
     """A program keeps writing to an oMFS file while its server gets another address."""
     with mounted(cluster, 1, 2), recording(cluster[2]) as process, readdressed(cluster, {1: 101}):
@@ -154,3 +182,7 @@ def register():
     single("address/second", second_address, 3, idle=True, long=True)
     single("address/unplugged", unplugged, 3, idle=True, long=True)
     single("address/files", files, 3, idle=True, long=True)
+    for number, role in ((1, "is called"), (3, "calls")):
+        add(f"address/restarted-{number}", f"A node that {role} announces its new address after a restart",
+            partial(restarted, number), 3, idle=True, slow=True)
+    single("address/booted", booted, 3, idle=True, slow=True)
