@@ -158,7 +158,7 @@ impl Connection {
             return Ok(idle);
         }
         let (socket, proved) = call(to, purpose, Deadline::ms(deadline_ms))?;
-        Self::new(socket, &proved, true)
+        Self::admit(socket, &proved)
     }
 
     /// Opens a control connection to node `to` at the address `ip`, at which it may or may not be.
@@ -174,7 +174,7 @@ impl Connection {
             let proved = handshake::call(&socket, Some(to), Purpose::Control, key, deadline)?;
             Ok((socket, proved))
         })?;
-        Self::new(socket, &proved, true)
+        Self::admit(socket, &proved)
     }
 
     /// As [`Connection::dial`], for whoever is at that address.
@@ -200,7 +200,18 @@ impl Connection {
             })?;
             Ok((socket, proved))
         })?;
-        Self::new(socket, &proved, true)
+        Self::admit(socket, &proved)
+    }
+
+    /// Creates a connection that this node has opened, if the peer may use its id at that address.
+    ///
+    /// The check must come first, because registration ends the connections of other incarnations.
+    fn admit(socket: Socket, proved: &Proved) -> Result<Arc<Connection>> {
+        let from = Ip::from_bits(socket.peer()?.ip);
+        directory()?
+            .admits(proved.node, proved.life, from, proved.purpose)
+            .inspect_err(|refusal| refusal.note(from))?;
+        Self::new(socket, proved, true)
     }
 
     /// A connection over a socket whose handshake is done, and which this node has opened if it `calls`.

@@ -227,6 +227,23 @@ def conflict(cluster):
         log_says(cluster, 3, "another node has its id", lines)
 
 
+def twin(cluster):
+    """A connection to a second machine with a node's id does not end the processes on that node."""
+    home, wish = cluster[1], two(cluster)
+    wish[3] = ["me 2"]
+    twin_address = home.read(about(3, "address")).strip()
+    with tables(cluster, wish), home.start([probe("pipe")]) as process:
+        process.ready()
+        home.until(about(2, "status"), r"^3$", SOON)
+        process.move(2)
+        before = refused(home)["conflict"]
+        configure(home, [*wish[1], "join " + twin_address])
+        home.until(ADMIN + "refused", r"(?m)^conflict (?!%d$)" % before, SOON)
+        process.alive()
+        expect("node", "2", process.where(), 1, process.command)
+        expect("exit status", 0, process.finish()["status"], 1, process.command)
+
+
 def closed(cluster):
     """A closed cluster lets in only nodes of its map."""
     wish = two(cluster)
@@ -435,6 +452,7 @@ def other(cluster):
 def register():
     """Accidents come last."""
     single("member/leave", leave, 3, idle=True, slow=True)
+    single("member/twin", twin, 3, idle=True, slow=True)
     for name, run in (("gossip", gossip), ("quiet", quiet), ("join", join), ("init", init), ("conflict", conflict), ("closed", closed),
                       ("block", block), ("expel", expel), ("bring", bring), ("switches", switches),
                       ("split", split), ("crash", crash), ("other", other)):
