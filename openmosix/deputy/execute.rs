@@ -91,7 +91,7 @@ impl Deputy {
         if !syscall::is_forwarded(u64::from(nr), &args) {
             return Err(EPROTO);
         }
-        self.enforce_filters(&call)?;
+        let is_allowed = self.enforce_filters(&call)?;
         let mut header = CallHeader::new(frame.seq(), &call);
         self.report(process, call.totals);
         self.replay(call.journal)?;
@@ -150,6 +150,9 @@ impl Deputy {
         if result == 0 && is_exec(nr) {
             self.leave_window();
             return Ok(AfterCall::Replaced);
+        }
+        if is_allowed {
+            self.permit_undo(nr, &args, result);
         }
         header.was_signalled = kernel::current!().signal_pending();
         // The result alone does not imply a restart: `F_GETOWN` returns a process group as a

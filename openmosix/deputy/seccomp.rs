@@ -13,7 +13,10 @@ use crate::{
         cpu::CodePlace,
         seccomp, //
     },
-    syscall::filter,
+    syscall::{
+        filter,
+        Args, //
+    },
     wire::{
         call::Call,
         seccomp::{
@@ -43,15 +46,22 @@ impl Deputy {
     }
 
     /// Fails with `EPROTO` if the filters forbid `call`, which a correct guest would not have sent.
+    /// Returns whether they allow the call itself, so that it needs no exception.
     #[inline(never)]
-    pub(super) fn enforce_filters(&self, call: &Call<'_>) -> Result {
+    pub(super) fn enforce_filters(&self, call: &Call<'_>) -> Result<bool> {
         let (nr, args) = (call.nr, &call.args);
-        if seccomp::permits(nr, args, call.ip) || filter::is_auxiliary(nr, args) {
-            return Ok(());
+        if filter::is_auxiliary(nr, args) {
+            return Ok(false);
+        }
+        let undo = self.state.lock().undo_call.take();
+        if seccomp::permits(nr, args, call.ip) {
+            return Ok(true);
         }
         let allowed = self.state.lock().allowed_call;
-        if allowed.is_some_and(|it| filter::implements((it.0, &it.1), (nr, args))) {
-            return Ok(());
+        if undo == Some((nr, *args))
+            || allowed.is_some_and(|it| filter::implements((it.0, &it.1), (nr, args)))
+        {
+            return Ok(false);
         }
         pr_warn!(
             "process {}: node {} sent system call {nr}, which seccomp forbids\n",
@@ -59,5 +69,12 @@ impl Deputy {
             self.node
         );
         Err(EPROTO)
+    }
+
+    /// Lets the guest's next call undo an allowed call that has returned `result`.
+    pub(super) fn permit_undo(&self, nr: u32, args: &Args, result: i64) {
+        if let Some(undo) = filter::undo_of(nr, args, result) {
+            self.state.lock().undo_call = Some((nr, undo));
+        }
     }
 }

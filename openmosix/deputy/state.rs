@@ -26,6 +26,8 @@ pub(super) struct DeputyState {
     pub(super) bandwidth: BandwidthState,
     /// The call of the latest seccomp query, if the filters have allowed it.
     pub(super) allowed_call: Option<(u32, Args)>,
+    /// The call that would undo the latest one, and that is therefore exempt from the filters.
+    pub(super) undo_call: Option<(u32, Args)>,
 }
 
 /// The part of the guest's usage that has been charged at home.

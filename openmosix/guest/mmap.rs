@@ -29,7 +29,10 @@ use crate::{
             PAGE, //
         }, //
     },
-    syscall::Args,
+    syscall::{
+        filter,
+        Args, //
+    },
     wire::{
         call::Reply,
         journal::Deferred,
@@ -365,11 +368,7 @@ impl GuestThread {
         }
         // Memory ran out, or home has merged mappings that are separate here, as they would be at
         // home if their pages were there. The local result is correct, so home undoes its change.
-        let undo = if result as u64 == old {
-            [old, new_len, old_len, 0, 0, 0]
-        } else {
-            [result as u64, new_len, old_len, plain, old, 0]
-        };
+        let undo = filter::undo_of(nr, args, result).ok_or(EPROTO)?;
         if failed(self.forward(nr, &undo, regs)?) {
             return Err(ENOMEM);
         }

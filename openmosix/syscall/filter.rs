@@ -3,8 +3,8 @@
 //! The relation between the calls of a program, which its seccomp filters see, and the calls that
 //! its guest forwards.
 //!
-//! Most forwarded calls are the program's own. The others are either [auxiliary](is_auxiliary) or
-//! [implement](implements) a call that the filters have allowed.
+//! Most forwarded calls are the program's own. The others are [auxiliary](is_auxiliary), or they
+//! [implement](implements) or [undo](undo_of) a call that the filters have allowed.
 
 use super::{
     clone::CloneArgs,
@@ -41,6 +41,8 @@ const CLONE3: u32 = 435;
 
 const MS_ASYNC: u64 = 1;
 const MAP_POPULATE: u64 = 0x8000;
+const MREMAP_MAYMOVE: u64 = 1;
+const MREMAP_FIXED: u64 = 2;
 
 const _: () = assert!(COUNT <= CALL_WORDS * 64);
 
@@ -122,11 +124,6 @@ pub(crate) fn implements(allowed: (u32, &Args), call: (u32, &Args)) -> bool {
             let [addr, len, prot, flags, fd, offset] = *allowed_args;
             *args == [addr, len, prot, flags & !MAP_POPULATE, fd, offset]
         }
-        // The guest undoes the change at home if it fails on its own node.
-        (MREMAP, MREMAP) => {
-            let ([_, old_len, new_len, ..], [_, from_len, to_len, ..]) = (*allowed_args, *args);
-            (from_len, to_len) == (new_len, old_len)
-        }
         // A filter cannot read the flags of `clone3()`.
         (CLONE3, CLONE) => true,
         (CLONE | FORK | VFORK, CLONE) => {
@@ -135,4 +132,19 @@ pub(crate) fn implements(allowed: (u32, &Args), call: (u32, &Args)) -> bool {
         }
         _ => false,
     }
+}
+
+/// Returns the arguments with which a guest repeats a call to undo it, after the call has returned
+/// `result` at home and has failed on the guest's node. Only a plain `mremap()` has such arguments.
+pub(crate) fn undo_of(nr: u32, args: &Args, result: i64) -> Option<Args> {
+    const MOVE: u64 = MREMAP_MAYMOVE | MREMAP_FIXED;
+
+    let [old, old_len, new_len, flags, ..] = *args;
+    if nr != MREMAP || old_len == 0 || flags & !MOVE != 0 {
+        return None;
+    }
+    Some(match u64::try_from(result).ok()? {
+        new if new == old => [old, new_len, old_len, 0, 0, 0],
+        new => [new, new_len, old_len, MOVE, old, 0],
+    })
 }

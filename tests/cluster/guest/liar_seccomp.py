@@ -5,39 +5,67 @@ import struct
 
 from wire import Over
 
-NR_UMASK = 95
-ALLOWED, FORBIDDEN = 0o027, 0o077
+NR_MMAP, NR_MREMAP, NR_UMASK = 9, 25, 95
 ALLOW, EPERM = 4096, 1  # actions of a FilterReply
 SECONDS = 30
+PAGE, OLD, NEW, OTHER = 4096, 0x200000000, 0x300000000, 0x400000000
+MOVE = 3  # MREMAP_MAYMOVE | MREMAP_FIXED
+ANONYMOUS = 0x32  # MAP_PRIVATE | MAP_FIXED | MAP_ANONYMOUS
+
+ALLOWED, FORBIDDEN = (NR_UMASK, 0o027), (NR_UMASK, 0o077)
+# The filter allows the first call, but not the one that undoes it.
+GROW, UNDO = (NR_MREMAP, OLD, PAGE, 2 * PAGE, MOVE, NEW), (NR_MREMAP, NEW, 2 * PAGE, PAGE, MOVE, OLD)
 
 
-def query(guest, mask):
-    """Returns home's action for umask(MASK)."""
+def query(guest, number, *args):
+    """Returns home's action for a call."""
     guest.seq += 1
-    guest.lane.send("FilterQuery", struct.pack("<I8Q", NR_UMASK, mask, *[0] * 7), guest.seq)
+    guest.lane.send("FilterQuery", struct.pack("<I8Q", number, *(args + (0,) * 8)[:8]), guest.seq)
     return struct.unpack_from("<I", guest.lane.until("FilterReply")[1])[0]
+
+
+def result(guest, *call):
+    """Returns the result of a call at home, or None without a reply."""
+    reply = guest.call(*call, seconds=SECONDS)
+    return reply and struct.unpack_from("<q", reply)[0]
 
 
 def allowed_call(guest):
     """Returns whether home executes an allowed call."""
-    return guest.call(NR_UMASK, ALLOWED, seconds=SECONDS) is not None
+    return result(guest, *ALLOWED) is not None
 
 
+def grow(guest):
+    """Returns whether home moves a new mapping to NEW."""
+    return (result(guest, NR_MMAP, OLD, PAGE, 3, ANONYMOUS, -1) == OLD
+            and query(guest, *GROW) == ALLOW and result(guest, *GROW) == NEW)
+
+
+def undo(guest):
+    """Returns whether home moves a mapping, and accepts the call that undoes that."""
+    return grow(guest) and result(guest, *UNDO) == OLD
+
+
+# The preparation and the forbidden call of each case.
 CASES = {
-    "without a query": allowed_call,
-    "after a refusal": lambda guest: query(guest, FORBIDDEN) == EPERM,
-    "after a query with other arguments": lambda guest: query(guest, ALLOWED) == ALLOW,
+    "without a query": (allowed_call, FORBIDDEN),
+    "after a refusal": (lambda guest: query(guest, *FORBIDDEN) == EPERM, FORBIDDEN),
+    "after a query with other arguments": (lambda guest: query(guest, *ALLOWED) == ALLOW, FORBIDDEN),
+    "as the undo of a call that has not run": (lambda guest: query(guest, *GROW) == ALLOW, UNDO),
+    "as an undo to another address": (grow, (*UNDO[:-1], OTHER)),
+    "as a late undo": (lambda guest: grow(guest) and allowed_call(guest), UNDO),
+    "as a second undo": (undo, UNDO),
 }
 
 
 def storm(forger):
     """Makes the forbidden call after each preparation, in a new process."""
-    for name, prepare in CASES.items():
-        def lie(guest, _payload, _seq, name=name, prepare=prepare):
+    for name, (prepare, call) in CASES.items():
+        def lie(guest, _payload, _seq, name=name, prepare=prepare, call=call):
             is_prepared = False
             try:
                 is_prepared = prepare(guest)
-                guest.call(NR_UMASK, FORBIDDEN, seconds=SECONDS)
+                guest.call(*call, seconds=SECONDS)
                 forger.fault("home accepts a forbidden call %s" % name)
             except Over:
                 forger.note("ended")

@@ -5,7 +5,7 @@
 use crate::{
     syscall::{
         clone::CloneArgs,
-        filter::{implements, is_auxiliary, CallSet},
+        filter::{implements, is_auxiliary, undo_of, CallSet},
         Args, COUNT,
     },
     wire::seccomp::{FilterAction, CALL_WORDS},
@@ -75,21 +75,29 @@ fn an_allowed_call_admits_only_its_own_implementation() {
     assert!(!implements((MMAP, &map), (MMAP, &[0, 4096, 7, 0x22, 0, 0])));
     assert!(!implements((MMAP, &map), (MREMAP, &map)));
 
-    let grow = [0x1000, 1, 2, 1, 0, 0];
-    assert!(implements(
-        (MREMAP, &grow),
-        (MREMAP, &[0x9000, 2, 1, 3, 0x1000, 0])
-    ));
-    assert!(!implements(
-        (MREMAP, &grow),
-        (MREMAP, &[0x9000, 2, 3, 1, 0, 0])
-    ));
-
     let mut fork = CloneArgs::from_registers(FORK, &NO_ARGS).unwrap().at_home();
     assert!(implements((FORK, &NO_ARGS), (CLONE, &fork)));
     assert!(!implements((VFORK, &NO_ARGS), (CLONE, &fork)));
     fork[0] |= 0x1000_0000; // CLONE_NEWUSER
     assert!(!implements((FORK, &NO_ARGS), (CLONE, &fork)));
+}
+
+#[test]
+fn only_the_result_of_an_mremap_determines_its_undo() {
+    let grow = [0x1000, 1, 2, 1, 0, 0];
+    let back = [0x9000, 2, 1, 3, 0x1000, 0];
+    assert_eq!(undo_of(MREMAP, &grow, 0x9000), Some(back));
+    assert_eq!(
+        undo_of(MREMAP, &grow, 0x1000),
+        Some([0x1000, 2, 1, 0, 0, 0])
+    );
+    assert!(!implements((MREMAP, &grow), (MREMAP, &back)));
+
+    // A failure, another call, `MREMAP_DONTUNMAP`, and a copy of a shared mapping.
+    assert_eq!(undo_of(MREMAP, &grow, -12), None);
+    assert_eq!(undo_of(MMAP, &grow, 0x9000), None);
+    assert_eq!(undo_of(MREMAP, &[0x1000, 1, 1, 5, 0, 0], 0x9000), None);
+    assert_eq!(undo_of(MREMAP, &[0x1000, 0, 1, 1, 0, 0], 0x9000), None);
 }
 
 #[test]
