@@ -354,8 +354,17 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
     let rpc = HomeRpc::new(stream.clone())?;
     let mut parts = ArrivedParts::default();
     let mut frame = first(stream)?;
-    while parts.take(frame, arrival.origin.node)? {
-        frame = next(stream)?;
+    loop {
+        match parts.take(frame, arrival.origin.node) {
+            Ok(true) => frame = next(stream)?,
+            Ok(false) => break,
+            // A guest that already holds pages must free them at once instead.
+            Err(error) if error == ENOMEM && parts.pages == 0 => {
+                discard_image(stream);
+                return Err(error);
+            }
+            Err(error) => return Err(error),
+        }
     }
     fault_inject::hit(Point::ArriveInstall)?;
     let task = parts.task.ok_or(EPROTO)?;
@@ -449,6 +458,12 @@ fn first(stream: &Stream) -> Result<Frame> {
 
 fn next(stream: &Stream) -> Result<Frame> {
     stream.recv_part(Deadline::ms(limits::AGREED_MS))
+}
+
+/// Discards the rest of an image. The source reads `Abort` only after it has sent the whole image,
+/// and would take an earlier end of the connection for a lost link.
+fn discard_image(stream: &Stream) {
+    while next(stream).is_ok_and(|frame| frame.kind() != Kind::ImageEnd) {}
 }
 
 /// The parts of an image that cannot be installed immediately.

@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Guard regions migrate. The probe tests/probes/guards.c changes and verifies them."""
 
+import re
 from functools import partial
 
 from .checkpoints import state
 from .failed import expect
 from .integrity import finish
 from .kit import probe
-from .scenario import add
+from .members import log_says
+from .scenario import add, single
 
 # Reads the last byte before a guard region of the probe, and the first byte in it.
 READER = """
@@ -19,6 +21,19 @@ try:
 except OSError as error:
     print(errno.errorcode[error.errno])
 """
+
+# Has a guard region whose markers need 180 MiB, and more data than the buffers of a connection hold.
+LARGE = """
+import mmap, sys
+region = mmap.mmap(-1, 90 << 30, flags=mmap.MAP_PRIVATE, prot=0)
+region.madvise(102)
+data = b"x" * (16 << 20)
+print("ready", flush=True)
+sys.stdin.read()
+print(data.count(b"x"))
+"""
+AVAILABLE_KIB = 300 << 10
+FILLER = "/run/guard-filler"
 
 
 def tour(arguments, cluster):
@@ -37,6 +52,26 @@ def tour(arguments, cluster):
         finish(process)
 
 
+def too_large(cluster):
+    """A target refuses a guard region whose page tables do not fit, and names memory as the reason."""
+    home, target = cluster[1], cluster[2]
+    lines = len(cluster.log(2).splitlines())
+    with home.start(["python3", "-c", LARGE], tty=True) as process:
+        process.expect(r"^ready\r\n")
+        target.shell(f"mkdir {FILLER}; mount -t tmpfs -o size=100% tmpfs {FILLER}")
+        try:
+            available_kib = int(re.search(r"MemAvailable:\s*(\d+)", target.read("/proc/meminfo"))[1])
+            target.must(["fallocate", "-l", f"{available_kib - AVAILABLE_KIB}KiB", FILLER + "/file"])
+            expect("reason", "not enough memory", process.try_move(2)["migration"]["reason"], 1, process.command)
+        finally:
+            target.shell(f"umount {FILLER}; rmdir {FILLER}")
+        # The target has admitted the process, and has refused its image.
+        log_says(cluster, 2, "failed to receive process .*ENOMEM", lines)
+        process.type("\x04")
+        process.expect(rf"{16 << 20}\r\n")
+        expect("exit status", 0, process.finish()["status"], 1, process.command)
+
+
 def register():
     """Register all scenarios of this module."""
     add("guard/threads", "Threads with the stacks of glibc 2.42 migrate, and an overflow faults",
@@ -44,3 +79,4 @@ def register():
     add("guard/calls", "Guard regions follow fork() and mremap(), and system calls fail on them",
         partial(tour, ["alone"]), 3, slow=True, debug=True)
     add("guard/checkpoint", "A checkpoint keeps guard regions", partial(state, "guards"), slow=True)
+    single("guard/too-large", too_large, slow=True)
