@@ -19,6 +19,7 @@
 #include <linux/openmosix_edge.h>
 #include <linux/pagewalk.h>
 #include <linux/sched/signal.h>
+#include <linux/sched/task_stack.h>
 #include <linux/shmem_fs.h>
 #include <linux/uaccess.h>
 
@@ -241,8 +242,13 @@ bool openmosix_mark_shared(bool with_family)
 	}
 	if (any) {
 		guard(rcu)();
-		for_each_thread(current, thread)
+		for_each_thread(current, thread) {
+			/* A leader that has exited remains in the list, without its stack. */
+			if (!try_get_task_stack(thread))
+				continue;
 			can_leave &= !needs_home_resident(mm, thread);
+			put_task_stack(thread);
+		}
 	}
 	mmap_write_unlock(mm);
 	return can_leave;

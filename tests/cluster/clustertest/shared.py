@@ -165,6 +165,31 @@ def made(cluster):
         home.must(["rm", path])
 
 
+# Ends its main thread, and migrates with a shared file mapping that stays at home.
+WITHOUT_LEADER = """
+import ctypes, mmap, os, tempfile, threading
+file = tempfile.TemporaryFile()
+file.truncate(1 << 20)
+memory = mmap.mmap(file.fileno(), 1 << 20)
+other = open(f"/proc/self/fd/{file.fileno()}", "r+b")
+
+def move():
+    while open("/proc/self/stat").read().split()[2] != "Z":
+        pass
+    os.write(os.open("/proc/self/goto", os.O_WRONLY), b"2")
+    print(open("/proc/self/where").read().strip(), flush=True)
+    os._exit(0)
+
+threading.Thread(target=move).start()
+ctypes.CDLL(None).syscall(60, 0)
+"""
+
+
+def without_leader(cluster):
+    """A process with home-resident memory migrates after its main thread has exited."""
+    expect("node", "2\n", cluster[1].must(["python3", "-c", WITHOUT_LEADER]), 1)
+
+
 def register():
     """All of them."""
     for name, touch in TOUCHES.items():
@@ -173,3 +198,4 @@ def register():
     single("shared/ordered", ordered, cpus=2)
     single("shared/taken", taken, cpus=2, debug=True)
     single("shared/made", made, cpus=2)
+    single("shared/without-leader", without_leader, slow=True)
