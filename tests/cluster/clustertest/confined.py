@@ -3,6 +3,7 @@
 
 from .calls import run
 from .failed import Failed, expect
+from .integrity import finish
 from .kit import probe
 from .scenario import single
 from .traces import TRACING
@@ -87,9 +88,55 @@ def throttled(cluster):
         home.shell(f"rmdir {GROUP}; echo -cpu > /sys/fs/cgroup/cgroup.subtree_control")
 
 
+def compute(cluster, quota_us, cpu_ms):
+    """Let a guest compute for CPU_MS under a quota. Return the numbers of its pauses and of the periods."""
+    home = cluster[1]
+    home.shell(f"echo +cpu > /sys/fs/cgroup/cgroup.subtree_control; mkdir {GROUP}")
+    try:
+        with home.start([probe("quota"), str(cpu_ms)]) as process:
+            process.ready()
+            process.move(2)
+            process.alive()
+            home.shell(f"echo {quota_us} 100000 > {GROUP}/cpu.max; echo {process.pid} > {GROUP}/cgroup.procs")
+            result = process.finish(120)
+            expect("exit status", 0, result["status"], 1, process.command)
+        stat = dict(map(str.split, home.read(GROUP + "/cpu.stat").splitlines()))
+        return int(result["out"]["text"]), int(stat["nr_periods"])
+    finally:
+        home.shell(f"rmdir {GROUP}; echo -cpu > /sys/fs/cgroup/cgroup.subtree_control")
+
+
+def busy_stream(cluster):
+    """A guest that keeps sending frames is charged after each slice, and builds up no large debt."""
+    # A guest that is charged only once a second is paused about twice in that time.
+    pauses, _ = compute(cluster, QUOTA_US, 2000)
+    print(f"# confined/busy-stream: {pauses} pauses", flush=True)
+    expect(f"{pauses} pauses are at least 5", True, pauses >= 5, 1)
+
+
+def small_quota(cluster):
+    """A guest makes progress under the smallest quota, which the wakeups of its deputy must not use up."""
+    _, periods = compute(cluster, 1000, 30)
+    expect(f"{periods} periods are at least 10", True, periods >= 10, 1)
+
+
+def signal_order(cluster):
+    """A real-time signal does not overtake one that a guest has deferred in the vDSO."""
+    with cluster[1].start([probe("sigorder")]) as process:
+        process.ready()
+        process.move(2)
+        for _ in range(2):
+            process.alive()
+        expect("node and migrations", ("2", "1"), (process.where(), process.proc("nmigs")), 1, process.command)
+        finish(process)
+
+
 def register():
     """The scenarios."""
     single("confined/no-io-uring", no_io_uring, slow=True)
     single("confined/traced", traced, slow=True)
     single("confined/cpu-max", cpu_max, slow=True, debug=True)
     single("confined/throttled", throttled, slow=True)
+    single("confined/busy-stream", busy_stream, slow=True)
+    single("confined/small-quota", small_quota, slow=True)
+    single("confined/signal-order", signal_order, slow=True)

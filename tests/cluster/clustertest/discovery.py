@@ -196,6 +196,24 @@ def new_addresses(daemon, cluster):
         goes_round(cluster)
 
 
+def after_leave(cluster):
+    """An omdiscd that is still waiting does not switch its node on after openmosix leave."""
+    first, second = cluster[1], cluster[2]
+    with unconfigured(cluster), contextlib.ExitStack() as ends_all:
+        second.shell(invitation(first))
+        for node in (first, second):
+            node.must(["setpe", "-off"])
+        ears = ends_all.enter_context(second.start(["python3", "-c", EARS]))
+        ears.expect("^listening$")
+        daemon = ends_all.enter_context(first.start(["omdiscd", "--nodaemon", "--interface", "eth0"], tty=True))
+        # The daemon has read the key, and is waiting for another node.
+        ears.expect("^heard 1$")
+        first.must(["openmosix", "leave"])
+        looks(ends_all, second)
+        daemon.expect(r"(?s)found node 2 .*/etc/openmosix/key")
+        expect("node number", "0", first.read(ADMIN + "mospe").strip(), 1)
+
+
 def register():
     """Both protocols; the key is the same for both."""
     for protocol, name in (("ip4", "IPv4"), ("ip6", "IPv6")):
@@ -208,3 +226,4 @@ def register():
         add("discovery/dhcp-%s" % name, "After all addresses have changed, the cluster forms again by %s" % name,
             functools.partial(new_addresses, daemon), 3, idle=True, slow=True, long=name == "names")
     single("discovery/key", other_key, 3, idle=True)
+    single("discovery/after-leave", after_leave, 3, idle=True, slow=True)
