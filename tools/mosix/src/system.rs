@@ -137,7 +137,8 @@ pub fn write_once(path: &Path, content: &str) -> io::Result<()> {
 
 /// Make or replace a file with this mode, whole or not at all, and its directory.
 pub fn replace(path: &Path, content: &[u8], mode: u32) -> Result<()> {
-    let new = path.with_extension("new");
+    // Administrators stage the next cluster key as `key.new`.
+    let new = path.with_extension("tmp");
     let write = || {
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
         match fs::remove_file(&new) {
@@ -163,6 +164,15 @@ mod tests {
         let system = System::at(tree.root());
         assert!(matches!(system.me(), Err(Error::NoKernel)));
         assert!(matches!(system.switch_off(), Err(Error::NoKernel)));
+    }
+
+    #[test]
+    fn replacing_the_key_keeps_a_staged_one() {
+        let tree = Tree::new();
+        let (key, staged) = (tree.root().join("key"), tree.root().join("key.new"));
+        fs::write(&staged, "next").unwrap();
+        replace(&key, b"current", 0o600).unwrap();
+        assert_eq!([key, staged].map(|it| fs::read_to_string(it).unwrap()), ["current", "next"]);
     }
 
     #[test]
