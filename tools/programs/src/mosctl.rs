@@ -25,7 +25,7 @@ pub mod explain;
 mod steer;
 
 /// Words of the program `openmosix`, which people look for here, too.
-const ELSEWHERE: [&str; 7] = ["init", "join", "leave", "nproc", "web", "drain", "resume"];
+const ELSEWHERE: [&str; 8] = ["init", "join", "leave", "level", "nproc", "web", "drain", "resume"];
 
 /// Query cluster nodes, guests and processes, and control this node
 ///
