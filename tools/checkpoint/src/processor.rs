@@ -8,7 +8,7 @@ use crate::image::word_at;
 use crate::manifest::{Bytes, ExtendedState, Processor};
 use crate::proc::Fields;
 
-/// The instruction set extensions that programs test for once, and then rely on.
+/// The flags of `/proc/cpuinfo` for extensions that programs test for once, and then rely on.
 const EXTENSIONS: &str = "3dnow 3dnowext abm adx aes apx_f bmi1 bmi2 clflushopt clwb clzero cx16 \
     f16c fma fma4 fsgsbase gfni lahf_lm movbe movdir64b movdiri mpx ospke pclmulqdq pni popcnt \
     rdpid rdrand rdseed rdtscp rtm serialize sha_ni ssse3 tbm vaes vpclmulqdq waitpkg xop xsave \
@@ -45,12 +45,10 @@ impl Processor {
     /// a feature that `clearcpuid=` has cleared, although programs still use it.
     fn with_features(flags: &str, features: &[&str]) -> Self {
         // `/proc/cpuinfo` never shows APX, so existing checkpoints list it as absent everywhere.
-        let features = features.iter().copied().filter(|it| *it != "apx_f");
-        Self::with(&features.chain([flags]).collect::<Vec<_>>().join(" "))
-    }
-
-    fn with(flags: &str) -> Self {
-        let present = extensions(flags);
+        // A job that uses AMX cannot be saved, and `ospke` stands for protection keys.
+        let matters = |it: &&&str| !["apx_f", "pku"].contains(it) && !it.starts_with("amx");
+        let mut present = extensions(flags);
+        present.extend(features.iter().filter(matters).map(|it| it.to_string()));
         let absent = WITH_REGISTERS.into_iter().filter(|it| !present.contains(*it));
         Self { absent: absent.map(String::from).collect(), present: present.into_iter().collect() }
     }
@@ -116,6 +114,12 @@ impl ExtendedState {
 mod tests {
     use super::*;
 
+    impl Processor {
+        fn with(flags: &str) -> Self {
+            Self::with_features(flags, &[])
+        }
+    }
+
     fn check(saved: &str, here: &str) -> std::result::Result<(), String> {
         Processor::with(saved).check(&Processor::with(here)).map_err(|error| error.to_string())
     }
@@ -155,9 +159,9 @@ mod tests {
     #[test]
     fn a_description_from_cpuinfo_alone_still_fits_its_processor() {
         let flags = "fpu sse sse2 pni pku ospke avx xsave f16c";
-        let here = Processor::with_features(flags, &["apx_f", "avx", "pku", "sha_ni", "xsave"]);
+        let here = Processor::with_features(flags, &["apx_f", "avx", "pku", "sha512", "amx_tile"]);
         Processor::with(flags).check(&here).unwrap();
         let error = here.check(&Processor::with(flags)).unwrap_err();
-        assert!(error.to_string().contains("lacks sha_ni;"), "{error}");
+        assert!(error.to_string().contains("lacks sha512;"), "{error}");
     }
 }
