@@ -15,8 +15,12 @@ if [ ! -e /proc/hpc ]; then
 	echo "answers to ping (no openMosix in this kernel)"
 elif ! command -v setpe >/dev/null; then
 	echo "answers to ping (no setpe: openMosix stays off; try make tools)"
+elif grep -qwF omlab.off /proc/cmdline; then
+	echo "status UP in /proc/hpc/nodes, except with omlab.off"
 else
-	setpe -w -f /etc/openmosix.map >/run/setpe.log 2>&1 || { echo "setpe failed:"; cat /run/setpe.log; exit 1; }
+	join=$(grep -oP 'omlab\.join=\K\S+' /proc/cmdline)
+	if [ -n "$join" ]; then set -- --join "$join"; else set -- -w -f /etc/openmosix.map; fi
+	setpe "$@" >/run/setpe.log 2>&1 || { echo "setpe failed:"; cat /run/setpe.log; exit 1; }
 	# Most that is tried here is done by root.
 	[ ! -e /proc/hpc/admin/root ] || echo 1 >/proc/hpc/admin/root
 	! command -v omd >/dev/null || omd --detach >/run/omd.log 2>&1 || { cat /run/omd.log; exit 1; }
@@ -79,7 +83,7 @@ async def up(nodes, fresh, debug, say):
     start = time.monotonic()
     say("powering on %s" % ", ".join("node %d" % node.number for node in fresh))
     waited_for = await all_of([wake(node, say) for node in fresh], "agents of all nodes", limit)
-    visible = [node for node in nodes if node.state == "up" and not node.cut]
+    visible = [node for node in nodes if node.state == "up" and not node.cut and "omlab.off" not in node.append.split()]
     pairs = [(node, [other for other in visible if other is not node and (node in fresh or other in fresh)])
              for node in visible]
     if len(visible) > 1:

@@ -5,7 +5,10 @@
 use super::{
     config,
     events,
-    instance::NodeBalancer,
+    instance::{
+        self,
+        NodeBalancer, //
+    },
     stats::{
         self,
         Working, //
@@ -54,8 +57,7 @@ pub(crate) fn tick(now_ms: u64, hosts: &[NodeId]) {
 /// There is a control connection to this node now.
 pub(super) fn up(node: NodeId) {
     // A node learns its own address, and each change of it, from its control connections.
-    let address = config::ip_self().to_bytes();
-    with(|balancer| balancer.set_address(address));
+    instance::update_address();
     events::nodes_changed();
     // So both nodes know at once how the other one is.
     send(node, Gossip::ASK);

@@ -25,7 +25,6 @@ use crate::{
         },
         vector::{
             Edition,
-            NodeAddress,
             Platform,
             Vector, //
         },
@@ -127,17 +126,16 @@ pub(crate) fn refresh(sample: fn() -> Sample) -> Result {
         drop(old);
         return Ok(());
     };
-    let address = config::ip_self().to_bytes();
-    if with(|balancer| balancer.own.node == me) == Some(true) {
-        with(|balancer| balancer.set_address(address));
-    } else {
-        let mut new = make(me, address, &sample())?;
+    if with(|balancer| balancer.own.node == me) != Some(true) {
+        let mut new = make(me, &sample())?;
         let mut state = instance.state.lock();
         state.settings.apply(&mut new.own);
         let old = state.balancer.replace(new);
         drop(state);
         drop(old);
     }
+    // A control connection may have come up while there was no balancer.
+    update_address();
     set(|_| Ok(()))?;
     let mut nodes = KVVec::new();
     config::each(|id, ip| Ok(nodes.push((id, ip), GFP_KERNEL)?))?;
@@ -152,6 +150,18 @@ pub(crate) fn refresh(sample: fn() -> Sample) -> Result {
         }
     });
     Ok(())
+}
+
+/// Copies this node's current address into its vector.
+pub(super) fn update_address() {
+    loop {
+        let ip = config::ip_self();
+        with(|balancer| balancer.set_address(ip.to_bytes()));
+        // This call may have overwritten the newer address of a concurrent one.
+        if config::ip_self() == ip {
+            return;
+        }
+    }
 }
 
 /// Returns the vector of a node that has said nothing yet.
@@ -171,9 +181,10 @@ fn platform() -> Platform {
     }
 }
 
-fn make(me: NodeId, address: NodeAddress, sample: &Sample) -> Result<NodeBalancer> {
+fn make(me: NodeId, sample: &Sample) -> Result<NodeBalancer> {
     let cpus = machine::cpus();
     let processors = Processors::new(cpus, speed::measured());
+    let address = config::ip_self().to_bytes();
     let mut own = LocalNode::new(me, address, config::new_life(), processors);
     own.platform = platform();
     own.sample(now_ms(), sample);

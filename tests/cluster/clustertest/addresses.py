@@ -157,6 +157,24 @@ def booted(cluster):
             assign(cluster, {3: 3})
 
 
+def joins_at_boot(cluster):
+    """A node whose only connection comes up while it measures its speed announces its address."""
+    try:
+        cluster.kill(2)
+        cluster.start(2, "--cpus", "2", "--append", "omlab.off")
+        # A busy loop on the same processor prolongs the measurement.
+        with cluster[2].start(["taskset", "1", probe("compute")]) as rival:
+            rival.ready()
+            cluster[2].must(["taskset", "1", "nice", "setpe", "--join", address(1)], seconds=SOON)
+        # Node 1 drops a vector without an address, and then assumes one processor.
+        cluster[1].until(about(2, "CPUs"), "^2$", SOON)
+    finally:
+        if cluster.state(2) != "off":
+            cluster.kill(2)
+        cluster.start(2)
+        cluster.whole()
+
+
 def files(cluster):
     """A program keeps writing to an oMFS file while its server gets another address."""
     with mounted(cluster, 1, 2), recording(cluster[2]) as process, readdressed(cluster, {1: 101}):
@@ -185,4 +203,5 @@ def register():
     for number, role in ((1, "is called"), (3, "calls")):
         add(f"address/restarted-{number}", f"A node that {role} announces its new address after a restart",
             partial(restarted, number), 3, idle=True, slow=True)
+    single("address/joins-at-boot", joins_at_boot, 2, idle=True, slow=True)
     single("address/booted", booted, 3, idle=True, slow=True)
