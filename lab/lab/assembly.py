@@ -18,9 +18,7 @@ elif ! command -v setpe >/dev/null; then
 elif grep -qwF omlab.off /proc/cmdline; then
 	echo "status UP in /proc/hpc/nodes, except with omlab.off"
 else
-	join=$(grep -oP 'omlab\.join=\K\S+' /proc/cmdline)
-	if [ -n "$join" ]; then set -- --join "$join"; else set -- -w -f /etc/openmosix.map; fi
-	setpe "$@" >/run/setpe.log 2>&1 || { echo "setpe failed:"; cat /run/setpe.log; exit 1; }
+	setpe -w -f /etc/openmosix.map >/run/setpe.log 2>&1 || { echo "setpe failed:"; cat /run/setpe.log; exit 1; }
 	# Most that is tried here is done by root.
 	[ ! -e /proc/hpc/admin/root ] || echo 1 >/proc/hpc/admin/root
 	! command -v omd >/dev/null || omd --detach >/run/omd.log 2>&1 || { cat /run/omd.log; exit 1; }

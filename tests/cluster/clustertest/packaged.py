@@ -80,7 +80,8 @@ PROGRAMS = {
                "-flags", "+bitexact", "-f", "md5", "-"],
     "povray": script(SCENE, ("scene.pov", 'povray -D +WT3 +W200 +H150 +FB "+I$f" +O- 2>/dev/null')),
     "pigz": ["pigz", "-p3", "-9", "-n", "-c", LONG],
-    "fzf": ["sh", "-c", 'exec fzf --filter "a b" <"$1"', "sh", LONG],
+    # Few lines match, because fzf writes each with a system call.
+    "fzf": ["sh", "-c", 'exec fzf --filter "$2" <"$1"', "sh", LONG, "a b 'directories"],
     "sort": ["sort", "--parallel=4", "-S", "64M", "-k2,2", LONG],
 }
 
