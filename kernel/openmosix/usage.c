@@ -178,6 +178,20 @@ static bool is_candidate(struct task_struct *task, u64 cpu_ns, u64 resident)
 	return large;
 }
 
+/* Return the leader, or a live thread if the leader has exited. The caller's RCU lock keeps it. */
+static struct task_struct *representative(struct task_struct *leader)
+{
+	struct task_struct *thread;
+
+	if (!(READ_ONCE(leader->flags) & PF_EXITING))
+		return leader;
+	thread = openmosix_live_thread(leader);
+	if (!thread)
+		return leader;
+	put_task_struct(thread);
+	return thread;
+}
+
 /**
  * openmosix_walk - find the local processes that are candidates for migration
  * @out: array of samples; each holds a reference on its task
@@ -193,11 +207,13 @@ static bool is_candidate(struct task_struct *task, u64 cpu_ns, u64 resident)
 unsigned long openmosix_walk(struct openmosix_usage *out, unsigned long capacity, u64 cpu_ns,
 			     u64 resident)
 {
-	struct task_struct *task;
+	struct task_struct *leader;
 	unsigned long nr = 0;
 
 	guard(rcu)();
-	for_each_process(task) {
+	for_each_process(leader) {
+		struct task_struct *task = representative(leader);
+
 		if (!is_candidate(task, cpu_ns, resident))
 			continue;
 		if (nr < capacity) {

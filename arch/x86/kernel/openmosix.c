@@ -492,9 +492,13 @@ u32 openmosix_cpu_stay(struct task_struct *task)
 		if (!desc_empty(&task->thread.tls_array[i]))
 			stay |= OPENMOSIX_STAY_LDT;
 	}
-	if (thread_group_leader(task) &&
-	    (READ_ONCE(x86_task_fpu(task)->perm.__state_perm) & XFEATURE_MASK_USER_DYNAMIC))
-		stay |= OPENMOSIX_STAY_AMX;
+	/* The leader holds the permission of the process, even after it has exited. */
+	scoped_guard(rcu) {
+		struct fpu *fpu = x86_task_fpu(pid_alive(task) ? task->group_leader : task);
+
+		if (READ_ONCE(fpu->perm.__state_perm) & XFEATURE_MASK_USER_DYNAMIC)
+			stay |= OPENMOSIX_STAY_AMX;
+	}
 #ifdef CONFIG_ADDRESS_MASKING
 	task_lock(task);
 	if (task->mm && mm_lam_cr3_mask(task->mm))

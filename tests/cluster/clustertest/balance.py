@@ -46,6 +46,18 @@ while all(open("/proc/%s/where" % pid).read() == "0\\n" for pid in sys.argv[1:])
     time.sleep(0.01)
 print(next(line for line in open("/proc/vmstat") if line.startswith("pswpout")), end="")
 """
+# Ends its main thread, and computes in another one.
+WITHOUT_LEADER = """
+import ctypes, threading
+def compute():
+    while open("/proc/self/stat").read().split()[2] != "Z":
+        pass
+    print("ready", flush=True)
+    while True:
+        pass
+threading.Thread(target=compute).start()
+ctypes.CDLL(None).syscall(60, 0)
+"""
 SWAP = "/swap"
 STEPS = 4000000
 # Together less than two processors, so that they are kept wherever there are two.
@@ -138,6 +150,16 @@ def spread(cluster):
         done = shell.finish(900)
         expect("exit status", 0, done["status"], 1, "the shell")
         expect("results", results(), set(done["out"]["text"].splitlines()), 1, "the jobs")
+
+
+def without_leader(cluster):
+    """The balancer moves a process whose main thread has exited."""
+    with contextlib.ExitStack() as stack:
+        jobs = [stack.enter_context(cluster[1].start(["python3", "-c", WITHOUT_LEADER])) for _ in range(3)]
+        for job in jobs:
+            job.expect("ready", LONG)
+        with balanced(cluster):
+            until(lambda: fates(jobs), lambda: set(places(jobs)) != {"0"}, LONG)
 
 
 def speeds(cluster):
@@ -460,6 +482,7 @@ def balanced_pair(cluster):
 def register():
     """Those that restart a node come last."""
     single("balance/inherited", inherited, 3)
+    single("balance/without-leader", without_leader, 3, alone=True, slow=True)
     for name, run in (("spread", spread), ("speeds", speeds), ("quota", quota), ("obeyed", obeyed),
                       ("io", io_job), ("ordered", ordered), ("steady", steady), ("tells", tells),
                       ("exec", at_exec), ("usher", usher), ("mid-run", mid_run)):
