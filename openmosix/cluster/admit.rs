@@ -35,11 +35,12 @@ pub(super) fn check(id: NodeId, life: u32, from: Ip, purpose: Purpose) -> Result
     if owner == Some(id) || route.is_some_and(|route| route.is_life(life)) {
         return Ok(());
     }
+    // A node may restart at the address to which this node has followed it.
+    if (is_mapped || !is_closed) && route.is_some_and(|route| route.current == from) {
+        return Ok(());
+    }
     if is_closed {
         return Err(Refusal::UnknownNode);
-    }
-    if route.is_some_and(|route| route.current == from) {
-        return Ok(());
     }
     let is_up = known.is_some_and(|peer| peer.is_up());
     let announced = gossip::address(id);

@@ -142,6 +142,13 @@ def restarted(number, cluster):
         await_addresses(cluster, {number: 100 + number})
 
 
+def restarted_closed(cluster):
+    """A node of a closed cluster is admitted again after a restart at its new address."""
+    with tables(cluster, {number: [f"me {number}", *closed(cluster, number)] for number in cluster.nodes}):
+        cluster.whole(SOON)
+        restarted(1, cluster)
+
+
 def booted(cluster):
     """A node that starts at an address that is not in the map is refused, and both sides log that."""
     before = {number: len(cluster.log(number).splitlines()) for number in (1, 3)}
@@ -204,4 +211,5 @@ def register():
         add(f"address/restarted-{number}", f"A node that {role} announces its new address after a restart",
             partial(restarted, number), 3, idle=True, slow=True)
     single("address/joins-at-boot", joins_at_boot, 2, idle=True, slow=True)
+    single("address/restarted-closed", restarted_closed, 3, idle=True, slow=True)
     single("address/booted", booted, 3, idle=True, slow=True)
