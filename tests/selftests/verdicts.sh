@@ -3,7 +3,7 @@
 #
 # verdicts.sh DIR [halt MS | move NODE] - inside a node: run the kernel's selftests in DIR; a line for each: directory, name, exit status
 #
-# With halt, all processes stand still every MS milliseconds (/proc/hpc/admin/halt). With move, only
+# With halt, the kernel quiesces all processes every MS milliseconds (/proc/hpc/admin/halt). With move, only
 # seccomp_bpf runs. Its processes migrate to NODE after they have installed a filter (mover.c).
 cd "$1" || exit 2
 mode=${2:-}
