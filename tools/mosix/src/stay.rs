@@ -28,7 +28,7 @@ pub fn meaning(reason: &str) -> Option<&'static str> {
         "pkey" => "uses memory protection keys",
         "ptrace" => "is being traced",
         "rt_sched" => "has a real-time scheduling policy",
-        "seccomp" => "has a seccomp filter",
+        "seccomp" => "has a seccomp filter with a supervisor, or is in strict seccomp mode",
         "shm" => "uses memory shared with processes that cannot migrate with it",
         "shstk" => "has a shadow stack",
         "system" => "is a kernel thread",
