@@ -170,7 +170,7 @@ impl GuestThread {
         if !state.pending.recall {
             return;
         }
-        self.update(|state| state.pending.recall = false);
+        self.end_recall();
         match self.leave(Reason::Asked, None) {
             Ok(()) if self.state().exiting => {}
             Ok(()) if restarts => signal::raise_restart(),

@@ -67,6 +67,9 @@ const MAX_VDSO_RETRIES: u32 = 6;
 /// The base-2 logarithm of the longest deferral, in jiffies.
 const MAX_BACKOFF_SHIFT: u32 = 3;
 
+/// Milliseconds for which a signal handler may delay a recall that has quiesced other tasks.
+const HANDLER_MS: u32 = 5_000;
+
 impl GuestThread {
     /// Called on the way to user mode, after signals and restarts.
     pub(crate) fn resume(&self, regs: &mut Regs<'_>) {
@@ -81,9 +84,12 @@ impl GuestThread {
     fn try_resume(&self, regs: &mut Regs<'_>) -> Result {
         self.send_due_journal()?;
         let connection = self.rpc.stream().connection();
+        // During a recall the futex waiters are quiesced, and wait for this thread. Waiting for
+        // them would use up each deferral, so that the thread could never leave the vDSO.
+        let is_cancelled = || self.state().pending.recall || connection.is_readable();
         self.process
             .threads()
-            .await_requeue(&self.thread, || connection.is_readable());
+            .await_requeue(&self.thread, is_cancelled);
         let cpu = self.cpu.lock().take();
         if let Some(cpu) = cpu {
             cpu.install()?;
@@ -151,13 +157,14 @@ impl GuestThread {
         if !self.state().pending.recall {
             return Ok(());
         }
-        if regs.in_vdso() || self.in_vdso_handler(regs) {
+        let in_handler = self.in_vdso_handler(regs);
+        if in_handler && self.is_handler_overdue() {
+            return self.refuse_recall();
+        }
+        if in_handler || regs.in_vdso() {
             return self.defer_recall(regs);
         }
-        self.update(|state| {
-            state.vdso.retries = 0;
-            state.pending.recall = false;
-        });
+        self.end_recall();
         self.leave(Reason::Asked, None)
     }
 
@@ -184,6 +191,35 @@ impl GuestThread {
         }
         self.defer();
         Ok(())
+    }
+
+    /// Returns whether the handler that interrupted the vDSO has delayed a recall for too long. It
+    /// may be waiting for a task that the recall has quiesced, as in a stop-the-world collector.
+    fn is_handler_overdue(&self) -> bool {
+        if self.is_vfork_child || (self.is_single_threaded() && !self.guest.has_family_shmem()) {
+            return false;
+        }
+        self.update(|state| {
+            let deadline = &mut state.vdso.recall_deadline;
+            deadline.get_or_insert(Deadline::ms(HANDLER_MS)).is_over()
+        })
+    }
+
+    /// Answers a recall with `Abort` in place of an image. Home then resumes all quiesced tasks.
+    fn refuse_recall(&self) -> Result {
+        self.end_recall();
+        self.send_quiesced(Reason::Asked, sys::task::cpu_time(&self.task))?;
+        send_abort(self.rpc.stream(), Reason::Stay)?;
+        self.await_verdict()
+    }
+
+    /// Resets the state of the recall that the thread is about to answer.
+    pub(super) fn end_recall(&self) {
+        self.update(|state| {
+            state.pending.recall = false;
+            state.vdso.retries = 0;
+            state.vdso.recall_deadline = None;
+        });
     }
 
     /// Returns home because of a fault, or to access home-resident memory. The thread cannot
@@ -357,14 +393,7 @@ impl GuestThread {
         let stream = self.rpc.stream();
         let cpu_ns = sys::task::cpu_time(&self.task);
         let together = stream.connection().together();
-        self.end_journal()?;
-        stream.send(
-            0,
-            &life::Quiesced {
-                why: why as u64,
-                cpu_ns,
-            },
-        )?;
+        self.send_quiesced(why, cpu_ns)?;
         if let Some(info) = fault {
             self.send_fault(info, cpu_ns)?;
         }
@@ -379,6 +408,18 @@ impl GuestThread {
         if let Err(error) = sent {
             abort_image(stream, error)?;
         }
+        self.await_verdict()
+    }
+
+    fn send_quiesced(&self, why: Reason, cpu_ns: u64) -> Result {
+        self.end_journal()?;
+        let why = why as u64;
+        self.rpc.stream().send(0, &life::Quiesced { why, cpu_ns })
+    }
+
+    /// Waits until home commits or aborts the migration, and sends the memory if home requests it.
+    fn await_verdict(&self) -> Result {
+        let stream = self.rpc.stream();
         loop {
             // No timeout: the memory of the group may take arbitrarily long. Home aborts a transfer
             // that stalls, and the connection closes if home is lost.
@@ -431,6 +472,10 @@ fn abort_image(stream: &Stream, error: Error) -> Result {
     } else {
         Reason::Failed
     };
+    send_abort(stream, reason)
+}
+
+fn send_abort(stream: &Stream, reason: Reason) -> Result {
     stream.send(
         0,
         &Abort {

@@ -7,7 +7,8 @@ use crate::{
     names::direct::DirectHints,
     sys::{
         cpu::StackPlace,
-        task::Jiffy, //
+        task::Jiffy,
+        wait::Deadline, //
     }, //
 };
 use core::num::NonZeroI64;
@@ -62,6 +63,8 @@ pub(super) struct VdsoDeferral {
     pub(super) until: Option<Jiffy>,
     /// The handler of a signal that could not be deferred any longer.
     pub(super) handler: Option<VdsoHandler>,
+    /// The time at which the thread refuses the pending recall if that handler is still running.
+    pub(super) recall_deadline: Option<Deadline>,
 }
 
 impl VdsoDeferral {

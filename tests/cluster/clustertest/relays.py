@@ -123,6 +123,27 @@ def everyone(cluster):
         family.end(0, 0, 0)
 
 
+def in_vdso(cluster):
+    """A recall completes although one thread is in the vDSO while the others wait on a futex."""
+    with away(cluster[1], "clock_threads") as process:
+        for target in (3, 2, "home", 2) * 2:
+            process.move(target, PROMPTLY)
+            process.alive()
+
+
+def suspended(cluster):
+    """A recall fails if a handler that has interrupted the vDSO waits for another thread."""
+    with away(cluster[1], "clock_threads", "suspend") as process:
+        for target in (3, "home"):
+            record = process.try_move(target, PROMPTLY)["migration"]
+            expect("result and node", ("failed", "2"), (record["result"], process.where()), 1, process.command)
+        # The probe resumes its thread before this answer.
+        process.alive()
+        for target in (3, "home"):
+            process.move(target, PROMPTLY)
+            process.alive()
+
+
 def register():
     """Register the scenarios."""
     for name, program in PROGRAMS.items():
@@ -132,5 +153,7 @@ def register():
             functools.partial(failing, program), 3, cpus=2, slow=name != "both", debug=name == "family")
     for run in (writeback, stopped, everyone):
         single("relay/" + run.__name__, run, 3, cpus=2, slow=True)
+    single("relay/in-vdso", in_vdso, 3, cpus=2, slow=True, debug=True)
+    single("relay/suspended", suspended, 3, cpus=2, slow=True, debug=True)
     for name, about in CORNERS.items():
         add(f"relay/{name}", about, functools.partial(corner, name), 3, cpus=2, debug=name == "member-killed")
