@@ -409,7 +409,7 @@ pub(crate) fn ended(state: &TaskState) {
         child.vfork().orphan();
     }
     state.process().vfork().complete();
-    state.process().thread_exited();
+    state.process().replace_exited_leader();
 }
 
 /// Runs the exit protocol in the last thread of a process, if the process is away.

@@ -183,21 +183,28 @@ impl Process {
         self.sharing.assess(&self.leader(), mm)
     }
 
-    /// Finds a new leader if the current task, which is exiting, is the leader.
-    pub(crate) fn thread_exited(&self) {
+    /// Finds a new leader if the leader is exiting, and records the exit if no thread is left.
+    ///
+    /// Any task may call this. A thread that becomes the leader while it exits may already have
+    /// passed its exit hook, so whoever appoints a leader checks it again afterwards.
+    pub(crate) fn replace_exited_leader(&self) {
+        let mut is_replaced = false;
         loop {
-            let Some(heir) = task::live_thread(&self.leader()) else {
+            let before = self.leader();
+            let Some(mut heir) = task::live_thread(&before) else {
                 return self.exited();
             };
-            if !self.is_leader() {
-                return;
-            }
-            let is_exiting = task::is_ending(&heir);
-            let before = core::mem::replace(&mut *self.leader.lock(), heir);
-            drop(before);
-            if !is_exiting {
+            if !task::is_ending(&before) {
                 break;
             }
+            let mut leader = self.leader.lock();
+            if leader.as_ptr() == before.as_ptr() {
+                core::mem::swap(&mut *leader, &mut heir);
+                is_replaced = true;
+            }
+        }
+        if !is_replaced {
+            return;
         }
         // A delayed kick would go to the thread that has exited.
         self.kick_due.store(Jiffy::now().0, Relaxed);

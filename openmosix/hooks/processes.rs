@@ -54,7 +54,7 @@ pub(crate) fn find_or_make(task: &Task) -> Result<Arc<TaskState>> {
 
 /// Returns the process of any task, after attaching all its threads that have no state.
 pub(crate) fn attach_process(task: &Task) -> Result<Arc<Process>> {
-    let _guard = ATTACH_LOCK.lock();
+    let guard = ATTACH_LOCK.lock();
     let live = sys::task::live_thread(task).ok_or(ESRCH)?;
     let process = match state_of(&live) {
         Some(state) => state.process().clone(),
@@ -69,6 +69,9 @@ pub(crate) fn attach_process(task: &Task) -> Result<Arc<Process>> {
             _ => last = thread,
         }
     }
+    drop(guard);
+    // The leader may have exited before it had a state, and then has appointed no successor.
+    process.replace_exited_leader();
     Ok(process)
 }
 
