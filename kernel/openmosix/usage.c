@@ -119,14 +119,19 @@ static u64 program_id(struct task_struct *task)
  */
 void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 {
+	struct task_struct *leader;
+
+	guard(rcu)();
+	/* The leader has the start time and the oMFS traffic of the process, even after its exit. */
+	leader = pid_alive(task) ? READ_ONCE(task->group_leader) : task;
 	*out = (struct openmosix_usage) {
 		.task = task,
 		.cpu_ns = READ_ONCE(task->se.sum_exec_runtime),
 		.user_ns = READ_ONCE(task->utime),
-		.data_bytes = READ_ONCE(task->openmosix_data[OPENMOSIX_DATA_BYTES]),
-		.data_node = READ_ONCE(task->openmosix_data[OPENMOSIX_DATA_NODE]),
+		.data_bytes = READ_ONCE(leader->openmosix_data[OPENMOSIX_DATA_BYTES]),
+		.data_node = READ_ONCE(leader->openmosix_data[OPENMOSIX_DATA_NODE]),
 		.reaped = READ_ONCE(task->signal->cmin_flt),
-		.age_ns = ktime_get_ns() - task->start_time,
+		.age_ns = ktime_get_ns() - leader->start_time,
 		.running = task_is_running(task),
 		.privileged = is_privileged(task),
 		.bound = READ_ONCE(task->user_cpus_ptr) &&
