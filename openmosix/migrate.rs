@@ -323,7 +323,7 @@ pub(crate) fn run_deputy(state: &TaskState, deputy: &Deputy) -> DeputyEnd {
     if !fatal_signal_pending() {
         pr_warn!(
             "process {} ({}) lost its guest on node {}, which was silent for {} s: {:?}\n",
-            process.leader().pid(),
+            process.leader().tgid(),
             Name(sys::task::comm(&process.leader())),
             deputy.node(),
             deputy.stream().connection().silence_s(),

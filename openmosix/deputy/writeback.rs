@@ -101,7 +101,7 @@ impl Deputy {
         };
         pr_warn!(
             "process {}: lost writes to a mapped file on node {}: {:?}\n",
-            process.leader().pid(),
+            process.leader().tgid(),
             self.node,
             error
         );

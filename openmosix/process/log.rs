@@ -102,7 +102,7 @@ pub(super) fn migration(task: &Task, record: &Record) {
     if !has_room() {
         return;
     }
-    let (pid, name) = (task.pid(), Name(sys::task::comm(task)));
+    let (pid, name) = (task.tgid(), Name(sys::task::comm(task)));
     let (from, to) = (Location(record.from), Location(record.to));
     match record.reason {
         Some(reason) => log!(

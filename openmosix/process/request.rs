@@ -374,7 +374,7 @@ impl Process {
         if record.to == 0 && recall.is_none() {
             self.cool_down(record.total_ms());
         }
-        trace::moved(leader.pid(), record.from, record.to, record.pages);
+        trace::moved(leader.tgid(), record.from, record.to, record.pages);
         log::migration(&leader, &record);
         report(finished);
     }

@@ -247,7 +247,7 @@ fn prepare(
         required: process.needs().required(cluster::isa::own()).0,
         home: cluster::id_self().ok_or(MigrationError::Disabled)?.get(),
         flags: offer.map_or(prepare::Prepare::ORDERED, |_| 0),
-        pid: u32::try_from(leader.pid()).unwrap_or(0),
+        pid: u32::try_from(leader.tgid()).unwrap_or(0),
         epoch: stream.epoch(),
         resident,
         believed: offer.map_or(0, |offer| offer.believed),

@@ -427,7 +427,7 @@ impl Process {
             .set_decay(placing.rules.character.pace.decay(slow, fast));
         let is_recent = |(_, at_ms): &(Why, u64)| now_ms.saturating_sub(*at_ms) < EVICTION_MS;
         Snapshot {
-            pid: u32::try_from(leader.pid()).unwrap_or(0),
+            pid: u32::try_from(leader.tgid()).unwrap_or(0),
             node,
             age_ms,
             settled_ms: placing
@@ -495,7 +495,7 @@ impl Process {
         drop(inner);
         if is_new {
             let to = decision.to.map(NodeId::get);
-            trace::decide(self.leader().pid(), from.get(), to, decision.why.name());
+            trace::decide(self.leader().tgid(), from.get(), to, decision.why.name());
         }
         let planned = planned?;
         if !is_free {

@@ -3,6 +3,7 @@
 
 from .failed import expect
 from .kit import probe
+from .mappings import PROMPTLY
 from .scenario import single
 
 # Ends its main thread after a second. Its last thread is younger, and prints the age of the process.
@@ -15,6 +16,17 @@ def report():
     os._exit(0)
 time.sleep(1)
 threading.Thread(target=report).start()
+ctypes.CDLL(None).syscall(60, 0)
+"""
+# Ends its main thread, and waits in another one.
+WAITING = """
+import ctypes, signal, threading
+def wait():
+    while open("/proc/self/stat").read().split()[2] != "Z":
+        pass
+    print("ready", flush=True)
+    signal.pause()
+threading.Thread(target=wait).start()
 ctypes.CDLL(None).syscall(60, 0)
 """
 
@@ -35,8 +47,20 @@ def age(cluster):
     expect(f"whether {age_ms} ms include the life of the main thread", True, age_ms >= 1000, 1)
 
 
+def identity(cluster):
+    """The guest's node shows the PID of the process, not the ID of its remaining thread."""
+    with cluster[1].start(["python3", "-c", WAITING]) as process:
+        process.expect("ready")
+        # Process.move() takes the state Z of the main thread for the end of the process.
+        cluster[1].write(f"/proc/{process.pid}/goto", "2")
+        cluster[1].until(f"/proc/{process.pid}/where", "^2$", PROMPTLY)
+        shown = [cluster[2].read(f"/proc/hpc/remote/{pid}/identity").split()[0] for pid in cluster[2].guests()]
+        expect("PIDs at home", [str(process.pid)], shown, 2, process.command)
+
+
 def register():
     """Register all scenarios of this module."""
     single("leader/handover", handover, cpus=2, slow=True)
     single("leader/attach", attach, cpus=2, slow=True)
     single("leader/age", age, cpus=2, slow=True)
+    single("leader/identity", identity, cpus=2, slow=True)
