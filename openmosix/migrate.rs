@@ -75,6 +75,9 @@ use task_state::{
     TaskState, //
 };
 
+/// Milliseconds after which a thread at home checks again whether it has left the vDSO.
+const VDSO_MS: i64 = 4;
+
 /// Handles a connection that a peer has opened for a process. Runs in a worker and may sleep.
 pub(crate) fn incoming(connection: Arc<Connection>, purpose: Purpose, from: NodeId) {
     let note = move |result: Result| {
@@ -147,7 +150,7 @@ pub(crate) fn before_user_mode(state: &TaskState, regs: &mut Regs<'_>) -> NextSt
             }
             // A stopped thread cannot leave the vDSO.
             if is_wanted(state.process()) && regs.in_vdso() && !was_stopped {
-                let _ = sys::task::kick_later(1);
+                let _ = sys::task::kick_later(Delta::from_millis(VDSO_MS));
                 return NextStep::UserMode;
             }
             // An interrupted call has been rewound by now: any other number is a result.

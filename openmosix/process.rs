@@ -33,7 +33,7 @@ use crate::{
         mm::AddressSpace,
         task::{
             self,
-            Jiffy, //
+            KickTime, //
         }, //
     }, //
 };
@@ -56,7 +56,7 @@ use kernel::{
         SpinLock, //
     },
     task::Task,
-    time::msecs_to_jiffies, //
+    time::Delta, //
 };
 use policy::{
     calls::CallCounters,
@@ -109,8 +109,8 @@ pub(crate) struct Process {
     cooldown: Cooldown,
     /// The process has been kicked at least once.
     kicked: Atomic<bool>,
-    /// The time of the latest delayed kick, in jiffies.
-    kick_due: Atomic<usize>,
+    /// The time of the latest delayed kick: see [`KickTime`].
+    kick_due: Atomic<i64>,
     calls: CallCounters,
     #[pin]
     inner: SpinLock<Inner>,
@@ -128,7 +128,7 @@ impl Process {
             freeze <- new_spinlock!(FreezeState::default(), "Process::freeze"),
             cooldown: Cooldown::new(),
             kicked: Atomic::new(false),
-            kick_due: Atomic::new(Jiffy::now().0),
+            kick_due: Atomic::new(KickTime::PAST.0),
             calls: CallCounters::new(),
             inner <- new_spinlock!(Inner::default(), "Process::inner"),
         });
@@ -207,7 +207,7 @@ impl Process {
             return;
         }
         // A delayed kick would go to the thread that has exited.
-        self.kick_due.store(Jiffy::now().0, Relaxed);
+        self.kick_due.store(KickTime::PAST.0, Relaxed);
         if self.destination().is_some() {
             self.cooldown.clear();
             self.kick();
@@ -223,9 +223,9 @@ impl Process {
 
     /// Kicks the current thread in `ms` milliseconds, unless a kick is already scheduled.
     pub(crate) fn kick_after(&self, ms: u32) {
-        if !Jiffy(self.kick_due.load(Relaxed)).is_ahead() {
-            self.kick_due
-                .store(task::kick_later(msecs_to_jiffies(ms)).0, Relaxed);
+        if !KickTime(self.kick_due.load(Relaxed)).is_ahead() {
+            let time = task::kick_later(Delta::from_millis(i64::from(ms)));
+            self.kick_due.store(time.0, Relaxed);
         }
     }
 

@@ -489,7 +489,7 @@ void openmosix_set_action(int sig, const struct sigaction *in);
 bool openmosix_handled(int sig);
 bool openmosix_dumps_core(void);
 bool openmosix_compat_call(void);
-bool openmosix_kick_later(unsigned long delay);
+bool openmosix_kick_later(s64 time);
 unsigned long openmosix_window(unsigned long len);
 void openmosix_close_window(unsigned long addr, unsigned long len);
 
@@ -532,12 +532,10 @@ void openmosix_end_rewound_call(struct pt_regs *regs, long result);
 bool openmosix_is_rewound(struct pt_regs *regs);
 bool openmosix_is_nestable(u32 nr);
 void openmosix_make_rewound_call(struct pt_regs *regs);
-unsigned long openmosix_stack_place(const struct pt_regs *regs);
 void openmosix_place(const struct pt_regs *regs, u64 *ip, u64 *sp);
 void openmosix_show_place(u64 ip, u64 sp);
 bool openmosix_in_vdso(const struct pt_regs *regs);
 bool openmosix_calls_from_vdso(const struct pt_regs *regs);
-bool openmosix_returns_to_vdso(unsigned long frame);
 void openmosix_call_args(const struct pt_regs *regs, u32 *nr, u64 *args);
 
 /**

@@ -3,6 +3,7 @@
  * Kicks: interrupt a task so that it checks for migration requests and polls its connection.
  */
 #include <linux/hashtable.h>
+#include <linux/hrtimer.h>
 #include <linux/openmosix_edge.h>
 #include <linux/resume_user_mode.h>
 #include <linux/sched/clock.h>
@@ -76,7 +77,7 @@ static bool kick_once(struct task_struct *task)
 	return !(state & __TASK_STOPPED);
 }
 
-/* A kick that a timer delivers. */
+/* A kick that a timer repeats. */
 struct late_kick {
 	struct timer_list timer;
 	struct task_struct *task;
@@ -93,25 +94,6 @@ struct late_kick {
  */
 static DEFINE_HASHTABLE(late_kicks, 6);
 static DEFINE_SPINLOCK(late_kicks_lock);
-
-static struct late_kick *new_late_kick(struct task_struct *task, unsigned long delay,
-				       void (*fn)(struct timer_list *timer))
-{
-	struct late_kick *kick = kmalloc_obj(*kick, GFP_ATOMIC);
-
-	if (!kick)
-		return NULL;
-	*kick = (struct late_kick){ .task = get_task_struct(task), .delay = delay };
-	timer_setup(&kick->timer, fn, 0);
-	mod_timer(&kick->timer, jiffies + delay);
-	return kick;
-}
-
-static void free_late_kick(struct late_kick *kick)
-{
-	put_task_struct(kick->task);
-	kfree(kick);
-}
 
 static void kick_again(struct timer_list *timer)
 {
@@ -130,7 +112,8 @@ static void kick_again(struct timer_list *timer)
 		}
 		hash_del(&kick->node);
 	}
-	free_late_kick(kick);
+	put_task_struct(kick->task);
+	kfree(kick);
 }
 
 /* Repeat the kick until @task has handled it. Return false if out of memory. */
@@ -147,12 +130,18 @@ static bool repeat_kick(struct task_struct *task, bool quiesce_only)
 			return true;
 		}
 	}
-	kick = new_late_kick(task, 1, kick_again);
-	if (kick) {
-		kick->quiesce_only = quiesce_only;
-		hash_add(late_kicks, &kick->node, (unsigned long)task);
-	}
-	return kick;
+	kick = kmalloc_obj(*kick, GFP_ATOMIC);
+	if (!kick)
+		return false;
+	*kick = (struct late_kick){
+		.task = get_task_struct(task),
+		.delay = 1,
+		.quiesce_only = quiesce_only,
+	};
+	timer_setup(&kick->timer, kick_again, 0);
+	mod_timer(&kick->timer, jiffies + 1);
+	hash_add(late_kicks, &kick->node, (unsigned long)task);
+	return true;
 }
 
 /**
@@ -257,28 +246,41 @@ void openmosix_kick_threads(struct task_struct *task)
 	}
 }
 
-static void kick_now(struct timer_list *timer)
+/* A kick at a given time. */
+struct timed_kick {
+	struct hrtimer timer;
+	struct task_struct *task;
+};
+
+static enum hrtimer_restart kick_now(struct hrtimer *timer)
 {
-	struct late_kick *kick = timer_container_of(kick, timer, timer);
+	struct timed_kick *kick = container_of(timer, struct timed_kick, timer);
 
 	openmosix_kick(kick->task);
-	free_late_kick(kick);
+	put_task_struct(kick->task);
+	kfree(kick);
+	return HRTIMER_NORESTART;
 }
 
 /**
  * openmosix_kick_later - kick the current task after a delay that lets it run in user mode
- * @delay: jiffies
+ * @time: time of the kick, in nanoseconds of the monotonic clock
  *
  * Return: false if allocation failed and the task was kicked immediately. The caller then retries
  * until memory is available.
  */
-bool openmosix_kick_later(unsigned long delay)
+bool openmosix_kick_later(s64 time)
 {
-	bool later = new_late_kick(current, delay, kick_now);
+	struct timed_kick *kick = kmalloc_obj(*kick, GFP_ATOMIC);
 
-	if (!later)
+	if (!kick) {
 		openmosix_kick(current);
-	return later;
+		return false;
+	}
+	kick->task = get_task_struct(current);
+	hrtimer_setup(&kick->timer, kick_now, CLOCK_MONOTONIC, HRTIMER_MODE_ABS_SOFT);
+	hrtimer_start(&kick->timer, time, HRTIMER_MODE_ABS_SOFT);
+	return true;
 }
 
 /**

@@ -110,14 +110,10 @@ impl GuestThread {
         Ok(())
     }
 
-    /// Copies the state that describes the stack and the signal actions, which a forked child
-    /// inherits from `parent`.
+    /// Copies the state that describes the signal actions, which a forked child inherits.
     pub(crate) fn inherit_from(&self, parent: &Self) {
-        let parent = parent.state();
-        self.update(|state| {
-            state.stale_actions = parent.stale_actions;
-            state.vdso.handler = parent.vdso.handler;
-        });
+        let stale_actions = parent.state().stale_actions;
+        self.update(|state| state.stale_actions = stale_actions);
     }
 
     /// Creates the local half of the task `id`, and stores the pidfd `descriptor` if the caller

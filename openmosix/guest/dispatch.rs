@@ -100,9 +100,7 @@ impl GuestThread {
         if entry.exiting {
             return true;
         }
-        // A signal handler that blocks the migration must be able to make progress.
-        let leaves = entry.pending.recall && !self.in_vdso_handler(&regs);
-        if (leaves || entry.pending.signals) && !regs.calls_from_vdso() {
+        if (entry.pending.recall || entry.pending.signals) && !regs.calls_from_vdso() {
             // The recall or signal was deferred in a vDSO function, and precedes this call. A call of
             // the vDSO itself completes first, because it may be valid only in a guest.
             regs.rewind();
@@ -125,7 +123,7 @@ impl GuestThread {
             }
             Ok(CallOutcome::Result(result)) => {
                 regs.set_result(result);
-                self.finish(&regs);
+                self.finish();
                 true
             }
             Ok(CallOutcome::HomeFirst) if !signal::pending() => {
@@ -145,7 +143,7 @@ impl GuestThread {
 
     /// Completes a call. A recalled process leaves with the raw result, because home holds the
     /// signal that may have interrupted the call.
-    fn finish(&self, regs: &Regs<'_>) {
+    fn finish(&self) {
         let (restarts, state) = self.update(|state| (take(&mut state.restarts), *state));
         if signal::pending() {
             // A signal arrived with the reply. Set up its frame here before leaving.
@@ -159,18 +157,10 @@ impl GuestThread {
             }
             return;
         }
-        if state.vdso.handler.is_some() && self.in_vdso_handler(regs) {
-            // The signal handler must return first.
-            sys::task::raise_resume();
-            if restarts {
-                signal::raise_restart();
-            }
-            return;
-        }
         if !state.pending.recall {
             return;
         }
-        self.end_recall();
+        self.update(|state| state.pending.recall = false);
         match self.leave(Reason::Asked, None) {
             Ok(()) if self.state().exiting => {}
             Ok(()) if restarts => signal::raise_restart(),

@@ -31,7 +31,7 @@ use crate::{
     },
     sys::task::{
         self,
-        Jiffy, //
+        KickTime, //
     },
     syscall::Args,
     wire::{
@@ -54,14 +54,14 @@ use core::mem::{
 };
 use kernel::{
     prelude::*,
-    time::msecs_to_jiffies, //
+    time::Delta, //
 };
 
 const ENTRY_LEN: usize = <JournalEntry as Field<'_>>::MIN;
 
 /// The milliseconds for which home may lack an entry. Until then, the entry is missing only in
 /// `/proc/PID`, in fsnotify events and in file locks.
-const DELAY_MS: u32 = 250;
+const DELAY_MS: i64 = 250;
 
 /// The most layout changes between two replies. Each adds up to two mappings at home, where the
 /// permit has checked that there is room for them.
@@ -107,7 +107,7 @@ pub(super) struct JournalState {
     permit: u64,
     layout_changes: u32,
     /// The time of the pending kick.
-    kick: Option<Jiffy>,
+    kick: Option<KickTime>,
 }
 
 impl GuestThread {
@@ -156,7 +156,7 @@ impl GuestThread {
         self.with_journal(|journal| {
             journal
                 .kick
-                .get_or_insert_with(|| task::kick_later(msecs_to_jiffies(DELAY_MS)));
+                .get_or_insert_with(|| task::kick_later(Delta::from_millis(DELAY_MS)));
             Some(())
         });
     }

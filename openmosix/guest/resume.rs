@@ -9,7 +9,7 @@ use super::{
     },
     state::{
         TimerStreak,
-        VdsoHandler, //
+        VdsoDeferral, //
     },
     thread::GuestThread, //
 };
@@ -55,20 +55,18 @@ use crate::{
 use core::mem::take;
 use kernel::{
     prelude::*,
-    sync::atomic::Relaxed, //
+    sync::atomic::Relaxed,
+    time::Delta, //
 };
 
 /// Milliseconds for which a return after a fault is retried while home is out of memory.
 const FAULT_MS: u32 = 60_000;
 
-/// How often in a row a signal is deferred in a vDSO function: an eighth of a second in total.
-const MAX_VDSO_RETRIES: u32 = 6;
+/// Microseconds by which each deferral in the vDSO is longer than the previous one.
+const DEFERRAL_STEP_US: i64 = 25;
 
-/// The base-2 logarithm of the longest deferral, in jiffies.
-const MAX_BACKOFF_SHIFT: u32 = 3;
-
-/// Milliseconds for which a signal handler may delay a recall that has quiesced other tasks.
-const HANDLER_MS: u32 = 5_000;
+/// Microseconds of the longest deferral.
+const MAX_DEFERRAL_US: i64 = 32_000;
 
 impl GuestThread {
     /// Called on the way to user mode, after signals and restarts.
@@ -84,9 +82,8 @@ impl GuestThread {
     fn try_resume(&self, regs: &mut Regs<'_>) -> Result {
         self.send_due_journal()?;
         let connection = self.rpc.stream().connection();
-        // During a recall the futex waiters are quiesced, and wait for this thread. Waiting for
-        // them would use up each deferral, so that the thread could never leave the vDSO.
-        let is_cancelled = || self.state().pending.recall || connection.is_readable();
+        // A thread in the vDSO must run. The futex waiters may be quiesced and waiting for it.
+        let is_cancelled = || self.state().vdso.count > 0 || connection.is_readable();
         self.process
             .threads()
             .await_requeue(&self.thread, is_cancelled);
@@ -111,11 +108,6 @@ impl GuestThread {
         if entry.pending.invalid_opcode {
             self.update(|state| state.pending.invalid_opcode = false);
             return self.leave_for_fault(Reason::Processor, None);
-        }
-        if let Some(mut handler @ VdsoHandler { frame: None, .. }) = entry.vdso.handler {
-            // The handler is about to start, so the stack pointer is at its frame.
-            handler.frame = Some(regs.place().sp as usize);
-            self.update(|state| state.vdso.handler = Some(handler));
         }
         let is_due = entry.pending.signals || entry.pending.recall || entry.pending.pause;
         if !is_due && regs.awaits_futex_next() {
@@ -157,14 +149,11 @@ impl GuestThread {
         if !self.state().pending.recall {
             return Ok(());
         }
-        let in_handler = self.in_vdso_handler(regs);
-        if in_handler && self.is_handler_overdue() {
-            return self.refuse_recall();
+        if regs.in_vdso() {
+            self.defer();
+            return Ok(());
         }
-        if in_handler || regs.in_vdso() {
-            return self.defer_recall(regs);
-        }
-        self.end_recall();
+        self.update(|state| state.pending.recall = false);
         self.leave(Reason::Asked, None)
     }
 
@@ -177,49 +166,6 @@ impl GuestThread {
             self.pause(regs)?;
         }
         Ok(())
-    }
-
-    /// Defers a recall that cannot be served at this point of the program. After several attempts,
-    /// pauses each time to show home that the guest is alive.
-    fn defer_recall(&self, regs: &Regs<'_>) -> Result {
-        let vdso = self.state().vdso;
-        if vdso.is_active() {
-            return Ok(());
-        }
-        if vdso.retries >= MAX_VDSO_RETRIES {
-            self.pause(regs)?;
-        }
-        self.defer();
-        Ok(())
-    }
-
-    /// Returns whether the handler that interrupted the vDSO has delayed a recall for too long. It
-    /// may be waiting for a task that the recall has quiesced, as in a stop-the-world collector.
-    fn is_handler_overdue(&self) -> bool {
-        if self.is_vfork_child || (self.is_single_threaded() && !self.guest.has_family_shmem()) {
-            return false;
-        }
-        self.update(|state| {
-            let deadline = &mut state.vdso.recall_deadline;
-            deadline.get_or_insert(Deadline::ms(HANDLER_MS)).is_over()
-        })
-    }
-
-    /// Answers a recall with `Abort` in place of an image. Home then resumes all quiesced tasks.
-    fn refuse_recall(&self) -> Result {
-        self.end_recall();
-        self.send_quiesced(Reason::Asked, sys::task::cpu_time(&self.task))?;
-        send_abort(self.rpc.stream(), Reason::Stay)?;
-        self.await_verdict()
-    }
-
-    /// Resets the state of the recall that the thread is about to answer.
-    pub(super) fn end_recall(&self) {
-        self.update(|state| {
-            state.pending.recall = false;
-            state.vdso.retries = 0;
-            state.vdso.recall_deadline = None;
-        });
     }
 
     /// Returns home because of a fault, or to access home-resident memory. The thread cannot
@@ -302,52 +248,27 @@ impl GuestThread {
 
     /// Delivers the next signal, unless the program is inside a vDSO function. The handler could
     /// migrate, and the function would then continue with a partial reading of this node's clock.
-    ///
-    /// A program that polls the clock is almost always in the vDSO. Its signal is eventually
-    /// delivered anyway, and migration is blocked until the handler returns.
     fn deliver_outside_vdso(&self, regs: &Regs<'_>) -> Result {
         if regs.in_vdso() {
-            let vdso = self.state().vdso;
-            if vdso.is_active() {
-                return Ok(());
-            }
-            if vdso.retries < MAX_VDSO_RETRIES {
-                self.defer();
-                return Ok(());
-            }
-            if !self.in_vdso_handler(regs) {
-                let handler = VdsoHandler {
-                    interrupted: regs.stack_place(),
-                    frame: None,
-                };
-                self.update(|state| state.vdso.handler = Some(handler));
-            }
+            self.defer();
+            return Ok(());
         }
-        self.update(|state| state.vdso.retries = 0);
         self.deliver()
     }
 
-    /// Schedules another attempt with exponential backoff, so that the program can make progress.
+    /// Lets a program in the vDSO run briefly, and then checks its position again.
+    ///
+    /// A program that polls the clock is almost always in the vDSO, and needs many short attempts.
+    /// They grow longer, so that the thread reaches user mode on a machine of any speed.
     fn defer(&self) {
-        let retries = self.state().vdso.retries;
-        let until = sys::task::kick_later(1 << retries.min(MAX_BACKOFF_SHIFT));
-        self.update(|state| {
-            state.vdso.retries = retries.saturating_add(1);
-            state.vdso.until = Some(until);
-        });
-    }
-
-    /// Returns whether the program is in a signal handler that interrupted a vDSO function.
-    pub(super) fn in_vdso_handler(&self, regs: &Regs<'_>) -> bool {
-        let Some(handler) = self.state().vdso.handler else {
-            return false;
-        };
-        let is_running = handler.interrupted.is_covered_by(regs.stack_place())
-            && cpu::returns_to_vdso(handler.frame.unwrap_or(0));
-        if !is_running {
-            self.update(|state| state.vdso.handler = None);
+        let vdso = self.state().vdso;
+        if vdso.is_active() {
+            return;
         }
-        is_running
+        let count = vdso.count.saturating_add(1);
+        let delay_us = MAX_DEFERRAL_US.min(i64::from(count) * DEFERRAL_STEP_US);
+        let until = Some(sys::task::kick_later(Delta::from_micros(delay_us)));
+        self.update(|state| state.vdso = VdsoDeferral { count, until });
     }
 
     /// Delivers the next queued signal. The one after it follows once this one has its frame.
@@ -366,6 +287,7 @@ impl GuestThread {
         };
         self.update(|state| {
             state.pending.signals = has_more;
+            state.vdso.count = 0;
             state.timers.end_turn();
         });
         image::signals::deliver(&next)?;
@@ -382,6 +304,7 @@ impl GuestThread {
         if self.is_vfork_child {
             self.process.vfork().park()?;
         }
+        self.update(|state| state.vdso.count = 0);
         self.guest.quiesced.fetch_add(1, Relaxed);
         let left = self.try_leave(why, fault);
         self.guest.quiesced.fetch_sub(1, Relaxed);
@@ -393,7 +316,14 @@ impl GuestThread {
         let stream = self.rpc.stream();
         let cpu_ns = sys::task::cpu_time(&self.task);
         let together = stream.connection().together();
-        self.send_quiesced(why, cpu_ns)?;
+        self.end_journal()?;
+        stream.send(
+            0,
+            &life::Quiesced {
+                why: why as u64,
+                cpu_ns,
+            },
+        )?;
         if let Some(info) = fault {
             self.send_fault(info, cpu_ns)?;
         }
@@ -408,18 +338,6 @@ impl GuestThread {
         if let Err(error) = sent {
             abort_image(stream, error)?;
         }
-        self.await_verdict()
-    }
-
-    fn send_quiesced(&self, why: Reason, cpu_ns: u64) -> Result {
-        self.end_journal()?;
-        let why = why as u64;
-        self.rpc.stream().send(0, &life::Quiesced { why, cpu_ns })
-    }
-
-    /// Waits until home commits or aborts the migration, and sends the memory if home requests it.
-    fn await_verdict(&self) -> Result {
-        let stream = self.rpc.stream();
         loop {
             // No timeout: the memory of the group may take arbitrarily long. Home aborts a transfer
             // that stalls, and the connection closes if home is lost.
@@ -472,10 +390,6 @@ fn abort_image(stream: &Stream, error: Error) -> Result {
     } else {
         Reason::Failed
     };
-    send_abort(stream, reason)
-}
-
-fn send_abort(stream: &Stream, reason: Reason) -> Result {
     stream.send(
         0,
         &Abort {

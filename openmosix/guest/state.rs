@@ -5,11 +5,7 @@
 use super::clocks::HomeSecond;
 use crate::{
     names::direct::DirectHints,
-    sys::{
-        cpu::StackPlace,
-        task::Jiffy,
-        wait::Deadline, //
-    }, //
+    sys::task::KickTime, //
 };
 use core::num::NonZeroI64;
 
@@ -58,30 +54,17 @@ pub(super) struct PendingWork {
 #[derive(Clone, Copy, Default)]
 pub(super) struct VdsoDeferral {
     /// The number of consecutive deferrals.
-    pub(super) retries: u32,
+    pub(super) count: u32,
     /// The end of the latest deferral.
-    pub(super) until: Option<Jiffy>,
-    /// The handler of a signal that could not be deferred any longer.
-    pub(super) handler: Option<VdsoHandler>,
-    /// The time at which the thread refuses the pending recall if that handler is still running.
-    pub(super) recall_deadline: Option<Deadline>,
+    pub(super) until: Option<KickTime>,
 }
 
 impl VdsoDeferral {
     /// Returns whether a deferral is in effect. Without this check, a series of messages from home
     /// could keep the program from ever reaching user mode.
     pub(super) fn is_active(&self) -> bool {
-        self.until.is_some_and(Jiffy::is_ahead)
+        self.until.is_some_and(KickTime::is_ahead)
     }
-}
-
-/// A signal handler that has interrupted a vDSO function.
-#[derive(Clone, Copy)]
-pub(super) struct VdsoHandler {
-    /// The stack position of the interrupted function.
-    pub(super) interrupted: StackPlace,
-    /// The address of the signal frame, once the frame has been set up.
-    pub(super) frame: Option<usize>,
 }
 
 /// Keeps a timer that is faster than a round trip from starving the program.

@@ -91,10 +91,6 @@ safe_calls! {
     /// Sets the last trap state of the current task.
     set_trap = openmosix_trap_set(trap: &Trap);
 
-    /// Returns whether the signal handler with this frame returns into a vDSO function. False if
-    /// the frame has been overwritten, which means that `longjmp()` left the handler.
-    returns_to_vdso = openmosix_returns_to_vdso(frame: usize) -> bool;
-
     /// Returns whether the current task can make this call from its resume hook.
     is_nestable = openmosix_is_nestable(nr: u32) -> bool;
 }
@@ -155,24 +151,6 @@ pub(crate) fn call(nr: u32, args: &[u64; 6]) -> i64 {
 pub(crate) fn futex(args: &[u64; 6], realtime_ahead: i64, waited: u64) -> i64 {
     // SAFETY: There are six arguments, which are checked like those from user space.
     unsafe { bindings::openmosix_futex(args.as_ptr(), realtime_ahead, waited) as i64 }
-}
-
-/// A stack pointer, with bit 0 set if it points into the alternate signal stack.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct StackPlace(pub(crate) usize);
-
-impl StackPlace {
-    const ALTERNATIVE: usize = 1;
-
-    /// Returns whether a function that a signal handler interrupted at this position is still
-    /// active, given the current position `now`.
-    pub(crate) fn is_covered_by(self, now: Self) -> bool {
-        if (self.0 ^ now.0) & Self::ALTERNATIVE != 0 {
-            // Either a handler runs on the alternate stack, or the code there has finished.
-            return self.0 & Self::ALTERNATIVE == 0;
-        }
-        now.0 <= self.0
-    }
 }
 
 /// The execution position of a program.
@@ -238,12 +216,6 @@ impl<'a> Regs<'a> {
         // SAFETY: All pointers are valid.
         unsafe { bindings::openmosix_place(self.0, &mut place.ip, &mut place.sp) };
         place
-    }
-
-    /// Returns the stack position of the program.
-    pub(crate) fn stack_place(&self) -> StackPlace {
-        // SAFETY: The registers are valid.
-        StackPlace(unsafe { bindings::openmosix_stack_place(self.0) } as usize)
     }
 
     /// Returns the number, arguments and result of the 64-bit system call that is returning, unless

@@ -4,6 +4,7 @@
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
+use super::machine::now_ns;
 use crate::wire::call::ResourceLimits;
 use core::ptr::NonNull;
 use kernel::{
@@ -277,30 +278,28 @@ pub(crate) fn take_kick() -> Option<Delta> {
     Some(Delta::from_nanos(slept))
 }
 
-/// A point in time, in jiffies.
+/// The earliest time of a delayed kick, in nanoseconds of the monotonic clock.
 #[derive(Clone, Copy)]
-pub(crate) struct Jiffy(pub(crate) usize);
+pub(crate) struct KickTime(pub(crate) i64);
 
-impl Jiffy {
-    /// Returns the current time.
-    pub(crate) fn now() -> Self {
-        // SAFETY: `jiffies` is a static, and is read with a single load.
-        Self(unsafe { core::ptr::read_volatile(&raw const bindings::jiffies) })
-    }
+impl KickTime {
+    /// A time that has passed.
+    pub(crate) const PAST: Self = Self(0);
 
     /// Returns whether this time is in the future.
     pub(crate) fn is_ahead(self) -> bool {
-        (self.0.wrapping_sub(Self::now().0) as isize) > 0
+        self.0 > now_ns()
     }
 }
 
-/// Kicks the current task after a delay that lets the task run in user mode. Returns the earliest
-/// time of the kick.
-pub(crate) fn kick_later(jiffies: usize) -> Jiffy {
-    let now = Jiffy::now();
+/// Kicks the current task after a delay that lets the task run in user mode.
+pub(crate) fn kick_later(delay: Delta) -> KickTime {
+    let time = now_ns().saturating_add(delay.as_nanos());
     // SAFETY: Acts on `current`.
-    let later = unsafe { bindings::openmosix_kick_later(jiffies) };
-    Jiffy(now.0.wrapping_add(if later { jiffies } else { 0 }))
+    match unsafe { bindings::openmosix_kick_later(time) } {
+        true => KickTime(time),
+        false => KickTime::PAST,
+    }
 }
 
 /// Interrupts the current task's system call, as if the task had been kicked while sleeping.

@@ -4,8 +4,8 @@
  * Two others wait on a futex.
  *
  * With "suspend", the main thread suspends the polling thread as a garbage collector does: a signal
- * handler waits for a second signal. That handler has interrupted the vDSO. The thread is suspended
- * before the first answer, and resumed before the second.
+ * handler waits for a second signal. It makes several attempts to suspend the thread in the vDSO.
+ * The thread is suspended before the first answer, and resumed before the second.
  */
 #include "probe.h"
 
@@ -17,8 +17,10 @@
 
 #define WAITERS		2
 #define VDSO_SIZE	8192
+#define ATTEMPTS	50
 
 static atomic_bool is_suspended, must_exit;
+static atomic_int attempts;
 static sem_t handled, exit_allowed;
 static uintptr_t vdso;
 
@@ -36,7 +38,7 @@ static void on_suspend(int number, siginfo_t *info, void *context)
 	(void)number;
 	(void)info;
 	sigemptyset(&none);
-	is_suspended = ip - vdso < VDSO_SIZE;
+	is_suspended = ip - vdso < VDSO_SIZE || ++attempts == ATTEMPTS;
 	if (is_suspended) {
 		sem_post(&handled);
 		while (is_suspended)

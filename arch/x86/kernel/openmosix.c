@@ -406,17 +406,6 @@ void openmosix_make_rewound_call(struct pt_regs *regs)
 }
 
 /**
- * openmosix_stack_place - get the stack position of the program
- * @regs: user registers of the current task
- *
- * Return: the stack pointer, with bit 0 set if it points into the alternate signal stack.
- */
-unsigned long openmosix_stack_place(const struct pt_regs *regs)
-{
-	return (regs->sp & ~1UL) | !!on_sig_stack(regs->sp);
-}
-
-/**
  * openmosix_place - get the instruction pointer and stack pointer of the program
  * @regs: user registers of the current task
  * @ip: set to the instruction pointer

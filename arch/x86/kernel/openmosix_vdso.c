@@ -4,10 +4,8 @@
  */
 #include <linux/mm.h>
 #include <linux/openmosix_edge.h>
-#include <linux/uaccess.h>
 
 #include <asm/elf.h>
-#include <asm/sigframe.h>
 #include <asm/vdso.h>
 #include <vdso/datapage.h>
 #include <asm/vdso/vsyscall.h>
@@ -36,13 +34,6 @@ static const u8 *vdso_code(unsigned long ip)
 	return vdso64_image.data + at;
 }
 
-static bool in_vdso(unsigned long ip)
-{
-	const u8 *code = vdso_code(ip);
-
-	return code && !(code[-2] == 0x0f && code[-1] == 0x05);
-}
-
 /**
  * openmosix_calls_from_vdso - check whether the current system call was made by the vDSO
  * @regs: user registers of the current task
@@ -62,23 +53,9 @@ bool openmosix_calls_from_vdso(const struct pt_regs *regs)
  */
 bool openmosix_in_vdso(const struct pt_regs *regs)
 {
-	return in_vdso(regs->ip);
-}
+	const u8 *code = vdso_code(regs->ip);
 
-/**
- * openmosix_returns_to_vdso - check whether a signal handler returns into a vDSO function
- * @frame: user address of the signal frame
- *
- * If the frame has been overwritten, longjmp() has left the handler and the result is false.
- *
- * Context: may sleep.
- */
-bool openmosix_returns_to_vdso(unsigned long frame)
-{
-	const struct rt_sigframe __user *at = (void __user *)frame;
-	u64 ip;
-
-	return !copy_from_user(&ip, &at->uc.uc_mcontext.ip, sizeof(ip)) && in_vdso(ip);
+	return code && !(code[-2] == 0x0f && code[-1] == 0x05);
 }
 
 /**

@@ -132,16 +132,12 @@ def in_vdso(cluster):
 
 
 def suspended(cluster):
-    """A recall fails if a handler that has interrupted the vDSO waits for another thread."""
+    """A process migrates while the signal handler of a thread that polls the clock waits for another thread."""
     with away(cluster[1], "clock_threads", "suspend") as process:
-        for target in (3, "home"):
-            record = process.try_move(target, PROMPTLY)["migration"]
-            expect("result and node", ("failed", "2"), (record["result"], process.where()), 1, process.command)
+        for target in (3, "home", 2):
+            process.move(target, PROMPTLY)
         # The probe resumes its thread before this answer.
         process.alive()
-        for target in (3, "home"):
-            process.move(target, PROMPTLY)
-            process.alive()
 
 
 def register():
