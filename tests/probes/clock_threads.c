@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * probe-clock_threads [suspend]: one thread polls the clock, and is thus almost always in the vDSO.
- * Two others wait on a futex.
+ * probe-clock_threads [suspend [random]]: one thread polls the clock, and is thus almost always in
+ * the vDSO. Two others wait on a futex.
  *
  * With "suspend", the main thread suspends the polling thread as a garbage collector does: a signal
  * handler waits for a second signal. It makes several attempts to suspend the thread in the vDSO.
  * The thread is suspended before the first answer, and resumed before the second.
+ *
+ * With "random", that thread fills a large buffer with getrandom(), which is also in the vDSO.
  */
 #include "probe.h"
 
@@ -13,6 +15,7 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <sys/auxv.h>
+#include <sys/random.h>
 #include <ucontext.h>
 
 #define WAITERS		2
@@ -56,6 +59,15 @@ static void *poll_clock(void *unused)
 	return unused;
 }
 
+static void *fill_buffer(void *unused)
+{
+	static char buffer[4 << 20];
+
+	while (!must_exit)
+		expect(getrandom(buffer, sizeof(buffer), 0) > 0, "getrandom: %s", strerror(errno));
+	return unused;
+}
+
 static void *await_exit(void *unused)
 {
 	must(sem_wait(&exit_allowed));
@@ -72,6 +84,7 @@ int main(int argc, char **argv)
 {
 	struct sigaction suspend = { .sa_sigaction = on_suspend, .sa_flags = SA_SIGINFO };
 	bool suspends = argc > 1 && !strcmp(argv[1], "suspend");
+	void *(*work)(void *) = argc > 2 && !strcmp(argv[2], "random") ? fill_buffer : poll_clock;
 	pthread_t poller, waiters[WAITERS];
 
 	vdso = getauxval(AT_SYSINFO_EHDR);
@@ -82,7 +95,7 @@ int main(int argc, char **argv)
 	must(sem_init(&exit_allowed, 0, 0));
 	for (int i = 0; i < WAITERS; i++)
 		expect(!pthread_create(&waiters[i], NULL, await_exit, NULL), "waiter %d", i);
-	expect(!pthread_create(&poller, NULL, poll_clock, NULL), "the polling thread");
+	expect(!pthread_create(&poller, NULL, work, NULL), "the polling thread");
 
 	probe_ready();
 	while (probe_more()) {

@@ -2,13 +2,51 @@
 /*
  * The vDSO of a migrating process on x86-64: its address, and whether the program is executing it.
  */
+#include <linux/init.h>
 #include <linux/mm.h>
 #include <linux/openmosix_edge.h>
+#include <linux/string.h>
 
 #include <asm/elf.h>
 #include <asm/vdso.h>
 #include <vdso/datapage.h>
 #include <asm/vdso/vsyscall.h>
+
+/* The offsets of getrandom() in the vDSO. Its helpers follow it, up to the next exported symbol. */
+static unsigned long getrandom_start __ro_after_init, getrandom_end __ro_after_init;
+
+static int __init find_getrandom(void)
+{
+	const void *image = vdso64_image.data;
+	const Elf64_Ehdr *header = image;
+	const Elf64_Shdr *sections = image + header->e_shoff, *table = NULL;
+	const Elf64_Sym *first, *end, *symbol;
+	const char *names;
+
+	for (int i = 0; i < header->e_shnum; i++) {
+		if (sections[i].sh_type == SHT_DYNSYM)
+			table = &sections[i];
+	}
+	if (WARN_ON(!table))
+		return 0;
+	first = image + table->sh_offset;
+	end = first + table->sh_size / sizeof(*first);
+	names = image + sections[table->sh_link].sh_offset;
+
+	for (symbol = first; symbol < end; symbol++) {
+		if (!strcmp(names + symbol->st_name, "__vdso_getrandom"))
+			getrandom_start = symbol->st_value;
+	}
+	if (WARN_ON(!getrandom_start))
+		return 0;
+	getrandom_end = vdso64_image.size;
+	for (symbol = first; symbol < end; symbol++) {
+		if (symbol->st_value > getrandom_start && symbol->st_value < getrandom_end)
+			getrandom_end = symbol->st_value;
+	}
+	return 0;
+}
+arch_initcall(find_getrandom);
 
 /* Return the vDSO address, or 0. context.vdso is stale if the program unmapped the vDSO. */
 static unsigned long vdso_start(struct mm_struct *mm)
@@ -50,12 +88,21 @@ bool openmosix_calls_from_vdso(const struct pt_regs *regs)
  * If so, the registers may hold a partial reading of this node's clock, or the arguments of a system
  * call that only a guest makes. The return from a system call does not count: that is the fallback
  * path, which has read no time and ends the function.
+ *
+ * Neither does getrandom(), which can run for seconds. It reads no clock, and starts over if the
+ * generation of the kernel's generator has changed or its state has been dropped.
  */
 bool openmosix_in_vdso(const struct pt_regs *regs)
 {
 	const u8 *code = vdso_code(regs->ip);
+	unsigned long at;
 
-	return code && !(code[-2] == 0x0f && code[-1] == 0x05);
+	if (!code)
+		return false;
+	at = code - (const u8 *)vdso64_image.data;
+	if (at >= getrandom_start && at < getrandom_end)
+		return false;
+	return !(code[-2] == 0x0f && code[-1] == 0x05);
 }
 
 /**

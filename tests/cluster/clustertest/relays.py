@@ -140,6 +140,14 @@ def suspended(cluster):
         process.alive()
 
 
+def in_getrandom(cluster):
+    """Signals and migrations reach a thread that is always in the vDSO's getrandom()."""
+    with away(cluster[1], "clock_threads", "suspend", "random") as process:
+        for target in (3, "home", 2):
+            process.move(target, PROMPTLY)
+            process.alive()
+
+
 def register():
     """Register the scenarios."""
     for name, program in PROGRAMS.items():
@@ -151,5 +159,6 @@ def register():
         single("relay/" + run.__name__, run, 3, cpus=2, slow=True)
     single("relay/in-vdso", in_vdso, 3, cpus=2, slow=True, debug=True)
     single("relay/suspended", suspended, 3, cpus=2, slow=True, debug=True)
+    single("relay/in-getrandom", in_getrandom, 3, cpus=2, slow=True)
     for name, about in CORNERS.items():
         add(f"relay/{name}", about, functools.partial(corner, name), 3, cpus=2, debug=name == "member-killed")
