@@ -196,7 +196,10 @@ impl GuestThread {
             }
         }
         let route = syscall::route(u64::from(nr), args);
-        if !matches!(route, Route::Home) && self.may_need_home_shmem(args)? {
+        // Home cannot repeat the call of `time()`, which is valid only in a guest. That call writes
+        // to the stack, whatever the other registers hold.
+        let is_exempt = matches!(route, Route::Home | Route::Special(Special::Second));
+        if !is_exempt && self.may_need_home_shmem(args)? {
             return Ok(CallOutcome::HomeFirst);
         }
         match route {

@@ -37,6 +37,14 @@ assert ctypes.CDLL(None).syscall(228, 1, ctypes.byref(place)) == 0
 assert memory[64:80] != bytes(16)
 print("found", memory[:5].decode(), flush=True)
 """,
+    "time": """
+import ctypes, time
+place = ctypes.c_long.from_buffer(memory, 64)
+before = int(time.time())
+ctypes.CDLL(None).time(ctypes.byref(place))
+is_right = before - 1 <= place.value <= time.time()
+print("found", memory[:5].decode() if is_right else place.value, flush=True)
+""",
 }
 
 
@@ -194,7 +202,7 @@ def register():
     """All of them."""
     for name, touch in TOUCHES.items():
         add("shared/kept/" + name, "memory that is shared with a child comes into play by a " + name,
-            functools.partial(kept, touch), cpus=2, slow=name == "clock", debug=name == "write")
+            functools.partial(kept, touch), cpus=2, slow=name in ("clock", "time"), debug=name == "write")
     single("shared/ordered", ordered, cpus=2)
     single("shared/taken", taken, cpus=2, debug=True)
     single("shared/made", made, cpus=2)
