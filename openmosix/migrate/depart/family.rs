@@ -52,12 +52,10 @@ const RETURN_MS: u32 = 2_000;
 /// Milliseconds to wait for the gathering of other families.
 const LOCK_MS: u32 = 10_000;
 
-/// The milliseconds for which a member's fork or exit may delay the search, and the poll interval.
+/// The milliseconds for which a member's fork or exit may delay a step of the departure, and the
+/// poll interval.
 const SETTLE_MS: u32 = 1_000;
 const SETTLE_POLL_MS: u32 = 5;
-
-/// Milliseconds in which an exiting member must release its mappings.
-const EXIT_MS: u32 = 100;
 
 /// Returns the process of a task, and creates the state of all its threads.
 pub(crate) type ProcessFinder = fn(&Task) -> Result<Arc<Process>>;
@@ -169,9 +167,9 @@ fn reserve(family: &Arc<Family>, requester: &Process, to: NodeId) -> Result<(), 
 /// Waits until only the stopped members map the objects of the current process. A member that has
 /// left the family by exiting may still have its mappings.
 pub(super) fn await_exits(family: &Family) -> Result<(), MigrationError> {
-    let (deadline, tasks) = (Deadline::ms(EXIT_MS), family.tasks()?);
+    let (deadline, tasks) = (Deadline::ms(SETTLE_MS), family.tasks()?);
     while !sys::family::is_complete(&tasks)? {
-        if deadline.is_over() || sleep_ms(1).is_err() {
+        if deadline.is_over() || sleep_ms(SETTLE_POLL_MS).is_err() {
             return Err(MigrationError::SHARED);
         }
     }
