@@ -17,6 +17,7 @@ use crate::{
         cpu,
         guest::Window,
         mm::PAGE,
+        signal,
         task,
         uaccess::User, //
     },
@@ -133,7 +134,7 @@ pub(super) fn run(channel: &Channel, frame: &Frame, may_set_up: bool) -> Result 
     let mut buffer = KVVec::new();
     buffer.extend_from_slice(call.buffer, GFP_KERNEL)?;
     let result = match buffer.is_empty() {
-        true => cpu::call(call.nr, &call.args),
+        true => call_ignoring_kicks(call.nr, &call.args),
         false => run_with_buffer(&call, &mut buffer)?,
     };
     // A closed file must be released before the tool's next step.
@@ -142,6 +143,17 @@ pub(super) fn run(channel: &Channel, frame: &Frame, may_set_up: bool) -> Result 
         result,
         buffer: &buffer,
     })
+}
+
+/// Makes a call, and repeats it if only a kick has interrupted it.
+fn call_ignoring_kicks(nr: u32, args: &[u64; 6]) -> i64 {
+    loop {
+        let result = cpu::call(nr, args);
+        if !cpu::is_restart(result) || signal::pending() {
+            return result;
+        }
+        signal::forget_kick();
+    }
 }
 
 /// Makes a call with `buffer` in user memory, and reads the buffer back.
@@ -165,7 +177,7 @@ fn run_with_buffer(call: &RemoteCall<'_>, buffer: &mut [u8]) -> Result<i64> {
         }
     }
     User.write(window.addr(), buffer).map_err(|_| EFAULT)?;
-    let result = cpu::call(call.nr, &args);
+    let result = call_ignoring_kicks(call.nr, &args);
     User.read(window.addr(), buffer).map_err(|_| EFAULT)?;
     Ok(result)
 }
