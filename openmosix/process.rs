@@ -186,7 +186,7 @@ impl Process {
     /// Finds a new leader if the leader is exiting, and records the exit if no thread is left.
     ///
     /// Any task may call this. A thread that becomes the leader while it exits may already have
-    /// passed its exit hook, so whoever appoints a leader checks it again afterwards.
+    /// passed its exit hook, so the appointing task checks the new leader again.
     pub(crate) fn replace_exited_leader(&self) {
         let mut is_replaced = false;
         loop {

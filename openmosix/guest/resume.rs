@@ -259,7 +259,7 @@ impl GuestThread {
     /// Lets a program in the vDSO run briefly, and then checks its position again.
     ///
     /// A program that polls the clock is almost always in the vDSO, and needs many short attempts.
-    /// They grow longer, so that the thread reaches user mode on a machine of any speed.
+    /// The delays grow, so that the thread reaches user mode on a machine of any speed.
     fn defer(&self) {
         let vdso = self.state().vdso;
         if vdso.is_active() {
