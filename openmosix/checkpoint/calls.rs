@@ -134,8 +134,8 @@ pub(super) fn run(channel: &Channel, frame: &Frame, may_set_up: bool) -> Result 
     let mut buffer = KVVec::new();
     buffer.extend_from_slice(call.buffer, GFP_KERNEL)?;
     let result = match buffer.is_empty() {
-        true => call_ignoring_kicks(call.nr, &call.args),
-        false => run_with_buffer(&call, &mut buffer)?,
+        true => repeat_if_interrupted(channel, || cpu::call(call.nr, &call.args))?,
+        false => run_with_buffer(channel, &call, &mut buffer)?,
     };
     // A closed file must be released before the tool's next step.
     task::run_work();
@@ -145,19 +145,27 @@ pub(super) fn run(channel: &Channel, frame: &Frame, may_set_up: bool) -> Result 
     })
 }
 
-/// Makes a call, and repeats it if only a kick has interrupted it.
-fn call_ignoring_kicks(nr: u32, args: &[u64; 6]) -> i64 {
+/// Repeats `call` until its result is not a restart code. Fails if the tool ends the session or the
+/// process is killed meanwhile.
+///
+/// A frozen process does not return to user mode, where the kernel would clear the cause of the
+/// interruption and restart the call. That cause is a kick, `SIGSTOP` or a freezer.
+pub(super) fn repeat_if_interrupted(channel: &Channel, call: impl Fn() -> i64) -> Result<i64> {
     loop {
-        let result = cpu::call(nr, args);
-        if !cpu::is_restart(result) || signal::pending() {
-            return result;
+        let result = call();
+        if !cpu::is_restart(result) {
+            return Ok(result);
         }
         signal::forget_kick();
+        if signal::pending() {
+            channel.pause()?;
+            signal::recalculate_pending();
+        }
     }
 }
 
 /// Makes a call with `buffer` in user memory, and reads the buffer back.
-fn run_with_buffer(call: &RemoteCall<'_>, buffer: &mut [u8]) -> Result<i64> {
+fn run_with_buffer(channel: &Channel, call: &RemoteCall<'_>, buffer: &mut [u8]) -> Result<i64> {
     let window = Window::new(buffer.len().next_multiple_of(PAGE))?;
     let is_pointer = |bit: usize| call.pointers >> bit & 1 != 0;
     let mut args = call.args;
@@ -177,7 +185,7 @@ fn run_with_buffer(call: &RemoteCall<'_>, buffer: &mut [u8]) -> Result<i64> {
         }
     }
     User.write(window.addr(), buffer).map_err(|_| EFAULT)?;
-    let result = call_ignoring_kicks(call.nr, &args);
+    let result = repeat_if_interrupted(channel, || cpu::call(call.nr, &args))?;
     User.read(window.addr(), buffer).map_err(|_| EFAULT)?;
     Ok(result)
 }

@@ -135,11 +135,17 @@ pub(super) fn fork(channel: &Channel, frame: &Frame) -> Result {
         return Err(EINVAL);
     }
     let flags = u64::from(request.is_sibling != 0) * u64::from(bindings::CLONE_PARENT);
-    let child = start_child(flags, request.exit_signal, 0, EmptyChild { status });
+    let start = || start_child(flags, request.exit_signal, 0, EmptyChild { status });
     channel.send_part(&CallResult {
-        result: child.map_or_else(|error| error.to_errno().into(), i64::from),
+        result: create_task(channel, start)?,
         buffer: &[],
     })
+}
+
+/// Returns the id of the task that `start` creates, or a negative error number.
+fn create_task(channel: &Channel, start: impl Fn() -> Result<u32>) -> Result<i64> {
+    let call = || start().map_or_else(|error| i64::from(error.to_errno()), i64::from);
+    calls::repeat_if_interrupted(channel, call)
 }
 
 /// Receives the frames that follow `ImageStart`. The current task is the only thread so far.
@@ -179,7 +185,7 @@ pub(super) fn receive_image(
                     install(thread_state, &loaded)?;
                     has_registers = true;
                 } else if !has_registers && process.threads().count() as usize <= THREADS {
-                    process.load_thread(loaded, || start_thread_as(id))?;
+                    process.load_thread(loaded, || start_thread_as(channel, id))?;
                 } else {
                     return Err(EPROTO);
                 }
@@ -196,9 +202,12 @@ pub(super) fn receive_image(
 }
 
 /// Adds a thread to the current process. Fails with `EEXIST` unless it gets the id `id`.
-fn start_thread_as(id: u32) -> Result<u32> {
-    let started = start_thread(0, EmptyThread)?;
-    (started == id).then_some(id).ok_or(EEXIST)
+fn start_thread_as(channel: &Channel, id: u32) -> Result<u32> {
+    match create_task(channel, || start_thread(0, EmptyThread))? {
+        started if started == i64::from(id) => Ok(id),
+        errno if errno < 0 => Err(Error::from_errno(errno as i32)),
+        _ => Err(EEXIST),
+    }
 }
 
 fn queue(queued: QueuedSignals<'_>, shared: bool) -> Result {

@@ -189,6 +189,14 @@ impl Channel {
         })
     }
 
+    /// Lets the process sleep for one poll interval. Fails if the channel ends.
+    pub(crate) fn pause(&self) -> Result {
+        match self.exchange(Wait::Freezable, Deadline::ms(POLL_MS), |state| state.end) {
+            Err(error) if error == ETIMEDOUT => Ok(()),
+            Ok((error, _)) | Err(error) => Err(error),
+        }
+    }
+
     /// Fails with `ETIMEDOUT` if the tool has been silent for too long.
     pub(crate) fn check_tool(&self) -> Result {
         let patience = self.state.lock().patience;

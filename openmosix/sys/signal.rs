@@ -260,6 +260,13 @@ pub(crate) fn pending() -> bool {
     unsafe { bindings::task_sigpending(Task::current_raw()) }
 }
 
+/// Updates [`pending`], which stays true after `SIGCONT` or a thaw has removed its cause. The
+/// registers must not hold a restart code, because the return to user mode would not handle it.
+pub(crate) fn recalculate_pending() {
+    // SAFETY: Acts on `current`, and takes the signal lock itself.
+    unsafe { bindings::calculate_sigpending() };
+}
+
 /// Returns whether job control stops the current task when it next checks for signals.
 pub(crate) fn stop_pending() -> bool {
     // SAFETY: `current` is valid. Other tasks change the field, so the read is volatile.

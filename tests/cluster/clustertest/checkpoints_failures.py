@@ -3,6 +3,7 @@
 
 import contextlib
 
+from . import patience
 from .failed import expect
 from .faults import FAULT, points
 from .kit import THERE
@@ -169,6 +170,46 @@ def faults(cluster):
             expect("armed faults", 0, points(home)["restart-copy"])
 
 
+def disturbed(cluster):
+    """A restart survives a kick and job control while its parent helper sleeps in a call."""
+    home = cluster[1]
+    job = f"echo $$ >pid; {GATE}; echo done"
+    with workspace(home) as work:
+        with work.start(f"output=$(exec bash -c '{job}' </dev/null 2>/dev/null)"):
+            work.save(int(work.until("pid")))
+        with work.start("mkfifo fifo; touch go; exec mosrestore -O 1=fifo job.ckpt") as restart:
+            helper = work.find("mosrestore-wait")
+            directory = f"/proc/{helper}"
+
+            def await_helper(condition):
+                def holds():
+                    if home.list(directory) is None:
+                        # Report the message with which the restart has failed.
+                        succeeds(restart)
+                    return home.run(["sh", "-c", f"cd {directory} && {condition}"])["status"] == 0
+                patience.until(lambda: f"this is false: {condition}", holds)
+
+            # The helper sleeps in openat() until the FIFO has a reader.
+            is_opening, switches = "grep -q '^257 ' syscall", "grep ^voluntary status"
+            await_helper(is_opening)
+            before = home.shell(f"cd {directory}; {switches}").strip()
+            home.write(f"{directory}/goto", "home")
+            await_helper(f"""[ "$({switches})" != '{before}' ] && {is_opening}""")
+
+            work.run(f"kill -STOP {helper}")
+            await_helper("grep -q '^State:.I' status")
+            work.run(f"kill -CONT {helper}")
+            await_helper(is_opening)
+
+            # With a reader the call succeeds, and the pending signal interrupts the next fork.
+            work.run(f"kill -STOP {helper}")
+            with work.start("exec cat fifo") as reader:
+                await_helper("ls -l fd | grep -q /fifo")
+                work.run(f"kill -CONT {helper}")
+                succeeds(restart)
+                expect("output", "done\n", succeeds(reader))
+
+
 def fuzz(cluster):
     """The kernel survives mutated frames on /proc/PID/image."""
     with workspace(cluster[1]) as work:
@@ -184,4 +225,5 @@ def register():
     single("checkpoint/interrupted", interrupted, slow=True, debug=True)
     single("checkpoint/silent-tool", silent_tool, slow=True, idle=True)
     single("checkpoint/faults", faults, slow=True, debug=True)
+    single("checkpoint/disturbed", disturbed, slow=True, debug=True)
     single("checkpoint/fuzz", fuzz, slow=True, debug=True)
