@@ -312,6 +312,32 @@ def upgrade(cluster):
         expect("output", "ready\n1 True\n", work.output("cat out"))
 
 
+# Is almost always within the vDSO's getrandom(), which takes the last bytes from a new batch.
+RANDOM = """
+import ctypes, os
+libc, buffer = ctypes.CDLL(None), ctypes.create_string_buffer((4 << 20) + 32)
+libc.getrandom(buffer, len(buffer), 0)
+print("ready", flush=True)
+while not os.path.exists("go"):
+    libc.getrandom(buffer, len(buffer), 0)
+print(buffer[-8:].hex())
+"""
+
+
+def upgrade_in_getrandom(cluster):
+    """A getrandom() that a checkpoint has interrupted returns random bytes on a kernel with another vDSO."""
+    outputs = []
+    for _ in range(3):
+        with workspace(cluster[1]) as work:
+            work.write("job.py", RANDOM)
+            with work.start("exec python3 job.py >out") as job:
+                work.until("out", "ready")
+                work.save(job.pid)
+            work.run(f"python3 {THERE}/checkpoint_file.py job.ckpt vdso; touch go; mosrestore job.ckpt")
+            outputs.append(work.output("tail -n 1 out"))
+    expect(f"distinct values among {outputs}", len(outputs), len(set(outputs)))
+
+
 def format_1(cluster):
     """The stored sample of format 1 restarts."""
     with workspace(cluster[1]) as work:
@@ -389,6 +415,7 @@ def register():
     single("checkpoint/larger-than-home", larger_than_home, 3, long=True)
     single("checkpoint/terminal", terminal)
     single("checkpoint/upgrade", upgrade, slow=True)
+    single("checkpoint/upgrade-in-getrandom", upgrade_in_getrandom, slow=True)
     single("checkpoint/format-1", format_1, debug=True)
     single("checkpoint/time-namespace", time_namespace, debug=True)
     single("checkpoint/chpox", chpox, debug=True)

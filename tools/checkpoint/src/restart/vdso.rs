@@ -3,8 +3,8 @@
 //!
 //! A program keeps pointers to the functions of the vDSO. If this kernel's vDSO differs from the
 //! saved one, it is mapped elsewhere, and the saved one stays at its address with a jump at the
-//! start of each function. Its data pages are zeros, which makes an interrupted function fall back
-//! to a system call.
+//! start of each function. Its clock data is zeros, which makes an interrupted function fall back
+//! to a system call. An interrupted `getrandom()` starts over with a new key.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -12,7 +12,7 @@ use std::os::unix::fs::FileExt;
 use object::{Object, ObjectSymbol, SymbolKind};
 
 use crate::error::{Context, Error, Result, refuse};
-use crate::image::{Image, call};
+use crate::image::{Image, call, words};
 use crate::manifest::{Process, Vdso};
 use crate::store::{Checkpoint, Writer};
 use crate::{PAGE, proc};
@@ -24,6 +24,8 @@ const FAR_JUMP: [u8; 6] = [0xff, 0x25, 0, 0, 0, 0];
 const NOT_IMPLEMENTED: [u8; 8] = [0x48, 0xc7, 0xc0, 0xda, 0xff, 0xff, 0xff, 0xc3];
 /// The room for one far jump.
 const SLOT: usize = 16;
+/// The offset in the data pages of `struct vdso_rng_data`, which starts with the generation.
+const RNG_DATA: u64 = 2 * PAGE;
 
 /// The code of a vDSO, and the size of the data pages below it.
 #[derive(PartialEq)]
@@ -122,6 +124,13 @@ impl Replacement {
             -1,
             0
         )?;
+        if self.old.data_size >= RNG_DATA + PAGE {
+            // The generator's state is not saved, so its key and its generation are zeros. With the
+            // same generation here, `getrandom()` would return the output of that key.
+            let mut page = words(&[u64::MAX]);
+            page.resize(PAGE as usize, 0);
+            image.send_pages(old.wrapping_add(RNG_DATA), &page)?;
+        }
         image.send_pages(code, &self.patched(new + self.new.data_size)?)
     }
 
