@@ -8,6 +8,7 @@
 #include <linux/string.h>
 
 #include <asm/elf.h>
+#include <asm/text-patching.h>
 #include <asm/vdso.h>
 #include <vdso/datapage.h>
 #include <asm/vdso/vsyscall.h>
@@ -90,7 +91,8 @@ bool openmosix_calls_from_vdso(const struct pt_regs *regs)
  * path, which has read no time and ends the function.
  *
  * Neither does getrandom(), which can run for seconds. It reads no clock, and starts over if the
- * generation of the kernel's generator has changed or its state has been dropped.
+ * generation of the kernel's generator has changed or its state has been dropped. Its first bytes
+ * do count, because a restart on a kernel with another vDSO overwrites them with a jump.
  */
 bool openmosix_in_vdso(const struct pt_regs *regs)
 {
@@ -100,7 +102,7 @@ bool openmosix_in_vdso(const struct pt_regs *regs)
 	if (!code)
 		return false;
 	at = code - (const u8 *)vdso64_image.data;
-	if (at >= getrandom_start && at < getrandom_end)
+	if (at >= getrandom_start + JMP32_INSN_SIZE && at < getrandom_end)
 		return false;
 	return !(code[-2] == 0x0f && code[-1] == 0x05);
 }
