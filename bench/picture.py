@@ -110,4 +110,4 @@ def bar(one, y, place):
 
 def short(value):
     """Three digits are enough."""
-    return "%.3g" % value if abs(value) < 1000 else "%.0f" % value
+    return "%.3g" % value if abs(value) < 999.5 else "%.0f" % value
