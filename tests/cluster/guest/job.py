@@ -340,9 +340,10 @@ class Job:
                 self.place())
         else:
             text = "it ended with status %d" % status
-        for name, stream in (("stdout", self.out), ("stderr", self.err)):
-            if stream and stream.data:
-                text += ", %s: %r" % (name, bytes(stream.data[-1000:]).decode("latin-1"))
+        streams = (("stdout", self.out, 0), ("stderr", self.err, 0), ("unread answers", self.answers, self.answers.seen))
+        for name, stream, start in streams:
+            if stream and stream.data[start:]:
+                text += ", %s: %r" % (name, bytes(stream.data[start:][-1000:]).decode("latin-1"))
         return text
 
     def hang_up(self):
