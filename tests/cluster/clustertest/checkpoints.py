@@ -10,7 +10,7 @@ from .failed import Skip, expect
 from .kit import THERE, probe
 from .place import TOP
 from .scenario import add, single
-from .workspace import DIRECTORY, GATE, succeeds, workspace
+from .workspace import DIRECTORY, GATE, REFUSED, succeeds, workspace
 
 # Runs a probe on its standard streams, which a restart reconnects, and restarts it whenever it is killed.
 RESTARTING = """
@@ -38,8 +38,8 @@ def state(name, cluster):
         shell.move(2)
         shell.alive()
         work.save(stand_in)
-        expect("node of the saved process", 2, work.describe()["processes"][0]["node"])
         shell.alive()
+        expect("node of the saved process", 2, work.describe()["processes"][0]["node"])
         expect("last line", f"probe-{name}: right", succeeds(shell).splitlines()[-1])
 
 
@@ -338,6 +338,30 @@ def upgrade_in_getrandom(cluster):
     expect(f"distinct values among {outputs}", len(outputs), len(set(outputs)))
 
 
+def file_in_use(cluster):
+    """A writer of the job's file prevents a restart. A reader does so only if the file must be rolled back."""
+    with workspace(cluster[1]) as work:
+        with work.start(f"exec 3<>data; echo one >&3; {GATE}; echo two >&3") as job:
+            work.until("data", "one")
+            work.save(job.pid)
+        work.run("touch go")
+
+        def holder(name, redirection):
+            return work.start(f"exec 3{redirection}data; echo open >{name}; exec sleep 1000")
+
+        def is_refused_for(process):
+            work.refuses("mosrestore job.ckpt", REFUSED, rf"process {process.pid} .* has .*/data open")
+
+        with holder("writer", ">>") as writer:
+            work.until("writer")
+            is_refused_for(writer)
+        with holder("reader", "<") as reader:
+            work.until("reader")
+            work.run("mosrestore job.ckpt")
+            is_refused_for(reader)
+        expect("contents", "one\ntwo\n", work.output("cat data"))
+
+
 def format_1(cluster):
     """The stored sample of format 1 restarts."""
     with workspace(cluster[1]) as work:
@@ -406,6 +430,7 @@ def register():
     add("checkpoint/read-only/file", "The read-only part of a private file mapping merges again after a restart",
         functools.partial(read_only, SPLIT_FILE))
     single("checkpoint/rollback", rollback)
+    single("checkpoint/file-in-use", file_in_use, slow=True)
     add("checkpoint/reboot", "xz -T4, a process pool, a pipeline and make -j restart after a reboot",
         functools.partial(reboot, ("xz", "pool", "pipeline", "make")), slow=True)
     add("packaged/java-checkpoint", "Java restarts after a reboot",

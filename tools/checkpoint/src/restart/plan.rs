@@ -252,9 +252,9 @@ impl Planner<'_> {
         let holders = self.holders.get_or_init(|| Holders::scan(&Default::default()));
         let callers = ancestors(std::process::id());
         let is_caller = |pid| (is_stream || file.role == Role::Output) && callers.contains(&pid);
-        let conflicts = |holder: &Holder| {
-            !is_caller(holder.pid) && (holder.may_write || file.role == Role::Mutable)
-        };
+        let disturbs_readers = file.role == Role::Mutable && found != Match::Equal;
+        let conflicts =
+            |holder: &Holder| !is_caller(holder.pid) && (holder.may_write || disturbs_readers);
         let user = holders.of((metadata.dev(), metadata.ino())).find(conflicts).map(|it| it.pid);
         match user {
             Some(_)
