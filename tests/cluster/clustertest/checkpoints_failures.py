@@ -2,6 +2,7 @@
 """Checkpoints: a failed save keeps the job and the previous file, and a refused restart modifies nothing."""
 
 import contextlib
+import signal
 
 from . import patience
 from .failed import expect
@@ -210,6 +211,112 @@ def disturbed(cluster):
                 expect("output", "done\n", succeeds(reader))
 
 
+# Maps a file, handles SIGUSR2, and counts the threads that have kept their ids.
+THREADED = """
+import mmap, os, signal, threading, time
+with open("mapped") as file:
+    mapping = mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ, trackfd=False)
+signal.signal(signal.SIGUSR2, print)
+gate, kept = threading.Event(), []
+def compare():
+    gate.wait()
+    kept.append(os.readlink("/proc/thread-self").endswith(f"/{threading.current_thread().native_id}"))
+threads = [threading.Thread(target=compare) for _ in range(3)]
+for thread in threads: thread.start()
+with open("pid", "w") as file: print(os.getpid(), file=file)
+while not os.path.exists("go"): time.sleep(0.2)
+gate.set()
+for thread in threads: thread.join()
+print(sum(kept))
+"""
+# Delays the next open() of that file until a line arrives on the terminal.
+LEASE = """exec python3 -c '
+import fcntl, os, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGIO])
+fcntl.fcntl(os.open("mapped", os.O_RDONLY), fcntl.F_SETLEASE, fcntl.F_WRLCK)
+print("leased", flush=True)
+signal.sigwait([signal.SIGIO])
+print("contended", flush=True)
+input()'
+"""
+
+
+@contextlib.contextmanager
+def stop_signal(node, pid):
+    """Send SIGSTOP before the block, and SIGCONT after it."""
+    node.shell(f"kill -STOP {pid}")
+    yield
+    node.shell(f"kill -CONT {pid}")
+
+
+@contextlib.contextmanager
+def freezer(node, pid):
+    """Keep a process in a frozen control group during the block."""
+    group = "/sys/fs/cgroup/restart"
+    node.shell(f"mkdir {group}; echo {pid} >{group}/cgroup.procs; echo 1 >{group}/cgroup.freeze")
+    try:
+        yield
+    finally:
+        node.shell(f"for pid in $(cat {group}/cgroup.procs); do echo $pid >{group}/../cgroup.procs; done;"
+                   f"rmdir {group}")
+
+
+def await_repetition(restart, pid, is_due):
+    """Wait until IS_DUE(status) holds and the process has slept three more times. Return its status."""
+    def look():
+        done = restart.node.run(["cat", f"/proc/{pid}/status"])
+        if done["status"]:
+            # Report the message with which the restart has failed.
+            succeeds(restart)
+        return dict(line.split(":", 1) for line in done["out"].splitlines())
+
+    def sleeps():
+        return int(look()["voluntary_ctxt_switches"])
+
+    patience.until(look, lambda: is_due(look()))
+    before = sleeps()
+    patience.until(look, lambda: sleeps() >= before + 3)
+    return look()
+
+
+def disturbed_creation(cluster):
+    """SIGSTOP and the cgroup freezer delay the creation of a process and of its threads, which keep their ids."""
+    home = cluster[1]
+
+    def has_actions(status):
+        # A process receives its signal actions immediately before its threads.
+        return int(status["SigCgt"], 16) >> (signal.SIGUSR2 - 1) & 1
+
+    with workspace(home) as work:
+        work.write("job.py", THREADED)
+        with work.start("echo data >mapped; output=$(exec python3 job.py </dev/null 2>/dev/null)"):
+            work.save(int(work.until("pid")))
+        work.run("mkfifo fifo; touch go")
+        for disturbance in (stop_signal, freezer):
+            with work.start("exec mosrestore -O 1=fifo job.ckpt") as restart, contextlib.ExitStack() as stack:
+                # The helper sleeps in openat() until the FIFO has a reader, and then forks.
+                helper = work.find("mosrestore-wait")
+                children = f"/proc/{helper}/task/{helper}/children"
+                home.until(f"/proc/{helper}/syscall", "^257 ")
+                lease = stack.enter_context(work.start(LEASE, tty=True))
+                lease.expect("^leased")
+                with disturbance(home, helper):
+                    reader = stack.enter_context(work.start("exec cat fifo"))
+                    is_open = ["sh", "-c", f"ls -l /proc/{helper}/fd | grep /fifo"]
+                    await_repetition(restart, helper, lambda _, is_open=is_open: home.run(is_open)["out"])
+                    expect(f"children during {disturbance.__name__}", "", home.read(children).strip())
+
+                # The job sleeps in openat() until the lease ends, and then creates its threads.
+                lease.expect("^contended")
+                job = int(home.read(children))
+                with disturbance(home, job):
+                    lease.type("\n")
+                    status = await_repetition(restart, job, has_actions)
+                    expect(f"threads during {disturbance.__name__}", 1, int(status["Threads"]))
+                succeeds(restart)
+                expect("threads that have kept their ids", "3\n", succeeds(reader))
+
+
 def fuzz(cluster):
     """The kernel survives mutated frames on /proc/PID/image."""
     with workspace(cluster[1]) as work:
@@ -226,4 +333,5 @@ def register():
     single("checkpoint/silent-tool", silent_tool, slow=True, idle=True)
     single("checkpoint/faults", faults, slow=True, debug=True)
     single("checkpoint/disturbed", disturbed, slow=True, debug=True)
+    single("checkpoint/disturbed-creation", disturbed_creation, slow=True, debug=True)
     single("checkpoint/fuzz", fuzz, slow=True, debug=True)
