@@ -160,7 +160,8 @@ fn load(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
     }
     set_name(INIT_NAME)?;
     Report::Running.send();
-    parent.resume()?;
+    // The parent has continued already if this process was frozen for too long during the rollback.
+    let _ = parent.resume();
     manifest.processes.iter().for_each(super::process::release_placement);
     Ok(())
 }
