@@ -338,6 +338,25 @@ def upgrade_in_getrandom(cluster):
     expect(f"distinct values among {outputs}", len(outputs), len(set(outputs)))
 
 
+def upgrade_in_clock(cluster):
+    """A job that was stopped within time() restarts with the same vDSO, and is refused with another one."""
+    home = cluster[1]
+    loop = '$| = 1; print "ready\\n"; do { $now = time } until -e "go"; print $now >= $^T ? "right" : $now'
+    # The first instruction is replaced by a jump, the second is within that jump, and the sixth is intact.
+    for steps in (0, 1, 5):
+        with workspace(home) as work:
+            with work.start(f"exec perl -e '{loop}' >out") as job:
+                work.until("out", "ready")
+                home.must(["python3", f"{THERE}/stop_in_vdso.py", str(job.pid), str(steps)], 180)
+                home.until(f"/proc/{job.pid}/status", r"^State:\s*T")
+                work.save(job.pid)
+            work.run(f"touch go; cp job.ckpt other; python3 {THERE}/checkpoint_file.py other vdso")
+            if steps:
+                work.refuses("mosrestore other", REFUSED, f"thread {job.pid} .* was stopped within the vDSO")
+            work.run("mosrestore job.ckpt" if steps else "mosrestore other")
+            expect(f"output after {steps} instructions", "ready\nright", work.output("cat out"))
+
+
 def file_in_use(cluster):
     """A writer of the job's file prevents a restart. A reader does so only if the file must be rolled back."""
     with workspace(cluster[1]) as work:
@@ -441,6 +460,7 @@ def register():
     single("checkpoint/terminal", terminal)
     single("checkpoint/upgrade", upgrade, slow=True)
     single("checkpoint/upgrade-in-getrandom", upgrade_in_getrandom, slow=True)
+    single("checkpoint/upgrade-in-clock", upgrade_in_clock, slow=True)
     single("checkpoint/format-1", format_1, debug=True)
     single("checkpoint/time-namespace", time_namespace, debug=True)
     single("checkpoint/chpox", chpox, debug=True)

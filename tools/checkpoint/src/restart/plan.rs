@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::Access;
 use serde::{Deserialize, Serialize};
 
-use super::Options;
 use super::files::{Match, compare};
+use super::{Options, vdso};
 use crate::error::{Context, Result, refuse};
 use crate::holders::{Holder, Holders, ancestors, describe};
 use crate::manifest::{File, Manifest, Name, OpenKind, Processor, Role};
@@ -90,6 +90,7 @@ pub(super) fn make(checkpoint: &Checkpoint, options: &Options) -> Result<(Plan, 
     if let Err(error) = manifest.processor.check(&Processor::current()?) {
         planner.add(error, false);
     }
+    planner.check_vdso()?;
     planner.check_directories();
     for (index, file) in manifest.files.iter().enumerate() {
         let path = planner.plan.files[index].0.clone();
@@ -147,6 +148,24 @@ impl Planner<'_> {
             _ => refuse!(
                 "descriptor {number} of the job is neither a named file nor a standard stream"
             ),
+        }
+        Ok(())
+    }
+
+    fn check_vdso(&mut self) -> Result<()> {
+        let manifest = &self.checkpoint.manifest;
+        let vdso = vdso::Replacement::new(self.checkpoint)?;
+        for process in &manifest.processes {
+            if let Some(thread) = vdso.find_interrupted(process)? {
+                let (id, kernel) = (thread.id, &manifest.kernel);
+                self.add(
+                    format_args!(
+                        "thread {id} of {process} was stopped within the vDSO of kernel {kernel}, \
+                         and may crash or read a wrong time here; restart it on that kernel"
+                    ),
+                    true,
+                );
+            }
         }
         Ok(())
     }

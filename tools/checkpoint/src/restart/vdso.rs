@@ -3,8 +3,9 @@
 //!
 //! A program keeps pointers to the functions of the vDSO. If this kernel's vDSO differs from the
 //! saved one, it is mapped elsewhere, and the saved one stays at its address with a jump at the
-//! start of each function. Its clock data is zeros, which makes an interrupted function fall back
-//! to a system call. An interrupted `getrandom()` starts over with a new key.
+//! start of each function. An interrupted `getrandom()` starts over with a new key. The clock data
+//! is zeros, so any other interrupted function could return a wrong time. The kernel lets a running
+//! thread leave such a function before a save, but cannot do so for a stopped thread.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -13,7 +14,7 @@ use object::{Object, ObjectSymbol, SymbolKind};
 
 use crate::error::{Context, Error, Result, refuse};
 use crate::image::{Image, call, words};
-use crate::manifest::{Process, Vdso};
+use crate::manifest::{Process, Thread, Vdso};
 use crate::store::{Checkpoint, Writer};
 use crate::{PAGE, proc};
 
@@ -26,6 +27,9 @@ const NOT_IMPLEMENTED: [u8; 8] = [0x48, 0xc7, 0xc0, 0xda, 0xff, 0xff, 0xff, 0xc3
 const SLOT: usize = 16;
 /// The offset in the data pages of `struct vdso_rng_data`, which starts with the generation.
 const RNG_DATA: u64 = 2 * PAGE;
+const SYSCALL: [u8; 2] = [0x0f, 0x05];
+/// The index of `rip` in `struct user_regs_struct`.
+const INSTRUCTION_POINTER: usize = 16;
 
 /// The code of a vDSO, and the size of the data pages below it.
 #[derive(PartialEq)]
@@ -62,6 +66,17 @@ impl Layout {
             elf.dynamic_symbols().filter(|it| it.kind() == SymbolKind::Text && it.is_definition());
         Ok(functions.filter_map(|it| Some((it.name_bytes().ok()?, it.address()))).collect())
     }
+
+    /// Returns whether a thread can continue at this offset after the code has been patched.
+    fn can_continue_at(&self, offset: u64) -> Result<bool> {
+        let functions = self.functions()?.into_iter().filter(|(_, start)| *start <= offset);
+        let (name, start) = functions.max_by_key(|(_, start)| *start).unwrap_or_default();
+        let (before, after) = self.code.split_at(offset as usize);
+        // A function that falls back to a system call has read no time.
+        let is_in_call = before.ends_with(&SYSCALL) || after.starts_with(&SYSCALL);
+        let is_intact = offset - start >= NEAR_JUMP;
+        Ok(offset == start || (is_intact && (is_in_call || name.ends_with(b"getrandom"))))
+    }
 }
 
 /// Stores this kernel's vDSO.
@@ -84,6 +99,21 @@ impl Replacement {
             return Err(Error::damaged("vDSO size"));
         }
         Ok(Self { old, new: Layout::current()? })
+    }
+
+    /// Returns a thread that was saved within a function that cannot continue on this kernel.
+    pub(super) fn find_interrupted<'a>(&self, process: &'a Process) -> Result<Option<&'a Thread>> {
+        if process.layout.vdso == 0 || self.old == self.new {
+            return Ok(None);
+        }
+        let code = process.layout.vdso.wrapping_add(self.old.data_size);
+        for thread in &process.threads {
+            let offset = thread.registers[INSTRUCTION_POINTER].wrapping_sub(code);
+            if offset < self.old.code.len() as u64 && !self.old.can_continue_at(offset)? {
+                return Ok(Some(thread));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the address for this kernel's vDSO.
