@@ -339,7 +339,7 @@ def upgrade_in_getrandom(cluster):
 
 
 def upgrade_in_clock(cluster):
-    """A job that was stopped within time() restarts with the same vDSO, and is refused with another one."""
+    """A job that was stopped within time() restarts with the same vDSO, and needs --force with another one."""
     home = cluster[1]
     loop = '$| = 1; print "ready\\n"; do { $now = time } until -e "go"; print $now >= $^T ? "right" : $now'
     # The first instruction is replaced by a jump, the second is within that jump, and the sixth is intact.
@@ -353,6 +353,8 @@ def upgrade_in_clock(cluster):
             work.run(f"touch go; cp job.ckpt other; python3 {THERE}/checkpoint_file.py other vdso")
             if steps:
                 work.refuses("mosrestore other", REFUSED, f"thread {job.pid} .* was stopped within the vDSO")
+                work.run("mosrestore --info other", REFUSED)
+                work.run("mosrestore --info --force other")
             work.run("mosrestore job.ckpt" if steps else "mosrestore other")
             expect(f"output after {steps} instructions", "ready\nright", work.output("cat out"))
 

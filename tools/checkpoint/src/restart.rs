@@ -45,7 +45,8 @@ pub struct Options {
     pub path: PathBuf,
     /// Descriptors of the job, and the files that take the place of theirs.
     pub substitutes: Vec<(u32, PathBuf)>,
-    /// Whether to restart although files have changed or are in use.
+    /// Whether to restart although files have changed or are in use, or a thread was stopped within
+    /// a vDSO that differs from this kernel's.
     pub force: bool,
     /// Whether `mosrun -A` restarts the job, which may itself have deleted an input since the save.
     pub is_supervised: bool,

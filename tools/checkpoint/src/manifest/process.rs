@@ -306,6 +306,15 @@ pub struct Thread {
     pub scheduling: Scheduling,
 }
 
+impl Thread {
+    /// The index in `registers` of a system call's result.
+    pub(crate) const RAX: usize = 10;
+    /// The index in `registers` of a system call's number.
+    pub(crate) const ORIG_RAX: usize = 15;
+    /// The index in `registers` of the instruction pointer.
+    pub(crate) const RIP: usize = 16;
+}
+
 /// The state that `XSAVE` stores, independent of one processor's layout.
 #[derive(Serialize, Deserialize, Default, Debug, PartialEq, Eq)]
 pub struct ExtendedState {

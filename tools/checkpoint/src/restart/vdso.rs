@@ -28,8 +28,6 @@ const SLOT: usize = 16;
 /// The offset in the data pages of `struct vdso_rng_data`, which starts with the generation.
 const RNG_DATA: u64 = 2 * PAGE;
 const SYSCALL: [u8; 2] = [0x0f, 0x05];
-/// The index of `rip` in `struct user_regs_struct`.
-const INSTRUCTION_POINTER: usize = 16;
 
 /// The code of a vDSO, and the size of the data pages below it.
 #[derive(PartialEq)]
@@ -108,7 +106,7 @@ impl Replacement {
         }
         let code = process.layout.vdso.wrapping_add(self.old.data_size);
         for thread in &process.threads {
-            let offset = thread.registers[INSTRUCTION_POINTER].wrapping_sub(code);
+            let offset = thread.registers[Thread::RIP].wrapping_sub(code);
             if offset < self.old.code.len() as u64 && !self.old.can_continue_at(offset)? {
                 return Ok(Some(thread));
             }

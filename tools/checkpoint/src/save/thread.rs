@@ -7,10 +7,6 @@ use crate::manifest::{Bytes, Done, ExtendedState, Progress, Restart, Scheduling,
 use crate::wire::checkpoint::{CallProgress, HomeState, QueuedSignals, RestartRecord};
 use crate::wire::image;
 
-/// Indices in `struct user_regs_struct`.
-const RESULT: usize = 10;
-const CALL: usize = 15;
-const INSTRUCTION: usize = 16;
 /// The kernel's codes for a call that must be restarted, and the one for `restart_syscall()`.
 const RESTART_CODES: std::ops::RangeInclusive<i64> = -516..=-512;
 const RESTART_BLOCK: i64 = -516;
@@ -27,11 +23,11 @@ pub(super) fn pending(queued: QueuedSignals<'_>) -> Vec<Bytes> {
 
 /// Makes the registers repeat an interrupted call. The kernel has done so for a thread at home.
 fn rewind(registers: &mut [u64; 27]) {
-    let (result, call) = (registers[RESULT] as i64, registers[CALL]);
+    let (result, call) = (registers[Thread::RAX] as i64, registers[Thread::ORIG_RAX]);
     if call as i64 >= 0 && RESTART_CODES.contains(&result) {
-        registers[RESULT] =
+        registers[Thread::RAX] =
             if result == RESTART_BLOCK { libc::SYS_restart_syscall as u64 } else { call };
-        registers[INSTRUCTION] = registers[INSTRUCTION].wrapping_sub(2);
+        registers[Thread::RIP] = registers[Thread::RIP].wrapping_sub(2);
     }
 }
 
@@ -49,12 +45,12 @@ fn progress(CallProgress { kind, nr, args, value }: CallProgress) -> Option<Prog
 
 fn restart(record: RestartRecord, registers: &[u64; 27]) -> Result<Option<Restart>> {
     let RestartRecord { kind, number, addr, left_ns: left } = record;
-    let is_needed =
-        registers[CALL] as i64 >= 0 && registers[RESULT] == libc::SYS_restart_syscall as u64;
+    let is_needed = registers[Thread::ORIG_RAX] as i64 >= 0
+        && registers[Thread::RAX] == libc::SYS_restart_syscall as u64;
     Ok(match kind {
         RestartRecord::SLEEP => Some(Restart::Sleep { clock: number, remainder: addr, left }),
         RestartRecord::POLL => Some(Restart::Poll { descriptors: addr, count: number, left }),
-        RestartRecord::OTHER if is_needed && is_sleep(registers[CALL]) => {
+        RestartRecord::OTHER if is_needed && is_sleep(registers[Thread::ORIG_RAX]) => {
             refuse!("one of its threads sleeps on a CPU-time or alarm clock")
         }
         _ => None,
@@ -123,9 +119,9 @@ mod tests {
 
     fn rewound(call: i64, result: i64) -> (i64, u64) {
         let mut registers = [100; 27];
-        (registers[CALL], registers[RESULT]) = (call as u64, result as u64);
+        (registers[Thread::ORIG_RAX], registers[Thread::RAX]) = (call as u64, result as u64);
         rewind(&mut registers);
-        (registers[RESULT] as i64, registers[INSTRUCTION])
+        (registers[Thread::RAX] as i64, registers[Thread::RIP])
     }
 
     #[test]
