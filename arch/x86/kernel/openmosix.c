@@ -2,8 +2,8 @@
 /*
  * Registers and native system calls for openMosix on x86-64.
  *
- * Registers are transferred in the regset format of ptrace and core dumps, so the regset code
- * validates values that user space controls.
+ * Registers are transferred in the regset format of ptrace and core dumps, and are validated like
+ * the values that a tracer writes.
  */
 #include <linux/compat.h>
 #include <linux/completion.h>
@@ -13,18 +13,25 @@
 #include <linux/regset.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
+#include <linux/unaligned.h>
 #include <linux/workqueue.h>
 
 #include <asm/desc.h>
 #include <asm/elf.h>
 #include <asm/fpu/api.h>
 #include <asm/fpu/regset.h>
+#include <asm/fpu/signal.h>
 #include <asm/fpu/xstate.h>
 #include <asm/hw_breakpoint.h>
 #include <asm/mmu_context.h>
 #include <asm/pkru.h>
 #include <asm/prctl.h>
 #include <asm/syscall.h>
+
+#include "fpu/context.h"
+#include "fpu/internal.h"
+#include "fpu/legacy.h"
+#include "fpu/xstate.h"
 
 static_assert(sizeof(struct user_regs_struct) == OPENMOSIX_GP_LEN);
 
@@ -112,12 +119,29 @@ struct cpu_install {
 	struct completion done;
 	struct task_struct *task;
 	const struct user_regset *general;
-	const struct user_regset *extended;
 	const void *gp;
 	const void *xstate;
-	size_t len;
 	int ret;
 };
+
+/*
+ * Write the extended state of a sleeping task. A kernel thread cannot use the regset for this: with
+ * CONFIG_X86_DEBUG_FPU, the regset looks up the caller's FPU state, which a kernel thread lacks.
+ */
+static int set_extended(struct task_struct *task, const void *xstate)
+{
+	const struct fxregs_state *legacy = xstate;
+	struct fpu *fpu = x86_task_fpu(task);
+
+	/* Make the task reload its registers from memory. */
+	__fpu_invalidate_fpregs_state(fpu);
+	if (cpu_feature_enabled(X86_FEATURE_XSAVE))
+		return copy_uabi_from_kernel_to_xstate(fpu->fpstate, xstate, &task->thread.pkru);
+	if (get_unaligned(&legacy->mxcsr) & ~mxcsr_feature_mask)
+		return -EINVAL;
+	memcpy(&fpu->fpstate->regs.fxsave, xstate, sizeof(*legacy));
+	return 0;
+}
 
 static void cpu_install(struct work_struct *work)
 {
@@ -127,8 +151,7 @@ static void cpu_install(struct work_struct *work)
 		cond_resched();
 	job->ret = job->general->set(job->task, job->general, 0, OPENMOSIX_GP_LEN, job->gp, NULL);
 	if (!job->ret)
-		job->ret = job->extended->set(job->task, job->extended, 0, job->len,
-					      job->xstate, NULL);
+		job->ret = set_extended(job->task, job->xstate);
 	complete(&job->done);
 }
 
@@ -157,13 +180,11 @@ int openmosix_cpu_set(const void *gp, const void *xstate, size_t len)
 	struct cpu_install job = {
 		.task = current,
 		.general = regset(NT_PRSTATUS),
-		.extended = extended_regset(),
 		.gp = gp,
 		.xstate = xstate,
-		.len = len,
 	};
 
-	if (!job.general || !job.extended || len != openmosix_xstate_size())
+	if (!job.general || len != openmosix_xstate_size())
 		return -EINVAL;
 	init_completion(&job.done);
 	INIT_WORK_ONSTACK(&job.work, cpu_install);
