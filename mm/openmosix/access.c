@@ -13,6 +13,7 @@
 #include <linux/pagemap.h>
 #include <linux/pagewalk.h>
 #include <linux/sched/signal.h>
+#include <linux/secretmem.h>
 #include <linux/shmem_fs.h>
 #include <linux/swapops.h>
 
@@ -37,7 +38,10 @@ bool openmosix_is_own(struct vm_area_struct *vma, unsigned long addr, pte_t pte)
 		return softleaf_has_pfn(entry) && folio_test_anon(softleaf_to_folio(entry));
 	}
 	page = vm_normal_page(vma, addr, pte);
-	return page && PageAnon(page);
+	if (page)
+		return PageAnon(page);
+	/* KSM may replace a cleared private copy of a file page with the zero page. */
+	return is_zero_pfn(pte_pfn(pte)) && !vma_is_anonymous(vma) && !vma_is_dax(vma);
 }
 
 /*
@@ -59,6 +63,9 @@ int openmosix_find_page(struct vm_area_struct *vma, unsigned long addr, enum fau
 	bool installs = vma_is_dax(vma) || (vma->vm_flags & (VM_IO | VM_PFNMAP | VM_MIXEDMAP));
 	vm_fault_t ret;
 
+	/* Secret pages are not in the direct map, through which the callers copy. */
+	if (vma_is_secretmem(vma))
+		return -EFAULT;
 	/* Otherwise VM_FAULT_NOPAGE means "retry", for example after oMFS obtained a lease. */
 	do {
 		cond_resched();
@@ -143,7 +150,7 @@ static int hold_pte(pte_t *pte, unsigned long addr, unsigned long next, struct m
 	/* The page is swapped out or under page migration. */
 	if (!pte_present(entry))
 		return -EAGAIN;
-	*page = vm_normal_page(walk->vma, addr, entry);
+	*page = pte_page(entry);
 	get_page(*page);
 	return 0;
 }
@@ -334,7 +341,7 @@ static int part_pte(pte_t *pte, unsigned long addr, unsigned long next, struct m
 		return -EFAULT;
 	if (!pte_present(entry))
 		return openmosix_is_own(walk->vma, addr, entry) ? -EAGAIN : 0;
-	page = vm_normal_page(walk->vma, addr, entry);
+	page = is_zero_pfn(pte_pfn(entry)) ? ZERO_PAGE(0) : vm_normal_page(walk->vma, addr, entry);
 	if (page) {
 		memcpy(part->data, page_address(page) + part->offset, part->len);
 		part->found = true;
@@ -351,8 +358,11 @@ static int copy_part(struct mm_struct *mm, struct vm_area_struct *vma, unsigned 
 		     void *data)
 {
 	struct page_part *part = data;
-	int ret = walk_page_range(mm, addr, addr + PAGE_SIZE, &part_ops, part);
+	int ret;
 
+	if (vma_is_secretmem(vma))
+		return -EFAULT;
+	ret = walk_page_range(mm, addr, addr + PAGE_SIZE, &part_ops, part);
 	if (!ret && !part->found && openmosix_is_special(vma)) {
 		part->found = true;
 		return openmosix_read_special(vma, addr + part->offset, part->data, part->len);
@@ -373,8 +383,8 @@ static int copy_part(struct mm_struct *mm, struct vm_area_struct *vma, unsigned 
  *
  * An absent page is not faulted in, because the guest may soon have a private copy.
  *
- * Return: 0, -EFAULT if @addr is not mapped, is a guard page or lies beyond the end of the file, or
- * -ENOMEM or -EIO if the page cannot be read.
+ * Return: 0, -EFAULT if @addr is not mapped, is a guard page or secret memory, or lies beyond the
+ * end of the file, or -ENOMEM or -EIO if the page cannot be read.
  */
 int openmosix_read(struct mm_struct *mm, unsigned long addr, void *data, size_t len)
 {
