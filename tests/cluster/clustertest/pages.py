@@ -70,12 +70,12 @@ def secret(cluster):
             process.move(node)
             process.type(f"{node}\n")
             process.expect(f"secret {node}")
-            expect("where it is", node.replace("home", "0"), process.where(), 1, process.command)
+            expect("the node of the process", node.replace("home", "0"), process.where(), 1, process.command)
             read = home.run(["python3", "-c", READ_SECRET, str(process.pid)])
             expect(f"result of the read; stderr: {read['err']}", "EIO\n", read["out"], 1, process.command)
 
 
 def register():
     """Register all scenarios of this module."""
-    single("pages/merged-zeros", merged_zeros, slow=True, debug=True)
-    single("pages/secret", secret, slow=True, debug=True)
+    single("pages/merged-zeros", merged_zeros, debug=True)
+    single("pages/secret", secret, debug=True)
