@@ -83,6 +83,23 @@ static __always_inline int openmosix_access(struct mm_struct *mm, unsigned long 
 	return -EAGAIN;
 }
 
+/**
+ * openmosix_is_cleared_copy - check whether an entry stands for a cleared copy of a file page
+ * @vma: the mapping
+ * @pte: a present entry
+ *
+ * KSM and the split of a large folio replace a page of zeros with the zero page. In a private file
+ * mapping that entry is content: without it, the process would read the file again.
+ *
+ * Context: page table lock held.
+ */
+static __always_inline bool openmosix_is_cleared_copy(struct vm_area_struct *vma, pte_t pte)
+{
+	/* DAX and drivers map the zero page for holes. */
+	return is_zero_pfn(pte_pfn(pte)) && !vma_is_anonymous(vma) && !vma_is_dax(vma) &&
+	       !(vma->vm_flags & (VM_MAYSHARE | VM_IO | VM_PFNMAP | VM_MIXEDMAP));
+}
+
 #else /* !CONFIG_OPENMOSIX */
 
 static __always_inline vm_fault_t openmosix_fault(struct vm_fault *vmf)
@@ -93,6 +110,10 @@ static __always_inline int openmosix_access(struct mm_struct *mm, unsigned long 
 					    int len, unsigned int gup_flags)
 {
 	return -EAGAIN;
+}
+static __always_inline bool openmosix_is_cleared_copy(struct vm_area_struct *vma, pte_t pte)
+{
+	return false;
 }
 
 #endif /* CONFIG_OPENMOSIX */

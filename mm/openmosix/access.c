@@ -38,10 +38,7 @@ bool openmosix_is_own(struct vm_area_struct *vma, unsigned long addr, pte_t pte)
 		return softleaf_has_pfn(entry) && folio_test_anon(softleaf_to_folio(entry));
 	}
 	page = vm_normal_page(vma, addr, pte);
-	if (page)
-		return PageAnon(page);
-	/* KSM may replace a cleared private copy of a file page with the zero page. */
-	return is_zero_pfn(pte_pfn(pte)) && !vma_is_anonymous(vma) && !vma_is_dax(vma);
+	return page ? PageAnon(page) : openmosix_is_cleared_copy(vma, pte);
 }
 
 /*
@@ -138,20 +135,27 @@ long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
 	return found ?: ret;
 }
 
+struct held_page {
+	struct page *page;
+	/* Whether the zero page counts as content in anonymous memory too. */
+	bool with_zeros;
+};
+
 static int hold_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)
 {
-	struct page **page = walk->private;
+	struct held_page *held = walk->private;
 	pte_t entry = ptep_get(pte);
+	bool is_zero = pte_present(entry) && is_zero_pfn(pte_pfn(entry));
 
 	if (openmosix_is_guard(entry))
 		return -EFAULT;
-	if (!openmosix_is_own(walk->vma, addr, entry))
+	if (!(is_zero && held->with_zeros) && !openmosix_is_own(walk->vma, addr, entry))
 		return 0;
 	/* The page is swapped out or under page migration. */
 	if (!pte_present(entry))
 		return -EAGAIN;
-	*page = pte_page(entry);
-	get_page(*page);
+	held->page = pte_page(entry);
+	get_page(held->page);
 	return 0;
 }
 
@@ -159,7 +163,7 @@ static int hold_pte(pte_t *pte, unsigned long addr, unsigned long next, struct m
 static int hold_pmd(pmd_t *pmd, unsigned long addr, unsigned long next, struct mm_walk *walk)
 {
 	spinlock_t *ptl = pmd_trans_huge_lock(pmd, walk->vma);
-	struct page **page = walk->private;
+	struct held_page *held = walk->private;
 	struct folio *folio;
 
 	if (!ptl)
@@ -167,8 +171,8 @@ static int hold_pmd(pmd_t *pmd, unsigned long addr, unsigned long next, struct m
 	if (pmd_present(*pmd)) {
 		folio = vm_normal_folio_pmd(walk->vma, addr, *pmd);
 		if (folio && folio_test_anon(folio)) {
-			*page = pmd_page(*pmd) + pte_index(addr);
-			get_page(*page);
+			held->page = pmd_page(*pmd) + pte_index(addr);
+			get_page(held->page);
 		}
 		walk->action = ACTION_CONTINUE;
 	}
@@ -213,19 +217,22 @@ static int copy_file(struct vm_area_struct *vma, unsigned long addr, void *data)
 	return 1;
 }
 
-/* With @unmap the page is unmapped before it is copied, so the copy has every store. */
+/*
+ * With @unmap the page is unmapped before it is copied, so the copy has every store. The zero page
+ * is then content: KSM may have put it in place of a page that a system call has cleared.
+ */
 static int __copy_own(struct vm_area_struct *vma, unsigned long addr, void *data, bool unmap)
 {
-	struct page *page = NULL;
-	int ret = walk_page_range(vma->vm_mm, addr, addr + PAGE_SIZE, &hold_ops, &page);
+	struct held_page held = { .with_zeros = unmap };
+	int ret = walk_page_range(vma->vm_mm, addr, addr + PAGE_SIZE, &hold_ops, &held);
 
 	if (ret < 0)
 		return ret;
 	if (unmap)
 		zap_vma_range(vma, addr, PAGE_SIZE);
-	if (page) {
-		memcpy(data, page_address(page), PAGE_SIZE);
-		put_page(page);
+	if (held.page) {
+		memcpy(data, page_address(held.page), PAGE_SIZE);
+		put_page(held.page);
 		return 1;
 	}
 	if (openmosix_is_shmem(vma))
@@ -367,7 +374,8 @@ static int copy_part(struct mm_struct *mm, struct vm_area_struct *vma, unsigned 
 		part->found = true;
 		return openmosix_read_special(vma, addr + part->offset, part->data, part->len);
 	}
-	if (!ret && !part->found && vma->vm_file) {
+	/* A private mapping of /dev/zero has a file, but is anonymous. */
+	if (!ret && !part->found && vma->vm_file && !vma_is_anonymous(vma)) {
 		part->file = get_file(vma->vm_file);
 		part->pos = ((loff_t)vma->vm_pgoff << PAGE_SHIFT) + (addr - vma->vm_start);
 	}

@@ -271,15 +271,16 @@ unsigned long openmosix_private_len(struct mm_struct *mm, unsigned long addr)
  * @pages: private pages, referenced by openmosix_get_pages()
  * @nr: number of pages
  *
- * A write through the pin would be lost once the page has been sent. Anonymous pages that are not
- * exclusive are skipped, because their many mappings can cause a false positive.
+ * A write through the pin would be lost once the page has been sent. The zero page and anonymous
+ * pages that are not exclusive are skipped, because their many users can cause a false positive.
  */
 bool openmosix_is_pinned(struct page *const *pages, unsigned long nr)
 {
 	while (nr--) {
 		struct folio *folio = page_folio(pages[nr]);
 
-		if (folio_test_anon(folio) && !PageAnonExclusive(pages[nr]))
+		if (is_zero_folio(folio) ||
+		    (folio_test_anon(folio) && !PageAnonExclusive(pages[nr])))
 			continue;
 		if (folio_maybe_dma_pinned(folio))
 			return true;
