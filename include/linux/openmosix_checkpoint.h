@@ -67,6 +67,7 @@ u32 openmosix_queued_signals(struct task_struct *thread, bool shared, void *info
 int openmosix_queue_signal(const void *info, bool shared);
 bool openmosix_has_same_owner(struct task_struct *task, struct task_struct *other);
 bool openmosix_descends_from(struct task_struct *task, struct task_struct *ancestor);
+bool openmosix_is_landlocked(struct task_struct *thread);
 bool openmosix_huge_is_disabled(void);
 void openmosix_time_offsets(s64 *monotonic, s64 *boottime);
 

@@ -12,6 +12,10 @@
 #include <linux/openmosix_edge.h>
 #include <linux/time_namespace.h>
 
+#ifdef CONFIG_SECURITY_LANDLOCK
+#include "../../security/landlock/cred.h"
+#endif
+
 /* ---- restart blocks ---- */
 
 typedef long (*restart_fn)(struct restart_block *block);
@@ -152,6 +156,19 @@ int openmosix_home_state_set(const struct openmosix_home_state *in)
 		current->timer_slack_ns = in->timer_slack_ns;
 	openmosix_inherit_cpu_time(in->cpu_ns);
 	return set_restart(&in->restart);
+}
+
+/**
+ * openmosix_is_landlocked - check whether a Landlock domain restricts a thread
+ * @thread: the thread
+ */
+bool openmosix_is_landlocked(struct task_struct *thread)
+{
+#ifdef CONFIG_SECURITY_LANDLOCK
+	return landlock_initialized && landlocked(thread);
+#else
+	return false;
+#endif
 }
 
 /**

@@ -16,25 +16,11 @@
 
 #include "../../fs/mount.h"
 
-#ifdef CONFIG_SECURITY_LANDLOCK
-#include "../../security/landlock/cred.h"
-#endif
-
 /* The events that a replay cannot generate, or that must precede the access. */
 #define SYNCHRONOUS_EVENTS	(FS_ACCESS | ALL_FSNOTIFY_PERM_EVENTS)
 
 /* With less free space, or this close to the largest size, each write reports its own error. */
 #define WRITE_MARGIN		SZ_64M
-
-/* Landlock restricts open() without a security label, so it is not part of a view. */
-static bool is_landlocked(void)
-{
-#ifdef CONFIG_SECURITY_LANDLOCK
-	return landlock_initialized && landlock_get_current_domain();
-#else
-	return false;
-#endif
-}
 
 /**
  * openmosix_owns_descriptors - check that only the current task can change its descriptor table
@@ -51,7 +37,8 @@ u64 openmosix_free_descriptors(void)
 {
 	unsigned long limit = rlimit(RLIMIT_NOFILE);
 
-	if (is_landlocked())
+	/* Landlock restricts open() without a security label, so it is not part of a view. */
+	if (openmosix_is_landlocked(current))
 		return 0;
 	guard(rcu)();
 	return ~files_fdtable(current->files)->open_fds[0] &

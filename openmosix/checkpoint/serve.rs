@@ -120,11 +120,13 @@ impl<'a> FrozenProcess<'a> {
         let no_huge = self
             .deputy
             .map_or_else(raw::huge_is_disabled, |it| it.claim().had_no_huge());
+        let landlocked = self.parts.iter().any(|it| raw::is_landlocked(&it.task));
         self.channel.send_part(&Frozen {
             interface: INTERFACE,
             node: self.process.node().into(),
             stopped: signal::stop_pending().into(),
             no_huge: no_huge.into(),
+            landlocked: landlocked.into(),
         })?;
         let is_alone_at_home = self.deputy.is_none() && self.parts.len() == 1;
         loop {

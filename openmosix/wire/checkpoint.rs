@@ -12,7 +12,7 @@ use super::codec::{
 };
 
 /// The version of the frames on `/proc/PID/image`, including those of [`super::image`].
-pub(crate) const INTERFACE: u32 = 1;
+pub(crate) const INTERFACE: u32 = 2;
 /// The maximum number of signals in one queue.
 pub(crate) const MAX_QUEUED: usize = 4096;
 /// The bytes of a `siginfo_t` that the kernel stores.
@@ -94,6 +94,8 @@ message! {
         stopped: u32,
         /// 1 if the process has disabled huge pages, otherwise 0.
         no_huge: u32,
+        /// 1 if a Landlock domain restricts any thread, otherwise 0.
+        landlocked: u32,
     }
 
     /// Requests the state of the process other than its memory.

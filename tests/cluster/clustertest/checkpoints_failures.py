@@ -5,7 +5,7 @@ import contextlib
 import signal
 
 from . import patience
-from .failed import expect
+from .failed import Skip, expect
 from .faults import FAULT, points
 from .kit import THERE
 from .scenario import seed, single
@@ -19,6 +19,23 @@ LARGE = """exec python3 -c '
 import sys
 data = b"x" * (24 << 20)
 for line in sys.stdin: print("intact", data.count(b"x") >> 20, flush=True)'
+"""
+
+# Denies one of its threads the creation of files with Landlock, and tries that before and after the gate.
+LANDLOCKED = """
+import ctypes, os, struct, threading, time
+libc = ctypes.CDLL(None)
+def create():
+    print("denied" if libc.creat(b"new", 0o600) < 0 else "allowed", flush=True)
+def work():
+    ruleset = libc.syscall(444, struct.pack("Q", 256), 8, 0)
+    assert libc.prctl(38, 1, 0, 0, 0) == 0 and libc.syscall(446, ruleset, 0) == 0
+    os.close(ruleset)
+    create()
+    while not os.path.exists("go"):
+        time.sleep(0.2)
+    create()
+threading.Thread(target=work).start()
 """
 
 # Python code that acquires a resource, and the words with which a save refuses it.
@@ -77,12 +94,30 @@ def damaged(cluster):
                                   ("echo text >bad", "not an openMosix checkpoint"),
                                   (f"{EDIT} bad flip-memory", "altered"), (f"{EDIT} bad flip-manifest", "hash"),
                                   (f"{EDIT} bad processor", "processor.*avx9"),
+                                  (f"{EDIT} bad label", 'lose its security label "jail'),
                                   (f"{EDIT} bad feature", "newer openMosix")):
                 work.refuses(f"cp job.ckpt bad; {change}; mosrestore bad", REFUSED, words)
             work.refuses("printf 'one\\nTWO\\n' >in; mosrestore job.ckpt", REFUSED, "input file .*/in has changed")
             expect("obstacles", [True], [it["can_force"] for it in work.describe()["obstacles"]])
         work.run("mosrestore -f job.ckpt")
         expect("output, and the part that was kept", "one\nTWO\ntwo\n", work.output("cat out job.ckpt.out.1"))
+
+
+def sandbox(cluster):
+    """A job restarts without its Landlock sandbox only with --force."""
+    home = cluster[1]
+    if home.run(["perl", "-e", "exit(syscall(444, 0, 0, 1) < 0)"])["status"]:
+        raise Skip("this kernel has no Landlock; scripts/test hardened has it")
+    for node in (None, "2"):
+        with workspace(home) as work:
+            work.write("job.py", LANDLOCKED)
+            with work.start("exec python3 job.py >out") as job:
+                work.until("out", "denied")
+                if node:
+                    job.move(node)
+                work.save(job.pid)
+            work.refuses("touch go; mosrestore job.ckpt", REFUSED, r"\(python3\) would lose its Landlock sandbox.*-f")
+            expect("output", "denied\nallowed\n", work.output("mosrestore --force job.ckpt; cat out"))
 
 
 def rights(cluster):
@@ -327,6 +362,7 @@ def register():
     """Register the scenarios."""
     single("checkpoint/unsavable", unsavable, slow=True)
     single("checkpoint/damaged", damaged)
+    single("checkpoint/sandbox", sandbox)
     single("checkpoint/rights", rights)
     single("checkpoint/full-disk", full_disk, slow=True)
     single("checkpoint/interrupted", interrupted, slow=True, debug=True)

@@ -41,6 +41,8 @@ def main(path, edit, *args):
         manifest["processor"]["present"].append("avx9")
     elif edit == "any-processor":
         manifest["processor"] = {"present": [], "absent": []}
+    elif edit == "label":
+        manifest["processes"][0]["settings"]["security_labels"] = ["jail (enforce)"]
     elif edit == "feature":
         manifest["requires"].append("future")
     elif edit == "rename":

@@ -21,16 +21,18 @@ pub use validate::{MAX_PROCESSES, MAX_THREADS};
 
 /// The feature of a checkpoint in which a process has [`Process::guards`].
 pub(crate) const GUARD_REGIONS: &str = "guard_regions";
+/// The feature of a checkpoint in which a process has a Landlock domain or a security label.
+pub(crate) const CONFINEMENT: &str = "confinement";
 
 /// Returns the first of the required features that this release does not know.
 pub(crate) fn unknown_feature(requires: &[String]) -> Option<&String> {
-    requires.iter().find(|feature| *feature != GUARD_REGIONS)
+    requires.iter().find(|feature| ![GUARD_REGIONS, CONFINEMENT].contains(&feature.as_str()))
 }
 
 /// A saved job.
 #[derive(Serialize, Deserialize, Default, Debug)]
 pub struct Manifest {
-    /// The features that a reader must know. This release knows `guard_regions`.
+    /// The features that a reader must know. This release knows `guard_regions` and `confinement`.
     pub requires: Vec<String>,
     /// The name of the home node.
     pub host: String,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! The files in `/proc/PID` that describe a process. Names in them need not be valid UTF-8.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
@@ -34,6 +35,27 @@ pub(crate) fn link(pid: u32, file: impl std::fmt::Display) -> Result<PathBuf> {
 pub(crate) fn program(pid: u32) -> Option<String> {
     let name = link(pid, "exe").ok()?.file_name()?.to_string_lossy().into_owned();
     Some(name.trim_end_matches(" (deleted)").into())
+}
+
+/// Returns the labels under which a security module confines the threads of a process.
+pub(crate) fn security_labels(pid: u32) -> Result<BTreeSet<String>> {
+    let mut labels = BTreeSet::new();
+    for thread in numbered(path(pid, "task"))? {
+        let path = path(pid, format_args!("task/{thread}/attr/current"));
+        let bytes = match fs::read(&path) {
+            // The kernel has no security module with labels.
+            Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOENT)) => {
+                continue;
+            }
+            result => result.about(path.display())?,
+        };
+        let text = String::from_utf8_lossy(&bytes);
+        let label = text.trim_end_matches(['\n', '\0']);
+        if label != "unconfined" && !label.ends_with(" (unconfined)") {
+            labels.insert(label.to_string());
+        }
+    }
+    Ok(labels)
 }
 
 /// Returns the entries of a directory whose names are numbers, in ascending order.

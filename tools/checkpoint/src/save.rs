@@ -22,7 +22,7 @@ use serde::Serialize;
 use crate::error::{Context, Error, Result, refuse};
 use crate::holders::{self, Holders};
 use crate::image::{Arg, KeepAlive, call, word_at};
-use crate::manifest::{Clocks, GUARD_REGIONS, Manifest, Processor};
+use crate::manifest::{CONFINEMENT, Clocks, GUARD_REGIONS, Manifest, Processor};
 use crate::store::Writer;
 use crate::{Observer, proc, signals};
 use descriptors::Opens;
@@ -217,8 +217,11 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
     let (files, outputs) = files.copy(attempt, writer)?;
     let system = rustix::system::uname();
     let has_guards = processes.iter().any(|process| !process.guards.is_empty());
+    let mut settings = processes.iter().map(|process| &process.settings);
+    let is_confined = settings.any(|it| it.is_landlocked || !it.security_labels.is_empty());
+    let features = [has_guards.then_some(GUARD_REGIONS), is_confined.then_some(CONFINEMENT)];
     let manifest = Manifest {
-        requires: has_guards.then(|| GUARD_REGIONS.into()).into_iter().collect(),
+        requires: features.into_iter().flatten().map(String::from).collect(),
         host: system.nodename().to_string_lossy().into(),
         kernel: system.release().to_string_lossy().into(),
         clocks,

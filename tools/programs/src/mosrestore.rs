@@ -43,7 +43,7 @@ pub struct Mosrestore {
           value_parser = OsStringValueParser::new().try_map(substitute))]
     open: Vec<(u32, PathBuf)>,
 
-    /// Restart although files have changed or are in use, or the job was stopped in another vDSO
+    /// Restart despite changed or busy files, the loss of a sandbox, or a stop in another vDSO
     #[arg(short, long)]
     force: bool,
 

@@ -469,6 +469,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             node: 2,
             stopped: 3,
             no_huge: 4,
+            landlocked: 5,
         }),
         Kind::HeadRequest => encode(&HeadRequest {}),
         Kind::SharedSignals => encode(&SharedSignals {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Saved processes and threads. Numbers have the meaning that they have in the x86-64 Linux ABI.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -261,6 +261,12 @@ pub struct Settings {
     pub membarrier: u64,
     /// `/proc/PID/oom_score_adj`.
     pub oom_score_adj: i32,
+    /// Whether a Landlock domain restricted any thread. A restart cannot restore the domain.
+    #[serde(default)]
+    pub is_landlocked: bool,
+    /// The AppArmor profiles or SELinux contexts of its threads. A restart cannot restore them.
+    #[serde(default)]
+    pub security_labels: BTreeSet<String>,
 }
 
 /// A thread.

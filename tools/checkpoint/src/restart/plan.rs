@@ -91,6 +91,7 @@ pub(super) fn make(checkpoint: &Checkpoint, options: &Options) -> Result<(Plan, 
         planner.add(error, false);
     }
     planner.check_vdso()?;
+    planner.check_confinement()?;
     planner.check_directories();
     for (index, file) in manifest.files.iter().enumerate() {
         let path = planner.plan.files[index].0.clone();
@@ -165,6 +166,20 @@ impl Planner<'_> {
                     ),
                     true,
                 );
+            }
+        }
+        Ok(())
+    }
+
+    /// A restarted process is confined like the caller, not as it was at the save.
+    fn check_confinement(&mut self) -> Result<()> {
+        let own_labels = proc::security_labels(std::process::id())?;
+        for process in &self.checkpoint.manifest.processes {
+            if process.settings.is_landlocked {
+                self.add(format_args!("{process} would lose its Landlock sandbox"), true);
+            }
+            for label in process.settings.security_labels.difference(&own_labels) {
+                self.add(format_args!("{process} would lose its security label {label:?}"), true);
             }
         }
         Ok(())

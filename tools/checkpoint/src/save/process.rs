@@ -117,6 +117,8 @@ fn settings(Member { image, status, frozen, .. }: &Member) -> Result<Settings> {
             Some(&proc::text(image.pid, "oom_score_adj")?),
             "oom_score_adj",
         )?,
+        is_landlocked: frozen.landlocked != 0,
+        security_labels: proc::security_labels(image.pid)?,
     })
 }
 
