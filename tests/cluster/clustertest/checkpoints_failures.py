@@ -104,7 +104,7 @@ def damaged(cluster):
 
 
 def sandbox(cluster):
-    """A job restarts without its Landlock sandbox only with --force."""
+    """A job restarts without its Landlock sandbox only with --force, and mosrun -A warns of that."""
     home = cluster[1]
     if home.run(["perl", "-e", "exit(syscall(444, 0, 0, 1) < 0)"])["status"]:
         raise Skip("this kernel has no Landlock; scripts/test hardened has it")
@@ -118,6 +118,11 @@ def sandbox(cluster):
                 work.save(job.pid)
             work.refuses("touch go; mosrestore job.ckpt", REFUSED, r"\(python3\) would lose its Landlock sandbox.*-f")
             expect("output", "denied\nallowed\n", work.output("mosrestore --force job.ckpt; cat out"))
+    for policy in ("auto", "always"):
+        with workspace(home) as work:
+            work.write("job.py", LANDLOCKED)
+            with work.start(f"exec mosrun -A 0.05 -C job.ckpt --lost {policy} python3 job.py >out 2>err"):
+                work.until("err", "will not be restarted.*sandbox.*mosrestore -f")
 
 
 def rights(cluster):

@@ -13,6 +13,7 @@ mod thread;
 mod tree;
 
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -61,6 +62,8 @@ pub struct Saved {
     pub total_us: u64,
     /// Whether a standard stream is a pipe or a socket to a process outside the job.
     pub has_outside_stream: bool,
+    /// Whether a restart by the saving process would lose a sandbox or a security label.
+    pub has_sandbox: bool,
 }
 
 /// A request to save a job.
@@ -166,6 +169,9 @@ fn attempt(
         Attempt { request, observer, job: &job, outsiders: OnceCell::new(), done: 0, total: 0 };
     let (manifest, outputs) = copy(&mut attempt, &mut writer)?;
     manifest.validate()?;
+    let own_labels = proc::security_labels(std::process::id())?;
+    let has_sandbox =
+        manifest.processes.iter().any(|it| it.settings.is_confined_beyond(&own_labels));
     for member in &job.members {
         member.image.check_frozen().about(&member.name)?;
     }
@@ -189,6 +195,7 @@ fn attempt(
         freeze_us: frozen.as_micros() as u64,
         total_us: 0,
         has_outside_stream: manifest.has_outside_stream(),
+        has_sandbox,
     })
 }
 
@@ -218,7 +225,7 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
     let system = rustix::system::uname();
     let has_guards = processes.iter().any(|process| !process.guards.is_empty());
     let mut settings = processes.iter().map(|process| &process.settings);
-    let is_confined = settings.any(|it| it.is_landlocked || !it.security_labels.is_empty());
+    let is_confined = settings.any(|it| it.is_confined_beyond(&BTreeSet::new()));
     let features = [has_guards.then_some(GUARD_REGIONS), is_confined.then_some(CONFINEMENT)];
     let manifest = Manifest {
         requires: features.into_iter().flatten().map(String::from).collect(),

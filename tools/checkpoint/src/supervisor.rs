@@ -248,12 +248,15 @@ impl Supervisor<'_> {
         };
         let protection = match self.options.on_loss {
             OnLoss::Never => Err("--lost never is in effect"),
+            _ if saved.has_sandbox => Err(
+                "it has a sandbox, which a restart cannot restore; mosrestore -f continues without it",
+            ),
             OnLoss::Auto if saved.has_outside_stream => {
                 Err("it has a pipe or a socket to the outside, and --lost always is not in effect")
             }
             _ => Ok(()),
         };
-        if let (Err(reason), OnLoss::Auto, true) =
+        if let (Err(reason), OnLoss::Auto | OnLoss::Always, true) =
             (protection, self.options.on_loss, protection != self.protection)
         {
             self.observer

@@ -269,6 +269,13 @@ pub struct Settings {
     pub security_labels: BTreeSet<String>,
 }
 
+impl Settings {
+    /// Returns whether the process has any confinement other than the security labels `inherited`.
+    pub(crate) fn is_confined_beyond(&self, inherited: &BTreeSet<String>) -> bool {
+        self.is_landlocked || !self.security_labels.is_subset(inherited)
+    }
+}
+
 /// A thread.
 #[derive(Serialize, Deserialize, Default, Debug)]
 pub struct Thread {
