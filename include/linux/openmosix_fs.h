@@ -98,8 +98,13 @@ unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, u
 
 #else /* !CONFIG_OPENMOSIX_MFS */
 
+#ifdef CONFIG_OPENMOSIX
 /* A file that is open for writing has no non-blocking lease, so writes need no hook. */
 #define openmosix_recall_leases(inode, write)	({ if (write) openmosix_break_leases(inode); 0; })
+#else
+/* Even an empty "if" in this expression changes the object code of do_dentry_open(). */
+#define openmosix_recall_leases(inode, write)	({ 0; })
+#endif
 #define openmosix_try_recall(inode, will_retry)	openmosix_recall_leases(inode, true)
 #define openmosix_recall_victim(inode, di)	openmosix_recall_leases(inode, true)
 #define openmosix_inode_lock(inode) do {					\
