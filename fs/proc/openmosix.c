@@ -219,7 +219,9 @@ static int image_open(struct inode *inode, struct file *file)
 
 static ssize_t image_read(struct kiocb *iocb, struct iov_iter *to)
 {
-	return openmosix_image_read(iocb->ki_filp->private_data, to);
+	struct file *file = iocb->ki_filp;
+
+	return openmosix_image_read(file->private_data, to, !(file->f_flags & O_NONBLOCK));
 }
 
 static ssize_t image_write(struct kiocb *iocb, struct iov_iter *from)

@@ -85,7 +85,7 @@ void *openmosix_image_open(struct task_struct *task, struct mm_struct *mm);
 bool openmosix_divert_kill(u32 sig, struct task_struct *task);
 
 /* openmosix/sys/image_file.rs */
-ssize_t openmosix_image_read(void *image, struct iov_iter *to);
+ssize_t openmosix_image_read(void *image, struct iov_iter *to, bool may_wait);
 ssize_t openmosix_image_write(void *image, struct iov_iter *from);
 void openmosix_image_release(void *image);
 

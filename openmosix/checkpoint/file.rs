@@ -44,7 +44,7 @@ use kernel::{
     task::Task, //
 };
 
-/// Milliseconds after which a read fails with `EAGAIN`.
+/// Milliseconds after which a blocking read fails with `EAGAIN`.
 const READ_MS: u32 = 100;
 
 /// See the module documentation.
@@ -83,10 +83,10 @@ impl ImageFile {
 }
 
 impl FrameIo for ImageFile {
-    fn read(&self, to: &mut IovIterDest<'_>) -> Result<usize> {
+    fn read(&self, to: &mut IovIterDest<'_>, may_wait: bool) -> Result<usize> {
         let channel = &self.request.channel;
         let _ = channel.keep_alive();
-        let frame = match channel.read(Deadline::ms(READ_MS)) {
+        let frame = match channel.read(Deadline::ms(if may_wait { READ_MS } else { 0 })) {
             Err(error) if error == ETIMEDOUT => {
                 self.check_process();
                 self.process.remind_of_freeze();

@@ -16,8 +16,8 @@ use kernel::{
 
 /// The state of an open file. Several tasks may use it at once, and all may sleep.
 pub(crate) trait FrameIo: Send + Sync + 'static {
-    /// Copies one frame to the caller, and returns its size.
-    fn read(&self, to: &mut IovIterDest<'_>) -> Result<usize>;
+    /// Copies one frame to the caller, and returns its size. Waits for one only if `may_wait`.
+    fn read(&self, to: &mut IovIterDest<'_>, may_wait: bool) -> Result<usize>;
 
     /// Takes one frame from the caller, and returns its size.
     fn write(&self, from: &mut IovIterSource<'_>) -> Result<usize>;
@@ -49,9 +49,10 @@ fn to_size(result: Result<usize>) -> isize {
 unsafe extern "C" fn openmosix_image_read(
     image: *mut c_void,
     to: *mut bindings::iov_iter,
+    may_wait: bool,
 ) -> isize {
     // SAFETY: By the safety requirements.
-    to_size(unsafe { (*image.cast::<OpenImage>()).read(IovIterDest::from_raw(to)) })
+    to_size(unsafe { (*image.cast::<OpenImage>()).read(IovIterDest::from_raw(to), may_wait) })
 }
 
 /// C: `openmosix_image_write()`.

@@ -38,6 +38,27 @@ def work():
 threading.Thread(target=work).start()
 """
 
+# Polls the image of a child. The timer would restart a read that waits, so that it never returned.
+NONBLOCKING = """
+import os, signal, struct, subprocess
+HEADER, FREEZE, FROZEN = struct.Struct("<IH18x"), 0x90, 0x91
+child = subprocess.Popen(["cat"], stdin=subprocess.PIPE)
+image = os.open(f"/proc/{child.pid}/image", os.O_RDWR | os.O_NONBLOCK)
+def poll():
+    try:
+        return {FROZEN: "Frozen"}[HEADER.unpack_from(os.read(image, 4096))[1]]
+    except BlockingIOError:
+        return "EAGAIN"
+signal.signal(signal.SIGALRM, lambda *_: None)
+signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
+print(poll())
+signal.setitimer(signal.ITIMER_REAL, 0)
+os.write(image, HEADER.pack(0, FREEZE))
+while (result := poll()) == "EAGAIN":
+    pass
+print(result)
+"""
+
 # Python code that acquires a resource, and the words with which a save refuses it.
 UNSAVABLE = {
     "allow = ctypes.c_ulong(0x7fff0000_00000006)\nlibc.prctl(38, 1, 0, 0, 0)\n"
@@ -363,12 +384,20 @@ def fuzz(cluster):
         work.run(f"python3 {THERE}/image_fuzz.py {seed()} 300", seconds=600)
 
 
+def nonblocking(cluster):
+    """A read of /proc/PID/image with O_NONBLOCK does not wait, and still gets the frames."""
+    with workspace(cluster[1]) as work:
+        work.write("reader.py", NONBLOCKING)
+        expect("results", "EAGAIN\nFrozen\n", work.output("python3 reader.py", 60))
+
+
 def register():
     """Register the scenarios."""
     single("checkpoint/unsavable", unsavable, slow=True)
     single("checkpoint/damaged", damaged)
     single("checkpoint/sandbox", sandbox)
     single("checkpoint/rights", rights)
+    single("checkpoint/nonblocking", nonblocking, debug=True)
     single("checkpoint/full-disk", full_disk, slow=True)
     single("checkpoint/interrupted", interrupted, slow=True, debug=True)
     single("checkpoint/silent-tool", silent_tool, slow=True, idle=True)
