@@ -34,7 +34,7 @@ const MAX_RESTARTS: u32 = 3;
 pub enum OnLoss {
     /// Those without a pipe or a socket to the outside, which a restart cannot rewind.
     Auto,
-    /// All.
+    /// Also those with such a stream. A job with a sandbox is never restarted.
     Always,
     /// None.
     Never,

@@ -140,6 +140,12 @@ impl Migrate {
                 "the job has a pipe or socket to the outside; mosrestore replaces it with its own stream",
             );
         }
+        if saved.has_sandbox && std::io::stderr().is_terminal() {
+            say(
+                "migrate",
+                "the job has a sandbox; it restarts only without it, with mosrestore -f",
+            );
+        }
         self.json.print("checkpoint", &saved, || format!("{}\n", saved.file))
     }
 
