@@ -226,7 +226,9 @@ static ssize_t image_read(struct kiocb *iocb, struct iov_iter *to)
 
 static ssize_t image_write(struct kiocb *iocb, struct iov_iter *from)
 {
-	return openmosix_image_write(iocb->ki_filp->private_data, from);
+	struct file *file = iocb->ki_filp;
+
+	return openmosix_image_write(file->private_data, from, !(file->f_flags & O_NONBLOCK));
 }
 
 static int image_release(struct inode *inode, struct file *file)

@@ -86,7 +86,7 @@ bool openmosix_divert_kill(u32 sig, struct task_struct *task);
 
 /* openmosix/sys/image_file.rs */
 ssize_t openmosix_image_read(void *image, struct iov_iter *to, bool may_wait);
-ssize_t openmosix_image_write(void *image, struct iov_iter *from);
+ssize_t openmosix_image_write(void *image, struct iov_iter *from, bool may_wait);
 void openmosix_image_release(void *image);
 
 #endif /* _LINUX_OPENMOSIX_CHECKPOINT_H */

@@ -22,7 +22,8 @@ use crate::{
             PAGE, //
         },
         pages::NewPages,
-        task, //
+        task,
+        wait::Wait, //
     },
     wire::{
         pages::HEAD,
@@ -83,14 +84,15 @@ impl ImageFile {
 }
 
 impl FrameIo for ImageFile {
-    fn read(&self, to: &mut IovIterDest<'_>, may_wait: bool) -> Result<usize> {
+    fn read(&self, to: &mut IovIterDest<'_>, wait: Wait) -> Result<usize> {
         let channel = &self.request.channel;
         let _ = channel.keep_alive();
-        let frame = match channel.read(Deadline::ms(if may_wait { READ_MS } else { 0 })) {
-            Err(error) if error == ETIMEDOUT => {
+        let frame = match channel.read(wait, Deadline::ms(READ_MS)) {
+            // Frequent signals can keep the deadline from ever passing.
+            Err(error) if [ETIMEDOUT, EAGAIN, ERESTARTSYS].contains(&error) => {
                 self.check_process();
                 self.process.remind_of_freeze();
-                return Err(EAGAIN);
+                return Err(if error == ETIMEDOUT { EAGAIN } else { error });
             }
             frame => frame?,
         };
@@ -116,7 +118,7 @@ impl FrameIo for ImageFile {
         Ok(Header::SIZE + len)
     }
 
-    fn write(&self, from: &mut IovIterSource<'_>) -> Result<usize> {
+    fn write(&self, from: &mut IovIterSource<'_>, wait: Wait) -> Result<usize> {
         let (len, channel) = (from.len(), &self.request.channel);
         channel.keep_alive()?;
         let frame = copy_frame(from)?;
@@ -131,7 +133,7 @@ impl FrameIo for ImageFile {
                     return Err(EBUSY);
                 }
             }
-            _ if self.process.has_freeze(&self.request) => channel.write(frame)?,
+            _ if self.process.has_freeze(&self.request) => channel.write(wait, frame)?,
             _ => return Err(channel.keep_alive().err().unwrap_or(EINVAL)),
         }
         Ok(len)

@@ -157,19 +157,17 @@ impl Channel {
     }
 
     /// Passes a frame from the tool to the process. Fails with `EPIPE` if the channel has ended.
-    pub(crate) fn write(&self, frame: Frame) -> Result {
+    pub(crate) fn write(&self, wait: Wait, frame: Frame) -> Result {
         let mut frame = Some(frame);
-        self.exchange(Wait::Interruptible, Deadline::NEVER, |state| {
-            match state.end {
-                Some(_) => Some(Err(EPIPE)),
-                None => fill(&mut state.to_process, &mut frame),
-            }
+        self.exchange(wait, Deadline::NEVER, |state| match state.end {
+            Some(_) => Some(Err(EPIPE)),
+            None => fill(&mut state.to_process, &mut frame),
         })?
     }
 
     /// Takes the next frame for the tool. After the end of the channel that is a `Failure`.
-    pub(crate) fn read(&self, deadline: Deadline) -> Result<OutgoingFrame> {
-        let next = self.exchange(Wait::Interruptible, deadline, |state| {
+    pub(crate) fn read(&self, wait: Wait, deadline: Deadline) -> Result<OutgoingFrame> {
+        let next = self.exchange(wait, deadline, |state| {
             state.to_tool.take().map(Ok).or(state.end.map(Err))
         })?;
         next.or_else(|(error, reason)| {

@@ -5,6 +5,7 @@
 //! C header:
 //! [`include/linux/openmosix_checkpoint.h`](srctree/include/linux/openmosix_checkpoint.h)
 
+use super::wait::Wait;
 use kernel::{
     bindings,
     iov::{
@@ -16,11 +17,11 @@ use kernel::{
 
 /// The state of an open file. Several tasks may use it at once, and all may sleep.
 pub(crate) trait FrameIo: Send + Sync + 'static {
-    /// Copies one frame to the caller, and returns its size. Waits for one only if `may_wait`.
-    fn read(&self, to: &mut IovIterDest<'_>, may_wait: bool) -> Result<usize>;
+    /// Copies one frame to the caller, and returns its size.
+    fn read(&self, to: &mut IovIterDest<'_>, wait: Wait) -> Result<usize>;
 
     /// Takes one frame from the caller, and returns its size.
-    fn write(&self, from: &mut IovIterSource<'_>) -> Result<usize>;
+    fn write(&self, from: &mut IovIterSource<'_>, wait: Wait) -> Result<usize>;
 }
 
 /// The target of a file's `private_data`.
@@ -33,6 +34,13 @@ pub(crate) fn into_private_data(opened: Result<impl FrameIo>) -> *mut c_void {
         Ok(KBox::new(file, GFP_KERNEL_ACCOUNT)?)
     });
     boxed.map_or_else(Error::to_ptr, |file| KBox::into_raw(file).cast())
+}
+
+fn to_wait(may_wait: bool) -> Wait {
+    match may_wait {
+        true => Wait::Interruptible,
+        false => Wait::Poll,
+    }
 }
 
 fn to_size(result: Result<usize>) -> isize {
@@ -52,7 +60,9 @@ unsafe extern "C" fn openmosix_image_read(
     may_wait: bool,
 ) -> isize {
     // SAFETY: By the safety requirements.
-    to_size(unsafe { (*image.cast::<OpenImage>()).read(IovIterDest::from_raw(to), may_wait) })
+    to_size(unsafe {
+        (*image.cast::<OpenImage>()).read(IovIterDest::from_raw(to), to_wait(may_wait))
+    })
 }
 
 /// C: `openmosix_image_write()`.
@@ -65,9 +75,12 @@ unsafe extern "C" fn openmosix_image_read(
 unsafe extern "C" fn openmosix_image_write(
     image: *mut c_void,
     from: *mut bindings::iov_iter,
+    may_wait: bool,
 ) -> isize {
     // SAFETY: By the safety requirements.
-    to_size(unsafe { (*image.cast::<OpenImage>()).write(IovIterSource::from_raw(from)) })
+    to_size(unsafe {
+        (*image.cast::<OpenImage>()).write(IovIterSource::from_raw(from), to_wait(may_wait))
+    })
 }
 
 /// C: `openmosix_image_release()`.

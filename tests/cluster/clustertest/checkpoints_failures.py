@@ -38,25 +38,35 @@ def work():
 threading.Thread(target=work).start()
 """
 
-# Polls the image of a child. The timer would restart a read that waits, so that it never returned.
+# Uses the image of a child under a timer, whose signals interrupt every call that waits.
 NONBLOCKING = """
-import os, signal, struct, subprocess
-HEADER, FREEZE, FROZEN = struct.Struct("<IH18x"), 0x90, 0x91
+import ctypes, errno, os, signal, struct, subprocess
+HEADER, FREEZE, HEAD_REQUEST = struct.Struct("<IH18x"), 0x90, 0x92
+libc, buffer = ctypes.CDLL(None, use_errno=True), ctypes.create_string_buffer(4096)
+def read(image):
+    if libc.read(image, buffer, len(buffer)) < 0:
+        return errno.errorcode[ctypes.get_errno()]
+    return {0x91: "Frozen", 0x9B: "Failure"}[HEADER.unpack_from(buffer)[1]]
+def read_past(image, *ignored):
+    while (result := read(image)) in ignored:
+        pass
+    return result
 child = subprocess.Popen(["cat"], stdin=subprocess.PIPE)
-image = os.open(f"/proc/{child.pid}/image", os.O_RDWR | os.O_NONBLOCK)
-def poll():
-    try:
-        return {FROZEN: "Frozen"}[HEADER.unpack_from(os.read(image, 4096))[1]]
-    except BlockingIOError:
-        return "EAGAIN"
+polled, blocking = (os.open(f"/proc/{child.pid}/image", os.O_RDWR | flag) for flag in (os.O_NONBLOCK, 0))
 signal.signal(signal.SIGALRM, lambda *_: None)
-signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
-print(poll())
+signal.setitimer(signal.ITIMER_REAL, 0.005, 0.005)
+print(*{read(polled) for _ in range(20000)})
+os.write(polled, HEADER.pack(0, FREEZE))
+print(read_past(polled, "EAGAIN"))
+try:
+    while True:
+        os.write(polled, HEADER.pack(0, HEAD_REQUEST))
+except BlockingIOError:
+    print("full")
+child.kill()
+child.wait()
+print(read_past(blocking, "EAGAIN", "EINTR"))
 signal.setitimer(signal.ITIMER_REAL, 0)
-os.write(image, HEADER.pack(0, FREEZE))
-while (result := poll()) == "EAGAIN":
-    pass
-print(result)
 """
 
 # Python code that acquires a resource, and the words with which a save refuses it.
@@ -385,10 +395,10 @@ def fuzz(cluster):
 
 
 def nonblocking(cluster):
-    """A read of /proc/PID/image with O_NONBLOCK does not wait, and still gets the frames."""
+    """/proc/PID/image honors O_NONBLOCK, and reports an exit to a reader that is always interrupted."""
     with workspace(cluster[1]) as work:
         work.write("reader.py", NONBLOCKING)
-        expect("results", "EAGAIN\nFrozen\n", work.output("python3 reader.py", 60))
+        expect("results", "EAGAIN\nFrozen\nfull\nFailure\n", work.output("python3 reader.py"))
 
 
 def register():
