@@ -249,7 +249,7 @@ impl Supervisor<'_> {
         let protection = match self.options.on_loss {
             OnLoss::Never => Err("--lost never is in effect"),
             _ if saved.has_sandbox => Err(
-                "it has a sandbox, which a restart cannot restore; mosrestore -f continues without it",
+                "a restart cannot restore its sandbox; mosrestore -f restarts the job unconfined",
             ),
             OnLoss::Auto if saved.has_outside_stream => {
                 Err("it has a pipe or a socket to the outside, and --lost always is not in effect")

@@ -143,7 +143,7 @@ impl Migrate {
         if saved.has_sandbox && std::io::stderr().is_terminal() {
             say(
                 "migrate",
-                "the job has a sandbox; it restarts only without it, with mosrestore -f",
+                "a restart cannot restore the job's sandbox; mosrestore -f restarts the job unconfined",
             );
         }
         self.json.print("checkpoint", &saved, || format!("{}\n", saved.file))
