@@ -15,7 +15,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 import tree  # pylint: disable=wrong-import-position
 
-BUDGET = 150  # added lines in files of stock
+BUDGET = 220  # added lines in files of stock
 LONGEST = 600  # lines of a source file; a longer one says "LONG FILE: why" near its top
 
 # Modules of openmosix/ from the bottom up: each may use only those above it here.
