@@ -2,6 +2,8 @@
 
 //! The entry points that C calls. Each converts its arguments and calls into safe code.
 //!
+//! LONG FILE: no other file above `sys` may contain the unsafe code of an entry point.
+//!
 //! C headers: [`include/linux/openmosix.h`](srctree/include/linux/openmosix.h),
 //! [`include/linux/openmosix_mm.h`](srctree/include/linux/openmosix_mm.h) and
 //! [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h). The headers and
@@ -35,6 +37,10 @@ use crate::{
     },
     placement,
     procfs::pid,
+    recorder::{
+        self,
+        file::RecorderFile, //
+    },
     sys::{
         self,
         cpu::Regs,
@@ -574,6 +580,32 @@ pub(crate) unsafe extern "C" fn openmosix_image_open(
     let mm = unsafe { AddressSpace::from_raw(NonNull::new_unchecked(mm)) };
     // SAFETY: By the safety requirements.
     sys::image_file::into_private_data(ImageFile::open(unsafe { &*task.cast() }, &mm))
+}
+
+/// C: `openmosix_changes_open()`. Opening `/proc/PID/changes`; may sleep.
+///
+/// # Safety
+///
+/// `task` is alive.
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_changes_open(
+    task: *mut bindings::task_struct,
+) -> *mut c_void {
+    // SAFETY: By the safety requirements.
+    sys::image_file::into_private_data(RecorderFile::open(unsafe { &*task.cast() }))
+}
+
+/// C: `openmosix_report_change()`. In the hooks of `<linux/openmosix_changes.h>`; may sleep.
+///
+/// # Safety
+///
+/// `change` satisfies the invariants of [`sys::recorder::FileChange`].
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_report_change(
+    change: *const bindings::openmosix_change,
+) -> bool {
+    // SAFETY: By the safety requirements.
+    recorder::report(unsafe { &*change.cast() })
 }
 
 /// C: `openmosix_divert_kill()`. In `kill()`; does not sleep.

@@ -11,6 +11,7 @@
 //! quiesce_test quiesces processes repeatedly, for tests
 //! migrate      the transaction that migrates a process
 //! checkpoint   /proc/PID/image, through which tools save and restart processes
+//! recorder     /proc/PID/changes, through which tools record the changes of saved jobs to files
 //! guest        the remote side of a migrated process
 //! deputy       the home side of a migrated process
 //! omfs         the client and server of the cluster file system
@@ -62,6 +63,7 @@ mod process;
 mod procfs;
 #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
 mod quiesce_test;
+mod recorder;
 mod retry;
 mod sys;
 mod syscall;
@@ -126,6 +128,7 @@ fn start() -> Result {
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     omfs::start(hooks::current_node)?;
     process::subscription::start()?;
+    recorder::start()?;
     procfs::start()?;
     checkpoint::load::start(hooks::attach_process);
     Ok(())

@@ -41,6 +41,7 @@ pub(crate) mod journal;
 pub(crate) mod life;
 pub(crate) mod pages;
 pub(crate) mod prepare;
+pub(crate) mod recorder;
 pub(crate) mod resume;
 pub(crate) mod seccomp;
 

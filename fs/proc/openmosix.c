@@ -244,6 +244,25 @@ const struct file_operations openmosix_image_fops = {
 	.release = image_release,
 };
 
+/* The file gives no access to its process, which only stands in for the recorded job. */
+static int changes_open(struct inode *inode, struct file *file)
+{
+	struct task_struct *task __free(put_task) = get_live_thread(inode);
+	void *recorder = task ? openmosix_changes_open(task) : ERR_PTR(-ESRCH);
+
+	if (IS_ERR(recorder))
+		return PTR_ERR(recorder);
+	file->private_data = recorder;
+	return stream_open(inode, file);
+}
+
+const struct file_operations openmosix_changes_fops = {
+	.open = changes_open,
+	.read_iter = image_read,
+	.write_iter = image_write,
+	.release = image_release,
+};
+
 OPENMOSIX_FILE(where, OPENMOSIX_FILE_WHERE);
 OPENMOSIX_FILE(cantmove, OPENMOSIX_FILE_CANTMOVE);
 OPENMOSIX_FILE(nmigs, OPENMOSIX_FILE_NMIGS);

@@ -15,6 +15,7 @@
 
 #include <linux/fs.h>
 #include <linux/jump_label.h>
+#include <linux/openmosix_recorder.h>
 #include <linux/sched.h>
 
 struct file_operations;
@@ -114,6 +115,7 @@ static __always_inline void openmosix_fork(struct task_struct *child)
 	child->openmosix_asleep = false;
 	child->openmosix_closed_fd = false;
 	child->openmosix_cpus = 0;
+	child->openmosix_recorders = NULL;
 	memset(child->openmosix_data, 0, sizeof(child->openmosix_data));
 	if (static_branch_unlikely(&openmosix_active))
 		__openmosix_fork(child);
@@ -127,7 +129,11 @@ static __always_inline void openmosix_fork(struct task_struct *child)
  */
 static __always_inline void openmosix_forked(struct task_struct *child)
 {
-	if (static_branch_unlikely(&openmosix_active) && current->openmosix)
+	if (!static_branch_unlikely(&openmosix_active))
+		return;
+	if (READ_ONCE(current->openmosix_recorders))
+		openmosix_inherit_recorders(child);
+	if (current->openmosix)
 		__openmosix_forked(child);
 }
 
@@ -161,6 +167,7 @@ static __always_inline long openmosix_exit(struct task_struct *task, long code)
 		return code;
 	task->exit_code = code;
 	__openmosix_exit(task);
+	openmosix_leave_recorders();
 	return task->exit_code;
 }
 
@@ -276,6 +283,7 @@ static __always_inline unsigned int openmosix_cpu(const struct task_struct *task
 }
 
 extern const struct file_operations openmosix_image_fops;
+extern const struct file_operations openmosix_changes_fops;
 extern const struct file_operations openmosix_where_fops;
 extern const struct file_operations openmosix_goto_fops;
 extern const struct file_operations openmosix_cantmove_fops;
@@ -379,6 +387,7 @@ static __always_inline int openmosix_mount_flags(const struct vfsmount *mnt)
 #define OPENMOSIX_PROC_PID						\
 	OPENMOSIX_PROC_MFS						\
 	REG("image",	 S_IRUSR|S_IWUSR, openmosix_image_fops),	\
+	REG("changes",	 S_IRUSR|S_IWUSR, openmosix_changes_fops),	\
 	REG("where",	 S_IRUGO,	  openmosix_where_fops),	\
 	REG("goto",	 S_IRUGO|S_IWUSR, openmosix_goto_fops),		\
 	REG("migrate",	 S_IRUGO|S_IWUSR, openmosix_goto_fops),		\

@@ -28,6 +28,7 @@
 #include <linux/openmosix_huge.h>
 #include <linux/openmosix_mm.h>
 #include <linux/openmosix_names.h>
+#include <linux/openmosix_recorder.h>
 #include <linux/openmosix_seccomp.h>
 #include <linux/openmosix_usage.h>
 #include <linux/proc_fs.h>

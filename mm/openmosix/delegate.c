@@ -252,8 +252,11 @@ static void disk_write(struct work_struct *work)
 {
 	struct disk_write *write = container_of(work, struct disk_write, work);
 
+	/* Like a store, this write was checked and reported when the file was mapped. */
+	file_start_write(write->file);
 	scoped_with_creds(write->file->f_cred)
-		write->written = kernel_write(write->file, write->data, write->len, &write->pos);
+		write->written = __kernel_write(write->file, write->data, write->len, &write->pos);
+	file_end_write(write->file);
 }
 
 static int store_disk(struct file *file, pgoff_t index, const void *data)

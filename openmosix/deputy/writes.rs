@@ -27,6 +27,7 @@ use crate::{
     retry,
     sys::{
         descriptors,
+        recorder::is_recorded,
         signal, //
     },
     wire::{
@@ -49,7 +50,7 @@ pub(super) struct PendingWrites(Frame, usize);
 
 /// Returns whether the guest may defer its appends to `fd`.
 pub(super) fn may_defer(fd: u32) -> bool {
-    caching::mode() == CacheMode::Defer && descriptors::may_defer_writes(fd)
+    caching::mode() == CacheMode::Defer && !is_recorded() && descriptors::may_defer_writes(fd)
 }
 
 impl Deputy {

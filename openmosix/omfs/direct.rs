@@ -15,7 +15,8 @@ use crate::{
     },
     sys::{
         machine::now_ms,
-        mfs::direct::RemoteDescriptor, //
+        mfs::direct::RemoteDescriptor,
+        recorder::is_recorded, //
     },
     wire::{
         direct::{
@@ -66,7 +67,10 @@ impl DirectShares {
     }
 
     fn permits(&self, descriptor: &RemoteDescriptor) -> bool {
-        descriptor.info().is_permitted
+        let info = descriptor.info();
+        // The recorders of a saved job see only the writes that this node executes.
+        info.is_permitted
+            && !(info.may_write && is_recorded())
             && now_ms() >= self.backoff_until_ms.load(Relaxed)
             && descriptor.file().state().may_share()
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The file operations of `/proc/PID/image`.
+//! The file operations of `/proc/PID/image` and `/proc/PID/changes`.
 //!
 //! C header:
 //! [`include/linux/openmosix_checkpoint.h`](srctree/include/linux/openmosix_checkpoint.h)

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: GPL-2.0-only */
+/*
+ * The part of openMosix's C interface that serves /proc/PID/changes. The hooks are in
+ * <linux/openmosix_changes.h>.
+ */
+#ifndef _LINUX_OPENMOSIX_RECORDER_H
+#define _LINUX_OPENMOSIX_RECORDER_H
+
+#include <linux/types.h>
+
+struct cred;
+struct iov_iter;
+struct path;
+struct task_struct;
+
+/** enum openmosix_change_kind - the kinds of RecorderEvent in openmosix/wire/recorder.rs */
+enum openmosix_change_kind {
+	OPENMOSIX_CHANGE_CREATE = 1,
+	OPENMOSIX_CHANGE_REPLACE,
+	OPENMOSIX_CHANGE_REMOVE,
+	OPENMOSIX_CHANGE_RENAME,
+	OPENMOSIX_CHANGE_ATTRIBUTES,
+	OPENMOSIX_CHANGE_WRITE,
+	OPENMOSIX_CHANGE_REWRITE,
+	OPENMOSIX_CHANGE_REPEAT,
+	OPENMOSIX_CHANGE_WROTE,
+};
+
+/**
+ * struct openmosix_inode_key - identifies a file, also while its inode is not in memory
+ */
+struct openmosix_inode_key {
+	u64 number;
+	u32 device;
+	u32 generation;
+};
+
+/**
+ * struct openmosix_change - a change that the current task makes
+ * @kind: enum openmosix_change_kind
+ * @name_lens: the lengths of @names
+ * @names: the entries of @paths that change, or NULL
+ * @paths: the file, or one or two directories
+ * @key: identifies the file
+ * @start: the first byte that changes, S64_MAX for an append, or the flags of a rename
+ * @length: the number of bytes
+ * @data: the data of a write that may be a repetition, or NULL
+ */
+struct openmosix_change {
+	u32 kind;
+	u32 name_lens[2];
+	const u8 *names[2];
+	const struct path *paths[2];
+	struct openmosix_inode_key key;
+	u64 start;
+	u64 length;
+	const struct iov_iter *data;
+};
+
+/* kernel/openmosix/changes.c */
+int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key);
+int openmosix_path_to_descriptor(const struct path *path);
+bool openmosix_peek_iter(const struct iov_iter *iter, void *to, size_t len);
+bool openmosix_may_report_to(const struct cred *recorder);
+struct task_struct *openmosix_get_traceable(u32 pid);
+
+/* openmosix/hooks.rs */
+void *openmosix_changes_open(struct task_struct *task);
+bool openmosix_report_change(const struct openmosix_change *change);
+
+/* openmosix/sys/recorder.rs */
+void openmosix_inherit_recorders(struct task_struct *child);
+void openmosix_leave_recorders(void);
+
+#endif /* _LINUX_OPENMOSIX_RECORDER_H */

@@ -1,0 +1,294 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * The slow paths of <linux/openmosix_changes.h>: translate the arguments of the VFS into struct
+ * openmosix_change. The policy is in openmosix/recorder.rs.
+ */
+#include <linux/cred.h>
+#include <linux/falloc.h>
+#include <linux/file.h>
+#include <linux/magic.h>
+#include <linux/mman.h>
+#include <linux/mount.h>
+#include <linux/openmosix_changes.h>
+#include <linux/openmosix_recorder.h>
+#include <linux/ptrace.h>
+#include <linux/uio.h>
+
+/* Whether @path is on a file system that stores files, and is visible to programs. */
+static bool is_stored(const struct path *path)
+{
+	if (path->mnt->mnt_flags & MNT_INTERNAL)
+		return false;
+
+	switch (path->mnt->mnt_sb->s_magic) {
+	case BINFMTFS_MAGIC:
+	case BPF_FS_MAGIC:
+	case CGROUP2_SUPER_MAGIC:
+	case CGROUP_SUPER_MAGIC:
+	case DEBUGFS_MAGIC:
+	case DEVPTS_SUPER_MAGIC:
+	case PROC_SUPER_MAGIC:
+	case SECURITYFS_MAGIC:
+	case SELINUX_MAGIC:
+	case SYSFS_MAGIC:
+	case TRACEFS_MAGIC:
+		return false;
+	default:
+		return true;
+	}
+}
+
+static struct openmosix_inode_key key_of(const struct inode *inode)
+{
+	return (struct openmosix_inode_key){
+		.number = inode->i_ino,
+		.device = inode->i_sb->s_dev,
+		.generation = inode->i_generation,
+	};
+}
+
+/* ---- names ---- */
+
+static void report_name(u32 kind, const struct path *dir, const struct qstr *name)
+{
+	struct openmosix_change change = {
+		.kind = kind,
+		.name_lens = { name->len },
+		.names = { name->name },
+		.paths = { dir },
+	};
+
+	if (is_stored(dir))
+		openmosix_report_change(&change);
+}
+
+void __openmosix_before_create(const struct path *dir, const struct qstr *name)
+{
+	report_name(OPENMOSIX_CHANGE_CREATE, dir, name);
+}
+
+void __openmosix_before_open(const struct path *dir, const struct qstr *name, int flags)
+{
+	/* A network file system may truncate the file during its lookup. */
+	if ((flags & (O_TRUNC | O_EXCL)) == O_TRUNC && d_inode(dir->dentry)->i_op->atomic_open)
+		report_name(OPENMOSIX_CHANGE_REPLACE, dir, name);
+	else if (flags & O_CREAT)
+		report_name(OPENMOSIX_CHANGE_CREATE, dir, name);
+}
+
+void __openmosix_before_remove(const struct path *dir, const struct qstr *name)
+{
+	report_name(OPENMOSIX_CHANGE_REMOVE, dir, name);
+}
+
+void __openmosix_before_rename(const struct path *old_dir, const struct qstr *old_name,
+			       const struct path *new_dir, const struct qstr *new_name,
+			       unsigned int flags)
+{
+	struct openmosix_change change = {
+		.kind = OPENMOSIX_CHANGE_RENAME,
+		.name_lens = { old_name->len, new_name->len },
+		.names = { old_name->name, new_name->name },
+		.paths = { old_dir, new_dir },
+		.start = flags,
+	};
+
+	if (is_stored(old_dir))
+		openmosix_report_change(&change);
+}
+
+/* ---- attributes and contents ---- */
+
+void __openmosix_before_setattr(const struct path *path)
+{
+	struct openmosix_change change = { .kind = OPENMOSIX_CHANGE_ATTRIBUTES, .paths = { path } };
+	struct inode *inode = d_inode(path->dentry);
+
+	if ((S_ISREG(inode->i_mode) || S_ISDIR(inode->i_mode)) && is_stored(path))
+		openmosix_report_change(&change);
+}
+
+static bool report_data(u32 kind, const struct path *path, u64 start, u64 length,
+			const struct iov_iter *data)
+{
+	struct inode *inode = d_inode(path->dentry);
+	struct openmosix_change change;
+
+	if (!inode || !S_ISREG(inode->i_mode) || !inode->i_nlink || !is_stored(path))
+		return false;
+
+	change = (struct openmosix_change){
+		.kind = kind,
+		.paths = { path },
+		.key = key_of(inode),
+		.start = start,
+		.length = length,
+		.data = data,
+	};
+	return openmosix_report_change(&change);
+}
+
+static void report_file(u32 kind, struct file *file, u64 start, u64 length)
+{
+	/* The file of a stacked file system has been reported, and not the one below it. */
+	if ((file->f_mode & (FMODE_WRITE | FMODE_BACKING)) == FMODE_WRITE)
+		report_data(kind, &file->f_path, start, length, NULL);
+}
+
+void __openmosix_before_truncate(const struct path *path, loff_t length)
+{
+	report_data(OPENMOSIX_CHANGE_REWRITE, path, length, S64_MAX, NULL);
+}
+
+void __openmosix_before_open_truncate(const struct path *path)
+{
+	/* The caller has yet to check this. */
+	if (!path_permission(path, MAY_WRITE))
+		__openmosix_before_truncate(path, 0);
+}
+
+void __openmosix_before_write(struct file *file, const loff_t *pos, size_t count)
+{
+	if (pos && count)
+		report_file(OPENMOSIX_CHANGE_WRITE, file, file->f_flags & O_APPEND ? S64_MAX : *pos,
+			    count);
+}
+
+void __openmosix_before_remap(struct file *file, loff_t pos, loff_t len)
+{
+	report_file(OPENMOSIX_CHANGE_WRITE, file, pos, len ?: S64_MAX);
+}
+
+void __openmosix_before_fallocate(struct file *file, int mode, loff_t pos, loff_t len)
+{
+	switch (mode & FALLOC_FL_MODE_MASK) {
+	case FALLOC_FL_ALLOCATE_RANGE:
+	case FALLOC_FL_UNSHARE_RANGE:
+		/* Only the size may change. */
+		pos = S64_MAX;
+		break;
+	case FALLOC_FL_COLLAPSE_RANGE:
+	case FALLOC_FL_INSERT_RANGE:
+		len = S64_MAX;
+		break;
+	}
+	report_file(OPENMOSIX_CHANGE_REWRITE, file, pos, len);
+}
+
+void __openmosix_before_mmap(struct file *file, unsigned long flags)
+{
+	/* mprotect() and mremap() can make any part of the file writable. */
+	if (flags & MAP_SHARED)
+		report_file(OPENMOSIX_CHANGE_REWRITE, file, 0, S64_MAX);
+}
+
+void __openmosix_after_write(struct file *file, const loff_t *end, ssize_t written)
+{
+	if (end)
+		report_file(OPENMOSIX_CHANGE_WROTE, file, *end - written, written);
+}
+
+static bool repeats(struct file *file, const struct iov_iter *iter)
+{
+	return iov_iter_count(iter) &&
+	       report_data(OPENMOSIX_CHANGE_REPEAT, &file->f_path, 0, iov_iter_count(iter), iter);
+}
+
+bool __openmosix_repeats_write(struct file *file, const char __user *buf, size_t count)
+{
+	struct iov_iter iter;
+
+	iov_iter_ubuf(&iter, ITER_SOURCE, (void __user *)buf, count);
+	return repeats(file, &iter);
+}
+
+bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, const loff_t *pos,
+				rwf_t flags)
+{
+	if (!pos || !(flags & RWF_NOAPPEND))
+		return repeats(file, iter);
+
+	/* __openmosix_before_write() may have taken this for an append. */
+	report_file(OPENMOSIX_CHANGE_WRITE, file, *pos, iov_iter_count(iter));
+	return false;
+}
+
+/* ---- services for the recorder ---- */
+
+/**
+ * openmosix_descriptor_key - identify the file behind a descriptor of the current task
+ *
+ * Return: 0, -EBADF, or -EACCES if the caller has no access to the file.
+ */
+int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key)
+{
+	CLASS(fd_raw, f)(fd);
+
+	if (fd_empty(f))
+		return -EBADF;
+	/* A watch reveals when others write to the file. */
+	if (file_permission(fd_file(f), MAY_READ) && file_permission(fd_file(f), MAY_WRITE) &&
+	    !inode_owner_or_capable(file_mnt_idmap(fd_file(f)), file_inode(fd_file(f))))
+		return -EACCES;
+	*key = key_of(file_inode(fd_file(f)));
+	return 0;
+}
+
+/**
+ * openmosix_path_to_descriptor - give the current task an O_PATH descriptor of @path
+ *
+ * Return: the descriptor, or -errno.
+ */
+int openmosix_path_to_descriptor(const struct path *path)
+{
+	return FD_ADD(O_CLOEXEC, dentry_open(path, O_PATH, current_cred()));
+}
+
+/**
+ * openmosix_peek_iter - copy the first @len bytes of @iter, without advancing it
+ */
+bool openmosix_peek_iter(const struct iov_iter *iter, void *to, size_t len)
+{
+	struct iov_iter copy = *iter;
+
+	return copy_from_iter_full(to, len, &copy);
+}
+
+/**
+ * openmosix_may_report_to - check whether a recorder may delay and observe the current task
+ * @recorder: the credentials of the recorder
+ *
+ * A job may execute a program that has more rights than its owner.
+ */
+bool openmosix_may_report_to(const struct cred *recorder)
+{
+	const struct cred *own = current_real_cred();
+
+	if (uid_eq(recorder->euid, GLOBAL_ROOT_UID) &&
+	    cap_raised(recorder->cap_effective, CAP_SYS_PTRACE) && recorder->user_ns == &init_user_ns)
+		return true;
+	return uid_eq(own->uid, recorder->euid) && uid_eq(own->euid, recorder->euid) &&
+	       uid_eq(own->suid, recorder->euid) &&
+	       (gid_eq(own->egid, recorder->egid) || groups_search(recorder->group_info, own->egid)) &&
+	       (own->user_ns != &init_user_ns || cap_isclear(own->cap_permitted) ||
+		(recorder->user_ns == &init_user_ns &&
+		 cap_issubset(own->cap_permitted, recorder->cap_permitted)));
+}
+
+/**
+ * openmosix_get_traceable - get a thread to which the current task may attach a debugger
+ * @pid: its id in the namespace of the current task
+ *
+ * Return: the task with a reference, or an error pointer.
+ */
+struct task_struct *openmosix_get_traceable(u32 pid)
+{
+	struct task_struct *task = find_get_task_by_vpid(pid);
+
+	if (!task)
+		return ERR_PTR(-ESRCH);
+	if (!(task->flags & PF_KTHREAD) && ptrace_may_access(task, PTRACE_MODE_ATTACH_REALCREDS))
+		return task;
+	put_task_struct(task);
+	return ERR_PTR(-EPERM);
+}

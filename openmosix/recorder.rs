@@ -1,0 +1,397 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Reports the changes that a saved job makes to files, so that a restart can undo them.
+//!
+//! A *recorder* is a program that has `/proc/PID/changes` open. A task of its job sends it a
+//! *request* before a change, and waits for the reply. The recorder *watches* the files that it
+//! knows: most writes to those need no request, and it gets a *notice* when another task writes to
+//! one. The kernel stores nothing, and a hook never fails. If a request cannot be made, the kernel
+//! *abandons* the recorder, whose next read fails.
+//!
+//! Locks: `RECORDERS`, then `Recorder::state`. Both are spinlocks, because every write on the node
+//! may take them, including one that frees memory.
+//!
+//! See Documentation/openmosix/internals/changes.rst.
+
+pub(crate) mod file;
+
+use crate::{
+    sys::{
+        checkpoint::is_same_process,
+        recorder::{
+            self as raw,
+            FileChange,
+            InodeKey,
+            TaskRecorders, //
+        },
+        vfs::VfsPath,
+        wait::{
+            Deadline,
+            Wait,
+            WaitQueue, //
+        }, //
+    },
+    wire::recorder::{
+        RecorderCommand,
+        RecorderEvent,
+        MAX_DATA, //
+    }, //
+};
+use kernel::{
+    alloc::KVVec,
+    bindings,
+    cred::Credential,
+    new_spinlock,
+    prelude::*,
+    rbtree::RBTree,
+    static_lock_class,
+    sync::{
+        aref::ARef,
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
+        Arc,
+        SetOnce,
+        SpinLock, //
+    },
+    task::Task, //
+};
+
+/// The maximum number of recorders on this node, which bounds the cost of a write.
+const MAX_RECORDERS: usize = 4096;
+/// The maximum number of recorders of one user.
+const MAX_PER_USER: usize = 1024;
+/// The maximum number of recorders of one task. A further one replaces the oldest.
+const MAX_PER_TASK: usize = 8;
+/// The capacity of the queue of notices. A task of the job waits while half of it is used.
+const MAX_NOTICES: usize = 1024;
+/// The number of recent notices with which that of a write may merge.
+const MERGED_NOTICES: usize = 8;
+/// Milliseconds for which a killed task waits for the recorder.
+const KILLED_MS: u32 = 10_000;
+
+static RECORDERS: SetOnce<Pin<KBox<SpinLock<KVec<Arc<Recorder>>>>>> = SetOnce::new();
+
+/// The number of watches by the low bits of the inode number. Most writes stop at this table.
+static WATCHED: [Atomic<u32>; 4096] = [const { Atomic::new(0) }; 4096];
+
+fn watch_count(key: InodeKey) -> &'static Atomic<u32> {
+    &WATCHED[key.number as usize % WATCHED.len()]
+}
+
+/// Creates the empty list of recorders.
+pub(crate) fn start() -> Result {
+    let list = KVec::with_capacity(MAX_RECORDERS, GFP_KERNEL)?;
+    let list = new_spinlock!(list, "recorder::RECORDERS");
+    RECORDERS.populate(KBox::pin_init(list, GFP_KERNEL)?);
+    Ok(())
+}
+
+/// A watched file: the fields of the last [`RecorderCommand::WATCH`].
+#[derive(Clone, Copy)]
+struct WatchedFile {
+    object: u32,
+    flags: u32,
+    limit: u64,
+    /// The recorder has got [`RecorderEvent::FOREIGN`].
+    is_foreign: bool,
+}
+
+/// A request with all that the recorder's read needs.
+struct ChangeRequest {
+    event: RecorderEvent,
+    paths: [Option<VfsPath>; 2],
+    data: KVVec<u8>,
+}
+
+/// The progress of the one request that a recorder handles at a time.
+enum RequestStage {
+    Idle,
+    Sent(Arc<ChangeRequest>),
+    Read,
+    Answered(bool),
+}
+
+struct RecorderState {
+    /// The credentials of the recorder, once it has started.
+    owner: Option<ARef<Credential>>,
+    /// The reason for which the recorder gets no more events.
+    end: Option<Error>,
+    /// The number of [`Enrolment`]s.
+    enrolments: usize,
+    watches: RBTree<InodeKey, WatchedFile>,
+    watch_count: usize,
+    notices: KVVec<RecorderEvent>,
+    /// The notices must be read without delay.
+    is_urgent: bool,
+    stage: RequestStage,
+}
+
+/// The kernel's side of a recorder.
+#[pin_data]
+struct Recorder {
+    /// The process that stands in for the job. Its writes count as the job's, without requests.
+    stand_in: ARef<Task>,
+    /// The user who has opened the file.
+    user: bindings::uid_t,
+    #[pin]
+    state: SpinLock<RecorderState>,
+    /// The tasks that wait for the recorder.
+    #[pin]
+    tasks: WaitQueue,
+    /// The recorder, while it waits for an event.
+    #[pin]
+    reader: WaitQueue,
+}
+
+impl Recorder {
+    /// Creates a recorder, and adds it to the list. Fails with `ENOSPC` at a limit.
+    fn new(stand_in: &Task) -> Result<Arc<Self>> {
+        let state = RecorderState {
+            owner: None,
+            end: None,
+            enrolments: 0,
+            watches: RBTree::new(),
+            watch_count: 0,
+            notices: KVVec::with_capacity(MAX_NOTICES, GFP_KERNEL_ACCOUNT)?,
+            is_urgent: false,
+            stage: RequestStage::Idle,
+        };
+        let recorder = pin_init!(Self {
+            stand_in: stand_in.into(),
+            user: current!().uid().into_raw().val,
+            state <- new_spinlock!(state, "Recorder::state"),
+            tasks <- WaitQueue::new(c"Recorder::tasks", static_lock_class!()),
+            reader <- WaitQueue::new(c"Recorder::reader", static_lock_class!()),
+        });
+        let recorder = Arc::pin_init(recorder, GFP_KERNEL_ACCOUNT)?;
+        let mut list = RECORDERS.as_ref().ok_or(ENODEV)?.lock();
+        if list.iter().filter(|it| it.user == recorder.user).count() >= MAX_PER_USER {
+            return Err(ENOSPC);
+        }
+        list.push_within_capacity(recorder.clone())
+            .map_err(|_| ENOSPC)?;
+        Ok(recorder)
+    }
+
+    /// Ends all events. The job continues, and the recorder's reads fail with `reason`.
+    fn abandon(&self, reason: Error) {
+        let mut state = self.state.lock();
+        state.end.get_or_insert(reason);
+        let request = core::mem::replace(&mut state.stage, RequestStage::Idle);
+        let watches = core::mem::replace(&mut state.watches, RBTree::new());
+        drop(state);
+        drop(request);
+        for key in watches.keys() {
+            watch_count(*key).fetch_sub(1, Relaxed);
+        }
+        self.tasks.wake_all();
+        self.reader.wake_all();
+    }
+
+    /// Makes a task of the job wait until `attempt` succeeds. Returns `None` if the recorder has
+    /// been abandoned.
+    fn wait_until<T>(&self, mut attempt: impl FnMut(&mut RecorderState) -> Option<T>) -> Option<T> {
+        let mut result = None;
+        let mut is_done = || {
+            let mut state = self.state.lock();
+            if state.end.is_none() {
+                result = attempt(&mut state);
+            }
+            state.end.is_some() || result.is_some()
+        };
+        // A killed task makes its change nevertheless, so the record needs it.
+        let waited = self
+            .tasks
+            .wait(Wait::Freezable, Deadline::NEVER, &mut is_done)
+            .or_else(|_| {
+                let deadline = Deadline::ms(KILLED_MS);
+                self.tasks
+                    .wait(Wait::Uninterruptible, deadline, &mut is_done)
+            });
+        if let Err(error) = waited {
+            self.abandon(error);
+        }
+        result
+    }
+
+    /// Sends a request for `change`, and returns the reply.
+    fn request(&self, change: &FileChange, object: u32) -> Result<bool> {
+        let [name, other_name] = change.names();
+        let event = RecorderEvent {
+            thread: current!().pid() as u32,
+            name_len: name.len() as u32,
+            ..change.event(object)
+        };
+        let mut data = KVVec::new();
+        if event.kind == RecorderEvent::REPEAT {
+            data.resize(MAX_DATA.min(event.length as usize), 0, GFP_KERNEL)?;
+            if change.peek(&mut data).is_err() {
+                // The write itself reports the fault.
+                return Ok(false);
+            }
+        }
+        data.extend_from_slice(name, GFP_KERNEL)?;
+        data.extend_from_slice(other_name, GFP_KERNEL)?;
+        let paths = change.paths().map(Option::<&VfsPath>::cloned);
+        let request = Arc::new(ChangeRequest { event, paths, data }, GFP_KERNEL)?;
+
+        self.wait_until(|state| {
+            let is_idle = matches!(state.stage, RequestStage::Idle);
+            is_idle.then(|| state.stage = RequestStage::Sent(request.clone()))
+        });
+        self.reader.wake_all();
+        let reply = self.wait_until(|state| {
+            let RequestStage::Answered(reply) = state.stage else {
+                return None;
+            };
+            state.stage = RequestStage::Idle;
+            Some(reply)
+        });
+        self.tasks.wake_all();
+        Ok(reply == Some(true))
+    }
+
+    /// Handles a change by a task of the job. Returns whether the task skips its write.
+    fn report_own(&self, change: &FileChange) -> bool {
+        let state = self.state.lock();
+        let Some(owner) = state.owner.as_ref().filter(|_| state.end.is_none()) else {
+            return false;
+        };
+        let may_report = raw::may_report_to(owner);
+        let watch = state.watches.get(&change.key()).copied();
+        drop(state);
+
+        let (object, flags) = watch.map_or((0, 0), |it| (it.object, it.flags));
+        let event = change.event(object);
+        let needs_request = match event.kind {
+            RecorderEvent::WRITE => watch.is_none_or(|it| event.start < it.limit),
+            RecorderEvent::REPEAT => may_report && flags & RecorderCommand::REPLAY != 0,
+            RecorderEvent::WROTE => {
+                if flags & RecorderCommand::TRACK != 0 {
+                    self.wait_until(|state| state.add_range(event, MAX_NOTICES / 2));
+                    self.wake_if_urgent();
+                }
+                false
+            }
+            _ => true,
+        };
+        let reply = match (needs_request, may_report) {
+            (false, _) => Ok(false),
+            (true, false) => Err(EPERM),
+            (true, true) => self.request(change, object),
+        };
+        reply.inspect_err(|error| self.abandon(*error)) == Ok(true)
+    }
+
+    /// Handles a change of the contents of a file by a task outside the job. Does not sleep.
+    fn report_foreign(&self, change: &FileChange) {
+        let mut guard = self.state.lock();
+        let state = &mut *guard;
+        let Some(watch) = state.watches.get_mut(&change.key()) else {
+            return;
+        };
+        let event = change.event(watch.object);
+        let is_stand_in = is_same_process(&self.stand_in, current!());
+        let is_queued = match event.kind {
+            RecorderEvent::WROTE if is_stand_in && watch.flags & RecorderCommand::TRACK != 0 => {
+                state.add_range(event, MAX_NOTICES).is_some()
+            }
+            RecorderEvent::WRITE | RecorderEvent::REWRITE if !is_stand_in && !watch.is_foreign => {
+                let notice = RecorderEvent::new(RecorderEvent::FOREIGN, watch.object, 0, 0);
+                (watch.is_foreign, state.is_urgent) = (true, true);
+                state.notices.push_within_capacity(notice).is_ok()
+            }
+            _ => return,
+        };
+        if !is_queued {
+            state.end.get_or_insert(EOVERFLOW);
+        }
+        drop(guard);
+        self.wake_if_urgent();
+    }
+
+    fn wake_if_urgent(&self) {
+        if self.state.lock().is_urgent {
+            self.reader.wake_all();
+        }
+    }
+}
+
+impl RecorderState {
+    /// Queues the notice of a write, unless there are `limit` notices.
+    fn add_range(&mut self, event: RecorderEvent, limit: usize) -> Option<()> {
+        let precedes = |it: &&mut RecorderEvent| {
+            (it.kind, it.object, it.start + it.length) == (event.kind, event.object, event.start)
+        };
+        let recent = self.notices.iter_mut().rev();
+        if let Some(earlier) = recent.take(MERGED_NOTICES).find(precedes) {
+            earlier.length += event.length;
+            return Some(());
+        }
+        let has_room = self.notices.len() < limit;
+        self.is_urgent |= self.notices.len() >= MAX_NOTICES / 4;
+        has_room.then(|| self.notices.push_within_capacity(event).ok())?
+    }
+}
+
+/// Keeps a recorder's job from counting as ended.
+struct Enrolment(Arc<Recorder>);
+
+/// The recorders of a task, oldest first. Its new threads and children share them.
+type Enrolments = KVec<Enrolment>;
+
+impl Enrolment {
+    fn new(recorder: &Arc<Recorder>) -> Self {
+        recorder.state.lock().enrolments += 1;
+        Self(recorder.clone())
+    }
+}
+
+impl Drop for Enrolment {
+    fn drop(&mut self) {
+        self.0.state.lock().enrolments -= 1;
+        self.0.reader.wake_all();
+    }
+}
+
+fn enrolments(recorders: &Option<Arc<TaskRecorders>>) -> &[Enrolment] {
+    let list = recorders.as_ref().and_then(|it| it.value::<Enrolments>());
+    list.map_or(&[], |it| it.as_slice())
+}
+
+/// Adds `task` to the job of `recorder`.
+fn enrol(recorder: &Arc<Recorder>, task: &Task) -> Result {
+    let old = TaskRecorders::of(task);
+    let is_kept = |it: &&Enrolment| !Arc::ptr_eq(&it.0, recorder) && it.0.state.lock().end.is_none();
+    let mut new = Enrolments::new();
+    for it in enrolments(&old).iter().filter(is_kept) {
+        new.push(Enrolment::new(&it.0), GFP_KERNEL_ACCOUNT)?;
+    }
+    if new.len() >= MAX_PER_TASK {
+        new.remove(0)?.0.abandon(EMLINK);
+    }
+    new.push(Enrolment::new(recorder), GFP_KERNEL_ACCOUNT)?;
+    TaskRecorders::set(task, Some(TaskRecorders::new(new)?));
+    Ok(())
+}
+
+/// Reports a change that the current task makes. Returns whether the task skips its write.
+pub(crate) fn report(change: &FileChange) -> bool {
+    let own = raw::is_recorded().then(|| TaskRecorders::of(current!()));
+    let own = own.flatten();
+    let own = enrolments(&own);
+    let mut is_skipped = false;
+    for Enrolment(recorder) in own {
+        is_skipped |= recorder.report_own(change);
+    }
+    let is_watched = watch_count(change.key()).load(Relaxed) != 0;
+    if let Some(list) = RECORDERS.as_ref().filter(|_| is_watched) {
+        let is_other = |it: &&Arc<Recorder>| !own.iter().any(|own| Arc::ptr_eq(&own.0, it));
+        for recorder in list.lock().iter().filter(is_other) {
+            recorder.report_foreign(change);
+        }
+    }
+    is_skipped
+}

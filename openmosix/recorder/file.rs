@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! An open `/proc/PID/changes`.
+
+use super::{
+    enrol,
+    watch_count,
+    ChangeRequest,
+    WatchedFile,
+    Recorder,
+    RecorderState,
+    RequestStage,
+    MAX_NOTICES,
+    RECORDERS, //
+};
+use crate::{
+    sys::{
+        self,
+        image_file::FrameIo,
+        recorder::{
+            self as raw,
+            InodeKey, //
+        },
+        wait::{
+            Deadline,
+            Wait, //
+        }, //
+    },
+    wire::{
+        codec::{
+            Field,
+            Reader, //
+        },
+        recorder::{
+            RecorderCommand,
+            RecorderEvent,
+            MAX_DATA,
+            NO_DESCRIPTOR, //
+        }, //
+    }, //
+};
+use kernel::{
+    alloc::KVVec,
+    iov::{
+        IovIterDest,
+        IovIterSource, //
+    },
+    prelude::*,
+    rbtree::RBTreeNodeReservation,
+    sync::{
+        atomic::Relaxed,
+        Arc, //
+    },
+    task::Task, //
+};
+
+/// Milliseconds after which a read returns the notices that are not urgent, or fails with `EAGAIN`.
+const READ_MS: u32 = 1_000;
+/// The maximum number of files that one recorder watches.
+const MAX_WATCHES: usize = 1 << 20;
+
+const _: () = assert!(MAX_NOTICES * RecorderEvent::SIZE <= MAX_DATA);
+
+/// See the module documentation.
+pub(crate) struct RecorderFile(Arc<Recorder>);
+
+impl RecorderState {
+    fn has_job_ended(&self) -> bool {
+        self.owner.is_some() && self.enrolments == 0
+    }
+
+    fn is_readable(&self) -> bool {
+        let has_request = matches!(self.stage, RequestStage::Sent(_));
+        has_request || self.is_urgent || self.end.is_some() || self.has_job_ended()
+    }
+}
+
+fn put_event(event: &RecorderEvent, to: &mut IovIterDest<'_>) -> Result<usize> {
+    let mut bytes = [0; RecorderEvent::SIZE];
+    event.put(&mut &mut bytes[..]).map_err(|_| EINVAL)?;
+    put_bytes(&bytes, to)
+}
+
+fn put_bytes(bytes: &[u8], to: &mut IovIterDest<'_>) -> Result<usize> {
+    let is_complete = to.copy_to_iter(bytes) == bytes.len();
+    is_complete.then_some(bytes.len()).ok_or(EFAULT)
+}
+
+fn put_request(request: &ChangeRequest, to: &mut IovIterDest<'_>) -> Result<usize> {
+    let open = |at: usize| {
+        let path = request.paths[at].as_ref();
+        path.map_or(Ok(NO_DESCRIPTOR), raw::to_descriptor)
+    };
+    let event = RecorderEvent {
+        descriptor: open(0)?,
+        other_descriptor: open(1)?,
+        ..request.event
+    };
+    Ok(put_event(&event, to)? + put_bytes(&request.data, to)?)
+}
+
+impl RecorderFile {
+    /// Creates a recorder for which the process of `stand_in` is not a foreign writer.
+    pub(crate) fn open(stand_in: &Task) -> Result<Self> {
+        sys::activate();
+        Recorder::new(stand_in).map(Self)
+    }
+
+    /// Copies the queued notices, or else the request. Returns 0 if there is neither.
+    fn take(&self, to: &mut IovIterDest<'_>) -> Result<usize> {
+        let mut state = self.0.state.lock();
+        if state.notices.is_empty() {
+            let RequestStage::Sent(request) = &state.stage else {
+                return Ok(0);
+            };
+            let request = request.clone();
+            state.stage = RequestStage::Read;
+            drop(state);
+            return put_request(&request, to);
+        }
+        drop(state);
+        let empty = KVVec::with_capacity(MAX_NOTICES, GFP_KERNEL_ACCOUNT)?;
+        let mut state = self.0.state.lock();
+        let notices = core::mem::replace(&mut state.notices, empty);
+        state.is_urgent = false;
+        drop(state);
+        self.0.tasks.wake_all();
+        notices.iter().map(|event| put_event(event, to)).sum()
+    }
+
+    fn watch(&self, command: &RecorderCommand) -> Result {
+        let key = InodeKey::of_descriptor(command.value)?;
+        let node = RBTreeNodeReservation::new(GFP_KERNEL_ACCOUNT)?;
+        let mut state = self.0.state.lock();
+        let old = state.watches.get(&key).copied();
+        if old.is_none() && state.watch_count >= MAX_WATCHES {
+            return Err(ENOSPC);
+        }
+        let is_new = command.object != 0 && state.end.is_none();
+        if is_new {
+            let watch = WatchedFile {
+                object: command.object,
+                flags: command.flags,
+                limit: command.limit,
+                is_foreign: old.is_some_and(|it| it.is_foreign && it.object == command.object),
+            };
+            state.watches.insert(node.into_node(key, watch));
+            state.watch_count += 1;
+            watch_count(key).fetch_add(1, Relaxed);
+        } else {
+            state.watches.remove(&key);
+        }
+        if old.is_some() {
+            state.watch_count -= 1;
+            watch_count(key).fetch_sub(1, Relaxed);
+        }
+        Ok(())
+    }
+
+    fn start(&self) -> Result {
+        let owner = raw::own_credentials();
+        let mut state = self.0.state.lock();
+        if state.owner.is_some() {
+            return Err(EBUSY);
+        }
+        state.owner = Some(owner);
+        Ok(())
+    }
+
+    fn reply(&self, skips: bool) -> Result {
+        let mut state = self.0.state.lock();
+        if !matches!(state.stage, RequestStage::Read) {
+            return Err(state.end.unwrap_or(EINVAL));
+        }
+        state.stage = RequestStage::Answered(skips);
+        drop(state);
+        self.0.tasks.wake_all();
+        Ok(())
+    }
+}
+
+impl FrameIo for RecorderFile {
+    /// Returns 0 once the job has ended and all events have been read.
+    fn read(&self, to: &mut IovIterDest<'_>, wait: Wait) -> Result<usize> {
+        if to.len() < RecorderEvent::SIZE + MAX_DATA {
+            return Err(EINVAL);
+        }
+        let Self(recorder) = self;
+        let is_readable = || recorder.state.lock().is_readable();
+        let waited = recorder
+            .reader
+            .wait(wait, Deadline::ms(READ_MS), is_readable);
+        let state = recorder.state.lock();
+        let (end, has_job_ended) = (state.end, state.has_job_ended());
+        drop(state);
+        if let Some(reason) = end {
+            return Err(reason);
+        }
+        match self.take(to).inspect_err(|error| recorder.abandon(*error))? {
+            0 if has_job_ended => Ok(0),
+            0 => Err(waited.err().filter(|it| *it != ETIMEDOUT).unwrap_or(EAGAIN)),
+            len => Ok(len),
+        }
+    }
+
+    fn write(&self, from: &mut IovIterSource<'_>, _: Wait) -> Result<usize> {
+        let mut bytes = [0; RecorderCommand::SIZE];
+        if from.len() != bytes.len() || from.copy_from_iter(&mut bytes) != bytes.len() {
+            return Err(EINVAL);
+        }
+        let command: RecorderCommand = Reader::new(&bytes).get().map_err(|_| EINVAL)?;
+        match command.kind {
+            RecorderCommand::ENROL => enrol(&self.0, &*raw::traceable(command.value)?),
+            RecorderCommand::START => self.start(),
+            RecorderCommand::WATCH => self.watch(&command),
+            RecorderCommand::REPLY => self.reply(command.value == 1),
+            _ => Err(EINVAL),
+        }
+        .map(|()| bytes.len())
+    }
+}
+
+impl Drop for RecorderFile {
+    fn drop(&mut self) {
+        if let Some(list) = RECORDERS.as_ref() {
+            list.lock().retain(|it| !Arc::ptr_eq(it, &self.0));
+        }
+        self.0.abandon(EPIPE);
+    }
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The records of `/proc/PID/changes`.
+//!
+//! They pass between the kernel and the recorder of a saved job, never between nodes. A write
+//! transfers one [`RecorderCommand`]. A read returns either notices, or one request followed by its
+//! data. See Documentation/openmosix/internals/changes.rst.
+
+use super::codec::record;
+
+/// The maximum size of the data of a request.
+pub(crate) const MAX_DATA: usize = 64 << 10;
+/// The `start` of a write that appends.
+#[allow(dead_code, reason = "C sets the value, and only the recorder tests for it")]
+pub(crate) const APPEND: u64 = i64::MAX as u64;
+/// The `descriptors` of an event that has none.
+pub(crate) const NO_DESCRIPTOR: i32 = -1;
+
+record! {
+    /// A request for which a task waits, or a notice.
+    pub(crate) struct RecorderEvent {
+        /// One of `RecorderEvent::…`.
+        kind: u32,
+        /// The recorder's number for a watched file, or 0.
+        object: u32,
+        /// The id of the thread that makes a request.
+        thread: u32,
+        /// A new `O_PATH` descriptor of the file or of the directory.
+        descriptor: i32,
+        /// That of the new directory of a rename.
+        other_descriptor: i32,
+        /// The length of the first name in the data.
+        name_len: u32,
+        /// The first byte of a range, [`APPEND`], or the flags of a rename.
+        start: u64,
+        /// The size of that range in bytes.
+        length: u64,
+    }
+}
+
+impl RecorderEvent {
+    /// The size of an event in bytes.
+    pub(crate) const SIZE: usize = <Self as super::codec::Field<'static>>::MIN;
+
+    /// Request: a name is about to be created.
+    pub(crate) const CREATE: u32 = 1;
+    /// Request: a name is about to be created, or its file to be truncated.
+    pub(crate) const REPLACE: u32 = 2;
+    /// Request: a name is about to be removed.
+    pub(crate) const REMOVE: u32 = 3;
+    /// Request: the first name is about to replace the second one, or to be exchanged with it.
+    pub(crate) const RENAME: u32 = 4;
+    /// Request: the attributes of a file or directory are about to change, or it gains a name.
+    pub(crate) const ATTRIBUTES: u32 = 5;
+    /// Request: a range is about to be written, and it begins below the watch's limit.
+    pub(crate) const WRITE: u32 = 6;
+    /// Request: a range is about to be truncated, punched or mapped.
+    pub(crate) const REWRITE: u32 = 7;
+    /// Request: may this write be skipped? The data is its beginning.
+    pub(crate) const REPEAT: u32 = 8;
+    /// Notice: the job has written this range of a log.
+    pub(crate) const WROTE: u32 = 9;
+    /// Notice: a task outside the job has changed the contents of a watched file.
+    pub(crate) const FOREIGN: u32 = 10;
+
+    /// Returns an event without descriptors and names.
+    pub(crate) fn new(kind: u32, object: u32, start: u64, length: u64) -> Self {
+        Self {
+            kind,
+            object,
+            thread: 0,
+            descriptor: NO_DESCRIPTOR,
+            other_descriptor: NO_DESCRIPTOR,
+            name_len: 0,
+            start,
+            length,
+        }
+    }
+}
+
+record! {
+    /// A command to the kernel.
+    pub(crate) struct RecorderCommand {
+        /// One of `RecorderCommand::…`.
+        kind: u32,
+        /// A thread id, a descriptor or a reply, depending on `kind`.
+        value: u32,
+        /// The recorder's number for the file, or 0 to end the watch.
+        object: u32,
+        /// `RecorderCommand::TRACK` and `RecorderCommand::REPLAY`.
+        flags: u32,
+        /// The offset from which on a write needs no request.
+        limit: u64,
+    }
+}
+
+impl RecorderCommand {
+    /// The size of a command in bytes.
+    pub(crate) const SIZE: usize = <Self as super::codec::Field<'static>>::MIN;
+
+    /// Adds the thread `value`, and all tasks that it creates from now on, to the job.
+    pub(crate) const ENROL: u32 = 1;
+    /// Starts the requests. The caller's credentials decide which tasks may make them.
+    pub(crate) const START: u32 = 2;
+    /// Watches the file behind the descriptor `value`.
+    pub(crate) const WATCH: u32 = 3;
+    /// Lets the task of the last request continue. It skips a repeated write if `value` is 1.
+    pub(crate) const REPLY: u32 = 4;
+
+    /// Sends [`RecorderEvent::WROTE`] for the file.
+    pub(crate) const TRACK: u32 = 1;
+    /// Sends [`RecorderEvent::REPEAT`] for the file.
+    pub(crate) const REPLAY: u32 = 2;
+}
