@@ -15,9 +15,11 @@ use crate::proc::{self, FileId, Stat};
 pub(crate) struct Holder {
     pub(crate) pid: u32,
     pub(crate) may_write: bool,
+    pub(crate) is_mapping: bool,
 }
 
 /// A snapshot of the descriptors and shared mappings of other processes.
+#[derive(Default)]
 pub(crate) struct Holders(HashMap<FileId, Vec<Holder>>);
 
 impl Holders {
@@ -36,11 +38,11 @@ impl Holders {
                 holders
                     .entry(id)
                     .or_default()
-                    .push(Holder { pid, may_write: link.mode() & 0o200 != 0 });
+                    .push(Holder { pid, may_write: link.mode() & 0o200 != 0, is_mapping: false });
             }
             for entry in proc::mappings(pid, "maps").unwrap_or_default() {
                 if entry.is_shared {
-                    holders.entry(entry.file).or_default().push(Holder { pid, may_write: true });
+                    holders.entry(entry.file).or_default().push(Holder { pid, may_write: true, is_mapping: true });
                 }
             }
         }
@@ -56,6 +58,11 @@ impl Holders {
 pub(crate) fn ancestors(pid: u32) -> HashSet<u32> {
     let parent = |pid: &u32| Stat::read(*pid).and_then(|stat| stat.field(4)).ok();
     std::iter::successors(parent(&pid), parent).collect()
+}
+
+/// Returns whether a process is a recorder or a watcher, which belong to no job.
+pub(crate) fn is_helper(pid: u32) -> bool {
+    crate::record::is_recorder(pid) || crate::watcher::is_watcher(pid)
 }
 
 /// Returns "process PID (NAME)".

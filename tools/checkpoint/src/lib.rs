@@ -7,12 +7,15 @@
 //!
 //! See Documentation/openmosix/internals/checkpoints.rst.
 
+mod durability;
 mod error;
 mod holders;
 mod image;
 pub mod manifest;
+mod owner;
 mod proc;
 mod processor;
+mod record;
 pub mod restart;
 pub mod save;
 mod signals;
@@ -33,6 +36,15 @@ pub use signals::exit_like;
 
 /// The size of a page in bytes.
 const PAGE: u64 = wire::PAGE as u64;
+
+/// Does the work of a helper and exits, if this library has started the program as one. Every
+/// program that saves or restarts jobs calls this first.
+pub fn run_helper() {
+    // A watcher starts the other helpers, which inherit its variable.
+    record::run_helper();
+    restart::run_helper();
+    watcher::run_helper();
+}
 
 /// Receives the progress and the warnings of a long operation.
 pub trait Observer {

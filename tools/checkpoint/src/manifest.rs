@@ -5,6 +5,7 @@
 //! change the meaning of one. If an older release must not ignore the field, also add a name to
 //! [`Manifest::requires`].
 
+mod context;
 mod files;
 mod process;
 mod validate;
@@ -15,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+pub use context::*;
 pub use files::*;
 pub use process::*;
 pub use validate::{MAX_PROCESSES, MAX_THREADS};
@@ -48,6 +50,18 @@ pub struct Manifest {
     pub caller: u32,
     /// The id of the process whose exit status is that of the job.
     pub main: u32,
+    /// The ids of its processes.
+    #[serde(default)]
+    pub owner: Option<Owner>,
+    /// The record of its changes to files since the save.
+    #[serde(default)]
+    pub record: Option<RecordName>,
+    /// The temporary directories that it needs, parents first.
+    #[serde(default)]
+    pub directories: Vec<Directory>,
+    /// The signals that save it.
+    #[serde(default)]
+    pub triggers: Vec<Trigger>,
     /// The live processes, parents first.
     pub processes: Vec<Process>,
     /// The processes that have exited, and for which their parents have yet to wait.
@@ -84,11 +98,13 @@ impl Manifest {
         self.processes.iter().filter(|process| process.identity.parent == Parent::Caller)
     }
 
-    /// Returns whether the job reads or writes a pipe or socket whose other end is outside it.
-    pub fn has_outside_stream(&self) -> bool {
-        self.opens
-            .iter()
-            .any(|open| matches!(open.kind, OpenKind::Inherited { is_terminal: false, .. }))
+    /// Returns the standard streams that are pipes or sockets whose other end is outside the job.
+    pub fn outside_streams(&self) -> Vec<u32> {
+        let number = |open: &Open| match open.kind {
+            OpenKind::Inherited { number, is_terminal: false } => Some(number),
+            _ => None,
+        };
+        self.opens.iter().filter_map(number).collect()
     }
 }
 

@@ -192,6 +192,14 @@ pub(crate) fn mappings(pid: u32, file: &str) -> Result<Vec<MapsEntry>> {
     Ok(entries)
 }
 
+/// Closes all descriptors but the standard streams, which a new helper does first. An inherited one
+/// could keep a pipe from ending, or a file locked.
+pub(crate) fn close_inherited() {
+    for number in numbered("/proc/self/fd").unwrap_or_default().into_iter().filter(|it| *it > 2) {
+        let _ = nix::unistd::close(number as i32);
+    }
+}
+
 /// Raises the soft limit on open files to the hard one. Each process of a job needs a descriptor.
 pub(crate) fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

@@ -11,13 +11,16 @@
 //!       └─ the job
 //! ```
 //!
-//! The two helpers are further instances of the current program: see [`run_helper`].
+//! The two helpers are further instances of the current program: see [`crate::run_helper`].
 
 mod files;
 mod init;
 mod launch;
+mod namespaces;
+mod obstacle;
 mod opens;
 mod plan;
+mod preparation;
 mod process;
 mod thread;
 mod tree;
@@ -29,8 +32,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 
-pub use launch::{become_owner, restart};
-pub use plan::{Obstacle, obstacles};
+pub(crate) use namespaces::probe as probe_namespaces;
+pub use obstacle::{Obstacle, Override};
+pub(crate) use plan::obstacles_at_save;
+pub use preparation::Restart;
 
 /// The name of init once the job runs, and that of the parent.
 pub(crate) const INIT_NAME: &str = "mosrestore-init";
@@ -45,10 +50,12 @@ pub struct Options {
     pub path: PathBuf,
     /// Descriptors of the job, and the files that take the place of theirs.
     pub substitutes: Vec<(u32, PathBuf)>,
-    /// Whether to restart although files have changed or are in use, or a thread was stopped within
-    /// a vDSO that differs from this kernel's.
-    pub force: bool,
-    /// Whether `mosrun -A` restarts the job, which may itself have deleted an input since the save.
+    /// Directories that have moved since the save, each with its new path.
+    pub relocations: Vec<(PathBuf, PathBuf)>,
+    /// The kinds of obstacles that do not prevent the restart.
+    pub overrides: Vec<Override>,
+    /// Whether `mosrun -A` restarts the job, which then treats the changes of other programs as if
+    /// it had not been interrupted.
     pub is_supervised: bool,
 }
 
@@ -61,6 +68,10 @@ enum Report {
     },
     Note(String),
     Failed(String),
+    /// Another program has begun to write to the file with this index, which therefore stays.
+    Shared(usize),
+    /// The job and its files are ready. Init waits for a line before it lets the job run.
+    Loaded,
     /// The job runs.
     Running,
     /// The main process has stopped or exited with this wait status.
@@ -78,11 +89,12 @@ impl Report {
     }
 }
 
-/// Does the work of a helper and exits, if [`restart`] has started the program as one.
-pub fn run_helper() {
+/// Does the work of a helper and exits, if a restart has started the program as one.
+pub(crate) fn run_helper() {
     let Ok(role) = std::env::var(HELPER) else { return };
     let result: Result<()> = match role.parse() {
         Ok(main) => init::run_parent(main),
+        Err(_) if role == namespaces::PROBE => namespaces::run_probe(),
         Err(_) => init::run(),
     };
     if let Err(error) = &result {

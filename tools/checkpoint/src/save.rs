@@ -4,6 +4,7 @@
 //! The job is frozen, described, and copied. Everything that cannot be saved is refused during the
 //! description, before any large copy. The job continues after every failure.
 
+mod context;
 mod descriptors;
 mod files;
 mod pipes;
@@ -23,9 +24,10 @@ use serde::Serialize;
 use crate::error::{Context, Error, Result, refuse};
 use crate::holders::{self, Holders};
 use crate::image::{Arg, KeepAlive, call, word_at};
-use crate::manifest::{CONFINEMENT, Clocks, GUARD_REGIONS, Manifest, Processor};
+use crate::manifest::{CONFINEMENT, Clocks, GUARD_REGIONS, Manifest, Owner, Processor};
 use crate::store::Writer;
 use crate::{Observer, proc, signals};
+use context::NewRecord;
 use descriptors::Opens;
 use files::Files;
 use tree::Job;
@@ -62,6 +64,9 @@ pub struct Saved {
     pub total_us: u64,
     /// Whether a standard stream is a pipe or a socket to a process outside the job.
     pub has_outside_stream: bool,
+    /// The numbers of those streams.
+    #[serde(skip)]
+    pub outside_streams: Vec<u32>,
     /// Whether a restart by the saving process would lose a sandbox or a security label.
     pub has_sandbox: bool,
 }
@@ -83,6 +88,7 @@ struct Attempt<'a> {
     request: &'a Request<'a>,
     observer: &'a mut dyn Observer,
     job: &'a Job,
+    owner: &'a Owner,
     outsiders: OnceCell<Holders>,
     /// The bytes copied so far, and an estimate of all.
     done: u64,
@@ -137,6 +143,7 @@ pub fn file_for_process(pid: u32) -> Result<PathBuf> {
 pub fn save(request: &Request<'_>, observer: &mut dyn Observer) -> Result<Saved> {
     proc::raise_file_limit();
     let (begin, mut backoff) = (Instant::now(), Duration::from_millis(10));
+    crate::restart::probe_namespaces().about("the job could not be restarted")?;
     let keep_alive = KeepAlive::start()?;
     loop {
         match attempt(request, observer, &keep_alive) {
@@ -158,20 +165,25 @@ fn attempt(
     observer: &mut dyn Observer,
     keep_alive: &KeepAlive,
 ) -> Result<Saved> {
-    let mut writer = Writer::create(request.file)?;
+    let writer = Writer::create(request.file)?;
     let begin = Instant::now();
     let job = Job::freeze(request, keep_alive)?;
+    let owner = context::owner(&job)?;
+    let mut record = NewRecord::new(request, &owner)?;
+    // After a failure, the file goes before the job continues. It may have filled the disk.
+    let mut writer = writer;
     if job.owner.0 != nix::unistd::geteuid().as_raw() {
         // Root restarts a checkpoint as the owner of its file.
         writer.set_owner(job.owner.0, job.owner.1)?;
     }
-    let mut attempt =
-        Attempt { request, observer, job: &job, outsiders: OnceCell::new(), done: 0, total: 0 };
-    let (manifest, outputs) = copy(&mut attempt, &mut writer)?;
+    let outsiders = OnceCell::new();
+    let mut attempt = Attempt { request, observer, job: &job, owner: &owner, outsiders, done: 0, total: 0 };
+    let (mut manifest, outputs) = copy(&mut attempt, &mut writer)?;
+    manifest.record = record.stored_name();
+    manifest.directories = context::directories(&manifest);
     manifest.validate()?;
-    let own_labels = proc::security_labels(std::process::id())?;
-    let has_sandbox =
-        manifest.processes.iter().any(|it| it.settings.is_confined_beyond(&own_labels));
+    let has_sandbox = record.check(&manifest, request, &owner)?;
+    record.start(&attempt, &manifest)?;
     for member in &job.members {
         member.image.check_frozen().about(&member.name)?;
     }
@@ -182,7 +194,9 @@ fn attempt(
     for (path, output) in outputs {
         output.sync_data().about(path)?;
     }
+    context::sync(&manifest)?;
     let bytes = writer.commit(&manifest)?;
+    record.commit(&owner);
     let frozen = thawed.unwrap_or(begin.elapsed());
     if let Some(job) = job {
         end(job, request.afterwards)?;
@@ -194,7 +208,8 @@ fn attempt(
         threads: manifest.processes.iter().map(|process| process.threads.len()).sum(),
         freeze_us: frozen.as_micros() as u64,
         total_us: 0,
-        has_outside_stream: manifest.has_outside_stream(),
+        has_outside_stream: !manifest.outside_streams().is_empty(),
+        outside_streams: manifest.outside_streams(),
         has_sandbox,
     })
 }
@@ -214,6 +229,7 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
     let clocks = read_clocks(job)?;
     let (opens, pipes) = opens.finish(attempt, &mut processes, writer)?;
     files.classify(attempt)?;
+    context::check_readable(&processes, attempt.owner)?;
 
     attempt.total =
         files.bytes_to_copy() + job.members.iter().map(|it| it.memory_size).sum::<u64>();
@@ -236,6 +252,10 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
         vdso: crate::restart::vdso::save(writer)?,
         caller: job.caller,
         main: job.main,
+        owner: Some(attempt.owner.clone()),
+        record: None,
+        directories: Vec::new(),
+        triggers: context::triggers(job, attempt.request)?,
         processes,
         zombies: job.zombies(),
         files,

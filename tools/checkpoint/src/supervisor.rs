@@ -6,6 +6,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -17,15 +18,22 @@ use nix::unistd::Pid;
 use rustix::process::WaitOptions;
 
 use crate::error::{Context, Result, refuse};
+use crate::holders::is_helper;
 use crate::image::Image;
+use crate::record::{SAVE_AGAIN, is_recorder};
+use crate::restart::INIT_NAME;
 use crate::save::{self, Afterwards, Request};
 use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
 use crate::{Observer, proc};
 
 /// The environment variable that makes the program call [`stop_at_exec`].
 const SUPERVISED: &str = "OPENMOSIX_SUPERVISED";
-/// The signal with which the kernel reports a lost guest. No process sends it.
+/// The signal with which the kernel reports a lost guest.
 const LOSS: Signal = Signal::SIGSTKFLT;
+/// The least time between a save and one that a recorder requests.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between checks whether `mosrestore` has loaded the job.
+const LOAD_POLL: Duration = Duration::from_millis(100);
 /// The number of restarts from one checkpoint after which the supervisor gives up.
 const MAX_RESTARTS: u32 = 3;
 
@@ -77,12 +85,9 @@ pub fn stop_at_exec(command: &mut Command) -> Result<()> {
 struct Supervisor<'a> {
     options: &'a Supervision,
     observer: &'a mut dyn Observer,
-    signals: Signals,
+    inbox: Inbox,
     /// The job's main process, or the `mosrestore` that stands in for it.
     child: u32,
-    has_lost: Cell<bool>,
-    /// The signals that have arrived during a save.
-    deferred: RefCell<Vec<Arrived>>,
     /// Whether the job can be restarted from the file, or else the reason.
     protection: std::result::Result<(), &'static str>,
     restarts: u32,
@@ -107,16 +112,20 @@ impl Supervision {
         let mut supervisor = Supervisor {
             options: self,
             observer,
-            signals,
+            inbox: Inbox {
+                signals,
+                has_lost: Cell::new(false),
+                is_record_full: Cell::new(false),
+                deferred: RefCell::default(),
+            },
             child,
-            has_lost: Cell::new(false),
-            deferred: RefCell::default(),
             protection: Err("it has no checkpoint"),
             restarts: 0,
         };
         if proc::program(child).is_some_and(|name| name == "mosrestore") {
             // The job is the one that this program restarts.
             signals::send(child as i32, Signal::SIGCONT);
+            supervisor.await_load();
             supervisor.save();
         } else {
             supervisor.save();
@@ -124,18 +133,22 @@ impl Supervision {
         }
         let mut due = Instant::now() + self.interval;
         loop {
-            supervisor.take_signals();
+            supervisor.inbox.take();
             supervisor.forward_signals();
-            if supervisor.has_lost.take() {
+            if supervisor.inbox.has_lost.take() {
                 supervisor.recover(subscription)?;
                 subscription = subscribe()?;
                 due = Instant::now() + self.interval;
             }
             if let Some(status) = supervisor.reap() {
+                await_recorders();
                 return Ok(status);
             }
+            if supervisor.inbox.is_record_full.take() {
+                due = due.min(Instant::now() + MIN_INTERVAL);
+            }
             match due.checked_duration_since(Instant::now()) {
-                Some(left) => drop(supervisor.signals.wait(None, Some(left))),
+                Some(left) => drop(supervisor.inbox.signals.wait(None, Some(left))),
                 None => {
                     supervisor.save();
                     due = Instant::now() + self.interval;
@@ -192,32 +205,63 @@ fn await_exec(child: u32) -> Result<Option<ExitStatus>> {
     }
 }
 
-/// Sorts the signals that have arrived. Returns whether one of them ends or has ended the job.
-fn take_signals(
-    signals: &Signals,
-    has_lost: &Cell<bool>,
-    deferred: &RefCell<Vec<Arrived>>,
-) -> bool {
-    while let Some(arrived) = signals.next() {
-        match arrived {
-            Arrived { signal: LOSS, is_from_kernel: true } => has_lost.set(true),
-            Arrived { signal: Signal::SIGCHLD | Signal::SIGPIPE | Signal::SIGXFSZ, .. } => {}
-            _ => deferred.borrow_mut().push(arrived),
-        }
+/// Waits for the seal of the record, unless the job has left processes behind.
+fn await_recorders() {
+    let children = proc::children(std::process::id());
+    if children.iter().all(|it| is_recorder(*it) || proc::Stat::read(*it).is_ok_and(|it| it.is_zombie())) {
+        while rustix::process::wait(WaitOptions::empty()).is_ok() {}
     }
-    let ends =
-        |it: &Arrived| matches!(it.signal, Signal::SIGINT | Signal::SIGQUIT | Signal::SIGTERM);
-    has_lost.get() || deferred.borrow().iter().any(ends)
+}
+
+/// Returns whether a standard stream leads to systemd's journal.
+fn is_journal(number: u32) -> bool {
+    let stream = std::fs::metadata(proc::path(std::process::id(), format_args!("fd/{number}")));
+    let name = stream.map(|it| format!("{}:{}", it.dev(), it.ino()));
+    name.is_ok_and(|name| std::env::var("JOURNAL_STREAM").is_ok_and(|it| it == name))
+}
+
+/// The signals that the supervisor has taken.
+struct Inbox {
+    signals: Signals,
+    has_lost: Cell<bool>,
+    /// Whether the record of the checkpoint is filling up, or has ended.
+    is_record_full: Cell<bool>,
+    /// The signals for the job, which wait during a save.
+    deferred: RefCell<Vec<Arrived>>,
+}
+
+impl Inbox {
+    /// Sorts the signals that have arrived. Returns whether one of them ends or has ended the job.
+    fn take(&self) -> bool {
+        while let Some(arrived) = self.signals.next() {
+            match arrived {
+                Arrived { signal: LOSS, is_from_kernel: true } => self.has_lost.set(true),
+                Arrived { signal: SAVE_AGAIN, .. } => self.is_record_full.set(true),
+                Arrived { signal: Signal::SIGCHLD | Signal::SIGPIPE | Signal::SIGXFSZ, .. } => {}
+                _ => self.deferred.borrow_mut().push(arrived),
+            }
+        }
+        let ends =
+            |it: &Arrived| matches!(it.signal, Signal::SIGINT | Signal::SIGQUIT | Signal::SIGTERM);
+        self.has_lost.get() || self.deferred.borrow().iter().any(ends)
+    }
 }
 
 impl Supervisor<'_> {
-    fn take_signals(&self) -> bool {
-        take_signals(&self.signals, &self.has_lost, &self.deferred)
+    /// Waits until `mosrestore` has loaded the job, however long that takes, or has ended.
+    fn await_load(&self) {
+        let is_init = |pid| proc::text(pid, "comm").is_ok_and(|name| name == INIT_NAME);
+        while proc::Stat::read(self.child).is_ok_and(|stat| !stat.is_zombie())
+            && !proc::children(self.child).into_iter().any(is_init)
+            && !self.inbox.take()
+        {
+            self.inbox.signals.wait(None, Some(LOAD_POLL));
+        }
     }
 
     fn forward_signals(&self) {
         // A terminal signals the whole group.
-        for arrived in self.deferred.take().into_iter().filter(|it| !it.is_from_kernel) {
+        for arrived in self.inbox.deferred.take().into_iter().filter(|it| !it.is_from_kernel) {
             signals::send(self.child as i32, arrived.signal);
         }
     }
@@ -231,8 +275,7 @@ impl Supervisor<'_> {
 
     fn save(&mut self) {
         let has_ended = || proc::Stat::read(self.child).is_ok_and(|stat| stat.is_zombie());
-        let is_cancelled =
-            || take_signals(&self.signals, &self.has_lost, &self.deferred) || has_ended();
+        let is_cancelled = || self.inbox.take() || has_ended();
         let request = Request {
             pid: std::process::id(),
             file: &self.options.file,
@@ -249,9 +292,10 @@ impl Supervisor<'_> {
         let protection = match self.options.on_loss {
             OnLoss::Never => Err("--lost never is in effect"),
             _ if saved.has_sandbox => Err(
-                "a restart cannot restore its sandbox; mosrestore -f restarts the job unconfined",
+                "a restart cannot restore its sandbox; mosrestore --unconfined restarts the job without it",
             ),
-            OnLoss::Auto if saved.has_outside_stream => {
+            // The journal is a log that repeats lines, like a terminal.
+            OnLoss::Auto if !saved.outside_streams.iter().all(|it| is_journal(*it)) => {
                 Err("it has a pipe or a socket to the outside, and --lost always is not in effect")
             }
             _ => Ok(()),
@@ -273,26 +317,31 @@ impl Supervisor<'_> {
             ));
             return Ok(());
         }
-        kill_descendants();
+        let file = self.options.file.display();
+        let gives_up = self.restarts == MAX_RESTARTS;
+        let stopped = stop_descendants();
+        // The record must have this write, if the note is within the job's output.
+        if !gives_up {
+            self.observer.note(&format!("a process has lost its node; the job restarts from {file}"));
+        }
+        kill(stopped);
         drop(subscription);
-        // Each process has its direct access to files revoked as it exits.
+        // Each process has its direct access to files revoked as it exits. The recorder exits last.
         while !matches!(rustix::process::wait(WaitOptions::empty()), Err(rustix::io::Errno::CHILD))
         {
-            kill_descendants();
+            kill(stop_descendants());
         }
-        self.take_signals();
-        self.has_lost.set(false);
-        let file = self.options.file.display();
-        if self.take_signals() {
+        self.inbox.take();
+        self.inbox.has_lost.set(false);
+        if self.inbox.take() {
             refuse!("a process has lost its node; continue the job with mosrestore {file}");
         }
-        if self.restarts == MAX_RESTARTS {
+        if gives_up {
             refuse!(
                 "the job has lost a node again after {MAX_RESTARTS} restarts; continue it with mosrestore {file}"
             );
         }
         self.restarts += 1;
-        self.observer.note(&format!("a process has lost its node; the job restarts from {file}"));
         let program = std::env::current_exe()?.with_file_name("mosrestore");
         self.child = Command::new(&program)
             .args(["--supervised", "--"])
@@ -304,21 +353,24 @@ impl Supervisor<'_> {
     }
 }
 
-/// Stops all descendants, parents first, and then kills them.
-fn kill_descendants() {
+fn kill(pids: Vec<u32>) {
+    pids.into_iter().for_each(|pid| signals::send(pid as i32, Signal::SIGKILL));
+}
+
+/// Stops all processes of the job, parents first, and returns them.
+fn stop_descendants() -> Vec<u32> {
     let (own, mut stopped) = (std::process::id(), Vec::new());
     let mut seen = HashSet::new();
     loop {
         let before = stopped.len();
         let all: Vec<u32> =
             [own].iter().chain(&stopped).flat_map(|pid| proc::children(*pid)).collect();
-        for pid in all.into_iter().filter(|pid| seen.insert(*pid)) {
+        for pid in all.into_iter().filter(|pid| !is_helper(*pid) && seen.insert(*pid)) {
             signals::send(pid as i32, Signal::SIGSTOP);
             stopped.push(pid);
         }
         if stopped.len() == before {
-            break;
+            return stopped;
         }
     }
-    stopped.into_iter().for_each(|pid| signals::send(pid as i32, Signal::SIGKILL));
 }

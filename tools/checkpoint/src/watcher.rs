@@ -7,10 +7,12 @@
 use std::ffi::CString;
 use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use nix::sys::signal::Signal;
+use rustix::process::WaitOptions;
 use serde::Serialize;
 
 use crate::error::{Context, Error, Result};
@@ -19,8 +21,8 @@ use crate::save::{self, Afterwards, Request};
 use crate::signals::{self, Signals};
 use crate::{Observer, proc};
 
-/// The environment variable that makes the program a watcher. Its arguments are the process, the
-/// signal and the file.
+/// The environment variable that makes the program a watcher. Its arguments are the signal and the
+/// file, and its input is the id of the process.
 const WATCHER: &str = "OPENMOSIX_CHPOX_WATCHER";
 /// The beginning of a watcher's name, which the id of its process follows.
 const PREFIX: &str = "chpox-";
@@ -60,13 +62,11 @@ pub fn list() -> Result<Vec<Registration>> {
         // Only the owner and root may read this link, and an exited watcher has none.
         proc::link(watcher, "exe").ok()?;
         let arguments = proc::text(watcher, "cmdline").ok()?;
-        let mut arguments = arguments.split('\0').skip(2);
-        Some(Registration {
-            pid,
-            signal: arguments.next()?.parse().ok()?,
-            file: arguments.next()?.into(),
-            watcher,
-        })
+        let (file, signal) = {
+            let mut arguments = arguments.trim_end_matches('\0').rsplit('\0');
+            (arguments.next()?.into(), arguments.next()?.parse().ok()?)
+        };
+        Some(Registration { pid, signal, file, watcher })
     };
     Ok(proc::numbered("/proc")?.into_iter().filter_map(read).collect())
 }
@@ -81,36 +81,54 @@ impl Registration {
     }
 }
 
+/// Returns whether a process is a watcher.
+pub(crate) fn is_watcher(pid: u32) -> bool {
+    proc::text(pid, "comm").is_ok_and(|name| name.starts_with(PREFIX))
+}
+
+/// A watcher that waits for the id of its process. It exits when this value is dropped.
+pub(crate) struct Pending(Child);
+
+impl Pending {
+    pub(crate) fn spawn(signal: u32, file: &Path) -> Result<Self> {
+        let mut command = Command::new("/proc/self/exe");
+        command.env(WATCHER, "1").arg0("chpoxctl").arg(signal.to_string()).arg(file);
+        command.current_dir("/").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+        Ok(Self(command.spawn()?))
+    }
+
+    /// Completes the registration.
+    pub(crate) fn attach(mut self, pid: u32) -> Result<()> {
+        self.0.stdin.take().map(|mut it| write!(it, "{pid}")).transpose()?;
+        let mut answer = String::new();
+        self.0.stderr.take().map(|mut it| it.read_to_string(&mut answer)).transpose()?;
+        if answer != READY {
+            self.0.wait()?;
+            return Err(Error::new(answer));
+        }
+        Ok(())
+    }
+}
+
 /// Registers a process, or changes its registration.
 pub fn add(pid: u32, signal: u32, file: &Path) -> Result<()> {
     let (before, file) = (list()?, std::path::absolute(file).about(file.display())?);
     drop(crate::store::Writer::create(&file)?);
-    let mut command = Command::new(std::env::current_exe()?);
-    command
-        .env(WATCHER, "1")
-        .args([pid.to_string(), signal.to_string()])
-        .arg(file)
-        .current_dir("/");
-    let mut watcher =
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
-    let mut answer = String::new();
-    watcher.stderr.take().map(|mut it| it.read_to_string(&mut answer)).transpose()?;
-    if answer != READY {
-        watcher.wait()?;
-        return Err(Error::new(answer));
-    }
+    Pending::spawn(signal, &file)?.attach(pid)?;
     before.iter().filter(|it| it.pid == pid).try_for_each(Registration::remove)
 }
 
-/// Does the work of a watcher and exits, if [`add`] has started the program as one.
-pub fn run_helper() {
+/// Does the work of a watcher and exits, if the program has been started as one.
+pub(crate) fn run_helper() {
     if std::env::var_os(WATCHER).is_none() {
         return;
     }
-    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
-    let number =
-        |index: usize| arguments.get(index).and_then(|it| it.to_str()?.parse().ok()).unwrap_or(0);
-    let result = watch(number(0), number(1), arguments.get(2).map_or(Path::new(""), Path::new));
+    proc::close_inherited();
+    let (mut arguments, mut pid) = (std::env::args_os().skip(1), String::new());
+    let signal = arguments.next().and_then(|it| it.to_str()?.parse().ok()).unwrap_or(0);
+    let file = PathBuf::from(arguments.next().unwrap_or_default());
+    let _ = io::stdin().read_to_string(&mut pid);
+    let result = pid.parse().map_or(Ok(()), |pid| watch(pid, signal, &file));
     if let Err(error) = &result {
         let _ = write!(io::stderr(), "{error}");
     }
@@ -141,6 +159,8 @@ fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
     while !signals.wait(Some(exit.as_fd()), None) {
         match signals.next().map(|arrived| arrived.signal) {
             Some(Signal::SIGTERM) => break,
+            // A recorder has ended.
+            Some(Signal::SIGCHLD) => while let Ok(Some(_)) = rustix::process::wait(WaitOptions::NOHANG) {},
             Some(REQUEST) => {
                 let request = Request {
                     pid,

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
-use checkpoint::restart::{self, Options};
+use checkpoint::restart::{Options, Override, Restart};
 use checkpoint::store::Checkpoint;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Parser, ValueHint};
@@ -17,6 +17,8 @@ use crate::cli::Program;
 use crate::output::Json;
 use crate::progress::Progress;
 
+const OVERRIDES: &str = "Overrides (each obstacle that one overrides is printed)";
+
 /// Restart a job from a checkpoint
 ///
 /// Works after a reboot, and on any node that has the job's files. The node becomes the job's home.
@@ -25,9 +27,10 @@ use crate::progress::Progress;
 /// ld-chpox.
 ///
 /// Nothing is modified unless the checkpoint is intact, the processor is suitable, and the job's
-/// input files are unchanged. Files that the job writes are then rolled back to their saved state,
-/// and their newer contents are kept beside the checkpoint. The standard streams of mosrestore
-/// replace a terminal, and pipes to programs outside the job.
+/// input files are unchanged. The changes that the job has made to files since the save are then
+/// undone, and the newer contents are kept beside the checkpoint. The restart is refused if that
+/// would remove the work of another program. The standard streams of mosrestore replace a terminal,
+/// and pipes to programs outside the job.
 ///
 /// A checkpoint is a program: restart only those that you trust. The job gets the rights of the
 /// caller; root restarts it as the owner of the file.
@@ -43,11 +46,40 @@ pub struct Mosrestore {
           value_parser = OsStringValueParser::new().try_map(substitute))]
     open: Vec<(u32, PathBuf)>,
 
-    /// Restart despite changed or busy files, the loss of a sandbox, or a stop in another vDSO
-    #[arg(short, long)]
+    /// Look for the job's files below NEW, if they were below the directory OLD
+    #[arg(long, value_name = "OLD=NEW",
+          value_parser = OsStringValueParser::new().try_map(relocation))]
+    relocate: Vec<(PathBuf, PathBuf)>,
+
+    /// Restart although files that the job reads have changed or are missing
+    #[arg(long, help_heading = OVERRIDES)]
+    changed_inputs: bool,
+
+    /// Roll files back although other programs may have changed them; copies are kept
+    #[arg(long, help_heading = OVERRIDES)]
+    discard_changes: bool,
+
+    /// Continue at the present end of an output that cannot be rolled back
+    #[arg(long, help_heading = OVERRIDES)]
+    keep_output: bool,
+
+    /// Restart although a running process uses the job's files
+    #[arg(long, help_heading = OVERRIDES)]
+    busy_files: bool,
+
+    /// Restart without a sandbox or a security label that cannot be restored
+    #[arg(long, help_heading = OVERRIDES)]
+    unconfined: bool,
+
+    /// Restart a thread that was stopped within the vDSO of another kernel
+    #[arg(long, help_heading = OVERRIDES)]
+    other_vdso: bool,
+
+    /// Set all of these options
+    #[arg(short, long, help_heading = OVERRIDES)]
     force: bool,
 
-    /// Used by mosrun -A: create missing inputs, and share logs with other programs
+    /// Used by mosrun -A: treat the changes of other programs as an undisturbed job would
     #[arg(long, hide = true)]
     supervised: bool,
 
@@ -66,26 +98,40 @@ fn substitute(word: OsString) -> std::result::Result<(u32, PathBuf), &'static st
     number.zip(path.map(PathBuf::from)).ok_or("expected a descriptor and a file, such as 1=run.out")
 }
 
+fn relocation(word: OsString) -> std::result::Result<(PathBuf, PathBuf), &'static str> {
+    let parts = word.as_bytes().splitn(2, |byte| *byte == b'=').filter(|it| !it.is_empty());
+    let mut paths = parts.map(|it| PathBuf::from(OsString::from_vec(it.into())));
+    paths.next().zip(paths.next()).ok_or("expected two directories, such as /scratch/run=/data/run")
+}
+
 impl Program for Mosrestore {
     const EXIT_STATUS: &'static str = "  125  the job was not restarted or, with -I, cannot be
   otherwise that of the job, or 0 with -I";
     const USAGE: u8 = 125;
 
     fn run(self, system: &System) -> Result<()> {
+        let overrides = [
+            (self.changed_inputs, Override::ChangedInputs),
+            (self.discard_changes, Override::DiscardChanges),
+            (self.keep_output, Override::KeepOutput),
+            (self.busy_files, Override::BusyFiles),
+            (self.unconfined, Override::Unconfined),
+            (self.other_vdso, Override::OtherVdso),
+        ];
         let checkpoint = Checkpoint::open(&self.file)?;
-        restart::become_owner(&checkpoint)?;
         let options = Options {
             path: self.file,
             substitutes: self.open,
-            force: self.force,
+            relocations: self.relocate,
+            overrides: overrides.into_iter().filter(|it| it.0 || self.force).map(|it| it.1).collect(),
             is_supervised: self.supervised,
         };
+        let restart = Restart::new(checkpoint, options, !self.info)?;
         if self.info {
-            return info::show(&checkpoint, &options, &self.json);
+            return info::show(&restart, &self.json);
         }
         system.require_openmosix()?;
-        let mut progress = Progress::new("mosrestore", "loading");
-        checkpoint::exit_like(restart::restart(checkpoint, &options, &mut progress)?)
+        checkpoint::exit_like(restart.run(&mut Progress::new("mosrestore", "loading"))?)
     }
 
     fn status(_: &Error) -> u8 {

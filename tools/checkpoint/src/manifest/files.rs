@@ -35,6 +35,12 @@ pub struct File {
     pub role: Role,
     /// Its type and permissions.
     pub mode: u32,
+    /// The user who owns it.
+    #[serde(default)]
+    pub owner: Option<u32>,
+    /// Its inode number.
+    #[serde(default)]
+    pub inode: Option<u64>,
     /// Its size in bytes.
     pub size: u64,
     /// Its modification time in nanoseconds.

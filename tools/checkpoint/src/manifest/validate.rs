@@ -37,6 +37,7 @@ impl Manifest {
         }
         require(self.vdso.code_size <= MAX_VDSO && self.vdso.data_size <= MAX_VDSO, "vDSO size")?;
         require(self.roots().any(|root| root.identity.id == self.main), "no main process")?;
+        require(self.has_valid_context(), "record or directory")?;
         self.validate_tree()?;
         self.processes.iter().try_for_each(|process| self.validate_process(process))?;
         self.validate_files()

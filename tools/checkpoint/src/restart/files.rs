@@ -2,9 +2,9 @@
 //! Compares files with their copies, creates the missing ones, and rolls the written ones back.
 
 use std::fs;
-use std::io::{self, Read, Seek, Write};
+use std::io::Write;
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, CWD, FileType, MemfdFlags, Mode, OFlags, SealFlags};
@@ -13,7 +13,8 @@ use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags};
 use super::Report;
 use super::plan::{Plan, Step};
 use crate::error::{Context, Error, Result};
-use crate::manifest::{File, Name, Pipe, Role};
+use crate::manifest::{Directory, File, Name, Pipe, Role};
+use crate::record::{copy_sparse, modified, set_modified};
 use crate::store::{Checkpoint, is_zero};
 use crate::wire::BULK;
 
@@ -65,22 +66,28 @@ fn read_at<'a>(
     Ok(&buffer[..length])
 }
 
-/// Compares `current` with the part of `file` that the checkpoint contains.
-pub(super) fn compare(checkpoint: &Checkpoint, file: &File, current: &fs::File) -> Result<Match> {
-    let (size, mut buffer, mut differs) = (current.metadata()?.len(), vec![0; BULK], false);
+/// Compares `current` with the part of `file` that the checkpoint contains. Also returns the offset
+/// of the first difference.
+pub(super) fn compare(checkpoint: &Checkpoint, file: &File, current: &fs::File) -> Result<(Match, u64)> {
+    let (size, mut buffer, mut difference) = (current.metadata()?.len(), vec![0; BULK], None);
     pieces(checkpoint, file, |position, length, saved| {
-        if !differs {
-            let found = read_at(current, size, position, &mut buffer[..length])?;
-            differs = !saved.map_or_else(|| is_zero(found), |saved| saved.starts_with(found));
+        if difference.is_some() {
+            return Ok(());
+        }
+        let found = read_at(current, size, position, &mut buffer[..length])?;
+        if !saved.map_or_else(|| is_zero(found), |saved| saved.starts_with(found)) {
+            let saved = saved.unwrap_or_default().iter().chain(std::iter::repeat(&0));
+            difference = Some(position + found.iter().zip(saved).take_while(|it| it.0 == it.1).count() as u64);
         }
         Ok(())
     })?;
-    Ok(match size.cmp(&file.size) {
-        _ if differs => Match::Different,
+    let found = match size.cmp(&file.size) {
+        _ if difference.is_some() => Match::Different,
         std::cmp::Ordering::Less => Match::Shorter,
         std::cmp::Ordering::Equal => Match::Equal,
         std::cmp::Ordering::Greater => Match::Longer,
-    })
+    };
+    Ok((found, difference.unwrap_or(size.min(file.size))))
 }
 
 /// Gives `current` the saved size and the saved contents. Unchanged parts are not written.
@@ -124,13 +131,20 @@ pub(super) struct Provided {
 impl Provided {
     pub(super) fn new(checkpoint: &Checkpoint, plan: &Plan) -> Result<Self> {
         let mut provided = Self::default();
+        for directory in &checkpoint.manifest.directories {
+            provided.directory(directory).about(&directory.path)?;
+        }
         for (file, (path, step)) in checkpoint.manifest.files.iter().zip(&plan.files) {
             let place = match step {
                 Step::Copy => provided.copy(checkpoint, file),
                 Step::Create => {
                     provided.create(checkpoint, file, path.path()).map(|()| path.clone())
                 }
-                Step::Use | Step::RollBack | Step::Share => {
+                Step::Share if !path.path().exists() => {
+                    let empty = File { mode: file.mode, modified: file.modified, ..File::default() };
+                    provided.create(checkpoint, &empty, path.path()).map(|()| path.clone())
+                }
+                Step::Use | Step::RollBack { .. } | Step::Share => {
                     provided.unprotect(file, path.path()).map(|()| path.clone())
                 }
             };
@@ -144,10 +158,22 @@ impl Provided {
         Ok(provided)
     }
 
+    /// Creates a temporary directory again, if it is missing.
+    fn directory(&mut self, directory: &Directory) -> Result<()> {
+        let path = directory.path.path();
+        if path.symlink_metadata().is_err() {
+            fs::DirBuilder::new().mode(0o700).create(path)?;
+            self.created.push(path.into());
+            self.modes.push((path.into(), directory.mode));
+        }
+        Ok(())
+    }
+
     /// Lets the job open one of its own files again that was write-protected while it was open.
     fn unprotect(&mut self, file: &File, path: &Path) -> Result<()> {
         if matches!(file.role, Role::Output | Role::Mutable)
             && rustix::fs::access(path, Access::WRITE_OK).is_err()
+            && fs::metadata(path)?.uid() == rustix::process::geteuid().as_raw()
         {
             let mode = fs::metadata(path)?.permissions().mode();
             fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o200))?;
@@ -199,6 +225,7 @@ impl Provided {
             )?);
             write_back(checkpoint, file, &memory)?;
             let place = through_init(&memory);
+            self.modes.push((place.path().into(), file.mode & 0o7777));
             self.held.push((memory.into(), file.seals));
             return Ok(place);
         }
@@ -212,6 +239,7 @@ impl Provided {
             Mode::empty(),
         )?;
         let place = through_init(&handle);
+        self.modes.extend((file.role == Role::Deleted).then(|| (place.path().into(), file.mode & 0o777)));
         self.held.push((handle, 0));
         Ok(place)
     }
@@ -231,7 +259,9 @@ impl Provided {
             fs::File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?;
         self.created.push(path.into());
         self.modes.push((path.into(), file.mode & 0o777));
-        write_back(checkpoint, file, &new)
+        write_back(checkpoint, file, &new)?;
+        set_modified(path, file.modified);
+        Ok(())
     }
 
     fn pipe(&mut self, checkpoint: &Checkpoint, pipe: &Pipe) -> Result<Name> {
@@ -278,6 +308,8 @@ impl Provided {
 
     /// Seals the shared memory, which the job has mapped by now, and lets go of all objects.
     pub(super) fn finish(mut self) -> Result<()> {
+        // A seal can fix the mode.
+        self.restore_modes();
         for (memory, seals) in self.held.iter().filter(|(_, seals)| *seals != 0) {
             rustix::fs::fcntl_add_seals(memory, SealFlags::from_bits_retain(*seals))
                 .about("sealing shared memory")?;
@@ -285,64 +317,71 @@ impl Provided {
         self.created.clear();
         Ok(())
     }
+
+    fn restore_modes(&mut self) {
+        for (path, mode) in self.modes.drain(..).rev() {
+            let _ = fs::set_permissions(path, fs::Permissions::from_mode(mode));
+        }
+    }
 }
 
 impl Drop for Provided {
     fn drop(&mut self) {
-        for (path, mode) in &self.modes {
-            let _ = fs::set_permissions(path, fs::Permissions::from_mode(*mode));
-        }
+        self.restore_modes();
         for path in self.created.iter().rev() {
             let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
         }
     }
 }
 
-/// Copies the part of a file that a rollback destroys to the disk, beside the checkpoint.
-fn keep(plan: &Plan, path: &Path, mut current: &fs::File, from: u64) -> Result<()> {
-    let size = current.metadata()?.len();
-    if size <= from {
-        return Ok(());
-    }
-    let kept = plan.keep_path(path);
-    let mut copy = fs::File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&kept)
-        .about(kept.display())?;
-    current.seek(io::SeekFrom::Start(from))?;
-    let copied = io::copy(&mut current.take(size - from), &mut copy).and_then(|_| copy.sync_all());
-    copied.inspect_err(|_| drop(fs::remove_file(&kept))).about(kept.display())?;
+/// Copies the part of a file that a rollback destroys to the disk, beside the checkpoint. Returns
+/// the path of the copy, and its name for people.
+fn keep(plan: &Plan, path: &Path, current: &fs::File, from: u64) -> Result<[PathBuf; 2]> {
+    let [kept, shown] = plan.kept.new_path(path);
+    let copy = fs::File::options().write(true).create_new(true).mode(0o600).open(&kept);
+    let copy = copy.about(shown.display())?;
+    let copied = copy_sparse(current, from, &copy).and_then(|()| Ok(copy.sync_all()?));
+    copied.inspect_err(|_| drop(fs::remove_file(&kept))).about(shown.display())?;
     fs::File::open(kept.parent().unwrap_or(Path::new("/")))?.sync_all()?;
-    let (part, kept) = (if from == 0 { "contents" } else { "end" }, kept.display());
-    Report::Note(format!(
-        "{} returns to the checkpoint; its newer {part} can be found in {kept}",
-        path.display()
-    ))
-    .send();
-    Ok(())
+    Ok([kept, shown])
 }
 
 /// Returns the files that the job writes to their saved state. Their newer contents are kept first.
 pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
     let mut due = Vec::new();
-    for (file, (path, step)) in checkpoint.manifest.files.iter().zip(&plan.files) {
-        if *step == Step::Share {
-            Report::Note(format!("other programs write to {path} too, so the job's output since the checkpoint may appear twice")).send();
+    for (index, (file, (path, step))) in checkpoint.manifest.files.iter().zip(&plan.files).enumerate() {
+        let Step::RollBack { size, modified: time, is_log } = *step else { continue };
+        let current = fs::File::options().read(true).write(true).open(path.path()).about(path)?;
+        let from = match compare(checkpoint, file, &current).about(path)?.0 {
+            Match::Different => 0,
+            _ => file.size,
+        };
+        let kept = (size > from).then(|| keep(plan, path.path(), &current, from)).transpose();
+        let kept = kept.about(format_args!("keeping the newer {path}"))?;
+        due.push((index, (size, time, is_log), current, from, kept));
+    }
+    for (index, (size, time, is_log), current, from, kept) in due {
+        let (file, path) = (&checkpoint.manifest.files[index], &plan.files[index].0);
+        let metadata = current.metadata()?;
+        if (metadata.len(), modified(&metadata)) != (size, time) {
+            if !is_log {
+                return Err(Error::new(format_args!("another program is writing to {path}")));
+            }
+            kept.iter().for_each(|[kept, _]| drop(fs::remove_file(kept)));
+            Report::Shared(index).send();
+            continue;
         }
-        if *step == Step::RollBack {
-            let current =
-                fs::File::options().read(true).write(true).open(path.path()).about(path)?;
-            let from = match compare(checkpoint, file, &current).about(path)? {
-                Match::Different => 0,
-                _ => file.size,
-            };
-            keep(plan, path.path(), &current, from)
-                .about(format_args!("keeping the newer {path}"))?;
-            due.push((file, path, current));
+        // A log is cut before another program appends to it.
+        current.set_len(size.min(file.size)).about(path)?;
+        if (from == 0 && file.size > 0) || size < file.size {
+            write_back(checkpoint, file, &current).about(path)?;
+        }
+        set_modified(path.path(), file.modified);
+        if let Some([_, kept]) = kept {
+            let (part, kept) = (if from == 0 { "contents" } else { "end" }, kept.display());
+            let text = format!("{path} returns to the checkpoint; its newer {part} can be found in {kept}");
+            Report::Note(text).send();
         }
     }
-    due.into_iter()
-        .try_for_each(|(file, path, current)| write_back(checkpoint, file, &current).about(path))
+    Ok(())
 }

@@ -3,7 +3,7 @@
 
 use std::ffi::CString;
 use std::fs;
-use std::io;
+use std::io::{self, BufRead};
 use std::os::fd::AsFd;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -12,13 +12,15 @@ use nix::sched::CloneFlags;
 use nix::sys::signal::SigSet;
 use rustix::mount::{MountFlags, MountPropagationFlags};
 use rustix::process::{Signal, WaitOptions};
+use rustix::thread::CapabilitySet;
 
 use super::files::{self, Provided};
 use super::plan::Plan;
 use super::process::Loader;
-use super::{HELPER, INIT_NAME, PARENT_NAME, Report, opens, tree, vdso};
+use super::{HELPER, INIT_NAME, PARENT_NAME, Report, namespaces, opens, tree, vdso};
 use crate::error::{Context, Result, refuse};
 use crate::image::{Arg, Image, KeepAlive, call};
+use crate::manifest::{Action, Manifest};
 use crate::proc;
 use crate::store::Checkpoint;
 
@@ -64,14 +66,20 @@ pub(super) fn run() -> Result<()> {
     SigSet::all().thread_block()?;
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     let socket = fs::File::from(io::stdout().as_fd().try_clone_to_owned()?);
-    let plan: Plan =
-        serde_json::from_reader(io::BufReader::new(socket)).map_err(io::Error::from)?;
-    let checkpoint = Checkpoint::read(io::stdin().as_fd().try_clone_to_owned()?.into())?;
+    let mut lines = io::BufReader::new(socket).lines();
+    let mut next_line = || lines.next().unwrap_or(Err(io::ErrorKind::UnexpectedEof.into()));
+    let plan: Plan = serde_json::from_str(&next_line()?).map_err(io::Error::from)?;
+    let mut checkpoint = Checkpoint::read(io::stdin().as_fd().try_clone_to_owned()?.into())?;
     if plan.files.len() != checkpoint.manifest.files.len() {
         refuse!("the checkpoint has changed during the restart");
     }
     mount_proc().about("mounting /proc for the job")?;
-    load(&checkpoint, &plan)?;
+    adapt(&mut checkpoint.manifest, &plan)?;
+    load(&checkpoint, &plan, || {
+        Report::Loaded.send();
+        Ok(next_line().map(drop)?)
+    })?;
+    drop(lines);
     let caller = checkpoint.manifest.caller;
     drop(checkpoint);
     // An open file would keep a pipe from ending, or a replaced checkpoint on the disk.
@@ -89,6 +97,24 @@ pub(super) fn run() -> Result<()> {
     Ok(())
 }
 
+/// Applies the circumstances of the restart to the job and to this process.
+fn adapt(manifest: &mut Manifest, plan: &Plan) -> Result<()> {
+    manifest.relocate(&plan.relocations);
+    if plan.has_lent_capabilities {
+        namespaces::restrict(!CapabilitySet::SYS_ADMIN)?;
+    }
+    if plan.ignores_hangup {
+        // At a logout the shell signals the caller's whole group, which would run the job's handlers.
+        rustix::process::setpgid(None, None)?;
+        let ignore = || Action { signal: libc::SIGHUP as u32, sigaction: [libc::SIG_IGN as u64, 0, 0, 0] };
+        for actions in manifest.processes.iter_mut().map(|process| &mut process.actions) {
+            actions.retain(|it| it.signal != ignore().signal || it.sigaction[0] != libc::SIG_DFL as u64);
+            actions.extend(actions.iter().all(|it| it.signal != ignore().signal).then(ignore));
+        }
+    }
+    Ok(())
+}
+
 fn mount_proc() -> Result<()> {
     nix::sched::unshare(CloneFlags::CLONE_NEWNS)?;
     rustix::mount::mount_change(
@@ -99,8 +125,9 @@ fn mount_proc() -> Result<()> {
     Ok(rustix::mount::mount("proc", "/proc", "proc", flags, None)?)
 }
 
-/// Creates the job, and lets it run. After a failure its processes die without having run.
-fn load(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
+/// Creates the job, and lets it run once `ready` has returned. After a failure its processes die
+/// without having run.
+fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>) -> Result<()> {
     let manifest = &checkpoint.manifest;
     let ids = manifest.processes.iter().flat_map(|it| &it.threads).map(|thread| thread.id);
     let ids = ids.chain(manifest.zombies.iter().map(|zombie| zombie.identity.id));
@@ -145,6 +172,7 @@ fn load(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
     tree::set_next_id(highest + 1)?;
     files::roll_back(checkpoint, plan)?;
     provided.finish()?;
+    ready()?;
 
     let is_job_stopped = manifest.roots().any(|root| root.is_stopped);
     for (image, process) in images.iter().zip(&manifest.processes) {

@@ -1,25 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! The part of a restart that stays outside the job's namespaces, and stands in for the job.
 
-use std::ffi::CString;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
-use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-use nix::sched::CloneFlags;
 use nix::sys::signal::Signal;
-use nix::time::ClockId;
-use nix::unistd::{Gid, Pid, Uid, User};
+use nix::unistd::Pid;
 use rustix::thread::CapabilitySet;
 
-use super::{HELPER, Options, PARENT_NAME, Report, plan};
-use crate::Observer;
+use super::plan::Plan;
+use super::preparation::{Companions, Notes};
+use super::{HELPER, PARENT_NAME, Report, namespaces};
 use crate::error::{Context, Error, Result, refuse};
-use crate::manifest::{Clocks, Identity};
+use crate::manifest::Identity;
 use crate::proc::{self, Fields};
 use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
 use crate::store::Checkpoint;
@@ -35,107 +32,23 @@ const FOR_GROUP: [Signal; 7] = [
     Signal::SIGWINCH,
 ];
 
-/// Makes root act as the owner of the checkpoint. Any ids within the file are ignored.
-pub fn become_owner(checkpoint: &Checkpoint) -> Result<()> {
-    let owner = Uid::from_raw(checkpoint.file.metadata()?.uid());
-    if !Uid::effective().is_root() || owner.is_root() {
-        return Ok(());
-    }
-    let change = || -> Result<()> {
-        let group = match User::from_uid(owner)? {
-            Some(user) => {
-                nix::unistd::initgroups(
-                    &CString::new(user.name).map_err(io::Error::from)?,
-                    user.gid,
-                )?;
-                user.gid
-            }
-            None => refuse!("there is no such user"),
-        };
-        nix::unistd::setresgid(group, group, group)?;
-        nix::unistd::setresuid(owner, owner, owner)?;
-        Ok(rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::Dumpable)?)
-    };
-    change().about(format_args!("becoming user {owner}, who owns the checkpoint"))
-}
-
-/// Enters a user namespace with the caller's own ids, and keeps the capabilities that init needs
-/// there across `execve()`.
-fn enter_user_namespace() -> Result<()> {
-    let (user, group) = (Uid::effective(), Gid::effective());
-    let created = nix::sched::unshare(CloneFlags::CLONE_NEWUSER);
-    created.about("this node lets only root restart jobs, because it refuses a user namespace")?;
-    let maps = [
-        ("setgroups", "deny".into()),
-        ("uid_map", format!("{user} {user} 1")),
-        ("gid_map", format!("{group} {group} 1")),
-    ];
-    for (file, text) in maps {
-        fs::write(format!("/proc/self/{file}"), text).about(file)?;
-    }
-    let needed = [CapabilitySet::SYS_ADMIN, CapabilitySet::SETPCAP];
-    let mut sets = rustix::thread::capabilities(None)?;
-    sets.inheritable = needed.into_iter().collect();
-    rustix::thread::set_capabilities(None, sets)?;
-    needed
-        .into_iter()
-        .try_for_each(|it| Ok(rustix::thread::configure_capability_in_ambient_set(it, true)?))
-}
-
-/// Makes the next child the first process of new pid and time namespaces, whose clocks continue.
-fn prepare_namespaces(clocks: Clocks) -> Result<()> {
-    const SECOND: i128 = 1_000_000_000;
-    if !rustix::thread::capabilities(None)?.effective.contains(CapabilitySet::SYS_ADMIN) {
-        enter_user_namespace()?;
-    }
-    let own = proc::text(std::process::id(), "timens_offsets")?;
-    let flags = CloneFlags::CLONE_NEWPID | CloneFlags::from_bits_retain(libc::CLONE_NEWTIME);
-    nix::sched::unshare(flags).about("creating the namespaces of the job")?;
-    let mut offsets = String::new();
-    let saved =
-        [(ClockId::CLOCK_MONOTONIC, clocks.monotonic), (ClockId::CLOCK_BOOTTIME, clocks.boottime)];
-    for ((clock, saved), line) in saved.into_iter().zip(own.lines()) {
-        // The offsets count from the node's clocks, not from those of this process.
-        let word =
-            |index| proc::number::<i128>(line.split_whitespace().nth(index), "timens_offsets");
-        let now = std::time::Duration::from(clock.now()?).as_nanos() as i128
-            - word(1)? * SECOND
-            - word(2)?;
-        let offset = i128::from(saved) - now;
-        offsets += &format!(
-            "{} {} {}\n",
-            clock.as_raw(),
-            offset.div_euclid(SECOND),
-            offset.rem_euclid(SECOND)
-        );
-    }
-    fs::write("/proc/self/timens_offsets", offsets).about("setting the clocks of the job")
-}
-
-/// Restarts a job, and waits until it has ended. The calling process must have one thread, and can
+/// Starts init, and waits until the job has ended. The calling process must have one thread, and can
 /// create no further process afterwards.
-pub fn restart(
-    checkpoint: Checkpoint,
-    options: &Options,
-    observer: &mut dyn Observer,
+pub(super) fn launch(
+    Checkpoint { file, manifest, .. }: Checkpoint,
+    mut plan: Plan,
+    companions: Companions,
+    notes: &mut Notes<'_>,
 ) -> Result<ExitStatus> {
-    let (mut plan, obstacles) = plan::make(&checkpoint, options)?;
-    if let Some((last, others)) = obstacles.split_last() {
-        others.iter().for_each(|obstacle| observer.note(&obstacle.text));
-        let can_force = obstacles.iter().all(|obstacle| obstacle.can_force);
-        refuse!("{}{}", last.text, if can_force { " (-f restarts the job anyway)" } else { "" });
-    }
-    let Checkpoint { file, manifest, .. } = checkpoint;
     let main = manifest
         .roots()
         .map(|root| root.identity)
         .find(|it| it.id == manifest.main)
         .unwrap_or_default();
-    // The helpers inherit the lock. The job gets its own rules back.
-    crate::supervisor::stay_at_home()?;
-    proc::raise_file_limit();
-    prepare_namespaces(manifest.clocks)?;
+    plan.has_lent_capabilities = namespaces::prepare(manifest.clocks)?;
     drop(manifest);
+    let ignored = Fields::read(std::process::id(), "status")?.radix("SigIgn", 16)?;
+    plan.ignores_hangup = ignored >> (libc::SIGHUP - 1) & 1 != 0;
 
     let streams = [
         rustix::io::dup(io::stdin())?,
@@ -145,24 +58,29 @@ pub fn restart(
     plan.inherited = streams.each_ref().map(AsRawFd::as_raw_fd);
     let (mut socket, its_socket) = UnixStream::pair()?;
     // A job in the caller's group stops and continues together with this process.
-    let signals = Signals::block(if main.group == 0 { &TERMINAL_STOPS } else { &[] })?;
+    let is_in_group = main.group == 0 && !plan.ignores_hangup;
+    let signals = Signals::block(if is_in_group { &TERMINAL_STOPS } else { &[] })?;
     let mut init = Command::new("/proc/self/exe");
     init.env(HELPER, "init").stdin(file).stdout(OwnedFd::from(its_socket)).stderr(Stdio::null());
     let child = init.spawn().about("starting the init process of the job")?;
     drop((init, streams));
+    companions.enrol(child.id())?;
+    if plan.has_lent_capabilities {
+        namespaces::restrict(CapabilitySet::empty())?;
+    }
     socket.write_all(&serde_json::to_vec(&plan).map_err(io::Error::from)?)?;
-    socket.shutdown(std::net::Shutdown::Write)?;
-    let is_quiet = plan.owns_standard_error();
-    StandIn { init: child, main, is_quiet, is_running: false, lent_terminal: None }
-        .wait(socket, &signals, observer)
+    socket.write_all(b"\n")?;
+    let ignores_hangup = plan.ignores_hangup;
+    StandIn { init: child, main, companions, ignores_hangup, is_running: false, lent_terminal: None }
+        .wait(socket, &signals, notes)
 }
 
 /// This process as the representative of the job.
 struct StandIn {
     init: Child,
     main: Identity,
-    /// Whether a note would end up within the job's output.
-    is_quiet: bool,
+    companions: Companions,
+    ignores_hangup: bool,
     is_running: bool,
     /// The controlling terminal, while the job's own group is in the foreground.
     lent_terminal: Option<fs::File>,
@@ -173,12 +91,16 @@ impl StandIn {
         mut self,
         mut socket: UnixStream,
         signals: &Signals,
-        observer: &mut dyn Observer,
+        notes: &mut Notes<'_>,
     ) -> Result<ExitStatus> {
         let (mut unread, mut status) = (Vec::new(), None);
         loop {
             let is_readable = signals.wait(Some(socket.as_fd()), None);
             while let Some(arrived) = signals.next() {
+                // A blocked signal arrives although it is ignored.
+                if self.ignores_hangup && arrived.signal == Signal::SIGHUP {
+                    continue;
+                }
                 if !self.is_running && FOR_GROUP[..4].contains(&arrived.signal) {
                     return Ok(ExitStatus::from_raw(arrived.signal as i32));
                 }
@@ -192,9 +114,13 @@ impl StandIn {
             while let Some(end) = unread.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = unread.drain(..=end).collect();
                 match serde_json::from_slice(&line).map_err(io::Error::from)? {
-                    Report::Progress { done, total } => observer.progress(done, total),
-                    Report::Note(_) if self.is_quiet => {}
-                    Report::Note(text) => observer.note(&Error::new(text).to_string()),
+                    Report::Progress { done, total } => notes.observer.progress(done, total),
+                    Report::Note(text) => notes.add(text),
+                    Report::Shared(index) => self.companions.share(index, notes),
+                    Report::Loaded => {
+                        self.companions.start(self.init.id(), notes);
+                        socket.write_all(b"\n")?;
+                    }
                     Report::Failed(text) => {
                         // The processes of the job end with init.
                         self.init.wait()?;
@@ -202,7 +128,8 @@ impl StandIn {
                     }
                     Report::Running => {
                         self.is_running = true;
-                        observer
+                        notes
+                            .observer
                             .running(self.roots().find(|it| it.1 == self.main.id).map(|it| it.0));
                     }
                     Report::Changed(raw) => match ExitStatus::from_raw(raw).stopped_signal() {
@@ -211,6 +138,10 @@ impl StandIn {
                     },
                     Report::Ended => {
                         self.take_terminal_back();
+                        // A restart that follows at once must find the record sealed.
+                        if proc::children(self.init.id()).is_empty() {
+                            self.companions.wait();
+                        }
                         return status
                             .ok_or_else(|| Error::new("the exit status of the job is lost"));
                     }

@@ -115,6 +115,11 @@ impl Creator<'_> {
                 if flags & O_PATH == 0 && *step != Step::Share && needs_seek {
                     call!(parent, SYS_lseek, number, *position, libc::SEEK_SET).about(name)?;
                 }
+                if flags & O_PATH == 0 && *step == Step::Share && inherited.is_none() {
+                    let is_input = flags & O_ACCMODE != libc::O_WRONLY;
+                    let (offset, whence) = if is_input { (*position, libc::SEEK_SET) } else { (0, libc::SEEK_END) };
+                    call!(parent, SYS_lseek, number, offset, whence).about(name)?;
+                }
                 if inherited.is_some() {
                     return self.keep(index, number);
                 }

@@ -2,22 +2,26 @@
 //! Compares the checkpoint with this node, and decides what a restart does with each file.
 //! Nothing is modified here.
 
+mod files;
+
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::fs::{self, Metadata};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 use serde::{Deserialize, Serialize};
 
-use super::files::{Match, compare};
+use super::obstacle::{Obstacle, Override};
 use super::{Options, vdso};
 use crate::error::{Context, Result, refuse};
-use crate::holders::{Holder, Holders, ancestors, describe};
-use crate::manifest::{File, Manifest, Name, OpenKind, Processor, Role};
-use crate::proc::{self, Fields};
+use crate::holders::Holders;
+use crate::manifest::{Manifest, Name, OpenKind, Owner, Processor, Relocations, Role};
+use crate::proc;
+use crate::record::{Conflict, RecordDirectory, Review};
 use crate::store::Checkpoint;
 
 /// The treatment of one file.
@@ -29,16 +33,41 @@ pub(super) enum Step {
     Copy,
     /// The file is missing, and is created from the checkpoint.
     Create,
-    /// The file gets its saved state back.
-    RollBack,
-    /// Other programs write to the file too. The job continues at the caller's position.
+    /// The file gets its saved state back, unless its size or its modification time has changed
+    /// again. A log is then shared.
+    RollBack { size: u64, modified: i64, is_log: bool },
+    /// The file stays as it is. The job continues at the caller's position, or else at the end.
     Share,
+}
+
+/// The place for the data that a restart removes from the job's files.
+#[derive(Serialize, Deserialize, Default)]
+pub(super) struct Kept {
+    /// The beginning of each path, and its name for people.
+    pub(super) prefix: Name,
+    pub(super) shown: Name,
+}
+
+impl Kept {
+    /// Returns the path that ends with `suffix`, and its name for people.
+    pub(super) fn path(&self, suffix: &str) -> [PathBuf; 2] {
+        [&self.prefix, &self.shown].map(|it| Name::from([it.bytes(), suffix.as_bytes()].concat()).path().into())
+    }
+
+    /// Returns an unused path for the newer contents of `file`, and its name for people.
+    pub(super) fn new_path(&self, file: &Path) -> [PathBuf; 2] {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        let name: String = name.chars().take(32).collect();
+        let mut paths = (1_u64..).map(|number| self.path(&format!(".{name}.{number}")));
+        paths.find(|[path, _]| path.symlink_metadata().is_err()).unwrap_or_default()
+    }
 }
 
 /// The decisions that init carries out.
 #[derive(Serialize, Deserialize, Default)]
 pub(super) struct Plan {
-    pub(super) checkpoint: Name,
+    pub(super) kept: Kept,
+    pub(super) relocations: Relocations,
     /// The path and the treatment of each file of the manifest.
     pub(super) files: Vec<(Name, Step)>,
     /// The descriptions for which the job gets a descriptor of the caller, with its number.
@@ -47,87 +76,105 @@ pub(super) struct Plan {
     pub(super) redirected: BTreeMap<usize, Name>,
     /// The descriptors under which the helpers inherit the standard streams.
     pub(super) inherited: [i32; 3],
+    /// Whether the caller ignores `SIGHUP`, as under `nohup`.
+    pub(super) ignores_hangup: bool,
+    /// Whether root has lent its capabilities, for lack of a user namespace.
+    pub(super) has_lent_capabilities: bool,
 }
 
-/// Something that prevents a restart.
-#[derive(Serialize, Debug)]
-pub struct Obstacle {
-    /// The cause and the remedy.
-    pub text: String,
-    /// Whether [`Options::force`] overrides it.
-    pub can_force: bool,
+/// The result of the comparison.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) plan: Plan,
+    pub(super) obstacles: Vec<Obstacle>,
+    /// The things that the user must know if the job restarts, including the overridden obstacles.
+    pub(super) notes: Vec<String>,
 }
 
 struct Planner<'a> {
-    checkpoint: &'a Checkpoint,
+    manifest: &'a Manifest,
+    /// The checkpoint, unless it is being saved. The files then equal their copies.
+    checkpoint: Option<&'a Checkpoint>,
     options: &'a Options,
-    plan: Plan,
-    obstacles: Vec<Obstacle>,
-    holders: OnceCell<Holders>,
+    review: &'a Review<'a>,
+    holders: &'a OnceCell<Holders>,
+    findings: Findings,
 }
 
-/// Returns everything that prevents a restart. Reads the whole checkpoint.
-pub fn obstacles(checkpoint: &Checkpoint, options: &Options) -> Result<Vec<Obstacle>> {
-    let memory = checkpoint.manifest.processes.iter().map(|process| &process.memory);
-    memory.into_iter().try_for_each(|content| checkpoint.verify(content))?;
-    Ok(make(checkpoint, options)?.1)
-}
-
-/// Verifies all data other than the private memory, which is verified while it is loaded.
-pub(super) fn make(checkpoint: &Checkpoint, options: &Options) -> Result<(Plan, Vec<Obstacle>)> {
-    let manifest = &checkpoint.manifest;
-    manifest.other_contents().try_for_each(|content| checkpoint.verify(content))?;
-    let plan = Plan {
-        checkpoint: std::path::absolute(&options.path)?.into(),
-        files: manifest.files.iter().map(|file| (file.path.clone(), Step::Use)).collect(),
-        ..Plan::default()
-    };
+/// Plans a restart. The files that `review` restores are checked only after that.
+pub(super) fn make(
+    checkpoint: &Checkpoint,
+    options: &Options,
+    review: &Review<'_>,
+    holders: &OnceCell<Holders>,
+) -> Result<Findings> {
+    let (manifest, findings) = (&checkpoint.manifest, Findings::default());
     let mut planner =
-        Planner { checkpoint, options, plan, obstacles: Vec::new(), holders: OnceCell::new() };
-    for (number, path) in &options.substitutes {
-        planner.substitute(*number, path)?;
-    }
+        Planner { manifest, checkpoint: Some(checkpoint), options, review, holders, findings };
     if let Err(error) = manifest.processor.check(&Processor::current()?) {
-        planner.add(error, false);
+        planner.add(error, None);
     }
-    planner.check_vdso()?;
-    planner.check_confinement()?;
-    planner.check_directories();
-    for (index, file) in manifest.files.iter().enumerate() {
-        let path = planner.plan.files[index].0.clone();
-        match planner.decide(index, file, &path) {
-            Ok(step) => planner.plan.files[index].1 = step,
-            Err(error) => planner.add(format_args!("{path}: {error}"), false),
-        }
-    }
-    planner.obstacles.retain(|obstacle| !(obstacle.can_force && options.force));
-    Ok((planner.plan, planner.obstacles))
+    planner.check_vdso(checkpoint)?;
+    planner.check_groups()?;
+    planner.check()?;
+    Ok(planner.findings)
 }
 
-/// Returns whether the caller has passed `file` as descriptor `number`, opened like `flags`.
-fn is_passed(number: u32, file: &Metadata, flags: u32) -> bool {
-    let own = std::process::id();
-    let mode = |flags: u32| flags as i32 & (libc::O_ACCMODE | libc::O_APPEND);
-    let found = fs::metadata(proc::path(own, format_args!("fd/{number}")));
-    let info = || Fields::read(own, format_args!("fdinfo/{number}"))?.radix("flags", 8);
-    found.is_ok_and(|it| (it.dev(), it.ino()) == (file.dev(), file.ino()))
-        && info().is_ok_and(|it| mode(it as u32) == mode(flags) && it as i32 & libc::O_CLOEXEC == 0)
-}
-
-/// Returns the descriptions of a file, each with the numbers of its descriptors.
-fn descriptions(manifest: &Manifest, index: usize) -> impl Iterator<Item = (usize, u32)> {
-    let descriptors = manifest.processes.iter().flat_map(|process| &process.descriptors);
-    let is_of_file = move |open: usize| matches!(manifest.opens[open].kind, OpenKind::File { file, .. } if file == index);
-    descriptors.map(|it| (it.open, it.number)).filter(move |(open, _)| is_of_file(*open))
+/// Returns the obstacles that a restart by the current thread would meet immediately after the save
+/// of a frozen job, and after its end.
+pub(crate) fn obstacles_at_save(
+    manifest: &Manifest,
+    directory: &RecordDirectory,
+) -> Result<Vec<Obstacle>> {
+    let (options, review) = (&Options::default(), &Review::unchanged(directory));
+    let (holders, findings) = (&OnceCell::from(Holders::default()), Findings::default());
+    let mut planner = Planner { manifest, checkpoint: None, options, review, holders, findings };
+    planner.check()?;
+    Ok(planner.findings.obstacles)
 }
 
 impl Planner<'_> {
-    fn add(&mut self, text: impl std::fmt::Display, can_force: bool) {
-        self.obstacles.push(Obstacle { text: crate::Error::new(text).to_string(), can_force });
+    /// Adds an obstacle, or a note if the user has overridden it.
+    fn add(&mut self, text: impl Display, kind: Option<Override>) {
+        let obstacle = Obstacle::new(text, kind);
+        match kind.filter(|it| self.options.overrides.contains(it)) {
+            Some(kind) => {
+                let text = obstacle.text.trim_end_matches("; end it first");
+                self.findings.notes.push(format!("{}: {text}", kind.option()));
+            }
+            None => self.findings.obstacles.push(obstacle),
+        }
+    }
+
+    fn check(&mut self) -> Result<()> {
+        let manifest = self.manifest;
+        self.findings.plan.files =
+            manifest.files.iter().map(|file| (file.path.clone(), Step::Use)).collect();
+        for (number, path) in &self.options.substitutes {
+            self.substitute(*number, path)?;
+        }
+        self.check_confinement()?;
+        for conflict in &self.review.conflicts {
+            match conflict {
+                Conflict::Changed(text) => self.add(text, Some(Override::DiscardChanges)),
+                Conflict::Busy(text) => self.add(text, Some(Override::BusyFiles)),
+            }
+        }
+        self.check_directories();
+        for (index, file) in manifest.files.iter().enumerate() {
+            let path = self.findings.plan.files[index].0.clone();
+            if !self.review.restores(path.path()) {
+                match self.decide(index, file, &path) {
+                    Ok(step) => self.findings.plan.files[index].1 = step,
+                    Err(error) => self.add(format_args!("{path}: {error}"), None),
+                }
+            }
+        }
+        Ok(())
     }
 
     fn substitute(&mut self, number: u32, path: &Path) -> Result<()> {
-        let manifest = &self.checkpoint.manifest;
+        let (manifest, plan) = (self.manifest, &mut self.findings.plan);
         let mut descriptors = manifest.processes.iter().flat_map(|process| &process.descriptors);
         let Some(descriptor) = descriptors.find(|descriptor| descriptor.number == number) else {
             refuse!("the job has no descriptor {number}");
@@ -143,9 +190,9 @@ impl Planner<'_> {
             OpenKind::File { file, .. }
                 if !matches!(manifest.files[file].role, Role::Deleted | Role::Memory) =>
             {
-                self.plan.files[file].0 = path;
+                plan.files[file].0 = path;
             }
-            OpenKind::Inherited { .. } => drop(self.plan.redirected.insert(descriptor.open, path)),
+            OpenKind::Inherited { .. } => drop(plan.redirected.insert(descriptor.open, path)),
             _ => refuse!(
                 "descriptor {number} of the job is neither a named file nor a standard stream"
             ),
@@ -153,9 +200,9 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn check_vdso(&mut self) -> Result<()> {
-        let manifest = &self.checkpoint.manifest;
-        let vdso = vdso::Replacement::new(self.checkpoint)?;
+    fn check_vdso(&mut self, checkpoint: &Checkpoint) -> Result<()> {
+        let manifest = self.manifest;
+        let vdso = vdso::Replacement::new(checkpoint)?;
         for process in &manifest.processes {
             if let Some(thread) = vdso.find_interrupted(process)? {
                 let (id, kernel) = (thread.id, &manifest.kernel);
@@ -164,7 +211,7 @@ impl Planner<'_> {
                         "thread {id} of {process} was stopped within the vDSO of kernel {kernel}, \
                          and may crash or read a wrong time here; restart it on that kernel"
                     ),
-                    true,
+                    Some(Override::OtherVdso),
                 );
             }
         }
@@ -173,165 +220,67 @@ impl Planner<'_> {
 
     /// A restarted process is confined like the caller, not as it was at the save.
     fn check_confinement(&mut self) -> Result<()> {
-        let own_labels = proc::security_labels(std::process::id())?;
-        for process in &self.checkpoint.manifest.processes {
+        let (own_labels, kind) = (proc::security_labels(std::process::id())?, Some(Override::Unconfined));
+        for process in &self.manifest.processes {
             if process.settings.is_landlocked {
-                self.add(format_args!("{process} would lose its Landlock sandbox"), true);
+                self.add(format_args!("{process} would lose its Landlock sandbox"), kind);
             }
             for label in process.settings.security_labels.difference(&own_labels) {
-                self.add(format_args!("{process} would lose its security label {label:?}"), true);
+                self.add(format_args!("{process} would lose its security label {label:?}"), kind);
             }
         }
         Ok(())
     }
 
+    /// A restarted job has the groups of the caller.
+    fn check_groups(&mut self) -> Result<()> {
+        let own = Owner::current()?;
+        let Some(saved) = self.manifest.owner.as_ref().filter(|it| it.user == own.user) else {
+            return Ok(());
+        };
+        let all = saved.groups.iter().chain([&saved.group]);
+        let lost: BTreeSet<_> = all.filter(|it| **it != own.group && !own.groups.contains(it)).collect();
+        if !lost.is_empty() {
+            let lost: Vec<_> = lost.into_iter().map(u32::to_string).collect();
+            self.findings.notes.push(format!("the job is no longer in the groups {}", lost.join(", ")));
+        }
+        Ok(())
+    }
+
     fn check_directories(&mut self) {
-        let manifest = &self.checkpoint.manifest;
-        let mut directories: Vec<_> =
-            manifest.processes.iter().map(|it| it.directory.path()).collect();
-        directories.sort_unstable();
-        directories.dedup();
-        for directory in directories {
+        let (manifest, own) = (self.manifest, rustix::process::geteuid().as_raw());
+        let mut created = BTreeSet::new();
+        for directory in manifest.directories.iter().filter(|it| !self.review.restores(it.path.path())) {
+            let path = &directory.path;
+            match fs::symlink_metadata(path.path()) {
+                Ok(found) if [own, directory.owner].contains(&found.uid()) => {}
+                Ok(_) => self.add(format_args!("{path} now belongs to another user"), None),
+                Err(_) => {
+                    created.insert(path.path());
+                    if directory.has_other_files {
+                        let text = format_args!("the working directory {path} and its files are gone");
+                        self.add(text, Some(Override::ChangedInputs));
+                    }
+                }
+            }
+        }
+        let working: BTreeSet<_> = manifest.processes.iter().map(|it| it.directory.path()).collect();
+        for directory in working.difference(&created).filter(|it| !self.review.restores(it)) {
             if let Err(errno) = rustix::fs::access(directory.join("."), Access::EXEC_OK) {
                 let error = crate::Error::from(errno);
+                let remedy = if error.is(libc::ENOENT) { "; name its new place with --relocate" } else { "" };
                 self.add(
-                    format_args!("the working directory {}: {error}", directory.display()),
-                    false,
+                    format_args!("the working directory {}: {error}{remedy}", directory.display()),
+                    None,
                 );
             }
         }
         for path in manifest.pipes.iter().filter_map(|pipe| pipe.path.as_ref()) {
-            if fs::metadata(path.path()).is_ok_and(|it| !it.file_type().is_fifo()) {
-                self.add(format_args!("{path} is no longer a FIFO"), false);
+            let is_other = fs::metadata(path.path()).is_ok_and(|it| !it.file_type().is_fifo());
+            if is_other && !self.review.restores(path.path()) {
+                self.add(format_args!("{path} is no longer a FIFO"), None);
             }
         }
-    }
-
-    fn decide(&mut self, index: usize, file: &File, name: &Name) -> Result<Step> {
-        let path = name.path();
-        if matches!(file.role, Role::Deleted | Role::Memory) {
-            return Ok(Step::Copy);
-        }
-        let metadata = match fs::metadata(path) {
-            Ok(metadata) if metadata.mode() & libc::S_IFMT == file.mode & libc::S_IFMT => metadata,
-            _ if file.role == Role::Program => return Ok(Step::Copy),
-            Ok(_) => refuse!("the type of the file has changed"),
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                return self.decide_missing(file, name);
-            }
-            Err(error) => return Err(error.into()),
-        };
-        let found = || compare(self.checkpoint, file, &fs::File::open(path)?);
-        match file.role {
-            Role::Program if found().is_ok_and(|found| found == Match::Equal) => Ok(Step::Use),
-            Role::Program => Ok(Step::Copy),
-            Role::Input => {
-                let modified = metadata
-                    .mtime()
-                    .saturating_mul(1_000_000_000)
-                    .saturating_add(metadata.mtime_nsec());
-                let is_same = match file.content {
-                    Some(_) => found()? == Match::Equal,
-                    None => (metadata.size(), modified) == (file.size, file.modified),
-                };
-                if !is_same {
-                    self.add(
-                        format_args!("the input file {name} has changed since the checkpoint"),
-                        true,
-                    );
-                }
-                self.find_streams(index, &metadata);
-                Ok(Step::Use)
-            }
-            Role::Output | Role::Mutable => {
-                if metadata.uid() != rustix::process::geteuid().as_raw() {
-                    rustix::fs::access(path, Access::READ_OK | Access::WRITE_OK)?;
-                }
-                let found = found()?;
-                self.decide_written(index, file, name, (&metadata, found))
-            }
-            _ => Ok(Step::Use),
-        }
-    }
-
-    fn decide_missing(&mut self, file: &File, name: &Name) -> Result<Step> {
-        let has_directory = name.path().parent().is_some_and(Path::is_dir);
-        match file.role {
-            Role::Other => refuse!("it is missing"),
-            _ if !has_directory && !file.is_volatile => refuse!("its directory is missing"),
-            Role::Input if file.full_copy().is_none() => {
-                refuse!("it is missing; name its new place with -O")
-            }
-            // Temporary files disappear when the job continues after a save, and with a reboot.
-            Role::Input if !file.is_volatile && !self.options.is_supervised => {
-                self.add(format_args!("the input file {name} is missing"), true)
-            }
-            _ if file.full_copy().is_none() => {
-                self.add(format_args!("the output file {name} is missing"), true)
-            }
-            _ => {}
-        }
-        Ok(Step::Create)
-    }
-
-    fn decide_written(
-        &mut self,
-        index: usize,
-        file: &File,
-        name: &Name,
-        (metadata, found): (&Metadata, Match),
-    ) -> Result<Step> {
-        let is_stream = self.find_streams(index, metadata);
-        // The shell that starts the restart may have opened the file for it.
-        let holders = self.holders.get_or_init(|| Holders::scan(&Default::default()));
-        let callers = ancestors(std::process::id());
-        let is_caller = |pid| (is_stream || file.role == Role::Output) && callers.contains(&pid);
-        let disturbs_readers = file.role == Role::Mutable && found != Match::Equal;
-        let conflicts =
-            |holder: &Holder| !is_caller(holder.pid) && (holder.may_write || disturbs_readers);
-        let user = holders.of((metadata.dev(), metadata.ino())).find(conflicts).map(|it| it.pid);
-        match user {
-            Some(_)
-                if is_stream
-                    && file.role == Role::Output
-                    && (self.options.is_supervised || self.options.force) =>
-            {
-                return Ok(Step::Share);
-            }
-            Some(pid) => {
-                self.add(format_args!("{} has {name} open; end it first", describe(pid)), true)
-            }
-            None => {}
-        }
-        let is_repairable = match found {
-            Match::Equal | Match::Longer => true,
-            // The job may have overwritten the file. The newer contents are kept.
-            Match::Shorter | Match::Different => file.full_copy().is_some(),
-        };
-        if file.role == Role::Output && !is_repairable {
-            self.add(
-                format_args!(
-                    "the output file {name} no longer begins with what the job had written"
-                ),
-                true,
-            );
-        }
-        Ok(if found == Match::Equal { Step::Use } else { Step::RollBack })
-    }
-
-    /// Gives the job those descriptors of the caller that are the same file, opened in the same
-    /// way. A script that writes after the job then continues at the job's position, and a lock that
-    /// the job has inherited is still its own.
-    fn find_streams(&mut self, index: usize, metadata: &Metadata) -> bool {
-        let manifest = &self.checkpoint.manifest;
-        let mut is_stream = false;
-        for (open, number) in descriptions(manifest, index) {
-            if is_passed(number, metadata, manifest.opens[open].flags) {
-                self.plan.streams.entry(open).or_insert(number);
-                is_stream = true;
-            }
-        }
-        is_stream
     }
 }
 
@@ -341,20 +290,6 @@ impl Plan {
         let Ok(stream) = rustix::fs::fstat(io::stderr()) else { return false };
         let is_stream =
             |it: Metadata| it.is_file() && (it.dev(), it.ino()) == (stream.st_dev, stream.st_ino);
-        self.files.iter().any(|(path, step)| {
-            *step != Step::Share && fs::metadata(path.path()).is_ok_and(is_stream)
-        })
-    }
-
-    /// Returns an unused path beside the checkpoint for the newer contents of `file`.
-    pub(super) fn keep_path(&self, file: &Path) -> PathBuf {
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        let name: String = name.chars().take(32).collect();
-        let path = |number: u64| {
-            let mut path = self.checkpoint.path().as_os_str().to_owned();
-            path.push(format!(".{name}.{number}"));
-            PathBuf::from(path)
-        };
-        (1..).map(path).find(|path| path.symlink_metadata().is_err()).unwrap_or_default()
+        self.files.iter().any(|(path, _)| fs::metadata(path.path()).is_ok_and(is_stream))
     }
 }

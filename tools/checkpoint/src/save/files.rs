@@ -7,11 +7,12 @@
 use std::collections::HashMap;
 use std::fs::{self, Metadata};
 use std::ops::Range;
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::SeekFrom;
+use rustix::fs::{Access, Mode, OFlags, SeekFrom};
 
 use super::Attempt;
 use super::tree::Job;
@@ -57,9 +58,11 @@ struct Used {
     is_kernels: bool,
     is_open: bool,
     is_executed: bool,
+    /// Through a descriptor or a mapping.
+    is_read: bool,
     is_written: bool,
-    /// Through a descriptor that also reads, or through a mapping.
-    is_rewritten: bool,
+    /// The job's owner cannot open it for reading.
+    is_secret: bool,
     /// A link in `/proc` that opens the file.
     link: Option<PathBuf>,
     mapping: Option<Window>,
@@ -126,8 +129,10 @@ impl Used {
             _ if self.is_kernels || self.file.mode & libc::S_IFMT != libc::S_IFREG => Role::Other,
             _ if self.memory_name().is_some() => Role::Memory,
             Self { is_unlinked: true, .. } => Role::Deleted,
-            Self { is_rewritten: true, .. } => Role::Mutable,
+            Self { is_written: true, is_read: true, .. } => Role::Mutable,
             Self { is_written: true, .. } => Role::Output,
+            // The job only has `O_PATH` descriptors of it.
+            Self { is_read: false, .. } => Role::Other,
             Self { is_open: false, .. } if self.is_executed || self.is_library_data() => {
                 Role::Program
             }
@@ -139,6 +144,7 @@ impl Used {
     fn copied(&self) -> Option<Range<u64>> {
         match self.file.role {
             Role::Other => None,
+            Role::Output if self.is_secret => None,
             Role::Input if self.file.size > SMALL_FILE => None,
             Role::Output if self.file.size > SMALL_FILE => {
                 Some(self.file.size - PAGE..self.file.size)
@@ -199,7 +205,8 @@ impl Files {
         let range = mapping.offset..mapping.offset + (mapping.end - mapping.start);
         let window = Window { member, addr: mapping.start, range };
         used.is_executed |= mapping.has("ex");
-        used.is_rewritten |= mapping.may_write_file();
+        used.is_read = true;
+        used.is_written |= mapping.may_write_file();
         used.away.extend((data.is_away != 0).then(|| window.clone()));
         used.mapping.get_or_insert(window);
         Ok(Some(index))
@@ -224,7 +231,7 @@ impl Files {
         let link = proc::path(pid, "exe");
         let metadata = fs::metadata(&link).about(link.display())?;
         let (index, used) = self.add_linked(link, &metadata)?;
-        used.is_executed = true;
+        (used.is_executed, used.is_read) = (true, true);
         Ok(index)
     }
 
@@ -237,10 +244,11 @@ impl Files {
     ) -> Result<usize> {
         let (index, used) = self.add_linked(link, metadata)?;
         let access = open.flags as i32 & libc::O_ACCMODE;
-        used.is_open = true;
+        let has_access = open.flags as i32 & libc::O_PATH == 0;
+        used.is_open |= has_access;
         used.is_kernels |= open.is_kernels;
-        used.is_written |= access == libc::O_WRONLY;
-        used.is_rewritten |= access == libc::O_RDWR;
+        used.is_read |= has_access && access != libc::O_WRONLY;
+        used.is_written |= has_access && access != libc::O_RDONLY;
         used.file.seals |= open.seals;
         Ok(index)
     }
@@ -252,9 +260,9 @@ impl Files {
                 used.find_other_link();
             }
             let (role, path) = (used.role(), used.file.path.clone());
-            let is_written = used.is_written || used.is_rewritten;
+            let current = fs::metadata(path.path()).ok().filter(|it| id_of(it) == used.id);
             match role {
-                Role::Memory | Role::Deleted if is_written => {
+                Role::Memory | Role::Deleted if used.is_written => {
                     if let Some(holder) = attempt.outsiders().of(used.id).next() {
                         refuse!(
                             "the job shares {path} with {}, which is not part of it",
@@ -266,10 +274,20 @@ impl Files {
                     }
                 }
                 Role::Memory | Role::Deleted => {}
-                _ if fs::metadata(path.path()).is_ok_and(|it| id_of(&it) == used.id) => {}
+                _ if current.is_some() => {}
+                // A restarted job has a /proc of its own.
+                Role::Other if used.is_kernels && path.path().exists() => {}
                 _ => refuse!("the job uses {path}, which is deleted or unreachable"),
             }
+            if let Some(link) = used.link.as_ref().filter(|_| role != Role::Other) {
+                match check_readable(attempt, link) {
+                    Err(error) if error.is_denied() && role == Role::Output => used.is_secret = true,
+                    checked => checked.about(&path)?,
+                }
+            }
             used.file.role = role;
+            used.file.owner = current.as_ref().map(Metadata::uid);
+            used.file.inode = current.as_ref().map(Metadata::ino);
             used.file.is_volatile = is_volatile(path.path());
             if let Some(name) = used.memory_name() {
                 used.file.path = name.into();
@@ -295,12 +313,12 @@ impl Files {
                     Some(window) => {
                         copy_mapped(attempt, &window, &mut used.away, range.clone(), to)
                     }
-                    None => copy_open(attempt, &fs::File::open(&link)?, range.clone(), to),
+                    None => copy_open(attempt, &open_as_owner(attempt, &link)?, range.clone(), to),
                 });
                 (used.file.copied_from, used.file.content) =
                     (range.start, Some(content.about(&path)?));
                 if used.file.role == Role::Output {
-                    outputs.push((path.clone(), fs::File::open(&link).about(&path)?));
+                    outputs.push((path.clone(), open_as_owner(attempt, &link).about(&path)?));
                 }
             }
             files.push(used.file);
@@ -317,7 +335,22 @@ pub(super) struct OpenFile {
     pub(super) seals: u32,
 }
 
-fn is_volatile(path: &Path) -> bool {
+/// Opens the file behind a link in `/proc` for reading, with the rights of the job's owner.
+fn open_as_owner(attempt: &Attempt<'_>, link: &Path) -> Result<fs::File> {
+    as_owner(attempt, link, |path| Ok(fs::File::open(path)?))
+}
+
+/// Fails unless [`open_as_owner`] would succeed. Opening a mapped file could recall its process.
+fn check_readable(attempt: &Attempt<'_>, link: &Path) -> Result<()> {
+    as_owner(attempt, link, |path| Ok(rustix::fs::access(path, Access::READ_OK)?))
+}
+
+fn as_owner<T: Send>(attempt: &Attempt<'_>, link: &Path, work: fn(String) -> Result<T>) -> Result<T> {
+    let handle = rustix::fs::open(link, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+    attempt.owner.run(|| work(format!("/proc/self/fd/{}", handle.as_raw_fd())))
+}
+
+pub(super) fn is_volatile(path: &Path) -> bool {
     let directory = path.parent().unwrap_or(Path::new("/"));
     VOLATILE.iter().any(|it| path.starts_with(it))
         || rustix::fs::statfs(directory).is_ok_and(|it| it.f_type == libc::TMPFS_MAGIC)

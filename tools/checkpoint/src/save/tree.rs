@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use super::Request;
 use crate::error::{Context, Error, Result, refuse};
-use crate::holders::{ancestors, describe};
+use crate::holders::{ancestors, describe, is_helper};
 use crate::image::{Image, KeepAlive};
 use crate::manifest::{Identity, MAX_PROCESSES, Parent, Zombie};
 use crate::proc::{self, Fields, Stat};
@@ -76,7 +76,8 @@ impl Roots {
         match proc::program(pid).as_deref() {
             _ if stat.is_zombie() => refuse!("process {pid} has exited"),
             Some("mosrun") => {
-                let first = *proc::children(pid).first().ok_or_else(starting)?;
+                let first = proc::children(pid).into_iter().find(|it| !is_helper(*it));
+                let first = first.ok_or_else(starting)?;
                 if proc::program(first).as_deref() == Some("mosrestore") {
                     return Self::find(first);
                 }
@@ -94,7 +95,7 @@ impl Roots {
     fn orphans(&self) -> Vec<u32> {
         let others =
             |(reaper, own)| proc::children(reaper).into_iter().filter(move |it| *it != own);
-        self.reaper.into_iter().flat_map(others).collect()
+        self.reaper.into_iter().flat_map(others).filter(|it| !is_helper(*it)).collect()
     }
 
     /// Returns the command whose exit status a shell would report.

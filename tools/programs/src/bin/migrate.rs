@@ -4,5 +4,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    checkpoint::run_helper();
     programs::cli::main::<programs::migrate::Migrate>()
 }

@@ -4,6 +4,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    checkpoint::restart::run_helper();
+    checkpoint::run_helper();
     programs::cli::main::<programs::mosrestore::Mosrestore>()
 }

@@ -2,8 +2,7 @@
 //! `mosrestore -I`: the contents of a checkpoint, and what prevents a restart.
 
 use checkpoint::manifest::{self, Role};
-use checkpoint::restart::{self, Obstacle, Options};
-use checkpoint::store::Checkpoint;
+use checkpoint::restart::{Obstacle, Restart};
 use mosix::{Error, Result};
 use serde::Serialize;
 
@@ -63,8 +62,8 @@ fn describe_file(file: &manifest::File) -> File {
 }
 
 /// Prints the description. Fails afterwards if the job cannot be restarted.
-pub(super) fn show(checkpoint: &Checkpoint, options: &Options, json: &Json) -> Result<()> {
-    let manifest = &checkpoint.manifest;
+pub(super) fn show(restart: &Restart, json: &Json) -> Result<()> {
+    let (checkpoint, manifest) = (&restart.checkpoint, &restart.checkpoint.manifest);
     let info = Info {
         saved_at: manifest.clocks.realtime / 1_000_000_000,
         host: &manifest.host,
@@ -72,7 +71,7 @@ pub(super) fn show(checkpoint: &Checkpoint, options: &Options, json: &Json) -> R
         bytes: checkpoint.size,
         processes: manifest.processes.iter().map(describe_process).collect(),
         files: manifest.files.iter().map(describe_file).collect(),
-        obstacles: restart::obstacles(checkpoint, options)?,
+        obstacles: restart.obstacles()?,
     };
     json.print("checkpoint", &info, || info.render())?;
     if info.obstacles.is_empty() {
@@ -94,7 +93,8 @@ impl Info<'_> {
             files.row([it.role.into(), bytes(it.bytes), it.path.clone()]);
         }
         let line = |it: &Obstacle| {
-            format!("Obstacle: {}{}\n", it.text, if it.can_force { " (-f overrides)" } else { "" })
+            let remedy = it.option.map(|option| format!(" ({option} or -f overrides)"));
+            format!("Obstacle: {}{}\n", it.text, remedy.unwrap_or_default())
         };
         let mut verdict: String = self.obstacles.iter().map(line).collect();
         if verdict.is_empty() {

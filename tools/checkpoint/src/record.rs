@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! The *record* of a checkpoint: the changes that the job has made to files since the save.
+//!
+//! A recorder, which is a further instance of the current program, writes the record for as long as
+//! the job runs. Before the job first changes a path, the recorder stores what was there. When the
+//! job has ended, it *seals* the record with the state in which the job has left each path. A
+//! restart compares the seal with the files, and undoes the changes.
+//!
+//! See Documentation/openmosix/internals/changes.rst.
+
+mod completeness;
+mod entry;
+mod files;
+mod kernel;
+mod log;
+mod recorder;
+mod replay;
+mod review;
+#[cfg(test)]
+mod tests;
+mod tracker;
+mod undo;
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Context, Error, Result, refuse};
+use crate::manifest::{Manifest, Name, OpenKind, Owner, RecordName, Role};
+use crate::proc;
+use kernel::Kernel;
+
+pub(crate) use files::{copy_sparse, modified, set_modified};
+pub(crate) use log::RecordDirectory;
+pub(crate) use recorder::run_helper;
+pub(crate) use review::{Author, Conflict, Review};
+
+/// The name of a recorder.
+const RECORDER_NAME: &str = "mosrecord";
+/// The environment variable that makes the program a recorder.
+const RECORDER: &str = "OPENMOSIX_RECORDER";
+/// The signal with which a recorder asks `mosrun -A` for a new checkpoint.
+pub(crate) const SAVE_AGAIN: nix::sys::signal::Signal = nix::sys::signal::Signal::SIGSTKFLT;
+/// The recorder's answer to [`Start`], and the line after which it outlives its creator.
+const READY: &str = "ready\n";
+
+/// Returns whether a process is a recorder.
+pub(crate) fn is_recorder(pid: u32) -> bool {
+    proc::text(pid, "comm").is_ok_and(|name| name == RECORDER_NAME)
+}
+
+/// Returns a name for a new record.
+pub(crate) fn new_id() -> Result<String> {
+    Ok(fs::read_to_string("/proc/sys/kernel/random/uuid")?.trim().into())
+}
+
+/// A file that the job has open for writing when the record begins.
+#[derive(Serialize, Deserialize, Clone)]
+pub(crate) struct OpenFile {
+    pub(crate) path: Name,
+    /// The size and the modification time that the file should have, unless others change it.
+    pub(crate) expected: Option<(u64, i64)>,
+    /// The checkpoint has all its contents.
+    pub(crate) is_copied: bool,
+    /// The job only appends to it, or only writes it.
+    pub(crate) is_log: bool,
+    /// The job can change it without a system call.
+    pub(crate) is_mapped: bool,
+    /// So can another program.
+    pub(crate) is_shared: bool,
+}
+
+impl OpenFile {
+    /// Describes a file of a manifest, if the job writes it.
+    pub(crate) fn new(manifest: &Manifest, index: usize) -> Option<Self> {
+        let file = &manifest.files[index];
+        let mut mappings = manifest.processes.iter().flat_map(|process| &process.mappings);
+        matches!(file.role, Role::Output | Role::Mutable).then(|| Self {
+            path: file.path.clone(),
+            expected: Some((file.size, file.modified)),
+            is_copied: file.role == Role::Mutable || file.full_copy().is_some(),
+            is_log: file.role == Role::Output || is_appended(manifest, index),
+            is_mapped: mappings.any(|it| it.file == Some(index) && it.may_write_file()),
+            is_shared: false,
+        })
+    }
+}
+
+/// Returns whether the job writes a file only through descriptions that append.
+pub(crate) fn is_appended(manifest: &Manifest, index: usize) -> bool {
+    let of_file = manifest.opens.iter().filter(|it| it.file() == Some(index));
+    let mut flags = of_file.map(|it| it.flags as i32).filter(|it| it & libc::O_ACCMODE != 0);
+    let mut mappings = manifest.processes.iter().flat_map(|process| &process.mappings);
+    flags.all(|it| it & libc::O_APPEND != 0)
+        && !mappings.any(|it| it.file == Some(index) && it.may_write_file())
+}
+
+impl crate::manifest::Open {
+    /// Returns the index of the file, if the description has one.
+    pub(crate) fn file(&self) -> Option<usize> {
+        match self.kind {
+            OpenKind::File { file, .. } => Some(file),
+            _ => None,
+        }
+    }
+}
+
+/// The output that an abandoned run has left in a shared log, and that the job will write again.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Owed {
+    pub(crate) path: Name,
+    /// The start and the end of each range.
+    pub(crate) ranges: Vec<[u64; 2]>,
+}
+
+/// The line with which a recorder starts.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Start {
+    pub(crate) name: RecordName,
+    pub(crate) owner: Owner,
+    pub(crate) files: Vec<OpenFile>,
+    pub(crate) owed: Vec<Owed>,
+    /// The `mosrestore` that has restarted the job, or 0.
+    pub(crate) restarter: u32,
+}
+
+/// A recorder that has been spawned. Dropping this value before [`Recording::commit`] ends the
+/// recorder, which removes its record.
+pub(crate) struct Recording {
+    kernel: Option<Kernel>,
+    socket: UnixStream,
+    child: Child,
+    is_committed: bool,
+}
+
+impl Recording {
+    /// Spawns a recorder, unless the kernel is too old for one. `supervisor` is the `mosrun -A` of
+    /// the job.
+    pub(crate) fn spawn(
+        directory: &RecordDirectory,
+        id: &str,
+        supervisor: Option<u32>,
+    ) -> Result<Option<Self>> {
+        if !Path::new("/proc/self/changes").exists() {
+            return Ok(None);
+        }
+        let kernel = Kernel::open(supervisor.unwrap_or(std::process::id()))?;
+        let (socket, its_socket) = UnixStream::pair()?;
+        let (path, handle) = directory.for_child()?;
+        let mut command = Command::new("/proc/self/exe");
+        command.arg0(RECORDER_NAME).arg(path).arg(id).current_dir("/");
+        command.env(RECORDER, supervisor.unwrap_or(0).to_string());
+        command.stdin(OwnedFd::from(its_socket)).stdout(kernel.0.try_clone()?);
+        command.stderr(handle.map_or_else(Stdio::null, Stdio::from));
+        let child = command.spawn().about("starting the recorder")?;
+        Ok(Some(Self { kernel: Some(kernel), socket, child, is_committed: false }))
+    }
+
+    /// Adds a process, and all that it creates from now on, to the recorded job.
+    pub(crate) fn enrol(&self, pid: u32) -> Result<()> {
+        let Some(kernel) = &self.kernel else { return Ok(()) };
+        for thread in proc::numbered(proc::path(pid, "task"))? {
+            match kernel.enrol(thread) {
+                Err(error) if error.is(libc::ESRCH) => {}
+                enrolled => enrolled.about("recording its changes to files")?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins the record, and waits until the recorder is ready. The job must not run before.
+    pub(crate) fn start(&mut self, start: &Start) -> Result<()> {
+        // The job must not wait for a recorder that has died.
+        self.kernel = None;
+        let line = serde_json::to_string(start).map_err(std::io::Error::from)? + "\n";
+        let mut answer = String::new();
+        self.socket.write_all(line.as_bytes()).about("starting the recorder")?;
+        BufReader::new(&self.socket).read_line(&mut answer)?;
+        match answer.as_str() {
+            READY => Ok(()),
+            "" => refuse!("the recorder has ended: {}", self.child.wait()?),
+            _ => Err(Error::new(answer.trim_end())),
+        }
+    }
+
+    /// Lets the recorder run until the job has ended.
+    pub(crate) fn commit(&mut self) {
+        self.is_committed = self.socket.write_all(READY.as_bytes()).is_ok();
+    }
+
+    /// Waits for the seal. The job must have ended.
+    pub(crate) fn wait(mut self) {
+        let _ = self.child.wait();
+    }
+}
+
+impl Drop for Recording {
+    fn drop(&mut self) {
+        if !self.is_committed {
+            let _ = self.socket.shutdown(std::net::Shutdown::Write);
+            let _ = self.child.wait();
+        }
+    }
+}

@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Inspects and copies the files that a record refers to.
+
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata};
+use std::os::fd::AsRawFd;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, ResolveFlags, SeekFrom, Timespec, XattrFlags};
+use rustix::io::Errno;
+use xxhash_rust::xxh64::Xxh64;
+
+use super::entry::{Attributes, Stamp};
+use crate::error::{Context, Result};
+use crate::manifest::{Bytes, Name};
+use crate::wire::BULK;
+
+const SECOND: i64 = 1_000_000_000;
+/// The maximum size of a list of extended attributes, and of a value.
+const XATTR_SIZE: usize = 64 << 10;
+/// The file systems that other machines may write too: oMFS, NFS, SMB, FUSE, 9P and Ceph.
+const REMOTE: [i64; 7] =
+    [MFS_MAGIC, 0x6969, 0xff53_4d42, 0xfe53_4d42, 0x6573_5546, 0x0102_1997, 0x00c3_6400];
+const MFS_MAGIC: i64 = 0x006d_6673;
+
+/// Returns the link in `/proc` that opens the file behind a descriptor.
+pub(super) fn link_of(descriptor: &impl AsRawFd) -> PathBuf {
+    format!("/proc/self/fd/{}", descriptor.as_raw_fd()).into()
+}
+
+/// Returns whether a file is on a file system that other machines may write too.
+pub(super) fn is_remote(path: &Path) -> bool {
+    rustix::fs::statfs(path).is_ok_and(|it| REMOTE.contains(&it.f_type))
+}
+
+/// Returns the modification time in nanoseconds.
+pub(crate) fn modified(metadata: &Metadata) -> i64 {
+    metadata.mtime().saturating_mul(SECOND).saturating_add(metadata.mtime_nsec())
+}
+
+/// Returns the time of the last change of the contents or the attributes, in nanoseconds.
+pub(super) fn changed(metadata: &Metadata) -> i64 {
+    metadata.ctime().saturating_mul(SECOND).saturating_add(metadata.ctime_nsec())
+}
+
+/// Returns the time of day in nanoseconds.
+pub(super) fn now() -> i64 {
+    std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as i64
+}
+
+/// Sets the modification time, if the caller owns the file.
+pub(crate) fn set_modified(path: &Path, time: i64) {
+    let times = rustix::fs::Timestamps {
+        last_access: Timespec { tv_sec: 0, tv_nsec: rustix::fs::UTIME_OMIT },
+        last_modification: Timespec {
+            tv_sec: time.div_euclid(SECOND),
+            tv_nsec: time.rem_euclid(SECOND),
+        },
+    };
+    let _ = rustix::fs::utimensat(CWD, path, &times, AtFlags::empty());
+}
+
+/// A file of any type, held by an `O_PATH` descriptor.
+pub(super) struct Node {
+    pub(super) handle: File,
+    pub(super) metadata: Metadata,
+}
+
+impl Node {
+    fn new(handle: File) -> Result<Self> {
+        Ok(Self { metadata: handle.metadata()?, handle })
+    }
+
+    /// Returns the file at `path`, if there is one. No component may be a symbolic link, because a
+    /// job can replace a directory with one.
+    pub(super) fn at(path: &Path) -> Result<Option<Self>> {
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        match rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
+            Ok(handle) => Self::new(handle.into()).map(Some),
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
+            Err(errno) => Err(errno).about(path.display()),
+        }
+    }
+
+    /// Returns the file behind a link in `/proc`.
+    pub(super) fn behind(link: &Path) -> Result<Self> {
+        Self::new(rustix::fs::open(link, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?.into())
+    }
+
+    pub(super) fn link(&self) -> PathBuf {
+        link_of(&self.handle)
+    }
+
+    pub(super) fn id(&self) -> crate::proc::FileId {
+        (self.metadata.dev(), self.metadata.ino())
+    }
+
+    /// Returns the path of the file, unless it has none that this process can follow.
+    pub(super) fn path(&self) -> Option<PathBuf> {
+        let attempt = |_| {
+            let path = fs::read_link(self.link()).ok()?;
+            (Self::at(&path).ok()??.id() == self.id()).then_some(path)
+        };
+        // Another process may be renaming the file or a directory above it.
+        (0..3).find_map(attempt)
+    }
+
+    /// Returns the attributes of a regular file or a directory.
+    pub(super) fn attributes(&self) -> Attributes {
+        let link = self.link();
+        let read = |name: Vec<u8>| {
+            let mut value = vec![0; XATTR_SIZE];
+            let size = rustix::fs::getxattr(&link, OsStr::from_bytes(&name), &mut value[..]).ok()?;
+            Some((Name::from(name), Bytes(value[..size].into())))
+        };
+        Attributes {
+            mode: self.metadata.mode(),
+            user: self.metadata.uid(),
+            group: self.metadata.gid(),
+            modified: modified(&self.metadata),
+            extended: extended_names(&link).into_iter().filter_map(read).collect(),
+        }
+    }
+
+    /// Gives a regular file or a directory these attributes, as far as the caller's rights allow.
+    pub(super) fn set_attributes(&self, wanted: &Attributes) {
+        let (link, current) = (self.link(), self.attributes());
+        if (current.user, current.group) != (wanted.user, wanted.group) {
+            let _ = std::os::unix::fs::chown(&link, None, Some(wanted.group));
+            let _ = std::os::unix::fs::chown(&link, Some(wanted.user), None);
+        }
+        if current.extended != wanted.extended {
+            let _ = fs::set_permissions(&link, fs::Permissions::from_mode(wanted.mode | 0o200));
+            for (name, _) in current.extended.iter().filter(|it| !wanted.extended.contains(it)) {
+                let _ = rustix::fs::removexattr(&link, name.path());
+            }
+            for (name, Bytes(value)) in &wanted.extended {
+                let _ = rustix::fs::setxattr(&link, name.path(), value, XattrFlags::empty());
+            }
+        }
+        let _ = fs::set_permissions(&link, fs::Permissions::from_mode(wanted.mode));
+        set_modified(&link, wanted.modified);
+    }
+
+    /// Returns the state of a regular file, with the hash of its contents if `with_hash` is true.
+    pub(super) fn stamp(&self, with_hash: bool) -> Stamp {
+        Stamp {
+            size: self.metadata.len(),
+            modified: modified(&self.metadata),
+            changed: changed(&self.metadata),
+            hash: with_hash.then(|| self.hash().ok()).flatten(),
+        }
+    }
+
+    fn hash(&self) -> Result<u64> {
+        use std::io::Read;
+        let (mut file, mut hasher) = (File::open(self.link())?, Xxh64::new(0));
+        let mut buffer = vec![0; self.metadata.len().clamp(1, BULK as u64) as usize];
+        loop {
+            match file.read(&mut buffer)? {
+                0 => return Ok(hasher.digest()),
+                size => hasher.update(&buffer[..size]),
+            }
+        }
+    }
+
+    /// Returns whether a regular file has the contents that it had at the time of `stamp`.
+    pub(super) fn matches(&self, stamp: &Stamp) -> bool {
+        let own = self.stamp(false);
+        own.size == stamp.size
+            && match stamp.hash {
+                _ if (own.modified, own.changed) == (stamp.modified, stamp.changed) => true,
+                Some(hash) => self.hash().is_ok_and(|own| own == hash),
+                None => own.modified == stamp.modified,
+            }
+    }
+}
+
+fn extended_names(path: &Path) -> Vec<Vec<u8>> {
+    let size = rustix::fs::listxattr_query(path).unwrap_or(0);
+    let mut list = vec![0; size];
+    let size = if size == 0 { 0 } else { rustix::fs::listxattr(path, &mut list[..]).unwrap_or(0) };
+    list[..size].split(|byte| *byte == 0).filter(|it| !it.is_empty()).map(Vec::from).collect()
+}
+
+/// Reads as much of `buffer` as the file has at `position`, and returns that size.
+pub(super) fn read_up_to(file: &File, position: u64, buffer: &mut [u8]) -> Result<usize> {
+    let mut done = 0;
+    while done < buffer.len() {
+        match file.read_at(&mut buffer[done..], position + done as u64)? {
+            0 => break,
+            size => done += size,
+        }
+    }
+    Ok(done)
+}
+
+/// Copies a file from the offset `start` on into an empty one, without its holes.
+pub(crate) fn copy_sparse(from: &File, start: u64, to: &File) -> Result<()> {
+    if start == 0 && rustix::fs::ioctl_ficlone(to, from).is_ok() {
+        return Ok(());
+    }
+    let size = from.metadata()?.len();
+    let (mut buffer, mut position) = (vec![0; size.min(BULK as u64) as usize], start);
+    while position < size {
+        position = match rustix::fs::seek(from, SeekFrom::Data(position)) {
+            Err(Errno::NXIO) => break,
+            data => data.unwrap_or(position),
+        };
+        let end = rustix::fs::seek(from, SeekFrom::Hole(position)).unwrap_or(size);
+        let length = end.saturating_sub(position).min(buffer.len() as u64) as usize;
+        let length = read_up_to(from, position, &mut buffer[..length])?;
+        if length == 0 {
+            break;
+        }
+        to.write_all_at(&buffer[..length], position - start)?;
+        position += length as u64;
+    }
+    Ok(to.set_len(size.saturating_sub(start))?)
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! The tool's side of `/proc/PID/changes`.
+
+use std::fs::File;
+use std::io::{ErrorKind, Read, Write};
+use std::os::fd::AsRawFd;
+use std::path::PathBuf;
+
+use crate::error::{Context, Error, Result, refuse};
+use crate::wire::codec::{Field, Reader};
+use crate::wire::recorder::{MAX_DATA, NO_DESCRIPTOR, RecorderCommand, RecorderEvent};
+
+/// An open `/proc/PID/changes`.
+pub(super) struct Kernel(pub(super) File);
+
+/// The result of a read.
+pub(super) enum Events<'a> {
+    /// There was no event for a moment.
+    None,
+    Notices(Vec<RecorderEvent>),
+    /// A task waits for the reply.
+    Request(Request<'a>),
+    /// The job has ended.
+    End,
+}
+
+/// A request, which owns its descriptors.
+pub(super) struct Request<'a> {
+    pub(super) event: RecorderEvent,
+    pub(super) data: &'a [u8],
+}
+
+impl Request<'_> {
+    /// Returns the links in `/proc` that lead to the file, or to the directories.
+    pub(super) fn links(&self) -> [PathBuf; 2] {
+        [self.event.descriptor, self.event.other_descriptor].map(|it| super::files::link_of(&it))
+    }
+}
+
+impl Drop for Request<'_> {
+    fn drop(&mut self) {
+        for descriptor in [self.event.descriptor, self.event.other_descriptor] {
+            if descriptor != NO_DESCRIPTOR {
+                let _ = nix::unistd::close(descriptor);
+            }
+        }
+    }
+}
+
+/// Receives the watches of a recorder.
+pub(super) trait Watches {
+    /// Reports changes of `file` under the number `object`, or no longer if that is 0. A write needs
+    /// a request only if it begins below `limit`.
+    fn watch(&self, file: &File, object: u32, flags: u32, limit: u64) -> Result<()>;
+}
+
+impl Watches for Kernel {
+    fn watch(&self, file: &File, object: u32, flags: u32, limit: u64) -> Result<()> {
+        let (kind, value) = (RecorderCommand::WATCH, file.as_raw_fd() as u32);
+        self.write(RecorderCommand { kind, value, object, flags, limit })
+    }
+}
+
+impl Kernel {
+    /// The size of the buffer for [`Self::read`].
+    pub(super) const ROOM: usize = RecorderEvent::SIZE + MAX_DATA;
+
+    /// Creates a recorder for which the writes of `stand_in` count as those of the job.
+    pub(super) fn open(stand_in: u32) -> Result<Self> {
+        let path = crate::proc::path(stand_in, "changes");
+        match File::options().read(true).write(true).open(&path) {
+            Err(error) if error.kind() == ErrorKind::StorageFull => {
+                refuse!("this user or this node records the changes of too many jobs")
+            }
+            opened => opened.map(Self).about(path.display()),
+        }
+    }
+
+    fn write(&self, command: RecorderCommand) -> Result<()> {
+        let mut bytes = Vec::new();
+        // A vector is never full.
+        let _ = command.put(&mut bytes);
+        Ok((&self.0).write_all(&bytes)?)
+    }
+
+    fn command(&self, kind: u32, value: u32) -> Result<()> {
+        self.write(RecorderCommand { kind, value, object: 0, flags: 0, limit: 0 })
+    }
+
+    pub(super) fn enrol(&self, thread: u32) -> Result<()> {
+        self.command(RecorderCommand::ENROL, thread)
+    }
+
+    pub(super) fn start(&self) -> Result<()> {
+        self.command(RecorderCommand::START, 0)
+    }
+
+    /// Lets the task of the last request continue.
+    pub(super) fn reply(&self, skips_write: bool) -> Result<()> {
+        self.command(RecorderCommand::REPLY, skips_write.into()).map_err(explain)
+    }
+
+    pub(super) fn read<'a>(&self, buffer: &'a mut [u8]) -> Result<Events<'a>> {
+        let mut reader = match (&self.0).read(buffer) {
+            Ok(0) => return Ok(Events::End),
+            Ok(size) => Reader::new(&buffer[..size]),
+            Err(it) if matches!(it.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {
+                return Ok(Events::None);
+            }
+            Err(error) => return Err(explain(error.into())),
+        };
+        let event: RecorderEvent = reader.get().map_err(|_| crate::image::unexpected())?;
+        if event.descriptor != NO_DESCRIPTOR {
+            return Ok(Events::Request(Request { event, data: reader.rest() }));
+        }
+        let others = std::iter::from_fn(|| reader.get().ok());
+        Ok(Events::Notices([event].into_iter().chain(others).collect()))
+    }
+}
+
+/// Translates the reason for which the kernel has abandoned the recorder.
+fn explain(error: Error) -> Error {
+    let reasons = [
+        (libc::EPERM, "a program with further rights has changed files"),
+        (libc::EMLINK, "the job has too many newer checkpoints"),
+        (libc::ETIMEDOUT, "the recorder did not respond"),
+        (libc::EOVERFLOW, "the recorder could not keep up with other programs"),
+    ];
+    reasons.into_iter().find(|it| error.is(it.0)).map_or(error, |it| Error::new(it.1))
+}

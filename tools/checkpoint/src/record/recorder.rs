@@ -1,0 +1,234 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! The process that records the changes of a job.
+//!
+//! Its standard input is a socket to its creator, and its standard output is `/proc/PID/changes`.
+//! It ignores all signals but `SIGKILL`, so that it seals the record after a shutdown has ended the
+//! job. Without it, the job continues unrecorded.
+
+use std::ffi::{CString, OsStr};
+use std::fs::File;
+use std::io::{self, BufRead, Write};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::fs::{RenameFlags, XattrFlags};
+
+use super::entry::Entry;
+use super::files::{self, Node};
+use super::kernel::{Events, Kernel, Request};
+use super::log::{Log, RecordDirectory, UNCHANGED};
+use super::tracker::Tracker;
+use super::{READY, RECORDER, RECORDER_NAME, SAVE_AGAIN, Start};
+use crate::error::{Error, Result};
+use crate::manifest::RecordName;
+use crate::proc;
+use crate::signals::{self, Signals};
+use crate::wire::recorder::RecorderEvent;
+
+/// The signal with which a restart asks whether the job is running.
+pub(super) const QUERY: Signal = Signal::SIGUSR1;
+/// The time between two [`Entry::Alive`], which reach the disk, once the job has changed a file.
+pub(super) const HEARTBEAT: Duration = Duration::from_secs(5);
+/// That time before the first change.
+pub(super) const IDLE_HEARTBEAT: Duration = Duration::from_secs(60);
+
+/// Does the work of a recorder and exits, if a save or a restart has started the program as one.
+pub(crate) fn run_helper() {
+    let Ok(supervisor) = std::env::var(RECORDER) else { return };
+    let result = run(supervisor.parse().unwrap_or(0));
+    if let Err(error) = &result {
+        let _ = tell(&format!("{error}\n"));
+    }
+    std::process::exit(result.is_err().into())
+}
+
+/// Sends a line to the creator.
+fn tell(line: &str) -> io::Result<()> {
+    File::from(io::stdin().as_fd().try_clone_to_owned()?).write_all(line.as_bytes())
+}
+
+/// Returns the next line of the creator, which is empty if the creator has given up.
+fn listen() -> String {
+    let mut line = String::new();
+    let _ = io::stdin().lock().read_line(&mut line);
+    line
+}
+
+fn run(supervisor: u32) -> Result<()> {
+    rustix::thread::set_name(&CString::new(RECORDER_NAME).map_err(io::Error::from)?)?;
+    proc::close_inherited();
+    let signals = Signals::block(&[])?;
+    nix::unistd::setsid()?;
+    let directory = RecordDirectory::at(std::env::args_os().nth(1).unwrap_or_default().into());
+    let kernel = Kernel(io::stdout().as_fd().try_clone_to_owned()?.into());
+    let Ok(start) = serde_json::from_str::<Start>(&listen()) else { return Ok(()) };
+    start.owner.assume()?;
+
+    let log = Log::create(directory, &start.name.id, start.restarter)?;
+    if start.restarter != 0 {
+        let _ = rustix::fs::removexattr(start.name.checkpoint.path(), UNCHANGED);
+    }
+    let mut recorder = Recorder {
+        tracker: Tracker::new(log, &kernel),
+        kernel: &kernel,
+        signals,
+        supervisor: signals::exit_event(supervisor).ok(),
+        is_committed: false,
+        heartbeat: Instant::now(),
+    };
+    if let Err(error) = recorder.begin(&start) {
+        recorder.remove();
+        return Err(error);
+    }
+    if let Err(error) = recorder.serve().and_then(|()| recorder.finish(&start.name)) {
+        let log = &mut recorder.tracker.log;
+        log.directory.remove_files(&log.id, true);
+        let _ = log.append(Entry::Lost(error.to_string())).and_then(|()| log.sync());
+        recorder.ask_for_save();
+    }
+    Ok(())
+}
+
+struct Recorder<'a> {
+    tracker: Tracker<'a>,
+    kernel: &'a Kernel,
+    signals: Signals,
+    /// The `mosrun -A` of the job, until it has been asked for a new checkpoint.
+    supervisor: Option<OwnedFd>,
+    /// Whether the checkpoint exists, or the restarted job runs.
+    is_committed: bool,
+    heartbeat: Instant,
+}
+
+impl Recorder<'_> {
+    fn begin(&mut self, start: &Start) -> Result<()> {
+        start.files.iter().try_for_each(|file| self.tracker.add_open(file))?;
+        start.owed.iter().try_for_each(|owed| self.tracker.add_owed(owed))?;
+        self.kernel.start()?;
+        Ok(tell(READY)?)
+    }
+
+    fn remove(&self) {
+        let log = &self.tracker.log;
+        log.directory.remove_files(&log.id, false);
+        log.directory.remove_if_empty();
+    }
+
+    fn ask_for_save(&mut self) {
+        let signal = rustix::process::Signal::from_named_raw(SAVE_AGAIN as i32);
+        if let Some((supervisor, signal)) = self.supervisor.take().zip(signal) {
+            let _ = rustix::process::pidfd_send_signal(supervisor, signal);
+        }
+    }
+
+    /// Takes the creator's decision, if it has come or `waits` is true. Returns false if the save or
+    /// the restart has failed.
+    fn is_wanted(&mut self, waits: bool) -> bool {
+        let (input, timeout) = (io::stdin(), Timespec::default());
+        let has_come = || {
+            let mut polled = [PollFd::new(&input, PollFlags::IN)];
+            rustix::event::poll(&mut polled, Some(&timeout)) == Ok(1)
+        };
+        if !self.is_committed && (waits || has_come()) {
+            self.is_committed = listen() == READY;
+            return self.is_committed;
+        }
+        true
+    }
+
+    /// Handles events until the job has ended, or the record is not wanted.
+    fn serve(&mut self) -> Result<()> {
+        let mut buffer = vec![0; Kernel::ROOM];
+        while self.is_wanted(false) {
+            let is_queried = self.signals.next().is_some_and(|it| it.signal == QUERY);
+            match self.kernel.read(&mut buffer)? {
+                Events::End => break,
+                Events::None => {}
+                Events::Notices(notices) => notices.iter().try_for_each(|it| self.notice(it))?,
+                Events::Request(request) => {
+                    let skips_write = self.request(&request)?;
+                    drop(request);
+                    self.kernel.reply(skips_write)?;
+                }
+            }
+            if is_queried {
+                self.tracker.log.append(Entry::Running)?;
+            }
+            if self.tracker.is_half_full() {
+                self.ask_for_save();
+            }
+            self.beat()?;
+        }
+        Ok(())
+    }
+
+    /// Notes that the record is still complete. After a power failure, that dates the job's end.
+    fn beat(&mut self) -> Result<()> {
+        let log = &mut self.tracker.log;
+        let elapsed = self.heartbeat.elapsed();
+        if elapsed < HEARTBEAT || (elapsed < IDLE_HEARTBEAT && log.record.is_empty()) {
+            return Ok(());
+        }
+        self.heartbeat = Instant::now();
+        let appended = log.append(Entry::Alive(files::now()));
+        // The disk of an idle record may be unmounted for a while.
+        if log.record.is_empty() { Ok(()) } else { appended.and_then(|()| log.sync()) }
+    }
+
+    fn notice(&mut self, event: &RecorderEvent) -> Result<()> {
+        match event.kind {
+            RecorderEvent::FOREIGN => self.tracker.note_foreign(event.object),
+            _ => self.tracker.wrote(event.object, [event.start, event.start + event.length]),
+        }
+    }
+
+    /// Handles a request. Returns whether the task skips its write.
+    fn request(&mut self, request: &Request<'_>) -> Result<bool> {
+        let (tracker, event, links) = (&mut self.tracker, &request.event, request.links());
+        tracker.settle(Some(event.thread))?;
+        let names = request.data.split_at_checked(event.name_len as usize).unwrap_or_default();
+        let entry = |link, name| tracker.entry(link, Path::new(OsStr::from_bytes(name)));
+        let range = [event.start, event.start.saturating_add(event.length)];
+        match event.kind {
+            RecorderEvent::CREATE | RecorderEvent::REPLACE => {
+                let truncates = event.kind == RecorderEvent::REPLACE;
+                entry(&links[0], names.0)?.map_or(Ok(()), |path| tracker.create(&path, truncates))
+            }
+            RecorderEvent::REMOVE => {
+                entry(&links[0], names.0)?.map_or(Ok(()), |path| tracker.remove(&path))
+            }
+            RecorderEvent::RENAME => {
+                let paths = entry(&links[0], names.0)?.zip(entry(&links[1], names.1)?);
+                let flags = RenameFlags::from_bits_retain(event.start as u32);
+                paths.map_or(Ok(()), |(from, to)| tracker.rename(&from, &to, flags))
+            }
+            RecorderEvent::ATTRIBUTES => tracker.set_attributes(&Node::behind(&links[0])?),
+            RecorderEvent::WRITE => tracker.write(&Node::behind(&links[0])?, range, false),
+            RecorderEvent::REWRITE => tracker.write(&Node::behind(&links[0])?, range, true),
+            RecorderEvent::REPEAT => {
+                return tracker.repeats(&Node::behind(&links[0])?, request.data, event.length);
+            }
+            _ => Err(Error::new("the running kernel is newer than the recorder")),
+        }
+        .map(|()| false)
+    }
+
+    /// Seals the record, or removes it if it is not wanted or has no information.
+    fn finish(&mut self, name: &RecordName) -> Result<()> {
+        let is_wanted = self.is_wanted(true);
+        let note_unchanged = || {
+            let (path, id) = (name.checkpoint.path(), name.id.as_bytes());
+            name.has_ended || rustix::fs::setxattr(path, UNCHANGED, id, XattrFlags::empty()).is_ok()
+        };
+        if !is_wanted || (self.tracker.log.record.is_empty() && note_unchanged()) {
+            self.remove();
+            return Ok(());
+        }
+        self.tracker.log.append(Entry::Ended)?;
+        self.tracker.seal()
+    }
+}

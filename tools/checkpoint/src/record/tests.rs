@@ -1,0 +1,357 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Records real changes of a directory, with a model of the kernel's requests, and undoes them.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap};
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use proptest::prelude::*;
+use rustix::fs::{CWD, RenameFlags};
+
+use super::files::{Node, modified};
+use super::kernel::Watches;
+use super::log::Log;
+use super::replay::Replay;
+use super::tracker::Tracker;
+use super::{Conflict, RecordDirectory, Review};
+use crate::error::Result;
+use crate::manifest::{Manifest, Name, RecordName, Relocations};
+use crate::wire::recorder::{APPEND, RecorderCommand};
+
+const ID: &str = "1234abcd";
+
+/// The object, the flags and the limit of each watched inode.
+#[derive(Default)]
+struct Table(RefCell<HashMap<u64, (u32, u32, u64)>>);
+
+impl Watches for Table {
+    fn watch(&self, file: &File, object: u32, flags: u32, limit: u64) -> Result<()> {
+        let (mut table, inode) = (self.0.borrow_mut(), file.metadata()?.ino());
+        if object == 0 {
+            table.remove(&inode);
+        } else {
+            table.insert(inode, (object, flags, limit));
+        }
+        Ok(())
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Change {
+    Create(String),
+    Directory(String),
+    Symlink(String, String),
+    Link(String, String),
+    Remove(String),
+    Rename(String, String),
+    Exchange(String, String),
+    Append(String, String),
+    Write(String, u64, String),
+    Truncate(String, u64),
+    Chmod(String, u32),
+}
+
+/// A directory with the subdirectory `job`, and the record of a checkpoint beside it.
+struct Place {
+    _top: tempfile::TempDir,
+    job: PathBuf,
+    checkpoint: PathBuf,
+    directory: RecordDirectory,
+    manifest: Manifest,
+    table: Table,
+}
+
+type Tree = BTreeMap<PathBuf, (u32, Vec<u8>, Option<i64>)>;
+
+fn snapshot(directory: &Path, tree: &mut Tree) {
+    for path in fs::read_dir(directory).unwrap().map(|it| it.unwrap().path()) {
+        let metadata = path.symlink_metadata().unwrap();
+        let contents = match fs::read_link(&path) {
+            Ok(target) => Name::from(target).bytes().into(),
+            Err(_) => fs::read(&path).unwrap_or_default(),
+        };
+        if metadata.is_dir() {
+            snapshot(&path, tree);
+        }
+        tree.insert(path, (metadata.mode(), contents, metadata.is_file().then(|| modified(&metadata))));
+    }
+}
+
+impl Place {
+    fn new() -> Self {
+        let top = tempfile::tempdir_in("/dev/shm").unwrap();
+        let path = top.path().canonicalize().unwrap();
+        let (job, checkpoint) = (path.join("job"), path.join("job.ckpt"));
+        fs::create_dir(&job).unwrap();
+        let name = RecordName {
+            id: ID.into(),
+            checkpoint: checkpoint.clone().into(),
+            directory_inode: 0,
+            has_ended: false,
+        };
+        let manifest = Manifest { record: Some(name), ..Manifest::default() };
+        let directory = RecordDirectory::beside(&checkpoint).unwrap();
+        Self { _top: top, job, checkpoint, directory, manifest, table: Table::default() }
+    }
+
+    fn with(files: &[(&str, &str)]) -> Self {
+        let place = Self::new();
+        files.iter().for_each(|(name, text)| fs::write(place.job.join(name), text).unwrap());
+        place
+    }
+
+    fn tree(&self) -> Tree {
+        let mut tree = Tree::new();
+        snapshot(&self.job, &mut tree);
+        tree
+    }
+
+    fn text(&self, name: &str) -> String {
+        fs::read_to_string(self.job.join(name)).unwrap()
+    }
+
+    fn tracker(&self) -> Tracker<'_> {
+        let directory = RecordDirectory::beside(&self.checkpoint).unwrap();
+        Tracker::new(Log::create(directory, ID, 0).unwrap(), &self.table)
+    }
+
+    fn review(&self) -> Review<'_> {
+        let saved = (&self.manifest, self.checkpoint.as_path());
+        Review::new(&self.directory, saved, |it| it.path().into(), |_| None).unwrap()
+    }
+
+    /// Returns a path as the kernel would report it, unless its directory is missing.
+    fn entry(&self, name: &str) -> Option<PathBuf> {
+        let path = self.job.join(name);
+        let parent = path.parent()?.canonicalize().ok().filter(|it| it.is_dir())?;
+        Some(parent.join(path.file_name()?))
+    }
+
+    /// Makes a change, which may fail. A `tracker` gets the requests first.
+    fn make(&self, change: &Change, mut tracker: Option<&mut Tracker<'_>>) -> Option<()> {
+        let mut request = |handle: &dyn Fn(&mut Tracker<'_>) -> Result<()>| {
+            if let Some(tracker) = tracker.as_mut() {
+                tracker.settle(Some(1)).and_then(|()| handle(tracker)).unwrap();
+            }
+        };
+        let existing = |name: &str| Node::behind(&self.job.join(name)).ok();
+        let regular = |name: &str| existing(name).filter(|it| it.metadata.is_file());
+        let watch = |node: &Node| self.table.0.borrow().get(&node.metadata.ino()).copied();
+        match change {
+            Change::Create(name) | Change::Directory(name) | Change::Symlink(name, _) => {
+                let path = self.entry(name)?;
+                request(&|it| it.create(&path, false));
+                match change {
+                    Change::Create(_) => File::create_new(path).map(drop).ok(),
+                    Change::Symlink(_, target) => std::os::unix::fs::symlink(target, path).ok(),
+                    _ => fs::create_dir(path).ok(),
+                }
+            }
+            Change::Link(from, to) => {
+                let (node, to) = (regular(from)?, self.entry(to)?);
+                request(&|it| it.set_attributes(&node));
+                request(&|it| it.create(&to, false));
+                fs::hard_link(node.path()?, to).ok()
+            }
+            Change::Remove(name) => {
+                let path = self.entry(name)?;
+                request(&|it| it.remove(&path));
+                fs::remove_file(&path).or_else(|_| fs::remove_dir(&path)).ok()
+            }
+            Change::Rename(from, to) | Change::Exchange(from, to) => {
+                let (from, to) = (self.entry(from)?, self.entry(to)?);
+                let is_exchange = matches!(change, Change::Exchange(..));
+                let flags = if is_exchange { RenameFlags::EXCHANGE } else { RenameFlags::empty() };
+                request(&|it| it.rename(&from, &to, flags));
+                rustix::fs::renameat_with(CWD, from, CWD, to, flags).ok()
+            }
+            Change::Append(name, text) | Change::Write(name, _, text) => {
+                let (node, length) = (regular(name)?, text.len() as u64);
+                let start = if let Change::Write(_, start, _) = change { *start } else { APPEND };
+                if watch(&node).is_none_or(|it| start < it.2) {
+                    request(&|it| it.write(&node, [start, start + length], false));
+                }
+                let start = if start == APPEND { node.metadata.len() } else { start };
+                File::options().write(true).open(node.link()).ok()?.write_all_at(text.as_bytes(), start).ok()?;
+                let (object, ..) = watch(&node).filter(|it| it.1 & RecorderCommand::TRACK != 0)?;
+                tracker?.wrote(object, [start, start + length]).ok()
+            }
+            Change::Truncate(name, size) => {
+                let node = regular(name)?;
+                request(&|it| it.write(&node, [*size, u64::MAX], true));
+                File::options().write(true).open(node.link()).ok()?.set_len(*size).ok()
+            }
+            Change::Chmod(name, mode) => {
+                let node = existing(name)?;
+                request(&|it| it.set_attributes(&node));
+                fs::set_permissions(node.link(), fs::Permissions::from_mode(0o700 | mode)).ok()
+            }
+        }
+    }
+
+    /// Runs a job to its end.
+    fn record(&self, changes: &[Change]) {
+        let mut tracker = self.tracker();
+        for change in changes {
+            self.make(change, Some(&mut tracker));
+        }
+        tracker.seal().unwrap();
+    }
+
+    fn undo(&self) {
+        let review = self.review();
+        assert!(review.conflicts.is_empty(), "{:?}", review.conflicts);
+        review.undo().unwrap();
+        let again = self.review();
+        assert!(again.conflicts.is_empty() && !again.has_work(), "{:?}", again.actions);
+    }
+
+    fn conflict(&self) -> String {
+        match &self.review().conflicts[..] {
+            [Conflict::Changed(text)] => text.clone(),
+            others => panic!("{others:?}"),
+        }
+    }
+}
+
+fn change() -> impl Strategy<Value = Change> {
+    let (name, text) = ("[abc](/[ab]){0,2}", "[x-z]{1,6}");
+    prop_oneof![
+        3 => name.prop_map(Change::Create),
+        3 => name.prop_map(Change::Directory),
+        1 => (name, "[abc]").prop_map(|(name, target)| Change::Symlink(name, target)),
+        1 => (name, name).prop_map(|(from, to)| Change::Link(from, to)),
+        2 => name.prop_map(Change::Remove),
+        3 => (name, name).prop_map(|(from, to)| Change::Rename(from, to)),
+        1 => (name, name).prop_map(|(from, to)| Change::Exchange(from, to)),
+        3 => (name, text).prop_map(|(name, text)| Change::Append(name, text)),
+        2 => (name, 0..8_u64, text).prop_map(|(name, start, text)| Change::Write(name, start, text)),
+        1 => (name, 0..8_u64).prop_map(|(name, size)| Change::Truncate(name, size)),
+        1 => (name, 0..0o100_u32).prop_map(|(name, mode)| Change::Chmod(name, mode)),
+    ]
+}
+
+proptest! {
+    #[test]
+    fn any_changes_are_undone(
+        before in prop::collection::vec(change(), 0..60),
+        after in prop::collection::vec(change(), 0..60),
+    ) {
+        let place = Place::new();
+        for change in &before {
+            place.make(change, None);
+        }
+        let saved = place.tree();
+        place.record(&after);
+        place.undo();
+        prop_assert_eq!(place.tree(), saved);
+    }
+}
+
+fn append(name: &str, text: &str) -> Change {
+    Change::Append(name.into(), text.into())
+}
+
+#[test]
+fn large_files_are_preserved_in_part_or_linked() {
+    let place = Place::new();
+    for name in ["changed", "removed"] {
+        let file = File::create(place.job.join(name)).unwrap();
+        (0..20).for_each(|index| file.write_all_at(name.as_bytes(), index << 20).unwrap());
+    }
+    let saved = place.tree();
+    place.record(&[Change::Write("changed".into(), 5 << 20, "new".into()), Change::Remove("removed".into())]);
+    assert_eq!(place.directory.file(ID, "data").metadata().unwrap().len(), 1 << 20);
+    place.undo();
+    assert!(place.tree() == saved);
+    assert_eq!(place.job.join("removed").metadata().unwrap().nlink(), 1);
+}
+
+#[test]
+fn the_work_of_others_is_a_conflict() {
+    let job = [Change::Truncate("old".into(), 1), Change::Create("new".into()), Change::Write("new".into(), 0, "x".into())];
+    for name in ["old", "new"] {
+        let place = Place::with(&[("old", "saved")]);
+        place.record(&job);
+        fs::write(place.job.join(name), "other").unwrap();
+        assert!(place.conflict().ends_with(&format!("/job/{name}")));
+    }
+}
+
+#[test]
+fn a_file_that_another_program_has_put_in_place_is_a_conflict() {
+    let place = Place::with(&[("other", "other")]);
+    let mut tracker = place.tracker();
+    place.make(&Change::Create("result".into()), Some(&mut tracker));
+    place.make(&Change::Rename("other".into(), "result".into()), None);
+    tracker.seal().unwrap();
+    drop(tracker);
+    assert!(place.conflict().ends_with("/job/result"));
+}
+
+#[test]
+fn a_directory_with_a_file_of_another_program_stays() {
+    let place = Place::new();
+    place.record(&[Change::Directory("results".into()), Change::Create("results/own".into())]);
+    fs::write(place.job.join("results/other"), "other").unwrap();
+    place.undo();
+    assert_eq!(place.tree().into_keys().collect::<Vec<_>>(), ["results", "results/other"].map(|it| place.job.join(it)));
+}
+
+#[test]
+fn a_shared_log_stays_and_its_lines_are_owed() {
+    let place = Place::with(&[("log", "old\n")]);
+    let mut tracker = place.tracker();
+    place.make(&append("log", "one\n"), Some(&mut tracker));
+    place.make(&append("log", "other\n"), None);
+    tracker.note_foreign(1).unwrap();
+    place.make(&append("log", "two\n"), Some(&mut tracker));
+    place.make(&Change::Create("new".into()), Some(&mut tracker));
+    tracker.seal().unwrap();
+    drop(tracker);
+    place.undo();
+    assert_eq!(place.text("log"), "old\none\nother\ntwo\n");
+    assert_eq!(place.review().owed(&place.job.join("log")).unwrap().ranges, [[4, 8], [14, 18]]);
+}
+
+#[test]
+fn each_owed_line_is_skipped_once_in_any_order() {
+    let mut log = tempfile::tempfile().unwrap();
+    log.write_all(b"a\nb\nother\na\n").unwrap();
+    let mut replay = Replay::read(&log, &[[0, 4], [10, 12]]).unwrap();
+    let taken = ["b\n", "other\n", "a\n", "\n", "a\n"].map(|it| replay.take(it.as_bytes(), it.len()));
+    assert_eq!(taken, [Some([2, 4]), None, Some([0, 2]), None, Some([10, 12])]);
+    assert!(replay.is_over());
+}
+
+#[test]
+fn an_unsealed_or_damaged_record_is_a_conflict() {
+    let place = Place::with(&[("old", "saved")]);
+    place.make(&Change::Remove("old".into()), Some(&mut place.tracker()));
+    assert!(place.conflict().contains("the recorder was killed"));
+
+    let place = Place::with(&[("old", "saved")]);
+    place.record(&[Change::Remove("old".into())]);
+    fs::write(place.directory.file(ID, "data"), "SAVED").unwrap();
+    assert!(place.conflict().contains("is gone"));
+}
+
+#[test]
+fn the_sample_of_format_1_is_undone() {
+    let place = Place::with(&[("moved", "first\n"), ("new", "third\n")]);
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/samples");
+    fs::create_dir(place.directory.path()).unwrap();
+    for suffix in ["log", "data"] {
+        fs::copy(samples.join(format!("changes-1.{suffix}")), place.directory.file(ID, suffix)).unwrap();
+    }
+    let relocations = Relocations(vec![(Name::Text("/job".into()), place.job.clone().into())]);
+    let saved = (&place.manifest, place.checkpoint.as_path());
+    let review = Review::new(&place.directory, saved, |it| relocations.place(it), |_| None).unwrap();
+    assert!(review.conflicts.is_empty(), "{:?}", review.conflicts);
+    review.undo().unwrap();
+    assert_eq!(place.tree().len(), 2);
+    assert_eq!([place.text("kept"), place.text("removed")], ["first\n", "second\n"]);
+}

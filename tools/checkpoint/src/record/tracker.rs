@@ -1,0 +1,489 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Preserves what each change of the job would destroy.
+//!
+//! A request precedes its change, which may then fail. The tracker therefore stores states and not
+//! operations: the first state of each path, and the old contents of each file.
+
+use std::collections::{HashMap, HashSet};
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use rustix::fs::{Access, AtFlags, CWD, RenameFlags};
+
+use super::entry::{CHUNK, Entry, Left, Mark, ObjectId, Prior};
+use super::files::{self, Node};
+use super::kernel::Watches;
+use super::log::Log;
+use super::replay::Replay;
+use super::{OpenFile, Owed};
+use crate::error::{Context, Result, refuse};
+use crate::proc::FileId;
+use crate::wire::recorder::{APPEND, RecorderCommand};
+
+/// The size up to which a file is preserved at once, and is hashed for the seal.
+const SMALL_FILE: u64 = 16 << 20;
+/// The number of bytes after which the seal hashes no further file.
+const MAX_HASHED: u64 = 256 << 20;
+/// The limits of a record. It also leaves half of the free space of its file system.
+const MAX_PATHS: u64 = 200_000;
+const MAX_LOG: u64 = 256 << 20;
+const MAX_KEPT: u64 = 16 << 30;
+
+/// A file whose last name the job is about to remove. Its inode number may then be used again.
+struct Doomed {
+    id: FileId,
+    path: PathBuf,
+    thread: u32,
+}
+
+/// See the module documentation.
+pub(super) struct Tracker<'a> {
+    pub(super) log: Log,
+    watches: &'a dyn Watches,
+    /// The objects by their inodes, each with its time of birth.
+    objects: HashMap<FileId, (ObjectId, Option<SystemTime>)>,
+    /// The objects whose contents the checkpoint has.
+    copied: HashSet<ObjectId>,
+    /// The objects that the job has open as logs. Each of its writes to those has a notice.
+    logs: HashSet<ObjectId>,
+    /// The objects that had several names when they were first seen.
+    aliased: HashSet<ObjectId>,
+    replays: HashMap<ObjectId, Replay>,
+    doomed: Vec<Doomed>,
+    /// The directory of the record itself.
+    own: Option<PathBuf>,
+    /// The sizes of the linked files, and the limit on those and the data file, in bytes.
+    linked: u64,
+    max_kept: u64,
+    /// The thread that has made the current request.
+    thread: u32,
+}
+
+impl<'a> Tracker<'a> {
+    pub(super) fn new(log: Log, watches: &'a dyn Watches) -> Self {
+        let own = Node::behind(&log.directory.path()).ok().and_then(|it| it.path());
+        let (objects, copied, logs, aliased, replays, doomed) = Default::default();
+        let (linked, max_kept, thread) = (0, MAX_KEPT, 0);
+        Self { log, watches, objects, copied, logs, aliased, replays, doomed, own, linked, max_kept, thread }
+    }
+
+    /// Adds a file that the job has open for writing.
+    pub(super) fn add_open(&mut self, file: &OpenFile) -> Result<()> {
+        let Some((node, id)) = self.add_known(file.path.path())? else { return Ok(()) };
+        self.mark(id, Mark::Open)?;
+        let state = (node.metadata.len(), files::modified(&node.metadata));
+        if file.is_shared || file.expected.is_some_and(|it| it != state && !file.is_mapped) {
+            self.mark(id, Mark::Foreign)?;
+        }
+        if file.is_mapped {
+            self.mark(id, Mark::Written)?;
+            self.mark(id, Mark::Rewritten)?;
+        }
+        self.copied.extend(file.is_copied.then_some(id));
+        self.logs.extend(file.is_log.then_some(id));
+        self.log.hold()?;
+        self.watch(&node, id)
+    }
+
+    /// Adds a shared log that has output which the job will repeat.
+    pub(super) fn add_owed(&mut self, owed: &Owed) -> Result<()> {
+        let Some((node, id)) = self.add_known(owed.path.path())? else { return Ok(()) };
+        let Ok(file) = File::open(node.link()) else { return Ok(()) };
+        self.mark(id, Mark::Foreign)?;
+        owed.ranges.iter().try_for_each(|range| self.log.append(Entry::Owed(id, *range)))?;
+        self.replays.insert(id, Replay::read(&file, &owed.ranges)?);
+        self.logs.insert(id);
+        self.watch(&node, id)
+    }
+
+    fn add_known(&mut self, path: &Path) -> Result<Option<(Node, ObjectId)>> {
+        let path = fs::canonicalize(path).unwrap_or(path.into());
+        let node = self.visit(&path)?;
+        Ok(node.and_then(|node| self.object_of(&node).map(|id| (node, id))))
+    }
+
+    /// Returns whether the record has used half of a limit.
+    pub(super) fn is_half_full(&self) -> bool {
+        self.usage().into_iter().any(|(used, limit)| used > limit / 2)
+    }
+
+    fn usage(&self) -> [(u64, u64); 3] {
+        let [log, data] = self.log.sizes;
+        let paths = self.log.record.paths.len() as u64;
+        [(paths, MAX_PATHS), (log, MAX_LOG), (data + self.linked, self.max_kept)]
+    }
+
+    /// Fails unless the record has room for its entries, and for `bytes` more of the job's files.
+    fn reserve(&mut self, bytes: u64) -> Result<()> {
+        let kept = self.log.sizes[1] + self.linked;
+        if bytes > 0 {
+            let space = rustix::fs::statvfs(self.log.directory.path())?;
+            // A file system without a size has no blocks.
+            let free = if space.f_blocks == 0 { MAX_KEPT } else { space.f_bavail * space.f_frsize };
+            self.max_kept = MAX_KEPT.min(free.saturating_add(kept) / 2);
+        }
+        if kept + bytes > self.max_kept || self.usage().iter().any(|(used, limit)| used > limit) {
+            refuse!("it is full");
+        }
+        Ok(())
+    }
+
+    fn mark(&mut self, id: ObjectId, mark: Mark) -> Result<()> {
+        if self.log.record.object(id).has(mark) {
+            return Ok(());
+        }
+        self.log.append(Entry::Mark(id, mark))
+    }
+
+    fn object_of(&self, node: &Node) -> Option<ObjectId> {
+        let found = self.objects.get(&node.id()).filter(|_| node.metadata.is_file());
+        found.filter(|it| it.1 == node.metadata.created().ok()).map(|it| it.0)
+    }
+
+    fn add_object(&mut self, node: &Node) -> Result<ObjectId> {
+        let id = self.log.record.next_id();
+        let (inode, size) = (node.metadata.ino(), node.metadata.len());
+        self.log.append(Entry::Object { inode, size, attributes: node.attributes() })?;
+        self.objects.insert(node.id(), (id, node.metadata.created().ok()));
+        self.aliased.extend((node.metadata.nlink() > 1).then_some(id));
+        self.watch(node, id).map(|()| id)
+    }
+
+    /// Tells the kernel which changes of an object need a request.
+    fn watch(&self, node: &Node, id: ObjectId) -> Result<()> {
+        let object = self.log.record.object(id);
+        let is_log = self.logs.contains(&id) && !object.has(Mark::Rewritten);
+        let limit = match () {
+            _ if !object.has(Mark::Written) => u64::MAX,
+            _ if is_log => object.size,
+            _ if !object.is_old || self.copied.contains(&id) || object.is_whole() => 0,
+            _ => object.size,
+        };
+        let flags = (u32::from(is_log) * RecorderCommand::TRACK)
+            | (u32::from(self.replays.contains_key(&id)) * RecorderCommand::REPLAY);
+        match self.watches.watch(&node.handle, id, flags, limit) {
+            // The job can rename or remove such a file, but not change it.
+            Err(error) if error.is(libc::EACCES) => Ok(()),
+            watched => watched,
+        }
+    }
+
+    /// Records the state of a path, unless the job has changed it before. Returns its file.
+    fn visit(&mut self, path: &Path) -> Result<Option<Node>> {
+        self.reserve(0)?;
+        let (node, is_first) = (Node::at(path)?, !self.log.record.paths.contains_key(path));
+        let prior = match &node {
+            Some(node) if node.metadata.is_file() => {
+                let known = self.object_of(node);
+                let id = known.map_or_else(|| self.add_object(node), Ok)?;
+                // Another program has put its file where the job's was, or has moved the job's.
+                let is_foreign = match known {
+                    None => !is_first && node.metadata.len() > 0,
+                    Some(id) => is_first && !self.log.record.object(id).is_old,
+                };
+                if is_foreign {
+                    self.mark(id, Mark::Foreign)?;
+                }
+                Prior::File(id)
+            }
+            _ if !is_first => return Ok(node),
+            Some(node) if node.metadata.is_dir() => Prior::Directory(node.attributes()),
+            Some(node) if node.metadata.is_symlink() => Prior::Link(fs::read_link(path)?.into()),
+            Some(node) => Prior::Special(node.metadata.mode(), node.metadata.rdev()),
+            None => Prior::Absent,
+        };
+        if is_first {
+            self.log.append(Entry::Path(path.to_path_buf().into(), prior))?;
+        }
+        Ok(node)
+    }
+
+    /// Like [`Self::visit`], for a path that loses its file.
+    fn displace(&mut self, path: &Path) -> Result<Option<Node>> {
+        let node = self.visit(path)?;
+        let tracked = &self.log.record.paths[path];
+        if !tracked.is_displaced && tracked.prior != Prior::Absent {
+            self.log.append(Entry::Displaced(path.to_path_buf().into()))?;
+        }
+        Ok(node)
+    }
+
+    /// Stores the old contents of a range of an object.
+    fn preserve(&mut self, node: &Node, id: ObjectId, [start, end]: [u64; 2]) -> Result<()> {
+        let object = self.log.record.object(id);
+        let size = object.size;
+        if !object.is_old || start >= size {
+            return Ok(());
+        }
+        let (start, end) = if size <= SMALL_FILE { (0, size) } else { (start, end.min(size)) };
+        let indices = (start / CHUNK..end.div_ceil(CHUNK)).filter(|it| !object.chunks.contains_key(it));
+        let indices: Vec<u64> = indices.take((MAX_LOG / 16) as usize).collect();
+        if indices.is_empty() {
+            return Ok(());
+        }
+        let name = || fs::read_link(node.link()).unwrap_or_default();
+        let about = |error: crate::Error| Err(error).about(name().display());
+        let file = File::open(node.link()).or_else(|error| about(error.into()))?;
+        self.reserve((indices.len() as u64 * CHUNK).min(size).min(node.metadata.blocks() * 512))?;
+        let mut buffer = vec![0; size.min(CHUNK) as usize];
+        for index in indices {
+            let length = (size - index * CHUNK).min(CHUNK) as usize;
+            let length = files::read_up_to(&file, index * CHUNK, &mut buffer[..length])?;
+            self.log.store(id, index, &buffer[..length])?;
+            self.reserve(0)?;
+        }
+        Ok(())
+    }
+
+    /// Keeps a regular file that is about to lose a name.
+    fn keep(&mut self, node: &Node, path: &Path) -> Result<()> {
+        let Some(id) = self.object_of(node) else { return Ok(()) };
+        let (object, is_last) = (self.log.record.object(id), node.metadata.nlink() == 1);
+        if object.has(Mark::Linked) {
+            return Ok(());
+        }
+        // A link is visible in a file that has another name, or that the job continues to use.
+        let is_in_use = object.has(Mark::Open) || object.has(Mark::Written);
+        let is_readable = || rustix::fs::access(node.link(), Access::READ_OK).is_ok();
+        let wants_link = object.is_old
+            && match is_last {
+                true => !is_in_use && (object.size > SMALL_FILE || !is_readable()),
+                // The job's changes remain under a name that the record may not have.
+                false => self.aliased.contains(&id) && (is_in_use || object.has(Mark::Attributed)),
+            };
+        let link = self.log.directory.file(&self.log.id, id);
+        if wants_link {
+            self.reserve(node.metadata.blocks() * 512)?;
+        }
+        if wants_link
+            && rustix::fs::linkat(CWD, node.link(), CWD, link, AtFlags::SYMLINK_FOLLOW).is_ok()
+        {
+            self.linked += node.metadata.blocks() * 512;
+            self.mark(id, Mark::Linked)?;
+        } else {
+            self.preserve(node, id, [0, u64::MAX])?;
+            if is_last {
+                let _ = self.watches.watch(&node.handle, 0, 0, 0);
+            }
+        }
+        if is_last {
+            self.doomed.push(Doomed { id: node.id(), path: path.into(), thread: self.thread });
+        }
+        Ok(())
+    }
+
+    /// Begins a request of `thread`, whose previous change is therefore over. `None` stands for all
+    /// threads. Forgets the files that have been deleted.
+    pub(super) fn settle(&mut self, thread: Option<u32>) -> Result<()> {
+        self.thread = thread.unwrap_or(0);
+        for doomed in std::mem::take(&mut self.doomed) {
+            let Some(&(id, _)) = self.objects.get(&doomed.id) else { continue };
+            let is_linked = self.log.record.object(id).has(Mark::Linked);
+            match Node::at(&doomed.path)?.filter(|node| self.object_of(node) == Some(id)) {
+                None if is_linked => {}
+                None => drop(self.objects.remove(&doomed.id)),
+                Some(_) if thread.is_some_and(|it| it != doomed.thread) => self.doomed.push(doomed),
+                Some(node) => {
+                    if is_linked {
+                        self.log.append(Entry::Mark(id, Mark::Unlinked))?;
+                        let _ = fs::remove_file(self.log.directory.file(&self.log.id, id));
+                    }
+                    self.watch(&node, id)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the path of an entry of a directory, unless the job cannot change that entry or the
+    /// entry belongs to the record.
+    pub(super) fn entry(&self, directory: &Path, name: &Path) -> Result<Option<PathBuf>> {
+        let node = Node::behind(directory)?;
+        let is_valid = name.as_os_str().len() <= 255 && node.metadata.nlink() > 0;
+        if !is_valid || rustix::fs::access(directory, Access::EXEC_OK).is_err() {
+            return Ok(None);
+        }
+        let Some(path) = node.path() else {
+            // A directory in use that another process has just removed has no entries.
+            if Node::behind(directory)?.metadata.nlink() == 0 {
+                return Ok(None);
+            }
+            refuse!("{} is out of its reach", fs::read_link(directory)?.display());
+        };
+        Ok(Some(path.join(name)).filter(|it| !self.is_own(it)))
+    }
+
+    fn is_own(&self, path: &Path) -> bool {
+        self.own.as_ref().is_some_and(|own| path.starts_with(own))
+    }
+
+    fn may_change_names(path: &Path) -> bool {
+        path.parent().is_some_and(|it| rustix::fs::access(it, Access::WRITE_OK).is_ok())
+    }
+
+    /// Handles the creation of a file, or else the truncation of the existing one.
+    pub(super) fn create(&mut self, path: &Path, truncates: bool) -> Result<()> {
+        match Node::at(path)? {
+            None if Self::may_change_names(path) => self.visit(path).map(drop),
+            Some(node) if truncates && node.metadata.is_file() => {
+                let is_writable = rustix::fs::access(path, Access::WRITE_OK).is_ok();
+                if is_writable { self.write(&node, [0, u64::MAX], true) } else { Ok(()) }
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn remove(&mut self, path: &Path) -> Result<()> {
+        if Node::at(path)?.is_none() || !Self::may_change_names(path) {
+            return Ok(());
+        }
+        self.displace(path)?.map_or(Ok(()), |node| self.keep(&node, path))
+    }
+
+    /// Handles a rename with these `RENAME_…` flags.
+    pub(super) fn rename(&mut self, from: &Path, to: &Path, flags: RenameFlags) -> Result<()> {
+        let is_exchange = flags.contains(RenameFlags::EXCHANGE);
+        let is_empty = || fs::read_dir(to).is_ok_and(|mut it| it.next().is_none());
+        // mv(1) first tries to rename a file onto the directory into which it is to go.
+        let is_replaceable = |it: Node| {
+            is_exchange || (!flags.contains(RenameFlags::NOREPLACE) && (!it.metadata.is_dir() || is_empty()))
+        };
+        let is_possible = [from, to].into_iter().all(Self::may_change_names)
+            && !from.starts_with(to)
+            && !to.starts_with(from)
+            && Node::at(from)?.is_some()
+            && Node::at(to)?.map_or(!is_exchange, is_replaceable);
+        if !is_possible {
+            return Ok(());
+        }
+        let moves = [(from, to)].into_iter().chain(is_exchange.then_some((to, from)));
+        let mut pending: Vec<_> = moves.map(|it| (it.0.to_path_buf(), it.1.to_path_buf())).collect();
+        while let Some((source, target)) = pending.pop() {
+            if self.is_own(&source) {
+                continue;
+            }
+            self.displace(&target)?;
+            // Each file below a directory changes its path too.
+            if self.displace(&source)?.is_some_and(|it| it.metadata.is_dir()) {
+                for entry in fs::read_dir(&source).about(source.display())? {
+                    let name = entry?.file_name();
+                    pending.push((source.join(&name), target.join(name)));
+                }
+            }
+        }
+        Node::at(to)?.filter(|_| !is_exchange).map_or(Ok(()), |node| self.keep(&node, to))
+    }
+
+    /// Returns the object of a regular file that the job has open, unless it needs none.
+    fn identify(&mut self, node: &Node) -> Result<Option<ObjectId>> {
+        let known = self.object_of(node);
+        // The record may lack the name by which the job reaches a file that has several.
+        if known.is_some_and(|id| !self.aliased.contains(&id)) {
+            return Ok(known);
+        }
+        match node.path() {
+            Some(path) if self.is_own(&path) => Ok(None),
+            Some(path) => self.visit(&path).map(|_| self.object_of(node)),
+            None if known.is_some() => Ok(known),
+            // The job may link a temporary file into a directory.
+            None if node.handle.metadata()?.nlink() == 0 => self.add_object(node).map(Some),
+            None => refuse!("{} is out of its reach", fs::read_link(node.link())?.display()),
+        }
+    }
+
+    /// Handles a change of the attributes of a file, or a new link to it.
+    pub(super) fn set_attributes(&mut self, node: &Node) -> Result<()> {
+        if node.metadata.is_dir() {
+            let path = node.path().filter(|it| !self.is_own(it));
+            return path.map_or(Ok(()), |path| self.visit(&path).map(drop));
+        }
+        match self.identify(node)? {
+            Some(id) if self.log.record.object(id).is_old => self.mark(id, Mark::Attributed),
+            _ => Ok(()),
+        }
+    }
+
+    /// Handles a change of a range of a regular file. `rewrites` is false for a plain write.
+    pub(super) fn write(&mut self, node: &Node, range: [u64; 2], rewrites: bool) -> Result<()> {
+        let Some(id) = self.identify(node)? else { return Ok(()) };
+        let object = self.log.record.object(id);
+        let size = object.size;
+        if !rewrites && range[0] == APPEND && !object.has(Mark::Written) {
+            self.logs.insert(id);
+            self.mark(id, Mark::Appended)?;
+        }
+        if rewrites || range[0] < size || !self.logs.contains(&id) {
+            self.mark(id, Mark::Rewritten)?;
+        }
+        self.mark(id, Mark::Written)?;
+        if !self.copied.contains(&id) {
+            self.preserve(node, id, range)?;
+        }
+        self.watch(node, id)
+    }
+
+    /// Returns whether a write to a shared log repeats the output of an abandoned run.
+    pub(super) fn repeats(&mut self, node: &Node, head: &[u8], length: u64) -> Result<bool> {
+        let Some(id) = self.object_of(node) else { return Ok(false) };
+        let Some(replay) = self.replays.get_mut(&id) else { return Ok(false) };
+        let (range, is_over) = (replay.take(head, length as usize), replay.is_over());
+        range.map_or(Ok(()), |range| self.log.append(Entry::Repeated(id, range)))?;
+        if is_over {
+            self.replays.remove(&id);
+            for (start, end) in self.log.record.object(id).owed.clone() {
+                self.log.append(Entry::Repeated(id, [start, end]))?;
+            }
+            self.watch(node, id)?;
+        }
+        Ok(range.is_some())
+    }
+
+    /// Notes a range that the job has written to a log.
+    pub(super) fn wrote(&mut self, id: ObjectId, range: [u64; 2]) -> Result<()> {
+        self.reserve(0)?;
+        self.log.append(Entry::Wrote(id, range))
+    }
+
+    /// Notes that another program has changed an object.
+    pub(super) fn note_foreign(&mut self, id: ObjectId) -> Result<()> {
+        self.log.append(Entry::Mark(id, Mark::Foreign))?;
+        self.log.sync()
+    }
+
+    /// Completes the record of a job that has ended.
+    pub(super) fn seal(&mut self) -> Result<()> {
+        self.settle(None)?;
+        let paths: Vec<_> = self.log.record.paths.keys().cloned().collect();
+        let entry = seal(paths, |_, node| self.object_of(node))?;
+        self.log.sync_data()?;
+        self.log.append(entry)?;
+        self.log.sync()
+    }
+}
+
+/// Returns the entry with the current state of `paths`.
+pub(super) fn seal(
+    paths: Vec<PathBuf>,
+    object_of: impl Fn(&Path, &Node) -> Option<ObjectId>,
+) -> Result<Entry> {
+    let (mut left, mut hashed) = (Vec::new(), 0);
+    for path in paths {
+        let Some(node) = Node::at(&path)? else { continue };
+        let (kind, size) = (node.metadata.file_type(), node.metadata.len());
+        let state = if kind.is_file() {
+            let with_hash = size <= SMALL_FILE && hashed < MAX_HASHED;
+            hashed += u64::from(with_hash) * size;
+            Left::File(object_of(&path, &node), node.stamp(with_hash))
+        } else if kind.is_symlink() {
+            Left::Link(fs::read_link(&path)?.into())
+        } else if kind.is_dir() {
+            Left::Directory
+        } else {
+            Left::Special
+        };
+        left.push((path.into(), state));
+    }
+    Ok(Entry::Sealed(left))
+}

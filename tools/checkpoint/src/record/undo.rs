@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Returns each recorded path to its prior state, as a [`Review`] has decided.
+
+use std::collections::{HashMap, HashSet};
+use std::fs::{self, File};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, FileType, Mode};
+use xxhash_rust::xxh64::xxh64;
+
+use super::entry::{CHUNK, Chunk, Entry, Mark, ObjectId, Prior};
+use super::files::{self, Node, copy_sparse};
+use super::log::{Log, RecordDirectory};
+use super::review::{Action, Review};
+use super::tracker;
+use crate::error::{Context, Error, Result};
+use crate::store::is_zero;
+
+fn set_mode(path: &Path, mode: u32) -> Result<()> {
+    Ok(fs::set_permissions(path, fs::Permissions::from_mode(mode))?)
+}
+
+fn create_new(path: &Path) -> Result<File> {
+    Ok(File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?)
+}
+
+impl Review<'_> {
+    /// Reads a preserved piece into `buffer`, and returns its bytes.
+    fn read_chunk<'b>(&self, data: Option<&File>, chunk: &Chunk, buffer: &'b mut Vec<u8>) -> Result<&'b [u8]> {
+        buffer.clear();
+        buffer.resize(chunk.length as usize, 0);
+        let is_valid = chunk.stored.is_none_or(|(at, hash)| {
+            data.is_some_and(|it| it.read_exact_at(buffer, at).is_ok()) && xxh64(buffer, 0) == hash
+        });
+        is_valid.then_some(&buffer[..]).ok_or_else(|| Error::new("the record is damaged"))
+    }
+
+    fn data(&self) -> Option<File> {
+        File::open(self.directory.file(&self.id, "data")).ok()
+    }
+
+    /// Returns the path at which an old object is, if it still exists.
+    fn source(&self, id: ObjectId) -> Option<PathBuf> {
+        let link = self.directory.file(&self.id, id);
+        let is_linked = self.record.object(id).has(Mark::Linked) && link.is_file();
+        self.places.get(&id).cloned().or(is_linked.then_some(link))
+    }
+
+    /// Returns whether the record has all that an old object needs.
+    pub(super) fn can_restore(&self, id: ObjectId) -> bool {
+        let (object, mut buffer) = (self.record.object(id), Vec::new());
+        let has_source = self.source(id).is_some();
+        if has_source && !self.needs_contents(id) {
+            return true;
+        }
+        let data = object.chunks.values().any(|it| it.stored.is_some()).then(|| self.data()).flatten();
+        let mut stored = object.chunks.values().filter(|it| it.stored.is_some());
+        (has_source || object.is_whole())
+            && stored.all(|it| self.read_chunk(data.as_ref(), it, &mut buffer).is_ok())
+    }
+
+    fn paths(&self, wanted: Action) -> impl DoubleEndedIterator<Item = (&PathBuf, &Prior)> {
+        let paths = self.actions.iter().filter(move |it| *it.1 == wanted);
+        paths.map(|(path, _)| (path, &self.record.paths[path].prior))
+    }
+
+    /// Returns whether the undoing could remove anything that the job will not produce again.
+    pub(crate) fn is_doubtful(&self) -> bool {
+        let mut present = self.actions.keys().filter(|it| self.present.contains_key(*it));
+        !self.conflicts.is_empty() || present.any(|path| files::is_remote(path))
+    }
+
+    /// Copies the files whose present contents the undoing removes into a new `directory`. Returns
+    /// their number.
+    pub(crate) fn keep(&self, directory: &Path) -> Result<usize> {
+        let mut count = 0;
+        for (path, action) in &self.actions {
+            let present = self.present.get(path).filter(|it| it.is(libc::S_IFREG));
+            let Some(present) = present.filter(|it| it.stamp.size > 0) else { continue };
+            let old = present.object.filter(|id| self.record.object(*id).is_old);
+            if old.is_some_and(|id| !self.needs_contents(id)) {
+                continue;
+            }
+            let kept = directory.join(path.strip_prefix("/").unwrap_or(path));
+            let copy = || -> Result<()> {
+                let parent = kept.parent().unwrap_or(directory);
+                fs::DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
+                if old.is_none() && *action == Action::Replace && fs::hard_link(path, &kept).is_ok() {
+                    return Ok(());
+                }
+                // Only the end of a log is lost.
+                let log = old.map(|id| self.record.object(id)).filter(|it| !it.has(Mark::Rewritten));
+                let copy = create_new(&kept)?;
+                copy_sparse(&File::open(path)?, log.map_or(0, |it| it.size), &copy)?;
+                Ok(copy.sync_data()?)
+            };
+            copy()
+                .inspect_err(|_| drop(fs::remove_dir_all(directory)))
+                .about(format_args!("keeping the newer {}", path.display()))?;
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// Undoes the changes, and leaves a sealed record of the rest. Fails with a transient error, and
+    /// changes nothing, if a file has changed since the review.
+    pub(crate) fn undo(&self) -> Result<()> {
+        for path in self.actions.keys() {
+            let now = Node::at(path)?.filter(|it| it.metadata.is_file()).map(|it| it.stamp(false));
+            let seen = self.present.get(path).filter(|it| it.is(libc::S_IFREG)).map(|it| it.stamp);
+            if now.map(|it| (it.size, it.modified)) != seen.map(|it| (it.size, it.modified)) {
+                return Err(Error::transient(format_args!("{} is changing", path.display())));
+            }
+        }
+        // The log continues in the names that it has, whatever the job's files are called now.
+        let record = self.directory.read(&self.id, |name| name.path().into())?;
+        let mut log = Log::resume(RecordDirectory::at(self.directory.path()), &self.id, record);
+        log.truncate_incomplete_line()?;
+        log.append(Entry::Undoing)?;
+        let (mut done, data) = (HashSet::new(), self.data());
+        let mut repair = |path: &Path, prior: &Prior, is_new: bool| match prior {
+            Prior::File(id) if done.insert(*id) => self.repair(path, *id, is_new, data.as_ref()),
+            _ => Ok(()),
+        };
+        // Logs come first, before another program appends to one.
+        for (path, prior) in self.paths(Action::Repair) {
+            repair(path, prior, false).about(path.display())?;
+        }
+        log.sync()?;
+        let mut sources = self.clear()?;
+        for (path, prior) in self.paths(Action::Replace) {
+            let is_new = self.put_back(path, prior, &mut sources).about(path.display())?;
+            repair(path, prior, is_new).about(path.display())?;
+        }
+        for (path, _) in self.actions.iter().rev() {
+            if let (Prior::Directory(attributes), Some(node)) = (&self.record.paths[path].prior, Node::at(path)?) {
+                node.set_attributes(attributes);
+            }
+        }
+        // The preserved contents may go only once the files are on the disk.
+        crate::durability::sync_file_systems(self.actions.keys().filter_map(|it| it.parent()), false)?;
+        self.reseal(&mut log)
+    }
+
+    /// Removes the present files, and moves the old ones among them aside. Returns their places.
+    fn clear(&self) -> Result<HashMap<ObjectId, (PathBuf, bool)>> {
+        let mut sources = HashMap::new();
+        for path in self.actions.keys() {
+            if let Some(it) = self.present.get(path).filter(|it| it.is(libc::S_IFDIR) && !it.mode & 0o700 != 0) {
+                set_mode(path, it.mode | 0o700).about(path.display())?;
+            }
+        }
+        for (path, _) in self.paths(Action::Replace).rev() {
+            let Some(present) = self.present.get(path) else { continue };
+            let old = present.object.filter(|id| self.record.object(*id).is_old && self.places[id] == *path);
+            match old {
+                Some(id) => {
+                    let stays = |it: &&Path| self.actions.get(*it) != Some(&Action::Replace);
+                    let directory = path.ancestors().find(stays).unwrap_or(path);
+                    let aside = directory.join(format!("openmosix-undo-{}-{id}", self.id));
+                    sources.insert(id, (aside.clone(), true));
+                    fs::rename(path, aside)
+                }
+                None if present.is(libc::S_IFDIR) => fs::remove_dir(path),
+                None => fs::remove_file(path),
+            }
+            .about(path.display())?;
+        }
+        Ok(sources)
+    }
+
+    /// Creates the prior file of a path. Returns whether that is a regular file without contents.
+    ///
+    /// `sources` has the place of each object, and whether the object may leave that place.
+    fn put_back(&self, path: &Path, prior: &Prior, sources: &mut HashMap<ObjectId, (PathBuf, bool)>) -> Result<bool> {
+        match prior {
+            Prior::Absent => {}
+            Prior::Directory(_) => fs::DirBuilder::new().mode(0o700).create(path)?,
+            Prior::Link(target) => std::os::unix::fs::symlink(target.path(), path)?,
+            Prior::Special(mode, device) => {
+                let (kind, permissions) = (FileType::from_raw_mode(*mode), Mode::from_raw_mode(*mode));
+                rustix::fs::mknodat(CWD, path, kind, permissions, *device)?;
+                set_mode(path, *mode)?;
+            }
+            Prior::File(id) => {
+                let kept = || self.source(*id).map(|it| (it, !self.places.contains_key(id)));
+                match sources.insert(*id, (path.into(), false)).or_else(kept) {
+                    Some((source, true)) => move_file(&source, path)?,
+                    Some((source, false)) => fs::hard_link(source, path)?,
+                    None => return create_new(path).map(|_| true),
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Gives an old object its contents and its attributes back.
+    fn repair(&self, path: &Path, id: ObjectId, is_new: bool, data: Option<&File>) -> Result<()> {
+        let object = self.record.object(id);
+        let needs_contents = is_new || self.needs_contents(id);
+        if needs_contents {
+            let open = || File::options().read(true).write(true).custom_flags(libc::O_NOFOLLOW).open(path);
+            let file = match open() {
+                Ok(file) => file,
+                Err(_) => set_mode(path, 0o600).and_then(|()| Ok(open()?))?,
+            };
+            // The rollback of an open file keeps its newer end.
+            if !object.has(Mark::Open) || file.metadata()?.len() < object.size {
+                file.set_len(object.size)?;
+            }
+            let (mut buffer, mut found) = (Vec::new(), Vec::new());
+            for (index, chunk) in &object.chunks {
+                let old = self.read_chunk(data, chunk, &mut buffer)?;
+                // A hole stays a hole.
+                let is_hole = chunk.stored.is_none() && {
+                    found.resize(old.len(), 0);
+                    let size = files::read_up_to(&file, index * CHUNK, &mut found)?;
+                    is_zero(&found[..size])
+                };
+                if !is_hole {
+                    file.write_all_at(old, index * CHUNK)?;
+                }
+            }
+        }
+        if let Some(node) = Node::at(path)?.filter(|_| needs_contents || object.has(Mark::Attributed)) {
+            let mut attributes = object.attributes.clone();
+            if !needs_contents && self.foreign.contains(&id) {
+                attributes.modified = files::modified(&node.metadata);
+            }
+            node.set_attributes(&attributes);
+        }
+        Ok(())
+    }
+
+    /// Reduces the record to the logs and the open files, whose rollback is still to come.
+    fn reseal(&self, log: &mut Log) -> Result<()> {
+        let is_restored = |path: &Path| self.actions.contains_key(path) || self.in_place(path).is_some();
+        let open = self.record.paths.iter().filter_map(|(path, tracked)| match tracked.prior {
+            Prior::File(id) if self.record.object(id).has(Mark::Open) && is_restored(path) => Some((path, id)),
+            _ => None,
+        });
+        let shared = self.shared.iter().map(|(path, id)| (path, *id));
+        let kept: HashMap<&PathBuf, ObjectId> = open.chain(shared).collect();
+        for (path, id) in &kept {
+            if self.foreign.contains(id) || self.shared.contains_key(*path) {
+                log.append(Entry::Mark(*id, Mark::Foreign))?;
+            }
+        }
+        log.append(Entry::Undone(kept.iter().map(|(path, id)| ((*path).clone().into(), *id)).collect()))?;
+        let paths = kept.keys().map(|path| (*path).clone()).collect();
+        log.append(tracker::seal(paths, |path, _| kept.get(&path.to_path_buf()).copied())?)?;
+        log.sync()?;
+        self.directory.remove_files(&self.id, true);
+        Ok(())
+    }
+}
+
+/// Renames a file, or copies it if the record has moved to another file system.
+fn move_file(from: &Path, to: &Path) -> Result<()> {
+    match fs::rename(from, to) {
+        Err(error) if error.raw_os_error() == Some(libc::EXDEV) => {
+            copy_sparse(&File::open(from)?, 0, &create_new(to)?)?;
+            Node::behind(to)?.set_attributes(&Node::behind(from)?.attributes());
+            Ok(())
+        }
+        renamed => Ok(renamed?),
+    }
+}

@@ -1,0 +1,274 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! The steps of a restart before its namespaces exist: the checks, and the undoing of the changes
+//! that the job has made since the save.
+
+use std::cell::OnceCell;
+use std::collections::{HashMap, HashSet};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+
+use nix::sys::signal::{SigSet, SigmaskHow};
+
+use super::obstacle::Obstacle;
+use super::plan::{self, Findings, Kept, Plan, Step};
+use super::{Options, launch, namespaces};
+use crate::Observer;
+use crate::error::{Context, Error, Result, refuse};
+use crate::holders::{Holders, ancestors};
+use crate::manifest::{Name, Owner, RecordName, Relocations};
+use crate::proc::{self, Fields};
+use crate::record::{OpenFile, Owed, RecordDirectory, Recording, Review, Start};
+use crate::store::Checkpoint;
+use crate::watcher::Pending;
+
+/// The number of reviews after which files that keep changing prevent the restart.
+const MAX_REVIEWS: u32 = 8;
+
+/// A checkpoint that is about to be restarted or described.
+pub struct Restart {
+    /// The checkpoint, with the present paths of its files.
+    pub checkpoint: Checkpoint,
+    options: Options,
+    relocations: Relocations,
+    directory: RecordDirectory,
+}
+
+/// Passes each note on once.
+pub(super) struct Notes<'a> {
+    pub(super) observer: &'a mut dyn Observer,
+    /// The file that takes the notes, if they would otherwise end up within the job's output.
+    file: Option<PathBuf>,
+    seen: HashSet<String>,
+}
+
+impl Notes<'_> {
+    pub(super) fn add(&mut self, text: impl std::fmt::Display) {
+        let text = Error::new(text).to_string();
+        let append = |path| writeln!(std::fs::File::options().append(true).create(true).open(path)?, "{text}");
+        if self.seen.insert(text.clone()) && self.file.as_ref().is_none_or(|it| append(it).is_err()) {
+            self.observer.note(&text);
+        }
+    }
+
+    fn add_shared(&mut self, path: &Path) {
+        self.add(format_args!(
+            "{} is not rolled back; output that the job does not repeat exactly may appear twice",
+            path.display()
+        ));
+    }
+}
+
+impl Restart {
+    /// Makes root act as the owner of the checkpoint, and finds the checkpoint's record. `will_run`
+    /// is false if the caller only asks for the obstacles.
+    pub fn new(mut checkpoint: Checkpoint, mut options: Options, will_run: bool) -> Result<Self> {
+        options.path = RecordDirectory::resolve(&options.path)?;
+        let mut relocations = Relocations::default();
+        for (old, new) in &options.relocations {
+            let new = std::fs::canonicalize(new).about(new.display())?;
+            relocations.0.push((RecordDirectory::resolve(old)?.into(), new.into()));
+        }
+        let owner = namespaces::owner(&checkpoint)?;
+        let mut directory = RecordDirectory::beside(&options.path)?.provide(&owner, will_run)?;
+        namespaces::become_owner(&owner)?;
+        if let Some(name) = checkpoint.manifest.record.as_ref().filter(|_| !directory.is_provided()) {
+            relocations.infer(name, &options.path);
+        }
+        checkpoint.manifest.relocate(&relocations);
+        // A copy of a checkpoint uses the record of the original.
+        if let Some(name) = checkpoint.manifest.record.as_ref().filter(|it| !directory.has(&it.id)) {
+            let original = RecordDirectory::beside(name.checkpoint.path())?;
+            directory = if original.has(&name.id) { original } else { directory };
+        }
+        Ok(Self { checkpoint, options, relocations, directory })
+    }
+
+    fn examine(&self) -> Result<(Review<'_>, Findings)> {
+        let (holders, callers) = (OnceCell::new(), ancestors(std::process::id()));
+        let writer = |file| {
+            let mut all = holders.get_or_init(|| Holders::scan(&HashSet::new())).of(file);
+            all.find(|it| it.may_write && !callers.contains(&it.pid)).map(|it| it.pid)
+        };
+        let saved = (&self.checkpoint.manifest, self.options.path.as_path());
+        let review = Review::new(&self.directory, saved, |it| self.relocations.place(it), writer)?;
+        let mut findings = plan::make(&self.checkpoint, &self.options, &review, &holders)?;
+        let name = self.options.path.file_name().unwrap_or_default();
+        let [prefix, shown] = match self.directory.is_provided() {
+            true => [self.directory.path(), self.directory.shown.clone()].map(|it| it.join(name)),
+            false => [self.options.path.clone(), self.options.path.clone()],
+        };
+        findings.plan.kept = Kept { prefix: prefix.into(), shown: shown.into() };
+        findings.plan.relocations = self.relocations.clone();
+        Ok((review, findings))
+    }
+
+    fn verify_memory(&self) -> Result<()> {
+        let mut processes = self.checkpoint.manifest.processes.iter();
+        processes.try_for_each(|process| self.checkpoint.verify(&process.memory))
+    }
+
+    /// Verifies all data other than the private memory, which is verified while it is loaded.
+    fn verify_others(&self) -> Result<()> {
+        self.checkpoint.manifest.other_contents().try_for_each(|it| self.checkpoint.verify(it))
+    }
+
+    /// Returns everything that prevents a restart. Reads the whole checkpoint.
+    pub fn obstacles(&self) -> Result<Vec<Obstacle>> {
+        self.verify_memory()?;
+        self.verify_others()?;
+        let mut obstacles = self.examine()?.1.obstacles;
+        obstacles.extend(namespaces::probe().err().map(|error| Obstacle::new(error, None)));
+        Ok(obstacles)
+    }
+
+    /// Restarts the job, and waits until it has ended. The calling process must have one thread, and
+    /// can create no further process afterwards.
+    pub fn run(self, observer: &mut dyn Observer) -> Result<ExitStatus> {
+        self.verify_others()?;
+        // The helpers inherit the lock. The job gets its own rules back.
+        crate::supervisor::stay_at_home()?;
+        proc::raise_file_limit();
+        let mut notes = Notes { observer, file: None, seen: HashSet::new() };
+        let (plan, companions) = self.prepare(&mut notes)?;
+        launch::launch(self.checkpoint, plan, companions, &mut notes)
+    }
+
+    fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {
+        let mut deferred = Vec::new();
+        for round in 0..MAX_REVIEWS {
+            let (review, Findings { plan, obstacles, notes: found }) = self.examine()?;
+            if let Some((last, others)) = obstacles.split_last() {
+                deferred.iter().for_each(|text| notes.add(text));
+                others.iter().for_each(|obstacle| notes.observer.note(&obstacle.refusal()));
+                refuse!("{}", last.refusal());
+            }
+            deferred.extend(found.into_iter().chain(review.notes.iter().cloned()));
+            if !review.has_work() {
+                let [log, _] = plan.kept.path(".log");
+                notes.file = plan.owns_standard_error().then_some(log);
+                for (old, new) in &self.relocations.0 {
+                    notes.add(format_args!("the job finds {old} at {new}"));
+                }
+                deferred.iter().for_each(|text| notes.add(text));
+                let companions = Companions::new(self, &plan, &review, notes)?;
+                return Ok((plan, companions));
+            }
+            if round == 0 {
+                self.verify_memory()?;
+                namespaces::probe()?;
+            }
+            match self.undo(&review, &plan.kept) {
+                Err(error) if error.is_transient() => {}
+                undone => deferred.extend(undone?),
+            }
+        }
+        refuse!("other programs keep changing the job's files")
+    }
+
+    /// Undoes the recorded changes. Returns a note if files have been kept.
+    fn undo(&self, review: &Review<'_>, kept: &Kept) -> Result<Option<String>> {
+        let [directory, shown] = kept.new_path(Path::new("undone"));
+        // A supervised job is about to do this work again.
+        let wants_copies = !self.options.is_supervised || review.is_doubtful();
+        let count = if wants_copies { review.keep(&directory)? } else { 0 };
+        let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+        let undone = review.undo().about("undoing the job's changes since the checkpoint");
+        mask.thread_set_mask()?;
+        if undone.as_ref().is_err_and(Error::is_transient) && count > 0 {
+            std::fs::remove_dir_all(&directory)?;
+        }
+        undone?;
+        let shown = shown.display();
+        let note = || format!("the job's changes since the checkpoint are undone; its newer files can be found in {shown}");
+        Ok((count > 0).then(note))
+    }
+}
+
+/// The recorder and the watchers of a restarted job, which run outside its namespaces.
+pub(super) struct Companions {
+    recording: Option<(Recording, Start)>,
+    /// The path of each file of the manifest that is still to be rolled back, and the output that the
+    /// abandoned run has left in it.
+    candidates: HashMap<usize, (Name, Option<Owed>)>,
+    /// The watchers, each with the id of its process in the job.
+    watchers: Vec<(u32, Pending)>,
+}
+
+impl Companions {
+    fn new(restart: &Restart, plan: &Plan, review: &Review<'_>, notes: &mut Notes<'_>) -> Result<Self> {
+        let manifest = &restart.checkpoint.manifest;
+        let mut companions = Self { recording: None, candidates: HashMap::new(), watchers: Vec::new() };
+        for trigger in &manifest.triggers {
+            companions.watchers.push((trigger.process, Pending::spawn(trigger.signal, trigger.file.path())?));
+        }
+        let mut owed: Vec<_> = review.shared_logs().filter_map(|path| review.owed(path)).collect();
+        review.shared_logs().for_each(|path| notes.add_shared(path));
+        let mut files = Vec::new();
+        for (index, (path, step)) in plan.files.iter().enumerate() {
+            let is_shared = *step == Step::Share;
+            let Some(file) = OpenFile::new(manifest, index) else { continue };
+            files.push(OpenFile { path: path.clone(), expected: None, is_shared, ..file });
+            let left = review.owed(path.path());
+            if is_shared && review.may_repeat(path.path()) {
+                notes.add_shared(path.path());
+            }
+            if is_shared {
+                owed.extend(left);
+            } else {
+                companions.candidates.insert(index, (path.clone(), left));
+            }
+        }
+        // The record of a job that is still running remains that job's.
+        let Some(name) = manifest.record.as_ref().filter(|_| !review.is_running()) else {
+            return Ok(companions);
+        };
+        let name = RecordName { checkpoint: restart.options.path.clone().into(), ..name.clone() };
+        let parent = std::os::unix::process::parent_id();
+        let supervisor = Some(parent).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
+        let start = Start { name, owner: Owner::current()?, files, owed, restarter: std::process::id() };
+        let recording = Recording::spawn(&restart.directory, &start.name.id, supervisor)?;
+        companions.recording = recording.map(|it| (it, start));
+        Ok(companions)
+    }
+
+    /// Makes the job that `init` creates a recorded one.
+    pub(super) fn enrol(&self, init: u32) -> Result<()> {
+        self.recording.iter().try_for_each(|(recording, _)| recording.enrol(init))
+    }
+
+    /// Notes that a log is shared after all.
+    pub(super) fn share(&mut self, index: usize, notes: &mut Notes<'_>) {
+        let Some((path, owed)) = self.candidates.remove(&index) else { return };
+        notes.add_shared(path.path());
+        if let Some((_, start)) = &mut self.recording {
+            start.files.iter_mut().filter(|it| it.path == path).for_each(|it| it.is_shared = true);
+            start.owed.extend(owed);
+        }
+    }
+
+    /// Begins the record and renews the registrations. The job is loaded, and has not run yet.
+    pub(super) fn start(&mut self, init: u32, notes: &mut Notes<'_>) {
+        if let Some((recording, start)) = &mut self.recording {
+            match recording.start(start) {
+                Ok(()) => recording.commit(),
+                Err(error) => notes.add(format_args!("the job's changes to files are not recorded: {error}")),
+            }
+        }
+        let mut pids = if self.watchers.is_empty() { Vec::new() } else { vec![init] };
+        while let Some(pid) = pids.pop() {
+            pids.extend(proc::children(pid));
+            let id = Fields::read(pid, "status").and_then(|it| it.last::<u32>("NSpid")).ok();
+            while let Some(at) = self.watchers.iter().position(|it| Some(it.0) == id) {
+                if let Err(error) = self.watchers.swap_remove(at).1.attach(pid) {
+                    notes.add(format_args!("the registration with chpoxctl has ended: {error}"));
+                }
+            }
+        }
+    }
+
+    /// Waits for the recorder of a job that has ended.
+    pub(super) fn wait(&mut self) {
+        self.recording.take().into_iter().for_each(|(recording, _)| recording.wait());
+    }
+}

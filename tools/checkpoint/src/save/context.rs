@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Describes the surroundings of a job, and makes sure that its checkpoint is worth having.
+
+use std::collections::{BTreeSet, HashSet};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use super::files::is_volatile;
+use super::tree::Job;
+use super::{Afterwards, Attempt, Request};
+use crate::error::{Context, Result, refuse};
+use crate::holders::ancestors;
+use crate::manifest::{Directory, Manifest, Owner, Process, RecordName, Role, Trigger};
+use crate::record::{self, OpenFile, RecordDirectory, Recording, Start};
+use crate::restart::{self, Override};
+use crate::{durability, proc, watcher};
+
+/// Returns the ids of a job.
+pub(super) fn owner(job: &Job) -> Result<Owner> {
+    let groups = job.members[0].status.get("Groups").unwrap_or_default().split_whitespace();
+    let groups = groups.map(|it| proc::number(Some(it), "Groups")).collect::<Result<_>>()?;
+    Ok(Owner { user: job.owner.0, group: job.owner.1, groups })
+}
+
+/// Fails if root would give a user the memory of a process that this user may not read.
+pub(super) fn check_readable(processes: &[Process], owner: &Owner) -> Result<()> {
+    match processes.iter().find(|it| !it.settings.is_dumpable) {
+        Some(process) if owner.is_served_by_root() => {
+            refuse!("{process} is not dumpable, so its owner must not get a copy of its memory")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the temporary directories in which the job works or has files, parents first.
+pub(super) fn directories(manifest: &Manifest) -> Vec<Directory> {
+    let named = manifest.files.iter().filter(|it| !matches!(it.role, Role::Deleted | Role::Memory));
+    let pipes = manifest.pipes.iter().filter_map(|it| it.path.as_ref());
+    let files: HashSet<&Path> = named.map(|it| &it.path).chain(pipes).map(|it| it.path()).collect();
+    let working: HashSet<&Path> = manifest.processes.iter().map(|it| it.directory.path()).collect();
+    let all: BTreeSet<&Path> = files.iter().chain(&working).flat_map(|it| it.ancestors()).collect();
+    let describe = |path: &&Path| {
+        let metadata = fs::symlink_metadata(path).ok().filter(|it| it.is_dir())?;
+        let mut entries = working.contains(path).then(|| fs::read_dir(path)).into_iter().flatten().flatten();
+        is_volatile(path.parent()?.join("file").as_path()).then(|| Directory {
+            path: path.to_path_buf().into(),
+            owner: metadata.uid(),
+            mode: metadata.mode() & 0o7777,
+            has_other_files: entries.any(|it| it.is_ok_and(|it| !all.contains(it.path().as_path()))),
+        })
+    };
+    all.iter().filter_map(describe).collect()
+}
+
+/// Returns the registrations of the job's processes with `chpoxctl`.
+pub(super) fn triggers(job: &Job, request: &Request<'_>) -> Result<Vec<Trigger>> {
+    let trigger = |it: watcher::Registration| {
+        let member = job.members.iter().find(|member| member.image.pid == it.pid);
+        // The process may be the one that stands in for the job.
+        let process = member.map(|it| it.identity.id).or((it.pid == request.pid).then_some(job.main))?;
+        Some(Trigger { process, signal: it.signal, file: std::path::PathBuf::from(it.file).into() })
+    };
+    Ok(watcher::list()?.into_iter().filter_map(trigger).collect())
+}
+
+/// The record of a checkpoint that is being saved.
+pub(super) struct NewRecord {
+    pub(super) name: RecordName,
+    // The recorder must have removed its files before the directory goes.
+    recording: Option<Recording>,
+    directory: RecordDirectory,
+}
+
+impl NewRecord {
+    /// Spawns the recorder, unless the save ends the job.
+    pub(super) fn new(request: &Request<'_>, owner: &Owner) -> Result<Self> {
+        let path = RecordDirectory::resolve(request.file)?;
+        let directory_inode = fs::metadata(path.parent().unwrap_or(&path))?.ino();
+        let has_ended = request.afterwards == Afterwards::Exit;
+        let directory = RecordDirectory::beside(&path)?.provide(owner, !has_ended)?;
+        let name = RecordName { id: record::new_id()?, checkpoint: path.into(), directory_inode, has_ended };
+        let mut new = Self { name, recording: None, directory };
+        if !has_ended {
+            let supervisor = Some(request.pid).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
+            new.recording = Recording::spawn(&new.directory, &new.name.id, supervisor)?;
+        }
+        Ok(new)
+    }
+
+    /// Returns the name for the manifest, unless the job continues without a recorder.
+    pub(super) fn stored_name(&self) -> Option<RecordName> {
+        (self.name.has_ended || self.recording.is_some()).then(|| self.name.clone())
+    }
+
+    /// Begins the record of the frozen job that `manifest` describes.
+    pub(super) fn start(&mut self, attempt: &Attempt<'_>, manifest: &Manifest) -> Result<()> {
+        let Some(recording) = &mut self.recording else { return Ok(()) };
+        for member in &attempt.job.members {
+            recording.enrol(member.image.pid).about(&member.name)?;
+        }
+        let is_mapped_outside = |index: usize| {
+            let file = Some(&manifest.files[index]).filter(|it| it.role == Role::Mutable);
+            let metadata = file.and_then(|it| fs::metadata(it.path.path()).ok());
+            metadata.is_some_and(|it| attempt.outsiders().of((it.dev(), it.ino())).any(|it| it.is_mapping))
+        };
+        let describe = |index| Some(OpenFile { is_shared: is_mapped_outside(index), ..OpenFile::new(manifest, index)? });
+        let files = (0..manifest.files.len()).filter_map(describe).collect();
+        let (above, directory) = (ancestors(attempt.job.members[0].image.pid), &self.directory);
+        let (restarter, owed) = attempt.owner.run(|| Ok(directory.owed(|it| above.contains(&it))))?;
+        recording.start(&Start { name: self.name.clone(), owner: attempt.owner.clone(), files, owed, restarter })
+    }
+
+    /// Fails unless the checkpoint is better than what it replaces. Returns whether its restart
+    /// needs the option that drops a sandbox.
+    pub(super) fn check(&self, manifest: &Manifest, request: &Request<'_>, owner: &Owner) -> Result<bool> {
+        let obstacles = owner.run(|| restart::obstacles_at_save(manifest, &self.directory))?;
+        let replaces = request.afterwards == Afterwards::Exit || request.file.exists();
+        // A caller that has the job's confinement can restart it.
+        let is_fatal = |it: &&restart::Obstacle| replaces || it.option != Some(Override::Unconfined.option());
+        match obstacles.iter().find(is_fatal) {
+            Some(obstacle) => refuse!("the job could not be restarted: {}", obstacle.text),
+            None => Ok(!obstacles.is_empty()),
+        }
+    }
+
+    /// Lets the recorder outlive the save, and discards the record of the replaced checkpoint.
+    pub(super) fn commit(mut self, owner: &Owner) {
+        self.recording.iter_mut().for_each(Recording::commit);
+        let (directory, id) = (&self.directory, &self.name.id);
+        let _ = owner.run(|| {
+            directory.discard_others(id);
+            Ok(())
+        });
+    }
+}
+
+impl Drop for NewRecord {
+    fn drop(&mut self) {
+        self.recording = None;
+        self.directory.remove_if_empty();
+    }
+}
+
+/// Writes all that the job has written to the disk, including the files that it has closed.
+pub(super) fn sync(manifest: &Manifest) -> Result<()> {
+    let written = manifest.files.iter().filter(|it| matches!(it.role, Role::Output | Role::Mutable));
+    let working = manifest.processes.iter().map(|it| it.directory.path());
+    durability::sync_file_systems(written.filter_map(|it| it.path.path().parent()).chain(working), true)
+}
