@@ -4,6 +4,7 @@
 Behind it is a conversation with tests/cluster/guest/hand.py, which runs in the node.
 """
 
+import functools
 import itertools
 import json
 import queue
@@ -31,6 +32,7 @@ class Node:
         self.lock = threading.Lock()
         self.hand, self.waiting = None, {}
         self.numbers = itertools.count(1)
+        self.user = User(self)
 
     def connect(self):
         """Start the hand, unless it is there."""
@@ -125,9 +127,9 @@ class Node:
         expect("exit status; stderr: %s" % done["err"], 0, done["status"], self.number, " ".join(argv))
         return done["out"]
 
-    def shell(self, script, seconds=60):
+    def shell(self, script, seconds=60, **options):
         """Run a shell script that has to succeed; its stdout."""
-        return self.must(["sh", "-ec", script], seconds)
+        return self.must(["sh", "-ec", script], seconds, **options)
 
     def start(self, argv, **options):
         """Start a process."""
@@ -141,6 +143,15 @@ class Node:
     def guests(self):
         """Pids of guests on this node."""
         return self.list("/proc/hpc/remote") or []
+
+
+class User:
+    """The commands of a Node, run as the ordinary user `user` instead of root."""
+
+    def __init__(self, node):
+        self.number = node.number
+        self.run, self.must, self.shell, self.start = (
+            functools.partial(command, user="user") for command in (node.run, node.must, node.shell, node.start))
 
 
 class Process:

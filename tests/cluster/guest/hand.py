@@ -18,7 +18,7 @@ import traceback
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from job import POLL, Failed, Job, read, until, write  # noqa: E402
+from job import POLL, Failed, Job, login, read, until, write  # noqa: E402
 import swarm  # noqa: E402
 
 
@@ -56,11 +56,11 @@ class Hand:
             return ((text or " ") if re.search(pattern, text or "", re.MULTILINE) else None), repr(text)
         return until("%s to match %r" % (path, pattern), look, seconds)
 
-    def run(self, argv, stdin=None, seconds=60, cwd=None):
+    def run(self, argv, stdin=None, seconds=60, cwd=None, user=None):
         """Run a command to its end."""
         try:
             process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                       stderr=subprocess.PIPE, cwd=cwd)
+                                       stderr=subprocess.PIPE, cwd=cwd, **login(user, os.environ))
             out, err = process.communicate((stdin or "").encode("latin-1"), seconds)
         except subprocess.TimeoutExpired:
             process.kill()

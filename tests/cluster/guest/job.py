@@ -5,6 +5,7 @@ import errno
 import fcntl
 import hashlib
 import os
+import pwd
 import re
 import signal
 import struct
@@ -41,6 +42,15 @@ def write(path, text):
         os.write(fd, text.encode("latin-1"))
     finally:
         os.close(fd)
+
+
+def login(user, environment):
+    """Return the options of Popen that run a program in ENVIRONMENT, as USER unless that is None."""
+    if not user:
+        return {"env": environment}
+    if isinstance(user, str):
+        environment = dict(environment, HOME=pwd.getpwnam(user).pw_dir, USER=user, LOGNAME=user)
+    return {"env": environment, "user": user, "group": user, "extra_groups": []}
 
 
 def pause(start):
@@ -125,11 +135,8 @@ class Job:
         environment = dict(os.environ, PROBE_ASK=str(ask_read), PROBE_ANSWER=str(answer_write),
                            LC_ALL="C.UTF-8")
         environment.update(env or {})
-        options = {"cwd": cwd or "/", "env": environment, "pass_fds": (ask_read, answer_write),
-                   "start_new_session": True}
-        if user:
-            options["user"] = options["group"] = user
-            options["extra_groups"] = []
+        options = {"cwd": cwd or "/", "pass_fds": (ask_read, answer_write), "start_new_session": True,
+                   **login(user, environment)}
         self.terminal = None
         source = open(stdin, "rb") if stdin else subprocess.DEVNULL
         if tty:
