@@ -4,17 +4,35 @@
 //!
 //! An independent timeout is defined where it is used.
 
-/// The silence of a peer's kernel after which a migrated process is lost. This allows for a switch
-/// to reboot or a cable to be moved. TCP retransmits lost data, so each call is executed once. The
-/// control connection, on which no process depends, times out sooner.
+/// The longest outage that a migrated process survives. This allows for a switch to reboot or a
+/// cable to be moved. TCP retransmits lost data, so each call is executed once. The control
+/// connection, on which no process depends, times out sooner.
 pub(crate) const SILENCE_MS: u32 = 100_000;
+
+/// Returns the longest interval between two probes or retransmissions of a connection that survives
+/// an outage of `silence_ms`. TCP counts the interval of probes in whole seconds.
+pub(crate) const fn probe_ms(silence_ms: u32) -> u32 {
+    silence_ms.div_ceil(10_000) * 1_000
+}
+
+/// Returns the time within which a connection that works hears from its peer: one interval, the
+/// repetition of a lost probe, and the imprecision of TCP's timers.
+pub(crate) const fn response_ms(silence_ms: u32) -> u32 {
+    probe_ms(silence_ms) + 2_000
+}
+
+/// Returns the timeout of a connection that survives an outage of `silence_ms`. The connection may
+/// have been idle for one interval before the outage, or may retransmit one interval after it.
+pub(crate) const fn connection_timeout_ms(silence_ms: u32) -> u32 {
+    silence_ms + response_ms(silence_ms)
+}
 
 /// The interval between checks of the control connection, and the number of checks per ping.
 pub(crate) const BEAT_MS: u32 = 1_000;
 pub(crate) const PING_BEATS: u32 = 16;
 
 /// The time that a process waits for its peer. A silent connection times out first.
-pub(crate) const PEER_TIMEOUT_MS: u32 = SILENCE_MS + 5_000;
+pub(crate) const PEER_TIMEOUT_MS: u32 = connection_timeout_ms(SILENCE_MS) + 3_000;
 
 /// The time allowed to forward a frame to another connection. The first connection is not read
 /// meanwhile, and its sender must not time out.
@@ -60,10 +78,6 @@ const _: () = {
     assert!(
         TOOL_SILENCE_MS < RELAY_MS,
         "a silent tool times out before the frame that it does not read"
-    );
-    assert!(
-        SILENCE_MS < PEER_TIMEOUT_MS,
-        "a silent connection times out before its process does"
     );
     assert!(
         RELAY_MS < PEER_TIMEOUT_MS,

@@ -26,7 +26,10 @@ use crate::{
         self,
         Point, //
     },
-    limits::PEER_TIMEOUT_MS,
+    limits::{
+        self,
+        PEER_TIMEOUT_MS, //
+    },
     retry,
     sys::{
         crypto,
@@ -131,7 +134,7 @@ impl Carrier {
     pub(super) fn new(socket: Socket, proved: &Proved, calls: bool) -> Result<Arc<Self>> {
         let silence_ms = silence::limit_ms();
         if proved.purpose != Purpose::Control {
-            socket.outlast(silence_ms);
+            outlast(&socket, silence_ms);
         }
         let state = CarrierState {
             socket: Arc::new(socket, GFP_KERNEL)?,
@@ -325,7 +328,7 @@ impl Carrier {
     fn apply_silence_limit(&self, socket: &Socket) {
         let limit_ms = silence::limit_ms();
         self.silence_ms.store(limit_ms, Relaxed);
-        socket.outlast(limit_ms);
+        outlast(socket, limit_ms);
     }
 
     fn is_worn_since(&self, keyed: Instant<Monotonic>) -> bool {
@@ -379,7 +382,7 @@ impl Carrier {
     /// Whether a socket has ended by accident, and not because the other side wanted it or has been silent for too long: the
     /// milliseconds that are left to go on.
     fn has_broken(&self, socket: &Socket) -> Option<u32> {
-        let left_ms = silence::limit_ms().saturating_sub(socket.silence_ms());
+        let left_ms = silence::timeout_ms().saturating_sub(socket.silence_ms());
         let is_broken = self.token.is_some() && !socket.is_connected() && !socket.was_closed();
         (is_broken && left_ms > 0).then_some(left_ms)
     }
@@ -404,7 +407,7 @@ impl Carrier {
                 return;
             }
             state.phase = CarrierPhase::Broken;
-            state.until = Deadline::ms(silence::limit_ms());
+            state.until = Deadline::ms(silence::timeout_ms());
         }
         socket.abort();
         self.call_again();
@@ -499,7 +502,7 @@ impl Carrier {
                 CarrierPhase::Ended if !self.calls => return None,
                 CarrierPhase::Open => {
                     state.phase = CarrierPhase::Broken;
-                    state.until = Deadline::ms(silence::limit_ms());
+                    state.until = Deadline::ms(silence::timeout_ms());
                 }
                 CarrierPhase::Broken | CarrierPhase::Ended => {}
             }
@@ -572,6 +575,12 @@ impl Carrier {
         }
         Ok(())
     }
+}
+
+/// Lets `socket` survive an outage of `silence_ms`.
+fn outlast(socket: &Socket, silence_ms: u32) {
+    let timeout_ms = limits::connection_timeout_ms(silence_ms);
+    socket.set_timeout(timeout_ms, limits::probe_ms(silence_ms) / 1_000);
 }
 
 /// Tests do not wait for a day.

@@ -2,7 +2,10 @@
 
 //! The silence limit in force: [`SILENCE_MS`], unless a test has shortened it.
 
-use crate::limits::SILENCE_MS;
+use crate::limits::{
+    self,
+    SILENCE_MS, //
+};
 use kernel::sync::atomic::{
     Atomic,
     Relaxed, //
@@ -10,14 +13,17 @@ use kernel::sync::atomic::{
 
 static LIMIT_MS: Atomic<u32> = Atomic::new(SILENCE_MS);
 
-/// Returns how long a peer may be silent before its connections end.
+/// Returns the longest outage that a connection survives.
 pub(crate) fn limit_ms() -> u32 {
     LIMIT_MS.load(Relaxed)
 }
 
+/// Returns the time since its last received packet after which a connection ends.
+pub(super) fn timeout_ms() -> u32 {
+    limits::connection_timeout_ms(limit_ms())
+}
+
 /// Sets the limit, from two seconds up to [`SILENCE_MS`].
-///
-/// TCP starts probing after half the limit, and counts that time in whole seconds.
 #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
 pub(crate) fn set_limit_ms(limit_ms: u32) -> kernel::error::Result {
     if !(2_000..=SILENCE_MS).contains(&limit_ms) {

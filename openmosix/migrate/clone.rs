@@ -12,12 +12,9 @@
 //!                           ◀───────────    Done
 //! ```
 
-use super::{
-    arrive::COMMIT_MS,
-    task_state::{
-        Role,
-        TaskState, //
-    }, //
+use super::task_state::{
+    Role,
+    TaskState, //
 };
 use crate::{
     balance::{
@@ -27,7 +24,8 @@ use crate::{
     cluster,
     deputy::{
         self,
-        memory::PageStream, //
+        memory::PageStream,
+        Deputy, //
     },
     guest::{
         rpc::HomeRpc,
@@ -46,6 +44,7 @@ use crate::{
     sys::{
         self,
         fsnotify::FileWatch,
+        machine::now_ms,
         mm::AddressSpace,
         wait::sleep_ms, //
     },
@@ -68,6 +67,50 @@ use kernel::{
 /// Milliseconds between attempts to connect to an unreachable node.
 const REDIAL_MS: u32 = 20;
 
+/// A connection to the guest's node that has not carried a `Join` yet.
+struct Dialled {
+    stream: Stream,
+    since_ms: u64,
+}
+
+impl Dialled {
+    /// Connects to the node of `parent`. The guest is waiting, so this retries until `deadline`. If
+    /// that node is lost, the parent is lost too.
+    fn new(parent: &Deputy, deadline: Deadline) -> Result<Self> {
+        let connection = loop {
+            match Connection::dial(parent.node(), Purpose::Pages, limits::DIAL_MS) {
+                Err(error) if error != EINTR && !deadline.is_over() => sleep_ms(REDIAL_MS)?,
+                dialled => break dialled?,
+            }
+        };
+        Ok(Self {
+            stream: Stream::new(connection, parent.stream().epoch()),
+            since_ms: now_ms(),
+        })
+    }
+
+    /// Runs `exchange`, which begins with `Join`. The guest's node closes a connection on which an
+    /// outage has delayed that message, so the exchange is then repeated on a new connection.
+    fn join<T>(
+        mut self,
+        parent: &Deputy,
+        deadline: Deadline,
+        exchange: impl Fn(&Stream) -> Result<T>,
+    ) -> Result<(Stream, T)> {
+        loop {
+            let result = exchange(&self.stream);
+            let is_late = now_ms().saturating_sub(self.since_ms) >= u64::from(limits::JOIN_MS / 2);
+            let is_dropped = is_late && !self.stream.connection().is_open();
+            match result {
+                Err(error) if error != ECANCELED && is_dropped && !deadline.is_over() => {
+                    self = Self::new(parent, deadline)?;
+                }
+                result => return Ok((self.stream, result?)),
+            }
+        }
+    }
+}
+
 /// Connects the current task, the new half at home, to its guest. `files` is the file watch of a
 /// child with its own address space.
 ///
@@ -78,33 +121,29 @@ pub(crate) fn connect_to_guest(state: &TaskState, files: Option<Arc<FileWatch>>)
     let mm = AddressSpace::current()?;
     let parent = deputy::table::first_deputy(&mm).ok_or(ESRCH)?;
     let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
-    let dial = || loop {
-        // The guest is waiting, so retry. If its node is lost, the parent is lost too.
-        match Connection::dial(parent.node(), Purpose::Pages, limits::DIAL_MS) {
-            Err(error) if error != EINTR && !deadline.is_over() => sleep_ms(REDIAL_MS)?,
-            dialled => return dialled,
-        }
-    };
-    let epoch = parent.stream().epoch();
+    let dial = || Dialled::new(&parent, deadline);
     let pages = files.as_ref().map(|_| dial()).transpose()?;
-    let stream = Stream::new(dial()?, epoch);
-    let together = stream.connection().together();
     let me = sys::task::current();
     let (token, id) = (parent.pages().token(), sys::task::id(&me).1);
-    stream.send(0, &Join { token, id })?;
     let is_child = sys::task::is_process(&me);
-    if is_child {
-        let pid = u32::try_from(me.pid())?;
-        stream.send(0, &Forked { pid })?;
-    }
-    drop(together);
-    let token = recv_guest_reply(&stream)?;
+    let (stream, token) = dial()?.join(&parent, deadline, |stream| {
+        let together = stream.connection().together();
+        stream.send(0, &Join { token, id })?;
+        if is_child {
+            let pid = u32::try_from(me.pid())?;
+            stream.send(0, &Forked { pid })?;
+        }
+        drop(together);
+        recv_guest_reply(stream)
+    })?;
     let thread = state.thread().clone();
     let deputy = match (files, pages, token) {
-        (Some(files), Some(connection), Some(token)) => {
-            let pages = Stream::new(connection, epoch);
-            pages.send(0, &Join { token, id: 0 })?;
-            pages.recv_message(Deadline::ms(limits::ANSWER_MS), |_: Done| Ok(()))?;
+        (Some(files), Some(pages), Some(token)) => {
+            let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
+            let (pages, ()) = pages.join(&parent, deadline, |pages| {
+                pages.send(0, &Join { token, id: 0 })?;
+                pages.recv_message(deadline, |_: Done| Ok(()))
+            })?;
             let deputy =
                 parent.new_forked(thread, stream, PageStream::new(pages, token)?, files)?;
             deputy::table::replace(&deputy);
@@ -141,10 +180,11 @@ pub(super) fn connect_to_deputy(
     let me = sys::task::current();
     let is_child = sys::task::is_process(&me);
     let (_, id) = sys::task::id(&me);
-    let stream = guest.threads().await_stream(id, Deadline::ms(COMMIT_MS))?;
+    let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
+    let stream = guest.threads().await_stream(id, deadline)?;
     let rpc = HomeRpc::new(stream.clone())?;
     let pid = is_child
-        .then(|| stream.recv_message(Deadline::ms(COMMIT_MS), |forked: Forked| Ok(forked.pid)))
+        .then(|| stream.recv_message(deadline, |forked: Forked| Ok(forked.pid)))
         .transpose()?;
     let (process, thread) = (state.process().clone(), state.thread().clone());
     let thread = match pid.filter(|_| !guest.owns_current_mm()) {

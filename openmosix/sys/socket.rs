@@ -50,10 +50,6 @@ use super::{
     watcher::Watcher, //
 };
 
-/// The most milliseconds until data that was not acknowledged is sent again: a network that is back is soon used. TCP
-/// gives up a closed window after 15 probes (`tcp_retries2`), which have to take longer than any silence that is outlasted.
-const AGAIN_MS: u32 = 10_000;
-
 /// Milliseconds to wait when memory for sending is short.
 const SHORT_OF_MEMORY: u32 = 10;
 
@@ -156,7 +152,6 @@ impl Socket {
             // It only fails for values out of range.
             let _ = bindings::tcp_sock_set_keepintvl(sk, PROBED_AGAIN_S as c_int);
             bindings::sock_set_keepalive(sk);
-            bindings::openmosix_sk_set_rto_max(sk, AGAIN_MS);
             bindings::openmosix_sk_watch(
                 sk,
                 ptr::from_ref(&*watch).cast_mut().cast(),
@@ -165,17 +160,21 @@ impl Socket {
             );
         }
         let socket = Self { raw, watch };
-        socket.outlast(SILENCE_MS);
+        socket.set_timeout(SILENCE_MS, probed_after_s(SILENCE_MS));
         Ok(socket)
     }
 
-    /// Takes the peer for lost only after so many milliseconds of silence.
-    pub(crate) fn outlast(&self, silence_ms: u32) {
-        let probed_s = probed_after_s(silence_ms);
+    /// Ends the connection after `timeout_ms` of silence. An idle connection is probed after
+    /// `probe_s` seconds, which also bounds the interval between retransmissions.
+    ///
+    /// TCP gives up a closed window after 15 probes (`tcp_retries2`), the first six of which come
+    /// sooner. The timeout should therefore not exceed eleven intervals by much.
+    pub(crate) fn set_timeout(&self, timeout_ms: u32, probe_s: u32) {
         // SAFETY: The socket is valid. These only fail for values out of range.
         unsafe {
-            let _ = bindings::tcp_sock_set_user_timeout(self.raw.sk(), silence_ms as c_int);
-            let _ = bindings::tcp_sock_set_keepidle(self.raw.sk(), probed_s as c_int);
+            let _ = bindings::tcp_sock_set_user_timeout(self.raw.sk(), timeout_ms as c_int);
+            let _ = bindings::tcp_sock_set_keepidle(self.raw.sk(), probe_s as c_int);
+            bindings::openmosix_sk_set_rto_max(self.raw.sk(), probe_s * 1_000);
         }
     }
 

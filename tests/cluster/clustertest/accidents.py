@@ -3,11 +3,14 @@
 
 import contextlib
 import functools
+import signal
 import time
 
 from .failed import expect
-from .faults import copying, reference
+from .faults import SILENCE, copying, reference
+from .files import DATA, mounted
 from .kit import probe
+from .members import switched
 from .scenario import add, same, unmoved
 
 OUTAGE = 90  # seconds: a switch reboots
@@ -29,6 +32,25 @@ with open(sys.argv[1], "rb") as file:
 print(found)
 """
 FILE = "/usr/lib/x86_64-linux-gnu/libcrypto.so.3"
+
+
+# Two threads wait on a futex and one for the terminal, with a locked file of another node open.
+BLOCKED = """
+import fcntl, os, sys, threading
+done = threading.Event()
+for _ in range(2):
+    threading.Thread(target=done.wait).start()
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+fcntl.flock(fd, fcntl.LOCK_EX)
+os.write(fd, b"before ")
+print("ready", flush=True)
+sys.stdin.readline()
+os.write(fd, b"after")
+os.fsync(fd)
+done.set()
+"""
+# Forks until SIGTERM, so that the outage is likely to catch a child that is connecting to its deputy.
+FORKS = "trap 'exit 0' TERM; echo ready; while :; do (:) || exit; done"
 
 
 def cut(seconds, cluster):
@@ -83,6 +105,42 @@ def survived(accident, cluster):
         expect("status and output of the reader", (0, read["out"]), (result["status"], result["out"]["text"]), 1, reads.command)
 
 
+def idle_before(limit, idle, outage, cluster):
+    """Cut node 2 for OUTAGE seconds, after the guests of both nodes have been IDLE for so many."""
+    with contextlib.ExitStack() as ends_all:
+        for node in (cluster[1], cluster[2]):
+            ends_all.enter_context(switched(node, silence_ms=1000 * limit))
+        ends_all.enter_context(mounted(cluster, 1, 2))
+        groups = []
+        for home, away in ((cluster[1], 2), (cluster[2], 1)):
+            cluster[away].must(["chown", "user", DATA])
+            sleeper, computer, reader, blocked, forker = jobs = [
+                ends_all.enter_context(home.user.start(argv, tty=argv[0] == "python3"))
+                for argv in (["sleep", "1000"], [probe("compute")], [probe("pipe")],
+                             ["python3", "-Sc", BLOCKED, f"/mfs/{away}{DATA}/log"], ["sh", "-c", FORKS])]
+            computer.ready()
+            reader.ready()
+            blocked.expect("^ready", 120)
+            forker.expect("^ready")
+            groups.append((home, away, jobs))
+        for _, away, jobs in groups:
+            for job in jobs:
+                job.move(away)
+        time.sleep(idle)
+        cut(outage, cluster)
+        cluster.whole()
+        for home, away, jobs in groups:
+            expect("nodes of the jobs", [str(away)] * len(jobs), [job.where() for job in jobs], home.number)
+            sleeper, computer, reader, blocked, forker = jobs
+            computer.alive()
+            reader.alive()
+            blocked.type("\n")
+            home.must(["kill", str(sleeper.pid), str(forker.pid)])
+            expect("exit statuses", [-signal.SIGTERM, 0, 0, 0, 0], [job.finish()["status"] for job in jobs],
+                   home.number)
+            expect("the file", "before after", cluster[away].read(DATA + "/log"), away)
+
+
 def register():
     """After them all nodes are there."""
     for name, accident, seconds, about in (
@@ -93,3 +151,8 @@ def register():
         add("accident/" + name, "%s for %d seconds: nobody loses a process" % (about, seconds),
             functools.partial(survived, accident), idle=True, long=seconds > BRIEF,
             slow=name == "sleep", alone=name == "outage", debug=name == "cable")
+    about = "Sleeping, computing, blocked and forking guests survive an outage of %d s after %d idle seconds"
+    add("accident/idle-short", about % (11, 6) + ", with a shortened limit",
+        functools.partial(idle_before, 16, 6, 11), idle=True, slow=True)
+    add("accident/idle-outage", about % (OUTAGE, 40), functools.partial(idle_before, SILENCE, 40, OUTAGE),
+        idle=True, long=True)
