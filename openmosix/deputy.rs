@@ -40,12 +40,18 @@ use crate::{
     grants::pins::JournalHolder,
     limits::PEER_TIMEOUT_MS,
     link::{
+        fatal_signal_pending,
         pool,
         stream::Stream,
         Deadline, //
     },
     omfs::direct::DirectShares,
     process::{
+        log::{
+            self,
+            Name, //
+        },
+        subscription,
         thread::ThreadState,
         Process, //
     },
@@ -56,6 +62,7 @@ use crate::{
             AddressSpace,
             Claim, //
         },
+        signal,
         task, //
     },
     wire::{
@@ -206,6 +213,29 @@ impl Deputy {
     fn node_responds(&self) -> bool {
         let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         self.pages.usage_by(deadline).is_ok()
+    }
+
+    /// Kills the current process, which cannot continue after `error`, unless a signal already has.
+    /// A supervisor of the job is notified first.
+    #[inline(never)]
+    pub(crate) fn kill_after(&self, error: Error) {
+        if fatal_signal_pending() {
+            return;
+        }
+        let (node, connection) = (self.node, self.stream.connection());
+        if error != ETIMEDOUT && connection.is_open() && self.pages.is_open() {
+            subscription::report_loss();
+            return log::kill_current(fmt!("cannot serve its guest on node {node}: {error:?}"));
+        }
+        let current = kernel::current!();
+        pr_warn!(
+            "process {} ({}) lost its guest on node {node}, which was silent for {} s: {error:?}\n",
+            current.tgid(),
+            Name(task::comm(current.group_leader())),
+            connection.silence_s()
+        );
+        subscription::report_loss();
+        signal::kill_self();
     }
 
     /// Charges the guest's CPU time, given as a running total and capped at the elapsed time.

@@ -48,8 +48,7 @@ use crate::{
         Purpose, //
     },
     process::{
-        log::Name,
-        subscription,
+        log,
         Destination,
         Process, //
     },
@@ -323,18 +322,7 @@ pub(crate) fn run_deputy(state: &TaskState, deputy: &Deputy) -> DeputyEnd {
             Err(error) => break error,
         }
     };
-    if !fatal_signal_pending() {
-        pr_warn!(
-            "process {} ({}) lost its guest on node {}, which was silent for {} s: {:?}\n",
-            process.leader().tgid(),
-            Name(sys::task::comm(&process.leader())),
-            deputy.node(),
-            deputy.stream().connection().silence_s(),
-            error
-        );
-        subscription::report_loss();
-        signal::kill_self();
-    }
+    deputy.kill_after(error);
     // The page stream stays open for the exit protocol, and for the parent of a `vfork()` child.
     deputy.stream().close();
     DeputyEnd::Lost
@@ -348,9 +336,8 @@ pub(crate) fn finish_deputy(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'
             drop(state.set_role(Role::Local));
             // The kicks of a deputy have interrupted no call of the program.
             let _ = sys::task::take_kick();
-            if returned.install(state.thread()).is_err() {
-                // The peer has sent invalid registers.
-                signal::kill_self();
+            if let Err(error) = returned.install(state.thread()) {
+                log::kill_current(fmt!("it has returned with invalid registers: {error:?}"));
             }
             if let Some(child) = state.thread().vfork_child() {
                 // The wait fails only if this process is killed.
@@ -375,9 +362,9 @@ pub(crate) fn finish_deputy(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'
             // The kicks of a deputy have interrupted no call of the program.
             let _ = sys::task::take_kick();
             state.process().leave_family();
-            if deputy::table::recall_object_users().is_err() {
+            if deputy::table::recall_object_users().is_err() && !fatal_signal_pending() {
                 // The new program would see shared objects without their contents.
-                signal::kill_self();
+                log::kill_current(fmt!("cannot recall the shared memory that it has open"));
             }
             state.process().exec_at_home(sys::task::is_dumpable());
             at_home(state, regs)

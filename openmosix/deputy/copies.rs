@@ -22,7 +22,6 @@ use crate::{
         Deadline,
         Wait, //
     },
-    process::subscription,
     retry,
     sys::{
         fault::{
@@ -33,8 +32,7 @@ use crate::{
             PageContent,
             PAGE,
             RUN, //
-        },
-        signal, //
+        }, //
     },
     wire::{
         changes,
@@ -204,10 +202,7 @@ impl Deputy {
             // The call fails, as it would without migration.
             Err(error) if error == EFAULT => self.pages.copies.lock().missing = Some(addr),
             // The guest no longer responds, which is fatal only for this process.
-            Err(_) => {
-                subscription::report_loss();
-                signal::kill_self();
-            }
+            Err(error) => self.kill_after(error),
         }
     }
 

@@ -11,11 +11,13 @@ use super::{
     Deputy, //
 };
 use crate::{
+    cluster,
     fault_inject::{
         self,
         Point, //
     },
     limits::{
+        self,
         IMAGE_STALLS_MS,
         PEER_TIMEOUT_MS, //
     },
@@ -153,6 +155,18 @@ impl PageStream {
     /// Returns whether the process has returned home or exited.
     pub(crate) fn is_over(&self) -> bool {
         self.is_over.load(Acquire)
+    }
+
+    /// Returns whether neither node has closed the stream.
+    pub(super) fn is_open(&self) -> bool {
+        self.stream.connection().is_open()
+    }
+
+    /// Returns whether the guest's node has stopped responding, so that a request would time out.
+    pub(super) fn is_silent(&self) -> bool {
+        let connection = self.stream.connection();
+        connection.silence_s() >= limits::response_ms(limits::SILENCE_MS) / 1_000
+            && !cluster::is_up(connection.peer())
     }
 
     /// Ends the stream after the process has returned home or exited.

@@ -27,6 +27,7 @@ use crate::{
     },
     process::{
         group::family::Family,
+        log,
         subscription,
         Process, //
     },
@@ -156,7 +157,7 @@ impl Deputy {
         let now_ms = now_ms();
         let first = self.pages.full_since_ms.cmpxchg(0, now_ms, Relaxed);
         if first.is_err_and(|since_ms| now_ms.saturating_sub(since_ms) >= FULL_MS) {
-            signal::kill(task);
+            log::kill(task, fmt!("the file system of a mapped file is full"));
         }
     }
 

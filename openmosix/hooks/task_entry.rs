@@ -23,6 +23,7 @@ use crate::{
     },
     process::{
         group::family::Family,
+        log,
         Process, //
     },
     sys::{
@@ -34,7 +35,7 @@ use crate::{
             FirstStep, //
         },
         mm::AddressSpace,
-        signal, //
+        wait::fatal_signal_pending, //
     },
     syscall::clone::CloneArgs, //
 };
@@ -113,8 +114,8 @@ impl FirstStep for NewChild {
             sys::guest::abort_child();
             return connected;
         }
-        if connected.is_err() {
-            signal::kill_self();
+        if let Some(error) = connected.err().filter(|_| !fatal_signal_pending()) {
+            log::kill_current(fmt!("cannot connect to its new guest: {error:?}"));
         }
         Ok(())
     }

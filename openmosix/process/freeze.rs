@@ -7,7 +7,10 @@
 //!
 //! Locks: `Process::freeze` is a leaf spinlock.
 
-use super::Process;
+use super::{
+    log,
+    Process, //
+};
 use crate::{
     link::{
         channel::Channel,
@@ -17,7 +20,6 @@ use crate::{
     sys::{
         self,
         mm::WeakAddressSpace,
-        signal,
         task, //
     }, //
 };
@@ -116,7 +118,7 @@ impl Process {
         drop(state);
         drop(request);
         if is_held {
-            signal::kill_self();
+            log::kill_current(fmt!("its restart was not completed"));
         }
     }
 
@@ -130,7 +132,7 @@ impl Process {
         let is_held = state.is_held;
         drop(state);
         if withdrawn.is_some() && is_held {
-            signal::kill(&self.leader());
+            log::kill(&self.leader(), fmt!("its restart was not completed"));
         }
     }
 

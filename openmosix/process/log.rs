@@ -3,7 +3,7 @@
 //! Logs migrations. When a migration ends, the home node appends an event to `/proc/hpc/events` and
 //! writes one line to the kernel log.
 //!
-//! The lines have the debug level, which consoles do not show.
+//! The lines have the debug level, which consoles do not show. The kill of a process is a warning.
 
 use super::{
     error::MigrationError,
@@ -115,6 +115,18 @@ pub(super) fn migration(task: &Task, record: &Record) {
             record.total_ms()
         ),
     }
+}
+
+/// Kills the process of `task` on its home node, and logs the cause.
+pub(crate) fn kill(task: &Task, cause: fmt::Arguments<'_>) {
+    let name = Name(sys::task::comm(task));
+    pr_warn!("process {} ({name}) killed: {cause}\n", task.tgid());
+    sys::signal::kill(task);
+}
+
+/// Like [`kill`], for the current process.
+pub(crate) fn kill_current(cause: fmt::Arguments<'_>) {
+    kill(kernel::current!().group_leader(), cause);
 }
 
 /// Returns whether the rate limit allows another line. At the start of an interval, reports how

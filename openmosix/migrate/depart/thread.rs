@@ -19,13 +19,15 @@ use crate::{
         Role,
         TaskState, //
     },
-    process::group::threads::ThreadPart,
+    process::{
+        group::threads::ThreadPart,
+        log, //
+    },
     retry,
     sys::{
         self,
         cpu::Regs,
-        mm::AddressSpace,
-        signal, //
+        mm::AddressSpace, //
     }, //
 };
 use kernel::{
@@ -54,7 +56,7 @@ pub(in crate::migrate) fn follow(state: &TaskState, regs: &mut Regs<'_>) -> Opti
     let stream = threads.stop(round, capture(state))?;
     // The guest's thread cannot run without its deputy.
     let deputy = new_deputy(state, stream)
-        .inspect_err(|_| signal::kill_self())
+        .inspect_err(|error| log::kill_current(fmt!("cannot create a deputy: {error:?}")))
         .ok()?;
     if calls_home {
         deputy.hold();

@@ -297,6 +297,11 @@ def lost(how, cluster):
             process.ready()
             process.move(2)
             process.alive()
+        # The deputy of this one learns of the loss in a page fault, when it stores the remaining time.
+        sleeper = ends_all.enter_context(home.start(["sleep", "1000"]))
+        home.until("/proc/%d/syscall" % sleeper.pid, "^%s " % NR_CLOCK_NANOSLEEP)
+        sleeper.move(2)
+        processes.append(sleeper)
         lines = len(cluster.log(1).splitlines())
         if how == "cut":
             cluster.cut(2)
