@@ -75,6 +75,8 @@ impl AwayProcess {
     /// valid only if [`Self::has_same_location`] holds afterwards.
     pub(crate) fn read(&self, home: &AddressSpace, addr: u64, to: &mut [u8]) -> usize {
         match &self.pages {
+            // Programs such as `ps` would wait for the timeout of each process on that node.
+            Some(pages) if pages.is_silent() => 0,
             Some(pages) => pages.read(home, addr, to),
             None => memory::read_home(home, addr, to),
         }

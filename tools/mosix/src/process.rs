@@ -106,27 +106,23 @@ impl System {
 
     /// All processes that can be read, in the order of their numbers.
     pub fn processes(&self) -> Result<Vec<Snapshot>> {
-        self.read_processes(|process| process.args())
+        self.with_args(self.processes_without_args()?)
+    }
+
+    /// Adds the command lines, and drops the processes that have ended meanwhile.
+    pub fn with_args(&self, processes: Vec<Snapshot>) -> Result<Vec<Snapshot>> {
+        visible(processes.into_iter().map(|snapshot| {
+            let args = Process { system: self, pid: snapshot.pid }.args()?;
+            Ok(Snapshot { args, ..snapshot })
+        }))
     }
 
     /// Like [`Self::processes`], but leaves `args` empty, and so never waits for another node.
     pub fn processes_without_args(&self) -> Result<Vec<Snapshot>> {
-        self.read_processes(|_| Ok(Vec::new()))
-    }
-
-    fn read_processes(
-        &self,
-        args: impl Fn(&Process<'_>) -> Result<Vec<String>>,
-    ) -> Result<Vec<Snapshot>> {
         let pids: Vec<u32> = self.numbered("proc")?;
         let up = self.uptime()?;
         let mut users = HashMap::new();
-        let read = pids.into_iter().map(|pid| {
-            let process = Process { system: self, pid };
-            let snapshot = process.snapshot(up, &mut users)?;
-            Ok(Snapshot { args: args(&process)?, ..snapshot })
-        });
-        read.filter(|snapshot| !snapshot.as_ref().is_err_and(is_hidden)).collect()
+        visible(pids.into_iter().map(|pid| Process { system: self, pid }.snapshot(up, &mut users)))
     }
 }
 
@@ -264,6 +260,11 @@ impl<'a> Process<'a> {
             args: Vec::new(),
         })
     }
+}
+
+/// Collects the snapshots of the processes that still exist and that the caller may see.
+fn visible(snapshots: impl Iterator<Item = Result<Snapshot>>) -> Result<Vec<Snapshot>> {
+    snapshots.filter(|snapshot| !snapshot.as_ref().is_err_and(is_hidden)).collect()
 }
 
 /// Whether an error means that a process has ended meanwhile, or is not for the caller to see.

@@ -2,6 +2,7 @@
 //! Completions beyond options: nodes by their names, and processes.
 
 use clap_complete::engine::CompletionCandidate;
+use mosix::process::Snapshot;
 use mosix::{System, user};
 
 /// All nodes but those that are down.
@@ -33,8 +34,9 @@ pub fn targets() -> Vec<CompletionCandidate> {
 /// The processes that the caller may move: all for root.
 pub fn processes() -> Vec<CompletionCandidate> {
     let me = user::myself();
-    let processes = System::from_env().processes().unwrap_or_default();
-    // Threads of the kernel have no arguments, and never move.
-    let mine = processes.into_iter().filter(|it| (me == 0 || it.uid == me) && !it.args.is_empty());
+    let processes = System::from_env().processes_without_args().unwrap_or_default();
+    let is_kernel_thread = |it: &Snapshot| it.cantmove.iter().any(|reason| reason == "system");
+    let mine =
+        processes.into_iter().filter(|it| (me == 0 || it.uid == me) && !is_kernel_thread(it));
     mine.map(|it| CompletionCandidate::new(it.pid.to_string()).help(Some(it.comm.into()))).collect()
 }

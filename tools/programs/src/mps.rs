@@ -112,8 +112,12 @@ impl Program for Mps {
         self.full |= letters.contains('u');
         self.wide |= letters.contains('w');
         let selection = self.selection(system, &letters)?;
-        let mut processes = system.processes()?;
+        let mut processes = system.processes_without_args()?;
         processes.retain(|process| selection.has(process) && (!self.away || is_away(process)));
+        // The command line of a migrated process comes from its node, which may not respond.
+        if self.full || !letters.is_empty() || !self.format.is_table() {
+            processes = system.with_args(processes)?;
+        }
         if let (true, Selection::Some(_, pids)) = (processes.is_empty(), &selection) {
             if let (Some(pid), false) = (pids.first(), self.away) {
                 return Err(Error::NoProcess(*pid));

@@ -37,6 +37,17 @@ PID NODE NMIGS LOCK WHY     CANTMOVE       S TTY       TIME CMD
 }
 
 #[test]
+fn command_lines_are_read_only_where_they_are_shown() {
+    let tree = tree();
+    // Reading a directory fails.
+    std::fs::remove_file(tree.root().join("proc/42/cmdline")).unwrap();
+    tree.write("proc/42/cmdline/file", "");
+    assert!(mps(&tree, &[]).data().contains(" xz\n"));
+    assert!(mps(&tree, &["-f", "43"]).data().contains("/usr/bin/mysqld --really"));
+    assert!(mps(&tree, &["-f", "42"]).failure(1).contains("cmdline"));
+}
+
+#[test]
 fn everything_in_full() {
     let expected = "\
 4242 1044 1 0 0 no best - S pts/1 00:00:02 /usr/bin/other --really
