@@ -2,9 +2,9 @@
 //! One machine's files: `/proc` and `/etc` below a root directory.
 
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
+use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -135,17 +135,28 @@ pub fn write_once(path: &Path, content: &str) -> io::Result<()> {
     }
 }
 
-/// Make or replace a file with this mode, whole or not at all, and its directory.
+/// Creates the missing directories of a path with mode 755, regardless of the umask.
+fn create_directories(path: &Path) -> io::Result<()> {
+    if path.as_os_str().is_empty() || path.is_dir() {
+        return Ok(());
+    }
+    path.parent().map_or(Ok(()), create_directories)?;
+    fs::create_dir_all(path)?;
+    fs::set_permissions(path, Permissions::from_mode(0o755))
+}
+
+/// Creates or replaces a file atomically, and creates its directory. The umask does not apply.
 pub fn replace(path: &Path, content: &[u8], mode: u32) -> Result<()> {
     // Administrators stage the next cluster key as `key.new`.
     let new = path.with_extension("tmp");
     let write = || {
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        path.parent().map_or(Ok(()), create_directories)?;
         match fs::remove_file(&new) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => (),
         }
         let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&new)?;
+        file.set_permissions(Permissions::from_mode(mode))?;
         file.write_all(content)?;
         file.sync_all()?;
         fs::rename(&new, path)

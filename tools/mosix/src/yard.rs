@@ -6,7 +6,7 @@ use std::fs;
 use std::io::ErrorKind;
 
 use crate::error::{Error, Result};
-use crate::system::System;
+use crate::system::{System, replace};
 
 /// The file, below the root directory.
 const FILE: &str = "etc/openmosix/yardstick";
@@ -36,7 +36,7 @@ impl Yard {
 }
 
 impl System {
-    /// The yardstick of this machine.
+    /// Returns the yardstick of this machine, or the standard one if the caller can read none.
     pub fn yard(&self) -> Result<Yard> {
         let path = self.path(FILE);
         match fs::read_to_string(&path) {
@@ -46,18 +46,18 @@ impl System {
                 .ok()
                 .and_then(Yard::new)
                 .ok_or_else(|| Error::format(path, "expected a CPU speed greater than 0")),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Yard::STANDARD),
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) =>
+            {
+                Ok(Yard::STANDARD)
+            }
             Err(error) => Err(Error::io(path, error)),
         }
     }
 
     /// Change the yardstick of this machine.
     pub fn set_yard(&self, yard: Yard) -> Result<()> {
-        let path = self.path(FILE);
-        let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
-        folder
-            .and_then(|()| fs::write(&path, format!("{}\n", yard.speed())))
-            .map_err(|error| Error::io(path, error))
+        replace(&self.path(FILE), format!("{}\n", yard.speed()).as_bytes(), 0o644)
     }
 }
 
