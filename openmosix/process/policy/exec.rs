@@ -38,7 +38,9 @@ impl Process {
         if let Some(node) = before {
             log::exec(&leader, node);
         }
-        let follows = !core::mem::take(&mut inner.placing.is_short) || inner.placing.ordered;
+        // The balancer could not move a locked program later.
+        let is_placed = inner.placing.ordered || inner.placing.rules.locked;
+        let follows = !core::mem::take(&mut inner.placing.is_short) || is_placed;
         if let Some(before) =
             before.filter(|_| may_leave && follows && inner.requests.latest().is_none())
         {
@@ -54,7 +56,7 @@ impl Process {
         }
     }
 
-    /// Keeps the program that a guest has just executed at home, unless the guest was ordered away.
+    /// Keeps the program that a guest has just executed at home, unless a user has placed the guest.
     pub(crate) fn set_short(&self) {
         self.inner.lock().placing.is_short = true;
     }

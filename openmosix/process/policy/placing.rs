@@ -132,7 +132,7 @@ pub(in crate::process) struct Placing {
     watch: Option<UsageWatch>,
     /// The node on which the program has a [slot](crate::balance::at_exec).
     pub(super) slot: Option<NodeId>,
-    /// The program that the guest has just executed does not follow it, unless it was ordered there.
+    /// The program that the guest has just executed does not follow it, unless a user has placed it.
     pub(super) is_short: bool,
     /// The resident bytes and the runnable threads that the guest's node has reported.
     resident: u64,
