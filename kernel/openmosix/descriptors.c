@@ -14,6 +14,7 @@
 #include <linux/quotaops.h>
 #include <linux/statfs.h>
 
+#include "../../fs/internal.h"
 #include "../../fs/mount.h"
 
 /* The events that a replay cannot generate, or that must precede the access. */
@@ -30,6 +31,20 @@ bool openmosix_owns_descriptors(void)
 	return thread_group_empty(current) && atomic_read(&current->files->count) == 1;
 }
 
+/* The number of open files is private to the VFS, so try an allocation. */
+static bool exceeds_file_max(void)
+{
+	struct file *file;
+
+	if (get_max_files() >= LONG_MAX)
+		return false;
+	file = alloc_empty_file(O_RDONLY, current_cred());
+	if (IS_ERR(file))
+		return true;
+	fput(file);
+	return false;
+}
+
 /**
  * openmosix_free_descriptors - get the numbers below 64 that a cached open() may use, as a mask
  */
@@ -38,7 +53,7 @@ u64 openmosix_free_descriptors(void)
 	unsigned long limit = rlimit(RLIMIT_NOFILE);
 
 	/* Landlock restricts open() without a security label, so it is not part of a view. */
-	if (openmosix_is_landlocked(current))
+	if (openmosix_is_landlocked(current) || exceeds_file_max())
 		return 0;
 	guard(rcu)();
 	return ~files_fdtable(current->files)->open_fds[0] &
@@ -133,13 +148,34 @@ bool openmosix_describe_descriptor(u32 fd, struct openmosix_open_file *out)
 	return true;
 }
 
+/* Like dentry_open(), but ignores fs.file-max. */
+static struct file *open_past_limit(const struct path *path, int flags, bool notify)
+{
+	struct file *file = alloc_empty_file(flags, current_cred());
+	int error;
+
+	/* Such files are few, because the next reply ends the guest's cached opens. */
+	if (file == ERR_PTR(-ENFILE))
+		file = alloc_empty_file_noaccount(flags, current_cred());
+	if (IS_ERR(file))
+		return file;
+	if (!notify)
+		file_set_fsnotify_mode(file, FMODE_NONOTIFY);
+	error = vfs_open(path, file);
+	if (!error)
+		return file;
+	fput(file);
+	return ERR_PTR(error);
+}
+
 /**
  * openmosix_reopen - replay an open() that the guest has completed
  * @path: the file
  * @fd: the descriptor that the guest has returned to the program
  * @flags: the flags of the call, without any that create or change a file
  *
- * The limit on descriptors is ignored, because it may have been lowered since.
+ * The limits on descriptors and on open files are ignored, because they may have been lowered or
+ * reached since.
  *
  * Return: 0, -EPROTO if @fd is not the lowest free descriptor, or the error of the open.
  */
@@ -152,10 +188,10 @@ int openmosix_reopen(const struct path *path, u32 fd, u32 flags)
 
 	if (got < 0)
 		return got;
-	file = got == fd ? dentry_open(path, open_flags, current_cred()) : ERR_PTR(-EPROTO);
+	file = got == fd ? open_past_limit(path, open_flags, true) : ERR_PTR(-EPROTO);
 	/* The call has preceded the fanotify mark that denies it now. */
 	if (file == ERR_PTR(-EPERM))
-		file = dentry_open_nonotify(path, open_flags, current_cred());
+		file = open_past_limit(path, open_flags, false);
 	if (IS_ERR(file)) {
 		put_unused_fd(got);
 		return PTR_ERR(file);

@@ -296,7 +296,6 @@ fn replay_open(path: sys::vfs::VfsPath, fd: u32, flags: u32) -> Result {
     }
     loop {
         match descriptors::reopen(&path, fd, flags) {
-            Err(error) if error == ENFILE => return Err(ENOMEM),
             // A lease or a delegation on the file is being broken, and a signal is pending.
             Err(error) if error == EINTR || is_restart(error.to_errno().into()) => {
                 sys::wait::sleep_ms(1)?;

@@ -449,6 +449,59 @@ static void limits(void)
 	}
 }
 
+#define FILE_MAX "/proc/sys/fs/file-max"
+
+static long set_file_max(long limit)
+{
+	int fd = must(open(FILE_MAX, O_WRONLY));
+
+	must(dprintf(fd, "%ld", limit));
+	return must(close(fd));
+}
+
+static long exhaust_files(long fd)
+{
+	bool is_pending = is_open_pending(fd);
+
+	set_file_max(0);
+	return is_pending && !has_descriptor(fd);
+}
+
+/* An exhausted fs.file-max spares the open() in the journal, and fails the later ones. */
+static void file_max(void)
+{
+	long limit = atol(text_of(FILE_MAX));
+	bool is_done = false;
+
+	begin();
+	create("file");
+	leave();
+	/* The limit does not apply to root. */
+	must(setresuid(1000, 1000, 1000));
+	must(prctl(PR_SET_DUMPABLE, 1));
+	for (int attempt = 0; !is_done; attempt++) {
+		int fd = lowest_free_descriptor();
+		bool is_pending;
+
+		expect(attempt < ATTEMPTS, "the open() was never in the journal");
+		warm("file");
+		ask_home(exhaust_files, fd);
+		fd = open("file", O_RDONLY);
+		is_pending = compute();
+
+		expect_equal(or_errno(open("file", O_RDONLY)), -ENFILE);
+		at_home(set_file_max, limit);
+		/* If the agent was first, the open() has failed. */
+		is_done = fd >= 0 && (is_pending || !limits_trips);
+		if (fd >= 0) {
+			expect_equal(has_descriptor(fd), true);
+			expect_chunk(fd, 0);
+			must(close(fd));
+		}
+	}
+	expect_stayed();
+}
+
 static volatile sig_atomic_t caught;
 
 static void on_signal(int number)
@@ -511,4 +564,5 @@ static void signals(void)
 	expect_stayed();
 }
 
-CASES(NAMED(layout), NAMED(no_memory), NAMED(catch_up), NAMED(limits), NAMED(signals))
+CASES(NAMED(layout), NAMED(no_memory), NAMED(catch_up), NAMED(limits), NAMED(file_max),
+      NAMED(signals))

@@ -39,6 +39,16 @@ def limits(cluster):
     run("limits", cluster=cluster)
 
 
+def file_max(cluster):
+    """An exhausted fs.file-max spares an open() in the journal, and fails later ones with ENFILE."""
+    path = "/proc/sys/fs/file-max"
+    limit = cluster[HOME].read(path)
+    try:
+        run("file_max", cluster=cluster)
+    finally:
+        cluster[HOME].write(path, limit)
+
+
 def signals(cluster):
     """A guest that installs a handler or unblocks a signal gets it while it only computes."""
     run("signals", cluster=cluster)
@@ -57,6 +67,7 @@ def register():
     add("journal/layout-long", about, partial(layout, 40), long=True)
     single("journal/catch-up", catch_up, debug=True)
     single("journal/limits", limits, debug=True)
+    single("journal/file-max", file_max, slow=True)
     single("journal/no-memory", no_memory, debug=True)
     single("journal/signals", signals, debug=True)
     single("journal/unmigrated", unmigrated, slow=True)
