@@ -273,7 +273,7 @@ unsigned long openmosix_resident(struct mm_struct *mm);
 unsigned long openmosix_private(struct mm_struct *mm);
 unsigned long openmosix_needed(struct mm_struct *mm);
 long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, unsigned long shown,
-			     u64 bytes);
+			     u64 bytes, bool may_oom);
 unsigned long openmosix_peak(struct mm_struct *mm);
 bool openmosix_mm_claim(struct mm_struct *mm, bool is_guest);
 void openmosix_mm_free(struct mm_struct *mm, bool no_huge);

@@ -100,7 +100,36 @@ static __always_inline bool openmosix_is_cleared_copy(struct vm_area_struct *vma
 	       !(vma->vm_flags & (VM_MAYSHARE | VM_IO | VM_PFNMAP | VM_MIXEDMAP));
 }
 
+/**
+ * openmosix_remote_bytes - get the part of the RSS of an address space that is on another node
+ * @mm: the address space
+ * @anonymous: the bytes of anonymous memory that a walk of its page tables has found
+ *
+ * openmosix_show_resident() counts that memory as anonymous, and sets %MMF_OOM_SKIP meanwhile.
+ */
+static inline unsigned long openmosix_remote_bytes(struct mm_struct *mm, unsigned long anonymous)
+{
+	if (!mm_flags_test(MMF_OPENMOSIX, mm) || !mm_flags_test(MMF_OOM_SKIP, mm))
+		return 0;
+	return max(get_mm_counter_sum(mm, MM_ANONPAGES) << PAGE_SHIFT, anonymous) - anonymous;
+}
+
+/* Adds the remote memory of @mm to @mss, the sums of smaps_rollup, as private anonymous memory. */
+#define openmosix_add_remote(mm, mss) do {					\
+	u64 __bytes = openmosix_remote_bytes(mm, (mss)->anonymous);		\
+										\
+	(mss)->resident += __bytes;						\
+	(mss)->private_dirty += __bytes;					\
+	(mss)->referenced += __bytes;						\
+	(mss)->anonymous += __bytes;						\
+	(mss)->pss += __bytes << PSS_SHIFT;					\
+	(mss)->pss_anon += __bytes << PSS_SHIFT;				\
+	(mss)->pss_dirty += __bytes << PSS_SHIFT;				\
+} while (0)
+
 #else /* !CONFIG_OPENMOSIX */
+
+#define openmosix_add_remote(mm, mss)	do { } while (0)
 
 static __always_inline vm_fault_t openmosix_fault(struct vm_fault *vmf)
 {

@@ -4,6 +4,7 @@
  */
 #include <linux/memcontrol.h>
 #include <linux/mm.h>
+#include <linux/oom.h>
 #include <linux/openmosix_edge.h>
 #include <linux/page_counter.h>
 #include <linux/shmem_fs.h>
@@ -14,8 +15,34 @@
 /* Maximum number of reclaim attempts per charge. */
 #define MAX_RECLAIM_RETRIES	16
 
+#ifdef CONFIG_MEMCG
+/* Report that the current process has exceeded the limit of @full, and invoke the OOM killer. */
+static void oom(struct mem_cgroup *group, struct mem_cgroup *full)
+{
+	long room = READ_ONCE(full->memory.max) - page_counter_read(&full->memory);
+	struct oom_control oc = { .memcg = full, .gfp_mask = GFP_KERNEL };
+	struct page_counter *failed;
+
+	/* A local process would have filled the group first, which memory.peak shows. */
+	if (room > 0 && page_counter_try_charge(&group->memory, room, &failed))
+		page_counter_uncharge(&group->memory, room);
+	memcg_memory_event(full, MEMCG_OOM);
+	/* A process that has left the group must not cost one of its members. */
+	if (mm_match_cgroup(current->mm, full)) {
+		guard(mutex)(&oom_lock);
+		/* Otherwise MMF_OOM_SKIP would protect the process. */
+		set_current_oom_origin();
+		out_of_memory(&oc);
+		clear_current_oom_origin();
+	}
+	/* The OOM killer does nothing while an earlier victim exits. The caller kills this one. */
+	if (!fatal_signal_pending(current))
+		memcg_memory_event_mm(current->mm, MEMCG_OOM_KILL);
+}
+#endif
+
 /* Charge @pages to a cgroup, or uncharge if negative. Return false if over the limit. */
-static bool charge(struct mem_cgroup *group, long pages)
+static bool charge(struct mem_cgroup *group, long pages, bool may_oom)
 {
 #ifdef CONFIG_MEMCG
 	struct page_counter *full;
@@ -25,10 +52,16 @@ static bool charge(struct mem_cgroup *group, long pages)
 	if (pages < 0)
 		page_counter_uncharge(&group->memory, -pages);
 	for (int i = 0; pages > 0 && !page_counter_try_charge(&group->memory, pages, &full); i++) {
-		if (i == MAX_RECLAIM_RETRIES)
+		struct mem_cgroup *limited = mem_cgroup_from_counter(full, memory);
+
+		if (i == MAX_RECLAIM_RETRIES) {
+			if (may_oom && !fatal_signal_pending(current))
+				oom(group, limited);
 			return false;
-		try_to_free_mem_cgroup_pages(mem_cgroup_from_counter(full, memory), pages,
-					     GFP_KERNEL, MEMCG_RECLAIM_MAY_SWAP, NULL);
+		}
+		memcg_memory_event(limited, MEMCG_MAX);
+		try_to_free_mem_cgroup_pages(limited, pages, GFP_KERNEL, MEMCG_RECLAIM_MAY_SWAP,
+					     NULL);
 	}
 #endif
 	return true;
@@ -40,6 +73,7 @@ static bool charge(struct mem_cgroup *group, long pages)
  * @group: the charged cgroup; looked up on the first charge
  * @shown: pages accounted so far
  * @bytes: size reported by the guest's node; 0 removes the charge
+ * @may_oom: exceeding the limit is an OOM event, whose victim is the current process
  *
  * The memory counts against the cgroup limit as if it were local.
  *
@@ -47,7 +81,7 @@ static bool charge(struct mem_cgroup *group, long pages)
  * limit would be exceeded.
  */
 long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, unsigned long shown,
-			     u64 bytes)
+			     u64 bytes, bool may_oom)
 {
 	unsigned long pages = min_t(u64, bytes >> PAGE_SHIFT, READ_ONCE(mm->total_vm));
 	long ret = 0;
@@ -56,7 +90,7 @@ long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, un
 		return shown;
 	if (!*group)
 		*group = get_mem_cgroup_from_mm(mm);
-	if (charge(*group, (long)(pages - shown))) {
+	if (charge(*group, (long)(pages - shown), may_oom)) {
 		add_mm_counter(mm, MM_ANONPAGES, (long)(pages - shown));
 	} else {
 		pages = shown;

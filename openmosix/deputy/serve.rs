@@ -28,6 +28,7 @@ use crate::{
         Wait, //
     },
     process::{
+        log,
         stay::Stay,
         Destination,
         MigrationRequest,
@@ -200,14 +201,12 @@ pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
 /// Accounts the guest's memory at home. Kills a process that exceeds the limit of its control
 /// group, as would happen without migration.
 pub(super) fn account_memory(deputy: &Deputy, resident: u64) {
-    if deputy.claim().show(resident).is_err() {
-        pr_warn!(
-            "process {}: {} MiB on node {} exceed its cgroup memory limit, killing it\n",
-            kernel::current!().pid(),
+    if deputy.claim().show_or_oom(resident).is_err() {
+        log::kill_current(fmt!(
+            "{} MiB on node {} exceed its cgroup memory limit",
             resident >> 20,
             deputy.node()
-        );
-        signal::kill_self();
+        ));
     }
 }
 

@@ -514,12 +514,21 @@ impl Claim {
     ///
     /// `ENOMEM` if the cgroup limit would be exceeded.
     pub(crate) fn show(&self, bytes: u64) -> Result {
+        self.account(bytes, false)
+    }
+
+    /// Like [`Self::show`], but an error is an OOM event of the cgroup, with the caller as victim.
+    pub(crate) fn show_or_oom(&self, bytes: u64) -> Result {
+        self.account(bytes, true)
+    }
+
+    fn account(&self, bytes: u64, may_oom: bool) -> Result {
         let shown = self.shown.load(Ordering::Relaxed);
         let mut group = self.group.load(Ordering::Relaxed);
         // SAFETY: By the type invariant of `AddressSpace`; `group` is null or was set by an earlier
         // call.
         let now = unsafe {
-            bindings::openmosix_show_resident(self.mm.0.as_ptr(), &mut group, shown, bytes)
+            bindings::openmosix_show_resident(self.mm.0.as_ptr(), &mut group, shown, bytes, may_oom)
         };
         self.group.store(group, Ordering::Relaxed);
         if now < 0 {

@@ -2,13 +2,14 @@
 """Memory of processes that are away: its limits, who looks at it, swap, huge pages, breakpoints."""
 
 import contextlib
+import functools
 import re
 
 from .failed import Skip, expect
 from .kit import probe
 from .lifecycle import PROMPTLY
 from .limits import FULL
-from .scenario import single
+from .scenario import add, single
 
 GROUP = "/sys/fs/cgroup/limited"
 GROWS = """
@@ -21,14 +22,21 @@ for line in sys.stdin:
 """
 
 
-def group(cluster):
-    """The memory limit of its control group holds for a process that is away."""
+def numbers(text):
+    """Return the names and numbers of a file such as memory.events or smaps_rollup."""
+    return {name: int(value) for name, value in re.findall(r"(?m)^(\w+):? +(\d+)", text)}
+
+
+def group(cluster, kills_all=False):
+    """The memory limit of its control group holds for a process that is away, and its kill is an OOM event."""
     home = cluster[1]
     home.shell(f"echo +memory > /sys/fs/cgroup/cgroup.subtree_control; mkdir {GROUP}; echo 64M > {GROUP}/memory.max; "
                f"[ ! -e {GROUP}/memory.swap.max ] || echo 0 > {GROUP}/memory.swap.max")
     try:
-        with home.start(["sh", "-c", "echo $$ > %s/cgroup.procs; exec python3 -c '%s'" % (GROUP, GROWS)],
-                        tty=True) as process:
+        with (home.start(["sh", "-c", "echo $$ > %s/cgroup.procs; exec python3 -c '%s'" % (GROUP, GROWS)],
+                         tty=True) as process, home.user.start(["sleep", "600"]) as bystander):
+            home.write(GROUP + "/cgroup.procs", str(bystander.pid))
+            home.write(GROUP + "/memory.oom.group", str(int(kills_all)))
             process.expect(r"^ready\r\n", 60)
             process.move(2)
             process.type("16\n")
@@ -36,8 +44,32 @@ def group(cluster):
             home.until(GROUP + "/memory.current", r"^(1[6-9]|[2-6]\d)\d{6}$", PROMPTLY)
             process.type("200\n")
             expect("exit status", -9, process.finish(PROMPTLY)["status"], 1, process.command)
+            events = numbers(home.read(GROUP + "/memory.events"))
+            expect(f"max and oom in {events}", True, events["max"] > 0 and events["oom"] > 0, 1)
+            expect("oom_group_kill", int(kills_all), events["oom_group_kill"], 1)
+            # The OOM killer may count its first victim again when it kills the group.
+            expect(f"oom_kill in {events}", True, events["oom_kill"] in ((2, 3) if kills_all else (1,)), 1)
+            expect("memory.peak in MiB", 64, round(int(home.read(GROUP + "/memory.peak")) / 2**20), 1)
+            home.run(["kill", str(bystander.pid)])
+            expect("exit status", -9 if kills_all else -15, bystander.finish()["status"], 1, bystander.command)
     finally:
         home.must(["rmdir", GROUP])
+
+
+def proportional(cluster):
+    """smaps_rollup counts the memory of a process on another node, and only once after its return."""
+    home = cluster[1]
+    with home.user.start(["python3", "-Sc", GROWS], tty=True) as process:
+        process.expect(r"^ready\r\n", 60)
+        process.move(2)
+        process.type("32\n")
+        process.expect(r"^has 32\r\n", 60)
+        for place in (2, "home"):
+            if place == "home":
+                process.move(place)
+            sums = numbers(home.user.must(["cat", f"/proc/{process.pid}/smaps_rollup"]))
+            for name in ("Rss", "Pss", "Pss_Anon", "Private_Dirty", "Anonymous"):
+                expect(f"{name} on {place} is 32 to 56 MiB: {sums}", True, 32 << 10 <= sums[name] <= 56 << 10, 1)
 
 
 WRITES = """
@@ -173,6 +205,9 @@ def broken(cluster):
 def register():
     """The family."""
     single("memory/group", group)
+    add("memory/oom-group", "With memory.oom.group, a guest that exceeds the limit takes its whole group with it",
+        functools.partial(group, kills_all=True), slow=True)
+    single("memory/proportional", proportional, slow=True)
     single("memory/calling", calling, slow=True)
     single("memory/swapped", swapped, alone=True, long=True)
     single("memory/arriving", arriving)
