@@ -30,6 +30,8 @@ pub const WORDS: &[(&str, &str)] = &[
 /// A configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conf {
+    /// The absolute path of the file, if the configuration was read from one.
+    pub source: Option<PathBuf>,
     /// The number of this node.
     pub id: Option<u16>,
     /// The file with the cluster key.
@@ -158,7 +160,9 @@ impl System {
             Err(error) if error.kind() == ErrorKind::NotFound && file.is_none() => vec![],
             other => other.map_err(|error| Error::io(&path, error))?,
         };
-        Conf::parse(&text::decode(&text)).map_err(|source| Error::Line { path, source })
+        let source = Some(std::path::absolute(&path).map_err(|error| Error::io(&path, error))?);
+        let conf = Conf::parse(&text::decode(&text));
+        Ok(Conf { source, ..conf.map_err(|source| Error::Line { path, source })? })
     }
 
     /// The place of a file that a configuration names: below the root directory.
@@ -239,9 +243,8 @@ mod tests {
             .filter(|line| !line.starts_with(' '))
             .map(|line| format!("{line}\n"))
             .collect();
-        assert!(
-            Conf::parse(&uncommented).is_ok_and(|conf| conf.settings.len() > 10),
-            "{uncommented}"
-        );
+        for (setting, value) in Conf::parse(&uncommented).unwrap().settings {
+            assert_eq!(value, setting.default, "{}", setting.name);
+        }
     }
 }

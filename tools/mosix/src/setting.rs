@@ -15,6 +15,8 @@ use crate::system::System;
 pub struct Setting {
     /// Its name: of the kernel's file, and in the configuration.
     pub name: &'static str,
+    /// The kernel's value after a boot.
+    pub default: &'static str,
     /// What it means, for people.
     pub meaning: &'static str,
     kind: Kind,
@@ -40,75 +42,98 @@ const WHOSE: Kind = Kind::Words(&[("total", "0"), ("local", "1"), ("guests", "2"
 
 /// All settings, in the order in which they are shown and applied.
 pub const ALL: &[Setting] = &[
-    Setting::new("stay", "no process migrates away from this node automatically", Kind::Switch),
-    Setting::new("lstay", "local processes do not migrate away automatically", Kind::Switch),
-    Setting::new("block", "refuse new guests", Kind::Switch),
-    Setting::new("quiet", "stop querying nodes; balancers send no processes here", Kind::Switch),
+    Setting::new(
+        "stay",
+        "0",
+        "no process migrates away from this node automatically",
+        Kind::Switch,
+    ),
+    Setting::new("lstay", "0", "local processes do not migrate away automatically", Kind::Switch),
+    Setting::new("block", "0", "refuse new guests", Kind::Switch),
+    Setting::new(
+        "quiet",
+        "0",
+        "stop querying nodes; balancers send no processes here",
+        Kind::Switch,
+    ),
     Setting::new(
         "plain",
+        "0",
         "disable encryption between nodes that both set this (trusted networks)",
         Kind::Switch,
     ),
     Setting::new(
         "cache",
+        "on",
         "cache the path lookups of guests: on, off, defer (appends too), or verify (test kernels)",
         Kind::Words(&[("on", "on"), ("off", "off"), ("defer", "defer"), ("verify", "verify")]),
     ),
-    Setting::new("nomfs", "do not export files to other nodes (requires oMFS)", Kind::Switch),
+    Setting::new("nomfs", "0", "do not export files to other nodes (requires oMFS)", Kind::Switch),
     Setting::new(
         "export",
+        "rw,root_squash",
         "access of other nodes to local files, such as ro,root_squash,1,3-5,/srv",
         Kind::Export,
     ),
     Setting::new(
         "trustuids",
+        "all",
         "nodes that share files with this one even if user names differ: all, none, or a list",
         Kind::Nodes,
     ),
     Setting::new(
         "balance",
+        "on",
         "load balancing: off, on, or exec (place every program at exec)",
         Kind::Words(&[("off", "off"), ("on", "on"), ("exec", "exec")]),
     ),
     Setting::new(
         "root",
+        "0",
         "also balance privileged processes; their hosts gain these privileges here",
         Kind::Switch,
     ),
     Setting::new(
         "speed",
+        "0",
         "CPU speed; 10000 is the standard CPU, 0 measures it",
         Kind::Number(0, u32::MAX as u64),
     ),
     Setting::new(
         "maxguests",
+        "0",
         "maximum number of guests; 0 is the kernel default",
         Kind::Number(0, 65_535),
     ),
     Setting::new(
         "loadlimit",
+        "0",
         "maximum load, where 100 is one process; 0 is unlimited",
         Kind::Number(0, 1 << 30),
     ),
-    Setting::new("llimitmode", "load that loadlimit counts: total, local or guests", WHOSE),
+    Setting::new("llimitmode", "0", "load that loadlimit counts: total, local or guests", WHOSE),
     Setting::new(
         "cpulimit",
+        "0",
         "maximum CPU usage in percent; 0 is unlimited",
         Kind::Number(0, 1 << 20),
     ),
-    Setting::new("climitmode", "usage that cpulimit counts: total, local or guests", WHOSE),
+    Setting::new("climitmode", "0", "usage that cpulimit counts: total, local or guests", WHOSE),
     Setting::new(
         "decay-interval",
+        "1",
         "decay interval of usage statistics, in seconds",
         Kind::Number(1, 3600),
     ),
     Setting::new(
         "slow-decay",
+        "975",
         "per mille retained per interval by slow decay",
         Kind::Number(0, 1000),
     ),
     Setting::new(
         "fast-decay",
+        "926",
         "per mille retained per interval by fast decay",
         Kind::Number(0, 1000),
     ),
@@ -132,8 +157,13 @@ fn parse_nodes(text: &str) -> Option<String> {
 }
 
 impl Setting {
-    const fn new(name: &'static str, meaning: &'static str, kind: Kind) -> Self {
-        Self { name, meaning, kind }
+    const fn new(
+        name: &'static str,
+        default: &'static str,
+        meaning: &'static str,
+        kind: Kind,
+    ) -> Self {
+        Self { name, default, meaning, kind }
     }
 
     /// What the kernel calls a value that a person wrote; the error continues a sentence.

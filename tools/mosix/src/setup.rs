@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! From a configuration to the kernel: who this node is, whom it knows, its settings.
 
+use std::fs;
+use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
@@ -11,9 +13,14 @@ use crate::interface;
 use crate::key::{self, Key};
 use crate::map::Map;
 use crate::resolver::Lookups;
+use crate::setting::{self, Setting};
 use crate::sharing;
-use crate::system::System;
+use crate::system::{System, replace};
 use crate::table::Table;
+
+/// The settings that configuration files have set since the boot. Each line has the name of a
+/// setting and the path of the file that set it last.
+const APPLIED: &str = "run/openmosix/applied";
 
 /// The address by which others best know this machine: IPv4 if it has one.
 pub fn own_address() -> Result<IpAddr> {
@@ -96,15 +103,54 @@ impl System {
         self.path(key::PATH)
     }
 
-    /// Give the kernel all settings of a configuration.
-    pub fn apply_settings(&self, conf: &Conf) -> Result<()> {
-        conf.settings.iter().try_for_each(|(setting, value)| match self.set(setting, value) {
+    /// Gives the kernel all settings of a configuration. Those that have been removed from its file
+    /// since that was last applied get their defaults, and are returned.
+    pub fn apply_settings(&self, conf: &Conf) -> Result<Vec<&'static Setting>> {
+        let removed = match &conf.source {
+            Some(source) => self.reset_removed(conf, &source.to_string_lossy())?,
+            None => vec![],
+        };
+        conf.settings.iter().try_for_each(|(setting, value)| self.apply_setting(setting, value))?;
+        Ok(removed)
+    }
+
+    /// Resets and returns the settings that the file `source` has set but no longer has, and
+    /// records those that it has now.
+    fn reset_removed(&self, conf: &Conf, source: &str) -> Result<Vec<&'static Setting>> {
+        let path = self.path(APPLIED);
+        let before = match fs::read_to_string(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+            text => text.map_err(|error| Error::io(&path, error))?,
+        };
+        let (mut removed, mut after) = (vec![], String::new());
+        for (name, file) in before.lines().filter_map(|line| line.split_once(' ')) {
+            match setting::find(name) {
+                Some(setting) if conf.settings.iter().any(|(given, _)| *given == setting) => (),
+                Some(setting) if file == source => match self.set(setting, setting.default) {
+                    // The record precedes the change, which this kernel may have rejected.
+                    Err(Error::Missing(_)) => (),
+                    result => removed.push(result.map(|()| setting)?),
+                },
+                _ => after.push_str(&format!("{name} {file}\n")),
+            }
+        }
+        for (setting, _) in &conf.settings {
+            after.push_str(&format!("{} {source}\n", setting.name));
+        }
+        if after != before {
+            replace(&path, after.as_bytes(), 0o644)?;
+        }
+        Ok(removed)
+    }
+
+    fn apply_setting(&self, setting: &Setting, value: &str) -> Result<()> {
+        match self.set(setting, value) {
             // A kernel without the cache forwards every lookup, which is safe for every value.
             Err(Error::Missing(_)) if setting.name == "cache" => Ok(()),
             // A kernel without oMFS shares no files.
             Err(Error::Missing(_)) if setting.name == sharing::TRUST && !self.has_omfs() => Ok(()),
             result => result,
-        })
+        }
     }
 }
 
@@ -141,6 +187,29 @@ mod tests {
         assert_eq!(id_by_address([10, 0, 1, 2].into()).unwrap(), 258);
         assert!(id_by_address([10, 0, 0, 0].into()).is_err());
         assert_eq!(id_by_address("fd00::1:102".parse().unwrap()).unwrap(), 258);
+    }
+
+    #[test]
+    fn only_the_file_that_has_set_a_setting_resets_it() {
+        let tree = Tree::cluster();
+        let system = System::at(tree.root());
+        let apply = |file: &str, text: &str| {
+            tree.write(file, text);
+            let conf = system.conf(Some(&tree.root().join(file))).unwrap();
+            let removed = system.apply_settings(&conf).unwrap();
+            removed.iter().map(|setting| setting.name).collect::<Vec<_>>()
+        };
+        let value = |name: &str| tree.read(&format!("proc/hpc/admin/{name}"));
+        tree.write("proc/hpc/admin/stay", "1\n");
+        assert!(apply("main", "block = yes\nmaxguests = 3\nloadlimit = 200").is_empty());
+        assert!(apply("other", "loadlimit = 300").is_empty());
+        assert_eq!(apply("main", "maxguests = 4"), ["block"]);
+        let values = ["block", "maxguests", "loadlimit", "stay"].map(value);
+        assert_eq!(values, ["0\n", "4\n", "300\n", "1\n"]);
+
+        tree.write("proc/hpc/admin/block", "1\n");
+        assert_eq!(apply("main", ""), ["maxguests"]);
+        assert_eq!(value("block"), "1\n", "a setting is reset only once");
     }
 
     #[test]

@@ -70,7 +70,7 @@ impl System {
             "export" => value.contains('/') && self.has_omfs(),
             _ => false,
         });
-        self.apply_settings(&Conf { settings, ..Conf::default() })
+        self.apply_settings(&Conf { settings, ..Conf::default() }).map(drop)
     }
 
     /// Reports the exported folders that do not exist under their names, and thus share nothing.

@@ -56,7 +56,8 @@ fn configuration() -> String {
          .SH DESCRIPTION\n\
          .BR \"mosctl apply\" (1)\nand\n.BR omdiscd (8)\nread this file.\n\
          Each line has the form \"name = value\"; # starts a comment.\n\
-         Settings that the file omits keep their current values.\n\
+         A setting that is removed from the file returns to its default when the file is next applied.\n\
+         Other settings that the file omits keep their current values.\n\
          The example file in /usr/share/doc/openmosix describes each entry in more detail.\n\
          .SH \"CLUSTER MEMBERSHIP\"\n"
     );

@@ -151,7 +151,7 @@ pub fn apply(system: &System, file: Option<&PathBuf>, check: bool) -> Result<()>
         return Ok(());
     }
     // Before others know the node: who blocks has no guest even in the first moment.
-    system.apply_settings(&conf)?;
+    apply_settings(system, &conf)?;
     system.configure(&table, &key)
 }
 
@@ -169,7 +169,16 @@ fn apply_with_discovery(system: &System, conf: &Conf, check: bool) -> Result<()>
         system.configure(&system.table()?, &system.key_of(conf)?)?;
     }
     system.publish_users()?;
-    system.apply_settings(conf)
+    apply_settings(system, conf)
+}
+
+/// Applies the settings of a configuration, and reports those that it resets.
+fn apply_settings(system: &System, conf: &Conf) -> Result<()> {
+    for setting in system.apply_settings(conf)? {
+        let (name, value) = (setting.name, setting.show(setting.default));
+        say("mosctl", format_args!("{name} is no longer in the file; reset to {value}"));
+    }
+    Ok(())
 }
 
 /// Show where a process may go, or change it.

@@ -400,7 +400,10 @@ fn applying_a_configuration() {
     // The map is what is taken if nothing is said.
     tree.write("etc/openmosix.map", "1 10.0.0.1 3\n");
     tree.write(CONF, "id = 2\n");
-    mosctl(&tree, &["apply"]).data();
+    let ended = mosctl(&tree, &["apply"]);
+    let reset = "mosctl: export is no longer in the file; reset to rw,root_squash\n";
+    assert_eq!((ended.status, ended.err.as_str()), (0, reset));
+    assert_eq!(tree.read("proc/hpc/admin/export"), "rw,root_squash\n");
     assert!(tree.read("proc/hpc/admin/config").ends_with("node 1 10.0.0.1 3\n"));
 }
 
