@@ -32,12 +32,12 @@ print <$where>;
 def no_io_uring(cluster):
     """mosctl why names the option with which a user of io_uring migrates."""
     home = cluster[1]
-    with home.start(["python3", "-c", OPENS_RING], tty=True) as process:
+    with home.user.start(["python3", "-c", OPENS_RING], tty=True) as process:
         process.expect(r"^ring\r\n")
-        why = home.must(["mosctl", "why", str(process.pid)])
+        why = home.user.must(["mosctl", "why", str(process.pid)])
         if "mosrun --no-io-uring" not in why:
             raise Failed("it said %r" % why, 1, "mosctl why")
-    with home.start(["mosrun", "--no-io-uring", "python3", "-c", OPENS_RING], tty=True) as process:
+    with home.user.start(["mosrun", "--no-io-uring", "python3", "-c", OPENS_RING], tty=True) as process:
         process.expect(r"^ENOSYS\r\n")
         process.move(2)
         process.type("\x04")

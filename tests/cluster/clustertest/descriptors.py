@@ -120,11 +120,11 @@ def outage(seconds, cluster):
 def mostly_local(cluster, command, **options):
     """Run a command as a guest until enough of its calls are local. It must print what it does at home."""
     home, shares = cluster[HOME], []
-    wanted = home.must(command, TIMEOUT, **options)
+    wanted = home.user.must(command, TIMEOUT, **options)
     with cache_modes(cluster, "on", "on"):
         while len(shares) < RUNS:
             before = counters(home)
-            expect("output", wanted, home.must(["mosrun", "-l", f"-{AWAY}", *command], TIMEOUT, **options),
+            expect("output", wanted, home.user.must(["mosrun", "-l", f"-{AWAY}", *command], TIMEOUT, **options),
                    HOME, " ".join(command))
             after = counters(home)
             local, forwarded = (after[name] - before[name] for name in ("local", "forwarded"))
@@ -162,8 +162,8 @@ echo changed >1/1; echo new >2/new; rm 3/3
 
 def git(cluster):
     """With a warm cache, nine in ten calls of git status are local."""
-    with directory(cluster) as path:
-        cluster[HOME].must(["sh", "-ec", REPOSITORY], TIMEOUT, cwd=path)
+    with directory(cluster, owner="user") as path:
+        cluster[HOME].user.must(["sh", "-ec", REPOSITORY], TIMEOUT, cwd=path)
         mostly_local(cluster, ["git", "status", "--short"], cwd=path)
 
 

@@ -404,11 +404,11 @@ while True:
 def stopped_home(cluster):
     """A process that is stopped comes home when it is told to, and goes on being stopped: its parent notices nothing."""
     home = cluster[1]
-    with home.start(["python3", "-c", PARENT]) as parent:
+    with home.user.start(["python3", "-c", PARENT]) as parent:
         child = parent.expect(r"^child (\d+)$").split()[1]
         ways = ((home, "/proc/%s/goto" % child, "home"), (cluster[2], ADMIN + "expel", "1"), (home, ADMIN + "bring", "1"))
         for turn, (node, name, on) in enumerate(ways):
-            home.must(["migrate", child, "2"])
+            home.user.must(["migrate", child, "2"])
             home.must(["kill", "-STOP", child])
             parent.expect(r"^stopped 19 %d$" % (2 * turn + 1))
             try:

@@ -61,10 +61,11 @@ def cache_modes(cluster, home, away):
 
 
 @contextlib.contextmanager
-def directory(cluster, file_system="tmpfs"):
+def directory(cluster, file_system="tmpfs", owner="root"):
     """Provide an empty directory on the home node, which every user can search."""
     home = cluster[HOME]
-    path = home.shell(f"path=$(mktemp -d -p {FILE_SYSTEMS[file_system]}); chmod 755 $path; echo $path")
+    path = home.shell(f"path=$(mktemp -d -p {FILE_SYSTEMS[file_system]}); chmod 755 $path; chown {owner} $path; "
+                      "echo $path")
     try:
         yield path.strip()
     finally:
@@ -176,9 +177,9 @@ def counted(cluster):
         final = calls_of(home, process.pid)
         for name, value in second.items():
             at_least(f"calls_{name} after the return", value, final[name], HOME)
-        shown = json.loads(home.must(["mosctl", "why", str(process.pid), "--json"]))["why"]
+        shown = json.loads(home.user.must(["mosctl", "why", str(process.pid), "--json"]))["why"]
         expect("counters", final, {name: shown.get("calls_" + name) for name in final}, HOME, "mosctl why --json")
-        text = home.must(["mosctl", "why", str(process.pid)])
+        text = home.user.must(["mosctl", "why", str(process.pid)])
         share = f"{final['forwarded']} of {final['forwarded'] + final['local']} forwarded"
         expect(f"{share!r} is in {text!r}", True, share in text, HOME, "mosctl why")
 
@@ -270,7 +271,7 @@ echo 'int answer(void) { return EDOM; }' >&3
 def compile_away(home, path):
     """Compile answer.c on the guests' node, and return the call counters of cc1."""
     with (home.start(["sh", "-ec", GATE], cwd=path, tty=True) as gate,
-          home.start(["mosrun", "-l", f"-{AWAY}", "gcc", "-c", "answer.c"], cwd=path) as gcc):
+          home.user.start(["mosrun", "-l", f"-{AWAY}", "gcc", "-c", "answer.c"], cwd=path) as gcc):
         gate.expect("^opened", 120)
         limit = re.search(r"Max stack size +(\S+)", gcc.proc("limits")).group(1)
         expect("stack limit that gcc has set", str(64 * MIB), limit, HOME, gcc.command)
@@ -286,8 +287,8 @@ def compile_away(home, path):
 def compiler(cluster):
     """gcc raises its stack limit without a migration, and most calls of a second cc1 are local."""
     home = cluster[HOME]
-    with cache_modes(cluster, "on", "on"), directory(cluster) as path:
-        home.must(["sh", "-ec", "cat >answer.c; mkfifo gate"], cwd=path, stdin=SOURCE)
+    with cache_modes(cluster, "on", "on"), directory(cluster, owner="user") as path:
+        home.user.must(["sh", "-ec", "cat >answer.c; mkfifo gate"], cwd=path, stdin=SOURCE)
         # With an empty cache only about half of the calls are local.
         compile_away(home, path)
         calls = compile_away(home, path)

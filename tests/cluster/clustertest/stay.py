@@ -85,19 +85,20 @@ def named(cluster):
         if "(%s)" % reason not in done["err"]:
             raise Failed("it said %r" % done["err"], node.number, "migrate %s %s" % (pid, target))
 
+    # Not even root can migrate these.
     for target in ("2", "home", "balance"):
         fails(home, 1, target, "init")
         fails(home, 2, target, "system")
-    with home.start([probe("stay"), "mlock"]) as process:
+    with home.user.start([probe("stay"), "mlock"]) as process:
         process.ready()
-        fails(home, process.pid, "2", "mlock")
+        fails(home.user, process.pid, "2", "mlock")
         process.alive()
         expect("exit status", 0, process.finish()["status"], 1, process.command)
     stopped = "rm -f /tmp/told; kill -STOP %d; migrate %d 2 2> /tmp/told & " \
               "until grep -q 'currently stopped' /tmp/told; do sleep 0.1; done; kill -CONT %d; wait $!"
-    with home.start([probe("compute")]) as process:
+    with home.user.start([probe("compute")]) as process:
         process.ready()
-        said = home.shell(stopped % ((process.pid,) * 3))
+        said = home.user.shell(stopped % ((process.pid,) * 3))
         if not said.startswith("process %d moved to node 2: " % process.pid):
             raise Failed("it said %r" % said, 1, "migrate")
         fails(cluster[2], cluster[2].guests()[0], "1", "guest")

@@ -1,13 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""Our programs on real nodes: what they tell is what the kernel says, and what they start is where they say."""
+"""Our programs on real nodes: what they tell is what the kernel says, and what they start is where they say.
 
+An ordinary user runs every command that is not for administrators.
+"""
+
+import contextlib
 import json
 import os
 import re
 
 from .failed import expect
 from .kit import probe
-from .members import ADMIN, switched
+from .members import ADMIN, about, switched
 from .patience import until
 from .place import TOP
 from .scenario import single
@@ -27,7 +31,7 @@ BEGINNINGS = {
 
 def told(node, name, *argv):
     """What a program tells, as it tells it to programs."""
-    return json.loads(node.must([*argv, "--json"]))[name]
+    return json.loads(node.user.must([*argv, "--json"]))[name]
 
 
 def of_nodes(cluster):
@@ -37,7 +41,8 @@ def of_nodes(cluster):
         nodes = told(home, "nodes", *argv)
         expect("nodes that are up", numbers, [it["id"] for it in nodes if it["up"]], 1, " ".join(argv))
         expect("nodes of which something is not known", [], [it for it in nodes if None in it.values()], 1)
-    table = told(home, "map", "showmap")
+    # Only administrators can read the map.
+    table = json.loads(home.must(["showmap", "--json"]))["map"]
     expect("this node, and how many there are", (1, len(numbers)),
            (table["me"], sum(it["count"] for it in table["nodes"])), 1, "showmap")
     words = {"0": ("0", "no", "total"), "1": ("1", "yes", "local"), "2": ("2", "guests")}
@@ -47,12 +52,12 @@ def of_nodes(cluster):
             expect(name, True, value in words.get(kernel, (kernel,)), 1,
                    "%s: %s, file: %s" % (" ".join(argv), value, kernel))
     expect("strangers", refused(home), told(home, "refused", "mosctl", "refused"), 1, "mosctl refused")
-    expect("version", home.read(ADMIN + "version"), home.must(["mosctl", "version"]), 1, "mosctl version")
+    expect("version", home.read(ADMIN + "version"), home.user.must(["mosctl", "version"]), 1, "mosctl version")
 
 
 def moves(home, pid, to, words):
     """The program migrate moves a process, and says so."""
-    said = home.must(["migrate", pid, to])
+    said = home.user.must(["migrate", pid, to])
     expect("that it moved", True, said.startswith("process %s moved to %s: " % (pid, words)), 1, said)
 
 
@@ -67,12 +72,12 @@ def tells(cluster):
     """What the programs tell of nodes, processes and guests is what the kernel says."""
     of_nodes(cluster)
     home = cluster[1]
-    with home.start([probe("compute")]) as process:
+    with home.user.start([probe("compute")]) as process:
         process.ready()
         pid = str(process.pid)
         expect("a move", None, told(home, "move", "mosctl", "last", pid), 1, "mosctl last")
         moves(home, pid, "2", "node 2")
-        expect("where", "2\n", home.must(["mosctl", "where", pid]), 1, "mosctl where")
+        expect("where", "2\n", home.user.must(["mosctl", "where", pid]), 1, "mosctl where")
         for argv in (["mps", "-p", pid], ["mps", "-e", "--away"], ["mtop"]):
             rows = [it for it in told(home, "processes", *argv) if it["pid"] == process.pid]
             facts = [(it["node"], it["nmigs"], it["why"], it["cantmove"], it["comm"]) for it in rows]
@@ -96,11 +101,88 @@ def begins(cluster):
     """What mosrun and its other names start begins where they say, locked or not."""
     home = cluster[1]
     for words, (where, lock) in BEGINNINGS.items():
-        with home.start([*words.split(), "sleep", "600"]) as process:
+        with home.user.start([*words.split(), "sleep", "600"]) as process:
             home.until("/proc/%d/comm" % process.pid, "^sleep$")
             home.until("/proc/%d/where" % process.pid, "^%s$" % where)
             expect("lock", lock, process.proc("lock"), 1, process.command)
             expect("whether why tells so", lock == "1", "why: locked" in process.proc("why"), 1, process.command)
+
+
+# Commands that execute their arguments, directly or in a child.
+WRAPPERS = (["nice"], ["timeout", "60"], ["sh", "-c", '"$@"; exit', "sh"],
+            ["python3", "-Sc", "import subprocess, sys; subprocess.run(sys.argv[1:])"])
+
+
+def wrapped(cluster):
+    """A short program that mosrun -N starts through a wrapper runs on that node."""
+    home = cluster[1]
+    report = ["head", "-q", "/proc/self/where", "/proc/self/lock"]
+    with switched(home, balance="on"):
+        for wrapper in WRAPPERS:
+            command = ["mosrun", "-2", *wrapper, *report]
+            expect("node and lock", "2\n1\n", home.user.must(command), 1, " ".join(command))
+
+
+CONFIGURATION = "/etc/openmosix"
+
+
+def private_configuration(cluster):
+    """Users can query the cluster without access to /etc/openmosix, and root's umask does not take that access."""
+    home = cluster[1]
+    home.must(["chmod", "700", CONFIGURATION])
+    try:
+        for command in ("mosmon --once", "mosctl nodes", "mosctl getload", "openmosix status", "openmosix nproc"):
+            home.user.shell(command)
+    finally:
+        home.must(["chmod", "755", CONFIGURATION])
+    home.must(["mv", CONFIGURATION, CONFIGURATION + ".saved"])
+    try:
+        home.shell("umask 077; mosctl setyard 5000")
+        expect("the yardstick", "5000\n", home.user.must(["mosctl", "getyard"]), 1, "mosctl getyard")
+    finally:
+        home.shell(f"rm -rf {CONFIGURATION}; mv {CONFIGURATION}.saved {CONFIGURATION}")
+
+
+def reload(cluster):
+    """A setting that is removed from the configuration returns to its default, and other settings stay."""
+    node, file = cluster[2], "/run/reload.conf"
+
+    def apply(text):
+        node.must(["tee", file], stdin=text)
+        done = node.run(["mosctl", "apply", "--file", file])
+        expect(f"exit status; stderr: {done['err']}", 0, done["status"], 2, "mosctl apply")
+        return done["err"], [node.read(ADMIN + name).strip() for name in ("export", "cpulimit", "loadlimit")]
+
+    with switched(node, loadlimit=900):
+        expect("output and settings", ("", ["rw,no_root_squash", "90", "900"]),
+               apply("export = rw, no_root_squash\ncpulimit = 90\n"), 2)
+        expect("output and settings",
+               ("mosctl: export is no longer in the file; reset to rw,root_squash\n", ["rw,root_squash", "90", "900"]),
+               apply("cpulimit = 90\n"), 2)
+        expect("settings", ["rw,root_squash", "0", "900"], apply("")[1], 2)
+    cluster.whole()
+
+
+def unreachable(cluster):
+    """Process lists show the jobs on an unreachable node without waiting for each command line."""
+    home = cluster[1]
+    with contextlib.ExitStack() as ends_all:
+        # If each of them cost the ten seconds of a remote read, a command would exceed its deadline.
+        jobs = [ends_all.enter_context(home.user.start(["sleep", "600"])) for _ in range(8)]
+        for job in jobs:
+            job.move(2)
+        pids = ",".join(str(job.pid) for job in jobs)
+        cluster.cut(2)
+        try:
+            expect("sleepers", len(jobs), home.user.must(["mps", "-p", pids]).count(" sleep\n"), 1, "mps")
+            home.until(about(2, "status"), r"^(?!3$)\d", 60)
+            for argv in (["mps", "-f", "-p", pids], ["mtop", "--once"], ["ps", "-o", "args", "-p", pids]):
+                expect("sleepers", len(jobs), home.user.must(argv).count("[sleep]"), 1, " ".join(argv))
+        finally:
+            cluster.heal(2)
+            cluster.whole()
+        until(lambda: "the command lines have not returned",
+              lambda: home.user.must(["mps", "-f", "-p", pids]).count("sleep 600") == len(jobs))
 
 
 POOL_SIZE = """
@@ -128,7 +210,7 @@ def wide(cluster):
     total = sum(cpus.values())
 
     def count():
-        return int(home.must(["openmosix", "nproc"]))
+        return int(home.user.must(["openmosix", "nproc"]))
 
     expect("processors while balancing is off", cpus[1], count(), 1, "openmosix nproc")
     with switched(home, balance="on"):
@@ -136,7 +218,7 @@ def wide(cluster):
         for argv, output in ((["mosrun", "--wide", "nproc"], f"{total}\n"),
                              (["mosrun", "--wide", "python3", "-c", POOL_SIZE], f"{total} {total}\n"),
                              (["sh", "-ec", PARALLEL_MAKE, "sh", str(total)], f"-j{total}\n")):
-            with home.start(argv) as process:
+            with home.user.start(argv) as process:
                 done = process.finish(120)
             expect("exit status, stdout and stderr", (0, output, ""),
                    (done["status"], done["out"]["text"], done["err"]["text"]), 1, process.command)
@@ -170,3 +252,7 @@ def register():
     """The family."""
     for name, run in (("tell", tells), ("begin", begins), ("wide", wide), ("samples", samples)):
         single("tools/" + name, run, slow=run is samples, debug=run is begins)
+    single("tools/wrapped", wrapped, slow=True)
+    single("tools/private-configuration", private_configuration)
+    single("tools/reload", reload)
+    single("tools/unreachable", unreachable, idle=True, slow=True)

@@ -75,13 +75,13 @@ def records(cluster, path):
 
 @contextlib.contextmanager
 def deferring(cluster, mode="defer"):
-    with cache_modes(cluster, mode, "on"), directory(cluster, "ext4") as path:
+    with cache_modes(cluster, mode, "on"), directory(cluster, "ext4", "user") as path:
         yield path
 
 
 def counted(mode, calls, cluster):
     with deferring(cluster, mode) as path:
-        trips = int(cluster[HOME].must(guest(COUNTED, path, calls), TIMEOUT))
+        trips = int(cluster[HOME].user.must(guest(COUNTED, path, calls), TIMEOUT))
         expect("records", calls, records(cluster, path), HOME)
     if mode == "on":
         at_least("round trips", calls, trips, HOME)
@@ -92,7 +92,7 @@ def counted(mode, calls, cluster):
 def told(cluster):
     """A process that hears from the guest finds its writes in the file."""
     with deferring(cluster) as path:
-        cluster[HOME].must(guest(TOLD, path), TIMEOUT)
+        cluster[HOME].user.must(guest(TOLD, path), TIMEOUT)
         expect("records", 300, records(cluster, path), HOME)
 
 
@@ -122,10 +122,10 @@ def no_space(cluster):
     with deferring(cluster) as path, contextlib.ExitStack() as stack:
         home.must(["mount", "-t", "tmpfs", "-o", "size=8k", "small", path])
         stack.callback(home.must, ["umount", path])
-        expect("status and records", (28, 512), (home.run(guest(ENDLESS, path), TIMEOUT)["status"],
-                                                 records(cluster, path)), HOME)
+        expect("status and records", (28, 512), (home.user.run(guest(ENDLESS, path), TIMEOUT)["status"],
+                                                      records(cluster, path)), HOME)
         home.must(["mount", "-o", "remount,size=100M", path])
-        with home.start(guest(ENDLESS, path)) as writer:
+        with home.user.start(guest(ENDLESS, path)) as writer:
             writer.expect("ready")
             home.run(["sh", "-c", f"cat /dev/zero >{path}/filler"], TIMEOUT)
             status = writer.finish()["status"]
