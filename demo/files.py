@@ -27,7 +27,7 @@ class Files:
 
     def type(self, number: int, command: str) -> str:
         """Have an ordinary user type a command on a node; what it prints."""
-        output: str = self.cluster[number].must([*USER, "sh", "-c", command])
+        output: str = self.cluster[number].user.shell(command)
         self.screen.command(number, command, output)
         return output
 
@@ -39,17 +39,16 @@ class Files:
             node.write("/proc/hpc/admin/balance", "off")
             node.must(["mkdir", "-p", "/mfs"])
             node.must(["mount", "-t", "mfs", "mfs", "/mfs"])
-            screen.command(number, "mount -t mfs mfs /mfs")
+            screen.command(number, "mount -t mfs mfs /mfs", prompt="#")
         self.type(1, "echo written on node 1 > %s" % FILE)
         self.type(2, "echo changed on node 2 >> %s" % SHARED)
 
-        home.must(["tee", "/tmp/notes.py"], stdin=PROGRAM)
+        home.user.must(["tee", "/tmp/notes.py"], stdin=PROGRAM)
         screen.command(1, "python3 /tmp/notes.py &       # appends a line on each node it runs on")
-        with home.start([*USER, "python3", "/tmp/notes.py"]) as program:
+        with home.user.start(["python3", "/tmp/notes.py"]) as program:
             home.until(FILE, "program on node 1")
             # The program ends as soon as it has arrived. The file shows that it did.
-            home.write("/proc/%d/goto" % program.pid, "2")
-            screen.command(1, "migrate %d 2" % program.pid)
+            self.type(1, "echo 2 > /proc/%d/goto" % program.pid)
             status = program.finish(120)["status"]
         seen = [self.type(1, "cat %s" % FILE), self.type(2, "cat %s" % SHARED)]
         return status == 0 and seen == [EXPECTED, EXPECTED]

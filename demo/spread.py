@@ -26,7 +26,7 @@ class Spread:
         for node in self.cluster.nodes.values():
             node.write(POLICY, policy)
         begin = time.monotonic()
-        with self.cluster[1].start(SHELL) as shell:
+        with self.cluster[1].user.start(SHELL) as shell:
             if look:
                 look()
             result = shell.finish(900)
@@ -38,7 +38,7 @@ class Spread:
         with contextlib.suppress(Failed):
             self.cluster[2].until("/proc/hpc/remote", r"\d+ \d+", 12)
         for command in (["mosmon", "--once"], ["mps", "--away"]):
-            lines = self.cluster[1].must(command).splitlines()
+            lines = self.cluster[1].user.must(command).splitlines()
             self.screen.command(1, " ".join(command), "\n".join(line[:100] for line in lines))
 
     def run(self):
