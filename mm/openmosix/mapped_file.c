@@ -5,6 +5,7 @@
  */
 #include <linux/file.h>
 #include <linux/fs.h>
+#include <linux/highmem.h>
 #include <linux/kdev_t.h>
 #include <linux/mm.h>
 #include <linux/openmosix_edge.h>
@@ -36,6 +37,33 @@ static ssize_t read_cached(struct file *file, loff_t pos, void *data, size_t len
 	kiocb.ki_pos = pos;
 	iov_iter_kvec(&iter, ITER_DEST, &buffer, 1, len);
 	return vfs_iocb_iter_read(file, &kiocb, &iter);
+}
+
+/* Read from the file of a System V attachment, which has no read method. */
+static ssize_t read_segment(struct inode *inode, loff_t pos, void *data, size_t len)
+{
+	size_t done = 0;
+
+	while (done < len) {
+		size_t offset, part;
+		struct folio *folio;
+		int ret = shmem_get_folio(inode, pos >> PAGE_SHIFT, 0, &folio, SGP_READ);
+
+		if (ret)
+			return ret;
+		part = min_t(size_t, len - done, PAGE_SIZE - offset_in_page(pos));
+		if (folio) {
+			offset = offset_in_folio(folio, pos);
+			memcpy_from_folio(data + done, folio, offset, part);
+			folio_unlock(folio);
+			folio_put(folio);
+		} else {
+			memset(data + done, 0, part);
+		}
+		done += part;
+		pos += part;
+	}
+	return done;
 }
 
 /**
@@ -79,6 +107,8 @@ long openmosix_read_mapped_file(unsigned long addr, u64 *offset, u64 end, void *
 		if (pos < 0 || pos >= end)
 			return 0;
 		*offset = pos;
+		if (!file->f_op->read_iter)
+			return read_segment(file_inode(file), pos, data, min(len, end - *offset));
 	}
 	return read_cached(file, *offset, data, min(len, end - *offset));
 }

@@ -53,10 +53,15 @@ const QUERIES: &[u32] = &[
     __NR_ioprio_get,
     __NR_kcmp,
     __NR_membarrier,
+    __NR_msgctl,
+    __NR_msgrcv,
     __NR_recvfrom,
     __NR_sched_getaffinity,
     __NR_sched_getscheduler,
+    __NR_semctl,
+    __NR_semop,
     __NR_setsockopt,
+    __NR_shmctl,
     __NR_timer_gettime,
 ];
 
@@ -71,6 +76,7 @@ const QUERY_OPTIONS: &[u32] = &[
 /// The further calls of a process that runs at home. Each of them returns, leaves the registers
 /// alone and creates no task.
 const SETUP: &[u32] = &[
+    __NR_accept,
     __NR_bind,
     __NR_capset,
     __NR_chdir,
@@ -82,6 +88,8 @@ const SETUP: &[u32] = &[
     __NR_epoll_ctl,
     __NR_eventfd2,
     __NR_flock,
+    __NR_inotify_add_watch,
+    __NR_inotify_init1,
     __NR_ioctl,
     __NR_ioprio_set,
     __NR_listen,
@@ -89,18 +97,27 @@ const SETUP: &[u32] = &[
     __NR_madvise,
     __NR_mmap,
     __NR_mprotect,
+    __NR_msgget,
+    __NR_msgsnd,
     __NR_munmap,
     __NR_openat,
+    __NR_pidfd_getfd,
+    __NR_pidfd_open,
     __NR_prctl,
     __NR_prlimit64,
     __NR_rt_sigtimedwait,
     __NR_sched_setaffinity,
     __NR_sched_setscheduler,
+    __NR_semget,
     __NR_sendto,
     __NR_setitimer,
+    __NR_setns,
     __NR_setpgid,
     __NR_setpriority,
     __NR_setsid,
+    __NR_shmat,
+    __NR_shmdt,
+    __NR_shmget,
     __NR_shutdown,
     __NR_signalfd4,
     __NR_socket,
@@ -127,7 +144,7 @@ pub(super) fn run(channel: &Channel, frame: &Frame, may_set_up: bool) -> Result 
         return Err(EPERM);
     }
     // These calls could unmap the window, whose address the tool does not know.
-    let changes_layout = [__NR_mmap, __NR_munmap].contains(&call.nr);
+    let changes_layout = [__NR_mmap, __NR_munmap, __NR_shmat, __NR_shmdt].contains(&call.nr);
     if call.buffer.len() > MAX_BUFFER || (changes_layout && !call.buffer.is_empty()) {
         return Err(EINVAL);
     }
