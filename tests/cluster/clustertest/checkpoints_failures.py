@@ -74,13 +74,15 @@ UNSAVABLE = {
     "allow = ctypes.c_ulong(0x7fff0000_00000006)\nlibc.prctl(38, 1, 0, 0, 0)\n"
     "libc.prctl(22, 2, (ctypes.c_ulong * 2)(1, ctypes.addressof(allow)))": "seccomp",
     "kept = os.openpty()": "descriptor 3: /dev/.*ptmx is the master of a pseudoterminal",
-    "kept = libc.inotify_init()": "descriptor 3: inotify cannot be saved",
+    "kept = os.pidfd_open(1)": "descriptor 3: the pidfd refers to task 1, which is not a process of the job",
     "kept = open('/proc/self/stat')": r"descriptor 3: /proc/\d+/stat describes a process",
     "libc.mlock(libc.mlock, 1)": "locked",
-    "s = socket.create_server(('127.0.0.1', 0)); kept = socket.create_connection(s.getsockname())": "descriptor 4",
-    "s = socket.create_server(('127.0.0.1', 0)); kept = socket.create_connection(s.getsockname())\n"
-    "kept.shutdown(socket.SHUT_WR); s.accept()[0].close(); kept.recv(1)": "descriptor 4",
-    "key = libc.shmget(0, 4096, 0o600); libc.shmat(key, 0, 0); libc.shmctl(key, 0, 0)": "System V shared memory",
+    "kept = socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM)": "descriptor 3: a socket of family 16",
+    "kept = socket.socket(type=socket.SOCK_DGRAM); kept.connect(('127.0.0.1', 9))": "descriptor 3 leads to .* outside",
+    "kept = socket.socket(type=socket.SOCK_DGRAM); allow = ctypes.c_ulong(0xffff_00000006)\n"
+    "kept.setsockopt(socket.SOL_SOCKET, 26, bytes((ctypes.c_ulong * 2)(1, ctypes.addressof(allow))))": "has a filter",
+    "kept = socket.socket(type=socket.SOCK_DGRAM)\n"
+    "kept.setsockopt(0, socket.IP_ADD_MEMBERSHIP, bytes([239, 1, 2, 3, 127, 0, 0, 1]))": "multicast membership",
 }
 
 

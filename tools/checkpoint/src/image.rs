@@ -14,7 +14,7 @@ use crate::wire::life::Resume;
 use crate::wire::pages::{HEAD, Pages};
 use crate::wire::{Full, Header, Kind, Message, Put};
 
-pub(crate) use call::{Arg, c_string, call, countdown, setting, word_at, words};
+pub(crate) use call::{Arg, Reply, c_string, call, countdown, setting, word_at, words};
 pub(crate) use keep_alive::KeepAlive;
 
 /// The kernel's own `ENOTSUPP`, with which it reports a stay reason.

@@ -7,7 +7,9 @@
 
 mod context;
 mod files;
+mod objects;
 mod process;
+mod sockets;
 mod validate;
 
 use std::ffi::OsString;
@@ -18,7 +20,9 @@ use serde::{Deserialize, Serialize};
 
 pub use context::*;
 pub use files::*;
+pub use objects::*;
 pub use process::*;
+pub use sockets::*;
 pub use validate::{MAX_PROCESSES, MAX_THREADS};
 
 /// The feature of a checkpoint in which a process has [`Process::guards`].
@@ -28,7 +32,8 @@ pub(crate) const CONFINEMENT: &str = "confinement";
 
 /// Returns the first of the required features that this release does not know.
 pub(crate) fn unknown_feature(requires: &[String]) -> Option<&String> {
-    requires.iter().find(|feature| ![GUARD_REGIONS, CONFINEMENT].contains(&feature.as_str()))
+    let known = [&[GUARD_REGIONS, CONFINEMENT][..], &OBJECT_FEATURES.map(|it| it.0)].concat();
+    requires.iter().find(|feature| !known.contains(&feature.as_str()))
 }
 
 /// A saved job.
@@ -72,6 +77,9 @@ pub struct Manifest {
     pub pipes: Vec<Pipe>,
     /// The open file descriptions.
     pub opens: Vec<Open>,
+    /// The System V objects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ipc: Vec<IpcObject>,
 }
 
 impl Manifest {
@@ -90,6 +98,7 @@ impl Manifest {
         files
             .chain(self.pipes.iter().map(|pipe| &pipe.content))
             .chain(messages)
+            .chain(self.ipc.iter().flat_map(IpcObject::contents))
             .chain([&self.vdso.code])
     }
 

@@ -15,13 +15,17 @@
 
 mod files;
 mod init;
+mod ipc;
 mod launch;
 mod namespaces;
 mod obstacle;
+mod objects;
 mod opens;
 mod plan;
 mod preparation;
 mod process;
+mod proxy;
+mod sockets;
 mod thread;
 mod tree;
 pub(crate) mod vdso;

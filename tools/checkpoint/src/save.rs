@@ -7,6 +7,8 @@
 mod context;
 mod descriptors;
 mod files;
+mod inotify;
+pub(crate) mod ipc;
 mod pipes;
 mod process;
 pub(crate) mod sockets;
@@ -199,6 +201,10 @@ fn attempt(
     record.commit(&owner);
     let frozen = thawed.unwrap_or(begin.elapsed());
     if let Some(job) = job {
+        if request.afterwards == Afterwards::Exit {
+            sockets::release_ports(&job, &manifest);
+            ipc::release(&job, &manifest.ipc);
+        }
         end(job, request.afterwards)?;
     }
     Ok(Saved {
@@ -228,6 +234,7 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
     // The clocks are read after all timers, so that no timer expires early by the job's clock.
     let clocks = read_clocks(job)?;
     let (opens, pipes) = opens.finish(attempt, &mut processes, writer)?;
+    let mut ipc = ipc::describe_all(job, &processes, writer)?;
     files.classify(attempt)?;
     context::check_readable(&processes, attempt.owner)?;
 
@@ -237,7 +244,8 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
         process.memory =
             process::copy_memory(attempt, member, process, writer).about(&member.name)?;
     }
-    let (files, outputs) = files.copy(attempt, writer)?;
+    let (mut files, outputs) = files.copy(attempt, writer)?;
+    ipc::copy_segments(attempt, &mut ipc, &mut files, writer)?;
     let system = rustix::system::uname();
     let has_guards = processes.iter().any(|process| !process.guards.is_empty());
     let mut settings = processes.iter().map(|process| &process.settings);
@@ -261,8 +269,9 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
         files,
         pipes,
         opens,
+        ipc,
     };
-    Ok((manifest, outputs))
+    Ok((manifest.with_object_features(), outputs))
 }
 
 fn read_clocks(job: &Job) -> Result<Clocks> {

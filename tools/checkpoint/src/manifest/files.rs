@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! Saved files, pipes, sockets and other objects behind descriptors.
+//! Saved files, pipes and other objects behind descriptors.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Bytes, Content, Countdown, Name};
+use super::{Content, Countdown, Name, PairEnd, Socket};
 
 /// The job's use of a file, which decides how a restart treats the file.
 #[derive(Serialize, Deserialize, Default, Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ pub enum OpenKind {
     },
     /// A listening or unconnected socket.
     Socket(Socket),
-    /// One end of a socket pair.
+    /// One end of a socket pair or of a connection.
     SocketPair(PairEnd),
     /// `eventfd()`.
     Event {
@@ -132,43 +132,23 @@ pub enum OpenKind {
     Signals(u64),
     /// `epoll_create()`. One of its descriptors has the registrations.
     Epoll,
+    /// `pidfd_open()`, for the process of the job with this id.
+    Process(u32),
+    /// `inotify_init()`, with these watches.
+    Inotify(Vec<FileWatch>),
 }
 
-/// A socket without a peer.
+/// A watch of an inotify instance.
 #[derive(Serialize, Deserialize, Debug)]
-pub struct Socket {
-    /// The three arguments of `socket()`.
-    pub family: [u32; 3],
-    /// The `struct sockaddr` to which it is bound.
-    pub address: Option<Bytes>,
-    /// Whether it listens.
-    pub is_listening: bool,
-    /// Its options.
-    pub options: Vec<SocketOption>,
-}
-
-/// One end of a socket pair.
-#[derive(Serialize, Deserialize, Debug)]
-pub struct PairEnd {
-    /// `SOCK_…`.
-    pub socket_type: u32,
-    /// The index of the other end's open file description, unless that is closed.
-    pub peer: Option<usize>,
-    /// Whether this end can no longer receive, and no longer send.
-    pub is_shut_down: [bool; 2],
-    /// The unread messages, oldest first.
-    pub messages: Vec<Content>,
-    /// Its options.
-    pub options: Vec<SocketOption>,
-}
-
-/// The result of `getsockopt()`.
-#[derive(Serialize, Deserialize, Debug)]
-pub struct SocketOption {
-    /// `SOL_…`.
-    pub level: u32,
-    /// The option.
-    pub name: u32,
-    /// Its value.
-    pub value: Bytes,
+pub struct FileWatch {
+    /// The watch descriptor.
+    pub id: u32,
+    /// `IN_…`.
+    pub mask: u32,
+    /// The absolute path of the watched file.
+    pub path: Name,
+    /// Whether that is a directory.
+    pub is_directory: bool,
+    /// Whether it is in a place that a reboot clears.
+    pub is_volatile: bool,
 }

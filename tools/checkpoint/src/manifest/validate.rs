@@ -6,7 +6,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::{Identity, Manifest, OpenKind, Parent, Process, Role};
+use super::{Identity, IpcKind, Manifest, OpenKind, Parent, Process, Role};
 use crate::error::{Error, Result, refuse};
 use crate::wire::checkpoint::{MAX_QUEUED, QUEUED_INFO};
 use crate::wire::image::{SIGNALS, THREADS};
@@ -40,7 +40,8 @@ impl Manifest {
         require(self.has_valid_context(), "record or directory")?;
         self.validate_tree()?;
         self.processes.iter().try_for_each(|process| self.validate_process(process))?;
-        self.validate_files()
+        self.validate_files()?;
+        self.validate_objects()
     }
 
     fn validate_tree(&self) -> Result<()> {
@@ -53,7 +54,8 @@ impl Manifest {
         let mut earlier: HashMap<u32, &Identity> = HashMap::new();
         let is_known = |earlier: &HashMap<_, _>, it: &Identity| match it.parent {
             Parent::Process(parent) => earlier.contains_key(&parent),
-            Parent::Caller | Parent::Init => true,
+            Parent::Init => it.adoptive_session().is_none_or(|id| earlier.contains_key(&id)),
+            Parent::Caller => true,
         };
         for Process { identity, .. } in &self.processes {
             require(is_known(&earlier, identity), "a process precedes its parent")?;
@@ -113,9 +115,34 @@ impl Manifest {
                     let other = self.opens.get(peer).filter(|_| peer != index).map(|it| &it.kind);
                     matches!(other, Some(OpenKind::SocketPair(other)) if other.peer == Some(index))
                 }),
+                OpenKind::Process(id) => {
+                    let live = self.processes.iter().map(|it| &it.identity);
+                    live.chain(self.zombies.iter().map(|it| &it.identity)).any(|it| it.id == *id)
+                }
+                OpenKind::Inotify(watches) => {
+                    watches.is_sorted_by(|a, b| a.id < b.id)
+                        && watches.iter().all(|it| it.path.path().is_absolute())
+                }
                 _ => true,
             };
             require(is_valid, "open file description")?;
+        }
+        Ok(())
+    }
+
+    fn validate_objects(&self) -> Result<()> {
+        require(self.peer_ids().all(|id| id <= MAX_ID), "id of a socket's peer")?;
+        let mut paths = self.bindings().filter_map(|it| it.binding.path(self));
+        require(paths.all(|path| path.is_absolute()), "relative path")?;
+        for object in &self.ipc {
+            let is_valid = match &object.kind {
+                IpcKind::Segment { file, .. } => file.is_none_or(|file| file < self.files.len()),
+                IpcKind::Semaphores { values, adjustments, .. } => {
+                    adjustments.iter().all(|it| usize::from(it.index) < values.len())
+                }
+                IpcKind::Queue { .. } => true,
+            };
+            require(is_valid && i32::try_from(object.id).is_ok(), "System V object")?;
         }
         Ok(())
     }

@@ -74,6 +74,7 @@ pub(super) fn run() -> Result<()> {
         refuse!("the checkpoint has changed during the restart");
     }
     mount_proc().about("mounting /proc for the job")?;
+    super::ipc::enter_namespace(&checkpoint.manifest)?;
     adapt(&mut checkpoint.manifest, &plan)?;
     load(&checkpoint, &plan, || {
         Report::Loaded.send();
@@ -131,7 +132,7 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
     let manifest = &checkpoint.manifest;
     let ids = manifest.processes.iter().flat_map(|it| &it.threads).map(|thread| thread.id);
     let ids = ids.chain(manifest.zombies.iter().map(|zombie| zombie.identity.id));
-    let highest = ids.chain([manifest.caller]).max().unwrap_or(1);
+    let highest = ids.chain(manifest.peer_ids()).chain([manifest.caller]).max().unwrap_or(1);
     // The thread that keeps the parent frozen takes an id too.
     tree::set_next_id(highest + 1)?;
     let keep_alive = KeepAlive::start()?;
@@ -153,7 +154,7 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
     let mut loader = Loader {
         checkpoint,
         paths: &provided.files,
-        descriptions: &descriptions,
+        descriptions: &descriptions.numbers,
         extended_size: super::thread::extended_size(&parent)?,
         vdso: vdso::Replacement::new(checkpoint)?,
         advance: &mut |bytes| {
@@ -167,11 +168,11 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
     for (image, process) in images.iter().zip(&manifest.processes) {
         loader.load(image, process).about(process)?;
     }
-    call!(parent, SYS_close_range, 3, u32::MAX, 0)?;
     call!(parent, SYS_chdir, Arg::Data(b"/\0"))?;
     tree::set_next_id(highest + 1)?;
     files::roll_back(checkpoint, plan)?;
     provided.finish()?;
+    descriptions.finish(&parent, manifest)?;
     ready()?;
 
     let is_job_stopped = manifest.roots().any(|root| root.is_stopped);

@@ -2,18 +2,18 @@
 //! Creates the open file descriptions of a job in its parent, and arranges them in each process.
 
 use std::collections::HashSet;
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::FileTypeExt;
-use std::path::Path;
 
-use libc::{AT_FDCWD, O_ACCMODE, O_NOCTTY, O_NONBLOCK, O_PATH, SOL_SOCKET};
+use libc::{AT_FDCWD, O_ACCMODE, O_NOCTTY, O_NONBLOCK, O_PATH};
 
 use super::files::Provided;
+use super::ipc;
+use super::objects::Created;
 use super::plan::{Plan, Step};
-use crate::error::{Context, Result, refuse};
-use crate::image::{Arg, Image, c_string, call, setting, word_at, words};
+use super::sockets::{self, Builder};
+use crate::error::{Context, Error, Result, refuse};
+use crate::image::{Arg, Image, c_string, call, setting, words};
 use crate::manifest::{
-    Countdown, Descriptor, Lock, LockKind, Name, Open, OpenKind, PairEnd, Socket, SocketOption,
+    Countdown, Descriptor, FileWatch, Lock, LockKind, Manifest, Name, Open, OpenKind, Process,
 };
 use crate::save::sockets::Remote;
 use crate::store::Checkpoint;
@@ -22,6 +22,7 @@ use crate::store::Checkpoint;
 const LOOKUP_FLAGS: i32 =
     libc::O_CREAT | libc::O_EXCL | libc::O_TRUNC | libc::O_NOFOLLOW | libc::O_TMPFILE;
 const TFD_IOC_SET_TICKS: u32 = 0x4008_5400;
+const INOTIFY_IOC_SETNEXTWD: u32 = 0x4004_4900;
 
 /// Has a process open a file.
 pub(super) fn open(image: &Image, path: &Name, flags: i32) -> Result<u32> {
@@ -47,32 +48,94 @@ struct Creator<'a> {
     next: u32,
     /// The number of each description in the parent.
     numbers: Vec<Option<u32>>,
+    created: Created,
 }
 
-/// Returns the number of each description in `parent`. No process of the job uses these numbers.
+/// The objects that the parent holds while the job is loaded.
+pub(super) struct Descriptions {
+    /// The number of each description in the parent. No process of the job uses these numbers.
+    pub(super) numbers: Vec<u32>,
+    /// The addresses of the System V segments in the parent.
+    attached: Vec<u64>,
+    created: Created,
+}
+
+/// Creates the descriptions and the System V objects of a job, before any of its processes.
 pub(super) fn create(
     parent: &Image,
     checkpoint: &Checkpoint,
     plan: &Plan,
     provided: &Provided,
-) -> Result<Vec<u32>> {
+) -> Result<Descriptions> {
     let manifest = &checkpoint.manifest;
-    let descriptors = || manifest.processes.iter().flat_map(|process| &process.descriptors);
-    let (taken, numbers) =
-        (descriptors().map(|it| it.number).collect(), vec![None; manifest.opens.len()]);
-    let mut creator = Creator { parent, checkpoint, plan, provided, taken, next: 3, numbers };
-    // A Unix socket may be bound to a relative path.
-    call!(parent, SYS_chdir, Arg::Data(&c_string(manifest.processes[0].directory.bytes())))?;
-    for (index, open) in manifest.opens.iter().enumerate() {
-        if let Err(error) = creator.add(index, open) {
-            let number = descriptors().find(|it| it.open == index).map_or(0, |it| it.number);
-            return Err(error).about(format_args!("descriptor {number}"));
-        }
+    let taken = descriptors(manifest).map(|it| it.number).collect();
+    let (numbers, created) = (vec![None; manifest.opens.len()], Created::default());
+    let mut creator =
+        Creator { parent, checkpoint, plan, provided, taken, next: 3, numbers, created };
+    let mut opens: Vec<_> = manifest.opens.iter().enumerate().collect();
+    // Connections and unlinked sockets borrow the addresses of the sockets that follow them.
+    opens.sort_by_key(|(_, open)| match &open.kind {
+        OpenKind::Socket(socket) if socket.binding.is_unlinked() => 1,
+        OpenKind::Socket(_) => 2,
+        _ => 0,
+    });
+    for (index, open) in &opens {
+        creator.add(*index, open).map_err(|error| about_descriptor(manifest, *index, error))?;
     }
-    Ok(creator.numbers.into_iter().flatten().collect())
+    let numbers: Vec<_> = creator.numbers.into_iter().flatten().collect();
+    for (index, open) in opens {
+        sockets::complete(Remote(parent, numbers[index]), &open.kind)
+            .map_err(|error| about_descriptor(manifest, index, error))?;
+    }
+    Ok(Descriptions {
+        numbers,
+        attached: ipc::create(parent, checkpoint)?,
+        created: creator.created,
+    })
+}
+
+fn descriptors(manifest: &Manifest) -> impl Iterator<Item = &Descriptor> {
+    manifest.processes.iter().flat_map(|process| &process.descriptors)
+}
+
+/// Adds the first descriptor of the description with this index to an error.
+fn about_descriptor(manifest: &Manifest, index: usize, error: Error) -> Error {
+    let number = descriptors(manifest).find(|it| it.open == index).map_or(0, |it| it.number);
+    Error::new(format_args!("descriptor {number}: {error}"))
+}
+
+impl Descriptions {
+    /// Completes the objects, and has the parent let go of them. The job's files must have been
+    /// rolled back, since its inotify watches must not report that.
+    pub(super) fn finish(self, parent: &Image, manifest: &Manifest) -> Result<()> {
+        for (open, number) in manifest.opens.iter().zip(&self.numbers) {
+            if let OpenKind::Inotify(watches) = &open.kind {
+                watches.iter().try_for_each(|it| add_watch(parent, *number, it).about(&it.path))?;
+            }
+        }
+        ipc::finish(parent, manifest, &self.attached)?;
+        call!(parent, SYS_close_range, 3, u32::MAX, 0)?;
+        self.created.keep();
+        Ok(())
+    }
+}
+
+fn add_watch(parent: &Image, number: u32, watch: &FileWatch) -> Result<()> {
+    let (path, mask) = (c_string(watch.path.bytes()), watch.mask | libc::IN_DONT_FOLLOW);
+    call!(parent, SYS_ioctl, number, INOTIFY_IOC_SETNEXTWD, watch.id)?;
+    if call!(parent, SYS_inotify_add_watch, number, Arg::Data(&path), mask)?.value
+        != u64::from(watch.id)
+    {
+        refuse!("the job watches this file under another path too");
+    }
+    Ok(())
 }
 
 impl Creator<'_> {
+    fn sockets(&mut self) -> Builder<'_> {
+        Builder { parent: self.parent, checkpoint: self.checkpoint, created: &mut self.created }
+    }
+
     /// Records a copy of `number` as the description with this index.
     fn keep(&mut self, index: usize, number: u32) -> Result<()> {
         loop {
@@ -141,9 +204,26 @@ impl Creator<'_> {
             OpenKind::Pipe(pipe) => {
                 open(parent, &self.provided.pipes[*pipe], flags & O_ACCMODE | O_NONBLOCK)?
             }
-            OpenKind::Socket(socket) => create_socket(parent, socket)?,
+            OpenKind::Socket(socket) => self.sockets().single(socket)?,
             OpenKind::SocketPair(_) if self.numbers[index].is_some() => return Ok(()),
-            OpenKind::SocketPair(end) => return self.add_pair(index, end),
+            OpenKind::SocketPair(end) => {
+                let opens = &self.checkpoint.manifest.opens;
+                let second = end.peer.and_then(|peer| match &opens[peer].kind {
+                    OpenKind::SocketPair(end) => Some(end),
+                    _ => None,
+                });
+                let numbers = self.sockets().pair(end, second)?;
+                let mut ends = [index].into_iter().chain(end.peer).zip(numbers);
+                return ends.try_for_each(|(index, number)| self.keep_new(index, number));
+            }
+            // The process does not exist yet. This only reserves a number for `arrange()`.
+            OpenKind::Process(_) => return self.keep(index, 0),
+            OpenKind::Inotify(watches) => {
+                for watch in watches.iter().filter(|it| it.is_directory && it.is_volatile) {
+                    self.created.directories(watch.path.path())?;
+                }
+                call!(parent, SYS_inotify_init1, 0)?.value as u32
+            }
             OpenKind::Event { count, is_semaphore } => {
                 let number =
                     call!(parent, SYS_eventfd2, 0, i32::from(*is_semaphore) * libc::EFD_SEMAPHORE)?
@@ -193,114 +273,26 @@ impl Creator<'_> {
         }
         Ok(number)
     }
-
-    fn add_pair(&mut self, index: usize, first: &PairEnd) -> Result<()> {
-        let parent = self.parent;
-        let pair = word_at(
-            &call!(parent, SYS_socketpair, libc::AF_UNIX, first.socket_type, 0, Arg::Room(8))?
-                .buffers[0],
-            0,
-        );
-        let (own, other) = (pair as u32, (pair >> 32) as u32);
-        let second = first.peer.and_then(|peer| match &self.checkpoint.manifest.opens[peer].kind {
-            OpenKind::SocketPair(end) => Some((peer, end, other, own)),
-            _ => None,
-        });
-        let ends: Vec<_> = [(index, first, own, other)].into_iter().chain(second).collect();
-        for (_, end, number, _) in &ends {
-            set_options(&Remote(parent, *number), &end.options)?;
-        }
-        for (_, end, _, sender) in &ends {
-            for message in &end.messages {
-                let message = self.checkpoint.bytes(message)?;
-                let sent = call!(
-                    parent,
-                    SYS_sendto,
-                    *sender,
-                    Arg::Data(&message),
-                    message.len(),
-                    libc::MSG_DONTWAIT
-                );
-                if sent.about("refilling the socket")?.value != message.len() as u64 {
-                    refuse!("the socket has no room for its unread data");
-                }
-            }
-        }
-        for (_, end, number, _) in &ends {
-            for (how, _) in
-                [libc::SHUT_RD, libc::SHUT_WR].into_iter().zip(end.is_shut_down).filter(|it| it.1)
-            {
-                call!(parent, SYS_shutdown, *number, how)?;
-            }
-        }
-        if second.is_none() {
-            call!(parent, SYS_close, other)?;
-        }
-        ends.into_iter().try_for_each(|(index, _, number, _)| self.keep_new(index, number))
-    }
 }
 
-/// Sets the options that differ from those of a new socket.
-fn set_options(socket: &Remote<'_>, options: &[SocketOption]) -> Result<()> {
-    for SocketOption { level, name, value } in options {
-        let (level, name) = (*level as i32, *name as i32);
-        if socket.option(level, name).is_ok_and(|default| default == value.0) {
-            continue;
-        }
-        // The kernel doubles the size of a buffer.
-        let is_size = level == SOL_SOCKET && matches!(name, libc::SO_RCVBUF | libc::SO_SNDBUF);
-        let half = (word_at(&value.0, 0) as u32 / 2).to_le_bytes();
-        socket
-            .set_option(level, name, if is_size { &half } else { &value.0 })
-            .about(format_args!("socket option {level}/{name}"))?;
-    }
-    Ok(())
-}
-
-fn create_socket(
-    parent: &Image,
-    Socket { family, address, is_listening, options }: &Socket,
-) -> Result<u32> {
-    let new = || {
-        Ok::<_, crate::Error>(
-            call!(parent, SYS_socket, family[0], family[1] | libc::SOCK_NONBLOCK as u32, family[2])?
-                .value as u32,
-        )
-    };
-    let number = new()?;
-    set_options(&Remote(parent, number), options)?;
-    if let Some(address) = address {
-        let bind = || call!(parent, SYS_bind, number, Arg::Data(&address.0), address.0.len());
-        let path =
-            address.0.get(2..).filter(|_| family[0] == libc::AF_UNIX as u32).unwrap_or_default();
-        let path = Path::new(std::ffi::OsStr::from_bytes(
-            path.split(|byte| *byte == 0).next().unwrap_or_default(),
-        ));
-        let path = crate::proc::path(parent.pid, "cwd").join(path);
-        if path.symlink_metadata().is_ok_and(|it| it.file_type().is_socket()) {
-            // The socket file is stale unless a process accepts connections on it.
-            let probe = new()?;
-            let answer = call!(parent, SYS_connect, probe, Arg::Data(&address.0), address.0.len());
-            call!(parent, SYS_close, probe)?;
-            if answer.is_err_and(|error| error.is(libc::ECONNREFUSED)) {
-                std::fs::remove_file(&path)?;
-            }
-        }
-        bind().about("binding the socket")?;
-    }
-    if *is_listening {
-        call!(parent, SYS_listen, number, libc::SOMAXCONN)?;
-    }
-    Ok(number)
-}
-
-/// Gives a process its descriptors in place of those that it has inherited from the parent.
+/// Gives a process its descriptors in place of those that it has inherited from the parent, and its
+/// locks and semaphores.
 pub(super) fn arrange(
     image: &Image,
-    descriptors: &[Descriptor],
+    manifest: &Manifest,
+    Process { identity, descriptors, .. }: &Process,
     descriptions: &[u32],
 ) -> Result<()> {
     let name = |it: &Descriptor| format!("descriptor {}", it.number);
+    ipc::adjust_semaphores(image, manifest, identity.id)?;
+    for it in descriptors {
+        if let Open { flags, kind: OpenKind::Process(id) } = manifest.opens[it.open] {
+            let flags = flags & (libc::PIDFD_NONBLOCK | libc::PIDFD_THREAD);
+            let number = call!(image, SYS_pidfd_open, id, flags).about(name(it))?.value;
+            call!(image, SYS_dup3, number, descriptions[it.open], 0)?;
+            call!(image, SYS_close, number)?;
+        }
+    }
     for it in descriptors {
         let flags = i32::from(it.close_on_exec) * libc::O_CLOEXEC;
         call!(image, SYS_dup3, descriptions[it.open], it.number, flags).about(name(it))?;

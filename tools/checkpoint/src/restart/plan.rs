@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::Access;
 use serde::{Deserialize, Serialize};
 
+use super::objects::descriptor_obstacles;
 use super::obstacle::{Obstacle, Override};
 use super::{Options, vdso};
 use crate::error::{Context, Result, refuse};
@@ -161,6 +162,11 @@ impl Planner<'_> {
             }
         }
         self.check_directories();
+        // The undoing may bring a watched path back.
+        if !(self.review.has_work() && manifest.requires.iter().any(|it| it == "inotify")) {
+            let obstacles = descriptor_obstacles(manifest, self.checkpoint.is_none());
+            obstacles.into_iter().for_each(|it| self.add(it, None));
+        }
         for (index, file) in manifest.files.iter().enumerate() {
             let path = self.findings.plan.files[index].0.clone();
             if !self.review.restores(path.path()) {

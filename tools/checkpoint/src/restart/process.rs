@@ -8,7 +8,7 @@ use libc::{
 };
 use mosix::{Place, System};
 
-use super::{opens, thread, vdso};
+use super::{ipc, opens, thread, vdso};
 use crate::PAGE;
 use crate::error::{Context, Error, Result};
 use crate::image::{Arg, Image, c_string, call, setting, words};
@@ -59,7 +59,7 @@ impl Loader<'_> {
         self.set_bounds(image, process).about("setting its program and arguments")?;
         let directory = &process.directory;
         call!(image, SYS_chdir, Arg::Data(&c_string(directory.bytes()))).about(directory)?;
-        opens::arrange(image, &process.descriptors, self.descriptions)?;
+        opens::arrange(image, &self.checkpoint.manifest, process, self.descriptions)?;
         // The threads inherit these settings.
         apply_settings(image, &process.settings)?;
         thread::load_signals(image, process)?;
@@ -133,7 +133,12 @@ impl Loader<'_> {
                 | flag_bits(mapping, &[("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)]);
             let (start, size) = (mapping.start, mapping.end - mapping.start);
             let (number, offset) = file.map_or((u32::MAX, 0), |number| (number, mapping.offset));
-            call!(image, SYS_mmap, start, size, protection, flags, number, offset)?;
+            match mapping.file.and_then(|file| self.checkpoint.manifest.segment_of(file)) {
+                Some(segment) => ipc::attach(image, segment, mapping, protection)?,
+                None => {
+                    drop(call!(image, SYS_mmap, start, size, protection, flags, number, offset)?)
+                }
+            }
             for (_, advice) in ADVICE.into_iter().filter(|(code, _)| mapping.has(code)) {
                 call!(image, SYS_madvise, start, size, advice)?;
             }

@@ -20,6 +20,11 @@ pub(super) fn set_next_id(id: u32) -> Result<()> {
 /// Has `parent` create a process, which exits at once if it has a `status`.
 fn fork(parent: &Image, identity: &Identity, status: Option<u16>) -> Result<()> {
     let Identity { id, exit_signal, .. } = *identity;
+    if identity.adoptive_session().is_some() {
+        // Init adopts the child of a process that `parent`, the leader of the session, has created.
+        let child = Identity { parent: Parent::Caller, ..*identity };
+        return super::proxy::with_proxy(parent, id + 1, |proxy| fork(proxy, &child, status));
+    }
     set_next_id(id)?;
     let is_sibling = (identity.parent == Parent::Init).into();
     let request = ForkRequest { exit_signal, is_sibling, status: status.map_or(-1, i32::from) };
@@ -77,6 +82,12 @@ pub(super) fn create(caller: &Image, manifest: &Manifest) -> Result<Vec<Image>> 
         call!(images[id], SYS_setpgid, 0, *group)
             .about(format_args!("the group of process {id}"))?;
     }
+    for it in manifest.zombies.iter().map(|zombie| &zombie.identity) {
+        if ![0, it.id].contains(&it.group) {
+            call!(parent_of(it).map_or(caller, |id| &images[&id]), SYS_setpgid, it.id, it.group)
+                .about(format_args!("the group of process {}", it.id))?;
+        }
+    }
     Ok(manifest
         .processes
         .iter()
@@ -87,6 +98,6 @@ pub(super) fn create(caller: &Image, manifest: &Manifest) -> Result<Vec<Image>> 
 fn parent_of(identity: &Identity) -> Option<u32> {
     match identity.parent {
         Parent::Process(id) => Some(id),
-        Parent::Caller | Parent::Init => None,
+        Parent::Caller | Parent::Init => identity.adoptive_session(),
     }
 }

@@ -3,17 +3,22 @@
 
 use std::collections::HashMap;
 use std::fs::{self, Metadata};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
+
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 
 use super::files::{Files, OpenFile};
 use super::tree::Job;
-use super::{Attempt, pipes, sockets};
+use super::{Attempt, inotify, pipes, sockets};
 use crate::error::{Context, Result, refuse};
 use crate::image::{Arg, Image, call};
 use crate::manifest::{
     Countdown, Descriptor, Lock, LockKind, Open, OpenKind, Parent, Pipe, Process, Watch,
 };
 use crate::proc::{self, Fields, FileId};
+use crate::signals::exit_event;
 use crate::store::Writer;
 
 const KCMP_FILE: i32 = 0;
@@ -21,6 +26,7 @@ const KCMP_EPOLL_TFD: i32 = 7;
 /// The lowest descriptor in which shells keep a standard stream during a redirection.
 const FIRST_SHELL_COPY: u32 = 10;
 const SHELLS: [&str; 6] = ["bash", "busybox", "dash", "ksh93", "mksh", "zsh"];
+const PIDFD_AUTOKILL: u32 = libc::O_TRUNC as u32;
 const MQUEUE_MAGIC: i64 = 0x1980_0202;
 const SECRETMEM_MAGIC: i64 = 0x5345_434d;
 /// The file systems whose files the kernel generates.
@@ -38,6 +44,7 @@ pub(super) enum State {
     Known(OpenKind),
     Pipe,
     Socket,
+    Inotify,
     /// A terminal, or a pipe or a socket whose other end is outside the job.
     Outside {
         is_terminal: bool,
@@ -68,6 +75,20 @@ impl Found {
             && descriptors.any(|it| it.number == self.number && it.close_on_exec)
             && proc::program(job.members[self.member].image.pid)
                 .is_some_and(|it| SHELLS.contains(&&*it))
+    }
+
+    /// Returns a descriptor of this program for the same description.
+    pub(super) fn borrow(&self, job: &Job) -> Result<OwnedFd> {
+        let process = exit_event(job.members[self.member].image.pid)?;
+        Ok(pidfd_getfd(process, self.number as i32, PidfdGetfdFlags::empty())?)
+    }
+
+    /// Returns the current events of `poll()`.
+    pub(super) fn poll(&self, job: &Job, events: PollFlags) -> Result<PollFlags> {
+        let own = self.borrow(job)?;
+        let mut state = [PollFd::new(&own, events)];
+        rustix::event::poll(&mut state, Some(&Timespec::default()))?;
+        Ok(state[0].revents())
     }
 
     pub(super) fn access(&self) -> i32 {
@@ -127,7 +148,7 @@ impl Opens {
             Ok(at) => same_inode[at],
             Err(at) => {
                 let flags = flags & !(libc::O_CLOEXEC as u32);
-                let state = describe(image, number, flags, (&info, &metadata), files)?;
+                let state = describe(job, image, number, flags, (&info, &metadata), files)?;
                 same_inode.insert(at, self.found.len());
                 self.found.push(Found {
                     member,
@@ -174,7 +195,8 @@ impl Opens {
             );
         }
         let pipes = pipes::resolve(attempt, &mut self.found, writer)?;
-        sockets::resolve(job, &mut self.found, writer)?;
+        sockets::resolve(attempt, &mut self.found, writer)?;
+        inotify::resolve(attempt, &mut self.found)?;
         let streams = self.standard_streams(job, processes)?;
         let mut opens = Vec::new();
         for (index, found) in self.found.into_iter().enumerate() {
@@ -261,6 +283,7 @@ impl Opens {
 
 /// Describes a new open file description.
 fn describe(
+    job: &Job,
     image: &Image,
     number: u32,
     flags: u32,
@@ -271,11 +294,14 @@ fn describe(
     let (target, file_type) = (fs::read_link(&link)?, metadata.file_type());
     let (name, system) = (target.to_string_lossy(), rustix::fs::statfs(&link)?.f_type);
     let is_path_only = flags & libc::O_PATH as u32 != 0;
-    if let Some(kind) = name.strip_prefix("anon_inode:") {
-        return anonymous(kind.trim_matches(['[', ']']), info).map(State::Known);
-    }
     if flags & libc::O_ASYNC as u32 != 0 {
         refuse!("{name} sends signals (O_ASYNC)");
+    }
+    match name.strip_prefix("anon_inode:").map(|kind| kind.trim_matches(['[', ']'])) {
+        Some("inotify") => return Ok(State::Inotify),
+        Some("pidfd") => return pidfd(job, flags, info).map(State::Known),
+        Some(kind) => return anonymous(kind, info).map(State::Known),
+        None => {}
     }
     let is_process_file = name
         .strip_prefix("/proc/")
@@ -314,6 +340,19 @@ fn describe(
         &OpenFile { flags, is_kernels: GENERATED.contains(&system), seals },
     )?;
     Ok(State::Known(OpenKind::File { file, position: info.first("pos")? }))
+}
+
+fn pidfd(job: &Job, flags: u32, info: &Fields) -> Result<OpenKind> {
+    if flags & PIDFD_AUTOKILL != 0 {
+        refuse!("the pidfd kills its process when it is closed");
+    }
+    let Ok(pid) = info.first("Pid") else {
+        refuse!("the pidfd refers to a process that has been reaped");
+    };
+    match job.id_of(pid) {
+        Some(id) => Ok(OpenKind::Process(id)),
+        None => refuse!("the pidfd refers to task {pid}, which is not a process of the job"),
+    }
 }
 
 /// Describes an object that has no inode of its own.

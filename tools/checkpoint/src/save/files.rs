@@ -113,6 +113,7 @@ impl Used {
         match path.strip_prefix(b"/memfd:") {
             _ if self.links > 0 => None,
             Some(name) => Some(name.into()),
+            None if self.id.0 == u64::MAX => Some(path[1..].into()),
             None => (path == b"/dev/zero" || path.starts_with(b"[anon_shmem"))
                 .then(|| b"dev/zero".into()),
         }
@@ -154,7 +155,7 @@ impl Used {
     }
 }
 
-fn request(image: &Image, addr: u64, range: Range<u64>) -> Result<crate::image::Frame> {
+pub(super) fn request(image: &Image, addr: u64, range: Range<u64>) -> Result<crate::image::Frame> {
     let room =
         (range.end - range.start).min(BULK as u64) as usize + Kind::BackingData.max_len() - BULK;
     image.send(&BackingRequest { addr, offset: range.start, end: range.end })?;
@@ -183,15 +184,13 @@ impl Files {
         entry: &MapsEntry,
     ) -> Result<Option<usize>> {
         let (image, mapping) = (&job.members[member].image, &entry.mapping);
-        if entry.name.starts_with("/SYSV") && entry.name.ends_with("(deleted)") {
-            refuse!("it uses System V shared memory");
-        }
         if !entry.is_shared && (entry.file == (0, 0) || entry.name == "/dev/zero") {
             return Ok(None);
         }
         let frame = request(image, mapping.start, 0..0).about(&entry.name)?;
         let data: BackingData<'_> = frame.read()?;
-        let id = (data.device, data.inode);
+        // The inode number of a System V segment is its id, which other shared memory may have too.
+        let id = (super::ipc::segment_id(entry).map_or(data.device, |_| u64::MAX), data.inode);
         let (index, used) = self.entry(id, || {
             let link = format!("map_files/{:x}-{:x}", mapping.start, mapping.end);
             let file = File {

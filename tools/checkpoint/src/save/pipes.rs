@@ -7,24 +7,15 @@ use std::io::Read;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 
-use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::event::PollFlags;
 use rustix::pipe::{PipeFlags, SpliceFlags, fcntl_getpipe_size, fcntl_setpipe_size};
-use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 
 use super::Attempt;
 use super::descriptors::{Found, State};
-use super::tree::Job;
 use crate::error::{Context, Result, refuse};
 use crate::manifest::{OpenKind, Pipe};
 use crate::proc::{self, FileId};
-use crate::signals::exit_event;
 use crate::store::Writer;
-
-/// Returns a descriptor for the same open file description.
-fn borrow(job: &Job, found: &Found) -> Result<OwnedFd> {
-    let process = exit_event(job.members[found.member].image.pid)?;
-    Ok(pidfd_getfd(process, found.number as i32, PidfdGetfdFlags::empty())?)
-}
 
 /// Saves the pipes within the job, and marks the other ones as outside.
 pub(super) fn resolve(
@@ -55,13 +46,11 @@ fn save(attempt: &Attempt<'_>, ends: &[&mut Found], writer: &mut Writer) -> Resu
     let reader = ends.iter().find(|end| end.access() != libc::O_WRONLY);
     let has_writer = ends.iter().any(|end| end.access() != libc::O_RDONLY);
     let first = reader.unwrap_or(&ends[0]);
-    let own = borrow(attempt.job, first)?;
+    let own = first.borrow(attempt.job)?;
     let is_inside = if reader.is_some() && has_writer {
         attempt.outsiders().of(first.id).next().is_none()
     } else {
-        let mut state = [PollFd::new(&own, PollFlags::empty())];
-        rustix::event::poll(&mut state, Some(&Timespec::default()))?;
-        state[0].revents().intersects(PollFlags::HUP | PollFlags::ERR)
+        first.poll(attempt.job, PollFlags::empty())?.intersects(PollFlags::HUP | PollFlags::ERR)
     };
     if !is_inside {
         return Ok(None);

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Finds the processes of a job, and freezes them.
 //!
-//! A job consists of a process, the other commands of its pipeline, and their descendants. Parents
-//! freeze first, so the list of their children is final, and no child is within a `vfork()`.
+//! A job consists of a process, the other commands of its pipeline, the orphans in its own groups
+//! and sessions, and their descendants. Parents freeze first, so the list of their children is
+//! final, and no child is within a `vfork()`.
+
+mod orphans;
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -42,11 +45,15 @@ pub(super) struct Member {
 pub(super) struct Job {
     /// The live processes, parents first.
     pub(super) members: Vec<Member>,
-    exited: Vec<(Identity, u16)>,
+    /// The zombies, each with its wait status and its id in `/proc`.
+    exited: Vec<(Identity, u16, u32)>,
     pub(super) caller: u32,
     pub(super) main: u32,
     /// The user and the group.
     pub(super) owner: (u32, u32),
+    /// Whether the job runs in the namespaces of a restart, and whether these include one for IPC.
+    pub(super) is_restarted: bool,
+    pub(super) has_ipc_namespace: bool,
 }
 
 /// The processes of a job that have no parent in it.
@@ -55,6 +62,7 @@ struct Roots {
     started: Vec<u32>,
     /// The process that adopts the job's orphans, and its child that is not one of them.
     reaper: Option<(u32, u32)>,
+    is_restarted: bool,
 }
 
 /// Returns the anonymous pipe behind a descriptor.
@@ -81,21 +89,34 @@ impl Roots {
                 if proc::program(first).as_deref() == Some("mosrestore") {
                     return Self::find(first);
                 }
-                Ok(Self { started: vec![first], reaper: Some((pid, first)) })
+                Ok(Self { started: vec![first], reaper: Some((pid, first)), is_restarted: false })
             }
             Some("mosrestore") => {
                 let init = child(pid, INIT_NAME).ok_or_else(starting)?;
                 let parent = child(init, PARENT_NAME).ok_or_else(starting)?;
-                Ok(Self { started: proc::children(parent), reaper: Some((init, parent)) })
+                Ok(Self {
+                    started: proc::children(parent),
+                    reaper: Some((init, parent)),
+                    is_restarted: true,
+                })
             }
-            _ => Ok(Self { started: pipeline(pid, stat.field(4)?), reaper: None }),
+            _ => Ok(Self {
+                started: pipeline(pid, stat.field(4)?),
+                reaper: None,
+                is_restarted: false,
+            }),
         }
     }
 
-    fn orphans(&self) -> Vec<u32> {
-        let others =
-            |(reaper, own)| proc::children(reaper).into_iter().filter(move |it| *it != own);
-        self.reaper.into_iter().flat_map(others).filter(|it| !is_helper(*it)).collect()
+    /// Returns the next orphans that join the `known` processes of the job.
+    fn orphans(&self, known: &HashSet<u32>) -> Vec<u32> {
+        let all = match self.reaper {
+            Some((reaper, own)) => {
+                proc::children(reaper).into_iter().filter(|it| *it != own && !is_helper(*it)).collect()
+            }
+            None => orphans::in_own_groups(&self.started, known),
+        };
+        orphans::leaders_first(all, known)
     }
 
     /// Returns the command whose exit status a shell would report.
@@ -185,16 +206,21 @@ impl Job {
     pub(super) fn freeze(request: &Request<'_>, keep_alive: &KeepAlive) -> Result<Self> {
         let roots = Roots::find(request.pid)?;
         let own = std::process::id();
-        if roots.started.iter().any(|root| ancestors(own).contains(root)) {
-            refuse!("{} includes this program; save it from outside", describe(request.pid));
-        }
-        let (mut job, mut seen) = (Self::default(), HashSet::new());
+        let callers = ancestors(own);
+        let mut job = Self { is_restarted: roots.is_restarted, ..Self::default() };
+        let mut seen = HashSet::new();
         let mut queue: VecDeque<_> =
             roots.started.iter().map(|pid| (*pid, Parent::Caller)).collect();
         loop {
             while let Some((pid, parent)) = queue.pop_front() {
                 if !seen.insert(pid) {
                     continue;
+                }
+                if pid == own || callers.contains(&pid) {
+                    refuse!(
+                        "{} includes this program; save it from outside",
+                        describe(request.pid)
+                    );
                 }
                 if job.members.len() + job.exited.len() >= MAX_PROCESSES {
                     refuse!("the job has more than {MAX_PROCESSES} processes");
@@ -207,8 +233,10 @@ impl Job {
             }
             // A process that has exited meanwhile has left its children to a subreaper.
             queue.extend(job.members.iter().flat_map(children));
-            queue.extend(roots.orphans().into_iter().map(|pid| (pid, Parent::Init)));
             queue.retain(|(pid, _)| !seen.contains(pid));
+            if queue.is_empty() {
+                queue.extend(roots.orphans(&seen).into_iter().map(|pid| (pid, Parent::Init)));
+            }
             if queue.is_empty() {
                 break;
             }
@@ -216,6 +244,9 @@ impl Job {
         let main = job.members.iter().find(|member| Some(member.image.pid) == roots.last());
         let main = main.ok_or_else(|| Error::transient("the job has ended"))?;
         (job.main, job.caller) = (main.identity.id, caller(main, &job));
+        let ipc = |pid| proc::link(pid, "ns/ipc").ok();
+        let init = roots.reaper.filter(|_| roots.is_restarted).map(|it| it.0);
+        job.has_ipc_namespace = init.is_some() && ipc(main.image.pid) != ipc(own);
         job.check_credentials()?;
         job.check_groups()?;
         Ok(job)
@@ -225,7 +256,11 @@ impl Job {
         let Some((image, frozen)) = freeze(pid, request)? else {
             // Only a parent within the job is frozen, and cannot reap the child meanwhile.
             if let (Parent::Process(_), Ok(status)) = (parent, Fields::read(pid, "status")) {
-                self.exited.push((identity(pid, &status, parent)?, Stat::read(pid)?.field(52)?));
+                self.exited.push((
+                    identity(pid, &status, parent)?,
+                    Stat::read(pid)?.field(52)?,
+                    pid,
+                ));
             }
             return Ok(None);
         };
@@ -252,7 +287,10 @@ impl Job {
                 }
             }
             let own = OWN_NAMESPACES.map(|kind| (kind, first.image.pid));
-            let callers = CALLERS_NAMESPACES.map(|kind| (kind, std::process::id()));
+            let callers = CALLERS_NAMESPACES.map(|kind| match kind {
+                "ipc" if self.has_ipc_namespace => (kind, first.image.pid),
+                _ => (kind, std::process::id()),
+            });
             for (kind, other) in own.into_iter().chain(callers) {
                 let base = kind.trim_end_matches("_for_children");
                 if namespace(image.pid, kind) != namespace(other, base) {
@@ -271,7 +309,7 @@ impl Job {
     fn check_groups(&mut self) -> Result<()> {
         let live = self.members.iter_mut().map(|member| (&mut member.identity, true));
         let mut all: Vec<_> =
-            live.chain(self.exited.iter_mut().map(|(it, _)| (it, false))).collect();
+            live.chain(self.exited.iter_mut().map(|(it, ..)| (it, false))).collect();
         let groups: HashSet<u32> =
             all.iter().filter(|(it, _)| it.group == it.id).map(|it| it.0.id).collect();
         let ids: HashSet<u32> = all.iter().map(|(it, _)| it.id).collect();
@@ -285,6 +323,12 @@ impl Job {
             }
             let of_parent = match it.parent {
                 Parent::Process(parent) => sessions[&parent],
+                // A restart has the leader of the session create an orphan.
+                Parent::Init
+                    if sessions.get(&it.session).is_some_and(|own| own[0] == it.session) =>
+                {
+                    [it.session; 2]
+                }
                 Parent::Caller | Parent::Init => [0; 2],
             };
             let is_leader = it.session == it.id;
@@ -293,8 +337,15 @@ impl Job {
                 it.group = if is_outer { 0 } else { it.group };
             }
             let has_group = it.group == 0 || groups.contains(&it.group);
-            if *is_live && !(has_group && (is_leader || of_parent.contains(&it.session))) {
-                refuse!("process {} is in a group or session whose leader has left the job", it.id);
+            // A zombie is created in the current session of its parent.
+            let has_session =
+                is_leader || of_parent[..1 + usize::from(*is_live)].contains(&it.session);
+            if !(has_group && has_session) {
+                let text = format!(
+                    "process {} is in a group or session whose leader has left the job",
+                    it.id
+                );
+                return Err(if *is_live { Error::new(text) } else { Error::transient(text) });
             }
             sessions.insert(it.id, [it.session, if is_leader { of_parent[0] } else { it.session }]);
         }
@@ -305,8 +356,15 @@ impl Job {
         self.members.iter().map(|member| member.image.pid).collect()
     }
 
+    /// Returns the id that the job has for one of its processes or zombies.
+    pub(super) fn id_of(&self, pid: u32) -> Option<u32> {
+        let live = self.members.iter().map(|member| (member.image.pid, member.identity.id));
+        let mut all = live.chain(self.exited.iter().map(|it| (it.2, it.0.id)));
+        all.find(|it| it.0 == pid).map(|it| it.1)
+    }
+
     pub(super) fn zombies(&self) -> Vec<Zombie> {
-        self.exited.iter().map(|&(identity, status)| Zombie { identity, status }).collect()
+        self.exited.iter().map(|&(identity, status, _)| Zombie { identity, status }).collect()
     }
 }
 
@@ -328,7 +386,7 @@ fn caller(main: &Member, job: &Job) -> u32 {
                 Fields::read(pid, format_args!("task/{it}/status"))?.last("NSpid")
             })
         });
-        let used: HashSet<u32> = threads.chain(job.exited.iter().map(|(it, _)| it.id)).collect();
+        let used: HashSet<u32> = threads.chain(job.exited.iter().map(|(it, ..)| it.id)).collect();
         (2..).find(|id| !used.contains(id)).unwrap_or_default()
     })
 }
