@@ -26,7 +26,7 @@ class Build:
 
     def build(self, policy: str) -> tuple[float, str]:
         """Builds the project under a policy. Returns the seconds, and the checksum of the program."""
-        home = self.cluster[1]
+        home = self.cluster[1].user
         home.shell("make -C %s clean" % PROJECT, 300)
         for node in self.cluster.nodes.values():
             node.write(POLICY, policy)
@@ -42,7 +42,8 @@ class Build:
         with tempfile.NamedTemporaryFile() as archive:
             subprocess.run(["tar", "-cf", archive.name, "-C", source.stdout.strip(), *SOURCE], check=True)
             cluster.omlab("push", 1, archive.name, "/tmp/project.tar")
-        home.shell("mkdir /tmp/project; tar -xf /tmp/project.tar -C /tmp/project")
+        home.must(["chown", "user", "/tmp/project.tar"])
+        home.user.shell("mkdir /tmp/project; tar -xf /tmp/project.tar -C /tmp/project")
 
         screen.step("Build a C program on node 1 only")
         screen.command(1, "make -j4")

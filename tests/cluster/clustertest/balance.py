@@ -295,7 +295,7 @@ def io_job(cluster):
 
 def ordered(cluster):
     """What was ordered by hand stands, until it is left to the balancer again."""
-    with balanced(cluster), burning(cluster[1], 3) as jobs:
+    with balanced(cluster), burning(cluster[1].user, 3) as jobs:
         for process in jobs:
             process.node.write("/proc/%d/goto" % process.pid, "2")
             process.node.until("/proc/%d/where" % process.pid, "^2$", 60)
@@ -304,7 +304,7 @@ def ordered(cluster):
             reason(process, "ordered")
         expect("where they are", ["2"] * 3, places(jobs), 1)
         # Whatever is decided at once, it is told; a target may refuse.
-        done = jobs[0].node.run(["migrate", str(jobs[0].pid), "balance"])
+        done = jobs[0].node.user.run(["migrate", str(jobs[0].pid), "balance"])
         said = r"(migrate: )?process %d (moved to|stays where it is:|did not move to) " % jobs[0].pid
         expect("migrate tells what was decided", True, bool(re.match(said, done["out"] + done["err"])), 1, str(done))
         until(lambda: jobs[0].proc("why"), lambda: jobs[0].where() != "2")
@@ -378,9 +378,9 @@ def decay(node):
         expect(what, says, node.shell(begin + does), 1, does)
     for command, says in (("mosrun -k -t 5 -d 900 -E", "5 900\n0\n"), ("mosrun -k -t 5 -d 900 -R", "5 900\n5 900\n")):
         own = command + " sh -c 'read line < /proc/hpc/decay/own; echo $line; exec cat /proc/hpc/decay/own'"
-        expect("a program and the next", says, node.shell(own), 1, own)
+        expect("a program and the next", says, node.user.shell(own), 1, own)
     own = "mosrun -k -t 5 -d 900 -R sh -c 'cat /proc/hpc/decay/own; true'"
-    expect("a child", "0\n", node.shell(own), 1, own)
+    expect("a child", "0\n", node.user.shell(own), 1, own)
     for name, bad in (("own", "5"), ("own", "0 900"), ("own", "3601 900"), ("own", "5 1001"), ("own", "x 1"),
                       ("exec", "2"), ("exec", "exec 1"), ("inherit", "no"), ("cpujob", "0")):
         done = node.run(["sh", "-c", "echo '%s' > /proc/hpc/decay/%s" % (bad, name)])

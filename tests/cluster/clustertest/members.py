@@ -176,9 +176,9 @@ def init(cluster):
         for node in cluster.nodes.values():
             for number in cluster.nodes:
                 node.until(about(number, "name"), "^node%d$" % number, SOON)
-        with first.start([probe("pipe")]) as process:
+        with first.user.start([probe("pipe")]) as process:
             process.ready()
-            first.must(["migrate", str(process.pid), "NODE2"])
+            first.user.must(["migrate", str(process.pid), "NODE2"])
             expect("where it is", "2", process.where(), 1)
             second.must(["openmosix", "drain"])
             expect("guests", [], second.guests(), 2)
@@ -421,7 +421,7 @@ def other(cluster):
         cluster.whole()
         home.until(about(3, "fits"), "^processor$", SOON)
         # The last column has the names.
-        nodes = home.must(["mosctl", "getnodes"]).splitlines()[1:]
+        nodes = home.user.must(["mosctl", "getnodes"]).splitlines()[1:]
         expect("what fits", ["yes", "yes", "processor"], [node.split()[-2] for node in nodes], 1, "mosctl getnodes")
         with home.start([probe("compute")]) as process:
             process.ready()

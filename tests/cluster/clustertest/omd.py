@@ -167,7 +167,7 @@ def optional(cluster):
     try:
         with home.start(SLEEP) as process:
             process.move(2)
-        refused = home.run(["openmosix", "web"])
+        refused = home.user.run(["openmosix", "web"])
         if refused["status"] != 3 or "systemctl start omd" not in refused["err"]:
             raise Failed(f"without omd: {refused}", 1, "openmosix web")
     finally:

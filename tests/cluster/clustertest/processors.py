@@ -57,7 +57,7 @@ def await_fit(cluster, home, target, fit):
 
 def warnings(node):
     """Return the warnings of `openmosix status` about processors."""
-    lines = node.run(["openmosix", "status"])["out"].splitlines()
+    lines = node.user.run(["openmosix", "status"])["out"].splitlines()
     return [line.removeprefix("warning: ") for line in lines if "cannot migrate" in line]
 
 

@@ -93,7 +93,7 @@ def listener(cluster):
             anew(cluster[2])
             cluster[1].until("/proc/hpc/nodes/2/plain", r"^%d$" % (trusting - 1))
             expect("what can be overheard", result, overheard(cluster), 2)
-        table = cluster[1].must(["mosctl", "nodes"]).splitlines()
+        table = cluster[1].user.must(["mosctl", "nodes"]).splitlines()
         expect("how nodes are", ["up", "up,plain", "up"], [line.split()[2] for line in table[1:]], 1, "mosctl nodes")
     finally:
         for number in (1, 2):

@@ -232,10 +232,10 @@ def samples(cluster):
     home = cluster[1]
     for name in sorted(os.listdir(SAMPLES)):
         cluster.omlab("push", 1, os.path.join(SAMPLES, name), "/tmp/" + name)
-    home.shell("cd /tmp; for n in 1 2 3; do head -c 300000 /dev/urandom > farm$n; done; "
-               "bash farm-out.sh farm1 farm2 farm3 | grep xz; "
-               "for n in 1 2 3; do xz -dc farm$n.xz | cmp - farm$n; done; rm farm*", 120)
-    with home.start(["sh", "/tmp/keep-home.sh", "sleep", "600"]) as process:
+    home.user.shell("cd /tmp; for n in 1 2 3; do head -c 300000 /dev/urandom > farm$n; done; "
+                    "bash farm-out.sh farm1 farm2 farm3 | grep xz; "
+                    "for n in 1 2 3; do xz -dc farm$n.xz | cmp - farm$n; done; rm farm*", 120)
+    with home.user.start(["sh", "/tmp/keep-home.sh", "sleep", "600"]) as process:
         home.until("/proc/%d/comm" % process.pid, "^sleep$")
         expect("lock", "1", process.proc("lock"), 1, process.command)
     with home.start([probe("compute")]) as process:
