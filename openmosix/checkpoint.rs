@@ -21,6 +21,7 @@
 mod calls;
 pub(crate) mod file;
 pub(crate) mod load;
+mod sandbox;
 mod serve;
 
 use crate::{
@@ -30,17 +31,11 @@ use crate::{
         error::MigrationError,
         freeze::FreezeRequest,
         group::MigrationGroup,
-        stay::{
-            Stay,
-            StayReason, //
-        },
+        stay::Stay,
         thread::ThreadState,
         Process, //
     },
-    sys::{
-        self,
-        mm::AddressSpace, //
-    }, //
+    sys::mm::AddressSpace, //
 };
 use kernel::{
     prelude::*,
@@ -78,11 +73,7 @@ fn check(process: &Process, request: &FreezeRequest, mm: &AddressSpace) -> Resul
         // The process has executed another program, which the tool may have no right to read.
         return Err(ESTALE.into());
     }
-    // A checkpoint cannot hold the filters, and `calls` would bypass them.
-    if sys::seccomp::is_used() {
-        return Err(MigrationError::Stay(StayReason::SECCOMP).into());
-    }
-    // This also keeps `calls` from bypassing a tracer.
+    // This also keeps `calls` from bypassing a tracer or a seccomp supervisor.
     let stay = Stay::of(&process.leader(), Some(mm)).without_sharing();
     Ok(stay.check()?)
 }
@@ -121,12 +112,12 @@ pub(crate) fn at_home(process: &Process, thread: &Arc<ThreadState>) {
         // Another thread may have acquired a stay reason meanwhile.
         check(process, &request, &mm)?;
         group.add_part(ThreadImage::capture(thread)?.to_part(thread)?)?;
-        FrozenProcess::new(process, &request.channel, group, mm, None)?.serve()
+        FrozenProcess::new(process, &request, group, mm, None)?.serve()
     };
     let result = match attempt() {
         Ok(Thaw::Load) => {
             drop(group.take());
-            match load::receive_image(process, thread, &request.channel) {
+            match load::receive_image(process, thread, &request) {
                 Ok(()) => return process.defer_freeze(),
                 Err(error) => Err(error.into()),
             }
@@ -153,7 +144,7 @@ pub(crate) fn away(process: &Process, deputy: &Deputy, group: &MigrationGroup<'_
         threads.await_exits(&process.leader(), || threads.count())?;
         let mm = AddressSpace::current()?;
         check(process, &request, &mm)?;
-        let frozen = FrozenProcess::new(process, &request.channel, group, mm, Some(deputy))?;
+        let frozen = FrozenProcess::new(process, &request, group, mm, Some(deputy))?;
         let served = frozen.serve();
         lost = frozen.guest_state();
         served.map(drop)

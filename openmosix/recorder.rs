@@ -364,7 +364,8 @@ fn enrolments(recorders: &Option<Arc<TaskRecorders>>) -> &[Enrolment] {
 /// Adds `task` to the job of `recorder`.
 fn enrol(recorder: &Arc<Recorder>, task: &Task) -> Result {
     let old = TaskRecorders::of(task);
-    let is_kept = |it: &&Enrolment| !Arc::ptr_eq(&it.0, recorder) && it.0.state.lock().end.is_none();
+    let is_kept =
+        |it: &&Enrolment| !Arc::ptr_eq(&it.0, recorder) && it.0.state.lock().end.is_none();
     let mut new = Enrolments::new();
     for it in enrolments(&old).iter().filter(is_kept) {
         new.push(Enrolment::new(&it.0), GFP_KERNEL_ACCOUNT)?;

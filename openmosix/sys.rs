@@ -24,6 +24,7 @@ macro_rules! safe_calls {
 pub(crate) mod address;
 pub(crate) mod atomic;
 pub(crate) mod checkpoint;
+pub(crate) mod confinement;
 pub(crate) mod cpu;
 pub(crate) mod crypto;
 pub(crate) mod descriptors;

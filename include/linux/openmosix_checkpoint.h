@@ -8,6 +8,7 @@
 
 #include <linux/types.h>
 
+struct cred;
 struct iov_iter;
 struct mm_struct;
 struct task_struct;
@@ -67,7 +68,12 @@ u32 openmosix_queued_signals(struct task_struct *thread, bool shared, void *info
 int openmosix_queue_signal(const void *info, bool shared);
 bool openmosix_has_same_owner(struct task_struct *task, struct task_struct *other);
 bool openmosix_descends_from(struct task_struct *task, struct task_struct *ancestor);
-bool openmosix_is_landlocked(struct task_struct *thread);
+u64 openmosix_object_id(const void *object);
+const struct cred *openmosix_act_as(const struct cred *cred);
+struct task_struct *openmosix_find_inspectable(u32 id, const struct cred *tool);
+bool openmosix_has_no_new_privs(struct task_struct *task);
+void openmosix_set_no_new_privs(void);
+bool openmosix_may_restrict(const struct cred *tool);
 bool openmosix_huge_is_disabled(void);
 void openmosix_time_offsets(s64 *monotonic, s64 *boottime);
 

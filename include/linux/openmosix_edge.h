@@ -26,6 +26,7 @@
 #include <linux/openmosix_cpu.h>
 #include <linux/openmosix_files.h>
 #include <linux/openmosix_huge.h>
+#include <linux/openmosix_landlock.h>
 #include <linux/openmosix_mm.h>
 #include <linux/openmosix_names.h>
 #include <linux/openmosix_recorder.h>

@@ -10,11 +10,10 @@
 #include <linux/hrtimer.h>
 #include <linux/openmosix.h>
 #include <linux/openmosix_edge.h>
+#include <linux/ptrace.h>
+#include <linux/security.h>
+#include <linux/siphash.h>
 #include <linux/time_namespace.h>
-
-#ifdef CONFIG_SECURITY_LANDLOCK
-#include "../../security/landlock/cred.h"
-#endif
 
 /* ---- restart blocks ---- */
 
@@ -159,19 +158,6 @@ int openmosix_home_state_set(const struct openmosix_home_state *in)
 }
 
 /**
- * openmosix_is_landlocked - check whether a Landlock domain restricts a thread
- * @thread: the thread
- */
-bool openmosix_is_landlocked(struct task_struct *thread)
-{
-#ifdef CONFIG_SECURITY_LANDLOCK
-	return landlock_initialized && landlocked(thread);
-#else
-	return false;
-#endif
-}
-
-/**
  * openmosix_huge_is_disabled - check whether the current process has disabled huge pages
  */
 bool openmosix_huge_is_disabled(void)
@@ -188,6 +174,73 @@ void openmosix_time_offsets(s64 *monotonic, s64 *boottime)
 
 	*monotonic = timespec64_to_ns(&offsets->monotonic);
 	*boottime = timespec64_to_ns(&offsets->boottime);
+}
+
+/* ---- sandboxes ---- */
+
+/**
+ * openmosix_object_id - get a number that identifies a kernel object, but hides its address
+ */
+u64 openmosix_object_id(const void *object)
+{
+	static siphash_key_t key;
+
+	get_random_sleepable_once(&key, sizeof(key));
+	return siphash_1u64((unsigned long)object, &key);
+}
+
+/**
+ * openmosix_act_as - override the credentials of the current task
+ *
+ * Return: the previous ones, with which a second call reverts the first.
+ */
+const struct cred *openmosix_act_as(const struct cred *cred)
+{
+	return override_creds(cred);
+}
+
+/**
+ * openmosix_find_inspectable - find a task that the credentials @tool may inspect
+ * @id: its id in the current task's pid namespace
+ *
+ * Return: a reference, or NULL.
+ */
+struct task_struct *openmosix_find_inspectable(u32 id, const struct cred *tool)
+{
+	struct task_struct *task __free(put_task) = find_get_task_by_vpid(id);
+	bool may_inspect = false;
+
+	scoped_with_creds(tool)
+		may_inspect = task && ptrace_may_access(task, PTRACE_MODE_READ_REALCREDS);
+	return may_inspect ? no_free_ptr(task) : NULL;
+}
+
+/**
+ * openmosix_has_no_new_privs - check whether PR_SET_NO_NEW_PRIVS is in effect for a task
+ */
+bool openmosix_has_no_new_privs(struct task_struct *task)
+{
+	return task_no_new_privs(task);
+}
+
+/**
+ * openmosix_set_no_new_privs - do the work of PR_SET_NO_NEW_PRIVS
+ */
+void openmosix_set_no_new_privs(void)
+{
+	task_set_no_new_privs(current);
+}
+
+/**
+ * openmosix_may_restrict - check whether @tool may put the current task into a sandbox
+ *
+ * A sandbox could mislead a set-user-ID program. This is the rule of seccomp and Landlock, but with
+ * the capability of the tool: a loaded process has already dropped its own.
+ */
+bool openmosix_may_restrict(const struct cred *tool)
+{
+	return task_no_new_privs(current) ||
+	       !security_capable(tool, current_user_ns(), CAP_SYS_ADMIN, CAP_OPT_NOAUDIT);
 }
 
 /* ---- pending signals ---- */

@@ -45,6 +45,14 @@ static bool exceeds_file_max(void)
 	return false;
 }
 
+static bool is_landlocked(void)
+{
+	struct openmosix_domain domain;
+
+	openmosix_domain_get(current_cred(), &domain);
+	return domain.layers;
+}
+
 /**
  * openmosix_free_descriptors - get the numbers below 64 that a cached open() may use, as a mask
  */
@@ -53,7 +61,7 @@ u64 openmosix_free_descriptors(void)
 	unsigned long limit = rlimit(RLIMIT_NOFILE);
 
 	/* Landlock restricts open() without a security label, so it is not part of a view. */
-	if (openmosix_is_landlocked(current) || exceeds_file_max())
+	if (is_landlocked() || exceeds_file_max())
 		return 0;
 	guard(rcu)();
 	return ~files_fdtable(current->files)->open_fds[0] &

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Evaluation of a task's seccomp filters outside the system call entry.
+ * Evaluation of a task's seccomp filters outside the system call entry, and the chains of filters
+ * that a checkpoint saves and restores. A chain is its newest filter, or NULL if it is empty.
  *
  * kernel/seccomp.c includes this file, because struct seccomp_filter is private to it.
  */
@@ -114,6 +115,117 @@ bool openmosix_has_seccomp(void)
 			return true;
 	}
 	return false;
+}
+
+/**
+ * openmosix_filters_get - get a reference to the chain of a task
+ */
+struct seccomp_filter *openmosix_filters_get(struct task_struct *task)
+{
+	struct seccomp_filter *chain;
+	unsigned long flags;
+
+	if (!lock_task_sighand(task, &flags))
+		return NULL;
+	chain = task->seccomp.filter;
+	if (chain)
+		__get_seccomp_filter(chain);
+	unlock_task_sighand(task, &flags);
+	return chain;
+}
+
+/**
+ * openmosix_filters_put - drop the result of openmosix_filters_get()
+ */
+void openmosix_filters_put(struct seccomp_filter *chain)
+{
+	__put_seccomp_filter(chain);
+}
+
+/**
+ * openmosix_filter_describe - describe the newest filter of a chain that is not empty
+ *
+ * Return: the rest of the chain. It and the program live as long as @chain.
+ */
+struct seccomp_filter *openmosix_filter_describe(struct seccomp_filter *chain,
+						 struct openmosix_filter *out)
+{
+	/* An architecture with SECCOMP_ARCH_NATIVE always keeps the original. */
+	const struct sock_fprog_kern *program = chain->prog->orig_prog;
+
+	*out = (struct openmosix_filter){
+		.id = openmosix_object_id(chain),
+		.program = (const u8 *)program->filter,
+		.size = bpf_classic_proglen(program),
+		.flags = chain->log ? SECCOMP_FILTER_FLAG_LOG : 0,
+	};
+	return chain->prev;
+}
+
+/**
+ * openmosix_filters_permit - check whether a chain lets a 64-bit system call run
+ * @args: its six arguments, or NULL to require that the chain allows any
+ */
+bool openmosix_filters_permit(struct seccomp_filter *chain, u32 nr, const u64 *args)
+{
+	struct seccomp_data data = { .nr = nr, .arch = SECCOMP_ARCH_NATIVE };
+
+	if (!args)
+		return !chain || seccomp_cache_check_allow(chain, &data);
+	memcpy(data.args, args, sizeof(data.args));
+	for (; chain; chain = chain->prev) {
+		u32 action = bpf_prog_run_pin_on_cpu(chain->prog, &data) & SECCOMP_RET_ACTION_FULL;
+
+		if (action != SECCOMP_RET_ALLOW && action != SECCOMP_RET_LOG)
+			return false;
+	}
+	return true;
+}
+
+/**
+ * openmosix_filters_include_own - check whether a chain restricts at least like the current task
+ *
+ * Return: true if the chain continues that of the task, which is not in strict mode.
+ */
+bool openmosix_filters_include_own(struct seccomp_filter *chain)
+{
+	return current->seccomp.mode != SECCOMP_MODE_STRICT &&
+	       is_ancestor(READ_ONCE(current->seccomp.filter), chain);
+}
+
+/**
+ * openmosix_filters_enter - give the current task a chain that continues its own
+ *
+ * The caller checks that the task may restrict itself.
+ *
+ * Return: 0, -EPERM if the chain lacks a filter of the task or adds one with a supervisor, or
+ * -ESRCH if no task has the chain any more.
+ */
+int openmosix_filters_enter(struct seccomp_filter *chain)
+{
+	struct seccomp_filter *own;
+	int added = 0;
+
+	guard(spinlock_irq)(&current->sighand->siglock);
+	own = current->seccomp.filter;
+	if (!openmosix_filters_include_own(chain))
+		return -EPERM;
+	for (const struct seccomp_filter *filter = chain; filter != own; filter = filter->prev) {
+		if (READ_ONCE(filter->notif))
+			return -EPERM;
+		added++;
+	}
+	if (!added)
+		return 0;
+	if (!refcount_inc_not_zero(&chain->users))
+		return -ESRCH;
+	__get_seccomp_filter(chain);
+	/* Publish the chain as seccomp_sync_threads() does. It keeps the old one alive. */
+	smp_store_release(&current->seccomp.filter, chain);
+	__seccomp_filter_release(own);
+	atomic_add(added, &current->seccomp.filter_count);
+	seccomp_assign_mode(current, SECCOMP_MODE_FILTER, 0);
+	return 0;
 }
 
 #endif /* CONFIG_OPENMOSIX */

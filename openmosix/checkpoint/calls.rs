@@ -3,8 +3,10 @@
 //! System calls that a frozen process makes for a tool.
 //!
 //! Most state of a process can be read and set with ordinary calls, but only by the process
-//! itself. The kernel checks each of these calls as usual, so a restart grants no new right.
+//! itself. The kernel checks each of these calls as usual, so a restart grants no new right. The
+//! seccomp filters that apply are those of the tool: see [`super::sandbox`].
 
+use super::sandbox::FileConfinement;
 use crate::{
     link::{
         channel::Channel,
@@ -13,6 +15,7 @@ use crate::{
             ImageSink, //
         }, //
     },
+    process::freeze::FreezeRequest,
     sys::{
         cpu,
         guest::Window,
@@ -21,7 +24,10 @@ use crate::{
         task,
         uaccess::User, //
     },
-    syscall::Memory,
+    syscall::{
+        Args,
+        Memory, //
+    },
     wire::checkpoint::{
         CallResult,
         RemoteCall,
@@ -92,15 +98,20 @@ const SETUP: &[u32] = &[
     __NR_inotify_init1,
     __NR_ioctl,
     __NR_ioprio_set,
+    __NR_landlock_add_rule,
+    __NR_landlock_create_ruleset,
+    __NR_landlock_restrict_self,
     __NR_listen,
     __NR_lseek,
     __NR_madvise,
     __NR_mmap,
     __NR_mprotect,
+    __NR_mremap,
     __NR_msgget,
     __NR_msgsnd,
     __NR_munmap,
     __NR_openat,
+    __NR_openat2,
     __NR_pidfd_getfd,
     __NR_pidfd_open,
     __NR_prctl,
@@ -108,6 +119,7 @@ const SETUP: &[u32] = &[
     __NR_rt_sigtimedwait,
     __NR_sched_setaffinity,
     __NR_sched_setscheduler,
+    __NR_seccomp,
     __NR_semget,
     __NR_sendto,
     __NR_setitimer,
@@ -137,22 +149,38 @@ fn is_allowed(call: &RemoteCall<'_>, may_set_up: bool) -> bool {
         || (may_set_up && SETUP.contains(&call.nr))
 }
 
-/// Makes the call in `frame`, and sends the result.
-pub(super) fn run(channel: &Channel, frame: &Frame, may_set_up: bool) -> Result {
+/// Makes the call in `frame`, and sends the result. Only with `setup` may it be one of [`SETUP`].
+pub(super) fn run(
+    request: &FreezeRequest,
+    frame: &Frame,
+    setup: Option<&FileConfinement>,
+) -> Result {
+    let FreezeRequest { channel, tool, .. } = request;
     let call: RemoteCall<'_> = frame.read()?;
-    if !is_allowed(&call, may_set_up) {
+    if !is_allowed(&call, setup.is_some()) {
         return Err(EPERM);
     }
     // These calls could unmap the window, whose address the tool does not know.
-    let changes_layout = [__NR_mmap, __NR_munmap, __NR_shmat, __NR_shmdt].contains(&call.nr);
+    let changes_layout =
+        [__NR_mmap, __NR_mremap, __NR_munmap, __NR_shmat, __NR_shmdt].contains(&call.nr);
     if call.buffer.len() > MAX_BUFFER || (changes_layout && !call.buffer.is_empty()) {
         return Err(EINVAL);
     }
     let mut buffer = KVVec::new();
     buffer.extend_from_slice(call.buffer, GFP_KERNEL)?;
+    let make = |args: &Args| {
+        let plain = || cpu::call(call.nr, args);
+        repeat_if_interrupted(channel, || match setup {
+            _ if !tool.filters.permit(call.nr, args) => EPERM.to_errno().into(),
+            // A Landlock domain would hide the other processes of the job.
+            _ if call.nr == __NR_kcmp => tool.credentials.act_as(plain),
+            Some(files) => files.apply(call.nr, plain),
+            None => plain(),
+        })
+    };
     let result = match buffer.is_empty() {
-        true => repeat_if_interrupted(channel, || cpu::call(call.nr, &call.args))?,
-        false => run_with_buffer(channel, &call, &mut buffer)?,
+        true => make(&call.args)?,
+        false => run_with_buffer(&call, &mut buffer, make)?,
     };
     // A closed file must be released before the tool's next step.
     task::run_work();
@@ -182,7 +210,11 @@ pub(super) fn repeat_if_interrupted(channel: &Channel, call: impl Fn() -> i64) -
 }
 
 /// Makes a call with `buffer` in user memory, and reads the buffer back.
-fn run_with_buffer(channel: &Channel, call: &RemoteCall<'_>, buffer: &mut [u8]) -> Result<i64> {
+fn run_with_buffer(
+    call: &RemoteCall<'_>,
+    buffer: &mut [u8],
+    make: impl FnOnce(&Args) -> Result<i64>,
+) -> Result<i64> {
     let window = Window::new(buffer.len().next_multiple_of(PAGE))?;
     let is_pointer = |bit: usize| call.pointers >> bit & 1 != 0;
     let mut args = call.args;
@@ -202,7 +234,7 @@ fn run_with_buffer(channel: &Channel, call: &RemoteCall<'_>, buffer: &mut [u8]) 
         }
     }
     User.write(window.addr(), buffer).map_err(|_| EFAULT)?;
-    let result = repeat_if_interrupted(channel, || cpu::call(call.nr, &args))?;
+    let result = make(&args)?;
     User.read(window.addr(), buffer).map_err(|_| EFAULT)?;
     Ok(result)
 }

@@ -16,6 +16,7 @@ use crate::{
         Process, //
     },
     sys::{
+        confinement::Authority,
         image_file::FrameIo,
         mm::{
             AddressSpace,
@@ -64,6 +65,7 @@ impl ImageFile {
         let request = FreezeRequest {
             channel: Channel::new()?,
             mm: mm.weak(),
+            tool: Authority::of(&task::current()),
         };
         Ok(Self {
             process: load::attach(task)?,
@@ -121,6 +123,10 @@ impl FrameIo for ImageFile {
     fn write(&self, from: &mut IovIterSource<'_>, wait: Wait) -> Result<usize> {
         let (len, channel) = (from.len(), &self.request.channel);
         channel.keep_alive()?;
+        // The requests are checked against the opener's filters, so the writer must have no more.
+        if !self.request.tool.filters.include_own() {
+            return Err(EPERM);
+        }
         let frame = copy_frame(from)?;
         match frame.kind() {
             Kind::Ping => {}

@@ -5,9 +5,15 @@
 //! The tool creates the mappings and all other resources with [`calls`]. The frames
 //! are those of a save. A `HomeState` frame follows each `Thread` frame, and the current thread's
 //! pair is the last one. New tasks get the next free id, which the owner of the pid namespace can
-//! set.
+//! set. A child that is created during a load shares the pages that have arrived so far.
 
-use super::calls;
+use super::{
+    calls,
+    sandbox::{
+        self,
+        FileConfinement, //
+    }, //
+};
 use crate::{
     fault_inject::{
         self,
@@ -25,7 +31,11 @@ use crate::{
         }, //
     },
     process::{
-        freeze::LoadedThread,
+        freeze::{
+            FreezeRequest,
+            LoadedThread, //
+        },
+        log,
         thread::ThreadState,
         Process, //
     },
@@ -123,7 +133,7 @@ impl FirstStep for EmptyThread {
 }
 
 /// Creates the child that `frame` requests, and sends its id.
-pub(super) fn fork(channel: &Channel, frame: &Frame) -> Result {
+pub(super) fn fork(FreezeRequest { channel, tool, .. }: &FreezeRequest, frame: &Frame) -> Result {
     let request: ForkRequest = frame.read()?;
     let status = match request.status {
         -1 => None,
@@ -135,7 +145,10 @@ pub(super) fn fork(channel: &Channel, frame: &Frame) -> Result {
         return Err(EINVAL);
     }
     let flags = u64::from(request.is_sibling != 0) * u64::from(bindings::CLONE_PARENT);
-    let start = || start_child(flags, request.exit_signal, 0, EmptyChild { status });
+    let start = || {
+        sandbox::check_clone(tool, flags | u64::from(request.exit_signal))?;
+        start_child(flags, request.exit_signal, 0, EmptyChild { status })
+    };
     channel.send_part(&CallResult {
         result: create_task(channel, start)?,
         buffer: &[],
@@ -152,8 +165,10 @@ fn create_task(channel: &Channel, start: impl Fn() -> Result<u32>) -> Result<i64
 pub(super) fn receive_image(
     process: &Process,
     thread_state: &ThreadState,
-    channel: &Channel,
+    request: &FreezeRequest,
 ) -> Result {
+    let FreezeRequest { channel, tool, .. } = request;
+    sandbox::check_image(tool)?;
     process.set_held(true);
     process.assume_all_features();
     // These addresses are about to be unmapped.
@@ -161,12 +176,15 @@ pub(super) fn receive_image(
     // The new threads inherit this mask, so no handler runs before their registers are complete.
     signal::set_blocked(u64::MAX);
     let (mm, (_, own_id)) = (AddressSpace::current()?, task::id(&task::current()));
-    let mut has_registers = false;
+    let (mut has_registers, mut confinement) = (false, None);
+    let files = FileConfinement::default();
     let next = || channel.recv(|| Ok(()));
     loop {
         let frame = next()?;
         match frame.kind() {
-            Kind::RemoteCall => calls::run(channel, &frame, true)?,
+            Kind::RemoteCall => calls::run(request, &frame, Some(&files))?,
+            Kind::ForkRequest if process.threads().count() == 1 => fork(request, &frame)?,
+            Kind::ConfineThread => confinement = Some(sandbox::for_thread(tool, &frame)?),
             Kind::Mm => image::vmas::install_numbers(&frame).map(drop)?,
             Kind::Signals => {
                 image::signals::install(&frame)?;
@@ -179,8 +197,17 @@ pub(super) fn receive_image(
             }
             Kind::Thread => {
                 let id = image::thread::id(&frame)?;
-                let (thread, home) = (frame, next()?);
-                let loaded = KBox::new(LoadedThread { id, thread, home }, GFP_KERNEL)?;
+                sandbox::check_thread(tool, &frame, id != own_id)?;
+                let (thread, home, confinement) = (frame, next()?, confinement.take());
+                let loaded = KBox::new(
+                    LoadedThread {
+                        id,
+                        thread,
+                        home,
+                        confinement,
+                    },
+                    GFP_KERNEL,
+                )?;
                 if id == own_id && !has_registers {
                     install(thread_state, &loaded)?;
                     has_registers = true;
@@ -220,8 +247,8 @@ fn queue(queued: QueuedSignals<'_>, shared: bool) -> Result {
 /// dies if that state is invalid.
 pub(crate) fn install_thread(process: &Process, thread: &ThreadState) {
     process.take_loaded(|loaded| {
-        if install(thread, loaded).is_err() {
-            signal::kill_self();
+        if let Err(error) = install(thread, loaded) {
+            log::kill_current(fmt!("its checkpoint has an invalid thread: {error:?}"));
         }
     });
 }
@@ -244,6 +271,9 @@ fn install(thread: &ThreadState, loaded: &LoadedThread) -> Result {
         restart: home.restart.into(),
     })?;
     queue(home.queued, false)?;
+    if let Some(confinement) = &loaded.confinement {
+        confinement.enter()?;
+    }
     signal::set_blocked(image.blocked);
     Ok(())
 }

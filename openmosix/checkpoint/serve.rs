@@ -5,6 +5,10 @@
 use super::{
     calls,
     load,
+    sandbox::{
+        self,
+        FileConfinement, //
+    },
     FreezeError, //
 };
 use crate::{
@@ -23,6 +27,7 @@ use crate::{
     },
     process::{
         error::MigrationError,
+        freeze::FreezeRequest,
         group::{
             threads::ThreadPart,
             MigrationGroup, //
@@ -83,6 +88,7 @@ pub(super) enum Thaw {
 /// The current process, as the thread that coordinates its freeze sees it.
 pub(super) struct FrozenProcess<'a> {
     process: &'a Process,
+    request: &'a FreezeRequest,
     channel: &'a Channel,
     parts: KVec<ThreadPart>,
     mm: AddressSpace,
@@ -95,14 +101,15 @@ pub(super) struct FrozenProcess<'a> {
 impl<'a> FrozenProcess<'a> {
     pub(super) fn new(
         process: &'a Process,
-        channel: &'a Channel,
+        request: &'a FreezeRequest,
         group: &MigrationGroup<'_>,
         mm: AddressSpace,
         deputy: Option<&'a Deputy>,
     ) -> Result<Self> {
         Ok(Self {
             process,
-            channel,
+            request,
+            channel: &request.channel,
             parts: group.take_parts()?,
             mm,
             deputy,
@@ -120,22 +127,27 @@ impl<'a> FrozenProcess<'a> {
         let no_huge = self
             .deputy
             .map_or_else(raw::huge_is_disabled, |it| it.claim().had_no_huge());
-        let landlocked = self.parts.iter().any(|it| raw::is_landlocked(&it.task));
         self.channel.send_part(&Frozen {
             interface: INTERFACE,
             node: self.process.node().into(),
             stopped: signal::stop_pending().into(),
             no_huge: no_huge.into(),
-            landlocked: landlocked.into(),
         })?;
-        let is_alone_at_home = self.deputy.is_none() && self.parts.len() == 1;
+        let (request, parts) = (self.request, &self.parts);
+        let is_alone_at_home = self.deputy.is_none() && parts.len() == 1;
+        let may_set_up = is_alone_at_home && sandbox::may_set_up(self.process, request);
+        let mut files = FileConfinement::default();
         loop {
             let frame = self.channel.recv(|| self.check_waiting())?;
             match frame.kind() {
                 Kind::Resume => return Ok(Thaw::Resume),
-                Kind::ImageStart if is_alone_at_home => return Ok(Thaw::Load),
-                Kind::ForkRequest if is_alone_at_home => load::fork(self.channel, &frame)?,
-                Kind::RemoteCall => calls::run(self.channel, &frame, is_alone_at_home)?,
+                Kind::ImageStart if may_set_up => return Ok(Thaw::Load),
+                Kind::ForkRequest if may_set_up => load::fork(request, &frame)?,
+                Kind::ConfineFiles if may_set_up => files = FileConfinement::new(request, &frame)?,
+                Kind::RemoteCall => calls::run(request, &frame, may_set_up.then_some(&files))?,
+                Kind::SandboxRequest => sandbox::send_state(request, parts, &frame)?,
+                Kind::LayerRequest => sandbox::send_layer(request, parts, &frame)?,
+                Kind::ProgramRequest => sandbox::send_program(request, parts, &frame)?,
                 Kind::HeadRequest => self.send_head()?,
                 Kind::MemoryRequest => self.send_memory()?,
                 Kind::BackingRequest => self.send_file(&frame)?,

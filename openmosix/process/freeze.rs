@@ -19,6 +19,10 @@ use crate::{
     },
     sys::{
         self,
+        confinement::{
+            Authority,
+            ThreadConfinement, //
+        },
         mm::WeakAddressSpace,
         task, //
     }, //
@@ -31,11 +35,12 @@ use kernel::{
     }, //
 };
 
-/// The `Thread` and `HomeState` frames that a thread installs on its way to user mode.
+/// The `Thread` and `HomeState` frames and the sandbox that a thread installs on its way to user mode.
 pub(crate) struct LoadedThread {
     pub(crate) id: u32,
     pub(crate) thread: Frame,
     pub(crate) home: Frame,
+    pub(crate) confinement: Option<ThreadConfinement>,
 }
 
 /// An open `/proc/PID/image`, as the process sees it.
@@ -43,6 +48,8 @@ pub(crate) struct FreezeRequest {
     pub(crate) channel: Arc<Channel>,
     /// The address space that the tool was permitted to access.
     pub(crate) mm: WeakAddressSpace,
+    /// The tool's rights when it opened the file.
+    pub(crate) tool: Authority,
 }
 
 /// The data behind `Process::freeze`.

@@ -156,9 +156,6 @@ impl StayReason {
     /// The kernel has pinned pages of the process.
     pub(super) const PINNED: Self = Self(bindings::OPENMOSIX_STAY_PINNED);
 
-    /// The process runs under seccomp.
-    pub(crate) const SECCOMP: Self = Self(bindings::OPENMOSIX_STAY_SECCOMP);
-
     /// Returns the name in `/proc/PID/cantmove`.
     pub(crate) fn name(self) -> &'static str {
         Stay::new(self.0).names().next().unwrap_or("")

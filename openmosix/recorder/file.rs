@@ -6,10 +6,10 @@ use super::{
     enrol,
     watch_count,
     ChangeRequest,
-    WatchedFile,
     Recorder,
     RecorderState,
     RequestStage,
+    WatchedFile,
     MAX_NOTICES,
     RECORDERS, //
 };
@@ -196,7 +196,10 @@ impl FrameIo for RecorderFile {
         if let Some(reason) = end {
             return Err(reason);
         }
-        match self.take(to).inspect_err(|error| recorder.abandon(*error))? {
+        match self
+            .take(to)
+            .inspect_err(|error| recorder.abandon(*error))?
+        {
             0 if has_job_ended => Ok(0),
             0 => Err(waited.err().filter(|it| *it != ETIMEDOUT).unwrap_or(EAGAIN)),
             len => Ok(len),

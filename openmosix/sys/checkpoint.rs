@@ -68,12 +68,6 @@ pub(crate) fn home_state(thread: &Task) -> RawHomeState {
     state
 }
 
-/// Returns whether a Landlock domain restricts a thread.
-pub(crate) fn is_landlocked(thread: &Task) -> bool {
-    // SAFETY: The reference keeps the task alive.
-    unsafe { bindings::openmosix_is_landlocked(thread.as_ptr()) }
-}
-
 /// Installs the home state of the current task.
 pub(crate) fn set_home_state(state: &RawHomeState) -> Result {
     // SAFETY: Acts on `current`; the C function validates the values.

@@ -88,7 +88,9 @@ impl FileChange {
     /// Returns the file, or the directories.
     pub(crate) fn paths(&self) -> [Option<&VfsPath>; 2] {
         // SAFETY: By the type invariant. The caller of the hook has references to the paths.
-        self.0.paths.map(|it| unsafe { it.cast::<VfsPath>().as_ref() })
+        self.0
+            .paths
+            .map(|it| unsafe { it.cast::<VfsPath>().as_ref() })
     }
 
     /// Returns the names in the directories. A name that the change does not have is empty.

@@ -8,11 +8,12 @@
 use super::codec::{
     message,
     record,
+    List,
     Records, //
 };
 
 /// The version of the frames on `/proc/PID/image`, including those of [`super::image`].
-pub(crate) const INTERFACE: u32 = 2;
+pub(crate) const INTERFACE: u32 = 3;
 /// The maximum number of signals in one queue.
 pub(crate) const MAX_QUEUED: usize = 4096;
 /// The bytes of a `siginfo_t` that the kernel stores.
@@ -21,6 +22,8 @@ pub(crate) const QUEUED_INFO: usize = 48;
 pub(crate) const MAX_BUFFER: usize = super::BULK;
 /// The maximum CPU time of a thread in nanoseconds: more than two years.
 pub(crate) const MAX_CPU_NS: u64 = 1 << 56;
+/// The maximum number of layers in a Landlock domain.
+pub(crate) const MAX_LAYERS: usize = 16;
 
 record! {
     /// The progress of a call that the thread restarts: see `process/restart.rs`.
@@ -76,6 +79,16 @@ impl RestartRecord {
     pub(crate) const OTHER: u32 = 3;
 }
 
+record! {
+    /// The owner of a sandbox: a thread, or an open file.
+    pub(crate) struct SandboxOwner {
+        /// The id of the thread in its pid namespace, or 0 for a file.
+        thread: u32,
+        /// The descriptor of the file.
+        descriptor: u32,
+    }
+}
+
 /// Queued signals, oldest first.
 pub(crate) type QueuedSignals<'a> = Records<'a, [u8; QUEUED_INFO]>;
 
@@ -94,8 +107,6 @@ message! {
         stopped: u32,
         /// 1 if the process has disabled huge pages, otherwise 0.
         no_huge: u32,
-        /// 1 if a Landlock domain restricts any thread, otherwise 0.
-        landlocked: u32,
     }
 
     /// Requests the state of the process other than its memory.
@@ -201,5 +212,99 @@ message! {
         errno: u32,
         /// A stay reason or another cause as in `/proc/PID/migration`, or nothing.
         reason: &'a [u8],
+    }
+}
+
+message! {
+    /// Requests a [`SandboxState`].
+    pub(crate) struct SandboxRequest {
+        /// The thread or the file.
+        owner: SandboxOwner,
+    }
+
+    /// The sandbox of a thread or of an open file. Owners that share a layer or a filter report
+    /// the same id for it.
+    pub(crate) struct SandboxState<'a> {
+        /// 1 if the thread has `PR_SET_NO_NEW_PRIVS`, otherwise 0.
+        no_new_privs: u32,
+        /// The number of the last layers that the thread has got since its last `execve()`.
+        own_layers: u32,
+        /// 1 if the thread has `LANDLOCK_RESTRICT_SELF_LOG_SUBDOMAINS_OFF`, otherwise 0.
+        mutes_subdomains: u32,
+        /// The `LANDLOCK_ACCESS_FS_…` rights that were denied to the file when it was opened.
+        denied: u64,
+        /// The ids of the Landlock layers of the thread or of a Unix socket, oldest first.
+        layers: List<'a, u64, MAX_LAYERS>,
+        /// The ids of the thread's seccomp filters, newest first.
+        filters: Records<'a, u64>,
+    }
+
+    /// Requests a Landlock layer. The reply is a [`LayerRule`] for each rule, and [`LayerEnd`].
+    pub(crate) struct LayerRequest {
+        /// The thread or the socket.
+        owner: SandboxOwner,
+        /// The index in [`SandboxState::layers`].
+        index: u32,
+    }
+
+    /// A rule of a Landlock layer.
+    pub(crate) struct LayerRule<'a> {
+        /// 1 for a network port, or 0 for a file.
+        is_port: u32,
+        /// The flags of `landlock_add_rule()`.
+        flags: u32,
+        /// The rights that the rule grants.
+        access: u64,
+        /// The port, or the inode number.
+        object: u64,
+        /// The device of the file system, as in `/proc/PID/mountinfo`.
+        device: u64,
+        /// Paths from the root of that file system, each with a NUL. They may be outdated.
+        names: &'a [u8],
+    }
+
+    /// The properties of a Landlock layer other than its rules.
+    pub(crate) struct LayerEnd {
+        /// The fields of `struct landlock_ruleset_attr`.
+        ruleset: [u64; 6],
+        /// The flags of `landlock_restrict_self()`.
+        flags: u32,
+    }
+
+    /// Requests a [`FilterProgram`].
+    pub(crate) struct ProgramRequest {
+        /// The id of the thread in its pid namespace.
+        thread: u32,
+        /// The index in [`SandboxState::filters`].
+        index: u32,
+    }
+
+    /// A seccomp filter.
+    pub(crate) struct FilterProgram<'a> {
+        /// The flags of `seccomp()`.
+        flags: u32,
+        /// The instructions, each a `struct sock_filter`.
+        program: &'a [u8],
+    }
+
+    /// Gives the thread of the next `Thread` frame the sandboxes of other tasks, which must
+    /// continue its own.
+    pub(crate) struct ConfineThread {
+        /// The task whose Landlock domain the thread enters, or 0.
+        domain_of: u32,
+        /// The task whose seccomp filters the thread gets, or 0.
+        filters_of: u32,
+        /// As in [`SandboxState`].
+        no_new_privs: u32,
+        own_layers: u32,
+        mutes_subdomains: u32,
+    }
+
+    /// Sets the sandbox of the files that later calls create, until the next such frame.
+    pub(crate) struct ConfineFiles {
+        /// The task in whose Landlock domain sockets are created, or 0.
+        domain_of: u32,
+        /// The `LANDLOCK_ACCESS_FS_…` rights that opened files lose.
+        denied: u64,
     }
 }

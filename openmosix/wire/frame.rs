@@ -243,6 +243,24 @@ kinds! {
     Subscribe = 0x009a, max 8;
     /// The process no longer serves the tool.
     Failure = 0x009b, max 256;
+    /// Requests the sandbox of a thread or of an open file.
+    SandboxRequest = 0x00a0, max 8;
+    /// The reply to `SandboxRequest`.
+    SandboxState = 0x00a1, max 64 << 10;
+    /// Requests a layer of a Landlock domain.
+    LayerRequest = 0x00a2, max 12;
+    /// A rule of that layer.
+    LayerRule = 0x00a3, max (8 << 10) + 64;
+    /// The rest of that layer.
+    LayerEnd = 0x00a4, max 64;
+    /// Requests a seccomp filter.
+    ProgramRequest = 0x00a5, max 8;
+    /// The reply to `ProgramRequest`.
+    FilterProgram = 0x00a6, max (32 << 10) + 4;
+    /// The sandbox of the next thread of an image.
+    ConfineThread = 0x00a7, max 20;
+    /// The sandbox of the files that the next calls create.
+    ConfineFiles = 0x00a8, max 12;
 }
 
 /// The header that precedes each payload.

@@ -11,7 +11,10 @@ use super::codec::record;
 /// The maximum size of the data of a request.
 pub(crate) const MAX_DATA: usize = 64 << 10;
 /// The `start` of a write that appends.
-#[allow(dead_code, reason = "C sets the value, and only the recorder tests for it")]
+#[allow(
+    dead_code,
+    reason = "C sets the value, and only the recorder tests for it"
+)]
 pub(crate) const APPEND: u64 = i64::MAX as u64;
 /// The `descriptors` of an event that has none.
 pub(crate) const NO_DESCRIPTOR: i32 = -1;

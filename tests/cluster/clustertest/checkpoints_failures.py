@@ -5,7 +5,7 @@ import contextlib
 import signal
 
 from . import patience
-from .failed import Skip, expect
+from .failed import expect
 from .faults import FAULT, points
 from .kit import THERE
 from .scenario import seed, single
@@ -19,23 +19,6 @@ LARGE = """exec python3 -c '
 import sys
 data = b"x" * (24 << 20)
 for line in sys.stdin: print("intact", data.count(b"x") >> 20, flush=True)'
-"""
-
-# Denies one of its threads the creation of files with Landlock, and tries that before and after the gate.
-LANDLOCKED = """
-import ctypes, os, struct, threading, time
-libc = ctypes.CDLL(None)
-def create():
-    print("denied" if libc.creat(b"new", 0o600) < 0 else "allowed", flush=True)
-def work():
-    ruleset = libc.syscall(444, struct.pack("Q", 256), 8, 0)
-    assert libc.prctl(38, 1, 0, 0, 0) == 0 and libc.syscall(446, ruleset, 0) == 0
-    os.close(ruleset)
-    create()
-    while not os.path.exists("go"):
-        time.sleep(0.2)
-    create()
-threading.Thread(target=work).start()
 """
 
 # Uses the image of a child under a timer, whose signals interrupt every call that waits.
@@ -71,8 +54,6 @@ signal.setitimer(signal.ITIMER_REAL, 0)
 
 # Python code that acquires a resource, and the words with which a save refuses it.
 UNSAVABLE = {
-    "allow = ctypes.c_ulong(0x7fff0000_00000006)\nlibc.prctl(38, 1, 0, 0, 0)\n"
-    "libc.prctl(22, 2, (ctypes.c_ulong * 2)(1, ctypes.addressof(allow)))": "seccomp",
     "kept = os.openpty()": "descriptor 3: /dev/.*ptmx is the master of a pseudoterminal",
     "kept = os.pidfd_open(1)": "descriptor 3: the pidfd refers to task 1, which is not a process of the job",
     "kept = open('/proc/self/stat')": r"descriptor 3: /proc/\d+/stat describes a process",
@@ -134,28 +115,6 @@ def damaged(cluster):
             expect("obstacles", [True], [it["can_force"] for it in work.describe()["obstacles"]])
         work.run("mosrestore -f job.ckpt")
         expect("output, and the part that was kept", "one\nTWO\ntwo\n", work.output("cat out job.ckpt.out.1"))
-
-
-def sandbox(cluster):
-    """A job restarts without its Landlock sandbox only with --force, and mosrun -A warns of that."""
-    home = cluster[1]
-    if home.run(["perl", "-e", "exit(syscall(444, 0, 0, 1) < 0)"])["status"]:
-        raise Skip("this kernel has no Landlock; scripts/test hardened has it")
-    for node in (None, "2"):
-        with workspace(home) as work:
-            work.write("job.py", LANDLOCKED)
-            with work.start("exec python3 job.py >out") as job:
-                work.until("out", "denied")
-                if node:
-                    job.move(node)
-                work.save(job.pid)
-            work.refuses("touch go; mosrestore job.ckpt", REFUSED, r"\(python3\) would lose its Landlock sandbox.*-f")
-            expect("output", "denied\nallowed\n", work.output("mosrestore --force job.ckpt; cat out"))
-    for policy in ("auto", "always"):
-        with workspace(home) as work:
-            work.write("job.py", LANDLOCKED)
-            with work.start(f"exec mosrun -A 0.05 -C job.ckpt --lost {policy} python3 job.py >out 2>err"):
-                work.until("err", "will not be restarted.*sandbox.*mosrestore -f")
 
 
 def rights(cluster):
@@ -407,7 +366,6 @@ def register():
     """Register the scenarios."""
     single("checkpoint/unsavable", unsavable, slow=True)
     single("checkpoint/damaged", damaged)
-    single("checkpoint/sandbox", sandbox)
     single("checkpoint/rights", rights)
     single("checkpoint/nonblocking", nonblocking, debug=True)
     single("checkpoint/full-disk", full_disk, slow=True)

@@ -43,6 +43,8 @@ def main(path, edit, *args):
         manifest["processor"] = {"present": [], "absent": []}
     elif edit == "label":
         manifest["processes"][0]["settings"]["security_labels"] = ["jail (enforce)"]
+    elif edit == "landlocked":
+        manifest["processes"][0]["settings"]["is_landlocked"] = True
     elif edit == "feature":
         manifest["requires"].append("future")
     elif edit == "rename":

@@ -19,6 +19,7 @@ HEADER = struct.Struct("<IH18x")
 IMAGE_START, PAGES, IMAGE_END, RESUME, FETCH_SHARED = 0x20, 0x24, 0x28, 0x45, 0x68
 FREEZE, FROZEN, HEAD_REQUEST, BACKING_REQUEST, REMOTE_CALL, FORK_REQUEST = 0x90, 0x91, 0x92, 0x95, 0x97, 0x99
 SUBSCRIBE, FAILURE = 0x9A, 0x9B
+SANDBOX_REQUEST, LAYER_REQUEST, PROGRAM_REQUEST, CONFINE_THREAD, CONFINE_FILES = 0xA0, 0xA2, 0xA5, 0xA7, 0xA8
 NR_MMAP, NR_MUNMAP, NR_GETITIMER, MAP_PRIVATE_FIXED_ANONYMOUS = 9, 11, 36, 0x32
 ADDRESS = 1 << 32
 EXTREMES = (0, 1, 4095, 4096, 1 << 31, (1 << 32) - 1, (1 << 47) - 4096, 1 << 63, (1 << 64) - 4096, (1 << 64) - 1)
@@ -93,7 +94,9 @@ def image(head):
     """Return a valid image with one page."""
     page = [call(NR_MMAP, ADDRESS, 4096, 3, MAP_PRIVATE_FIXED_ANONYMOUS),
             (PAGES, struct.pack("<2Q", ADDRESS, 1) + bytes(4096))]
-    return [(IMAGE_START, b""), call(NR_MUNMAP, 0, (1 << 47) - 4096), head[0], *page, *head[1:], (IMAGE_END, bytes(8))]
+    sandbox = CONFINE_THREAD, struct.pack("<5I", os.getpid(), os.getpid(), 1, 0, 0)
+    return [(IMAGE_START, b""), call(NR_MUNMAP, 0, (1 << 47) - 4096), head[0], *page, sandbox, *head[1:],
+            (IMAGE_END, bytes(8))]
 
 
 def requests():
@@ -104,6 +107,10 @@ def requests():
             (FETCH_SHARED, struct.pack("<3Q", mapped, mapped + 4096, 0)),
             (FORK_REQUEST, struct.pack("<IIi", signal.SIGCHLD, 0, 0)),
             (SUBSCRIBE, struct.pack("<II", signal.SIGURG, signal.SIGSYS)),
+            (SANDBOX_REQUEST, struct.pack("<II", 0, 1)),
+            (LAYER_REQUEST, struct.pack("<III", 0, 1, 0)),
+            (PROGRAM_REQUEST, struct.pack("<II", 1, 0)),
+            (CONFINE_FILES, struct.pack("<IQ", os.getpid(), 1 << 14)),
             call(NR_GETITIMER, 0, 0, pointers=2, buffer=bytes(32))]
 
 

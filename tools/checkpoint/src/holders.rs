@@ -35,14 +35,19 @@ impl Holders {
                 let (Ok(stat), Ok(link)) = (stat, fs::symlink_metadata(&path)) else { continue };
                 let id =
                     (rustix::fs::makedev(stat.stx_dev_major, stat.stx_dev_minor), stat.stx_ino);
-                holders
-                    .entry(id)
-                    .or_default()
-                    .push(Holder { pid, may_write: link.mode() & 0o200 != 0, is_mapping: false });
+                holders.entry(id).or_default().push(Holder {
+                    pid,
+                    may_write: link.mode() & 0o200 != 0,
+                    is_mapping: false,
+                });
             }
             for entry in proc::mappings(pid, "maps").unwrap_or_default() {
                 if entry.is_shared {
-                    holders.entry(entry.file).or_default().push(Holder { pid, may_write: true, is_mapping: true });
+                    holders.entry(entry.file).or_default().push(Holder {
+                        pid,
+                        may_write: true,
+                        is_mapping: true,
+                    });
                 }
             }
         }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! The tool's side of `/proc/PID/image`.
 
+mod access;
 mod call;
 mod keep_alive;
 
+use std::cmp::Ordering;
 use std::fs::File;
 use std::io::{ErrorKind, IoSlice, IoSliceMut, Read, Write};
 use std::sync::Arc;
@@ -53,7 +55,7 @@ pub(crate) fn unexpected() -> Error {
 }
 
 /// Translates the reason for which a process no longer serves the tool.
-fn failure(payload: &[u8]) -> Error {
+fn failure(pid: u32, payload: &[u8]) -> Error {
     let Ok(Failure { errno, reason }) = Failure::decode(payload) else {
         return unexpected();
     };
@@ -62,6 +64,7 @@ fn failure(payload: &[u8]) -> Error {
         HAS_STAY_REASON if reason == "clone_vm" => {
             Error::transient(mosix::stay::sentence([&*reason]))
         }
+        HAS_STAY_REASON if reason == "seccomp" => access::seccomp(pid),
         HAS_STAY_REASON => Error::new(mosix::stay::sentence([&*reason])),
         libc::ESRCH | libc::EINTR => Error::transient("it has exited").with_errno(libc::ESRCH),
         libc::ESTALE => {
@@ -70,6 +73,9 @@ fn failure(payload: &[u8]) -> Error {
         libc::EAGAIN if reason.is_empty() => Error::transient("its family is migrating"),
         libc::EAGAIN => Error::transient("one of its threads does not stop"),
         libc::ETIMEDOUT => Error::new("it has continued, because this program made no progress"),
+        libc::EPERM if reason.is_empty() => {
+            Error::new("the sandbox of this program forbids a step").with_errno(libc::EPERM)
+        }
         libc::E2BIG => Error::new("it has too many pending signals"),
         _ if !reason.is_empty() => Error::new(reason),
         errno => Error::new(Error::os(errno)),
@@ -91,6 +97,7 @@ impl Image {
                 refuse!("the running kernel does not support checkpoints")
             }
             Err(error) if error.kind() == ErrorKind::NotFound => Err(Error::os(libc::ESRCH)),
+            Err(error) if error.raw_os_error() == Some(libc::EACCES) => Err(access::denied(pid)),
             Err(error) => Err(error.into()),
         }
     }
@@ -140,7 +147,7 @@ impl Image {
         let Header { kind, len, .. } = Header::decode(&header).map_err(|_| unexpected())?;
         if kind == Kind::Failure {
             let payload: Vec<u8> = head.iter().chain(&*data).take(len as usize).copied().collect();
-            return Err(failure(&payload));
+            return Err(failure(self.pid, &payload));
         }
         Ok(Some((kind, len as usize)))
     }
@@ -197,8 +204,15 @@ impl Image {
                 check()?;
                 continue;
             };
-            if frame.kind == Kind::Frozen && !frame.payload.starts_with(&INTERFACE.to_le_bytes()) {
-                refuse!("the running kernel is newer than this program; upgrade the tools");
+            let version = (frame.kind == Kind::Frozen).then(|| word_at(&frame.payload, 0) as u32);
+            match version.map(|it| it.cmp(&INTERFACE)) {
+                Some(Ordering::Greater) => {
+                    refuse!("the running kernel is newer than this program; upgrade the tools")
+                }
+                Some(Ordering::Less) => {
+                    refuse!("the running kernel is older than this program; use its own tools")
+                }
+                _ => {}
             }
             return frame.read();
         }

@@ -7,8 +7,10 @@
 
 mod context;
 mod files;
+mod memory;
 mod objects;
 mod process;
+mod sandbox;
 mod sockets;
 mod validate;
 
@@ -20,26 +22,33 @@ use serde::{Deserialize, Serialize};
 
 pub use context::*;
 pub use files::*;
+pub use memory::Inheritance;
 pub use objects::*;
 pub use process::*;
+pub use sandbox::*;
 pub use sockets::*;
 pub use validate::{MAX_PROCESSES, MAX_THREADS};
 
 /// The feature of a checkpoint in which a process has [`Process::guards`].
 pub(crate) const GUARD_REGIONS: &str = "guard_regions";
-/// The feature of a checkpoint in which a process has a Landlock domain or a security label.
+/// The feature of a checkpoint in which a process has confinement that a restart cannot restore.
 pub(crate) const CONFINEMENT: &str = "confinement";
+/// The feature of a checkpoint in which a thread or a file has a sandbox: see [`Sandboxes`].
+pub(crate) const SANDBOXES: &str = "sandboxes";
+/// The feature of a checkpoint in which a process has [`Process::inherited`].
+pub(crate) const INHERITED_MEMORY: &str = "inherited_memory";
 
 /// Returns the first of the required features that this release does not know.
 pub(crate) fn unknown_feature(requires: &[String]) -> Option<&String> {
-    let known = [&[GUARD_REGIONS, CONFINEMENT][..], &OBJECT_FEATURES.map(|it| it.0)].concat();
+    let own = [GUARD_REGIONS, CONFINEMENT, SANDBOXES, INHERITED_MEMORY];
+    let known = [&own[..], &OBJECT_FEATURES.map(|it| it.0)].concat();
     requires.iter().find(|feature| !known.contains(&feature.as_str()))
 }
 
 /// A saved job.
 #[derive(Serialize, Deserialize, Default, Debug)]
 pub struct Manifest {
-    /// The features that a reader must know. This release knows `guard_regions` and `confinement`.
+    /// The features that a reader must know.
     pub requires: Vec<String>,
     /// The name of the home node.
     pub host: String,
@@ -80,6 +89,9 @@ pub struct Manifest {
     /// The System V objects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ipc: Vec<IpcObject>,
+    /// The Landlock domains and the seccomp filters.
+    #[serde(default)]
+    pub sandboxes: Sandboxes,
 }
 
 impl Manifest {
@@ -165,7 +177,7 @@ pub struct Content {
 pub struct Bytes(#[serde(with = "hex::serde")] pub Vec<u8>);
 
 /// A name or a path: a string if it is valid UTF-8, otherwise an array of bytes.
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(untagged)]
 pub enum Name {
     /// Valid UTF-8.

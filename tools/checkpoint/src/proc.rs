@@ -2,8 +2,10 @@
 //! The files in `/proc/PID` that describe a process. Names in them need not be valid UTF-8.
 
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -37,6 +39,11 @@ pub(crate) fn program(pid: u32) -> Option<String> {
     Some(name.trim_end_matches(" (deleted)").into())
 }
 
+/// Returns whether a security label denies anything. In complain mode, AppArmor only logs.
+fn is_confining(label: &str) -> bool {
+    label != "unconfined" && !label.ends_with(" (unconfined)") && !label.ends_with(" (complain)")
+}
+
 /// Returns the labels under which a security module confines the threads of a process.
 pub(crate) fn security_labels(pid: u32) -> Result<BTreeSet<String>> {
     let mut labels = BTreeSet::new();
@@ -51,7 +58,7 @@ pub(crate) fn security_labels(pid: u32) -> Result<BTreeSet<String>> {
         };
         let text = String::from_utf8_lossy(&bytes);
         let label = text.trim_end_matches(['\n', '\0']);
-        if label != "unconfined" && !label.ends_with(" (unconfined)") {
+        if is_confining(label) {
             labels.insert(label.to_string());
         }
     }
@@ -200,6 +207,60 @@ pub(crate) fn close_inherited() {
     }
 }
 
+/// An entry of `mountinfo`.
+pub(crate) struct Mount {
+    pub(crate) id: u64,
+    /// The device of the file system.
+    pub(crate) device: u64,
+    /// The directory of the file system that is mounted, and the place where it is.
+    pub(crate) root: PathBuf,
+    pub(crate) point: PathBuf,
+    pub(crate) is_proc: bool,
+    /// Whether the file system is writable, and on a local disk.
+    pub(crate) is_on_disk: bool,
+}
+
+/// Returns a path of `mountinfo`, in which a backslash precedes the three octal digits of a byte.
+fn unescape(word: &[u8]) -> Option<PathBuf> {
+    let mut parts = word.split(|byte| *byte == b'\\');
+    let mut path = parts.next()?.to_vec();
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(3)?;
+        path.push(u8::from_str_radix(std::str::from_utf8(digits).ok()?, 8).ok()?);
+        path.extend_from_slice(rest);
+    }
+    Some(OsString::from_vec(path).into())
+}
+
+fn parse_mount(line: &[u8]) -> Option<Mount> {
+    let words: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
+    let text = |index: usize| std::str::from_utf8(words.get(index)?).ok();
+    let (major, minor) = text(2)?.split_once(':')?;
+    let [kind, source, options] = *words.last_chunk()?;
+    let is_local = source.starts_with(b"/dev/") || matches!(kind, b"overlay" | b"zfs");
+    Some(Mount {
+        is_on_disk: is_local && options.starts_with(b"rw"),
+        id: text(0)?.parse().ok()?,
+        device: rustix::fs::makedev(major.parse().ok()?, minor.parse().ok()?),
+        root: unescape(words.get(3)?)?,
+        point: unescape(words.get(4)?)?,
+        is_proc: kind == b"proc",
+    })
+}
+
+/// Returns the mounts that a process sees.
+pub(crate) fn mounts(pid: u32) -> Result<Vec<Mount>> {
+    let text = read(pid, "mountinfo")?;
+    let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+    lines.map(|line| parse_mount(line).ok_or_else(|| malformed("mountinfo"))).collect()
+}
+
+/// Returns the id of this boot of the node.
+pub(crate) fn boot() -> Result<String> {
+    let path = "/proc/sys/kernel/random/boot_id";
+    Ok(fs::read_to_string(path).about(path)?.trim_end().into())
+}
+
 /// Raises the soft limit on open files to the hard one. Each process of a job needs a descriptor.
 pub(crate) fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -222,6 +283,34 @@ mod tests {
         assert_eq!((entry.file, entry.is_shared), ((0xfe01, 42), true));
         assert_eq!(entry.name, "/tmp/a  b (deleted)");
         assert_eq!(parse_mapping("1000-2000 rw-p 00000000 00:00 0 ").unwrap().name, "");
+    }
+
+    #[test]
+    fn a_mount_has_its_paths_unescaped() {
+        let line = br"36 35 0:22 /a\134b /mnt/my\040disk rw shared:1 - proc none rw";
+        let Mount { id, device, root, point, is_proc } = parse_mount(line).unwrap();
+        assert_eq!((id, device, is_proc), (36, 22, true));
+        assert_eq!((root.to_str(), point.to_str()), (Some(r"/a\b"), Some("/mnt/my disk")));
+    }
+
+    #[test]
+    fn only_enforced_labels_confine() {
+        for label in ["unconfined", "a (unconfined)", "snap.code.code (complain)"] {
+            assert!(!is_confining(label), "{label}");
+        }
+        for label in ["a (enforce)", "a//&b (mixed)", "a (kill)", "user_u:user_r:user_t:s0"] {
+            assert!(is_confining(label), "{label}");
+        }
+    }
+
+    #[test]
+    fn only_writable_local_mounts_are_on_disk() {
+        let is_on_disk = |rest: &str| {
+            let line = format!("36 35 8:1 / /data rw shared:1 - {rest}");
+            parse_mount(line.as_bytes()).unwrap().is_on_disk
+        };
+        assert!(is_on_disk("ext4 /dev/sda1 rw,errors=continue") && is_on_disk("zfs tank/home rw"));
+        assert!(!is_on_disk("squashfs /dev/loop0 ro") && !is_on_disk("nfs4 server:/home rw"));
     }
 
     #[test]

@@ -9,8 +9,10 @@ mod descriptors;
 mod files;
 mod inotify;
 pub(crate) mod ipc;
+mod memory;
 mod pipes;
 mod process;
+pub(crate) mod sandbox;
 pub(crate) mod sockets;
 mod thread;
 mod tree;
@@ -26,7 +28,9 @@ use serde::Serialize;
 use crate::error::{Context, Error, Result, refuse};
 use crate::holders::{self, Holders};
 use crate::image::{Arg, KeepAlive, call, word_at};
-use crate::manifest::{CONFINEMENT, Clocks, GUARD_REGIONS, Manifest, Owner, Processor};
+use crate::manifest::{
+    CONFINEMENT, Clocks, GUARD_REGIONS, INHERITED_MEMORY, Manifest, Owner, Processor, SANDBOXES,
+};
 use crate::store::Writer;
 use crate::{Observer, proc, signals};
 use context::NewRecord;
@@ -69,7 +73,7 @@ pub struct Saved {
     /// The numbers of those streams.
     #[serde(skip)]
     pub outside_streams: Vec<u32>,
-    /// Whether a restart by the saving process would lose a sandbox or a security label.
+    /// Whether a restart by the saving process would lose a security label.
     pub has_sandbox: bool,
 }
 
@@ -179,7 +183,8 @@ fn attempt(
         writer.set_owner(job.owner.0, job.owner.1)?;
     }
     let outsiders = OnceCell::new();
-    let mut attempt = Attempt { request, observer, job: &job, owner: &owner, outsiders, done: 0, total: 0 };
+    let mut attempt =
+        Attempt { request, observer, job: &job, owner: &owner, outsiders, done: 0, total: 0 };
     let (mut manifest, outputs) = copy(&mut attempt, &mut writer)?;
     manifest.record = record.stored_name();
     manifest.directories = context::directories(&manifest);
@@ -235,22 +240,25 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
     let clocks = read_clocks(job)?;
     let (opens, pipes) = opens.finish(attempt, &mut processes, writer)?;
     let mut ipc = ipc::describe_all(job, &processes, writer)?;
+    let sandboxes = sandbox::describe(job, &mut processes, &opens)?;
     files.classify(attempt)?;
     context::check_readable(&processes, attempt.owner)?;
 
     attempt.total =
         files.bytes_to_copy() + job.members.iter().map(|it| it.memory_size).sum::<u64>();
-    for (member, process) in job.members.iter().zip(&mut processes) {
-        process.memory =
-            process::copy_memory(attempt, member, process, writer).about(&member.name)?;
-    }
+    memory::copy_all(attempt, &mut processes, writer)?;
     let (mut files, outputs) = files.copy(attempt, writer)?;
     ipc::copy_segments(attempt, &mut ipc, &mut files, writer)?;
     let system = rustix::system::uname();
     let has_guards = processes.iter().any(|process| !process.guards.is_empty());
     let mut settings = processes.iter().map(|process| &process.settings);
     let is_confined = settings.any(|it| it.is_confined_beyond(&BTreeSet::new()));
-    let features = [has_guards.then_some(GUARD_REGIONS), is_confined.then_some(CONFINEMENT)];
+    let features = [
+        has_guards.then_some(GUARD_REGIONS),
+        is_confined.then_some(CONFINEMENT),
+        sandboxes.are_used_by(&processes).then_some(SANDBOXES),
+        processes.iter().any(|it| it.inherited.is_some()).then_some(INHERITED_MEMORY),
+    ];
     let manifest = Manifest {
         requires: features.into_iter().flatten().map(String::from).collect(),
         host: system.nodename().to_string_lossy().into(),
@@ -270,6 +278,7 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
         pipes,
         opens,
         ipc,
+        sandboxes,
     };
     Ok((manifest.with_object_features(), outputs))
 }

@@ -208,7 +208,10 @@ fn await_exec(child: u32) -> Result<Option<ExitStatus>> {
 /// Waits for the seal of the record, unless the job has left processes behind.
 fn await_recorders() {
     let children = proc::children(std::process::id());
-    if children.iter().all(|it| is_recorder(*it) || proc::Stat::read(*it).is_ok_and(|it| it.is_zombie())) {
+    if children
+        .iter()
+        .all(|it| is_recorder(*it) || proc::Stat::read(*it).is_ok_and(|it| it.is_zombie()))
+    {
         while rustix::process::wait(WaitOptions::empty()).is_ok() {}
     }
 }
@@ -322,7 +325,8 @@ impl Supervisor<'_> {
         let stopped = stop_descendants();
         // The record must have this write, if the note is within the job's output.
         if !gives_up {
-            self.observer.note(&format!("a process has lost its node; the job restarts from {file}"));
+            self.observer
+                .note(&format!("a process has lost its node; the job restarts from {file}"));
         }
         kill(stopped);
         drop(subscription);

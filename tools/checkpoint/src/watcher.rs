@@ -160,7 +160,9 @@ fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
         match signals.next().map(|arrived| arrived.signal) {
             Some(Signal::SIGTERM) => break,
             // A recorder has ended.
-            Some(Signal::SIGCHLD) => while let Ok(Some(_)) = rustix::process::wait(WaitOptions::NOHANG) {},
+            Some(Signal::SIGCHLD) => {
+                while let Ok(Some(_)) = rustix::process::wait(WaitOptions::NOHANG) {}
+            }
             Some(REQUEST) => {
                 let request = Request {
                     pid,

@@ -123,7 +123,11 @@ impl Program for Mosrestore {
             path: self.file,
             substitutes: self.open,
             relocations: self.relocate,
-            overrides: overrides.into_iter().filter(|it| it.0 || self.force).map(|it| it.1).collect(),
+            overrides: overrides
+                .into_iter()
+                .filter(|it| it.0 || self.force)
+                .map(|it| it.1)
+                .collect(),
             is_supervised: self.supervised,
         };
         let restart = Restart::new(checkpoint, options, !self.info)?;

@@ -78,6 +78,7 @@ const WITH_VALUE: &[&str] = &[
 /// With -A, mosrun saves the job before its first instruction and then periodically. When a node
 /// that runs a part of the job is lost, mosrun ends the rest and restarts the job from the last
 /// checkpoint. Files are rolled back; terminal output and network traffic since then happen twice.
+/// The job keeps its Landlock sandbox and its seccomp filters.
 ///
 /// Aliases: nomig (mosrun -L), runhome (mosrun -h), runon ID (mosrun -ID), cpujob (mosrun -c),
 /// iojob (mosrun -i), nodecay (mosrun -n), slowdecay (mosrun -s) and fastdecay (mosrun -f).
@@ -144,8 +145,8 @@ pub struct Mosrun {
     /// Make io_uring unavailable, so that programs such as Node.js can migrate
     ///
     /// A seccomp filter makes io_uring_setup(2) fail with ENOSYS in CMD and its descendants. As with
-    /// any filter, set-user-ID programs such as sudo gain no privileges, and checkpoints are refused.
-    #[arg(long, conflicts_with = "auto")]
+    /// any filter, set-user-ID programs such as sudo gain no privileges. A checkpoint keeps the filter.
+    #[arg(long)]
     no_io_uring: bool,
 
     /// Treat the program as CPU-bound: the balancer ignores its traffic with the home node

@@ -5,8 +5,10 @@
 use crate::wire::{
     call::{Call, Reply, MAX_NOTICES, MAX_STEPS},
     checkpoint::{
-        BackingData, BackingRequest, CallResult, Failure, ForkRequest, Freeze, Frozen, HeadRequest,
-        HomeState, RemoteCall, SharedSignals, Subscribe,
+        BackingData, BackingRequest, CallResult, ConfineFiles, ConfineThread, Failure,
+        FilterProgram, ForkRequest, Freeze, Frozen, HeadRequest, HomeState, LayerEnd, LayerRequest,
+        LayerRule, ProgramRequest, RemoteCall, SandboxRequest, SandboxState, SharedSignals,
+        Subscribe,
     },
     control::{Free, HostName, Leave, Ping, Pong},
     direct::{Declined, Redirect, Transferred},
@@ -204,6 +206,15 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::CallResult => again::<CallResult<'_>>(payload),
         Kind::ForkRequest => again::<ForkRequest>(payload),
         Kind::Subscribe => again::<Subscribe>(payload),
+        Kind::SandboxRequest => again::<SandboxRequest>(payload),
+        Kind::SandboxState => again::<SandboxState<'_>>(payload),
+        Kind::LayerRequest => again::<LayerRequest>(payload),
+        Kind::LayerRule => again::<LayerRule<'_>>(payload),
+        Kind::LayerEnd => again::<LayerEnd>(payload),
+        Kind::ProgramRequest => again::<ProgramRequest>(payload),
+        Kind::FilterProgram => again::<FilterProgram<'_>>(payload),
+        Kind::ConfineThread => again::<ConfineThread>(payload),
+        Kind::ConfineFiles => again::<ConfineFiles>(payload),
         Kind::Failure => again::<Failure<'_>>(payload),
     }
 }

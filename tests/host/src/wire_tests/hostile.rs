@@ -14,6 +14,8 @@ fn unit_of_rest(kind: Kind) -> Option<usize> {
         }
         Kind::Bytes | Kind::Writes | Kind::Operation | Kind::Outcome | Kind::HostName => Some(1),
         Kind::BackingData | Kind::RemoteCall | Kind::CallResult | Kind::Failure => Some(1),
+        Kind::LayerRule | Kind::FilterProgram => Some(1),
+        Kind::SandboxState => Some(8),
         Kind::SharedSignals | Kind::HomeState => Some(48),
         Kind::Vmas => Some(80),
         Kind::Guards => Some(16),

@@ -6,13 +6,19 @@ use super::{
     every::{encode, Grow},
     journal,
 };
+
+const OWNER: SandboxOwner = SandboxOwner {
+    thread: 1,
+    descriptor: 2,
+};
 use crate::wire::{
     call::{Call, CallTotals, Handover, LookupScope, Reply, ResourceLimits},
     changes::{put, Changes},
     checkpoint::{
-        BackingData, BackingRequest, CallProgress, CallResult, Failure, ForkRequest, Freeze,
-        Frozen, HeadRequest, HomeState, RemoteCall, RestartRecord, SharedSignals, Subscribe,
-        QUEUED_INFO,
+        BackingData, BackingRequest, CallProgress, CallResult, ConfineFiles, ConfineThread,
+        Failure, FilterProgram, ForkRequest, Freeze, Frozen, HeadRequest, HomeState, LayerEnd,
+        LayerRequest, LayerRule, ProgramRequest, RemoteCall, RestartRecord, SandboxOwner,
+        SandboxRequest, SandboxState, SharedSignals, Subscribe, QUEUED_INFO,
     },
     codec::Field,
     control::{Free, HostName, Leave, Ping, Pong},
@@ -469,7 +475,6 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             node: 2,
             stopped: 3,
             no_huge: 4,
-            landlocked: 5,
         }),
         Kind::HeadRequest => encode(&HeadRequest {}),
         Kind::SharedSignals => encode(&SharedSignals {
@@ -531,6 +536,50 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::Failure => encode(&Failure {
             errno: 524,
             reason: b"ldt",
+        }),
+        Kind::SandboxRequest => encode(&SandboxRequest { owner: OWNER }),
+        Kind::SandboxState => encode(&SandboxState {
+            no_new_privs: 1,
+            own_layers: 2,
+            mutes_subdomains: 3,
+            denied: 4,
+            layers: List::new(&count(5, 16)).unwrap(),
+            filters: Records::new(&count(21, 8)).unwrap(),
+        }),
+        Kind::LayerRequest => encode(&LayerRequest {
+            owner: OWNER,
+            index: 3,
+        }),
+        Kind::LayerRule => encode(&LayerRule {
+            is_port: 1,
+            flags: 2,
+            access: 3,
+            object: 4,
+            device: 5,
+            names: b"/usr\0",
+        }),
+        Kind::LayerEnd => encode(&LayerEnd {
+            ruleset: [1, 2, 3, 4, 5, 6],
+            flags: 7,
+        }),
+        Kind::ProgramRequest => encode(&ProgramRequest {
+            thread: 1,
+            index: 2,
+        }),
+        Kind::FilterProgram => encode(&FilterProgram {
+            flags: 1,
+            program: &count(2, 8),
+        }),
+        Kind::ConfineThread => encode(&ConfineThread {
+            domain_of: 1,
+            filters_of: 2,
+            no_new_privs: 3,
+            own_layers: 4,
+            mutes_subdomains: 5,
+        }),
+        Kind::ConfineFiles => encode(&ConfineFiles {
+            domain_of: 1,
+            denied: 2,
         }),
     }
 }

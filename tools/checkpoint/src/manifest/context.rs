@@ -65,7 +65,10 @@ impl Relocations {
         let moved = |(old, new): &(Name, Name)| {
             let (path, old, new) = (name.path(), old.path(), new.path());
             // A directory may have moved below its old path.
-            let rest = path.strip_prefix(old).ok().filter(|_| !new.starts_with(old) || !path.starts_with(new))?;
+            let rest = path
+                .strip_prefix(old)
+                .ok()
+                .filter(|_| !new.starts_with(old) || !path.starts_with(new))?;
             Some(new.components().chain(rest.components()).collect())
         };
         self.0.iter().find_map(moved).unwrap_or_else(|| name.path().into())
@@ -74,7 +77,8 @@ impl Relocations {
     /// Adds the move of a directory above the checkpoint, which is now at `path`.
     pub(crate) fn infer(&mut self, name: &RecordName, path: &Path) {
         use std::os::unix::fs::MetadataExt;
-        let (Some(mut old), Some(mut new)) = (name.checkpoint.path().parent(), path.parent()) else {
+        let (Some(mut old), Some(mut new)) = (name.checkpoint.path().parent(), path.parent())
+        else {
             return;
         };
         if old.exists() || !new.metadata().is_ok_and(|it| it.ino() == name.directory_inode) {
@@ -105,7 +109,8 @@ impl Manifest {
 
     /// Returns whether the fields of this module are usable.
     pub(super) fn has_valid_context(&self) -> bool {
-        let is_id = |id: &str| id.len() <= 64 && id.bytes().all(|it| it.is_ascii_hexdigit() || it == b'-');
+        let is_id =
+            |id: &str| id.len() <= 64 && id.bytes().all(|it| it.is_ascii_hexdigit() || it == b'-');
         self.record.as_ref().is_none_or(|it| !it.id.is_empty() && is_id(&it.id))
             && self.directories.iter().all(|it| it.path.path().is_absolute())
     }
@@ -118,7 +123,8 @@ mod tests {
     #[test]
     fn only_whole_components_are_relocated() {
         let name = |text: &str| Name::Text(text.into());
-        let relocations = Relocations(vec![(name("/a/b"), name("/c")), (name("/d"), name("/d/old"))]);
+        let relocations =
+            Relocations(vec![(name("/a/b"), name("/c")), (name("/d"), name("/d/old"))]);
         let cases = [("/a/b", "/c"), ("/a/b/x", "/c/x"), ("/a/bb", "/a/bb"), ("/d/x", "/d/old/x")];
         for (old, new) in cases {
             assert_eq!(relocations.place(&name(old)).as_os_str(), new);

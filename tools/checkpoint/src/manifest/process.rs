@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Bytes, Content, Name};
+use super::{Bytes, Content, Inheritance, Name, ThreadSandbox};
 
 /// The parent of a process.
 #[derive(Serialize, Deserialize, Default, Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +68,9 @@ pub struct Process {
     pub guards: Vec<[u64; 2]>,
     /// The pages of the private mappings that differ from their file, or from zeros.
     pub memory: Content,
+    /// The further such pages, which it shares with another process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited: Option<Inheritance>,
     /// The file descriptors in ascending order.
     pub descriptors: Vec<Descriptor>,
     /// The signal actions other than the default one.
@@ -247,7 +250,7 @@ pub struct Settings {
     pub capabilities: [u64; 5],
     /// `PR_SET_SECUREBITS`.
     pub securebits: u64,
-    /// `PR_SET_NO_NEW_PRIVS`.
+    /// Whether all threads have `PR_SET_NO_NEW_PRIVS`.
     pub no_new_privs: bool,
     /// `PR_SET_DUMPABLE`.
     pub is_dumpable: bool,
@@ -261,7 +264,8 @@ pub struct Settings {
     pub membarrier: u64,
     /// `/proc/PID/oom_score_adj`.
     pub oom_score_adj: i32,
-    /// Whether a Landlock domain restricted any thread. A restart cannot restore the domain.
+    /// Whether a Landlock domain that the checkpoint lacks restricted any thread. Only a release
+    /// without the feature `sandboxes` sets this.
     #[serde(default)]
     pub is_landlocked: bool,
     /// The AppArmor profiles or SELinux contexts of its threads. A restart cannot restore them.
@@ -270,7 +274,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Returns whether the process has any confinement other than the security labels `inherited`.
+    /// Returns whether the process would lose confinement in a restart by a caller with the
+    /// security labels `inherited`.
     pub(crate) fn is_confined_beyond(&self, inherited: &BTreeSet<String>) -> bool {
         self.is_landlocked || !self.security_labels.is_subset(inherited)
     }
@@ -317,6 +322,9 @@ pub struct Thread {
     pub restart: Option<Restart>,
     /// The scheduling parameters.
     pub scheduling: Scheduling,
+    /// The Landlock domain and the seccomp filters.
+    #[serde(default, skip_serializing_if = "ThreadSandbox::is_empty")]
+    pub sandbox: ThreadSandbox,
 }
 
 impl Thread {

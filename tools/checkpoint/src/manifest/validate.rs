@@ -40,6 +40,8 @@ impl Manifest {
         require(self.has_valid_context(), "record or directory")?;
         self.validate_tree()?;
         self.processes.iter().try_for_each(|process| self.validate_process(process))?;
+        self.validate_inheritance()?;
+        self.validate_sandboxes()?;
         self.validate_files()?;
         self.validate_objects()
     }

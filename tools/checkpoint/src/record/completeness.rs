@@ -71,13 +71,17 @@ pub(super) fn read(
         };
         if !is_live {
             let is_sealed = record.seal.is_some() && record.lost.is_none();
-            return Ok((if is_sealed { Completeness::Sealed } else { Completeness::Unsealed }, record));
+            return Ok((
+                if is_sealed { Completeness::Sealed } else { Completeness::Unsealed },
+                record,
+            ));
         }
         if let (Some(recorder), None) = (recorder, asked) {
             signals::send(recorder as i32, QUERY);
         }
         let is_confirmed = record.confirmations > *asked.get_or_insert(record.confirmations);
-        let patience = if recorder.is_some() || record.has_ended { ANSWER_TIME } else { REMOTE_TIME };
+        let patience =
+            if recorder.is_some() || record.has_ended { ANSWER_TIME } else { REMOTE_TIME };
         if (is_confirmed && !record.has_ended) || begin.elapsed() > patience {
             return Ok((Completeness::Running, record));
         }

@@ -113,7 +113,11 @@ pub(super) struct Chunk {
 pub(super) enum Entry {
     Begin(Header),
     /// The next object, as the recorder first saw it.
-    Object { inode: u64, size: u64, attributes: Attributes },
+    Object {
+        inode: u64,
+        size: u64,
+        attributes: Attributes,
+    },
     Mark(ObjectId, Mark),
     /// The first change of a path.
     Path(Name, Prior),
@@ -180,7 +184,8 @@ impl Object {
     fn remove_owed(&mut self, [start, end]: [u64; 2]) {
         let Some((&first, &last)) = self.owed.range(..=start).next_back() else { return };
         self.owed.remove(&first);
-        self.owed.extend([(first, start.min(last)), (end, last)].into_iter().filter(|it| it.0 < it.1));
+        self.owed
+            .extend([(first, start.min(last)), (end, last)].into_iter().filter(|it| it.0 < it.1));
     }
 }
 

@@ -112,7 +112,8 @@ impl Node {
         let link = self.link();
         let read = |name: Vec<u8>| {
             let mut value = vec![0; XATTR_SIZE];
-            let size = rustix::fs::getxattr(&link, OsStr::from_bytes(&name), &mut value[..]).ok()?;
+            let size =
+                rustix::fs::getxattr(&link, OsStr::from_bytes(&name), &mut value[..]).ok()?;
             Some((Name::from(name), Bytes(value[..size].into())))
         };
         Attributes {

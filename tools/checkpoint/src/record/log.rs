@@ -28,7 +28,7 @@ use crate::{proc, signals};
 pub(super) const UNCHANGED: &str = "user.openmosix.unchanged";
 
 pub(super) fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().into()
+    proc::boot().unwrap_or_default()
 }
 
 pub(super) fn host_name() -> String {
@@ -110,7 +110,8 @@ impl RecordDirectory {
             true => fs::metadata(&path)?,
             false => fs::symlink_metadata(&path)?,
         };
-        let is_parents = || fs::metadata(path.join("..")).is_ok_and(|it| it.uid() == metadata.uid());
+        let is_parents =
+            || fs::metadata(path.join("..")).is_ok_and(|it| it.uid() == metadata.uid());
         if !metadata.is_dir() {
             refuse!("it is not a directory");
         }
@@ -160,14 +161,16 @@ impl RecordDirectory {
     /// Returns the recorder of a record, if it runs on this node.
     pub(super) fn local_recorder(&self, id: &str) -> Option<u32> {
         let pid = self.header(id).filter(|it| it.boot == boot_id())?.recorder;
-        let has_id = || proc::text(pid, "cmdline").is_ok_and(|it| it.split('\0').any(|it| it == id));
+        let has_id =
+            || proc::text(pid, "cmdline").is_ok_and(|it| it.split('\0').any(|it| it == id));
         (is_recorder(pid) && has_id()).then_some(pid)
     }
 
     /// Returns whether a recorder on any node holds the lock of a log.
     pub(super) fn is_locked(&self, id: &str) -> bool {
         let probe = |log| rustix::fs::flock(log, FlockOperation::NonBlockingLockShared);
-        File::open(self.file(id, "log")).is_ok_and(|log| probe(log) == Err(rustix::io::Errno::AGAIN))
+        File::open(self.file(id, "log"))
+            .is_ok_and(|log| probe(log) == Err(rustix::io::Errno::AGAIN))
     }
 
     /// Returns the `mosrestore` among `ancestors` that has restarted a frozen job, and the output
@@ -246,7 +249,11 @@ impl Log {
                 _ => directory.check_owner()?,
             }
             directory.discard(id);
-            File::options().write(true).create_new(true).mode(0o600).open(directory.file(id, "log"))?;
+            File::options()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(directory.file(id, "log"))?;
             Ok(())
         };
         // The recorder of another record removes the directory when it is empty.
@@ -319,7 +326,10 @@ impl Log {
                     .mode(0o600)
                     .open(self.directory.file(&self.id, "data"))?,
             };
-            self.data.insert(data).write_all_at(bytes, self.sizes[1]).about("writing the record")?;
+            self.data
+                .insert(data)
+                .write_all_at(bytes, self.sizes[1])
+                .about("writing the record")?;
             chunk.stored = Some((self.sizes[1], xxh64(bytes, 0)));
             self.sizes[1] += bytes.len() as u64;
         }

@@ -179,7 +179,9 @@ impl<'a> Review<'a> {
                     (metadata.is_dir(), now == *prior)
                 }
                 Prior::Link(prior) => (target().as_ref() == Some(prior), true),
-                Prior::Special(mode, device) => ((metadata.mode(), metadata.rdev()) == (*mode, *device), true),
+                Prior::Special(mode, device) => {
+                    ((metadata.mode(), metadata.rdev()) == (*mode, *device), true)
+                }
             };
             if let Some(id) = object {
                 let object = record.object(id);
@@ -240,10 +242,13 @@ impl<'a> Review<'a> {
             }
             let action = match &tracked.prior {
                 Prior::File(id) if is_prior => {
-                    let is_due = self.needs_contents(*id) || self.record.object(*id).has(Mark::Attributed);
+                    let is_due =
+                        self.needs_contents(*id) || self.record.object(*id).has(Mark::Attributed);
                     is_due.then_some(Action::Repair)
                 }
-                _ if is_prior => present.filter(|it| !it.has_prior_attributes).map(|_| Action::Repair),
+                _ if is_prior => {
+                    present.filter(|it| !it.has_prior_attributes).map(|_| Action::Repair)
+                }
                 Prior::Absent => Some(Action::Replace),
                 _ if tracked.is_displaced => Some(Action::Replace),
                 // Another program has removed or replaced the file, which is no longer the job's.
@@ -328,7 +333,8 @@ impl<'a> Review<'a> {
             self.actions.remove(path);
             if self.record.paths[path].prior == Prior::Absent {
                 let (path, other) = (path.display(), other.path());
-                self.notes.push(format!("{path} stays, because {} is not the job's", other.display()));
+                self.notes
+                    .push(format!("{path} stays, because {} is not the job's", other.display()));
             } else {
                 foreign.insert(other.path());
             }
@@ -347,27 +353,33 @@ impl<'a> Review<'a> {
 
     /// Reports the changes that the record may lack.
     fn check_completeness(&mut self, manifest: &Manifest, checkpoint: &Path) {
-        let is_written = |it: &&crate::manifest::File| matches!(it.role, Role::Output | Role::Mutable);
+        let is_written =
+            |it: &&crate::manifest::File| matches!(it.role, Role::Output | Role::Mutable);
         let written = || manifest.files.iter().filter(is_written).map(|it| it.path.path());
         let recorded = self.record.paths.keys().map(PathBuf::as_path);
         let working = manifest.processes.iter().map(|it| it.directory.path());
         let directories = written().chain(recorded).filter_map(Path::parent).chain(working);
         let original = manifest.record.as_ref().map_or(checkpoint, |it| it.checkpoint.path());
         let (saved_at, period) = (manifest.clocks.realtime, Period::new(&self.record));
-        let scan = |times| changed_files(directories.collect(), times, manifest, &[checkpoint, original]);
+        let scan =
+            |times| changed_files(directories.collect(), times, manifest, &[checkpoint, original]);
         let (cause, is_certain, mut changed) = match (self.completeness, &self.record.lost) {
             (Completeness::Running, _) => {
-                let files: BTreeSet<_> = written().chain(self.actions.keys().map(|it| &**it)).collect();
+                let files: BTreeSet<_> =
+                    written().chain(self.actions.keys().map(|it| &**it)).collect();
                 if !files.is_empty() {
                     let host = &self.record.header.host;
-                    let text = format!("the job is still running on {host}, and writes {}", list(files));
+                    let text =
+                        format!("the job is still running on {host}, and writes {}", list(files));
                     self.conflicts = vec![Conflict::Busy(text + "; end it first")];
                 }
                 return;
             }
-            (Completeness::Missing, _) => {
-                (format!("{} is missing", self.directory.shown.display()), false, scan(saved_at..i64::MAX))
-            }
+            (Completeness::Missing, _) => (
+                format!("{} is missing", self.directory.shown.display()),
+                false,
+                scan(saved_at..i64::MAX),
+            ),
             (Completeness::Unsealed, Some(reason)) => {
                 (format!("the record has ended early ({reason})"), true, scan(saved_at..i64::MAX))
             }
@@ -384,17 +396,25 @@ impl<'a> Review<'a> {
         changed.extend(recorded.chain(self.actions.keys()).cloned());
         changed.sort_unstable();
         changed.dedup();
-        let text = format!("the job's changes since the checkpoint are not all known, because {cause}");
+        let text =
+            format!("the job's changes since the checkpoint are not all known, because {cause}");
         match changed.is_empty() {
             true if is_certain => self.conflicts.push(Conflict::Changed(text)),
             true => {}
-            false => self.conflicts.push(Conflict::Changed(format!("{text}; check {}", list(changed)))),
+            false => {
+                self.conflicts.push(Conflict::Changed(format!("{text}; check {}", list(changed))))
+            }
         }
     }
 
     /// Returns a conflict if a checkpoint has no record, and newer files lie beside the file at
     /// `path`, which needs a rollback. They may belong to its newer state, as a journal does.
-    pub(crate) fn check_beside(&self, manifest: &Manifest, checkpoint: &Path, path: &Path) -> Option<String> {
+    pub(crate) fn check_beside(
+        &self,
+        manifest: &Manifest,
+        checkpoint: &Path,
+        path: &Path,
+    ) -> Option<String> {
         let directory = path.parent().filter(|_| self.completeness == Completeness::Unrecorded)?;
         let times = manifest.clocks.realtime..i64::MAX;
         let mut newer = changed_files([directory].into(), times, manifest, &[checkpoint]);

@@ -76,7 +76,10 @@ fn snapshot(directory: &Path, tree: &mut Tree) {
         if metadata.is_dir() {
             snapshot(&path, tree);
         }
-        tree.insert(path, (metadata.mode(), contents, metadata.is_file().then(|| modified(&metadata))));
+        tree.insert(
+            path,
+            (metadata.mode(), contents, metadata.is_file().then(|| modified(&metadata))),
+        );
     }
 }
 
@@ -175,7 +178,12 @@ impl Place {
                     request(&|it| it.write(&node, [start, start + length], false));
                 }
                 let start = if start == APPEND { node.metadata.len() } else { start };
-                File::options().write(true).open(node.link()).ok()?.write_all_at(text.as_bytes(), start).ok()?;
+                File::options()
+                    .write(true)
+                    .open(node.link())
+                    .ok()?
+                    .write_all_at(text.as_bytes(), start)
+                    .ok()?;
                 let (object, ..) = watch(&node).filter(|it| it.1 & RecorderCommand::TRACK != 0)?;
                 tracker?.wrote(object, [start, start + length]).ok()
             }
@@ -263,7 +271,10 @@ fn large_files_are_preserved_in_part_or_linked() {
         (0..20).for_each(|index| file.write_all_at(name.as_bytes(), index << 20).unwrap());
     }
     let saved = place.tree();
-    place.record(&[Change::Write("changed".into(), 5 << 20, "new".into()), Change::Remove("removed".into())]);
+    place.record(&[
+        Change::Write("changed".into(), 5 << 20, "new".into()),
+        Change::Remove("removed".into()),
+    ]);
     assert_eq!(place.directory.file(ID, "data").metadata().unwrap().len(), 1 << 20);
     place.undo();
     assert!(place.tree() == saved);
@@ -272,7 +283,11 @@ fn large_files_are_preserved_in_part_or_linked() {
 
 #[test]
 fn the_work_of_others_is_a_conflict() {
-    let job = [Change::Truncate("old".into(), 1), Change::Create("new".into()), Change::Write("new".into(), 0, "x".into())];
+    let job = [
+        Change::Truncate("old".into(), 1),
+        Change::Create("new".into()),
+        Change::Write("new".into(), 0, "x".into()),
+    ];
     for name in ["old", "new"] {
         let place = Place::with(&[("old", "saved")]);
         place.record(&job);
@@ -298,7 +313,10 @@ fn a_directory_with_a_file_of_another_program_stays() {
     place.record(&[Change::Directory("results".into()), Change::Create("results/own".into())]);
     fs::write(place.job.join("results/other"), "other").unwrap();
     place.undo();
-    assert_eq!(place.tree().into_keys().collect::<Vec<_>>(), ["results", "results/other"].map(|it| place.job.join(it)));
+    assert_eq!(
+        place.tree().into_keys().collect::<Vec<_>>(),
+        ["results", "results/other"].map(|it| place.job.join(it))
+    );
 }
 
 #[test]
@@ -322,7 +340,8 @@ fn each_owed_line_is_skipped_once_in_any_order() {
     let mut log = tempfile::tempfile().unwrap();
     log.write_all(b"a\nb\nother\na\n").unwrap();
     let mut replay = Replay::read(&log, &[[0, 4], [10, 12]]).unwrap();
-    let taken = ["b\n", "other\n", "a\n", "\n", "a\n"].map(|it| replay.take(it.as_bytes(), it.len()));
+    let taken =
+        ["b\n", "other\n", "a\n", "\n", "a\n"].map(|it| replay.take(it.as_bytes(), it.len()));
     assert_eq!(taken, [Some([2, 4]), None, Some([0, 2]), None, Some([10, 12])]);
     assert!(replay.is_over());
 }
@@ -345,11 +364,13 @@ fn the_sample_of_format_1_is_undone() {
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/samples");
     fs::create_dir(place.directory.path()).unwrap();
     for suffix in ["log", "data"] {
-        fs::copy(samples.join(format!("changes-1.{suffix}")), place.directory.file(ID, suffix)).unwrap();
+        fs::copy(samples.join(format!("changes-1.{suffix}")), place.directory.file(ID, suffix))
+            .unwrap();
     }
     let relocations = Relocations(vec![(Name::Text("/job".into()), place.job.clone().into())]);
     let saved = (&place.manifest, place.checkpoint.as_path());
-    let review = Review::new(&place.directory, saved, |it| relocations.place(it), |_| None).unwrap();
+    let review =
+        Review::new(&place.directory, saved, |it| relocations.place(it), |_| None).unwrap();
     assert!(review.conflicts.is_empty(), "{:?}", review.conflicts);
     review.undo().unwrap();
     assert_eq!(place.tree().len(), 2);

@@ -66,7 +66,20 @@ impl<'a> Tracker<'a> {
         let own = Node::behind(&log.directory.path()).ok().and_then(|it| it.path());
         let (objects, copied, logs, aliased, replays, doomed) = Default::default();
         let (linked, max_kept, thread) = (0, MAX_KEPT, 0);
-        Self { log, watches, objects, copied, logs, aliased, replays, doomed, own, linked, max_kept, thread }
+        Self {
+            log,
+            watches,
+            objects,
+            copied,
+            logs,
+            aliased,
+            replays,
+            doomed,
+            own,
+            linked,
+            max_kept,
+            thread,
+        }
     }
 
     /// Adds a file that the job has open for writing.
@@ -218,7 +231,8 @@ impl<'a> Tracker<'a> {
             return Ok(());
         }
         let (start, end) = if size <= SMALL_FILE { (0, size) } else { (start, end.min(size)) };
-        let indices = (start / CHUNK..end.div_ceil(CHUNK)).filter(|it| !object.chunks.contains_key(it));
+        let indices =
+            (start / CHUNK..end.div_ceil(CHUNK)).filter(|it| !object.chunks.contains_key(it));
         let indices: Vec<u64> = indices.take((MAX_LOG / 16) as usize).collect();
         if indices.is_empty() {
             return Ok(());
@@ -348,7 +362,9 @@ impl<'a> Tracker<'a> {
         let is_empty = || fs::read_dir(to).is_ok_and(|mut it| it.next().is_none());
         // mv(1) first tries to rename a file onto the directory into which it is to go.
         let is_replaceable = |it: Node| {
-            is_exchange || (!flags.contains(RenameFlags::NOREPLACE) && (!it.metadata.is_dir() || is_empty()))
+            is_exchange
+                || (!flags.contains(RenameFlags::NOREPLACE)
+                    && (!it.metadata.is_dir() || is_empty()))
         };
         let is_possible = [from, to].into_iter().all(Self::may_change_names)
             && !from.starts_with(to)
@@ -359,7 +375,8 @@ impl<'a> Tracker<'a> {
             return Ok(());
         }
         let moves = [(from, to)].into_iter().chain(is_exchange.then_some((to, from)));
-        let mut pending: Vec<_> = moves.map(|it| (it.0.to_path_buf(), it.1.to_path_buf())).collect();
+        let mut pending: Vec<_> =
+            moves.map(|it| (it.0.to_path_buf(), it.1.to_path_buf())).collect();
         while let Some((source, target)) = pending.pop() {
             if self.is_own(&source) {
                 continue;

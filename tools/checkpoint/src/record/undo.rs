@@ -27,7 +27,12 @@ fn create_new(path: &Path) -> Result<File> {
 
 impl Review<'_> {
     /// Reads a preserved piece into `buffer`, and returns its bytes.
-    fn read_chunk<'b>(&self, data: Option<&File>, chunk: &Chunk, buffer: &'b mut Vec<u8>) -> Result<&'b [u8]> {
+    fn read_chunk<'b>(
+        &self,
+        data: Option<&File>,
+        chunk: &Chunk,
+        buffer: &'b mut Vec<u8>,
+    ) -> Result<&'b [u8]> {
         buffer.clear();
         buffer.resize(chunk.length as usize, 0);
         let is_valid = chunk.stored.is_none_or(|(at, hash)| {
@@ -54,7 +59,8 @@ impl Review<'_> {
         if has_source && !self.needs_contents(id) {
             return true;
         }
-        let data = object.chunks.values().any(|it| it.stored.is_some()).then(|| self.data()).flatten();
+        let data =
+            object.chunks.values().any(|it| it.stored.is_some()).then(|| self.data()).flatten();
         let mut stored = object.chunks.values().filter(|it| it.stored.is_some());
         (has_source || object.is_whole())
             && stored.all(|it| self.read_chunk(data.as_ref(), it, &mut buffer).is_ok())
@@ -86,11 +92,13 @@ impl Review<'_> {
             let copy = || -> Result<()> {
                 let parent = kept.parent().unwrap_or(directory);
                 fs::DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
-                if old.is_none() && *action == Action::Replace && fs::hard_link(path, &kept).is_ok() {
+                if old.is_none() && *action == Action::Replace && fs::hard_link(path, &kept).is_ok()
+                {
                     return Ok(());
                 }
                 // Only the end of a log is lost.
-                let log = old.map(|id| self.record.object(id)).filter(|it| !it.has(Mark::Rewritten));
+                let log =
+                    old.map(|id| self.record.object(id)).filter(|it| !it.has(Mark::Rewritten));
                 let copy = create_new(&kept)?;
                 copy_sparse(&File::open(path)?, log.map_or(0, |it| it.size), &copy)?;
                 Ok(copy.sync_data()?)
@@ -134,12 +142,17 @@ impl Review<'_> {
             repair(path, prior, is_new).about(path.display())?;
         }
         for (path, _) in self.actions.iter().rev() {
-            if let (Prior::Directory(attributes), Some(node)) = (&self.record.paths[path].prior, Node::at(path)?) {
+            if let (Prior::Directory(attributes), Some(node)) =
+                (&self.record.paths[path].prior, Node::at(path)?)
+            {
                 node.set_attributes(attributes);
             }
         }
         // The preserved contents may go only once the files are on the disk.
-        crate::durability::sync_file_systems(self.actions.keys().filter_map(|it| it.parent()), false)?;
+        crate::durability::sync_file_systems(
+            self.actions.keys().filter_map(|it| it.parent()),
+            false,
+        )?;
         self.reseal(&mut log)
     }
 
@@ -147,13 +160,17 @@ impl Review<'_> {
     fn clear(&self) -> Result<HashMap<ObjectId, (PathBuf, bool)>> {
         let mut sources = HashMap::new();
         for path in self.actions.keys() {
-            if let Some(it) = self.present.get(path).filter(|it| it.is(libc::S_IFDIR) && !it.mode & 0o700 != 0) {
+            if let Some(it) =
+                self.present.get(path).filter(|it| it.is(libc::S_IFDIR) && !it.mode & 0o700 != 0)
+            {
                 set_mode(path, it.mode | 0o700).about(path.display())?;
             }
         }
         for (path, _) in self.paths(Action::Replace).rev() {
             let Some(present) = self.present.get(path) else { continue };
-            let old = present.object.filter(|id| self.record.object(*id).is_old && self.places[id] == *path);
+            let old = present
+                .object
+                .filter(|id| self.record.object(*id).is_old && self.places[id] == *path);
             match old {
                 Some(id) => {
                     let stays = |it: &&Path| self.actions.get(*it) != Some(&Action::Replace);
@@ -173,13 +190,19 @@ impl Review<'_> {
     /// Creates the prior file of a path. Returns whether that is a regular file without contents.
     ///
     /// `sources` has the place of each object, and whether the object may leave that place.
-    fn put_back(&self, path: &Path, prior: &Prior, sources: &mut HashMap<ObjectId, (PathBuf, bool)>) -> Result<bool> {
+    fn put_back(
+        &self,
+        path: &Path,
+        prior: &Prior,
+        sources: &mut HashMap<ObjectId, (PathBuf, bool)>,
+    ) -> Result<bool> {
         match prior {
             Prior::Absent => {}
             Prior::Directory(_) => fs::DirBuilder::new().mode(0o700).create(path)?,
             Prior::Link(target) => std::os::unix::fs::symlink(target.path(), path)?,
             Prior::Special(mode, device) => {
-                let (kind, permissions) = (FileType::from_raw_mode(*mode), Mode::from_raw_mode(*mode));
+                let (kind, permissions) =
+                    (FileType::from_raw_mode(*mode), Mode::from_raw_mode(*mode));
                 rustix::fs::mknodat(CWD, path, kind, permissions, *device)?;
                 set_mode(path, *mode)?;
             }
@@ -200,7 +223,8 @@ impl Review<'_> {
         let object = self.record.object(id);
         let needs_contents = is_new || self.needs_contents(id);
         if needs_contents {
-            let open = || File::options().read(true).write(true).custom_flags(libc::O_NOFOLLOW).open(path);
+            let open =
+                || File::options().read(true).write(true).custom_flags(libc::O_NOFOLLOW).open(path);
             let file = match open() {
                 Ok(file) => file,
                 Err(_) => set_mode(path, 0o600).and_then(|()| Ok(open()?))?,
@@ -223,7 +247,9 @@ impl Review<'_> {
                 }
             }
         }
-        if let Some(node) = Node::at(path)?.filter(|_| needs_contents || object.has(Mark::Attributed)) {
+        if let Some(node) =
+            Node::at(path)?.filter(|_| needs_contents || object.has(Mark::Attributed))
+        {
             let mut attributes = object.attributes.clone();
             if !needs_contents && self.foreign.contains(&id) {
                 attributes.modified = files::modified(&node.metadata);
@@ -235,9 +261,12 @@ impl Review<'_> {
 
     /// Reduces the record to the logs and the open files, whose rollback is still to come.
     fn reseal(&self, log: &mut Log) -> Result<()> {
-        let is_restored = |path: &Path| self.actions.contains_key(path) || self.in_place(path).is_some();
+        let is_restored =
+            |path: &Path| self.actions.contains_key(path) || self.in_place(path).is_some();
         let open = self.record.paths.iter().filter_map(|(path, tracked)| match tracked.prior {
-            Prior::File(id) if self.record.object(id).has(Mark::Open) && is_restored(path) => Some((path, id)),
+            Prior::File(id) if self.record.object(id).has(Mark::Open) && is_restored(path) => {
+                Some((path, id))
+            }
             _ => None,
         });
         let shared = self.shared.iter().map(|(path, id)| (path, *id));
@@ -247,7 +276,9 @@ impl Review<'_> {
                 log.append(Entry::Mark(*id, Mark::Foreign))?;
             }
         }
-        log.append(Entry::Undone(kept.iter().map(|(path, id)| ((*path).clone().into(), *id)).collect()))?;
+        log.append(Entry::Undone(
+            kept.iter().map(|(path, id)| ((*path).clone().into(), *id)).collect(),
+        ))?;
         let paths = kept.keys().map(|path| (*path).clone()).collect();
         log.append(tracker::seal(paths, |path, _| kept.get(&path.to_path_buf()).copied())?)?;
         log.sync()?;

@@ -68,7 +68,11 @@ fn read_at<'a>(
 
 /// Compares `current` with the part of `file` that the checkpoint contains. Also returns the offset
 /// of the first difference.
-pub(super) fn compare(checkpoint: &Checkpoint, file: &File, current: &fs::File) -> Result<(Match, u64)> {
+pub(super) fn compare(
+    checkpoint: &Checkpoint,
+    file: &File,
+    current: &fs::File,
+) -> Result<(Match, u64)> {
     let (size, mut buffer, mut difference) = (current.metadata()?.len(), vec![0; BULK], None);
     pieces(checkpoint, file, |position, length, saved| {
         if difference.is_some() {
@@ -77,7 +81,9 @@ pub(super) fn compare(checkpoint: &Checkpoint, file: &File, current: &fs::File) 
         let found = read_at(current, size, position, &mut buffer[..length])?;
         if !saved.map_or_else(|| is_zero(found), |saved| saved.starts_with(found)) {
             let saved = saved.unwrap_or_default().iter().chain(std::iter::repeat(&0));
-            difference = Some(position + found.iter().zip(saved).take_while(|it| it.0 == it.1).count() as u64);
+            difference = Some(
+                position + found.iter().zip(saved).take_while(|it| it.0 == it.1).count() as u64,
+            );
         }
         Ok(())
     })?;
@@ -141,7 +147,8 @@ impl Provided {
                     provided.create(checkpoint, file, path.path()).map(|()| path.clone())
                 }
                 Step::Share if !path.path().exists() => {
-                    let empty = File { mode: file.mode, modified: file.modified, ..File::default() };
+                    let empty =
+                        File { mode: file.mode, modified: file.modified, ..File::default() };
                     provided.create(checkpoint, &empty, path.path()).map(|()| path.clone())
                 }
                 Step::Use | Step::RollBack { .. } | Step::Share => {
@@ -239,7 +246,8 @@ impl Provided {
             Mode::empty(),
         )?;
         let place = through_init(&handle);
-        self.modes.extend((file.role == Role::Deleted).then(|| (place.path().into(), file.mode & 0o777)));
+        self.modes
+            .extend((file.role == Role::Deleted).then(|| (place.path().into(), file.mode & 0o777)));
         self.held.push((handle, 0));
         Ok(place)
     }
@@ -349,7 +357,9 @@ fn keep(plan: &Plan, path: &Path, current: &fs::File, from: u64) -> Result<[Path
 /// Returns the files that the job writes to their saved state. Their newer contents are kept first.
 pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
     let mut due = Vec::new();
-    for (index, (file, (path, step))) in checkpoint.manifest.files.iter().zip(&plan.files).enumerate() {
+    for (index, (file, (path, step))) in
+        checkpoint.manifest.files.iter().zip(&plan.files).enumerate()
+    {
         let Step::RollBack { size, modified: time, is_log } = *step else { continue };
         let current = fs::File::options().read(true).write(true).open(path.path()).about(path)?;
         let from = match compare(checkpoint, file, &current).about(path)?.0 {
@@ -379,7 +389,9 @@ pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
         set_modified(path.path(), file.modified);
         if let Some([_, kept]) = kept {
             let (part, kept) = (if from == 0 { "contents" } else { "end" }, kept.display());
-            let text = format!("{path} returns to the checkpoint; its newer {part} can be found in {kept}");
+            let text = format!(
+                "{path} returns to the checkpoint; its newer {part} can be found in {kept}"
+            );
             Report::Note(text).send();
         }
     }

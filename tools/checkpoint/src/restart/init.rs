@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! The two helpers within the job's namespaces.
 
+use std::collections::HashSet;
 use std::ffi::CString;
 use std::fs;
 use std::io::{self, BufRead};
@@ -17,6 +18,7 @@ use rustix::thread::CapabilitySet;
 use super::files::{self, Provided};
 use super::plan::Plan;
 use super::process::Loader;
+use super::sandbox::Builders;
 use super::{HELPER, INIT_NAME, PARENT_NAME, Report, namespaces, opens, tree, vdso};
 use crate::error::{Context, Result, refuse};
 use crate::image::{Arg, Image, KeepAlive, call};
@@ -73,7 +75,14 @@ pub(super) fn run() -> Result<()> {
     if plan.files.len() != checkpoint.manifest.files.len() {
         refuse!("the checkpoint has changed during the restart");
     }
-    mount_proc().about("mounting /proc for the job")?;
+    match mount_proc().about("mounting /proc for the job") {
+        Err(error) if error.is(libc::EPERM) => {
+            refuse!(
+                "{error}; if mosrestore runs in a sandbox, run it outside: the job keeps its own"
+            )
+        }
+        mounted => mounted?,
+    }
     super::ipc::enter_namespace(&checkpoint.manifest)?;
     adapt(&mut checkpoint.manifest, &plan)?;
     load(&checkpoint, &plan, || {
@@ -107,9 +116,12 @@ fn adapt(manifest: &mut Manifest, plan: &Plan) -> Result<()> {
     if plan.ignores_hangup {
         // At a logout the shell signals the caller's whole group, which would run the job's handlers.
         rustix::process::setpgid(None, None)?;
-        let ignore = || Action { signal: libc::SIGHUP as u32, sigaction: [libc::SIG_IGN as u64, 0, 0, 0] };
+        let ignore =
+            || Action { signal: libc::SIGHUP as u32, sigaction: [libc::SIG_IGN as u64, 0, 0, 0] };
         for actions in manifest.processes.iter_mut().map(|process| &mut process.actions) {
-            actions.retain(|it| it.signal != ignore().signal || it.sigaction[0] != libc::SIG_DFL as u64);
+            actions.retain(|it| {
+                it.signal != ignore().signal || it.sigaction[0] != libc::SIG_DFL as u64
+            });
             actions.extend(actions.iter().all(|it| it.signal != ignore().signal).then(ignore));
         }
     }
@@ -146,9 +158,9 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
     parent.freeze(|| Ok(())).about("a restart is impossible from this process")?;
     keep_alive.add(&parent);
 
+    let mut builders = Builders::new(manifest, &parent, highest + 1)?;
     let provided = Provided::new(checkpoint, plan)?;
-    let descriptions = opens::create(&parent, checkpoint, plan, &provided)?;
-    let images = tree::create(&parent, manifest)?;
+    let descriptions = opens::create(&parent, checkpoint, plan, &provided, &mut builders)?;
     let total = manifest.processes.iter().map(|process| process.memory.length).sum();
     let (mut done, mut reported) = (0, Instant::now());
     let mut loader = Loader {
@@ -157,6 +169,8 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
         descriptions: &descriptions.numbers,
         extended_size: super::thread::extended_size(&parent)?,
         vdso: vdso::Replacement::new(checkpoint)?,
+        builders,
+        filled: HashSet::new(),
         advance: &mut |bytes| {
             done += bytes as u64;
             if reported.elapsed() >= REPORT_INTERVAL {
@@ -165,9 +179,11 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
             }
         },
     };
+    let images = tree::create(&parent, &mut loader)?;
     for (image, process) in images.iter().zip(&manifest.processes) {
         loader.load(image, process).about(process)?;
     }
+    loader.builders.finish()?;
     call!(parent, SYS_chdir, Arg::Data(b"/\0"))?;
     tree::set_next_id(highest + 1)?;
     files::roll_back(checkpoint, plan)?;

@@ -71,8 +71,15 @@ pub(super) fn launch(
     socket.write_all(&serde_json::to_vec(&plan).map_err(io::Error::from)?)?;
     socket.write_all(b"\n")?;
     let ignores_hangup = plan.ignores_hangup;
-    StandIn { init: child, main, companions, ignores_hangup, is_running: false, lent_terminal: None }
-        .wait(socket, &signals, notes)
+    StandIn {
+        init: child,
+        main,
+        companions,
+        ignores_hangup,
+        is_running: false,
+        lent_terminal: None,
+    }
+    .wait(socket, &signals, notes)
 }
 
 /// This process as the representative of the job.

@@ -68,8 +68,12 @@ fn pass_on(capabilities: CapabilitySet) -> Result<()> {
 /// Gives up all capabilities of the current thread other than `kept`.
 pub(super) fn restrict(kept: CapabilitySet) -> Result<()> {
     let CapabilitySets { effective, permitted, inheritable } = rustix::thread::capabilities(None)?;
-    let [effective, permitted, inheritable] = [effective, permitted, inheritable].map(|it| it & kept);
-    Ok(rustix::thread::set_capabilities(None, CapabilitySets { effective, permitted, inheritable })?)
+    let [effective, permitted, inheritable] =
+        [effective, permitted, inheritable].map(|it| it & kept);
+    Ok(rustix::thread::set_capabilities(
+        None,
+        CapabilitySets { effective, permitted, inheritable },
+    )?)
 }
 
 /// Acquires the capabilities that the helpers need, in a user namespace with the caller's own ids.
@@ -88,7 +92,8 @@ fn acquire_capabilities() -> Result<bool> {
             rustix::thread::set_no_new_privs(true)?;
             return pass_on(lent).map(|()| true);
         }
-        created => created.about("this node lets only root restart jobs, because it refuses a user namespace")?,
+        created => created
+            .about("this node lets only root restart jobs, because it refuses a user namespace")?,
     }
     let maps = [
         ("setgroups", "deny".into()),
@@ -105,7 +110,8 @@ fn acquire_capabilities() -> Result<bool> {
 /// Returns whether root has lent its capabilities for that.
 pub(super) fn prepare(clocks: Clocks) -> Result<bool> {
     const SECOND: i128 = 1_000_000_000;
-    let is_capable = rustix::thread::capabilities(None)?.effective.contains(CapabilitySet::SYS_ADMIN);
+    let is_capable =
+        rustix::thread::capabilities(None)?.effective.contains(CapabilitySet::SYS_ADMIN);
     let is_lent = !is_capable && acquire_capabilities()?;
     let own = proc::text(std::process::id(), "timens_offsets")?;
     let flags = CloneFlags::CLONE_NEWPID | CloneFlags::from_bits_retain(libc::CLONE_NEWTIME);
@@ -144,7 +150,8 @@ pub(crate) fn probe() -> Result<()> {
         return Ok(());
     }
     let mut command = Command::new("/proc/self/exe");
-    let mut child = command.env(HELPER, PROBE).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
+    let mut child =
+        command.env(HELPER, PROBE).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     let mut line = Vec::new();
     child.stdout.take().map(|mut it| it.read_to_end(&mut line)).transpose()?;
     // The caller may ignore `SIGCHLD`.

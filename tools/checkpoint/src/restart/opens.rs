@@ -9,6 +9,7 @@ use super::files::Provided;
 use super::ipc;
 use super::objects::Created;
 use super::plan::{Plan, Step};
+use super::sandbox::Builders;
 use super::sockets::{self, Builder};
 use crate::error::{Context, Error, Result, refuse};
 use crate::image::{Arg, Image, c_string, call, setting, words};
@@ -66,6 +67,7 @@ pub(super) fn create(
     checkpoint: &Checkpoint,
     plan: &Plan,
     provided: &Provided,
+    builders: &mut Builders<'_>,
 ) -> Result<Descriptions> {
     let manifest = &checkpoint.manifest;
     let taken = descriptors(manifest).map(|it| it.number).collect();
@@ -80,7 +82,8 @@ pub(super) fn create(
         _ => 0,
     });
     for (index, open) in &opens {
-        creator.add(*index, open).map_err(|error| about_descriptor(manifest, *index, error))?;
+        let added = builders.confine_files(*index).and_then(|()| creator.add(*index, open));
+        added.map_err(|error| about_descriptor(manifest, *index, error))?;
     }
     let numbers: Vec<_> = creator.numbers.into_iter().flatten().collect();
     for (index, open) in opens {
@@ -180,7 +183,8 @@ impl Creator<'_> {
                 }
                 if flags & O_PATH == 0 && *step == Step::Share && inherited.is_none() {
                     let is_input = flags & O_ACCMODE != libc::O_WRONLY;
-                    let (offset, whence) = if is_input { (*position, libc::SEEK_SET) } else { (0, libc::SEEK_END) };
+                    let (offset, whence) =
+                        if is_input { (*position, libc::SEEK_SET) } else { (0, libc::SEEK_END) };
                     call!(parent, SYS_lseek, number, offset, whence).about(name)?;
                 }
                 if inherited.is_some() {

@@ -52,7 +52,8 @@ pub(super) struct Kept {
 impl Kept {
     /// Returns the path that ends with `suffix`, and its name for people.
     pub(super) fn path(&self, suffix: &str) -> [PathBuf; 2] {
-        [&self.prefix, &self.shown].map(|it| Name::from([it.bytes(), suffix.as_bytes()].concat()).path().into())
+        [&self.prefix, &self.shown]
+            .map(|it| Name::from([it.bytes(), suffix.as_bytes()].concat()).path().into())
     }
 
     /// Returns an unused path for the newer contents of `file`, and its name for people.
@@ -226,7 +227,8 @@ impl Planner<'_> {
 
     /// A restarted process is confined like the caller, not as it was at the save.
     fn check_confinement(&mut self) -> Result<()> {
-        let (own_labels, kind) = (proc::security_labels(std::process::id())?, Some(Override::Unconfined));
+        let (own_labels, kind) =
+            (proc::security_labels(std::process::id())?, Some(Override::Unconfined));
         for process in &self.manifest.processes {
             if process.settings.is_landlocked {
                 self.add(format_args!("{process} would lose its Landlock sandbox"), kind);
@@ -245,10 +247,13 @@ impl Planner<'_> {
             return Ok(());
         };
         let all = saved.groups.iter().chain([&saved.group]);
-        let lost: BTreeSet<_> = all.filter(|it| **it != own.group && !own.groups.contains(it)).collect();
+        let lost: BTreeSet<_> =
+            all.filter(|it| **it != own.group && !own.groups.contains(it)).collect();
         if !lost.is_empty() {
             let lost: Vec<_> = lost.into_iter().map(u32::to_string).collect();
-            self.findings.notes.push(format!("the job is no longer in the groups {}", lost.join(", ")));
+            self.findings
+                .notes
+                .push(format!("the job is no longer in the groups {}", lost.join(", ")));
         }
         Ok(())
     }
@@ -256,7 +261,9 @@ impl Planner<'_> {
     fn check_directories(&mut self) {
         let (manifest, own) = (self.manifest, rustix::process::geteuid().as_raw());
         let mut created = BTreeSet::new();
-        for directory in manifest.directories.iter().filter(|it| !self.review.restores(it.path.path())) {
+        for directory in
+            manifest.directories.iter().filter(|it| !self.review.restores(it.path.path()))
+        {
             let path = &directory.path;
             match fs::symlink_metadata(path.path()) {
                 Ok(found) if [own, directory.owner].contains(&found.uid()) => {}
@@ -264,17 +271,23 @@ impl Planner<'_> {
                 Err(_) => {
                     created.insert(path.path());
                     if directory.has_other_files {
-                        let text = format_args!("the working directory {path} and its files are gone");
+                        let text =
+                            format_args!("the working directory {path} and its files are gone");
                         self.add(text, Some(Override::ChangedInputs));
                     }
                 }
             }
         }
-        let working: BTreeSet<_> = manifest.processes.iter().map(|it| it.directory.path()).collect();
+        let working: BTreeSet<_> =
+            manifest.processes.iter().map(|it| it.directory.path()).collect();
         for directory in working.difference(&created).filter(|it| !self.review.restores(it)) {
             if let Err(errno) = rustix::fs::access(directory.join("."), Access::EXEC_OK) {
                 let error = crate::Error::from(errno);
-                let remedy = if error.is(libc::ENOENT) { "; name its new place with --relocate" } else { "" };
+                let remedy = if error.is(libc::ENOENT) {
+                    "; name its new place with --relocate"
+                } else {
+                    ""
+                };
                 self.add(
                     format_args!("the working directory {}: {error}{remedy}", directory.display()),
                     None,

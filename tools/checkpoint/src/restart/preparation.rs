@@ -45,8 +45,11 @@ pub(super) struct Notes<'a> {
 impl Notes<'_> {
     pub(super) fn add(&mut self, text: impl std::fmt::Display) {
         let text = Error::new(text).to_string();
-        let append = |path| writeln!(std::fs::File::options().append(true).create(true).open(path)?, "{text}");
-        if self.seen.insert(text.clone()) && self.file.as_ref().is_none_or(|it| append(it).is_err()) {
+        let append = |path| {
+            writeln!(std::fs::File::options().append(true).create(true).open(path)?, "{text}")
+        };
+        if self.seen.insert(text.clone()) && self.file.as_ref().is_none_or(|it| append(it).is_err())
+        {
             self.observer.note(&text);
         }
     }
@@ -72,12 +75,14 @@ impl Restart {
         let owner = namespaces::owner(&checkpoint)?;
         let mut directory = RecordDirectory::beside(&options.path)?.provide(&owner, will_run)?;
         namespaces::become_owner(&owner)?;
-        if let Some(name) = checkpoint.manifest.record.as_ref().filter(|_| !directory.is_provided()) {
+        if let Some(name) = checkpoint.manifest.record.as_ref().filter(|_| !directory.is_provided())
+        {
             relocations.infer(name, &options.path);
         }
         checkpoint.manifest.relocate(&relocations);
         // A copy of a checkpoint uses the record of the original.
-        if let Some(name) = checkpoint.manifest.record.as_ref().filter(|it| !directory.has(&it.id)) {
+        if let Some(name) = checkpoint.manifest.record.as_ref().filter(|it| !directory.has(&it.id))
+        {
             let original = RecordDirectory::beside(name.checkpoint.path())?;
             directory = if original.has(&name.id) { original } else { directory };
         }
@@ -180,7 +185,11 @@ impl Restart {
         }
         undone?;
         let shown = shown.display();
-        let note = || format!("the job's changes since the checkpoint are undone; its newer files can be found in {shown}");
+        let note = || {
+            format!(
+                "the job's changes since the checkpoint are undone; its newer files can be found in {shown}"
+            )
+        };
         Ok((count > 0).then(note))
     }
 }
@@ -196,11 +205,19 @@ pub(super) struct Companions {
 }
 
 impl Companions {
-    fn new(restart: &Restart, plan: &Plan, review: &Review<'_>, notes: &mut Notes<'_>) -> Result<Self> {
+    fn new(
+        restart: &Restart,
+        plan: &Plan,
+        review: &Review<'_>,
+        notes: &mut Notes<'_>,
+    ) -> Result<Self> {
         let manifest = &restart.checkpoint.manifest;
-        let mut companions = Self { recording: None, candidates: HashMap::new(), watchers: Vec::new() };
+        let mut companions =
+            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new() };
         for trigger in &manifest.triggers {
-            companions.watchers.push((trigger.process, Pending::spawn(trigger.signal, trigger.file.path())?));
+            companions
+                .watchers
+                .push((trigger.process, Pending::spawn(trigger.signal, trigger.file.path())?));
         }
         let mut owed: Vec<_> = review.shared_logs().filter_map(|path| review.owed(path)).collect();
         review.shared_logs().for_each(|path| notes.add_shared(path));
@@ -225,8 +242,10 @@ impl Companions {
         };
         let name = RecordName { checkpoint: restart.options.path.clone().into(), ..name.clone() };
         let parent = std::os::unix::process::parent_id();
-        let supervisor = Some(parent).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
-        let start = Start { name, owner: Owner::current()?, files, owed, restarter: std::process::id() };
+        let supervisor =
+            Some(parent).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
+        let start =
+            Start { name, owner: Owner::current()?, files, owed, restarter: std::process::id() };
         let recording = Recording::spawn(&restart.directory, &start.name.id, supervisor)?;
         companions.recording = recording.map(|it| (it, start));
         Ok(companions)
@@ -252,7 +271,9 @@ impl Companions {
         if let Some((recording, start)) = &mut self.recording {
             match recording.start(start) {
                 Ok(()) => recording.commit(),
-                Err(error) => notes.add(format_args!("the job's changes to files are not recorded: {error}")),
+                Err(error) => {
+                    notes.add(format_args!("the job's changes to files are not recorded: {error}"))
+                }
             }
         }
         let mut pids = if self.watchers.is_empty() { Vec::new() } else { vec![init] };

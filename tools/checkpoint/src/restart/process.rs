@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Loads one process into an empty, frozen one.
 
+use std::collections::HashSet;
 use std::fs;
 
 use libc::{
@@ -8,8 +9,8 @@ use libc::{
 };
 use mosix::{Place, System};
 
-use super::{ipc, opens, thread, vdso};
-use crate::PAGE;
+use super::sandbox::Builders;
+use super::{ipc, memory, opens, thread, vdso};
 use crate::error::{Context, Error, Result};
 use crate::image::{Arg, Image, c_string, call, setting, words};
 use crate::manifest::{Mapping, Name, Placement, Process, Settings};
@@ -17,8 +18,6 @@ use crate::proc::{self, Fields};
 use crate::store::Checkpoint;
 use crate::wire::image::{ImageEnd, ImageStart, Mm};
 
-/// The end of the addresses that a program gets without asking for higher ones.
-const END_OF_MEMORY: u64 = (1 << 47) - PAGE;
 const MAP_DROPPABLE: i32 = 8;
 const MADV_GUARD_INSTALL: i32 = 102;
 const PR_TIMER_CREATE_RESTORE_IDS: i32 = 77;
@@ -47,6 +46,9 @@ pub(super) struct Loader<'a> {
     /// The size of this processor's `XSAVE` area.
     pub(super) extended_size: usize,
     pub(super) vdso: vdso::Replacement,
+    pub(super) builders: Builders<'a>,
+    /// The ids of the processes that have their memory.
+    pub(super) filled: HashSet<u32>,
     /// Receives the number of bytes that have been loaded.
     pub(super) advance: &'a mut dyn FnMut(usize),
 }
@@ -54,8 +56,8 @@ pub(super) struct Loader<'a> {
 impl Loader<'_> {
     /// Afterwards the process is frozen again, possibly on another node.
     pub(super) fn load(&mut self, image: &Image, process: &Process) -> Result<()> {
-        image.send(&ImageStart {})?;
         self.load_memory(image, process)?;
+        protect_memory(image, process)?;
         self.set_bounds(image, process).about("setting its program and arguments")?;
         let directory = &process.directory;
         call!(image, SYS_chdir, Arg::Data(&c_string(directory.bytes()))).about(directory)?;
@@ -63,7 +65,7 @@ impl Loader<'_> {
         // The threads inherit these settings.
         apply_settings(image, &process.settings)?;
         thread::load_signals(image, process)?;
-        thread::load_all(image, process, self.extended_size)?;
+        thread::load_all(image, process, self.extended_size, &mut self.builders)?;
         start_timers(image, process).about("starting its timers")?;
         apply_limits(image, &process.settings).about("setting its resource limits")?;
         // Home need not have room for the whole job. A process with shared memory waits for the
@@ -88,15 +90,20 @@ impl Loader<'_> {
             .is_some_and(|kib| needed >> 10 > kib)
     }
 
-    fn load_memory(&mut self, image: &Image, process: &Process) -> Result<()> {
-        call!(image, SYS_munmap, 0, END_OF_MEMORY)?;
+    /// Begins to load a process, unless that has happened. Afterwards its forks share its memory.
+    pub(super) fn load_memory(&mut self, image: &Image, process: &Process) -> Result<()> {
+        if !self.filled.insert(process.identity.id) {
+            return Ok(());
+        }
+        image.send(&ImageStart {})?;
+        let missing = memory::clear(image, &self.checkpoint.manifest, process)?;
         let [_, _, _, _, start_brk, brk, ..] = process.layout.bounds;
         let (vdso, mmap_base) = (self.vdso.address(process)?, process.layout.mmap_base);
         image.send(&Mm { start_brk, brk, vdso, mmap_base, huge: 0, family: [0; 16] })?;
         self.vdso.redirect(image, process, vdso).about("mapping the vDSO")?;
         // Consecutive mappings of a file share one open file description, as they usually did.
         let key = |mapping: &Mapping| (mapping.file, mapping.may_write_file());
-        for run in process.mappings.chunk_by(|a, b| key(a) == key(b)) {
+        for run in missing.chunk_by(|a, b| key(a) == key(b)) {
             let name = run[0].file.map_or(Name::Text("memory".into()), |file| {
                 self.checkpoint.manifest.files[file].path.clone()
             });
@@ -108,15 +115,10 @@ impl Loader<'_> {
             Ok(())
         })?;
         // This call also waits for the last pages.
-        call!(image, SYS_umask, process.settings.umask).about("loading its memory")?;
-        for [start, end] in process.guards.iter().copied() {
-            call!(image, SYS_madvise, start, end - start, MADV_GUARD_INSTALL)
-                .about(format_args!("installing the guard region at {start:#x}"))?;
-        }
-        restore_accounting(image, process).about("protecting its read-only memory")
+        call!(image, SYS_umask, process.settings.umask).about("loading its memory").map(drop)
     }
 
-    fn map(&self, image: &Image, run: &[Mapping]) -> Result<()> {
+    fn map(&self, image: &Image, run: &[&Mapping]) -> Result<()> {
         let access = if run[0].may_write_file() { libc::O_RDWR } else { libc::O_RDONLY };
         let file =
             run[0].file.map(|file| opens::open(image, &self.paths[file], access)).transpose()?;
@@ -171,6 +173,15 @@ impl Loader<'_> {
 /// Returns the union of the values whose codes `mapping` has.
 fn flag_bits(mapping: &Mapping, codes: &[(&str, i32)]) -> i32 {
     codes.iter().filter(|it| mapping.has(it.0)).fold(0, |all, it| all | it.1)
+}
+
+/// Completes the memory with the state that a fork must not inherit.
+fn protect_memory(image: &Image, process: &Process) -> Result<()> {
+    for [start, end] in process.guards.iter().copied() {
+        call!(image, SYS_madvise, start, end - start, MADV_GUARD_INSTALL)
+            .about(format_args!("installing the guard region at {start:#x}"))?;
+    }
+    restore_accounting(image, process).about("protecting its read-only memory")
 }
 
 /// Charges the private mappings that were writable earlier to the commit limit again. The kernel

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Translates the saved signal state and threads into frames.
 
+use super::sandbox::Builders;
 use super::tree::set_next_id;
 use crate::error::{Context, Result};
 use crate::image::{Arg, Image, call, unexpected, words};
@@ -41,12 +42,21 @@ pub(super) fn load_signals(image: &Image, process: &Process) -> Result<()> {
     })
 }
 
-/// Creates the threads. The existing one takes its state last.
-pub(super) fn load_all(image: &Image, process: &Process, extended_size: usize) -> Result<()> {
+/// Creates the threads. The existing one takes its state last, so the others do not inherit its
+/// sandbox.
+pub(super) fn load_all(
+    image: &Image,
+    process: &Process,
+    extended_size: usize,
+    builders: &mut Builders<'_>,
+) -> Result<()> {
     let (own, others): (Vec<_>, Vec<_>) =
         process.threads.iter().partition(|it| it.id == process.identity.id);
     for thread in others.into_iter().chain(own) {
-        load(image, thread, extended_size).about(format_args!("thread {}", thread.id))?;
+        let confined = builders.confine_thread(image, &thread.sandbox);
+        confined
+            .and_then(|()| load(image, thread, extended_size))
+            .about(format_args!("thread {}", thread.id))?;
         schedule(image, thread.id, &thread.scheduling);
     }
     Ok(())

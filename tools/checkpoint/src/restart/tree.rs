@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! Creates the processes of a job, empty and frozen, with their ids, sessions and groups.
+//! Creates the processes of a job, frozen, with their ids, sessions and groups.
+//!
+//! A process that inherits memory is a fork of the one that provides it, which is loaded first.
 
 use std::collections::HashMap;
 
+use super::process::Loader;
 use crate::error::{Context, Result, refuse};
 use crate::image::{Arg, Image, call, words};
-use crate::manifest::{Identity, Manifest, Parent};
+use crate::manifest::{Identity, Parent, Process};
 use crate::wire::checkpoint::ForkRequest;
 
 /// The size of a `siginfo_t`.
@@ -17,55 +20,79 @@ pub(super) fn set_next_id(id: u32) -> Result<()> {
     std::fs::write(path, (id - 1).to_string()).about(format_args!("choosing the process id {id}"))
 }
 
-/// Has `parent` create a process, which exits at once if it has a `status`.
-fn fork(parent: &Image, identity: &Identity, status: Option<u16>) -> Result<()> {
+/// Has `creator` create a child or a sibling, which exits at once if it has a `status`.
+fn fork(creator: &Image, identity: &Identity, is_sibling: bool, status: Option<u16>) -> Result<()> {
     let Identity { id, exit_signal, .. } = *identity;
-    if identity.adoptive_session().is_some() {
-        // Init adopts the child of a process that `parent`, the leader of the session, has created.
+    if identity.adoptive_session().is_some() && !is_sibling {
+        // Init adopts the child of a process that `creator`, the leader of the session, has created.
         let child = Identity { parent: Parent::Caller, ..*identity };
-        return super::proxy::with_proxy(parent, id + 1, |proxy| fork(proxy, &child, status));
+        return super::proxy::with_proxy(creator, id + 1, |proxy| {
+            fork(proxy, &child, false, status)
+        });
     }
     set_next_id(id)?;
-    let is_sibling = (identity.parent == Parent::Init).into();
+    let is_sibling = (is_sibling || identity.parent == Parent::Init).into();
     let request = ForkRequest { exit_signal, is_sibling, status: status.map_or(-1, i32::from) };
-    if parent.fork(&request).about(format_args!("creating process {id}"))? != u64::from(id) {
+    if creator.fork(&request).about(format_args!("creating process {id}"))? != u64::from(id) {
         refuse!("the process id {id} exceeds kernel.pid_max");
     }
     Ok(())
 }
 
+/// The live processes so far.
+struct Tree<'a, 'b> {
+    caller: &'a Image,
+    loader: &'a mut Loader<'b>,
+    created: HashMap<u32, (Image, &'b Process)>,
+}
+
+impl<'b> Tree<'_, 'b> {
+    /// Returns the process `id`, or the caller for `None`.
+    fn image(&self, id: Option<u32>) -> &Image {
+        id.map_or(self.caller, |id| &self.created[&id].0)
+    }
+
+    fn add(&mut self, process: &'b Process) -> Result<()> {
+        let (identity, parent) = (&process.identity, parent_of(&process.identity));
+        let source = process.inherited.as_ref().map(|it| it.source);
+        if let Some((image, source)) = source.map(|id| &self.created[&id]) {
+            self.loader.load_memory(image, source).about(source)?;
+        }
+        let creator = source.or(parent);
+        fork(self.image(creator), identity, creator != parent, None)?;
+        let image = Image::open(identity.id)?;
+        image.freeze(|| Ok(()))?;
+        self.created.insert(identity.id, (image, process));
+        Ok(())
+    }
+}
+
 /// Returns the images of the live processes, in the order of the manifest. `caller` is the helper
 /// from which they inherit their descriptors.
-pub(super) fn create(caller: &Image, manifest: &Manifest) -> Result<Vec<Image>> {
-    let mut children: HashMap<Option<u32>, Vec<&Identity>> = HashMap::new();
-    for identity in manifest.processes.iter().map(|process| &process.identity) {
-        children.entry(parent_of(identity)).or_default().push(identity);
+pub(super) fn create(caller: &Image, loader: &mut Loader<'_>) -> Result<Vec<Image>> {
+    let manifest = &loader.checkpoint.manifest;
+    let mut children: HashMap<Option<u32>, Vec<&Process>> = HashMap::new();
+    for process in &manifest.processes {
+        children.entry(parent_of(&process.identity)).or_default().push(process);
     }
-    let mut images: HashMap<u32, Image> = HashMap::new();
+    let mut tree = Tree { caller, loader, created: HashMap::new() };
     let identities = manifest.processes.iter().map(|process| Some(&process.identity));
     for own in [None].into_iter().chain(identities) {
         let id = own.map(|it| it.id);
-        let image = id.map_or(caller, |id| &images[&id]);
         // Some children were born before their parent began its session.
-        let is_leader = own.is_some_and(|it| it.session == it.id);
         let all = children.remove(&id).unwrap_or_default().into_iter();
-        let (later, earlier): (Vec<_>, Vec<_>) = all.partition(|child| Some(child.session) == id);
-        earlier.iter().try_for_each(|child| fork(image, child, None))?;
-        if is_leader {
-            call!(image, SYS_setsid)?;
+        let (later, earlier): (Vec<_>, Vec<_>) =
+            all.partition(|child| Some(child.identity.session) == id);
+        earlier.into_iter().try_for_each(|child| tree.add(child))?;
+        if own.is_some_and(|it| it.session == it.id) {
+            call!(tree.image(id), SYS_setsid)?;
         }
-        later.iter().try_for_each(|child| fork(image, child, None))?;
-        for child in earlier.into_iter().chain(later) {
-            let image = Image::open(child.id)?;
-            image.freeze(|| Ok(()))?;
-            images.insert(child.id, image);
-        }
+        later.into_iter().try_for_each(|child| tree.add(child))?;
     }
 
     for zombie in &manifest.zombies {
-        let (identity, parent) =
-            (&zombie.identity, parent_of(&zombie.identity).map_or(caller, |id| &images[&id]));
-        fork(parent, identity, Some(zombie.status))?;
+        let (identity, parent) = (&zombie.identity, tree.image(parent_of(&zombie.identity)));
+        fork(parent, identity, false, Some(zombie.status))?;
         let exited = libc::WEXITED | libc::WNOWAIT | libc::__WALL;
         call!(parent, SYS_waitid, libc::P_PID, identity.id, Arg::Room(INFO_SIZE), exited)?;
         // The parent's saved signals include this one, unless the parent has handled it.
@@ -79,19 +106,19 @@ pub(super) fn create(caller: &Image, manifest: &Manifest) -> Result<Vec<Image>> 
     members.retain(|it| it.group != 0 && it.session != it.id);
     members.sort_by_key(|it| it.group != it.id);
     for Identity { id, group, .. } in members {
-        call!(images[id], SYS_setpgid, 0, *group)
+        call!(tree.image(Some(*id)), SYS_setpgid, 0, *group)
             .about(format_args!("the group of process {id}"))?;
     }
     for it in manifest.zombies.iter().map(|zombie| &zombie.identity) {
         if ![0, it.id].contains(&it.group) {
-            call!(parent_of(it).map_or(caller, |id| &images[&id]), SYS_setpgid, it.id, it.group)
+            call!(tree.image(parent_of(it)), SYS_setpgid, it.id, it.group)
                 .about(format_args!("the group of process {}", it.id))?;
         }
     }
     Ok(manifest
         .processes
         .iter()
-        .filter_map(|process| images.remove(&process.identity.id))
+        .filter_map(|process| Some(tree.created.remove(&process.identity.id)?.0))
         .collect())
 }
 

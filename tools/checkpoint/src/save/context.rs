@@ -42,12 +42,14 @@ pub(super) fn directories(manifest: &Manifest) -> Vec<Directory> {
     let all: BTreeSet<&Path> = files.iter().chain(&working).flat_map(|it| it.ancestors()).collect();
     let describe = |path: &&Path| {
         let metadata = fs::symlink_metadata(path).ok().filter(|it| it.is_dir())?;
-        let mut entries = working.contains(path).then(|| fs::read_dir(path)).into_iter().flatten().flatten();
+        let mut entries =
+            working.contains(path).then(|| fs::read_dir(path)).into_iter().flatten().flatten();
         is_volatile(path.parent()?.join("file").as_path()).then(|| Directory {
             path: path.to_path_buf().into(),
             owner: metadata.uid(),
             mode: metadata.mode() & 0o7777,
-            has_other_files: entries.any(|it| it.is_ok_and(|it| !all.contains(it.path().as_path()))),
+            has_other_files: entries
+                .any(|it| it.is_ok_and(|it| !all.contains(it.path().as_path()))),
         })
     };
     all.iter().filter_map(describe).collect()
@@ -58,7 +60,8 @@ pub(super) fn triggers(job: &Job, request: &Request<'_>) -> Result<Vec<Trigger>>
     let trigger = |it: watcher::Registration| {
         let member = job.members.iter().find(|member| member.image.pid == it.pid);
         // The process may be the one that stands in for the job.
-        let process = member.map(|it| it.identity.id).or((it.pid == request.pid).then_some(job.main))?;
+        let process =
+            member.map(|it| it.identity.id).or((it.pid == request.pid).then_some(job.main))?;
         Some(Trigger { process, signal: it.signal, file: std::path::PathBuf::from(it.file).into() })
     };
     Ok(watcher::list()?.into_iter().filter_map(trigger).collect())
@@ -79,10 +82,16 @@ impl NewRecord {
         let directory_inode = fs::metadata(path.parent().unwrap_or(&path))?.ino();
         let has_ended = request.afterwards == Afterwards::Exit;
         let directory = RecordDirectory::beside(&path)?.provide(owner, !has_ended)?;
-        let name = RecordName { id: record::new_id()?, checkpoint: path.into(), directory_inode, has_ended };
+        let name = RecordName {
+            id: record::new_id()?,
+            checkpoint: path.into(),
+            directory_inode,
+            has_ended,
+        };
         let mut new = Self { name, recording: None, directory };
         if !has_ended {
-            let supervisor = Some(request.pid).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
+            let supervisor =
+                Some(request.pid).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
             new.recording = Recording::spawn(&new.directory, &new.name.id, supervisor)?;
         }
         Ok(new)
@@ -102,22 +111,42 @@ impl NewRecord {
         let is_mapped_outside = |index: usize| {
             let file = Some(&manifest.files[index]).filter(|it| it.role == Role::Mutable);
             let metadata = file.and_then(|it| fs::metadata(it.path.path()).ok());
-            metadata.is_some_and(|it| attempt.outsiders().of((it.dev(), it.ino())).any(|it| it.is_mapping))
+            metadata.is_some_and(|it| {
+                attempt.outsiders().of((it.dev(), it.ino())).any(|it| it.is_mapping)
+            })
         };
-        let describe = |index| Some(OpenFile { is_shared: is_mapped_outside(index), ..OpenFile::new(manifest, index)? });
+        let describe = |index| {
+            Some(OpenFile {
+                is_shared: is_mapped_outside(index),
+                ..OpenFile::new(manifest, index)?
+            })
+        };
         let files = (0..manifest.files.len()).filter_map(describe).collect();
         let (above, directory) = (ancestors(attempt.job.members[0].image.pid), &self.directory);
-        let (restarter, owed) = attempt.owner.run(|| Ok(directory.owed(|it| above.contains(&it))))?;
-        recording.start(&Start { name: self.name.clone(), owner: attempt.owner.clone(), files, owed, restarter })
+        let (restarter, owed) =
+            attempt.owner.run(|| Ok(directory.owed(|it| above.contains(&it))))?;
+        recording.start(&Start {
+            name: self.name.clone(),
+            owner: attempt.owner.clone(),
+            files,
+            owed,
+            restarter,
+        })
     }
 
     /// Fails unless the checkpoint is better than what it replaces. Returns whether its restart
     /// needs the option that drops a sandbox.
-    pub(super) fn check(&self, manifest: &Manifest, request: &Request<'_>, owner: &Owner) -> Result<bool> {
+    pub(super) fn check(
+        &self,
+        manifest: &Manifest,
+        request: &Request<'_>,
+        owner: &Owner,
+    ) -> Result<bool> {
         let obstacles = owner.run(|| restart::obstacles_at_save(manifest, &self.directory))?;
         let replaces = request.afterwards == Afterwards::Exit || request.file.exists();
         // A caller that has the job's confinement can restart it.
-        let is_fatal = |it: &&restart::Obstacle| replaces || it.option != Some(Override::Unconfined.option());
+        let is_fatal =
+            |it: &&restart::Obstacle| replaces || it.option != Some(Override::Unconfined.option());
         match obstacles.iter().find(is_fatal) {
             Some(obstacle) => refuse!("the job could not be restarted: {}", obstacle.text),
             None => Ok(!obstacles.is_empty()),
@@ -144,7 +173,11 @@ impl Drop for NewRecord {
 
 /// Writes all that the job has written to the disk, including the files that it has closed.
 pub(super) fn sync(manifest: &Manifest) -> Result<()> {
-    let written = manifest.files.iter().filter(|it| matches!(it.role, Role::Output | Role::Mutable));
+    let written =
+        manifest.files.iter().filter(|it| matches!(it.role, Role::Output | Role::Mutable));
     let working = manifest.processes.iter().map(|it| it.directory.path());
-    durability::sync_file_systems(written.filter_map(|it| it.path.path().parent()).chain(working), true)
+    durability::sync_file_systems(
+        written.filter_map(|it| it.path.path().parent()).chain(working),
+        true,
+    )
 }

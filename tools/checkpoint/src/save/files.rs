@@ -280,7 +280,9 @@ impl Files {
             }
             if let Some(link) = used.link.as_ref().filter(|_| role != Role::Other) {
                 match check_readable(attempt, link) {
-                    Err(error) if error.is_denied() && role == Role::Output => used.is_secret = true,
+                    Err(error) if error.is_denied() && role == Role::Output => {
+                        used.is_secret = true
+                    }
                     checked => checked.about(&path)?,
                 }
             }
@@ -344,7 +346,11 @@ fn check_readable(attempt: &Attempt<'_>, link: &Path) -> Result<()> {
     as_owner(attempt, link, |path| Ok(rustix::fs::access(path, Access::READ_OK)?))
 }
 
-fn as_owner<T: Send>(attempt: &Attempt<'_>, link: &Path, work: fn(String) -> Result<T>) -> Result<T> {
+fn as_owner<T: Send>(
+    attempt: &Attempt<'_>,
+    link: &Path,
+    work: fn(String) -> Result<T>,
+) -> Result<T> {
     let handle = rustix::fs::open(link, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
     attempt.owner.run(|| work(format!("/proc/self/fd/{}", handle.as_raw_fd())))
 }

@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! Describes a frozen process, except for its descriptors, and copies its private memory.
+//! Describes a frozen process, except for its descriptors, its memory and its sandbox.
 
 use std::os::unix::fs::MetadataExt;
 
 use super::files::Files;
+use super::thread;
 use super::tree::{Job, Member};
-use super::{Attempt, thread};
-use crate::error::{Context, Result, refuse};
+use crate::error::{Result, refuse};
 use crate::image::{Arg, Image, call, countdown, unexpected, word_at};
-use crate::manifest::{Action, Bytes, Content, Layout, Placement, Process, Settings, Timer};
+use crate::manifest::{Action, Bytes, Layout, Placement, Process, Settings, Timer};
 use crate::proc::{self, Fields, Stat};
-use crate::store::Writer;
+use crate::wire::Kind;
 use crate::wire::checkpoint::{HeadRequest, SharedSignals};
 use crate::wire::image::{ActionRecord, Guards, Mm, Signals};
-use crate::wire::{Kind, life::MemoryRequest};
 
 /// The mappings that each kernel provides.
 const SPECIAL: [&str; 6] =
@@ -107,7 +106,6 @@ fn settings(Member { image, status, frozen, .. }: &Member) -> Result<Settings> {
         limits: limits(image.pid)?,
         capabilities: [inheritable?, permitted?, effective?, bounding?, ambient?],
         securebits: get(libc::PR_GET_SECUREBITS)?,
-        no_new_privs: status.first::<u8>("NoNewPrivs")? != 0,
         is_dumpable: get(libc::PR_GET_DUMPABLE)? == 1,
         is_subreaper: word_at(&subreaper.buffers[0], 0) != 0,
         no_huge_pages: frozen.no_huge != 0,
@@ -117,8 +115,8 @@ fn settings(Member { image, status, frozen, .. }: &Member) -> Result<Settings> {
             Some(&proc::text(image.pid, "oom_score_adj")?),
             "oom_score_adj",
         )?,
-        is_landlocked: frozen.landlocked != 0,
         security_labels: proc::security_labels(image.pid)?,
+        ..Settings::default()
     })
 }
 
@@ -241,33 +239,6 @@ fn read_timers(image: &Image, process: &mut Process) -> Result<()> {
 fn armed_timers(process: &Process) -> usize {
     let all = process.timers.iter().map(|timer| &timer.countdown).chain(&process.interval_timers);
     all.filter(|it| it.left != 0 && it.interval == 0).count()
-}
-
-/// Stores the private memory of a process.
-pub(super) fn copy_memory(
-    attempt: &mut Attempt<'_>,
-    Member { image, .. }: &Member,
-    Process { mappings, .. }: &Process,
-    writer: &mut Writer,
-) -> Result<Content> {
-    // Shared memory is saved as a file. Droppable memory holds the state of a random generator,
-    // which two restarts must not share.
-    let is_wanted = |addr: u64| {
-        let mapping = mappings.get(mappings.partition_point(|mapping| mapping.end <= addr));
-        mapping.is_some_and(|mapping| !mapping.has("ms") && !mapping.has("dp"))
-    };
-    image.send(&MemoryRequest {})?;
-    writer.content(|content| {
-        while let Some((addr, length)) =
-            image.recv_pages(content.room()?).about("copying its memory")?
-        {
-            if is_wanted(addr) {
-                content.commit(addr, length);
-            }
-            attempt.advance(length)?;
-        }
-        Ok(())
-    })
 }
 
 #[cfg(test)]

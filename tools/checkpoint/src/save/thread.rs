@@ -91,7 +91,7 @@ pub(super) fn translate(frame: &image::Thread<'_>, home: &HomeState<'_>) -> Resu
         futex_waited: state.waited_ns,
         progress: progress(home.progress),
         restart: restart(home.restart, &registers)?,
-        scheduling: Scheduling::default(),
+        ..Thread::default()
     })
 }
 

@@ -111,9 +111,10 @@ impl Roots {
     /// Returns the next orphans that join the `known` processes of the job.
     fn orphans(&self, known: &HashSet<u32>) -> Vec<u32> {
         let all = match self.reaper {
-            Some((reaper, own)) => {
-                proc::children(reaper).into_iter().filter(|it| *it != own && !is_helper(*it)).collect()
-            }
+            Some((reaper, own)) => proc::children(reaper)
+                .into_iter()
+                .filter(|it| *it != own && !is_helper(*it))
+                .collect(),
             None => orphans::in_own_groups(&self.started, known),
         };
         orphans::leaders_first(all, known)

@@ -162,6 +162,21 @@ impl ContentWriter<'_> {
         Ok(())
     }
 
+    /// Adds one page, to the last extent if it continues that.
+    pub(crate) fn append_page(&mut self, position: u64, page: &[u8]) -> Result<()> {
+        let room = self.writer.segment.get_mut(self.used..self.used + PAGE);
+        match (self.extents.last_mut(), room) {
+            (Some([start, length]), Some(room))
+                if *start + *length == position && *length < MAX_EXTENT as u64 =>
+            {
+                room.copy_from_slice(page);
+                (*length, self.used) = (*length + PAGE as u64, self.used + PAGE);
+                Ok(())
+            }
+            _ => self.append(position, page),
+        }
+    }
+
     /// Adds `bytes` without the pages that are all zeros.
     pub(crate) fn append_sparse(&mut self, position: u64, bytes: &[u8]) -> Result<()> {
         let mut start = 0;

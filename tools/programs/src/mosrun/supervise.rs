@@ -38,7 +38,7 @@ pub(super) struct Checkpoints {
 enum Lost {
     /// Jobs without a pipe or a socket to the outside, which cannot be rewound
     Auto,
-    /// Also jobs with such a pipe or socket; a job with a sandbox is never restarted
+    /// Also jobs with such a pipe or socket; a job with its own security label is never restarted
     Always,
     /// None; only save the job
     Never,

@@ -72,7 +72,9 @@ impl Planner<'_> {
                 let mut descriptions = descriptions(self.manifest, index);
                 let is_being_read = metadata.is_dir() && descriptions.any(|it| it.1 != 0);
                 if is_being_read && file.inode.is_some_and(|it| it != metadata.ino()) {
-                    let text = format_args!("the job was reading the directory {name}, and this is another one");
+                    let text = format_args!(
+                        "the job was reading the directory {name}, and this is another one"
+                    );
                     self.add(text, Some(Override::ChangedInputs));
                 }
                 Ok(Step::Use)
@@ -80,27 +82,45 @@ impl Planner<'_> {
         }
     }
 
-    fn decide_input(&mut self, index: usize, file: &File, name: &Name, metadata: &Metadata) -> Result<Step> {
+    fn decide_input(
+        &mut self,
+        index: usize,
+        file: &File,
+        name: &Name,
+        metadata: &Metadata,
+    ) -> Result<Step> {
         let (found, equal) = match file.content {
             Some(_) => self.compare(file, name.path())?,
             None => {
                 rustix::fs::access(name.path(), Access::READ_OK)?;
                 let is_same = (metadata.size(), modified(metadata)) == (file.size, file.modified);
-                (if is_same || self.checkpoint.is_none() { Match::Equal } else { Match::Different }, 0)
+                (
+                    if is_same || self.checkpoint.is_none() {
+                        Match::Equal
+                    } else {
+                        Match::Different
+                    },
+                    0,
+                )
             }
         };
         // A job whose input is replaced while it runs continues with the old one.
         let has_copy = file.content.is_some();
         let is_expected = self.options.is_supervised && has_copy;
         let has_read_old = descriptions(self.manifest, index).any(|it| it.1 > equal);
-        let uses_copy = !matches!(found, Match::Equal | Match::Longer) && has_copy && (is_expected || has_read_old);
+        let uses_copy = !matches!(found, Match::Equal | Match::Longer)
+            && has_copy
+            && (is_expected || has_read_old);
         if found != Match::Equal {
             let what = if uses_copy { "its saved copy" } else { "the new contents" };
             let text = format!("the input file {name} has changed since the checkpoint");
             if is_expected {
                 self.findings.notes.push(format!("{text}; the job reads {what}"));
             } else {
-                self.add(format_args!("{text}, and the job would read {what}"), Some(Override::ChangedInputs));
+                self.add(
+                    format_args!("{text}, and the job would read {what}"),
+                    Some(Override::ChangedInputs),
+                );
             }
         }
         if uses_copy {
@@ -112,7 +132,8 @@ impl Planner<'_> {
 
     fn decide_missing(&mut self, index: usize, file: &File, name: &Name) -> Result<Step> {
         let is_provided = |path: &Path| {
-            self.review.restores(path) || self.manifest.directories.iter().any(|it| it.path.path() == path)
+            self.review.restores(path)
+                || self.manifest.directories.iter().any(|it| it.path.path() == path)
         };
         let has_directory = name.path().parent().is_some_and(|it| it.is_dir() || is_provided(it));
         match file.role {
@@ -133,7 +154,11 @@ impl Planner<'_> {
                 Some(Override::ChangedInputs),
             ),
             _ if file.full_copy().is_none() => {
-                return self.keep_output(index, file, format_args!("the output file {name} is missing"));
+                return self.keep_output(
+                    index,
+                    file,
+                    format_args!("the output file {name} is missing"),
+                );
             }
             _ => {}
         }
@@ -141,28 +166,49 @@ impl Planner<'_> {
     }
 
     /// Lets the job continue at the present end of an output that cannot be rolled back.
-    fn keep_output(&mut self, index: usize, file: &File, text: std::fmt::Arguments<'_>) -> Result<Step> {
+    fn keep_output(
+        &mut self,
+        index: usize,
+        file: &File,
+        text: std::fmt::Arguments<'_>,
+    ) -> Result<Step> {
         let is_at_end = |(open, position): (&Open, u64)| {
             position >= file.size || open.flags as i32 & libc::O_APPEND != 0
         };
         if !descriptions(self.manifest, index).all(is_at_end) {
             refuse!("its beginning is lost, and the job writes in its middle");
         }
-        self.add(format_args!("{text}, and the job would continue at its end"), Some(Override::KeepOutput));
+        self.add(
+            format_args!("{text}, and the job would continue at its end"),
+            Some(Override::KeepOutput),
+        );
         Ok(Step::Share)
     }
 
     /// Returns a process that a rollback would disturb.
-    fn user(&self, file: &File, metadata: &Metadata, is_stream: bool, minds_readers: bool) -> Option<u32> {
+    fn user(
+        &self,
+        file: &File,
+        metadata: &Metadata,
+        is_stream: bool,
+        minds_readers: bool,
+    ) -> Option<u32> {
         // The shell that starts the restart may have opened the file for it.
         let holders = self.holders.get_or_init(|| Holders::scan(&Default::default()));
         let callers = ancestors(std::process::id());
         let is_caller = |pid| (is_stream || file.role == Role::Output) && callers.contains(&pid);
-        let conflicts = |holder: &Holder| !is_caller(holder.pid) && (holder.may_write || minds_readers);
+        let conflicts =
+            |holder: &Holder| !is_caller(holder.pid) && (holder.may_write || minds_readers);
         holders.of((metadata.dev(), metadata.ino())).find(conflicts).map(|it| it.pid)
     }
 
-    fn decide_written(&mut self, index: usize, file: &File, name: &Name, metadata: &Metadata) -> Result<Step> {
+    fn decide_written(
+        &mut self,
+        index: usize,
+        file: &File,
+        name: &Name,
+        metadata: &Metadata,
+    ) -> Result<Step> {
         let (path, own) = (name.path(), rustix::process::geteuid().as_raw());
         let is_stream = self.find_streams(index, metadata);
         if metadata.uid() != own {
@@ -185,20 +231,30 @@ impl Planner<'_> {
         // A log that others write too stays as it is. The job skips the output that it repeats.
         let has_others = matches!(author, Author::Others | Author::Both);
         let has_writer = user.is_some() && self.user(file, metadata, is_stream, false).is_some();
-        let has_grown = found == Match::Longer || (is_appended(self.manifest, index) && found == Match::Different);
+        let has_grown = found == Match::Longer
+            || (is_appended(self.manifest, index) && found == Match::Different);
         let is_owed = self.review.owed(path).is_some() && author == Author::Both;
-        let is_cut_by_others = found == Match::Shorter && is_appended(self.manifest, index) && metadata.size() > 0;
-        if is_log && !self.review.is_running() && (has_writer || is_owed || (has_others && (has_grown || is_cut_by_others))) {
+        let is_cut_by_others =
+            found == Match::Shorter && is_appended(self.manifest, index) && metadata.size() > 0;
+        if is_log
+            && !self.review.is_running()
+            && (has_writer || is_owed || (has_others && (has_grown || is_cut_by_others)))
+        {
             return Ok(Step::Share);
         }
         if let Some(pid) = user {
-            self.add(format_args!("{} has {name} open; end it first", describe(pid)), Some(Override::BusyFiles));
+            self.add(
+                format_args!("{} has {name} open; end it first", describe(pid)),
+                Some(Override::BusyFiles),
+            );
         }
         if found == Match::Equal {
             return Ok(Step::Use);
         }
         if is_output && found != Match::Longer && file.full_copy().is_none() {
-            let text = format_args!("the output file {name} no longer begins with what the job had written");
+            let text = format_args!(
+                "the output file {name} no longer begins with what the job had written"
+            );
             return self.keep_output(index, file, text);
         }
         let discards = self.options.overrides.contains(&Override::DiscardChanges);
@@ -208,23 +264,36 @@ impl Planner<'_> {
             // The rollback removes nothing.
             _ if found == Match::Shorter && (is_output || metadata.size() == 0) => {}
             Author::Job => {
-                let newer = (!is_output).then(|| self.review.check_beside(self.manifest, &self.options.path, path));
-                newer.flatten().into_iter().for_each(|it| self.add(it, Some(Override::DiscardChanges)));
+                let newer = (!is_output)
+                    .then(|| self.review.check_beside(self.manifest, &self.options.path, path));
+                newer
+                    .flatten()
+                    .into_iter()
+                    .for_each(|it| self.add(it, Some(Override::DiscardChanges)));
             }
             Author::Unknown if is_log && (keeps || !discards) => {
                 let text = format_args!("another program may have written to {name}");
                 return self.keep_output(index, file, text);
             }
             // An undisturbed job would have found these changes too.
-            Author::Others if !is_output && self.options.is_supervised && !has_lock => return Ok(Step::Use),
-            Author::Others if !is_output && (!discards || self.options.overrides.contains(&Override::ChangedInputs)) => {
-                let text = format_args!("another program has changed {name}, and the job would use it as it is");
+            Author::Others if !is_output && self.options.is_supervised && !has_lock => {
+                return Ok(Step::Use);
+            }
+            Author::Others
+                if !is_output
+                    && (!discards || self.options.overrides.contains(&Override::ChangedInputs)) =>
+            {
+                let text = format_args!(
+                    "another program has changed {name}, and the job would use it as it is"
+                );
                 self.add(text, Some(Override::ChangedInputs));
                 return Ok(Step::Use);
             }
             _ => {
                 let verb = if author == Author::Unknown { "may have" } else { "has" };
-                let text = format_args!("another program {verb} written to {name}, and a rollback would remove that");
+                let text = format_args!(
+                    "another program {verb} written to {name}, and a rollback would remove that"
+                );
                 self.add(text, Some(Override::DiscardChanges));
             }
         }
