@@ -71,7 +71,9 @@ const MERGED_NOTICES: usize = 8;
 /// Milliseconds for which a killed task waits for the recorder.
 const KILLED_MS: u32 = 10_000;
 
-static RECORDERS: SetOnce<Pin<KBox<SpinLock<KVec<Arc<Recorder>>>>>> = SetOnce::new();
+type RecorderList = KVec<Arc<Recorder>>;
+
+static RECORDERS: SetOnce<Pin<KBox<SpinLock<RecorderList>>>> = SetOnce::new();
 
 /// The number of watches by the low bits of the inode number. Most writes stop at this table.
 static WATCHED: [Atomic<u32>; 4096] = [const { Atomic::new(0) }; 4096];
@@ -180,7 +182,7 @@ impl Recorder {
         let mut state = self.state.lock();
         state.end.get_or_insert(reason);
         let request = core::mem::replace(&mut state.stage, RequestStage::Idle);
-        let watches = core::mem::replace(&mut state.watches, RBTree::new());
+        let watches = core::mem::take(&mut state.watches);
         drop(state);
         drop(request);
         for key in watches.keys() {
@@ -268,12 +270,16 @@ impl Recorder {
         let needs_request = match event.kind {
             RecorderEvent::WRITE => watch.is_none_or(|it| event.start < it.limit),
             RecorderEvent::REPEAT => may_report && flags & RecorderCommand::REPLAY != 0,
+            RecorderEvent::WROTE if flags & RecorderCommand::TRACK == 0 => false,
             RecorderEvent::WROTE => {
-                if flags & RecorderCommand::TRACK != 0 {
-                    self.wait_until(|state| state.add_range(event, MAX_NOTICES / 2));
-                    self.wake_if_urgent();
-                }
-                false
+                let add = |state: &mut RecorderState| state.add_range(event, MAX_NOTICES / 2);
+                // A program with further rights never waits for the recorder.
+                let added = match may_report {
+                    true => self.wait_until(add),
+                    false => add(&mut self.state.lock()),
+                };
+                self.wake_if_urgent();
+                added.is_none() && !may_report
             }
             _ => true,
         };
@@ -387,7 +393,8 @@ pub(crate) fn report(change: &FileChange) -> bool {
     for Enrolment(recorder) in own {
         is_skipped |= recorder.report_own(change);
     }
-    let is_watched = watch_count(change.key()).load(Relaxed) != 0;
+    let is_watched = watch_count(change.key()).load(Relaxed) != 0
+        && change.event(0).kind != RecorderEvent::REPEAT;
     if let Some(list) = RECORDERS.as_ref().filter(|_| is_watched) {
         let is_other = |it: &&Arc<Recorder>| !own.iter().any(|own| Arc::ptr_eq(&own.0, it));
         for recorder in list.lock().iter().filter(is_other) {

@@ -256,10 +256,23 @@ static int changes_open(struct inode *inode, struct file *file)
 	return stream_open(inode, file);
 }
 
+/* A command acts with the writer's rights, so a privileged program must not write one unawares. */
+static ssize_t changes_write(struct kiocb *iocb, struct iov_iter *from)
+{
+	const struct cred *opener = iocb->ki_filp->f_cred;
+	bool is_root = uid_eq(opener->euid, GLOBAL_ROOT_UID) &&
+		       file_ns_capable(iocb->ki_filp, &init_user_ns, CAP_SYS_PTRACE);
+
+	if (!is_root && (!uid_eq(opener->euid, current_euid()) ||
+			 task_exec_state_get_dumpable(current) != TASK_DUMPABLE_OWNER))
+		return -EPERM;
+	return image_write(iocb, from);
+}
+
 const struct file_operations openmosix_changes_fops = {
 	.open = changes_open,
 	.read_iter = image_read,
-	.write_iter = image_write,
+	.write_iter = changes_write,
 	.release = image_release,
 };
 

@@ -4,8 +4,10 @@
  * openmosix_change. The policy is in openmosix/recorder.rs.
  */
 #include <linux/cred.h>
+#include <linux/exportfs.h>
 #include <linux/falloc.h>
 #include <linux/file.h>
+#include <linux/jhash.h>
 #include <linux/magic.h>
 #include <linux/mman.h>
 #include <linux/mount.h>
@@ -14,10 +16,15 @@
 #include <linux/ptrace.h>
 #include <linux/uio.h>
 
+#include "../../fs/mount.h"
+
 /* Whether @path is on a file system that stores files, and is visible to programs. */
 static bool is_stored(const struct path *path)
 {
 	if (path->mnt->mnt_flags & MNT_INTERNAL)
+		return false;
+	/* overlayfs copies a file up through a private mount, after the change has been reported. */
+	if (real_mount(path->mnt)->mnt_ns == MNT_NS_INTERNAL)
 		return false;
 
 	switch (path->mnt->mnt_sb->s_magic) {
@@ -38,13 +45,22 @@ static bool is_stored(const struct path *path)
 	}
 }
 
-static struct openmosix_inode_key key_of(const struct inode *inode)
+static struct openmosix_inode_key key_of(struct inode *inode)
 {
-	return (struct openmosix_inode_key){
+	const struct export_operations *ops = inode->i_sb->s_export_op;
+	struct openmosix_inode_key key = {
 		.number = inode->i_ino,
 		.device = inode->i_sb->s_dev,
 		.generation = inode->i_generation,
 	};
+	u32 handle[8];
+	int words = ARRAY_SIZE(handle);
+
+	/* A snapshot has the same numbers. Only the file handle names the subvolume. */
+	if (inode->i_sb->s_magic == BTRFS_SUPER_MAGIC && ops && ops->encode_fh &&
+	    ops->encode_fh(inode, handle, &words, NULL) != FILEID_INVALID)
+		key.generation = jhash2(handle, words, 0);
+	return key;
 }
 
 /* ---- names ---- */
@@ -254,6 +270,11 @@ bool openmosix_peek_iter(const struct iov_iter *iter, void *to, size_t len)
 	return copy_from_iter_full(to, len, &copy);
 }
 
+static bool has_group(const struct cred *cred, kgid_t group)
+{
+	return gid_eq(cred->egid, group) || groups_search(cred->group_info, group);
+}
+
 /**
  * openmosix_may_report_to - check whether a recorder may delay and observe the current task
  * @recorder: the credentials of the recorder
@@ -269,7 +290,8 @@ bool openmosix_may_report_to(const struct cred *recorder)
 		return true;
 	return uid_eq(own->uid, recorder->euid) && uid_eq(own->euid, recorder->euid) &&
 	       uid_eq(own->suid, recorder->euid) &&
-	       (gid_eq(own->egid, recorder->egid) || groups_search(recorder->group_info, own->egid)) &&
+	       has_group(recorder, own->gid) && has_group(recorder, own->egid) &&
+	       has_group(recorder, own->sgid) &&
 	       (own->user_ns != &init_user_ns || cap_isclear(own->cap_permitted) ||
 		(recorder->user_ns == &init_user_ns &&
 		 cap_issubset(own->cap_permitted, recorder->cap_permitted)));

@@ -77,7 +77,8 @@ impl RecorderState {
 
 fn put_event(event: &RecorderEvent, to: &mut IovIterDest<'_>) -> Result<usize> {
     let mut bytes = [0; RecorderEvent::SIZE];
-    event.put(&mut &mut bytes[..]).map_err(|_| EINVAL)?;
+    let mut room = &mut bytes[..];
+    event.put(&mut room).map_err(|_| EINVAL)?;
     put_bytes(&bytes, to)
 }
 
