@@ -238,6 +238,14 @@ def overrides(cluster):
         expect("output", "end\n", work.output("cat out"))
 
 
+def cut_outputs(cluster):
+    """An output that the shell has emptied gets its beginning back, and a rotated log does not."""
+    with workspace(cluster[1]) as work:
+        run_on(work, "exec >out 3>>log; echo 1; echo 1 >&3; gate 1; echo 2; gate 2; echo 3; echo 3 >&3")
+        work.run("mv log log.1; touch log; mosrestore job.ckpt >out")
+        expect("output and logs", "1\n2\n3\n1\n3\n", work.output("cat out log.1 log"))
+
+
 def directories(cluster):
     """A job restarts after its temporary directory has been cleared, or its project has been renamed."""
     with workspace(cluster[1]) as work:
@@ -319,5 +327,5 @@ def register():
     for name, run in (("database", database), ("target", target), ("running", running), ("unrecorded", unrecorded),
                       ("power", power), ("full-record", full_record), ("large", large), ("overrides", overrides),
                       ("directories", directories), ("root", root), ("no-user-namespaces", no_user_namespaces),
-                      ("again", again)):
+                      ("again", again), ("cut-outputs", cut_outputs)):
         single(f"checkpoint/{name}", run, slow=True)

@@ -288,7 +288,7 @@ mod tests {
     #[test]
     fn a_mount_has_its_paths_unescaped() {
         let line = br"36 35 0:22 /a\134b /mnt/my\040disk rw shared:1 - proc none rw";
-        let Mount { id, device, root, point, is_proc } = parse_mount(line).unwrap();
+        let Mount { id, device, root, point, is_proc, .. } = parse_mount(line).unwrap();
         assert_eq!((id, device, is_proc), (36, 22, true));
         assert_eq!((root.to_str(), point.to_str()), (Some(r"/a\b"), Some("/mnt/my disk")));
     }

@@ -36,7 +36,7 @@ use crate::manifest::{Manifest, Name, OpenKind, Owner, RecordName, Role};
 use crate::proc;
 use kernel::Kernel;
 
-pub(crate) use files::{copy_sparse, modified, set_modified};
+pub(crate) use files::{copy_sparse, is_remote, modified, set_modified};
 pub(crate) use log::RecordDirectory;
 pub(crate) use recorder::run_helper;
 pub(crate) use review::{Author, Conflict, Review};

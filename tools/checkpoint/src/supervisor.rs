@@ -20,7 +20,7 @@ use rustix::process::WaitOptions;
 use crate::error::{Context, Result, refuse};
 use crate::holders::is_helper;
 use crate::image::Image;
-use crate::record::{SAVE_AGAIN, is_recorder};
+use crate::record::{RecordDirectory, SAVE_AGAIN, is_recorder};
 use crate::restart::INIT_NAME;
 use crate::save::{self, Afterwards, Request};
 use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
@@ -42,7 +42,7 @@ const MAX_RESTARTS: u32 = 3;
 pub enum OnLoss {
     /// Those without a pipe or a socket to the outside, which a restart cannot rewind.
     Auto,
-    /// Also those with such a stream. A job with a sandbox is never restarted.
+    /// Also those with such a stream. A job with a security label of its own is never restarted.
     Always,
     /// None.
     Never,
@@ -108,21 +108,22 @@ impl Supervision {
         if let Some(status) = await_exec(child)? {
             return Ok(status);
         }
-        self.keep_previous(observer)?;
+        let is_restart = proc::program(child).is_some_and(|name| name == "mosrestore");
+        self.keep_previous(is_restart, observer)?;
         let mut supervisor = Supervisor {
             options: self,
             observer,
             inbox: Inbox {
                 signals,
                 has_lost: Cell::new(false),
-                is_record_full: Cell::new(false),
+                is_save_due: Cell::new(false),
                 deferred: RefCell::default(),
             },
             child,
             protection: Err("it has no checkpoint"),
             restarts: 0,
         };
-        if proc::program(child).is_some_and(|name| name == "mosrestore") {
+        if is_restart {
             // The job is the one that this program restarts.
             signals::send(child as i32, Signal::SIGCONT);
             supervisor.await_load();
@@ -131,7 +132,7 @@ impl Supervision {
             supervisor.save();
             signals::send(child as i32, Signal::SIGCONT);
         }
-        let mut due = Instant::now() + self.interval;
+        let (mut due, mut pause) = (Instant::now() + self.interval, MIN_INTERVAL);
         loop {
             supervisor.inbox.take();
             supervisor.forward_signals();
@@ -144,13 +145,21 @@ impl Supervision {
                 await_recorders();
                 return Ok(status);
             }
-            if supervisor.inbox.is_record_full.take() {
-                due = due.min(Instant::now() + MIN_INTERVAL);
+            if supervisor.inbox.is_save_due.get() {
+                due = due.min(Instant::now() + pause);
             }
             match due.checked_duration_since(Instant::now()) {
                 Some(left) => drop(supervisor.inbox.signals.wait(None, Some(left))),
                 None => {
-                    supervisor.save();
+                    let (begin, was_due) = (Instant::now(), supervisor.inbox.is_save_due.take());
+                    let has_failed = !supervisor.save() && was_due;
+                    supervisor
+                        .inbox
+                        .is_save_due
+                        .set(has_failed || supervisor.inbox.is_save_due.get());
+                    // Requested saves take at most a fifth of the time, and failing ones ever less.
+                    let least = if has_failed { pause.saturating_mul(2) } else { MIN_INTERVAL };
+                    pause = least.max(4 * begin.elapsed()).min(self.interval);
                     due = Instant::now() + self.interval;
                 }
             }
@@ -158,7 +167,8 @@ impl Supervision {
     }
 
     /// Gives an existing checkpoint a second name. It may hold weeks of work of an earlier run.
-    fn keep_previous(&self, observer: &mut dyn Observer) -> Result<()> {
+    /// Its record goes with it, unless a restart is about to use that.
+    fn keep_previous(&self, is_restart: bool, observer: &mut dyn Observer) -> Result<()> {
         if self.file.symlink_metadata().is_ok() {
             let name = |number: u64| {
                 PathBuf::from(
@@ -170,6 +180,10 @@ impl Supervision {
             std::fs::hard_link(&self.file, &old)
                 .or_else(|_| std::fs::copy(&self.file, &old).map(drop))
                 .about(self.file.display())?;
+            let [from, to] = [&self.file, &old].map(|it| RecordDirectory::beside(it));
+            if !is_restart {
+                let _ = std::fs::rename(from?.shown, to?.shown);
+            }
             observer.note(&format!(
                 "the previous {} is kept as {}",
                 self.file.display(),
@@ -227,8 +241,8 @@ fn is_journal(number: u32) -> bool {
 struct Inbox {
     signals: Signals,
     has_lost: Cell<bool>,
-    /// Whether the record of the checkpoint is filling up, or has ended.
-    is_record_full: Cell<bool>,
+    /// Whether the recorder has asked for a new checkpoint.
+    is_save_due: Cell<bool>,
     /// The signals for the job, which wait during a save.
     deferred: RefCell<Vec<Arrived>>,
 }
@@ -239,7 +253,7 @@ impl Inbox {
         while let Some(arrived) = self.signals.next() {
             match arrived {
                 Arrived { signal: LOSS, is_from_kernel: true } => self.has_lost.set(true),
-                Arrived { signal: SAVE_AGAIN, .. } => self.is_record_full.set(true),
+                Arrived { signal: SAVE_AGAIN, .. } => self.is_save_due.set(true),
                 Arrived { signal: Signal::SIGCHLD | Signal::SIGPIPE | Signal::SIGXFSZ, .. } => {}
                 _ => self.deferred.borrow_mut().push(arrived),
             }
@@ -276,7 +290,8 @@ impl Supervisor<'_> {
         own.map(|(_, status)| ExitStatus::from_raw(status.as_raw()))
     }
 
-    fn save(&mut self) {
+    /// Returns whether there is a new checkpoint.
+    fn save(&mut self) -> bool {
         let has_ended = || proc::Stat::read(self.child).is_ok_and(|stat| stat.is_zombie());
         let is_cancelled = || self.inbox.take() || has_ended();
         let request = Request {
@@ -287,15 +302,16 @@ impl Supervisor<'_> {
         };
         let saved = match save::save(&request, self.observer) {
             Ok(saved) => saved,
-            Err(_) if is_cancelled() => return,
+            Err(_) if is_cancelled() => return false,
             Err(error) => {
-                return self.observer.note(&format!("the checkpoint has failed: {error}"));
+                self.observer.note(&format!("the checkpoint has failed: {error}"));
+                return false;
             }
         };
         let protection = match self.options.on_loss {
             OnLoss::Never => Err("--lost never is in effect"),
             _ if saved.has_sandbox => Err(
-                "a restart cannot restore its sandbox; mosrestore --unconfined restarts the job without it",
+                "a restart cannot restore its security label; mosrestore --unconfined restarts the job without it",
             ),
             // The journal is a log that repeats lines, like a terminal.
             OnLoss::Auto if !saved.outside_streams.iter().all(|it| is_journal(*it)) => {
@@ -310,6 +326,7 @@ impl Supervisor<'_> {
                 .note(&format!("the job will not be restarted after the loss of a node: {reason}"));
         }
         (self.protection, self.restarts) = (protection, 0);
+        true
     }
 
     /// Handles a lost guest, whose process waits as long as `subscription` exists.

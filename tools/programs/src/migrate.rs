@@ -143,7 +143,7 @@ impl Migrate {
         if saved.has_sandbox && std::io::stderr().is_terminal() {
             say(
                 "migrate",
-                "a restart cannot restore the job's security label; mosrestore -f restarts the job without it",
+                "a restart cannot restore the job's security label; it needs mosrestore --unconfined",
             );
         }
         self.json.print("checkpoint", &saved, || format!("{}\n", saved.file))

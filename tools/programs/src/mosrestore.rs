@@ -67,7 +67,7 @@ pub struct Mosrestore {
     #[arg(long, help_heading = OVERRIDES)]
     busy_files: bool,
 
-    /// Restart without a sandbox or a security label that cannot be restored
+    /// Restart without a security label, or a sandbox that the checkpoint lacks
     #[arg(long, help_heading = OVERRIDES)]
     unconfined: bool,
 

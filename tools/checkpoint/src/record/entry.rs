@@ -3,7 +3,7 @@
 //!
 //! Every later release must read this format.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -123,6 +123,8 @@ pub(super) enum Entry {
     Path(Name, Prior),
     /// The job removes or replaces the file at a path.
     Displaced(Name),
+    /// The job removes or replaces the file at a path, which another program has written.
+    Consumed(Name),
     /// The piece of an object with this index.
     Chunk(ObjectId, u64, Chunk),
     /// The job has written a range of a log.
@@ -201,6 +203,8 @@ pub(super) struct Record {
     pub(super) header: Header,
     objects: Vec<Object>,
     pub(super) paths: BTreeMap<PathBuf, Tracked>,
+    /// The paths of [`Entry::Consumed`].
+    pub(super) consumed: BTreeSet<PathBuf>,
     /// The job has made a change that the checkpoint alone cannot undo.
     pub(super) has_changes: bool,
     pub(super) alive: i64,
@@ -265,6 +269,7 @@ impl Record {
                 self.paths.get_mut(&place(&path)?)?.is_displaced = true;
                 self.has_changes = true;
             }
+            Entry::Consumed(path) => drop(self.consumed.insert(place(&path)?)),
             Entry::Chunk(id, index, chunk) => {
                 let object = self.object_mut(id)?;
                 let fits = index < object.size.div_ceil(CHUNK) && u64::from(chunk.length) <= CHUNK;
@@ -297,6 +302,7 @@ impl Record {
             }
             Entry::Undone(paths) => {
                 (self.paths, self.lost, self.has_changes) = (BTreeMap::new(), None, false);
+                self.consumed.clear();
                 for object in &mut self.objects {
                     object.chunks.clear();
                     object.marks &= !(1 << Mark::Attributed as u8 | 1 << Mark::Linked as u8);

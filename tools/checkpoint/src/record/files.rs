@@ -31,7 +31,7 @@ pub(super) fn link_of(descriptor: &impl AsRawFd) -> PathBuf {
 }
 
 /// Returns whether a file is on a file system that other machines may write too.
-pub(super) fn is_remote(path: &Path) -> bool {
+pub(crate) fn is_remote(path: &Path) -> bool {
     rustix::fs::statfs(path).is_ok_and(|it| REMOTE.contains(&it.f_type))
 }
 
@@ -95,6 +95,11 @@ impl Node {
 
     pub(super) fn id(&self) -> crate::proc::FileId {
         (self.metadata.dev(), self.metadata.ino())
+    }
+
+    /// Returns the inode and its time of birth, which tells it from a later one with its number.
+    pub(super) fn identity(&self) -> (crate::proc::FileId, Option<std::time::SystemTime>) {
+        (self.id(), self.metadata.created().ok())
     }
 
     /// Returns the path of the file, unless it has none that this process can follow.

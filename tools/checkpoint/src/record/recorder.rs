@@ -86,7 +86,6 @@ fn run(supervisor: u32) -> Result<()> {
     }
     if let Err(error) = recorder.serve().and_then(|()| recorder.finish(&start.name)) {
         let log = &mut recorder.tracker.log;
-        log.directory.remove_files(&log.id, true);
         let _ = log.append(Entry::Lost(error.to_string())).and_then(|()| log.sync());
         recorder.ask_for_save();
     }
@@ -181,7 +180,13 @@ impl Recorder<'_> {
 
     fn notice(&mut self, event: &RecorderEvent) -> Result<()> {
         match event.kind {
-            RecorderEvent::FOREIGN => self.tracker.note_foreign(event.object),
+            RecorderEvent::FOREIGN => {
+                // From now on a restart would be refused, unless the file is a log.
+                if !self.tracker.is_log(event.object) {
+                    self.ask_for_save();
+                }
+                self.tracker.note_foreign(event.object)
+            }
             _ => self.tracker.wrote(event.object, [event.start, event.start + event.length]),
         }
     }

@@ -75,6 +75,8 @@ pub(crate) struct Review<'a> {
     pub(super) present: BTreeMap<PathBuf, Present>,
     /// The path at which each object is now.
     pub(super) places: HashMap<ObjectId, PathBuf>,
+    /// The objects that an interrupted restart has moved aside.
+    pub(super) asides: HashMap<ObjectId, PathBuf>,
     /// The objects that another program has changed, and those of which that is not known.
     pub(super) foreign: HashSet<ObjectId>,
     doubtful: HashSet<ObjectId>,
@@ -82,7 +84,6 @@ pub(crate) struct Review<'a> {
     /// The logs that stay as they are, although the checkpoint does not list them.
     pub(super) shared: BTreeMap<PathBuf, ObjectId>,
     pub(crate) conflicts: Vec<Conflict>,
-    pub(crate) notes: Vec<String>,
 }
 
 /// Returns the paths as a list for a message.
@@ -110,6 +111,7 @@ impl<'a> Review<'a> {
         let id = manifest.record.as_ref().map(|it| it.id.clone()).unwrap_or_default();
         let mut review = Self::empty(directory, id, record, completeness);
         review.look()?;
+        review.find_asides();
         review.decide(&writer);
         review.check_completeness(manifest, path);
         Ok(review)
@@ -126,7 +128,7 @@ impl<'a> Review<'a> {
         record: Record,
         completeness: Completeness,
     ) -> Self {
-        let (present, places, foreign, doubtful, actions, shared, conflicts, notes) =
+        let (present, places, foreign, doubtful, actions, shared, conflicts, asides) =
             Default::default();
         Self {
             directory,
@@ -140,7 +142,7 @@ impl<'a> Review<'a> {
             actions,
             shared,
             conflicts,
-            notes,
+            asides,
         }
     }
 
@@ -159,7 +161,8 @@ impl<'a> Review<'a> {
                 }
                 Some(Some(Left::Link(left))) => (None, target().as_ref() == Some(left)),
                 Some(Some(Left::Special)) => (None, !metadata.is_file()),
-                Some(_) => (None, metadata.is_dir()),
+                Some(Some(Left::Directory)) => (None, metadata.is_dir()),
+                Some(_) => (None, false),
                 None => {
                     // A copy of the files has other inode numbers.
                     let unmoved = match tracked.prior {
@@ -240,6 +243,7 @@ impl<'a> Review<'a> {
                 self.shared.insert(path.clone(), id);
                 continue;
             }
+            let is_left = self.record.seal.as_ref().is_none_or(|it| it.contains_key(path));
             let action = match &tracked.prior {
                 Prior::File(id) if is_prior => {
                     let is_due =
@@ -249,6 +253,8 @@ impl<'a> Review<'a> {
                 _ if is_prior => {
                     present.filter(|it| !it.has_prior_attributes).map(|_| Action::Repair)
                 }
+                // The job has left nothing there, so the file is another program's, such as a lock.
+                Prior::Absent if !is_left => None,
                 Prior::Absent => Some(Action::Replace),
                 _ if tracked.is_displaced => Some(Action::Replace),
                 // Another program has removed or replaced the file, which is no longer the job's.
@@ -269,8 +275,8 @@ impl<'a> Review<'a> {
             };
             let is_others = match (id, present) {
                 (Some(id), _) => self.foreign.contains(&id),
-                (None, Some(it)) if it.is(libc::S_IFREG) => it.stamp.size > 0,
-                (None, it) => it.is_some_and(|it| !it.is_intact && !it.is(libc::S_IFDIR)),
+                (None, Some(it)) => !it.is_intact || (it.is(libc::S_IFREG) && it.stamp.size > 0),
+                (None, None) => false,
             };
             if loses_contents && is_others {
                 foreign.insert(path);
@@ -288,10 +294,8 @@ impl<'a> Review<'a> {
             (foreign.into_iter().cloned().collect(), gone.into_iter().cloned().collect());
         self.spare_orphans(&mut foreign);
         self.check_directories(&mut foreign, &mut gone);
-        if self.completeness != Completeness::Sealed {
-            return;
-        }
-        if !foreign.is_empty() {
+        foreign.extend(self.record.consumed.iter().cloned());
+        if !foreign.is_empty() && self.completeness == Completeness::Sealed {
             let text = format!("another program has changed files of the job: {}", list(foreign));
             self.conflicts.push(Conflict::Changed(text));
         }
@@ -331,13 +335,7 @@ impl<'a> Review<'a> {
                 continue;
             };
             self.actions.remove(path);
-            if self.record.paths[path].prior == Prior::Absent {
-                let (path, other) = (path.display(), other.path());
-                self.notes
-                    .push(format!("{path} stays, because {} is not the job's", other.display()));
-            } else {
-                foreign.insert(other.path());
-            }
+            foreign.insert(other.path());
         }
         for path in replaced.iter().filter(|it| self.record.paths[*it].prior != Prior::Absent) {
             let parent = path.parent().unwrap_or(path);

@@ -308,15 +308,52 @@ fn a_file_that_another_program_has_put_in_place_is_a_conflict() {
 }
 
 #[test]
-fn a_directory_with_a_file_of_another_program_stays() {
+fn a_directory_with_a_file_of_another_program_is_a_conflict_and_stays() {
     let place = Place::new();
     place.record(&[Change::Directory("results".into()), Change::Create("results/own".into())]);
     fs::write(place.job.join("results/other"), "other").unwrap();
-    place.undo();
-    assert_eq!(
-        place.tree().into_keys().collect::<Vec<_>>(),
-        ["results", "results/other"].map(|it| place.job.join(it))
-    );
+    assert!(place.conflict().ends_with("/job/results/other"));
+    place.review().undo().unwrap();
+    let left: Vec<_> = place.tree().into_keys().collect();
+    assert_eq!(left, ["results", "results/other"].map(|it| place.job.join(it)));
+}
+
+#[test]
+fn a_lock_that_another_program_has_taken_after_the_job_stays() {
+    for is_after_seal in [false, true] {
+        let (place, lock) = (Place::new(), Change::Directory("lock".into()));
+        let mut tracker = place.tracker();
+        place.make(&lock, Some(&mut tracker));
+        place.make(&Change::Remove("lock".into()), Some(&mut tracker));
+        if !is_after_seal {
+            place.make(&lock, None);
+        }
+        tracker.seal().unwrap();
+        drop(tracker);
+        place.make(&lock, None);
+        place.undo();
+        assert!(place.job.join("lock").is_dir());
+    }
+}
+
+#[test]
+fn the_work_of_others_that_the_job_has_replaced_is_a_conflict() {
+    let place = Place::with(&[("head", "saved"), ("other", "other")]);
+    let replace = [
+        Change::Create("new".into()),
+        Change::Write("new".into(), 0, "job".into()),
+        Change::Rename("new".into(), "head".into()),
+    ];
+    let mut tracker = place.tracker();
+    for (change, is_job) in (replace.iter().map(|it| (it, true)))
+        .chain([(&Change::Rename("other".into(), "head".into()), false)])
+        .chain(replace.iter().map(|it| (it, true)))
+    {
+        place.make(change, is_job.then_some(&mut tracker));
+    }
+    tracker.seal().unwrap();
+    drop(tracker);
+    assert!(place.conflict().ends_with("/job/head"));
 }
 
 #[test]
@@ -363,8 +400,8 @@ fn the_sample_of_format_1_is_undone() {
     let place = Place::with(&[("moved", "first\n"), ("new", "third\n")]);
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/samples");
     fs::create_dir(place.directory.path()).unwrap();
-    for suffix in ["log", "data"] {
-        fs::copy(samples.join(format!("changes-1.{suffix}")), place.directory.file(ID, suffix))
+    for (sample, suffix) in [("log", "log"), ("data.bin", "data")] {
+        fs::copy(samples.join(format!("changes-1.{sample}")), place.directory.file(ID, suffix))
             .unwrap();
     }
     let relocations = Relocations(vec![(Name::Text("/job".into()), place.job.clone().into())]);

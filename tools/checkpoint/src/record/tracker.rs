@@ -52,6 +52,9 @@ pub(super) struct Tracker<'a> {
     aliased: HashSet<ObjectId>,
     replays: HashMap<ObjectId, Replay>,
     doomed: Vec<Doomed>,
+    /// The paths whose files the job has last removed or renamed, each with that file. Any other
+    /// file at such a path is not the job's.
+    vacated: HashMap<PathBuf, (FileId, Option<SystemTime>)>,
     /// The directory of the record itself.
     own: Option<PathBuf>,
     /// The sizes of the linked files, and the limit on those and the data file, in bytes.
@@ -64,7 +67,7 @@ pub(super) struct Tracker<'a> {
 impl<'a> Tracker<'a> {
     pub(super) fn new(log: Log, watches: &'a dyn Watches) -> Self {
         let own = Node::behind(&log.directory.path()).ok().and_then(|it| it.path());
-        let (objects, copied, logs, aliased, replays, doomed) = Default::default();
+        let (objects, copied, logs, aliased, replays, doomed, vacated) = Default::default();
         let (linked, max_kept, thread) = (0, MAX_KEPT, 0);
         Self {
             log,
@@ -75,6 +78,7 @@ impl<'a> Tracker<'a> {
             aliased,
             replays,
             doomed,
+            vacated,
             own,
             linked,
             max_kept,
@@ -164,10 +168,15 @@ impl<'a> Tracker<'a> {
         self.watch(node, id).map(|()| id)
     }
 
+    /// Returns whether the job only extends an object.
+    pub(super) fn is_log(&self, id: ObjectId) -> bool {
+        self.logs.contains(&id) && !self.log.record.object(id).has(Mark::Rewritten)
+    }
+
     /// Tells the kernel which changes of an object need a request.
     fn watch(&self, node: &Node, id: ObjectId) -> Result<()> {
         let object = self.log.record.object(id);
-        let is_log = self.logs.contains(&id) && !object.has(Mark::Rewritten);
+        let is_log = self.is_log(id);
         let limit = match () {
             _ if !object.has(Mark::Written) => u64::MAX,
             _ if is_log => object.size,
@@ -223,6 +232,13 @@ impl<'a> Tracker<'a> {
         Ok(node)
     }
 
+    /// Like [`Self::displace`], for a path that gets no other file.
+    fn vacate(&mut self, path: &Path) -> Result<Option<Node>> {
+        let node = self.displace(path)?;
+        self.vacated.extend(node.iter().map(|it| (path.into(), it.identity())));
+        Ok(node)
+    }
+
     /// Stores the old contents of a range of an object.
     fn preserve(&mut self, node: &Node, id: ObjectId, [start, end]: [u64; 2]) -> Result<()> {
         let object = self.log.record.object(id);
@@ -254,6 +270,9 @@ impl<'a> Tracker<'a> {
     /// Keeps a regular file that is about to lose a name.
     fn keep(&mut self, node: &Node, path: &Path) -> Result<()> {
         let Some(id) = self.object_of(node) else { return Ok(()) };
+        if self.log.record.object(id).has(Mark::Foreign) {
+            self.log.append(Entry::Consumed(path.to_path_buf().into()))?;
+        }
         let (object, is_last) = (self.log.record.object(id), node.metadata.nlink() == 1);
         if object.has(Mark::Linked) {
             return Ok(());
@@ -340,7 +359,10 @@ impl<'a> Tracker<'a> {
     /// Handles the creation of a file, or else the truncation of the existing one.
     pub(super) fn create(&mut self, path: &Path, truncates: bool) -> Result<()> {
         match Node::at(path)? {
-            None if Self::may_change_names(path) => self.visit(path).map(drop),
+            None if Self::may_change_names(path) => {
+                self.vacated.remove(path);
+                self.visit(path).map(drop)
+            }
             Some(node) if truncates && node.metadata.is_file() => {
                 let is_writable = rustix::fs::access(path, Access::WRITE_OK).is_ok();
                 if is_writable { self.write(&node, [0, u64::MAX], true) } else { Ok(()) }
@@ -353,7 +375,7 @@ impl<'a> Tracker<'a> {
         if Node::at(path)?.is_none() || !Self::may_change_names(path) {
             return Ok(());
         }
-        self.displace(path)?.map_or(Ok(()), |node| self.keep(&node, path))
+        self.vacate(path)?.map_or(Ok(()), |node| self.keep(&node, path))
     }
 
     /// Handles a rename with these `RENAME_…` flags.
@@ -382,8 +404,10 @@ impl<'a> Tracker<'a> {
                 continue;
             }
             self.displace(&target)?;
+            self.vacated.remove(&target);
+            let node = if is_exchange { self.displace(&source)? } else { self.vacate(&source)? };
             // Each file below a directory changes its path too.
-            if self.displace(&source)?.is_some_and(|it| it.metadata.is_dir()) {
+            if node.is_some_and(|it| it.metadata.is_dir()) {
                 for entry in fs::read_dir(&source).about(source.display())? {
                     let name = entry?.file_name();
                     pending.push((source.join(&name), target.join(name)));
@@ -472,7 +496,12 @@ impl<'a> Tracker<'a> {
     /// Completes the record of a job that has ended.
     pub(super) fn seal(&mut self) -> Result<()> {
         self.settle(None)?;
-        let paths: Vec<_> = self.log.record.paths.keys().cloned().collect();
+        let is_others = |path: &PathBuf| {
+            let removed = self.vacated.get(path);
+            let node = removed.and_then(|_| Node::at(path).ok()?);
+            node.is_some_and(|it| Some(&it.identity()) != removed && self.object_of(&it).is_none())
+        };
+        let paths = self.log.record.paths.keys().filter(|it| !is_others(it)).cloned().collect();
         let entry = seal(paths, |_, node| self.object_of(node))?;
         self.log.sync_data()?;
         self.log.append(entry)?;

@@ -45,11 +45,27 @@ impl Review<'_> {
         File::open(self.directory.file(&self.id, "data")).ok()
     }
 
+    /// Returns the beginning of the name that an object has while it moves back.
+    fn aside_prefix(&self) -> String {
+        format!("openmosix-undo-{}-", self.id)
+    }
+
+    /// Finds the objects that an interrupted restart has left under such names.
+    pub(super) fn find_asides(&mut self) {
+        let paths = self.record.paths.keys().filter(|_| self.record.lost.is_some());
+        let directories: HashSet<_> = paths.flat_map(|it| it.ancestors().skip(1)).collect();
+        let (prefix, entries) = (self.aside_prefix(), directories.iter().flat_map(fs::read_dir));
+        let parse = |entry: fs::DirEntry| {
+            Some((entry.file_name().to_str()?.strip_prefix(&prefix)?.parse().ok()?, entry.path()))
+        };
+        self.asides = entries.flatten().flatten().filter_map(parse).collect();
+    }
+
     /// Returns the path at which an old object is, if it still exists.
     fn source(&self, id: ObjectId) -> Option<PathBuf> {
         let link = self.directory.file(&self.id, id);
         let is_linked = self.record.object(id).has(Mark::Linked) && link.is_file();
-        self.places.get(&id).cloned().or(is_linked.then_some(link))
+        self.places.get(&id).or(self.asides.get(&id)).cloned().or(is_linked.then_some(link))
     }
 
     /// Returns whether the record has all that an old object needs.
@@ -175,7 +191,7 @@ impl Review<'_> {
                 Some(id) => {
                     let stays = |it: &&Path| self.actions.get(*it) != Some(&Action::Replace);
                     let directory = path.ancestors().find(stays).unwrap_or(path);
-                    let aside = directory.join(format!("openmosix-undo-{}-{id}", self.id));
+                    let aside = directory.join(format!("{}{id}", self.aside_prefix()));
                     sources.insert(id, (aside.clone(), true));
                     fs::rename(path, aside)
                 }

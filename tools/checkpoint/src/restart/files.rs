@@ -360,13 +360,14 @@ pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
     for (index, (file, (path, step))) in
         checkpoint.manifest.files.iter().zip(&plan.files).enumerate()
     {
-        let Step::RollBack { size, modified: time, is_log } = *step else { continue };
+        let Step::RollBack { size, modified: time, is_log, is_kept } = *step else { continue };
         let current = fs::File::options().read(true).write(true).open(path.path()).about(path)?;
         let from = match compare(checkpoint, file, &current).about(path)?.0 {
             Match::Different => 0,
             _ => file.size,
         };
-        let kept = (size > from).then(|| keep(plan, path.path(), &current, from)).transpose();
+        let kept =
+            (is_kept && size > from).then(|| keep(plan, path.path(), &current, from)).transpose();
         let kept = kept.about(format_args!("keeping the newer {path}"))?;
         due.push((index, (size, time, is_log), current, from, kept));
     }

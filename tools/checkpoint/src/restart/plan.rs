@@ -36,7 +36,7 @@ pub(super) enum Step {
     Create,
     /// The file gets its saved state back, unless its size or its modification time has changed
     /// again. A log is then shared.
-    RollBack { size: u64, modified: i64, is_log: bool },
+    RollBack { size: u64, modified: i64, is_log: bool, is_kept: bool },
     /// The file stays as it is. The job continues at the caller's position, or else at the end.
     Share,
 }

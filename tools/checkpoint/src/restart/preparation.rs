@@ -148,7 +148,7 @@ impl Restart {
                 others.iter().for_each(|obstacle| notes.observer.note(&obstacle.refusal()));
                 refuse!("{}", last.refusal());
             }
-            deferred.extend(found.into_iter().chain(review.notes.iter().cloned()));
+            deferred.extend(found);
             if !review.has_work() {
                 let [log, _] = plan.kept.path(".log");
                 notes.file = plan.owns_standard_error().then_some(log);

@@ -40,6 +40,7 @@ const GENERATED: [i64; 6] = [
 ];
 
 /// A description, as far as it can be understood without looking at the others.
+#[allow(clippy::large_enum_variant, reason = "each value becomes the large variant in the end")]
 pub(super) enum State {
     Known(OpenKind),
     Pipe,

@@ -13,9 +13,12 @@ use crate::error::{Result, refuse};
 use crate::holders::{Holder, Holders, ancestors, describe};
 use crate::manifest::{Descriptor, File, Manifest, Name, Open, OpenKind, Role};
 use crate::proc::{self, Fields};
-use crate::record::{Author, is_appended, modified};
+use crate::record::{Author, is_appended, is_remote, modified};
 use crate::restart::files::{Match, compare};
 use crate::restart::obstacle::Override;
+
+/// The positions that mean the same in every directory: the beginning, and the marks for the end.
+const DIRECTORY_ENDS: [u64; 3] = [0, i32::MAX as u64, i64::MAX as u64];
 
 /// Returns whether the caller has passed `file` as descriptor `number`, opened like `flags`.
 fn is_passed(number: u32, file: &Metadata, flags: u32) -> bool {
@@ -70,7 +73,13 @@ impl Planner<'_> {
             Role::Output | Role::Mutable => self.decide_written(index, file, name, &metadata),
             _ => {
                 let mut descriptions = descriptions(self.manifest, index);
-                let is_being_read = metadata.is_dir() && descriptions.any(|it| it.1 != 0);
+                // The positions of ext4 are hashes of names, which hold throughout a file system.
+                let is_hashed = self.manifest.host.as_bytes()
+                    == rustix::system::uname().nodename().to_bytes()
+                    && rustix::fs::statfs(path).is_ok_and(|it| it.f_type == libc::EXT4_SUPER_MAGIC);
+                let is_being_read = metadata.is_dir()
+                    && !is_hashed
+                    && descriptions.any(|it| !DIRECTORY_ENDS.contains(&it.1));
                 if is_being_read && file.inode.is_some_and(|it| it != metadata.ino()) {
                     let text = format_args!(
                         "the job was reading the directory {name}, and this is another one"
@@ -153,6 +162,10 @@ impl Planner<'_> {
                 format_args!("the input file {name} is missing"),
                 Some(Override::ChangedInputs),
             ),
+            // The log has been rotated.
+            Role::Output if self.options.is_supervised && is_appended(self.manifest, index) => {
+                return Ok(Step::Share);
+            }
             _ if file.full_copy().is_none() => {
                 return self.keep_output(
                     index,
@@ -233,13 +246,13 @@ impl Planner<'_> {
         let has_writer = user.is_some() && self.user(file, metadata, is_stream, false).is_some();
         let has_grown = found == Match::Longer
             || (is_appended(self.manifest, index) && found == Match::Different);
-        let is_owed = self.review.owed(path).is_some() && author == Author::Both;
-        let is_cut_by_others =
-            found == Match::Shorter && is_appended(self.manifest, index) && metadata.size() > 0;
-        if is_log
-            && !self.review.is_running()
-            && (has_writer || is_owed || (has_others && (has_grown || is_cut_by_others)))
-        {
+        // The shell's `>` cuts a file too, but a job that appends has lost its log to a rotation.
+        let is_shared = match found {
+            Match::Shorter => has_others && is_appended(self.manifest, index),
+            Match::Equal => author == Author::Both && self.review.owed(path).is_some(),
+            _ => has_others && has_grown,
+        };
+        if is_log && !self.review.is_running() && (has_writer || is_shared) {
             return Ok(Step::Share);
         }
         if let Some(pid) = user {
@@ -297,7 +310,10 @@ impl Planner<'_> {
                 self.add(text, Some(Override::DiscardChanges));
             }
         }
-        Ok(Step::RollBack { size: metadata.size(), modified: modified(metadata), is_log })
+        // A supervised job is about to do this work again, and a database may be large.
+        let is_redone = self.options.is_supervised && author == Author::Job && !is_remote(path);
+        let is_kept = is_output || !is_redone;
+        Ok(Step::RollBack { size: metadata.size(), modified: modified(metadata), is_log, is_kept })
     }
 
     /// Gives the job those descriptors of the caller that are the same file, opened in the same
