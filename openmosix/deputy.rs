@@ -7,7 +7,7 @@
 //! dequeues signals, and keeps the layout of the address space, whose pages are on the guest's
 //! node.
 //!
-//! A deputy may die inside any system call and inside [`signal::next`](crate::sys::signal::next),
+//! A deputy may die inside any system call and inside [`signal::next`],
 //! without unwinding. The task's role therefore owns the deputy, the deputy owns all its resources,
 //! and the stack holds nothing that needs to be dropped at those points.
 //!

@@ -28,7 +28,7 @@ Signed-off-by: A Developer <a@example.invalid>
 """
 HOOKS = """.. SPDX-License-Identifier: GPL-2.0-only
 The patches add 1 of at most
-150 lines. ``010-fork`` adds ``openmosix_fork()``.
+220 lines. ``010-fork`` adds ``openmosix_fork()``.
 """
 GOOD = {
     "Documentation/openmosix/internals/hooks.rst": HOOKS,
@@ -65,7 +65,7 @@ class Rules(unittest.TestCase):
 
     def test_budget(self):
         more = "".join(f"+line {n};\n" for n in range(house.BUDGET))
-        self.fails("budget", "151 added", {"patches/010-fork.patch": PATCH + more})
+        self.fails("budget", "221 added", {"patches/010-fork.patch": PATCH + more})
         self.assertEqual(self.complaints("budget", files={"patches/010-fork.patch": PATCH + "+\n" * 200}), [])
 
     def test_conditionals(self):
@@ -87,8 +87,8 @@ class Rules(unittest.TestCase):
 
     def test_told(self):
         hooks = "Documentation/openmosix/internals/hooks.rst"
-        self.fails("told", "1 of at most 150", {hooks: HOOKS.replace("add 1 ", "add 2 ")})
-        self.fails("told", "1 of at most 150", {hooks: HOOKS.replace("add 1 ", "add 11 ")})
+        self.fails("told", "1 of at most 220", {hooks: HOOKS.replace("add 1 ", "add 2 ")})
+        self.fails("told", "1 of at most 220", {hooks: HOOKS.replace("add 1 ", "add 11 ")})
         self.fails("told", "010-fork", {hooks: HOOKS.replace("010-fork", "020-fork")})
         self.fails("told", "openmosix_fork", {hooks: HOOKS.replace("openmosix_fork()", "fork()")})
 

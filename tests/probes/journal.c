@@ -453,9 +453,11 @@ static void limits(void)
 
 static long set_file_max(long limit)
 {
+	char text[24];
 	int fd = must(open(FILE_MAX, O_WRONLY));
 
-	must(dprintf(fd, "%ld", limit));
+	snprintf(text, sizeof(text), "%ld", limit);
+	must(write(fd, text, strlen(text)));
 	return must(close(fd));
 }
 
