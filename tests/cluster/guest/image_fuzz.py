@@ -94,7 +94,7 @@ def image(head):
     """Return a valid image with one page."""
     page = [call(NR_MMAP, ADDRESS, 4096, 3, MAP_PRIVATE_FIXED_ANONYMOUS),
             (PAGES, struct.pack("<2Q", ADDRESS, 1) + bytes(4096))]
-    sandbox = CONFINE_THREAD, struct.pack("<5I", os.getpid(), os.getpid(), 1, 0, 0)
+    sandbox = CONFINE_THREAD, struct.pack("<5I", os.getpid(), 0, 1, 0, 0)
     return [(IMAGE_START, b""), call(NR_MUNMAP, 0, (1 << 47) - 4096), head[0], *page, sandbox, *head[1:],
             (IMAGE_END, bytes(8))]
 
