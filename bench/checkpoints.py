@@ -31,7 +31,7 @@ exec 9<> <(:)
 setsid mosrestore file </dev/null >/dev/null 2>&1 9>&- &
 until [ "$name" = mosrestore-init ]; do
     read -rt 0.05 -u 9
-    read -r init </proc/$!/task/$!/children || [ -e /proc/$! ] || exit
+    read -r recorder init </proc/$!/task/$!/children || [ -e /proc/$! ] || exit
     [ -z "$init" ] || read -r name </proc/$init/comm
 done
 """

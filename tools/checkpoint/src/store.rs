@@ -12,6 +12,8 @@
 //! and the position and length of each. Positions ascend, and bytes without an extent are zeros.
 //! All hashes are XXH64, and every byte of the file is covered by one or has a fixed value.
 
+mod disk;
+mod pipeline;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -30,9 +32,9 @@ const MAX_MANIFEST: u64 = 64 << 20;
 
 const INTERPRETER: &str = "#!/usr/bin/env mosrestore\n";
 const PAGE: usize = crate::wire::PAGE;
-/// The maximum size of an extent, and of all extents of a segment.
+/// The maximum size of an extent, and of a segment with its index.
 const MAX_EXTENT: usize = crate::wire::BULK;
-const MAX_SEGMENT_DATA: usize = 4 * MAX_EXTENT;
+const MAX_SEGMENT: usize = PAGE + 4 * MAX_EXTENT;
 /// The maximum number of extents in a segment.
 const MAX_EXTENTS: usize = PAGE / 16 - 1;
 

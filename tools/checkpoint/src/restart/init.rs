@@ -170,6 +170,7 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
         extended_size: super::thread::extended_size(&parent)?,
         vdso: vdso::Replacement::new(checkpoint)?,
         builders,
+        spare_id: highest + 1,
         filled: HashSet::new(),
         advance: &mut |bytes| {
             done += bytes as u64;

@@ -82,6 +82,10 @@ fn acquire_capabilities() -> Result<bool> {
     let (user, group) = (Uid::effective(), Gid::effective());
     let needed = CapabilitySet::SYS_ADMIN | CapabilitySet::SETPCAP;
     let sets = rustix::thread::capabilities(None)?;
+    // The call needs a process with one thread, and a thread outlives its join for a moment.
+    while proc::Fields::read(std::process::id(), "status")?.first::<u32>("Threads")? > 1 {
+        std::thread::yield_now();
+    }
     match nix::sched::unshare(CloneFlags::CLONE_NEWUSER) {
         Err(_) if sets.permitted.contains(needed) => {
             let lent = needed | CapabilitySet::CHECKPOINT_RESTORE;

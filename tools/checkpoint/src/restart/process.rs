@@ -47,6 +47,8 @@ pub(super) struct Loader<'a> {
     pub(super) extended_size: usize,
     pub(super) vdso: vdso::Replacement,
     pub(super) builders: Builders<'a>,
+    /// The lowest id from which on the job has none.
+    pub(super) spare_id: u32,
     /// The ids of the processes that have their memory.
     pub(super) filled: HashSet<u32>,
     /// Receives the number of bytes that have been loaded.
@@ -109,7 +111,8 @@ impl Loader<'_> {
             });
             self.map(image, run).about(format_args!("mapping {name} at {:#x}", run[0].start))?;
         }
-        self.checkpoint.extents(&process.memory, |addr, data| {
+        super::tree::set_next_id(self.spare_id)?;
+        self.checkpoint.extents_ahead(&process.memory, |addr, data| {
             image.send_pages(addr, data).about("loading its memory")?;
             (self.advance)(data.len());
             Ok(())

@@ -5,6 +5,8 @@ use std::fs::File;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
+use super::disk::Transfer;
+use super::pipeline::{Pipeline, Segment, Stage};
 use super::*;
 use crate::error::{Context, Error, Result, refuse};
 use crate::manifest::{Content, Manifest, unknown_feature};
@@ -84,42 +86,42 @@ impl Checkpoint {
     pub(crate) fn extents(
         &self,
         content: &Content,
-        mut take: impl FnMut(u64, &[u8]) -> Result<()>,
+        take: impl FnMut(u64, &[u8]) -> Result<()>,
     ) -> Result<()> {
-        let mut segment = vec![0; content.length.min((PAGE + MAX_SEGMENT_DATA) as u64) as usize];
-        let (mut offset, end) = (content.offset, content.offset + content.length);
-        let (mut chained, mut next_position) = (0, 0);
-        while offset < end {
-            let altered = || Error::damaged(format_args!("the data at offset {offset} is altered"));
-            let index = segment.get_mut(..PAGE).ok_or_else(altered)?;
-            self.file.read_exact_at(index, offset)?;
-            let (own_hash, extents) = parse_index(index).ok_or_else(altered)?;
-            let size =
-                extents.iter().map(|(_, length)| length.next_multiple_of(PAGE)).sum::<usize>();
-            let whole = segment.get_mut(..PAGE + size).filter(|it| it.len() as u64 <= end - offset);
-            let whole = whole.ok_or_else(altered)?;
-            self.file.read_exact_at(&mut whole[PAGE..], offset + PAGE as u64)?;
-            if hash(&whole[8..]) != own_hash {
-                return Err(altered());
-            }
-            let mut at = PAGE;
-            for (position, length) in extents {
-                let after =
-                    position.checked_add(length as u64).filter(|_| position >= next_position);
-                next_position = after.ok_or_else(altered)?;
-                take(position, &whole[at..at + length])?;
-                at += length.next_multiple_of(PAGE);
-            }
-            chained = chain(chained, own_hash);
-            offset += whole.len() as u64;
+        pass_extents(self.pipeline(content)?, content, take)
+    }
+
+    /// Like [`Self::extents`], but threads read and verify ahead. They take process ids.
+    pub(crate) fn extents_ahead(
+        &self,
+        content: &Content,
+        take: impl FnMut(u64, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        let mut pipeline = self.pipeline(content)?;
+        if content.length > MAX_SEGMENT as u64 {
+            pipeline.start_threads();
         }
-        let is_complete = chained == content.hash;
-        is_complete.then_some(()).ok_or_else(|| Error::damaged("a segment has been replaced"))
+        pass_extents(pipeline, content, take)
+    }
+
+    /// Returns the pipeline that fills each buffer with the next verified segment of `content`, or
+    /// leaves it empty after the last one.
+    fn pipeline(&self, content: &Content) -> Result<Pipeline> {
+        let mut reader = SegmentReader {
+            transfer: Transfer::new(&self.file)?,
+            rest: content.offset..content.offset + content.length,
+            index: Vec::new(),
+        };
+        let verify = Stage::new(|it| match it.size == 0 || it.actual_hash() == it.stated_hash() {
+            true => Ok(()),
+            false => Err(altered(it.offset)),
+        });
+        Ok(Pipeline::new([Stage::new(move |segment| reader.read(segment)), verify]))
     }
 
     /// Fails if `content` is damaged.
     pub(crate) fn verify(&self, content: &Content) -> Result<()> {
-        self.extents(content, |_, _| Ok(()))
+        self.extents_ahead(content, |_, _| Ok(()))
     }
 
     /// Returns a content that [`Writer::bytes`] has stored.
@@ -134,6 +136,68 @@ impl Checkpoint {
         })?;
         Ok(bytes)
     }
+}
+
+fn altered(offset: u64) -> Error {
+    Error::damaged(format_args!("the data at offset {offset} is altered"))
+}
+
+/// Reads the segments of a content, each together with the index page of the next one.
+struct SegmentReader {
+    transfer: Transfer,
+    /// The part of the file with the remaining segments.
+    rest: std::ops::Range<u64>,
+    /// The index page of the first of those, if it has been read.
+    index: Vec<u8>,
+}
+
+impl SegmentReader {
+    fn read(&mut self, segment: &mut Segment) -> Result<()> {
+        let (offset, left) = (self.rest.start, self.rest.end - self.rest.start);
+        (segment.offset, segment.size) = (offset, 0);
+        if left == 0 {
+            return Ok(());
+        }
+        match self.index.is_empty() {
+            true if left < PAGE as u64 => return Err(altered(offset)),
+            true => self.transfer.read(&mut segment[..PAGE], offset)?,
+            false => segment[..PAGE].copy_from_slice(&self.index),
+        }
+        let extents = parse_index(&segment[..PAGE]).ok_or_else(|| altered(offset))?;
+        let size = PAGE + extents.iter().map(|it| it.1.next_multiple_of(PAGE)).sum::<usize>();
+        if size as u64 > left.min(MAX_SEGMENT as u64) {
+            return Err(altered(offset));
+        }
+        let end = if (size + PAGE) as u64 <= left { size + PAGE } else { size };
+        self.transfer.read(&mut segment[PAGE..end], offset + PAGE as u64)?;
+        self.index = segment[size..end].into();
+        (segment.size, self.rest.start) = (size, offset + size as u64);
+        Ok(())
+    }
+}
+
+fn pass_extents(
+    mut pipeline: Pipeline,
+    content: &Content,
+    mut take: impl FnMut(u64, &[u8]) -> Result<()>,
+) -> Result<()> {
+    let (mut chained, mut next_position) = (0, 0);
+    while !pipeline.is_full() {
+        pipeline.submit(Segment::new(content.length));
+    }
+    while let Some(segment) = pipeline.take()?.filter(|it| it.size > 0) {
+        let mut at = PAGE;
+        for (position, length) in parse_index(&segment[..PAGE]).unwrap_or_default() {
+            let after = position.checked_add(length as u64).filter(|_| position >= next_position);
+            next_position = after.ok_or_else(|| altered(segment.offset))?;
+            take(position, &segment[at..at + length])?;
+            at += length.next_multiple_of(PAGE);
+        }
+        chained = chain(chained, segment.stated_hash());
+        pipeline.submit(segment);
+    }
+    let is_complete = chained == content.hash;
+    is_complete.then_some(()).ok_or_else(|| Error::damaged("a segment has been replaced"))
 }
 
 pub(super) fn parse_manifest(text: &[u8]) -> Result<Manifest> {
@@ -164,13 +228,13 @@ fn check_coverage(manifest: &Manifest, data_end: u64) -> Result<()> {
     is_inside.then_some(()).ok_or_else(|| Error::damaged("contents overlap"))
 }
 
-/// Returns the hash and the extents in an index page.
-fn parse_index(page: &[u8]) -> Option<(u64, Vec<(u64, usize)>)> {
+/// Returns the position and the length of each extent in an index page.
+fn parse_index(page: &[u8]) -> Option<Vec<(u64, usize)>> {
     let mut words = page.chunks_exact(8).flat_map(<[u8; 8]>::try_from).map(u64::from_le_bytes);
-    let (own_hash, count) = (words.next()?, words.next()?);
+    let count = words.nth(1)?;
     let extent = |_| {
         let (position, length) = (words.next()?, words.next()?);
         (1..=MAX_EXTENT as u64).contains(&length).then_some((position, length as usize))
     };
-    Some((own_hash, (0..count).map(extent).collect::<Option<_>>()?))
+    (0..count).map(extent).collect()
 }

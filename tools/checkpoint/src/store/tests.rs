@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use proptest::prelude::*;
@@ -88,6 +89,34 @@ fn any_altered_or_missing_byte_is_detected() {
             fs::write(&path, bytes).unwrap();
             assert!(read(&path).is_err(), "byte {at} of {}", bytes.len());
         }
+    }
+}
+
+#[test]
+fn a_large_content_is_read_back_and_each_segment_is_verified() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("file");
+    // This is enough for threads, and for direct I/O where the file system has it.
+    let memory = (1..=22).map(|byte| vec![byte; MAX_EXTENT]).collect::<Vec<_>>().concat();
+    write(&path, &memory);
+    assert!(read(&path).unwrap().into_values().collect::<Vec<_>>().concat() == memory);
+
+    let checkpoint = Checkpoint::open(&path).unwrap();
+    let content = &checkpoint.manifest.processes[0].memory;
+    checkpoint.verify(content).unwrap();
+    let file = fs::File::options().read(true).write(true).open(&path).unwrap();
+    for start in (0..content.length).step_by(MAX_SEGMENT) {
+        let (at, mut good) = (content.offset + start + PAGE as u64, [0]);
+        file.read_exact_at(&mut good, at).unwrap();
+        file.write_all_at(&[!good[0]], at).unwrap();
+        let mut passed = 0;
+        let result = checkpoint.extents_ahead(content, |_, data| {
+            passed += data.len();
+            Ok(())
+        });
+        assert!(result.is_err_and(|it| it.to_string().contains("is altered")));
+        assert_eq!(passed, start as usize / MAX_SEGMENT * (MAX_SEGMENT - PAGE));
+        file.write_all_at(&good, at).unwrap();
     }
 }
 

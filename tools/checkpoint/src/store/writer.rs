@@ -3,19 +3,17 @@
 
 use std::fs::{self, File};
 use std::io::Read;
-use std::num::NonZeroU64;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Advice, AtFlags, CWD};
+use rustix::fs::{AtFlags, CWD};
 
+use super::disk::Transfer;
+use super::pipeline::{Pipeline, Segment, Stage};
 use super::*;
 use crate::error::{Context, Result, refuse};
 use crate::manifest::{Content, Manifest};
-
-/// The bytes after which the writer starts writeback, so that the disk works during the save.
-const WRITEBACK_BYTES: u64 = 16 << 20;
 
 /// A checkpoint that has no name yet. Dropping it leaves nothing behind.
 pub(crate) struct Writer {
@@ -25,13 +23,28 @@ pub(crate) struct Writer {
     temporary: (PathBuf, bool),
     /// The size so far.
     end: u64,
-    /// The size at which writeback was last started.
-    flushed: u64,
-    segment: Vec<u8>,
+    /// The segment that is being filled, and the buffers of those that have been written.
+    segment: Segment,
+    spare: Vec<Segment>,
+    pipeline: Pipeline,
 }
 
 fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Returns the pipeline that hashes each segment, and writes it to `file`.
+fn pipeline(file: &File, target: PathBuf) -> Result<Pipeline> {
+    let mut transfer = Transfer::new(file)?;
+    let hash = Stage::new(|segment| {
+        let hash = segment.actual_hash();
+        segment[..8].copy_from_slice(&hash.to_le_bytes());
+        Ok(())
+    });
+    let write = Stage::new(move |segment| {
+        transfer.write(&segment[..segment.size], segment.offset).about(target.display())
+    });
+    Ok(Pipeline::new([hash, write]))
 }
 
 impl Writer {
@@ -58,12 +71,13 @@ impl Writer {
             Err(_) => (options.create_new(true).open(&temporary).about(directory.display())?, true),
         };
         Ok(Self {
+            pipeline: pipeline(&file, target.into())?,
             file,
             target: target.into(),
             temporary: (temporary, is_named),
             end: PAGE as u64,
-            flushed: 0,
-            segment: vec![0; PAGE + MAX_SEGMENT_DATA],
+            segment: Segment::new(u64::MAX),
+            spare: Vec::new(),
         })
     }
 
@@ -79,9 +93,13 @@ impl Writer {
     ) -> Result<Content> {
         let content = Content { offset: self.end, ..Content::default() };
         let mut writer = ContentWriter { writer: self, content, extents: Vec::new(), used: PAGE };
-        fill(&mut writer)?;
-        writer.flush()?;
-        Ok(writer.content)
+        let filled = fill(&mut writer).and_then(|()| writer.flush());
+        // Even after a failure, no segment of this content may count for the next one.
+        let mut written = Ok(());
+        while let Some(result) = writer.collect().transpose() {
+            written = written.and(result);
+        }
+        filled.and(written).map(|()| writer.content)
     }
 
     /// Stores `bytes` at position 0, including their zeros.
@@ -140,7 +158,9 @@ pub(crate) struct ContentWriter<'a> {
 impl ContentWriter<'_> {
     /// Returns the room for the next extent, which [`Self::commit`] then adds.
     pub(crate) fn room(&mut self) -> Result<&mut [u8]> {
-        if self.extents.len() == MAX_EXTENTS || self.used + MAX_EXTENT > self.writer.segment.len() {
+        if self.extents.len() == MAX_EXTENTS || self.used + MAX_EXTENT > MAX_SEGMENT {
+            // A content of one segment needs no thread.
+            self.writer.pipeline.start_threads();
             self.flush()?;
         }
         Ok(&mut self.writer.segment[self.used..self.used + MAX_EXTENT])
@@ -164,7 +184,7 @@ impl ContentWriter<'_> {
 
     /// Adds one page, to the last extent if it continues that.
     pub(crate) fn append_page(&mut self, position: u64, page: &[u8]) -> Result<()> {
-        let room = self.writer.segment.get_mut(self.used..self.used + PAGE);
+        let room = self.writer.segment[..MAX_SEGMENT].get_mut(self.used..self.used + PAGE);
         match (self.extents.last_mut(), room) {
             (Some([start, length]), Some(room))
                 if *start + *length == position && *length < MAX_EXTENT as u64 =>
@@ -189,30 +209,35 @@ impl ContentWriter<'_> {
         self.append(position + start as u64, &bytes[start..])
     }
 
+    /// Submits the current segment, and begins the next one.
     fn flush(&mut self) -> Result<()> {
         if self.extents.is_empty() {
             return Ok(());
         }
+        if self.writer.pipeline.is_full() {
+            self.collect()?;
+        }
         let writer = &mut *self.writer;
-        let segment = &mut writer.segment[..self.used];
+        let next = writer.spare.pop().unwrap_or_else(|| Segment::new(u64::MAX));
+        let mut segment = std::mem::replace(&mut writer.segment, next);
         segment[..PAGE].fill(0);
         let words = [self.extents.len() as u64].into_iter().chain(self.extents.drain(..).flatten());
         for (to, word) in segment[8..].chunks_exact_mut(8).zip(words) {
             to.copy_from_slice(&word.to_le_bytes());
         }
-        let own_hash = hash(&segment[8..]);
-        segment[..8].copy_from_slice(&own_hash.to_le_bytes());
-        writer.file.write_all_at(segment, writer.end).about(writer.target.display())?;
-        self.content.hash = chain(self.content.hash, own_hash);
+        (segment.offset, segment.size) = (writer.end, self.used);
+        writer.pipeline.submit(segment);
         self.content.length += self.used as u64;
         writer.end += self.used as u64;
         self.used = PAGE;
-        if writer.end - writer.flushed >= WRITEBACK_BYTES {
-            // The pages are still dirty, so this advice only starts their writeback.
-            let length = NonZeroU64::new(writer.end - writer.flushed);
-            let _ = rustix::fs::fadvise(&writer.file, writer.flushed, length, Advice::DontNeed);
-            writer.flushed = writer.end;
-        }
         Ok(())
+    }
+
+    /// Waits until the oldest segment has been written. Returns `None` if all have been.
+    fn collect(&mut self) -> Result<Option<()>> {
+        Ok(self.writer.pipeline.take()?.map(|segment| {
+            self.content.hash = chain(self.content.hash, segment.stated_hash());
+            self.writer.spare.push(segment);
+        }))
     }
 }
