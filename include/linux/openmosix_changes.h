@@ -15,6 +15,8 @@
 
 #ifdef CONFIG_OPENMOSIX
 
+struct kiocb;
+
 void __openmosix_before_create(const struct path *dir, const struct qstr *name);
 void __openmosix_before_open(const struct path *dir, const struct qstr *name, int flags);
 void __openmosix_before_remove(const struct path *dir, const struct qstr *name);
@@ -25,6 +27,7 @@ void __openmosix_before_setattr(const struct path *path);
 void __openmosix_before_truncate(const struct path *path, loff_t length);
 void __openmosix_before_open_truncate(const struct path *path);
 void __openmosix_before_write(struct file *file, const loff_t *pos, size_t count);
+void __openmosix_before_async_write(struct kiocb *iocb, size_t count);
 void __openmosix_before_remap(struct file *file, loff_t pos, loff_t len);
 void __openmosix_before_fallocate(struct file *file, int mode, loff_t pos, loff_t len);
 void __openmosix_before_mmap(struct file *file, unsigned long flags);
@@ -69,6 +72,8 @@ bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, 
 #define openmosix_before_mmap(file, flags)	OPENMOSIX_IF(file, before_mmap, file, flags)
 #define openmosix_before_access(read_write, file, pos, count) \
 	OPENMOSIX_IF((read_write) != READ, before_write, file, pos, count)
+#define openmosix_before_async_write(iocb, count) \
+	OPENMOSIX_IF_RECORDED(before_async_write, iocb, count)
 #define openmosix_before_remap(file, pos, len, write) \
 	OPENMOSIX_IF(write, before_remap, file, pos, len)
 #define openmosix_before_fallocate(file, mode, pos, len) \

@@ -42,8 +42,8 @@ struct openmosix_inode_key {
  * @names: the entries of @paths that change, or NULL
  * @paths: the file, or one or two directories
  * @key: identifies the file
- * @start: the first byte that changes, S64_MAX for an append, or the flags of a rename
- * @length: the number of bytes
+ * @start: the first byte that changes, S64_MAX for an append, or the flags of a rename or an open
+ * @length: the number of bytes, or 1 if a core dump creates the name
  * @data: the data of a write that may be a repetition, or NULL
  */
 struct openmosix_change {
@@ -59,6 +59,8 @@ struct openmosix_change {
 
 /* kernel/openmosix/changes.c */
 int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key);
+bool openmosix_descriptor_is_mapped(u32 fd);
+bool openmosix_descriptor_is_leased(u32 fd);
 int openmosix_path_to_descriptor(const struct path *path);
 bool openmosix_peek_iter(const struct iov_iter *iter, void *to, size_t len);
 bool openmosix_may_report_to(const struct cred *recorder);

@@ -7,6 +7,7 @@
 #include <linux/exportfs.h>
 #include <linux/falloc.h>
 #include <linux/file.h>
+#include <linux/filelock.h>
 #include <linux/jhash.h>
 #include <linux/magic.h>
 #include <linux/mman.h>
@@ -65,13 +66,16 @@ static struct openmosix_inode_key key_of(struct inode *inode)
 
 /* ---- names ---- */
 
-static void report_name(u32 kind, const struct path *dir, const struct qstr *name)
+static void report_name(u32 kind, const struct path *dir, const struct qstr *name, int flags)
 {
 	struct openmosix_change change = {
 		.kind = kind,
 		.name_lens = { name->len },
 		.names = { name->name },
 		.paths = { dir },
+		.start = flags,
+		/* No hook reports the writes of a core dump. */
+		.length = !!(current->flags & PF_DUMPCORE),
 	};
 
 	if (is_stored(dir))
@@ -80,21 +84,21 @@ static void report_name(u32 kind, const struct path *dir, const struct qstr *nam
 
 void __openmosix_before_create(const struct path *dir, const struct qstr *name)
 {
-	report_name(OPENMOSIX_CHANGE_CREATE, dir, name);
+	report_name(OPENMOSIX_CHANGE_CREATE, dir, name, O_EXCL);
 }
 
 void __openmosix_before_open(const struct path *dir, const struct qstr *name, int flags)
 {
 	/* A network file system may truncate the file during its lookup. */
 	if ((flags & (O_TRUNC | O_EXCL)) == O_TRUNC && d_inode(dir->dentry)->i_op->atomic_open)
-		report_name(OPENMOSIX_CHANGE_REPLACE, dir, name);
+		report_name(OPENMOSIX_CHANGE_REPLACE, dir, name, flags);
 	else if (flags & O_CREAT)
-		report_name(OPENMOSIX_CHANGE_CREATE, dir, name);
+		report_name(OPENMOSIX_CHANGE_CREATE, dir, name, flags);
 }
 
 void __openmosix_before_remove(const struct path *dir, const struct qstr *name)
 {
-	report_name(OPENMOSIX_CHANGE_REMOVE, dir, name);
+	report_name(OPENMOSIX_CHANGE_REMOVE, dir, name, 0);
 }
 
 void __openmosix_before_rename(const struct path *old_dir, const struct qstr *old_name,
@@ -170,6 +174,13 @@ void __openmosix_before_write(struct file *file, const loff_t *pos, size_t count
 			    count);
 }
 
+/* __openmosix_before_write() takes a write with RWF_NOAPPEND for an append. */
+void __openmosix_before_async_write(struct kiocb *iocb, size_t count)
+{
+	if ((iocb->ki_filp->f_flags & O_APPEND) && !(iocb->ki_flags & IOCB_APPEND) && count)
+		report_file(OPENMOSIX_CHANGE_WRITE, iocb->ki_filp, iocb->ki_pos, count);
+}
+
 void __openmosix_before_remap(struct file *file, loff_t pos, loff_t len)
 {
 	report_file(OPENMOSIX_CHANGE_WRITE, file, pos, len ?: S64_MAX);
@@ -206,8 +217,10 @@ void __openmosix_after_write(struct file *file, const loff_t *end, ssize_t writt
 
 static bool repeats(struct file *file, const struct iov_iter *iter)
 {
-	return iov_iter_count(iter) &&
-	       report_data(OPENMOSIX_CHANGE_REPEAT, &file->f_path, 0, iov_iter_count(iter), iter);
+	u64 start = file->f_flags & O_APPEND ? S64_MAX : 0;
+	size_t count = iov_iter_count(iter);
+
+	return count && report_data(OPENMOSIX_CHANGE_REPEAT, &file->f_path, start, count, iter);
 }
 
 bool __openmosix_repeats_write(struct file *file, const char __user *buf, size_t count)
@@ -251,6 +264,39 @@ int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key)
 }
 
 /**
+ * openmosix_descriptor_is_mapped - check whether a file has a shared mapping that may be written
+ */
+bool openmosix_descriptor_is_mapped(u32 fd)
+{
+	CLASS(fd_raw, f)(fd);
+
+	return !fd_empty(f) &&
+	       mapping_writably_mapped(d_real_inode(fd_file(f)->f_path.dentry)->i_mapping);
+}
+
+/**
+ * openmosix_descriptor_is_leased - check whether opening a file for reading would break a lease
+ *
+ * Only the leases of F_SETLEASE count, because their break sends a signal.
+ */
+bool openmosix_descriptor_is_leased(u32 fd)
+{
+	CLASS(fd_raw, f)(fd);
+	struct file_lock_context *locks;
+	struct file_lock_core *lease;
+
+	locks = fd_empty(f) ? NULL : locks_inode_context(file_inode(fd_file(f)));
+	if (!locks)
+		return false;
+
+	guard(spinlock)(&locks->flc_lock);
+	list_for_each_entry(lease, &locks->flc_lease, flc_list)
+		if ((lease->flc_flags & FL_LEASE) && lease->flc_type == F_WRLCK)
+			return true;
+	return false;
+}
+
+/**
  * openmosix_path_to_descriptor - give the current task an O_PATH descriptor of @path
  *
  * Return: the descriptor, or -errno.
@@ -288,6 +334,9 @@ bool openmosix_may_report_to(const struct cred *recorder)
 	if (uid_eq(recorder->euid, GLOBAL_ROOT_UID) &&
 	    cap_raised(recorder->cap_effective, CAP_SYS_PTRACE) && recorder->user_ns == &init_user_ns)
 		return true;
+	for (int i = 0; i < own->group_info->ngroups; i++)
+		if (!has_group(recorder, own->group_info->gid[i]))
+			return false;
 	return uid_eq(own->uid, recorder->euid) && uid_eq(own->euid, recorder->euid) &&
 	       uid_eq(own->suid, recorder->euid) &&
 	       has_group(recorder, own->gid) && has_group(recorder, own->egid) &&

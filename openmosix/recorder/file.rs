@@ -100,6 +100,12 @@ fn put_request(request: &ChangeRequest, to: &mut IovIterDest<'_>) -> Result<usiz
     Ok(put_event(&event, to)? + put_bytes(&request.data, to)?)
 }
 
+/// Fails with `EBUSY` if `test` holds for a file that the caller may watch.
+fn check_not(test: fn(u32) -> bool, fd: u32) -> Result {
+    InodeKey::of_descriptor(fd)?;
+    (!test(fd)).then_some(()).ok_or(EBUSY)
+}
+
 impl RecorderFile {
     /// Creates a recorder for which the process of `stand_in` is not a foreign writer.
     pub(crate) fn open(stand_in: &Task) -> Result<Self> {
@@ -218,6 +224,8 @@ impl FrameIo for RecorderFile {
             RecorderCommand::START => self.start(),
             RecorderCommand::WATCH => self.watch(&command),
             RecorderCommand::REPLY => self.reply(command.value == 1),
+            RecorderCommand::CHECK_UNMAPPED => check_not(raw::is_mapped, command.value),
+            RecorderCommand::CHECK_UNLEASED => check_not(raw::is_leased, command.value),
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())

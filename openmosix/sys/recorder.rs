@@ -66,6 +66,13 @@ impl InodeKey {
     }
 }
 
+safe_calls! {
+    /// Returns whether the file behind a descriptor has a shared mapping that may be written.
+    is_mapped = openmosix_descriptor_is_mapped(fd: u32) -> bool;
+    /// Returns whether opening the file behind a descriptor for reading would break a lease.
+    is_leased = openmosix_descriptor_is_leased(fd: u32) -> bool;
+}
+
 /// A change that the current task is making.
 ///
 /// # Invariants

@@ -34,9 +34,9 @@ record! {
         other_descriptor: i32,
         /// The length of the first name in the data.
         name_len: u32,
-        /// The first byte of a range, [`APPEND`], or the flags of a rename.
+        /// The first byte of a range, [`APPEND`], or the flags of a rename or an open.
         start: u64,
-        /// The size of that range in bytes.
+        /// The size of that range in bytes, or 1 if a core dump creates a name.
         length: u64,
     }
 }
@@ -109,6 +109,10 @@ impl RecorderCommand {
     pub(crate) const WATCH: u32 = 3;
     /// Lets the task of the last request continue. It skips a repeated write if `value` is 1.
     pub(crate) const REPLY: u32 = 4;
+    /// Fails with `EBUSY` if the file behind `value` has a shared mapping that may be written.
+    pub(crate) const CHECK_UNMAPPED: u32 = 5;
+    /// Fails with `EBUSY` if opening the file behind `value` would break a lease.
+    pub(crate) const CHECK_UNLEASED: u32 = 6;
 
     /// Sends [`RecorderEvent::WROTE`] for the file.
     pub(crate) const TRACK: u32 = 1;

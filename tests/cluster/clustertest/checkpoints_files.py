@@ -213,6 +213,60 @@ def full_record(cluster):
         work.run("mosrestore disk/job.ckpt; [ ! -e big ]; [ $(du -sm disk | cut -f1) -lt 10 ]")
 
 
+def several(cluster):
+    """A checkpoint is refused once a run from another one of its job has changed files."""
+    script = "gate 1; gate 2; [ -e target ] || { echo half; gate 3; echo rest; } >target"
+    for first, second in (("early", "late"), ("late", "early")):
+        with workspace(cluster[1]) as work:
+            with gated(work, script) as job:
+                job.save(file="early")
+                job.reach(2)
+                job.save("chkexit", "late")
+            with work.start(f"exec mosrestore {first}") as process:
+                restarted = Job(work, process)
+                restarted.reach(3)
+                restarted.crash()
+            work.refuses(f"mosrestore {second}", REFUSED, f"has since run from .*/{first}.*; check .*/target")
+            expect("target", "half\nrest\n", work.output(f"mosrestore {first}; cat target"))
+            work.run(f"rm target; mosrestore --discard-changes {second}; mosrestore {second}")
+
+
+def foreign_names(cluster):
+    """mosrun -A saves again when another program uses a new directory, or replaces a new file."""
+    script = "exec mosrun -A 60 -C job.ckpt sh -c 'mkdir cache; gate 1; gate 2; echo own >cache/a; gate 3'"
+    with workspace(cluster[1]) as work, gated(work, script) as job:
+        def saves_after(change):
+            before = work.output(f"ls -i job.ckpt; {change}")
+            patience.until(lambda: "there is no new checkpoint", lambda: work.output("ls -i job.ckpt") != before)
+        saves_after("echo other >cache/b")
+        job.reach(2)
+        job.reach(3)
+        saves_after("echo other >a; mv a cache")
+        work.run("touch gates/go3")
+        succeeds(job.process)
+        expect("files", "other\nother\n", work.output("mosrestore job.ckpt; cat cache/a cache/b"))
+
+
+# Overwrites the first byte of the file `data`, which is open for appending, with AIO and RWF_NOAPPEND.
+NO_APPEND = """
+import ctypes, os, struct
+call, context, byte = ctypes.CDLL(None).syscall, ctypes.c_ulong(), ctypes.create_string_buffer(b"X")
+file = os.open("data", os.O_WRONLY | os.O_APPEND)
+block = ctypes.create_string_buffer(struct.pack("QIIHhIQQqQII", 0, 0, 0x20, 1, 0, file, ctypes.addressof(byte), 1, 0, 0, 0, 0))
+assert call(206, 1, ctypes.byref(context)) == 0
+assert call(209, context, ctypes.c_long(1), ctypes.byref(ctypes.c_void_p(ctypes.addressof(block)))) == 1
+assert call(207, context) == 0
+"""
+
+
+def no_append(cluster):
+    """An asynchronous write that overrides O_APPEND is undone."""
+    with workspace(cluster[1]) as work:
+        work.write("job.py", NO_APPEND)
+        run_on(work, "gate 1; cat data >seen; python3 job.py; gate 2", "echo old >data")
+        expect("contents", "old\nXld\n", work.output("mosrestore job.ckpt; cat seen data"))
+
+
 def large(cluster):
     """A large file with a reading and a writing descriptor rolls back, and a sparse one stays sparse."""
     with workspace(cluster[1]) as work, disk(work, 32):
@@ -327,5 +381,6 @@ def register():
     for name, run in (("database", database), ("target", target), ("running", running), ("unrecorded", unrecorded),
                       ("power", power), ("full-record", full_record), ("large", large), ("overrides", overrides),
                       ("directories", directories), ("root", root), ("no-user-namespaces", no_user_namespaces),
-                      ("again", again), ("cut-outputs", cut_outputs)):
+                      ("again", again), ("cut-outputs", cut_outputs), ("several", several),
+                      ("foreign-names", foreign_names), ("no-append", no_append)):
         single(f"checkpoint/{name}", run, slow=True)

@@ -10,6 +10,7 @@
 
 mod completeness;
 mod entry;
+mod family;
 mod files;
 mod kernel;
 mod log;
@@ -36,6 +37,7 @@ use crate::manifest::{Manifest, Name, OpenKind, Owner, RecordName, Role};
 use crate::proc;
 use kernel::Kernel;
 
+pub(crate) use family::{Relative, recorded};
 pub(crate) use files::{copy_sparse, is_remote, modified, set_modified};
 pub(crate) use log::RecordDirectory;
 pub(crate) use recorder::run_helper;
@@ -141,10 +143,11 @@ pub(crate) struct Recording {
 
 impl Recording {
     /// Spawns a recorder, unless the kernel is too old for one. `supervisor` is the `mosrun -A` of
-    /// the job.
+    /// the job, and `leader` its first process or its `mosrestore`.
     pub(crate) fn spawn(
         directory: &RecordDirectory,
-        id: &str,
+        record: &Relative,
+        leader: u32,
         supervisor: Option<u32>,
     ) -> Result<Option<Self>> {
         if !Path::new("/proc/self/changes").exists() {
@@ -154,7 +157,9 @@ impl Recording {
         let (socket, its_socket) = UnixStream::pair()?;
         let (path, handle) = directory.for_child()?;
         let mut command = Command::new("/proc/self/exe");
-        command.arg0(RECORDER_NAME).arg(path).arg(id).current_dir("/");
+        command.arg0(RECORDER_NAME).current_dir("/");
+        // A later save finds the job's checkpoints by these arguments.
+        command.arg(path).arg(&record.id).arg(leader.to_string()).arg(record.checkpoint.path());
         command.env(RECORDER, supervisor.unwrap_or(0).to_string());
         command.stdin(OwnedFd::from(its_socket)).stdout(kernel.0.try_clone()?);
         command.stderr(handle.map_or_else(Stdio::null, Stdio::from));

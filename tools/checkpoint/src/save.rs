@@ -175,7 +175,7 @@ fn attempt(
     let begin = Instant::now();
     let job = Job::freeze(request, keep_alive)?;
     let owner = context::owner(&job)?;
-    let mut record = NewRecord::new(request, &owner)?;
+    let mut record = NewRecord::new(request, &job, &owner)?;
     // After a failure, the file goes before the job continues. It may have filled the disk.
     let mut writer = writer;
     if job.owner.0 != nix::unistd::geteuid().as_raw() {
@@ -203,7 +203,7 @@ fn attempt(
     }
     context::sync(&manifest)?;
     let bytes = writer.commit(&manifest)?;
-    record.commit(&owner);
+    record.commit(&owner).about("the job is saved, but its other checkpoints are not updated")?;
     let frozen = thawed.unwrap_or(begin.elapsed());
     if let Some(job) = job {
         if request.afterwards == Afterwards::Exit {

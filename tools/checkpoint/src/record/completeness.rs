@@ -50,8 +50,22 @@ fn is_marked(checkpoint: &Path, id: &str) -> bool {
         .is_ok_and(|size| value[..size] == *id.as_bytes())
 }
 
-/// Reads the record of the checkpoint at `path`. Waits for the seal if the job has just ended.
+/// Reads the record of the checkpoint at `path`.
 pub(super) fn read(
+    directory: &RecordDirectory,
+    name: &RecordName,
+    path: &Path,
+    place: impl Fn(&Name) -> PathBuf,
+) -> Result<(Completeness, Record)> {
+    let (completeness, mut record) = read_log(directory, name, path, place)?;
+    let Some(other) = directory.superseded_by(&name.id) else { return Ok((completeness, record)) };
+    record.lost = Some(format!("the job has since run from {other}"));
+    let is_running = completeness == Completeness::Running;
+    Ok((if is_running { completeness } else { Completeness::Unsealed }, record))
+}
+
+/// Reads the log of a record. Waits for the seal if the job has just ended.
+fn read_log(
     directory: &RecordDirectory,
     name: &RecordName,
     path: &Path,
@@ -90,7 +104,7 @@ pub(super) fn read(
     }
 }
 
-/// The times, in nanoseconds since 1970, that tell who has changed a file after an unsealed record.
+/// The times, in nanoseconds since 1970, that tell the author of a change after an unsealed record.
 #[derive(Clone, Copy)]
 pub(super) struct Period {
     /// The record is known to be complete up to this time.
@@ -99,6 +113,8 @@ pub(super) struct Period {
     pub(super) job_until: i64,
     /// The job has made no change after this time in any case.
     pub(super) node_until: i64,
+    /// Whether the home node has not failed, so that the job may have outlived its recorder.
+    pub(super) is_same_boot: bool,
 }
 
 impl Period {
@@ -111,8 +127,14 @@ impl Period {
         let job_until = node_until.min(record.alive.saturating_add(2 * nanoseconds(HEARTBEAT)));
         // A power failure ends the job together with its recorder, whose last entries it may lose.
         let slack = if is_same_boot { 0 } else { nanoseconds(IDLE_HEARTBEAT + WRITEBACK) };
-        Self { recorded_until: record.alive.saturating_add(slack), job_until, node_until }
+        Self { recorded_until: record.alive.saturating_add(slack), job_until, node_until, is_same_boot }
     }
+}
+
+/// Returns whether an entry of `directory` has been created or removed within `times`.
+pub(super) fn has_changed_entries(directory: &Path, times: &std::ops::Range<i64>) -> bool {
+    let own = rustix::process::geteuid().as_raw();
+    fs::metadata(directory).is_ok_and(|it| it.uid() == own && times.contains(&files::modified(&it)))
 }
 
 /// Returns the caller's files in `directories` that have changed within `times`. The files that the

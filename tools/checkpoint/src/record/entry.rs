@@ -121,9 +121,11 @@ pub(super) enum Entry {
     Mark(ObjectId, Mark),
     /// The first change of a path.
     Path(Name, Prior),
+    /// The inode number of the prior file of a path, which is not a regular file.
+    Inode(Name, u64),
     /// The job removes or replaces the file at a path.
     Displaced(Name),
-    /// The job removes or replaces the file at a path, which another program has written.
+    /// The job has removed another program's work at a path, or the reverse.
     Consumed(Name),
     /// The piece of an object with this index.
     Chunk(ObjectId, u64, Chunk),
@@ -195,6 +197,14 @@ impl Object {
 pub(super) struct Tracked {
     pub(super) prior: Prior,
     pub(super) is_displaced: bool,
+    /// The number from [`Entry::Inode`].
+    pub(super) inode: Option<u64>,
+}
+
+impl From<Prior> for Tracked {
+    fn from(prior: Prior) -> Self {
+        Self { prior, is_displaced: false, inode: None }
+    }
 }
 
 /// The sum of the entries of a log.
@@ -263,8 +273,9 @@ impl Record {
                     Prior::File(id) => self.object_mut(id)?.is_old = true,
                     _ => self.has_changes = true,
                 }
-                self.paths.insert(place(&path)?, Tracked { prior, is_displaced: false });
+                self.paths.insert(place(&path)?, prior.into());
             }
+            Entry::Inode(path, inode) => self.paths.get_mut(&place(&path)?)?.inode = Some(inode),
             Entry::Displaced(path) => {
                 self.paths.get_mut(&place(&path)?)?.is_displaced = true;
                 self.has_changes = true;
@@ -309,8 +320,7 @@ impl Record {
                 }
                 for (path, id) in paths {
                     self.object_mut(id)?.is_old = true;
-                    let prior = Prior::File(id);
-                    self.paths.insert(place(&path)?, Tracked { prior, is_displaced: false });
+                    self.paths.insert(place(&path)?, Prior::File(id).into());
                 }
             }
         }

@@ -7,6 +7,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, ResolveFlags, SeekFrom, Timespec, XattrFlags};
 use rustix::io::Errno;
@@ -23,6 +24,7 @@ const XATTR_SIZE: usize = 64 << 10;
 /// The file systems that other machines may write too: oMFS, NFS, SMB, FUSE, 9P and Ceph.
 const REMOTE: [i64; 7] =
     [MFS_MAGIC, 0x6969, 0xff53_4d42, 0xfe53_4d42, 0x6573_5546, 0x0102_1997, 0x00c3_6400];
+const OVERLAY_MAGIC: i64 = 0x794c_7630;
 const MFS_MAGIC: i64 = 0x006d_6673;
 
 /// Returns the link in `/proc` that opens the file behind a descriptor.
@@ -62,6 +64,18 @@ pub(crate) fn set_modified(path: &Path, time: i64) {
     let _ = rustix::fs::utimensat(CWD, path, &times, AtFlags::empty());
 }
 
+/// Returns whether the caller has some access to a file, or owns it and can thus get that access.
+pub(super) fn may_access(path: &Path, access: rustix::fs::Access) -> bool {
+    let own = rustix::process::geteuid().as_raw();
+    match rustix::fs::access(path, access) {
+        Err(Errno::ACCESS) => fs::metadata(path).is_ok_and(|it| it.uid() == own),
+        result => result.is_ok(),
+    }
+}
+
+/// An inode and its time of birth, which tells it from a later one with its number.
+pub(super) type Identity = (crate::proc::FileId, Option<SystemTime>);
+
 /// A file of any type, held by an `O_PATH` descriptor.
 pub(super) struct Node {
     pub(super) handle: File,
@@ -97,9 +111,15 @@ impl Node {
         (self.metadata.dev(), self.metadata.ino())
     }
 
-    /// Returns the inode and its time of birth, which tells it from a later one with its number.
-    pub(super) fn identity(&self) -> (crate::proc::FileId, Option<std::time::SystemTime>) {
+    pub(super) fn identity(&self) -> Identity {
         (self.id(), self.metadata.created().ok())
+    }
+
+    /// Returns whether this inode is the one that had its number and this time of birth.
+    pub(super) fn was_born(&self, birth: Option<SystemTime>) -> bool {
+        // The first change of a lower file copies it up, under the same number.
+        birth == self.metadata.created().ok()
+            || rustix::fs::fstatfs(&self.handle).is_ok_and(|it| it.f_type == OVERLAY_MAGIC)
     }
 
     /// Returns the path of the file, unless it has none that this process can follow.

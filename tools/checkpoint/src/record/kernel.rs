@@ -52,12 +52,26 @@ pub(super) trait Watches {
     /// Reports changes of `file` under the number `object`, or no longer if that is 0. A write needs
     /// a request only if it begins below `limit`.
     fn watch(&self, file: &File, object: u32, flags: u32, limit: u64) -> Result<()>;
+
+    /// Returns whether `file` has a shared mapping that may be written.
+    fn is_mapped(&self, file: &File) -> bool;
+
+    /// Returns whether opening `file` would break a lease, which signals its holder.
+    fn is_leased(&self, file: &File) -> bool;
 }
 
 impl Watches for Kernel {
     fn watch(&self, file: &File, object: u32, flags: u32, limit: u64) -> Result<()> {
         let (kind, value) = (RecorderCommand::WATCH, file.as_raw_fd() as u32);
         self.write(RecorderCommand { kind, value, object, flags, limit })
+    }
+
+    fn is_mapped(&self, file: &File) -> bool {
+        self.is_busy(RecorderCommand::CHECK_UNMAPPED, file)
+    }
+
+    fn is_leased(&self, file: &File) -> bool {
+        self.is_busy(RecorderCommand::CHECK_UNLEASED, file)
     }
 }
 
@@ -85,6 +99,10 @@ impl Kernel {
 
     fn command(&self, kind: u32, value: u32) -> Result<()> {
         self.write(RecorderCommand { kind, value, object: 0, flags: 0, limit: 0 })
+    }
+
+    fn is_busy(&self, check: u32, file: &File) -> bool {
+        self.command(check, file.as_raw_fd() as u32).is_err_and(|it| it.is(libc::EBUSY))
     }
 
     pub(super) fn enrol(&self, thread: u32) -> Result<()> {

@@ -5,6 +5,7 @@
 //! ID.log    the entries
 //! ID.data   the preserved pieces of files
 //! ID.N      a hard link to object N, a large file that the job has deleted
+//! others    the job's other checkpoints
 //! ```
 //!
 //! During a save, the directory holds the records of the old and of the new checkpoint.
@@ -102,9 +103,9 @@ impl RecordDirectory {
         self.path().join(format!("{id}.{suffix}"))
     }
 
-    /// Fails if the directory belongs to a user who has no say over the checkpoint. A record tells a
+    /// Fails if the directory belongs to a user without control over the checkpoint. A record tells a
     /// restart which files to remove.
-    fn check_owner(&self) -> Result<()> {
+    pub(super) fn check_owner(&self) -> Result<()> {
         let path = self.path();
         let metadata = match path.starts_with("/proc/self/fd") {
             true => fs::metadata(&path)?,
@@ -119,6 +120,14 @@ impl RecordDirectory {
             refuse!("it belongs to another user");
         }
         Ok(())
+    }
+
+    /// Creates the directory, unless it exists.
+    pub(super) fn create(&self) -> Result<()> {
+        match fs::DirBuilder::new().mode(0o700).create(self.path()) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error.into()),
+            _ => self.check_owner(),
+        }
     }
 
     pub(crate) fn has(&self, id: &str) -> bool {
@@ -244,10 +253,7 @@ impl Log {
     /// Begins a record, in place of an earlier one with this id.
     pub(super) fn create(directory: RecordDirectory, id: &str, restarter: u32) -> Result<Self> {
         let attempt = || -> Result<()> {
-            match fs::DirBuilder::new().mode(0o700).create(directory.path()) {
-                Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error.into()),
-                _ => directory.check_owner()?,
-            }
+            directory.create()?;
             directory.discard(id);
             File::options()
                 .write(true)

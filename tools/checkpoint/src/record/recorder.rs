@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use rustix::event::{PollFd, PollFlags, Timespec};
-use rustix::fs::{RenameFlags, XattrFlags};
+use rustix::fs::{OFlags, RenameFlags, XattrFlags};
 
 use super::entry::Entry;
 use super::files::{self, Node};
@@ -35,6 +35,11 @@ pub(super) const QUERY: Signal = Signal::SIGUSR1;
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(5);
 /// That time before the first change.
 pub(super) const IDLE_HEARTBEAT: Duration = Duration::from_secs(60);
+
+/// The minimum time between two surveys of the recorded paths, and its minimum ratio to the time that
+/// a survey takes.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
+const SURVEY_SHARE: u32 = 100;
 
 /// Does the work of a recorder and exits, if a save or a restart has started the program as one.
 pub(crate) fn run_helper() {
@@ -64,13 +69,15 @@ fn run(supervisor: u32) -> Result<()> {
     let signals = Signals::block(&[])?;
     nix::unistd::setsid()?;
     let directory = RecordDirectory::at(std::env::args_os().nth(1).unwrap_or_default().into());
+    let id = std::env::args_os().nth(2).unwrap_or_default().to_string_lossy().into_owned();
     let kernel = Kernel(io::stdout().as_fd().try_clone_to_owned()?.into());
     let Ok(start) = serde_json::from_str::<Start>(&listen()) else { return Ok(()) };
     start.owner.assume()?;
 
-    let log = Log::create(directory, &start.name.id, start.restarter)?;
-    if start.restarter != 0 {
+    let log = Log::create(directory, &id, start.restarter)?;
+    if start.restarter != 0 && id == start.name.id {
         let _ = rustix::fs::removexattr(start.name.checkpoint.path(), UNCHANGED);
+        log.directory.reinstate(&start.name.id)?;
     }
     let mut recorder = Recorder {
         tracker: Tracker::new(log, &kernel),
@@ -78,13 +85,16 @@ fn run(supervisor: u32) -> Result<()> {
         signals,
         supervisor: signals::exit_event(supervisor).ok(),
         is_committed: false,
+        has_superseded: false,
+        name: &start.name,
         heartbeat: Instant::now(),
+        next_survey: Instant::now(),
     };
     if let Err(error) = recorder.begin(&start) {
         recorder.remove();
         return Err(error);
     }
-    if let Err(error) = recorder.serve().and_then(|()| recorder.finish(&start.name)) {
+    if let Err(error) = recorder.serve().and_then(|()| recorder.finish()) {
         let log = &mut recorder.tracker.log;
         let _ = log.append(Entry::Lost(error.to_string())).and_then(|()| log.sync());
         recorder.ask_for_save();
@@ -100,15 +110,41 @@ struct Recorder<'a> {
     supervisor: Option<OwnedFd>,
     /// Whether the checkpoint exists, or the restarted job runs.
     is_committed: bool,
+    /// Whether the records of the job's other checkpoints have been superseded.
+    has_superseded: bool,
+    name: &'a RecordName,
     heartbeat: Instant,
+    next_survey: Instant,
 }
 
 impl Recorder<'_> {
     fn begin(&mut self, start: &Start) -> Result<()> {
         start.files.iter().try_for_each(|file| self.tracker.add_open(file))?;
         start.owed.iter().try_for_each(|owed| self.tracker.add_owed(owed))?;
+        self.tracker.is_started = true;
+        self.supersede_others()?;
         self.kernel.start()?;
         Ok(tell(READY)?)
+    }
+
+    /// Returns whether the checkpoint's record belongs to another run. This recorder then only serves
+    /// to supersede it.
+    fn is_second_run(&self) -> bool {
+        self.tracker.log.id != self.name.id
+    }
+
+    /// Supersedes the records that miss this run, once it changes a file.
+    fn supersede_others(&mut self) -> Result<()> {
+        let log = &self.tracker.log;
+        if !self.has_superseded && !log.record.is_empty() {
+            let (id, checkpoint) = (&self.name.id, self.name.checkpoint.path());
+            log.directory.supersede_others(id, checkpoint)?;
+            if self.is_second_run() {
+                log.directory.supersede(id, checkpoint)?;
+            }
+            self.has_superseded = true;
+        }
+        Ok(())
     }
 
     fn remove(&self) {
@@ -142,15 +178,16 @@ impl Recorder<'_> {
     /// Handles events until the job has ended, or the record is not wanted.
     fn serve(&mut self) -> Result<()> {
         let mut buffer = vec![0; Kernel::ROOM];
-        while self.is_wanted(false) {
+        while self.is_wanted(false) && !(self.has_superseded && self.is_second_run()) {
             let is_queried = self.signals.next().is_some_and(|it| it.signal == QUERY);
             match self.kernel.read(&mut buffer)? {
                 Events::End => break,
-                Events::None => {}
+                Events::None => self.tracker.inspect_created(),
                 Events::Notices(notices) => notices.iter().try_for_each(|it| self.notice(it))?,
                 Events::Request(request) => {
                     let skips_write = self.request(&request)?;
                     drop(request);
+                    self.supersede_others()?;
                     self.kernel.reply(skips_write)?;
                 }
             }
@@ -161,6 +198,7 @@ impl Recorder<'_> {
                 self.ask_for_save();
             }
             self.beat()?;
+            self.survey();
         }
         Ok(())
     }
@@ -176,6 +214,18 @@ impl Recorder<'_> {
         let appended = log.append(Entry::Alive(files::now()));
         // The disk of an idle record may be unmounted for a while.
         if log.record.is_empty() { Ok(()) } else { appended.and_then(|()| log.sync()) }
+    }
+
+    /// Asks for a new checkpoint if another program has changed names so that a restart would be
+    /// refused. The kernel reports only the changes of contents.
+    fn survey(&mut self) {
+        let begin = Instant::now();
+        if self.supervisor.is_some() && begin >= self.next_survey {
+            if self.tracker.has_foreign_names() {
+                self.ask_for_save();
+            }
+            self.next_survey = begin + SURVEY_INTERVAL.max(begin.elapsed() * SURVEY_SHARE);
+        }
     }
 
     fn notice(&mut self, event: &RecorderEvent) -> Result<()> {
@@ -201,7 +251,11 @@ impl Recorder<'_> {
         match event.kind {
             RecorderEvent::CREATE | RecorderEvent::REPLACE => {
                 let truncates = event.kind == RecorderEvent::REPLACE;
-                entry(&links[0], names.0)?.map_or(Ok(()), |path| tracker.create(&path, truncates))
+                let Some(path) = entry(&links[0], names.0)? else { return Ok(false) };
+                if event.length != 0 {
+                    tracker.dump_core(&path)?;
+                }
+                tracker.create(&path, OFlags::from_bits_retain(event.start as u32), truncates)
             }
             RecorderEvent::REMOVE => {
                 entry(&links[0], names.0)?.map_or(Ok(()), |path| tracker.remove(&path))
@@ -215,7 +269,7 @@ impl Recorder<'_> {
             RecorderEvent::WRITE => tracker.write(&Node::behind(&links[0])?, range, false),
             RecorderEvent::REWRITE => tracker.write(&Node::behind(&links[0])?, range, true),
             RecorderEvent::REPEAT => {
-                return tracker.repeats(&Node::behind(&links[0])?, request.data, event.length);
+                return tracker.repeats(&Node::behind(&links[0])?, request.data, range);
             }
             _ => Err(Error::new("the running kernel is newer than the recorder")),
         }
@@ -223,17 +277,21 @@ impl Recorder<'_> {
     }
 
     /// Seals the record, or removes it if it is not wanted or has no information.
-    fn finish(&mut self, name: &RecordName) -> Result<()> {
-        let is_wanted = self.is_wanted(true);
+    fn finish(&mut self) -> Result<()> {
+        let (is_wanted, name) = (!self.is_second_run() && self.is_wanted(true), self.name);
+        // The path may have a newer checkpoint by now, whose mark must stay.
         let note_unchanged = || {
             let (path, id) = (name.checkpoint.path(), name.id.as_bytes());
-            name.has_ended || rustix::fs::setxattr(path, UNCHANGED, id, XattrFlags::empty()).is_ok()
+            name.has_ended || rustix::fs::setxattr(path, UNCHANGED, id, XattrFlags::CREATE).is_ok()
         };
         if !is_wanted || (self.tracker.log.record.is_empty() && note_unchanged()) {
             self.remove();
             return Ok(());
         }
         self.tracker.log.append(Entry::Ended)?;
-        self.tracker.seal()
+        let state = self.tracker.final_state()?;
+        // That state may include what other programs have written since the end of the job.
+        self.serve()?;
+        self.tracker.seal(state)
     }
 }

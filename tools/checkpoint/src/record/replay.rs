@@ -4,7 +4,7 @@
 //! A restart cannot remove the output of the abandoned run from between the lines of other programs.
 //! The job skips each write that equals a part of that output instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 
 use super::files::read_up_to;
@@ -14,6 +14,8 @@ use crate::error::Result;
 const MAX_BYTES: u64 = 256 << 20;
 /// The number of bytes among which a write is looked for. Processes may write in another order.
 const WINDOW: usize = 256 << 10;
+/// The length from which on output without a line feed is not taken for a line.
+const MAX_LINE: usize = 4096;
 /// The number of new writes in a row after which the job is taken not to repeat itself.
 const MAX_MISSES: u32 = 4096;
 
@@ -25,6 +27,8 @@ pub(super) struct Replay {
     /// The remaining pieces by their offset in the log, as ranges of `bytes`.
     pieces: BTreeMap<u64, std::ops::Range<usize>>,
     misses: u32,
+    /// The skipped beginning of the line that each thread is writing.
+    beginnings: HashMap<u32, Vec<u8>>,
 }
 
 impl Replay {
@@ -79,5 +83,18 @@ impl Replay {
         self.add(offset, piece.start..piece.start + at);
         self.add(end, piece.start + at + length..piece.end);
         Some([start, end])
+    }
+
+    /// Notes the bytes of a write that `thread` skips. For a write that it does not skip, returns the
+    /// skipped beginning of its line.
+    pub(super) fn skipped_beginning(&mut self, thread: u32, skipped: Option<&[u8]>) -> Vec<u8> {
+        let mut line = self.beginnings.remove(&thread).unwrap_or_default();
+        let Some(skipped) = skipped else { return line };
+        line.extend_from_slice(skipped);
+        line.drain(..line.iter().rposition(|it| *it == b'\n').map_or(0, |at| at + 1));
+        if (1..MAX_LINE).contains(&line.len()) {
+            self.beginnings.insert(thread, line);
+        }
+        Vec::new()
     }
 }

@@ -7,7 +7,9 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::completeness::{self, Completeness, Period, changed_files};
+use rustix::fs::Access;
+
+use super::completeness::{self, Completeness, Period, changed_files, has_changed_entries};
 use super::entry::{Left, Mark, ObjectId, Prior, Record, Stamp};
 use super::files::{self, Node};
 use super::{Owed, RecordDirectory};
@@ -263,7 +265,11 @@ impl<'a> Review<'a> {
             let Some(action) = action else {
                 if let (Prior::File(id), false) = (&tracked.prior, is_prior) {
                     let object = self.record.object(*id);
-                    if object.has(Mark::Rewritten) && !object.has(Mark::Open) {
+                    // An edited copy of a log has the job's lines too, but a rotation leaves none.
+                    let is_copy = present.is_some_and(|it| it.stamp.size > 0);
+                    let is_changed = object.has(Mark::Written) || object.has(Mark::Attributed);
+                    let remains = object.has(Mark::Rewritten) || (is_changed && is_copy);
+                    if remains && !object.has(Mark::Open) {
                         foreign.insert(path);
                     }
                 }
@@ -347,6 +353,10 @@ impl<'a> Review<'a> {
                 gone.insert(path.clone());
             }
         }
+        let is_closed = |it: &Path| it.is_dir() && !files::may_access(it, Access::WRITE_OK);
+        for path in replaced.iter().filter(|it| it.parent().is_some_and(is_closed)) {
+            gone.extend(self.actions.remove(path).map(|_| path.clone()));
+        }
     }
 
     /// Reports the changes that the record may lack.
@@ -357,12 +367,18 @@ impl<'a> Review<'a> {
         let recorded = self.record.paths.keys().map(PathBuf::as_path);
         let working = manifest.processes.iter().map(|it| it.directory.path());
         let directories = written().chain(recorded).filter_map(Path::parent).chain(working);
+        let directories: BTreeSet<_> = directories.collect();
         let original = manifest.record.as_ref().map_or(checkpoint, |it| it.checkpoint.path());
         let (saved_at, period) = (manifest.clocks.realtime, Period::new(&self.record));
         let scan =
-            |times| changed_files(directories.collect(), times, manifest, &[checkpoint, original]);
+            |times| changed_files(directories.clone(), times, manifest, &[checkpoint, original]);
         let (cause, is_certain, mut changed) = match (self.completeness, &self.record.lost) {
-            (Completeness::Running, _) => {
+            (Completeness::Running, Some(reason)) => {
+                let text = format!("{reason}, and is still running; end it first");
+                self.conflicts = vec![Conflict::Busy(text)];
+                return;
+            }
+            (Completeness::Running, None) => {
                 let files: BTreeSet<_> =
                     written().chain(self.actions.keys().map(|it| &**it)).collect();
                 if !files.is_empty() {
@@ -382,10 +398,13 @@ impl<'a> Review<'a> {
                 (format!("the record has ended early ({reason})"), true, scan(saved_at..i64::MAX))
             }
             (Completeness::Unsealed, None) => {
-                let is_certain = self.record.has_changes;
+                let is_certain = self.record.has_changes || period.is_same_boot;
                 let start = if is_certain { saved_at } else { period.recorded_until };
-                let cause = "the recorder was killed, or its node has failed";
-                (cause.into(), is_certain, scan(start..period.node_until))
+                let times = start..period.node_until;
+                let mut changed = scan(times.clone());
+                let emptied = directories.iter().filter(|it| has_changed_entries(it, &times));
+                changed.extend(emptied.filter(|_| !is_certain).map(PathBuf::from));
+                ("the recorder was killed, or its node has failed".into(), is_certain, changed)
             }
             _ => return,
         };
@@ -448,7 +467,7 @@ impl<'a> Review<'a> {
         self.present.get(path).filter(|it| it.is_prior)?.object
     }
 
-    /// Returns who has changed the file at `path`, which the job had open for writing.
+    /// Returns the author of the changes to the file at `path`, which the job had open for writing.
     pub(crate) fn author(&self, path: &Path) -> Author {
         let Some(id) = self.in_place(path) else {
             return match self.completeness {

@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use rustix::fs::{CWD, RenameFlags};
+use rustix::fs::{CWD, OFlags, RenameFlags};
 
 use super::files::{Node, modified};
 use super::kernel::Watches;
@@ -37,6 +37,19 @@ impl Watches for Table {
         }
         Ok(())
     }
+
+    fn is_mapped(&self, _: &File) -> bool {
+        false
+    }
+
+    fn is_leased(&self, _: &File) -> bool {
+        false
+    }
+}
+
+fn seal(tracker: &mut Tracker<'_>) {
+    let state = tracker.final_state().unwrap();
+    tracker.seal(state).unwrap();
 }
 
 #[derive(Clone, Debug)]
@@ -146,7 +159,7 @@ impl Place {
         match change {
             Change::Create(name) | Change::Directory(name) | Change::Symlink(name, _) => {
                 let path = self.entry(name)?;
-                request(&|it| it.create(&path, false));
+                request(&|it| it.create(&path, OFlags::EXCL, false));
                 match change {
                     Change::Create(_) => File::create_new(path).map(drop).ok(),
                     Change::Symlink(_, target) => std::os::unix::fs::symlink(target, path).ok(),
@@ -156,7 +169,7 @@ impl Place {
             Change::Link(from, to) => {
                 let (node, to) = (regular(from)?, self.entry(to)?);
                 request(&|it| it.set_attributes(&node));
-                request(&|it| it.create(&to, false));
+                request(&|it| it.create(&to, OFlags::EXCL, false));
                 fs::hard_link(node.path()?, to).ok()
             }
             Change::Remove(name) => {
@@ -206,7 +219,7 @@ impl Place {
         for change in changes {
             self.make(change, Some(&mut tracker));
         }
-        tracker.seal().unwrap();
+        seal(&mut tracker);
     }
 
     fn undo(&self) {
@@ -302,7 +315,7 @@ fn a_file_that_another_program_has_put_in_place_is_a_conflict() {
     let mut tracker = place.tracker();
     place.make(&Change::Create("result".into()), Some(&mut tracker));
     place.make(&Change::Rename("other".into(), "result".into()), None);
-    tracker.seal().unwrap();
+    seal(&mut tracker);
     drop(tracker);
     assert!(place.conflict().ends_with("/job/result"));
 }
@@ -328,7 +341,7 @@ fn a_lock_that_another_program_has_taken_after_the_job_stays() {
         if !is_after_seal {
             place.make(&lock, None);
         }
-        tracker.seal().unwrap();
+        seal(&mut tracker);
         drop(tracker);
         place.make(&lock, None);
         place.undo();
@@ -351,7 +364,7 @@ fn the_work_of_others_that_the_job_has_replaced_is_a_conflict() {
     {
         place.make(change, is_job.then_some(&mut tracker));
     }
-    tracker.seal().unwrap();
+    seal(&mut tracker);
     drop(tracker);
     assert!(place.conflict().ends_with("/job/head"));
 }
@@ -365,11 +378,72 @@ fn a_shared_log_stays_and_its_lines_are_owed() {
     tracker.note_foreign(1).unwrap();
     place.make(&append("log", "two\n"), Some(&mut tracker));
     place.make(&Change::Create("new".into()), Some(&mut tracker));
-    tracker.seal().unwrap();
+    seal(&mut tracker);
     drop(tracker);
     place.undo();
     assert_eq!(place.text("log"), "old\none\nother\ntwo\n");
     assert_eq!(place.review().owed(&place.job.join("log")).unwrap().ranges, [[4, 8], [14, 18]]);
+}
+
+#[test]
+fn a_new_log_is_shared_only_if_the_job_would_have_appended_to_an_existing_one() {
+    let (appending, remove) = (OFlags::CREATE | OFlags::APPEND, Change::Remove("log".into()));
+    for (flags, is_cleared, name, is_shared) in [
+        (appending, false, "log", true),
+        (appending, true, "log", false),
+        (appending, false, "part", false),
+        (appending | OFlags::EXCL, false, "log", false),
+        (OFlags::CREATE | OFlags::TRUNC, false, "log", false),
+    ] {
+        let place = Place::new();
+        let mut tracker = place.tracker();
+        is_cleared.then(|| place.make(&remove, Some(&mut tracker)));
+        tracker.create(&place.job.join(name), flags, false).unwrap();
+        place.make(&Change::Create(name.into()), None);
+        place.make(&append(name, "own\n"), Some(&mut tracker));
+        (name != "log")
+            .then(|| place.make(&Change::Rename(name.into(), "log".into()), Some(&mut tracker)));
+        place.make(&append("log", "other\n"), None);
+        tracker.note_foreign(1).unwrap();
+        seal(&mut tracker);
+        drop(tracker);
+        let review = place.review();
+        assert_eq!((review.shared.len(), review.conflicts.is_empty()), (is_shared.into(), is_shared));
+    }
+}
+
+#[test]
+fn a_log_or_a_link_that_another_program_has_replaced_is_a_conflict() {
+    for (own, other) in [
+        (append("old", "own"), Change::Link("copy".into(), "other".into())),
+        (Change::Symlink("new".into(), "a".into()), Change::Symlink("other".into(), "b".into())),
+    ] {
+        let place = Place::with(&[("old", "saved"), ("copy", "edited")]);
+        let name = if matches!(own, Change::Append(..)) { "old" } else { "new" };
+        let mut tracker = place.tracker();
+        place.make(&own, Some(&mut tracker));
+        tracker.inspect_created();
+        assert!(!tracker.has_foreign_names());
+        place.make(&other, None);
+        place.make(&Change::Rename("other".into(), name.into()), None);
+        assert!(tracker.has_foreign_names());
+        seal(&mut tracker);
+        drop(tracker);
+        assert!(place.conflict().ends_with(name));
+    }
+}
+
+#[test]
+fn a_renamed_directory_and_its_socket_keep_their_inodes() {
+    let place = Place::new();
+    let [directory, socket] = ["old", "old/socket"].map(|it| place.job.join(it));
+    fs::create_dir(&directory).unwrap();
+    let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+    let inode = directory.metadata().unwrap().ino();
+    place.record(&[Change::Rename("old".into(), "new".into())]);
+    place.undo();
+    assert_eq!((directory.metadata().unwrap().ino(), place.tree().len()), (inode, 2));
+    std::os::unix::net::UnixStream::connect(socket).unwrap();
 }
 
 #[test]

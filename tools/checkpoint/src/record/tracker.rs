@@ -4,13 +4,16 @@
 //! A request precedes its change, which may then fail. The tracker therefore stores states and not
 //! operations: the first state of each path, and the old contents of each file.
 
+mod names;
+
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
+use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rustix::fs::{Access, AtFlags, CWD, RenameFlags};
+use rustix::fs::{Access, AtFlags, CWD};
 
 use super::entry::{CHUNK, Entry, Left, Mark, ObjectId, Prior};
 use super::files::{self, Node};
@@ -21,6 +24,7 @@ use super::{OpenFile, Owed};
 use crate::error::{Context, Result, refuse};
 use crate::proc::FileId;
 use crate::wire::recorder::{APPEND, RecorderCommand};
+use names::Names;
 
 /// The size up to which a file is preserved at once, and is hashed for the seal.
 const SMALL_FILE: u64 = 16 << 20;
@@ -48,13 +52,13 @@ pub(super) struct Tracker<'a> {
     copied: HashSet<ObjectId>,
     /// The objects that the job has open as logs. Each of its writes to those has a notice.
     logs: HashSet<ObjectId>,
+    /// Whether the files that the job had open at the save have all been added.
+    pub(super) is_started: bool,
     /// The objects that had several names when they were first seen.
     aliased: HashSet<ObjectId>,
     replays: HashMap<ObjectId, Replay>,
     doomed: Vec<Doomed>,
-    /// The paths whose files the job has last removed or renamed, each with that file. Any other
-    /// file at such a path is not the job's.
-    vacated: HashMap<PathBuf, (FileId, Option<SystemTime>)>,
+    names: Names,
     /// The directory of the record itself.
     own: Option<PathBuf>,
     /// The sizes of the linked files, and the limit on those and the data file, in bytes.
@@ -67,7 +71,7 @@ pub(super) struct Tracker<'a> {
 impl<'a> Tracker<'a> {
     pub(super) fn new(log: Log, watches: &'a dyn Watches) -> Self {
         let own = Node::behind(&log.directory.path()).ok().and_then(|it| it.path());
-        let (objects, copied, logs, aliased, replays, doomed, vacated) = Default::default();
+        let (objects, copied, logs, aliased, replays, doomed, names) = Default::default();
         let (linked, max_kept, thread) = (0, MAX_KEPT, 0);
         Self {
             log,
@@ -75,10 +79,11 @@ impl<'a> Tracker<'a> {
             objects,
             copied,
             logs,
+            is_started: false,
             aliased,
             replays,
             doomed,
-            vacated,
+            names,
             own,
             linked,
             max_kept,
@@ -156,7 +161,7 @@ impl<'a> Tracker<'a> {
 
     fn object_of(&self, node: &Node) -> Option<ObjectId> {
         let found = self.objects.get(&node.id()).filter(|_| node.metadata.is_file());
-        found.filter(|it| it.1 == node.metadata.created().ok()).map(|it| it.0)
+        found.filter(|it| node.was_born(it.1)).map(|it| it.0)
     }
 
     fn add_object(&mut self, node: &Node) -> Result<ObjectId> {
@@ -165,7 +170,12 @@ impl<'a> Tracker<'a> {
         self.log.append(Entry::Object { inode, size, attributes: node.attributes() })?;
         self.objects.insert(node.id(), (id, node.metadata.created().ok()));
         self.aliased.extend((node.metadata.nlink() > 1).then_some(id));
-        self.watch(node, id).map(|()| id)
+        self.watch(node, id)?;
+        // A new mapping of the job would have had a request first.
+        if self.is_started && self.watches.is_mapped(&node.handle) {
+            self.mark(id, Mark::Foreign)?;
+        }
+        Ok(id)
     }
 
     /// Returns whether the job only extends an object.
@@ -218,24 +228,11 @@ impl<'a> Tracker<'a> {
         };
         if is_first {
             self.log.append(Entry::Path(path.to_path_buf().into(), prior))?;
+            if let Some(node) = node.as_ref().filter(|it| !it.metadata.is_file()) {
+                self.log.append(Entry::Inode(path.to_path_buf().into(), node.metadata.ino()))?;
+                self.names.links.extend(node.metadata.is_symlink().then(|| node.identity()));
+            }
         }
-        Ok(node)
-    }
-
-    /// Like [`Self::visit`], for a path that loses its file.
-    fn displace(&mut self, path: &Path) -> Result<Option<Node>> {
-        let node = self.visit(path)?;
-        let tracked = &self.log.record.paths[path];
-        if !tracked.is_displaced && tracked.prior != Prior::Absent {
-            self.log.append(Entry::Displaced(path.to_path_buf().into()))?;
-        }
-        Ok(node)
-    }
-
-    /// Like [`Self::displace`], for a path that gets no other file.
-    fn vacate(&mut self, path: &Path) -> Result<Option<Node>> {
-        let node = self.displace(path)?;
-        self.vacated.extend(node.iter().map(|it| (path.into(), it.identity())));
         Ok(node)
     }
 
@@ -255,6 +252,9 @@ impl<'a> Tracker<'a> {
         }
         let name = || fs::read_link(node.link()).unwrap_or_default();
         let about = |error: crate::Error| Err(error).about(name().display());
+        if self.watches.is_leased(&node.handle) {
+            refuse!("{} has a lease", name().display());
+        }
         let file = File::open(node.link()).or_else(|error| about(error.into()))?;
         self.reserve((indices.len() as u64 * CHUNK).min(size).min(node.metadata.blocks() * 512))?;
         let mut buffer = vec![0; size.min(CHUNK) as usize];
@@ -311,6 +311,7 @@ impl<'a> Tracker<'a> {
     /// threads. Forgets the files that have been deleted.
     pub(super) fn settle(&mut self, thread: Option<u32>) -> Result<()> {
         self.thread = thread.unwrap_or(0);
+        self.inspect_created();
         for doomed in std::mem::take(&mut self.doomed) {
             let Some(&(id, _)) = self.objects.get(&doomed.id) else { continue };
             let is_linked = self.log.record.object(id).has(Mark::Linked);
@@ -328,93 +329,6 @@ impl<'a> Tracker<'a> {
             }
         }
         Ok(())
-    }
-
-    /// Returns the path of an entry of a directory, unless the job cannot change that entry or the
-    /// entry belongs to the record.
-    pub(super) fn entry(&self, directory: &Path, name: &Path) -> Result<Option<PathBuf>> {
-        let node = Node::behind(directory)?;
-        let is_valid = name.as_os_str().len() <= 255 && node.metadata.nlink() > 0;
-        if !is_valid || rustix::fs::access(directory, Access::EXEC_OK).is_err() {
-            return Ok(None);
-        }
-        let Some(path) = node.path() else {
-            // A directory in use that another process has just removed has no entries.
-            if Node::behind(directory)?.metadata.nlink() == 0 {
-                return Ok(None);
-            }
-            refuse!("{} is out of its reach", fs::read_link(directory)?.display());
-        };
-        Ok(Some(path.join(name)).filter(|it| !self.is_own(it)))
-    }
-
-    fn is_own(&self, path: &Path) -> bool {
-        self.own.as_ref().is_some_and(|own| path.starts_with(own))
-    }
-
-    fn may_change_names(path: &Path) -> bool {
-        path.parent().is_some_and(|it| rustix::fs::access(it, Access::WRITE_OK).is_ok())
-    }
-
-    /// Handles the creation of a file, or else the truncation of the existing one.
-    pub(super) fn create(&mut self, path: &Path, truncates: bool) -> Result<()> {
-        match Node::at(path)? {
-            None if Self::may_change_names(path) => {
-                self.vacated.remove(path);
-                self.visit(path).map(drop)
-            }
-            Some(node) if truncates && node.metadata.is_file() => {
-                let is_writable = rustix::fs::access(path, Access::WRITE_OK).is_ok();
-                if is_writable { self.write(&node, [0, u64::MAX], true) } else { Ok(()) }
-            }
-            _ => Ok(()),
-        }
-    }
-
-    pub(super) fn remove(&mut self, path: &Path) -> Result<()> {
-        if Node::at(path)?.is_none() || !Self::may_change_names(path) {
-            return Ok(());
-        }
-        self.vacate(path)?.map_or(Ok(()), |node| self.keep(&node, path))
-    }
-
-    /// Handles a rename with these `RENAME_…` flags.
-    pub(super) fn rename(&mut self, from: &Path, to: &Path, flags: RenameFlags) -> Result<()> {
-        let is_exchange = flags.contains(RenameFlags::EXCHANGE);
-        let is_empty = || fs::read_dir(to).is_ok_and(|mut it| it.next().is_none());
-        // mv(1) first tries to rename a file onto the directory into which it is to go.
-        let is_replaceable = |it: Node| {
-            is_exchange
-                || (!flags.contains(RenameFlags::NOREPLACE)
-                    && (!it.metadata.is_dir() || is_empty()))
-        };
-        let is_possible = [from, to].into_iter().all(Self::may_change_names)
-            && !from.starts_with(to)
-            && !to.starts_with(from)
-            && Node::at(from)?.is_some()
-            && Node::at(to)?.map_or(!is_exchange, is_replaceable);
-        if !is_possible {
-            return Ok(());
-        }
-        let moves = [(from, to)].into_iter().chain(is_exchange.then_some((to, from)));
-        let mut pending: Vec<_> =
-            moves.map(|it| (it.0.to_path_buf(), it.1.to_path_buf())).collect();
-        while let Some((source, target)) = pending.pop() {
-            if self.is_own(&source) {
-                continue;
-            }
-            self.displace(&target)?;
-            self.vacated.remove(&target);
-            let node = if is_exchange { self.displace(&source)? } else { self.vacate(&source)? };
-            // Each file below a directory changes its path too.
-            if node.is_some_and(|it| it.metadata.is_dir()) {
-                for entry in fs::read_dir(&source).about(source.display())? {
-                    let name = entry?.file_name();
-                    pending.push((source.join(&name), target.join(name)));
-                }
-            }
-        }
-        Node::at(to)?.filter(|_| !is_exchange).map_or(Ok(()), |node| self.keep(&node, to))
     }
 
     /// Returns the object of a regular file that the job has open, unless it needs none.
@@ -451,12 +365,18 @@ impl<'a> Tracker<'a> {
         let Some(id) = self.identify(node)? else { return Ok(()) };
         let object = self.log.record.object(id);
         let size = object.size;
-        if !rewrites && range[0] == APPEND && !object.has(Mark::Written) {
+        let is_shareable =
+            || object.is_old || node.path().is_some_and(|it| self.names.appendable.contains(&it));
+        if !rewrites && range[0] == APPEND && !object.has(Mark::Written) && is_shareable() {
             self.logs.insert(id);
             self.mark(id, Mark::Appended)?;
         }
         if rewrites || range[0] < size || !self.logs.contains(&id) {
             self.mark(id, Mark::Rewritten)?;
+        }
+        if rewrites {
+            // The log may lose the output that the job would skip.
+            self.end_replay(id)?;
         }
         self.mark(id, Mark::Written)?;
         if !self.copied.contains(&id) {
@@ -465,20 +385,30 @@ impl<'a> Tracker<'a> {
         self.watch(node, id)
     }
 
-    /// Returns whether a write to a shared log repeats the output of an abandoned run.
-    pub(super) fn repeats(&mut self, node: &Node, head: &[u8], length: u64) -> Result<bool> {
+    /// Returns whether a write of `range`, which begins with `head`, repeats the output of an
+    /// abandoned run in a shared log.
+    pub(super) fn repeats(&mut self, node: &Node, head: &[u8], range: [u64; 2]) -> Result<bool> {
         let Some(id) = self.object_of(node) else { return Ok(false) };
         let Some(replay) = self.replays.get_mut(&id) else { return Ok(false) };
-        let (range, is_over) = (replay.take(head, length as usize), replay.is_over());
-        range.map_or(Ok(()), |range| self.log.append(Entry::Repeated(id, range)))?;
+        let repeated = replay.take(head, (range[1] - range[0]) as usize);
+        let is_over = replay.is_over();
+        let skipped = replay.skipped_beginning(self.thread, repeated.map(|_| head));
+        if !skipped.is_empty() && range[0] == APPEND {
+            // The line differs from the earlier one after all, and needs its beginning.
+            let _ = File::options().append(true).open(node.link()).map(|mut it| it.write(&skipped));
+        }
+        repeated.map_or(Ok(()), |range| self.log.append(Entry::Repeated(id, range)))?;
         if is_over {
-            self.replays.remove(&id);
-            for (start, end) in self.log.record.object(id).owed.clone() {
-                self.log.append(Entry::Repeated(id, [start, end]))?;
-            }
+            self.end_replay(id)?;
             self.watch(node, id)?;
         }
-        Ok(range.is_some())
+        Ok(repeated.is_some())
+    }
+
+    fn end_replay(&mut self, id: ObjectId) -> Result<()> {
+        self.replays.remove(&id);
+        let mut owed = self.log.record.object(id).owed.clone().into_iter();
+        owed.try_for_each(|(start, end)| self.log.append(Entry::Repeated(id, [start, end])))
     }
 
     /// Notes a range that the job has written to a log.
@@ -493,18 +423,17 @@ impl<'a> Tracker<'a> {
         self.log.sync()
     }
 
-    /// Completes the record of a job that has ended.
-    pub(super) fn seal(&mut self) -> Result<()> {
+    /// Returns the entry with the state in which the job, which has ended, has left its paths.
+    pub(super) fn final_state(&mut self) -> Result<Entry> {
         self.settle(None)?;
-        let is_others = |path: &PathBuf| {
-            let removed = self.vacated.get(path);
-            let node = removed.and_then(|_| Node::at(path).ok()?);
-            node.is_some_and(|it| Some(&it.identity()) != removed && self.object_of(&it).is_none())
-        };
-        let paths = self.log.record.paths.keys().filter(|it| !is_others(it)).cloned().collect();
-        let entry = seal(paths, |_, node| self.object_of(node))?;
+        let paths = self.final_paths()?;
+        seal(paths, |_, node| self.object_of(node))
+    }
+
+    /// Completes the record with its [`Self::final_state`].
+    pub(super) fn seal(&mut self, state: Entry) -> Result<()> {
         self.log.sync_data()?;
-        self.log.append(entry)?;
+        self.log.append(state)?;
         self.log.sync()
     }
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Returns each recorded path to its prior state, as a [`Review`] has decided.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::{self, File};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, FileType, Mode};
@@ -23,6 +23,15 @@ fn set_mode(path: &Path, mode: u32) -> Result<()> {
 
 fn create_new(path: &Path) -> Result<File> {
     Ok(File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?)
+}
+
+/// The old files that have left their present paths.
+#[derive(Default)]
+struct Asides<'a> {
+    /// The place of each object, and whether the object may leave that place.
+    objects: HashMap<ObjectId, (PathBuf, bool)>,
+    /// The place of each file of another type, by the path to which it returns.
+    others: HashMap<&'a Path, PathBuf>,
 }
 
 impl Review<'_> {
@@ -152,11 +161,18 @@ impl Review<'_> {
             repair(path, prior, false).about(path.display())?;
         }
         log.sync()?;
-        let mut sources = self.clear()?;
-        for (path, prior) in self.paths(Action::Replace) {
-            let is_new = self.put_back(path, prior, &mut sources).about(path.display())?;
-            repair(path, prior, is_new).about(path.display())?;
+        let unlocked = self.unlock_directories()?;
+        let replaced = self.clear().and_then(|mut asides| {
+            self.paths(Action::Replace).try_for_each(|(path, prior)| {
+                let is_new = self.put_back(path, prior, &mut asides).about(path.display())?;
+                repair(path, prior, is_new).about(path.display())
+            })
+        });
+        let stays = |path: &Path| self.actions.get(path) != Some(&Action::Replace);
+        for (path, mode) in unlocked.into_iter().rev().filter(|it| stays(it.0)) {
+            set_mode(path, mode).about(path.display())?;
         }
+        replaced?;
         for (path, _) in self.actions.iter().rev() {
             if let (Prior::Directory(attributes), Some(node)) =
                 (&self.record.paths[path].prior, Node::at(path)?)
@@ -172,27 +188,58 @@ impl Review<'_> {
         self.reseal(&mut log)
     }
 
-    /// Removes the present files, and moves the old ones among them aside. Returns their places.
-    fn clear(&self) -> Result<HashMap<ObjectId, (PathBuf, bool)>> {
-        let mut sources = HashMap::new();
-        for path in self.actions.keys() {
-            if let Some(it) =
-                self.present.get(path).filter(|it| it.is(libc::S_IFDIR) && !it.mode & 0o700 != 0)
-            {
-                set_mode(path, it.mode | 0o700).about(path.display())?;
+    /// Gives the owner all rights on the directories that change. Returns their modes, parents first.
+    fn unlock_directories(&self) -> Result<Vec<(&Path, u32)>> {
+        let parents = self.paths(Action::Replace).filter_map(|it| it.0.parent());
+        let paths: BTreeSet<_> = self.actions.keys().map(PathBuf::as_path).chain(parents).collect();
+        let (own, mut unlocked) = (rustix::process::geteuid().as_raw(), Vec::new());
+        for path in paths {
+            let metadata = Node::at(path)?.map(|it| it.metadata);
+            let directory = metadata.filter(|it| it.is_dir() && it.uid() == own);
+            if let Some(mode) = directory.map(|it| it.mode()).filter(|it| !it & 0o700 != 0) {
+                set_mode(path, mode | 0o700).about(path.display())?;
+                unlocked.push((path, mode));
             }
         }
+        Ok(unlocked)
+    }
+
+    /// Removes the present files, and moves the old ones among them aside.
+    fn clear(&self) -> Result<Asides<'_>> {
+        let mut asides = Asides::default();
+        // Another program may work in such a directory, or listen on such a socket.
+        let mut homes: HashMap<u64, (&Path, &Prior)> = (self.paths(Action::Replace))
+            .filter_map(|(path, prior)| Some((self.record.paths[path].inode?, (&**path, prior))))
+            .collect();
         for (path, _) in self.paths(Action::Replace).rev() {
             let Some(present) = self.present.get(path) else { continue };
+            let aside = |number: String| {
+                let stays = |it: &&Path| self.actions.get(*it) != Some(&Action::Replace);
+                path.ancestors().find(stays).unwrap_or(path).join(self.aside_prefix() + &number)
+            };
+            let is_prior = |prior: &Prior| match prior {
+                Prior::Directory(_) => {
+                    present.is(libc::S_IFDIR)
+                        && fs::read_dir(path).is_ok_and(|mut it| it.next().is_none())
+                }
+                Prior::Link(target) => fs::read_link(path).is_ok_and(|it| it == target.path()),
+                Prior::Special(mode, _) => present.mode == *mode,
+                _ => false,
+            };
+            if let Some((home, _)) = homes.remove(&present.id.1).filter(|it| is_prior(it.1)) {
+                let aside = aside(format!("inode-{}", present.id.1));
+                if fs::rename(path, &aside).is_ok() {
+                    asides.others.insert(home, aside);
+                    continue;
+                }
+            }
             let old = present
                 .object
                 .filter(|id| self.record.object(*id).is_old && self.places[id] == *path);
             match old {
                 Some(id) => {
-                    let stays = |it: &&Path| self.actions.get(*it) != Some(&Action::Replace);
-                    let directory = path.ancestors().find(stays).unwrap_or(path);
-                    let aside = directory.join(format!("{}{id}", self.aside_prefix()));
-                    sources.insert(id, (aside.clone(), true));
+                    let aside = aside(id.to_string());
+                    asides.objects.insert(id, (aside.clone(), true));
                     fs::rename(path, aside)
                 }
                 None if present.is(libc::S_IFDIR) => fs::remove_dir(path),
@@ -200,18 +247,18 @@ impl Review<'_> {
             }
             .about(path.display())?;
         }
-        Ok(sources)
+        Ok(asides)
     }
 
     /// Creates the prior file of a path. Returns whether that is a regular file without contents.
-    ///
-    /// `sources` has the place of each object, and whether the object may leave that place.
-    fn put_back(
-        &self,
-        path: &Path,
-        prior: &Prior,
-        sources: &mut HashMap<ObjectId, (PathBuf, bool)>,
-    ) -> Result<bool> {
+    fn put_back(&self, path: &Path, prior: &Prior, asides: &mut Asides<'_>) -> Result<bool> {
+        if let Some(aside) = asides.others.remove(path) {
+            if fs::rename(&aside, path).is_ok() {
+                return Ok(false);
+            }
+            // It was a new file with the same inode number, on another file system.
+            fs::remove_file(&aside).or_else(|_| fs::remove_dir(&aside))?;
+        }
         match prior {
             Prior::Absent => {}
             Prior::Directory(_) => fs::DirBuilder::new().mode(0o700).create(path)?,
@@ -224,7 +271,7 @@ impl Review<'_> {
             }
             Prior::File(id) => {
                 let kept = || self.source(*id).map(|it| (it, !self.places.contains_key(id)));
-                match sources.insert(*id, (path.into(), false)).or_else(kept) {
+                match asides.objects.insert(*id, (path.into(), false)).or_else(kept) {
                     Some((source, true)) => move_file(&source, path)?,
                     Some((source, false)) => fs::hard_link(source, path)?,
                     None => return create_new(path).map(|_| true),

@@ -18,7 +18,7 @@ use crate::error::{Context, Error, Result, refuse};
 use crate::holders::{Holders, ancestors};
 use crate::manifest::{Name, Owner, RecordName, Relocations};
 use crate::proc::{self, Fields};
-use crate::record::{OpenFile, Owed, RecordDirectory, Recording, Review, Start};
+use crate::record::{OpenFile, Owed, RecordDirectory, Recording, Relative, Review, Start};
 use crate::store::Checkpoint;
 use crate::watcher::Pending;
 
@@ -149,6 +149,12 @@ impl Restart {
                 refuse!("{}", last.refusal());
             }
             deferred.extend(found);
+            let rolls_back = plan.files.iter().any(|it| matches!(it.1, Step::RollBack { .. }));
+            if let Some(name) = self.checkpoint.manifest.record.as_ref() {
+                if rolls_back || review.has_work() {
+                    self.directory.supersede_others(&name.id, &self.options.path)?;
+                }
+            }
             if !review.has_work() {
                 let [log, _] = plan.kept.path(".log");
                 notes.file = plan.owns_standard_error().then_some(log);
@@ -236,17 +242,16 @@ impl Companions {
                 companions.candidates.insert(index, (path.clone(), left));
             }
         }
-        // The record of a job that is still running remains that job's.
-        let Some(name) = manifest.record.as_ref().filter(|_| !review.is_running()) else {
-            return Ok(companions);
-        };
+        let Some(name) = &manifest.record else { return Ok(companions) };
         let name = RecordName { checkpoint: restart.options.path.clone().into(), ..name.clone() };
+        // The record of a job that is still running remains that job's.
+        let record = if review.is_running() { Relative::temporary()? } else { (&name).into() };
         let parent = std::os::unix::process::parent_id();
         let supervisor =
             Some(parent).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
         let start =
             Start { name, owner: Owner::current()?, files, owed, restarter: std::process::id() };
-        let recording = Recording::spawn(&restart.directory, &start.name.id, supervisor)?;
+        let recording = Recording::spawn(&restart.directory, &record, start.restarter, supervisor)?;
         companions.recording = recording.map(|it| (it, start));
         Ok(companions)
     }

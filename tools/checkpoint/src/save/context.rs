@@ -12,7 +12,7 @@ use super::{Afterwards, Attempt, Request};
 use crate::error::{Context, Result, refuse};
 use crate::holders::ancestors;
 use crate::manifest::{Directory, Manifest, Owner, Process, RecordName, Role, Trigger};
-use crate::record::{self, OpenFile, RecordDirectory, Recording, Start};
+use crate::record::{self, OpenFile, RecordDirectory, Recording, Relative, Start};
 use crate::restart::{self, Override};
 use crate::{durability, proc, watcher};
 
@@ -73,11 +73,13 @@ pub(super) struct NewRecord {
     // The recorder must have removed its files before the directory goes.
     recording: Option<Recording>,
     directory: RecordDirectory,
+    /// The other checkpoints for which the job is being recorded.
+    recorded: Vec<Relative>,
 }
 
 impl NewRecord {
     /// Spawns the recorder, unless the save ends the job.
-    pub(super) fn new(request: &Request<'_>, owner: &Owner) -> Result<Self> {
+    pub(super) fn new(request: &Request<'_>, job: &Job, owner: &Owner) -> Result<Self> {
         let path = RecordDirectory::resolve(request.file)?;
         let directory_inode = fs::metadata(path.parent().unwrap_or(&path))?.ino();
         let has_ended = request.afterwards == Afterwards::Exit;
@@ -88,11 +90,15 @@ impl NewRecord {
             directory_inode,
             has_ended,
         };
-        let mut new = Self { name, recording: None, directory };
+        let leader = job.members[0].image.pid;
+        let (members, above) = (job.pids(), ancestors(leader));
+        let recorded =
+            owner.run(|| record::recorded(|it| members.contains(&it) || above.contains(&it)))?;
+        let mut new = Self { name, recording: None, directory, recorded };
         if !has_ended {
             let supervisor =
                 Some(request.pid).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
-            new.recording = Recording::spawn(&new.directory, &new.name.id, supervisor)?;
+            new.recording = Recording::spawn(&new.directory, &(&new.name).into(), leader, supervisor)?;
         }
         Ok(new)
     }
@@ -153,14 +159,15 @@ impl NewRecord {
         }
     }
 
-    /// Lets the recorder outlive the save, and discards the record of the replaced checkpoint.
-    pub(super) fn commit(mut self, owner: &Owner) {
+    /// Lets the recorder outlive the save, discards the record of the replaced checkpoint, and
+    /// relates the new one to the job's others.
+    pub(super) fn commit(mut self, owner: &Owner) -> Result<()> {
         self.recording.iter_mut().for_each(Recording::commit);
-        let (directory, id) = (&self.directory, &self.name.id);
-        let _ = owner.run(|| {
-            directory.discard_others(id);
-            Ok(())
-        });
+        let (directory, name, recorded) = (&self.directory, &self.name, &self.recorded);
+        owner.run(|| {
+            directory.discard_others(&name.id);
+            directory.relate(&name.into(), recorded)
+        })
     }
 }
 
