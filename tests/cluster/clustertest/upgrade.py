@@ -7,9 +7,11 @@ import subprocess
 from .balance import balanced
 from .failed import Failed, expect
 from .jobs import jobs, right
+from .kit import THERE
 from .members import ADMIN, SOON, about
 from .place import TOP
 from .scenario import single
+from .workspace import GATE, workspace
 
 
 def next_release():
@@ -73,7 +75,34 @@ def rebooted(cluster):
         right(job)
 
 
+def kept_programs(cluster):
+    """Between an upgrade and the reboot, the checkpoint programs execute those that the package has kept."""
+    home, older = cluster[1], f"python3 {THERE}/older_kernel.py"
+    state = "/var/lib/openmosix-tools"
+    kept = f"{state}/{home.read('/proc/sys/kernel/random/boot_id').strip()}/bin"
+    with workspace(home) as work, work.start(f"exec >out; echo one; {GATE}; echo two") as job:
+        work.until("out", "one")
+        save = f"migrate {job.pid} chkexit -C job.ckpt"
+        work.refuses(f"{older} {save}", 1, "kernel is older than this program; install the tools of its release")
+        try:
+            # The kept programs of a kernel that is not older are not executed.
+            home.shell(f"mkdir -p {kept}; cp /bin/false {kept}/mosrun")
+            work.run("mosrun -A 10 -C true.ckpt true")
+            home.shell(f"for name in chpoxctl migrate mosrestore mosrun; do cp $(command -v $name) {kept}; done")
+            # A kept program that is too new itself does not execute itself again.
+            work.refuses(f"{older} {kept}/{save}", 1, "kernel is older")
+            for command, output in ((f"chpoxctl add {job.pid} USR2 9 run.dump", "chpoxctl\n"),
+                                    (save, "migrate\njob.ckpt\n"),
+                                    ("cpujob -A 10 -C true.ckpt true; touch go", "mosrun\n"),
+                                    ("ld-chpox job.ckpt", "mosrestore\n")):
+                expect("output", f"{kept}/{output}", work.output(f"{older} {command}"), 1, command)
+        finally:
+            home.must(["rm", "-r", state])
+        expect("output", "one\ntwo\n", work.output("cat out"))
+
+
 def register():
     """The rolling upgrade builds a kernel."""
+    single("upgrade/kept-programs", kept_programs, slow=True)
     single("upgrade/reboot", rebooted, 3, long=True, debug=True)
     single("upgrade/rolling", rolling, 3, alone=True, long=True)

@@ -21,6 +21,8 @@ pub(crate) use keep_alive::KeepAlive;
 
 /// The kernel's own `ENOTSUPP`, with which it reports a stay reason.
 const HAS_STAY_REASON: i32 = 524;
+/// The error number for a kernel whose interface is older than that of this program.
+pub(crate) const OLDER_KERNEL: i32 = libc::EPROTONOSUPPORT;
 
 impl Put for Vec<u8> {
     fn put(&mut self, bytes: &[u8]) -> std::result::Result<(), Full> {
@@ -210,7 +212,9 @@ impl Image {
                     refuse!("the running kernel is newer than this program; upgrade the tools")
                 }
                 Some(Ordering::Less) => {
-                    refuse!("the running kernel is older than this program; use its own tools")
+                    let text = "the running kernel is older than this program; \
+                                install the tools of its release, or boot the new kernel";
+                    return Err(Error::new(text).with_errno(OLDER_KERNEL));
                 }
                 _ => {}
             }

@@ -21,6 +21,7 @@ pub mod save;
 mod signals;
 pub mod store;
 pub mod supervisor;
+mod upgrade;
 pub mod watcher;
 
 #[rustfmt::skip]
@@ -33,6 +34,7 @@ mod pure {
 pub use error::{Error, Result};
 pub(crate) use pure::wire;
 pub use signals::exit_like;
+pub use upgrade::defer_to_previous;
 
 /// The size of a page in bytes.
 const PAGE: u64 = wire::PAGE as u64;
@@ -43,6 +45,7 @@ pub fn run_helper() {
     // A watcher starts the other helpers, which inherit its variable.
     record::run_helper();
     restart::run_helper();
+    upgrade::run_helper();
     watcher::run_helper();
 }
 

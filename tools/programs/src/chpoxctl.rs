@@ -81,6 +81,7 @@ impl Program for Chpoxctl {
             Action::Add { pid, signal, file, .. } => {
                 system.require_openmosix()?;
                 system.process(pid)?;
+                checkpoint::defer_to_previous("chpoxctl")?;
                 Ok(watcher::add(pid, signal, &file)?)
             }
             Action::Del { pid } => match watcher::list()?.iter().find(|it| it.pid == pid) {

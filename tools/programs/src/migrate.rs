@@ -128,6 +128,7 @@ impl Migrate {
 
     fn save(&self, afterwards: Afterwards) -> Result<()> {
         checkpoint::supervisor::stay_at_home()?;
+        checkpoint::defer_to_previous("migrate")?;
         let file = self.file.clone().map_or_else(|| save::file_for_process(self.pid), Ok)?;
         let begin = Instant::now();
         let is_cancelled = || self.timeout.is_some_and(|timeout| begin.elapsed() > timeout);

@@ -110,6 +110,7 @@ impl Program for Mosrestore {
     const USAGE: u8 = 125;
 
     fn run(self, system: &System) -> Result<()> {
+        checkpoint::defer_to_previous("mosrestore")?;
         let overrides = [
             (self.changed_inputs, Override::ChangedInputs),
             (self.discard_changes, Override::DiscardChanges),

@@ -59,6 +59,7 @@ impl Checkpoints {
     pub(super) fn supervise(&self, system: &System, program: &OsStr) -> Result<()> {
         let Some(interval) = self.auto else { return Ok(()) };
         system.require_openmosix()?;
+        checkpoint::defer_to_previous("mosrun")?;
         let file = match &self.file {
             Some(file) => file.clone(),
             None => {
