@@ -84,6 +84,15 @@ def transparent(cluster):
         expect("checkpoints", "job.ckpt\njob.ckpt.old1\nother.ckpt\n", work.output("ls"))
 
 
+def forwarded(cluster):
+    """The supervisor forwards SIGSTKFLT, with which the kernel reports a lost guest, if a process has sent it."""
+    script = "trap \"exit 7\" STKFLT; echo ready; while :; do sleep 0.2; done"
+    with workspace(cluster[1]) as work, work.start(f"exec mosrun -A 10 -C job.ckpt bash -c '{script}'") as job:
+        job.expect("ready", 120)
+        work.run(f"kill -STKFLT {job.pid}")
+        expect("exit status", 7, job.finish()["status"])
+
+
 def register():
     """Register the scenarios."""
     for how, about in (("kill", "loses power"), ("cut", "is cut off")):
@@ -93,3 +102,4 @@ def register():
     add("checkpoint/lost-never", "A job with --lost never dies with its node, and can be restarted",
         functools.partial(shortened, never), idle=True, slow=True)
     single("checkpoint/supervisor", transparent)
+    single("checkpoint/supervisor-forwards", forwarded, slow=True)

@@ -47,8 +47,9 @@ pub(crate) use review::{Author, Conflict, Review};
 const RECORDER_NAME: &str = "mosrecord";
 /// The environment variable that makes the program a recorder.
 const RECORDER: &str = "OPENMOSIX_RECORDER";
-/// The signal with which a recorder asks `mosrun -A` for a new checkpoint.
-pub(crate) const SAVE_AGAIN: nix::sys::signal::Signal = nix::sys::signal::Signal::SIGSTKFLT;
+/// The signal with which a recorder asks `mosrun -A` for a new checkpoint. It is one that
+/// `mosrun` never forwards, and not that of a lost guest, which a pending request would hide.
+pub(crate) const SAVE_AGAIN: nix::sys::signal::Signal = nix::sys::signal::Signal::SIGXFSZ;
 /// The recorder's answer to [`Start`], and the line after which it outlives its creator.
 const READY: &str = "ready\n";
 

@@ -22,6 +22,8 @@ pub(crate) struct Arrived {
     pub(crate) signal: Signal,
     /// Whether the kernel has sent it, as it does for a terminal, and not a process.
     pub(crate) is_from_kernel: bool,
+    /// Whether the current process has caused it, as a write beyond its file size limit does.
+    pub(crate) is_own: bool,
 }
 
 /// The signals of the current process, which are blocked and read from a descriptor.
@@ -42,7 +44,8 @@ impl Signals {
     pub(crate) fn next(&self) -> Option<Arrived> {
         std::iter::from_fn(|| self.0.read_signal().ok()?).find_map(|info| {
             let signal = Signal::try_from(info.ssi_signo as i32).ok()?;
-            Some(Arrived { signal, is_from_kernel: info.ssi_code > 0 })
+            let is_own = info.ssi_pid == std::process::id();
+            Some(Arrived { signal, is_from_kernel: info.ssi_code > 0, is_own })
         })
     }
 

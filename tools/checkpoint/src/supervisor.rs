@@ -252,8 +252,8 @@ impl Inbox {
     fn take(&self) -> bool {
         while let Some(arrived) = self.signals.next() {
             match arrived {
-                Arrived { signal: LOSS, is_from_kernel: true } => self.has_lost.set(true),
-                Arrived { signal: SAVE_AGAIN, .. } => self.is_save_due.set(true),
+                Arrived { signal: LOSS, is_from_kernel: true, .. } => self.has_lost.set(true),
+                Arrived { signal: SAVE_AGAIN, is_own: false, .. } => self.is_save_due.set(true),
                 Arrived { signal: Signal::SIGCHLD | Signal::SIGPIPE | Signal::SIGXFSZ, .. } => {}
                 _ => self.deferred.borrow_mut().push(arrived),
             }

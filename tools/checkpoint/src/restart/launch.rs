@@ -173,7 +173,7 @@ impl StandIn {
         (group != nix::unistd::getpgrp().as_raw()).then_some(group)
     }
 
-    fn forward(&self, Arrived { signal, is_from_kernel }: Arrived) {
+    fn forward(&self, Arrived { signal, is_from_kernel, .. }: Arrived) {
         if !self.is_running || matches!(signal, Signal::SIGCHLD | Signal::SIGPIPE) {
             return;
         }
