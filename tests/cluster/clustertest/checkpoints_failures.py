@@ -155,6 +155,16 @@ def full_disk(cluster):
         answers(job)
 
 
+def early_refusal(cluster):
+    """A job that could not be restarted is refused before its memory is copied."""
+    with workspace(cluster[1]) as work, disk(work, 16), work.start(f"mkdir shut; cd shut; {LARGE}", tty=True) as job:
+        answers(job)
+        # The disk has no room for the memory.
+        work.refuses(f"chmod 0 shut; migrate {job.pid} checkpoint -C disk/job.ckpt", 1,
+                     "could not be restarted: the working directory")
+        answers(job)
+
+
 def interrupted(cluster):
     """A killed tool or a power cut during a save leaves the previous checkpoint intact, and the job continues."""
     home = cluster[1]
@@ -369,6 +379,7 @@ def register():
     single("checkpoint/rights", rights)
     single("checkpoint/nonblocking", nonblocking, debug=True)
     single("checkpoint/full-disk", full_disk, slow=True)
+    single("checkpoint/early-refusal", early_refusal, slow=True)
     single("checkpoint/interrupted", interrupted, slow=True, debug=True)
     single("checkpoint/silent-tool", silent_tool, slow=True, idle=True)
     single("checkpoint/faults", faults, slow=True, debug=True)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Saves a running job.
 //!
-//! The job is frozen, described, and copied. Everything that cannot be saved is refused during the
-//! description, before any large copy. The job continues after every failure.
+//! The job is frozen, described, checked as for a restart, and copied. Everything that cannot be
+//! saved or restarted is thus refused before any large copy. The job continues after every failure.
 
 mod context;
 mod descriptors;
@@ -185,11 +185,12 @@ fn attempt(
     let outsiders = OnceCell::new();
     let mut attempt =
         Attempt { request, observer, job: &job, owner: &owner, outsiders, done: 0, total: 0 };
-    let (mut manifest, outputs) = copy(&mut attempt, &mut writer)?;
+    let (mut manifest, files) = describe(&mut attempt, &mut writer)?;
     manifest.record = record.stored_name();
     manifest.directories = context::directories(&manifest);
     manifest.validate()?;
     let has_sandbox = record.check(&manifest, request, &owner)?;
+    let outputs = copy(&mut attempt, &mut manifest, files, &mut writer)?;
     record.start(&attempt, &manifest)?;
     for member in &job.members {
         member.image.check_frozen().about(&member.name)?;
@@ -225,8 +226,8 @@ fn attempt(
     })
 }
 
-/// Writes the data section. Returns the manifest, and the files that must be on the disk first.
-fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, files::Outputs)> {
+/// Returns the manifest without the contents of memory and files, and the files to copy.
+fn describe(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, Files)> {
     let job = attempt.job;
     let (mut files, mut opens, mut processes) = (Files::default(), Opens::default(), Vec::new());
     for (index, member) in job.members.iter().enumerate() {
@@ -239,16 +240,11 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
     // The clocks are read after all timers, so that no timer expires early by the job's clock.
     let clocks = read_clocks(job)?;
     let (opens, pipes) = opens.finish(attempt, &mut processes, writer)?;
-    let mut ipc = ipc::describe_all(job, &processes, writer)?;
+    let ipc = ipc::describe_all(job, &processes, writer)?;
     let sandboxes = sandbox::describe(job, &mut processes, &opens)?;
     files.classify(attempt)?;
     context::check_readable(&processes, attempt.owner)?;
 
-    attempt.total =
-        files.bytes_to_copy() + job.members.iter().map(|it| it.memory_size).sum::<u64>();
-    memory::copy_all(attempt, &mut processes, writer)?;
-    let (mut files, outputs) = files.copy(attempt, writer)?;
-    ipc::copy_segments(attempt, &mut ipc, &mut files, writer)?;
     let system = rustix::system::uname();
     let has_guards = processes.iter().any(|process| !process.guards.is_empty());
     let mut settings = processes.iter().map(|process| &process.settings);
@@ -257,7 +253,6 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
         has_guards.then_some(GUARD_REGIONS),
         is_confined.then_some(CONFINEMENT),
         sandboxes.are_used_by(&processes).then_some(SANDBOXES),
-        processes.iter().any(|it| it.inherited.is_some()).then_some(INHERITED_MEMORY),
     ];
     let manifest = Manifest {
         requires: features.into_iter().flatten().map(String::from).collect(),
@@ -274,13 +269,32 @@ fn copy(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest, fil
         triggers: context::triggers(job, attempt.request)?,
         processes,
         zombies: job.zombies(),
-        files,
+        files: files.describe(),
         pipes,
         opens,
         ipc,
         sandboxes,
     };
-    Ok((manifest.with_object_features(), outputs))
+    Ok((manifest.with_object_features(), files))
+}
+
+/// Adds the contents of memory and files. Returns the files that must be on the disk first.
+fn copy(
+    attempt: &mut Attempt<'_>,
+    manifest: &mut Manifest,
+    files: Files,
+    writer: &mut Writer,
+) -> Result<files::Outputs> {
+    attempt.total =
+        files.bytes_to_copy() + attempt.job.members.iter().map(|it| it.memory_size).sum::<u64>();
+    memory::copy_all(attempt, &mut manifest.processes, writer)?;
+    let outputs;
+    (manifest.files, outputs) = files.copy(attempt, writer)?;
+    ipc::copy_segments(attempt, &mut manifest.ipc, &mut manifest.files, writer)?;
+    if manifest.processes.iter().any(|it| it.inherited.is_some()) {
+        manifest.requires.push(INHERITED_MEMORY.into());
+    }
+    manifest.validate().map(|()| outputs)
 }
 
 fn read_clocks(job: &Job) -> Result<Clocks> {

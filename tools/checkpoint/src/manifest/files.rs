@@ -27,7 +27,7 @@ pub enum Role {
 }
 
 /// A file.
-#[derive(Serialize, Deserialize, Default, Debug)]
+#[derive(Serialize, Deserialize, Default, Clone, Debug)]
 pub struct File {
     /// Its absolute path, or the name of shared memory.
     pub path: Name,

@@ -20,7 +20,7 @@ use crate::PAGE;
 use crate::error::{Context, Result, refuse};
 use crate::holders::describe;
 use crate::image::Image;
-use crate::manifest::{File, Name, Role};
+use crate::manifest::{Content, File, Name, Role};
 use crate::proc::{self, FileId, MapsEntry};
 use crate::store::{ContentWriter, Writer};
 use crate::wire::checkpoint::{BackingData, BackingRequest};
@@ -295,6 +295,16 @@ impl Files {
             }
         }
         Ok(())
+    }
+
+    /// Returns the files as [`Self::copy`] will, but with empty copies.
+    pub(super) fn describe(&self) -> Vec<File> {
+        let describe = |used: &Used| File {
+            copied_from: used.copied().map_or(0, |range| range.start),
+            content: used.copied().map(|_| Content::default()),
+            ..used.file.clone()
+        };
+        self.used.iter().map(describe).collect()
     }
 
     pub(super) fn bytes_to_copy(&self) -> u64 {
