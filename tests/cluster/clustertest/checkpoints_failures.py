@@ -132,6 +132,52 @@ def rights(cluster):
         home.must(["rm", "/home/user/secret"])
 
 
+def root_restarts(cluster):
+    """Without user namespaces a user saves a job with a warning, and root restarts it."""
+    home, limit = cluster[1], "/proc/sys/user/max_user_namespaces"
+    before, warning = home.read(limit), "root must run mosrestore"
+    with workspace(home) as work, work.start(f"exec >out; echo one; {GATE}; id -un") as job:
+        work.until("out", "one")
+        home.write(limit, "0")
+        try:
+            work.refuses(f"migrate {job.pid} chkexit -C job.ckpt", 1, "user namespace.*chkstop save it anyway")
+            work.refuses(f"migrate {job.pid} checkpoint -C job.ckpt", 0, warning)
+            saved = work.save(job.pid, "checkpoint")
+            expect("needs_root and has_sandbox", (True, False), (saved["needs_root"], saved["has_sandbox"]))
+            work.refuses("touch go; mosrun -A 10 -C true.ckpt true", 0, f"will not be restarted.*{warning}")
+            succeeds(job)
+            home.must(["mosrestore", "job.ckpt"], 180, cwd=DIRECTORY)
+        finally:
+            home.write(limit, before)
+        expect("output", "one\nuser\n", work.output("cat out"))
+
+
+# Enters an AppArmor namespace when the file `enter` exists. That gives it a label without a policy.
+LABELLED = """exec >out; echo one; until [ -e enter ]; do sleep 0.2; done
+echo -n 'changeprofile :jail:unconfined' >/proc/self/attr/current; echo two"""
+
+
+def labelled(cluster):
+    """A job with a security label is saved with a warning, unless that gives up the job or a better checkpoint."""
+    home, security = cluster[1], "/sys/kernel/security"
+    jail = f"{security}/apparmor/policy/namespaces/jail"
+    home.shell(f"mountpoint -q {security} || mount -t securityfs none {security}; mkdir -p {jail}")
+    with workspace(home) as work, work.start(f"{LABELLED}; {GATE}; echo three") as job:
+        work.until("out", "one")
+        expect("has_sandbox", False, work.save(job.pid, "checkpoint", "good.ckpt")["has_sandbox"])
+        work.run("touch enter")
+        work.until("out", "two")
+        work.refuses(f"migrate {job.pid} chkexit -C job.ckpt", 1, "security label.*chkstop save it anyway")
+        work.refuses(f"migrate {job.pid} checkpoint -C good.ckpt", 1, "good.ckpt is kept.*another name")
+        work.refuses(f"migrate {job.pid} checkpoint -C job.ckpt", 0, "needs mosrestore --unconfined")
+        expect("has_sandbox", True, work.save(job.pid, "checkpoint")["has_sandbox"])
+        work.run("touch go")
+        succeeds(job)
+        work.refuses("mosrestore job.ckpt", REFUSED, "--unconfined")
+        expect("output", "one\ntwo\nthree\n", work.output("mosrestore --unconfined job.ckpt; cat out"))
+    home.must(["rmdir", jail])
+
+
 @contextlib.contextmanager
 def disk(work, megabytes):
     """Mount a new journalling file system at `disk`."""
@@ -377,6 +423,8 @@ def register():
     single("checkpoint/unsavable", unsavable, slow=True)
     single("checkpoint/damaged", damaged)
     single("checkpoint/rights", rights)
+    single("checkpoint/root-restarts", root_restarts, slow=True)
+    single("checkpoint/labelled", labelled, slow=True)
     single("checkpoint/nonblocking", nonblocking, debug=True)
     single("checkpoint/full-disk", full_disk, slow=True)
     single("checkpoint/early-refusal", early_refusal, slow=True)

@@ -338,7 +338,7 @@ def root(cluster):
 
 
 def no_user_namespaces(cluster):
-    """Without user namespaces a user's save is refused, and root saves and restarts the job."""
+    """Without user namespaces a user's chkexit is refused, and root saves and restarts the job."""
     home, limit = cluster[1], "/proc/sys/user/max_user_namespaces"
     before = home.read(limit)
     with workspace(home) as work, gated(work, "gate 1; grep -E '^(Uid|CapPrm)' /proc/self/status >out") as job:

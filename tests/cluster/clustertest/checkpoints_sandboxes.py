@@ -116,7 +116,7 @@ def refusals(cluster):
     """Strict mode, a supervisor, a non-dumpable process and Yama are refused with their causes."""
     home = cluster[1]
     cases = (("strict", 0, 1, "it is in strict seccomp mode"), ("supervised", 0, 1, "filter with a supervisor$"),
-             ("secret", 0, 4, "not dumpable.*only root"), ("plain", 1, 4, "ptrace_scope is 1.*mosrun -A"))
+             ("secret", 0, 4, "not dumpable.*be copied"), ("plain", 1, 4, "ptrace_scope is 1.*mosrun -A"))
     with workspace(home) as work:
         try:
             for kind, scope, status, words in cases:

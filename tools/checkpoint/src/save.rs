@@ -41,6 +41,8 @@ use tree::Job;
 /// The time for which a save is repeated while the job is in a passing state.
 const PATIENCE: Duration = Duration::from_secs(30);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// The remedy if `chkexit` is refused, although root or an option could restart the job.
+const KEEPS_JOB: &str = "checkpoint and chkstop save it anyway";
 
 /// The state of the job after a successful save.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -73,8 +75,29 @@ pub struct Saved {
     /// The numbers of those streams.
     #[serde(skip)]
     pub outside_streams: Vec<u32>,
-    /// Whether a restart by the saving process would lose a security label.
+    /// Whether a restart by the saving process would lose a sandbox or a security label.
     pub has_sandbox: bool,
+    /// Whether the saving process could not create the namespaces of a restart.
+    pub needs_root: bool,
+}
+
+impl Saved {
+    /// Returns how the job can be restarted, if a plain `mosrestore` by the caller is refused.
+    pub fn caveat(&self) -> Option<&'static str> {
+        match (self.needs_root, self.has_sandbox) {
+            (false, false) => None,
+            (false, true) => Some(
+                "a restart cannot restore the job's security label; it needs mosrestore --unconfined",
+            ),
+            (true, false) => {
+                Some("a restart needs a user namespace; without one, root must run mosrestore")
+            }
+            (true, true) => Some(
+                "a restart needs a user namespace, and cannot restore the job's security label; \
+                 root must run mosrestore --unconfined",
+            ),
+        }
+    }
 }
 
 /// A request to save a job.
@@ -149,7 +172,13 @@ pub fn file_for_process(pid: u32) -> Result<PathBuf> {
 pub fn save(request: &Request<'_>, observer: &mut dyn Observer) -> Result<Saved> {
     proc::raise_file_limit();
     let (begin, mut backoff) = (Instant::now(), Duration::from_millis(10));
-    crate::restart::probe_namespaces().about("the job could not be restarted")?;
+    // A checkpoint that this one replaces needs the same namespaces.
+    let needs_root = match crate::restart::probe_namespaces() {
+        Err(error) if request.afterwards == Afterwards::Exit => {
+            refuse!("the job could not be restarted: {error}; {KEEPS_JOB}")
+        }
+        probed => probed.is_err(),
+    };
     let keep_alive = KeepAlive::start()?;
     loop {
         match attempt(request, observer, &keep_alive) {
@@ -159,7 +188,8 @@ pub fn save(request: &Request<'_>, observer: &mut dyn Observer) -> Result<Saved>
                 backoff = MAX_BACKOFF.min(2 * backoff);
             }
             Ok(saved) => {
-                return Ok(Saved { total_us: begin.elapsed().as_micros() as u64, ..saved });
+                let total_us = begin.elapsed().as_micros() as u64;
+                return Ok(Saved { total_us, needs_root, ..saved });
             }
             failed => return failed,
         }
@@ -223,6 +253,7 @@ fn attempt(
         has_outside_stream: !manifest.outside_streams().is_empty(),
         outside_streams: manifest.outside_streams(),
         has_sandbox,
+        needs_root: false,
     })
 }
 

@@ -308,13 +308,11 @@ impl Supervisor<'_> {
                 return false;
             }
         };
-        let protection = match self.options.on_loss {
-            OnLoss::Never => Err("--lost never is in effect"),
-            _ if saved.has_sandbox => Err(
-                "a restart cannot restore its security label; mosrestore --unconfined restarts the job without it",
-            ),
+        let protection = match (self.options.on_loss, saved.caveat()) {
+            (OnLoss::Never, _) => Err("--lost never is in effect"),
+            (_, Some(caveat)) => Err(caveat),
             // The journal is a log that repeats lines, like a terminal.
-            OnLoss::Auto if !saved.outside_streams.iter().all(|it| is_journal(*it)) => {
+            (OnLoss::Auto, _) if !saved.outside_streams.iter().all(|it| is_journal(*it)) => {
                 Err("it has a pipe or a socket to the outside, and --lost always is not in effect")
             }
             _ => Ok(()),

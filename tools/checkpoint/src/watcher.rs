@@ -170,8 +170,9 @@ fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
                     afterwards: Afterwards::Continue,
                     is_cancelled: &|| false,
                 };
-                if let Err(error) = save::save(&request, &mut log) {
-                    log.note(&format!("the checkpoint has failed: {error}"));
+                match save::save(&request, &mut log) {
+                    Ok(saved) => saved.caveat().into_iter().for_each(|it| log.note(it)),
+                    Err(error) => log.note(&format!("the checkpoint has failed: {error}")),
                 }
             }
             _ => {}

@@ -141,11 +141,8 @@ impl Migrate {
                 "the job has a pipe or socket to the outside; mosrestore replaces it with its own stream",
             );
         }
-        if saved.has_sandbox && std::io::stderr().is_terminal() {
-            say(
-                "migrate",
-                "a restart cannot restore the job's security label; it needs mosrestore --unconfined",
-            );
+        if let Some(caveat) = saved.caveat() {
+            say("migrate", caveat);
         }
         self.json.print("checkpoint", &saved, || format!("{}\n", saved.file))
     }

@@ -17,7 +17,9 @@ fn cause(pid: u32) -> Option<String> {
         return None;
     }
     if fs::metadata(proc::path(pid, "image")).ok()?.uid() != own {
-        return Some("it is not dumpable (PR_SET_DUMPABLE), so only root can save it".into());
+        return Some(
+            "it is not dumpable (PR_SET_DUMPABLE), so its memory must not be copied".into(),
+        );
     }
     // Yama does not restrict the reading of this link.
     if proc::link(pid, "exe").is_err() {

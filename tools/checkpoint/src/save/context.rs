@@ -8,12 +8,13 @@ use std::path::Path;
 
 use super::files::is_volatile;
 use super::tree::Job;
-use super::{Afterwards, Attempt, Request};
+use super::{Afterwards, Attempt, KEEPS_JOB, Request};
 use crate::error::{Context, Result, refuse};
 use crate::holders::ancestors;
 use crate::manifest::{Directory, Manifest, Owner, Process, RecordName, Role, Trigger};
 use crate::record::{self, OpenFile, RecordDirectory, Recording, Relative, Start};
-use crate::restart::{self, Override};
+use crate::restart::{self, Obstacle, Override};
+use crate::store::Checkpoint;
 use crate::{durability, proc, watcher};
 
 /// Returns the ids of a job.
@@ -140,7 +141,7 @@ impl NewRecord {
         })
     }
 
-    /// Fails unless the checkpoint is better than what it replaces. Returns whether its restart
+    /// Fails if the checkpoint is worse than what it replaces. Returns whether its restart
     /// needs the option that drops a sandbox.
     pub(super) fn check(
         &self,
@@ -149,14 +150,23 @@ impl NewRecord {
         owner: &Owner,
     ) -> Result<bool> {
         let obstacles = owner.run(|| restart::obstacles_at_save(manifest, &self.directory))?;
-        let replaces = request.afterwards == Afterwards::Exit || request.file.exists();
-        // A caller that has the job's confinement can restart it.
-        let is_fatal =
-            |it: &&restart::Obstacle| replaces || it.option != Some(Override::Unconfined.option());
-        match obstacles.iter().find(is_fatal) {
-            Some(obstacle) => refuse!("the job could not be restarted: {}", obstacle.text),
-            None => Ok(!obstacles.is_empty()),
+        let fatal = obstacles.iter().find(|it| it.option != Some(Override::Unconfined.option()));
+        let Some(Obstacle { text, .. }) = fatal.or(obstacles.first()) else { return Ok(false) };
+        if fatal.is_some() {
+            refuse!("the job could not be restarted: {text}");
         }
+        if request.afterwards == Afterwards::Exit {
+            refuse!("the job could not be restarted: {text}; {KEEPS_JOB}");
+        }
+        let labels = proc::security_labels(std::process::id())?;
+        let is_better = |old: Checkpoint| {
+            !old.manifest.processes.iter().any(|it| it.settings.is_confined_beyond(&labels))
+        };
+        if Checkpoint::open(request.file).is_ok_and(is_better) {
+            let file = request.file.display();
+            refuse!("{file} is kept, because at a restart {text}; save the job under another name");
+        }
+        Ok(true)
     }
 
     /// Lets the recorder outlive the save, discards the record of the replaced checkpoint, and
