@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """mosrun -A: the loss of a node costs a job only the work since its last checkpoint."""
 
+import contextlib
 import functools
+import signal
 
 from . import patience
+from .checkpoints_failures import disk
 from .failed import expect
 from .faults import restore, shortened
 from .scenario import add, single
-from .workspace import workspace
+from .workspace import DIRECTORY, GATE, workspace
 
 # Appends numbers to a file, and logs each start of the program in another one. It goes on for as
 # long as the test needs, and its output does not depend on how long that is.
@@ -93,6 +96,80 @@ def forwarded(cluster):
         expect("exit status", 7, job.finish()["status"])
 
 
+def ended_at_loss(cluster):
+    """A supervisor that is asked to end when it learns of a loss announces no restart, and makes none."""
+    home = cluster[1]
+
+    def has_notice():
+        pending = home.shell(f"awk '/^ShdPnd/ {{ print $2 }}' /proc/{job.pid}/status")
+        return int(pending, 16) >> (signal.SIGSTKFLT - 1) & 1
+
+    script = f"exec mosrun -A 10 -C job.ckpt -2 sh -c 'echo ready; {GATE}' >out 2>err"
+    with workspace(home) as work, work.start(script) as job:
+        work.until("out", "ready")
+        work.run(f"kill -STOP {job.pid}")
+        cluster.cut(2)
+        try:
+            patience.until(lambda: "the supervisor has no notice", has_notice, 120)
+            work.run(f"kill -TERM {job.pid}; kill -CONT {job.pid}")
+            expect("exit status", 125, job.finish()["status"])
+        finally:
+            restore(cluster, "cut")
+        expect("messages", "mosrun: a process has lost its node; continue the job with mosrestore job.ckpt\n",
+               work.output("cat err"))
+        cluster[2].until("/proc/hpc/remote", r"^\s*$", 120)
+
+
+@contextlib.contextmanager
+def stalled_disk(work):
+    """Provide a file system with dirty data that cannot be written, because its image is on a frozen one."""
+    with disk(work, 64), contextlib.ExitStack() as stack:
+        for step, undo in ((("truncate -s 16M disk/image; mkfs.ext4 -q disk/image; mkdir stalled;"
+                             "mount -o loop disk/image stalled; exec 3>stalled/file"), "umount stalled"),
+                           ("fsfreeze -f disk; echo data >>stalled/file", "fsfreeze -u disk")):
+            work.node.shell(step, 120, cwd=DIRECTORY)
+            stack.callback(work.node.shell, undo, 120, cwd=DIRECTORY)
+        yield
+
+
+def stalled_sync(cluster):
+    """While a periodic save waits for a disk, the supervisor forwards signals and restarts a lost job."""
+    home = cluster[1]
+
+    def is_syncing():
+        return not home.run(["sh", "-c", f"grep -q '^306 ' /proc/{job.pid}/task/*/syscall"])["status"]
+
+    with workspace(home) as work:
+        work.write("counter.py", "import signal\nsignal.signal(10, lambda *_: open('got', 'w').write('1'))" + COUNTER)
+        with work.start("exec mosrun -A 0.05 -C job.ckpt -2 python3 counter.py >out 2>err") as job:
+            work.until("out", "^5$")
+            await_checkpoint(work, 2)
+            with stalled_disk(work):
+                patience.until(lambda: "no save waits in syncfs()", is_syncing, 120)
+                work.run(f"kill -USR1 {job.pid}")
+                work.until("got")
+                cluster.cut(2)
+                try:
+                    work.until("job.ckpt.err.1", "the job restarts from job.ckpt")
+                finally:
+                    restore(cluster, "cut")
+            work.run("touch go")
+            expect("exit status", 7, job.finish()["status"])
+        work.run("seq $(wc -l <out) | cmp - out")
+        cluster[2].until("/proc/hpc/remote", r"^\s*$", 120)
+
+
+def stopped_recorder(cluster):
+    """A signal ends the supervisor's wait for a recorder that does not seal its record."""
+    script = f"exec mosrun -A 10 -C job.ckpt sh -c 'echo $$; {GATE}; exit 7'"
+    with workspace(cluster[1]) as work, work.start(script) as job:
+        main = int(job.expect(r"^\d+\n", 120))
+        work.run(f"kill -STOP {work.find('mosrecord')}; touch go; while [ -e /proc/{main} ]; do sleep 0.1; done")
+        work.run(f"kill -TERM {job.pid}; timeout 30 sh -c 'while ps -o s= {job.pid} | grep -v Z; do sleep 0.1; done'")
+        work.run("pkill -CONT -u user -x mosrecord")
+        expect("exit status", 7, job.finish()["status"])
+
+
 def register():
     """Register the scenarios."""
     for how, about in (("kill", "loses power"), ("cut", "is cut off")):
@@ -103,3 +180,7 @@ def register():
         functools.partial(shortened, never), idle=True, slow=True)
     single("checkpoint/supervisor", transparent)
     single("checkpoint/supervisor-forwards", forwarded, slow=True)
+    single("checkpoint/supervisor-recorder", stopped_recorder, slow=True)
+    for name, run in (("ended", ended_at_loss), ("stalled", stalled_sync)):
+        add(f"checkpoint/supervisor-{name}", run.__doc__.rstrip("."), functools.partial(shortened, run), idle=True,
+            slow=True)

@@ -54,6 +54,9 @@ pub trait Observer {
     /// Reports that `done` of about `total` bytes have been transferred.
     fn progress(&mut self, _done: u64, _total: u64) {}
 
+    /// Reports repeatedly that a save waits for the disk, after it has copied the job.
+    fn syncing(&mut self) {}
+
     /// Reports that a restarted job runs, with the id of its main process unless that has exited.
     fn running(&mut self, _main: Option<u32>) {}
 

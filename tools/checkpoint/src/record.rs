@@ -23,18 +23,19 @@ mod tracker;
 mod undo;
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Context, Error, Result, refuse};
 use crate::manifest::{Manifest, Name, OpenKind, Owner, RecordName, Role};
-use crate::proc;
+use crate::{proc, signals};
 use kernel::Kernel;
 
 pub(crate) use family::{Relative, recorded};
@@ -52,6 +53,12 @@ const RECORDER: &str = "OPENMOSIX_RECORDER";
 pub(crate) const SAVE_AGAIN: nix::sys::signal::Signal = nix::sys::signal::Signal::SIGXFSZ;
 /// The recorder's answer to [`Start`], and the line after which it outlives its creator.
 const READY: &str = "ready\n";
+/// The time for which others wait until a recorder has begun its record, or has sealed it.
+pub(crate) const RECORDER_TIME: Duration = Duration::from_secs(60);
+/// The time after which a recorder that is not wanted is killed. A later save removes its files.
+const DISMISSAL_TIME: Duration = Duration::from_secs(5);
+/// The time between two checks whether the start of a recorder is cancelled.
+const START_POLL: Duration = Duration::from_millis(100);
 
 /// Returns whether a process is a recorder.
 pub(crate) fn is_recorder(pid: u32) -> bool {
@@ -139,6 +146,8 @@ pub(crate) struct Recording {
     kernel: Option<Kernel>,
     socket: UnixStream,
     child: Child,
+    /// The event of the child's exit.
+    exit: OwnedFd,
     is_committed: bool,
 }
 
@@ -165,7 +174,14 @@ impl Recording {
         command.stdin(OwnedFd::from(its_socket)).stdout(kernel.0.try_clone()?);
         command.stderr(handle.map_or_else(Stdio::null, Stdio::from));
         let child = command.spawn().about("starting the recorder")?;
-        Ok(Some(Self { kernel: Some(kernel), socket, child, is_committed: false }))
+        Self::new(Some(kernel), socket, child).map(Some)
+    }
+
+    fn new(kernel: Option<Kernel>, socket: UnixStream, child: Child) -> Result<Self> {
+        socket.set_read_timeout(Some(START_POLL))?;
+        socket.set_write_timeout(Some(START_POLL))?;
+        let exit = signals::exit_event(child.id())?;
+        Ok(Self { kernel, socket, child, exit, is_committed: false })
     }
 
     /// Adds a process, and all that it creates from now on, to the recorded job.
@@ -181,13 +197,16 @@ impl Recording {
     }
 
     /// Begins the record, and waits until the recorder is ready. The job must not run before.
-    pub(crate) fn start(&mut self, start: &Start) -> Result<()> {
+    /// `check` is called while that takes time, and may give up.
+    pub(crate) fn start(&mut self, start: &Start, check: impl Fn() -> Result<()>) -> Result<()> {
         // The job must not wait for a recorder that has died.
         self.kernel = None;
-        let line = serde_json::to_string(start).map_err(std::io::Error::from)? + "\n";
-        let mut answer = String::new();
-        self.socket.write_all(line.as_bytes()).about("starting the recorder")?;
-        BufReader::new(&self.socket).read_line(&mut answer)?;
+        let line = serde_json::to_string(start).map_err(io::Error::from)? + "\n";
+        let answer = self.ask(line.as_bytes(), check).about("starting the recorder");
+        if answer.is_err() {
+            self.dismiss();
+        }
+        let answer = answer?;
         match answer.as_str() {
             READY => Ok(()),
             "" => refuse!("the recorder has ended: {}", self.child.wait()?),
@@ -195,22 +214,55 @@ impl Recording {
         }
     }
 
+    /// Sends a line, and returns the recorder's answer, which is empty if it has ended.
+    fn ask(&mut self, mut line: &[u8], check: impl Fn() -> Result<()>) -> Result<String> {
+        let (begin, mut answer, mut buffer) = (Instant::now(), Vec::new(), [0; 512]);
+        while !answer.ends_with(b"\n") {
+            let done = match line {
+                [] => match self.socket.read(&mut buffer) {
+                    Ok(0) => break,
+                    read => read.map(|size| answer.extend_from_slice(&buffer[..size])),
+                },
+                _ => self.socket.write(line).map(|size| line = &line[size..]),
+            };
+            match done {
+                Err(it) if matches!(it.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {
+                    check()?;
+                    if begin.elapsed() > RECORDER_TIME {
+                        refuse!("it does not respond");
+                    }
+                }
+                done => done?,
+            }
+        }
+        Ok(String::from_utf8_lossy(&answer).into())
+    }
+
+    /// Ends a recorder whose record is not wanted.
+    fn dismiss(&mut self) {
+        let is_told = self.socket.shutdown(std::net::Shutdown::Write).is_ok();
+        if !(is_told && signals::exits_within(&self.exit, DISMISSAL_TIME)) {
+            let _ = rustix::process::pidfd_send_signal(&self.exit, rustix::process::Signal::KILL);
+        }
+        let _ = self.child.try_wait();
+    }
+
     /// Lets the recorder run until the job has ended.
     pub(crate) fn commit(&mut self) {
         self.is_committed = self.socket.write_all(READY.as_bytes()).is_ok();
     }
 
-    /// Waits for the seal. The job must have ended.
+    /// Waits for the seal, which a slow recorder completes on its own. The job must have ended.
     pub(crate) fn wait(mut self) {
-        let _ = self.child.wait();
+        signals::exits_within(&self.exit, RECORDER_TIME);
+        let _ = self.child.try_wait();
     }
 }
 
 impl Drop for Recording {
     fn drop(&mut self) {
         if !self.is_committed {
-            let _ = self.socket.shutdown(std::net::Shutdown::Write);
-            let _ = self.child.wait();
+            self.dismiss();
         }
     }
 }

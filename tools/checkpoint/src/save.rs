@@ -20,6 +20,8 @@ mod tree;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
@@ -41,6 +43,8 @@ use tree::Job;
 /// The time for which a save is repeated while the job is in a passing state.
 const PATIENCE: Duration = Duration::from_secs(30);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// The time between two checks whether a save that waits for the disk is cancelled.
+const SYNC_POLL: Duration = Duration::from_millis(100);
 /// The remedy if `chkexit` is refused, although root or an option could restart the job.
 const KEEPS_JOB: &str = "checkpoint and chkstop save it anyway";
 
@@ -229,10 +233,8 @@ fn attempt(
     // A job that continues does not wait for the disk.
     let job = (request.afterwards != Afterwards::Continue).then_some(job);
     let thawed = job.is_none().then(|| begin.elapsed());
-    for (path, output) in outputs {
-        output.sync_data().about(path)?;
-    }
-    context::sync(&manifest)?;
+    let manifest = Arc::new(manifest);
+    sync(manifest.clone(), outputs, request, observer)?;
     let bytes = writer.commit(&manifest)?;
     record.commit(&owner).about("the job is saved, but its other checkpoints are not updated")?;
     let frozen = thawed.unwrap_or(begin.elapsed());
@@ -255,6 +257,32 @@ fn attempt(
         has_sandbox,
         needs_root: false,
     })
+}
+
+/// Writes the job's files to the disk. That may take any time, so a thread does it, which a
+/// cancelled save leaves behind.
+fn sync(
+    manifest: Arc<Manifest>,
+    outputs: files::Outputs,
+    request: &Request<'_>,
+    observer: &mut dyn Observer,
+) -> Result<()> {
+    let (sender, receiver) = mpsc::channel();
+    let work = move || {
+        for (path, output) in outputs {
+            output.sync_data().about(path)?;
+        }
+        context::sync(&manifest)
+    };
+    std::thread::Builder::new().spawn(move || drop(sender.send(work())))?;
+    loop {
+        match receiver.recv_timeout(SYNC_POLL) {
+            Ok(result) => return result,
+            Err(RecvTimeoutError::Disconnected) => refuse!("a thread has failed"),
+            Err(RecvTimeoutError::Timeout) => request.check_cancelled()?,
+        }
+        observer.syncing();
+    }
 }
 
 /// Returns the manifest without the contents of memory and files, and the files to copy.

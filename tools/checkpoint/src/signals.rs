@@ -4,7 +4,7 @@
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
@@ -76,6 +76,18 @@ pub(crate) fn exit_event(pid: u32) -> Result<std::os::fd::OwnedFd> {
 pub(crate) fn await_exit(event: &std::os::fd::OwnedFd) {
     let mut fds = [PollFd::new(event, PollFlags::IN)];
     while rustix::event::poll(&mut fds, None) == Err(rustix::io::Errno::INTR) {}
+}
+
+/// Waits at most `time` for the event of [`exit_event`]. Returns whether the process has exited.
+pub(crate) fn exits_within(event: &std::os::fd::OwnedFd, time: Duration) -> bool {
+    let (end, mut fds) = (Instant::now() + time, [PollFd::new(event, PollFlags::IN)]);
+    loop {
+        let left = Timespec::try_from(end.saturating_duration_since(Instant::now())).ok();
+        match rustix::event::poll(&mut fds, left.as_ref()) {
+            Err(rustix::io::Errno::INTR) => {}
+            polled => return polled == Ok(1),
+        }
+    }
 }
 
 /// Ends the current process like a job that has ended with `status`: with the same exit code, or

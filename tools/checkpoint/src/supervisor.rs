@@ -20,7 +20,7 @@ use rustix::process::WaitOptions;
 use crate::error::{Context, Result, refuse};
 use crate::holders::is_helper;
 use crate::image::Image;
-use crate::record::{RecordDirectory, SAVE_AGAIN, is_recorder};
+use crate::record::{RECORDER_TIME, RecordDirectory, SAVE_AGAIN, is_recorder};
 use crate::restart::INIT_NAME;
 use crate::save::{self, Afterwards, Request};
 use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
@@ -32,8 +32,10 @@ const SUPERVISED: &str = "OPENMOSIX_SUPERVISED";
 const LOSS: Signal = Signal::SIGSTKFLT;
 /// The least time between a save and one that a recorder requests.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// The time between checks whether `mosrestore` has loaded the job.
-const LOAD_POLL: Duration = Duration::from_millis(100);
+/// The time between checks whether `mosrestore` has loaded the job, or a lost job has ended.
+const POLL: Duration = Duration::from_millis(100);
+/// The time for which a signal that ends the job waits for the processes of the lost run to exit.
+const EXIT_TIME: Duration = Duration::from_secs(10);
 /// The number of restarts from one checkpoint after which the supervisor gives up.
 const MAX_RESTARTS: u32 = 3;
 
@@ -135,14 +137,14 @@ impl Supervision {
         let (mut due, mut pause) = (Instant::now() + self.interval, MIN_INTERVAL);
         loop {
             supervisor.inbox.take();
-            supervisor.forward_signals();
             if supervisor.inbox.has_lost.take() {
                 supervisor.recover(subscription)?;
                 subscription = subscribe()?;
                 due = Instant::now() + self.interval;
             }
+            supervisor.inbox.forward(supervisor.child);
             if let Some(status) = supervisor.reap() {
-                await_recorders();
+                supervisor.await_recorders();
                 return Ok(status);
             }
             if supervisor.inbox.is_save_due.get() {
@@ -219,14 +221,13 @@ fn await_exec(child: u32) -> Result<Option<ExitStatus>> {
     }
 }
 
-/// Waits for the seal of the record, unless the job has left processes behind.
-fn await_recorders() {
-    let children = proc::children(std::process::id());
-    if children
-        .iter()
-        .all(|it| is_recorder(*it) || proc::Stat::read(*it).is_ok_and(|it| it.is_zombie()))
-    {
-        while rustix::process::wait(WaitOptions::empty()).is_ok() {}
+/// Reaps the children that have exited. Returns whether there are others.
+fn has_children() -> bool {
+    loop {
+        match rustix::process::wait(WaitOptions::NOHANG) {
+            Ok(Some(_)) => {}
+            waited => return waited.is_ok(),
+        }
     }
 }
 
@@ -258,9 +259,39 @@ impl Inbox {
                 _ => self.deferred.borrow_mut().push(arrived),
             }
         }
+        self.has_lost.get() || self.is_ending()
+    }
+
+    /// Returns whether a deferred signal asks the job to end.
+    fn is_ending(&self) -> bool {
         let ends =
             |it: &Arrived| matches!(it.signal, Signal::SIGINT | Signal::SIGQUIT | Signal::SIGTERM);
-        self.has_lost.get() || self.deferred.borrow().iter().any(ends)
+        self.deferred.borrow().iter().any(ends)
+    }
+
+    /// Sends the deferred signals to the job.
+    fn forward(&self, child: u32) {
+        // A terminal signals the whole group.
+        for arrived in self.deferred.take().into_iter().filter(|it| !it.is_from_kernel) {
+            signals::send(child as i32, arrived.signal);
+        }
+    }
+}
+
+/// The observer of a periodic save, which forwards signals again as soon as the job runs.
+struct Relay<'a> {
+    observer: &'a mut dyn Observer,
+    inbox: &'a Inbox,
+    child: u32,
+}
+
+impl Observer for Relay<'_> {
+    fn syncing(&mut self) {
+        self.inbox.forward(self.child);
+    }
+
+    fn note(&mut self, text: &str) {
+        self.observer.note(text);
     }
 }
 
@@ -272,14 +303,22 @@ impl Supervisor<'_> {
             && !proc::children(self.child).into_iter().any(is_init)
             && !self.inbox.take()
         {
-            self.inbox.signals.wait(None, Some(LOAD_POLL));
+            self.inbox.signals.wait(None, Some(POLL));
         }
     }
 
-    fn forward_signals(&self) {
-        // A terminal signals the whole group.
-        for arrived in self.inbox.deferred.take().into_iter().filter(|it| !it.is_from_kernel) {
-            signals::send(self.child as i32, arrived.signal);
+    /// Waits for the seal of the record, unless the job has left processes behind. A slow recorder
+    /// completes the seal on its own.
+    fn await_recorders(&self) {
+        let is_awaited =
+            |it| is_recorder(it) || proc::Stat::read(it).is_ok_and(|it| it.is_zombie());
+        if !proc::children(std::process::id()).into_iter().all(is_awaited) {
+            return;
+        }
+        let end = Instant::now() + RECORDER_TIME;
+        while !self.inbox.take() && has_children() {
+            let Some(left) = end.checked_duration_since(Instant::now()) else { return };
+            self.inbox.signals.wait(None, Some(left));
         }
     }
 
@@ -300,7 +339,8 @@ impl Supervisor<'_> {
             afterwards: Afterwards::Continue,
             is_cancelled: &is_cancelled,
         };
-        let saved = match save::save(&request, self.observer) {
+        let mut relay = Relay { observer: self.observer, inbox: &self.inbox, child: self.child };
+        let saved = match save::save(&request, &mut relay) {
             Ok(saved) => saved,
             Err(_) if is_cancelled() => return false,
             Err(error) => {
@@ -336,23 +376,29 @@ impl Supervisor<'_> {
             return Ok(());
         }
         let file = self.options.file.display();
-        let gives_up = self.restarts == MAX_RESTARTS;
         let stopped = stop_descendants();
+        self.inbox.take();
+        let (is_ending, gives_up) = (self.inbox.is_ending(), self.restarts == MAX_RESTARTS);
         // The record must have this write, if the note is within the job's output.
-        if !gives_up {
+        if !is_ending && !gives_up {
             self.observer
                 .note(&format!("a process has lost its node; the job restarts from {file}"));
         }
         kill(stopped);
         drop(subscription);
         // Each process has its direct access to files revoked as it exits. The recorder exits last.
-        while !matches!(rustix::process::wait(WaitOptions::empty()), Err(rustix::io::Errno::CHILD))
-        {
+        let begin = Instant::now();
+        while has_children() {
             kill(stop_descendants());
+            if self.inbox.is_ending() && begin.elapsed() > EXIT_TIME {
+                refuse!("the lost job has not ended yet; continue it with mosrestore {file}");
+            }
+            self.inbox.signals.wait(None, Some(POLL));
+            self.inbox.take();
         }
         self.inbox.take();
         self.inbox.has_lost.set(false);
-        if self.inbox.take() {
+        if is_ending {
             refuse!("a process has lost its node; continue the job with mosrestore {file}");
         }
         if gives_up {
@@ -368,6 +414,8 @@ impl Supervisor<'_> {
             .spawn()
             .about(program.display())?
             .id();
+        // The new child has missed the signals that a terminal has sent to the group meanwhile.
+        self.inbox.deferred.borrow_mut().iter_mut().for_each(|it| it.is_from_kernel = false);
         Ok(())
     }
 }

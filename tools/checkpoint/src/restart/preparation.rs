@@ -274,7 +274,7 @@ impl Companions {
     /// Begins the record and renews the registrations. The job is loaded, and has not run yet.
     pub(super) fn start(&mut self, init: u32, notes: &mut Notes<'_>) {
         if let Some((recording, start)) = &mut self.recording {
-            match recording.start(start) {
+            match recording.start(start, || Ok(())) {
                 Ok(()) => recording.commit(),
                 Err(error) => {
                     notes.add(format_args!("the job's changes to files are not recorded: {error}"))

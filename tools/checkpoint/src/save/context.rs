@@ -132,13 +132,9 @@ impl NewRecord {
         let (above, directory) = (ancestors(attempt.job.members[0].image.pid), &self.directory);
         let (restarter, owed) =
             attempt.owner.run(|| Ok(directory.owed(|it| above.contains(&it))))?;
-        recording.start(&Start {
-            name: self.name.clone(),
-            owner: attempt.owner.clone(),
-            files,
-            owed,
-            restarter,
-        })
+        let (name, owner) = (self.name.clone(), attempt.owner.clone());
+        let start = Start { name, owner, files, owed, restarter };
+        recording.start(&start, || attempt.request.check_cancelled())
     }
 
     /// Fails if the checkpoint is worse than what it replaces. Returns whether its restart
