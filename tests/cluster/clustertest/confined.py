@@ -7,6 +7,7 @@ from .integrity import finish
 from .kit import probe
 from .scenario import single
 from .traces import TRACING
+from .workspace import AS_USER
 
 GROUP = "/sys/fs/cgroup/quota"
 QUOTA_US = 20000  # of each period of 100 ms
@@ -62,7 +63,8 @@ def cpu_max(cluster):
     home.shell(f"echo +cpu > /sys/fs/cgroup/cgroup.subtree_control; mkdir {GROUP} {GROUP}/job; "
                f"echo {QUOTA_US} 100000 > {GROUP}/cpu.max")
     try:
-        script = f'echo $$ > {GROUP}/job/cgroup.procs; for _ in 1 2; do mosrun -2 perl -e "$0" & done; wait'
+        guest = f'{" ".join(AS_USER)} mosrun -2 perl -e "$0"'
+        script = f"echo $$ > {GROUP}/job/cgroup.procs; for _ in 1 2; do {guest} & done; wait"
         expect("where they ran", ["2", "2"], home.must(["sh", "-c", script, COMPUTES], 240).split(), 1, script)
         stat = {name: int(value) for name, value in map(str.split, home.read(GROUP + "/cpu.stat").splitlines())}
         # The scheduler forgives the overrun of a local task that exits. Without the limit, the ratio is near 5.

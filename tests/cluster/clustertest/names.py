@@ -242,7 +242,7 @@ def through_omfs(cluster):
              (("rename", "file", "other"), "missing"), (("rename", "other", "file"), "640/5"),
              (("unlink", "file"), "missing"))
     command, before = ["mosrun", "-l", f"-{AWAY}", "python3", "-c", OBSERVER], uses(cluster)
-    with mounted(cluster, HOME, AWAY), cluster[HOME].start(command, cwd=DATA, tty=True) as guest:
+    with mounted(cluster, HOME, AWAY), cluster[HOME].user.start(command, cwd=DATA, tty=True) as guest:
         client = Caller(cluster[AWAY], f"/mfs/{HOME}{DATA}")
         with client.process:
             for number, (call, wanted) in enumerate(((None, "missing"), *steps)):

@@ -100,18 +100,18 @@ def ended(cluster):
     """Deferred writes reach the file before an exit, a crash, an exec or a fatal signal."""
     with deferring(cluster) as path:
         for end, status in ENDS.items():
-            done = cluster[HOME].run(guest("append(0, 300)\n" + end, path), TIMEOUT)
+            done = cluster[HOME].user.run(guest("append(0, 300)\n" + end, path), TIMEOUT)
             expect(f"status and records after {end}: {done['err']}", (status, 310 if "append" in end else 300),
                    (done["status"], records(cluster, path)), HOME)
 
 
 def short_of_memory(cluster):
     """The replay of deferred writes is repeated while memory is short."""
-    with deferring(cluster) as path, cluster[HOME].start(guest(ENDLESS, path)) as writer:
+    with deferring(cluster) as path, cluster[HOME].user.start(guest(ENDLESS, path)) as writer:
         writer.expect("ready")
         with injected(cluster[HOME], "replay", 3):
             pass
-        cluster[HOME].must(["kill", str(writer.pid)])
+        cluster[HOME].user.must(["kill", str(writer.pid)])
         expect("status", -signal.SIGTERM, writer.finish()["status"], HOME)
         at_least("records", 300, records(cluster, path), HOME)
 

@@ -133,7 +133,7 @@ impl Status {
     }
 }
 
-/// The signs of who uses an object.
+/// The evidence of the processes that use an object.
 #[derive(Default)]
 struct Traces {
     /// The ids of its creator and its last users, or 0 for one that the job cannot see.
