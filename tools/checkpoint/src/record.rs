@@ -38,7 +38,7 @@ use crate::manifest::{Manifest, Name, OpenKind, Owner, RecordName, Role};
 use crate::{proc, signals};
 use kernel::Kernel;
 
-pub(crate) use family::{Relative, recorded};
+pub(crate) use family::{Relative, protects_descendant, recorded};
 pub(crate) use files::{copy_sparse, is_remote, modified, set_modified};
 pub(crate) use log::RecordDirectory;
 pub(crate) use recorder::run_helper;
@@ -163,6 +163,7 @@ impl Recording {
         if !Path::new("/proc/self/changes").exists() {
             return Ok(None);
         }
+        let leader = supervisor.unwrap_or(leader);
         let kernel = Kernel::open(supervisor.unwrap_or(std::process::id()))?;
         let (socket, its_socket) = UnixStream::pair()?;
         let (path, handle) = directory.for_child()?;

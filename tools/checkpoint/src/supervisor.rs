@@ -20,7 +20,7 @@ use rustix::process::WaitOptions;
 use crate::error::{Context, Result, refuse};
 use crate::holders::is_helper;
 use crate::image::Image;
-use crate::record::{RECORDER_TIME, RecordDirectory, SAVE_AGAIN, is_recorder};
+use crate::record::{RECORDER_TIME, RecordDirectory, SAVE_AGAIN, is_recorder, protects_descendant};
 use crate::restart::INIT_NAME;
 use crate::save::{self, Afterwards, Request};
 use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
@@ -36,6 +36,10 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(100);
 /// The time for which a signal that ends the job waits for the processes of the lost run to exit.
 const EXIT_TIME: Duration = Duration::from_secs(10);
+/// The time between checks whether the checkpoint and its recorder still exist.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// The time for which a new job waits until the recorder of an earlier one has exited.
+const SEAL_TIME: Duration = Duration::from_secs(5);
 /// The number of restarts from one checkpoint after which the supervisor gives up.
 const MAX_RESTARTS: u32 = 3;
 
@@ -111,7 +115,9 @@ impl Supervision {
             return Ok(status);
         }
         let is_restart = proc::program(child).is_some_and(|name| name == "mosrestore");
-        self.keep_previous(is_restart, observer)?;
+        let check = || if is_restart { Ok(()) } else { self.check_unused() };
+        let prepared = check().and_then(|()| self.keep_previous(is_restart, observer));
+        prepared.inspect_err(|_| kill(vec![child]))?;
         let mut supervisor = Supervisor {
             options: self,
             observer,
@@ -151,7 +157,12 @@ impl Supervision {
                 due = due.min(Instant::now() + pause);
             }
             match due.checked_duration_since(Instant::now()) {
-                Some(left) => drop(supervisor.inbox.signals.wait(None, Some(left))),
+                Some(left) => {
+                    supervisor.inbox.signals.wait(None, Some(left.min(CHECK_INTERVAL)));
+                    if supervisor.protection.is_ok() && !supervisor.has_checkpoint() {
+                        supervisor.inbox.is_save_due.set(true);
+                    }
+                }
                 None => {
                     let (begin, was_due) = (Instant::now(), supervisor.inbox.is_save_due.take());
                     let has_failed = !supervisor.save() && was_due;
@@ -166,6 +177,20 @@ impl Supervision {
                 }
             }
         }
+    }
+
+    /// Fails if the file is the checkpoint of a running job. That of one which has just ended gets
+    /// some time for its seal.
+    fn check_unused(&self) -> Result<()> {
+        let (directory, begin) = (RecordDirectory::beside(&self.file)?, Instant::now());
+        while directory.is_in_use() {
+            if begin.elapsed() > SEAL_TIME {
+                let file = self.file.display();
+                refuse!("{file} is the checkpoint of a running job; choose another name with -C");
+            }
+            std::thread::sleep(POLL);
+        }
+        Ok(())
     }
 
     /// Gives an existing checkpoint a second name. It may hold weeks of work of an earlier run.
@@ -296,13 +321,21 @@ impl Observer for Relay<'_> {
 }
 
 impl Supervisor<'_> {
+    /// Returns whether the child is a `mosrestore` whose job does not run yet.
+    fn is_loading(&self) -> bool {
+        let is_init = |pid| proc::text(pid, "comm").is_ok_and(|name| name == INIT_NAME);
+        proc::program(self.child).is_some_and(|name| name == "mosrestore")
+            && !proc::children(self.child).into_iter().any(is_init)
+    }
+
+    /// Returns whether the file is still a checkpoint of this job, and its record continues.
+    fn has_checkpoint(&self) -> bool {
+        self.is_loading() || protects_descendant(&self.options.file).unwrap_or(true)
+    }
+
     /// Waits until `mosrestore` has loaded the job, however long that takes, or has ended.
     fn await_load(&self) {
-        let is_init = |pid| proc::text(pid, "comm").is_ok_and(|name| name == INIT_NAME);
-        while proc::Stat::read(self.child).is_ok_and(|stat| !stat.is_zombie())
-            && !proc::children(self.child).into_iter().any(is_init)
-            && !self.inbox.take()
-        {
+        while self.is_loading() && !self.inbox.take() {
             self.inbox.signals.wait(None, Some(POLL));
         }
     }
@@ -369,7 +402,8 @@ impl Supervisor<'_> {
 
     /// Handles a lost guest, whose process waits as long as `subscription` exists.
     fn recover(&mut self, subscription: Image) -> Result<()> {
-        if let Err(reason) = self.protection {
+        let gone = "its checkpoint has been removed or replaced, or its record has ended";
+        if let Err(reason) = self.protection.and(self.has_checkpoint().then_some(()).ok_or(gone)) {
             self.observer.note(&format!(
                 "a process has lost its node, and the job is not restarted: {reason}"
             ));

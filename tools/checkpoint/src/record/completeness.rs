@@ -127,7 +127,12 @@ impl Period {
         let job_until = node_until.min(record.alive.saturating_add(2 * nanoseconds(HEARTBEAT)));
         // A power failure ends the job together with its recorder, whose last entries it may lose.
         let slack = if is_same_boot { 0 } else { nanoseconds(IDLE_HEARTBEAT + WRITEBACK) };
-        Self { recorded_until: record.alive.saturating_add(slack), job_until, node_until, is_same_boot }
+        Self {
+            recorded_until: record.alive.saturating_add(slack),
+            job_until,
+            node_until,
+            is_same_boot,
+        }
     }
 }
 

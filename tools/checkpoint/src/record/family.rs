@@ -5,6 +5,7 @@
 //! checkpoint. When any other run first changes a file, it *supersedes* the record, which then counts
 //! as incomplete. The file `FILE.changes/others` lists the other checkpoints for that purpose.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -14,8 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{RecordDirectory, is_recorder};
 use crate::error::{Context, Result};
-use crate::manifest::{Name, RecordName};
+use crate::manifest::{self, Name, RecordName, Role};
 use crate::proc;
+use crate::store::Checkpoint;
 
 const FILE_NAME: &str = "others";
 /// The maximum length of a list. The kernel records for fewer checkpoints than this.
@@ -50,6 +52,16 @@ impl Relative {
         Ok(Self { id: super::new_id()?, checkpoint: Vec::new().into() })
     }
 
+    /// Returns whether the job had all `files` open for writing at this checkpoint.
+    fn has_open(&self, files: &[&Path]) -> bool {
+        Checkpoint::open(self.checkpoint.path()).is_ok_and(|Checkpoint { manifest, .. }| {
+            let written = |it: &&manifest::File| matches!(it.role, Role::Output | Role::Mutable);
+            let open: HashSet<_> =
+                manifest.files.iter().filter(written).map(|it| it.path.path()).collect();
+            files.iter().all(|it| open.contains(it))
+        })
+    }
+
     fn directory(&self) -> Option<RecordDirectory> {
         let checkpoint = Some(self.checkpoint.path()).filter(|it| it.is_file())?;
         RecordDirectory::beside(checkpoint).ok().filter(|it| it.check_owner().is_ok())
@@ -72,6 +84,14 @@ pub(crate) fn recorded(is_leader: impl Fn(u32) -> bool) -> Result<Vec<Relative>>
         })
     };
     Ok(proc::numbered("/proc")?.into_iter().filter_map(read).collect())
+}
+
+/// Returns whether `checkpoint` exists, and has the record of a job that runs below this process.
+pub(crate) fn protects_descendant(checkpoint: &Path) -> Result<bool> {
+    let (own, path) = (std::process::id(), RecordDirectory::resolve(checkpoint)?);
+    let all = recorded(|leader| leader == own || crate::holders::ancestors(leader).contains(&own))?;
+    let has_record = |it: &Relative| it.directory().is_some_and(|directory| directory.has(&it.id));
+    Ok(all.iter().any(|it| it.checkpoint.path() == path && has_record(it)))
 }
 
 impl RecordDirectory {
@@ -127,11 +147,18 @@ impl RecordDirectory {
     }
 
     /// Supersedes the records of the other checkpoints, except for those that are being written. A
-    /// run from `own` is about to change a file.
-    pub(crate) fn supersede_others(&self, id: &str, own: &Path) -> Result<()> {
+    /// run from `own` is about to change files. If it changes `only` some open files, a checkpoint
+    /// that has them too can tell that by itself.
+    pub(crate) fn supersede_others(
+        &self,
+        id: &str,
+        own: &Path,
+        only: Option<&[&Path]>,
+    ) -> Result<()> {
         for other in self.family(id).unwrap_or_default().others {
             let idle = other.directory().filter(|it| it.local_recorder(&other.id).is_none());
-            if let Some(directory) = idle.filter(|it| it.family(&other.id).is_some()) {
+            let misses = || only.is_none_or(|files| !other.has_open(files));
+            if let Some(directory) = idle.filter(|it| it.family(&other.id).is_some() && misses()) {
                 directory.supersede(&other.id, own)?;
             }
         }

@@ -134,6 +134,17 @@ impl RecordDirectory {
         self.check_owner().is_ok() && self.file(id, "log").is_file()
     }
 
+    /// Returns the time of the last entry of a record, if there is one.
+    pub(crate) fn last_change(&self, id: &str) -> Option<i64> {
+        let log = self.has(id).then(|| fs::metadata(self.file(id, "log")).ok()).flatten();
+        log.as_ref().map(files::modified)
+    }
+
+    /// Returns whether a recorder on any node writes one of the records.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.ids().iter().any(|id| self.local_recorder(id).is_some() || self.is_locked(id))
+    }
+
     /// Reads a record. A last line that is incomplete or invalid ends it.
     pub(super) fn read(&self, id: &str, place: impl Fn(&Name) -> PathBuf) -> Result<Record> {
         let (path, mut record) = (self.file(id, "log"), Record::default());

@@ -38,7 +38,7 @@ pub(super) const IDLE_HEARTBEAT: Duration = Duration::from_secs(60);
 
 /// The minimum time between two surveys of the recorded paths, and its minimum ratio to the time that
 /// a survey takes.
-const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
+const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 const SURVEY_SHARE: u32 = 100;
 
 /// Does the work of a recorder and exits, if a save or a restart has started the program as one.
@@ -85,7 +85,7 @@ fn run(supervisor: u32) -> Result<()> {
         signals,
         supervisor: signals::exit_event(supervisor).ok(),
         is_committed: false,
-        has_superseded: false,
+        announced: Extent::Nothing,
         name: &start.name,
         heartbeat: Instant::now(),
         next_survey: Instant::now(),
@@ -102,6 +102,15 @@ fn run(supervisor: u32) -> Result<()> {
     Ok(())
 }
 
+/// The files that a run has changed.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Extent {
+    Nothing,
+    /// Only those that it had open for writing when the record began.
+    OpenFiles,
+    AnyFiles,
+}
+
 struct Recorder<'a> {
     tracker: Tracker<'a>,
     kernel: &'a Kernel,
@@ -110,8 +119,8 @@ struct Recorder<'a> {
     supervisor: Option<OwnedFd>,
     /// Whether the checkpoint exists, or the restarted job runs.
     is_committed: bool,
-    /// Whether the records of the job's other checkpoints have been superseded.
-    has_superseded: bool,
+    /// The changes for which the records of the job's other checkpoints have been superseded.
+    announced: Extent,
     name: &'a RecordName,
     heartbeat: Instant,
     next_survey: Instant,
@@ -136,13 +145,20 @@ impl Recorder<'_> {
     /// Supersedes the records that miss this run, once it changes a file.
     fn supersede_others(&mut self) -> Result<()> {
         let log = &self.tracker.log;
-        if !self.has_superseded && !log.record.is_empty() {
+        let extent = match log.record.has_changes {
+            true => Extent::AnyFiles,
+            false if log.record.is_empty() => Extent::Nothing,
+            false => Extent::OpenFiles,
+        };
+        if extent > self.announced {
             let (id, checkpoint) = (&self.name.id, self.name.checkpoint.path());
-            log.directory.supersede_others(id, checkpoint)?;
-            if self.is_second_run() {
+            let open = || log.record.paths.keys().map(|it| it.as_path()).collect::<Vec<_>>();
+            let only = (extent == Extent::OpenFiles).then(open);
+            log.directory.supersede_others(id, checkpoint, only.as_deref())?;
+            if self.is_second_run() && extent == Extent::AnyFiles {
                 log.directory.supersede(id, checkpoint)?;
             }
-            self.has_superseded = true;
+            self.announced = extent;
         }
         Ok(())
     }
@@ -178,7 +194,8 @@ impl Recorder<'_> {
     /// Handles events until the job has ended, or the record is not wanted.
     fn serve(&mut self) -> Result<()> {
         let mut buffer = vec![0; Kernel::ROOM];
-        while self.is_wanted(false) && !(self.has_superseded && self.is_second_run()) {
+        let is_done = |it: &Self| it.is_second_run() && it.announced == Extent::AnyFiles;
+        while self.is_wanted(false) && !is_done(self) {
             let is_queried = self.signals.next().is_some_and(|it| it.signal == QUERY);
             match self.kernel.read(&mut buffer)? {
                 Events::End => break,
@@ -198,7 +215,7 @@ impl Recorder<'_> {
                 self.ask_for_save();
             }
             self.beat()?;
-            self.survey();
+            self.survey()?;
         }
         Ok(())
     }
@@ -216,16 +233,18 @@ impl Recorder<'_> {
         if log.record.is_empty() { Ok(()) } else { appended.and_then(|()| log.sync()) }
     }
 
-    /// Asks for a new checkpoint if another program has changed names so that a restart would be
-    /// refused. The kernel reports only the changes of contents.
-    fn survey(&mut self) {
+    /// Looks for what the kernel does not report: a disk that fills up, and changes of names by other
+    /// programs, after which only a new checkpoint can be restarted.
+    fn survey(&mut self) -> Result<()> {
         let begin = Instant::now();
-        if self.supervisor.is_some() && begin >= self.next_survey {
-            if self.tracker.has_foreign_names() {
+        if begin >= self.next_survey {
+            self.tracker.yield_space()?;
+            if self.supervisor.is_some() && self.tracker.has_foreign_names() {
                 self.ask_for_save();
             }
             self.next_survey = begin + SURVEY_INTERVAL.max(begin.elapsed() * SURVEY_SHARE);
         }
+        Ok(())
     }
 
     fn notice(&mut self, event: &RecorderEvent) -> Result<()> {

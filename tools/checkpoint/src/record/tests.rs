@@ -408,7 +408,10 @@ fn a_new_log_is_shared_only_if_the_job_would_have_appended_to_an_existing_one() 
         seal(&mut tracker);
         drop(tracker);
         let review = place.review();
-        assert_eq!((review.shared.len(), review.conflicts.is_empty()), (is_shared.into(), is_shared));
+        assert_eq!(
+            (review.shared.len(), review.conflicts.is_empty()),
+            (is_shared.into(), is_shared)
+        );
     }
 }
 

@@ -152,6 +152,16 @@ impl<'a> Tracker<'a> {
         Ok(())
     }
 
+    /// Fails, and frees the preserved contents, if the disk has filled up since they were stored.
+    pub(super) fn yield_space(&mut self) -> Result<()> {
+        let kept = self.log.sizes[1] + self.linked;
+        if kept > 0 && self.reserve(1).is_err() && kept > self.max_kept.max(SMALL_FILE) {
+            self.log.directory.remove_files(&self.log.id, true);
+            refuse!("its disk has filled up");
+        }
+        Ok(())
+    }
+
     fn mark(&mut self, id: ObjectId, mark: Mark) -> Result<()> {
         if self.log.record.object(id).has(mark) {
             return Ok(());
@@ -228,6 +238,7 @@ impl<'a> Tracker<'a> {
         };
         if is_first {
             self.log.append(Entry::Path(path.to_path_buf().into(), prior))?;
+            self.note_parent(path)?;
             if let Some(node) = node.as_ref().filter(|it| !it.metadata.is_file()) {
                 self.log.append(Entry::Inode(path.to_path_buf().into(), node.metadata.ino()))?;
                 self.names.links.extend(node.metadata.is_symlink().then(|| node.identity()));

@@ -186,7 +186,7 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
     }
     loader.builders.finish()?;
     call!(parent, SYS_chdir, Arg::Data(b"/\0"))?;
-    tree::set_next_id(highest + 1)?;
+    tree::scatter_next_id()?;
     files::roll_back(checkpoint, plan)?;
     provided.finish()?;
     descriptions.finish(&parent, manifest)?;

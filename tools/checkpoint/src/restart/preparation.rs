@@ -80,11 +80,13 @@ impl Restart {
             relocations.infer(name, &options.path);
         }
         checkpoint.manifest.relocate(&relocations);
-        // A copy of a checkpoint uses the record of the original.
-        if let Some(name) = checkpoint.manifest.record.as_ref().filter(|it| !directory.has(&it.id))
-        {
+        // A copy of a checkpoint uses the record of the original, unless it has a later one.
+        if let Some(name) = &checkpoint.manifest.record {
             let original = RecordDirectory::beside(name.checkpoint.path())?;
-            directory = if original.has(&name.id) { original } else { directory };
+            let [own, theirs] = [&directory, &original].map(|it| it.last_change(&name.id));
+            if theirs > own && (own.is_none() || relocations.0.is_empty()) {
+                directory = original;
+            }
         }
         Ok(Self { checkpoint, options, relocations, directory })
     }
@@ -149,12 +151,7 @@ impl Restart {
                 refuse!("{}", last.refusal());
             }
             deferred.extend(found);
-            let rolls_back = plan.files.iter().any(|it| matches!(it.1, Step::RollBack { .. }));
-            if let Some(name) = self.checkpoint.manifest.record.as_ref() {
-                if rolls_back || review.has_work() {
-                    self.directory.supersede_others(&name.id, &self.options.path)?;
-                }
-            }
+            self.supersede_others(&plan, &review)?;
             if !review.has_work() {
                 let [log, _] = plan.kept.path(".log");
                 notes.file = plan.owns_standard_error().then_some(log);
@@ -175,6 +172,18 @@ impl Restart {
             }
         }
         refuse!("other programs keep changing the job's files")
+    }
+
+    /// Supersedes the records of the job's other checkpoints, if the restart changes files.
+    fn supersede_others(&self, plan: &Plan, review: &Review<'_>) -> Result<()> {
+        let Some(name) = &self.checkpoint.manifest.record else { return Ok(()) };
+        let rolled_back = plan.files.iter().filter(|it| matches!(it.1, Step::RollBack { .. }));
+        let paths: Vec<_> = rolled_back.map(|it| it.0.path()).collect();
+        let only = (!review.has_work()).then_some(&paths[..]);
+        if only.is_some_and(<[_]>::is_empty) {
+            return Ok(());
+        }
+        self.directory.supersede_others(&name.id, &self.options.path, only)
     }
 
     /// Undoes the recorded changes. Returns a note if files have been kept.

@@ -20,6 +20,15 @@ pub(super) fn set_next_id(id: u32) -> Result<()> {
     std::fs::write(path, (id - 1).to_string()).about(format_args!("choosing the process id {id}"))
 }
 
+/// Continues the ids at a random place. The jobs that one lost node has hit have similar ids, and their
+/// new processes would otherwise meet in names such as `tmp.$$`.
+pub(super) fn scatter_next_id() -> Result<()> {
+    let text = std::fs::read_to_string("/proc/sys/kernel/pid_max")?;
+    let eighth = crate::proc::number::<u32>(Some(text.trim()), "pid_max")? / 8;
+    let random = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ());
+    set_next_id(eighth + random as u32 % (6 * eighth))
+}
+
 /// Has `creator` create a child or a sibling, which exits at once if it has a `status`.
 fn fork(creator: &Image, identity: &Identity, is_sibling: bool, status: Option<u16>) -> Result<()> {
     let Identity { id, exit_signal, .. } = *identity;

@@ -99,7 +99,8 @@ impl NewRecord {
         if !has_ended {
             let supervisor =
                 Some(request.pid).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
-            new.recording = Recording::spawn(&new.directory, &(&new.name).into(), leader, supervisor)?;
+            new.recording =
+                Recording::spawn(&new.directory, &(&new.name).into(), leader, supervisor)?;
         }
         Ok(new)
     }

@@ -30,6 +30,8 @@ pub(super) struct Names {
     created: Vec<PathBuf>,
     /// The symbolic links that the job has created, or has found at its first change of their paths.
     pub(super) links: HashSet<Identity>,
+    /// The directories of the recorded paths.
+    parents: HashMap<PathBuf, crate::proc::FileId>,
     /// The core dumps of the job.
     cores: Vec<PathBuf>,
 }
@@ -165,22 +167,50 @@ impl Tracker<'_> {
     pub(crate) fn has_foreign_names(&self) -> bool {
         let paths = &self.log.record.paths;
         let is_unknown = |path: PathBuf| !paths.contains_key(&path) && !self.is_own(&path);
-        paths.iter().any(|(path, tracked)| {
-            let is_new = tracked.prior == Prior::Absent && !self.names.vacated.contains_key(path);
-            let is_written = |id| self.log.record.object(id).has(Mark::Written);
-            let is_changed =
-                tracked.is_displaced || matches!(tracked.prior, Prior::File(id) if is_written(id));
-            match (is_new || is_changed).then(|| Node::at(path).ok()).flatten().flatten() {
-                Some(node) if node.metadata.is_dir() && is_new => {
-                    fs::read_dir(path).into_iter().flatten().flatten().any(|it| is_unknown(it.path()))
+        self.moved_parent().is_some()
+            || paths.iter().any(|(path, tracked)| {
+                let is_new =
+                    tracked.prior == Prior::Absent && !self.names.vacated.contains_key(path);
+                let is_written = |id| self.log.record.object(id).has(Mark::Written);
+                let is_changed = tracked.is_displaced
+                    || matches!(tracked.prior, Prior::File(id) if is_written(id));
+                match (is_new || is_changed).then(|| Node::at(path).ok()).flatten().flatten() {
+                    Some(node) if node.metadata.is_dir() && is_new => fs::read_dir(path)
+                        .into_iter()
+                        .flatten()
+                        .flatten()
+                        .any(|it| is_unknown(it.path())),
+                    Some(node) if node.metadata.is_file() => {
+                        let is_others = |id| {
+                            is_changed && tracked.prior != Prior::File(id) && !tracked.is_displaced
+                        };
+                        node.metadata.len() > 0 && self.object_of(&node).is_none_or(is_others)
+                    }
+                    node => node.is_some_and(|it| self.is_foreign_link(&it)),
                 }
-                Some(node) if node.metadata.is_file() => {
-                    let is_others = |id| is_changed && tracked.prior != Prior::File(id) && !tracked.is_displaced;
-                    node.metadata.len() > 0 && self.object_of(&node).is_none_or(is_others)
-                }
-                node => node.is_some_and(|it| self.is_foreign_link(&it)),
-            }
-        })
+            })
+    }
+
+    /// Remembers the directory of a path that enters the record.
+    pub(super) fn note_parent(&mut self, path: &Path) -> Result<()> {
+        if let Some(parent) = path.parent().filter(|it| !self.names.parents.contains_key(*it)) {
+            self.names.parents.extend(Node::at(parent)?.map(|it| (parent.into(), it.id())));
+        }
+        Ok(())
+    }
+
+    /// Returns a directory with recorded paths that another program has renamed or removed.
+    fn moved_parent(&self) -> Option<&Path> {
+        let is_moved = |(path, id): &(&PathBuf, _)| {
+            let is_job = self
+                .log
+                .record
+                .paths
+                .get(*path)
+                .is_some_and(|it| it.is_displaced || it.prior == Prior::Absent);
+            !is_job && Node::at(path).is_ok_and(|it| it.map(|it| it.id()).as_ref() != Some(*id))
+        };
+        self.names.parents.iter().find(is_moved).map(|it| it.0.as_path())
     }
 
     /// Identifies the symbolic links that the job has created.
@@ -203,6 +233,9 @@ impl Tracker<'_> {
 
     /// Returns the recorded paths without those at which only another program has left a file.
     pub(super) fn final_paths(&mut self) -> Result<Vec<PathBuf>> {
+        if let Some(path) = self.moved_parent() {
+            refuse!("another program has renamed or removed {}", path.display());
+        }
         for path in std::mem::take(&mut self.names.cores) {
             if let Some(node) = Node::at(&path)?.filter(|it| it.metadata.is_file()) {
                 self.object_of(&node).map_or_else(|| self.add_object(&node), Ok)?;
