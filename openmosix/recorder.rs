@@ -8,12 +8,13 @@
 //! one. The kernel stores nothing, and a hook never fails. If a request cannot be made, the kernel
 //! *abandons* the recorder, whose next read fails.
 //!
-//! Locks: `RECORDERS`, then `Recorder::state`. Both are spinlocks, because every write on the node
-//! may take them, including one that frees memory.
+//! Locks: `RECORDERS`, then `Recorder::state`, then a bucket of [`index`]. All are spinlocks,
+//! because any write may take them, including one that frees memory.
 //!
 //! See Documentation/openmosix/internals/changes.rst.
 
 pub(crate) mod file;
+mod index;
 
 use crate::{
     sys::{
@@ -47,10 +48,6 @@ use kernel::{
     static_lock_class,
     sync::{
         aref::ARef,
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
         Arc,
         SetOnce,
         SpinLock, //
@@ -75,15 +72,9 @@ type RecorderList = KVec<Arc<Recorder>>;
 
 static RECORDERS: SetOnce<Pin<KBox<SpinLock<RecorderList>>>> = SetOnce::new();
 
-/// The number of watches by the low bits of the inode number. Most writes stop at this table.
-static WATCHED: [Atomic<u32>; 4096] = [const { Atomic::new(0) }; 4096];
-
-fn watch_count(key: InodeKey) -> &'static Atomic<u32> {
-    &WATCHED[key.number as usize % WATCHED.len()]
-}
-
 /// Creates the empty list of recorders.
 pub(crate) fn start() -> Result {
+    index::start()?;
     let list = KVec::with_capacity(MAX_RECORDERS, GFP_KERNEL)?;
     let list = new_spinlock!(list, "recorder::RECORDERS");
     RECORDERS.populate(KBox::pin_init(list, GFP_KERNEL)?);
@@ -185,9 +176,7 @@ impl Recorder {
         let watches = core::mem::take(&mut state.watches);
         drop(state);
         drop(request);
-        for key in watches.keys() {
-            watch_count(*key).fetch_sub(1, Relaxed);
-        }
+        watches.keys().copied().for_each(index::remove);
         self.tasks.wake_all();
         self.reader.wake_all();
     }
@@ -203,10 +192,11 @@ impl Recorder {
             }
             state.end.is_some() || result.is_some()
         };
-        // A killed task makes its change nevertheless, so the record needs it.
+        // A write may hold the lock of the file position. A killed task makes its change
+        // nevertheless, so the record needs it.
         let waited = self
             .tasks
-            .wait(Wait::Freezable, Deadline::NEVER, &mut is_done)
+            .wait(Wait::FreezableLocked, Deadline::NEVER, &mut is_done)
             .or_else(|_| {
                 let deadline = Deadline::ms(KILLED_MS);
                 self.tasks
@@ -393,8 +383,8 @@ pub(crate) fn report(change: &FileChange) -> bool {
     for Enrolment(recorder) in own {
         is_skipped |= recorder.report_own(change);
     }
-    let is_watched = watch_count(change.key()).load(Relaxed) != 0
-        && change.event(0).kind != RecorderEvent::REPEAT;
+    let is_watched =
+        index::is_watched(change.key()) && change.event(0).kind != RecorderEvent::REPEAT;
     if let Some(list) = RECORDERS.as_ref().filter(|_| is_watched) {
         let is_other = |it: &&Arc<Recorder>| !own.iter().any(|own| Arc::ptr_eq(&own.0, it));
         for recorder in list.lock().iter().filter(is_other) {

@@ -53,6 +53,9 @@
 #include <net/tcp.h>
 #include <trace/events/openmosix.h>
 
+/* bindgen cannot evaluate the macro. */
+enum openmosix_task_state { OPENMOSIX_FREEZABLE_UNSAFE = TASK_FREEZABLE_UNSAFE };
+
 #ifdef CONFIG_OPENMOSIX
 /*
  * C offsets of the fields that Rust accesses directly. bindgen lays out some structures

@@ -4,7 +4,7 @@
 
 use super::{
     enrol,
-    watch_count,
+    index,
     ChangeRequest,
     Recorder,
     RecorderState,
@@ -47,10 +47,7 @@ use kernel::{
     },
     prelude::*,
     rbtree::RBTreeNodeReservation,
-    sync::{
-        atomic::Relaxed,
-        Arc, //
-    },
+    sync::Arc,
     task::Task, //
 };
 
@@ -138,6 +135,7 @@ impl RecorderFile {
     fn watch(&self, command: &RecorderCommand) -> Result {
         let key = InodeKey::of_descriptor(command.value)?;
         let node = RBTreeNodeReservation::new(GFP_KERNEL_ACCOUNT)?;
+        let index_node = RBTreeNodeReservation::new(GFP_KERNEL_ACCOUNT)?;
         let mut state = self.0.state.lock();
         let old = state.watches.get(&key).copied();
         if old.is_none() && state.watch_count >= MAX_WATCHES {
@@ -153,13 +151,13 @@ impl RecorderFile {
             };
             state.watches.insert(node.into_node(key, watch));
             state.watch_count += 1;
-            watch_count(key).fetch_add(1, Relaxed);
+            index::add(key, index_node);
         } else {
             state.watches.remove(&key);
         }
         if old.is_some() {
             state.watch_count -= 1;
-            watch_count(key).fetch_sub(1, Relaxed);
+            index::remove(key);
         }
         Ok(())
     }

@@ -39,6 +39,9 @@ pub(crate) enum Wait {
     /// freezer) and does not count toward the load average. For long waits. The task must hold no
     /// locks, because a task blocked on such a lock could not be frozen.
     Freezable,
+    /// Like `Freezable`, for a task that holds a lock of the VFS and waits for a program, which the
+    /// freezer may have stopped already. A suspend fails if another task is blocked on that lock.
+    FreezableLocked,
     /// Uninterruptible. For short waits with a deadline.
     Uninterruptible,
 }
@@ -52,6 +55,9 @@ impl Wait {
             Wait::Freezable => {
                 Wait::Killable.state() | bindings::TASK_FREEZABLE | bindings::TASK_NOLOAD
             }
+            Wait::FreezableLocked => {
+                Wait::Freezable.state() | bindings::openmosix_task_state_OPENMOSIX_FREEZABLE_UNSAFE
+            }
             Wait::Uninterruptible => bindings::TASK_UNINTERRUPTIBLE,
         }
     }
@@ -60,7 +66,9 @@ impl Wait {
         match self {
             Wait::Poll => Err(EAGAIN),
             Wait::Interruptible if current!().signal_pending() => Err(ERESTARTSYS),
-            Wait::Killable | Wait::Freezable if fatal_signal_pending() => Err(EINTR),
+            Wait::Killable | Wait::Freezable | Wait::FreezableLocked if fatal_signal_pending() => {
+                Err(EINTR)
+            }
             _ => Ok(()),
         }
     }

@@ -65,14 +65,19 @@ def stall(cluster):
     cluster.omlab("stall", 2, STALL)
 
 
+def suspend(node):
+    """Freeze the programs of a node as for a suspend, and thaw them again."""
+    # The freezer waits for the migration in progress, which is slow on a loaded host.
+    node.write("/sys/power/pm_freeze_timeout", str(FREEZE * 1000))
+    node.write("/sys/power/pm_test", "freezer")
+    node.shell("echo freeze > /sys/power/state", FREEZE + SLEEP)
+    node.write("/sys/power/pm_test", "none")
+
+
 def sleep(cluster):
     """Each node falls asleep as far as its programs are concerned, and wakes up again."""
     for node in (cluster[1], cluster[2]):
-        # The freezer waits for the migration in progress, which is slow on a loaded host.
-        node.write("/sys/power/pm_freeze_timeout", str(FREEZE * 1000))
-        node.write("/sys/power/pm_test", "freezer")
-        node.shell("echo freeze > /sys/power/state", FREEZE + SLEEP)
-        node.write("/sys/power/pm_test", "none")
+        suspend(node)
 
 
 def survived(accident, cluster):

@@ -5,6 +5,7 @@ import contextlib
 import functools
 
 from . import patience
+from .accidents import suspend
 from .checkpoints_failures import disk
 from .failed import expect
 from .files import mounted
@@ -172,6 +173,24 @@ def unrecorded(cluster):
                 job.crash()
             work.refuses("mosrestore job.ckpt", REFUSED, f"{cause}.*; check .*/result")
             work.refuses("mosrestore --discard-changes job.ckpt", 0, "--discard-changes: .*/result")
+
+
+def suspended(cluster):
+    """A node suspends while a write holds the lock of its file position and waits for the recorder."""
+    with workspace(cluster[1]) as work:
+        with gated(work, "gate 1; exec 3<>data; gate 2; echo new >&3; gate 3; exit", "echo old >data") as job:
+            job.save()
+            job.reach(2)
+            work.run("pkill -STOP -x mosrecord; touch gates/go2")
+            try:
+                cluster[1].until(f"/proc/{job.pid}/status", r"State:\s*I", 180)
+                suspend(cluster[1])
+                expect("contents before the reply", "old\n", work.output("cat data"))
+            finally:
+                work.run("pkill -CONT -x mosrecord")
+            job.reach(3)
+            job.crash()
+        expect("contents after the reply", "new\n", work.output("cat data"))
 
 
 @contextlib.contextmanager
@@ -378,6 +397,7 @@ def register():
     add("checkpoint/undo/away", f"{about} that a guest has made on oMFS",
         functools.partial(undone, f"/mfs/2{DIRECTORY}", 2), slow=True, debug=True)
     single("checkpoint/others", others, debug=True)
+    single("checkpoint/suspended", suspended, slow=True, debug=True)
     for name, run in (("database", database), ("target", target), ("running", running), ("unrecorded", unrecorded),
                       ("power", power), ("full-record", full_record), ("large", large), ("overrides", overrides),
                       ("directories", directories), ("root", root), ("no-user-namespaces", no_user_namespaces),
