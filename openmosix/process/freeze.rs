@@ -125,7 +125,7 @@ impl Process {
         drop(state);
         drop(request);
         if is_held {
-            log::kill_current(fmt!("its restart was not completed"));
+            log::kill_held(&self.leader());
         }
     }
 
@@ -139,7 +139,7 @@ impl Process {
         let is_held = state.is_held;
         drop(state);
         if withdrawn.is_some() && is_held {
-            log::kill(&self.leader(), fmt!("its restart was not completed"));
+            log::kill_held(&self.leader());
         }
     }
 

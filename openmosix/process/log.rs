@@ -35,10 +35,12 @@ use kernel::{
     time::NSEC_PER_SEC, //
 };
 
-/// Maximum number of lines in a minute.
-///
-/// Users can migrate their processes in a loop, which must not flood the log.
-const MAX_LINES: u32 = 1000;
+// Users can cause each kind of line in a loop, which must neither flood the log nor suppress the
+// other kinds. The kills of the largest job fit their limit.
+static MIGRATIONS: LineLimit = LineLimit::new("migration", 1000);
+static KILLS: LineLimit = LineLimit::new("kill", 5000);
+static RESTARTS: LineLimit = LineLimit::new("restart", 100);
+
 const MINUTE_NS: i64 = 60 * NSEC_PER_SEC;
 
 /// Prints a line. `pr_debug!` does so only in kernels built for debugging.
@@ -99,7 +101,7 @@ pub(super) fn event(task: &Task, record: &Record) {
 
 /// Writes the outcome of a migration to the kernel log.
 pub(super) fn migration(task: &Task, record: &Record) {
-    if !has_room() {
+    if !MIGRATIONS.has_room() {
         return;
     }
     let (pid, name) = (task.tgid(), Name(sys::task::comm(task)));
@@ -119,9 +121,7 @@ pub(super) fn migration(task: &Task, record: &Record) {
 
 /// Kills the process of `task` on its home node, and logs the cause.
 pub(crate) fn kill(task: &Task, cause: fmt::Arguments<'_>) {
-    let name = Name(sys::task::comm(task));
-    pr_warn!("process {} ({name}) killed: {cause}\n", task.tgid());
-    sys::signal::kill(task);
+    kill_within(&KILLS, task, cause);
 }
 
 /// Like [`kill`], for the current process.
@@ -129,18 +129,49 @@ pub(crate) fn kill_current(cause: fmt::Arguments<'_>) {
     kill(kernel::current!().group_leader(), cause);
 }
 
-/// Returns whether the rate limit allows another line. At the start of an interval, reports how
-/// many lines were suppressed in the previous one.
-fn has_room() -> bool {
-    static SINCE_NS: Atomic<i64> = Atomic::new(0);
-    static LINES: Atomic<u32> = Atomic::new(0);
+/// Like [`kill`], for a held process whose tool has left it.
+pub(super) fn kill_held(task: &Task) {
+    kill_within(&RESTARTS, task, fmt!("its restart was not completed"));
+}
 
-    let (now, since) = (machine::now_ns(), SINCE_NS.load(Relaxed));
-    if now - since >= MINUTE_NS && SINCE_NS.cmpxchg(since, now, Relaxed).is_ok() {
-        let suppressed = LINES.xchg(0, Relaxed).saturating_sub(MAX_LINES);
-        if suppressed > 0 {
-            pr_info!("{suppressed} migration messages suppressed\n");
+fn kill_within(limit: &LineLimit, task: &Task, cause: fmt::Arguments<'_>) {
+    if limit.has_room() {
+        let name = Name(sys::task::comm(task));
+        pr_warn!("process {} ({name}) killed: {cause}\n", task.tgid());
+    }
+    sys::signal::kill(task);
+}
+
+/// The rate limit of one kind of line.
+struct LineLimit {
+    kind: &'static str,
+    /// The maximum number of lines in a minute.
+    max: u32,
+    /// The start of the current minute, and the lines since then.
+    since_ns: Atomic<i64>,
+    lines: Atomic<u32>,
+}
+
+impl LineLimit {
+    const fn new(kind: &'static str, max: u32) -> Self {
+        Self {
+            kind,
+            max,
+            since_ns: Atomic::new(0),
+            lines: Atomic::new(0),
         }
     }
-    LINES.fetch_add(1, Relaxed) < MAX_LINES
+
+    /// Returns whether the limit allows another line. At the start of an interval, reports how many
+    /// lines were suppressed in the previous one.
+    fn has_room(&self) -> bool {
+        let (now, since) = (machine::now_ns(), self.since_ns.load(Relaxed));
+        if now - since >= MINUTE_NS && self.since_ns.cmpxchg(since, now, Relaxed).is_ok() {
+            let suppressed = self.lines.xchg(0, Relaxed).saturating_sub(self.max);
+            if suppressed > 0 {
+                pr_info!("{suppressed} {} messages suppressed\n", self.kind);
+            }
+        }
+        self.lines.fetch_add(1, Relaxed) < self.max
+    }
 }
