@@ -21,6 +21,7 @@
 mod calls;
 pub(crate) mod file;
 pub(crate) mod load;
+mod queries;
 mod sandbox;
 mod serve;
 

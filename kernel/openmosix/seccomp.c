@@ -196,7 +196,8 @@ bool openmosix_filters_include_own(struct seccomp_filter *chain)
 /**
  * openmosix_filters_enter - give the current task a chain that continues its own
  *
- * The caller checks that the task may restrict itself.
+ * The caller checks that the task may restrict itself. The task gets no mitigation of speculation:
+ * that is a stay reason, so a saved thread had none.
  *
  * Return: 0, -EPERM if the chain lacks a filter of the task or adds one with a supervisor, or
  * -ESRCH if no task has the chain any more.
@@ -224,7 +225,7 @@ int openmosix_filters_enter(struct seccomp_filter *chain)
 	smp_store_release(&current->seccomp.filter, chain);
 	__seccomp_filter_release(own);
 	atomic_add(added, &current->seccomp.filter_count);
-	seccomp_assign_mode(current, SECCOMP_MODE_FILTER, 0);
+	seccomp_assign_mode(current, SECCOMP_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW);
 	return 0;
 }
 

@@ -6,7 +6,10 @@
 //! itself. The kernel checks each of these calls as usual, so a restart grants no new right. The
 //! seccomp filters that apply are those of the tool: see [`super::sandbox`].
 
-use super::sandbox::FileConfinement;
+use super::{
+    queries::is_query,
+    sandbox::FileConfinement, //
+};
 use crate::{
     link::{
         channel::Channel,
@@ -46,41 +49,8 @@ use kernel::{
     }, //
 };
 
-/// The calls that any frozen process makes. They change neither its layout nor its signal state,
-/// of which a guest has a copy.
-const QUERIES: &[u32] = &[
-    __NR_clock_gettime,
-    __NR_fcntl,
-    __NR_getitimer,
-    __NR_getpeername,
-    __NR_getpriority,
-    __NR_getsockname,
-    __NR_getsockopt,
-    __NR_ioprio_get,
-    __NR_kcmp,
-    __NR_membarrier,
-    __NR_msgctl,
-    __NR_msgrcv,
-    __NR_recvfrom,
-    __NR_sched_getaffinity,
-    __NR_sched_getscheduler,
-    __NR_semctl,
-    __NR_semop,
-    __NR_setsockopt,
-    __NR_shmctl,
-    __NR_timer_gettime,
-];
-
-/// The options of `prctl()` that count as queries.
-const QUERY_OPTIONS: &[u32] = &[
-    3,  // PR_GET_DUMPABLE
-    27, // PR_GET_SECUREBITS
-    37, // PR_GET_CHILD_SUBREAPER
-    66, // PR_GET_MDWE
-];
-
-/// The further calls of a process that runs at home. Each of them returns, leaves the registers
-/// alone and creates no task.
+/// The calls that a process at home makes besides [queries](super::queries). Each of them returns,
+/// leaves the registers alone and creates no task.
 const SETUP: &[u32] = &[
     __NR_accept,
     __NR_bind,
@@ -93,6 +63,7 @@ const SETUP: &[u32] = &[
     __NR_epoll_create1,
     __NR_epoll_ctl,
     __NR_eventfd2,
+    __NR_fcntl,
     __NR_flock,
     __NR_inotify_add_watch,
     __NR_inotify_init1,
@@ -104,9 +75,11 @@ const SETUP: &[u32] = &[
     __NR_listen,
     __NR_lseek,
     __NR_madvise,
+    __NR_membarrier,
     __NR_mmap,
     __NR_mprotect,
     __NR_mremap,
+    __NR_msgctl,
     __NR_msgget,
     __NR_msgsnd,
     __NR_munmap,
@@ -120,14 +93,18 @@ const SETUP: &[u32] = &[
     __NR_sched_setaffinity,
     __NR_sched_setscheduler,
     __NR_seccomp,
+    __NR_semctl,
     __NR_semget,
+    __NR_semop,
     __NR_sendto,
     __NR_setitimer,
     __NR_setns,
     __NR_setpgid,
     __NR_setpriority,
     __NR_setsid,
+    __NR_setsockopt,
     __NR_shmat,
+    __NR_shmctl,
     __NR_shmdt,
     __NR_shmget,
     __NR_shutdown,
@@ -144,9 +121,7 @@ const SETUP: &[u32] = &[
 ];
 
 fn is_allowed(call: &RemoteCall<'_>, may_set_up: bool) -> bool {
-    QUERIES.contains(&call.nr)
-        || (call.nr == __NR_prctl && QUERY_OPTIONS.contains(&(call.args[0] as u32)))
-        || (may_set_up && SETUP.contains(&call.nr))
+    is_query(call) || (may_set_up && SETUP.contains(&call.nr))
 }
 
 /// Makes the call in `frame`, and sends the result. Only with `setup` may it be one of [`SETUP`].

@@ -3,11 +3,12 @@
 //! Landlock domains and seccomp filters: their transfer, and their effect on a tool's requests.
 //!
 //! A filter describes the calls of its program, so it would refuse the tool's calls or kill the
-//! process for them. Two rules replace it:
+//! process for them. These rules replace it:
 //!
 //! * The filters of the tool judge each request, so the tool gains no call.
 //! * A process with a filter that the tool lacks only answers queries, so its rights serve no call
 //!   that changes the process or creates a resource.
+//! * So does a process that lacks a filter of the tool, which could otherwise run its code there.
 //!
 //! To restore a sandbox, the tool has a spare process build it with the ordinary calls. Threads
 //! then take it from there, so that they share it as they did before.
@@ -81,19 +82,23 @@ const THREAD_FLAGS: u32 = bindings::CLONE_VM
     | bindings::CLONE_THREAD
     | bindings::CLONE_SYSVSEM;
 
+/// The flag with which a loaded thread takes its filters.
+const SECCOMP_FILTER_FLAG_SPEC_ALLOW: u64 = 1 << 2;
+
 fn require(is_permitted: bool) -> Result {
     is_permitted.then_some(()).ok_or(EPERM)
 }
 
 /// Fails unless the tool's filters permit a call with this first argument.
-fn check_call(tool: &Authority, nr: u32, first: u64) -> Result {
+pub(super) fn check_call(tool: &Authority, nr: u32, first: u64) -> Result {
     require(tool.filters.permit(nr, &[first, 0, 0, 0, 0, 0]))
 }
 
 /// Returns whether the current process may do more than answer queries. The filters of a held
 /// process come from a tool.
 pub(super) fn may_set_up(process: &Process, request: &FreezeRequest) -> bool {
-    process.is_held() || request.tool.filters.include_own()
+    let tool = &request.tool.filters;
+    FilterChain::of(current!()).includes(tool) && (process.is_held() || tool.include_own())
 }
 
 /// Fails unless the tool could create a task with these flags itself.
@@ -223,7 +228,9 @@ pub(super) fn for_thread(tool: &Authority, frame: &Frame) -> Result<ThreadConfin
     require(no_new_privs || tool.credentials.may_restrict())?;
     if wanted.filters_of != 0 {
         let mode = bindings::SECCOMP_SET_MODE_FILTER;
-        check_call(tool, bindings::__NR_seccomp, mode.into())?;
+        let flags = SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+        let args = [mode.into(), flags, 0, 0, 0, 0];
+        require(tool.filters.permit(bindings::__NR_seccomp, &args))?;
     }
     if wanted.domain_of != 0 || wanted.mutes_subdomains != 0 {
         check_call(tool, bindings::__NR_landlock_restrict_self, 0)?;

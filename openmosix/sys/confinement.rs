@@ -196,6 +196,12 @@ impl FilterChain {
         unsafe { bindings::openmosix_filters_include_own(self.0) }
     }
 
+    /// Returns whether the chain has all filters of `other`.
+    pub(crate) fn includes(&self, other: &Self) -> bool {
+        let newest = other.iter().next();
+        newest.is_none_or(|newest| self.iter().any(|it| it.id == newest.id))
+    }
+
     /// Iterates over the filters, newest first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = RawFilter<'_>> {
         let mut rest = self.0;

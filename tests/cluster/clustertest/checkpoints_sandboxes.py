@@ -96,9 +96,10 @@ def narrow(cluster):
 
 
 def guards(cluster):
-    """A frozen process makes no call that the tool's filter forbids, and under its own only queries."""
+    """A frozen process makes no call that the tool's filter forbids, and under other filters only queries."""
     with workspace(cluster[1]) as work:
-        expected = "none ok ok 0\nprocess ok refused 0\nquery EPERM ok 0\nboth EPERM EPERM 0\n"
+        expected = ("none ok ok ok 0\nprocess ok refused refused 0\ntool ok refused refused 0\n"
+                    "query EPERM ok ok 0\nboth EPERM EPERM ok 0\n")
         expect("results", expected, work.output(f"{JOB} guards"))
 
 

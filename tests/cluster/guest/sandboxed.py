@@ -13,7 +13,7 @@ import time
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 READ, WRITE, GETSCHEDULER, EXIT, GETPGRP, UMASK, GETSID, SECCOMP = 0, 1, 145, 60, 111, 95, 124, 317
-CLOCK_NANOSLEEP, CREATE_RULESET, ADD_RULE, RESTRICT_SELF = 230, 444, 445, 446
+FCNTL, CLOCK_NANOSLEEP, CREATE_RULESET, ADD_RULE, RESTRICT_SELF = 72, 230, 444, 445, 446
 WRITE_FILE, MAKE_REG, TRUNCATE = 1 << 1, 1 << 8, 1 << 14
 BIND_TCP, SCOPE_SOCKETS, SCOPE_SIGNALS = 1, 1, 2
 ALLOW, KILL, FAIL = 0x7FFF0000, 0x80000000, 0x50000
@@ -274,16 +274,19 @@ def remote_call(pid, number):
 
 def guards():
     """Print what children with various filters do for a tool with various filters."""
-    def ask(title, prepare):
+    def ask(title, prepare, prepare_tool=lambda: None):
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
         with subprocess.Popen(["cat"], preexec_fn=prepare, **pipes) as child:  # noqa: PLW1509 (no threads)
             child.stdin.write(b"x")
             child.stdin.flush()
             child.stdout.read(1)
-            results = remote_call(child.pid, GETSCHEDULER), remote_call(child.pid, UMASK)
+            prepare_tool()
+            # Without arguments, fcntl() duplicates a descriptor.
+            results = [remote_call(child.pid, it) for it in (GETSCHEDULER, UMASK, FCNTL)]
         print(title, *results, child.returncode)
     ask("none", None)
     ask("process", lambda: seccomp({GETSCHEDULER: KILL, UMASK: KILL}))
+    ask("tool", None, lambda: seccomp({GETSID: KILL}))
     seccomp({GETSCHEDULER: KILL})
     ask("query", None)
     seccomp({UMASK: KILL})

@@ -19,6 +19,11 @@ mod pure {
     pub(crate) mod wire;
 }
 
+#[path = "../../../openmosix/checkpoint"]
+mod checkpoint {
+    pub(crate) mod queries;
+}
+
 #[path = "../../../openmosix/cluster"]
 mod cluster {
     pub(crate) mod map;
@@ -62,6 +67,8 @@ mod load_tests;
 mod map_tests;
 #[cfg(test)]
 mod name_tests;
+#[cfg(test)]
+mod query_tests;
 #[cfg(test)]
 mod search;
 #[cfg(test)]

@@ -261,8 +261,9 @@ fn add_filter(builder: &Image, filter: &Filter) -> Result<()> {
     /// The size of a `struct sock_fprog`, which the instructions follow here.
     const SIZE: u64 = 16;
     let program = [&words(&[filter.length() as u64, SIZE]), &filter.program.0[..]].concat();
-    // Each thread gets this node's mitigations of speculation when it takes the filter.
-    let flags = libc::SECCOMP_FILTER_FLAG_LOG * u64::from(filter.logs);
+    let logs = libc::SECCOMP_FILTER_FLAG_LOG * u64::from(filter.logs);
+    // A mitigation of speculation is a stay reason, so no saved thread had one.
+    let flags = logs | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
     call!(builder, SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, Arg::Linked(&program, 1))
         .map(drop)
 }

@@ -11,6 +11,7 @@ mod semaphores;
 
 use std::collections::{HashMap, HashSet};
 use std::mem::offset_of;
+use std::process::{Command, Stdio};
 
 use libc::{ipc_perm, msqid_ds, semid_ds, shmid_ds};
 use rustix::time::{ClockId, clock_gettime};
@@ -380,11 +381,29 @@ pub(super) fn copy_segments(
     Ok(())
 }
 
+/// Calls `work` with an idle child of this program, which is not frozen yet. Unlike the job, it
+/// makes calls that are no queries.
+fn with_idle_child<T>(work: impl FnOnce(&Image) -> Result<T>) -> Result<T> {
+    let mut child = Command::new("/bin/cat").stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
+    let result = Image::open(child.id()).and_then(|image| work(&image));
+    child.kill()?;
+    child.wait()?;
+    result
+}
+
 /// Removes the objects without a key from a job that is about to be killed. A restart uses copies,
-/// so the job would never remove these.
+/// so the job would never remove these. Those in a namespace of the job end with it.
 pub(super) fn release(job: &Job, objects: &[IpcObject]) {
-    for it in objects.iter().filter(|it| it.is_used && it.key == 0) {
-        // A failure only leaves the object on the node.
-        let _ = Class::of(it).control(&job.members[0].image, it.id, libc::IPC_RMID, 0.into());
+    let unnamed: Vec<_> = objects.iter().filter(|it| it.is_used && it.key == 0).collect();
+    if job.has_ipc_namespace || unnamed.is_empty() {
+        return;
     }
+    // A failure only leaves objects on the node.
+    let _ = with_idle_child(|image| {
+        image.freeze(|| Ok(()))?;
+        for it in unnamed {
+            let _ = Class::of(it).control(image, it.id, libc::IPC_RMID, 0.into());
+        }
+        Ok(())
+    });
 }

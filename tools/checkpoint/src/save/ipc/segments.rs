@@ -2,11 +2,11 @@
 //! The attachments and the contents of System V shared memory.
 
 use std::collections::HashMap;
-use std::process::{Command, Stdio};
 
+use super::with_idle_child;
 use crate::PAGE;
 use crate::error::{Result, refuse};
-use crate::image::{Image, call};
+use crate::image::call;
 use crate::manifest::{Content, Process};
 use crate::proc::{self, MapsEntry};
 use crate::save::tree::Job;
@@ -76,14 +76,12 @@ pub(super) fn copy_detached(
     size: u64,
     writer: &mut Writer,
 ) -> Result<Content> {
-    let mut command = Command::new("/bin/cat");
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
-    let content = Image::open(child.id()).and_then(|image| {
+    with_idle_child(|image| {
         image.freeze(|| attempt.request.check_cancelled())?;
         let job = attempt.job;
         if job.has_ipc_namespace {
             let pid = job.members[0].image.pid;
-            let has_users = proc::link(pid, "ns/user")? != proc::link(child.id(), "ns/user")?;
+            let has_users = proc::link(pid, "ns/user")? != proc::link(image.pid, "ns/user")?;
             let kinds = libc::CLONE_NEWIPC | if has_users { libc::CLONE_NEWUSER } else { 0 };
             call!(image, SYS_setns, call!(image, SYS_pidfd_open, pid, 0)?.value, kinds)?;
         }
@@ -91,7 +89,7 @@ pub(super) fn copy_detached(
         writer.content(|to| {
             let mut position = 0;
             while position < size {
-                let frame = files::request(&image, addr, position..size)?;
+                let frame = files::request(image, addr, position..size)?;
                 let BackingData { offset, data, .. } = frame.read()?;
                 if data.is_empty() {
                     break;
@@ -102,8 +100,5 @@ pub(super) fn copy_detached(
             }
             Ok(())
         })
-    });
-    child.kill()?;
-    child.wait()?;
-    content
+    })
 }
