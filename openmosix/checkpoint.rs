@@ -20,6 +20,7 @@
 
 mod calls;
 pub(crate) mod file;
+mod identity;
 pub(crate) mod load;
 mod queries;
 mod sandbox;

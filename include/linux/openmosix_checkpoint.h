@@ -61,6 +61,24 @@ struct openmosix_mapped_file {
 	u32 links;
 };
 
+/**
+ * struct openmosix_hidden_state - the state of a socket that getsockopt() does not report
+ * @has_selector: its group has a program from SO_ATTACH_REUSEPORT_CBPF or _EBPF
+ * @has_peer_process: the process of SO_PEERPIDFD has not been reaped
+ * @reports_queue: SO_INQ
+ * @keeps_rights: SO_RIGHTS_NOTRUNC
+ * @mtu: IPV6_MTU
+ * @packet_info: IPV6_PKTINFO
+ */
+struct openmosix_hidden_state {
+	bool has_selector;
+	bool has_peer_process;
+	bool reports_queue;
+	bool keeps_rights;
+	u32 mtu;
+	u8 packet_info[20];
+};
+
 /* kernel/openmosix/checkpoint.c */
 void openmosix_home_state_get(struct task_struct *thread, struct openmosix_home_state *out);
 int openmosix_home_state_set(const struct openmosix_home_state *in);
@@ -85,6 +103,10 @@ bool openmosix_end_unstop(void);
 /* mm/openmosix/mapped_file.c */
 long openmosix_read_mapped_file(unsigned long addr, u64 *offset, u64 end, void *data, size_t len,
 				struct openmosix_mapped_file *out);
+
+/* net/openmosix/checkpoint.c */
+int openmosix_hidden_state_get(u32 fd, struct openmosix_hidden_state *out);
+int openmosix_become_peer(u32 fd);
 
 /* openmosix/hooks.rs */
 void *openmosix_image_open(struct task_struct *task, struct mm_struct *mm);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-only
 #
-# The transport's half that touches sockets, and pages on their way through them.
+# The transport's half that touches sockets, pages on their way through them, and the sockets of
+# checkpoints.
 
-obj-y := pages.o records.o socket.o
+obj-y := checkpoint.o pages.o records.o socket.o

@@ -4,6 +4,7 @@
 
 use super::{
     calls,
+    identity,
     load,
     sandbox::{
         self,
@@ -54,8 +55,10 @@ use crate::{
             BackingData,
             BackingRequest,
             Frozen,
+            HiddenState,
             HomeState,
             SharedSignals,
+            SocketRequest,
             INTERFACE, //
         },
         image::ImageEnd,
@@ -143,11 +146,14 @@ impl<'a> FrozenProcess<'a> {
                 Kind::Resume => return Ok(Thaw::Resume),
                 Kind::ImageStart if may_set_up => return Ok(Thaw::Load),
                 Kind::ForkRequest if may_set_up => load::fork(request, &frame)?,
+                Kind::ForkLeader if may_set_up => identity::fork_leader(request, &frame)?,
+                Kind::BecomePeer if may_set_up => identity::become_peer(request, &frame)?,
                 Kind::ConfineFiles if may_set_up => files = FileConfinement::new(request, &frame)?,
                 Kind::RemoteCall => calls::run(request, &frame, may_set_up.then_some(&files))?,
                 Kind::SandboxRequest => sandbox::send_state(request, parts, &frame)?,
                 Kind::LayerRequest => sandbox::send_layer(request, parts, &frame)?,
                 Kind::ProgramRequest => sandbox::send_program(request, parts, &frame)?,
+                Kind::SocketRequest => self.send_socket(&frame)?,
                 Kind::HeadRequest => self.send_head()?,
                 Kind::MemoryRequest => self.send_memory()?,
                 Kind::BackingRequest => self.send_file(&frame)?,
@@ -192,6 +198,19 @@ impl<'a> FrozenProcess<'a> {
             })?;
         }
         channel.send_part(&ImageEnd { pages: 0 })
+    }
+
+    fn send_socket(&self, frame: &Frame) -> Result {
+        let SocketRequest { descriptor } = frame.read()?;
+        let state = raw::hidden_state(descriptor)?;
+        self.channel.send_part(&HiddenState {
+            has_selector: state.has_selector.into(),
+            has_peer_process: state.has_peer_process.into(),
+            reports_queue: state.reports_queue.into(),
+            keeps_rights: state.keeps_rights.into(),
+            mtu: state.mtu,
+            packet_info: state.packet_info,
+        })
     }
 
     /// Sends the private memory. A guest adds the shared memory that has no other user.

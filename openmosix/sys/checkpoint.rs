@@ -58,6 +58,17 @@ safe_calls! {
     huge_is_disabled = openmosix_huge_is_disabled() -> bool;
     /// Tests and clears whether [`unstop_threads`] has woken the current task.
     end_unstop = openmosix_end_unstop() -> bool;
+    /// Makes the current process the peer of one of its Unix sockets, in place of a reaped one with
+    /// the same id. Returns 0 or a negative error number.
+    become_peer = openmosix_become_peer(descriptor: u32) -> i32;
+}
+
+/// Returns the state that `getsockopt()` does not report for a socket of the current task.
+pub(crate) fn hidden_state(descriptor: u32) -> Result<bindings::openmosix_hidden_state> {
+    let mut state = bindings::openmosix_hidden_state::default();
+    // SAFETY: `state` is valid for writes.
+    to_result(unsafe { bindings::openmosix_hidden_state_get(descriptor, &mut state) })?;
+    Ok(state)
 }
 
 /// Returns the home state of a thread, which must be stopped for the result to be meaningful.

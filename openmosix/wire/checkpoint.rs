@@ -308,3 +308,42 @@ message! {
         denied: u64,
     }
 }
+
+message! {
+    /// Requests a [`HiddenState`].
+    pub(crate) struct SocketRequest {
+        /// The descriptor of the socket.
+        descriptor: u32,
+    }
+
+    /// The state of a socket that `getsockopt()` does not report.
+    pub(crate) struct HiddenState {
+        /// 1 if a program selects among the sockets that share its port, otherwise 0.
+        has_selector: u32,
+        /// 1 if `SO_PEERPIDFD` yields a process that has not been reaped, otherwise 0.
+        has_peer_process: u32,
+        /// `SO_INQ`.
+        reports_queue: u32,
+        /// `SO_RIGHTS_NOTRUNC`.
+        keeps_rights: u32,
+        /// `IPV6_MTU`, or 0.
+        mtu: u32,
+        /// `IPV6_PKTINFO`, or zeros.
+        packet_info: [u8; 20],
+    }
+
+    /// Makes `SO_PEERPIDFD` yield the process in place of a reaped one with the same id. The reply
+    /// is [`CallResult`].
+    pub(crate) struct BecomePeer {
+        /// The descriptor of the Unix socket.
+        descriptor: u32,
+    }
+
+    /// Has the process create a child that begins a session and exits. The reply is [`CallResult`].
+    pub(crate) struct ForkLeader {
+        /// The signal that the parent receives.
+        exit_signal: u32,
+        /// The wait status of the child.
+        status: u32,
+    }
+}

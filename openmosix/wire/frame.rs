@@ -261,6 +261,14 @@ kinds! {
     ConfineThread = 0x00a7, max 20;
     /// The sandbox of the files that the next calls create.
     ConfineFiles = 0x00a8, max 12;
+    /// Requests the state of a socket that no system call reports.
+    SocketRequest = 0x00b2, max 4;
+    /// The reply to `SocketRequest`.
+    HiddenState = 0x00b3, max 40;
+    /// Makes the process the peer of a Unix socket.
+    BecomePeer = 0x00b4, max 4;
+    /// Has the process create a zombie that leads a session.
+    ForkLeader = 0x00b5, max 8;
 }
 
 /// The header that precedes each payload.

@@ -166,6 +166,21 @@ def shared(cluster):
             work.run("ipcrm --all")
 
 
+SELECTOR = """
+server = socket.create_server(("127.0.0.1", 0), reuse_port=True)
+code = ctypes.create_string_buffer(struct.pack("HBBI", 6, 0, 0, 0))
+server.setsockopt(socket.SOL_SOCKET, 51, struct.pack("HP", 1, ctypes.addressof(code)))
+"""
+
+
+def selector(cluster):
+    """A socket with SO_ATTACH_REUSEPORT_CBPF is refused by name."""
+    with workspace(cluster[1]) as work, python(work, "job", SELECTOR) as job:
+        work.refuses(f"migrate {job.pid} chkexit -C job.ckpt", 1, "descriptor 3.*a program that selects")
+        job.type("\n")
+        succeeds(job)
+
+
 # Python code that leaves something in transit, and the words with which a save gives up waiting for it.
 IN_TRANSIT = {
     "server = socket.create_server(('127.0.0.1', 0))\n"
@@ -195,5 +210,6 @@ def register():
     single("checkpoint/objects/shell-orphan", shell_orphan, slow=True)
     single("checkpoint/objects/fork-server", fork_server, slow=True)
     single("checkpoint/objects/obstacles", obstacles, slow=True)
+    single("checkpoint/objects/selector", selector, slow=True)
     single("checkpoint/objects/shared", shared, long=True)
     single("checkpoint/objects/in-transit", in_transit, long=True)

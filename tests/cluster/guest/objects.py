@@ -6,6 +6,7 @@ Each check is a generator, which acquires before its `yield` and verifies after 
 
 import contextlib
 import ctypes
+import mmap
 import os
 import random
 import select
@@ -17,7 +18,8 @@ from socket import AF_INET, AF_INET6, AF_UNIX, SOCK_DGRAM, SOCK_SEQPACKET, SOL_S
 
 libc = ctypes.CDLL(None, use_errno=True)
 libc.shmat.restype = ctypes.c_long
-SO_BUF_LOCK = 72
+SO_BUF_LOCK, SO_PEERPIDFD, SO_INQ = 72, 77, 84
+IPV6_2292PKTOPTIONS, IPV6_MTU = 6, 24
 IPC_CREAT, IPC_NOWAIT, SEM_UNDO, SHM_RDONLY = 0o1000, 0o4000, 0x1000, 0o10000
 IPC_RMID, IPC_STAT, GETVAL, SETVAL = 0, 2, 12, 16
 IN_MODIFY, IN_CREATE = 2, 0x100
@@ -70,6 +72,13 @@ def peer_id(end):
     return struct.unpack("iII", end.getsockopt(SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
 
 
+def peer_process(end):
+    """Return the id of the process behind SO_PEERPIDFD, which is -1 once it has been reaped."""
+    handle = end.getsockopt(SOL_SOCKET, SO_PEERPIDFD)
+    with open(f"/proc/self/fdinfo/{handle}", encoding="ascii") as info, open(handle, "rb"):
+        return next(int(line.split()[1]) for line in info if line.startswith("Pid:"))
+
+
 def rest(end):
     """Read up to the end of the stream."""
     return b"".join(iter(lambda: end.recv(1 << 20), b""))
@@ -117,7 +126,17 @@ def credentials():
     assert status(child) == 0
     yield
     assert (peer_id(server), rest(server)) == (child, b"result")
-    assert {peer_id(it) for it in (*pair, *own, *connection(listener))} == {os.getpid()}
+    ends = *pair, *own, *connection(listener)
+    assert {peer_id(it) for it in ends} == {peer_process(it) for it in ends} == {os.getpid()}
+    assert peer_process(server) == -1
+
+
+def live_peer():
+    listener = listening("peer")
+    child = spawn(lambda: (client := socket.socket(AF_UNIX)).connect("peer") or await_go() or client.recv(1)[0])
+    server = listener.accept()[0]
+    yield
+    assert peer_process(server) == child and server.send(b"\7") and status(child) == 7
 
 
 def replaced_listener():
@@ -190,6 +209,44 @@ def options():
     assert [(level, name, end.getsockopt(level, name)) for level, name, _ in wanted] == wanted
 
 
+def hidden_options():
+    left, right = socket.socketpair()
+    right.setsockopt(SOL_SOCKET, SO_INQ, 1)
+    # Only a stream socket shows its sticky address, among its packet options.
+    limited, pinned = bound(("::1", 0), SOCK_DGRAM, AF_INET6), socket.socket(AF_INET6)
+    limited.setsockopt(socket.IPPROTO_IPV6, IPV6_MTU, 1280)
+    limited.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_DONTFRAG, 1)
+    source = socket.inet_pton(AF_INET6, "::1") + struct.pack("i", 1)
+    pinned.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, source)
+    pinned.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+    yield
+    left.send(b"four")
+    assert right.recvmsg(1, 99)[1] == [(SOL_SOCKET, SO_INQ, struct.pack("i", 3))]
+    assert pinned.getsockopt(socket.IPPROTO_IPV6, IPV6_2292PKTOPTIONS, 99)[16:36] == source
+    assert limited.sendto(bytes(1200), limited.getsockname())
+    with contextlib.suppress(OSError):
+        raise AssertionError(limited.sendto(bytes(1300), limited.getsockname()))
+
+
+def memory_programs():
+    program = os.memfd_create("program", 0)
+    with open("/bin/cat", "rb") as file:
+        os.write(program, file.read())
+    mapped, (reader, writer) = mmap.mmap(program, 0), os.pipe()
+
+    def run(*args):
+        os.dup2(reader, 0)
+        os.execve(program, ["cat", *args], {})
+    child = spawn(run)
+    while "memfd" not in os.readlink(f"/proc/{child}/exe"):
+        time.sleep(0.05)
+    yield
+    assert mapped[1:4] == b"ELF" and status(spawn(lambda: run("/dev/null"))) == 0
+    os.kill(child, signal.SIGKILL)
+    assert status(child) == -signal.SIGKILL
+    os.close(writer)
+
+
 def pidfds():
     live, zombie = spawn(signal.pause), spawn(lambda: 4)
     handles = [os.pidfd_open(live, os.O_NONBLOCK), os.pidfd_open(zombie)]
@@ -223,11 +280,13 @@ def inotify():
 def zombie_groups():
     leader = spawn(signal.pause)
     os.setpgid(leader, leader)
-    zombies = [spawn(lambda: os.setpgid(0, leader)), spawn(lambda: 0)]
+    zombies = [spawn(lambda: os.setpgid(0, leader)), spawn(lambda: 0), spawn(lambda: os.setsid() or 3)]
     for zombie in zombies:
         os.waitid(os.P_PID, zombie, os.WEXITED | os.WNOWAIT)
     yield
-    assert [os.getpgid(it) for it in zombies] == [leader, os.getpgrp()] and os.waitpid(-leader, 0)[0] == zombies[0]
+    assert [os.getpgid(it) for it in zombies] == [leader, os.getpgrp(), zombies[2]]
+    assert [os.getsid(it) for it in zombies] == [os.getsid(0), os.getsid(0), zombies[2]]
+    assert os.waitpid(-leader, 0)[0] == zombies[0] and status(zombies[2]) == 3
     os.kill(leader, signal.SIGKILL)
 
 
@@ -320,8 +379,9 @@ def queues():
 
 def main():
     # The sockets come last, so that no child keeps them open.
-    kinds = (orphans, zombie_groups, pidfds, inotify, semaphores, queues, segments, credentials, unix_connections,
-             replaced_listener, datagrams, tcp_connections, tcp_backlog, options)
+    kinds = (orphans, zombie_groups, pidfds, inotify, semaphores, queues, memory_programs, segments, live_peer,
+             credentials, unix_connections, replaced_listener, datagrams, tcp_connections, tcp_backlog, options,
+             hidden_options)
     checks = [check() for check in kinds]
     for check in checks:
         next(check)

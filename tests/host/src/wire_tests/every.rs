@@ -5,10 +5,10 @@
 use crate::wire::{
     call::{Call, Reply, MAX_NOTICES, MAX_STEPS},
     checkpoint::{
-        BackingData, BackingRequest, CallResult, ConfineFiles, ConfineThread, Failure,
-        FilterProgram, ForkRequest, Freeze, Frozen, HeadRequest, HomeState, LayerEnd, LayerRequest,
-        LayerRule, ProgramRequest, RemoteCall, SandboxRequest, SandboxState, SharedSignals,
-        Subscribe,
+        BackingData, BackingRequest, BecomePeer, CallResult, ConfineFiles, ConfineThread, Failure,
+        FilterProgram, ForkLeader, ForkRequest, Freeze, Frozen, HeadRequest, HiddenState,
+        HomeState, LayerEnd, LayerRequest, LayerRule, ProgramRequest, RemoteCall, SandboxRequest,
+        SandboxState, SharedSignals, SocketRequest, Subscribe,
     },
     control::{Free, HostName, Leave, Ping, Pong},
     direct::{Declined, Redirect, Transferred},
@@ -215,6 +215,10 @@ pub(crate) fn decode(kind: Kind, payload: &[u8]) -> Result<Vec<u8>, Malformed> {
         Kind::FilterProgram => again::<FilterProgram<'_>>(payload),
         Kind::ConfineThread => again::<ConfineThread>(payload),
         Kind::ConfineFiles => again::<ConfineFiles>(payload),
+        Kind::SocketRequest => again::<SocketRequest>(payload),
+        Kind::HiddenState => again::<HiddenState>(payload),
+        Kind::BecomePeer => again::<BecomePeer>(payload),
+        Kind::ForkLeader => again::<ForkLeader>(payload),
         Kind::Failure => again::<Failure<'_>>(payload),
     }
 }

@@ -15,10 +15,11 @@ use crate::wire::{
     call::{Call, CallTotals, Handover, LookupScope, Reply, ResourceLimits},
     changes::{put, Changes},
     checkpoint::{
-        BackingData, BackingRequest, CallProgress, CallResult, ConfineFiles, ConfineThread,
-        Failure, FilterProgram, ForkRequest, Freeze, Frozen, HeadRequest, HomeState, LayerEnd,
-        LayerRequest, LayerRule, ProgramRequest, RemoteCall, RestartRecord, SandboxOwner,
-        SandboxRequest, SandboxState, SharedSignals, Subscribe, QUEUED_INFO,
+        BackingData, BackingRequest, BecomePeer, CallProgress, CallResult, ConfineFiles,
+        ConfineThread, Failure, FilterProgram, ForkLeader, ForkRequest, Freeze, Frozen,
+        HeadRequest, HiddenState, HomeState, LayerEnd, LayerRequest, LayerRule, ProgramRequest,
+        RemoteCall, RestartRecord, SandboxOwner, SandboxRequest, SandboxState, SharedSignals,
+        SocketRequest, Subscribe, QUEUED_INFO,
     },
     codec::Field,
     control::{Free, HostName, Leave, Ping, Pong},
@@ -580,6 +581,20 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::ConfineFiles => encode(&ConfineFiles {
             domain_of: 1,
             denied: 2,
+        }),
+        Kind::SocketRequest => encode(&SocketRequest { descriptor: 1 }),
+        Kind::HiddenState => encode(&HiddenState {
+            has_selector: 1,
+            has_peer_process: 2,
+            reports_queue: 3,
+            keeps_rights: 4,
+            mtu: 5,
+            packet_info: [6; 20],
+        }),
+        Kind::BecomePeer => encode(&BecomePeer { descriptor: 1 }),
+        Kind::ForkLeader => encode(&ForkLeader {
+            exit_signal: 1,
+            status: 2,
         }),
     }
 }

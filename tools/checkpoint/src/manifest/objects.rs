@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Content, Identity, Manifest, OpenKind, Parent};
+use super::{Content, Identity, Manifest, Open, OpenKind, Parent, Role};
 
 /// A test for whether a job has a feature.
 type Test = fn(&Manifest) -> bool;
@@ -41,6 +41,16 @@ impl Manifest {
             OpenKind::SocketPair(end) => Some(end.peer_id),
             _ => None,
         })
+    }
+
+    /// Returns the index of the description that `memfd_create()` has returned for this file. That
+    /// is taken to be its first one for reading and writing.
+    pub(crate) fn original_of(&self, file: usize) -> Option<usize> {
+        let is_original = |open: &Open| {
+            matches!(open.kind, OpenKind::File { file: own, .. } if own == file)
+                && open.flags as i32 & (libc::O_ACCMODE | libc::O_PATH) == libc::O_RDWR
+        };
+        (self.files[file].role == Role::Memory).then(|| self.opens.iter().position(is_original))?
     }
 
     /// Returns the System V segment that the mappings of this file attach.

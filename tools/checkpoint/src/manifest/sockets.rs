@@ -31,6 +31,9 @@ pub struct Socket {
     /// The process id that `SO_PEERCRED` reports to the clients of a Unix socket, or 0.
     #[serde(default)]
     pub peer_id: u32,
+    /// Whether that id had not been released at the save.
+    #[serde(default)]
+    pub has_peer_process: bool,
 }
 
 /// One end of a socket pair or of a connection.
@@ -52,6 +55,9 @@ pub struct PairEnd {
     /// The process id that `SO_PEERCRED` reports, or 0.
     #[serde(default)]
     pub peer_id: u32,
+    /// Whether that id had not been released at the save.
+    #[serde(default)]
+    pub has_peer_process: bool,
 }
 
 /// The addresses of a connection.

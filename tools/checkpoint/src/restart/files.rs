@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Compares files with their copies, creates the missing ones, and rolls the written ones back.
 
+use std::collections::HashMap;
 use std::fs;
 use std::io::Write;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
@@ -123,6 +124,8 @@ pub(super) struct Provided {
     /// The path at which each file and each pipe of the manifest can be opened.
     pub(super) files: Vec<Name>,
     pub(super) pipes: Vec<Name>,
+    /// The descriptor of each file that is a memfd, by the file's index.
+    pub(super) memfds: HashMap<usize, RawFd>,
     /// The descriptors that keep the objects without a name alive, with the seals that they get.
     held: Vec<(OwnedFd, u32)>,
     /// The descriptors that keep the data in the pipes.
@@ -233,6 +236,7 @@ impl Provided {
             write_back(checkpoint, file, &memory)?;
             let place = through_init(&memory);
             self.modes.push((place.path().into(), file.mode & 0o7777));
+            self.memfds.insert(self.files.len(), memory.as_raw_fd());
             self.held.push((memory.into(), file.seals));
             return Ok(place);
         }

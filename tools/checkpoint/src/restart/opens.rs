@@ -2,8 +2,10 @@
 //! Creates the open file descriptions of a job in its parent, and arranges them in each process.
 
 use std::collections::HashSet;
+use std::os::fd::RawFd;
 
 use libc::{AT_FDCWD, O_ACCMODE, O_NOCTTY, O_NONBLOCK, O_PATH};
+use rustix::process::{PTracer, Pid, set_ptracer};
 
 use super::files::Provided;
 use super::ipc;
@@ -36,6 +38,18 @@ pub(super) fn open(image: &Image, path: &Name, flags: i32) -> Result<u32> {
         0o666
     );
     Ok(opened?.value as u32)
+}
+
+/// Gives the parent a copy of a descriptor of this process. Unlike one that is opened for writing,
+/// the original description of a memfd does not keep the file from being executed.
+fn take_from_init(parent: &Image, number: RawFd) -> Result<u32> {
+    let init = call!(parent, SYS_pidfd_open, std::process::id(), 0)?.value;
+    // Yama requires this permission. The calls fail on a kernel without it.
+    let _ = set_ptracer(Pid::from_raw(parent.pid as i32).map_or(PTracer::None, PTracer::ProcessID));
+    let copy = call!(parent, SYS_pidfd_getfd, init, number, 0);
+    let _ = set_ptracer(PTracer::None);
+    call!(parent, SYS_close, init)?;
+    Ok(copy?.value as u32)
 }
 
 struct Creator<'a> {
@@ -173,9 +187,12 @@ impl Creator<'_> {
                 let (name, step) = &self.plan.files[*file];
                 let inherited = self.plan.streams.get(&index).map(|number| stream(*number));
                 let path = &self.provided.files[*file];
-                let number = inherited
-                    .map_or_else(|| open(parent, path, flags & !LOOKUP_FLAGS), Ok)
-                    .about(name)?;
+                let is_original = self.checkpoint.manifest.original_of(*file) == Some(index);
+                let create = || match self.provided.memfds.get(file).filter(|_| is_original) {
+                    Some(number) => take_from_init(parent, *number),
+                    None => open(parent, path, flags & !LOOKUP_FLAGS),
+                };
+                let number = inherited.map_or_else(create, Ok).about(name)?;
                 // A new descriptor needs no seek to 0, which a stream in /proc would refuse.
                 let needs_seek = *position != 0 || inherited.is_some();
                 if flags & O_PATH == 0 && *step != Step::Share && needs_seek {

@@ -123,8 +123,14 @@ impl Loader<'_> {
 
     fn map(&self, image: &Image, run: &[&Mapping]) -> Result<()> {
         let access = if run[0].may_write_file() { libc::O_RDWR } else { libc::O_RDONLY };
-        let file =
-            run[0].file.map(|file| opens::open(image, &self.paths[file], access)).transpose()?;
+        let open = |file| match self.checkpoint.manifest.original_of(file) {
+            // A mapping through another description would keep a memfd from being executed.
+            Some(open) if access == libc::O_RDWR => {
+                Ok(call!(image, SYS_fcntl, self.descriptions[open], libc::F_DUPFD, 0)?.value as u32)
+            }
+            _ => opens::open(image, &self.paths[file], access),
+        };
+        let file = run[0].file.map(open).transpose()?;
         for mapping in run {
             let protection = flag_bits(mapping, &PROTECTION);
             let kind = match file {

@@ -16,10 +16,12 @@ use super::proxy::with_proxy;
 use crate::error::{Context, Error, Result, refuse};
 use crate::image::{Arg, Image, c_string, call, words};
 use crate::manifest::{
-    Addresses, Binding, Bytes, OpenKind, PairEnd, Socket, SocketOption, ip_address, unix_path,
+    Addresses, Binding, Bytes, Manifest, OpenKind, PairEnd, Socket, SocketOption, ip_address,
+    unix_path,
 };
 use crate::save::sockets::{PIECE, Remote, int_at};
 use crate::store::Checkpoint;
+use crate::wire::checkpoint::BecomePeer;
 
 /// The time for which closed connections can keep a port: `FIN_WAIT2` and then `TIME_WAIT`.
 const LINGER_TIME: Duration = Duration::from_secs(130);
@@ -41,7 +43,9 @@ fn set_options<'a>(
 ) -> Result<()> {
     for SocketOption { level, name, value } in options {
         let (level, name) = (*level as i32, *name as i32);
-        if socket.option(level, name).is_ok_and(|current| current == value.0) {
+        // For this option, `getsockopt()` reports the MTU of the route instead.
+        let is_readable = (level, name) != (libc::IPPROTO_IPV6, libc::IPV6_MTU);
+        if is_readable && socket.option(level, name).is_ok_and(|current| current == value.0) {
             continue;
         }
         let result = match (level, name) {
@@ -107,6 +111,27 @@ pub(super) fn complete(socket: Remote<'_>, kind: &OpenKind) -> Result<()> {
     };
     set_options(&socket, options.iter().filter(|it| is_reuse(it)))?;
     target.map_or(Ok(()), |target| connect(socket.0, socket.1, &target.0))
+}
+
+/// Has a new process take the place of its proxy as the peer of sockets. It must still have the
+/// parent's descriptor of each description.
+pub(super) fn replace_proxy(
+    image: &Image,
+    manifest: &Manifest,
+    descriptions: &[u32],
+) -> Result<()> {
+    for (open, &descriptor) in manifest.opens.iter().zip(descriptions) {
+        let peer = match &open.kind {
+            OpenKind::Socket(it) if it.has_peer_process && it.is_listening => it.peer_id,
+            OpenKind::SocketPair(it) if it.has_peer_process => it.peer_id,
+            _ => continue,
+        };
+        if peer == image.pid {
+            image.send(&BecomePeer { descriptor })?;
+            image.recv_result(0).about(format_args!("the sockets of process {peer}"))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether this is `SO_REUSEADDR`, with which the job's TCP sockets share a port at first.

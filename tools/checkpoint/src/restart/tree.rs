@@ -6,10 +6,11 @@
 use std::collections::HashMap;
 
 use super::process::Loader;
+use super::sockets;
 use crate::error::{Context, Result, refuse};
 use crate::image::{Arg, Image, call, words};
 use crate::manifest::{Identity, Parent, Process};
-use crate::wire::checkpoint::ForkRequest;
+use crate::wire::checkpoint::{ForkLeader, ForkRequest};
 
 /// The size of a `siginfo_t`.
 const INFO_SIZE: usize = 128;
@@ -42,10 +43,20 @@ fn fork(creator: &Image, identity: &Identity, is_sibling: bool, status: Option<u
     set_next_id(id)?;
     let is_sibling = (is_sibling || identity.parent == Parent::Init).into();
     let request = ForkRequest { exit_signal, is_sibling, status: status.map_or(-1, i32::from) };
-    if creator.fork(&request).about(format_args!("creating process {id}"))? != u64::from(id) {
+    let created = match status.filter(|_| identity.session == id) {
+        Some(status) => fork_leader(creator, &ForkLeader { exit_signal, status: status.into() }),
+        None => creator.fork(&request),
+    };
+    if created.about(format_args!("creating process {id}"))? != u64::from(id) {
         refuse!("the process id {id} exceeds kernel.pid_max");
     }
     Ok(())
+}
+
+/// Has `parent` create a zombie that leads a session, and returns its id.
+fn fork_leader(parent: &Image, request: &ForkLeader) -> Result<u64> {
+    parent.send(request)?;
+    Ok(parent.recv_result(0)?.0)
 }
 
 /// The live processes so far.
@@ -71,6 +82,7 @@ impl<'b> Tree<'_, 'b> {
         fork(self.image(creator), identity, creator != parent, None)?;
         let image = Image::open(identity.id)?;
         image.freeze(|| Ok(()))?;
+        sockets::replace_proxy(&image, &self.loader.checkpoint.manifest, self.loader.descriptions)?;
         self.created.insert(identity.id, (image, process));
         Ok(())
     }
@@ -107,7 +119,7 @@ pub(super) fn create(caller: &Image, loader: &mut Loader<'_>) -> Result<Vec<Imag
         // The parent's saved signals include this one, unless the parent has handled it.
         let signal = words(&[1 << (identity.exit_signal.wrapping_sub(1) % 64)]);
         let _ = call!(parent, SYS_rt_sigtimedwait, Arg::Data(&signal), 0, Arg::Room(16), 8);
-        if identity.group == identity.id {
+        if identity.group == identity.id && identity.session != identity.id {
             call!(parent, SYS_setpgid, identity.id, identity.id)?;
         }
     }

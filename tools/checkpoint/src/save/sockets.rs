@@ -19,6 +19,7 @@ use crate::error::{Context, Error, Result, refuse};
 use crate::image::words;
 use crate::manifest::{Binding, Manifest, OpenKind, PairEnd, Socket, ip_address};
 use crate::store::Writer;
+use crate::wire::checkpoint::HiddenState;
 
 pub(crate) use inet::open_tcp_sockets;
 pub(crate) use remote::{PIECE, Remote, int_at};
@@ -37,6 +38,7 @@ struct Seen<'a> {
     family: [u32; 3],
     address: Vec<u8>,
     peer_address: Option<Vec<u8>>,
+    hidden: HiddenState,
 }
 
 /// All sockets of the job, by the indices of their descriptions.
@@ -67,7 +69,8 @@ impl<'a> Seen<'a> {
             IPPROTO_TCP => socket.last_peer_address(address.len()),
             _ => socket.peer_address(),
         };
-        Ok(Self { job, found, index, socket, family, address, peer_address: peer_address.ok() })
+        let (peer_address, hidden) = (peer_address.ok(), socket.hidden_state()?);
+        Ok(Self { job, found, index, socket, family, address, peer_address, hidden })
     }
 
     /// Returns whether a restart can replace the socket with a stream of its caller.
@@ -97,10 +100,11 @@ impl<'a> Seen<'a> {
             family: self.family,
             binding,
             is_listening: backlog.is_some(),
-            options: options::read(&self.socket, self.family, false)?,
+            options: options::read(self, false)?,
             backlog,
             target: None,
             peer_id: 0,
+            has_peer_process: self.hidden.has_peer_process != 0,
         })
     }
 
@@ -111,7 +115,7 @@ impl<'a> Seen<'a> {
         is_shut_down: [bool; 2],
         writer: &mut Writer,
     ) -> Result<PairEnd> {
-        let (options, mut messages) = (options::read(&self.socket, self.family, true)?, Vec::new());
+        let (options, mut messages) = (options::read(self, true)?, Vec::new());
         // Data below `SO_RCVLOWAT` causes no event.
         if self.events()?.contains(PollFlags::IN) || self.socket.number(libc::SO_RCVLOWAT)? > 1 {
             let is_stream = self.family[1] as i32 == libc::SOCK_STREAM;
@@ -128,6 +132,7 @@ impl<'a> Seen<'a> {
             options,
             addresses: None,
             peer_id: 0,
+            has_peer_process: self.hidden.has_peer_process != 0,
         })
     }
 }

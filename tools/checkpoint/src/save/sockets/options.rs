@@ -3,14 +3,18 @@
 
 use libc::*;
 
-use super::Remote;
+use super::Seen;
 use crate::error::{Result, refuse};
 use crate::manifest::{Bytes, SocketOption};
+use crate::store::is_zero;
+use crate::wire::checkpoint::HiddenState;
 
 const SO_RCVMARK: i32 = 75;
 const SO_PASSPIDFD: i32 = 76;
 const SO_RCVPRIORITY: i32 = 82;
 const SO_PASSRIGHTS: i32 = 83;
+const SO_INQ: i32 = 84;
+const SO_RIGHTS_NOTRUNC: i32 = 85;
 const IP_RECVERR_RFC4884: i32 = 26;
 const IP_LOCAL_PORT_RANGE: i32 = 51;
 const IPV6_RECVERR_RFC4884: i32 = 31;
@@ -152,16 +156,31 @@ const TCP_UNCONNECTED: &[i32] = &[
 ];
 const UDP: &[i32] = &[UDP_CORK, UDP_GRO, UDP_NO_CHECK6_RX, UDP_NO_CHECK6_TX, UDP_SEGMENT];
 
+/// Returns the options that `getsockopt()` does not report, unless they have their initial values.
+fn hidden_options(state: &HiddenState) -> impl Iterator<Item = SocketOption> {
+    let all: [(i32, i32, Vec<u8>); 4] = [
+        (SOL_SOCKET, SO_INQ, state.reports_queue.to_le_bytes().into()),
+        (SOL_SOCKET, SO_RIGHTS_NOTRUNC, state.keeps_rights.to_le_bytes().into()),
+        (IPPROTO_IPV6, IPV6_MTU, state.mtu.to_le_bytes().into()),
+        (IPPROTO_IPV6, IPV6_PKTINFO, state.packet_info.into()),
+    ];
+    all.into_iter().filter(|it| !is_zero(&it.2)).map(|(level, name, value)| SocketOption {
+        level: level as u32,
+        name: name as u32,
+        value: Bytes(value),
+    })
+}
+
 /// Returns the options that a socket has. Fails if it has a setting that cannot be read.
-pub(super) fn read(
-    socket: &Remote<'_>,
-    [domain, _, protocol]: [u32; 3],
-    is_connected: bool,
-) -> Result<Vec<SocketOption>> {
+pub(super) fn read(seen: &Seen<'_>, is_connected: bool) -> Result<Vec<SocketOption>> {
+    let Seen { socket, hidden, family: [domain, _, protocol], .. } = *seen;
     let (is_unix, is_ipv6) = (domain as i32 == AF_UNIX, domain as i32 == AF_INET6);
     let [is_tcp, is_udp] = [IPPROTO_TCP, IPPROTO_UDP].map(|it| protocol as i32 == it);
     if socket.has_filter()? {
         refuse!("the socket has a filter");
+    }
+    if hidden.has_selector != 0 {
+        refuse!("the socket has a program that selects among the sockets of its port");
     }
     // The kernel charges these settings to the socket, but cannot list them.
     if socket.memory(SK_MEMINFO_OPTMEM)? != 0 {
@@ -197,5 +216,6 @@ pub(super) fn read(
             }
         }
     }
+    options.extend(hidden_options(&hidden));
     Ok(options)
 }

@@ -7,7 +7,8 @@ use libc::{IPPROTO_TCP, SO_BUF_LOCK, SO_PEEK_OFF, SO_RCVBUF, SO_RCVLOWAT, SOL_SO
 
 use crate::error::{Error, Result, refuse};
 use crate::image::{Arg, Image, call, word_at};
-use crate::wire::checkpoint::MAX_BUFFER;
+use crate::wire::Kind;
+use crate::wire::checkpoint::{HiddenState, MAX_BUFFER, SocketRequest};
 
 /// The size of the largest address and option.
 const ROOM: usize = 160;
@@ -93,6 +94,12 @@ impl Remote<'_> {
 
     pub(crate) fn set_number(&self, name: i32, value: u32) -> Result<()> {
         self.set_option(SOL_SOCKET, name, &value.to_le_bytes())
+    }
+
+    /// Returns the state that `getsockopt()` does not report.
+    pub(super) fn hidden_state(&self) -> Result<HiddenState> {
+        self.0.send(&SocketRequest { descriptor: self.1 })?;
+        self.0.recv(Kind::HiddenState.max_len())?.read()
     }
 
     /// Returns whether a socket filter is attached.
