@@ -3,12 +3,15 @@
 
 import os
 import shlex
+import subprocess
+import tempfile
 import time
 from typing import Any
 
 from alternate import medians
 from clustertest.cluster import Cluster
 from clustertest.criu import criu_command
+from clustertest.place import TOP
 
 FIGURES = ("checkpoint_save", "checkpoint_save_away", "checkpoint_save_criu", "checkpoint_restart_criu",
            "checkpoint_memory")
@@ -102,6 +105,14 @@ def measure(bench: Any, cluster: Cluster, link_seconds: float) -> None:
         bench.result("checkpoint_save_away", job.save(), max(link_seconds, disk), "s")
 
 
+def install_tools(cluster: Cluster) -> None:
+    """Replace the lab's unoptimized programs on node 1 with those of the packages."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as directory:
+        subprocess.run([f"{TOP}/scripts/inroot", f"{TOP}/tools/install", directory], check=True)
+        for name in ("migrate", "mosrestore"):
+            cluster.omlab("push", 1, f"{directory}/bin/{name}", f"/usr/local/bin/{name}")
+
+
 def checkpoints(bench: Any, program: str, there: str, port: str, options: list[str]) -> list[Any]:
     """Run the benchmarks on a cluster of their own. `program` measures the link."""
     cluster = Cluster("bench-checkpoints", 2, mem=3072, options=options)
@@ -109,6 +120,7 @@ def checkpoints(bench: Any, program: str, there: str, port: str, options: list[s
     try:
         cluster.up()
         cluster.each(lambda node: cluster.omlab("push", node.number, program, there))
+        install_tools(cluster)
         bench.use(cluster)
         with cluster[2].start([there, "serve", port]) as server:
             server.expect("listening")
