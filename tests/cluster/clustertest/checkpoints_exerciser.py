@@ -107,11 +107,16 @@ def lose_once(cluster, work, names, choices):
     how = choices.choice(("cut", "cut", "cut", "kill"))
     with contextlib.ExitStack() as stack:
         def start(name):
-            options = f"-2 -A {choices.choice((0.03, 0.1, 10))} -C ../../saves/{name}"
+            options = f"-2 -A 60 -C ../../saves/{name}"
             return stack.enter_context(work.start(
                 f"cd tree/{name}; exec mosrun {options} {JOBS[name][1]} </dev/null >../{name}.out 2>../../saves/{name}.err"))
         jobs = [start(name) for name in names]
-        work.until(f"tree/{choices.choice(names)}.out", f"^{choices.randrange(1, STEPS - 1)}$", 600)
+        progress, last = f"tree/{choices.choice(names)}.out", choices.randrange(1, STEPS - 1)
+        # Request the saves as a recorder does. With short intervals, they would starve the jobs on a slow host.
+        for step, index in sorted((choices.randint(1, last), index) for index in range(len(names))):
+            work.until(progress, f"^{step}$", 600)
+            work.run(f"[ -e saves/{names[index]} ] && kill -XFSZ {jobs[index].pid} || true")
+        work.until(progress, f"^{last}$", 600)
         getattr(cluster, how)(2)
         try:
             for name, job in zip(names, jobs, strict=True):
