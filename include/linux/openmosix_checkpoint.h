@@ -64,6 +64,7 @@ struct openmosix_mapped_file {
 /**
  * struct openmosix_hidden_state - the state of a socket that getsockopt() does not report
  * @has_selector: its group has a program from SO_ATTACH_REUSEPORT_CBPF or _EBPF
+ * @has_hidden_data: it holds an empty message, or an unfinished datagram
  * @has_peer_process: the process of SO_PEERPIDFD has not been reaped
  * @reports_queue: SO_INQ
  * @keeps_rights: SO_RIGHTS_NOTRUNC
@@ -72,6 +73,7 @@ struct openmosix_mapped_file {
  */
 struct openmosix_hidden_state {
 	bool has_selector;
+	bool has_hidden_data;
 	bool has_peer_process;
 	bool reports_queue;
 	bool keeps_rights;

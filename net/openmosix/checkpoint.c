@@ -7,6 +7,7 @@
 #include <linux/openmosix_checkpoint.h>
 #include <linux/pid_namespace.h>
 #include <linux/pidfs.h>
+#include <linux/udp.h>
 #include <net/af_unix.h>
 #include <net/sock_reuseport.h>
 
@@ -24,6 +25,23 @@ static bool has_selector(struct sock *sk)
 	guard(rcu)();
 	group = rcu_dereference(sk->sk_reuseport_cb);
 	return group && rcu_access_pointer(group->prog);
+}
+
+/* A peek at an offset returns an empty message only once, and nothing returns a corked datagram. */
+static bool has_hidden_data(struct sock *sk)
+{
+	struct sk_buff *skb;
+
+	if (sk_is_udp(sk))
+		return READ_ONCE(udp_sk(sk)->pending);
+	if (!sk_is_unix(sk) || sk->sk_type == SOCK_STREAM || READ_ONCE(sk->sk_state) == TCP_LISTEN)
+		return false;
+
+	guard(spinlock_irqsave)(&sk->sk_receive_queue.lock);
+	skb_queue_walk(&sk->sk_receive_queue, skb)
+		if (!skb->len)
+			return true;
+	return false;
 }
 
 static bool has_peer_process(struct sock *sk)
@@ -46,6 +64,7 @@ int openmosix_hidden_state_get(u32 fd, struct openmosix_hidden_state *out)
 	if (!sk)
 		return -ENOTSOCK;
 	out->has_selector = has_selector(sk);
+	out->has_hidden_data = has_hidden_data(sk);
 	out->has_peer_process = has_peer_process(sk);
 	if (sk_is_unix(sk)) {
 		out->reports_queue = READ_ONCE(unix_sk(sk)->recvmsg_inq);

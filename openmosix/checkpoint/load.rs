@@ -9,6 +9,7 @@
 
 use super::{
     calls,
+    identity,
     sandbox::{
         self,
         FileConfinement, //
@@ -184,6 +185,9 @@ pub(super) fn receive_image(
         match frame.kind() {
             Kind::RemoteCall => calls::run(request, &frame, Some(&files))?,
             Kind::ForkRequest if process.threads().count() == 1 => fork(request, &frame)?,
+            Kind::ForkLeader if process.threads().count() == 1 => {
+                identity::fork_leader(request, &frame)?
+            }
             Kind::ConfineThread => confinement = Some(sandbox::for_thread(tool, &frame)?),
             Kind::Mm => image::vmas::install_numbers(&frame).map(drop)?,
             Kind::Signals => {

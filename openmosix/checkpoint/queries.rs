@@ -9,6 +9,7 @@
 
 use crate::wire::checkpoint::RemoteCall;
 
+const IOCTL: u32 = 16;
 const SHMCTL: u32 = 31;
 const GETITIMER: u32 = 36;
 const RECVFROM: u32 = 45;
@@ -53,6 +54,12 @@ const SO_PEERPIDFD: u32 = 77;
 const TCP_SAVED_SYN: u32 = 28;
 const TCP_ZEROCOPY_RECEIVE: u32 = 35;
 
+const TERMINAL_REQUESTS: &[u32] = &[
+    0x5413,      // TIOCGWINSZ
+    0x8004_5438, // TIOCGPKT
+    0x802c_542a, // TCGETS2
+];
+
 const PRCTL_OPTIONS: &[u32] = &[
     3,  // PR_GET_DUMPABLE
     27, // PR_GET_SECUREBITS
@@ -91,6 +98,7 @@ pub(crate) fn is_query(call: &RemoteCall<'_>) -> bool {
         | SCHED_GETAFFINITY | SCHED_GETSCHEDULER | TIMER_GETTIME => true,
         FCNTL => is(1, &[F_GET_SEALS]),
         GETSOCKOPT => int(call, 1).zip(int(call, 2)).is_some_and(is_only_read),
+        IOCTL => is(1, TERMINAL_REQUESTS),
         MEMBARRIER => is(0, &[MEMBARRIER_CMD_GET_REGISTRATIONS]),
         MSGCTL => is(1, &[IPC_STAT, IPC_INFO, MSG_STAT_ANY]),
         MSGRCV => is(4, &[MSG_COPY | IPC_NOWAIT]),
@@ -106,7 +114,7 @@ pub(crate) fn is_query(call: &RemoteCall<'_>) -> bool {
 
 /// Returns an `int` argument as the call will see it, unless it becomes an address.
 fn int(call: &RemoteCall<'_>, at: usize) -> Option<u32> {
-    (call.pointers >> at & 1 == 0).then(|| call.args[at] as u32)
+    (call.pointers >> at & 1 == 0).then_some(*call.args.get(at)? as u32)
 }
 
 /// Returns whether `getsockopt()` has no side effect for this level and option.
@@ -119,18 +127,22 @@ fn is_only_read(option: (u32, u32)) -> bool {
 }
 
 /// Returns the operations of `semop()`, if the call will read them unchanged from its buffer.
-fn operations<'a>(call: &RemoteCall<'a>) -> Option<&'a [[u8; OPERATION]]> {
+fn operations<'a>(call: &RemoteCall<'a>) -> Option<&'a [u8]> {
     let start = (call.pointers == 1 << 1).then_some(call.args[1] as usize)?;
-    let (all, _) = call.buffer.get(start..)?.as_chunks();
-    all.get(..int(call, 2)? as usize)
+    let size = int(call, 2)? as usize * OPERATION;
+    call.buffer.get(start..)?.get(..size)
 }
 
 /// Returns whether a list of operations fails at once, and thus as a whole: it requires that its
 /// one semaphore is 0, and then lowers it.
-fn must_fail(operations: &[[u8; OPERATION]]) -> bool {
-    let field = |it: &[u8; OPERATION], at: usize| u16::from_le_bytes([it[at], it[at + 1]]);
-    let is_plain =
-        |it| field(it, 0) == field(&operations[0], 0) && u32::from(field(it, 4)) & IPC_NOWAIT != 0;
-    let changes = operations.iter().map(|it| i64::from(field(it, 2) as i16));
-    operations.iter().all(is_plain) && changes.skip_while(|it| *it != 0).sum::<i64>() < 0
+fn must_fail(operations: &[u8]) -> bool {
+    let field = |at: usize| {
+        let read = move |it: &[u8]| Some(i16::from_le_bytes(*it.get(at..)?.first_chunk()?));
+        operations.chunks_exact(OPERATION).filter_map(read)
+    };
+    let (mut indices, changes, mut flags) = (field(0), field(2).map(i64::from), field(4));
+    let first = indices.next();
+    indices.all(|it| Some(it) == first)
+        && flags.all(|it| it as u32 & IPC_NOWAIT != 0)
+        && changes.skip_while(|it| *it != 0).sum::<i64>() < 0
 }

@@ -205,6 +205,7 @@ impl<'a> FrozenProcess<'a> {
         let state = raw::hidden_state(descriptor)?;
         self.channel.send_part(&HiddenState {
             has_selector: state.has_selector.into(),
+            has_hidden_data: state.has_hidden_data.into(),
             has_peer_process: state.has_peer_process.into(),
             reports_queue: state.reports_queue.into(),
             keeps_rights: state.keeps_rights.into(),

@@ -124,7 +124,7 @@ impl Process {
         let (request, is_held) = (state.request.take(), state.is_held);
         drop(state);
         drop(request);
-        if is_held {
+        if is_held && !sys::wait::fatal_signal_pending() {
             log::kill_held(&self.leader());
         }
     }

@@ -320,6 +320,8 @@ message! {
     pub(crate) struct HiddenState {
         /// 1 if a program selects among the sockets that share its port, otherwise 0.
         has_selector: u32,
+        /// 1 if it holds an empty message, or an unfinished datagram.
+        has_hidden_data: u32,
         /// 1 if `SO_PEERPIDFD` yields a process that has not been reaped, otherwise 0.
         has_peer_process: u32,
         /// `SO_INQ`.

@@ -264,7 +264,7 @@ kinds! {
     /// Requests the state of a socket that no system call reports.
     SocketRequest = 0x00b2, max 4;
     /// The reply to `SocketRequest`.
-    HiddenState = 0x00b3, max 40;
+    HiddenState = 0x00b3, max 44;
     /// Makes the process the peer of a Unix socket.
     BecomePeer = 0x00b4, max 4;
     /// Has the process create a zombie that leads a session.

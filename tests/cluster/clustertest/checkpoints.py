@@ -383,12 +383,19 @@ def file_in_use(cluster):
         expect("contents", "one\ntwo\n", work.output("cat data"))
 
 
-def format_1(cluster):
-    """The stored sample of format 1 restarts."""
+# The lines that the sample of each format prints.
+SAMPLES = {
+    1: "input private shared deleted pipe signal child",
+    2: "input connection pidfd terminal inherited inotify semaphore landlock seccomp",
+}
+
+
+def sample(version, cluster):
+    """Restart the stored sample of a format."""
     with workspace(cluster[1]) as work:
-        cluster.omlab("push", 1, os.path.join(TOP, "tests/samples/checkpoint-1.xz"), "/tmp/sample.xz")
+        cluster.omlab("push", 1, os.path.join(TOP, f"tests/samples/checkpoint-{version}.xz"), "/tmp/sample.xz")
         output = work.output("xz -dc /tmp/sample.xz >job.ckpt; echo input | mosrestore job.ckpt | cat")
-        expect("output", "input\nprivate\nshared\ndeleted\npipe\nsignal\nchild\n", output)
+        expect("output", SAMPLES[version].split(), output.splitlines())
 
 
 def time_namespace(cluster):
@@ -463,6 +470,8 @@ def register():
     single("checkpoint/upgrade", upgrade, slow=True)
     single("checkpoint/upgrade-in-getrandom", upgrade_in_getrandom, slow=True)
     single("checkpoint/upgrade-in-clock", upgrade_in_clock, slow=True)
-    single("checkpoint/format-1", format_1, debug=True)
+    for version in SAMPLES:
+        add(f"checkpoint/format-{version}", f"The stored sample of format {version} restarts",
+            functools.partial(sample, version), debug=True)
     single("checkpoint/time-namespace", time_namespace, debug=True)
     single("checkpoint/chpox", chpox, debug=True)

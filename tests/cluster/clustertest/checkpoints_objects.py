@@ -4,7 +4,7 @@
 import contextlib
 
 from . import patience
-from .failed import expect
+from .failed import Skip, expect
 from .kit import THERE
 from .scenario import single
 from .workspace import GATE, REFUSED, succeeds, workspace
@@ -109,6 +109,68 @@ def fork_server(cluster):
         expect("output", "[1, 2]\n[3] [4]\n", work.output("cat out"))
 
 
+RANK = """
+import os, time
+from mpi4py import MPI
+world = MPI.COMM_WORLD
+for turn in range(3):
+    total = world.allreduce(turn + world.rank)
+    if world.rank == 0:
+        print(total, os.isatty(1), flush=True)
+    while not os.path.exists(f"go{turn}"):
+        time.sleep(0.2)
+"""
+
+
+def mpi(cluster):
+    """Open MPI's mpirun and its ranks, which use TCP, restart after chkexit and after a later save."""
+    if cluster[1].run(["python3", "-c", "import mpi4py"])["status"]:
+        raise Skip("the disk has no Open MPI: make test-programs")
+    with workspace(cluster[1]) as work:
+        work.write("rank.py", RANK)
+        with work.start("exec mpirun --oversubscribe -np 2 --mca btl tcp,self python3 rank.py </dev/null >out") as job:
+            work.until("out", "1", 600)
+            work.run(f"migrate {work.find('python3')} 2")
+            work.save(job.pid)
+        with work.start("touch go0; exec mosrestore job.ckpt 2>err") as job:
+            patience.until(lambda: "the job does not run", lambda: is_running(work), 400)
+            work.until("out", "3")
+            work.save(job.pid, "checkpoint")
+            work.run("touch go1 go2")
+            succeeds(job)
+        expect("output", "1 True\n3 True\n5 True\n", work.output("mosrestore job.ckpt; cat out", 600))
+
+
+# Has a zombie that leads a session, and a fork that shares its memory and writes to a raw pseudoterminal.
+LAUNCHER = """
+import termios, tty
+zombie = os.fork() or os.setsid() or os._exit(0)
+os.waitid(os.P_PID, zombie, os.WEXITED | os.WNOWAIT)
+(master, slave), (gate, opener) = os.openpty(), os.pipe()
+tty.setraw(slave)
+termios.tcsetwinsize(slave, (12, 34))
+if not os.fork():
+    os.dup2(slave, 1)
+    os.write(1, b"!")
+    os.read(gate, 1)
+    os.write(1, b"%d %d\\n" % termios.tcgetwinsize(1))
+    os._exit(0)
+os.read(master, 1)
+input("ready")
+os.write(opener, b"!")
+print(os.read(master, 99), os.getsid(zombie) == zombie)
+exit()
+"""
+
+
+def launcher(cluster):
+    """A pseudoterminal for a child's output keeps its settings, and a zombie beside that child its session."""
+    with workspace(cluster[1]) as work:
+        with python(work, "job", LAUNCHER) as job:
+            work.save(job.pid)
+        expect("output", "b'12 34\\n' True\n", work.output("echo | mosrestore job.ckpt | cat"))
+
+
 ADDRESSES = """
 port = socket.create_server(("10.1.0.1", 47001))
 path, name = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)
@@ -188,11 +250,15 @@ IN_TRANSIT = {
     "server = socket.create_server('socket', family=socket.AF_UNIX)\n"
     "with socket.socket(socket.AF_UNIX) as client: client.connect('socket')": "waits to be accepted",
     "libc.inotify_add_watch(libc.inotify_init(), b'.', 0x100); os.mkdir('new')": "has unread events",
+    "pair = socket.socketpair(type=socket.SOCK_DGRAM); pair[0].send(b'')": "empty or unfinished message",
+    "kept = socket.socket(type=socket.SOCK_DGRAM); kept.sendto(b'x', socket.MSG_MORE, ('127.0.0.1', 47003))":
+        "empty or unfinished message",
+    "kept = os.openpty(); os.dup2(kept[1], 2); os.write(2, b'text')": "pseudoterminal with unread output",
 }
 
 
 def in_transit(cluster):
-    """Connections that wait to be accepted and unread inotify events are refused by name."""
+    """Connections that wait to be accepted, and data that a save cannot read, are refused by name."""
     with workspace(cluster[1]) as work, contextlib.ExitStack() as stack:
         jobs = [stack.enter_context(python(work, "job", code)) for code in IN_TRANSIT]
         saves = [stack.enter_context(work.start(f"exec migrate {job.pid} chkexit -C job.ckpt")) for job in jobs]
@@ -209,6 +275,8 @@ def register():
     single("checkpoint/objects/continued", continued, long=True)
     single("checkpoint/objects/shell-orphan", shell_orphan, slow=True)
     single("checkpoint/objects/fork-server", fork_server, slow=True)
+    single("checkpoint/objects/launcher", launcher, slow=True, debug=True)
+    single("packaged/mpi-checkpoint", mpi, long=True)
     single("checkpoint/objects/obstacles", obstacles, slow=True)
     single("checkpoint/objects/selector", selector, slow=True)
     single("checkpoint/objects/shared", shared, long=True)

@@ -232,19 +232,9 @@ def memory_programs():
     program = os.memfd_create("program", 0)
     with open("/bin/cat", "rb") as file:
         os.write(program, file.read())
-    mapped, (reader, writer) = mmap.mmap(program, 0), os.pipe()
-
-    def run(*args):
-        os.dup2(reader, 0)
-        os.execve(program, ["cat", *args], {})
-    child = spawn(run)
-    while "memfd" not in os.readlink(f"/proc/{child}/exe"):
-        time.sleep(0.05)
+    mapped = mmap.mmap(program, 0)
     yield
-    assert mapped[1:4] == b"ELF" and status(spawn(lambda: run("/dev/null"))) == 0
-    os.kill(child, signal.SIGKILL)
-    assert status(child) == -signal.SIGKILL
-    os.close(writer)
+    assert mapped[1:4] == b"ELF" and status(spawn(lambda: os.execve(program, ["cat", "/dev/null"], {}))) == 0
 
 
 def pidfds():
@@ -379,7 +369,7 @@ def queues():
 
 def main():
     # The sockets come last, so that no child keeps them open.
-    kinds = (orphans, zombie_groups, pidfds, inotify, semaphores, queues, memory_programs, segments, live_peer,
+    kinds = (orphans, zombie_groups, pidfds, inotify, semaphores, queues, memory_programs, live_peer, segments,
              credentials, unix_connections, replaced_listener, datagrams, tcp_connections, tcp_backlog, options,
              hidden_options)
     checks = [check() for check in kinds]

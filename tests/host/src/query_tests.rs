@@ -24,7 +24,8 @@ fn encode(operations: &[(u16, i16, u16)]) -> Vec<u8> {
 
 #[test]
 fn arguments_decide() {
-    let cases: [(&str, u32, &[u64], &[u64]); 14] = [
+    let cases: [(&str, u32, &[u64], &[u64]); 15] = [
+        ("TIOCSWINSZ", 16, &[3, 0x5413], &[3, 0x5414]),
         ("F_DUPFD", 72, &[3, 1034], &[3, 0]),
         ("membarrier registration", 324, &[512], &[16]),
         ("shmctl IPC_RMID", 31, &[1, 2], &[1, 0]),

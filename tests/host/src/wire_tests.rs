@@ -15,6 +15,7 @@ mod cipher;
 pub(crate) mod every;
 mod file_input;
 mod file_ops;
+mod file_samples;
 mod files;
 mod frames;
 mod golden;

@@ -227,6 +227,11 @@ impl Image {
         self.send_parts(Kind::Ping, &[], &[])
     }
 
+    /// Kills a process that has only helped a restart. The kernel would log a dropped one as lost.
+    pub(crate) fn kill(self) {
+        crate::signals::send(self.pid as i32, nix::sys::signal::Signal::SIGKILL);
+    }
+
     /// Lets the process continue.
     pub(crate) fn resume(self) -> Result<()> {
         self.send(&Resume {})

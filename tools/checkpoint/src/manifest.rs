@@ -33,16 +33,10 @@ pub use validate::{MAX_PROCESSES, MAX_THREADS};
 pub(crate) const GUARD_REGIONS: &str = "guard_regions";
 /// The feature of a checkpoint in which a process has confinement that a restart cannot restore.
 pub(crate) const CONFINEMENT: &str = "confinement";
-/// The feature of a checkpoint in which a thread or a file has a sandbox: see [`Sandboxes`].
-pub(crate) const SANDBOXES: &str = "sandboxes";
-/// The feature of a checkpoint in which a process has [`Process::inherited`].
-pub(crate) const INHERITED_MEMORY: &str = "inherited_memory";
 
 /// Returns the first of the required features that this release does not know.
 pub(crate) fn unknown_feature(requires: &[String]) -> Option<&String> {
-    let own = [GUARD_REGIONS, CONFINEMENT, SANDBOXES, INHERITED_MEMORY];
-    let known = [&own[..], &OBJECT_FEATURES.map(|it| it.0)].concat();
-    requires.iter().find(|feature| !known.contains(&feature.as_str()))
+    requires.iter().find(|feature| ![GUARD_REGIONS, CONFINEMENT].contains(&feature.as_str()))
 }
 
 /// A saved job.

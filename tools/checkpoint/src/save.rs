@@ -14,6 +14,7 @@ mod pipes;
 mod process;
 pub(crate) mod sandbox;
 pub(crate) mod sockets;
+mod terminals;
 mod thread;
 mod tree;
 
@@ -30,9 +31,7 @@ use serde::Serialize;
 use crate::error::{Context, Error, Result, refuse};
 use crate::holders::{self, Holders};
 use crate::image::{Arg, KeepAlive, call, word_at};
-use crate::manifest::{
-    CONFINEMENT, Clocks, GUARD_REGIONS, INHERITED_MEMORY, Manifest, Owner, Processor, SANDBOXES,
-};
+use crate::manifest::{CONFINEMENT, Clocks, GUARD_REGIONS, Manifest, Owner, Processor};
 use crate::store::Writer;
 use crate::{Observer, proc, signals};
 use context::NewRecord;
@@ -308,11 +307,7 @@ fn describe(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest,
     let has_guards = processes.iter().any(|process| !process.guards.is_empty());
     let mut settings = processes.iter().map(|process| &process.settings);
     let is_confined = settings.any(|it| it.is_confined_beyond(&BTreeSet::new()));
-    let features = [
-        has_guards.then_some(GUARD_REGIONS),
-        is_confined.then_some(CONFINEMENT),
-        sandboxes.are_used_by(&processes).then_some(SANDBOXES),
-    ];
+    let features = [has_guards.then_some(GUARD_REGIONS), is_confined.then_some(CONFINEMENT)];
     let manifest = Manifest {
         requires: features.into_iter().flatten().map(String::from).collect(),
         host: system.nodename().to_string_lossy().into(),
@@ -334,7 +329,7 @@ fn describe(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest,
         ipc,
         sandboxes,
     };
-    Ok((manifest.with_object_features(), files))
+    Ok((manifest, files))
 }
 
 /// Adds the contents of memory and files. Returns the files that must be on the disk first.
@@ -350,9 +345,6 @@ fn copy(
     let outputs;
     (manifest.files, outputs) = files.copy(attempt, writer)?;
     ipc::copy_segments(attempt, &mut manifest.ipc, &mut manifest.files, writer)?;
-    if manifest.processes.iter().any(|it| it.inherited.is_some()) {
-        manifest.requires.push(INHERITED_MEMORY.into());
-    }
     manifest.validate().map(|()| outputs)
 }
 

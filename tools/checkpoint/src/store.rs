@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! The container format of a checkpoint, version 1.
+//! The container format of a checkpoint. Versions 1 and 2 differ only in the manifest.
 //!
 //! ```text
 //! header     4 KiB: the interpreter line, a line of JSON that locates the manifest, and zeros
@@ -26,7 +26,7 @@ pub use reader::Checkpoint;
 pub(crate) use writer::{ContentWriter, Writer};
 
 /// The version of the format that this release writes.
-pub const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 2;
 /// The maximum size of a manifest in bytes.
 const MAX_MANIFEST: u64 = 64 << 20;
 

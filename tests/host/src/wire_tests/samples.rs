@@ -4,6 +4,7 @@
 
 use super::{
     every::{encode, Grow},
+    file_samples::{file_reply, file_request},
     journal,
 };
 
@@ -24,10 +25,7 @@ use crate::wire::{
     codec::Field,
     control::{Free, HostName, Leave, Ping, Pong},
     direct::{Declined, DirectFile, Redirect, Transferred},
-    files::{
-        Cancel, FileAttributes, FileDescription, FileReply, FileRequest, FileTime, FileTimes,
-        HandleRelease, Operation, Outcome,
-    },
+    files::{Cancel, Operation, Outcome},
     gossip::Gossip,
     image::{
         Cpu, Guards, ImageEnd, ImageStart, Installed, Mm, Signals, Task, TaskRecord, Thread, Vmas,
@@ -56,84 +54,6 @@ fn count(from: u8, n: usize) -> Vec<u8> {
 
 fn array<const N: usize>(from: u8) -> [u8; N] {
     count(from, N).try_into().unwrap()
-}
-
-fn time(seconds: i64) -> FileTime {
-    FileTime {
-        seconds,
-        nanoseconds: seconds + 1,
-    }
-}
-
-fn times(from: i64) -> FileTimes {
-    FileTimes {
-        atime: time(from),
-        mtime: time(from + 2),
-        ctime: time(from + 4),
-    }
-}
-
-fn file_request() -> FileRequest {
-    FileRequest {
-        code: 1,
-        umask: 2,
-        flags: 3,
-        at: [4; 8],
-        to: [5; 8],
-        handle: 6,
-        handle2: 7,
-        pos: 8,
-        pos2: 9,
-        len: 10,
-        mode: 11,
-        rdev: 12,
-        uid: 13,
-        gid: 14,
-        times: times(20),
-        options: 15,
-        exempt: [16; 4],
-        release: HandleRelease {
-            handle: 17,
-            keep: 18,
-            has_times: 19,
-            times: times(30),
-        },
-    }
-}
-
-fn file_reply() -> FileReply {
-    let attr = FileAttributes {
-        ino: 1,
-        size: 2,
-        blocks: 3,
-        times: times(20),
-        btime: time(30),
-        mode: 4,
-        nlink: 5,
-        uid: 6,
-        gid: 7,
-        rdev: 8,
-        blksize: 9,
-        attributes: 10,
-        flags: 11,
-    };
-    FileReply {
-        result: -1,
-        pos: 12,
-        ticket: 13,
-        time: 14,
-        object: [15; 8],
-        target: FileDescription {
-            attr,
-            handle: 16,
-            lease: 17,
-        },
-        found: FileDescription {
-            attr,
-            handle: 18,
-            lease: 19,
-        },
-    }
 }
 
 fn open_file() -> Vec<u8> {
@@ -585,6 +505,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::SocketRequest => encode(&SocketRequest { descriptor: 1 }),
         Kind::HiddenState => encode(&HiddenState {
             has_selector: 1,
+            has_hidden_data: 7,
             has_peer_process: 2,
             reports_queue: 3,
             keeps_rights: 4,

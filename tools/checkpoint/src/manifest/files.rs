@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Content, Countdown, Name, PairEnd, Socket};
+use super::{Bytes, Content, Countdown, Name, PairEnd, Socket};
 
 /// The job's use of a file, which decides how a restart treats the file.
 #[derive(Serialize, Deserialize, Default, Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +56,10 @@ pub struct File {
 }
 
 impl File {
+    pub(crate) fn is_directory(&self) -> bool {
+        self.mode & libc::S_IFMT == libc::S_IFDIR
+    }
+
     /// Returns the contents if the checkpoint has all of them.
     pub(crate) fn full_copy(&self) -> Option<&Content> {
         self.content.as_ref().filter(|_| self.copied_from == 0)
@@ -136,6 +140,19 @@ pub enum OpenKind {
     Process(u32),
     /// `inotify_init()`, with these watches.
     Inotify(Vec<FileWatch>),
+    /// The master of a pseudoterminal.
+    TerminalMaster(Terminal),
+    /// The slave of the pseudoterminal whose master is the description with this index.
+    TerminalSlave(usize),
+}
+
+/// A pseudoterminal without unread data.
+#[derive(Serialize, Deserialize, Debug)]
+pub struct Terminal {
+    /// Its `struct termios2`.
+    pub settings: Bytes,
+    /// Its `struct winsize`.
+    pub window: Bytes,
 }
 
 /// A watch of an inotify instance.

@@ -1,39 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! Saved System V objects, and the features that the kernel objects of a job require.
+//! Saved System V objects, and queries about the kernel objects of a job.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Content, Identity, Manifest, Open, OpenKind, Parent, Role};
 
-/// A test for whether a job has a feature.
-type Test = fn(&Manifest) -> bool;
-
-/// The names in [`Manifest::requires`] for kernel objects.
-pub(crate) const OBJECT_FEATURES: [(&str, Test); 5] = [
-    ("connections", |job| {
-        job.opens.iter().any(|open| match &open.kind {
-            OpenKind::Socket(it) => it.target.is_some() || it.binding.is_unlinked(),
-            OpenKind::SocketPair(end) => end.addresses.is_some(),
-            _ => false,
-        })
-    }),
-    ("inotify", |job| job.opens.iter().any(|it| matches!(it.kind, OpenKind::Inotify(_)))),
-    ("orphans", |job| job.processes.iter().any(|it| it.identity.adoptive_session().is_some())),
-    ("pidfds", |job| job.opens.iter().any(|it| matches!(it.kind, OpenKind::Process(_)))),
-    ("system_v", |job| !job.ipc.is_empty()),
-];
-
 impl Manifest {
-    /// Adds those of [`OBJECT_FEATURES`] that the job has to [`Manifest::requires`].
-    pub(crate) fn with_object_features(mut self) -> Self {
-        for (name, is_present) in OBJECT_FEATURES {
-            if is_present(&self) {
-                self.requires.push(name.into());
-            }
-        }
-        self
-    }
-
     /// Returns the process ids that Unix sockets report for their peers. They may be unused by now.
     pub(crate) fn peer_ids(&self) -> impl Iterator<Item = u32> {
         self.opens.iter().filter_map(|open| match &open.kind {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Bytes, Manifest, Name, Process};
+use super::{Bytes, Manifest, Name};
 use crate::error::{Error, Result};
 use crate::wire::checkpoint::MAX_LAYERS;
 
@@ -29,14 +29,6 @@ pub struct Sandboxes {
     pub filters: Vec<Nested<Filter>>,
     /// The Landlock state of the open file descriptions that have any, by their indices.
     pub opens: BTreeMap<usize, OpenSandbox>,
-}
-
-impl Sandboxes {
-    /// Returns whether a thread or a file of the job has a sandbox.
-    pub(crate) fn are_used_by(&self, processes: &[Process]) -> bool {
-        let mut threads = processes.iter().flat_map(|process| &process.threads);
-        !self.opens.is_empty() || threads.any(|thread| !thread.sandbox.is_empty())
-    }
 }
 
 /// A node in the tree of layers or of filters.

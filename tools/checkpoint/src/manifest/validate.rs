@@ -125,6 +125,10 @@ impl Manifest {
                     watches.is_sorted_by(|a, b| a.id < b.id)
                         && watches.iter().all(|it| it.path.path().is_absolute())
                 }
+                OpenKind::TerminalSlave(master) => {
+                    let kind = self.opens.get(*master).map(|it| &it.kind);
+                    matches!(kind, Some(OpenKind::TerminalMaster(_)))
+                }
                 _ => true,
             };
             require(is_valid, "open file description")?;

@@ -17,6 +17,7 @@ use crate::error::{Context, Error, Result, refuse};
 use crate::image::{Arg, Image, c_string, call, setting, words};
 use crate::manifest::{
     Countdown, Descriptor, FileWatch, Lock, LockKind, Manifest, Name, Open, OpenKind, Process,
+    Terminal,
 };
 use crate::save::sockets::Remote;
 use crate::store::Checkpoint;
@@ -89,10 +90,11 @@ pub(super) fn create(
     let mut creator =
         Creator { parent, checkpoint, plan, provided, taken, next: 3, numbers, created };
     let mut opens: Vec<_> = manifest.opens.iter().enumerate().collect();
-    // Connections and unlinked sockets borrow the addresses of the sockets that follow them.
+    // Connections and unlinked sockets borrow the addresses of the sockets that follow them, and a
+    // slave needs its master.
     opens.sort_by_key(|(_, open)| match &open.kind {
         OpenKind::Socket(socket) if socket.binding.is_unlinked() => 1,
-        OpenKind::Socket(_) => 2,
+        OpenKind::Socket(_) | OpenKind::TerminalSlave(_) => 2,
         _ => 0,
     });
     for (index, open) in &opens {
@@ -146,6 +148,22 @@ fn add_watch(parent: &Image, number: u32, watch: &FileWatch) -> Result<()> {
         refuse!("the job watches this file under another path too");
     }
     Ok(())
+}
+
+/// Returns the master of a new pseudoterminal, which reports a hangup until its slave is opened.
+fn create_terminal(parent: &Image, terminal: &Terminal, flags: i32) -> Result<u32> {
+    let path = Name::Text("/dev/ptmx".into());
+    let master = open(parent, &path, flags & O_ACCMODE).about(&path)?;
+    call!(parent, SYS_ioctl, master, libc::TIOCSPTLCK, Arg::Data(&[0; 4]))?;
+    call!(parent, SYS_ioctl, master, libc::TCSETS2, Arg::Data(&terminal.settings.0))?;
+    call!(parent, SYS_ioctl, master, libc::TIOCSWINSZ, Arg::Data(&terminal.window.0))?;
+    call!(parent, SYS_close, open_slave(parent, master, flags)?)?;
+    Ok(master)
+}
+
+fn open_slave(parent: &Image, master: u32, flags: i32) -> Result<u32> {
+    let flags = flags & O_ACCMODE | O_NOCTTY;
+    Ok(call!(parent, SYS_ioctl, master, libc::TIOCGPTPEER, flags)?.value as u32)
 }
 
 impl Creator<'_> {
@@ -259,6 +277,10 @@ impl Creator<'_> {
                 call!(parent, SYS_signalfd4, -1, Arg::Data(&words(&[*mask])), 8, 0)?.value as u32
             }
             OpenKind::Epoll => call!(parent, SYS_epoll_create1, 0)?.value as u32,
+            OpenKind::TerminalMaster(terminal) => create_terminal(parent, terminal, flags)?,
+            OpenKind::TerminalSlave(master) => {
+                open_slave(parent, self.numbers[*master].unwrap_or(u32::MAX), flags)?
+            }
         };
         self.keep_new(index, number)
     }

@@ -164,7 +164,8 @@ impl Planner<'_> {
         }
         self.check_directories();
         // The undoing may bring a watched path back.
-        if !(self.review.has_work() && manifest.requires.iter().any(|it| it == "inotify")) {
+        let has_watches = manifest.opens.iter().any(|it| matches!(it.kind, OpenKind::Inotify(_)));
+        if !(self.review.has_work() && has_watches) {
             let obstacles = descriptor_obstacles(manifest, self.checkpoint.is_none());
             obstacles.into_iter().for_each(|it| self.add(it, None));
         }

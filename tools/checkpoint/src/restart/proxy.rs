@@ -18,8 +18,7 @@ pub(super) fn with_proxy<T>(
     let proxy = Image::open(id)?;
     proxy.freeze(|| Ok(()))?;
     let result = work(&proxy);
-    // The proxy dies with its image.
-    drop(proxy);
+    proxy.kill();
     call!(parent, SYS_waitid, libc::P_PID, id, 0, libc::WEXITED | libc::__WALL)?;
     result
 }

@@ -248,7 +248,8 @@ impl<'a> Builders<'a> {
 
     /// Ends the builders, and waits until they are gone.
     pub(super) fn finish(self) -> Result<()> {
-        let ids: Vec<u32> = self.built.into_values().flatten().map(|it| it.pid).collect();
+        let ids: Vec<u32> = self.built.values().flatten().map(|it| it.pid).collect();
+        self.built.into_values().flatten().for_each(Image::kill);
         for id in ids {
             let all = WaitOptions::from_bits_retain(libc::__WALL as u32);
             rustix::process::waitpid(Pid::from_raw(id as i32), all)?;

@@ -11,7 +11,7 @@ use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 
 use super::files::{Files, OpenFile};
 use super::tree::Job;
-use super::{Attempt, inotify, pipes, sockets};
+use super::{Attempt, inotify, pipes, sockets, terminals};
 use crate::error::{Context, Result, refuse};
 use crate::image::{Arg, Image, call};
 use crate::manifest::{
@@ -46,6 +46,8 @@ pub(super) enum State {
     Pipe,
     Socket,
     Inotify,
+    /// The master of the pseudoterminal with this number.
+    TerminalMaster(u32),
     /// A terminal, or a pipe or a socket whose other end is outside the job.
     Outside {
         is_terminal: bool,
@@ -198,6 +200,7 @@ impl Opens {
         let pipes = pipes::resolve(attempt, &mut self.found, writer)?;
         sockets::resolve(attempt, &mut self.found, writer)?;
         inotify::resolve(attempt, &mut self.found)?;
+        terminals::resolve(attempt, &mut self.found, processes)?;
         let streams = self.standard_streams(job, processes)?;
         let mut opens = Vec::new();
         for (index, found) in self.found.into_iter().enumerate() {
@@ -326,7 +329,9 @@ fn describe(
         (4 | 136..=143, _) | (5, 0 | 1) if file_type.is_char_device() => {
             return Ok(State::Outside { is_terminal: true });
         }
-        (5, 2) if file_type.is_char_device() => refuse!("{name} is the master of a pseudoterminal"),
+        (5, 2) if file_type.is_char_device() => {
+            return info.first("tty-index").map(State::TerminalMaster);
+        }
         _ => refuse!("{name} is a device"),
     }
     let seals = match name.starts_with("/memfd:") {

@@ -85,6 +85,9 @@ impl<'a> Seen<'a> {
         if events.contains(PollFlags::ERR) {
             return Err(Error::transient("the socket holds an unread error"));
         }
+        if self.hidden.has_hidden_data != 0 {
+            return Err(Error::transient("the socket holds an empty or unfinished message"));
+        }
         if events.contains(PollFlags::PRI) {
             return Err(Error::transient("the socket holds urgent data"));
         }
@@ -119,7 +122,7 @@ impl<'a> Seen<'a> {
         // Data below `SO_RCVLOWAT` causes no event.
         if self.events()?.contains(PollFlags::IN) || self.socket.number(libc::SO_RCVLOWAT)? > 1 {
             let is_stream = self.family[1] as i32 == libc::SOCK_STREAM;
-            self.socket.messages(is_stream, is_shut_down[0], |message| {
+            self.socket.messages(is_stream, |message| {
                 writer.bytes(message).map(|content| messages.push(content))
             })?;
         }

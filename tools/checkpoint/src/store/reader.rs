@@ -39,11 +39,12 @@ fn read_header(file: &File, size: u64) -> Result<Header> {
         return Err(Error::damaged("it is truncated"));
     }
     let line = rest.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    if let Ok(Version { format: format @ 2.. }) = serde_json::from_slice(line) {
+    let format = serde_json::from_slice::<Version>(line).map_or(0, |it| it.format);
+    if format > FORMAT {
         refuse!("the checkpoint has format {format}; restart it with a newer openMosix");
     }
     let header = serde_json::from_slice::<Header>(line).ok();
-    let header = header.filter(|header| header.format == FORMAT && header.encode() == page);
+    let header = header.filter(|header| format > 0 && header.encode() == page);
     header.ok_or_else(|| Error::damaged("invalid header"))
 }
 

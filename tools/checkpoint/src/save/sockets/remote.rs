@@ -151,14 +151,12 @@ impl Remote<'_> {
     pub(super) fn messages(
         &self,
         is_stream: bool,
-        is_shut_down: bool,
         mut take: impl FnMut(&[u8]) -> Result<()>,
     ) -> Result<()> {
         self.peeking(|| {
             while let Some(message) = self.peek(PIECE)? {
                 match message.len() {
-                    0 if is_shut_down => break,
-                    0 => refuse!("the socket holds an empty message"),
+                    0 => break,
                     PIECE if !is_stream => refuse!("the socket holds a message of 1 MiB or more"),
                     _ => take(&message)?,
                 }
