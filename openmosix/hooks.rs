@@ -603,9 +603,15 @@ pub(crate) unsafe extern "C" fn openmosix_changes_open(
 #[export]
 pub(crate) unsafe extern "C" fn openmosix_report_change(
     change: *const bindings::openmosix_change,
-) -> bool {
+) -> u64 {
     // SAFETY: By the safety requirements.
     recorder::report(unsafe { &*change.cast() })
+}
+
+/// C: `openmosix_is_answering()`. Before the recall of a delegated mapping; does not sleep.
+#[export]
+pub(crate) extern "C" fn openmosix_is_answering() -> bool {
+    recorder::is_answering()
 }
 
 /// C: `openmosix_divert_kill()`. In `kill()`; does not sleep.

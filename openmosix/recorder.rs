@@ -5,8 +5,8 @@
 //! A *recorder* is a program that has `/proc/PID/changes` open. A task of its job sends it a
 //! *request* before a change, and waits for the reply. The recorder *watches* the files that it
 //! knows: most writes to those need no request, and it gets a *notice* when another task writes to
-//! one. The kernel stores nothing, and a hook never fails. If a request cannot be made, the kernel
-//! *abandons* the recorder, whose next read fails.
+//! one. The kernel stores no contents, and a hook never fails. If a request cannot be made, the
+//! kernel *abandons* the recorder, whose next read fails.
 //!
 //! Locks: `RECORDERS`, then `Recorder::state`, then a bucket of [`index`]. All are spinlocks,
 //! because any write may take them, including one that frees memory.
@@ -15,6 +15,7 @@
 
 pub(crate) mod file;
 mod index;
+mod reads;
 
 use crate::{
     sys::{
@@ -52,7 +53,10 @@ use kernel::{
         SetOnce,
         SpinLock, //
     },
-    task::Task, //
+    task::{
+        Pid,
+        Task, //
+    }, //
 };
 
 /// The maximum number of recorders on this node, which bounds the cost of a write.
@@ -89,6 +93,8 @@ struct WatchedFile {
     limit: u64,
     /// The recorder has got [`RecorderEvent::FOREIGN`].
     is_foreign: bool,
+    /// The job has read the file.
+    is_read: bool,
 }
 
 /// A request with all that the recorder's read needs.
@@ -102,8 +108,9 @@ struct ChangeRequest {
 enum RequestStage {
     Idle,
     Sent(Arc<ChangeRequest>),
-    Read,
-    Answered(bool),
+    /// The thread with this id has read the request.
+    Read(Pid),
+    Answered(u64),
 }
 
 struct RecorderState {
@@ -115,6 +122,7 @@ struct RecorderState {
     enrolments: usize,
     watches: RBTree<InodeKey, WatchedFile>,
     watch_count: usize,
+    reads: reads::ReadFiles,
     notices: KVVec<RecorderEvent>,
     /// The notices must be read without delay.
     is_urgent: bool,
@@ -147,6 +155,7 @@ impl Recorder {
             enrolments: 0,
             watches: RBTree::new(),
             watch_count: 0,
+            reads: Default::default(),
             notices: KVVec::with_capacity(MAX_NOTICES, GFP_KERNEL_ACCOUNT)?,
             is_urgent: false,
             stage: RequestStage::Idle,
@@ -209,7 +218,7 @@ impl Recorder {
     }
 
     /// Sends a request for `change`, and returns the reply.
-    fn request(&self, change: &FileChange, object: u32) -> Result<bool> {
+    fn request(&self, change: &FileChange, object: u32) -> Result<u64> {
         let [name, other_name] = change.names();
         let event = RecorderEvent {
             thread: current!().pid() as u32,
@@ -221,7 +230,7 @@ impl Recorder {
             data.resize(MAX_DATA.min(event.length as usize), 0, GFP_KERNEL)?;
             if change.peek(&mut data).is_err() {
                 // The write itself reports the fault.
-                return Ok(false);
+                return Ok(0);
             }
         }
         data.extend_from_slice(name, GFP_KERNEL)?;
@@ -242,14 +251,14 @@ impl Recorder {
             Some(reply)
         });
         self.tasks.wake_all();
-        Ok(reply == Some(true))
+        Ok(reply.unwrap_or(0))
     }
 
-    /// Handles a change by a task of the job. Returns whether the task skips its write.
-    fn report_own(&self, change: &FileChange) -> bool {
+    /// Handles a change by a task of the job. Returns the recorder's reply, or 0.
+    fn report_own(&self, change: &FileChange) -> u64 {
         let state = self.state.lock();
         let Some(owner) = state.owner.as_ref().filter(|_| state.end.is_none()) else {
-            return false;
+            return 0;
         };
         let may_report = raw::may_report_to(owner);
         let watch = state.watches.get(&change.key()).copied();
@@ -274,11 +283,11 @@ impl Recorder {
             _ => true,
         };
         let reply = match (needs_request, may_report) {
-            (false, _) => Ok(false),
+            (false, _) => Ok(0),
             (true, false) => Err(EPERM),
             (true, true) => self.request(change, object),
         };
-        reply.inspect_err(|error| self.abandon(*error)) == Ok(true)
+        reply.inspect_err(|error| self.abandon(*error)).unwrap_or(0)
     }
 
     /// Handles a change of the contents of a file by a task outside the job. Does not sleep.
@@ -294,7 +303,8 @@ impl Recorder {
             RecorderEvent::WROTE if is_stand_in && watch.flags & RecorderCommand::TRACK != 0 => {
                 state.add_range(event, MAX_NOTICES).is_some()
             }
-            RecorderEvent::WRITE | RecorderEvent::REWRITE if !is_stand_in && !watch.is_foreign => {
+            // The end of a write counts too, because it may have begun before the watch.
+            _ if !is_stand_in && !watch.is_foreign => {
                 let notice = RecorderEvent::new(RecorderEvent::FOREIGN, watch.object, 0, 0);
                 (watch.is_foreign, state.is_urgent) = (true, true);
                 state.notices.push_within_capacity(notice).is_ok()
@@ -374,14 +384,29 @@ fn enrol(recorder: &Arc<Recorder>, task: &Task) -> Result {
     Ok(())
 }
 
-/// Reports a change that the current task makes. Returns whether the task skips its write.
-pub(crate) fn report(change: &FileChange) -> bool {
-    let own = raw::is_recorded().then(|| TaskRecorders::of(current!()));
-    let own = own.flatten();
+/// Returns whether the current task is a recorder for whose reply a task waits.
+pub(crate) fn is_answering() -> bool {
+    let own = current!().pid();
+    let is_own =
+        |it: &Arc<Recorder>| matches!(it.state.lock().stage, RequestStage::Read(pid) if pid == own);
+    let list = RECORDERS.as_ref();
+    list.is_some_and(|it| it.lock().iter().any(is_own))
+}
+
+/// Reports a change that the current task makes. Returns the end of the earlier write that the task
+/// would repeat, or 0.
+pub(crate) fn report(change: &FileChange) -> u64 {
+    // The server of this node's oMFS mount is outside the job, although it runs in the job's task.
+    let is_own = raw::is_recorded() && !raw::is_stacked();
+    let own = is_own.then(|| TaskRecorders::of(current!())).flatten();
     let own = enrolments(&own);
-    let mut is_skipped = false;
+    if change.event(0).kind == RecorderEvent::READ {
+        own.iter().for_each(|it| it.0.note_read(change.key()));
+        return 0;
+    }
+    let mut repeated_end = 0;
     for Enrolment(recorder) in own {
-        is_skipped |= recorder.report_own(change);
+        repeated_end = recorder.report_own(change).max(repeated_end);
     }
     let is_watched =
         index::is_watched(change.key()) && change.event(0).kind != RecorderEvent::REPEAT;
@@ -391,5 +416,5 @@ pub(crate) fn report(change: &FileChange) -> bool {
             recorder.report_foreign(change);
         }
     }
-    is_skipped
+    repeated_end
 }

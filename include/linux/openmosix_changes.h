@@ -31,9 +31,11 @@ void __openmosix_before_async_write(struct kiocb *iocb, size_t count);
 void __openmosix_before_remap(struct file *file, loff_t pos, loff_t len);
 void __openmosix_before_fallocate(struct file *file, int mode, loff_t pos, loff_t len);
 void __openmosix_before_mmap(struct file *file, unsigned long flags);
+void __openmosix_note_read(struct file *file);
 void __openmosix_after_write(struct file *file, const loff_t *end, ssize_t written);
-bool __openmosix_repeats_write(struct file *file, const char __user *buf, size_t count);
-bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, const loff_t *pos,
+bool __openmosix_repeats_write(struct file *file, const char __user *buf, size_t count,
+			       loff_t *pos);
+bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, loff_t *pos,
 				rwf_t flags);
 
 #define OPENMOSIX_IF(condition, hook, ...) do {					\
@@ -70,8 +72,10 @@ bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, 
 #define openmosix_before_truncate(path, length)	OPENMOSIX_IF(true, before_truncate, path, length)
 #define openmosix_before_open_truncate(path)	OPENMOSIX_IF(true, before_open_truncate, path)
 #define openmosix_before_mmap(file, flags)	OPENMOSIX_IF(file, before_mmap, file, flags)
-#define openmosix_before_access(read_write, file, pos, count) \
-	OPENMOSIX_IF((read_write) != READ, before_write, file, pos, count)
+#define openmosix_before_access(read_write, file, pos, count) do {				\
+	OPENMOSIX_IF((read_write) != READ, before_write, file, pos, count);		\
+	OPENMOSIX_IF((read_write) == READ && openmosix_is_recorded(), note_read, file);	\
+} while (0)
 #define openmosix_before_async_write(iocb, count) \
 	OPENMOSIX_IF_RECORDED(before_async_write, iocb, count)
 #define openmosix_before_remap(file, pos, len, write) \
@@ -79,12 +83,20 @@ bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, 
 #define openmosix_before_fallocate(file, mode, pos, len) \
 	OPENMOSIX_IF(true, before_fallocate, file, mode, pos, len)
 
-/* Notes the range that write() or writev() has filled. @end is the position after it, or NULL. */
+/* Opening a file only for reading counts as a read, because a guest may read its cached copy. */
+#define openmosix_note_open(file) \
+	OPENMOSIX_IF(openmosix_is_recorded() && !((file)->f_mode & FMODE_WRITE), note_read, file)
+
+/* Notes the range that a write or a splice has filled. @end is the position after it, or NULL. */
 #define openmosix_after_write(file, end, written) \
 	OPENMOSIX_IF((written) > 0, after_write, file, end, written)
 
-/* Whether a restarted job repeats a write that a shared log already has. The caller skips it. */
-#define openmosix_repeats_write(file, buf, count)	OPENMOSIX_REPEATS(write, file, buf, count)
+/*
+ * Whether a restarted job repeats a write that a shared log already has. The caller skips it. For an
+ * append, *@pos becomes the end of the earlier write.
+ */
+#define openmosix_repeats_write(file, buf, count, pos) \
+	OPENMOSIX_REPEATS(write, file, buf, count, pos)
 #define openmosix_repeats_writev(file, iter, pos, flags) \
 	OPENMOSIX_REPEATS(writev, file, iter, pos, flags)
 

@@ -24,6 +24,7 @@ enum openmosix_change_kind {
 	OPENMOSIX_CHANGE_REWRITE,
 	OPENMOSIX_CHANGE_REPEAT,
 	OPENMOSIX_CHANGE_WROTE,
+	OPENMOSIX_CHANGE_READ = 11,
 };
 
 /**
@@ -61,6 +62,7 @@ struct openmosix_change {
 int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key);
 bool openmosix_descriptor_is_mapped(u32 fd);
 bool openmosix_descriptor_is_leased(u32 fd);
+bool openmosix_descriptor_has_writer(u32 fd);
 int openmosix_path_to_descriptor(const struct path *path);
 bool openmosix_peek_iter(const struct iov_iter *iter, void *to, size_t len);
 bool openmosix_may_report_to(const struct cred *recorder);
@@ -68,7 +70,8 @@ struct task_struct *openmosix_get_traceable(u32 pid);
 
 /* openmosix/hooks.rs */
 void *openmosix_changes_open(struct task_struct *task);
-bool openmosix_report_change(const struct openmosix_change *change);
+u64 openmosix_report_change(const struct openmosix_change *change);
+bool openmosix_is_answering(void);
 
 /* openmosix/sys/recorder.rs */
 void openmosix_inherit_recorders(struct task_struct *child);

@@ -128,14 +128,14 @@ void __openmosix_before_setattr(const struct path *path)
 		openmosix_report_change(&change);
 }
 
-static bool report_data(u32 kind, const struct path *path, u64 start, u64 length,
-			const struct iov_iter *data)
+static u64 report_data(u32 kind, const struct path *path, u64 start, u64 length,
+		       const struct iov_iter *data)
 {
 	struct inode *inode = d_inode(path->dentry);
 	struct openmosix_change change;
 
 	if (!inode || !S_ISREG(inode->i_mode) || !inode->i_nlink || !is_stored(path))
-		return false;
+		return 0;
 
 	change = (struct openmosix_change){
 		.kind = kind,
@@ -209,33 +209,46 @@ void __openmosix_before_mmap(struct file *file, unsigned long flags)
 		report_file(OPENMOSIX_CHANGE_REWRITE, file, 0, S64_MAX);
 }
 
+void __openmosix_note_read(struct file *file)
+{
+	if (!(file->f_mode & FMODE_BACKING))
+		report_data(OPENMOSIX_CHANGE_READ, &file->f_path, 0, 0, NULL);
+}
+
 void __openmosix_after_write(struct file *file, const loff_t *end, ssize_t written)
 {
 	if (end)
 		report_file(OPENMOSIX_CHANGE_WROTE, file, *end - written, written);
 }
 
-static bool repeats(struct file *file, const struct iov_iter *iter)
+static bool repeats(struct file *file, const struct iov_iter *iter, loff_t *pos)
 {
 	u64 start = file->f_flags & O_APPEND ? S64_MAX : 0;
 	size_t count = iov_iter_count(iter);
+	u64 end;
 
-	return count && report_data(OPENMOSIX_CHANGE_REPEAT, &file->f_path, start, count, iter);
+	if (!count)
+		return false;
+	end = report_data(OPENMOSIX_CHANGE_REPEAT, &file->f_path, start, count, iter);
+	if (end && start && pos)
+		*pos = min_t(u64, end, i_size_read(file_inode(file)));
+	return end;
 }
 
-bool __openmosix_repeats_write(struct file *file, const char __user *buf, size_t count)
+bool __openmosix_repeats_write(struct file *file, const char __user *buf, size_t count,
+			       loff_t *pos)
 {
 	struct iov_iter iter;
 
 	iov_iter_ubuf(&iter, ITER_SOURCE, (void __user *)buf, count);
-	return repeats(file, &iter);
+	return repeats(file, &iter, pos);
 }
 
-bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, const loff_t *pos,
+bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, loff_t *pos,
 				rwf_t flags)
 {
 	if (!pos || !(flags & RWF_NOAPPEND))
-		return repeats(file, iter);
+		return repeats(file, iter, pos);
 
 	/* __openmosix_before_write() may have taken this for an append. */
 	report_file(OPENMOSIX_CHANGE_WRITE, file, *pos, iov_iter_count(iter));
@@ -294,6 +307,16 @@ bool openmosix_descriptor_is_leased(u32 fd)
 		if ((lease->flc_flags & FL_LEASE) && lease->flc_type == F_WRLCK)
 			return true;
 	return false;
+}
+
+/**
+ * openmosix_descriptor_has_writer - check whether a file is open for writing
+ */
+bool openmosix_descriptor_has_writer(u32 fd)
+{
+	CLASS(fd_raw, f)(fd);
+
+	return !fd_empty(f) && inode_is_open_for_write(d_real_inode(fd_file(f)->f_path.dentry));
 }
 
 /**

@@ -15,6 +15,7 @@
 #include <linux/mm.h>
 #include <linux/openmosix.h>
 #include <linux/openmosix_edge.h>
+#include <linux/openmosix_recorder.h>
 #include <linux/pagemap.h>
 #include <linux/shmem_fs.h>
 
@@ -99,6 +100,9 @@ int __openmosix_recall_file(struct inode *inode)
 	/* The caller has taken its reference; see openmosix_delegate(). */
 	smp_mb();
 	while ((mm = openmosix_delegatee(inode->i_mapping))) {
+		/* A deputy cannot return while it waits for its recorder, which needs no new data. */
+		if (openmosix_is_answering())
+			break;
 		openmosix_recall(mm);
 		if (fatal_signal_pending(current))
 			return -EINTR;

@@ -118,7 +118,7 @@ impl RecorderFile {
                 return Ok(0);
             };
             let request = request.clone();
-            state.stage = RequestStage::Read;
+            state.stage = RequestStage::Read(current!().pid());
             drop(state);
             return put_request(&request, to);
         }
@@ -148,7 +148,9 @@ impl RecorderFile {
                 flags: command.flags,
                 limit: command.limit,
                 is_foreign: old.is_some_and(|it| it.is_foreign && it.object == command.object),
+                is_read: old.map_or_else(|| state.reads.may_contain(key), |it| it.is_read),
             };
+            state.announce_read(old, watch);
             state.watches.insert(node.into_node(key, watch));
             state.watch_count += 1;
             index::add(key, index_node);
@@ -172,12 +174,12 @@ impl RecorderFile {
         Ok(())
     }
 
-    fn reply(&self, skips: bool) -> Result {
+    fn reply(&self, repeated_end: u64) -> Result {
         let mut state = self.0.state.lock();
-        if !matches!(state.stage, RequestStage::Read) {
+        if !matches!(state.stage, RequestStage::Read(_)) {
             return Err(state.end.unwrap_or(EINVAL));
         }
-        state.stage = RequestStage::Answered(skips);
+        state.stage = RequestStage::Answered(repeated_end);
         drop(state);
         self.0.tasks.wake_all();
         Ok(())
@@ -221,9 +223,10 @@ impl FrameIo for RecorderFile {
             RecorderCommand::ENROL => enrol(&self.0, &*raw::traceable(command.value)?),
             RecorderCommand::START => self.start(),
             RecorderCommand::WATCH => self.watch(&command),
-            RecorderCommand::REPLY => self.reply(command.value == 1),
+            RecorderCommand::REPLY => self.reply(command.limit),
             RecorderCommand::CHECK_UNMAPPED => check_not(raw::is_mapped, command.value),
             RecorderCommand::CHECK_UNLEASED => check_not(raw::is_leased, command.value),
+            RecorderCommand::CHECK_CLOSED => check_not(raw::has_writer, command.value),
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())

@@ -35,6 +35,7 @@ const _: () = {
     assert!(Event::REWRITE == openmosix_change_kind_OPENMOSIX_CHANGE_REWRITE);
     assert!(Event::REPEAT == openmosix_change_kind_OPENMOSIX_CHANGE_REPEAT);
     assert!(Event::WROTE == openmosix_change_kind_OPENMOSIX_CHANGE_WROTE);
+    assert!(Event::READ == openmosix_change_kind_OPENMOSIX_CHANGE_READ);
 };
 
 /// Identifies a file, also while its inode is not in memory.
@@ -71,6 +72,8 @@ safe_calls! {
     is_mapped = openmosix_descriptor_is_mapped(fd: u32) -> bool;
     /// Returns whether opening the file behind a descriptor for reading would break a lease.
     is_leased = openmosix_descriptor_is_leased(fd: u32) -> bool;
+    /// Returns whether the file behind a descriptor is open for writing.
+    has_writer = openmosix_descriptor_has_writer(fd: u32) -> bool;
 }
 
 /// A change that the current task is making.
@@ -152,6 +155,12 @@ pub(crate) fn is_recorded() -> bool {
     let slot = unsafe { &raw const (*Task::current_raw()).openmosix_recorders };
     // SAFETY: As above.
     !unsafe { slot.read_volatile() }.is_null()
+}
+
+/// Returns whether the current task is within an operation on an oMFS file.
+pub(crate) fn is_stacked() -> bool {
+    // SAFETY: The current task is valid, and no other task accesses this field.
+    unsafe { (*Task::current_raw()).openmosix_stacked }
 }
 
 /// The value behind the `openmosix_recorders` pointer of a task, which owns one reference to it.

@@ -65,6 +65,8 @@ impl RecorderEvent {
     pub(crate) const WROTE: u32 = 9;
     /// Notice: a task outside the job has changed the contents of a watched file.
     pub(crate) const FOREIGN: u32 = 10;
+    /// Notice: the job has read a log, possibly before the watch began.
+    pub(crate) const READ: u32 = 11;
 
     /// Returns an event without descriptors and names.
     pub(crate) fn new(kind: u32, object: u32, start: u64, length: u64) -> Self {
@@ -86,13 +88,13 @@ record! {
     pub(crate) struct RecorderCommand {
         /// One of `RecorderCommand::…`.
         kind: u32,
-        /// A thread id, a descriptor or a reply, depending on `kind`.
+        /// A thread id or a descriptor, depending on `kind`.
         value: u32,
         /// The recorder's number for the file, or 0 to end the watch.
         object: u32,
         /// `RecorderCommand::TRACK` and `RecorderCommand::REPLAY`.
         flags: u32,
-        /// The offset from which on a write needs no request.
+        /// The offset from which on a write needs no request, or a reply.
         limit: u64,
     }
 }
@@ -107,14 +109,17 @@ impl RecorderCommand {
     pub(crate) const START: u32 = 2;
     /// Watches the file behind the descriptor `value`.
     pub(crate) const WATCH: u32 = 3;
-    /// Lets the task of the last request continue. It skips a repeated write if `value` is 1.
+    /// Lets the task of the last request continue. Unless `limit` is 0, it skips its write, which
+    /// the log has up to that offset.
     pub(crate) const REPLY: u32 = 4;
     /// Fails with `EBUSY` if the file behind `value` has a shared mapping that may be written.
     pub(crate) const CHECK_UNMAPPED: u32 = 5;
     /// Fails with `EBUSY` if opening the file behind `value` would break a lease.
     pub(crate) const CHECK_UNLEASED: u32 = 6;
+    /// Fails with `EBUSY` if the file behind `value` is open for writing.
+    pub(crate) const CHECK_CLOSED: u32 = 7;
 
-    /// Sends [`RecorderEvent::WROTE`] for the file.
+    /// Sends [`RecorderEvent::WROTE`] and [`RecorderEvent::READ`] for the file.
     pub(crate) const TRACK: u32 = 1;
     /// Sends [`RecorderEvent::REPEAT`] for the file.
     pub(crate) const REPLAY: u32 = 2;

@@ -101,6 +101,7 @@ static ssize_t use_own(struct file *own, struct kiocb *iocb, struct iov_iter *it
 	struct kiocb real;
 	ssize_t done;
 
+	guard(mfs_stacked)();
 	kiocb_clone(&real, iocb, own);
 	real.ki_flags &= ~IOCB_WRITE;
 	if (iov_iter_rw(iter) == WRITE)

@@ -5,7 +5,16 @@
 
 #include <linux/fs.h>
 #include <linux/mfs.h>
+#include <linux/sched.h>
 #include <linux/workqueue.h>
+
+/*
+ * Marks a scope in which the current task may use the files below those of this node's oMFS mount.
+ * Its recorders know of the change already, and could need the locks that it holds.
+ */
+DEFINE_LOCK_GUARD_0(mfs_stacked,
+		    _T->outer = current->openmosix_stacked; current->openmosix_stacked = true,
+		    current->openmosix_stacked = _T->outer, bool outer)
 
 /**
  * struct mfs_super - a file system of a node, or the directory of all nodes

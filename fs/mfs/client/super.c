@@ -129,7 +129,8 @@ long mfs_do(struct inode *inode, struct mfs_call *call)
 
 	call->inodes[0] = inode;
 	call->request.umask = current->fs ? current_umask() : 0;
-	result = mfs_call(super->server, call);
+	scoped_guard(mfs_stacked)
+		result = mfs_call(super->server, call);
 	if (result == -ESTALE)
 		WRITE_ONCE(super->stale_until, jiffies + HZ);
 	if (call->modified)

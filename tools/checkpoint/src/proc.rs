@@ -150,6 +150,11 @@ impl Stat {
     }
 }
 
+/// Returns whether a thread runs, or waits uninterruptibly.
+pub(crate) fn is_busy(thread: u32) -> bool {
+    Stat::read(thread).and_then(|it| it.field(3)).is_ok_and(|state| matches!(state, 'R' | 'D'))
+}
+
 /// An entry of `maps` or `smaps`.
 pub(crate) struct MapsEntry {
     /// The mapping, without its file. Only `smaps` has the flags.

@@ -22,6 +22,7 @@ mod tests;
 mod tracker;
 mod undo;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
@@ -39,7 +40,7 @@ use crate::{proc, signals};
 use kernel::Kernel;
 
 pub(crate) use family::{Relative, protects_descendant, recorded};
-pub(crate) use files::{copy_sparse, is_remote, modified, set_modified};
+pub(crate) use files::{copy_sparse, is_remote, modified, own_mfs_root, set_modified};
 pub(crate) use log::RecordDirectory;
 pub(crate) use recorder::run_helper;
 pub(crate) use review::{Author, Conflict, Review};
@@ -102,6 +103,14 @@ impl OpenFile {
     }
 }
 
+/// Returns the working directories of a job, and the files that a restart must find again.
+pub(crate) fn held_paths(manifest: &Manifest) -> BTreeSet<Name> {
+    let files = manifest.files.iter();
+    let files = files.filter(|it| matches!(it.role, Role::Input | Role::Output | Role::Mutable));
+    let working = manifest.processes.iter().map(|it| &it.directory);
+    files.map(|it| &it.path).chain(working).cloned().collect()
+}
+
 /// Returns whether the job writes a file only through descriptions that append.
 pub(crate) fn is_appended(manifest: &Manifest, index: usize) -> bool {
     let of_file = manifest.opens.iter().filter(|it| it.file() == Some(index));
@@ -135,6 +144,8 @@ pub(crate) struct Start {
     pub(crate) name: RecordName,
     pub(crate) owner: Owner,
     pub(crate) files: Vec<OpenFile>,
+    /// The result of [`held_paths`].
+    pub(crate) held: BTreeSet<Name>,
     pub(crate) owed: Vec<Owed>,
     /// The `mosrestore` that has restarted the job, or 0.
     pub(crate) restarter: u32,

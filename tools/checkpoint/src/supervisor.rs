@@ -40,6 +40,9 @@ const EXIT_TIME: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The time for which a new job waits until the recorder of an earlier one has exited.
 const SEAL_TIME: Duration = Duration::from_secs(5);
+/// The time without saves after a signal that asks the job to end. A checkpoint of its cleanup
+/// would replace the one from which it can continue.
+const CLEANUP_TIME: Duration = Duration::from_secs(120);
 /// The number of restarts from one checkpoint after which the supervisor gives up.
 const MAX_RESTARTS: u32 = 3;
 
@@ -126,6 +129,7 @@ impl Supervision {
                 has_lost: Cell::new(false),
                 is_save_due: Cell::new(false),
                 deferred: RefCell::default(),
+                cleanup_end: Cell::new(Instant::now()),
             },
             child,
             protection: Err("it has no checkpoint"),
@@ -156,6 +160,7 @@ impl Supervision {
             if supervisor.inbox.is_save_due.get() {
                 due = due.min(Instant::now() + pause);
             }
+            due = due.max(supervisor.inbox.cleanup_end.get());
             match due.checked_duration_since(Instant::now()) {
                 Some(left) => {
                     supervisor.inbox.signals.wait(None, Some(left.min(CHECK_INTERVAL)));
@@ -163,6 +168,7 @@ impl Supervision {
                         supervisor.inbox.is_save_due.set(true);
                     }
                 }
+                None if supervisor.is_loading() => due = Instant::now() + MIN_INTERVAL,
                 None => {
                     let (begin, was_due) = (Instant::now(), supervisor.inbox.is_save_due.take());
                     let has_failed = !supervisor.save() && was_due;
@@ -271,6 +277,8 @@ struct Inbox {
     is_save_due: Cell<bool>,
     /// The signals for the job, which wait during a save.
     deferred: RefCell<Vec<Arrived>>,
+    /// The end of [`CLEANUP_TIME`].
+    cleanup_end: Cell<Instant>,
 }
 
 impl Inbox {
@@ -296,6 +304,9 @@ impl Inbox {
 
     /// Sends the deferred signals to the job.
     fn forward(&self, child: u32) {
+        if self.is_ending() {
+            self.cleanup_end.set(Instant::now() + CLEANUP_TIME);
+        }
         // A terminal signals the whole group.
         for arrived in self.deferred.take().into_iter().filter(|it| !it.is_from_kernel) {
             signals::send(child as i32, arrived.signal);

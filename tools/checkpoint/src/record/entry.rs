@@ -97,6 +97,8 @@ pub(super) enum Mark {
     Linked,
     /// The record no longer has that link.
     Unlinked,
+    /// It is a log that the job has read.
+    Read,
 }
 
 /// A preserved piece of a file, which begins at a multiple of [`CHUNK`].
@@ -160,7 +162,7 @@ pub(super) struct Object {
     pub(super) attributes: Attributes,
     /// A path had this file before the job's changes.
     pub(super) is_old: bool,
-    marks: u8,
+    marks: u16,
     pub(super) chunks: BTreeMap<u64, Chunk>,
     /// The ranges of a log that this or an abandoned run has written.
     pub(super) ranges: Vec<[u64; 2]>,
@@ -171,6 +173,11 @@ pub(super) struct Object {
 impl Object {
     pub(super) fn has(&self, mark: Mark) -> bool {
         self.marks >> mark as u8 & 1 != 0
+    }
+
+    /// Returns whether this is a log in which a restarted job would read its later output.
+    pub(super) fn is_read_back(&self) -> bool {
+        self.has(Mark::Read) && !self.ranges.is_empty()
     }
 
     /// Returns whether the record has all the old contents.

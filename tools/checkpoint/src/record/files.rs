@@ -7,6 +7,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::SystemTime;
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, ResolveFlags, SeekFrom, Timespec, XattrFlags};
@@ -35,6 +36,13 @@ pub(super) fn link_of(descriptor: &impl AsRawFd) -> PathBuf {
 /// Returns whether a file is on a file system that other machines may write too.
 pub(crate) fn is_remote(path: &Path) -> bool {
     rustix::fs::statfs(path).is_ok_and(|it| REMOTE.contains(&it.f_type))
+}
+
+/// Returns the directory of this node below `/mfs`, which need not exist.
+pub(crate) fn own_mfs_root() -> Option<&'static Path> {
+    static ROOT: OnceLock<Option<PathBuf>> = OnceLock::new();
+    let find = || Some(format!("/mfs/{}", mosix::System::at("/").me().ok()??).into());
+    ROOT.get_or_init(find).as_deref()
 }
 
 /// Returns the modification time in nanoseconds.
@@ -109,6 +117,11 @@ impl Node {
 
     pub(super) fn id(&self) -> crate::proc::FileId {
         (self.metadata.dev(), self.metadata.ino())
+    }
+
+    /// Returns the size and the modification time.
+    pub(super) fn version(&self) -> (u64, i64) {
+        (self.metadata.len(), modified(&self.metadata))
     }
 
     pub(super) fn identity(&self) -> Identity {

@@ -58,6 +58,9 @@ pub(super) trait Watches {
 
     /// Returns whether opening `file` would break a lease, which signals its holder.
     fn is_leased(&self, file: &File) -> bool;
+
+    /// Returns whether `file` is open for writing.
+    fn has_writer(&self, file: &File) -> bool;
 }
 
 impl Watches for Kernel {
@@ -72,6 +75,10 @@ impl Watches for Kernel {
 
     fn is_leased(&self, file: &File) -> bool {
         self.is_busy(RecorderCommand::CHECK_UNLEASED, file)
+    }
+
+    fn has_writer(&self, file: &File) -> bool {
+        self.is_busy(RecorderCommand::CHECK_CLOSED, file)
     }
 }
 
@@ -113,9 +120,10 @@ impl Kernel {
         self.command(RecorderCommand::START, 0)
     }
 
-    /// Lets the task of the last request continue.
-    pub(super) fn reply(&self, skips_write: bool) -> Result<()> {
-        self.command(RecorderCommand::REPLY, skips_write.into()).map_err(explain)
+    /// Lets the task of the last request continue. It skips a write that is `repeated` from a range.
+    pub(super) fn reply(&self, repeated: Option<[u64; 2]>) -> Result<()> {
+        let (kind, limit) = (RecorderCommand::REPLY, repeated.map_or(0, |[_, end]| end));
+        self.write(RecorderCommand { kind, value: 0, object: 0, flags: 0, limit }).map_err(explain)
     }
 
     pub(super) fn read<'a>(&self, buffer: &'a mut [u8]) -> Result<Events<'a>> {

@@ -4,7 +4,7 @@
 //! ```text
 //! ID.log    the entries
 //! ID.data   the preserved pieces of files
-//! ID.N      a hard link to object N, a large file that the job has deleted
+//! ID.N      a hard link to object N, a file that the job has deleted
 //! others    the job's other checkpoints
 //! ```
 //!

@@ -17,7 +17,7 @@ use nix::sys::signal::Signal;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::fs::{OFlags, RenameFlags, XattrFlags};
 
-use super::entry::Entry;
+use super::entry::{Entry, Mark};
 use super::files::{self, Node};
 use super::kernel::{Events, Kernel, Request};
 use super::log::{Log, RecordDirectory, UNCHANGED};
@@ -89,12 +89,14 @@ fn run(supervisor: u32) -> Result<()> {
         name: &start.name,
         heartbeat: Instant::now(),
         next_survey: Instant::now(),
+        was_outdated: false,
     };
     if let Err(error) = recorder.begin(&start) {
         recorder.remove();
         return Err(error);
     }
-    if let Err(error) = recorder.serve().and_then(|()| recorder.finish()) {
+    let served = recorder.serve().inspect_err(|_| recorder.tracker.free_space());
+    if let Err(error) = served.and_then(|()| recorder.finish()) {
         let log = &mut recorder.tracker.log;
         let _ = log.append(Entry::Lost(error.to_string())).and_then(|()| log.sync());
         recorder.ask_for_save();
@@ -124,12 +126,15 @@ struct Recorder<'a> {
     name: &'a RecordName,
     heartbeat: Instant,
     next_survey: Instant,
+    /// The result of the last survey.
+    was_outdated: bool,
 }
 
 impl Recorder<'_> {
     fn begin(&mut self, start: &Start) -> Result<()> {
         start.files.iter().try_for_each(|file| self.tracker.add_open(file))?;
         start.owed.iter().try_for_each(|owed| self.tracker.add_owed(owed))?;
+        start.held.iter().for_each(|path| self.tracker.add_held(path.path()));
         self.tracker.is_started = true;
         self.supersede_others()?;
         self.kernel.start()?;
@@ -202,10 +207,10 @@ impl Recorder<'_> {
                 Events::None => self.tracker.inspect_created(),
                 Events::Notices(notices) => notices.iter().try_for_each(|it| self.notice(it))?,
                 Events::Request(request) => {
-                    let skips_write = self.request(&request)?;
+                    let repeated = self.request(&request)?;
                     drop(request);
                     self.supersede_others()?;
-                    self.kernel.reply(skips_write)?;
+                    self.kernel.reply(repeated)?;
                 }
             }
             if is_queried {
@@ -238,8 +243,9 @@ impl Recorder<'_> {
     fn survey(&mut self) -> Result<()> {
         let begin = Instant::now();
         if begin >= self.next_survey {
-            self.tracker.yield_space()?;
-            if self.supervisor.is_some() && self.tracker.has_foreign_names() {
+            self.tracker.check_space()?;
+            let is_outdated = self.supervisor.is_some() && self.tracker.is_outdated();
+            if std::mem::replace(&mut self.was_outdated, is_outdated) && is_outdated {
                 self.ask_for_save();
             }
             self.next_survey = begin + SURVEY_INTERVAL.max(begin.elapsed() * SURVEY_SHARE);
@@ -250,18 +256,21 @@ impl Recorder<'_> {
     fn notice(&mut self, event: &RecorderEvent) -> Result<()> {
         match event.kind {
             RecorderEvent::FOREIGN => {
-                // From now on a restart would be refused, unless the file is a log.
-                if !self.tracker.is_log(event.object) {
+                // From now on a restart would be refused, unless the file is a log. A new log would
+                // remain, although the job may have tested for it.
+                let is_old = self.tracker.log.record.object(event.object).is_old;
+                if !(is_old && self.tracker.is_log(event.object)) {
                     self.ask_for_save();
                 }
                 self.tracker.note_foreign(event.object)
             }
+            RecorderEvent::READ => self.tracker.mark(event.object, Mark::Read),
             _ => self.tracker.wrote(event.object, [event.start, event.start + event.length]),
         }
     }
 
-    /// Handles a request. Returns whether the task skips its write.
-    fn request(&mut self, request: &Request<'_>) -> Result<bool> {
+    /// Handles a request. Returns the range of a log that the task's write would repeat.
+    fn request(&mut self, request: &Request<'_>) -> Result<Option<[u64; 2]>> {
         let (tracker, event, links) = (&mut self.tracker, &request.event, request.links());
         tracker.settle(Some(event.thread))?;
         let names = request.data.split_at_checked(event.name_len as usize).unwrap_or_default();
@@ -270,7 +279,7 @@ impl Recorder<'_> {
         match event.kind {
             RecorderEvent::CREATE | RecorderEvent::REPLACE => {
                 let truncates = event.kind == RecorderEvent::REPLACE;
-                let Some(path) = entry(&links[0], names.0)? else { return Ok(false) };
+                let Some(path) = entry(&links[0], names.0)? else { return Ok(None) };
                 if event.length != 0 {
                     tracker.dump_core(&path)?;
                 }
@@ -292,7 +301,7 @@ impl Recorder<'_> {
             }
             _ => Err(Error::new("the running kernel is newer than the recorder")),
         }
-        .map(|()| false)
+        .map(|()| None)
     }
 
     /// Seals the record, or removes it if it is not wanted or has no information.

@@ -115,6 +115,7 @@ impl<'a> Review<'a> {
         review.look()?;
         review.find_asides();
         review.decide(&writer);
+        review.check_logs(&writer);
         review.check_completeness(manifest, path);
         Ok(review)
     }
@@ -311,6 +312,23 @@ impl<'a> Review<'a> {
         }
     }
 
+    /// Reports the shared logs that the job reads, such as a list of finished tasks. They would keep
+    /// lines about work that the restart undoes.
+    fn check_logs(&mut self, writer: &dyn Fn(FileId) -> Option<u32>) {
+        let misleads = |it: &Present| {
+            let log =
+                it.object.filter(|id| self.is_log(*id) && self.record.object(*id).is_read_back());
+            log.is_some_and(|id| self.foreign.contains(&id) || writer(it.id).is_some())
+        };
+        let logs: Vec<_> = self.present.iter().filter(|it| misleads(it.1)).map(|it| it.0).collect();
+        if !logs.is_empty() {
+            self.conflicts.push(Conflict::Changed(format!(
+                "the job would read its later lines in logs that it shares: {}",
+                list(logs)
+            )));
+        }
+    }
+
     /// Leaves each old file alone that has no other place to return to.
     fn spare_orphans(&mut self, foreign: &mut BTreeSet<PathBuf>) {
         let is_home = |path: &PathBuf| {
@@ -457,9 +475,42 @@ impl<'a> Review<'a> {
         let action = self.actions.get(path).zip(self.record.paths.get(path));
         action.is_some_and(|(action, tracked)| match tracked.prior {
             Prior::Absent => false,
-            Prior::File(id) => *action == Action::Replace || self.needs_contents(id),
+            Prior::File(id) => {
+                *action == Action::Replace
+                    || self.needs_contents(id)
+                    || !(self.foreign.contains(&id) || self.record.object(id).has(Mark::Open))
+            }
             _ => true,
         })
+    }
+
+    /// Returns whether [`Self::undo`] creates a new inode at `path` in place of a removed one.
+    pub(crate) fn recreates(&self, path: &Path) -> bool {
+        let tracked = self.record.paths.get(path).filter(|_| self.actions.contains_key(path));
+        tracked.is_some_and(|tracked| match tracked.prior {
+            Prior::Absent => false,
+            Prior::File(id) => self.source(id).is_none(),
+            _ => self.present.values().all(|it| Some(it.id.1) != tracked.inode),
+        })
+    }
+
+    /// Returns the prior files of those entries of `directory` that [`Self::undo`] replaces.
+    fn replaced_in(&self, directory: &Path) -> impl Iterator<Item = &Prior> {
+        let below = self.actions.range(directory.to_path_buf()..);
+        below
+            .take_while(move |it| it.0.starts_with(directory))
+            .filter(move |it| *it.1 == Action::Replace && it.0.parent() == Some(directory))
+            .map(|it| &self.record.paths[it.0].prior)
+    }
+
+    /// Returns whether [`Self::undo`] adds or removes entries of `directory`.
+    pub(crate) fn changes_entries(&self, directory: &Path) -> bool {
+        self.replaced_in(directory).next().is_some()
+    }
+
+    /// Returns whether [`Self::undo`] adds entries to `directory`.
+    pub(crate) fn adds_entries(&self, directory: &Path) -> bool {
+        self.replaced_in(directory).any(|it| *it != Prior::Absent)
     }
 
     /// Returns the object that was at `path`, if it is there now.

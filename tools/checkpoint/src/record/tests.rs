@@ -42,6 +42,10 @@ impl Watches for Table {
         false
     }
 
+    fn has_writer(&self, _: &File) -> bool {
+        false
+    }
+
     fn is_leased(&self, _: &File) -> bool {
         false
     }
@@ -426,10 +430,10 @@ fn a_log_or_a_link_that_another_program_has_replaced_is_a_conflict() {
         let mut tracker = place.tracker();
         place.make(&own, Some(&mut tracker));
         tracker.inspect_created();
-        assert!(!tracker.has_foreign_names());
+        assert!(!tracker.is_outdated());
         place.make(&other, None);
         place.make(&Change::Rename("other".into(), name.into()), None);
-        assert!(tracker.has_foreign_names());
+        assert!(tracker.is_outdated());
         seal(&mut tracker);
         drop(tracker);
         assert!(place.conflict().ends_with(name));
@@ -489,4 +493,73 @@ fn the_sample_of_format_1_is_undone() {
     review.undo().unwrap();
     assert_eq!(place.tree().len(), 2);
     assert_eq!([place.text("kept"), place.text("removed")], ["first\n", "second\n"]);
+}
+
+#[test]
+fn attributes_that_another_program_has_set_stay() {
+    let place = Place::with(&[("log", "saved")]);
+    place.record(&[append("log", "more")]);
+    place.make(&Change::Chmod("log".into(), 0), None);
+    place.undo();
+    assert_eq!(place.text("log"), "saved");
+    assert_eq!(place.job.join("log").metadata().unwrap().mode() & 0o777, 0o700);
+}
+
+#[test]
+fn a_write_after_the_removal_of_one_name_is_undone() {
+    let place = Place::with(&[("one", "saved")]);
+    place.make(&Change::Link("one".into(), "two".into()), None);
+    let (saved, mut tracker) = (place.tree(), place.tracker());
+    let node = Node::behind(&place.job.join("one")).unwrap();
+    place.make(&Change::Remove("one".into()), Some(&mut tracker));
+    tracker.write(&node, [0, u64::MAX], true).unwrap();
+    fs::write(node.link(), "new").unwrap();
+    seal(&mut tracker);
+    drop(tracker);
+    place.undo();
+    assert_eq!(place.tree(), saved);
+}
+
+#[test]
+fn a_foreign_write_after_a_failed_removal_is_a_conflict() {
+    let place = Place::with(&[("data", "saved")]);
+    let mut tracker = place.tracker();
+    place.make(&Change::Truncate("data".into(), 1), Some(&mut tracker));
+    tracker.remove(&place.job.join("data")).unwrap();
+    place.make(&append("data", "other"), None);
+    seal(&mut tracker);
+    drop(tracker);
+    assert!(place.conflict().ends_with("/job/data"));
+}
+
+/// Both requests precede both changes, in either order.
+#[test]
+fn a_change_that_another_task_makes_possible_is_undone() {
+    let running = rustix::thread::gettid().as_raw_pid() as u32;
+    let rename = |from: &str, to: &str| Change::Rename(from.into(), to.into());
+    let lock = Change::Directory("lock".into());
+    let pairs =
+        [[rename("a", "b"), rename("b", "c")], [Change::Remove("lock".into()), lock.clone()]];
+    for (changes, order) in pairs.iter().flat_map(|it| [(it, [0, 1]), (it, [1, 0])]) {
+        let place = Place::with(&[("a", "first"), ("c", "second")]);
+        let (saved, mut tracker) = (place.tree(), place.tracker());
+        let path = |name: &str| place.job.join(name);
+        place.make(&lock, Some(&mut tracker));
+        for index in order {
+            tracker.settle(Some([1, running][index])).unwrap();
+            match &changes[index] {
+                Change::Rename(from, to) => {
+                    tracker.rename(&path(from), &path(to), RenameFlags::empty())
+                }
+                Change::Remove(name) => tracker.remove(&path(name)),
+                _ => tracker.create(&path("lock"), OFlags::EXCL, false),
+            }
+            .unwrap();
+        }
+        changes.iter().for_each(|it| place.make(it, None).unwrap());
+        seal(&mut tracker);
+        drop(tracker);
+        place.undo();
+        assert_eq!(place.tree(), saved, "{changes:?} {order:?}");
+    }
 }

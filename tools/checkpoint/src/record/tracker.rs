@@ -4,7 +4,9 @@
 //! A request precedes its change, which may then fail. The tracker therefore stores states and not
 //! operations: the first state of each path, and the old contents of each file.
 
+mod directories;
 mod names;
+mod survey;
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
@@ -24,6 +26,7 @@ use super::{OpenFile, Owed};
 use crate::error::{Context, Result, refuse};
 use crate::proc::FileId;
 use crate::wire::recorder::{APPEND, RecorderCommand};
+use directories::Directories;
 use names::Names;
 
 /// The size up to which a file is preserved at once, and is hashed for the seal.
@@ -40,6 +43,8 @@ struct Doomed {
     id: FileId,
     path: PathBuf,
     thread: u32,
+    /// Its [`Node::version`] at the end of its watch, unless it is watched.
+    unwatched: Option<(u64, i64)>,
 }
 
 /// See the module documentation.
@@ -59,6 +64,9 @@ pub(super) struct Tracker<'a> {
     replays: HashMap<ObjectId, Replay>,
     doomed: Vec<Doomed>,
     names: Names,
+    directories: Directories,
+    /// The files and directories that the job had open or worked in when the record began.
+    held: HashMap<FileId, PathBuf>,
     /// The directory of the record itself.
     own: Option<PathBuf>,
     /// The sizes of the linked files, and the limit on those and the data file, in bytes.
@@ -84,6 +92,8 @@ impl<'a> Tracker<'a> {
             replays,
             doomed,
             names,
+            directories: Directories::default(),
+            held: HashMap::new(),
             own,
             linked,
             max_kept,
@@ -95,8 +105,8 @@ impl<'a> Tracker<'a> {
     pub(super) fn add_open(&mut self, file: &OpenFile) -> Result<()> {
         let Some((node, id)) = self.add_known(file.path.path())? else { return Ok(()) };
         self.mark(id, Mark::Open)?;
-        let state = (node.metadata.len(), files::modified(&node.metadata));
-        if file.is_shared || file.expected.is_some_and(|it| it != state && !file.is_mapped) {
+        if file.is_shared || file.expected.is_some_and(|it| it != node.version() && !file.is_mapped)
+        {
             self.mark(id, Mark::Foreign)?;
         }
         if file.is_mapped {
@@ -107,6 +117,11 @@ impl<'a> Tracker<'a> {
         self.logs.extend(file.is_log.then_some(id));
         self.log.hold()?;
         self.watch(&node, id)
+    }
+
+    /// Adds a file or a directory that the checkpoint refers to by its name.
+    pub(super) fn add_held(&mut self, path: &Path) {
+        self.held.extend(Node::at(path).ok().flatten().map(|it| (it.id(), path.into())));
     }
 
     /// Adds a shared log that has output which the job will repeat.
@@ -152,17 +167,23 @@ impl<'a> Tracker<'a> {
         Ok(())
     }
 
-    /// Fails, and frees the preserved contents, if the disk has filled up since they were stored.
-    pub(super) fn yield_space(&mut self) -> Result<()> {
+    /// Fails if the disk has filled up since the preserved contents were stored.
+    pub(super) fn check_space(&mut self) -> Result<()> {
         let kept = self.log.sizes[1] + self.linked;
         if kept > 0 && self.reserve(1).is_err() && kept > self.max_kept.max(SMALL_FILE) {
-            self.log.directory.remove_files(&self.log.id, true);
             refuse!("its disk has filled up");
         }
         Ok(())
     }
 
-    fn mark(&mut self, id: ObjectId, mark: Mark) -> Result<()> {
+    /// Frees large preserved contents. Without a recorder, they could fill the disk under the job.
+    pub(super) fn free_space(&self) {
+        if self.log.sizes[1] + self.linked > SMALL_FILE {
+            self.log.directory.remove_files(&self.log.id, true);
+        }
+    }
+
+    pub(super) fn mark(&mut self, id: ObjectId, mark: Mark) -> Result<()> {
         if self.log.record.object(id).has(mark) {
             return Ok(());
         }
@@ -293,40 +314,56 @@ impl<'a> Tracker<'a> {
         let is_readable = || rustix::fs::access(node.link(), Access::READ_OK).is_ok();
         let wants_link = object.is_old
             && match is_last {
+                // Programs such as SQLite and xz compare the inode number of an open file.
+                true if self.held.contains_key(&node.id()) => {
+                    !self.watches.has_writer(&node.handle)
+                }
                 true => !is_in_use && (object.size > SMALL_FILE || !is_readable()),
                 // The job's changes remain under a name that the record may not have.
                 false => self.aliased.contains(&id) && (is_in_use || object.has(Mark::Attributed)),
             };
-        let link = self.log.directory.file(&self.log.id, id);
-        if wants_link {
-            self.reserve(node.metadata.blocks() * 512)?;
-        }
-        if wants_link
-            && rustix::fs::linkat(CWD, node.link(), CWD, link, AtFlags::SYMLINK_FOLLOW).is_ok()
-        {
-            self.linked += node.metadata.blocks() * 512;
-            self.mark(id, Mark::Linked)?;
-        } else {
+        let is_linked = wants_link && self.link(node, id)?;
+        if !is_linked {
             self.preserve(node, id, [0, u64::MAX])?;
-            if is_last {
-                let _ = self.watches.watch(&node.handle, 0, 0, 0);
-            }
         }
         if is_last {
-            self.doomed.push(Doomed { id: node.id(), path: path.into(), thread: self.thread });
+            let is_unwatched = !is_linked && self.watches.watch(&node.handle, 0, 0, 0).is_ok();
+            let (thread, unwatched) = (self.thread, is_unwatched.then(|| node.version()));
+            self.doomed.push(Doomed { id: node.id(), path: path.into(), thread, unwatched });
         }
         Ok(())
+    }
+
+    /// Gives an object a name in the record. Returns false if its file system does not allow that.
+    fn link(&mut self, node: &Node, id: ObjectId) -> Result<bool> {
+        if self.log.record.object(id).has(Mark::Linked) {
+            return Ok(true);
+        }
+        let (link, size) =
+            (self.log.directory.file(&self.log.id, id), node.metadata.blocks() * 512);
+        self.reserve(size)?;
+        if rustix::fs::linkat(CWD, node.link(), CWD, link, AtFlags::SYMLINK_FOLLOW).is_err() {
+            return Ok(false);
+        }
+        self.linked += size;
+        self.mark(id, Mark::Linked).map(|()| true)
     }
 
     /// Begins a request of `thread`, whose previous change is therefore over. `None` stands for all
     /// threads. Forgets the files that have been deleted.
     pub(super) fn settle(&mut self, thread: Option<u32>) -> Result<()> {
         self.thread = thread.unwrap_or(0);
+        self.unblock();
         self.inspect_created();
         for doomed in std::mem::take(&mut self.doomed) {
             let Some(&(id, _)) = self.objects.get(&doomed.id) else { continue };
             let is_linked = self.log.record.object(id).has(Mark::Linked);
-            match Node::at(&doomed.path)?.filter(|node| self.object_of(node) == Some(id)) {
+            let node = Node::at(&doomed.path)?.filter(|node| self.object_of(node) == Some(id));
+            // The job's own write would have had a request.
+            if node.as_ref().zip(doomed.unwatched).is_some_and(|(it, old)| it.version() != old) {
+                self.mark(id, Mark::Foreign)?;
+            }
+            match node {
                 None if is_linked => {}
                 None => drop(self.objects.remove(&doomed.id)),
                 Some(_) if thread.is_some_and(|it| it != doomed.thread) => self.doomed.push(doomed),
@@ -345,16 +382,23 @@ impl<'a> Tracker<'a> {
     /// Returns the object of a regular file that the job has open, unless it needs none.
     fn identify(&mut self, node: &Node) -> Result<Option<ObjectId>> {
         let known = self.object_of(node);
+        self.doomed.iter_mut().filter(|it| it.id == node.id()).for_each(|it| it.unwatched = None);
         // The record may lack the name by which the job reaches a file that has several.
         if known.is_some_and(|id| !self.aliased.contains(&id)) {
             return Ok(known);
         }
         match node.path() {
             Some(path) if self.is_own(&path) => Ok(None),
-            Some(path) => self.visit(&path).map(|_| self.object_of(node)),
-            None if known.is_some() => Ok(known),
+            Some(path) => {
+                self.visit(&self.directories.recorded_name(path)).map(|_| self.object_of(node))
+            }
+            None if known.is_some_and(|id| !self.log.record.object(id).is_old) => Ok(known),
+            // The job has removed its name for a file that has others.
+            None if known.map(|id| self.link(node, id)).transpose()? == Some(true) => Ok(known),
             // The job may link a temporary file into a directory.
-            None if node.handle.metadata()?.nlink() == 0 => self.add_object(node).map(Some),
+            None if node.handle.metadata()?.nlink() == 0 => {
+                known.map_or_else(|| self.add_object(node), Ok).map(Some)
+            }
             None => refuse!("{} is out of its reach", fs::read_link(node.link())?.display()),
         }
     }
@@ -363,6 +407,7 @@ impl<'a> Tracker<'a> {
     pub(super) fn set_attributes(&mut self, node: &Node) -> Result<()> {
         if node.metadata.is_dir() {
             let path = node.path().filter(|it| !self.is_own(it));
+            let path = path.map(|it| self.directories.recorded_name(it));
             return path.map_or(Ok(()), |path| self.visit(&path).map(drop));
         }
         match self.identify(node)? {
@@ -396,11 +441,16 @@ impl<'a> Tracker<'a> {
         self.watch(node, id)
     }
 
-    /// Returns whether a write of `range`, which begins with `head`, repeats the output of an
-    /// abandoned run in a shared log.
-    pub(super) fn repeats(&mut self, node: &Node, head: &[u8], range: [u64; 2]) -> Result<bool> {
-        let Some(id) = self.object_of(node) else { return Ok(false) };
-        let Some(replay) = self.replays.get_mut(&id) else { return Ok(false) };
+    /// Returns the output of an abandoned run in a shared log that a write of `range`, which begins
+    /// with `head`, repeats.
+    pub(super) fn repeats(
+        &mut self,
+        node: &Node,
+        head: &[u8],
+        range: [u64; 2],
+    ) -> Result<Option<[u64; 2]>> {
+        let Some(id) = self.object_of(node) else { return Ok(None) };
+        let Some(replay) = self.replays.get_mut(&id) else { return Ok(None) };
         let repeated = replay.take(head, (range[1] - range[0]) as usize);
         let is_over = replay.is_over();
         let skipped = replay.skipped_beginning(self.thread, repeated.map(|_| head));
@@ -413,7 +463,7 @@ impl<'a> Tracker<'a> {
             self.end_replay(id)?;
             self.watch(node, id)?;
         }
-        Ok(repeated.is_some())
+        Ok(repeated)
     }
 
     fn end_replay(&mut self, id: ObjectId) -> Result<()> {

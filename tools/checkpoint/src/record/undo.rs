@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{CWD, FileType, Mode};
 use xxhash_rust::xxh64::xxh64;
 
-use super::entry::{CHUNK, Chunk, Entry, Mark, ObjectId, Prior};
+use super::entry::{Attributes, CHUNK, Chunk, Entry, Mark, ObjectId, Prior};
 use super::files::{self, Node, copy_sparse};
 use super::log::{Log, RecordDirectory};
 use super::review::{Action, Review};
@@ -71,7 +71,7 @@ impl Review<'_> {
     }
 
     /// Returns the path at which an old object is, if it still exists.
-    fn source(&self, id: ObjectId) -> Option<PathBuf> {
+    pub(super) fn source(&self, id: ObjectId) -> Option<PathBuf> {
         let link = self.directory.file(&self.id, id);
         let is_linked = self.record.object(id).has(Mark::Linked) && link.is_file();
         self.places.get(&id).or(self.asides.get(&id)).cloned().or(is_linked.then_some(link))
@@ -285,6 +285,11 @@ impl Review<'_> {
     fn repair(&self, path: &Path, id: ObjectId, is_new: bool, data: Option<&File>) -> Result<()> {
         let object = self.record.object(id);
         let needs_contents = is_new || self.needs_contents(id);
+        let mut attributes = object.attributes.clone();
+        // Another program may have changed the attributes, which no notice reports.
+        if let Some(node) = Node::at(path)?.filter(|_| !is_new && !object.has(Mark::Attributed)) {
+            attributes = Attributes { modified: attributes.modified, ..node.attributes() };
+        }
         if needs_contents {
             let open =
                 || File::options().read(true).write(true).custom_flags(libc::O_NOFOLLOW).open(path);
@@ -313,7 +318,6 @@ impl Review<'_> {
         if let Some(node) =
             Node::at(path)?.filter(|_| needs_contents || object.has(Mark::Attributed))
         {
-            let mut attributes = object.attributes.clone();
             if !needs_contents && self.foreign.contains(&id) {
                 attributes.modified = files::modified(&node.metadata);
             }

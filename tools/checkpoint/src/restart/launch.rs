@@ -45,6 +45,8 @@ pub(super) fn launch(
         .map(|root| root.identity)
         .find(|it| it.id == manifest.main)
         .unwrap_or_default();
+    // oMFS binds this node's files at their first use, which it cannot do in the job's namespace.
+    let _ = crate::record::own_mfs_root().map(fs::read_dir);
     plan.has_lent_capabilities = namespaces::prepare(manifest.clocks)?;
     drop(manifest);
     let ignored = Fields::read(std::process::id(), "status")?.radix("SigIgn", 16)?;

@@ -171,6 +171,10 @@ impl Planner<'_> {
         }
         for (index, file) in manifest.files.iter().enumerate() {
             let path = self.findings.plan.files[index].0.clone();
+            if file.is_directory() {
+                self.check_listing(index, file);
+            }
+            self.check_database(file)?;
             if !self.review.restores(path.path()) {
                 match self.decide(index, file, &path) {
                     Ok(step) => self.findings.plan.files[index].1 = step,

@@ -7,10 +7,11 @@ use std::collections::{HashMap, HashSet};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigSet, SigmaskHow};
 
-use super::obstacle::Obstacle;
+use super::obstacle::{Obstacle, Override};
 use super::plan::{self, Findings, Kept, Plan, Step};
 use super::{Options, launch, namespaces};
 use crate::Observer;
@@ -18,12 +19,18 @@ use crate::error::{Context, Error, Result, refuse};
 use crate::holders::{Holders, ancestors};
 use crate::manifest::{Name, Owner, RecordName, Relocations};
 use crate::proc::{self, Fields};
-use crate::record::{OpenFile, Owed, RecordDirectory, Recording, Relative, Review, Start};
+use crate::record::{
+    OpenFile, Owed, RecordDirectory, Recording, Relative, Review, Start, held_paths, set_modified,
+};
 use crate::store::Checkpoint;
 use crate::watcher::Pending;
 
 /// The number of reviews after which files that keep changing prevent the restart.
 const MAX_REVIEWS: u32 = 8;
+/// The time for which `mosrun -A` waits until other programs have closed the job's files, and the
+/// time between the checks.
+const BUSY_TIME: Duration = Duration::from_secs(60);
+const BUSY_POLL: Duration = Duration::from_secs(1);
 
 /// A checkpoint that is about to be restarted or described.
 pub struct Restart {
@@ -110,6 +117,20 @@ impl Restart {
         Ok((review, findings))
     }
 
+    /// Like [`Self::examine`], but a supervised job waits while its files are only busy.
+    fn examine_when_idle(&self) -> Result<(Review<'_>, Findings)> {
+        let (begin, busy) = (Instant::now(), Some(Override::BusyFiles.option()));
+        loop {
+            let (review, findings) = self.examine()?;
+            let obstacles = &findings.obstacles;
+            let is_busy = !obstacles.is_empty() && obstacles.iter().all(|it| it.option == busy);
+            if !(self.options.is_supervised && is_busy && begin.elapsed() < BUSY_TIME) {
+                return Ok((review, findings));
+            }
+            std::thread::sleep(BUSY_POLL);
+        }
+    }
+
     fn verify_memory(&self) -> Result<()> {
         let mut processes = self.checkpoint.manifest.processes.iter();
         processes.try_for_each(|process| self.checkpoint.verify(&process.memory))
@@ -144,7 +165,7 @@ impl Restart {
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {
         let mut deferred = Vec::new();
         for round in 0..MAX_REVIEWS {
-            let (review, Findings { plan, obstacles, notes: found }) = self.examine()?;
+            let (review, Findings { plan, obstacles, notes: found }) = self.examine_when_idle()?;
             if let Some((last, others)) = obstacles.split_last() {
                 deferred.iter().for_each(|text| notes.add(text));
                 others.iter().for_each(|obstacle| notes.observer.note(&obstacle.refusal()));
@@ -199,6 +220,12 @@ impl Restart {
             std::fs::remove_dir_all(&directory)?;
         }
         undone?;
+        // tar(1) compares the time of a directory before and after its entries.
+        for file in self.checkpoint.manifest.files.iter().filter(|it| it.is_directory()) {
+            if review.changes_entries(file.path.path()) {
+                set_modified(file.path.path(), file.modified);
+            }
+        }
         let shown = shown.display();
         let note = || {
             format!(
@@ -258,8 +285,8 @@ impl Companions {
         let parent = std::os::unix::process::parent_id();
         let supervisor =
             Some(parent).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
-        let start =
-            Start { name, owner: Owner::current()?, files, owed, restarter: std::process::id() };
+        let (owner, held) = (Owner::current()?, held_paths(manifest));
+        let start = Start { name, owner, files, held, owed, restarter: std::process::id() };
         let recording = Recording::spawn(&restart.directory, &record, start.restarter, supervisor)?;
         companions.recording = recording.map(|it| (it, start));
         Ok(companions)

@@ -134,7 +134,8 @@ impl NewRecord {
         let (restarter, owed) =
             attempt.owner.run(|| Ok(directory.owed(|it| above.contains(&it))))?;
         let (name, owner) = (self.name.clone(), attempt.owner.clone());
-        let start = Start { name, owner, files, owed, restarter };
+        let start =
+            Start { name, owner, files, held: record::held_paths(manifest), owed, restarter };
         recording.start(&start, || attempt.request.check_cancelled())
     }
 

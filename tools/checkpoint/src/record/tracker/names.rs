@@ -10,18 +10,27 @@ use rustix::fs::{Access, OFlags, RenameFlags};
 
 use super::{MAX_PATHS, Tracker};
 use crate::error::{Context, Result, refuse};
+use crate::proc::is_busy;
 use crate::record::entry::{Entry, Mark, Prior};
 use crate::record::files::{Identity, Node, may_access};
 
-/// The number of created paths that may wait for an inspection.
-const MAX_CREATED: usize = 64;
+/// The number of created paths that may wait for an inspection, and of blocked changes.
+const MAX_PENDING: usize = 64;
+
+/// A change that fails, unless another task of the job changes `path` before it takes place.
+struct Blocked {
+    thread: u32,
+    path: PathBuf,
+    /// The new name if this is a rename of a missing file, and not the creation of an existing one.
+    target: Option<PathBuf>,
+}
 
 /// The facts about paths that the record does not store.
 #[derive(Default)]
 pub(super) struct Names {
     /// The paths whose files the job has last removed or renamed, each with that file. Any other
     /// file at such a path is not the job's.
-    vacated: HashMap<PathBuf, Identity>,
+    pub(super) vacated: HashMap<PathBuf, Identity>,
     /// The paths that the job has tried to remove while they had no file.
     cleared: HashSet<PathBuf>,
     /// The new paths at which the job would have appended to another program's file as well.
@@ -30,13 +39,44 @@ pub(super) struct Names {
     created: Vec<PathBuf>,
     /// The symbolic links that the job has created, or has found at its first change of their paths.
     pub(super) links: HashSet<Identity>,
-    /// The directories of the recorded paths.
-    parents: HashMap<PathBuf, crate::proc::FileId>,
+    /// The paths to which the job has renamed an old file.
+    pub(super) arrived: HashSet<PathBuf>,
+    /// The last request of each thread, if it could not succeed.
+    blocked: Vec<Blocked>,
     /// The core dumps of the job.
     cores: Vec<PathBuf>,
 }
 
 impl Tracker<'_> {
+    /// Forgets the blocked change of the thread that makes the current request.
+    pub(super) fn unblock(&mut self) {
+        self.names.blocked.retain(|it| it.thread != self.thread);
+    }
+
+    fn block(&mut self, path: &Path, target: Option<&Path>) {
+        let (blocked, target) = (&mut self.names.blocked, target.map(PathBuf::from));
+        blocked.push(Blocked { thread: self.thread, path: path.into(), target });
+        blocked.drain(..blocked.len().saturating_sub(MAX_PENDING));
+    }
+
+    /// Returns the changes that `path` has blocked, and that may not have taken place yet.
+    fn blocked_by(&self, path: &Path) -> impl Iterator<Item = &Blocked> {
+        self.names.blocked.iter().filter(move |it| it.path == path && is_busy(it.thread))
+    }
+
+    /// Notes that the job puts a file at `path`, which a blocked rename may then move on.
+    fn fill(&mut self, path: &Path) -> Result<()> {
+        self.names.vacated.remove(path);
+        let targets: Vec<_> = self.blocked_by(path).filter_map(|it| it.target.clone()).collect();
+        targets.iter().try_for_each(|it| self.replace(it))
+    }
+
+    /// Handles a rename onto `path` whose source does not exist yet.
+    fn replace(&mut self, path: &Path) -> Result<()> {
+        self.names.vacated.remove(path);
+        self.displace(path)?.map_or(Ok(()), |node| self.keep(&node, path))
+    }
+
     /// Like [`Self::visit`], for a path that loses its file.
     fn displace(&mut self, path: &Path) -> Result<Option<Node>> {
         let node = self.visit(path)?;
@@ -50,7 +90,9 @@ impl Tracker<'_> {
     /// Like [`Self::displace`], for a path that gets no other file.
     fn vacate(&mut self, path: &Path) -> Result<Option<Node>> {
         let node = self.displace(path)?;
-        self.names.vacated.extend(node.iter().map(|it| (path.into(), it.identity())));
+        if self.blocked_by(path).all(|it| it.target.is_some()) {
+            self.names.vacated.extend(node.iter().map(|it| (path.into(), it.identity())));
+        }
         Ok(node)
     }
 
@@ -69,7 +111,8 @@ impl Tracker<'_> {
             }
             refuse!("{} is out of its reach", fs::read_link(directory)?.display());
         };
-        Ok(Some(path.join(name)).filter(|it| !self.is_own(it)))
+        let path = Some(path.join(name)).filter(|it| !self.is_own(it));
+        Ok(path.map(|it| self.directories.recorded_name(it)))
     }
 
     pub(super) fn is_own(&self, path: &Path) -> bool {
@@ -84,7 +127,7 @@ impl Tracker<'_> {
     pub(crate) fn create(&mut self, path: &Path, flags: OFlags, truncates: bool) -> Result<()> {
         match Node::at(path)? {
             None if Self::may_change_names(path) => {
-                let Names { vacated, cleared, appendable, created, .. } = &mut self.names;
+                let Names { cleared, appendable, created, .. } = &mut self.names;
                 let is_first = !cleared.contains(path) && !self.log.record.paths.contains_key(path);
                 let mode = flags & (OFlags::APPEND | OFlags::TRUNC | OFlags::EXCL);
                 if mode != OFlags::APPEND {
@@ -93,14 +136,19 @@ impl Tracker<'_> {
                     appendable.insert(path.into());
                 }
                 created.extend((!flags.contains(OFlags::CREATE)).then(|| path.into()));
-                vacated.remove(path);
+                self.fill(path)?;
                 self.visit(path).map(drop)
             }
             Some(node) if truncates && node.metadata.is_file() => {
                 let is_writable = may_access(path, Access::WRITE_OK);
                 if is_writable { self.write(&node, [0, u64::MAX], true) } else { Ok(()) }
             }
-            _ => Ok(()),
+            // Another task of the job is removing this file, so the creation may succeed.
+            Some(node) if self.names.vacated.get(path) == Some(&node.identity()) => self.fill(path),
+            _ => {
+                self.block(path, None);
+                Ok(())
+            }
         }
     }
 
@@ -130,10 +178,15 @@ impl Tracker<'_> {
         let is_possible = [from, to].into_iter().all(Self::may_change_names)
             && !from.starts_with(to)
             && !to.starts_with(from)
-            && Node::at(from)?.is_some()
             && Node::at(to)?.map_or(!is_exchange, is_replaceable);
         if !is_possible {
             return Ok(());
+        }
+        if Node::at(from)?.is_none() {
+            self.block(from, Some(to));
+            let is_coming =
+                self.log.record.paths.contains_key(from) && !self.names.vacated.contains_key(from);
+            return if is_coming { self.replace(to) } else { Ok(()) };
         }
         let moves = [(from, to)].into_iter().chain(is_exchange.then_some((to, from)));
         let mut pending: Vec<_> =
@@ -143,11 +196,13 @@ impl Tracker<'_> {
                 continue;
             }
             self.displace(&target)?;
-            self.names.vacated.remove(&target);
+            self.fill(&target)?;
             let node = if is_exchange { self.displace(&source)? } else { self.vacate(&source)? };
             // A second run would not append to a new log under its new name, but replace it.
             if let Some(id) = node.as_ref().and_then(|it| self.object_of(it)) {
-                if !self.log.record.object(id).is_old {
+                if self.log.record.object(id).is_old {
+                    self.names.arrived.insert(target.clone());
+                } else {
                     self.mark(id, Mark::Rewritten)?;
                 }
             }
@@ -162,57 +217,6 @@ impl Tracker<'_> {
         Node::at(to)?.filter(|_| !is_exchange).map_or(Ok(()), |node| self.keep(&node, to))
     }
 
-    /// Returns whether another program has replaced a file that the job has changed, or has
-    /// added to a directory that the job has created.
-    pub(crate) fn has_foreign_names(&self) -> bool {
-        let paths = &self.log.record.paths;
-        let is_unknown = |path: PathBuf| !paths.contains_key(&path) && !self.is_own(&path);
-        self.moved_parent().is_some()
-            || paths.iter().any(|(path, tracked)| {
-                let is_new =
-                    tracked.prior == Prior::Absent && !self.names.vacated.contains_key(path);
-                let is_written = |id| self.log.record.object(id).has(Mark::Written);
-                let is_changed = tracked.is_displaced
-                    || matches!(tracked.prior, Prior::File(id) if is_written(id));
-                match (is_new || is_changed).then(|| Node::at(path).ok()).flatten().flatten() {
-                    Some(node) if node.metadata.is_dir() && is_new => fs::read_dir(path)
-                        .into_iter()
-                        .flatten()
-                        .flatten()
-                        .any(|it| is_unknown(it.path())),
-                    Some(node) if node.metadata.is_file() => {
-                        let is_others = |id| {
-                            is_changed && tracked.prior != Prior::File(id) && !tracked.is_displaced
-                        };
-                        node.metadata.len() > 0 && self.object_of(&node).is_none_or(is_others)
-                    }
-                    node => node.is_some_and(|it| self.is_foreign_link(&it)),
-                }
-            })
-    }
-
-    /// Remembers the directory of a path that enters the record.
-    pub(super) fn note_parent(&mut self, path: &Path) -> Result<()> {
-        if let Some(parent) = path.parent().filter(|it| !self.names.parents.contains_key(*it)) {
-            self.names.parents.extend(Node::at(parent)?.map(|it| (parent.into(), it.id())));
-        }
-        Ok(())
-    }
-
-    /// Returns a directory with recorded paths that another program has renamed or removed.
-    fn moved_parent(&self) -> Option<&Path> {
-        let is_moved = |(path, id): &(&PathBuf, _)| {
-            let is_job = self
-                .log
-                .record
-                .paths
-                .get(*path)
-                .is_some_and(|it| it.is_displaced || it.prior == Prior::Absent);
-            !is_job && Node::at(path).is_ok_and(|it| it.map(|it| it.id()).as_ref() != Some(*id))
-        };
-        self.names.parents.iter().find(is_moved).map(|it| it.0.as_path())
-    }
-
     /// Identifies the symbolic links that the job has created.
     pub(crate) fn inspect_created(&mut self) {
         let Names { created, links, .. } = &mut self.names;
@@ -222,7 +226,7 @@ impl Tracker<'_> {
             node.is_none()
         });
         // The oldest creations have failed.
-        created.drain(..created.len().saturating_sub(MAX_CREATED));
+        created.drain(..created.len().saturating_sub(MAX_PENDING));
     }
 
     /// Notes that the job dumps its core at `path`.
@@ -255,7 +259,7 @@ impl Tracker<'_> {
         Ok(paths)
     }
 
-    fn is_foreign_link(&self, node: &Node) -> bool {
+    pub(super) fn is_foreign_link(&self, node: &Node) -> bool {
         node.metadata.is_symlink() && !self.names.links.contains(&node.identity())
     }
 }

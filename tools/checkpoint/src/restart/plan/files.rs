@@ -47,8 +47,12 @@ fn descriptions(manifest: &Manifest, index: usize) -> impl Iterator<Item = (&Ope
 impl Planner<'_> {
     /// Compares the file at `path` with its copy. Also returns the size of the equal beginning.
     fn compare(&self, file: &File, path: &Path) -> Result<(Match, u64)> {
-        let current = fs::File::open(path)?;
-        self.checkpoint.map_or(Ok((Match::Equal, file.size)), |it| compare(it, file, &current))
+        let Some(checkpoint) = self.checkpoint else {
+            // Opening a file would wait for a frozen guest to which its mapping is delegated.
+            rustix::fs::access(path, Access::READ_OK)?;
+            return Ok((Match::Equal, file.size));
+        };
+        compare(checkpoint, file, &fs::File::open(path)?)
     }
 
     pub(super) fn decide(&mut self, index: usize, file: &File, name: &Name) -> Result<Step> {
@@ -71,24 +75,55 @@ impl Planner<'_> {
         match file.role {
             Role::Input => self.decide_input(index, file, name, &metadata),
             Role::Output | Role::Mutable => self.decide_written(index, file, name, &metadata),
-            _ => {
-                let mut descriptions = descriptions(self.manifest, index);
-                // The positions of ext4 are hashes of names, which hold throughout a file system.
-                let is_hashed = self.manifest.host.as_bytes()
-                    == rustix::system::uname().nodename().to_bytes()
-                    && rustix::fs::statfs(path).is_ok_and(|it| it.f_type == libc::EXT4_SUPER_MAGIC);
-                let is_being_read = metadata.is_dir()
-                    && !is_hashed
-                    && descriptions.any(|it| !DIRECTORY_ENDS.contains(&it.1));
-                if is_being_read && file.inode.is_some_and(|it| it != metadata.ino()) {
-                    let text = format_args!(
-                        "the job was reading the directory {name}, and this is another one"
-                    );
-                    self.add(text, Some(Override::ChangedInputs));
-                }
-                Ok(Step::Use)
-            }
+            _ => Ok(Step::Use),
         }
+    }
+
+    /// Checks that the job can continue to read a directory at its saved position, and can leave it.
+    pub(super) fn check_listing(&mut self, index: usize, file: &File) {
+        let (name, path) = (&file.path, file.path.path());
+        // Deep within a tree, find(1) and rm(1) close the upper directories, and later compare them.
+        let is_open = |it: &Path| self.manifest.files.iter().any(|file| file.path.path() == it);
+        if path.parent().is_some_and(|it| self.review.recreates(it) && !is_open(it)) {
+            let text = format_args!("the job was within {name}, and has since removed its parent");
+            self.add(text, Some(Override::ChangedInputs));
+        }
+        if descriptions(self.manifest, index).all(|it| DIRECTORY_ENDS.contains(&it.1)) {
+            return;
+        }
+        // The positions of ext4 are hashes of names, which hold throughout a file system.
+        let system = path.ancestors().find_map(|it| rustix::fs::statfs(it).ok());
+        let is_hashed = self.manifest.host.as_bytes()
+            == rustix::system::uname().nodename().to_bytes()
+            && system.is_some_and(|it| it.f_type == libc::EXT4_SUPER_MAGIC);
+        let found = fs::metadata(path).ok().map(|it| it.ino());
+        let cause = match file.inode.zip(found) {
+            _ if is_hashed => return,
+            _ if self.review.adds_entries(path) => "its entries would return in another order",
+            Some((saved, found)) if saved != found => "this is another one",
+            _ => return,
+        };
+        let text = format_args!("the job was reading the directory {name}, and {cause}");
+        self.add(text, Some(Override::ChangedInputs));
+    }
+
+    /// Checks that an open database keeps its inode, without which SQLite refuses to write.
+    pub(super) fn check_database(&mut self, file: &File) -> Result<()> {
+        let (name, mut is_database) = (&file.path, false);
+        let is_new = file.role == Role::Mutable && self.review.recreates(name.path());
+        if let Some((checkpoint, copy)) = self.checkpoint.zip(file.full_copy()).filter(|_| is_new) {
+            checkpoint.extents(copy, |position, data| {
+                is_database |= position == 0 && data.starts_with(b"SQLite format 3\0");
+                Ok(())
+            })?;
+        }
+        if is_database {
+            let text = format_args!(
+                "the job has deleted the database {name}, and could not write to a copy"
+            );
+            self.add(text, Some(Override::ChangedInputs));
+        }
+        Ok(())
     }
 
     fn decide_input(
@@ -312,8 +347,22 @@ impl Planner<'_> {
         }
         // A supervised job is about to do this work again, and a database may be large.
         let is_redone = self.options.is_supervised && author == Author::Job && !is_remote(path);
-        let is_kept = is_output || !is_redone;
+        let lost =
+            metadata.size().saturating_sub(if found == Match::Different { 0 } else { file.size });
+        let is_kept = author != Author::Job || self.has_room(lost.min(metadata.blocks() * 512));
+        if !is_kept && !is_redone {
+            let text = format_args!("the checkpoint's disk has no room for the newer {name}");
+            self.add(text, Some(Override::DiscardChanges));
+        }
+        let is_kept = is_kept && (is_output || !is_redone);
         Ok(Step::RollBack { size: metadata.size(), modified: modified(metadata), is_log, is_kept })
+    }
+
+    /// Returns whether a copy of `bytes` fits beside the checkpoint.
+    fn has_room(&self, bytes: u64) -> bool {
+        // A file system without a size has no blocks.
+        let space = rustix::fs::statvfs(&self.options.path).ok().filter(|it| it.f_blocks > 0);
+        space.is_none_or(|it| bytes <= it.f_bavail * it.f_frsize)
     }
 
     /// Gives the job those descriptors of the caller that are the same file, opened in the same

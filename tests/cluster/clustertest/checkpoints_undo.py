@@ -1,0 +1,170 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Checkpoints: real programs continue after the undoing, and mosrun -A keeps a checkpoint that restarts."""
+
+from . import patience
+from .checkpoints_failures import disk
+from .checkpoints_files import as_root, gated, run_on
+from .failed import expect
+from .files import mounted
+from .scenario import single
+from .workspace import DIRECTORY, REFUSED, succeeds, workspace
+
+
+def identities(cluster):
+    """SQLite and tar continue with files that the abandoned run has deleted."""
+    with workspace(cluster[1]) as work:
+        run_on(work, "sqlite3 db 'create table t(x)' '.shell gate 1' 'insert into t values(7)' && gzip db; gate 2")
+        expect("rows", "7\n", work.output("mosrestore job.ckpt; gunzip db; sqlite3 db 'select * from t'"))
+    with workspace(cluster[1]) as work:
+        script = "tar cf d.tar --checkpoint=9 --checkpoint-action=exec='gate 1' d && rm -r d; gate 2"
+        run_on(work, script, "mkdir d; seq 30000 >d/a")
+        work.run("mosrestore job.ckpt; [ ! -e d ]; tar xOf d.tar | cmp - <(seq 30000)")
+
+
+def other_disk(cluster):
+    """A restart is refused if a deleted database would return as a copy."""
+    with workspace(cluster[1]) as work, disk(work, 32):
+        run_on(work, "sqlite3 disk/db 'create table t(x)' '.shell gate 1'; gzip disk/db; gate 2")
+        work.refuses("mosrestore job.ckpt", REFUSED, "has deleted the database .*/disk/db")
+
+
+def viewer(cluster):
+    """A supervised restart waits until another program has closed a file that needs a rollback."""
+    with workspace(cluster[1]) as work:
+        run_on(work, "gate 1; echo $(($(<data) + 1)) >data; gate 2", "echo 1 >data")
+        with work.start("exec 3<>data; echo yes >opened; exec sleep 1000") as holder:
+            work.until("opened")
+            with work.start("exec mosrestore --supervised job.ckpt") as restart:
+                cluster[1].until(f"/proc/{restart.pid}/syscall", "^230 ", 120)
+                work.run(f"kill {holder.pid}")
+                succeeds(restart)
+        expect("contents", "2\n", work.output("cat data"))
+
+
+def read_log(cluster):
+    """A job that reads a log restarts if the log is its own, and is refused if it shares the log."""
+    script = "gate 1; grep -qx one list || { echo result >one; echo one >>list; }; gate 2"
+    for node in (None, 2):
+        with workspace(cluster[1]) as work:
+            run_on(work, script, "touch list", node)
+            expect("files", "result\none\n", work.output("mosrestore job.ckpt; cat one list"))
+            work.refuses("echo other >>list; mosrestore job.ckpt", REFUSED, "would read its later lines .*/list ")
+
+
+def listing(cluster):
+    """A restart is refused if deleted entries would return to a directory that the job was reading."""
+    script = """perl -e 'opendir D, "d"; readdir D; system "gate 1"; unlink "d/$_" while readdir D'; gate 2"""
+    with workspace(cluster[1]) as work:
+        as_root(work, "mkdir d; mount -t tmpfs none d")
+        try:
+            run_on(work, script, "touch d/$(printf %0200d 0){1..200}")
+            work.refuses("mosrestore job.ckpt", REFUSED, "directory .*/d, and its entries would return in another order")
+        finally:
+            as_root(work, "umount -l d")
+
+
+def walk(cluster):
+    """A restart is refused if find would return to directories that the abandoned run has removed."""
+    with workspace(cluster[1]) as work:
+        run_on(work, "find d -name 7 -exec gate 1 ';'; rm -r d; gate 2", "mkdir -p d/1/2/3/4/5/6/7")
+        work.refuses("mosrestore job.ckpt", REFUSED, "has since removed its parent")
+
+
+def position(cluster):
+    """A write that the job skips in a shared log leaves the file position of the earlier one."""
+    with workspace(cluster[1]) as work:
+        script = """gate 1; perl -e 'open L, ">>log"; syswrite L, "job\\n"; print sysseek L, 0, 1' >index; gate 2"""
+        run_on(work, script, "echo old >log")
+        expect("files", "old\njob\nother\n8", work.output("echo other >>log; mosrestore job.ckpt; cat log index"))
+
+
+def no_room(cluster):
+    """A restart needs an option if the disk cannot take a copy of the newer output."""
+    with workspace(cluster[1]) as work, disk(work, 64):
+        with gated(work, "exec >disk/out; gate 1; head -c 35M /dev/zero; gate 2") as job:
+            job.save(file="disk/job.ckpt")
+            job.reach(2)
+            job.crash()
+        work.refuses("mosrestore -I disk/job.ckpt >&2", REFUSED, "no room for the newer .*/out")
+        expect("size", f"{35 << 20}\n", work.output("mosrestore --discard-changes disk/job.ckpt; stat -c %s disk/out"))
+
+
+def aliases(cluster):
+    """A job changes one directory by its own name and below /mfs, or through an oMFS mount without a bind."""
+    changes = "set -e; gate 1; mkdir {0}/d; echo new >>{1}/d/a; mv {0}/d/a {1}/b; echo more >>{0}/old; rm {1}/old; gate 2"
+    with mounted(cluster, 1):
+        for names in ((f"/mfs/1{DIRECTORY}", "."), (f"/mnt/1{DIRECTORY}",) * 2):
+            with workspace(cluster[1]) as work:
+                as_root(work, "mount -t mfs -o nosuid none /mnt")
+                try:
+                    run_on(work, changes.format(*names), "echo old >old")
+                    expect("file", "new\n", work.output("mosrestore job.ckpt; cat b"))
+                finally:
+                    as_root(work, "umount -l /mnt")
+
+
+# Maps a file that it does not keep open, so that a migration delegates the mapping.
+UNLINKER = """
+import ctypes, os, time
+libc = ctypes.CDLL(None)
+libc.mmap.restype = ctypes.c_void_p
+with open("data", "r+b") as file:
+    data = libc.mmap(None, 4096, 3, 1, file.fileno(), 0)
+def gate(number):
+    open(f"gates/at{number}", "w").write("here")
+    while not os.path.exists(f"gates/go{number}"):
+        time.sleep(0.2)
+gate(1)
+ctypes.c_byte.from_address(data).value += 1
+os.unlink("data")
+gate(2)
+open("out", "wb").write(ctypes.string_at(data))
+"""
+
+
+def delegated(cluster):
+    """A guest deletes a file of which it has a delegated mapping."""
+    with workspace(cluster[1]) as work:
+        work.write("job.py", UNLINKER)
+        run_on(work, "exec python3 job.py", "echo 1 >data", 2)
+        expect("contents", "2\n", work.output("mosrestore job.ckpt; cat out"))
+
+
+def moved(cluster):
+    """mosrun -A saves again when another program moves the job's output, or a file that the job has renamed."""
+    script = "exec mosrun -A 60 -C job.ckpt sh -c 'mv in done; echo one; gate 1; echo two' >out"
+    with workspace(cluster[1]) as work, gated(work, script, "echo text >in") as job:
+        for change in ("mv done archived", "mv out renamed"):
+            before = work.output(f"ls -i job.ckpt; {change}")
+            patience.until(lambda: "there is no new checkpoint", lambda old=before: work.output("ls -i job.ckpt") != old)
+        work.run("touch gates/go1")
+        succeeds(job.process)
+        expect("files", "text\none\ntwo\n", work.output("mosrestore job.ckpt; cat archived renamed"))
+
+
+def cleanup(cluster):
+    """mosrun -A does not save a job that cleans up after SIGTERM, which takes several intervals."""
+    script = "trap 'rm part; sleep 8; exit 143' TERM; echo work >part; gate 1 & wait; mv part result"
+    with workspace(cluster[1]) as work, gated(work, f'exec mosrun -A 0.03 -C job.ckpt bash -c "{script}"') as job:
+        work.run(f"kill -TERM -- -{job.pid}")
+        expect("exit status", 143, job.process.finish()["status"])
+        expect("result", "work\n", work.output("touch gates/go1; mosrestore job.ckpt; cat result"))
+
+
+def overflow(cluster):
+    """A record that has overflowed frees its space for the job."""
+    script = "cd disk; gate 1; rm in?; head -c 85M /dev/zero >result"
+    with workspace(cluster[1]) as work, disk(work, 128):
+        with gated(work, script, "for n in 1 2 3 4 5 6; do yes | head -c 9M >disk/in$n; done") as job:
+            job.save(file="disk/job.ckpt")
+            work.run("touch gates/go1")
+            succeeds(job.process)
+        work.refuses("mosrestore disk/job.ckpt", REFUSED, "has ended early")
+
+
+def register():
+    """Register the scenarios."""
+    for run in (identities, other_disk, viewer, read_log, listing, walk, position, no_room, aliases, delegated,
+                moved, cleanup, overflow):
+        single(f"checkpoint/undo/{run.__name__.replace('_', '-')}", run, slow=True,
+               debug=run in (read_log, aliases, delegated))
