@@ -7,8 +7,7 @@ use crate::{checkpoint::queries::is_query, wire::checkpoint::RemoteCall};
 const NOWAIT: u16 = 0o4000;
 
 fn allows(nr: u32, given: &[u64], pointers: u64, buffer: &[u8]) -> bool {
-    let mut args = [0; 6];
-    args[..given.len()].copy_from_slice(given);
+    let args = core::array::from_fn(|at| given.get(at).copied().unwrap_or(0));
     is_query(&RemoteCall {
         nr,
         args,
