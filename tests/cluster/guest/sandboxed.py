@@ -202,7 +202,8 @@ def paths(*names):
     landlock(WRITE_FILE, rules=[(name, WRITE_FILE) for name in names])
     print("ready", flush=True)
     gate("go")
-    print(*(f"{name}:{outcome(write_to, name + '/file')}" for name in sorted(os.listdir()) if os.path.isdir(name)))
+    found = [name for name in sorted(os.listdir()) if os.path.isdir(name) and not name.endswith(".changes")]
+    print(*(f"{name}:{outcome(write_to, name + '/file')}" for name in found))
 
 
 def narrow():
