@@ -60,7 +60,7 @@ void __openmosix_stopped(void);
 bool __openmosix_leave_signals(void);
 bool __openmosix_divert_signal(int sig, const struct kernel_siginfo *info,
 			       struct task_struct *task);
-int __openmosix_recall_file(struct inode *inode);
+int __openmosix_recall_file(struct inode *inode, bool write);
 void __openmosix_close_fd(unsigned int fd);
 int __openmosix_share_file(struct pid *pid, struct file *file);
 void __openmosix_note_marks(u32 mask);
@@ -303,13 +303,16 @@ int __openmosix_mount_flags(const struct vfsmount *mnt);
  * openmosix_recall_file - wait until no guest has a copy of a file's shared pages
  * @inode: a file that the current task opens, truncates or attaches, and on which
  * it already holds a reference
+ * @write: whether the task may modify the file
  *
  * Context: process context, may sleep, no lock held that writing the file needs.
  * Return: 0 or -ERESTARTNOINTR.
  */
-static __always_inline int openmosix_recall_file(struct inode *inode)
+static __always_inline int openmosix_recall_file(struct inode *inode, bool write)
 {
-	return static_branch_unlikely(&openmosix_active) ? __openmosix_recall_file(inode) : 0;
+	if (!static_branch_unlikely(&openmosix_active))
+		return 0;
+	return __openmosix_recall_file(inode, write);
 }
 
 /**
@@ -432,7 +435,7 @@ static __always_inline bool openmosix_leave_signals(void)
 {
 	return false;
 }
-static __always_inline int openmosix_recall_file(struct inode *inode)
+static __always_inline int openmosix_recall_file(struct inode *inode, bool write)
 {
 	return 0;
 }

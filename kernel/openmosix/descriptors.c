@@ -357,5 +357,5 @@ int __openmosix_share_file(struct pid *pid, struct file *file)
 		openmosix_await_descriptors(task);
 		put_task_struct(task);
 	}
-	return __openmosix_recall_file(file_inode(file));
+	return __openmosix_recall_file(file_inode(file), true);
 }

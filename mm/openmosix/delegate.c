@@ -93,7 +93,7 @@ bool openmosix_can_restart(void)
 }
 
 /* Slow path of openmosix_recall_file(). */
-int __openmosix_recall_file(struct inode *inode)
+int __openmosix_recall_file(struct inode *inode, bool write)
 {
 	unsigned long mm;
 
@@ -101,7 +101,7 @@ int __openmosix_recall_file(struct inode *inode)
 	smp_mb();
 	while ((mm = openmosix_delegatee(inode->i_mapping))) {
 		/* A deputy cannot return while it waits for its recorder, which needs no new data. */
-		if (openmosix_is_answering())
+		if (!write && openmosix_is_answering())
 			break;
 		openmosix_recall(mm);
 		if (fatal_signal_pending(current))
