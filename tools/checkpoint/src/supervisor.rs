@@ -4,6 +4,8 @@
 //! The supervisor stays at home as the job's parent and subreaper. A process of the job that loses
 //! its guest waits until the supervisor has stopped the others, so that none reacts to its death.
 
+mod schedule;
+
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::os::unix::fs::MetadataExt;
@@ -25,13 +27,12 @@ use crate::restart::INIT_NAME;
 use crate::save::{self, Afterwards, Request};
 use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
 use crate::{Observer, proc};
+use schedule::Schedule;
 
 /// The environment variable that makes the program call [`stop_at_exec`].
 const SUPERVISED: &str = "OPENMOSIX_SUPERVISED";
 /// The signal with which the kernel reports a lost guest.
 const LOSS: Signal = Signal::SIGSTKFLT;
-/// The least time between a save and one that a recorder requests.
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between checks whether `mosrestore` has loaded the job, or a lost job has ended.
 const POLL: Duration = Duration::from_millis(100);
 /// The time for which a signal that ends the job waits for the processes of the lost run to exit.
@@ -40,9 +41,6 @@ const EXIT_TIME: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The time for which a new job waits until the recorder of an earlier one has exited.
 const SEAL_TIME: Duration = Duration::from_secs(5);
-/// The time without saves after a signal that asks the job to end. A checkpoint of its cleanup
-/// would replace the one from which it can continue.
-const CLEANUP_TIME: Duration = Duration::from_secs(120);
 /// The number of restarts from one checkpoint after which the supervisor gives up.
 const MAX_RESTARTS: u32 = 3;
 
@@ -129,7 +127,7 @@ impl Supervision {
                 has_lost: Cell::new(false),
                 is_save_due: Cell::new(false),
                 deferred: RefCell::default(),
-                cleanup_end: Cell::new(Instant::now()),
+                signalled: Cell::new(None),
             },
             child,
             protection: Err("it has no checkpoint"),
@@ -144,42 +142,36 @@ impl Supervision {
             supervisor.save();
             signals::send(child as i32, Signal::SIGCONT);
         }
-        let (mut due, mut pause) = (Instant::now() + self.interval, MIN_INTERVAL);
+        let mut schedule = Schedule::new(self.interval, Instant::now());
         loop {
             supervisor.inbox.take();
             if supervisor.inbox.has_lost.take() {
-                supervisor.recover(subscription)?;
+                supervisor.recover(subscription, schedule.is_ending(Instant::now()))?;
                 subscription = subscribe()?;
-                due = Instant::now() + self.interval;
+                schedule = Schedule::new(self.interval, Instant::now());
             }
             supervisor.inbox.forward(supervisor.child);
             if let Some(status) = supervisor.reap() {
                 supervisor.await_recorders();
                 return Ok(status);
             }
-            if supervisor.inbox.is_save_due.get() {
-                due = due.min(Instant::now() + pause);
+            if supervisor.inbox.is_save_due.take() {
+                schedule.request(Instant::now());
             }
-            due = due.max(supervisor.inbox.cleanup_end.get());
-            match due.checked_duration_since(Instant::now()) {
+            supervisor.inbox.signalled.take().into_iter().for_each(|it| schedule.note_signal(it));
+            match schedule.next().checked_duration_since(Instant::now()) {
                 Some(left) => {
                     supervisor.inbox.signals.wait(None, Some(left.min(CHECK_INTERVAL)));
                     if supervisor.protection.is_ok() && !supervisor.has_checkpoint() {
                         supervisor.inbox.is_save_due.set(true);
                     }
                 }
-                None if supervisor.is_loading() => due = Instant::now() + MIN_INTERVAL,
+                None if supervisor.is_loading() => {
+                    supervisor.inbox.signals.wait(None, Some(POLL));
+                }
                 None => {
-                    let (begin, was_due) = (Instant::now(), supervisor.inbox.is_save_due.take());
-                    let has_failed = !supervisor.save() && was_due;
-                    supervisor
-                        .inbox
-                        .is_save_due
-                        .set(has_failed || supervisor.inbox.is_save_due.get());
-                    // Requested saves take at most a fifth of the time, and failing ones ever less.
-                    let least = if has_failed { pause.saturating_mul(2) } else { MIN_INTERVAL };
-                    pause = least.max(4 * begin.elapsed()).min(self.interval);
-                    due = Instant::now() + self.interval;
+                    let (begin, is_saved) = (Instant::now(), supervisor.save());
+                    schedule.note_save(begin..Instant::now(), is_saved);
                 }
             }
         }
@@ -277,8 +269,8 @@ struct Inbox {
     is_save_due: Cell<bool>,
     /// The signals for the job, which wait during a save.
     deferred: RefCell<Vec<Arrived>>,
-    /// The end of [`CLEANUP_TIME`].
-    cleanup_end: Cell<Instant>,
+    /// The time at which the job was asked to end, until the [`Schedule`] has it.
+    signalled: Cell<Option<Instant>>,
 }
 
 impl Inbox {
@@ -305,7 +297,7 @@ impl Inbox {
     /// Sends the deferred signals to the job.
     fn forward(&self, child: u32) {
         if self.is_ending() {
-            self.cleanup_end.set(Instant::now() + CLEANUP_TIME);
+            self.signalled.set(Some(Instant::now()));
         }
         // A terminal signals the whole group.
         for arrived in self.deferred.take().into_iter().filter(|it| !it.is_from_kernel) {
@@ -411,8 +403,9 @@ impl Supervisor<'_> {
         true
     }
 
-    /// Handles a lost guest, whose process waits as long as `subscription` exists.
-    fn recover(&mut self, subscription: Image) -> Result<()> {
+    /// Handles a lost guest, whose process waits as long as `subscription` exists. A job that
+    /// `was_ending` is not restarted, because it would forget its signal.
+    fn recover(&mut self, subscription: Image, was_ending: bool) -> Result<()> {
         let gone = "its checkpoint has been removed or replaced, or its record has ended";
         if let Err(reason) = self.protection.and(self.has_checkpoint().then_some(()).ok_or(gone)) {
             self.observer.note(&format!(
@@ -423,7 +416,9 @@ impl Supervisor<'_> {
         let file = self.options.file.display();
         let stopped = stop_descendants();
         self.inbox.take();
-        let (is_ending, gives_up) = (self.inbox.is_ending(), self.restarts == MAX_RESTARTS);
+        let is_ending =
+            was_ending || self.inbox.signalled.get().is_some() || self.inbox.is_ending();
+        let gives_up = self.restarts == MAX_RESTARTS;
         // The record must have this write, if the note is within the job's output.
         if !is_ending && !gives_up {
             self.observer
