@@ -124,7 +124,8 @@ void __openmosix_before_setattr(const struct path *path)
 	struct openmosix_change change = { .kind = OPENMOSIX_CHANGE_ATTRIBUTES, .paths = { path } };
 	struct inode *inode = d_inode(path->dentry);
 
-	if ((S_ISREG(inode->i_mode) || S_ISDIR(inode->i_mode)) && is_stored(path))
+	/* The attributes of a device, such as a terminal, are the node's. */
+	if (!S_ISCHR(inode->i_mode) && !S_ISBLK(inode->i_mode) && is_stored(path))
 		openmosix_report_change(&change);
 }
 

@@ -254,6 +254,7 @@ IN_TRANSIT = {
     "kept = socket.socket(type=socket.SOCK_DGRAM); kept.sendto(b'x', socket.MSG_MORE, ('127.0.0.1', 47003))":
         "empty or unfinished message",
     "kept = os.openpty(); os.dup2(kept[1], 2); os.write(2, b'text')": "pseudoterminal with unread output",
+    "kept = os.openpty(); os.dup2(kept[1], 2); os.write(kept[0], b'x'); os.read(kept[0], 1)": "has unread input",
 }
 
 

@@ -5,6 +5,7 @@ from . import patience
 from .checkpoints_failures import disk
 from .checkpoints_files import as_root, gated, run_on
 from .failed import expect
+from .faults import restore
 from .files import mounted
 from .scenario import single
 from .workspace import DIRECTORY, REFUSED, succeeds, workspace
@@ -26,6 +27,18 @@ def other_disk(cluster):
     with workspace(cluster[1]) as work, disk(work, 32):
         run_on(work, "sqlite3 disk/db 'create table t(x)' '.shell gate 1'; gzip disk/db; gate 2")
         work.refuses("mosrestore job.ckpt", REFUSED, "has deleted the database .*/disk/db")
+
+
+def placeholders(cluster):
+    """Deleted files keep their inodes, so tar completes its links. On another disk, the restart is refused."""
+    before = "seq 30000 >a; ln -s ../a link; tar cf in.tar link a; mkdir -p disk; ls -i a >inode"
+    script = "tar xf in.tar -C disk --checkpoint=9 --checkpoint-action=exec='gate 1'; ls -i a >seen; rm a; gate 2"
+    with workspace(cluster[1]) as work:
+        run_on(work, script, before)
+        expect("target", "../a\n", work.output("mosrestore job.ckpt; cmp inode seen; readlink disk/link"))
+    with workspace(cluster[1]) as work, disk(work, 32):
+        run_on(work, script, before)
+        work.refuses("mosrestore job.ckpt", REFUSED, "has replaced the placeholder .*/disk/link")
 
 
 def viewer(cluster):
@@ -65,9 +78,35 @@ def listing(cluster):
 
 def walk(cluster):
     """A restart is refused if find would return to directories that the abandoned run has removed."""
+    # The new directories get the inode numbers of the old ones, or their names.
+    for change in ("rm -r d; mkdir -p e/1/2/3/4/5/6/7", "mv d e; cp -r e d; rm -r e"):
+        with workspace(cluster[1]) as work:
+            run_on(work, f"find d -name 7 -exec gate 1 ';'; {change}; gate 2", "mkdir -p d/1/2/3/4/5/6/7")
+            work.refuses("mosrestore job.ckpt", REFUSED, "has since removed its parent")
+
+
+def rendezvous(cluster):
+    """A deleted lock file has no name left, and a FIFO that the job has renamed and replaced keeps its inode."""
+    script = "exec 3<lock; gate 1; rm lock; stat -Lc %h /dev/fd/3 >links; mv fifo old; mkfifo fifo; gate 2"
     with workspace(cluster[1]) as work:
-        run_on(work, "find d -name 7 -exec gate 1 ';'; rm -r d; gate 2", "mkdir -p d/1/2/3/4/5/6/7")
-        work.refuses("mosrestore job.ckpt", REFUSED, "has since removed its parent")
+        run_on(work, script, "touch lock; mkfifo fifo; ln fifo original")
+        expect("links", "0\n", work.output("cat links"))
+        work.run("mosrestore job.ckpt; [ old -ef original ]")
+
+
+def attributes(cluster):
+    """Symbolic links and FIFOs get their attributes back, and an immutable file prevents any undoing."""
+    script = "gate 1; stat -c '%a %Y' one two fifo >seen; touch -h one; rm two; chmod 600 fifo; gate 2"
+    with workspace(cluster[1]) as work:
+        run_on(work, script, "touch data; ln -s data one; ln -s data two; mkfifo -m 640 fifo; touch -hd @7 one two fifo")
+        target = work.output("stat -c '%a %y' data")
+        as_root(work, "chattr +i seen")
+        try:
+            work.refuses("mosrestore -f job.ckpt", REFUSED, "immutable or append-only.*/seen")
+        finally:
+            as_root(work, "chattr -i seen")
+        expect("attributes", "777 7\n777 7\n640 7\n", work.output("mosrestore job.ckpt; cat seen"))
+        expect("target", target, work.output("stat -c '%a %y' data"))
 
 
 def position(cluster):
@@ -79,14 +118,15 @@ def position(cluster):
 
 
 def no_room(cluster):
-    """A restart needs an option if the disk cannot take a copy of the newer output."""
+    """A restart needs an option if the disk cannot take the copies of all newer outputs."""
     with workspace(cluster[1]) as work, disk(work, 64):
-        with gated(work, "exec >disk/out; gate 1; head -c 35M /dev/zero; gate 2") as job:
+        script = "exec >disk/out 3>disk/out2; gate 1; head -c 14M /dev/zero; head -c 14M /dev/zero >&3; gate 2"
+        with gated(work, script) as job:
             job.save(file="disk/job.ckpt")
             job.reach(2)
             job.crash()
         work.refuses("mosrestore -I disk/job.ckpt >&2", REFUSED, "no room for the newer .*/out")
-        expect("size", f"{35 << 20}\n", work.output("mosrestore --discard-changes disk/job.ckpt; stat -c %s disk/out"))
+        expect("size", f"{28 << 20}\n", work.output("mosrestore --discard-changes disk/job.ckpt; cat disk/out* | wc -c"))
 
 
 def aliases(cluster):
@@ -151,6 +191,18 @@ def cleanup(cluster):
         expect("result", "work\n", work.output("touch gates/go1; mosrestore job.ckpt; cat result"))
 
 
+def lost_in_cleanup(cluster):
+    """mosrun -A does not restart a job that loses its node while it cleans up after SIGTERM."""
+    script = "exec mosrun -2 -A 60 -C job.ckpt bash -c \"trap 'gate 2' TERM; gate 1 & wait\" 2>err"
+    with workspace(cluster[1]) as work, gated(work, script) as job:
+        work.run(f"kill -TERM {job.pid}")
+        work.until("gates/at2")
+        cluster.kill(2)
+        restore(cluster, "kill")
+        expect("exit status", REFUSED, job.process.finish(180)["status"])
+        work.run("grep 'continue the job with mosrestore' err")
+
+
 def overflow(cluster):
     """A record that has overflowed frees its space for the job."""
     script = "cd disk; gate 1; rm in?; head -c 85M /dev/zero >result"
@@ -164,7 +216,7 @@ def overflow(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (identities, other_disk, viewer, read_log, listing, walk, position, no_room, aliases, delegated,
-                moved, cleanup, overflow):
+    for run in (identities, other_disk, placeholders, viewer, read_log, listing, walk, rendezvous, attributes,
+                position, no_room, aliases, delegated, moved, cleanup, lost_in_cleanup, overflow):
         single(f"checkpoint/undo/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (read_log, aliases, delegated))
+               debug=run in (read_log, attributes, aliases, delegated))

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
@@ -125,6 +126,10 @@ pub(super) enum Entry {
     Path(Name, Prior),
     /// The inode number of the prior file of a path, which is not a regular file.
     Inode(Name, u64),
+    /// Its time of birth, which tells it from a later file with that number.
+    Born(Name, SystemTime),
+    /// Its attributes, if it is not a directory either.
+    Attributes(Name, Attributes),
     /// The job removes or replaces the file at a path.
     Displaced(Name),
     /// The job has removed another program's work at a path, or the reverse.
@@ -180,6 +185,11 @@ impl Object {
         self.has(Mark::Read) && !self.ranges.is_empty()
     }
 
+    /// Returns whether only the inode can matter. With such a file, tar(1) reserves the name of a link.
+    pub(super) fn is_placeholder(&self) -> bool {
+        self.size == 0 && self.attributes.mode & 0o777 == 0
+    }
+
     /// Returns whether the record has all the old contents.
     pub(super) fn is_whole(&self) -> bool {
         self.chunks.len() as u64 >= self.size.div_ceil(CHUNK)
@@ -204,13 +214,16 @@ impl Object {
 pub(super) struct Tracked {
     pub(super) prior: Prior,
     pub(super) is_displaced: bool,
-    /// The number from [`Entry::Inode`].
+    /// The number, the time of birth and the attributes of a prior file that is not a regular one.
     pub(super) inode: Option<u64>,
+    pub(super) born: Option<SystemTime>,
+    pub(super) attributes: Option<Attributes>,
 }
 
 impl From<Prior> for Tracked {
     fn from(prior: Prior) -> Self {
-        Self { prior, is_displaced: false, inode: None }
+        let attributes = if let Prior::Directory(it) = &prior { Some(it.clone()) } else { None };
+        Self { prior, is_displaced: false, inode: None, born: None, attributes }
     }
 }
 
@@ -283,6 +296,10 @@ impl Record {
                 self.paths.insert(place(&path)?, prior.into());
             }
             Entry::Inode(path, inode) => self.paths.get_mut(&place(&path)?)?.inode = Some(inode),
+            Entry::Born(path, time) => self.paths.get_mut(&place(&path)?)?.born = Some(time),
+            Entry::Attributes(path, attributes) => {
+                self.paths.get_mut(&place(&path)?)?.attributes = Some(attributes)
+            }
             Entry::Displaced(path) => {
                 self.paths.get_mut(&place(&path)?)?.is_displaced = true;
                 self.has_changes = true;

@@ -81,6 +81,14 @@ pub(super) fn may_access(path: &Path, access: rustix::fs::Access) -> bool {
     }
 }
 
+/// Returns whether a file is immutable or append-only.
+pub(super) fn is_protected(path: &Path) -> bool {
+    use rustix::fs::{StatxAttributes, StatxFlags};
+    let flags = StatxAttributes::IMMUTABLE | StatxAttributes::APPEND;
+    let stat = rustix::fs::statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty());
+    stat.is_ok_and(|it| it.stx_attributes.intersects(flags))
+}
+
 /// An inode and its time of birth, which tells it from a later one with its number.
 pub(super) type Identity = (crate::proc::FileId, Option<SystemTime>);
 
@@ -145,7 +153,6 @@ impl Node {
         (0..3).find_map(attempt)
     }
 
-    /// Returns the attributes of a regular file or a directory.
     pub(super) fn attributes(&self) -> Attributes {
         let link = self.link();
         let read = |name: Vec<u8>| {
@@ -163,7 +170,15 @@ impl Node {
         }
     }
 
-    /// Gives a regular file or a directory these attributes, as far as the caller's rights allow.
+    /// Returns whether a file that is not a regular one has these attributes. Mere use changes the
+    /// time of a directory or a FIFO.
+    pub(super) fn has_attributes(&self, wanted: &Attributes) -> bool {
+        let own = self.attributes();
+        let modified = if self.metadata.is_symlink() { own.modified } else { wanted.modified };
+        Attributes { modified, ..own } == *wanted
+    }
+
+    /// Gives the file these attributes, as far as the caller's rights allow.
     pub(super) fn set_attributes(&self, wanted: &Attributes) {
         let (link, current) = (self.link(), self.attributes());
         if (current.user, current.group) != (wanted.user, wanted.group) {

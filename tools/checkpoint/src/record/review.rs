@@ -2,33 +2,29 @@
 //! Compares a record with the files, and decides how to undo the job's changes. Nothing is modified
 //! here.
 
+mod outcome;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use rustix::fs::Access;
 
+use super::RecordDirectory;
 use super::completeness::{self, Completeness, Period, changed_files, has_changed_entries};
-use super::entry::{Left, Mark, ObjectId, Prior, Record, Stamp};
+use super::entry::{Left, Mark, ObjectId, Prior, Record, Stamp, Tracked};
 use super::files::{self, Node};
-use super::{Owed, RecordDirectory};
 use crate::error::Result;
 use crate::holders::describe;
 use crate::manifest::{Manifest, Name, Role};
 use crate::proc::FileId;
 
+pub(crate) use outcome::Author;
+
 /// The number of files that one message names.
 const NAMED: usize = 12;
-
-/// The origin of the changes of a file that the job had open for writing.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Author {
-    Job,
-    Others,
-    Both,
-    Unknown,
-}
 
 /// A reason for which the job's changes cannot simply be undone.
 #[derive(Debug)]
@@ -37,6 +33,8 @@ pub(crate) enum Conflict {
     Changed(String),
     /// A running process uses the files.
     Busy(String),
+    /// The files cannot be modified.
+    Protected(String),
 }
 
 /// The treatment of a path.
@@ -52,6 +50,7 @@ pub(super) enum Action {
 pub(super) struct Present {
     pub(super) mode: u32,
     pub(super) id: FileId,
+    born: Option<SystemTime>,
     pub(super) stamp: Stamp,
     /// Its number, if it is a regular file that the record knows.
     pub(super) object: Option<ObjectId>,
@@ -65,6 +64,13 @@ pub(super) struct Present {
 impl Present {
     pub(super) fn is(&self, kind: u32) -> bool {
         self.mode & libc::S_IFMT == kind
+    }
+
+    /// Returns whether this is the prior inode of a path that did not have a regular file.
+    fn was_at(&self, tracked: &Tracked) -> bool {
+        tracked.inode == Some(self.id.1)
+            && !self.is(libc::S_IFREG)
+            && tracked.born.is_none_or(|it| self.born == Some(it))
     }
 }
 
@@ -113,9 +119,11 @@ impl<'a> Review<'a> {
         let id = manifest.record.as_ref().map(|it| it.id.clone()).unwrap_or_default();
         let mut review = Self::empty(directory, id, record, completeness);
         review.look()?;
+        review.find_moved_specials();
         review.find_asides();
         review.decide(&writer);
         review.check_logs(&writer);
+        review.check_flags();
         review.check_completeness(manifest, path);
         Ok(review)
     }
@@ -176,19 +184,17 @@ impl<'a> Review<'a> {
                     (object.filter(|_| metadata.is_file()), stamp.modified <= period.job_until)
                 }
             };
-            let (is_prior, has_prior_attributes) = match &tracked.prior {
-                Prior::Absent => (false, true),
-                Prior::File(id) => (object == Some(*id), true),
-                Prior::Directory(prior) => {
-                    let now = node.attributes();
-                    let now = super::entry::Attributes { modified: prior.modified, ..now };
-                    (metadata.is_dir(), now == *prior)
-                }
-                Prior::Link(prior) => (target().as_ref() == Some(prior), true),
+            let is_prior = match &tracked.prior {
+                Prior::Absent => false,
+                Prior::File(id) => object == Some(*id),
+                Prior::Directory(_) => metadata.is_dir(),
+                Prior::Link(prior) => target().as_ref() == Some(prior),
                 Prior::Special(mode, device) => {
-                    ((metadata.mode(), metadata.rdev()) == (*mode, *device), true)
+                    (metadata.mode() ^ mode) & libc::S_IFMT == 0 && metadata.rdev() == *device
                 }
             };
+            let has_prior_attributes =
+                tracked.attributes.as_ref().is_none_or(|it| node.has_attributes(it));
             if let Some(id) = object {
                 let object = record.object(id);
                 // The kernel does not see the writers on other machines.
@@ -208,14 +214,34 @@ impl<'a> Review<'a> {
                     self.places.insert(id, path.clone());
                 }
             }
-            let (mode, id) = (metadata.mode(), node.id());
-            let present =
-                Present { mode, id, stamp, object, is_intact, is_prior, has_prior_attributes };
+            let (mode, (id, born)) = (metadata.mode(), node.identity());
+            let present = Present {
+                mode,
+                id,
+                born,
+                stamp,
+                object,
+                is_intact,
+                is_prior,
+                has_prior_attributes,
+            };
             self.present.insert(path.clone(), present);
         }
         let marked = record.objects().filter(|it| it.1.has(Mark::Foreign));
         self.foreign.extend(marked.map(|it| it.0));
         Ok(())
+    }
+
+    /// Makes each renamed FIFO or socket return, although a new one has its name. Another program
+    /// may be using it.
+    fn find_moved_specials(&mut self) {
+        let inodes: HashSet<_> = self.present.values().map(|it| (Some(it.id.1), it.born)).collect();
+        for (path, present) in &mut self.present {
+            let tracked = &self.record.paths[path];
+            if matches!(tracked.prior, Prior::Special(..)) && !present.was_at(tracked) {
+                present.is_prior &= !inodes.contains(&(tracked.inode, tracked.born));
+            }
+        }
     }
 
     /// Returns whether the job has only appended to an object.
@@ -326,6 +352,18 @@ impl<'a> Review<'a> {
                 "the job would read its later lines in logs that it shares: {}",
                 list(logs)
             )));
+        }
+    }
+
+    /// Reports the files at which the undoing would fail halfway.
+    fn check_flags(&mut self) {
+        let replaced = self.actions.iter().filter(|it| *it.1 == Action::Replace);
+        let parents = replaced.filter_map(|it| it.0.parent());
+        let mut paths: BTreeSet<_> = self.actions.keys().map(|it| &**it).chain(parents).collect();
+        paths.retain(|it| files::is_protected(it));
+        if !paths.is_empty() {
+            let text = "these files are immutable or append-only; clear that with chattr";
+            self.conflicts.push(Conflict::Protected(format!("{text}: {}", list(paths))));
         }
     }
 
@@ -458,100 +496,5 @@ impl<'a> Review<'a> {
             let (path, newer) = (path.display(), list(newer));
             format!("the checkpoint has no record of changes, and newer files lie beside {path}: {newer}")
         })
-    }
-
-    /// Returns whether the job runs at this moment.
-    pub(crate) fn is_running(&self) -> bool {
-        self.completeness == Completeness::Running
-    }
-
-    /// Returns whether [`Self::undo`] has anything to do.
-    pub(crate) fn has_work(&self) -> bool {
-        !self.actions.is_empty()
-    }
-
-    /// Returns whether [`Self::undo`] restores the file at `path`.
-    pub(crate) fn restores(&self, path: &Path) -> bool {
-        let action = self.actions.get(path).zip(self.record.paths.get(path));
-        action.is_some_and(|(action, tracked)| match tracked.prior {
-            Prior::Absent => false,
-            Prior::File(id) => {
-                *action == Action::Replace
-                    || self.needs_contents(id)
-                    || !(self.foreign.contains(&id) || self.record.object(id).has(Mark::Open))
-            }
-            _ => true,
-        })
-    }
-
-    /// Returns whether [`Self::undo`] creates a new inode at `path` in place of a removed one.
-    pub(crate) fn recreates(&self, path: &Path) -> bool {
-        let tracked = self.record.paths.get(path).filter(|_| self.actions.contains_key(path));
-        tracked.is_some_and(|tracked| match tracked.prior {
-            Prior::Absent => false,
-            Prior::File(id) => self.source(id).is_none(),
-            _ => self.present.values().all(|it| Some(it.id.1) != tracked.inode),
-        })
-    }
-
-    /// Returns the prior files of those entries of `directory` that [`Self::undo`] replaces.
-    fn replaced_in(&self, directory: &Path) -> impl Iterator<Item = &Prior> {
-        let below = self.actions.range(directory.to_path_buf()..);
-        below
-            .take_while(move |it| it.0.starts_with(directory))
-            .filter(move |it| *it.1 == Action::Replace && it.0.parent() == Some(directory))
-            .map(|it| &self.record.paths[it.0].prior)
-    }
-
-    /// Returns whether [`Self::undo`] adds or removes entries of `directory`.
-    pub(crate) fn changes_entries(&self, directory: &Path) -> bool {
-        self.replaced_in(directory).next().is_some()
-    }
-
-    /// Returns whether [`Self::undo`] adds entries to `directory`.
-    pub(crate) fn adds_entries(&self, directory: &Path) -> bool {
-        self.replaced_in(directory).any(|it| *it != Prior::Absent)
-    }
-
-    /// Returns the object that was at `path`, if it is there now.
-    pub(super) fn in_place(&self, path: &Path) -> Option<ObjectId> {
-        self.present.get(path).filter(|it| it.is_prior)?.object
-    }
-
-    /// Returns the author of the changes to the file at `path`, which the job had open for writing.
-    pub(crate) fn author(&self, path: &Path) -> Author {
-        let Some(id) = self.in_place(path) else {
-            return match self.completeness {
-                Completeness::Unrecorded => Author::Job,
-                Completeness::Sealed | Completeness::Unchanged => Author::Others,
-                _ => Author::Unknown,
-            };
-        };
-        let object = self.record.object(id);
-        let is_written = object.has(Mark::Written) || !object.ranges.is_empty();
-        match self.completeness {
-            Completeness::Sealed if !is_written => Author::Others,
-            _ if object.has(Mark::Foreign) => Author::Both,
-            _ if self.doubtful.contains(&id) || self.record.lost.is_some() => Author::Unknown,
-            _ if self.foreign.contains(&id) => Author::Both,
-            _ => Author::Job,
-        }
-    }
-
-    /// Returns the output that the abandoned run has left in the log at `path`.
-    pub(crate) fn owed(&self, path: &Path) -> Option<Owed> {
-        let id = self.shared.get(path).copied().or(self.in_place(path))?;
-        let ranges = self.record.object(id).ranges.clone();
-        (!ranges.is_empty()).then(|| Owed { path: path.to_path_buf().into(), ranges })
-    }
-
-    /// Returns whether the file at `path` may have output that the restarted job writes again.
-    pub(crate) fn may_repeat(&self, path: &Path) -> bool {
-        self.author(path) != Author::Others
-    }
-
-    /// Returns the shared logs that the job did not have open at the save.
-    pub(crate) fn shared_logs(&self) -> impl Iterator<Item = &Path> {
-        self.shared.keys().map(PathBuf::as_path)
     }
 }

@@ -95,7 +95,7 @@ fn snapshot(directory: &Path, tree: &mut Tree) {
         }
         tree.insert(
             path,
-            (metadata.mode(), contents, metadata.is_file().then(|| modified(&metadata))),
+            (metadata.mode(), contents, (!metadata.is_dir()).then(|| modified(&metadata))),
         );
     }
 }
@@ -471,7 +471,7 @@ fn an_unsealed_or_damaged_record_is_a_conflict() {
     assert!(place.conflict().contains("the recorder was killed"));
 
     let place = Place::with(&[("old", "saved")]);
-    place.record(&[Change::Remove("old".into())]);
+    place.record(&[Change::Truncate("old".into(), 0)]);
     fs::write(place.directory.file(ID, "data"), "SAVED").unwrap();
     assert!(place.conflict().contains("is gone"));
 }

@@ -261,11 +261,24 @@ impl<'a> Tracker<'a> {
             self.log.append(Entry::Path(path.to_path_buf().into(), prior))?;
             self.note_parent(path)?;
             if let Some(node) = node.as_ref().filter(|it| !it.metadata.is_file()) {
-                self.log.append(Entry::Inode(path.to_path_buf().into(), node.metadata.ino()))?;
-                self.names.links.extend(node.metadata.is_symlink().then(|| node.identity()));
+                self.describe(path, node)?;
             }
         }
         Ok(node)
+    }
+
+    /// Records the identity and the attributes of a prior file that is not a regular one.
+    fn describe(&mut self, path: &Path, node: &Node) -> Result<()> {
+        let (name, metadata) = (|| path.to_path_buf().into(), &node.metadata);
+        self.log.append(Entry::Inode(name(), metadata.ino()))?;
+        if let Some(time) = metadata.created().ok().filter(|it| *it >= SystemTime::UNIX_EPOCH) {
+            self.log.append(Entry::Born(name(), time))?;
+        }
+        if !metadata.is_dir() {
+            self.log.append(Entry::Attributes(name(), node.attributes()))?;
+        }
+        self.names.links.extend(metadata.is_symlink().then(|| node.identity()));
+        Ok(())
     }
 
     /// Stores the old contents of a range of an object.
@@ -314,9 +327,11 @@ impl<'a> Tracker<'a> {
         let is_readable = || rustix::fs::access(node.link(), Access::READ_OK).is_ok();
         let wants_link = object.is_old
             && match is_last {
-                // Programs such as SQLite and xz compare the inode number of an open file.
-                true if self.held.contains_key(&node.id()) => {
-                    !self.watches.has_writer(&node.handle)
+                // The users of a lock file may test whether it still has a name.
+                true if object.size == 0 && !is_in_use && !object.is_placeholder() => false,
+                // Programs such as SQLite, mv and tar compare inode numbers.
+                true if !self.watches.has_writer(&node.handle) => {
+                    !is_in_use || self.held.contains_key(&node.id())
                 }
                 true => !is_in_use && (object.size > SMALL_FILE || !is_readable()),
                 // The job's changes remain under a name that the record may not have.
@@ -405,7 +420,7 @@ impl<'a> Tracker<'a> {
 
     /// Handles a change of the attributes of a file, or a new link to it.
     pub(super) fn set_attributes(&mut self, node: &Node) -> Result<()> {
-        if node.metadata.is_dir() {
+        if !node.metadata.is_file() {
             let path = node.path().filter(|it| !self.is_own(it));
             let path = path.map(|it| self.directories.recorded_name(it));
             return path.map_or(Ok(()), |path| self.visit(&path).map(drop));

@@ -174,8 +174,8 @@ impl Review<'_> {
         }
         replaced?;
         for (path, _) in self.actions.iter().rev() {
-            if let (Prior::Directory(attributes), Some(node)) =
-                (&self.record.paths[path].prior, Node::at(path)?)
+            if let (Some(attributes), Some(node)) =
+                (&self.record.paths[path].attributes, Node::at(path)?)
             {
                 node.set_attributes(attributes);
             }
@@ -223,7 +223,7 @@ impl Review<'_> {
                         && fs::read_dir(path).is_ok_and(|mut it| it.next().is_none())
                 }
                 Prior::Link(target) => fs::read_link(path).is_ok_and(|it| it == target.path()),
-                Prior::Special(mode, _) => present.mode == *mode,
+                Prior::Special(mode, _) => present.is(mode & libc::S_IFMT),
                 _ => false,
             };
             if let Some((home, _)) = homes.remove(&present.id.1).filter(|it| is_prior(it.1)) {

@@ -12,7 +12,7 @@ use rustix::fs::{Access, CWD, FileType, MemfdFlags, Mode, OFlags, SealFlags};
 use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags};
 
 use super::Report;
-use super::plan::{Plan, Step};
+use super::plan::{Backup, Plan, Step};
 use crate::error::{Context, Error, Result};
 use crate::manifest::{Directory, File, Name, Pipe, Role};
 use crate::record::{copy_sparse, modified, set_modified};
@@ -364,15 +364,20 @@ pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
     for (index, (file, (path, step))) in
         checkpoint.manifest.files.iter().zip(&plan.files).enumerate()
     {
-        let Step::RollBack { size, modified: time, is_log, is_kept } = *step else { continue };
+        let Step::RollBack { size, modified: time, is_log, backup } = *step else { continue };
         let current = fs::File::options().read(true).write(true).open(path.path()).about(path)?;
         let from = match compare(checkpoint, file, &current).about(path)?.0 {
             Match::Different => 0,
             _ => file.size,
         };
-        let kept =
-            (is_kept && size > from).then(|| keep(plan, path.path(), &current, from)).transpose();
-        let kept = kept.about(format_args!("keeping the newer {path}"))?;
+        let copy = || {
+            keep(plan, path.path(), &current, from).about(format_args!("keeping the newer {path}"))
+        };
+        let kept = match if size > from { backup } else { Backup::None } {
+            Backup::None => None,
+            Backup::Optional => copy().inspect_err(|it| Report::Note(it.to_string()).send()).ok(),
+            Backup::Required => Some(copy()?),
+        };
         due.push((index, (size, time, is_log), current, from, kept));
     }
     for (index, (size, time, is_log), current, from, kept) in due {

@@ -36,9 +36,18 @@ pub(super) enum Step {
     Create,
     /// The file gets its saved state back, unless its size or its modification time has changed
     /// again. A log is then shared.
-    RollBack { size: u64, modified: i64, is_log: bool, is_kept: bool },
+    RollBack { size: u64, modified: i64, is_log: bool, backup: Backup },
     /// The file stays as it is. The job continues at the caller's position, or else at the end.
     Share,
+}
+
+/// Whether a rollback keeps a copy of the data that it removes.
+#[derive(Serialize, Deserialize, Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Backup {
+    None,
+    /// The restart continues if the copy fails, as it may at a quota.
+    Optional,
+    Required,
 }
 
 /// The place for the data that a restart removes from the job's files.
@@ -91,6 +100,8 @@ pub(super) struct Findings {
     pub(super) obstacles: Vec<Obstacle>,
     /// The things that the user must know if the job restarts, including the overridden obstacles.
     pub(super) notes: Vec<String>,
+    /// The size of the planned backups in bytes.
+    backup_size: u64,
 }
 
 struct Planner<'a> {
@@ -159,8 +170,14 @@ impl Planner<'_> {
         for conflict in &self.review.conflicts {
             match conflict {
                 Conflict::Changed(text) => self.add(text, Some(Override::DiscardChanges)),
+                Conflict::Protected(text) => self.add(text, None),
                 Conflict::Busy(text) => self.add(text, Some(Override::BusyFiles)),
             }
+        }
+        if let Some(path) = self.review.lost_placeholder().map(Path::display) {
+            let text =
+                format!("the job has replaced the placeholder {path}, and would ignore a copy");
+            self.add(text, Some(Override::ChangedInputs));
         }
         self.check_directories();
         // The undoing may bring a watched path back.

@@ -165,7 +165,8 @@ impl Restart {
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {
         let mut deferred = Vec::new();
         for round in 0..MAX_REVIEWS {
-            let (review, Findings { plan, obstacles, notes: found }) = self.examine_when_idle()?;
+            let (review, Findings { plan, obstacles, notes: found, .. }) =
+                self.examine_when_idle()?;
             if let Some((last, others)) = obstacles.split_last() {
                 deferred.iter().for_each(|text| notes.add(text));
                 others.iter().for_each(|obstacle| notes.observer.note(&obstacle.refusal()));

@@ -3,9 +3,11 @@
 //! does. The kernel hides the state of line editing, so those that carry input are refused.
 
 use std::fs;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 
 use rustix::event::PollFlags;
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use super::Attempt;
 use super::descriptors::{Found, State};
@@ -31,6 +33,9 @@ pub(super) fn resolve(
         let uses: Vec<_> =
             descriptors.filter(|it| is_slave(&found[it.open])).map(|it| it.number).collect();
         let terminal = save(attempt, master, (number, slave), &uses)?;
+        if let Some(slave) = found.iter().find(|it| is_slave(it)) {
+            check_input(attempt, slave)?;
+        }
         found[index].state = State::Known(OpenKind::TerminalMaster(terminal));
         for it in found.iter_mut().filter(|it| is_slave(it)) {
             it.state = State::Known(OpenKind::TerminalSlave(index));
@@ -76,6 +81,28 @@ fn save(
         settings: query(libc::TCGETS2, size_of::<libc::termios2>())?,
         window: query(libc::TIOCGWINSZ, size_of::<libc::winsize>())?,
     })
+}
+
+/// Fails while a pseudoterminal has unread input.
+fn check_input(attempt: &Attempt<'_>, slave: &Found) -> Result<()> {
+    // The poll also waits for the input that has yet to reach the line discipline.
+    let has_line = slave.poll(attempt.job, PollFlags::IN)?.contains(PollFlags::IN);
+    if has_line || has_incomplete_line(&slave.borrow(attempt.job)?)? {
+        let name = slave.name(attempt.job);
+        return Err(Error::transient(format_args!("{name}: a pseudoterminal has unread input")));
+    }
+    Ok(())
+}
+
+/// Only noncanonical mode reveals an incomplete line. The job then reads that line in two parts.
+fn has_incomplete_line(slave: &OwnedFd) -> Result<bool> {
+    let settings = tcgetattr(slave)?;
+    let mut noncanonical = settings.clone();
+    noncanonical.local_modes.remove(LocalModes::ICANON);
+    tcsetattr(slave, OptionalActions::Now, &noncanonical)?;
+    let size = rustix::io::ioctl_fionread(slave);
+    tcsetattr(slave, OptionalActions::Now, &settings)?;
+    Ok(size? > 0)
 }
 
 /// Returns whether a process has the master of the pseudoterminal `number`. All masters share one

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use rustix::fs::Access;
 
-use super::{Planner, Step};
+use super::{Backup, Planner, Step};
 use crate::error::{Result, refuse};
 use crate::holders::{Holder, Holders, ancestors, describe};
 use crate::manifest::{Descriptor, File, Manifest, Name, Open, OpenKind, Role};
@@ -19,6 +19,8 @@ use crate::restart::obstacle::Override;
 
 /// The positions that mean the same in every directory: the beginning, and the marks for the end.
 const DIRECTORY_ENDS: [u64; 3] = [0, i32::MAX as u64, i64::MAX as u64];
+/// The ratio of the free space to the backups of `mosrun -A`, which must not fill the job's disk.
+const ROOM_PER_BACKUP: u64 = 16;
 
 /// Returns whether the caller has passed `file` as descriptor `number`, opened like `flags`.
 fn is_passed(number: u32, file: &Metadata, flags: u32) -> bool {
@@ -349,16 +351,26 @@ impl Planner<'_> {
         let is_redone = self.options.is_supervised && author == Author::Job && !is_remote(path);
         let lost =
             metadata.size().saturating_sub(if found == Match::Different { 0 } else { file.size });
-        let is_kept = author != Author::Job || self.has_room(lost.min(metadata.blocks() * 512));
-        if !is_kept && !is_redone {
-            let text = format_args!("the checkpoint's disk has no room for the newer {name}");
-            self.add(text, Some(Override::DiscardChanges));
+        let total = self.findings.backup_size + lost.min(metadata.blocks() * 512);
+        let backup = match author {
+            _ if is_redone && is_output && self.has_room(total * ROOM_PER_BACKUP) => {
+                Backup::Optional
+            }
+            _ if is_redone => Backup::None,
+            Author::Job if !self.has_room(total) => {
+                let text = format_args!("the checkpoint's disk has no room for the newer {name}");
+                self.add(text, Some(Override::DiscardChanges));
+                Backup::None
+            }
+            _ => Backup::Required,
+        };
+        if backup != Backup::None {
+            self.findings.backup_size = total;
         }
-        let is_kept = is_kept && (is_output || !is_redone);
-        Ok(Step::RollBack { size: metadata.size(), modified: modified(metadata), is_log, is_kept })
+        Ok(Step::RollBack { size: metadata.size(), modified: modified(metadata), is_log, backup })
     }
 
-    /// Returns whether a copy of `bytes` fits beside the checkpoint.
+    /// Returns whether `bytes` fit beside the checkpoint.
     fn has_room(&self, bytes: u64) -> bool {
         // A file system without a size has no blocks.
         let space = rustix::fs::statvfs(&self.options.path).ok().filter(|it| it.f_blocks > 0);
