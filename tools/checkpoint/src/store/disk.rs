@@ -18,8 +18,8 @@ use super::PAGE;
 
 /// The bytes of a transfer that always use the page cache. Direct I/O does not pay for so few.
 const CACHED_BYTES: u64 = 8 << 20;
-/// The bytes from which the speed of direct I/O is judged.
-const SAMPLE_BYTES: u64 = 32 << 20;
+/// The time after which the speed of direct I/O is judged. A fast disk has short stalls too.
+const SAMPLE_TIME: Duration = Duration::from_secs(2);
 /// The ratio of elapsed time to CPU time above which the disk counts as the bottleneck.
 const MAX_SLOWDOWN: u32 = 2;
 /// The bytes after which writeback is started, so that the disk works during the save.
@@ -32,14 +32,13 @@ fn cpu_time() -> Duration {
 /// A second open file description, with `O_DIRECT`, and the state at its first use.
 struct Direct {
     file: File,
-    bytes: u64,
     time: Instant,
     cpu_time: Duration,
 }
 
 impl Direct {
     /// Returns `None` unless the file system has direct I/O for whole pages.
-    fn open(file: &File, bytes: u64) -> Option<Self> {
+    fn open(file: &File) -> Option<Self> {
         let stat = rustix::fs::statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN).ok()?;
         let alignments = [stat.stx_dio_mem_align, stat.stx_dio_offset_align];
         alignments.iter().all(|it| (1..=PAGE as u32).contains(it)).then_some(())?;
@@ -47,12 +46,12 @@ impl Direct {
         let mut options = File::options();
         options.read(!is_written).write(is_written).custom_flags(libc::O_DIRECT);
         let file = options.open(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()?;
-        Some(Self { file, bytes, time: Instant::now(), cpu_time: cpu_time() })
+        Some(Self { file, time: Instant::now(), cpu_time: cpu_time() })
     }
 
-    fn is_slow(&self, bytes: u64) -> bool {
-        bytes - self.bytes >= SAMPLE_BYTES
-            && self.time.elapsed() > MAX_SLOWDOWN * cpu_time().saturating_sub(self.cpu_time)
+    fn is_slow(&self) -> bool {
+        let limit = MAX_SLOWDOWN * cpu_time().saturating_sub(self.cpu_time);
+        self.time.elapsed() > limit.max(SAMPLE_TIME)
     }
 }
 
@@ -76,9 +75,9 @@ impl Transfer {
         let before = self.bytes;
         self.bytes += size as u64;
         if (before..self.bytes).contains(&CACHED_BYTES) {
-            self.direct = Direct::open(&self.cached, before);
+            self.direct = Direct::open(&self.cached);
         }
-        self.direct = self.direct.take().filter(|it| !it.is_slow(before) && io(&it.file).is_ok());
+        self.direct = self.direct.take().filter(|it| !it.is_slow() && io(&it.file).is_ok());
         if self.direct.is_some() { Ok(()) } else { io(&self.cached) }
     }
 
