@@ -7,6 +7,7 @@ import random
 import re
 import time
 
+from . import patience
 from .failed import expect
 from .faults import restore
 from .members import switched
@@ -192,7 +193,7 @@ def lose(cluster, jobs, choices):
             job.unsaved_losses += 1
     finally:
         restore(cluster, how)
-    cluster[2].write("/proc/hpc/admin/silence_ms", str(SILENCE_MS))
+    cluster[2].write("/proc/hpc/admin/silence_ms", str(SILENCE_MS * patience.scale))
 
 
 def exercise(losses, names, cluster):
@@ -204,7 +205,7 @@ def exercise(losses, names, cluster):
         jobs = [Job(work, name) for name in names]
         work.run("rm tree/last")
         for node in (1, 2):
-            stack.enter_context(switched(cluster[node], silence_ms=SILENCE_MS))
+            stack.enter_context(switched(cluster[node], silence_ms=SILENCE_MS * patience.scale))
         for job in jobs:
             stack.enter_context(job.start())
         for _ in range(losses):
