@@ -110,7 +110,7 @@ def install_tools(cluster: Cluster) -> None:
     with tempfile.TemporaryDirectory(dir="/tmp") as directory:
         subprocess.run([f"{TOP}/scripts/inroot", f"{TOP}/tools/install", directory], check=True)
         for name in ("migrate", "mosrestore"):
-            cluster.omlab("push", 1, f"{directory}/bin/{name}", f"/usr/local/bin/{name}")
+            cluster.omlab("push", 1, f"{directory}/bin/{name}", f"/usr/local/sbin/{name}")
 
 
 def checkpoints(bench: Any, program: str, there: str, port: str, options: list[str]) -> list[Any]:
