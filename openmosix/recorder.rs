@@ -16,10 +16,12 @@
 pub(crate) mod file;
 mod index;
 mod reads;
+mod space;
 
 use crate::{
     sys::{
         checkpoint::is_same_process,
+        crypto,
         recorder::{
             self as raw,
             FileChange,
@@ -123,6 +125,7 @@ struct RecorderState {
     watches: RBTree<InodeKey, WatchedFile>,
     watch_count: usize,
     reads: reads::ReadFiles,
+    accounts: space::SpaceAccounts,
     notices: KVVec<RecorderEvent>,
     /// The notices must be read without delay.
     is_urgent: bool,
@@ -136,6 +139,8 @@ struct Recorder {
     stand_in: ARef<Task>,
     /// The user who has opened the file.
     user: bindings::uid_t,
+    /// Its part of [`view_salt`].
+    salt: u64,
     #[pin]
     state: SpinLock<RecorderState>,
     /// The tasks that wait for the recorder.
@@ -156,6 +161,7 @@ impl Recorder {
             watches: RBTree::new(),
             watch_count: 0,
             reads: Default::default(),
+            accounts: Default::default(),
             notices: KVVec::with_capacity(MAX_NOTICES, GFP_KERNEL_ACCOUNT)?,
             is_urgent: false,
             stage: RequestStage::Idle,
@@ -163,6 +169,7 @@ impl Recorder {
         let recorder = pin_init!(Self {
             stand_in: stand_in.into(),
             user: current!().uid().into_raw().val,
+            salt: u64::from_ne_bytes(crypto::random()),
             state <- new_spinlock!(state, "Recorder::state"),
             tasks <- WaitQueue::new(c"Recorder::tasks", static_lock_class!()),
             reader <- WaitQueue::new(c"Recorder::reader", static_lock_class!()),
@@ -217,13 +224,13 @@ impl Recorder {
         result
     }
 
-    /// Sends a request for `change`, and returns the reply.
-    fn request(&self, change: &FileChange, object: u32) -> Result<u64> {
+    /// Sends `event` as a request for `change`, and returns the reply.
+    fn request(&self, change: &FileChange, event: RecorderEvent) -> Result<u64> {
         let [name, other_name] = change.names();
         let event = RecorderEvent {
             thread: current!().pid() as u32,
             name_len: name.len() as u32,
-            ..change.event(object)
+            ..event
         };
         let mut data = KVVec::new();
         if event.kind == RecorderEvent::REPEAT {
@@ -285,7 +292,11 @@ impl Recorder {
         let reply = match (needs_request, may_report) {
             (false, _) => Ok(0),
             (true, false) => Err(EPERM),
-            (true, true) => self.request(change, object),
+            (true, true) => self.request(change, event),
+        };
+        let reply = match reply {
+            Ok(reply) if may_report => self.ensure_space(change).map(|()| reply),
+            other => other,
         };
         reply.inspect_err(|error| self.abandon(*error)).unwrap_or(0)
     }
@@ -382,6 +393,13 @@ fn enrol(recorder: &Arc<Recorder>, task: &Task) -> Result {
     new.push(Enrolment::new(recorder), GFP_KERNEL_ACCOUNT)?;
     TaskRecorders::set(task, Some(TaskRecorders::new(new)?));
     Ok(())
+}
+
+/// Returns a secret number that only the tasks with the same recorders share, or 0 without any.
+pub(crate) fn view_salt() -> u64 {
+    let own = raw::is_recorded().then(|| TaskRecorders::of(current!()));
+    let own = own.flatten();
+    enrolments(&own).iter().fold(0, |salt, it| salt ^ it.0.salt)
 }
 
 /// Returns whether the current task is a recorder for whose reply a task waits.

@@ -15,6 +15,7 @@
 
 #ifdef CONFIG_OPENMOSIX
 
+struct filename;
 struct kiocb;
 
 void __openmosix_before_create(const struct path *dir, const struct qstr *name);
@@ -32,6 +33,8 @@ void __openmosix_before_remap(struct file *file, loff_t pos, loff_t len);
 void __openmosix_before_fallocate(struct file *file, int mode, loff_t pos, loff_t len);
 void __openmosix_before_mmap(struct file *file, unsigned long flags);
 void __openmosix_note_read(struct file *file);
+void __openmosix_note_found(const struct path *path);
+void __openmosix_note_missing(const struct filename *name);
 void __openmosix_after_write(struct file *file, const loff_t *end, ssize_t written);
 bool __openmosix_repeats_write(struct file *file, const char __user *buf, size_t count,
 			       loff_t *pos);
@@ -86,6 +89,14 @@ bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, 
 /* Opening a file only for reading counts as a read, because a guest may read its cached copy. */
 #define openmosix_note_open(file) \
 	OPENMOSIX_IF(openmosix_is_recorded() && !((file)->f_mode & FMODE_WRITE), note_read, file)
+
+/* So does a lookup of @name that finds no file, or that finds an empty one at @path. */
+#define openmosix_note_lookup(name, error, path) do {					\
+	OPENMOSIX_IF(openmosix_is_recorded() && !(error), note_found, path);		\
+	openmosix_note_error(name, error);						\
+} while (0)
+#define openmosix_note_error(name, error) \
+	OPENMOSIX_IF(openmosix_is_recorded() && (error) == -ENOENT, note_missing, name)
 
 /* Notes the range that a write or a splice has filled. @end is the position after it, or NULL. */
 #define openmosix_after_write(file, end, written) \

@@ -60,7 +60,7 @@ struct openmosix_place {
 u32 openmosix_node_version(void);
 void openmosix_change_node_version(void);
 u64 openmosix_fs_version(void);
-void openmosix_get_scope(bool is_private, struct openmosix_scope *scope);
+void openmosix_get_scope(bool is_private, u64 salt, struct openmosix_scope *scope);
 void openmosix_walk_start(bool at_root, struct path *start);
 struct inode *openmosix_path_inode(const struct path *path);
 bool openmosix_reports_changes(const struct inode *inode);

@@ -29,6 +29,8 @@ enum openmosix_change_kind {
 
 /**
  * struct openmosix_inode_key - identifies a file, also while its inode is not in memory
+ *
+ * A key without a device stands for the last component of a path instead.
  */
 struct openmosix_inode_key {
 	u64 number;
@@ -58,11 +60,25 @@ struct openmosix_change {
 	const struct iov_iter *data;
 };
 
+/**
+ * struct openmosix_space - an amount of disk space. U64_MAX stands for an unlimited or unknown one.
+ */
+struct openmosix_space {
+	u64 bytes;
+	u64 inodes;
+};
+
+/* kernel/openmosix/space.c */
+struct openmosix_space openmosix_path_space(const struct path *path);
+struct openmosix_space openmosix_descriptor_space(u32 fd);
+
 /* kernel/openmosix/changes.c */
 int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key);
+struct openmosix_inode_key openmosix_descriptor_name_key(u32 fd);
 bool openmosix_descriptor_is_mapped(u32 fd);
 bool openmosix_descriptor_is_leased(u32 fd);
 bool openmosix_descriptor_has_writer(u32 fd);
+bool openmosix_descriptor_is_locked(u32 fd);
 int openmosix_path_to_descriptor(const struct path *path);
 bool openmosix_peek_iter(const struct iov_iter *iter, void *to, size_t len);
 bool openmosix_may_report_to(const struct cred *recorder);

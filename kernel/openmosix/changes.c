@@ -64,6 +64,11 @@ static struct openmosix_inode_key key_of(struct inode *inode)
 	return key;
 }
 
+static struct openmosix_inode_key key_of_name(const char *name)
+{
+	return (struct openmosix_inode_key){ .number = hashlen_string(NULL, name) };
+}
+
 /* ---- names ---- */
 
 static void report_name(u32 kind, const struct path *dir, const struct qstr *name, int flags)
@@ -216,6 +221,24 @@ void __openmosix_note_read(struct file *file)
 		report_data(OPENMOSIX_CHANGE_READ, &file->f_path, 0, 0, NULL);
 }
 
+void __openmosix_note_found(const struct path *path)
+{
+	struct inode *inode = d_inode(path->dentry);
+
+	if (inode && !i_size_read(inode))
+		report_data(OPENMOSIX_CHANGE_READ, path, 0, 0, NULL);
+}
+
+void __openmosix_note_missing(const struct filename *name)
+{
+	struct openmosix_change change = {
+		.kind = OPENMOSIX_CHANGE_READ,
+		.key = key_of_name(kbasename(name->name)),
+	};
+
+	openmosix_report_change(&change);
+}
+
 void __openmosix_after_write(struct file *file, const loff_t *end, ssize_t written)
 {
 	if (end)
@@ -278,6 +301,23 @@ int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key)
 }
 
 /**
+ * openmosix_descriptor_name_key - identify the last component of the path of a descriptor
+ */
+struct openmosix_inode_key openmosix_descriptor_name_key(u32 fd)
+{
+	struct openmosix_inode_key key = {};
+	struct name_snapshot snapshot;
+	CLASS(fd_raw, f)(fd);
+
+	if (fd_empty(f))
+		return key;
+	take_dentry_name_snapshot(&snapshot, fd_file(f)->f_path.dentry);
+	key = key_of_name(snapshot.name.name);
+	release_dentry_name_snapshot(&snapshot);
+	return key;
+}
+
+/**
  * openmosix_descriptor_is_mapped - check whether a file has a shared mapping that may be written
  */
 bool openmosix_descriptor_is_mapped(u32 fd)
@@ -318,6 +358,16 @@ bool openmosix_descriptor_has_writer(u32 fd)
 	CLASS(fd_raw, f)(fd);
 
 	return !fd_empty(f) && inode_is_open_for_write(d_real_inode(fd_file(f)->f_path.dentry));
+}
+
+/**
+ * openmosix_descriptor_is_locked - check whether a file has a lock of flock() or fcntl()
+ */
+bool openmosix_descriptor_is_locked(u32 fd)
+{
+	CLASS(fd_raw, f)(fd);
+
+	return !fd_empty(f) && vfs_inode_has_locks(file_inode(fd_file(f)));
 }
 
 /**

@@ -137,11 +137,12 @@ static u64 hash_cred(const struct cred *cred, const siphash_key_t *key)
 /**
  * openmosix_get_scope - describe the state on which the current task's lookups depend
  * @is_private: the view must differ from that of every other process
+ * @salt: a further number on which the view depends
  * @scope: filled in
  *
  * The numbers are hashes with a secret key, so a user cannot obtain the view of another.
  */
-void openmosix_get_scope(bool is_private, struct openmosix_scope *scope)
+void openmosix_get_scope(bool is_private, u64 salt, struct openmosix_scope *scope)
 {
 	const struct cred *cred = current_cred();
 	struct fs_struct *fs = current->fs;
@@ -153,7 +154,7 @@ void openmosix_get_scope(bool is_private, struct openmosix_scope *scope)
 	    !has_free_fd() || (audit_context() && has_audit_rules()))
 		return;
 	get_random_once(&key, sizeof(key));
-	user = hash_cred(cred, &key);
+	user = hash_cred(cred, &key) ^ salt;
 	if (is_private)
 		user = siphash_3u64(user, current->tgid, current->group_leader->start_time, &key);
 	read_seqlock_excl(&fs->seq);

@@ -23,6 +23,7 @@ use crate::{
         KeyedHash, //
     },
     process::Process,
+    recorder,
     sys::{
         crypto,
         names::CurrentNamespace,
@@ -67,7 +68,9 @@ impl Deputy {
         }
         // A call of another thread can overwrite this thread's window, and so forge an answer. No
         // other process may be given that answer.
-        CurrentNamespace.scope(process.threads().count() > 1)
+        let is_private = process.threads().count() > 1;
+        // A recorder must see each lookup of its job once.
+        CurrentNamespace.scope(is_private, recorder::view_salt())
     }
 
     /// Leases what the answer to `request` will depend on, if the request is a cacheable lookup.

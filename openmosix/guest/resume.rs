@@ -307,6 +307,8 @@ impl GuestThread {
         self.update(|state| state.vdso.count = 0);
         self.guest.quiesced.fetch_add(1, Relaxed);
         let left = self.try_leave(why, fault);
+        // A save changes the view.
+        *self.view.lock() = None;
         self.guest.quiesced.fetch_sub(1, Relaxed);
         left
     }

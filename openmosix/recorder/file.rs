@@ -5,6 +5,7 @@
 use super::{
     enrol,
     index,
+    space,
     ChangeRequest,
     Recorder,
     RecorderState,
@@ -19,6 +20,7 @@ use crate::{
         image_file::FrameIo,
         recorder::{
             self as raw,
+            DiskSpace,
             InodeKey, //
         },
         wait::{
@@ -98,7 +100,7 @@ fn put_request(request: &ChangeRequest, to: &mut IovIterDest<'_>) -> Result<usiz
 }
 
 /// Fails with `EBUSY` if `test` holds for a file that the caller may watch.
-fn check_not(test: fn(u32) -> bool, fd: u32) -> Result {
+fn check_not(test: impl Fn(u32) -> bool, fd: u32) -> Result {
     InodeKey::of_descriptor(fd)?;
     (!test(fd)).then_some(()).ok_or(EBUSY)
 }
@@ -134,6 +136,7 @@ impl RecorderFile {
 
     fn watch(&self, command: &RecorderCommand) -> Result {
         let key = InodeKey::of_descriptor(command.value)?;
+        let keys = [key, InodeKey::of_name(command.value)];
         let node = RBTreeNodeReservation::new(GFP_KERNEL_ACCOUNT)?;
         let index_node = RBTreeNodeReservation::new(GFP_KERNEL_ACCOUNT)?;
         let mut state = self.0.state.lock();
@@ -143,12 +146,13 @@ impl RecorderFile {
         }
         let is_new = command.object != 0 && state.end.is_none();
         if is_new {
+            let was_read = || keys.iter().any(|it| state.reads.may_contain(*it));
             let watch = WatchedFile {
                 object: command.object,
                 flags: command.flags,
                 limit: command.limit,
                 is_foreign: old.is_some_and(|it| it.is_foreign && it.object == command.object),
-                is_read: old.map_or_else(|| state.reads.may_contain(key), |it| it.is_read),
+                is_read: old.map_or_else(was_read, |it| it.is_read),
             };
             state.announce_read(old, watch);
             state.watches.insert(node.into_node(key, watch));
@@ -219,6 +223,7 @@ impl FrameIo for RecorderFile {
             return Err(EINVAL);
         }
         let command: RecorderCommand = Reader::new(&bytes).get().map_err(|_| EINVAL)?;
+        let is_full = |fd| !space::fits(command.limit, DiskSpace::at_descriptor(fd));
         match command.kind {
             RecorderCommand::ENROL => enrol(&self.0, &*raw::traceable(command.value)?),
             RecorderCommand::START => self.start(),
@@ -227,6 +232,8 @@ impl FrameIo for RecorderFile {
             RecorderCommand::CHECK_UNMAPPED => check_not(raw::is_mapped, command.value),
             RecorderCommand::CHECK_UNLEASED => check_not(raw::is_leased, command.value),
             RecorderCommand::CHECK_CLOSED => check_not(raw::has_writer, command.value),
+            RecorderCommand::CHECK_SPACE => check_not(is_full, command.value),
+            RecorderCommand::CHECK_UNLOCKED => check_not(raw::is_locked, command.value),
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())

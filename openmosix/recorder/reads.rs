@@ -3,7 +3,8 @@
 //! Tells a recorder which logs its job has read.
 //!
 //! A restart leaves the lines of the abandoned run in a shared log, where they would mislead such
-//! a job. The read may precede the first write, and thus the watch.
+//! a job. The read may precede the first write, and thus the watch. A test that finds the log
+//! missing or empty counts as a read.
 
 use super::{
     Recorder,
@@ -28,7 +29,7 @@ use kernel::{
 /// The number of files from which on [`ReadFiles`] stands for all files.
 const MAX_FILES: usize = 1 << 16;
 
-/// The files that the job has read while they were not watched.
+/// The files that the job has read while they were not watched, and the names that it has missed.
 #[derive(Default)]
 pub(super) struct ReadFiles {
     keys: RBTree<InodeKey, ()>,

@@ -27,11 +27,12 @@ safe_calls! {
 pub(crate) struct CurrentNamespace;
 
 impl CurrentNamespace {
-    /// Returns the scope of the current task. If `is_private`, no other process has its view.
-    pub(crate) fn scope(&self, is_private: bool) -> LookupScope {
+    /// Returns the scope of the current task. If `is_private`, no other process has its view. Nor
+    /// has a task with another `salt`.
+    pub(crate) fn scope(&self, is_private: bool, salt: u64) -> LookupScope {
         let mut scope = bindings::openmosix_scope::default();
         // SAFETY: `scope` is valid for writes.
-        unsafe { bindings::openmosix_get_scope(is_private, &mut scope) };
+        unsafe { bindings::openmosix_get_scope(is_private, salt, &mut scope) };
         LookupScope {
             view: scope.view,
             cwd: scope.cwd,

@@ -65,6 +65,47 @@ impl InodeKey {
         to_result(unsafe { bindings::openmosix_descriptor_key(fd, &mut key) })?;
         Ok(key.into())
     }
+
+    /// Returns the key under which a failed lookup of that file's name is reported.
+    pub(crate) fn of_name(fd: u32) -> Self {
+        // SAFETY: The function accepts any number.
+        unsafe { bindings::openmosix_descriptor_name_key(fd) }.into()
+    }
+}
+
+/// An amount of disk space.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct DiskSpace {
+    /// The space for contents.
+    pub(crate) bytes: u64,
+    /// The number of files.
+    pub(crate) inodes: u64,
+}
+
+impl From<bindings::openmosix_space> for DiskSpace {
+    fn from(bindings::openmosix_space { bytes, inodes }: bindings::openmosix_space) -> Self {
+        Self { bytes, inodes }
+    }
+}
+
+impl DiskSpace {
+    /// Returns what the file system and the quotas let the current task add at `path`.
+    pub(crate) fn at(path: &VfsPath) -> Self {
+        // SAFETY: The path is valid.
+        unsafe { bindings::openmosix_path_space(&path.0) }.into()
+    }
+
+    /// Like [`Self::at`], for a descriptor of the current task.
+    pub(crate) fn at_descriptor(fd: u32) -> Self {
+        // SAFETY: The function accepts any number.
+        unsafe { bindings::openmosix_descriptor_space(fd) }.into()
+    }
+
+    /// Identifies the file system of `path`.
+    pub(crate) fn device(path: &VfsPath) -> u32 {
+        // SAFETY: The path keeps its dentry and its superblock alive, and neither field changes.
+        unsafe { (*(*path.0.dentry).d_sb).s_dev }
+    }
 }
 
 safe_calls! {
@@ -74,6 +115,8 @@ safe_calls! {
     is_leased = openmosix_descriptor_is_leased(fd: u32) -> bool;
     /// Returns whether the file behind a descriptor is open for writing.
     has_writer = openmosix_descriptor_has_writer(fd: u32) -> bool;
+    /// Returns whether a process holds a lock on the file behind a descriptor.
+    is_locked = openmosix_descriptor_is_locked(fd: u32) -> bool;
 }
 
 /// A change that the current task is making.

@@ -11,10 +11,6 @@ use super::codec::record;
 /// The maximum size of the data of a request.
 pub(crate) const MAX_DATA: usize = 64 << 10;
 /// The `start` of a write that appends.
-#[allow(
-    dead_code,
-    reason = "C sets the value, and only the recorder tests for it"
-)]
 pub(crate) const APPEND: u64 = i64::MAX as u64;
 /// The `descriptors` of an event that has none.
 pub(crate) const NO_DESCRIPTOR: i32 = -1;
@@ -67,6 +63,8 @@ impl RecorderEvent {
     pub(crate) const FOREIGN: u32 = 10;
     /// Notice: the job has read a log, possibly before the watch began.
     pub(crate) const READ: u32 = 11;
+    /// Request: the job's changes may need `length` bytes, and the file system lacks them or inodes.
+    pub(crate) const SPACE: u32 = 12;
 
     /// Returns an event without descriptors and names.
     pub(crate) fn new(kind: u32, object: u32, start: u64, length: u64) -> Self {
@@ -94,7 +92,7 @@ record! {
         object: u32,
         /// `RecorderCommand::TRACK` and `RecorderCommand::REPLAY`.
         flags: u32,
-        /// The offset from which on a write needs no request, or a reply.
+        /// The offset from which on a write needs no request, a size, or a reply.
         limit: u64,
     }
 }
@@ -118,6 +116,10 @@ impl RecorderCommand {
     pub(crate) const CHECK_UNLEASED: u32 = 6;
     /// Fails with `EBUSY` if the file behind `value` is open for writing.
     pub(crate) const CHECK_CLOSED: u32 = 7;
+    /// Fails with `EBUSY` unless the caller may add `limit` bytes to the directory behind `value`.
+    pub(crate) const CHECK_SPACE: u32 = 8;
+    /// Fails with `EBUSY` if a process holds a lock on the file behind `value`.
+    pub(crate) const CHECK_UNLOCKED: u32 = 9;
 
     /// Sends [`RecorderEvent::WROTE`] and [`RecorderEvent::READ`] for the file.
     pub(crate) const TRACK: u32 = 1;

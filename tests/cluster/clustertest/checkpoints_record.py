@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Checkpoints: the record stays right beside other programs, other runs and unusual jobs."""
 
-from .checkpoints_failures import disk
 from .checkpoints_files import gated, run_on
 from .failed import expect
 from .scenario import single
@@ -87,18 +86,6 @@ def unusual_jobs(cluster):
         work.refuses("mosrestore job.ckpt", REFUSED, "data has a lease")
 
 
-def space(cluster):
-    """A record frees a deleted file when its disk fills up."""
-    script = "cd disk; gate 1; rm big; head -c 55M /dev/zero >one; " \
-             "while ls job.ckpt.changes/*.[0-9]; do sleep 0.2; done; head -c 15M /dev/zero >two"
-    with workspace(cluster[1]) as work, disk(work, 96):
-        with gated(work, script, "head -c 17M /dev/zero >disk/big") as job:
-            job.save(file="disk/job.ckpt")
-            work.run("touch gates/go1")
-            succeeds(job.process)
-        work.refuses("mosrestore disk/job.ckpt", REFUSED, "its disk has filled up")
-
-
 def two_jobs(cluster):
     """A second job cannot take the name of a running job's checkpoint, and restarts draw different ids."""
     script = f"exec mosrun -A 60 -C job.ckpt sh -c 'gate 1; sh -c \"echo \\$\\$\" >{DIRECTORY}/id'"
@@ -112,5 +99,5 @@ def two_jobs(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (other_writers, other_runs, copied, unusual_jobs, space, two_jobs):
+    for run in (other_writers, other_runs, copied, unusual_jobs, two_jobs):
         single(f"checkpoint/record/{run.__name__.replace('_', '-')}", run, slow=True)

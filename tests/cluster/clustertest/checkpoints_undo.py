@@ -35,6 +35,8 @@ def placeholders(cluster):
     script = "tar xf in.tar -C disk --checkpoint=9 --checkpoint-action=exec='gate 1'; ls -i a >seen; rm a; gate 2"
     with workspace(cluster[1]) as work:
         run_on(work, script, before)
+        # These files would take inode numbers that have become free.
+        work.run("touch other{1..20}")
         expect("target", "../a\n", work.output("mosrestore job.ckpt; cmp inode seen; readlink disk/link"))
     with workspace(cluster[1]) as work, disk(work, 32):
         run_on(work, script, before)
@@ -64,6 +66,19 @@ def read_log(cluster):
             work.refuses("echo other >>list; mosrestore job.ckpt", REFUSED, "would read its later lines .*/list ")
 
 
+def tested_log(cluster):
+    """A restart is refused if the job has found a shared log missing or empty, even through a warm name cache."""
+    script = "{0}; gate 1; {0} || {{ echo result >d/one; echo one >>d/list; }}; gate 2"
+    for test, before, node in (("[ -s d/list ]", "touch d/list", None), ("grep -qx one d/list", "", None),
+                               ("[ -e d/list ]", "", 2)):
+        with workspace(cluster[1]) as work:
+            run_on(work, f"exec mosrun -{node or 1} bash -c '{script.format(test)}'", f"mkdir d; {before}")
+            work.refuses("echo other >>d/list; mosrestore job.ckpt", REFUSED, "would read its later lines .*/list ")
+    with workspace(cluster[1]) as work:
+        run_on(work, "gate 1; ls -l; [ -s list ] || echo head >>list; echo one >>list; gate 2", "echo head >list")
+        expect("log", "head\none\nother\n", work.output("echo other >>list; mosrestore job.ckpt; cat list"))
+
+
 def listing(cluster):
     """A restart is refused if deleted entries would return to a directory that the job was reading."""
     script = """perl -e 'opendir D, "d"; readdir D; system "gate 1"; unlink "d/$_" while readdir D'; gate 2"""
@@ -87,10 +102,11 @@ def walk(cluster):
 
 def rendezvous(cluster):
     """A deleted lock file has no name left, and a FIFO that the job has renamed and replaced keeps its inode."""
-    script = "exec 3<lock; gate 1; rm lock; stat -Lc %h /dev/fd/3 >links; mv fifo old; mkfifo fifo; gate 2"
+    script = "exec 3<lock 4<pid; gate 1; flock 4; rm lock pid; stat -Lc %h /dev/fd/[34] >links;" \
+             "mv fifo old; mkfifo fifo; gate 2"
     with workspace(cluster[1]) as work:
-        run_on(work, script, "touch lock; mkfifo fifo; ln fifo original")
-        expect("links", "0\n", work.output("cat links"))
+        run_on(work, script, "touch lock; echo 1 >pid; mkfifo fifo; ln fifo original")
+        expect("links", "0\n0\n", work.output("cat links"))
         work.run("mosrestore job.ckpt; [ old -ef original ]")
 
 
@@ -203,20 +219,9 @@ def lost_in_cleanup(cluster):
         work.run("grep 'continue the job with mosrestore' err")
 
 
-def overflow(cluster):
-    """A record that has overflowed frees its space for the job."""
-    script = "cd disk; gate 1; rm in?; head -c 85M /dev/zero >result"
-    with workspace(cluster[1]) as work, disk(work, 128):
-        with gated(work, script, "for n in 1 2 3 4 5 6; do yes | head -c 9M >disk/in$n; done") as job:
-            job.save(file="disk/job.ckpt")
-            work.run("touch gates/go1")
-            succeeds(job.process)
-        work.refuses("mosrestore disk/job.ckpt", REFUSED, "has ended early")
-
-
 def register():
     """Register the scenarios."""
-    for run in (identities, other_disk, placeholders, viewer, read_log, listing, walk, rendezvous, attributes,
-                position, no_room, aliases, delegated, moved, cleanup, lost_in_cleanup, overflow):
+    for run in (identities, other_disk, placeholders, viewer, read_log, tested_log, listing, walk, rendezvous,
+                attributes, position, no_room, aliases, delegated, moved, cleanup, lost_in_cleanup):
         single(f"checkpoint/undo/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (read_log, attributes, aliases, delegated))
+               debug=run in (read_log, tested_log, attributes, aliases, delegated))

@@ -111,6 +111,8 @@ pub struct Request<'a> {
     pub file: &'a Path,
     /// The state of the job afterwards.
     pub afterwards: Afterwards,
+    /// Whether the user expects no save at this time. It then leaves half of the free space.
+    pub is_early: bool,
     /// Returns true to abandon the save.
     pub is_cancelled: &'a dyn Fn() -> bool,
 }
@@ -224,6 +226,9 @@ fn attempt(
     manifest.validate()?;
     let has_sandbox = record.check(&manifest, request, &owner)?;
     let outputs = copy(&mut attempt, &mut manifest, files, &mut writer)?;
+    if request.is_early && !writer.would_fit_again()? {
+        refuse!("the job may need the little space that is left on the disk");
+    }
     record.start(&attempt, &manifest)?;
     for member in &job.members {
         member.image.check_frozen().about(&member.name)?;

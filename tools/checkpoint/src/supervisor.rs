@@ -137,9 +137,9 @@ impl Supervision {
             // The job is the one that this program restarts.
             signals::send(child as i32, Signal::SIGCONT);
             supervisor.await_load();
-            supervisor.save();
+            supervisor.save(false);
         } else {
-            supervisor.save();
+            supervisor.save(false);
             signals::send(child as i32, Signal::SIGCONT);
         }
         let mut schedule = Schedule::new(self.interval, Instant::now());
@@ -170,7 +170,8 @@ impl Supervision {
                     supervisor.inbox.signals.wait(None, Some(POLL));
                 }
                 None => {
-                    let (begin, is_saved) = (Instant::now(), supervisor.save());
+                    let begin = Instant::now();
+                    let is_saved = supervisor.save(schedule.is_early(begin));
                     schedule.note_save(begin..Instant::now(), is_saved);
                 }
             }
@@ -366,13 +367,14 @@ impl Supervisor<'_> {
     }
 
     /// Returns whether there is a new checkpoint.
-    fn save(&mut self) -> bool {
+    fn save(&mut self, is_early: bool) -> bool {
         let has_ended = || proc::Stat::read(self.child).is_ok_and(|stat| stat.is_zombie());
         let is_cancelled = || self.inbox.take() || has_ended();
         let request = Request {
             pid: std::process::id(),
             file: &self.options.file,
             afterwards: Afterwards::Continue,
+            is_early,
             is_cancelled: &is_cancelled,
         };
         let mut relay = Relay { observer: self.observer, inbox: &self.inbox, child: self.child };

@@ -168,6 +168,7 @@ fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
                     pid,
                     file,
                     afterwards: Afterwards::Continue,
+                    is_early: false,
                     is_cancelled: &|| false,
                 };
                 match save::save(&request, &mut log) {

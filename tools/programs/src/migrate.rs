@@ -132,8 +132,13 @@ impl Migrate {
         let file = self.file.clone().map_or_else(|| save::file_for_process(self.pid), Ok)?;
         let begin = Instant::now();
         let is_cancelled = || self.timeout.is_some_and(|timeout| begin.elapsed() > timeout);
-        let request =
-            Request { pid: self.pid, file: &file, afterwards, is_cancelled: &is_cancelled };
+        let request = Request {
+            pid: self.pid,
+            file: &file,
+            afterwards,
+            is_early: false,
+            is_cancelled: &is_cancelled,
+        };
         let saved = save::save(&request, &mut Progress::new("migrate", "saving"))?;
         if saved.has_outside_stream && std::io::stderr().is_terminal() {
             say(

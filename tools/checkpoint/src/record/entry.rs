@@ -98,7 +98,7 @@ pub(super) enum Mark {
     Linked,
     /// The record no longer has that link.
     Unlinked,
-    /// It is a log that the job has read.
+    /// It is a log that the job has read, or has found to be missing or empty.
     Read,
 }
 

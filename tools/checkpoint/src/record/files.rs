@@ -138,9 +138,17 @@ impl Node {
 
     /// Returns whether this inode is the one that had its number and this time of birth.
     pub(super) fn was_born(&self, birth: Option<SystemTime>) -> bool {
-        // The first change of a lower file copies it up, under the same number.
-        birth == self.metadata.created().ok()
-            || rustix::fs::fstatfs(&self.handle).is_ok_and(|it| it.f_type == OVERLAY_MAGIC)
+        birth == self.metadata.created().ok() || self.may_be_copied_up()
+    }
+
+    /// Returns the time of birth, if it identifies the inode.
+    pub(super) fn lasting_birth(&self) -> Option<SystemTime> {
+        self.metadata.created().ok().filter(|_| !self.may_be_copied_up())
+    }
+
+    /// The first change of a lower file of overlayfs copies it up, under the same number.
+    fn may_be_copied_up(&self) -> bool {
+        rustix::fs::fstatfs(&self.handle).is_ok_and(|it| it.f_type == OVERLAY_MAGIC)
     }
 
     /// Returns the path of the file, unless it has none that this process can follow.

@@ -61,6 +61,12 @@ pub(super) trait Watches {
 
     /// Returns whether `file` is open for writing.
     fn has_writer(&self, file: &File) -> bool;
+
+    /// Returns whether a process holds a lock on `file`.
+    fn is_locked(&self, file: &File) -> bool;
+
+    /// Returns whether the disk and the quotas allow `bytes` more in `directory`.
+    fn has_space(&self, directory: &File, bytes: u64) -> bool;
 }
 
 impl Watches for Kernel {
@@ -79,6 +85,16 @@ impl Watches for Kernel {
 
     fn has_writer(&self, file: &File) -> bool {
         self.is_busy(RecorderCommand::CHECK_CLOSED, file)
+    }
+
+    fn is_locked(&self, file: &File) -> bool {
+        self.is_busy(RecorderCommand::CHECK_UNLOCKED, file)
+    }
+
+    fn has_space(&self, directory: &File, bytes: u64) -> bool {
+        let (kind, value) = (RecorderCommand::CHECK_SPACE, directory.as_raw_fd() as u32);
+        let command = RecorderCommand { kind, value, object: 0, flags: 0, limit: bytes };
+        !self.write(command).is_err_and(|it| it.is(libc::EBUSY))
     }
 }
 

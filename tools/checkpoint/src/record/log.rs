@@ -353,6 +353,12 @@ impl Log {
         self.append(Entry::Chunk(object, index, chunk))
     }
 
+    /// Removes the preserved pieces and links.
+    pub(super) fn remove_contents(&mut self) {
+        self.data = None;
+        self.directory.remove_files(&self.id, true);
+    }
+
     /// Writes the log to the disk.
     pub(super) fn sync(&mut self) -> Result<()> {
         self.hold()?.sync_data()?;

@@ -209,6 +209,7 @@ impl Recorder<'_> {
                 Events::Request(request) => {
                     let repeated = self.request(&request)?;
                     drop(request);
+                    self.tracker.check_holes()?;
                     self.supersede_others()?;
                     self.kernel.reply(repeated)?;
                 }
@@ -243,7 +244,7 @@ impl Recorder<'_> {
     fn survey(&mut self) -> Result<()> {
         let begin = Instant::now();
         if begin >= self.next_survey {
-            self.tracker.check_space()?;
+            self.tracker.survey_space()?;
             let is_outdated = self.supervisor.is_some() && self.tracker.is_outdated();
             if std::mem::replace(&mut self.was_outdated, is_outdated) && is_outdated {
                 self.ask_for_save();
@@ -272,6 +273,10 @@ impl Recorder<'_> {
     /// Handles a request. Returns the range of a log that the task's write would repeat.
     fn request(&mut self, request: &Request<'_>) -> Result<Option<[u64; 2]>> {
         let (tracker, event, links) = (&mut self.tracker, &request.event, request.links());
+        if event.kind == RecorderEvent::SPACE {
+            // The change of the thread's previous request may be yet to come.
+            return tracker.check_space(event.length).map(|()| None);
+        }
         tracker.settle(Some(event.thread))?;
         let names = request.data.split_at_checked(event.name_len as usize).unwrap_or_default();
         let entry = |link, name| tracker.entry(link, Path::new(OsStr::from_bytes(name)));

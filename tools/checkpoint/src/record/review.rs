@@ -190,7 +190,9 @@ impl<'a> Review<'a> {
                 Prior::Directory(_) => metadata.is_dir(),
                 Prior::Link(prior) => target().as_ref() == Some(prior),
                 Prior::Special(mode, device) => {
-                    (metadata.mode() ^ mode) & libc::S_IFMT == 0 && metadata.rdev() == *device
+                    // Without recorded attributes, only a new file gets the permissions back.
+                    let mask = if tracked.attributes.is_some() { libc::S_IFMT } else { u32::MAX };
+                    (metadata.mode() ^ mode) & mask == 0 && metadata.rdev() == *device
                 }
             };
             let has_prior_attributes =
@@ -235,7 +237,8 @@ impl<'a> Review<'a> {
     /// Makes each renamed FIFO or socket return, although a new one has its name. Another program
     /// may be using it.
     fn find_moved_specials(&mut self) {
-        let inodes: HashSet<_> = self.present.values().map(|it| (Some(it.id.1), it.born)).collect();
+        let keys = |it: &Present| [it.born, None].map(|born| (Some(it.id.1), born));
+        let inodes: HashSet<_> = self.present.values().flat_map(keys).collect();
         for (path, present) in &mut self.present {
             let tracked = &self.record.paths[path];
             if matches!(tracked.prior, Prior::Special(..)) && !present.was_at(tracked) {

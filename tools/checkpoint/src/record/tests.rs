@@ -46,6 +46,14 @@ impl Watches for Table {
         false
     }
 
+    fn has_space(&self, _: &File, _: u64) -> bool {
+        true
+    }
+
+    fn is_locked(&self, _: &File) -> bool {
+        false
+    }
+
     fn is_leased(&self, _: &File) -> bool {
         false
     }
@@ -476,14 +484,11 @@ fn an_unsealed_or_damaged_record_is_a_conflict() {
     assert!(place.conflict().contains("is gone"));
 }
 
-#[test]
-fn the_sample_of_format_1_is_undone() {
-    let place = Place::with(&[("moved", "first\n"), ("new", "third\n")]);
+fn undo_sample(place: &Place, files: &[(&str, &str)]) {
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/samples");
     fs::create_dir(place.directory.path()).unwrap();
-    for (sample, suffix) in [("log", "log"), ("data.bin", "data")] {
-        fs::copy(samples.join(format!("changes-1.{sample}")), place.directory.file(ID, suffix))
-            .unwrap();
+    for (sample, suffix) in files {
+        fs::copy(samples.join(sample), place.directory.file(ID, suffix)).unwrap();
     }
     let relocations = Relocations(vec![(Name::Text("/job".into()), place.job.clone().into())]);
     let saved = (&place.manifest, place.checkpoint.as_path());
@@ -491,8 +496,22 @@ fn the_sample_of_format_1_is_undone() {
         Review::new(&place.directory, saved, |it| relocations.place(it), |_| None).unwrap();
     assert!(review.conflicts.is_empty(), "{:?}", review.conflicts);
     review.undo().unwrap();
+}
+
+#[test]
+fn the_sample_of_format_1_is_undone() {
+    let place = Place::with(&[("moved", "first\n"), ("new", "third\n")]);
+    undo_sample(&place, &[("changes-1.log", "log"), ("changes-1.data.bin", "data")]);
     assert_eq!(place.tree().len(), 2);
     assert_eq!([place.text("kept"), place.text("removed")], ["first\n", "second\n"]);
+}
+
+#[test]
+fn the_sample_with_a_fifo_is_undone() {
+    let place = Place::with(&[]);
+    undo_sample(&place, &[("changes-1-fifo.log", "log")]);
+    let fifo = place.job.join("fifo").metadata().unwrap();
+    assert_eq!((fifo.mode(), fifo.mtime()), (libc::S_IFIFO | 0o640, 7));
 }
 
 #[test]

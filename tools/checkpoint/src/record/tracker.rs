@@ -6,6 +6,7 @@
 
 mod directories;
 mod names;
+mod space;
 mod survey;
 
 use std::collections::{HashMap, HashSet};
@@ -28,15 +29,14 @@ use crate::proc::FileId;
 use crate::wire::recorder::{APPEND, RecorderCommand};
 use directories::Directories;
 use names::Names;
+use space::{MAX_LOG, Space};
 
 /// The size up to which a file is preserved at once, and is hashed for the seal.
 const SMALL_FILE: u64 = 16 << 20;
 /// The number of bytes after which the seal hashes no further file.
 const MAX_HASHED: u64 = 256 << 20;
-/// The limits of a record. It also leaves half of the free space of its file system.
+/// The maximum number of paths in a record.
 const MAX_PATHS: u64 = 200_000;
-const MAX_LOG: u64 = 256 << 20;
-const MAX_KEPT: u64 = 16 << 30;
 
 /// A file whose last name the job is about to remove. Its inode number may then be used again.
 struct Doomed {
@@ -69,9 +69,7 @@ pub(super) struct Tracker<'a> {
     held: HashMap<FileId, PathBuf>,
     /// The directory of the record itself.
     own: Option<PathBuf>,
-    /// The sizes of the linked files, and the limit on those and the data file, in bytes.
-    linked: u64,
-    max_kept: u64,
+    space: Space,
     /// The thread that has made the current request.
     thread: u32,
 }
@@ -80,7 +78,6 @@ impl<'a> Tracker<'a> {
     pub(super) fn new(log: Log, watches: &'a dyn Watches) -> Self {
         let own = Node::behind(&log.directory.path()).ok().and_then(|it| it.path());
         let (objects, copied, logs, aliased, replays, doomed, names) = Default::default();
-        let (linked, max_kept, thread) = (0, MAX_KEPT, 0);
         Self {
             log,
             watches,
@@ -95,9 +92,8 @@ impl<'a> Tracker<'a> {
             directories: Directories::default(),
             held: HashMap::new(),
             own,
-            linked,
-            max_kept,
-            thread,
+            space: Space::default(),
+            thread: 0,
         }
     }
 
@@ -110,6 +106,7 @@ impl<'a> Tracker<'a> {
             self.mark(id, Mark::Foreign)?;
         }
         if file.is_mapped {
+            self.note_holes(&node, 0);
             self.mark(id, Mark::Written)?;
             self.mark(id, Mark::Rewritten)?;
         }
@@ -139,48 +136,6 @@ impl<'a> Tracker<'a> {
         let path = fs::canonicalize(path).unwrap_or(path.into());
         let node = self.visit(&path)?;
         Ok(node.and_then(|node| self.object_of(&node).map(|id| (node, id))))
-    }
-
-    /// Returns whether the record has used half of a limit.
-    pub(super) fn is_half_full(&self) -> bool {
-        self.usage().into_iter().any(|(used, limit)| used > limit / 2)
-    }
-
-    fn usage(&self) -> [(u64, u64); 3] {
-        let [log, data] = self.log.sizes;
-        let paths = self.log.record.paths.len() as u64;
-        [(paths, MAX_PATHS), (log, MAX_LOG), (data + self.linked, self.max_kept)]
-    }
-
-    /// Fails unless the record has room for its entries, and for `bytes` more of the job's files.
-    fn reserve(&mut self, bytes: u64) -> Result<()> {
-        let kept = self.log.sizes[1] + self.linked;
-        if bytes > 0 {
-            let space = rustix::fs::statvfs(self.log.directory.path())?;
-            // A file system without a size has no blocks.
-            let free = if space.f_blocks == 0 { MAX_KEPT } else { space.f_bavail * space.f_frsize };
-            self.max_kept = MAX_KEPT.min(free.saturating_add(kept) / 2);
-        }
-        if kept + bytes > self.max_kept || self.usage().iter().any(|(used, limit)| used > limit) {
-            refuse!("it is full");
-        }
-        Ok(())
-    }
-
-    /// Fails if the disk has filled up since the preserved contents were stored.
-    pub(super) fn check_space(&mut self) -> Result<()> {
-        let kept = self.log.sizes[1] + self.linked;
-        if kept > 0 && self.reserve(1).is_err() && kept > self.max_kept.max(SMALL_FILE) {
-            refuse!("its disk has filled up");
-        }
-        Ok(())
-    }
-
-    /// Frees large preserved contents. Without a recorder, they could fill the disk under the job.
-    pub(super) fn free_space(&self) {
-        if self.log.sizes[1] + self.linked > SMALL_FILE {
-            self.log.directory.remove_files(&self.log.id, true);
-        }
     }
 
     pub(super) fn mark(&mut self, id: ObjectId, mark: Mark) -> Result<()> {
@@ -271,7 +226,7 @@ impl<'a> Tracker<'a> {
     fn describe(&mut self, path: &Path, node: &Node) -> Result<()> {
         let (name, metadata) = (|| path.to_path_buf().into(), &node.metadata);
         self.log.append(Entry::Inode(name(), metadata.ino()))?;
-        if let Some(time) = metadata.created().ok().filter(|it| *it >= SystemTime::UNIX_EPOCH) {
+        if let Some(time) = node.lasting_birth().filter(|it| *it >= SystemTime::UNIX_EPOCH) {
             self.log.append(Entry::Born(name(), time))?;
         }
         if !metadata.is_dir() {
@@ -330,7 +285,9 @@ impl<'a> Tracker<'a> {
                 // The users of a lock file may test whether it still has a name.
                 true if object.size == 0 && !is_in_use && !object.is_placeholder() => false,
                 // Programs such as SQLite, mv and tar compare inode numbers.
-                true if !self.watches.has_writer(&node.handle) => {
+                true if !self.watches.has_writer(&node.handle)
+                    && !self.watches.is_locked(&node.handle) =>
+                {
                     !is_in_use || self.held.contains_key(&node.id())
                 }
                 true => !is_in_use && (object.size > SMALL_FILE || !is_readable()),
@@ -356,11 +313,11 @@ impl<'a> Tracker<'a> {
         }
         let (link, size) =
             (self.log.directory.file(&self.log.id, id), node.metadata.blocks() * 512);
-        self.reserve(size)?;
         if rustix::fs::linkat(CWD, node.link(), CWD, link, AtFlags::SYMLINK_FOLLOW).is_err() {
             return Ok(false);
         }
-        self.linked += size;
+        self.space.linked += size;
+        self.reserve(1)?;
         self.mark(id, Mark::Linked).map(|()| true)
     }
 
@@ -448,6 +405,7 @@ impl<'a> Tracker<'a> {
         if rewrites {
             // The log may lose the output that the job would skip.
             self.end_replay(id)?;
+            self.note_holes(node, if range[0] == APPEND { 0 } else { range[0] });
         }
         self.mark(id, Mark::Written)?;
         if !self.copied.contains(&id) {

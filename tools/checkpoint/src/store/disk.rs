@@ -9,6 +9,7 @@ use std::io;
 use std::num::NonZeroU64;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::time::ClockId;
@@ -29,7 +30,20 @@ fn cpu_time() -> Duration {
     ClockId::CLOCK_PROCESS_CPUTIME_ID.now().map_or(Duration::ZERO, Duration::from)
 }
 
-/// A second open file description, with `O_DIRECT`, and the state at its first use.
+/// The elapsed time and the CPU time of all direct I/O on one checkpoint.
+#[derive(Clone, Default)]
+pub(super) struct Trial(Arc<Mutex<(Duration, Duration)>>);
+
+impl Trial {
+    /// Adds a period. Returns whether the disk keeps up.
+    fn add(&self, elapsed: Duration, cpu_time: Duration) -> bool {
+        let mut sums = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *sums = (sums.0 + elapsed, sums.1 + cpu_time);
+        sums.0 <= SAMPLE_TIME.max(MAX_SLOWDOWN * sums.1)
+    }
+}
+
+/// A second open file description, with `O_DIRECT`, and the clocks at its last use.
 struct Direct {
     file: File,
     time: Instant,
@@ -49,9 +63,10 @@ impl Direct {
         Some(Self { file, time: Instant::now(), cpu_time: cpu_time() })
     }
 
-    fn is_slow(&self) -> bool {
-        let limit = MAX_SLOWDOWN * cpu_time().saturating_sub(self.cpu_time);
-        self.time.elapsed() > limit.max(SAMPLE_TIME)
+    fn keeps_up(&mut self, trial: &Trial) -> bool {
+        let before = (self.time, self.cpu_time);
+        (self.time, self.cpu_time) = (Instant::now(), cpu_time());
+        trial.add(self.time - before.0, self.cpu_time.saturating_sub(before.1))
     }
 }
 
@@ -59,6 +74,7 @@ impl Direct {
 pub(super) struct Transfer {
     cached: File,
     direct: Option<Direct>,
+    trial: Trial,
     /// The bytes so far.
     bytes: u64,
     /// The offset at which writeback was last started.
@@ -66,8 +82,8 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    pub(super) fn new(file: &File) -> io::Result<Self> {
-        Ok(Self { cached: file.try_clone()?, direct: None, bytes: 0, flushed: 0 })
+    pub(super) fn new(file: &File, trial: Trial) -> io::Result<Self> {
+        Ok(Self { cached: file.try_clone()?, direct: None, trial, bytes: 0, flushed: 0 })
     }
 
     /// Transfers `size` bytes with `io`. The page cache takes over if direct I/O is slow or fails.
@@ -77,7 +93,7 @@ impl Transfer {
         if (before..self.bytes).contains(&CACHED_BYTES) {
             self.direct = Direct::open(&self.cached);
         }
-        self.direct = self.direct.take().filter(|it| !it.is_slow() && io(&it.file).is_ok());
+        self.direct.take_if(|it| !it.keeps_up(&self.trial) || io(&it.file).is_err());
         if self.direct.is_some() { Ok(()) } else { io(&self.cached) }
     }
 
@@ -95,5 +111,17 @@ impl Transfer {
             self.flushed = end;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_transfers_add_up_to_one_verdict() {
+        let (trial, second) = (Trial::default(), Duration::from_secs(1));
+        let verdicts = [0; 3].map(|_| trial.clone().add(second, second / 10));
+        assert_eq!(verdicts, [true, true, false]);
     }
 }

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-use super::disk::Transfer;
+use super::disk::{Transfer, Trial};
 use super::pipeline::{Pipeline, Segment, Stage};
 use super::*;
 use crate::error::{Context, Error, Result, refuse};
@@ -21,6 +21,7 @@ pub struct Checkpoint {
     pub manifest: Manifest,
     /// The size of the file in bytes.
     pub size: u64,
+    trial: Trial,
 }
 
 /// The part of the header that all versions have.
@@ -80,7 +81,7 @@ impl Checkpoint {
         }
         let manifest = parse_manifest(&text)?;
         check_coverage(&manifest, header.manifest_offset)?;
-        Ok(Self { file, manifest, size })
+        Ok(Self { file, manifest, size, trial: Trial::default() })
     }
 
     /// Passes each extent of `content` to `take`, with its position.
@@ -109,7 +110,7 @@ impl Checkpoint {
     /// leaves it empty after the last one.
     fn pipeline(&self, content: &Content) -> Result<Pipeline> {
         let mut reader = SegmentReader {
-            transfer: Transfer::new(&self.file)?,
+            transfer: Transfer::new(&self.file, self.trial.clone())?,
             rest: content.offset..content.offset + content.length,
             index: Vec::new(),
         };

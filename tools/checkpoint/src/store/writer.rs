@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD};
 
-use super::disk::Transfer;
+use super::disk::{Transfer, Trial};
 use super::pipeline::{Pipeline, Segment, Stage};
 use super::*;
 use crate::error::{Context, Result, refuse};
@@ -35,7 +35,7 @@ fn directory_of(path: &Path) -> &Path {
 
 /// Returns the pipeline that hashes each segment, and writes it to `file`.
 fn pipeline(file: &File, target: PathBuf) -> Result<Pipeline> {
-    let mut transfer = Transfer::new(file)?;
+    let mut transfer = Transfer::new(file, Trial::default())?;
     let hash = Stage::new(|segment| {
         let hash = segment.actual_hash();
         segment[..8].copy_from_slice(&hash.to_le_bytes());
@@ -105,6 +105,12 @@ impl Writer {
     /// Stores `bytes` at position 0, including their zeros.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result<Content> {
         self.content(|content| content.append(0, bytes))
+    }
+
+    /// Returns whether the free space is at least that which the file takes so far.
+    pub(crate) fn would_fit_again(&self) -> Result<bool> {
+        let space = rustix::fs::fstatvfs(&self.file)?;
+        Ok(space.f_blocks == 0 || space.f_bavail * space.f_frsize >= self.end)
     }
 
     /// Completes the file, and replaces the target with it. Returns its size.

@@ -18,6 +18,8 @@ pub(super) struct Schedule {
     /// The end of the last save, and the least time from then to a requested one.
     last: Instant,
     pause: Duration,
+    /// The time of the next periodic save.
+    periodic: Instant,
     /// The time of the oldest request that no save has met.
     requested: Option<Instant>,
     /// The time at which the job was asked to end.
@@ -27,7 +29,8 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Returns the schedule of a job that has just been saved or restarted.
     pub(super) fn new(interval: Duration, now: Instant) -> Self {
-        Self { interval, last: now, pause: REQUEST_DELAY, requested: None, signalled: None }
+        let (pause, periodic) = (REQUEST_DELAY, now + interval);
+        Self { interval, last: now, pause, periodic, requested: None, signalled: None }
     }
 
     /// Notes that the job needs a new checkpoint.
@@ -49,7 +52,7 @@ impl Schedule {
     }
 
     fn due(&self) -> Instant {
-        let (earliest, latest) = (self.last + self.pause, self.last + self.interval);
+        let (earliest, latest) = (self.last + self.pause, self.periodic);
         self.requested.map_or(latest, |it| earliest.max(it + REQUEST_DELAY).min(latest))
     }
 
@@ -58,12 +61,20 @@ impl Schedule {
         self.signalled.map_or(self.due(), |it| self.due().max(it + CLEANUP_TIME))
     }
 
+    /// Returns whether a save at this time precedes the periodic one.
+    pub(super) fn is_early(&self, now: Instant) -> bool {
+        now < self.periodic
+    }
+
     /// Notes a save. Requested saves take at most a fifth of the time, and failing ones ever less.
     pub(super) fn note_save(&mut self, time: Range<Instant>, is_saved: bool) {
         self.requested = self.requested.filter(|_| !is_saved);
         let least = self.requested.map_or(REQUEST_DELAY, |_| self.pause.saturating_mul(2));
         self.pause = least.max(4 * (time.end - time.start)).min(self.interval);
         self.last = time.end;
+        if is_saved || !self.is_early(time.start) {
+            self.periodic = time.end + self.interval;
+        }
     }
 }
 
@@ -95,6 +106,15 @@ mod tests {
             schedule.note_save(at(time)..at(time), is_saved);
             assert_eq!(schedule.next(), at(due));
         }
+    }
+
+    #[test]
+    fn a_failed_early_save_does_not_delay_the_periodic_one() {
+        let (mut schedule, at) = hourly();
+        schedule.request(at(0));
+        schedule.note_save(at(3000)..at(3500), false);
+        assert_eq!(schedule.next(), at(3600));
+        assert!(schedule.is_early(at(3599)) && !schedule.is_early(at(3600)));
     }
 
     #[test]

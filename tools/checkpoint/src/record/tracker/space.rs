@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Bounds the record, and ends it when the job needs its disk space.
+
+use std::collections::HashMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
+use super::{MAX_PATHS, SMALL_FILE, Tracker};
+use crate::error::{Result, refuse};
+use crate::record::files::Node;
+
+/// The limits of a record. It also leaves half of the free space of its file system.
+pub(super) const MAX_LOG: u64 = 256 << 20;
+const MAX_KEPT: u64 = 16 << 30;
+/// The size below which preserved contents are never freed. A job that has filled its disk can then
+/// still be restarted.
+const NEGLIGIBLE: u64 = 1 << 20;
+
+/// Amounts of disk space, in bytes.
+pub(super) struct Space {
+    /// The files to which the record has links.
+    pub(super) linked: u64,
+    /// The limit on those and the data file.
+    max_kept: u64,
+    /// The holes that the job may fill through a mapping, without a request.
+    holes: HashMap<PathBuf, u64>,
+}
+
+impl Default for Space {
+    fn default() -> Self {
+        Self { linked: 0, max_kept: MAX_KEPT, holes: HashMap::new() }
+    }
+}
+
+/// Returns the unallocated bytes of a file that is at least `size` long, unless they are few.
+fn holes(node: &Node, size: u64) -> Option<u64> {
+    let holes = node.metadata.len().max(size).checked_sub(node.metadata.blocks() * 512);
+    holes.filter(|it| *it >= NEGLIGIBLE / 4)
+}
+
+impl Tracker<'_> {
+    fn kept(&self) -> u64 {
+        self.log.sizes[1] + self.space.linked
+    }
+
+    fn usage(&self) -> [(u64, u64); 3] {
+        let paths = self.log.record.paths.len() as u64;
+        [(paths, MAX_PATHS), (self.log.sizes[0], MAX_LOG), (self.kept(), self.space.max_kept)]
+    }
+
+    /// Returns whether the record has used half of a limit.
+    pub(crate) fn is_half_full(&self) -> bool {
+        self.usage().into_iter().any(|(used, limit)| used > limit / 2)
+    }
+
+    fn update_limit(&mut self) -> Result<()> {
+        let space = rustix::fs::statvfs(self.log.directory.path())?;
+        // A file system without a size has no blocks.
+        let free = if space.f_blocks == 0 { MAX_KEPT } else { space.f_bavail * space.f_frsize };
+        self.space.max_kept = (free.saturating_add(self.kept()) / 2).clamp(NEGLIGIBLE, MAX_KEPT);
+        Ok(())
+    }
+
+    /// Fails unless the record has room for its entries, and for `bytes` more of the job's files.
+    pub(super) fn reserve(&mut self, bytes: u64) -> Result<()> {
+        if bytes > 0 {
+            self.update_limit()?;
+        }
+        let is_over = self.usage().iter().any(|(used, limit)| used > limit);
+        if is_over || self.kept() + bytes > self.space.max_kept {
+            refuse!("it is full");
+        }
+        Ok(())
+    }
+
+    fn has_space(&self, bytes: u64) -> bool {
+        let directory = Node::behind(&self.log.directory.path()).ok();
+        directory.is_none_or(|it| self.watches.has_space(&it.handle, bytes))
+    }
+
+    /// Fails if the record should be freed, so that its disk can take `bytes` more.
+    pub(crate) fn check_space(&self, bytes: u64) -> Result<()> {
+        if self.kept() >= NEGLIGIBLE && !self.has_space(bytes) {
+            refuse!("its disk has filled up");
+        }
+        Ok(())
+    }
+
+    /// Notes that the job may map a file, which is or becomes at least `size` long.
+    pub(super) fn note_holes(&mut self, node: &Node, size: u64) {
+        self.space.holes.extend(holes(node, size).and_then(|it| Some((node.path()?, it))));
+    }
+
+    /// Fails if only the record keeps the job from filling its holes. Those that exceed the disk, as
+    /// in the file of an LMDB database, are not meant to be filled.
+    pub(crate) fn check_holes(&self) -> Result<()> {
+        let holes = self.space.holes.values().fold(0, |sum: u64, it| sum.saturating_add(*it));
+        let fit_alone = || holes <= self.kept() || self.has_space(holes - self.kept());
+        if holes > 0 && fit_alone() { self.check_space(holes) } else { Ok(()) }
+    }
+
+    /// Follows the free space, which other programs take too. A large record yields to them.
+    pub(crate) fn survey_space(&mut self) -> Result<()> {
+        self.space.holes.retain(|path, bytes| {
+            let node = Node::at(path).ok().flatten();
+            let node = node.filter(|it| self.watches.has_writer(&it.handle));
+            node.map(|it| *bytes = holes(&it, 0).unwrap_or(0)).is_some()
+        });
+        match self.kept() {
+            0 => return Ok(()),
+            kept if kept > SMALL_FILE => self.check_space(kept)?,
+            _ => {}
+        }
+        self.update_limit()?;
+        self.check_holes()
+    }
+
+    /// Frees the preserved contents. Without a recorder, the job could not claim their space.
+    pub(crate) fn free_space(&mut self) {
+        if self.kept() >= NEGLIGIBLE {
+            self.log.remove_contents();
+        }
+    }
+}
