@@ -118,6 +118,8 @@ enum RequestStage {
 struct RecorderState {
     /// The credentials of the recorder, once it has started.
     owner: Option<ARef<Credential>>,
+    /// The thread that has started it.
+    thread: Pid,
     /// The reason for which the recorder gets no more events.
     end: Option<Error>,
     /// The number of [`Enrolment`]s.
@@ -125,7 +127,7 @@ struct RecorderState {
     watches: RBTree<InodeKey, WatchedFile>,
     watch_count: usize,
     reads: reads::ReadFiles,
-    accounts: space::SpaceAccounts,
+    space: space::SpaceAccounts,
     notices: KVVec<RecorderEvent>,
     /// The notices must be read without delay.
     is_urgent: bool,
@@ -156,12 +158,13 @@ impl Recorder {
     fn new(stand_in: &Task) -> Result<Arc<Self>> {
         let state = RecorderState {
             owner: None,
+            thread: 0,
             end: None,
             enrolments: 0,
             watches: RBTree::new(),
             watch_count: 0,
             reads: Default::default(),
-            accounts: Default::default(),
+            space: Default::default(),
             notices: KVVec::with_capacity(MAX_NOTICES, GFP_KERNEL_ACCOUNT)?,
             is_urgent: false,
             stage: RequestStage::Idle,
@@ -294,10 +297,6 @@ impl Recorder {
             (true, false) => Err(EPERM),
             (true, true) => self.request(change, event),
         };
-        let reply = match reply {
-            Ok(reply) if may_report => self.ensure_space(change).map(|()| reply),
-            other => other,
-        };
         reply.inspect_err(|error| self.abandon(*error)).unwrap_or(0)
     }
 
@@ -422,10 +421,15 @@ pub(crate) fn report(change: &FileChange) -> u64 {
         own.iter().for_each(|it| it.0.note_read(change.key()));
         return 0;
     }
+    if change.event(0).kind == RecorderEvent::SPACE {
+        space::provide(own, change);
+        return 0;
+    }
     let mut repeated_end = 0;
     for Enrolment(recorder) in own {
         repeated_end = recorder.report_own(change).max(repeated_end);
     }
+    space::provide(own, change);
     let is_watched =
         index::is_watched(change.key()) && change.event(0).kind != RecorderEvent::REPEAT;
     if let Some(list) = RECORDERS.as_ref().filter(|_| is_watched) {

@@ -21,7 +21,7 @@ LONGEST = 600  # lines of a source file; a longer one says "LONG FILE: why" near
 # Modules of openmosix/ from the bottom up: each may use only those above it here.
 LAYERS = (
     "wire syscall lease names sys error limits fault_inject retry event_log grants link balance cluster process"
-    " image no_omfs omfs deputy guest recorder checkpoint migrate quiesce_test placement procfs hooks openmosix_main"
+    " image no_omfs omfs recorder deputy guest checkpoint migrate quiesce_test placement procfs hooks openmosix_main"
 ).split()
 LEVEL = {module: level for level, module in enumerate(LAYERS)}
 

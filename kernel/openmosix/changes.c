@@ -140,8 +140,14 @@ static u64 report_data(u32 kind, const struct path *path, u64 start, u64 length,
 	struct inode *inode = d_inode(path->dentry);
 	struct openmosix_change change;
 
-	if (!inode || !S_ISREG(inode->i_mode) || !inode->i_nlink || !is_stored(path))
+	if (!inode || !S_ISREG(inode->i_mode) || !is_stored(path))
 		return 0;
+	/* A restart has nothing to undo in a file without a name, but its data takes space. */
+	if (!inode->i_nlink && kind != OPENMOSIX_CHANGE_SPACE) {
+		if (kind != OPENMOSIX_CHANGE_WRITE && length != S64_MAX)
+			return 0;
+		kind = OPENMOSIX_CHANGE_SPACE;
+	}
 
 	change = (struct openmosix_change){
 		.kind = kind,
@@ -206,6 +212,8 @@ void __openmosix_before_fallocate(struct file *file, int mode, loff_t pos, loff_
 		break;
 	}
 	report_file(OPENMOSIX_CHANGE_REWRITE, file, pos, len);
+	if (len != S64_MAX && !(mode & FALLOC_FL_PUNCH_HOLE))
+		report_file(OPENMOSIX_CHANGE_SPACE, file, pos, len);
 }
 
 void __openmosix_before_mmap(struct file *file, unsigned long flags)

@@ -136,7 +136,8 @@ impl RecorderFile {
 
     fn watch(&self, command: &RecorderCommand) -> Result {
         let key = InodeKey::of_descriptor(command.value)?;
-        let keys = [key, InodeKey::of_name(command.value)];
+        let may_be_new = command.flags & RecorderCommand::OLD == 0;
+        let name = may_be_new.then(|| InodeKey::of_name(command.value));
         let node = RBTreeNodeReservation::new(GFP_KERNEL_ACCOUNT)?;
         let index_node = RBTreeNodeReservation::new(GFP_KERNEL_ACCOUNT)?;
         let mut state = self.0.state.lock();
@@ -146,7 +147,8 @@ impl RecorderFile {
         }
         let is_new = command.object != 0 && state.end.is_none();
         if is_new {
-            let was_read = || keys.iter().any(|it| state.reads.may_contain(*it));
+            let has = |it| state.reads.may_contain(it);
+            let was_read = || has(key) || name.is_some_and(has);
             let watch = WatchedFile {
                 object: command.object,
                 flags: command.flags,
@@ -175,6 +177,7 @@ impl RecorderFile {
             return Err(EBUSY);
         }
         state.owner = Some(owner);
+        state.thread = current!().pid();
         Ok(())
     }
 
@@ -234,6 +237,10 @@ impl FrameIo for RecorderFile {
             RecorderCommand::CHECK_CLOSED => check_not(raw::has_writer, command.value),
             RecorderCommand::CHECK_SPACE => check_not(is_full, command.value),
             RecorderCommand::CHECK_UNLOCKED => check_not(raw::is_locked, command.value),
+            RecorderCommand::RESERVE => {
+                self.0.state.lock().space.reserved = command.limit;
+                Ok(())
+            }
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())

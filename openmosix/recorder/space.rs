@@ -1,15 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Warns a recorder before its job runs out of disk space.
+//! Warns the recorders before a saved job runs out of disk space.
 //!
 //! A record keeps what the job has deleted or overwritten, and must free that space before a call
 //! fails for lack of it. The job's changes are charged against a recent measurement, so that few of
 //! them need a `statfs()`.
 
-use super::Recorder;
+use super::{
+    Enrolment,
+    Recorder,
+    RecorderList,
+    RECORDERS, //
+};
 use crate::{
     sys::{
         recorder::{
+            self as raw,
             DiskSpace,
             FileChange, //
         },
@@ -20,9 +26,13 @@ use crate::{
         APPEND, //
     }, //
 };
-use kernel::prelude::*;
+use kernel::{
+    prelude::*,
+    sync::Arc,
+    task::Kuid, //
+};
 
-/// Milliseconds for which a measurement is used, and a change counts as being in progress.
+/// Milliseconds for which a measurement is used.
 const PERIOD_MS: u32 = 100;
 /// The bytes that a change is assumed to take beyond its data.
 const OVERHEAD: u64 = 1 << 10;
@@ -39,35 +49,58 @@ struct SpaceAccount {
     end: Deadline,
     free: DiskSpace,
     charged: DiskSpace,
+    /// The charged bytes that a new measurement may not include yet.
+    pending: u64,
 }
 
-/// The accounts of the file systems that the job has changed last, the latest first.
+/// The job's use of disk space.
 #[derive(Default)]
-pub(super) struct SpaceAccounts([Option<SpaceAccount>; 4]);
+pub(super) struct SpaceAccounts {
+    /// The file systems that the job has changed last, the latest first.
+    recent: [Option<SpaceAccount>; 4],
+    /// The bytes that the job may take through its mappings.
+    pub(super) reserved: u64,
+}
 
 impl SpaceAccounts {
     fn of(&mut self, device: u32) -> &mut SpaceAccount {
+        let recent = &mut self.recent;
         let is_found = |it: &Option<SpaceAccount>| it.is_some_and(|it| it.device == device);
-        let at = self.0.iter().position(is_found).unwrap_or(self.0.len() - 1);
-        self.0[..=at].rotate_right(1);
-        self.0[0].take_if(|it| it.device != device || it.end.is_over());
-        self.0[0].get_or_insert_with(|| SpaceAccount {
+        let at = recent.iter().position(is_found).unwrap_or(recent.len() - 1);
+        recent[..=at].rotate_right(1);
+        recent[0].take_if(|it| it.device != device || it.end.is_over());
+        recent[0].get_or_insert_with(|| SpaceAccount {
             device,
             end: Deadline::ms(PERIOD_MS),
             free: DiskSpace::default(),
             charged: DiskSpace::default(),
+            pending: 0,
         })
     }
-}
 
-impl SpaceAccount {
-    /// Adds a change. Returns all charged bytes if it needs a new measurement.
-    fn charge(&mut self, cost: DiskSpace) -> Option<u64> {
-        let Self { free, charged, .. } = self;
-        charged.bytes = charged.bytes.saturating_add(cost.bytes);
-        charged.inodes += cost.inodes;
-        let is_covered = charged.bytes < free.bytes / SHARE && charged.inodes < free.inodes / SHARE;
-        (!is_covered).then_some(charged.bytes)
+    /// Accounts for a change. Returns the pending and the reserved bytes if it needs a measurement.
+    fn charge(&mut self, device: u32, event: &RecorderEvent) -> Option<(u64, u64)> {
+        let (data, inodes) = match event.kind {
+            RecorderEvent::CREATE | RecorderEvent::REPLACE => (0, 1),
+            RecorderEvent::RENAME | RecorderEvent::ATTRIBUTES => (0, 0),
+            // A write without an end is a clone.
+            RecorderEvent::WRITE if event.length == APPEND => (0, 0),
+            RecorderEvent::WRITE | RecorderEvent::WROTE | RecorderEvent::SPACE => (event.length, 0),
+            _ => return None,
+        };
+        let (bytes, reserved) = (data.saturating_add(OVERHEAD), self.reserved);
+        let account = self.of(device);
+        if event.kind == RecorderEvent::WROTE {
+            account.pending = account.pending.saturating_sub(bytes);
+            return None;
+        }
+        account.pending = account.pending.saturating_add(bytes);
+        let SpaceAccount { free, charged, .. } = account;
+        charged.bytes = charged.bytes.saturating_add(bytes);
+        charged.inodes += inodes;
+        let is_covered = charged.bytes < free.bytes.saturating_sub(reserved) / SHARE
+            && charged.inodes < free.inodes / SHARE;
+        (!is_covered).then_some((account.pending, reserved))
     }
 }
 
@@ -76,37 +109,71 @@ pub(super) fn fits(bytes: u64, free: DiskSpace) -> bool {
     bytes.saturating_add(SPARE_BYTES) <= free.bytes && SPARE_INODES <= free.inodes
 }
 
-/// Returns the space that a change may take.
-fn cost(event: &RecorderEvent) -> Option<DiskSpace> {
-    let (data, inodes) = match event.kind {
-        RecorderEvent::CREATE | RecorderEvent::REPLACE => (0, 1),
-        RecorderEvent::RENAME | RecorderEvent::ATTRIBUTES => (0, 0),
-        // A range without an end belongs to a truncation, a mapping or a clone.
-        RecorderEvent::WRITE | RecorderEvent::REWRITE if event.length < APPEND => (event.length, 0),
-        _ => return None,
-    };
-    let bytes = data + OVERHEAD;
-    Some(DiskSpace { bytes, inodes })
+impl Recorder {
+    /// Makes a request without which the record is still complete.
+    fn advise(&self, change: &FileChange, event: RecorderEvent) {
+        let may_report = self
+            .state
+            .lock()
+            .owner
+            .as_deref()
+            .is_some_and(raw::may_report_to);
+        if may_report {
+            let _ = self.request(change, event);
+        }
+    }
 }
 
-impl Recorder {
-    /// Sends [`RecorderEvent::SPACE`] unless `change`, by a task of the job, certainly fits.
-    pub(super) fn ensure_space(&self, change: &FileChange) -> Result {
-        let (Some(cost), [Some(path), _]) = (cost(&change.event(0)), change.paths()) else {
-            return Ok(());
-        };
-        let device = DiskSpace::device(path);
-        let Some(charged) = self.state.lock().accounts.of(device).charge(cost) else {
-            return Ok(());
-        };
-        let free = DiskSpace::at(path);
-        if fits(charged, free) {
-            self.state.lock().accounts.of(device).free = free;
-            return Ok(());
+/// Returns the recorders of the current user's other jobs. A job may include a recorder, which must
+/// not wait for those.
+fn other_recorders(own: &[Enrolment]) -> Option<RecorderList> {
+    let (all, task) = (RECORDERS.as_ref()?, current!());
+    let count = all.lock().len();
+    let mut others = RecorderList::with_capacity(count, GFP_KERNEL).ok()?;
+    for recorder in all.lock().iter() {
+        let state = recorder.state.lock();
+        if state.thread == task.pid() {
+            return None;
         }
-        // The change may fail, and must not count against the next ones.
-        self.state.lock().accounts.of(device).end = Deadline::ms(0);
-        let event = RecorderEvent::new(RecorderEvent::SPACE, 0, 0, charged);
-        self.request(change, event).map(drop)
+        let is_users = state
+            .owner
+            .as_ref()
+            .is_some_and(|it| it.euid() == Kuid::current_euid());
+        if is_users && !own.iter().any(|it| Arc::ptr_eq(&it.0, recorder)) {
+            let _ = others.push_within_capacity(recorder.clone());
+        }
+    }
+    Some(others)
+}
+
+/// Asks one recorder after another for space, until the change of a task with these recorders fits.
+pub(super) fn provide(own: &[Enrolment], change: &FileChange) {
+    // The accounts outlast their recorder.
+    let (Some(Enrolment(latest)), [Some(path), _]) = (own.last(), change.paths()) else {
+        return;
+    };
+    let (event, device) = (change.event(0), DiskSpace::device(path));
+    if (event.kind, event.length) == (RecorderEvent::SPACE, APPEND) {
+        let event = RecorderEvent::new(RecorderEvent::HOLES, 0, event.start, 0);
+        return own.iter().for_each(|it| it.0.advise(change, event));
+    }
+    let Some((pending, reserved)) = latest.state.lock().space.charge(device, &event) else {
+        return;
+    };
+    let (needed, free) = (pending.saturating_add(reserved), DiskSpace::at(path));
+    if fits(needed, free) {
+        latest.state.lock().space.of(device).free = free;
+        return;
+    }
+    // The change may fail, and must not count against the next ones.
+    latest.state.lock().space.of(device).end = Deadline::ms(0);
+    let others = other_recorders(own).unwrap_or_default();
+    let others = others.iter().map(|it| (it, RecorderEvent::FOREIGN_SPACE));
+    let own = own.iter().map(|it| (&it.0, RecorderEvent::SPACE));
+    for (recorder, kind) in Iterator::chain(own, others) {
+        recorder.advise(change, RecorderEvent::new(kind, 0, 0, pending));
+        if fits(needed, DiskSpace::at(path)) {
+            break;
+        }
     }
 }

@@ -36,6 +36,7 @@ const _: () = {
     assert!(Event::REPEAT == openmosix_change_kind_OPENMOSIX_CHANGE_REPEAT);
     assert!(Event::WROTE == openmosix_change_kind_OPENMOSIX_CHANGE_WROTE);
     assert!(Event::READ == openmosix_change_kind_OPENMOSIX_CHANGE_READ);
+    assert!(Event::SPACE == openmosix_change_kind_OPENMOSIX_CHANGE_SPACE);
 };
 
 /// Identifies a file, also while its inode is not in memory.

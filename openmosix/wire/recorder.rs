@@ -65,6 +65,10 @@ impl RecorderEvent {
     pub(crate) const READ: u32 = 11;
     /// Request: the job's changes may need `length` bytes, and the file system lacks them or inodes.
     pub(crate) const SPACE: u32 = 12;
+    /// Request: the same for another saved job of the user.
+    pub(crate) const FOREIGN_SPACE: u32 = 13;
+    /// Request: a file without a name is about to be mapped, or to get the size `start`.
+    pub(crate) const HOLES: u32 = 14;
 
     /// Returns an event without descriptors and names.
     pub(crate) fn new(kind: u32, object: u32, start: u64, length: u64) -> Self {
@@ -90,7 +94,7 @@ record! {
         value: u32,
         /// The recorder's number for the file, or 0 to end the watch.
         object: u32,
-        /// `RecorderCommand::TRACK` and `RecorderCommand::REPLAY`.
+        /// `RecorderCommand::TRACK`, `RecorderCommand::REPLAY` and `RecorderCommand::OLD`.
         flags: u32,
         /// The offset from which on a write needs no request, a size, or a reply.
         limit: u64,
@@ -120,9 +124,13 @@ impl RecorderCommand {
     pub(crate) const CHECK_SPACE: u32 = 8;
     /// Fails with `EBUSY` if a process holds a lock on the file behind `value`.
     pub(crate) const CHECK_UNLOCKED: u32 = 9;
+    /// Sets the bytes, in `limit`, that the job may take without a system call.
+    pub(crate) const RESERVE: u32 = 10;
 
     /// Sends [`RecorderEvent::WROTE`] and [`RecorderEvent::READ`] for the file.
     pub(crate) const TRACK: u32 = 1;
     /// Sends [`RecorderEvent::REPEAT`] for the file.
     pub(crate) const REPLAY: u32 = 2;
+    /// The file is older than the record, so a failed lookup of its name concerned another file.
+    pub(crate) const OLD: u32 = 4;
 }

@@ -52,10 +52,27 @@ def quota(cluster):
         claims(work, "rm in", "head -c 14M /dev/zero >out")
 
 
+def unseen(cluster):
+    """Files without a name get the space, and so do a mapping and a write that fit only one at a time."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        claims(work, "rm in", "exec 3>out; rm out; head -c 14M /dev/zero >&3")
+        claims(work, "rm in", "exec 3>o; rm o; ln -s /dev/fd/3 out; " + MAPPER.format(14 << 20, 14 << 20))
+        claims(work, "rm in", MAPPER.format(7 << 20, '(1 << 20) + open("other", "wb").write(bytes(6 << 20))'))
+
+
+def other_job(cluster):
+    """The record yields to another saved job of the user."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"), gated(work, "gate 1; rm disk/in; gate 2", INPUT) as job:
+        job.save(file="disk/job.ckpt")
+        job.reach(2)
+        work.run("free=$(df -k --output=avail disk | tail -1);"
+                 "mosrun -A 60 -C other.ckpt fallocate -l $((free + 4000))K disk/out")
+
+
 def inodes(cluster):
     """The record yields the inodes of deleted files."""
     with workspace(cluster[1]) as work, limited(work, "size=32M,nr_inodes=60"):
-        claims(work, "rm in*", "touch out{1..40}", "yes | head -c 2M | split -b 50K - disk/in")
+        run_with_10_mib(work, "rm in*; ls job.ckpt.changes/*.30; touch out{1..40}", "seq 40 | split -l 1 - disk/in")
 
 
 def needless(cluster):
@@ -106,5 +123,5 @@ def overflow(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (writes, quota, inodes, needless, early_save, survey, overflow):
-        single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True, debug=run is quota)
+    for run in (writes, quota, unseen, other_job, inodes, needless, early_save, survey, overflow):
+        single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True, debug=run in (quota, other_job))

@@ -185,6 +185,11 @@ impl Object {
         self.has(Mark::Read) && !self.ranges.is_empty()
     }
 
+    /// Returns whether the file was missing or empty before the job's changes.
+    pub(super) fn was_empty(&self) -> bool {
+        !self.is_old || self.size == 0
+    }
+
     /// Returns whether only the inode can matter. With such a file, tar(1) reserves the name of a link.
     pub(super) fn is_placeholder(&self) -> bool {
         self.size == 0 && self.attributes.mode & 0o777 == 0

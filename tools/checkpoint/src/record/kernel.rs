@@ -67,6 +67,9 @@ pub(super) trait Watches {
 
     /// Returns whether the disk and the quotas allow `bytes` more in `directory`.
     fn has_space(&self, directory: &File, bytes: u64) -> bool;
+
+    /// Sets the disk space that the job may take through its mappings.
+    fn reserve(&self, bytes: u64);
 }
 
 impl Watches for Kernel {
@@ -95,6 +98,12 @@ impl Watches for Kernel {
         let (kind, value) = (RecorderCommand::CHECK_SPACE, directory.as_raw_fd() as u32);
         let command = RecorderCommand { kind, value, object: 0, flags: 0, limit: bytes };
         !self.write(command).is_err_and(|it| it.is(libc::EBUSY))
+    }
+
+    fn reserve(&self, limit: u64) {
+        let kind = RecorderCommand::RESERVE;
+        // An older kernel lacks the command.
+        let _ = self.write(RecorderCommand { kind, value: 0, object: 0, flags: 0, limit });
     }
 }
 

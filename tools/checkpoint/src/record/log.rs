@@ -199,16 +199,26 @@ impl RecordDirectory {
         let read = |id: String| {
             let restarter = self.header(&id)?.restarter;
             self.local_recorder(&id).filter(|_| restarter != 0 && is_ancestor(restarter))?;
-            let record = self.read(&id, |name| name.path().into()).ok()?;
-            let owed = record.paths.iter().filter_map(|(path, tracked)| {
-                let super::entry::Prior::File(object) = tracked.prior else { return None };
-                let ranges = record.object(object).owed.iter().map(|(start, end)| [*start, *end]);
-                Some(Owed { path: path.clone().into(), ranges: ranges.collect() })
-            });
-            let owed: Vec<_> = owed.filter(|it| !it.ranges.is_empty()).collect();
-            (!owed.is_empty()).then_some((restarter, owed))
+            Some((restarter, self.read_owed(&id))).filter(|it| !it.1.is_empty())
         };
         self.ids().into_iter().find_map(read).unwrap_or_default()
+    }
+
+    /// Returns the output that a job has not repeated, which this process has restarted.
+    pub(crate) fn unrepeated(&self) -> Vec<Owed> {
+        let is_own =
+            |id: &String| self.header(id).is_some_and(|it| it.restarter == std::process::id());
+        self.ids().into_iter().find(is_own).map(|id| self.read_owed(&id)).unwrap_or_default()
+    }
+
+    fn read_owed(&self, id: &str) -> Vec<Owed> {
+        let record = self.read(id, |name| name.path().into()).unwrap_or_default();
+        let owed = record.paths.iter().filter_map(|(path, tracked)| {
+            let super::entry::Prior::File(object) = tracked.prior else { return None };
+            let ranges = record.object(object).owed.iter().map(|(start, end)| [*start, *end]);
+            Some(Owed { path: path.clone().into(), ranges: ranges.collect() })
+        });
+        owed.filter(|it| !it.ranges.is_empty()).collect()
     }
 
     /// Removes the files of a record, except for its log if `keeps_log` is true.

@@ -257,10 +257,10 @@ impl Recorder<'_> {
     fn notice(&mut self, event: &RecorderEvent) -> Result<()> {
         match event.kind {
             RecorderEvent::FOREIGN => {
-                // From now on a restart would be refused, unless the file is a log. A new log would
-                // remain, although the job may have tested for it.
-                let is_old = self.tracker.log.record.object(event.object).is_old;
-                if !(is_old && self.tracker.is_log(event.object)) {
+                // From now on a restart would be refused, unless the file is a log. A new or empty
+                // log would keep its lines, although the job may have tested for them.
+                let was_empty = self.tracker.log.record.object(event.object).was_empty();
+                if was_empty || !self.tracker.is_log(event.object) {
                     self.ask_for_save();
                 }
                 self.tracker.note_foreign(event.object)
@@ -273,9 +273,11 @@ impl Recorder<'_> {
     /// Handles a request. Returns the range of a log that the task's write would repeat.
     fn request(&mut self, request: &Request<'_>) -> Result<Option<[u64; 2]>> {
         let (tracker, event, links) = (&mut self.tracker, &request.event, request.links());
-        if event.kind == RecorderEvent::SPACE {
+        if matches!(event.kind, RecorderEvent::SPACE | RecorderEvent::FOREIGN_SPACE) {
             // The change of the thread's previous request may be yet to come.
-            return tracker.check_space(event.length).map(|()| None);
+            let Ok(node) = Node::behind(&links[0]) else { return Ok(None) };
+            let is_own = event.kind == RecorderEvent::SPACE;
+            return tracker.make_room(&node, event.length, is_own).map(|()| None);
         }
         tracker.settle(Some(event.thread))?;
         let names = request.data.split_at_checked(event.name_len as usize).unwrap_or_default();
@@ -301,6 +303,9 @@ impl Recorder<'_> {
             RecorderEvent::ATTRIBUTES => tracker.set_attributes(&Node::behind(&links[0])?),
             RecorderEvent::WRITE => tracker.write(&Node::behind(&links[0])?, range, false),
             RecorderEvent::REWRITE => tracker.write(&Node::behind(&links[0])?, range, true),
+            RecorderEvent::HOLES => {
+                Node::behind(&links[0]).map(|it| tracker.note_holes(&it, event.start))
+            }
             RecorderEvent::REPEAT => {
                 return tracker.repeats(&Node::behind(&links[0])?, request.data, range);
             }

@@ -463,7 +463,8 @@ impl<'a> Review<'a> {
                 let mut changed = scan(times.clone());
                 let emptied = directories.iter().filter(|it| has_changed_entries(it, &times));
                 changed.extend(emptied.filter(|_| !is_certain).map(PathBuf::from));
-                ("the recorder was killed, or its node has failed".into(), is_certain, changed)
+                let cause = "the recorder was killed, or its node has failed or run out of space";
+                (cause.into(), is_certain, changed)
             }
             _ => return,
         };

@@ -54,6 +54,8 @@ impl Watches for Table {
         false
     }
 
+    fn reserve(&self, _: u64) {}
+
     fn is_leased(&self, _: &File) -> bool {
         false
     }

@@ -14,7 +14,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use rustix::fs::{Access, AtFlags, CWD};
 
@@ -37,6 +37,8 @@ const SMALL_FILE: u64 = 16 << 20;
 const MAX_HASHED: u64 = 256 << 20;
 /// The maximum number of paths in a record.
 const MAX_PATHS: u64 = 200_000;
+/// The time by which the clock of a file system may lag.
+const CLOCK_ERROR: Duration = Duration::from_secs(2);
 
 /// A file whose last name the job is about to remove. Its inode number may then be used again.
 struct Doomed {
@@ -70,6 +72,7 @@ pub(super) struct Tracker<'a> {
     /// The directory of the record itself.
     own: Option<PathBuf>,
     space: Space,
+    begin: SystemTime,
     /// The thread that has made the current request.
     thread: u32,
 }
@@ -93,6 +96,7 @@ impl<'a> Tracker<'a> {
             held: HashMap::new(),
             own,
             space: Space::default(),
+            begin: SystemTime::now(),
             thread: 0,
         }
     }
@@ -179,7 +183,9 @@ impl<'a> Tracker<'a> {
             _ if !object.is_old || self.copied.contains(&id) || object.is_whole() => 0,
             _ => object.size,
         };
+        let is_older = node.metadata.created().is_ok_and(|it| it + CLOCK_ERROR < self.begin);
         let flags = (u32::from(is_log) * RecorderCommand::TRACK)
+            | (u32::from(is_older) * RecorderCommand::OLD)
             | (u32::from(self.replays.contains_key(&id)) * RecorderCommand::REPLAY);
         match self.watches.watch(&node.handle, id, flags, limit) {
             // The job can rename or remove such a file, but not change it.
@@ -316,8 +322,7 @@ impl<'a> Tracker<'a> {
         if rustix::fs::linkat(CWD, node.link(), CWD, link, AtFlags::SYMLINK_FOLLOW).is_err() {
             return Ok(false);
         }
-        self.space.linked += size;
-        self.reserve(1)?;
+        self.reserve_link(size)?;
         self.mark(id, Mark::Linked).map(|()| true)
     }
 

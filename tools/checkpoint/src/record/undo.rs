@@ -99,7 +99,8 @@ impl Review<'_> {
     /// Returns whether the undoing could remove anything that the job will not produce again.
     pub(crate) fn is_doubtful(&self) -> bool {
         let mut present = self.actions.keys().filter(|it| self.present.contains_key(*it));
-        !self.conflicts.is_empty() || present.any(|path| files::is_remote(path))
+        let may_skip_work = self.shared.values().any(|id| self.record.object(*id).was_empty());
+        may_skip_work || !self.conflicts.is_empty() || present.any(|path| files::is_remote(path))
     }
 
     /// Copies the files whose present contents the undoing removes into a new `directory`. Returns

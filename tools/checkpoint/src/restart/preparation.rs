@@ -159,7 +159,17 @@ impl Restart {
         proc::raise_file_limit();
         let mut notes = Notes { observer, file: None, seen: HashSet::new() };
         let (plan, companions) = self.prepare(&mut notes)?;
-        launch::launch(self.checkpoint, plan, companions, &mut notes)
+        let status = launch::launch(self.checkpoint, plan, companions, &mut notes)?;
+        // No hook sees every way in which a job can learn of the lines in a log.
+        for Owed { path, ranges } in self.directory.unrepeated().iter().filter(|_| status.success())
+        {
+            let bytes: u64 = ranges.iter().map(|[start, end]| end - start).sum();
+            notes.add(format_args!(
+                "{path} keeps {bytes} bytes of the abandoned run that the job has not repeated; \
+                 check that it has not skipped work because of them"
+            ));
+        }
+        Ok(status)
     }
 
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {

@@ -15,20 +15,34 @@ const MAX_KEPT: u64 = 16 << 30;
 /// The size below which preserved contents are never freed. A job that has filled its disk can then
 /// still be restarted.
 const NEGLIGIBLE: u64 = 1 << 20;
+/// The same for the number of linked files.
+const NEGLIGIBLE_LINKS: u64 = 16;
 
 /// Amounts of disk space, in bytes.
 pub(super) struct Space {
-    /// The files to which the record has links.
-    pub(super) linked: u64,
+    /// The files to which the record has links, and their number.
+    linked: u64,
+    links: u64,
     /// The limit on those and the data file.
     max_kept: u64,
     /// The holes that the job may fill through a mapping, without a request.
     holes: HashMap<PathBuf, u64>,
+    /// The most holes that a file without a name has had.
+    nameless_holes: u64,
+    /// The sum of the holes that the kernel knows.
+    reserved: u64,
 }
 
 impl Default for Space {
     fn default() -> Self {
-        Self { linked: 0, max_kept: MAX_KEPT, holes: HashMap::new() }
+        Self {
+            linked: 0,
+            links: 0,
+            max_kept: MAX_KEPT,
+            holes: HashMap::new(),
+            nameless_holes: 0,
+            reserved: 0,
+        }
     }
 }
 
@@ -78,46 +92,95 @@ impl Tracker<'_> {
         directory.is_none_or(|it| self.watches.has_space(&it.handle, bytes))
     }
 
+    /// Adds a link to a file of this size.
+    pub(super) fn reserve_link(&mut self, bytes: u64) -> Result<()> {
+        self.space.linked += bytes;
+        self.space.links += 1;
+        self.reserve(1)
+    }
+
+    fn is_worth_freeing(&self) -> bool {
+        self.kept() >= NEGLIGIBLE || self.space.links >= NEGLIGIBLE_LINKS
+    }
+
+    /// Returns whether a file may take its space from the record's disk. Device numbers differ between
+    /// subvolumes, and in stacked file systems.
+    fn shares_disk(&self, node: &Node) -> bool {
+        let own = rustix::fs::statvfs(self.log.directory.path()).ok();
+        own.zip(rustix::fs::fstatvfs(&node.handle).ok()).is_none_or(|(own, its)| {
+            let is_close =
+                |a: u64, b: u64| (a * own.f_frsize).abs_diff(b * its.f_frsize) < NEGLIGIBLE;
+            is_close(own.f_blocks, its.f_blocks) || is_close(own.f_bavail, its.f_bavail)
+        })
+    }
+
+    /// Returns whether the disk would take `bytes` more without the record.
+    fn would_fit(&self, bytes: u64) -> bool {
+        bytes <= self.kept() || self.has_space(bytes - self.kept())
+    }
+
     /// Fails if the record should be freed, so that its disk can take `bytes` more.
-    pub(crate) fn check_space(&self, bytes: u64) -> Result<()> {
-        if self.kept() >= NEGLIGIBLE && !self.has_space(bytes) {
+    fn check_space(&self, bytes: u64) -> Result<()> {
+        if self.is_worth_freeing() && !self.has_space(bytes) {
             refuse!("its disk has filled up");
         }
         Ok(())
     }
 
+    /// Handles the lack of `bytes` for a change of `node`, by the job if `is_own` is true.
+    pub(crate) fn make_room(&mut self, node: &Node, bytes: u64, is_own: bool) -> Result<()> {
+        if !self.is_worth_freeing() || !self.shares_disk(node) || !(is_own || self.would_fit(bytes))
+        {
+            return Ok(());
+        }
+        self.measure_holes()?;
+        self.check_space(bytes.saturating_add(self.space.reserved))
+    }
+
     /// Notes that the job may map a file, which is or becomes at least `size` long.
-    pub(super) fn note_holes(&mut self, node: &Node, size: u64) {
-        self.space.holes.extend(holes(node, size).and_then(|it| Some((node.path()?, it))));
+    pub(crate) fn note_holes(&mut self, node: &Node, size: u64) {
+        let Some(bytes) = holes(node, size).filter(|_| self.shares_disk(node)) else { return };
+        match node.path() {
+            Some(path) => drop(self.space.holes.insert(path, bytes)),
+            None => self.space.nameless_holes = self.space.nameless_holes.max(bytes),
+        }
     }
 
-    /// Fails if only the record keeps the job from filling its holes. Those that exceed the disk, as
-    /// in the file of an LMDB database, are not meant to be filled.
-    pub(crate) fn check_holes(&self) -> Result<()> {
-        let holes = self.space.holes.values().fold(0, |sum: u64, it| sum.saturating_add(*it));
-        let fit_alone = || holes <= self.kept() || self.has_space(holes - self.kept());
-        if holes > 0 && fit_alone() { self.check_space(holes) } else { Ok(()) }
-    }
-
-    /// Follows the free space, which other programs take too. A large record yields to them.
-    pub(crate) fn survey_space(&mut self) -> Result<()> {
+    fn measure_holes(&mut self) -> Result<()> {
         self.space.holes.retain(|path, bytes| {
             let node = Node::at(path).ok().flatten();
             let node = node.filter(|it| self.watches.has_writer(&it.handle));
             node.map(|it| *bytes = holes(&it, 0).unwrap_or(0)).is_some()
         });
-        match self.kept() {
-            0 => return Ok(()),
-            kept if kept > SMALL_FILE => self.check_space(kept)?,
-            _ => {}
-        }
-        self.update_limit()?;
         self.check_holes()
+    }
+
+    /// Fails if only the record keeps the job from filling its holes. Those that exceed the disk, as
+    /// in the file of an LMDB database, are not meant to be filled.
+    pub(crate) fn check_holes(&mut self) -> Result<()> {
+        let named = self.space.holes.values().copied();
+        let holes = named.fold(self.space.nameless_holes, u64::saturating_add);
+        let holes = if self.would_fit(holes) { holes } else { 0 };
+        if std::mem::replace(&mut self.space.reserved, holes) != holes {
+            self.watches.reserve(holes);
+        }
+        if holes > 0 { self.check_space(holes) } else { Ok(()) }
+    }
+
+    /// Follows the free space, which other programs take too. A large record yields to them.
+    pub(crate) fn survey_space(&mut self) -> Result<()> {
+        if self.kept() > SMALL_FILE {
+            self.check_space(self.kept())?;
+        }
+        if self.kept() > 0 {
+            self.update_limit()?;
+        }
+        self.measure_holes()
     }
 
     /// Frees the preserved contents. Without a recorder, the job could not claim their space.
     pub(crate) fn free_space(&mut self) {
-        if self.kept() >= NEGLIGIBLE {
+        if self.is_worth_freeing() {
             self.log.remove_contents();
         }
     }
