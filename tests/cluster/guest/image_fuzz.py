@@ -32,10 +32,11 @@ class Frozen:
         self.pid = os.fork()
         if not self.pid:
             # Whatever a mutated image executes must not go on as a second fuzzer.
-            os.setsid()
             os.closerange(0, 3)
             time.sleep(1000)
             os._exit(0)
+        # The group includes the children of fork requests, which wait for an image.
+        os.setpgid(self.pid, self.pid)
         self.file = os.open(f"/proc/{self.pid}/image", os.O_RDWR)
         self.send(FREEZE)
         self.replies = queue.SimpleQueue()
@@ -45,7 +46,7 @@ class Frozen:
         return self
 
     def __exit__(self, *_):
-        os.kill(self.pid, signal.SIGKILL)
+        os.killpg(self.pid, signal.SIGKILL)
         self.reader.join()
         os.close(self.file)
         os.waitpid(self.pid, 0)
