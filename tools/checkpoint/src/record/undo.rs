@@ -99,7 +99,9 @@ impl Review<'_> {
     /// Returns whether the undoing could remove anything that the job will not produce again.
     pub(crate) fn is_doubtful(&self) -> bool {
         let mut present = self.actions.keys().filter(|it| self.present.contains_key(*it));
-        let may_skip_work = self.shared.values().any(|id| self.record.object(*id).was_empty());
+        // The job may take its own lines in a shared log for a sign that the work is done.
+        let mut logs = self.shared.values().chain(&self.foreign).map(|id| self.record.object(*id));
+        let may_skip_work = logs.any(|it| it.was_empty() && !it.ranges.is_empty());
         may_skip_work || !self.conflicts.is_empty() || present.any(|path| files::is_remote(path))
     }
 
