@@ -232,13 +232,14 @@ def silent_tool(cluster):
     """A job continues when the tool that has frozen it makes no progress, and that save fails."""
     with workspace(cluster[1]) as work, work.start(LARGE, tty=True) as job:
         answers(job)
-        argv = ["python3", f"{THERE}/interrupt_save.py", "stop", str(job.pid), "job.ckpt"]
-        with cluster[1].start(argv, cwd=DIRECTORY, tty=True) as tool:
-            tool.expect("^stopped", 120)
-            answers(job)
-            tool.type("\n")
-            succeeds(tool)
-        expect("files", [], cluster[1].list(DIRECTORY))
+        for accident in ("stop", "stop-late"):
+            argv = ["python3", f"{THERE}/interrupt_save.py", accident, str(job.pid), "job.ckpt"]
+            with cluster[1].start(argv, cwd=DIRECTORY, tty=True) as tool:
+                tool.expect("^stopped", 120)
+                answers(job)
+                tool.type("\n")
+                succeeds(tool)
+            expect("files", [], cluster[1].list(DIRECTORY))
 
 
 def faults(cluster):

@@ -230,19 +230,18 @@ fn attempt(
         refuse!("the job may need the little space that is left on the disk");
     }
     record.start(&attempt, &manifest)?;
-    for member in &job.members {
-        member.image.check_frozen().about(&member.name)?;
-    }
+    check_frozen(&job)?;
 
     // A job that continues does not wait for the disk.
     let job = (request.afterwards != Afterwards::Continue).then_some(job);
     let thawed = job.is_none().then(|| begin.elapsed());
     let manifest = Arc::new(manifest);
     sync(manifest.clone(), outputs, request, observer)?;
-    let bytes = writer.commit(&manifest)?;
+    let bytes = writer.commit(&manifest, || job.iter().try_for_each(check_frozen))?;
     record.commit(&owner).about("the job is saved, but its other checkpoints are not updated")?;
     let frozen = thawed.unwrap_or(begin.elapsed());
     if let Some(job) = job {
+        check_frozen(&job).about("the job has continued since its checkpoint; save it again")?;
         if request.afterwards == Afterwards::Exit {
             sockets::release_ports(&job, &manifest);
             ipc::release(&job, &manifest.ipc);
@@ -261,6 +260,11 @@ fn attempt(
         has_sandbox,
         needs_root: false,
     })
+}
+
+/// Fails if the job has continued, as it does while this process is stopped.
+fn check_frozen(job: &Job) -> Result<()> {
+    job.members.iter().try_for_each(|it| it.image.check_frozen().about(&it.name))
 }
 
 /// Writes the job's files to the disk. That may take any time, so a thread does it, which a

@@ -36,7 +36,7 @@ fn write(path: &Path, memory: &[u8]) {
     let (mut writer, mut manifest) = (Writer::create(path).unwrap(), manifest());
     manifest.vdso.code = writer.bytes(b"code").unwrap();
     manifest.processes[0].memory = writer.content(|to| to.append_sparse(0, memory)).unwrap();
-    writer.commit(&manifest).unwrap();
+    writer.commit(&manifest, || Ok(())).unwrap();
 }
 
 /// Verifies a checkpoint, and returns the extents of its memory.

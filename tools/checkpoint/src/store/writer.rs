@@ -113,8 +113,12 @@ impl Writer {
         Ok(space.f_blocks == 0 || space.f_bavail * space.f_frsize >= self.end)
     }
 
-    /// Completes the file, and replaces the target with it. Returns its size.
-    pub(crate) fn commit(mut self, manifest: &Manifest) -> Result<u64> {
+    /// Completes the file, and replaces the target with it unless `check` then fails. Returns its size.
+    pub(crate) fn commit(
+        mut self,
+        manifest: &Manifest,
+        check: impl FnOnce() -> Result<()>,
+    ) -> Result<u64> {
         let text = serde_json::to_vec(manifest).map_err(std::io::Error::from)?;
         if text.len() as u64 > MAX_MANIFEST {
             refuse!("the description of the job exceeds {} MiB", MAX_MANIFEST >> 20);
@@ -129,6 +133,7 @@ impl Writer {
             this.file.write_all_at(&text, this.end)?;
             this.file.write_all_at(&header.encode(), 0)?;
             this.file.sync_all()?;
+            check()?;
             if !this.temporary.1 {
                 let own = format!("/proc/self/fd/{}", this.file.as_raw_fd());
                 rustix::fs::linkat(CWD, own, CWD, &this.temporary.0, AtFlags::SYMLINK_FOLLOW)?;
