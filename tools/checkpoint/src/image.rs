@@ -3,6 +3,7 @@
 
 mod access;
 mod call;
+mod idle_child;
 mod keep_alive;
 
 use std::cmp::Ordering;
@@ -17,6 +18,7 @@ use crate::wire::pages::{HEAD, Pages};
 use crate::wire::{Full, Header, Kind, Message, Put};
 
 pub(crate) use call::{Arg, Reply, c_string, call, countdown, setting, word_at, words};
+pub(crate) use idle_child::with_idle_child;
 pub(crate) use keep_alive::KeepAlive;
 
 /// The kernel's own `ENOTSUPP`, with which it reports a stay reason.

@@ -45,7 +45,6 @@ pub fn run_helper() {
     // A watcher starts the other helpers, which inherit its variable.
     record::run_helper();
     restart::run_helper();
-    upgrade::run_helper();
     watcher::run_helper();
 }
 

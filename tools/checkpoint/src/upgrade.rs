@@ -4,21 +4,18 @@
 //! A program speaks one version of `/proc/PID/image`. The package keeps the programs that it
 //! replaces, and a program that is too new for the running kernel executes its predecessor.
 
-use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::error::{Context, Result, refuse};
-use crate::image::{Image, OLDER_KERNEL};
+use crate::image::{OLDER_KERNEL, with_idle_child};
 use crate::proc;
 
 /// The directory in which packaging/openmosix-tools/preinst keeps programs, below the boot id.
 const KEPT: &str = "/var/lib/openmosix-tools";
-/// The environment variable that makes the program wait for the end of its input.
-const IDLER: &str = "OPENMOSIX_IDLER";
-/// The time that such a process may take to freeze.
+/// The time that the child of [`probe`] may take to freeze.
 const FREEZE_TIME: Duration = Duration::from_secs(20);
 
 /// Executes the kept `program` with the current arguments, if the running kernel is older than this
@@ -38,7 +35,6 @@ pub fn defer_to_previous(program: &str) -> Result<()> {
 
 /// Freezes an idle child, because only a frozen process reports the version of the interface.
 fn probe() -> Result<()> {
-    let mut child = Command::new("/proc/self/exe").env(IDLER, "1").stdin(Stdio::piped()).spawn()?;
     let begin = Instant::now();
     let check = || {
         if begin.elapsed() > FREEZE_TIME {
@@ -46,16 +42,5 @@ fn probe() -> Result<()> {
         }
         Ok(())
     };
-    let frozen = Image::open(child.id()).and_then(|image| image.freeze(check));
-    // The caller may ignore `SIGCHLD`.
-    let _ = child.kill().and_then(|()| child.wait());
-    frozen.map(drop)
-}
-
-/// Waits and exits, if [`probe`] has started the program.
-pub(crate) fn run_helper() {
-    if std::env::var_os(IDLER).is_some() {
-        let _ = io::stdin().read_line(&mut String::new());
-        std::process::exit(0);
-    }
+    with_idle_child(|image| image.freeze(check).map(drop))
 }

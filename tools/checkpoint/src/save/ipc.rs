@@ -11,7 +11,6 @@ mod semaphores;
 
 use std::collections::{HashMap, HashSet};
 use std::mem::offset_of;
-use std::process::{Command, Stdio};
 
 use libc::{ipc_perm, msqid_ds, semid_ds, shmid_ds};
 use rustix::time::{ClockId, clock_gettime};
@@ -21,7 +20,7 @@ use super::sockets::int_at;
 use super::tree::Job;
 use crate::error::{Context, Result, refuse};
 use crate::holders::describe;
-use crate::image::{Arg, Image, Reply, call, word_at};
+use crate::image::{Arg, Image, Reply, call, with_idle_child, word_at};
 use crate::manifest::{Adjustment, Content, File, IpcKind, IpcObject, Process, Thread};
 use crate::proc::{self, Stat};
 use crate::store::Writer;
@@ -379,16 +378,6 @@ pub(super) fn copy_segments(
         }
     }
     Ok(())
-}
-
-/// Calls `work` with an idle child of this program, which is not frozen yet. Unlike the job, it
-/// makes calls that are no queries.
-fn with_idle_child<T>(work: impl FnOnce(&Image) -> Result<T>) -> Result<T> {
-    let mut child = Command::new("/bin/cat").stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
-    let result = Image::open(child.id()).and_then(|image| work(&image));
-    child.kill()?;
-    child.wait()?;
-    result
 }
 
 /// Removes the objects without a key from a job that is about to be killed. A restart uses copies,
