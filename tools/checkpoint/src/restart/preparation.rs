@@ -47,6 +47,7 @@ pub(super) struct Notes<'a> {
     /// The file that takes the notes, if they would otherwise end up within the job's output.
     file: Option<PathBuf>,
     seen: HashSet<String>,
+    has_shared_log: bool,
 }
 
 impl Notes<'_> {
@@ -62,6 +63,7 @@ impl Notes<'_> {
     }
 
     fn add_shared(&mut self, path: &Path) {
+        self.has_shared_log = true;
         self.add(format_args!(
             "{} is not rolled back; output that the job does not repeat exactly may appear twice",
             path.display()
@@ -157,12 +159,14 @@ impl Restart {
         // The helpers inherit the lock. The job gets its own rules back.
         crate::supervisor::stay_at_home()?;
         proc::raise_file_limit();
-        let mut notes = Notes { observer, file: None, seen: HashSet::new() };
+        let mut notes = Notes { observer, file: None, seen: HashSet::new(), has_shared_log: false };
         let (plan, companions) = self.prepare(&mut notes)?;
         let status = launch::launch(self.checkpoint, plan, companions, &mut notes)?;
+        if !status.success() || !notes.has_shared_log {
+            return Ok(status);
+        }
         // No hook sees every way in which a job can learn of the lines in a log.
-        for Owed { path, ranges } in self.directory.unrepeated().iter().filter(|_| status.success())
-        {
+        for Owed { path, ranges } in self.directory.unrepeated() {
             let bytes: u64 = ranges.iter().map(|[start, end]| end - start).sum();
             notes.add(format_args!(
                 "{path} keeps {bytes} bytes of the abandoned run that the job has not repeated; \

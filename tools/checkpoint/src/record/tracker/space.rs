@@ -129,8 +129,8 @@ impl Tracker<'_> {
 
     /// Handles the lack of `bytes` for a change of `node`, by the job if `is_own` is true.
     pub(crate) fn make_room(&mut self, node: &Node, bytes: u64, is_own: bool) -> Result<()> {
-        if !self.is_worth_freeing() || !self.shares_disk(node) || !(is_own || self.would_fit(bytes))
-        {
+        let may_free = self.is_worth_freeing() && !self.log.record.has_ended;
+        if !may_free || !self.shares_disk(node) || !(is_own || self.would_fit(bytes)) {
             return Ok(());
         }
         self.measure_holes()?;
@@ -173,7 +173,8 @@ impl Tracker<'_> {
             self.check_space(self.kept())?;
         }
         if self.kept() > 0 {
-            self.update_limit()?;
+            // The disk may be out of reach for a while.
+            let _ = self.update_limit();
         }
         self.measure_holes()
     }
