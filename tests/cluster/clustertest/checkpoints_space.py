@@ -60,6 +60,14 @@ def unseen(cluster):
         claims(work, "rm in", MAPPER.format(7 << 20, '(1 << 20) + open("other", "wb").write(bytes(6 << 20))'))
 
 
+def holes(cluster):
+    """A mapping gets its space beside a vast sparse file, and after its file has lost its name."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        claims(work, "rm in", "exec 3>other; truncate -s 1G other; " + MAPPER.format(14 << 20, 14 << 20))
+        end = '__import__("os").unlink("out") or (1 << 20) + open("other", "wb").write(bytes(6 << 20))'
+        claims(work, "rm in", MAPPER.format(7 << 20, end))
+
+
 def other_job(cluster):
     """The record yields to another saved job of the user."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"), gated(work, "gate 1; rm disk/in; gate 2", INPUT) as job:
@@ -123,5 +131,5 @@ def overflow(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (writes, quota, unseen, other_job, inodes, needless, early_save, survey, overflow):
+    for run in (writes, quota, unseen, holes, other_job, inodes, needless, early_save, survey, overflow):
         single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True, debug=run in (quota, other_job))

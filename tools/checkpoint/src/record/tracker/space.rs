@@ -137,9 +137,11 @@ impl Tracker<'_> {
         self.check_space(bytes.saturating_add(self.space.reserved))
     }
 
-    /// Notes that the job may map a file, which is or becomes at least `size` long.
+    /// Notes that the job may map a file, which is or becomes at least `size` long. Holes that
+    /// exceed the disk, as in the file of an LMDB database, are not meant to be filled.
     pub(crate) fn note_holes(&mut self, node: &Node, size: u64) {
-        let Some(bytes) = holes(node, size).filter(|_| self.shares_disk(node)) else { return };
+        let counts = |bytes: &u64| self.shares_disk(node) && self.would_fit(*bytes);
+        let Some(bytes) = holes(node, size).filter(counts) else { return };
         match node.path() {
             Some(path) => drop(self.space.holes.insert(path, bytes)),
             None => self.space.nameless_holes = self.space.nameless_holes.max(bytes),
@@ -149,14 +151,17 @@ impl Tracker<'_> {
     fn measure_holes(&mut self) -> Result<()> {
         self.space.holes.retain(|path, bytes| {
             let node = Node::at(path).ok().flatten();
+            if node.is_none() {
+                // A mapping outlasts the name of its file.
+                self.space.nameless_holes = self.space.nameless_holes.max(*bytes);
+            }
             let node = node.filter(|it| self.watches.has_writer(&it.handle));
             node.map(|it| *bytes = holes(&it, 0).unwrap_or(0)).is_some()
         });
         self.check_holes()
     }
 
-    /// Fails if only the record keeps the job from filling its holes. Those that exceed the disk, as
-    /// in the file of an LMDB database, are not meant to be filled.
+    /// Fails if only the record keeps the job from filling its holes.
     pub(crate) fn check_holes(&mut self) -> Result<()> {
         let named = self.space.holes.values().copied();
         let holes = named.fold(self.space.nameless_holes, u64::saturating_add);
