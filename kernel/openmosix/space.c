@@ -21,8 +21,9 @@ static void apply_quota(struct super_block *sb, struct kqid id, struct openmosix
 {
 	struct qc_dqblk quota = {};
 
-	if (!(sb->s_quota_types & BIT(id.type)) || !qid_has_mapping(sb->s_user_ns, id) ||
-	    sb->s_qcop->get_dqblk(sb, id, &quota))
+	/* Reading a quota may create its entry on the disk. */
+	if (sb_rdonly(sb) || !(sb->s_quota_types & BIT(id.type)) ||
+	    !qid_has_mapping(sb->s_user_ns, id) || sb->s_qcop->get_dqblk(sb, id, &quota))
 		return;
 	space->bytes = min(space->bytes, left_of(quota.d_space, quota.d_spc_hardlimit,
 						 quota.d_spc_softlimit, quota.d_spc_timer));

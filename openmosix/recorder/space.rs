@@ -110,16 +110,17 @@ pub(super) fn fits(bytes: u64, free: DiskSpace) -> bool {
 }
 
 impl Recorder {
-    /// Makes a request without which the record is still complete.
-    fn advise(&self, change: &FileChange, event: RecorderEvent) {
+    /// Makes a request without which the record is still complete. Returns the reply, or 0.
+    fn advise(&self, change: &FileChange, event: RecorderEvent) -> u64 {
         let may_report = self
             .state
             .lock()
             .owner
             .as_deref()
             .is_some_and(raw::may_report_to);
-        if may_report {
-            let _ = self.request(change, event);
+        match may_report {
+            true => self.request(change, event).unwrap_or(0),
+            false => 0,
         }
     }
 }
@@ -155,7 +156,10 @@ pub(super) fn provide(own: &[Enrolment], change: &FileChange) {
     let (event, device) = (change.event(0), DiskSpace::device(path));
     if (event.kind, event.length) == (RecorderEvent::SPACE, APPEND) {
         let event = RecorderEvent::new(RecorderEvent::HOLES, 0, event.start, 0);
-        return own.iter().for_each(|it| it.0.advise(change, event));
+        for Enrolment(recorder) in own {
+            recorder.advise(change, event);
+        }
+        return;
     }
     let Some((pending, reserved)) = latest.state.lock().space.charge(device, &event) else {
         return;
@@ -167,13 +171,22 @@ pub(super) fn provide(own: &[Enrolment], change: &FileChange) {
     }
     // The change may fail, and must not count against the next ones.
     latest.state.lock().space.of(device).end = Deadline::ms(0);
-    let others = other_recorders(own).unwrap_or_default();
-    let others = others.iter().map(|it| (it, RecorderEvent::FOREIGN_SPACE));
-    let own = own.iter().map(|it| (&it.0, RecorderEvent::SPACE));
-    for (recorder, kind) in Iterator::chain(own, others) {
-        recorder.advise(change, RecorderEvent::new(kind, 0, 0, pending));
-        if fits(needed, DiskSpace::at(path)) {
-            break;
-        }
+    let ask = |it: &Recorder, kind| it.advise(change, RecorderEvent::new(kind, 0, 0, pending));
+    let frees_enough = |recorder: &Recorder| {
+        ask(recorder, RecorderEvent::SPACE);
+        fits(needed, DiskSpace::at(path))
+    };
+    if own.iter().any(|it| frees_enough(&it.0)) {
+        return;
+    }
+    // Other jobs keep their records if the change would fail anyway.
+    let (mut others, mut kept) = (other_recorders(own).unwrap_or_default(), 0u64);
+    others.retain(|it| {
+        let bytes = ask(it, RecorderEvent::KEPT);
+        kept = kept.saturating_add(bytes);
+        bytes > 0
+    });
+    if kept > 0 && pending.saturating_sub(kept) <= DiskSpace::at(path).bytes {
+        others.iter().any(|it| frees_enough(it));
     }
 }

@@ -63,10 +63,10 @@ impl RecorderEvent {
     pub(crate) const FOREIGN: u32 = 10;
     /// Notice: the job has read a log, possibly before the watch began.
     pub(crate) const READ: u32 = 11;
-    /// Request: the job's changes may need `length` bytes, and the file system lacks them or inodes.
+    /// Request: a saved job of the user may need `length` bytes, and its disk lacks them or inodes.
     pub(crate) const SPACE: u32 = 12;
-    /// Request: the same for another saved job of the user.
-    pub(crate) const FOREIGN_SPACE: u32 = 13;
+    /// Request: the reply is the number of bytes that the recorder could free on that disk.
+    pub(crate) const KEPT: u32 = 13;
     /// Request: a file without a name is about to be mapped, or to get the size `start`.
     pub(crate) const HOLES: u32 = 14;
 
@@ -111,8 +111,8 @@ impl RecorderCommand {
     pub(crate) const START: u32 = 2;
     /// Watches the file behind the descriptor `value`.
     pub(crate) const WATCH: u32 = 3;
-    /// Lets the task of the last request continue. Unless `limit` is 0, it skips its write, which
-    /// the log has up to that offset.
+    /// Lets the task of the last request continue, with the reply `limit`. Unless that is 0, a
+    /// write is skipped, which the log has up to that offset.
     pub(crate) const REPLY: u32 = 4;
     /// Fails with `EBUSY` if the file behind `value` has a shared mapping that may be written.
     pub(crate) const CHECK_UNMAPPED: u32 = 5;

@@ -4,7 +4,7 @@
 import contextlib
 
 from .checkpoints_failures import disk
-from .checkpoints_files import as_root, gated
+from .checkpoints_files import Job, as_root, gated
 from .failed import expect
 from .scenario import single
 from .workspace import REFUSED, succeeds, workspace
@@ -68,13 +68,40 @@ def holes(cluster):
         claims(work, "rm in", MAPPER.format(7 << 20, end))
 
 
+def several_mappings(cluster):
+    """Mappings without a name count together, and so do sparse files that would not all fit."""
+    pair = """python3 -c 'import mmap, tempfile; files = [tempfile.TemporaryFile(dir=".") for _ in range(2)]
+for m in [mmap.mmap(f.fileno(), f.truncate(7 << 20)) for f in files]: m[:] = bytes(7 << 20)'"""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        claims(work, "rm in", pair)
+        claims(work, "rm in", "exec 3>other; truncate -s 7M other; " + MAPPER.format(14 << 20, 14 << 20))
+
+
+def scratch_files(cluster):
+    """The recorder does not keep the blocks of a deleted mapping, nor count its holes once it is closed."""
+    script = """python3 -c 'import mmap, tempfile
+for _ in range(12):
+    files = [tempfile.TemporaryFile(dir=".") for _ in range(2)]
+    for f, m in [(f, mmap.mmap(f.fileno(), f.truncate({0}))) for f in files]: m[:] = bytes({0}); m.close(); f.close()'"""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_with_10_mib(work, script.format(6 << 20))
+        run_with_10_mib(work, "rm in; " + script.format(1 << 20))
+        work.run("mosrestore disk/job.ckpt")
+
+
 def other_job(cluster):
-    """The record yields to another saved job of the user."""
-    with workspace(cluster[1]) as work, limited(work, "size=32M"), gated(work, "gate 1; rm disk/in; gate 2", INPUT) as job:
-        job.save(file="disk/job.ckpt")
-        job.reach(2)
-        work.run("free=$(df -k --output=avail disk | tail -1);"
-                 "mosrun -A 60 -C other.ckpt fallocate -l $((free + 4000))K disk/out")
+    """Two records yield to another saved job of the user, unless its call would fail anyway."""
+    allocate = "mosrun -A 60 -C other.ckpt fallocate -l $(($(df -k --output=avail disk | tail -1) + {}))K disk/out"
+    with workspace(cluster[1]) as work, limited(work, "size=48M"), \
+            gated(work, "gate 1; rm disk/in; gate 2", f"{INPUT}; cp disk/in disk/in2") as job, \
+            work.start("PATH=$PWD/gates:$PATH; exec </dev/null &>/dev/null; gate 3; rm disk/in2; gate 4") as process:
+        for each, gate in ((job, 1), (Job(work, process), 3)):
+            work.until(f"gates/at{gate}", "here")
+            each.save(file=f"disk/job{gate}.ckpt")
+            each.reach(gate + 1)
+        work.run(f"if {allocate.format(20000)}; then false; fi")
+        expect("kept files", "2\n", work.output("find disk/*.changes -size 6M | wc -l"))
+        work.run(allocate.format(10000))
 
 
 def inodes(cluster):
@@ -84,10 +111,12 @@ def inodes(cluster):
 
 
 def needless(cluster):
-    """The record stays if the job maps a vast sparse file, fills another disk, or would gain little."""
+    """The record stays if the job has vast or short-lived sparse files, fills another disk, or would gain little."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         as_root(work, "mkdir disk/small; mount -t tmpfs -o size=64K none disk/small")
         run_with_10_mib(work, f"rm in; {MAPPER.format(1 << 30, 1)}; yes >small/out || rm small/out out")
+        work.run("mosrestore disk/job.ckpt")
+        run_with_10_mib(work, "rm in; for n in {1..14}; do truncate -s 1M out; rm out; done")
         work.run("mosrestore disk/job.ckpt")
         run_with_10_mib(work, "rm in; head -c 9900K /dev/zero >out", "echo text >disk/in")
         work.run("rm disk/filler; mosrestore disk/job.ckpt")
@@ -97,39 +126,44 @@ def early_save(cluster):
     """mosrun -A does not spend the last space on a save before the end of the interval."""
     script = "cd disk; exec mosrun -A 60 -C job.ckpt bash -ec 'gate 1; rm in; exec >out; yes | head -c 8M;" \
              "gate 2; head -c 16M /dev/zero' 2>../err"
-    with workspace(cluster[1]) as work, limited(work, "size=64M"), gated(work, script, INPUT) as job:
-        work.run("cat /dev/zero >disk/filler || truncate -s -25M disk/filler")
-        job.reach(2)
-        work.until("err", "the job may need the little space")
-        work.run("touch gates/go2")
-        succeeds(job.process)
-        expect("size", f"{24 << 20}\n", work.output("wc -c <disk/out"))
+    for limit in ("size=64M", "usrquota,usrquota_block_hardlimit=64M"):
+        with workspace(cluster[1]) as work, limited(work, limit), gated(work, script, INPUT) as job:
+            work.run("cat /dev/zero >disk/filler || truncate -s -25M disk/filler")
+            job.reach(2)
+            if "quota" in limit:
+                # Only the free space makes the recorder ask for the save.
+                work.run(f"kill -XFSZ {job.pid}")
+            work.until("err", "the job may need the little space")
+            work.run("touch gates/go2")
+            succeeds(job.process)
+            expect("size", f"{24 << 20}\n", work.output("wc -c <disk/out"))
+
+
+def outgrows(cluster, size, before, script, reason):
+    """Run a job that needs the space of its record on a disk of `size` MiB."""
+    with workspace(cluster[1]) as work, disk(work, size):
+        with gated(work, f"cd disk; gate 1; {script}", before) as job:
+            job.save(file="disk/job.ckpt")
+            work.run("touch gates/go1")
+            succeeds(job.process)
+        work.refuses("mosrestore disk/job.ckpt", REFUSED, reason)
 
 
 def survey(cluster):
     """A record frees a deleted file when its disk fills up."""
-    script = "cd disk; gate 1; rm big; head -c 55M /dev/zero >one; " \
+    script = "rm big; head -c 55M /dev/zero >one; " \
              "while ls job.ckpt.changes/*.[0-9]; do sleep 0.2; done; head -c 15M /dev/zero >two"
-    with workspace(cluster[1]) as work, disk(work, 96):
-        with gated(work, script, "head -c 17M /dev/zero >disk/big") as job:
-            job.save(file="disk/job.ckpt")
-            work.run("touch gates/go1")
-            succeeds(job.process)
-        work.refuses("mosrestore disk/job.ckpt", REFUSED, "its disk has filled up")
+    outgrows(cluster, 96, "head -c 17M /dev/zero >disk/big", script, "its disk has filled up")
 
 
 def overflow(cluster):
     """A record that has overflowed frees its space for the job."""
-    script = "cd disk; gate 1; rm in?; head -c 85M /dev/zero >result"
-    with workspace(cluster[1]) as work, disk(work, 128):
-        with gated(work, script, "for n in 1 2 3 4 5 6; do yes | head -c 9M >disk/in$n; done") as job:
-            job.save(file="disk/job.ckpt")
-            work.run("touch gates/go1")
-            succeeds(job.process)
-        work.refuses("mosrestore disk/job.ckpt", REFUSED, "has ended early")
+    before = "for n in 1 2 3 4 5 6; do yes | head -c 9M >disk/in$n; done"
+    outgrows(cluster, 128, before, "rm in?; head -c 85M /dev/zero >result", "has ended early")
 
 
 def register():
     """Register the scenarios."""
-    for run in (writes, quota, unseen, holes, other_job, inodes, needless, early_save, survey, overflow):
+    for run in (writes, quota, unseen, holes, several_mappings, scratch_files, other_job, inodes, needless,
+                early_save, survey, overflow):
         single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True, debug=run in (quota, other_job))

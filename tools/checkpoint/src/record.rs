@@ -37,7 +37,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Context, Error, Result, refuse};
 use crate::manifest::{Manifest, Name, OpenKind, Owner, RecordName, Role};
 use crate::{proc, signals};
-use kernel::Kernel;
+use kernel::{Kernel, Watches};
 
 pub(crate) use family::{Relative, protects_descendant, recorded};
 pub(crate) use files::{copy_sparse, is_remote, modified, own_mfs_root, set_modified};
@@ -64,6 +64,12 @@ const START_POLL: Duration = Duration::from_millis(100);
 /// Returns whether a process is a recorder.
 pub(crate) fn is_recorder(pid: u32) -> bool {
     proc::text(pid, "comm").is_ok_and(|name| name == RECORDER_NAME)
+}
+
+/// Returns whether the disk and the quotas allow `bytes` more in `file`. That is assumed if the kernel
+/// cannot tell.
+pub(crate) fn has_space(file: &fs::File, bytes: u64) -> bool {
+    Kernel::open(std::process::id()).ok().is_none_or(|it| it.has_space(file, bytes))
 }
 
 /// Returns a name for a new record.

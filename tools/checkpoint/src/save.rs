@@ -226,7 +226,8 @@ fn attempt(
     manifest.validate()?;
     let has_sandbox = record.check(&manifest, request, &owner)?;
     let outputs = copy(&mut attempt, &mut manifest, files, &mut writer)?;
-    if request.is_early && !writer.would_fit_again()? {
+    let (file, size) = writer.usage();
+    if request.is_early && !crate::record::has_space(file, size) {
         refuse!("the job may need the little space that is left on the disk");
     }
     record.start(&attempt, &manifest)?;

@@ -145,9 +145,9 @@ impl Kernel {
         self.command(RecorderCommand::START, 0)
     }
 
-    /// Lets the task of the last request continue. It skips a write that is `repeated` from a range.
-    pub(super) fn reply(&self, repeated: Option<[u64; 2]>) -> Result<()> {
-        let (kind, limit) = (RecorderCommand::REPLY, repeated.map_or(0, |[_, end]| end));
+    /// Lets the task of the last request continue.
+    pub(super) fn reply(&self, value: Option<u64>) -> Result<()> {
+        let (kind, limit) = (RecorderCommand::REPLY, value.unwrap_or(0));
         self.write(RecorderCommand { kind, value: 0, object: 0, flags: 0, limit }).map_err(explain)
     }
 

@@ -207,11 +207,11 @@ impl Recorder<'_> {
                 Events::None => self.tracker.inspect_created(),
                 Events::Notices(notices) => notices.iter().try_for_each(|it| self.notice(it))?,
                 Events::Request(request) => {
-                    let repeated = self.request(&request)?;
+                    let reply = self.request(&request)?;
                     drop(request);
                     self.tracker.check_holes()?;
                     self.supersede_others()?;
-                    self.kernel.reply(repeated)?;
+                    self.kernel.reply(reply)?;
                 }
             }
             if is_queried {
@@ -270,14 +270,16 @@ impl Recorder<'_> {
         }
     }
 
-    /// Handles a request. Returns the range of a log that the task's write would repeat.
-    fn request(&mut self, request: &Request<'_>) -> Result<Option<[u64; 2]>> {
+    /// Handles a request. Returns the value for its reply, if it has one.
+    fn request(&mut self, request: &Request<'_>) -> Result<Option<u64>> {
         let (tracker, event, links) = (&mut self.tracker, &request.event, request.links());
-        if matches!(event.kind, RecorderEvent::SPACE | RecorderEvent::FOREIGN_SPACE) {
+        if matches!(event.kind, RecorderEvent::SPACE | RecorderEvent::KEPT) {
             // The change of the thread's previous request may be yet to come.
             let Ok(node) = Node::behind(&links[0]) else { return Ok(None) };
-            let is_own = event.kind == RecorderEvent::SPACE;
-            return tracker.make_room(&node, event.length, is_own).map(|()| None);
+            return match event.kind {
+                RecorderEvent::KEPT => Ok(tracker.freeable(&node)),
+                _ => tracker.make_room(&node, event.length).map(|()| None),
+            };
         }
         tracker.settle(Some(event.thread))?;
         let names = request.data.split_at_checked(event.name_len as usize).unwrap_or_default();
@@ -307,7 +309,8 @@ impl Recorder<'_> {
                 Node::behind(&links[0]).map(|it| tracker.note_holes(&it, event.start))
             }
             RecorderEvent::REPEAT => {
-                return tracker.repeats(&Node::behind(&links[0])?, request.data, range);
+                let repeated = tracker.repeats(&Node::behind(&links[0])?, request.data, range)?;
+                return Ok(repeated.map(|[_, end]| end));
             }
             _ => Err(Error::new("the running kernel is newer than the recorder")),
         }

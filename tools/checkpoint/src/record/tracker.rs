@@ -5,6 +5,7 @@
 //! operations: the first state of each path, and the old contents of each file.
 
 mod directories;
+mod holes;
 mod names;
 mod space;
 mod survey;

@@ -107,10 +107,9 @@ impl Writer {
         self.content(|content| content.append(0, bytes))
     }
 
-    /// Returns whether the free space is at least that which the file takes so far.
-    pub(crate) fn would_fit_again(&self) -> Result<bool> {
-        let space = rustix::fs::fstatvfs(&self.file)?;
-        Ok(space.f_blocks == 0 || space.f_bavail * space.f_frsize >= self.end)
+    /// Returns the file, and the space that it takes so far.
+    pub(crate) fn usage(&self) -> (&File, u64) {
+        (&self.file, self.end)
     }
 
     /// Completes the file, and replaces the target with it unless `check` then fails. Returns its size.

@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Bounds the record, and ends it when the job needs its disk space.
 
-use std::collections::HashMap;
-use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
-
+use super::holes::{Holes, holes};
 use super::{MAX_PATHS, SMALL_FILE, Tracker};
 use crate::error::{Result, refuse};
 use crate::record::files::Node;
@@ -25,31 +22,15 @@ pub(super) struct Space {
     links: u64,
     /// The limit on those and the data file.
     max_kept: u64,
-    /// The holes that the job may fill through a mapping, without a request.
-    holes: HashMap<PathBuf, u64>,
-    /// The most holes that a file without a name has had.
-    nameless_holes: u64,
+    holes: Holes,
     /// The sum of the holes that the kernel knows.
     reserved: u64,
 }
 
 impl Default for Space {
     fn default() -> Self {
-        Self {
-            linked: 0,
-            links: 0,
-            max_kept: MAX_KEPT,
-            holes: HashMap::new(),
-            nameless_holes: 0,
-            reserved: 0,
-        }
+        Self { linked: 0, links: 0, max_kept: MAX_KEPT, holes: Holes::default(), reserved: 0 }
     }
-}
-
-/// Returns the unallocated bytes of a file that is at least `size` long, unless they are few.
-fn holes(node: &Node, size: u64) -> Option<u64> {
-    let holes = node.metadata.len().max(size).checked_sub(node.metadata.blocks() * 512);
-    holes.filter(|it| *it >= NEGLIGIBLE / 4)
 }
 
 impl Tracker<'_> {
@@ -127,10 +108,16 @@ impl Tracker<'_> {
         Ok(())
     }
 
-    /// Handles the lack of `bytes` for a change of `node`, by the job if `is_own` is true.
-    pub(crate) fn make_room(&mut self, node: &Node, bytes: u64, is_own: bool) -> Result<()> {
+    /// Returns the bytes that the end of the record would free for `node`, unless they are few.
+    pub(crate) fn freeable(&self, node: &Node) -> Option<u64> {
         let may_free = self.is_worth_freeing() && !self.log.record.has_ended;
-        if !may_free || !self.shares_disk(node) || !(is_own || self.would_fit(bytes)) {
+        // Links to empty files take only inodes.
+        (may_free && self.shares_disk(node)).then(|| self.kept().max(1))
+    }
+
+    /// Handles the lack of `bytes` for a change of `node`.
+    pub(crate) fn make_room(&mut self, node: &Node, bytes: u64) -> Result<()> {
+        if self.freeable(node).is_none() {
             return Ok(());
         }
         self.measure_holes()?;
@@ -142,32 +129,21 @@ impl Tracker<'_> {
     pub(crate) fn note_holes(&mut self, node: &Node, size: u64) {
         let counts = |bytes: &u64| self.shares_disk(node) && self.would_fit(*bytes);
         let Some(bytes) = holes(node, size).filter(counts) else { return };
-        match node.path() {
-            Some(path) => drop(self.space.holes.insert(path, bytes)),
-            None => self.space.nameless_holes = self.space.nameless_holes.max(bytes),
-        }
+        self.space.holes.add(node, bytes, self.watches);
     }
 
     fn measure_holes(&mut self) -> Result<()> {
-        self.space.holes.retain(|path, bytes| {
-            let node = Node::at(path).ok().flatten();
-            if node.is_none() {
-                // A mapping outlasts the name of its file.
-                self.space.nameless_holes = self.space.nameless_holes.max(*bytes);
-            }
-            let node = node.filter(|it| self.watches.has_writer(&it.handle));
-            node.map(|it| *bytes = holes(&it, 0).unwrap_or(0)).is_some()
-        });
+        self.space.holes.measure_all(self.watches);
         self.check_holes()
     }
 
-    /// Fails if only the record keeps the job from filling its holes.
+    /// Fails if the record may keep the job from filling its holes.
     pub(crate) fn check_holes(&mut self) -> Result<()> {
-        let named = self.space.holes.values().copied();
-        let holes = named.fold(self.space.nameless_holes, u64::saturating_add);
-        let holes = if self.would_fit(holes) { holes } else { 0 };
-        if std::mem::replace(&mut self.space.reserved, holes) != holes {
-            self.watches.reserve(holes);
+        let holes = self.space.holes.sum(self.watches);
+        // With more than that, each change of the job would make a request.
+        let reserved = if self.would_fit(holes) { holes } else { 0 };
+        if std::mem::replace(&mut self.space.reserved, reserved) != reserved {
+            self.watches.reserve(reserved);
         }
         if holes > 0 { self.check_space(holes) } else { Ok(()) }
     }
