@@ -97,6 +97,8 @@ struct WatchedFile {
     is_foreign: bool,
     /// The job has read the file.
     is_read: bool,
+    /// The recorder has got [`RecorderEvent::LOOKUP`].
+    is_looked_up: bool,
 }
 
 /// A request with all that the recorder's read needs.
@@ -419,6 +421,10 @@ pub(crate) fn report(change: &FileChange) -> u64 {
     let own = enrolments(&own);
     if change.event(0).kind == RecorderEvent::READ {
         own.iter().for_each(|it| it.0.note_read(change.key()));
+        return 0;
+    }
+    if change.event(0).kind == RecorderEvent::LOOKUP {
+        own.iter().for_each(|it| it.0.note_lookup(change.key()));
         return 0;
     }
     if change.event(0).kind == RecorderEvent::SPACE {

@@ -232,9 +232,9 @@ void __openmosix_note_read(struct file *file)
 void __openmosix_note_found(const struct path *path)
 {
 	struct inode *inode = d_inode(path->dentry);
+	bool is_empty = inode && !i_size_read(inode);
 
-	if (inode && !i_size_read(inode))
-		report_data(OPENMOSIX_CHANGE_READ, path, 0, 0, NULL);
+	report_data(is_empty ? OPENMOSIX_CHANGE_READ : OPENMOSIX_CHANGE_LOOKUP, path, 0, 0, NULL);
 }
 
 void __openmosix_note_missing(const struct filename *name)

@@ -155,6 +155,7 @@ impl RecorderFile {
                 limit: command.limit,
                 is_foreign: old.is_some_and(|it| it.is_foreign && it.object == command.object),
                 is_read: old.map_or_else(was_read, |it| it.is_read),
+                is_looked_up: old.is_some_and(|it| it.is_looked_up && it.object == command.object),
             };
             state.announce_read(old, watch);
             state.watches.insert(node.into_node(key, watch));

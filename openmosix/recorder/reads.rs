@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Tells a recorder which logs its job has read.
+//! Tells a recorder which logs its job has read or looked up.
 //!
 //! A restart leaves the lines of the abandoned run in a shared log, where they would mislead such
 //! a job. The read may precede the first write, and thus the watch. A test that finds the log
@@ -47,11 +47,15 @@ impl RecorderState {
     pub(super) fn announce_read(&mut self, old: Option<WatchedFile>, new: WatchedFile) {
         let is_due = |it: WatchedFile| it.is_read && it.flags & RecorderCommand::TRACK != 0;
         if is_due(new) && !old.is_some_and(|it| it.object == new.object && is_due(it)) {
-            let notice = RecorderEvent::new(RecorderEvent::READ, new.object, 0, 0);
-            self.is_urgent = true;
-            if self.notices.push_within_capacity(notice).is_err() {
-                self.end.get_or_insert(EOVERFLOW);
-            }
+            self.announce(RecorderEvent::READ, new.object);
+        }
+    }
+
+    fn announce(&mut self, kind: u32, object: u32) {
+        let notice = RecorderEvent::new(kind, object, 0, 0);
+        self.is_urgent = true;
+        if self.notices.push_within_capacity(notice).is_err() {
+            self.end.get_or_insert(EOVERFLOW);
         }
     }
 
@@ -72,6 +76,21 @@ impl RecorderState {
 }
 
 impl Recorder {
+    /// Handles a lookup by a task of the job, which may thus learn the size and the times of a log.
+    pub(super) fn note_lookup(&self, key: InodeKey) {
+        let mut state = self.state.lock();
+        let is_due =
+            |it: &&mut WatchedFile| !it.is_looked_up && it.flags & RecorderCommand::STALE != 0;
+        let Some(watch) = state.watches.get_mut(&key).filter(is_due) else {
+            return;
+        };
+        watch.is_looked_up = true;
+        let object = watch.object;
+        state.announce(RecorderEvent::LOOKUP, object);
+        drop(state);
+        self.reader.wake_all();
+    }
+
     /// Handles a read by a task of the job, which does not wait for the recorder.
     pub(super) fn note_read(&self, key: InodeKey) {
         if !self.state.lock().try_note_read(key) {

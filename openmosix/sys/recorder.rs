@@ -37,6 +37,7 @@ const _: () = {
     assert!(Event::WROTE == openmosix_change_kind_OPENMOSIX_CHANGE_WROTE);
     assert!(Event::READ == openmosix_change_kind_OPENMOSIX_CHANGE_READ);
     assert!(Event::SPACE == openmosix_change_kind_OPENMOSIX_CHANGE_SPACE);
+    assert!(Event::LOOKUP == openmosix_change_kind_OPENMOSIX_CHANGE_LOOKUP);
 };
 
 /// Identifies a file, also while its inode is not in memory.

@@ -69,6 +69,8 @@ impl RecorderEvent {
     pub(crate) const KEPT: u32 = 13;
     /// Request: a file without a name is about to be mapped, or to get the size `start`.
     pub(crate) const HOLES: u32 = 14;
+    /// Notice: the job has looked up the name of a watched log, other than to open it.
+    pub(crate) const LOOKUP: u32 = 15;
 
     /// Returns an event without descriptors and names.
     pub(crate) fn new(kind: u32, object: u32, start: u64, length: u64) -> Self {
@@ -133,4 +135,6 @@ impl RecorderCommand {
     pub(crate) const REPLAY: u32 = 2;
     /// The file is older than the record, so a failed lookup of its name concerned another file.
     pub(crate) const OLD: u32 = 4;
+    /// Sends [`RecorderEvent::LOOKUP`] for the file, which has lines of an abandoned run.
+    pub(crate) const STALE: u32 = 8;
 }

@@ -79,14 +79,6 @@ def tested_log(cluster):
         expect("log", "head\none\nother\n", work.output("echo other >>list; mosrestore job.ckpt; cat list"))
 
 
-def unrepeated(cluster):
-    """A job that another writer's line makes skip work keeps its earlier result, and the restart names the log."""
-    with workspace(cluster[1]) as work:
-        run_on(work, "gate 1; compgen -G 'lis*' || { echo result >one; echo one >>list; }; gate 2")
-        work.run("echo other >>list; mosrestore --supervised job.ckpt 2>err; grep 'list keeps 4 bytes' err")
-        expect("result", "result\n", work.output(f"cat job.ckpt.undone.1{DIRECTORY}/one"))
-
-
 def listing(cluster):
     """A restart is refused if deleted entries would return to a directory that the job was reading."""
     script = """perl -e 'opendir D, "d"; readdir D; system "gate 1"; unlink "d/$_" while readdir D'; gate 2"""
@@ -229,7 +221,7 @@ def lost_in_cleanup(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (identities, other_disk, placeholders, viewer, read_log, tested_log, unrepeated, listing, walk,
+    for run in (identities, other_disk, placeholders, viewer, read_log, tested_log, listing, walk,
                 rendezvous, attributes, position, no_room, aliases, delegated, moved, cleanup, lost_in_cleanup):
         single(f"checkpoint/undo/{run.__name__.replace('_', '-')}", run, slow=True,
                debug=run in (read_log, tested_log, attributes, aliases, delegated))

@@ -64,6 +64,9 @@ pub struct Manifest {
     /// The record of its changes to files since the save.
     #[serde(default)]
     pub record: Option<RecordName>,
+    /// The logs in which an earlier restart has left lines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backlog: Option<Backlog>,
     /// The temporary directories that it needs, parents first.
     #[serde(default)]
     pub directories: Vec<Directory>,

@@ -8,6 +8,7 @@
 //!
 //! See Documentation/openmosix/internals/changes.rst.
 
+mod backlog;
 mod completeness;
 mod entry;
 mod family;
@@ -35,10 +36,11 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Context, Error, Result, refuse};
-use crate::manifest::{Manifest, Name, OpenKind, Owner, RecordName, Role};
+use crate::manifest::{Backlog, Manifest, Name, OpenKind, Owner, RecordName, Role};
 use crate::{proc, signals};
 use kernel::{Kernel, Watches};
 
+pub(crate) use backlog::{Outstanding, StaleLogs};
 pub(crate) use family::{Relative, protects_descendant, recorded};
 pub(crate) use files::{copy_sparse, is_remote, modified, own_mfs_root, set_modified};
 pub(crate) use log::RecordDirectory;
@@ -153,6 +155,8 @@ pub(crate) struct Start {
     /// The result of [`held_paths`].
     pub(crate) held: BTreeSet<Name>,
     pub(crate) owed: Vec<Owed>,
+    /// The other facts about shared logs, if `mosrestore` checks them when the job ends.
+    pub(crate) backlog: Option<Backlog>,
     /// The `mosrestore` that has restarted the job, or 0.
     pub(crate) restarter: u32,
 }

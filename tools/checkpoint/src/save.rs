@@ -230,7 +230,7 @@ fn attempt(
     if request.is_early && !crate::record::has_space(file, size) {
         refuse!("the job may need the little space that is left on the disk");
     }
-    record.start(&attempt, &manifest)?;
+    record.start(&attempt, &mut manifest)?;
     check_frozen(&job)?;
 
     // A job that continues does not wait for the disk.
@@ -330,6 +330,7 @@ fn describe(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest,
         owner: Some(attempt.owner.clone()),
         record: None,
         directories: Vec::new(),
+        backlog: None,
         triggers: context::triggers(job, attempt.request)?,
         processes,
         zombies: job.zombies(),

@@ -105,7 +105,8 @@ fn relocation(word: OsString) -> std::result::Result<(PathBuf, PathBuf), &'stati
 }
 
 impl Program for Mosrestore {
-    const EXIT_STATUS: &'static str = "  125  the job was not restarted or, with -I, cannot be
+    const EXIT_STATUS: &'static str =
+        "  125  the job was not restarted or, with -I, cannot be; or it may have skipped work
   otherwise that of the job, or 0 with -I";
     const USAGE: u8 = 125;
 

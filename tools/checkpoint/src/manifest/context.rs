@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! The surroundings of a saved job: its owner, its directories, and the record of its changes.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,29 @@ pub struct RecordName {
     pub directory_inode: u64,
     /// Whether the save has ended the job. Without a record, it has then changed nothing.
     pub has_ended: bool,
+}
+
+/// The shared logs of a restarted job that have lines of an abandoned run.
+#[derive(Serialize, Deserialize, Default, Clone, Debug)]
+pub struct Backlog {
+    /// The logs whose contents, size or times the job may have used.
+    pub examined: BTreeSet<Name>,
+    /// The logs with lines that the job will not repeat.
+    pub unrepeated: BTreeSet<Name>,
+    /// The lines that a job without a record may yet repeat.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending: Vec<PendingLines>,
+}
+
+/// Lines of an abandoned run in a shared log.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct PendingLines {
+    /// The log.
+    pub path: Name,
+    /// The start and the end of each range.
+    pub ranges: Vec<[u64; 2]>,
+    /// XXH64 of up to 4096 bytes of the first range, which tells whether the log has been rotated.
+    pub hash: Option<u64>,
 }
 
 /// A directory in a place that a reboot clears.
@@ -103,15 +127,21 @@ impl Manifest {
             .chain(self.processes.iter_mut().map(|process| &mut process.directory))
             .chain(self.directories.iter_mut().map(|directory| &mut directory.path))
             .chain(self.triggers.iter_mut().map(|trigger| &mut trigger.file))
+            .chain(self.backlog.iter_mut().flat_map(|it| &mut it.pending).map(|it| &mut it.path))
             .chain(self.record.iter_mut().map(|record| &mut record.checkpoint));
         names.for_each(|name| *name = relocations.place(name).into());
+        for logs in self.backlog.iter_mut().flat_map(|it| [&mut it.examined, &mut it.unrepeated]) {
+            *logs = logs.iter().map(|it| relocations.place(it).into()).collect();
+        }
     }
 
     /// Returns whether the fields of this module are usable.
     pub(super) fn has_valid_context(&self) -> bool {
         let is_id =
             |id: &str| id.len() <= 64 && id.bytes().all(|it| it.is_ascii_hexdigit() || it == b'-');
+        let pending = self.backlog.iter().flat_map(|it| &it.pending);
         self.record.as_ref().is_none_or(|it| !it.id.is_empty() && is_id(&it.id))
+            && pending.flat_map(|it| &it.ranges).all(|[start, end]| start < end)
             && self.directories.iter().all(|it| it.path.path().is_absolute())
     }
 }

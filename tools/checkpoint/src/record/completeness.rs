@@ -57,7 +57,11 @@ pub(super) fn read(
     path: &Path,
     place: impl Fn(&Name) -> PathBuf,
 ) -> Result<(Completeness, Record)> {
-    let (completeness, mut record) = read_log(directory, name, path, place)?;
+    let (mut completeness, mut record) = read_log(directory, &name.id, place)?;
+    let has_mark = || [path, name.checkpoint.path()].iter().any(|it| is_marked(it, &name.id));
+    if completeness == Completeness::Missing && (name.has_ended || has_mark()) {
+        completeness = Completeness::Unchanged;
+    }
     let Some(other) = directory.superseded_by(&name.id) else { return Ok((completeness, record)) };
     record.lost = Some(format!("the job has since run from {other}"));
     let is_running = completeness == Completeness::Running;
@@ -65,22 +69,18 @@ pub(super) fn read(
 }
 
 /// Reads the log of a record. Waits for the seal if the job has just ended.
-fn read_log(
+pub(super) fn read_log(
     directory: &RecordDirectory,
-    name: &RecordName,
-    path: &Path,
+    id: &str,
     place: impl Fn(&Name) -> PathBuf,
 ) -> Result<(Completeness, Record)> {
-    let (id, begin, mut asked) = (&name.id, Instant::now(), None);
+    let (begin, mut asked) = (Instant::now(), None);
     loop {
         let recorder = directory.local_recorder(id);
         let is_live = recorder.is_some() || directory.is_locked(id);
         let record = match directory.read(id, &place) {
             Ok(record) if directory.has(id) => record,
             Err(error) if directory.has(id) => return Err(error),
-            _ if name.has_ended || is_marked(path, id) || is_marked(name.checkpoint.path(), id) => {
-                return Ok((Completeness::Unchanged, Record::default()));
-            }
             _ => return Ok((Completeness::Missing, Record::default())),
         };
         if !is_live {

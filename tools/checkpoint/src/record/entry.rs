@@ -9,7 +9,7 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::manifest::{Bytes, Name};
+use crate::manifest::{Backlog, Bytes, Name};
 
 /// The version of the format that this release writes.
 pub(super) const FORMAT: u32 = 1;
@@ -100,6 +100,10 @@ pub(super) enum Mark {
     Unlinked,
     /// It is a log that the job has read, or has found to be missing or empty.
     Read,
+    /// It has lines of an abandoned run, and the job has looked its name up.
+    LookedUp,
+    /// The recorder no longer expects the job to repeat such lines, or they have misled it already.
+    Unrepeated,
 }
 
 /// A preserved piece of a file, which begins at a multiple of [`CHUNK`].
@@ -142,6 +146,8 @@ pub(super) enum Entry {
     Owed(ObjectId, [u64; 2]),
     /// The job has repeated a part of such a range.
     Repeated(ObjectId, [u64; 2]),
+    /// The state of the shared logs when the record began. `mosrestore` awaits such a record.
+    Backlog(Backlog),
     /// The recorder was running at this time, in nanoseconds since 1970.
     Alive(i64),
     /// The recorder confirms that the job is running.
@@ -200,6 +206,10 @@ impl Object {
         self.chunks.len() as u64 >= self.size.div_ceil(CHUNK)
     }
 
+    pub(super) fn owed_ranges(&self) -> Vec<[u64; 2]> {
+        self.owed.iter().map(|(start, end)| [*start, *end]).collect()
+    }
+
     fn add_range(&mut self, [start, end]: [u64; 2]) {
         match self.ranges.last_mut() {
             Some(last) if last[1] == start => last[1] = end,
@@ -240,6 +250,7 @@ pub(super) struct Record {
     pub(super) paths: BTreeMap<PathBuf, Tracked>,
     /// The paths of [`Entry::Consumed`].
     pub(super) consumed: BTreeSet<PathBuf>,
+    pub(super) backlog: Option<Backlog>,
     /// The job has made a change that the checkpoint alone cannot undo.
     pub(super) has_changes: bool,
     pub(super) alive: i64,
@@ -323,6 +334,7 @@ impl Record {
                 object.owed.insert(range[0], range[1]);
             }
             Entry::Repeated(id, range) => self.object_mut(id)?.remove_owed(valid(range)?),
+            Entry::Backlog(backlog) => self.backlog = Some(backlog),
             Entry::Alive(time) => self.alive = time,
             Entry::Running => self.confirmations += 1,
             Entry::Lost(reason) => self.lost = Some(reason),

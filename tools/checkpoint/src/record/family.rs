@@ -62,7 +62,8 @@ impl Relative {
         })
     }
 
-    fn directory(&self) -> Option<RecordDirectory> {
+    /// Returns the directory of its record, if the checkpoint exists.
+    pub(crate) fn directory(&self) -> Option<RecordDirectory> {
         let checkpoint = Some(self.checkpoint.path()).filter(|it| it.is_file())?;
         RecordDirectory::beside(checkpoint).ok().filter(|it| it.check_owner().is_ok())
     }

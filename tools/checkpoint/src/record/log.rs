@@ -20,7 +20,7 @@ use rustix::fs::{Access, FlockOperation, Mode, OFlags};
 use xxhash_rust::xxh64::xxh64;
 
 use super::entry::{Chunk, Entry, FORMAT, Header, ObjectId, Record};
-use super::{Owed, files, is_recorder};
+use super::{files, is_recorder};
 use crate::error::{Context, Error, Result, refuse};
 use crate::manifest::{Name, Owner};
 use crate::{proc, signals};
@@ -164,13 +164,13 @@ impl RecordDirectory {
         Ok(record)
     }
 
-    fn ids(&self) -> Vec<String> {
+    pub(super) fn ids(&self) -> Vec<String> {
         let entries = self.check_owner().ok().and_then(|()| fs::read_dir(self.path()).ok());
         let names = entries.into_iter().flatten().flatten().map(|it| it.file_name());
         names.filter_map(|name| Some(name.to_str()?.strip_suffix(".log")?.into())).collect()
     }
 
-    fn header(&self, id: &str) -> Option<Header> {
+    pub(super) fn header(&self, id: &str) -> Option<Header> {
         let line = BufReader::new(File::open(self.file(id, "log")).ok()?).lines().next()?.ok()?;
         match serde_json::from_str(&line).ok()? {
             Entry::Begin(header) => Some(header),
@@ -191,34 +191,6 @@ impl RecordDirectory {
         let probe = |log| rustix::fs::flock(log, FlockOperation::NonBlockingLockShared);
         File::open(self.file(id, "log"))
             .is_ok_and(|log| probe(log) == Err(rustix::io::Errno::AGAIN))
-    }
-
-    /// Returns the `mosrestore` among `ancestors` that has restarted a frozen job, and the output
-    /// that the job has yet to repeat.
-    pub(crate) fn owed(&self, is_ancestor: impl Fn(u32) -> bool) -> (u32, Vec<Owed>) {
-        let read = |id: String| {
-            let restarter = self.header(&id)?.restarter;
-            self.local_recorder(&id).filter(|_| restarter != 0 && is_ancestor(restarter))?;
-            Some((restarter, self.read_owed(&id))).filter(|it| !it.1.is_empty())
-        };
-        self.ids().into_iter().find_map(read).unwrap_or_default()
-    }
-
-    /// Returns the output that a job has not repeated, which this process has restarted.
-    pub(crate) fn unrepeated(&self) -> Vec<Owed> {
-        let is_own =
-            |id: &String| self.header(id).is_some_and(|it| it.restarter == std::process::id());
-        self.ids().into_iter().find(is_own).map(|id| self.read_owed(&id)).unwrap_or_default()
-    }
-
-    fn read_owed(&self, id: &str) -> Vec<Owed> {
-        let record = self.read(id, |name| name.path().into()).unwrap_or_default();
-        let owed = record.paths.iter().filter_map(|(path, tracked)| {
-            let super::entry::Prior::File(object) = tracked.prior else { return None };
-            let ranges = record.object(object).owed.iter().map(|(start, end)| [*start, *end]);
-            Some(Owed { path: path.clone().into(), ranges: ranges.collect() })
-        });
-        owed.filter(|it| !it.ranges.is_empty()).collect()
     }
 
     /// Removes the files of a record, except for its log if `keeps_log` is true.

@@ -134,6 +134,7 @@ impl Recorder<'_> {
     fn begin(&mut self, start: &Start) -> Result<()> {
         start.files.iter().try_for_each(|file| self.tracker.add_open(file))?;
         start.owed.iter().try_for_each(|owed| self.tracker.add_owed(owed))?;
+        start.backlog.iter().try_for_each(|backlog| self.tracker.add_backlog(backlog))?;
         start.held.iter().for_each(|path| self.tracker.add_held(path.path()));
         self.tracker.is_started = true;
         self.supersede_others()?;
@@ -265,6 +266,7 @@ impl Recorder<'_> {
                 }
                 self.tracker.note_foreign(event.object)
             }
+            RecorderEvent::LOOKUP => self.tracker.note_lookup(event.object),
             RecorderEvent::READ => self.tracker.mark(event.object, Mark::Read),
             _ => self.tracker.wrote(event.object, [event.start, event.start + event.length]),
         }
@@ -325,7 +327,8 @@ impl Recorder<'_> {
             let (path, id) = (name.checkpoint.path(), name.id.as_bytes());
             name.has_ended || rustix::fs::setxattr(path, UNCHANGED, id, XattrFlags::CREATE).is_ok()
         };
-        if !is_wanted || (self.tracker.log.record.is_empty() && note_unchanged()) {
+        let record = &self.tracker.log.record;
+        if !is_wanted || (record.is_empty() && record.backlog.is_none() && note_unchanged()) {
             self.remove();
             return Ok(());
         }

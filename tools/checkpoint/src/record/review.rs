@@ -95,7 +95,7 @@ pub(crate) struct Review<'a> {
 }
 
 /// Returns the paths as a list for a message.
-fn list<P: AsRef<Path>>(paths: impl IntoIterator<Item = P>) -> String {
+pub(super) fn list<P: AsRef<Path>>(paths: impl IntoIterator<Item = P>) -> String {
     let names: Vec<_> = paths.into_iter().map(|it| it.as_ref().display().to_string()).collect();
     match names.len().checked_sub(NAMED) {
         None | Some(0) => names.join(", "),

@@ -19,6 +19,7 @@ use std::time::{Duration, SystemTime};
 
 use rustix::fs::{Access, AtFlags, CWD};
 
+use super::backlog::has_output;
 use super::entry::{CHUNK, Entry, Left, Mark, ObjectId, Prior};
 use super::files::{self, Node};
 use super::kernel::Watches;
@@ -26,6 +27,7 @@ use super::log::Log;
 use super::replay::Replay;
 use super::{OpenFile, Owed};
 use crate::error::{Context, Result, refuse};
+use crate::manifest::Backlog;
 use crate::proc::FileId;
 use crate::wire::recorder::{APPEND, RecorderCommand};
 use directories::Directories;
@@ -60,6 +62,10 @@ pub(super) struct Tracker<'a> {
     copied: HashSet<ObjectId>,
     /// The objects that the job has open as logs. Each of its writes to those has a notice.
     logs: HashSet<ObjectId>,
+    /// The logs that have lines of an abandoned run.
+    stale: HashSet<ObjectId>,
+    /// Those to which only that run has added since, with their paths.
+    unmixed: HashMap<ObjectId, PathBuf>,
     /// Whether the files that the job had open at the save have all been added.
     pub(super) is_started: bool,
     /// The objects that had several names when they were first seen.
@@ -88,6 +94,8 @@ impl<'a> Tracker<'a> {
             objects,
             copied,
             logs,
+            stale: HashSet::new(),
+            unmixed: HashMap::new(),
             is_started: false,
             aliased,
             replays,
@@ -129,12 +137,29 @@ impl<'a> Tracker<'a> {
     /// Adds a shared log that has output which the job will repeat.
     pub(super) fn add_owed(&mut self, owed: &Owed) -> Result<()> {
         let Some((node, id)) = self.add_known(owed.path.path())? else { return Ok(()) };
-        let Ok(file) = File::open(node.link()) else { return Ok(()) };
         self.mark(id, Mark::Foreign)?;
         owed.ranges.iter().try_for_each(|range| self.log.append(Entry::Owed(id, *range)))?;
-        self.replays.insert(id, Replay::read(&file, &owed.ranges)?);
+        self.unmixed.extend(owed.is_unmixed().then(|| (id, owed.path.path().into())));
+        if let Ok(file) = File::open(node.link()) {
+            self.replays.insert(id, Replay::read(&file, &owed.ranges)?);
+        }
+        self.watch_stale(&node, id)
+    }
+
+    /// Adds the shared logs that have output which the job will not repeat.
+    pub(super) fn add_backlog(&mut self, backlog: &Backlog) -> Result<()> {
+        for path in backlog.unrepeated.iter().map(|it| it.path()).filter(|it| it.is_file()) {
+            if let Some((node, id)) = self.add_known(path)? {
+                self.watch_stale(&node, id)?;
+            }
+        }
+        self.log.append(Entry::Backlog(backlog.clone()))
+    }
+
+    fn watch_stale(&mut self, node: &Node, id: ObjectId) -> Result<()> {
         self.logs.insert(id);
-        self.watch(&node, id)
+        self.stale.insert(id);
+        self.watch(node, id)
     }
 
     fn add_known(&mut self, path: &Path) -> Result<Option<(Node, ObjectId)>> {
@@ -186,6 +211,7 @@ impl<'a> Tracker<'a> {
         };
         let is_older = node.metadata.created().is_ok_and(|it| it + CLOCK_ERROR < self.begin);
         let flags = (u32::from(is_log) * RecorderCommand::TRACK)
+            | (u32::from(self.stale.contains(&id)) * RecorderCommand::STALE)
             | (u32::from(is_older) * RecorderCommand::OLD)
             | (u32::from(self.replays.contains_key(&id)) * RecorderCommand::REPLAY);
         match self.watches.watch(&node.handle, id, flags, limit) {
@@ -410,7 +436,7 @@ impl<'a> Tracker<'a> {
         }
         if rewrites {
             // The log may lose the output that the job would skip.
-            self.end_replay(id)?;
+            self.end_replay(node, id)?;
             self.note_holes(node, if range[0] == APPEND { 0 } else { range[0] });
         }
         self.mark(id, Mark::Written)?;
@@ -439,16 +465,29 @@ impl<'a> Tracker<'a> {
         }
         repeated.map_or(Ok(()), |range| self.log.append(Entry::Repeated(id, range)))?;
         if is_over {
-            self.end_replay(id)?;
+            self.end_replay(node, id)?;
             self.watch(node, id)?;
         }
         Ok(repeated)
     }
 
-    fn end_replay(&mut self, id: ObjectId) -> Result<()> {
+    fn end_replay(&mut self, node: &Node, id: ObjectId) -> Result<()> {
         self.replays.remove(&id);
-        let mut owed = self.log.record.object(id).owed.clone().into_iter();
-        owed.try_for_each(|(start, end)| self.log.append(Entry::Repeated(id, [start, end])))
+        let owed = self.log.record.object(id).owed_ranges();
+        if has_output(&node.link(), &owed) {
+            self.mark(id, Mark::Unrepeated)?;
+        }
+        owed.into_iter().try_for_each(|range| self.log.append(Entry::Repeated(id, range)))
+    }
+
+    /// Notes that the job has looked up a log with lines of an abandoned run.
+    pub(super) fn note_lookup(&mut self, id: ObjectId) -> Result<()> {
+        let owed = self.log.record.object(id).owed_ranges();
+        // No undisturbed run could have seen that size and time, so a later repetition proves nothing.
+        if self.unmixed.get(&id).is_some_and(|path| has_output(path, &owed)) {
+            self.mark(id, Mark::Unrepeated)?;
+        }
+        self.mark(id, Mark::LookedUp)
     }
 
     /// Notes a range that the job has written to a log.

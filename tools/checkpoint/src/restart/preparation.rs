@@ -3,7 +3,7 @@
 //! that the job has made since the save.
 
 use std::cell::OnceCell;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -20,7 +20,8 @@ use crate::holders::{Holders, ancestors};
 use crate::manifest::{Name, Owner, RecordName, Relocations};
 use crate::proc::{self, Fields};
 use crate::record::{
-    OpenFile, Owed, RecordDirectory, Recording, Relative, Review, Start, held_paths, set_modified,
+    OpenFile, Owed, RecordDirectory, Recording, Relative, Review, StaleLogs, Start, held_paths,
+    set_modified,
 };
 use crate::store::Checkpoint;
 use crate::watcher::Pending;
@@ -47,7 +48,7 @@ pub(super) struct Notes<'a> {
     /// The file that takes the notes, if they would otherwise end up within the job's output.
     file: Option<PathBuf>,
     seen: HashSet<String>,
-    has_shared_log: bool,
+    stale_logs: Option<StaleLogs>,
 }
 
 impl Notes<'_> {
@@ -63,7 +64,6 @@ impl Notes<'_> {
     }
 
     fn add_shared(&mut self, path: &Path) {
-        self.has_shared_log = true;
         self.add(format_args!(
             "{} is not rolled back; output that the job does not repeat exactly may appear twice",
             path.display()
@@ -159,19 +159,11 @@ impl Restart {
         // The helpers inherit the lock. The job gets its own rules back.
         crate::supervisor::stay_at_home()?;
         proc::raise_file_limit();
-        let mut notes = Notes { observer, file: None, seen: HashSet::new(), has_shared_log: false };
+        let mut notes = Notes { observer, file: None, seen: HashSet::new(), stale_logs: None };
         let (plan, companions) = self.prepare(&mut notes)?;
         let status = launch::launch(self.checkpoint, plan, companions, &mut notes)?;
-        if !status.success() || !notes.has_shared_log {
-            return Ok(status);
-        }
-        // No hook sees every way in which a job can learn of the lines in a log.
-        for Owed { path, ranges } in self.directory.unrepeated() {
-            let bytes: u64 = ranges.iter().map(|[start, end]| end - start).sum();
-            notes.add(format_args!(
-                "{path} keeps {bytes} bytes of the abandoned run that the job has not repeated; \
-                 check that it has not skipped work because of them"
-            ));
+        if status.success() {
+            check_logs(&self.directory, &self.options, &mut notes)?;
         }
         Ok(status)
     }
@@ -202,7 +194,7 @@ impl Restart {
                 self.verify_memory()?;
                 namespaces::probe()?;
             }
-            match self.undo(&review, &plan.kept) {
+            match self.undo(&review, &plan) {
                 Err(error) if error.is_transient() => {}
                 undone => deferred.extend(undone?),
             }
@@ -223,10 +215,15 @@ impl Restart {
     }
 
     /// Undoes the recorded changes. Returns a note if files have been kept.
-    fn undo(&self, review: &Review<'_>, kept: &Kept) -> Result<Option<String>> {
-        let [directory, shown] = kept.new_path(Path::new("undone"));
+    fn undo(&self, review: &Review<'_>, plan: &Plan) -> Result<Option<String>> {
+        let [directory, shown] = plan.kept.new_path(Path::new("undone"));
+        // The final check misses a job that relies on the size of a standard stream.
+        let shared = plan.files.iter().filter(|it| it.1 == Step::Share);
+        let may_mislead = shared
+            .filter_map(|it| review.owed(it.0.path()))
+            .any(|it| it.is_unmixed() && it.has_output());
         // A supervised job is about to do this work again.
-        let wants_copies = !self.options.is_supervised || review.is_doubtful();
+        let wants_copies = !self.options.is_supervised || may_mislead || review.is_doubtful();
         let count = if wants_copies { review.keep(&directory)? } else { 0 };
         let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
         let undone = review.undo().about("undoing the job's changes since the checkpoint");
@@ -251,6 +248,29 @@ impl Restart {
     }
 }
 
+/// Fails if the lines of an abandoned run may have misled the job, which has ended.
+fn check_logs(directory: &RecordDirectory, options: &Options, notes: &mut Notes<'_>) -> Result<()> {
+    let Some(logs) = notes.stale_logs.take() else { return Ok(()) };
+    let outstanding = directory.outstanding(|it| it == std::process::id());
+    let backlog = outstanding.map_or(logs.worst_case, |it| it.settled());
+    for path in backlog.unrepeated.difference(&backlog.examined) {
+        notes.add(format_args!(
+            "the job has not repeated all its earlier lines in {path}; check its results if it \
+             depends on the size or the time of that log"
+        ));
+    }
+    let Some(logs) = backlog.misleading() else { return Ok(()) };
+    let text = format!(
+        "the job has ended, but may have skipped work: it may have noticed its earlier lines in \
+         {logs}; check its results, or run it again with a log of its own"
+    );
+    if !options.overrides.contains(&Override::ChangedInputs) {
+        refuse!("{text}");
+    }
+    notes.add(text);
+    Ok(())
+}
+
 /// The recorder and the watchers of a restarted job, which run outside its namespaces.
 pub(super) struct Companions {
     recording: Option<(Recording, Start)>,
@@ -259,6 +279,8 @@ pub(super) struct Companions {
     candidates: HashMap<usize, (Name, Option<Owed>)>,
     /// The watchers, each with the id of its process in the job.
     watchers: Vec<(u32, Pending)>,
+    /// The files that are the standard output or error of a process.
+    streams: BTreeSet<Name>,
 }
 
 impl Companions {
@@ -269,8 +291,12 @@ impl Companions {
         notes: &mut Notes<'_>,
     ) -> Result<Self> {
         let manifest = &restart.checkpoint.manifest;
+        let descriptors = manifest.processes.iter().flat_map(|it| &it.descriptors);
+        let streams = descriptors.filter(|it| matches!(it.number, 1 | 2));
+        let streams = streams.filter_map(|it| manifest.opens[it.open].file());
+        let streams = streams.map(|index| plan.files[index].0.clone()).collect();
         let mut companions =
-            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new() };
+            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new(), streams };
         for trigger in &manifest.triggers {
             companions
                 .watchers
@@ -301,7 +327,9 @@ impl Companions {
         let supervisor =
             Some(parent).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
         let (owner, held) = (Owner::current()?, held_paths(manifest));
-        let start = Start { name, owner, files, held, owed, restarter: std::process::id() };
+        let backlog = (!review.is_running()).then(|| manifest.backlog.clone().unwrap_or_default());
+        let restarter = std::process::id();
+        let start = Start { name, owner, files, held, owed, backlog, restarter };
         let recording = Recording::spawn(&restart.directory, &record, start.restarter, supervisor)?;
         companions.recording = recording.map(|it| (it, start));
         Ok(companions)
@@ -325,6 +353,7 @@ impl Companions {
     /// Begins the record and renews the registrations. The job is loaded, and has not run yet.
     pub(super) fn start(&mut self, init: u32, notes: &mut Notes<'_>) {
         if let Some((recording, start)) = &mut self.recording {
+            notes.stale_logs = start.complete_backlog(&self.streams);
             match recording.start(start, || Ok(())) {
                 Ok(()) => recording.commit(),
                 Err(error) => {

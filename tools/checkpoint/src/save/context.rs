@@ -111,8 +111,20 @@ impl NewRecord {
     }
 
     /// Begins the record of the frozen job that `manifest` describes.
-    pub(super) fn start(&mut self, attempt: &Attempt<'_>, manifest: &Manifest) -> Result<()> {
-        let Some(recording) = &mut self.recording else { return Ok(()) };
+    pub(super) fn start(&mut self, attempt: &Attempt<'_>, manifest: &mut Manifest) -> Result<()> {
+        let (above, own) = (ancestors(attempt.job.members[0].image.pid), &self.directory);
+        let find = |it: &RecordDirectory| it.outstanding(|pid| above.contains(&pid));
+        let in_others = || self.recorded.iter().find_map(|it| find(&it.directory()?));
+        let worst_case = || above.iter().copied().find_map(record::Outstanding::without_record);
+        let outstanding =
+            attempt.owner.run(|| Ok(find(own).or_else(in_others).or_else(worst_case)))?;
+        let Some(recording) = &mut self.recording else {
+            manifest.backlog = outstanding.map(record::Outstanding::into_backlog);
+            return Ok(());
+        };
+        let (restarter, owed, backlog) =
+            outstanding.map(|it| (it.restarter, it.owed, Some(it.backlog))).unwrap_or_default();
+        manifest.backlog = backlog.clone();
         for member in &attempt.job.members {
             recording.enrol(member.image.pid).about(&member.name)?;
         }
@@ -130,12 +142,9 @@ impl NewRecord {
             })
         };
         let files = (0..manifest.files.len()).filter_map(describe).collect();
-        let (above, directory) = (ancestors(attempt.job.members[0].image.pid), &self.directory);
-        let (restarter, owed) =
-            attempt.owner.run(|| Ok(directory.owed(|it| above.contains(&it))))?;
         let (name, owner) = (self.name.clone(), attempt.owner.clone());
-        let start =
-            Start { name, owner, files, held: record::held_paths(manifest), owed, restarter };
+        let held = record::held_paths(manifest);
+        let start = Start { name, owner, files, held, owed, backlog, restarter };
         recording.start(&start, || attempt.request.check_cancelled())
     }
 
