@@ -473,6 +473,9 @@ impl Process {
         let requests = &inner.requests;
         let is_idle = requests.active.is_none() && !requests.is_reserving();
         let is_free = is_idle && !inner.placing.exited && requests.next().is_none_or(yields);
+        // The process may have been locked at home since its sample.
+        let is_held = inner.placing.rules.locked && inner.node == 0 && !decision.why.is_push();
+        let is_free = is_free && !(is_held && planned.is_some());
         let is_new = is_free && inner.placing.history.note(now_ms(), from, decision);
         if is_free && planned.is_some() {
             let to = target.map_or(Destination::Home, Destination::Node);

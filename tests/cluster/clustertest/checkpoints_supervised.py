@@ -96,6 +96,23 @@ def forwarded(cluster):
         expect("exit status", 7, job.finish()["status"])
 
 
+def pending_move(cluster):
+    """A supervisor stays at home although its migration was under way when it started."""
+    home = cluster[1]
+    script = f"echo ready; {GATE}; exec mosrun -A 10 -C job.ckpt sh -c 'echo running; exec sleep 1000'"
+    with workspace(home) as work, work.start(script) as job:
+        job.expect("ready", 120)
+        cluster.cut(2)
+        try:
+            work.run(f"echo 0 >/proc/{job.pid}/lock; echo 2 >/proc/{job.pid}/goto; touch go")
+            home.until(f"/proc/{job.pid}/lock", "1", 120)
+        finally:
+            restore(cluster, "cut")
+        job.expect("running", 120)
+        home.until(f"/proc/{job.pid}/goto", "^0$", 120)
+        expect("nodes", "0\n0\n", work.output(f"cat /proc/{{{job.pid},{work.find('mosrecord')}}}/where"))
+
+
 def ended_at_loss(cluster):
     """A supervisor that is asked to end when it learns of a loss announces no restart, and makes none."""
     home = cluster[1]
@@ -181,6 +198,7 @@ def register():
     single("checkpoint/supervisor", transparent)
     single("checkpoint/supervisor-forwards", forwarded, slow=True)
     single("checkpoint/supervisor-recorder", stopped_recorder, slow=True)
+    add("checkpoint/supervisor-pending-move", pending_move.__doc__.rstrip("."), pending_move, idle=True, slow=True)
     for name, run in (("ended", ended_at_loss), ("stalled", stalled_sync)):
         add(f"checkpoint/supervisor-{name}", run.__doc__.rstrip("."), functools.partial(shortened, run), idle=True,
             slow=True)

@@ -10,7 +10,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
@@ -70,8 +70,13 @@ pub fn stay_at_home() -> Result<()> {
     let system = mosix::System::at("/");
     system.require_openmosix()?;
     system.lock_myself(true)?;
-    if proc::text(std::process::id(), "where")? != "0" {
-        mosix::system::write_once(Path::new("/proc/self/goto"), "home\n")?;
+    let is_set = |file| proc::text(std::process::id(), file).map(|it| it != "0");
+    // The lock does not cancel a migration whose target has been contacted.
+    if is_set("goto")? || is_set("where")? {
+        system.lock_myself_at_home()?;
+        while is_set("goto")? {
+            std::thread::sleep(POLL);
+        }
     }
     Ok(())
 }
