@@ -14,6 +14,7 @@
 //! See Documentation/openmosix/internals/changes.rst.
 
 pub(crate) mod file;
+mod holes;
 mod index;
 mod reads;
 mod space;
@@ -130,6 +131,7 @@ struct RecorderState {
     watch_count: usize,
     reads: reads::ReadFiles,
     space: space::SpaceAccounts,
+    claims: holes::Claims,
     notices: KVVec<RecorderEvent>,
     /// The notices must be read without delay.
     is_urgent: bool,
@@ -167,6 +169,7 @@ impl Recorder {
             watch_count: 0,
             reads: Default::default(),
             space: Default::default(),
+            claims: Default::default(),
             notices: KVVec::with_capacity(MAX_NOTICES, GFP_KERNEL_ACCOUNT)?,
             is_urgent: false,
             stage: RequestStage::Idle,
@@ -428,14 +431,16 @@ pub(crate) fn report(change: &FileChange) -> u64 {
         return 0;
     }
     if change.event(0).kind == RecorderEvent::SPACE {
-        space::provide(own, change);
+        space::provide(own, change, false);
         return 0;
     }
-    let mut repeated_end = 0;
+    let (mut repeated_end, mut has_grown) = (0, false);
     for Enrolment(recorder) in own {
+        let kept = recorder.kept();
         repeated_end = recorder.report_own(change).max(repeated_end);
+        has_grown |= recorder.kept() > kept;
     }
-    space::provide(own, change);
+    space::provide(own, change, has_grown);
     let is_watched =
         index::is_watched(change.key()) && change.event(0).kind != RecorderEvent::REPEAT;
     if let Some(list) = RECORDERS.as_ref().filter(|_| is_watched) {

@@ -238,10 +238,9 @@ impl FrameIo for RecorderFile {
             RecorderCommand::CHECK_CLOSED => check_not(raw::has_writer, command.value),
             RecorderCommand::CHECK_SPACE => check_not(is_full, command.value),
             RecorderCommand::CHECK_UNLOCKED => check_not(raw::is_locked, command.value),
-            RecorderCommand::RESERVE => {
-                self.0.state.lock().space.reserved = command.limit;
-                Ok(())
-            }
+            RecorderCommand::RESERVE => self.0.reserve(&command),
+            RecorderCommand::CHECK_HOLES => space::check_holes(command.value),
+            RecorderCommand::KEEP => self.0.keep(&command),
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())

@@ -80,7 +80,7 @@ impl Recorder {
     pub(super) fn note_lookup(&self, key: InodeKey) {
         let mut state = self.state.lock();
         let is_due =
-            |it: &&mut WatchedFile| !it.is_looked_up && it.flags & RecorderCommand::STALE != 0;
+            |it: &&mut WatchedFile| !it.is_looked_up && it.flags & RecorderCommand::REPLAY != 0;
         let Some(watch) = state.watches.get_mut(&key).filter(is_due) else {
             return;
         };

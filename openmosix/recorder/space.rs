@@ -7,6 +7,7 @@
 //! them need a `statfs()`.
 
 use super::{
+    holes,
     Enrolment,
     Recorder,
     RecorderList,
@@ -17,7 +18,8 @@ use crate::{
         recorder::{
             self as raw,
             DiskSpace,
-            FileChange, //
+            FileChange,
+            InodeKey, //
         },
         wait::Deadline, //
     },
@@ -47,6 +49,7 @@ const SHARE: u64 = 8;
 struct SpaceAccount {
     device: u32,
     end: Deadline,
+    /// The measurement, without the holes that saved jobs may fill.
     free: DiskSpace,
     charged: DiskSpace,
     /// The charged bytes that a new measurement may not include yet.
@@ -58,8 +61,6 @@ struct SpaceAccount {
 pub(super) struct SpaceAccounts {
     /// The file systems that the job has changed last, the latest first.
     recent: [Option<SpaceAccount>; 4],
-    /// The bytes that the job may take through its mappings.
-    pub(super) reserved: u64,
 }
 
 impl SpaceAccounts {
@@ -78,8 +79,8 @@ impl SpaceAccounts {
         })
     }
 
-    /// Accounts for a change. Returns the pending and the reserved bytes if it needs a measurement.
-    fn charge(&mut self, device: u32, event: &RecorderEvent) -> Option<(u64, u64)> {
+    /// Accounts for a change. Returns the pending bytes if it needs a measurement.
+    fn charge(&mut self, device: u32, event: &RecorderEvent) -> Option<u64> {
         let (data, inodes) = match event.kind {
             RecorderEvent::CREATE | RecorderEvent::REPLACE => (0, 1),
             RecorderEvent::RENAME | RecorderEvent::ATTRIBUTES => (0, 0),
@@ -88,8 +89,7 @@ impl SpaceAccounts {
             RecorderEvent::WRITE | RecorderEvent::WROTE | RecorderEvent::SPACE => (event.length, 0),
             _ => return None,
         };
-        let (bytes, reserved) = (data.saturating_add(OVERHEAD), self.reserved);
-        let account = self.of(device);
+        let (bytes, account) = (data.saturating_add(OVERHEAD), self.of(device));
         if event.kind == RecorderEvent::WROTE {
             account.pending = account.pending.saturating_sub(bytes);
             return None;
@@ -98,9 +98,8 @@ impl SpaceAccounts {
         let SpaceAccount { free, charged, .. } = account;
         charged.bytes = charged.bytes.saturating_add(bytes);
         charged.inodes += inodes;
-        let is_covered = charged.bytes < free.bytes.saturating_sub(reserved) / SHARE
-            && charged.inodes < free.inodes / SHARE;
-        (!is_covered).then_some((account.pending, reserved))
+        let is_covered = charged.bytes < free.bytes / SHARE && charged.inodes < free.inodes / SHARE;
+        (!is_covered).then_some(account.pending)
     }
 }
 
@@ -125,68 +124,118 @@ impl Recorder {
     }
 }
 
-/// Returns the recorders of the current user's other jobs. A job may include a recorder, which must
-/// not wait for those.
-fn other_recorders(own: &[Enrolment]) -> Option<RecorderList> {
-    let (all, task) = (RECORDERS.as_ref()?, current!());
-    let count = all.lock().len();
-    let mut others = RecorderList::with_capacity(count, GFP_KERNEL).ok()?;
-    for recorder in all.lock().iter() {
-        let state = recorder.state.lock();
-        if state.thread == task.pid() {
-            return None;
-        }
-        let is_users = state
-            .owner
-            .as_ref()
-            .is_some_and(|it| it.euid() == Kuid::current_euid());
-        if is_users && !own.iter().any(|it| Arc::ptr_eq(&it.0, recorder)) {
-            let _ = others.push_within_capacity(recorder.clone());
-        }
+/// Returns the recorders of the current user's jobs, beginning with `own`.
+fn user_recorders(own: &[Enrolment]) -> Option<RecorderList> {
+    let all = RECORDERS.as_ref()?;
+    let count = all.lock().len() + own.len();
+    let mut recorders = RecorderList::with_capacity(count, GFP_KERNEL).ok()?;
+    let is_other = |recorder: &&Arc<Recorder>| {
+        let user = recorder.state.lock().owner.as_ref().map(|it| it.euid());
+        user == Some(Kuid::current_euid()) && !own.iter().any(|it| Arc::ptr_eq(&it.0, recorder))
+    };
+    for it in Iterator::chain(
+        own.iter().map(|it| &it.0),
+        all.lock().iter().filter(is_other),
+    ) {
+        let _ = recorders.push_within_capacity(it.clone());
     }
-    Some(others)
+    Some(recorders)
 }
 
-/// Asks one recorder after another for space, until the change of a task with these recorders fits.
-pub(super) fn provide(own: &[Enrolment], change: &FileChange) {
+/// Returns the holes that would fit beside `pending` bytes if all records were freed.
+fn expected_holes(recorders: &[Arc<Recorder>], device: u32, free: DiskSpace, pending: u64) -> u64 {
+    let room = recorders
+        .iter()
+        .filter(|it| it.occupies(device))
+        .map(|it| it.kept())
+        .fold(free.bytes, u64::saturating_add);
+    holes::expected(recorders, device, room.saturating_sub(pending))
+}
+
+/// Handles `RecorderCommand::CHECK_HOLES`.
+pub(super) fn check_holes(directory: u32) -> Result {
+    let device = InodeKey::of_descriptor(directory)?.device;
+    let free = DiskSpace::at_descriptor(directory);
+    let holes = expected_holes(&user_recorders(&[]).ok_or(ENOMEM)?, device, free, 0);
+    (holes == 0 || fits(holes, free)).then_some(()).ok_or(EBUSY)
+}
+
+/// Asks one recorder after another for space, until the `pending` bytes and the holes fit. The
+/// first `own` recorders are those of the current task.
+fn make_room(recorders: &[Arc<Recorder>], own: usize, change: &FileChange, pending: u64) {
+    let [Some(path), _] = change.paths() else {
+        return;
+    };
+    let device = DiskSpace::device(path);
+    let ask = |it: &Recorder, kind, bytes| it.advise(change, RecorderEvent::new(kind, 0, 0, bytes));
+    let involved = recorders
+        .iter()
+        .filter(|it| it.kept() > 0 || it.has_holes(device));
+    let kept = involved
+        .map(|it| ask(it, RecorderEvent::KEPT, 0))
+        .fold(0, u64::saturating_add);
+    let room = DiskSpace::at(path).bytes.saturating_add(kept);
+    let needed = pending + holes::expected(recorders, device, room.saturating_sub(pending));
+    // Other jobs keep their records if the change would fail anyway.
+    let count = if pending <= room {
+        recorders.len()
+    } else {
+        own
+    };
+    for recorder in recorders.iter().take(count).filter(|it| it.kept() > 0) {
+        if kept == 0 || needed == 0 || fits(needed, DiskSpace::at(path)) {
+            break;
+        }
+        ask(recorder, RecorderEvent::SPACE, needed);
+    }
+}
+
+/// Frees records until the change of a task with these recorders fits. `has_grown` is true if the
+/// change has enlarged one of their records.
+pub(super) fn provide(own: &[Enrolment], change: &FileChange, has_grown: bool) {
     // The accounts outlast their recorder.
     let (Some(Enrolment(latest)), [Some(path), _]) = (own.last(), change.paths()) else {
         return;
     };
     let (event, device) = (change.event(0), DiskSpace::device(path));
-    if (event.kind, event.length) == (RecorderEvent::SPACE, APPEND) {
+    let is_unnamed_mapping = (event.kind, event.length) == (RecorderEvent::SPACE, APPEND);
+    if is_unnamed_mapping {
         let event = RecorderEvent::new(RecorderEvent::HOLES, 0, event.start, 0);
         for Enrolment(recorder) in own {
             recorder.advise(change, event);
         }
-        return;
     }
-    let Some((pending, reserved)) = latest.state.lock().space.charge(device, &event) else {
+    let pending = match is_unnamed_mapping {
+        true => None,
+        false => latest.state.lock().space.charge(device, &event),
+    };
+    let affects_holes = has_grown || is_unnamed_mapping || event.kind == RecorderEvent::REWRITE;
+    let Some(pending) = pending.or(affects_holes.then_some(0)) else {
         return;
     };
-    let (needed, free) = (pending.saturating_add(reserved), DiskSpace::at(path));
-    if fits(needed, free) {
+    let Some(mut recorders) = user_recorders(own) else {
+        return;
+    };
+    // A job may include a recorder, which must not wait for those of other jobs.
+    if recorders
+        .iter()
+        .any(|it| it.state.lock().thread == current!().pid())
+    {
+        recorders.truncate(own.len());
+    }
+    if pending == 0 && !recorders.iter().any(|it| it.has_holes(device)) {
+        return;
+    }
+    let mut free = DiskSpace::at(path);
+    let holes = expected_holes(&recorders, device, free, pending);
+    if fits(pending + holes, free) {
+        free.bytes -= holes;
         latest.state.lock().space.of(device).free = free;
         return;
     }
     // The change may fail, and must not count against the next ones.
     latest.state.lock().space.of(device).end = Deadline::ms(0);
-    let ask = |it: &Recorder, kind| it.advise(change, RecorderEvent::new(kind, 0, 0, pending));
-    let frees_enough = |recorder: &Recorder| {
-        ask(recorder, RecorderEvent::SPACE);
-        fits(needed, DiskSpace::at(path))
-    };
-    if own.iter().any(|it| frees_enough(&it.0)) {
-        return;
-    }
-    // Other jobs keep their records if the change would fail anyway.
-    let (mut others, mut kept) = (other_recorders(own).unwrap_or_default(), 0u64);
-    others.retain(|it| {
-        let bytes = ask(it, RecorderEvent::KEPT);
-        kept = kept.saturating_add(bytes);
-        bytes > 0
-    });
-    if kept > 0 && pending.saturating_sub(kept) <= DiskSpace::at(path).bytes {
-        others.iter().any(|it| frees_enough(it));
+    if recorders.iter().any(|it| it.kept() > 0) {
+        make_room(&recorders, own.len(), change, pending);
     }
 }

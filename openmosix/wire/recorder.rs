@@ -65,7 +65,7 @@ impl RecorderEvent {
     pub(crate) const READ: u32 = 11;
     /// Request: a saved job of the user may need `length` bytes, and its disk lacks them or inodes.
     pub(crate) const SPACE: u32 = 12;
-    /// Request: the reply is the number of bytes that the recorder could free on that disk.
+    /// Request: the recorder updates its holes on that disk, and replies with what it could free there.
     pub(crate) const KEPT: u32 = 13;
     /// Request: a file without a name is about to be mapped, or to get the size `start`.
     pub(crate) const HOLES: u32 = 14;
@@ -126,15 +126,19 @@ impl RecorderCommand {
     pub(crate) const CHECK_SPACE: u32 = 8;
     /// Fails with `EBUSY` if a process holds a lock on the file behind `value`.
     pub(crate) const CHECK_UNLOCKED: u32 = 9;
-    /// Sets the bytes, in `limit`, that the job may take without a system call.
+    /// Sets reservation `object` to the `limit` bytes of holes in the file behind `value`, or removes
+    /// it if `limit` is 0. `flags` is 1 if the file is on the disk of the record.
     pub(crate) const RESERVE: u32 = 10;
+    /// Sets the bytes, in `limit`, that the recorder could free in the directory behind `value`.
+    pub(crate) const KEEP: u32 = 11;
+    /// Fails with `EBUSY` if the holes of the user's jobs need the space of records, on the file
+    /// system of the directory behind `value`.
+    pub(crate) const CHECK_HOLES: u32 = 12;
 
     /// Sends [`RecorderEvent::WROTE`] and [`RecorderEvent::READ`] for the file.
     pub(crate) const TRACK: u32 = 1;
-    /// Sends [`RecorderEvent::REPEAT`] for the file.
+    /// Sends [`RecorderEvent::REPEAT`] and [`RecorderEvent::LOOKUP`] for the file.
     pub(crate) const REPLAY: u32 = 2;
     /// The file is older than the record, so a failed lookup of its name concerned another file.
     pub(crate) const OLD: u32 = 4;
-    /// Sends [`RecorderEvent::LOOKUP`] for the file, which has lines of an abandoned run.
-    pub(crate) const STALE: u32 = 8;
 }

@@ -1,13 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Checkpoints: a restart fails by name if the lines in a shared log may have made the job skip work."""
 
-from .checkpoints_files import run_on
+import functools
+
+from .checkpoints_files import gated, run_on
 from .failed import expect
-from .scenario import single
+from .faults import restore, shortened
+from .files import mounted
+from .scenario import add, single
 from .workspace import DIRECTORY, LIVE_STATES, REFUSED, succeeds, workspace
 
 STEP = "{ echo result >>one; echo step 1 >>list; }"
 OLD_LOG = "echo head >list; touch -d yesterday list; touch in"
+ON_TERMINAL = """python3 -c 'import pty, subprocess, sys
+exit(subprocess.call(sys.argv[1], shell=True, stdin=pty.openpty()[1]))'"""
 SKIPPED = "may have skipped work: .* lines in .*/list; check"
 
 
@@ -21,8 +27,8 @@ def skipped(cluster):
             work.refuses("echo other >>list; mosrestore --supervised job.ckpt", REFUSED, SKIPPED)
             if before != OLD_LOG:
                 expect("kept result", "result\n", work.output(f"cat job.ckpt.undone.1{DIRECTORY}/one"))
-            work.refuses("mosrestore job.ckpt", REFUSED, SKIPPED)
-            work.run(f"mosrestore --changed-inputs job.ckpt 2>err; grep '{SKIPPED}' err")
+            work.refuses("mosrestore --changed-inputs job.ckpt", REFUSED, f"{SKIPPED}.* --shared-logs")
+            work.run(f"mosrestore --shared-logs job.ckpt 2>err; grep '{SKIPPED}' err")
 
 
 def hidden(cluster):
@@ -43,7 +49,8 @@ def silent_writer(cluster):
             run_on(work, f"gate 1; {script}; gate 2", OLD_LOG)
             with work.start("exec 3>>list; echo yes >opened; exec sleep 1000"):
                 work.until("opened")
-                work.refuses("mosrestore job.ckpt", REFUSED, SKIPPED)
+                work.refuses("mosrestore --supervised job.ckpt", REFUSED, SKIPPED)
+            expect("kept result", "result\n", work.output(f"cat job.ckpt.undone.1{DIRECTORY}/one"))
 
 
 def stream(cluster):
@@ -52,16 +59,70 @@ def stream(cluster):
         run_on(work, f"exec >>list; gate 1; perl -e 'exit(5 == -s STDOUT)' || {STEP}; gate 2", OLD_LOG)
         with work.start("exec 3>>list; echo yes >opened; exec sleep 1000"):
             work.until("opened")
-            work.run("mosrestore --supervised job.ckpt 2>err; grep 'has not repeated .*/list' err")
+            work.refuses("mosrestore --supervised job.ckpt", REFUSED, SKIPPED)
         expect("kept result", "result\n", work.output(f"cat job.ckpt.undone.1{DIRECTORY}/one"))
 
 
+def mixed(cluster):
+    """After another program's line, the job uses only fstat(), or repeats its line; also on /mfs."""
+    for directory in (DIRECTORY, f"/mfs/2{DIRECTORY}"):
+        for script, reason in ((f"perl -e 'exit(5 == -s STDOUT)' >>list || {STEP}", "not known to have repeated"),
+                               ("[ list -nt in ] || echo result >one; echo checked >>list", "may have noticed")):
+            with mounted(cluster, 1, 2), workspace(cluster[1]) as work, workspace(cluster[2]):
+                run_on(work, f"cd {directory}; gate 1; {script}; gate 2", f"cd {directory}; {OLD_LOG}")
+                work.refuses(f"echo other >>{directory}/list; mosrestore job.ckpt", REFUSED, f"{reason} .*/list;")
+
+
 def rotated(cluster):
-    """The job skips work because a rotation has renewed its log."""
-    for command in ("mv", "cp"):
+    """The job skips work because of a log that a rotation has renewed or removed, or that has grown again."""
+    for rotation in ("mv list list.1; : >list", "cp list list.1; : >list", "mv list list.1",
+                     "cp list list.1; seq 100 >list"):
         with workspace(cluster[1]) as work:
-            run_on(work, f"gate 1; [ list -nt in ] || {STEP}; gate 2", OLD_LOG)
-            work.refuses(f"{command} list list.1; : >list; mosrestore job.ckpt", REFUSED, SKIPPED)
+            run_on(work, f"gate 1; [ list.1 -nt in ] || {STEP}; gate 2", OLD_LOG)
+            work.refuses(f"{rotation}; mosrestore job.ckpt", REFUSED, SKIPPED)
+            work.refuses("mosrestore job.ckpt", REFUSED, SKIPPED)
+
+
+def rotated_early(cluster):
+    """An open log, a new one and one that leaves its directory are rotated while the job still runs."""
+    for begin, test, before, rotation in (("exec 3>>list", "[ -s old ]", OLD_LOG, "mv list old; : >list"),
+                                          (":", "[ -s list.gz ]", "", "gzip list"),
+                                          (":", "grep -r step d", OLD_LOG, "mkdir d; mv list d")):
+        with workspace(cluster[1]) as work:
+            with gated(work, f"{begin}; gate 1; {test} || {STEP}; gate 2", before) as job:
+                job.save()
+                job.reach(2)
+                work.run(rotation)
+                job.crash()
+            for _ in range(2):
+                work.refuses("mosrestore --supervised job.ckpt", REFUSED, SKIPPED)
+            expect("kept result", "result\n", work.output(f"cat job.ckpt.undone.1{DIRECTORY}/one"))
+
+
+def cleaned(cluster):
+    """The user may remove or empty a log that the job only writes, and the job may remove one that it reads."""
+    script = f"gate 1; echo a >>scratch; cat scratch; rm scratch; {STEP}; gate 2"
+    for begin, event in ((":", "rm list"), ("exec 3>>list", "rm list; : >list")):
+        with workspace(cluster[1]) as work:
+            run_on(work, f"{begin}; {script}", OLD_LOG)
+            expect("files", "result\nstep 1\n", work.output(f"{event}; mosrestore job.ckpt; cat one list"))
+
+
+def nohup(cluster):
+    """The messages of nohup and mosrun neither make a log a shared one, nor prevent its rollback."""
+    for first, second, lines in ((">>", ">>", 3), (">", ">>", 3), (">", ">", 3), (">>", ">", 2)):
+        with workspace(cluster[1]) as work:
+            run_on(work, f"exec {first}list 2>&1; echo 1; gate 1; date +%N; gate 2; echo 3")
+            work.run(f"{ON_TERMINAL} 'nohup mosrun -A 60 -C job.ckpt mosrestore job.ckpt {second}list 2>&1'")
+            expect("lines", f"{lines}\n", work.output("grep -cxE '[0-9]+' list"))
+
+
+def overwrite(cluster):
+    """The message of the check follows the job's lines, although standard error does not append."""
+    with workspace(cluster[1]) as work:
+        run_on(work, "gate 1; date +%N >>list; gate 2; echo result >>err", OLD_LOG)
+        work.run("echo other >>list; mosrestore job.ckpt 2>err", REFUSED)
+        work.run(f"grep -x result err; tail -1 err | grep '{SKIPPED}'")
 
 
 def restart_and_save(work, word, file="job.ckpt", event=":"):
@@ -86,26 +147,63 @@ def saved_again(cluster):
 def pending(cluster):
     """A job that chkexit ends before it has repeated its line does not write that line twice."""
     with workspace(cluster[1]) as work:
-        run_on(work, f"gate 1; [ -e gates/go2 ] && gate 4; [ -f list ]; {STEP}; gate 2", OLD_LOG)
+        run_on(work, f"gate 1; [ -e gates/go2 ] && gate 4; {STEP}; [ -f list ]; gate 2", OLD_LOG)
         restart_and_save(work, "chkexit")
         for _ in range(2):
             expect("files", "result\nhead\nstep 1\nother\n", work.output("mosrestore job.ckpt; cat one list"))
 
 
 def complete(cluster):
-    """A job that does not examine its logs succeeds, although its lines and its file names differ."""
+    """With --shared-logs a job succeeds, although its lines and its file names differ."""
     script = "exec >>nohup.out; gate 1; mktemp -p .; date +%N >>list; gate 2; gate 4"
     with workspace(cluster[1]) as work:
         run_on(work, script, OLD_LOG)
-        with work.start("echo other | tee -a list nohup.out; exec mosrestore job.ckpt </dev/null &>err") as restart:
+        work.run("echo other | tee -a list nohup.out")
+        with work.start("exec mosrestore --shared-logs job.ckpt </dev/null &>err") as restart:
             work.until("gates/at4", "here")
             work.save(restart.pid, "checkpoint", "job.ckpt")
             work.run("touch gates/go4")
             succeeds(restart)
-        expect("files and notes", "1\n2\n", work.output("ls tmp.* | wc -l; grep -c 'has not repeated' err"))
+        expect("files and notes", "1\n1\n", work.output("ls tmp.* | wc -l; grep -c 'repeated .*list, .*nohup' err"))
+
+
+def stopped_recorder(cluster):
+    """A save that waits for the stopped recorder of a job with pending lines can be cancelled."""
+    with workspace(cluster[1]) as work:
+        run_on(work, f"gate 1; [ -e gates/go2 ] && gate 4; {STEP}; gate 2", OLD_LOG)
+        with work.start("echo other >>list; exec mosrestore job.ckpt </dev/null &>err") as restart:
+            work.until("gates/at4", "here")
+            recorder = work.find("mosrecord")
+            work.run(f"kill -STOP {recorder}; until grep -q stopped /proc/{recorder}/status; do sleep 0.1; done")
+            save = f"timeout 100 migrate {restart.pid} checkpoint -C job.ckpt --timeout 20"
+            work.run(f"{save} 2>save || :; grep cancelled save; grep '^ShdPnd:.*200$' /proc/{recorder}/status")
+            work.run(f"kill -CONT {recorder}; touch gates/go4")
+            succeeds(restart)
+        expect("log", "head\nstep 1\nother\n", work.output("cat list"))
+
+
+def lost_node(cluster):
+    """mosrun -A reports the check after the loss of a node, and passes --shared-logs on."""
+    for option, status in (("", REFUSED), ("--shared-logs", 0)):
+        script = f"exec mosrun -A 60 -C job.ckpt {option} -2 bash -c 'gate 1; date +%N >>list; gate 2' 2>>list"
+        with workspace(cluster[1]) as work, gated(work, script, OLD_LOG) as job:
+            job.reach(2)
+            work.run("echo other >>list")
+            cluster.cut(2)
+            try:
+                work.until("list", "the job restarts")
+                work.run("touch gates/go2")
+                expect("exit status", status, job.process.finish()["status"])
+            finally:
+                restore(cluster, "cut")
+            work.run(f"grep '{SKIPPED}' {'job.ckpt.log' if option else 'list'}")
+            cluster[2].until("/proc/hpc/remote", r"^\s*$", 120)
 
 
 def register():
     """Register the scenarios."""
-    for run in (skipped, hidden, silent_writer, stream, rotated, saved_again, pending, complete):
+    for run in (skipped, hidden, silent_writer, stream, mixed, rotated, rotated_early, cleaned, saved_again,
+                nohup, overwrite, pending, complete, stopped_recorder):
         single(f"checkpoint/backlog/{run.__name__.replace('_', '-')}", run, slow=True, debug=run is saved_again)
+    add("checkpoint/backlog/lost-node", lost_node.__doc__.rstrip("."), functools.partial(shortened, lost_node),
+        idle=True, slow=True)

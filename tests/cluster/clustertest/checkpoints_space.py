@@ -10,6 +10,8 @@ from .scenario import single
 from .workspace import REFUSED, succeeds, workspace
 
 INPUT = "yes | head -c 6M >disk/in"
+OTHER_JOB = "cd disk; exec mosrun -A 60 -C ../other.ckpt"
+KEPT = "find disk/*.changes -size 6M"
 MAPPER = """python3 -c 'import mmap; f = open("out", "w+b"); f.truncate({0}); m = mmap.mmap(f.fileno(), 0)
 for at in range(0, {1}, 4096): m[at] = 1'"""
 
@@ -100,8 +102,74 @@ def other_job(cluster):
             each.save(file=f"disk/job{gate}.ckpt")
             each.reach(gate + 1)
         work.run(f"if {allocate.format(20000)}; then false; fi")
-        expect("kept files", "2\n", work.output("find disk/*.changes -size 6M | wc -l"))
+        expect("kept files", "2\n", work.output(f"{KEPT} | wc -l"))
         work.run(allocate.format(10000))
+
+
+def mappings(count, size, then="pass"):
+    """Return a command that maps sparse files on the disk, runs a statement, and fills them."""
+    return f"""python3 -c 'import mmap, os; files = [open(f"out{{n}}", "w+b") for n in range({count})]
+maps = [mmap.mmap(f.fileno(), f.truncate({size})) for f in files]; {then}
+for m in maps: m[:] = bytes({size})'"""
+
+
+def small_holes(cluster):
+    """The holes of many small files count together."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        claims(work, "rm in", mappings(112, 128 << 10))
+
+
+@contextlib.contextmanager
+def beside_record(cluster, later=0):
+    """Yield a job at gate 2 whose record keeps 6 MiB, with 10 MiB free. It then writes `later` MiB."""
+    script = f"set -e; gate 1; rm disk/in; gate 2; head -c {later}M /dev/zero >disk/more; gate 3"
+    with workspace(cluster[1]) as work, limited(work, "size=32M"), gated(work, script, INPUT) as job:
+        job.save(file="disk/job.ckpt")
+        work.run("cat /dev/zero >disk/filler || truncate -s -10M disk/filler")
+        job.reach(2)
+        yield work, job
+
+
+def other_mapper(cluster):
+    """A record yields to the mappings of another saved job, also if its own job or a third program takes the space."""
+    for count, size, later, outside in ((1, 14, 0, 0), (2, 7, 0, 0), (1, 7, 7, 0), (1, 7, 0, 7)):
+        mapper = mappings(count, size << 20, 'os.system("../gates/gate 4")')
+        with beside_record(cluster, later) as (work, job), work.start(f"{OTHER_JOB} {mapper}") as process:
+            work.until("gates/at4", "here")
+            expect("kept files", f"{later + outside > 0:d}\n", work.output(f"{KEPT} | wc -l"))
+            job.reach(3)
+            if outside:
+                work.run(f"fallocate -l {outside}M disk/third; while {KEPT} | grep .; do sleep 0.2; done")
+            work.run("touch gates/go4")
+            succeeds(process)
+
+
+def earlier_mapper(cluster):
+    """A record does not keep a deleted file whose space the existing mapping of another job needs."""
+    mapper = mappings(1, 14 << 20, 'os.system("../gates/gate 4")')
+    script = f"gate 1; rm disk/in; {KEPT} >kept; gate 2"
+    with workspace(cluster[1]) as work, limited(work, "size=32M"), gated(work, script, INPUT) as job:
+        job.save(file="disk/job.ckpt")
+        work.run("cat /dev/zero >disk/filler || truncate -s -10M disk/filler")
+        with work.start(f"{OTHER_JOB} {mapper}") as process:
+            work.until("gates/at4", "here")
+            job.reach(2)
+            expect("kept files", "", work.output("cat kept; touch gates/go4"))
+            succeeds(process)
+
+
+def independent(cluster):
+    """Holes that cannot all be filled, that are on another disk or that are gone do not involve another record."""
+    renamed = """python3 -c 'import os
+for n in range(14): f = open("new", "wb"); f.truncate(1 << 20); os.rename("new", f"out{n}"); f.close()'"""
+    with beside_record(cluster) as (work, _):
+        recorder = work.find("mosrecord")
+        work.run(f"kill -STOP {recorder}")
+        work.run(f"{OTHER_JOB} sh -c 'exec 3>a 4>b 5>../c; truncate -s 9M a b; truncate -s 14M ../c; echo >d'")
+        work.run(f"{OTHER_JOB} {renamed}")
+        as_root(work, "mkdir disk/small; mount -t tmpfs -o size=4M none disk/small")
+        work.run(f"{OTHER_JOB} sh -c 'cd small; exec 3>a; truncate -s 6M a; echo >b'")
+        work.run(f"kill -CONT {recorder}; {KEPT} | grep .")
 
 
 def inodes(cluster):
@@ -164,6 +232,7 @@ def overflow(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (writes, quota, unseen, holes, several_mappings, scratch_files, other_job, inodes, needless,
-                early_save, survey, overflow):
-        single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True, debug=run in (quota, other_job))
+    for run in (writes, quota, unseen, holes, several_mappings, scratch_files, other_job, small_holes, other_mapper,
+                earlier_mapper, independent, inodes, needless, early_save, survey, overflow):
+        single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True,
+               debug=run in (quota, other_job, other_mapper))

@@ -76,7 +76,8 @@ def tested_log(cluster):
             work.refuses("echo other >>d/list; mosrestore job.ckpt", REFUSED, "would read its later lines .*/list ")
     with workspace(cluster[1]) as work:
         run_on(work, "gate 1; ls -l; [ -s list ] || echo head >>list; echo one >>list; gate 2", "echo head >list")
-        expect("log", "head\none\nother\n", work.output("echo other >>list; mosrestore job.ckpt; cat list"))
+        work.run("echo other >>list; mosrestore --shared-logs job.ckpt")
+        expect("log", "head\none\nother\n", work.output("cat list"))
 
 
 def listing(cluster):

@@ -15,6 +15,7 @@ mod family;
 mod files;
 mod kernel;
 mod log;
+mod messages;
 mod recorder;
 mod replay;
 mod review;
@@ -44,6 +45,7 @@ pub(crate) use backlog::{Outstanding, StaleLogs};
 pub(crate) use family::{Relative, protects_descendant, recorded};
 pub(crate) use files::{copy_sparse, is_remote, modified, own_mfs_root, set_modified};
 pub(crate) use log::RecordDirectory;
+pub(crate) use messages::{ends_with_messages, is_standard_error};
 pub(crate) use recorder::run_helper;
 pub(crate) use review::{Author, Conflict, Review};
 

@@ -23,7 +23,7 @@ use crate::error::{Context, Result, refuse};
 use crate::holders::is_helper;
 use crate::image::Image;
 use crate::record::{RECORDER_TIME, RecordDirectory, SAVE_AGAIN, is_recorder, protects_descendant};
-use crate::restart::INIT_NAME;
+use crate::restart::{INIT_NAME, Override};
 use crate::save::{self, Afterwards, Request};
 use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
 use crate::{Observer, proc};
@@ -63,6 +63,8 @@ pub struct Supervision {
     pub interval: Duration,
     /// The reaction to a lost node.
     pub on_loss: OnLoss,
+    /// Whether a restart gets [`Override::SharedLogs`].
+    pub accepts_shared_logs: bool,
 }
 
 /// Brings the current process home, and keeps it there.
@@ -456,6 +458,7 @@ impl Supervisor<'_> {
         self.restarts += 1;
         let program = std::env::current_exe()?.with_file_name("mosrestore");
         self.child = Command::new(&program)
+            .args(self.options.accepts_shared_logs.then(|| Override::SharedLogs.option()))
             .args(["--supervised", "--"])
             .arg(&self.options.file)
             .spawn()

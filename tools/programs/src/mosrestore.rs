@@ -67,6 +67,10 @@ pub struct Mosrestore {
     #[arg(long, help_heading = OVERRIDES)]
     busy_files: bool,
 
+    /// Succeed although the job's earlier lines in a shared log may have made it skip work
+    #[arg(long, help_heading = OVERRIDES)]
+    shared_logs: bool,
+
     /// Restart without a security label, or a sandbox that the checkpoint lacks
     #[arg(long, help_heading = OVERRIDES)]
     unconfined: bool,
@@ -117,6 +121,7 @@ impl Program for Mosrestore {
             (self.discard_changes, Override::DiscardChanges),
             (self.keep_output, Override::KeepOutput),
             (self.busy_files, Override::BusyFiles),
+            (self.shared_logs, Override::SharedLogs),
             (self.unconfined, Override::Unconfined),
             (self.other_vdso, Override::OtherVdso),
         ];

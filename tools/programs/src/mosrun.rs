@@ -213,7 +213,8 @@ pub struct Mosrun {
 }
 
 impl Program for Mosrun {
-    const EXIT_STATUS: &'static str = "  125  mosrun itself failed
+    const EXIT_STATUS: &'static str =
+        "  125  mosrun itself failed, or a restarted job may have skipped work
   126  CMD was found but could not be started
   127  CMD was not found
   otherwise that of CMD";

@@ -35,7 +35,7 @@ pub struct RecordName {
 /// The shared logs of a restarted job that have lines of an abandoned run.
 #[derive(Serialize, Deserialize, Default, Clone, Debug)]
 pub struct Backlog {
-    /// The logs whose contents, size or times the job may have used.
+    /// The logs that the job has looked up or read before repeating those lines.
     pub examined: BTreeSet<Name>,
     /// The logs with lines that the job will not repeat.
     pub unrepeated: BTreeSet<Name>,

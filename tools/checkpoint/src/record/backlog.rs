@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Checks that the lines of an abandoned run in a shared log have not misled the restarted job.
 //!
-//! The job may conclude from the log's size or times that undone work is done. A job that may have
-//! examined a log must therefore repeat all its lines there.
+//! The job may conclude from the log's size or times that undone work is done. No hook can tell
+//! such an `fstat()` from that of stdio. The job must therefore repeat all its lines, and must not
+//! look the log up or read it until then.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
@@ -16,30 +16,14 @@ use xxhash_rust::xxh64::xxh64;
 use super::completeness::{Completeness, read_log};
 use super::entry::{Mark, Prior, Record};
 use super::log::boot_id;
+use super::messages::{ends_with_messages, has_output};
 use super::review::list;
 use super::{Owed, RecordDirectory, Start};
 use crate::manifest::{Backlog, Name, PendingLines};
 use crate::proc;
 
-/// The beginning of a message of the supervisor, which counts as the job's output.
-const MESSAGE: &[u8] = b"mosrun: ";
 /// The name of the memfd of [`StaleLogs`].
 const MEMFD: &str = "openmosix-backlog";
-
-/// Returns whether `ranges` of a log have more than messages of the supervisor.
-pub(super) fn has_output(log: &Path, ranges: &[[u64; 2]]) -> bool {
-    let is_messages = |[start, end]: [u64; 2]| -> std::io::Result<bool> {
-        let mut file = File::open(log)?;
-        file.seek(SeekFrom::Start(start))?;
-        let (mut reader, mut length) = (BufReader::new(file.take(end - start)), 0);
-        let mut head = [0; MESSAGE.len()];
-        while reader.read_exact(&mut head).is_ok() && head == MESSAGE {
-            length += head.len() + reader.skip_until(b'\n')?;
-        }
-        Ok(length as u64 == end - start)
-    };
-    !ranges.iter().all(|it| is_messages(*it).unwrap_or(false))
-}
 
 impl Owed {
     /// Returns whether the lines are more than messages of the supervisor.
@@ -58,12 +42,6 @@ impl Owed {
         first.is_some_and(|it| lengths.fold(it, u64::saturating_add) >= self.log_size())
     }
 
-    /// Returns whether the abandoned run has begun the log, or alone has extended it. The job could
-    /// rely on its size then. No hook can tell that from an append, for which stdio asks too.
-    fn determines_size(&self) -> bool {
-        self.ranges.iter().any(|it| it[0] == 0) || self.is_unmixed()
-    }
-
     /// Returns the value of [`PendingLines::hash`].
     fn hash(&self) -> Option<u64> {
         let [start, end] = *self.ranges.first()?;
@@ -75,8 +53,7 @@ impl Owed {
 
 impl Start {
     /// Adds the logs of a restart to the backlog, and returns all those that need the final check.
-    /// Programs do not rely on the size of their standard `streams`, which may as well be pipes.
-    pub(crate) fn complete_backlog(&mut self, streams: &BTreeSet<Name>) -> Option<StaleLogs> {
+    pub(crate) fn complete_backlog(&mut self) -> Option<StaleLogs> {
         let mut backlog = self.backlog.take()?;
         let recorded: BTreeSet<_> = self.owed.iter().map(|it| it.path.clone()).collect();
         for PendingLines { path, ranges, hash } in std::mem::take(&mut backlog.pending) {
@@ -87,17 +64,12 @@ impl Start {
                 self.owed.push(owed);
             }
         }
-        let mut logs = backlog.unrepeated.clone();
-        for owed in self.owed.iter_mut().filter(|it| it.has_output()) {
-            let size = owed.log_size();
-            if owed.ranges.iter().any(|[_, end]| *end > size) {
-                // The log has been rotated.
-                owed.ranges.retain(|[_, end]| *end <= size);
-                backlog.unrepeated.insert(owed.path.clone());
-            }
-            let is_examined = !streams.contains(&owed.path) && owed.determines_size();
-            backlog.examined.extend(is_examined.then(|| owed.path.clone()));
-            logs.insert(owed.path.clone());
+        let mut logs = &backlog.unrepeated | &backlog.examined;
+        for owed in &mut self.owed {
+            // The review has judged the lines that the log has lost.
+            let size = if ends_with_messages(owed.path.path(), 0) { 0 } else { owed.log_size() };
+            owed.ranges.retain(|[start, _]| *start < size);
+            logs.extend(owed.has_output().then(|| owed.path.clone()));
         }
         self.backlog = Some((!logs.is_empty()).then_some(backlog)?);
         Some(StaleLogs::new(logs))
@@ -114,7 +86,7 @@ pub(crate) struct StaleLogs {
 
 impl StaleLogs {
     fn new(logs: BTreeSet<Name>) -> Self {
-        let worst_case = Backlog { examined: logs.clone(), unrepeated: logs, pending: Vec::new() };
+        let worst_case = Backlog { unrepeated: logs, ..Backlog::default() };
         let copy = rustix::fs::memfd_create(MEMFD, MemfdFlags::CLOEXEC).ok().map(File::from);
         Self { _copy: copy.filter(|it| serde_json::to_writer(it, &worst_case).is_ok()), worst_case }
     }
@@ -144,13 +116,9 @@ impl Outstanding {
                 }
             }
             backlog.unrepeated.extend(object.has(Mark::Unrepeated).then(name));
-            let is_examined = object.has(Mark::LookedUp) || object.has(Mark::Read);
-            backlog.examined.extend((is_examined || !is_complete).then(name));
+            backlog.examined.extend(object.has(Mark::LookedUp).then(name));
         }
-        let mut outstanding = Self { restarter: record.header.restarter, owed, backlog };
-        let logs = outstanding.settled().unrepeated;
-        outstanding.backlog.examined.retain(|it| logs.contains(it));
-        Some(outstanding)
+        Some(Self { restarter: record.header.restarter, owed, backlog })
     }
 
     /// Returns the worst case for the job that `restarter` has restarted, if it has had shared logs.
@@ -170,35 +138,51 @@ impl Outstanding {
     }
 
     /// Returns the backlog if the job repeats no further line.
-    pub(crate) fn settled(&self) -> Backlog {
-        let mut backlog = self.backlog.clone();
-        backlog.unrepeated.extend(self.owed.iter().map(|it| it.path.clone()));
-        backlog
+    pub(crate) fn settled(mut self) -> Backlog {
+        self.backlog.unrepeated.extend(self.owed.into_iter().map(|it| it.path));
+        self.backlog
     }
 }
 
 impl RecordDirectory {
     /// Returns the state of a restarted job that is frozen or has ended, if it has had shared logs.
-    pub(crate) fn outstanding(&self, is_restarter: impl Fn(u32) -> bool) -> Option<Outstanding> {
+    /// If the caller `gives_up` waiting for the recorder, all lines that are owed count as unrepeated.
+    pub(crate) fn outstanding(
+        &self,
+        is_restarter: impl Fn(u32) -> bool,
+        gives_up: impl Fn() -> bool,
+    ) -> Option<Outstanding> {
         self.ids().into_iter().find_map(|id| {
             let header = self.header(&id).filter(|it| it.boot == boot_id() && it.restarter != 0);
             header.filter(|it| is_restarter(it.restarter))?;
-            let found = Outstanding::new(&self.read(&id, |it| it.path().into()).ok()?, true)?;
-            if found.settled().unrepeated.is_empty() {
+            let first = self.read(&id, |it| it.path().into()).ok()?;
+            let found = Outstanding::new(&first, true)?;
+            if found.owed.is_empty() {
                 return Some(found);
             }
             // The recorder may have unread notices.
-            let (completeness, record) = read_log(self, &id, |it| it.path().into()).ok()?;
-            Outstanding::new(&record, completeness != Completeness::Unsealed)
+            let (completeness, record) =
+                read_log(self, &id, |it| it.path().into(), &gives_up).ok()?;
+            let has_answered =
+                completeness == Completeness::Running && record.confirmations > first.confirmations;
+            Outstanding::new(&record, has_answered || completeness == Completeness::Sealed)
         })
     }
 }
 
 impl Backlog {
-    /// Returns the logs that may have misled the job, as a list for a message.
-    pub(crate) fn misleading(&self) -> Option<String> {
-        let logs = self.unrepeated.intersection(&self.examined).map(Name::path);
-        Some(list(logs)).filter(|it| !it.is_empty())
+    /// Returns the reasons for which the logs may have misled the job, if there are any.
+    pub(crate) fn doubts(&self) -> Option<String> {
+        let unrepeated = &self.unrepeated - &self.examined;
+        let reasons: Vec<_> =
+            [("may have noticed", &self.examined), ("is not known to have repeated", &unrepeated)]
+                .into_iter()
+                .filter(|(_, logs)| !logs.is_empty())
+                .map(|(verb, logs)| {
+                    format!("it {verb} its earlier lines in {}", list(logs.iter().map(Name::path)))
+                })
+                .collect();
+        (!reasons.is_empty()).then(|| reasons.join("; "))
     }
 }
 
@@ -207,21 +191,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_of_the_supervisor_are_no_output() {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        fs::write(&log, "mosrun: a\nother\nmosrun: b\njob\n").unwrap();
-        assert!(!has_output(log.path(), &[[0, 10], [16, 26]]));
-        assert!(has_output(log.path(), &[[0, 10], [16, 30]]));
-        assert!(has_output(log.path(), &[[40, 50]]));
-    }
-
-    #[test]
-    fn only_the_examined_logs_of_the_sample_mislead() {
+    fn each_log_of_the_sample_is_named_with_its_reason() {
         let mut record = Record::default();
         for line in include_str!("../../../../tests/samples/changes-1-backlog.log").lines() {
             record.apply(serde_json::from_str(line).unwrap(), |it| it.path().into()).unwrap();
         }
         let backlog = Outstanding::new(&record, true).unwrap().settled();
-        assert_eq!(backlog.misleading().unwrap(), "/job/list, /job/older");
+        let reasons = "it may have noticed its earlier lines in /job/list, /job/older; \
+                       it is not known to have repeated its earlier lines in /job/nohup.out";
+        assert_eq!(backlog.doubts().unwrap(), reasons);
     }
 }

@@ -57,7 +57,7 @@ pub(super) fn read(
     path: &Path,
     place: impl Fn(&Name) -> PathBuf,
 ) -> Result<(Completeness, Record)> {
-    let (mut completeness, mut record) = read_log(directory, &name.id, place)?;
+    let (mut completeness, mut record) = read_log(directory, &name.id, place, || false)?;
     let has_mark = || [path, name.checkpoint.path()].iter().any(|it| is_marked(it, &name.id));
     if completeness == Completeness::Missing && (name.has_ended || has_mark()) {
         completeness = Completeness::Unchanged;
@@ -73,6 +73,7 @@ pub(super) fn read_log(
     directory: &RecordDirectory,
     id: &str,
     place: impl Fn(&Name) -> PathBuf,
+    gives_up: impl Fn() -> bool,
 ) -> Result<(Completeness, Record)> {
     let (begin, mut asked) = (Instant::now(), None);
     loop {
@@ -96,7 +97,7 @@ pub(super) fn read_log(
         let is_confirmed = record.confirmations > *asked.get_or_insert(record.confirmations);
         let patience =
             if recorder.is_some() || record.has_ended { ANSWER_TIME } else { REMOTE_TIME };
-        if (is_confirmed && !record.has_ended) || begin.elapsed() > patience {
+        if (is_confirmed && !record.has_ended) || begin.elapsed() > patience || gives_up() {
             return Ok((Completeness::Running, record));
         }
         // A long log takes a while to read.

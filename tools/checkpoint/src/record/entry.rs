@@ -100,9 +100,9 @@ pub(super) enum Mark {
     Unlinked,
     /// It is a log that the job has read, or has found to be missing or empty.
     Read,
-    /// It has lines of an abandoned run, and the job has looked its name up.
+    /// The job has looked it up or read it before repeating the lines of an abandoned run.
     LookedUp,
-    /// The recorder no longer expects the job to repeat such lines, or they have misled it already.
+    /// The recorder no longer expects the job to repeat such lines.
     Unrepeated,
 }
 
@@ -158,6 +158,8 @@ pub(super) enum Entry {
     Ended,
     /// The state of each recorded path that exists.
     Sealed(Vec<(Name, Left)>),
+    /// The job has created this file by appending to this path.
+    NewLog(ObjectId, Name),
     /// A restart has begun to undo the changes.
     Undoing,
     /// It has undone them. Only these paths still count, and a new seal follows.
@@ -250,6 +252,8 @@ pub(super) struct Record {
     pub(super) paths: BTreeMap<PathBuf, Tracked>,
     /// The paths of [`Entry::Consumed`].
     pub(super) consumed: BTreeSet<PathBuf>,
+    /// The paths of [`Entry::NewLog`].
+    pub(super) new_logs: BTreeMap<ObjectId, PathBuf>,
     pub(super) backlog: Option<Backlog>,
     /// The job has made a change that the checkpoint alone cannot undo.
     pub(super) has_changes: bool,
@@ -260,6 +264,8 @@ pub(super) struct Record {
     pub(super) confirmations: usize,
     pub(super) lost: Option<String>,
     pub(super) has_ended: bool,
+    /// The seal is that of a restart.
+    pub(super) is_undone: bool,
     pub(super) seal: Option<BTreeMap<PathBuf, Left>>,
 }
 
@@ -334,6 +340,10 @@ impl Record {
                 object.owed.insert(range[0], range[1]);
             }
             Entry::Repeated(id, range) => self.object_mut(id)?.remove_owed(valid(range)?),
+            Entry::NewLog(id, path) => {
+                self.object_mut(id)?;
+                self.new_logs.insert(id, place(&path)?);
+            }
             Entry::Backlog(backlog) => self.backlog = Some(backlog),
             Entry::Alive(time) => self.alive = time,
             Entry::Running => self.confirmations += 1,
@@ -355,6 +365,8 @@ impl Record {
             Entry::Undone(paths) => {
                 (self.paths, self.lost, self.has_changes) = (BTreeMap::new(), None, false);
                 self.consumed.clear();
+                self.new_logs.clear();
+                self.is_undone = true;
                 for object in &mut self.objects {
                     object.chunks.clear();
                     object.marks &= !(1 << Mark::Attributed as u8 | 1 << Mark::Linked as u8);

@@ -212,13 +212,14 @@ impl Node {
             size: self.metadata.len(),
             modified: modified(&self.metadata),
             changed: changed(&self.metadata),
-            hash: with_hash.then(|| self.hash().ok()).flatten(),
+            hash: with_hash.then(|| self.hash(u64::MAX).ok()).flatten(),
         }
     }
 
-    fn hash(&self) -> Result<u64> {
+    /// Returns the hash of the first `limit` bytes.
+    fn hash(&self, limit: u64) -> Result<u64> {
         use std::io::Read;
-        let (mut file, mut hasher) = (File::open(self.link())?, Xxh64::new(0));
+        let (mut file, mut hasher) = (File::open(self.link())?.take(limit), Xxh64::new(0));
         let mut buffer = vec![0; self.metadata.len().clamp(1, BULK as u64) as usize];
         loop {
             match file.read(&mut buffer)? {
@@ -228,13 +229,19 @@ impl Node {
         }
     }
 
+    /// Returns whether a regular file has gained nothing but messages since the time of `stamp`.
+    pub(super) fn has_gained_messages(&self, stamp: &Stamp) -> bool {
+        super::ends_with_messages(&self.link(), stamp.size)
+            && stamp.hash.is_none_or(|hash| self.hash(stamp.size).is_ok_and(|own| own == hash))
+    }
+
     /// Returns whether a regular file has the contents that it had at the time of `stamp`.
     pub(super) fn matches(&self, stamp: &Stamp) -> bool {
         let own = self.stamp(false);
         own.size == stamp.size
             && match stamp.hash {
                 _ if (own.modified, own.changed) == (stamp.modified, stamp.changed) => true,
-                Some(hash) => self.hash().is_ok_and(|own| own == hash),
+                Some(hash) => self.hash(u64::MAX).is_ok_and(|own| own == hash),
                 None => own.modified == stamp.modified,
             }
     }

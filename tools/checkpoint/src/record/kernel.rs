@@ -68,8 +68,17 @@ pub(super) trait Watches {
     /// Returns whether the disk and the quotas allow `bytes` more in `directory`.
     fn has_space(&self, directory: &File, bytes: u64) -> bool;
 
-    /// Sets the disk space that the job may take through its mappings.
-    fn reserve(&self, bytes: u64);
+    /// Sets a numbered reservation to the holes of a file, which may be on the disk of the record.
+    fn reserve(&self, number: u32, file: &File, bytes: u64, shares_disk: bool);
+
+    /// Removes a reservation.
+    fn release(&self, number: u32);
+
+    /// Sets the bytes that the end of the record in `directory` would free.
+    fn set_kept(&self, directory: &File, bytes: u64);
+
+    /// Returns whether the holes of the user's jobs need the space of records in `directory`.
+    fn has_crowded_holes(&self, directory: &File) -> bool;
 }
 
 impl Watches for Kernel {
@@ -100,10 +109,25 @@ impl Watches for Kernel {
         !self.write(command).is_err_and(|it| it.is(libc::EBUSY))
     }
 
-    fn reserve(&self, limit: u64) {
+    fn reserve(&self, object: u32, file: &File, limit: u64, shares_disk: bool) {
+        let (kind, value) = (RecorderCommand::RESERVE, file.as_raw_fd() as u32);
+        let _ =
+            self.write(RecorderCommand { kind, value, object, flags: shares_disk.into(), limit });
+    }
+
+    fn release(&self, object: u32) {
         let kind = RecorderCommand::RESERVE;
+        let _ = self.write(RecorderCommand { kind, value: 0, object, flags: 0, limit: 0 });
+    }
+
+    fn set_kept(&self, directory: &File, limit: u64) {
+        let (kind, value) = (RecorderCommand::KEEP, directory.as_raw_fd() as u32);
         // An older kernel lacks the command.
-        let _ = self.write(RecorderCommand { kind, value: 0, object: 0, flags: 0, limit });
+        let _ = self.write(RecorderCommand { kind, value, object: 0, flags: 0, limit });
+    }
+
+    fn has_crowded_holes(&self, directory: &File) -> bool {
+        self.is_busy(RecorderCommand::CHECK_HOLES, directory)
     }
 }
 

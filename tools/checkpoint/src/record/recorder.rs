@@ -134,7 +134,10 @@ impl Recorder<'_> {
     fn begin(&mut self, start: &Start) -> Result<()> {
         start.files.iter().try_for_each(|file| self.tracker.add_open(file))?;
         start.owed.iter().try_for_each(|owed| self.tracker.add_owed(owed))?;
-        start.backlog.iter().try_for_each(|backlog| self.tracker.add_backlog(backlog))?;
+        start
+            .backlog
+            .iter()
+            .try_for_each(|it| self.tracker.log.append(Entry::Backlog(it.clone())))?;
         start.held.iter().for_each(|path| self.tracker.add_held(path.path()));
         self.tracker.is_started = true;
         self.supersede_others()?;
@@ -267,7 +270,10 @@ impl Recorder<'_> {
                 self.tracker.note_foreign(event.object)
             }
             RecorderEvent::LOOKUP => self.tracker.note_lookup(event.object),
-            RecorderEvent::READ => self.tracker.mark(event.object, Mark::Read),
+            RecorderEvent::READ => {
+                self.tracker.note_lookup(event.object)?;
+                self.tracker.mark(event.object, Mark::Read)
+            }
             _ => self.tracker.wrote(event.object, [event.start, event.start + event.length]),
         }
     }
@@ -279,7 +285,10 @@ impl Recorder<'_> {
             // The change of the thread's previous request may be yet to come.
             let Ok(node) = Node::behind(&links[0]) else { return Ok(None) };
             return match event.kind {
-                RecorderEvent::KEPT => Ok(tracker.freeable(&node)),
+                RecorderEvent::KEPT => {
+                    tracker.measure_holes(&node);
+                    Ok(tracker.freeable(&node))
+                }
                 _ => tracker.make_room(&node, event.length).map(|()| None),
             };
         }

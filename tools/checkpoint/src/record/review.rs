@@ -3,6 +3,7 @@
 //! here.
 
 mod outcome;
+mod rotation;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fs;
@@ -91,6 +92,8 @@ pub(crate) struct Review<'a> {
     pub(super) actions: BTreeMap<PathBuf, Action>,
     /// The logs that stay as they are, although the checkpoint does not list them.
     pub(super) shared: BTreeMap<PathBuf, ObjectId>,
+    /// The logs with lines of abandoned runs that the job can no longer repeat.
+    pub(crate) unrepeatable: BTreeSet<Name>,
     pub(crate) conflicts: Vec<Conflict>,
 }
 
@@ -123,6 +126,7 @@ impl<'a> Review<'a> {
         review.find_asides();
         review.decide(&writer);
         review.check_logs(&writer);
+        review.find_rotated(manifest.clocks.realtime, path);
         review.check_flags();
         review.check_completeness(manifest, path);
         Ok(review)
@@ -152,6 +156,7 @@ impl<'a> Review<'a> {
             doubtful,
             actions,
             shared,
+            unrepeatable: BTreeSet::new(),
             conflicts,
             asides,
         }
@@ -168,7 +173,7 @@ impl<'a> Review<'a> {
             let target = || fs::read_link(path).map(Name::from).ok();
             let (object, is_intact) = match record.seal.as_ref().map(|seal| seal.get(path)) {
                 Some(Some(Left::File(object, stamp))) if metadata.is_file() => {
-                    (*object, node.matches(stamp))
+                    (*object, node.matches(stamp) || node.has_gained_messages(stamp))
                 }
                 Some(Some(Left::Link(left))) => (None, target().as_ref() == Some(left)),
                 Some(Some(Left::Special)) => (None, !metadata.is_file()),

@@ -54,7 +54,15 @@ impl Watches for Table {
         false
     }
 
-    fn reserve(&self, _: u64) {}
+    fn reserve(&self, _: u32, _: &File, _: u64, _: bool) {}
+
+    fn release(&self, _: u32) {}
+
+    fn set_kept(&self, _: &File, _: u64) {}
+
+    fn has_crowded_holes(&self, _: &File) -> bool {
+        false
+    }
 
     fn is_leased(&self, _: &File) -> bool {
         false

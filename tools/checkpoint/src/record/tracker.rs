@@ -19,15 +19,14 @@ use std::time::{Duration, SystemTime};
 
 use rustix::fs::{Access, AtFlags, CWD};
 
-use super::backlog::has_output;
 use super::entry::{CHUNK, Entry, Left, Mark, ObjectId, Prior};
 use super::files::{self, Node};
 use super::kernel::Watches;
 use super::log::Log;
+use super::messages::has_output;
 use super::replay::Replay;
 use super::{OpenFile, Owed};
 use crate::error::{Context, Result, refuse};
-use crate::manifest::Backlog;
 use crate::proc::FileId;
 use crate::wire::recorder::{APPEND, RecorderCommand};
 use directories::Directories;
@@ -62,10 +61,8 @@ pub(super) struct Tracker<'a> {
     copied: HashSet<ObjectId>,
     /// The objects that the job has open as logs. Each of its writes to those has a notice.
     logs: HashSet<ObjectId>,
-    /// The logs that have lines of an abandoned run.
-    stale: HashSet<ObjectId>,
-    /// Those to which only that run has added since, with their paths.
-    unmixed: HashMap<ObjectId, PathBuf>,
+    /// The paths of the logs that have lines of an abandoned run.
+    stale: HashMap<ObjectId, PathBuf>,
     /// Whether the files that the job had open at the save have all been added.
     pub(super) is_started: bool,
     /// The objects that had several names when they were first seen.
@@ -94,8 +91,7 @@ impl<'a> Tracker<'a> {
             objects,
             copied,
             logs,
-            stale: HashSet::new(),
-            unmixed: HashMap::new(),
+            stale: HashMap::new(),
             is_started: false,
             aliased,
             replays,
@@ -139,27 +135,12 @@ impl<'a> Tracker<'a> {
         let Some((node, id)) = self.add_known(owed.path.path())? else { return Ok(()) };
         self.mark(id, Mark::Foreign)?;
         owed.ranges.iter().try_for_each(|range| self.log.append(Entry::Owed(id, *range)))?;
-        self.unmixed.extend(owed.is_unmixed().then(|| (id, owed.path.path().into())));
+        self.stale.insert(id, owed.path.path().into());
         if let Ok(file) = File::open(node.link()) {
             self.replays.insert(id, Replay::read(&file, &owed.ranges)?);
         }
-        self.watch_stale(&node, id)
-    }
-
-    /// Adds the shared logs that have output which the job will not repeat.
-    pub(super) fn add_backlog(&mut self, backlog: &Backlog) -> Result<()> {
-        for path in backlog.unrepeated.iter().map(|it| it.path()).filter(|it| it.is_file()) {
-            if let Some((node, id)) = self.add_known(path)? {
-                self.watch_stale(&node, id)?;
-            }
-        }
-        self.log.append(Entry::Backlog(backlog.clone()))
-    }
-
-    fn watch_stale(&mut self, node: &Node, id: ObjectId) -> Result<()> {
         self.logs.insert(id);
-        self.stale.insert(id);
-        self.watch(node, id)
+        self.watch(&node, id)
     }
 
     fn add_known(&mut self, path: &Path) -> Result<Option<(Node, ObjectId)>> {
@@ -211,7 +192,6 @@ impl<'a> Tracker<'a> {
         };
         let is_older = node.metadata.created().is_ok_and(|it| it + CLOCK_ERROR < self.begin);
         let flags = (u32::from(is_log) * RecorderCommand::TRACK)
-            | (u32::from(self.stale.contains(&id)) * RecorderCommand::STALE)
             | (u32::from(is_older) * RecorderCommand::OLD)
             | (u32::from(self.replays.contains_key(&id)) * RecorderCommand::REPLAY);
         match self.watches.watch(&node.handle, id, flags, limit) {
@@ -305,6 +285,10 @@ impl<'a> Tracker<'a> {
         let Some(id) = self.object_of(node) else { return Ok(()) };
         if self.log.record.object(id).has(Mark::Foreign) {
             self.log.append(Entry::Consumed(path.to_path_buf().into()))?;
+        }
+        if self.log.record.new_logs.contains_key(&id) {
+            // Its absence is then no sign of a rotation.
+            self.mark(id, Mark::Rewritten)?;
         }
         let (object, is_last) = (self.log.record.object(id), node.metadata.nlink() == 1);
         if object.has(Mark::Linked) {
@@ -428,6 +412,9 @@ impl<'a> Tracker<'a> {
         let is_shareable =
             || object.is_old || node.path().is_some_and(|it| self.names.appendable.contains(&it));
         if !rewrites && range[0] == APPEND && !object.has(Mark::Written) && is_shareable() {
+            if let Some(path) = (!object.is_old).then(|| node.path()).flatten() {
+                self.log.append(Entry::NewLog(id, self.directories.recorded_name(path).into()))?;
+            }
             self.logs.insert(id);
             self.mark(id, Mark::Appended)?;
         }
@@ -480,14 +467,13 @@ impl<'a> Tracker<'a> {
         owed.into_iter().try_for_each(|range| self.log.append(Entry::Repeated(id, range)))
     }
 
-    /// Notes that the job has looked up a log with lines of an abandoned run.
+    /// Notes that the job has looked up or read a log, which may have lines of an abandoned run.
     pub(super) fn note_lookup(&mut self, id: ObjectId) -> Result<()> {
         let owed = self.log.record.object(id).owed_ranges();
-        // No undisturbed run could have seen that size and time, so a later repetition proves nothing.
-        if self.unmixed.get(&id).is_some_and(|path| has_output(path, &owed)) {
-            self.mark(id, Mark::Unrepeated)?;
+        match self.stale.get(&id).is_some_and(|path| has_output(path, &owed)) {
+            true => self.mark(id, Mark::LookedUp),
+            false => Ok(()),
         }
-        self.mark(id, Mark::LookedUp)
     }
 
     /// Notes a range that the job has written to a log.

@@ -15,6 +15,7 @@ use super::log::{Log, RecordDirectory};
 use super::review::{Action, Review};
 use super::tracker;
 use crate::error::{Context, Error, Result};
+use crate::manifest::Backlog;
 use crate::store::is_zero;
 
 fn set_mode(path: &Path, mode: u32) -> Result<()> {
@@ -101,7 +102,9 @@ impl Review<'_> {
         let mut present = self.actions.keys().filter(|it| self.present.contains_key(*it));
         // The job may take its own lines in a shared log for a sign that the work is done.
         let mut logs = self.shared.values().chain(&self.foreign).map(|id| self.record.object(*id));
-        let may_skip_work = logs.any(|it| it.was_empty() && !it.ranges.is_empty());
+        let may_skip_work = logs.any(|it| it.was_empty() && !it.ranges.is_empty())
+            || self.unrepeatable.len()
+                > self.record.backlog.as_ref().map_or(0, |it| it.unrepeated.len());
         may_skip_work || !self.conflicts.is_empty() || present.any(|path| files::is_remote(path))
     }
 
@@ -345,6 +348,10 @@ impl Review<'_> {
             if self.foreign.contains(id) || self.shared.contains_key(*path) {
                 log.append(Entry::Mark(*id, Mark::Foreign))?;
             }
+        }
+        if !self.unrepeatable.is_empty() {
+            let unrepeated = self.unrepeatable.clone();
+            log.append(Entry::Backlog(Backlog { unrepeated, ..Backlog::default() }))?;
         }
         log.append(Entry::Undone(
             kept.iter().map(|(path, id)| ((*path).clone().into(), *id)).collect(),

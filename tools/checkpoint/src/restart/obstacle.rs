@@ -16,6 +16,8 @@ pub enum Override {
     KeepOutput,
     /// A running process uses a file of the job.
     BusyFiles,
+    /// The lines of the abandoned run in a shared log may have misled the job.
+    SharedLogs,
     /// The job would lose a sandbox or a security label.
     Unconfined,
     /// A thread was stopped within a vDSO that differs from this kernel's.
@@ -30,6 +32,7 @@ impl Override {
             Self::DiscardChanges => "--discard-changes",
             Self::KeepOutput => "--keep-output",
             Self::BusyFiles => "--busy-files",
+            Self::SharedLogs => "--shared-logs",
             Self::Unconfined => "--unconfined",
             Self::OtherVdso => "--other-vdso",
         }

@@ -7,8 +7,7 @@ mod files;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::fs::{self, Metadata};
-use std::io;
+use std::fs;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -328,9 +327,6 @@ impl Planner<'_> {
 impl Plan {
     /// Returns whether standard error is a file in which the job continues at its saved position.
     pub(super) fn owns_standard_error(&self) -> bool {
-        let Ok(stream) = rustix::fs::fstat(io::stderr()) else { return false };
-        let is_stream =
-            |it: Metadata| it.is_file() && (it.dev(), it.ino()) == (stream.st_dev, stream.st_ino);
-        self.files.iter().any(|(path, _)| fs::metadata(path.path()).is_ok_and(is_stream))
+        self.files.iter().any(|(path, _)| crate::record::is_standard_error(path.path()))
     }
 }

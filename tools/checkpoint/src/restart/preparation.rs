@@ -3,13 +3,14 @@
 //! that the job has made since the save.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigSet, SigmaskHow};
+use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
 use super::obstacle::{Obstacle, Override};
 use super::plan::{self, Findings, Kept, Plan, Step};
@@ -21,7 +22,7 @@ use crate::manifest::{Name, Owner, RecordName, Relocations};
 use crate::proc::{self, Fields};
 use crate::record::{
     OpenFile, Owed, RecordDirectory, Recording, Relative, Review, StaleLogs, Start, held_paths,
-    set_modified,
+    is_appended, is_standard_error, set_modified,
 };
 use crate::store::Checkpoint;
 use crate::watcher::Pending;
@@ -155,9 +156,9 @@ impl Restart {
     /// Restarts the job, and waits until it has ended. The calling process must have one thread, and
     /// can create no further process afterwards.
     pub fn run(self, observer: &mut dyn Observer) -> Result<ExitStatus> {
-        self.verify_others()?;
         // The helpers inherit the lock. The job gets its own rules back.
         crate::supervisor::stay_at_home()?;
+        self.verify_others()?;
         proc::raise_file_limit();
         let mut notes = Notes { observer, file: None, seen: HashSet::new(), stale_logs: None };
         let (plan, companions) = self.prepare(&mut notes)?;
@@ -217,10 +218,12 @@ impl Restart {
     /// Undoes the recorded changes. Returns a note if files have been kept.
     fn undo(&self, review: &Review<'_>, plan: &Plan) -> Result<Option<String>> {
         let [directory, shown] = plan.kept.new_path(Path::new("undone"));
-        // The final check misses a job that relies on the size of a standard stream.
+        // The final check misses a job that branches on fstat() of a log, yet repeats every line.
         let shared = plan.files.iter().filter(|it| it.1 == Step::Share);
         let may_mislead = shared
-            .filter_map(|it| review.owed(it.0.path()))
+            .map(|it| it.0.path())
+            .chain(review.shared_logs())
+            .filter_map(|it| review.owed(it))
             .any(|it| it.is_unmixed() && it.has_output());
         // A supervised job is about to do this work again.
         let wants_copies = !self.options.is_supervised || may_mislead || review.is_doubtful();
@@ -251,21 +254,17 @@ impl Restart {
 /// Fails if the lines of an abandoned run may have misled the job, which has ended.
 fn check_logs(directory: &RecordDirectory, options: &Options, notes: &mut Notes<'_>) -> Result<()> {
     let Some(logs) = notes.stale_logs.take() else { return Ok(()) };
-    let outstanding = directory.outstanding(|it| it == std::process::id());
+    let outstanding = directory.outstanding(|it| it == std::process::id(), || true);
     let backlog = outstanding.map_or(logs.worst_case, |it| it.settled());
-    for path in backlog.unrepeated.difference(&backlog.examined) {
-        notes.add(format_args!(
-            "the job has not repeated all its earlier lines in {path}; check its results if it \
-             depends on the size or the time of that log"
-        ));
-    }
-    let Some(logs) = backlog.misleading() else { return Ok(()) };
-    let text = format!(
-        "the job has ended, but may have skipped work: it may have noticed its earlier lines in \
-         {logs}; check its results, or run it again with a log of its own"
-    );
-    if !options.overrides.contains(&Override::ChangedInputs) {
-        refuse!("{text}");
+    let Some(doubts) = backlog.doubts() else { return Ok(()) };
+    // The job may have written to the same file through another description.
+    let _ = rustix::fs::seek(std::io::stderr(), rustix::fs::SeekFrom::End(0));
+    let text = format!("the job has ended, but may have skipped work: {doubts}; check its results");
+    if !options.overrides.contains(&Override::SharedLogs) {
+        let option = Override::SharedLogs.option();
+        refuse!(
+            "{text} (in future, give it a log of its own, or use {option} if it only writes logs)"
+        );
     }
     notes.add(text);
     Ok(())
@@ -279,8 +278,6 @@ pub(super) struct Companions {
     candidates: HashMap<usize, (Name, Option<Owed>)>,
     /// The watchers, each with the id of its process in the job.
     watchers: Vec<(u32, Pending)>,
-    /// The files that are the standard output or error of a process.
-    streams: BTreeSet<Name>,
 }
 
 impl Companions {
@@ -291,12 +288,8 @@ impl Companions {
         notes: &mut Notes<'_>,
     ) -> Result<Self> {
         let manifest = &restart.checkpoint.manifest;
-        let descriptors = manifest.processes.iter().flat_map(|it| &it.descriptors);
-        let streams = descriptors.filter(|it| matches!(it.number, 1 | 2));
-        let streams = streams.filter_map(|it| manifest.opens[it.open].file());
-        let streams = streams.map(|index| plan.files[index].0.clone()).collect();
         let mut companions =
-            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new(), streams };
+            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new() };
         for trigger in &manifest.triggers {
             companions
                 .watchers
@@ -309,6 +302,11 @@ impl Companions {
             let is_shared = *step == Step::Share;
             let Some(file) = OpenFile::new(manifest, index) else { continue };
             files.push(OpenFile { path: path.clone(), expected: None, is_shared, ..file });
+            if is_appended(manifest, index) && is_standard_error(path.path()) {
+                // Later messages must not overwrite the job's lines.
+                let stream = std::io::stderr();
+                fcntl_setfl(&stream, fcntl_getfl(&stream)? | OFlags::APPEND)?;
+            }
             let left = review.owed(path.path());
             if is_shared && review.may_repeat(path.path()) {
                 notes.add_shared(path.path());
@@ -327,7 +325,11 @@ impl Companions {
         let supervisor =
             Some(parent).filter(|it| proc::program(*it).is_some_and(|it| it == "mosrun"));
         let (owner, held) = (Owner::current()?, held_paths(manifest));
-        let backlog = (!review.is_running()).then(|| manifest.backlog.clone().unwrap_or_default());
+        let mut backlog = manifest.backlog.clone().unwrap_or_default();
+        backlog
+            .unrepeated
+            .extend(review.unrepeatable.iter().map(|it| restart.relocations.place(it).into()));
+        let backlog = (!review.is_running()).then_some(backlog);
         let restarter = std::process::id();
         let start = Start { name, owner, files, held, owed, backlog, restarter };
         let recording = Recording::spawn(&restart.directory, &record, start.restarter, supervisor)?;
@@ -353,7 +355,7 @@ impl Companions {
     /// Begins the record and renews the registrations. The job is loaded, and has not run yet.
     pub(super) fn start(&mut self, init: u32, notes: &mut Notes<'_>) {
         if let Some((recording, start)) = &mut self.recording {
-            notes.stale_logs = start.complete_backlog(&self.streams);
+            notes.stale_logs = start.complete_backlog();
             match recording.start(start, || Ok(())) {
                 Ok(()) => recording.commit(),
                 Err(error) => {

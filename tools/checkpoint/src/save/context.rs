@@ -5,6 +5,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use super::files::is_volatile;
 use super::tree::Job;
@@ -16,6 +18,9 @@ use crate::record::{self, OpenFile, RecordDirectory, Recording, Relative, Start}
 use crate::restart::{self, Obstacle, Override};
 use crate::store::Checkpoint;
 use crate::{durability, proc, watcher};
+
+/// The time between two checks for a cancellation, while a save waits for a recorder.
+const POLL: Duration = Duration::from_millis(1);
 
 /// Returns the ids of a job.
 pub(super) fn owner(job: &Job) -> Result<Owner> {
@@ -110,14 +115,34 @@ impl NewRecord {
         (self.name.has_ended || self.recording.is_some()).then(|| self.name.clone())
     }
 
+    /// Returns the lines that a restarted job, which is frozen, has yet to repeat in shared logs.
+    fn outstanding(&self, attempt: &Attempt<'_>) -> Result<Option<record::Outstanding>> {
+        let above = ancestors(attempt.job.members[0].image.pid);
+        let (owner, own, recorded) = (&attempt.owner, &self.directory, &self.recorded);
+        let is_cancelled = AtomicBool::new(false);
+        let gives_up = || is_cancelled.load(Ordering::Relaxed);
+        let find = |it: &RecordDirectory| it.outstanding(|pid| above.contains(&pid), gives_up);
+        let in_others = || recorded.iter().find_map(|it| find(&it.directory()?));
+        let worst_case = || above.iter().copied().find_map(record::Outstanding::without_record);
+        std::thread::scope(|scope| {
+            let search = move || owner.run(|| Ok(find(own).or_else(in_others).or_else(worst_case)));
+            let Ok(search) = std::thread::Builder::new().spawn_scoped(scope, search) else {
+                return search();
+            };
+            while !search.is_finished() {
+                attempt
+                    .request
+                    .check_cancelled()
+                    .inspect_err(|_| is_cancelled.store(true, Ordering::Relaxed))?;
+                std::thread::sleep(POLL);
+            }
+            search.join().unwrap_or_else(|_| refuse!("a thread has failed"))
+        })
+    }
+
     /// Begins the record of the frozen job that `manifest` describes.
     pub(super) fn start(&mut self, attempt: &Attempt<'_>, manifest: &mut Manifest) -> Result<()> {
-        let (above, own) = (ancestors(attempt.job.members[0].image.pid), &self.directory);
-        let find = |it: &RecordDirectory| it.outstanding(|pid| above.contains(&pid));
-        let in_others = || self.recorded.iter().find_map(|it| find(&it.directory()?));
-        let worst_case = || above.iter().copied().find_map(record::Outstanding::without_record);
-        let outstanding =
-            attempt.owner.run(|| Ok(find(own).or_else(in_others).or_else(worst_case)))?;
+        let outstanding = self.outstanding(attempt)?;
         let Some(recording) = &mut self.recording else {
             manifest.backlog = outstanding.map(record::Outstanding::into_backlog);
             return Ok(());

@@ -32,6 +32,11 @@ pub(super) struct Checkpoints {
     /// Select the jobs that are restarted when a node is lost [default: auto]
     #[arg(long, value_name = "WHEN", requires = "auto", ignore_case = true)]
     lost: Option<Lost>,
+
+    /// After a restart, succeed although the job's earlier lines in a shared log may have made it
+    /// skip work
+    #[arg(long, requires = "auto")]
+    shared_logs: bool,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
@@ -78,7 +83,8 @@ impl Checkpoints {
         let (mut command, mut words) = (Command::new(own), std::env::args_os());
         // The name selects the options of an alias.
         command.arg0(words.next().unwrap_or_default()).args(words);
-        let supervision = Supervision { file, interval, on_loss };
+        let supervision =
+            Supervision { file, interval, on_loss, accepts_shared_logs: self.shared_logs };
         checkpoint::exit_like(supervision.run(command, &mut Progress::notes_only("mosrun"))?)
     }
 }

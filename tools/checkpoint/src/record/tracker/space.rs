@@ -22,14 +22,23 @@ pub(super) struct Space {
     links: u64,
     /// The limit on those and the data file.
     max_kept: u64,
-    holes: Holes,
-    /// The sum of the holes that the kernel knows.
-    reserved: u64,
+    pub(super) holes: Holes,
+    /// The size of the record that the kernel knows.
+    announced: u64,
+    /// Whether the holes of the user's jobs have needed the record's space at the last survey.
+    was_crowded: bool,
 }
 
 impl Default for Space {
     fn default() -> Self {
-        Self { linked: 0, links: 0, max_kept: MAX_KEPT, holes: Holes::default(), reserved: 0 }
+        Self {
+            linked: 0,
+            links: 0,
+            max_kept: MAX_KEPT,
+            holes: Holes::default(),
+            announced: 0,
+            was_crowded: false,
+        }
     }
 }
 
@@ -95,11 +104,6 @@ impl Tracker<'_> {
         })
     }
 
-    /// Returns whether the disk would take `bytes` more without the record.
-    fn would_fit(&self, bytes: u64) -> bool {
-        bytes <= self.kept() || self.has_space(bytes - self.kept())
-    }
-
     /// Fails if the record should be freed, so that its disk can take `bytes` more.
     fn check_space(&self, bytes: u64) -> Result<()> {
         if self.is_worth_freeing() && !self.has_space(bytes) {
@@ -116,36 +120,34 @@ impl Tracker<'_> {
     }
 
     /// Handles the lack of `bytes` for a change of `node`.
-    pub(crate) fn make_room(&mut self, node: &Node, bytes: u64) -> Result<()> {
-        if self.freeable(node).is_none() {
-            return Ok(());
-        }
-        self.measure_holes()?;
-        self.check_space(bytes.saturating_add(self.space.reserved))
+    pub(crate) fn make_room(&self, node: &Node, bytes: u64) -> Result<()> {
+        self.freeable(node).map_or(Ok(()), |_| self.check_space(bytes))
     }
 
-    /// Notes that the job may map a file, which is or becomes at least `size` long. Holes that
-    /// exceed the disk, as in the file of an LMDB database, are not meant to be filled.
+    /// Notes that the job may map a file, which is or becomes at least `size` long.
     pub(crate) fn note_holes(&mut self, node: &Node, size: u64) {
-        let counts = |bytes: &u64| self.shares_disk(node) && self.would_fit(*bytes);
-        let Some(bytes) = holes(node, size).filter(counts) else { return };
-        self.space.holes.add(node, bytes, self.watches);
-    }
-
-    fn measure_holes(&mut self) -> Result<()> {
-        self.space.holes.measure_all(self.watches);
-        self.check_holes()
-    }
-
-    /// Fails if the record may keep the job from filling its holes.
-    pub(crate) fn check_holes(&mut self) -> Result<()> {
-        let holes = self.space.holes.sum(self.watches);
-        // With more than that, each change of the job would make a request.
-        let reserved = if self.would_fit(holes) { holes } else { 0 };
-        if std::mem::replace(&mut self.space.reserved, reserved) != reserved {
-            self.watches.reserve(reserved);
+        self.space.holes.resize(node, size);
+        if holes(node, size).is_some() {
+            self.space.holes.add(node, self.shares_disk(node), size, self.watches);
         }
-        if holes > 0 { self.check_space(holes) } else { Ok(()) }
+    }
+
+    /// Updates the job's holes on the disk of `node`.
+    pub(crate) fn measure_holes(&mut self, node: &Node) {
+        self.space.holes.measure_all(Some(node.id().0), self.watches);
+    }
+
+    /// Tells the kernel the size of the record. Fails if that may keep the job from filling its holes.
+    /// Holes that exceed the disk, as in the file of an LMDB database, are not meant to be filled.
+    pub(crate) fn check_holes(&mut self) -> Result<()> {
+        let kept = if self.is_worth_freeing() { self.kept().max(1) } else { 0 };
+        if std::mem::replace(&mut self.space.announced, kept) != kept {
+            self.watches.set_kept(&Node::behind(&self.log.directory.path())?.handle, kept);
+        }
+        self.space.holes.take_events(self.watches);
+        let check = |holes| if holes > 0 { self.check_space(holes) } else { Ok(()) };
+        let would_fit = |bytes: u64| bytes <= kept || self.has_space(bytes - kept);
+        check(self.space.holes.sum(|_| true)).or_else(|_| check(self.space.holes.sum(would_fit)))
     }
 
     /// Follows the free space, which other programs take too. A large record yields to them.
@@ -157,7 +159,15 @@ impl Tracker<'_> {
             // The disk may be out of reach for a while.
             let _ = self.update_limit();
         }
-        self.measure_holes()
+        self.space.holes.measure_all(None, self.watches);
+        let directory = || Node::behind(&self.log.directory.path());
+        let is_crowded = self.is_worth_freeing()
+            && directory().is_ok_and(|it| self.watches.has_crowded_holes(&it.handle));
+        // Another job may just have filled the holes.
+        if std::mem::replace(&mut self.space.was_crowded, is_crowded) && is_crowded {
+            refuse!("its disk has filled up");
+        }
+        self.check_holes()
     }
 
     /// Frees the preserved contents. Without a recorder, the job could not claim their space.

@@ -13,7 +13,7 @@ use crate::error::{Result, refuse};
 use crate::holders::{Holder, Holders, ancestors, describe};
 use crate::manifest::{Descriptor, File, Manifest, Name, Open, OpenKind, Role};
 use crate::proc::{self, Fields};
-use crate::record::{Author, is_appended, is_remote, modified};
+use crate::record::{Author, ends_with_messages, is_appended, is_remote, modified};
 use crate::restart::files::{Match, compare};
 use crate::restart::obstacle::Override;
 
@@ -310,9 +310,11 @@ impl Planner<'_> {
         let discards = self.options.overrides.contains(&Override::DiscardChanges);
         let keeps = self.options.overrides.contains(&Override::KeepOutput);
         let has_lock = descriptors(self.manifest, index).any(|it| !it.locks.is_empty());
+        let unchanged = if found == Match::Longer { file.size } else { 0 };
         match author {
-            // The rollback removes nothing.
+            // The rollback removes nothing, or only messages.
             _ if found == Match::Shorter && (is_output || metadata.size() == 0) => {}
+            _ if is_output && ends_with_messages(path, unchanged) => {}
             Author::Job => {
                 let newer = (!is_output)
                     .then(|| self.review.check_beside(self.manifest, &self.options.path, path));
