@@ -48,6 +48,8 @@ static noinline int look_up_again(struct inode *dir, const struct qstr *name, st
 /* An exclusive creation needs no lookup, unless the VFS would refuse it and thus hide EEXIST. */
 static bool can_skip_lookup(struct inode *dir, unsigned int flags)
 {
+	/* With MAY_NOT_BLOCK, the VFS reads a cached ACL without a reference. */
+	guard(rcu)();
 	return flags & LOOKUP_EXCL &&
 	       !mfs_permission(&nop_mnt_idmap, dir, MAY_WRITE | MAY_EXEC | MAY_NOT_BLOCK);
 }
