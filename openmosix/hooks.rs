@@ -608,6 +608,34 @@ pub(crate) unsafe extern "C" fn openmosix_report_change(
     recorder::report(unsafe { &*change.cast() })
 }
 
+/// C: `openmosix_charge_store()`. Before a store to a mapped file; may sleep.
+///
+/// # Safety
+///
+/// `store` satisfies the invariants of [`sys::recorder::FileChange`].
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_charge_store(
+    store: *const bindings::openmosix_change,
+) -> u64 {
+    // SAFETY: By the safety requirements.
+    recorder::space::charge_store(unsafe { &*store.cast() })
+}
+
+/// C: `openmosix_reclaim_for_store()`. After such a store has failed; may sleep.
+///
+/// # Safety
+///
+/// `store` satisfies the invariants of [`sys::recorder::FileChange`].
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_reclaim_for_store(
+    store: *const bindings::openmosix_change,
+    generation: u64,
+) -> c_int {
+    // SAFETY: By the safety requirements.
+    let store = unsafe { &*store.cast() };
+    recorder::space::reclaim_for_store(store, generation).map_or_else(Error::to_errno, |()| 0)
+}
+
 /// C: `openmosix_is_answering()`. Before the recall of a delegated mapping; does not sleep.
 #[export]
 pub(crate) extern "C" fn openmosix_is_answering() -> bool {

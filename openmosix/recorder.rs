@@ -14,10 +14,9 @@
 //! See Documentation/openmosix/internals/changes.rst.
 
 pub(crate) mod file;
-mod holes;
 mod index;
 mod reads;
-mod space;
+pub(crate) mod space;
 
 use crate::{
     sys::{
@@ -116,6 +115,17 @@ enum RequestStage {
     /// The thread with this id has read the request.
     Read(Pid),
     Answered(u64),
+    /// The recorder has read a request for whose reply no task waits any longer.
+    Withdrawn,
+}
+
+/// Determines how long a task waits for the recorder.
+#[derive(Clone, Copy)]
+enum Urgency {
+    /// The record is incomplete without the event.
+    Required,
+    /// The task gives up at the deadline, or when it is killed.
+    Optional(Deadline),
 }
 
 struct RecorderState {
@@ -131,7 +141,8 @@ struct RecorderState {
     watch_count: usize,
     reads: reads::ReadFiles,
     space: space::SpaceAccounts,
-    claims: holes::Claims,
+    /// The recorder has sent [`RecorderCommand::OFFER_SPACE`].
+    offers_space: bool,
     notices: KVVec<RecorderEvent>,
     /// The notices must be read without delay.
     is_urgent: bool,
@@ -169,7 +180,7 @@ impl Recorder {
             watch_count: 0,
             reads: Default::default(),
             space: Default::default(),
-            claims: Default::default(),
+            offers_space: false,
             notices: KVVec::with_capacity(MAX_NOTICES, GFP_KERNEL_ACCOUNT)?,
             is_urgent: false,
             stage: RequestStage::Idle,
@@ -207,7 +218,11 @@ impl Recorder {
 
     /// Makes a task of the job wait until `attempt` succeeds. Returns `None` if the recorder has
     /// been abandoned.
-    fn wait_until<T>(&self, mut attempt: impl FnMut(&mut RecorderState) -> Option<T>) -> Option<T> {
+    fn wait_until<T>(
+        &self,
+        urgency: Urgency,
+        mut attempt: impl FnMut(&mut RecorderState) -> Option<T>,
+    ) -> Result<Option<T>> {
         let mut result = None;
         let mut is_done = || {
             let mut state = self.state.lock();
@@ -216,6 +231,11 @@ impl Recorder {
             }
             state.end.is_some() || result.is_some()
         };
+        if let Urgency::Optional(deadline) = urgency {
+            self.tasks
+                .wait(Wait::FreezableLocked, deadline, &mut is_done)?;
+            return Ok(result);
+        }
         // A write may hold the lock of the file position. A killed task makes its change
         // nevertheless, so the record needs it.
         let waited = self
@@ -229,11 +249,21 @@ impl Recorder {
         if let Err(error) = waited {
             self.abandon(error);
         }
-        result
+        Ok(result)
+    }
+
+    /// Withdraws the request that the current task has sent.
+    fn withdraw(&self) {
+        let mut state = self.state.lock();
+        // The task has a reference to the request, so none of its paths is dropped here.
+        state.stage = match state.stage {
+            RequestStage::Read(_) => RequestStage::Withdrawn,
+            _ => RequestStage::Idle,
+        };
     }
 
     /// Sends `event` as a request for `change`, and returns the reply.
-    fn request(&self, change: &FileChange, event: RecorderEvent) -> Result<u64> {
+    fn request(&self, change: &FileChange, event: RecorderEvent, urgency: Urgency) -> Result<u64> {
         let [name, other_name] = change.names();
         let event = RecorderEvent {
             thread: current!().pid() as u32,
@@ -253,20 +283,21 @@ impl Recorder {
         let paths = change.paths().map(Option::<&VfsPath>::cloned);
         let request = Arc::new(ChangeRequest { event, paths, data }, GFP_KERNEL)?;
 
-        self.wait_until(|state| {
+        self.wait_until(urgency, |state| {
             let is_idle = matches!(state.stage, RequestStage::Idle);
             is_idle.then(|| state.stage = RequestStage::Sent(request.clone()))
-        });
+        })?;
         self.reader.wake_all();
-        let reply = self.wait_until(|state| {
+        let reply = self.wait_until(urgency, |state| {
             let RequestStage::Answered(reply) = state.stage else {
                 return None;
             };
             state.stage = RequestStage::Idle;
             Some(reply)
         });
+        let reply = reply.inspect_err(|_| self.withdraw());
         self.tasks.wake_all();
-        Ok(reply.unwrap_or(0))
+        Ok(reply?.unwrap_or(0))
     }
 
     /// Handles a change by a task of the job. Returns the recorder's reply, or 0.
@@ -289,7 +320,7 @@ impl Recorder {
                 let add = |state: &mut RecorderState| state.add_range(event, MAX_NOTICES / 2);
                 // A program with further rights never waits for the recorder.
                 let added = match may_report {
-                    true => self.wait_until(add),
+                    true => self.wait_until(Urgency::Required, add).unwrap_or(None),
                     false => add(&mut self.state.lock()),
                 };
                 self.wake_if_urgent();
@@ -300,7 +331,7 @@ impl Recorder {
         let reply = match (needs_request, may_report) {
             (false, _) => Ok(0),
             (true, false) => Err(EPERM),
-            (true, true) => self.request(change, event),
+            (true, true) => self.request(change, event, Urgency::Required),
         };
         reply.inspect_err(|error| self.abandon(*error)).unwrap_or(0)
     }
@@ -431,16 +462,14 @@ pub(crate) fn report(change: &FileChange) -> u64 {
         return 0;
     }
     if change.event(0).kind == RecorderEvent::SPACE {
-        space::provide(own, change, false);
+        space::provide(own, change);
         return 0;
     }
-    let (mut repeated_end, mut has_grown) = (0, false);
+    let mut repeated_end = 0;
     for Enrolment(recorder) in own {
-        let kept = recorder.kept();
         repeated_end = recorder.report_own(change).max(repeated_end);
-        has_grown |= recorder.kept() > kept;
     }
-    space::provide(own, change, has_grown);
+    space::provide(own, change);
     let is_watched =
         index::is_watched(change.key()) && change.event(0).kind != RecorderEvent::REPEAT;
     if let Some(list) = RECORDERS.as_ref().filter(|_| is_watched) {

@@ -18,7 +18,7 @@ vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
 void openmosix_end_fault(struct file *counted);
 
 /* Evaluates @fault after recalling conflicting leases on the mapped file; see openmosix_fs.h. */
-#define openmosix_guard_fault(vma, flags, fault) ({				\
+#define openmosix_admit_fault(vma, flags, fault) ({				\
 	struct file *__counted = NULL;						\
 	vm_fault_t __ret = 0;							\
 										\
@@ -29,6 +29,30 @@ void openmosix_end_fault(struct file *counted);
 	if (__counted)								\
 		openmosix_end_fault(__counted);					\
 	__ret;									\
+})
+#else
+#define openmosix_admit_fault(vma, flags, fault)	(fault)
+#endif
+
+#ifdef CONFIG_OPENMOSIX
+u64 openmosix_charge_fault(struct vm_area_struct *vma, unsigned int flags);
+bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags, u64 generation,
+			   unsigned int *timeouts, vm_fault_t *result);
+
+/* Evaluates @fault, and again if a saved job has lacked disk space that a record has now freed. */
+#define openmosix_guard_fault(vma, flags, fault) ({					\
+	unsigned int __timeouts = 0;							\
+	u64 __generation = 0;								\
+	vm_fault_t __result;								\
+											\
+	do {										\
+		if (static_branch_unlikely(&openmosix_active) && (vma)->vm_file &&	\
+		    unlikely(READ_ONCE(current->openmosix_recorders)))			\
+			__generation = openmosix_charge_fault(vma, flags);		\
+		__result = openmosix_admit_fault(vma, flags, fault);			\
+	} while (unlikely(__generation) &&						\
+		 openmosix_retry_fault(vma, flags, __generation, &__timeouts, &__result)); \
+	__result;									\
 })
 #else
 #define openmosix_guard_fault(vma, flags, fault)	(fault)

@@ -9,6 +9,7 @@
 #include <linux/types.h>
 
 struct cred;
+struct file;
 struct iov_iter;
 struct path;
 struct task_struct;
@@ -73,6 +74,8 @@ struct openmosix_space {
 /* kernel/openmosix/space.c */
 struct openmosix_space openmosix_path_space(const struct path *path);
 struct openmosix_space openmosix_descriptor_space(u32 fd);
+u64 openmosix_before_store(struct file *file);
+int openmosix_after_failed_store(struct file *file, u64 generation);
 
 /* kernel/openmosix/changes.c */
 int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key);
@@ -81,6 +84,7 @@ bool openmosix_descriptor_is_mapped(u32 fd);
 bool openmosix_descriptor_is_leased(u32 fd);
 bool openmosix_descriptor_has_writer(u32 fd);
 bool openmosix_descriptor_is_locked(u32 fd);
+bool openmosix_descriptor_is_in_call(u32 fd);
 int openmosix_path_to_descriptor(const struct path *path);
 bool openmosix_peek_iter(const struct iov_iter *iter, void *to, size_t len);
 bool openmosix_may_report_to(const struct cred *recorder);
@@ -89,6 +93,8 @@ struct task_struct *openmosix_get_traceable(u32 pid);
 /* openmosix/hooks.rs */
 void *openmosix_changes_open(struct task_struct *task);
 u64 openmosix_report_change(const struct openmosix_change *change);
+u64 openmosix_charge_store(const struct openmosix_change *store);
+int openmosix_reclaim_for_store(const struct openmosix_change *store, u64 generation);
 bool openmosix_is_answering(void);
 
 /* openmosix/sys/recorder.rs */

@@ -144,7 +144,7 @@ static u64 report_data(u32 kind, const struct path *path, u64 start, u64 length,
 		return 0;
 	/* A restart has nothing to undo in a file without a name, but its data takes space. */
 	if (!inode->i_nlink && kind != OPENMOSIX_CHANGE_SPACE) {
-		if (kind != OPENMOSIX_CHANGE_WRITE && length != S64_MAX)
+		if (kind != OPENMOSIX_CHANGE_WRITE || length == S64_MAX)
 			return 0;
 		kind = OPENMOSIX_CHANGE_SPACE;
 	}
@@ -376,6 +376,16 @@ bool openmosix_descriptor_is_locked(u32 fd)
 	CLASS(fd_raw, f)(fd);
 
 	return !fd_empty(f) && vfs_inode_has_locks(file_inode(fd_file(f)));
+}
+
+/**
+ * openmosix_descriptor_is_in_call - check whether a system call holds the inode lock of a file
+ */
+bool openmosix_descriptor_is_in_call(u32 fd)
+{
+	CLASS(fd_raw, f)(fd);
+
+	return !fd_empty(f) && inode_is_locked(d_real_inode(fd_file(f)->f_path.dentry));
 }
 
 /**

@@ -1,13 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The disk space that is left for the current task. The policy is in openmosix/recorder/space.rs.
+ * The disk space that is left for the current task, and the stores to mappings that take some. The
+ * policy is in openmosix/recorder/space.rs.
  */
+#include <linux/backing-dev.h>
 #include <linux/cred.h>
 #include <linux/file.h>
 #include <linux/fs.h>
+#include <linux/mount.h>
+#include <linux/openmosix_mm.h>
 #include <linux/openmosix_recorder.h>
 #include <linux/quota.h>
+#include <linux/shmem_fs.h>
 #include <linux/statfs.h>
+
+#include "../../fs/btrfs/fs.h"
+#include "../../fs/btrfs/space-info.h"
+
+/* The number of unanswered requests for space after which a fault in a system call fails. */
+#define MAX_TIMEOUTS	10
 
 static u64 left_of(u64 used, u64 hard_limit, u64 soft_limit, s64 grace_end)
 {
@@ -48,12 +59,33 @@ static void apply_quotas(struct inode *inode, struct openmosix_space *space)
 	sb_end_write(sb);
 }
 
+/* Returns the written bytes that statfs() may still count as free. */
+static u64 unallocated_bytes(struct super_block *sb)
+{
+	struct bdi_writeback *wb = &sb->s_bdi->wb;
+
+	/* Btrfs counts new data only when its transaction commits, and has no interface for this. */
+	if (!strcmp(sb->s_type->name, "btrfs")) {
+		struct btrfs_fs_info *info = sb->s_fs_info;
+		struct btrfs_space_info *data = info->data_sinfo;
+
+		guard(spinlock)(&data->lock);
+		return data->bytes_may_use + data->bytes_reserved;
+	}
+	/* A network file system may allocate only at writeback. */
+	if ((sb->s_type->fs_flags & FS_REQUIRES_DEV) ||
+	    !(sb->s_bdi->capabilities & BDI_CAP_WRITEBACK))
+		return 0;
+	return (wb_stat_sum(wb, WB_RECLAIMABLE) + wb_stat_sum(wb, WB_WRITEBACK)) << PAGE_SHIFT;
+}
+
 /**
  * openmosix_path_space - measure what the current task may add to a file or a directory
  */
 struct openmosix_space openmosix_path_space(const struct path *path)
 {
 	struct openmosix_space space = { U64_MAX, U64_MAX };
+	u64 cached = unallocated_bytes(d_inode(d_real(path->dentry, D_REAL_METADATA))->i_sb);
 	struct kstatfs stat;
 
 	/* This includes project quotas. */
@@ -63,6 +95,7 @@ struct openmosix_space openmosix_path_space(const struct path *path)
 		if (stat.f_files)
 			space.inodes = stat.f_ffree;
 	}
+	space.bytes -= min(space.bytes, cached);
 	apply_quotas(d_inode(path->dentry), &space);
 	return space;
 }
@@ -75,4 +108,81 @@ struct openmosix_space openmosix_descriptor_space(u32 fd)
 	CLASS(fd_raw, f)(fd);
 
 	return fd_empty(f) ? (struct openmosix_space){} : openmosix_path_space(&fd_file(f)->f_path);
+}
+
+/* ---- stores to mappings ---- */
+
+static struct openmosix_change store_to(struct file *file)
+{
+	/* The file system may allocate a whole folio. */
+	return (struct openmosix_change){
+		.kind = OPENMOSIX_CHANGE_SPACE,
+		.paths = { file_user_path(file) },
+		.length = clamp_t(loff_t, i_size_read(file_inode(file)), PAGE_SIZE, PMD_SIZE),
+	};
+}
+
+/**
+ * openmosix_before_store - make room for a store to a page of a mapped file
+ *
+ * Return: the argument for openmosix_after_failed_store(), or 0 if no record can affect the store.
+ */
+u64 openmosix_before_store(struct file *file)
+{
+	struct openmosix_change store = store_to(file);
+	struct inode *inode = file_inode(file);
+
+	if (!S_ISREG(inode->i_mode) || (file->f_path.mnt->mnt_flags & MNT_INTERNAL))
+		return 0;
+	return openmosix_charge_store(&store);
+}
+
+/**
+ * openmosix_after_failed_store - ask the recorders for the space that a store may have lacked
+ * @file: the mapped file
+ * @generation: the result of openmosix_before_store()
+ *
+ * Return: 0 if the caller should retry, -ETIMEDOUT if a recorder has not replied, or another error
+ * if the failure is final.
+ */
+int openmosix_after_failed_store(struct file *file, u64 generation)
+{
+	struct openmosix_change store = store_to(file);
+
+	if (!generation || fatal_signal_pending(current))
+		return -ENOSPC;
+	return openmosix_reclaim_for_store(&store, generation);
+}
+
+/* Slow paths of openmosix_guard_fault(). */
+u64 openmosix_charge_fault(struct vm_area_struct *vma, unsigned int flags)
+{
+	bool is_store = (vma->vm_flags & VM_SHARED) && (flags & FAULT_FLAG_WRITE);
+
+	/* tmpfs fills a hole at any access. */
+	return is_store || shmem_file(vma->vm_file) ? openmosix_before_store(vma->vm_file) : 0;
+}
+
+bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags, u64 generation,
+			   unsigned int *timeouts, vm_fault_t *result)
+{
+	int ret;
+
+	/* After the other results, @vma may be gone. */
+	if ((*result & (VM_FAULT_SIGBUS | VM_FAULT_RETRY | VM_FAULT_COMPLETED)) != VM_FAULT_SIGBUS)
+		return false;
+	ret = openmosix_after_failed_store(vma->vm_file, generation);
+	if (ret != -ETIMEDOUT)
+		return !ret;
+	/* The recorder may need a lock of this task. A system call releases it only by failing. */
+	if (!(flags & FAULT_FLAG_USER)) {
+		if (++*timeouts < MAX_TIMEOUTS)
+			return true;
+		pr_warn_ratelimited("openmosix: a call of process %d fails: mosrecord has not freed disk space\n",
+				    current->tgid);
+		return false;
+	}
+	/* The task releases the fault's lock, and repeats the instruction. */
+	*result = VM_FAULT_NOPAGE;
+	return false;
 }

@@ -293,6 +293,25 @@ static int store_disk(struct file *file, pgoff_t index, const void *data)
 	return write.written == write.len ? 0 : -ENOSPC;
 }
 
+/* As in a page fault, a saved job gets the disk space of records. */
+static int store_page(struct file *file, pgoff_t index, const void *data)
+{
+	int ret, reclaim;
+
+	do {
+		u64 generation = openmosix_before_store(file);
+
+		if (shmem_mapping(file->f_mapping))
+			ret = store_shmem(file, index, data);
+		else
+			ret = store_disk(file, index, data);
+		if (ret != -ENOSPC && ret != -EDQUOT)
+			break;
+		reclaim = openmosix_after_failed_store(file, generation);
+	} while (!reclaim || reclaim == -ETIMEDOUT);
+	return ret;
+}
+
 /**
  * openmosix_store_pages - update home's copy of a retained mapping
  * @vma: the mapping; invalid on return
@@ -317,12 +336,8 @@ int openmosix_store_pages(struct vm_area_struct *vma, unsigned long addr, struct
 		return 0;
 	file = get_file(vma->vm_file);
 	mmap_read_unlock(mm);
-	for (; nr && !ret; nr--, index++, pages++) {
-		if (shmem_mapping(file->f_mapping))
-			ret = store_shmem(file, index, page_address(*pages));
-		else
-			ret = store_disk(file, index, page_address(*pages));
-	}
+	for (; nr && !ret; nr--, index++, pages++)
+		ret = store_page(file, index, page_address(*pages));
 	fput(file);
 	mmap_read_lock(mm);
 	return !ret || ret == -ENOMEM || ret == -EINTR ? ret : -ENOSPC;

@@ -184,10 +184,11 @@ impl RecorderFile {
 
     fn reply(&self, repeated_end: u64) -> Result {
         let mut state = self.0.state.lock();
-        if !matches!(state.stage, RequestStage::Read(_)) {
-            return Err(state.end.unwrap_or(EINVAL));
-        }
-        state.stage = RequestStage::Answered(repeated_end);
+        state.stage = match state.stage {
+            RequestStage::Read(_) => RequestStage::Answered(repeated_end),
+            RequestStage::Withdrawn => RequestStage::Idle,
+            _ => return Err(state.end.unwrap_or(EINVAL)),
+        };
         drop(state);
         self.0.tasks.wake_all();
         Ok(())
@@ -238,9 +239,11 @@ impl FrameIo for RecorderFile {
             RecorderCommand::CHECK_CLOSED => check_not(raw::has_writer, command.value),
             RecorderCommand::CHECK_SPACE => check_not(is_full, command.value),
             RecorderCommand::CHECK_UNLOCKED => check_not(raw::is_locked, command.value),
-            RecorderCommand::RESERVE => self.0.reserve(&command),
-            RecorderCommand::CHECK_HOLES => space::check_holes(command.value),
-            RecorderCommand::KEEP => self.0.keep(&command),
+            RecorderCommand::CHECK_IDLE => check_not(raw::is_in_call, command.value),
+            RecorderCommand::OFFER_SPACE => {
+                self.0.state.lock().offers_space = true;
+                Ok(())
+            }
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())
@@ -249,6 +252,7 @@ impl FrameIo for RecorderFile {
 
 impl Drop for RecorderFile {
     fn drop(&mut self) {
+        space::note_closed_recorder();
         if let Some(list) = RECORDERS.as_ref() {
             list.lock().retain(|it| !Arc::ptr_eq(it, &self.0));
         }

@@ -5,12 +5,16 @@
 //! A record keeps what the job has deleted or overwritten, and must free that space before a call
 //! fails for lack of it. The job's changes are charged against a recent measurement, so that few of
 //! them need a `statfs()`.
+//!
+//! Each page fault that may allocate blocks counts as a change. One that fails nevertheless asks the
+//! recorders, and is repeated.
 
 use super::{
-    holes,
+    enrolments,
     Enrolment,
     Recorder,
     RecorderList,
+    Urgency,
     RECORDERS, //
 };
 use crate::{
@@ -19,7 +23,7 @@ use crate::{
             self as raw,
             DiskSpace,
             FileChange,
-            InodeKey, //
+            TaskRecorders, //
         },
         wait::Deadline, //
     },
@@ -30,7 +34,14 @@ use crate::{
 };
 use kernel::{
     prelude::*,
-    sync::Arc,
+    sync::{
+        atomic::{
+            Acquire,
+            Atomic,
+            Release, //
+        },
+        Arc, //
+    },
     task::Kuid, //
 };
 
@@ -43,13 +54,23 @@ const SPARE_BYTES: u64 = 512 << 10;
 const SPARE_INODES: u64 = 8;
 /// The part of a measurement that may be charged. The record and other programs take space too.
 const SHARE: u64 = 8;
+/// Milliseconds for which a page fault, which holds locks, waits for the recorders.
+const FAULT_MS: u32 = 10_000;
+
+/// Advances whenever a recorder is closed, which may have freed its record.
+static GENERATION: Atomic<u64> = Atomic::new(1);
+
+/// Must precede the removal from [`RECORDERS`], after which no task waits for the recorder.
+pub(super) fn note_closed_recorder() {
+    GENERATION.fetch_add(1, Release);
+}
 
 /// The job's use of one file system during a period.
 #[derive(Clone, Copy)]
 struct SpaceAccount {
     device: u32,
     end: Deadline,
-    /// The measurement, without the holes that saved jobs may fill.
+    /// The measurement, less what stores to mappings may have taken since.
     free: DiskSpace,
     charged: DiskSpace,
     /// The charged bytes that a new measurement may not include yet.
@@ -61,6 +82,8 @@ struct SpaceAccount {
 pub(super) struct SpaceAccounts {
     /// The file systems that the job has changed last, the latest first.
     recent: [Option<SpaceAccount>; 4],
+    /// Until then, stores ask only when they fail, because a recorder has not replied in time.
+    backoff: Option<Deadline>,
 }
 
 impl SpaceAccounts {
@@ -109,133 +132,162 @@ pub(super) fn fits(bytes: u64, free: DiskSpace) -> bool {
 }
 
 impl Recorder {
-    /// Makes a request without which the record is still complete. Returns the reply, or 0.
-    fn advise(&self, change: &FileChange, event: RecorderEvent) -> u64 {
-        let may_report = self
-            .state
-            .lock()
-            .owner
-            .as_deref()
-            .is_some_and(raw::may_report_to);
-        match may_report {
-            true => self.request(change, event).unwrap_or(0),
-            false => 0,
-        }
+    /// Returns whether the current task may ask the recorder for space.
+    fn offers_space(&self) -> bool {
+        let state = self.state.lock();
+        let may_report = state.owner.as_deref().is_some_and(raw::may_report_to);
+        state.offers_space && state.end.is_none() && may_report
     }
 }
 
-/// Returns the recorders of the current user's jobs, beginning with `own`.
-fn user_recorders(own: &[Enrolment]) -> Option<RecorderList> {
-    let all = RECORDERS.as_ref()?;
-    let count = all.lock().len() + own.len();
-    let mut recorders = RecorderList::with_capacity(count, GFP_KERNEL).ok()?;
+/// Returns the recorders of the current user's other jobs that offer space.
+fn other_recorders(own: &[Enrolment]) -> Result<RecorderList> {
+    let all = RECORDERS.as_ref().ok_or(ENODEV)?;
+    let count = all.lock().len();
+    let mut others = RecorderList::with_capacity(count, GFP_KERNEL)?;
+    let all = all.lock();
+    // A job may include a recorder, which must not wait for those of other jobs.
+    if all
+        .iter()
+        .any(|it| it.state.lock().thread == current!().pid())
+    {
+        return Ok(others);
+    }
     let is_other = |recorder: &&Arc<Recorder>| {
         let user = recorder.state.lock().owner.as_ref().map(|it| it.euid());
         user == Some(Kuid::current_euid()) && !own.iter().any(|it| Arc::ptr_eq(&it.0, recorder))
     };
-    for it in Iterator::chain(
-        own.iter().map(|it| &it.0),
-        all.lock().iter().filter(is_other),
-    ) {
-        let _ = recorders.push_within_capacity(it.clone());
+    for it in all.iter().filter(is_other).filter(|it| it.offers_space()) {
+        let _ = others.push_within_capacity(it.clone());
     }
-    Some(recorders)
+    Ok(others)
 }
 
-/// Returns the holes that would fit beside `pending` bytes if all records were freed.
-fn expected_holes(recorders: &[Arc<Recorder>], device: u32, free: DiskSpace, pending: u64) -> u64 {
-    let room = recorders
-        .iter()
-        .filter(|it| it.occupies(device))
-        .map(|it| it.kept())
-        .fold(free.bytes, u64::saturating_add);
-    holes::expected(recorders, device, room.saturating_sub(pending))
+/// The space that the current task needs for a change.
+struct SpaceDemand<'a> {
+    /// The recorders of the task.
+    own: &'a [Enrolment],
+    change: &'a FileChange,
+    /// The bytes that the change may take, and those without which it fails.
+    bytes: u64,
+    min_bytes: u64,
+    deadline: Deadline,
 }
 
-/// Handles `RecorderCommand::CHECK_HOLES`.
-pub(super) fn check_holes(directory: u32) -> Result {
-    let device = InodeKey::of_descriptor(directory)?.device;
-    let free = DiskSpace::at_descriptor(directory);
-    let holes = expected_holes(&user_recorders(&[]).ok_or(ENOMEM)?, device, free, 0);
-    (holes == 0 || fits(holes, free)).then_some(()).ok_or(EBUSY)
-}
-
-/// Asks one recorder after another for space, until the `pending` bytes and the holes fit. The
-/// first `own` recorders are those of the current task.
-fn make_room(recorders: &[Arc<Recorder>], own: usize, change: &FileChange, pending: u64) {
-    let [Some(path), _] = change.paths() else {
-        return;
-    };
-    let device = DiskSpace::device(path);
-    let ask = |it: &Recorder, kind, bytes| it.advise(change, RecorderEvent::new(kind, 0, 0, bytes));
-    let involved = recorders
-        .iter()
-        .filter(|it| it.kept() > 0 || it.has_holes(device));
-    let kept = involved
-        .map(|it| ask(it, RecorderEvent::KEPT, 0))
-        .fold(0, u64::saturating_add);
-    let room = DiskSpace::at(path).bytes.saturating_add(kept);
-    let needed = pending + holes::expected(recorders, device, room.saturating_sub(pending));
-    // Other jobs keep their records if the change would fail anyway.
-    let count = if pending <= room {
-        recorders.len()
-    } else {
-        own
-    };
-    for recorder in recorders.iter().take(count).filter(|it| it.kept() > 0) {
-        if kept == 0 || needed == 0 || fits(needed, DiskSpace::at(path)) {
-            break;
-        }
-        ask(recorder, RecorderEvent::SPACE, needed);
-    }
-}
-
-/// Frees records until the change of a task with these recorders fits. `has_grown` is true if the
-/// change has enlarged one of their records.
-pub(super) fn provide(own: &[Enrolment], change: &FileChange, has_grown: bool) {
-    // The accounts outlast their recorder.
-    let (Some(Enrolment(latest)), [Some(path), _]) = (own.last(), change.paths()) else {
-        return;
-    };
-    let (event, device) = (change.event(0), DiskSpace::device(path));
-    let is_unnamed_mapping = (event.kind, event.length) == (RecorderEvent::SPACE, APPEND);
-    if is_unnamed_mapping {
-        let event = RecorderEvent::new(RecorderEvent::HOLES, 0, event.start, 0);
-        for Enrolment(recorder) in own {
-            recorder.advise(change, event);
+impl<'a> SpaceDemand<'a> {
+    fn of_store(own: &'a [Enrolment], change: &'a FileChange) -> Self {
+        Self {
+            own,
+            change,
+            bytes: change.event(0).length,
+            min_bytes: 0,
+            deadline: Deadline::ms(FAULT_MS),
         }
     }
-    let pending = match is_unnamed_mapping {
-        true => None,
-        false => latest.state.lock().space.charge(device, &event),
-    };
-    let affects_holes = has_grown || is_unnamed_mapping || event.kind == RecorderEvent::REWRITE;
-    let Some(pending) = pending.or(affects_holes.then_some(0)) else {
+
+    fn measure(&self) -> DiskSpace {
+        self.change.paths()[0]
+            .map(DiskSpace::at)
+            .unwrap_or_default()
+    }
+
+    fn ask(&self, recorder: &Recorder, kind: u32) -> Result<u64> {
+        let event = RecorderEvent::new(kind, 0, 0, self.bytes);
+        recorder.request(self.change, event, Urgency::Optional(self.deadline))
+    }
+
+    /// Asks one recorder after another for space. Returns whether the change fits.
+    fn ask_in_turn<'r>(&self, recorders: impl Iterator<Item = &'r Arc<Recorder>>) -> Result<bool> {
+        for recorder in recorders.filter(|it| it.offers_space()) {
+            self.ask(recorder, RecorderEvent::SPACE)?;
+            // Only a recorder that has ended has finished freeing its record.
+            if !recorder.offers_space() && fits(self.bytes, self.measure()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Frees records until the change fits, beginning with those of the task's own job.
+    fn make_room(&self) -> Result {
+        if self.ask_in_turn(self.own.iter().map(|it| &it.0))? {
+            return Ok(());
+        }
+        let (others, mut kept) = (other_recorders(self.own)?, 0u64);
+        for recorder in &others {
+            kept = kept.saturating_add(self.ask(recorder, RecorderEvent::KEPT)?);
+        }
+        // Other jobs keep their records if the change would fail anyway.
+        if kept > 0 && self.min_bytes <= self.measure().bytes.saturating_add(kept) {
+            self.ask_in_turn(others.iter())?;
+        }
+        Ok(())
+    }
+
+    /// Renews the measurement in the accounts of `latest`, or makes room.
+    fn satisfy(&self, latest: &Recorder, device: u32) -> Result {
+        let free = self.measure();
+        if fits(self.bytes, free) {
+            latest.state.lock().space.of(device).free = free;
+            return Ok(());
+        }
+        // The change may fail, and must not count against the next ones.
+        latest.state.lock().space.of(device).end = Deadline::ms(0);
+        self.make_room()
+    }
+}
+
+/// Returns the recorder that has the job's accounts, which outlast it, and the device of a change.
+fn account_of<'a>(own: &'a [Enrolment], change: &FileChange) -> Option<(&'a Recorder, u32)> {
+    Some((&own.last()?.0, DiskSpace::device(change.paths()[0]?)))
+}
+
+/// Frees records until the change of a task with these recorders fits.
+pub(super) fn provide(own: &[Enrolment], change: &FileChange) {
+    let Some((latest, device)) = account_of(own, change) else {
         return;
     };
-    let Some(mut recorders) = user_recorders(own) else {
+    let Some(bytes) = latest.state.lock().space.charge(device, &change.event(0)) else {
         return;
     };
-    // A job may include a recorder, which must not wait for those of other jobs.
-    if recorders
-        .iter()
-        .any(|it| it.state.lock().thread == current!().pid())
-    {
-        recorders.truncate(own.len());
+    let demand = SpaceDemand {
+        own,
+        change,
+        bytes,
+        min_bytes: bytes,
+        deadline: Deadline::NEVER,
+    };
+    // The change itself reports a lack of space.
+    let _ = demand.satisfy(latest, device);
+}
+
+/// Frees records until a store to a mapping fits. Returns the generation, or 0 outside a saved job.
+pub(crate) fn charge_store(store: &FileChange) -> u64 {
+    let recorders = TaskRecorders::of(current!());
+    let mut demand = SpaceDemand::of_store(enrolments(&recorders), store);
+    let Some((latest, device)) = account_of(demand.own, store) else {
+        return 0;
+    };
+    let mut state = latest.state.lock();
+    let may_ask = state.space.backoff.is_none_or(|it| it.is_over());
+    let account = state.space.of(device);
+    // Most stores take only a page, so they expire the measurement instead of being charged.
+    account.free.bytes = account.free.bytes.saturating_sub(demand.bytes);
+    let is_covered = fits(account.charged.bytes, account.free);
+    demand.bytes = demand.bytes.saturating_add(account.pending);
+    drop(state);
+    if may_ask && !is_covered && demand.satisfy(latest, device) == Err(ETIMEDOUT) {
+        latest.state.lock().space.backoff = Some(Deadline::ms(FAULT_MS));
     }
-    if pending == 0 && !recorders.iter().any(|it| it.has_holes(device)) {
-        return;
-    }
-    let mut free = DiskSpace::at(path);
-    let holes = expected_holes(&recorders, device, free, pending);
-    if fits(pending + holes, free) {
-        free.bytes -= holes;
-        latest.state.lock().space.of(device).free = free;
-        return;
-    }
-    // The change may fail, and must not count against the next ones.
-    latest.state.lock().space.of(device).end = Deadline::ms(0);
-    if recorders.iter().any(|it| it.kept() > 0) {
-        make_room(&recorders, own.len(), change, pending);
-    }
+    GENERATION.load(Acquire)
+}
+
+/// Frees records for a store that has failed. Succeeds if any has ended since `generation`, also at
+/// the request of another task.
+pub(crate) fn reclaim_for_store(store: &FileChange, generation: u64) -> Result {
+    let recorders = TaskRecorders::of(current!());
+    SpaceDemand::of_store(enrolments(&recorders), store).make_room()?;
+    (GENERATION.load(Acquire) != generation)
+        .then_some(())
+        .ok_or(ENOSPC)
 }

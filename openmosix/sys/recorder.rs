@@ -45,8 +45,7 @@ const _: () = {
 pub(crate) struct InodeKey {
     /// The inode number.
     pub(crate) number: u64,
-    /// The value of [`DiskSpace::device`].
-    pub(crate) device: u32,
+    device: u32,
     generation: u32,
 }
 
@@ -120,6 +119,8 @@ safe_calls! {
     has_writer = openmosix_descriptor_has_writer(fd: u32) -> bool;
     /// Returns whether a process holds a lock on the file behind a descriptor.
     is_locked = openmosix_descriptor_is_locked(fd: u32) -> bool;
+    /// Returns whether a system call holds the inode lock of the file behind a descriptor.
+    is_in_call = openmosix_descriptor_is_in_call(fd: u32) -> bool;
 }
 
 /// A change that the current task is making.

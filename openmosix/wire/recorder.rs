@@ -65,10 +65,8 @@ impl RecorderEvent {
     pub(crate) const READ: u32 = 11;
     /// Request: a saved job of the user may need `length` bytes, and its disk lacks them or inodes.
     pub(crate) const SPACE: u32 = 12;
-    /// Request: the recorder updates its holes on that disk, and replies with what it could free there.
+    /// Request: the recorder replies with the bytes that it could free on that disk.
     pub(crate) const KEPT: u32 = 13;
-    /// Request: a file without a name is about to be mapped, or to get the size `start`.
-    pub(crate) const HOLES: u32 = 14;
     /// Notice: the job has looked up the name of a watched log, other than to open it.
     pub(crate) const LOOKUP: u32 = 15;
 
@@ -122,18 +120,14 @@ impl RecorderCommand {
     pub(crate) const CHECK_UNLEASED: u32 = 6;
     /// Fails with `EBUSY` if the file behind `value` is open for writing.
     pub(crate) const CHECK_CLOSED: u32 = 7;
-    /// Fails with `EBUSY` unless the caller may add `limit` bytes to the directory behind `value`.
+    /// Fails with `EBUSY` unless the caller may add `limit` bytes to the file behind `value`.
     pub(crate) const CHECK_SPACE: u32 = 8;
     /// Fails with `EBUSY` if a process holds a lock on the file behind `value`.
     pub(crate) const CHECK_UNLOCKED: u32 = 9;
-    /// Sets reservation `object` to the `limit` bytes of holes in the file behind `value`, or removes
-    /// it if `limit` is 0. `flags` is 1 if the file is on the disk of the record.
-    pub(crate) const RESERVE: u32 = 10;
-    /// Sets the bytes, in `limit`, that the recorder could free in the directory behind `value`.
-    pub(crate) const KEEP: u32 = 11;
-    /// Fails with `EBUSY` if the holes of the user's jobs need the space of records, on the file
-    /// system of the directory behind `value`.
-    pub(crate) const CHECK_HOLES: u32 = 12;
+    /// Fails with `EBUSY` if a system call holds the inode lock of the file behind `value`.
+    pub(crate) const CHECK_IDLE: u32 = 10;
+    /// Subscribes to requests for space, because the record now has some to free.
+    pub(crate) const OFFER_SPACE: u32 = 11;
 
     /// Sends [`RecorderEvent::WROTE`] and [`RecorderEvent::READ`] for the file.
     pub(crate) const TRACK: u32 = 1;

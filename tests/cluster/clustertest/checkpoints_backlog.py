@@ -25,8 +25,7 @@ def skipped(cluster):
         with workspace(cluster[1]) as work:
             run_on(work, f"gate 1; {script}; gate 2", before)
             work.refuses("echo other >>list; mosrestore --supervised job.ckpt", REFUSED, SKIPPED)
-            if before != OLD_LOG:
-                expect("kept result", "result\n", work.output(f"cat job.ckpt.undone.1{DIRECTORY}/one"))
+            expect("kept result", "result\n", work.output(f"cat job.ckpt.undone.1{DIRECTORY}/one"))
             work.refuses("mosrestore --changed-inputs job.ckpt", REFUSED, f"{SKIPPED}.* --shared-logs")
             work.run(f"mosrestore --shared-logs job.ckpt 2>err; grep '{SKIPPED}' err")
 
@@ -73,6 +72,17 @@ def mixed(cluster):
                 work.refuses(f"echo other >>{directory}/list; mosrestore job.ckpt", REFUSED, f"{reason} .*/list;")
 
 
+def undetected(cluster):
+    """A job that skips work because of fstat(), yet repeats its line, keeps its closed and its open results."""
+    script = "exec 3<>two; gate 1; perl -e 'exit(5 == -s STDOUT)' >>list || echo result | tee one >&3;" \
+             "echo checked >>list; gate 2"
+    for option, kept in (("", "result\nresult\n"), ("--shared-logs", "")):
+        with workspace(cluster[1]) as work:
+            run_on(work, script, OLD_LOG)
+            work.run(f"echo other >>list; mosrestore --supervised {option} job.ckpt")
+            expect("kept results", kept, work.output(f"cat job.ckpt.undone.1{DIRECTORY}/one job.ckpt.two.1 || :"))
+
+
 def rotated(cluster):
     """The job skips work because of a log that a rotation has renewed or removed, or that has grown again."""
     for rotation in ("mv list list.1; : >list", "cp list list.1; : >list", "mv list list.1",
@@ -100,20 +110,22 @@ def rotated_early(cluster):
 
 
 def cleaned(cluster):
-    """The user may remove or empty a log that the job only writes, and the job may remove one that it reads."""
-    script = f"gate 1; echo a >>scratch; cat scratch; rm scratch; {STEP}; gate 2"
-    for begin, event in ((":", "rm list"), ("exec 3>>list", "rm list; : >list")):
+    """A log that the user empties, removes or moves after the crash is named, unlike one that the job removes."""
+    script = f"gate 1; echo a >>scratch; cat scratch; rm scratch; make --eval 'list: in; {STEP}'; gate 2"
+    for begin, event in ((":", ": >list"), (":", "mkdir d; mv list d"), ("exec 3>>list", "rm list; : >list")):
         with workspace(cluster[1]) as work:
             run_on(work, f"{begin}; {script}", OLD_LOG)
-            expect("files", "result\nstep 1\n", work.output(f"{event}; mosrestore job.ckpt; cat one list"))
+            work.refuses(f"{event}; mosrestore --supervised job.ckpt", REFUSED, f"lines in {DIRECTORY}/list; check")
+            expect("kept result", "result\n", work.output(f"cat job.ckpt.undone.1{DIRECTORY}/one"))
 
 
 def nohup(cluster):
     """The messages of nohup and mosrun neither make a log a shared one, nor prevent its rollback."""
-    for first, second, lines in ((">>", ">>", 3), (">", ">>", 3), (">", ">", 3), (">>", ">", 2)):
+    for first, second, lines, status in ((">>", ">>", 3, 0), (">", ">>", 3, 0), (">", ">", 3, 0),
+                                         (">>", ">", 2, REFUSED)):
         with workspace(cluster[1]) as work:
             run_on(work, f"exec {first}list 2>&1; echo 1; gate 1; date +%N; gate 2; echo 3")
-            work.run(f"{ON_TERMINAL} 'nohup mosrun -A 60 -C job.ckpt mosrestore job.ckpt {second}list 2>&1'")
+            work.run(f"{ON_TERMINAL} 'nohup mosrun -A 60 -C job.ckpt mosrestore job.ckpt {second}list 2>&1'", status)
             expect("lines", f"{lines}\n", work.output("grep -cxE '[0-9]+' list"))
 
 
@@ -202,8 +214,8 @@ def lost_node(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (skipped, hidden, silent_writer, stream, mixed, rotated, rotated_early, cleaned, saved_again,
-                nohup, overwrite, pending, complete, stopped_recorder):
+    for run in (skipped, hidden, silent_writer, stream, mixed, undetected, rotated, rotated_early, cleaned,
+                saved_again, nohup, overwrite, pending, complete, stopped_recorder):
         single(f"checkpoint/backlog/{run.__name__.replace('_', '-')}", run, slow=True, debug=run is saved_again)
     add("checkpoint/backlog/lost-node", lost_node.__doc__.rstrip("."), functools.partial(shortened, lost_node),
         idle=True, slow=True)

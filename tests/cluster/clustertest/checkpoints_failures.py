@@ -185,8 +185,11 @@ def disk(work, megabytes):
                     "mount -o loop /tmp/disk disk; chown user disk", 120)
     try:
         yield
-    finally:
-        work.node.shell(f"umount {DIRECTORY}/disk; rm /tmp/disk", 120)
+    except BaseException:
+        # A process that is still running must not hide the first failure.
+        work.node.shell(f"umount -l {DIRECTORY}/disk; rm /tmp/disk", 120)
+        raise
+    work.node.shell(f"umount {DIRECTORY}/disk; rm /tmp/disk", 120)
 
 
 def full_disk(cluster):

@@ -6,13 +6,16 @@ import contextlib
 from .checkpoints_failures import disk
 from .checkpoints_files import Job, as_root, gated
 from .failed import expect
+from .files import mounted
 from .scenario import single
-from .workspace import REFUSED, succeeds, workspace
+from .workspace import DIRECTORY, LIVE_STATES, REFUSED, succeeds, workspace
 
 INPUT = "yes | head -c 6M >disk/in"
 OTHER_JOB = "cd disk; exec mosrun -A 60 -C ../other.ckpt"
 KEPT = "find disk/*.changes -size 6M"
+# Without the advice, khugepaged may keep the disk busy after the job has ended.
 MAPPER = """python3 -c 'import mmap; f = open("out", "w+b"); f.truncate({0}); m = mmap.mmap(f.fileno(), 0)
+m.madvise(mmap.MADV_NOHUGEPAGE)
 for at in range(0, {1}, 4096): m[at] = 1'"""
 
 
@@ -52,6 +55,7 @@ def quota(cluster):
     """The record yields to the job at the user's quota."""
     with workspace(cluster[1]) as work, limited(work, "usrquota,usrquota_block_hardlimit=32M"):
         claims(work, "rm in", "head -c 14M /dev/zero >out")
+        claims(work, "rm in", MAPPER.format(14 << 20, 14 << 20))
 
 
 def unseen(cluster):
@@ -80,7 +84,7 @@ for m in [mmap.mmap(f.fileno(), f.truncate(7 << 20)) for f in files]: m[:] = byt
 
 
 def scratch_files(cluster):
-    """The recorder does not keep the blocks of a deleted mapping, nor count its holes once it is closed."""
+    """The recorder does not keep the blocks of a deleted mapping."""
     script = """python3 -c 'import mmap, tempfile
 for _ in range(12):
     files = [tempfile.TemporaryFile(dir=".") for _ in range(2)]
@@ -114,7 +118,7 @@ for m in maps: m[:] = bytes({size})'"""
 
 
 def small_holes(cluster):
-    """The holes of many small files count together."""
+    """The mappings of many small files get their space."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         claims(work, "rm in", mappings(112, 128 << 10))
 
@@ -131,45 +135,126 @@ def beside_record(cluster, later=0):
 
 
 def other_mapper(cluster):
-    """A record yields to the mappings of another saved job, also if its own job or a third program takes the space."""
-    for count, size, later, outside in ((1, 14, 0, 0), (2, 7, 0, 0), (1, 7, 7, 0), (1, 7, 0, 7)):
-        mapper = mappings(count, size << 20, 'os.system("../gates/gate 4")')
+    """A record stays until another saved job fills its mappings, whichever program has taken the other space."""
+    for count, size, later, outside in ((1, 14, 0, 0), (3, 7, 0, 0), (1, 7, 7, 0), (1, 7, 0, 7)):
+        mapper = mappings(count, size << 20, 'os.system("../gates/gate 4"); del maps[2:]')
         with beside_record(cluster, later) as (work, job), work.start(f"{OTHER_JOB} {mapper}") as process:
             work.until("gates/at4", "here")
-            expect("kept files", f"{later + outside > 0:d}\n", work.output(f"{KEPT} | wc -l"))
+            work.run(f"{KEPT} | grep .")
             job.reach(3)
-            if outside:
-                work.run(f"fallocate -l {outside}M disk/third; while {KEPT} | grep .; do sleep 0.2; done")
-            work.run("touch gates/go4")
+            work.run(f"head -c {outside}M /dev/zero >disk/third; touch gates/go4")
             succeeds(process)
 
 
-def earlier_mapper(cluster):
-    """A record does not keep a deleted file whose space the existing mapping of another job needs."""
-    mapper = mappings(1, 14 << 20, 'os.system("../gates/gate 4")')
-    script = f"gate 1; rm disk/in; {KEPT} >kept; gate 2"
-    with workspace(cluster[1]) as work, limited(work, "size=32M"), gated(work, script, INPUT) as job:
-        job.save(file="disk/job.ckpt")
-        work.run("cat /dev/zero >disk/filler || truncate -s -10M disk/filler")
-        with work.start(f"{OTHER_JOB} {mapper}") as process:
+def without_recorder(cluster):
+    """A saved job whose own recorder has ended still gets the space of other records."""
+    with beside_record(cluster) as (work, _):
+        first = work.find("mosrecord")
+        script = f"exec </dev/null &>/dev/null; gates/gate 4; cd disk; {mappings(1, 14 << 20)}"
+        with work.start(script) as process:
             work.until("gates/at4", "here")
-            job.reach(2)
-            expect("kept files", "", work.output("cat kept; touch gates/go4"))
+            Job(work, process).save(file="other.ckpt")
+            work.run(f"own=$(pgrep -x mosrecord -r {LIVE_STATES} | grep -vx {first}); kill -KILL $own;"
+                     "while [ -e /proc/$own/fd/0 ]; do sleep 0.1; done; touch gates/go4")
             succeeds(process)
 
 
-def independent(cluster):
-    """Holes that cannot all be filled, that are on another disk or that are gone do not involve another record."""
-    renamed = """python3 -c 'import os
-for n in range(14): f = open("new", "wb"); f.truncate(1 << 20); os.rename("new", f"out{n}"); f.close()'"""
+def accesses(cluster):
+    """Part of a vast mapping gets its space from stores, from read(), from direct I/O, and in several processes."""
+    program = """python3 -c 'import mmap, os; f = open("out", "w+b"); size = 13 << 20
+m = mmap.mmap(f.fileno(), f.truncate(1 << 30)); m.madvise(mmap.MADV_NOHUGEPAGE); view = memoryview(m)[:size]
+{}'"""
+    read = 'assert os.readv(os.open("{}", {}), [view]) == size'
+    forks = "for n in range(8):\n if not os.fork(): view[n << 12::8 << 12] = bytes(size >> 15); os._exit(0)\n" \
+            "assert not any(os.wait()[1] for _ in range(8))"
+    with workspace(cluster[1]) as work, disk(work, 60):
+        work.run("yes | head -c 13M >disk/source")
+        for access in ("view[:] = bytes(size)", read.format("/dev/zero", 0), read.format("source", "os.O_DIRECT"), forks):
+            claims(work, "rm in", program.format(access))
+
+
+def locked_inode(cluster):
+    """A write() from the holes of a mapping gets its space, although the record links the file that it locks."""
+    program = """python3 -c 'import mmap, os; f = open("out", "w+b"); size = 6 << 20
+assert os.write(3, mmap.mmap(f.fileno(), f.truncate(size), mmap.MAP_PRIVATE)) == size'"""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        claims(work, "rm in; exec 3>>old; rm old", program, f"{INPUT}; yes | head -c 2M >disk/old")
+
+
+def too_large(cluster):
+    """A mapping that does not fit without the record still raises SIGBUS, and so does an access beyond its file."""
+    is_sigbus = "&& exit 1; [ $? = 135 ]; rm out0"
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        claims(work, "rm in", f"{mappings(1, 20 << 20)} {is_sigbus}")
+        run_with_10_mib(work, f"rm in; {mappings(1, 4096, 'files[0].truncate(0)')} {is_sigbus}")
+        work.run(f"{KEPT} | grep .")
+
+
+def delegated(cluster):
+    """The writeback of a mapping that the job has filled on another node gets its space."""
+    program = """python3 -c 'import ctypes, os; c = ctypes.CDLL(None); c.mmap.restype = ctypes.c_void_p; size = 1 << 17
+f = open("out", "w+b"); at = c.mmap(None, f.truncate(size), 3, 1, f.fileno(), None); f.close()
+os.system(f"migrate {os.getpid()} 2"); ctypes.memset(at, 65, size); print("here", flush=True); input()'"""
+    with beside_record(cluster) as (work, _):
+        with work.start(f"mkfifo go; exec <>go >at; {OTHER_JOB} {program}") as process:
+            work.until("at", "here")
+            expect("node", "2\n", work.output(f"cat /proc/{work.find('python3')}/where"))
+            work.run(f"cat /dev/zero >disk/third || {KEPT} | grep .; echo >go")
+            succeeds(process)
+        expect("stored bytes", f"{1 << 17}\n", work.output("tr -cd A <disk/out | wc -c"))
+
+
+def network(cluster):
+    """A record on another node's disk yields to a mapping and to cached writes."""
+    with mounted(cluster, 1, 2), workspace(cluster[1]) as work, workspace(cluster[2]) as server, \
+            limited(server, "size=48M"):
+        remote = f"/mfs/2{DIRECTORY}/disk"
+        work.run(f"ln -s {remote}")
+        try:
+            for use in ("fallocate -l 28M other; " + MAPPER.format(1 << 30, 6 << 20),
+                        "dd if=/dev/zero of=out bs=1M count=38"):
+                script = f"set -e; cd disk; gate 1; rm in; find *.changes -size 14M | grep .; {use}"
+                with gated(work, script, "rm -rf disk/*; yes | head -c 14M >disk/in") as job:
+                    job.save(file="disk/job.ckpt")
+                    work.run("touch gates/go1")
+                    succeeds(job.process)
+        finally:
+            as_root(work, f"umount -l {remote}")
+
+
+def stopped_recorder(cluster):
+    """A job waits for the recorder of another one only once its disk fills up, and can then be killed or fork."""
+    threaded = 'import threading; threading.Thread(target=lambda: os.system("../gates/gate 4") + ' \
+               '(os.fork() or os._exit(0)) + os.system("echo forked >../forked")).start()'
+    # Unlike an assignment, this call lets the other thread run.
+    fill = "import ctypes; ctypes.memset(ctypes.addressof(ctypes.c_char.from_buffer(maps[0])), 1, len(maps[0]))"
+    is_full = "until [ $(stat -f -c %a disk) = 0 ]; do sleep 0.1; done"
     with beside_record(cluster) as (work, _):
         recorder = work.find("mosrecord")
         work.run(f"kill -STOP {recorder}")
-        work.run(f"{OTHER_JOB} sh -c 'exec 3>a 4>b 5>../c; truncate -s 9M a b; truncate -s 14M ../c; echo >d'")
-        work.run(f"{OTHER_JOB} {renamed}")
-        as_root(work, "mkdir disk/small; mount -t tmpfs -o size=4M none disk/small")
-        work.run(f"{OTHER_JOB} sh -c 'cd small; exec 3>a; truncate -s 6M a; echo >b'")
-        work.run(f"kill -CONT {recorder}; {KEPT} | grep .")
+        work.run(f"{OTHER_JOB} {MAPPER.format(14 << 20, 1 << 20)}")
+        with work.start(f"{OTHER_JOB} {mappings(1, 13 << 20)}") as process:
+            work.run(is_full)
+            work.run(f"kill -KILL {work.find('python3')}")
+            process.finish()
+        work.run("rm disk/out*")
+        with work.start(f"{OTHER_JOB} {mappings(1, 14 << 20, f'{threaded}; {fill}')}") as process:
+            work.run(f"{is_full}; touch gates/go4")
+            work.until("forked", "forked")
+            work.run(f"{KEPT} | grep .; kill -CONT {recorder}")
+            succeeds(process)
+
+
+def unanswered(cluster):
+    """A read() into a mapping ends short, with a kernel message, if a stopped recorder keeps its space."""
+    read = 'print(os.readv(os.open("/dev/zero", 0), maps) < len(maps[0]), flush=True); os._exit(0)'
+    with beside_record(cluster) as (work, _):
+        recorder = work.find("mosrecord")
+        work.run(f"kill -STOP {recorder}")
+        with work.start(f"{OTHER_JOB} {mappings(1, 14 << 20, read)} >../short") as process:
+            cluster[1].until(f"{DIRECTORY}/short", "True", 900)
+            succeeds(process)
+        as_root(work, f"kill -CONT {recorder}; dmesg | grep 'mosrecord has not freed disk space'")
 
 
 def inodes(cluster):
@@ -207,6 +292,26 @@ def early_save(cluster):
             expect("size", f"{24 << 20}\n", work.output("wc -c <disk/out"))
 
 
+def copies(cluster):
+    """The copies of a restart leave the job its space. Without them, a shared log fails the final check."""
+    for begin, size, copied in ((":", 22, 0), ("exec 3>big", 22, 0), (":", 1, 2)):
+        script = f"set -e; cd disk; {begin}; gate 1; yes | head -c {size}M >big; echo step >>list; gate 2"
+        with workspace(cluster[1]) as work, limited(work, "size=46M"):
+            with gated(work, script, "echo head >disk/list") as job:
+                job.save(file="disk/job.ckpt")
+                job.reach(2)
+                job.crash()
+            work.run("echo other >>disk/list")
+            for _ in range(copied):
+                work.run("mosrestore --supervised disk/job.ckpt")
+            work.refuses("mosrestore --supervised disk/job.ckpt", REFUSED, "will fail .*/list .*\n.* may have skipped")
+            found = work.output("wc -c <disk/big; find disk -name 'job.ckpt.*.[0-9]' | wc -l")
+            expect("size and copies", f"{size << 20}\n{copied}\n", found)
+            if not copied:
+                work.refuses("mosrestore --shared-logs disk/job.ckpt", REFUSED, "no room for the newer .*/big")
+                work.run("mosrestore --shared-logs --discard-changes disk/job.ckpt")
+
+
 def outgrows(cluster, size, before, script, reason):
     """Run a job that needs the space of its record on a disk of `size` MiB."""
     with workspace(cluster[1]) as work, disk(work, size):
@@ -233,6 +338,7 @@ def overflow(cluster):
 def register():
     """Register the scenarios."""
     for run in (writes, quota, unseen, holes, several_mappings, scratch_files, other_job, small_holes, other_mapper,
-                earlier_mapper, independent, inodes, needless, early_save, survey, overflow):
+                without_recorder, accesses, locked_inode, too_large, delegated, network, stopped_recorder,
+                unanswered, inodes, needless, early_save, copies, survey, overflow):
         single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (quota, other_job, other_mapper))
+               debug=run in (quota, other_job, accesses, locked_inode, network))

@@ -47,7 +47,7 @@ pub(crate) use files::{copy_sparse, is_remote, modified, own_mfs_root, set_modif
 pub(crate) use log::RecordDirectory;
 pub(crate) use messages::{ends_with_messages, is_standard_error};
 pub(crate) use recorder::run_helper;
-pub(crate) use review::{Author, Conflict, Review};
+pub(crate) use review::{Author, Conflict, Review, list};
 
 /// The name of a recorder.
 const RECORDER_NAME: &str = "mosrecord";

@@ -16,7 +16,7 @@ use xxhash_rust::xxh64::xxh64;
 use super::completeness::{Completeness, read_log};
 use super::entry::{Mark, Prior, Record};
 use super::log::boot_id;
-use super::messages::{ends_with_messages, has_output};
+use super::messages::has_output;
 use super::review::list;
 use super::{Owed, RecordDirectory, Start};
 use crate::manifest::{Backlog, Name, PendingLines};
@@ -33,13 +33,6 @@ impl Owed {
 
     fn log_size(&self) -> u64 {
         fs::metadata(self.path.path()).map_or(0, |it| it.len())
-    }
-
-    /// Returns whether no other program has added to the log since the first of these lines.
-    pub(crate) fn is_unmixed(&self) -> bool {
-        let lengths = self.ranges.iter().map(|[start, end]| end - start);
-        let first = self.ranges.iter().map(|it| it[0]).min();
-        first.is_some_and(|it| lengths.fold(it, u64::saturating_add) >= self.log_size())
     }
 
     /// Returns the value of [`PendingLines::hash`].
@@ -67,7 +60,7 @@ impl Start {
         let mut logs = &backlog.unrepeated | &backlog.examined;
         for owed in &mut self.owed {
             // The review has judged the lines that the log has lost.
-            let size = if ends_with_messages(owed.path.path(), 0) { 0 } else { owed.log_size() };
+            let size = owed.log_size();
             owed.ranges.retain(|[start, _]| *start < size);
             logs.extend(owed.has_output().then(|| owed.path.clone()));
         }

@@ -86,7 +86,7 @@ pub(super) enum Mark {
     Open,
     /// The job has changed its contents.
     Written,
-    /// The job has written it with `O_APPEND`.
+    /// The job has written it with `O_APPEND`, or it has lines of an abandoned run.
     Appended,
     /// The job has done more than extend it.
     Rewritten,
@@ -264,8 +264,6 @@ pub(super) struct Record {
     pub(super) confirmations: usize,
     pub(super) lost: Option<String>,
     pub(super) has_ended: bool,
-    /// The seal is that of a restart.
-    pub(super) is_undone: bool,
     pub(super) seal: Option<BTreeMap<PathBuf, Left>>,
 }
 
@@ -366,7 +364,6 @@ impl Record {
                 (self.paths, self.lost, self.has_changes) = (BTreeMap::new(), None, false);
                 self.consumed.clear();
                 self.new_logs.clear();
-                self.is_undone = true;
                 for object in &mut self.objects {
                     object.chunks.clear();
                     object.marks &= !(1 << Mark::Attributed as u8 | 1 << Mark::Linked as u8);

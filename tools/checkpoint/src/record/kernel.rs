@@ -65,20 +65,14 @@ pub(super) trait Watches {
     /// Returns whether a process holds a lock on `file`.
     fn is_locked(&self, file: &File) -> bool;
 
-    /// Returns whether the disk and the quotas allow `bytes` more in `directory`.
-    fn has_space(&self, directory: &File, bytes: u64) -> bool;
+    /// Returns whether the disk and the quotas allow `bytes` more in `file`.
+    fn has_space(&self, file: &File, bytes: u64) -> bool;
 
-    /// Sets a numbered reservation to the holes of a file, which may be on the disk of the record.
-    fn reserve(&self, number: u32, file: &File, bytes: u64, shares_disk: bool);
+    /// Returns whether a system call holds the inode lock of `file`.
+    fn is_in_call(&self, file: &File) -> bool;
 
-    /// Removes a reservation.
-    fn release(&self, number: u32);
-
-    /// Sets the bytes that the end of the record in `directory` would free.
-    fn set_kept(&self, directory: &File, bytes: u64);
-
-    /// Returns whether the holes of the user's jobs need the space of records in `directory`.
-    fn has_crowded_holes(&self, directory: &File) -> bool;
+    /// Subscribes to the requests for disk space.
+    fn offer_space(&self);
 }
 
 impl Watches for Kernel {
@@ -103,31 +97,20 @@ impl Watches for Kernel {
         self.is_busy(RecorderCommand::CHECK_UNLOCKED, file)
     }
 
-    fn has_space(&self, directory: &File, bytes: u64) -> bool {
-        let (kind, value) = (RecorderCommand::CHECK_SPACE, directory.as_raw_fd() as u32);
+    fn has_space(&self, file: &File, bytes: u64) -> bool {
+        let (kind, value) = (RecorderCommand::CHECK_SPACE, file.as_raw_fd() as u32);
         let command = RecorderCommand { kind, value, object: 0, flags: 0, limit: bytes };
         !self.write(command).is_err_and(|it| it.is(libc::EBUSY))
     }
 
-    fn reserve(&self, object: u32, file: &File, limit: u64, shares_disk: bool) {
-        let (kind, value) = (RecorderCommand::RESERVE, file.as_raw_fd() as u32);
-        let _ =
-            self.write(RecorderCommand { kind, value, object, flags: shares_disk.into(), limit });
+    fn is_in_call(&self, file: &File) -> bool {
+        self.is_busy(RecorderCommand::CHECK_IDLE, file)
     }
 
-    fn release(&self, object: u32) {
-        let kind = RecorderCommand::RESERVE;
-        let _ = self.write(RecorderCommand { kind, value: 0, object, flags: 0, limit: 0 });
-    }
-
-    fn set_kept(&self, directory: &File, limit: u64) {
-        let (kind, value) = (RecorderCommand::KEEP, directory.as_raw_fd() as u32);
+    fn offer_space(&self) {
+        let kind = RecorderCommand::OFFER_SPACE;
         // An older kernel lacks the command.
-        let _ = self.write(RecorderCommand { kind, value, object: 0, flags: 0, limit });
-    }
-
-    fn has_crowded_holes(&self, directory: &File) -> bool {
-        self.is_busy(RecorderCommand::CHECK_HOLES, directory)
+        let _ = self.write(RecorderCommand { kind, value: 0, object: 0, flags: 0, limit: 0 });
     }
 }
 

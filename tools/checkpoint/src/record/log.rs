@@ -198,13 +198,18 @@ impl RecordDirectory {
         if !keeps_log {
             let _ = fs::remove_file(self.file(id, "log"));
         }
-        for entry in fs::read_dir(self.path()).into_iter().flatten().flatten() {
+        self.contents(id).into_iter().for_each(|it| drop(fs::remove_file(it)));
+    }
+
+    /// Returns the files of a record other than its log.
+    fn contents(&self, id: &str) -> Vec<PathBuf> {
+        let is_contents = |entry: &fs::DirEntry| {
             let name = entry.file_name();
             let suffix = name.to_str().and_then(|it| it.strip_prefix(id)?.strip_prefix('.'));
-            if suffix.is_some_and(|it| it != "log") {
-                let _ = fs::remove_file(entry.path());
-            }
-        }
+            suffix.is_some_and(|it| it != "log")
+        };
+        let entries = fs::read_dir(self.path()).into_iter().flatten().flatten();
+        entries.filter(is_contents).map(|it| it.path()).collect()
     }
 
     /// Ends the recorder of a record, and removes its files.
@@ -336,8 +341,12 @@ impl Log {
     }
 
     /// Removes the preserved pieces and links.
-    pub(super) fn remove_contents(&mut self) {
+    /// Those whose removal `may_block` go last.
+    pub(super) fn remove_contents(&mut self, may_block: impl Fn(&Path) -> bool) {
         self.data = None;
+        for path in self.directory.contents(&self.id).iter().filter(|it| !may_block(it)) {
+            let _ = fs::remove_file(path);
+        }
         self.directory.remove_files(&self.id, true);
     }
 

@@ -213,7 +213,6 @@ impl Recorder<'_> {
                 Events::Request(request) => {
                     let reply = self.request(&request)?;
                     drop(request);
-                    self.tracker.check_holes()?;
                     self.supersede_others()?;
                     self.kernel.reply(reply)?;
                 }
@@ -285,10 +284,7 @@ impl Recorder<'_> {
             // The change of the thread's previous request may be yet to come.
             let Ok(node) = Node::behind(&links[0]) else { return Ok(None) };
             return match event.kind {
-                RecorderEvent::KEPT => {
-                    tracker.measure_holes(&node);
-                    Ok(tracker.freeable(&node))
-                }
+                RecorderEvent::KEPT => Ok(tracker.freeable(&node)),
                 _ => tracker.make_room(&node, event.length).map(|()| None),
             };
         }
@@ -316,9 +312,6 @@ impl Recorder<'_> {
             RecorderEvent::ATTRIBUTES => tracker.set_attributes(&Node::behind(&links[0])?),
             RecorderEvent::WRITE => tracker.write(&Node::behind(&links[0])?, range, false),
             RecorderEvent::REWRITE => tracker.write(&Node::behind(&links[0])?, range, true),
-            RecorderEvent::HOLES => {
-                Node::behind(&links[0]).map(|it| tracker.note_holes(&it, event.start))
-            }
             RecorderEvent::REPEAT => {
                 let repeated = tracker.repeats(&Node::behind(&links[0])?, request.data, range)?;
                 return Ok(repeated.map(|[_, end]| end));

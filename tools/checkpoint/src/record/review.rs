@@ -98,7 +98,7 @@ pub(crate) struct Review<'a> {
 }
 
 /// Returns the paths as a list for a message.
-pub(super) fn list<P: AsRef<Path>>(paths: impl IntoIterator<Item = P>) -> String {
+pub(crate) fn list<P: AsRef<Path>>(paths: impl IntoIterator<Item = P>) -> String {
     let names: Vec<_> = paths.into_iter().map(|it| it.as_ref().display().to_string()).collect();
     match names.len().checked_sub(NAMED) {
         None | Some(0) => names.join(", "),
@@ -126,7 +126,7 @@ impl<'a> Review<'a> {
         review.find_asides();
         review.decide(&writer);
         review.check_logs(&writer);
-        review.find_rotated(manifest.clocks.realtime, path);
+        review.find_rotated();
         review.check_flags();
         review.check_completeness(manifest, path);
         Ok(review)

@@ -54,13 +54,9 @@ impl Watches for Table {
         false
     }
 
-    fn reserve(&self, _: u32, _: &File, _: u64, _: bool) {}
+    fn offer_space(&self) {}
 
-    fn release(&self, _: u32) {}
-
-    fn set_kept(&self, _: &File, _: u64) {}
-
-    fn has_crowded_holes(&self, _: &File) -> bool {
+    fn is_in_call(&self, _: &File) -> bool {
         false
     }
 

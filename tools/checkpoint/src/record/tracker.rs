@@ -5,7 +5,6 @@
 //! operations: the first state of each path, and the old contents of each file.
 
 mod directories;
-mod holes;
 mod names;
 mod space;
 mod survey;
@@ -115,7 +114,6 @@ impl<'a> Tracker<'a> {
             self.mark(id, Mark::Foreign)?;
         }
         if file.is_mapped {
-            self.note_holes(&node, 0);
             self.mark(id, Mark::Written)?;
             self.mark(id, Mark::Rewritten)?;
         }
@@ -134,6 +132,7 @@ impl<'a> Tracker<'a> {
     pub(super) fn add_owed(&mut self, owed: &Owed) -> Result<()> {
         let Some((node, id)) = self.add_known(owed.path.path())? else { return Ok(()) };
         self.mark(id, Mark::Foreign)?;
+        self.mark(id, Mark::Appended)?;
         owed.ranges.iter().try_for_each(|range| self.log.append(Entry::Owed(id, *range)))?;
         self.stale.insert(id, owed.path.path().into());
         if let Ok(file) = File::open(node.link()) {
@@ -424,7 +423,6 @@ impl<'a> Tracker<'a> {
         if rewrites {
             // The log may lose the output that the job would skip.
             self.end_replay(node, id)?;
-            self.note_holes(node, if range[0] == APPEND { 0 } else { range[0] });
         }
         self.mark(id, Mark::Written)?;
         if !self.copied.contains(&id) {

@@ -100,25 +100,42 @@ impl Review<'_> {
     /// Returns whether the undoing could remove anything that the job will not produce again.
     pub(crate) fn is_doubtful(&self) -> bool {
         let mut present = self.actions.keys().filter(|it| self.present.contains_key(*it));
-        // The job may take its own lines in a shared log for a sign that the work is done.
-        let mut logs = self.shared.values().chain(&self.foreign).map(|id| self.record.object(*id));
-        let may_skip_work = logs.any(|it| it.was_empty() && !it.ranges.is_empty())
-            || self.unrepeatable.len()
-                > self.record.backlog.as_ref().map_or(0, |it| it.unrepeated.len());
-        may_skip_work || !self.conflicts.is_empty() || present.any(|path| files::is_remote(path))
+        !self.conflicts.is_empty() || present.any(|path| files::is_remote(path))
+    }
+
+    /// Returns the files whose present contents the undoing removes, each with its old object.
+    fn newer_files(&self) -> impl Iterator<Item = (&PathBuf, Option<ObjectId>)> {
+        self.actions.keys().filter_map(|path| {
+            let present =
+                self.present.get(path).filter(|it| it.is(libc::S_IFREG) && it.stamp.size > 0)?;
+            let old = present.object.filter(|id| self.record.object(*id).is_old);
+            old.is_none_or(|id| self.needs_contents(id)).then_some((path, old))
+        })
+    }
+
+    /// Returns the offset of the newer contents. Only the end of a log is lost.
+    fn newer_start(&self, old: Option<ObjectId>) -> u64 {
+        let log = old.map(|id| self.record.object(id)).filter(|it| !it.has(Mark::Rewritten));
+        log.map_or(0, |it| it.size)
+    }
+
+    /// Returns the files that [`Self::keep`] copies, and the disk space that each copy takes.
+    pub(crate) fn copies(&self) -> impl Iterator<Item = (&PathBuf, u64)> {
+        self.newer_files().filter_map(|(path, old)| {
+            let metadata = fs::symlink_metadata(path).ok()?;
+            Some((
+                path,
+                metadata.len().saturating_sub(self.newer_start(old)).min(metadata.blocks() * 512),
+            ))
+        })
     }
 
     /// Copies the files whose present contents the undoing removes into a new `directory`. Returns
     /// their number.
     pub(crate) fn keep(&self, directory: &Path) -> Result<usize> {
         let mut count = 0;
-        for (path, action) in &self.actions {
-            let present = self.present.get(path).filter(|it| it.is(libc::S_IFREG));
-            let Some(present) = present.filter(|it| it.stamp.size > 0) else { continue };
-            let old = present.object.filter(|id| self.record.object(*id).is_old);
-            if old.is_some_and(|id| !self.needs_contents(id)) {
-                continue;
-            }
+        for (path, old) in self.newer_files() {
+            let action = &self.actions[path];
             let kept = directory.join(path.strip_prefix("/").unwrap_or(path));
             let copy = || -> Result<()> {
                 let parent = kept.parent().unwrap_or(directory);
@@ -127,11 +144,8 @@ impl Review<'_> {
                 {
                     return Ok(());
                 }
-                // Only the end of a log is lost.
-                let log =
-                    old.map(|id| self.record.object(id)).filter(|it| !it.has(Mark::Rewritten));
                 let copy = create_new(&kept)?;
-                copy_sparse(&File::open(path)?, log.map_or(0, |it| it.size), &copy)?;
+                copy_sparse(&File::open(path)?, self.newer_start(old), &copy)?;
                 Ok(copy.sync_data()?)
             };
             copy()

@@ -2,6 +2,7 @@
 //! Compares the checkpoint with this node, and decides what a restart does with each file.
 //! Nothing is modified here.
 
+mod copies;
 mod files;
 
 use std::cell::OnceCell;
@@ -99,8 +100,16 @@ pub(super) struct Findings {
     pub(super) obstacles: Vec<Obstacle>,
     /// The things that the user must know if the job restarts, including the overridden obstacles.
     pub(super) notes: Vec<String>,
+    /// Whether the undoing keeps copies of the newer files.
+    pub(super) keeps_undone: bool,
+    /// The logs that fail the final check, because the job's earlier results are not kept.
+    pub(super) unprotected_logs: BTreeSet<Name>,
+    /// Whether the job is expected to do its work again, so that its own changes need no copies.
+    is_redone: bool,
     /// The size of the planned backups in bytes.
     backup_size: u64,
+    /// That of the backups of earlier restarts.
+    earlier_size: OnceCell<u64>,
 }
 
 struct Planner<'a> {
@@ -120,16 +129,38 @@ pub(super) fn make(
     review: &Review<'_>,
     holders: &OnceCell<Holders>,
 ) -> Result<Findings> {
-    let (manifest, findings) = (&checkpoint.manifest, Findings::default());
-    let mut planner =
-        Planner { manifest, checkpoint: Some(checkpoint), options, review, holders, findings };
-    if let Err(error) = manifest.processor.check(&Processor::current()?) {
-        planner.add(error, None);
+    let manifest = &checkpoint.manifest;
+    let plan = |is_redone| {
+        let findings = Findings { is_redone, ..Findings::default() };
+        let mut planner =
+            Planner { manifest, checkpoint: Some(checkpoint), options, review, holders, findings };
+        if let Err(error) = manifest.processor.check(&Processor::current()?) {
+            planner.add(error, None);
+        }
+        planner.check_vdso(checkpoint)?;
+        planner.check_groups()?;
+        planner.plan_undone_copies();
+        planner.check().map(|()| planner)
+    };
+    let findings = plan(options.is_supervised)?.findings;
+    if !options.is_supervised || options.overrides.contains(&Override::SharedLogs) {
+        return Ok(findings);
     }
-    planner.check_vdso(checkpoint)?;
-    planner.check_groups()?;
-    planner.check()?;
-    Ok(planner.findings)
+    let shared = findings.plan.files.iter().filter(|it| it.1 == Step::Share).map(|it| it.0.path());
+    let logs = review.stale_logs(shared);
+    if logs.is_empty() {
+        return Ok(findings);
+    }
+    // The final check misses a job that branches on fstat() of a log, yet repeats every line.
+    let careful = plan(false)?;
+    let size = careful.findings.backup_size;
+    let is_affordable = careful.findings.obstacles.len() == findings.obstacles.len()
+        && (size == findings.backup_size || careful.can_afford(size));
+    Ok(if is_affordable {
+        careful.findings
+    } else {
+        Findings { unprotected_logs: logs, ..findings }
+    })
 }
 
 /// Returns the obstacles that a restart by the current thread would meet immediately after the save

@@ -22,7 +22,7 @@ use crate::manifest::{Name, Owner, RecordName, Relocations};
 use crate::proc::{self, Fields};
 use crate::record::{
     OpenFile, Owed, RecordDirectory, Recording, Relative, Review, StaleLogs, Start, held_paths,
-    is_appended, is_standard_error, set_modified,
+    is_appended, is_standard_error, list, set_modified,
 };
 use crate::store::Checkpoint;
 use crate::watcher::Pending;
@@ -108,8 +108,10 @@ impl Restart {
             all.find(|it| it.may_write && !callers.contains(&it.pid)).map(|it| it.pid)
         };
         let saved = (&self.checkpoint.manifest, self.options.path.as_path());
-        let review = Review::new(&self.directory, saved, |it| self.relocations.place(it), writer)?;
+        let mut review =
+            Review::new(&self.directory, saved, |it| self.relocations.place(it), writer)?;
         let mut findings = plan::make(&self.checkpoint, &self.options, &review, &holders)?;
+        review.unrepeatable.append(&mut findings.unprotected_logs);
         let name = self.options.path.file_name().unwrap_or_default();
         let [prefix, shown] = match self.directory.is_provided() {
             true => [self.directory.path(), self.directory.shown.clone()].map(|it| it.join(name)),
@@ -172,7 +174,7 @@ impl Restart {
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {
         let mut deferred = Vec::new();
         for round in 0..MAX_REVIEWS {
-            let (review, Findings { plan, obstacles, notes: found, .. }) =
+            let (review, Findings { plan, obstacles, notes: found, keeps_undone, .. }) =
                 self.examine_when_idle()?;
             if let Some((last, others)) = obstacles.split_last() {
                 deferred.iter().for_each(|text| notes.add(text));
@@ -195,7 +197,7 @@ impl Restart {
                 self.verify_memory()?;
                 namespaces::probe()?;
             }
-            match self.undo(&review, &plan) {
+            match self.undo(&review, &plan, keeps_undone) {
                 Err(error) if error.is_transient() => {}
                 undone => deferred.extend(undone?),
             }
@@ -216,17 +218,8 @@ impl Restart {
     }
 
     /// Undoes the recorded changes. Returns a note if files have been kept.
-    fn undo(&self, review: &Review<'_>, plan: &Plan) -> Result<Option<String>> {
+    fn undo(&self, review: &Review<'_>, plan: &Plan, wants_copies: bool) -> Result<Option<String>> {
         let [directory, shown] = plan.kept.new_path(Path::new("undone"));
-        // The final check misses a job that branches on fstat() of a log, yet repeats every line.
-        let shared = plan.files.iter().filter(|it| it.1 == Step::Share);
-        let may_mislead = shared
-            .map(|it| it.0.path())
-            .chain(review.shared_logs())
-            .filter_map(|it| review.owed(it))
-            .any(|it| it.is_unmixed() && it.has_output());
-        // A supervised job is about to do this work again.
-        let wants_copies = !self.options.is_supervised || may_mislead || review.is_doubtful();
         let count = if wants_copies { review.keep(&directory)? } else { 0 };
         let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
         let undone = review.undo().about("undoing the job's changes since the checkpoint");
@@ -263,7 +256,7 @@ fn check_logs(directory: &RecordDirectory, options: &Options, notes: &mut Notes<
     if !options.overrides.contains(&Override::SharedLogs) {
         let option = Override::SharedLogs.option();
         refuse!(
-            "{text} (in future, give it a log of its own, or use {option} if it only writes logs)"
+            "{text} (in future, give it a log that nothing else changes, or use {option} if it only writes logs)"
         );
     }
     notes.add(text);
@@ -329,6 +322,17 @@ impl Companions {
         backlog
             .unrepeated
             .extend(review.unrepeatable.iter().map(|it| restart.relocations.place(it).into()));
+        if !(review.unrepeatable.is_empty()
+            || review.is_running()
+            || restart.options.overrides.contains(&Override::SharedLogs))
+        {
+            notes.add(format_args!(
+                "without {}, the job will fail the final check of {} (usual causes: the file was \
+                 rotated, removed or emptied, or the disk has too little room for the undone results)",
+                Override::SharedLogs.option(),
+                list(review.unrepeatable.iter().map(Name::path))
+            ));
+        }
         let backlog = (!review.is_running()).then_some(backlog);
         let restarter = std::process::id();
         let start = Start { name, owner, files, held, owed, backlog, restarter };

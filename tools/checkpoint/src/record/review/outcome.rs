@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Tells the plan of a restart in which state the undoing leaves a file.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::{Action, Review};
+use crate::manifest::Name;
 use crate::record::Owed;
 use crate::record::completeness::Completeness;
 use crate::record::entry::{Mark, ObjectId, Prior};
@@ -118,6 +120,17 @@ impl Review<'_> {
     /// Returns whether the file at `path` may have output that the restarted job writes again.
     pub(crate) fn may_repeat(&self, path: &Path) -> bool {
         self.author(path) != Author::Others
+    }
+
+    /// Returns the logs in which lines of the abandoned run outlast the restart, given the `open` ones
+    /// that are shared. The job may take such a line for a sign that its work is done.
+    pub(crate) fn stale_logs<'p>(&'p self, open: impl Iterator<Item = &'p Path>) -> BTreeSet<Name> {
+        let foreign = self.foreign.iter().filter_map(|id| {
+            let ranges = self.record.object(*id).ranges.clone();
+            Some(Owed { path: self.places.get(id)?.clone().into(), ranges })
+        });
+        let owed = open.chain(self.shared_logs()).filter_map(|it| self.owed(it)).chain(foreign);
+        owed.filter(Owed::has_output).map(|it| it.path).chain(self.unrepeatable.clone()).collect()
     }
 
     /// Returns the shared logs that the job did not have open at the save.

@@ -182,7 +182,6 @@ impl Tracker<'_> {
         if !is_possible {
             return Ok(());
         }
-        self.space.holes.rename(from, to);
         if Node::at(from)?.is_none() {
             self.block(from, Some(to));
             let is_coming =

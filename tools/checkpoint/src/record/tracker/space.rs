@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Bounds the record, and ends it when the job needs its disk space.
 
-use super::holes::{Holes, holes};
+use std::fs::File;
+use std::time::{Duration, Instant};
+
 use super::{MAX_PATHS, SMALL_FILE, Tracker};
 use crate::error::{Result, refuse};
 use crate::record::files::Node;
@@ -14,6 +16,9 @@ const MAX_KEPT: u64 = 16 << 30;
 const NEGLIGIBLE: u64 = 1 << 20;
 /// The same for the number of linked files.
 const NEGLIGIBLE_LINKS: u64 = 16;
+/// The longest wait for the blocks of removed files, and the time between the checks.
+const FREE_TIME: Duration = Duration::from_secs(2);
+const FREE_POLL: Duration = Duration::from_millis(20);
 
 /// Amounts of disk space, in bytes.
 pub(super) struct Space {
@@ -22,23 +27,13 @@ pub(super) struct Space {
     links: u64,
     /// The limit on those and the data file.
     max_kept: u64,
-    pub(super) holes: Holes,
-    /// The size of the record that the kernel knows.
-    announced: u64,
-    /// Whether the holes of the user's jobs have needed the record's space at the last survey.
-    was_crowded: bool,
+    /// Whether the kernel sends requests for space.
+    is_offered: bool,
 }
 
 impl Default for Space {
     fn default() -> Self {
-        Self {
-            linked: 0,
-            links: 0,
-            max_kept: MAX_KEPT,
-            holes: Holes::default(),
-            announced: 0,
-            was_crowded: false,
-        }
+        Self { linked: 0, links: 0, max_kept: MAX_KEPT, is_offered: false }
     }
 }
 
@@ -67,6 +62,9 @@ impl Tracker<'_> {
 
     /// Fails unless the record has room for its entries, and for `bytes` more of the job's files.
     pub(super) fn reserve(&mut self, bytes: u64) -> Result<()> {
+        if self.is_worth_freeing() && !std::mem::replace(&mut self.space.is_offered, true) {
+            self.watches.offer_space();
+        }
         if bytes > 0 {
             self.update_limit()?;
         }
@@ -78,8 +76,10 @@ impl Tracker<'_> {
     }
 
     fn has_space(&self, bytes: u64) -> bool {
-        let directory = Node::behind(&self.log.directory.path()).ok();
-        directory.is_none_or(|it| self.watches.has_space(&it.handle, bytes))
+        // In overlayfs, only a regular file leads to the file system below.
+        let log = Node::at(&self.log.directory.file(&self.log.id, "log")).ok().flatten();
+        log.or_else(|| Node::behind(&self.log.directory.path()).ok())
+            .is_none_or(|it| self.watches.has_space(&it.handle, bytes))
     }
 
     /// Adds a link to a file of this size.
@@ -124,32 +124,6 @@ impl Tracker<'_> {
         self.freeable(node).map_or(Ok(()), |_| self.check_space(bytes))
     }
 
-    /// Notes that the job may map a file, which is or becomes at least `size` long.
-    pub(crate) fn note_holes(&mut self, node: &Node, size: u64) {
-        self.space.holes.resize(node, size);
-        if holes(node, size).is_some() {
-            self.space.holes.add(node, self.shares_disk(node), size, self.watches);
-        }
-    }
-
-    /// Updates the job's holes on the disk of `node`.
-    pub(crate) fn measure_holes(&mut self, node: &Node) {
-        self.space.holes.measure_all(Some(node.id().0), self.watches);
-    }
-
-    /// Tells the kernel the size of the record. Fails if that may keep the job from filling its holes.
-    /// Holes that exceed the disk, as in the file of an LMDB database, are not meant to be filled.
-    pub(crate) fn check_holes(&mut self) -> Result<()> {
-        let kept = if self.is_worth_freeing() { self.kept().max(1) } else { 0 };
-        if std::mem::replace(&mut self.space.announced, kept) != kept {
-            self.watches.set_kept(&Node::behind(&self.log.directory.path())?.handle, kept);
-        }
-        self.space.holes.take_events(self.watches);
-        let check = |holes| if holes > 0 { self.check_space(holes) } else { Ok(()) };
-        let would_fit = |bytes: u64| bytes <= kept || self.has_space(bytes - kept);
-        check(self.space.holes.sum(|_| true)).or_else(|_| check(self.space.holes.sum(would_fit)))
-    }
-
     /// Follows the free space, which other programs take too. A large record yields to them.
     pub(crate) fn survey_space(&mut self) -> Result<()> {
         if self.kept() > SMALL_FILE {
@@ -159,21 +133,24 @@ impl Tracker<'_> {
             // The disk may be out of reach for a while.
             let _ = self.update_limit();
         }
-        self.space.holes.measure_all(None, self.watches);
-        let directory = || Node::behind(&self.log.directory.path());
-        let is_crowded = self.is_worth_freeing()
-            && directory().is_ok_and(|it| self.watches.has_crowded_holes(&it.handle));
-        // Another job may just have filled the holes.
-        if std::mem::replace(&mut self.space.was_crowded, is_crowded) && is_crowded {
-            refuse!("its disk has filled up");
-        }
-        self.check_holes()
+        Ok(())
     }
 
     /// Frees the preserved contents. Without a recorder, the job could not claim their space.
     pub(crate) fn free_space(&mut self) {
-        if self.is_worth_freeing() {
-            self.log.remove_contents();
+        if !self.is_worth_freeing() {
+            return;
+        }
+        // A task that waits for space in a page fault may hold the lock that a removal needs.
+        let is_in_call = |node: Node| self.watches.is_in_call(&node.handle);
+        self.log.remove_contents(|it| Node::at(it).ok().flatten().is_some_and(is_in_call));
+        // Btrfs frees the blocks when its transaction commits, and XFS in the background.
+        if !self.has_space(self.kept() / 2) {
+            let _ = File::open(self.log.directory.path()).map(rustix::fs::syncfs);
+        }
+        let begin = Instant::now();
+        while !self.has_space(self.kept() / 2) && begin.elapsed() < FREE_TIME {
+            std::thread::sleep(FREE_POLL);
         }
     }
 }

@@ -19,8 +19,6 @@ use crate::restart::obstacle::Override;
 
 /// The positions that mean the same in every directory: the beginning, and the marks for the end.
 const DIRECTORY_ENDS: [u64; 3] = [0, i32::MAX as u64, i64::MAX as u64];
-/// The ratio of the free space to the backups of `mosrun -A`, which must not fill the job's disk.
-const ROOM_PER_BACKUP: u64 = 16;
 
 /// Returns whether the caller has passed `file` as descriptor `number`, opened like `flags`.
 fn is_passed(number: u32, file: &Metadata, flags: u32) -> bool {
@@ -350,14 +348,12 @@ impl Planner<'_> {
             }
         }
         // A supervised job is about to do this work again, and a database may be large.
-        let is_redone = self.options.is_supervised && author == Author::Job && !is_remote(path);
+        let is_redone = self.findings.is_redone && author == Author::Job && !is_remote(path);
         let lost =
             metadata.size().saturating_sub(if found == Match::Different { 0 } else { file.size });
         let total = self.findings.backup_size + lost.min(metadata.blocks() * 512);
         let backup = match author {
-            _ if is_redone && is_output && self.has_room(total * ROOM_PER_BACKUP) => {
-                Backup::Optional
-            }
+            _ if is_redone && is_output && self.can_afford(total) => Backup::Optional,
             _ if is_redone => Backup::None,
             Author::Job if !self.has_room(total) => {
                 let text = format_args!("the checkpoint's disk has no room for the newer {name}");
@@ -370,13 +366,6 @@ impl Planner<'_> {
             self.findings.backup_size = total;
         }
         Ok(Step::RollBack { size: metadata.size(), modified: modified(metadata), is_log, backup })
-    }
-
-    /// Returns whether `bytes` fit beside the checkpoint.
-    fn has_room(&self, bytes: u64) -> bool {
-        // A file system without a size has no blocks.
-        let space = rustix::fs::statvfs(&self.options.path).ok().filter(|it| it.f_blocks > 0);
-        space.is_none_or(|it| bytes <= it.f_bavail * it.f_frsize)
     }
 
     /// Gives the job those descriptors of the caller that are the same file, opened in the same
