@@ -55,7 +55,8 @@ pub struct Mosrestore {
     #[arg(long, help_heading = OVERRIDES)]
     changed_inputs: bool,
 
-    /// Roll files back although other programs may have changed them; copies are kept
+    /// Roll files back although other programs may have changed them; copies are kept, except of
+    /// the job's own output on a full disk
     #[arg(long, help_heading = OVERRIDES)]
     discard_changes: bool,
 
