@@ -616,9 +616,11 @@ pub(crate) unsafe extern "C" fn openmosix_report_change(
 #[export]
 pub(crate) unsafe extern "C" fn openmosix_charge_store(
     store: *const bindings::openmosix_change,
-) -> u64 {
+    allocates_late: bool,
+) -> i64 {
     // SAFETY: By the safety requirements.
-    recorder::space::charge_store(unsafe { &*store.cast() })
+    let store = unsafe { &*store.cast() };
+    recorder::space::charge_store(store, allocates_late).unwrap_or_else(|it| it.to_errno().into())
 }
 
 /// C: `openmosix_reclaim_for_store()`. After such a store has failed; may sleep.
@@ -629,7 +631,7 @@ pub(crate) unsafe extern "C" fn openmosix_charge_store(
 #[export]
 pub(crate) unsafe extern "C" fn openmosix_reclaim_for_store(
     store: *const bindings::openmosix_change,
-    generation: u64,
+    generation: i64,
 ) -> c_int {
     // SAFETY: By the safety requirements.
     let store = unsafe { &*store.cast() };

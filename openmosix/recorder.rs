@@ -143,6 +143,8 @@ struct RecorderState {
     space: space::SpaceAccounts,
     /// The recorder has sent [`RecorderCommand::OFFER_SPACE`].
     offers_space: bool,
+    /// A request for space has timed out since the recorder's last read.
+    is_unresponsive: bool,
     notices: KVVec<RecorderEvent>,
     /// The notices must be read without delay.
     is_urgent: bool,
@@ -181,6 +183,7 @@ impl Recorder {
             reads: Default::default(),
             space: Default::default(),
             offers_space: false,
+            is_unresponsive: false,
             notices: KVVec::with_capacity(MAX_NOTICES, GFP_KERNEL_ACCOUNT)?,
             is_urgent: false,
             stage: RequestStage::Idle,

@@ -9,6 +9,7 @@
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <linux/openmosix_edge.h>
+#include <linux/poll.h>
 #include <linux/sched/signal.h>
 #include <linux/seq_file.h>
 #include <linux/slab.h>
@@ -269,10 +270,16 @@ static ssize_t changes_write(struct kiocb *iocb, struct iov_iter *from)
 	return image_write(iocb, from);
 }
 
+static __poll_t changes_poll(struct file *file, struct poll_table_struct *table)
+{
+	return openmosix_image_poll(file->private_data, file, table) ? EPOLLIN | EPOLLRDNORM : 0;
+}
+
 const struct file_operations openmosix_changes_fops = {
 	.open = changes_open,
 	.read_iter = image_read,
 	.write_iter = changes_write,
+	.poll = changes_poll,
 	.release = image_release,
 };
 

@@ -9,8 +9,10 @@
 #include <linux/types.h>
 
 struct cred;
+struct file;
 struct iov_iter;
 struct mm_struct;
+struct poll_table_struct;
 struct task_struct;
 
 /** enum openmosix_restart_kind - the call that restart_syscall() continues */
@@ -117,6 +119,7 @@ bool openmosix_divert_kill(u32 sig, struct task_struct *task);
 /* openmosix/sys/image_file.rs */
 ssize_t openmosix_image_read(void *image, struct iov_iter *to, bool may_wait);
 ssize_t openmosix_image_write(void *image, struct iov_iter *from, bool may_wait);
+bool openmosix_image_poll(void *image, struct file *file, struct poll_table_struct *table);
 void openmosix_image_release(void *image);
 
 #endif /* _LINUX_OPENMOSIX_CHECKPOINT_H */

@@ -35,23 +35,35 @@ void openmosix_end_fault(struct file *counted);
 #endif
 
 #ifdef CONFIG_OPENMOSIX
-u64 openmosix_charge_fault(struct vm_area_struct *vma, unsigned int flags);
-bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags, u64 generation,
-			   unsigned int *timeouts, vm_fault_t *result);
+/**
+ * struct openmosix_fault_space - the state of a fault that may need the disk space of a record
+ * @generation: the result of openmosix_before_store()
+ * @timeouts: the number of unanswered requests for space
+ */
+struct openmosix_fault_space {
+	s64 generation;
+	unsigned int timeouts;
+};
+
+vm_fault_t openmosix_charge_fault(struct vm_area_struct *vma, unsigned int flags,
+				  struct openmosix_fault_space *space);
+bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags,
+			   struct openmosix_fault_space *space, vm_fault_t *result);
 
 /* Evaluates @fault, and again if a saved job has lacked disk space that a record has now freed. */
 #define openmosix_guard_fault(vma, flags, fault) ({					\
-	unsigned int __timeouts = 0;							\
-	u64 __generation = 0;								\
+	struct openmosix_fault_space __space = {};					\
 	vm_fault_t __result;								\
 											\
 	do {										\
+		__result = 0;								\
 		if (static_branch_unlikely(&openmosix_active) && (vma)->vm_file &&	\
 		    unlikely(READ_ONCE(current->openmosix_recorders)))			\
-			__generation = openmosix_charge_fault(vma, flags);		\
-		__result = openmosix_admit_fault(vma, flags, fault);			\
-	} while (unlikely(__generation) &&						\
-		 openmosix_retry_fault(vma, flags, __generation, &__timeouts, &__result)); \
+			__result = openmosix_charge_fault(vma, flags, &__space);	\
+		if (!__result)								\
+			__result = openmosix_admit_fault(vma, flags, fault);		\
+	} while (unlikely(__space.generation) &&					\
+		 openmosix_retry_fault(vma, flags, &__space, &__result));		\
 	__result;									\
 })
 #else

@@ -74,8 +74,8 @@ struct openmosix_space {
 /* kernel/openmosix/space.c */
 struct openmosix_space openmosix_path_space(const struct path *path);
 struct openmosix_space openmosix_descriptor_space(u32 fd);
-u64 openmosix_before_store(struct file *file);
-int openmosix_after_failed_store(struct file *file, u64 generation);
+s64 openmosix_before_store(struct file *file);
+int openmosix_after_failed_store(struct file *file, s64 generation);
 
 /* kernel/openmosix/changes.c */
 int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key);
@@ -93,8 +93,8 @@ struct task_struct *openmosix_get_traceable(u32 pid);
 /* openmosix/hooks.rs */
 void *openmosix_changes_open(struct task_struct *task);
 u64 openmosix_report_change(const struct openmosix_change *change);
-u64 openmosix_charge_store(const struct openmosix_change *store);
-int openmosix_reclaim_for_store(const struct openmosix_change *store, u64 generation);
+s64 openmosix_charge_store(const struct openmosix_change *store, bool allocates_late);
+int openmosix_reclaim_for_store(const struct openmosix_change *store, s64 generation);
 bool openmosix_is_answering(void);
 
 /* openmosix/sys/recorder.rs */

@@ -59,6 +59,13 @@ static void apply_quotas(struct inode *inode, struct openmosix_space *space)
 	sb_end_write(sb);
 }
 
+/* A network file system may allocate only at writeback, when a failure loses the data. */
+static bool allocates_late(struct super_block *sb)
+{
+	return !(sb->s_type->fs_flags & FS_REQUIRES_DEV) &&
+	       (sb->s_bdi->capabilities & BDI_CAP_WRITEBACK);
+}
+
 /* Returns the written bytes that statfs() may still count as free. */
 static u64 unallocated_bytes(struct super_block *sb)
 {
@@ -72,9 +79,7 @@ static u64 unallocated_bytes(struct super_block *sb)
 		guard(spinlock)(&data->lock);
 		return data->bytes_may_use + data->bytes_reserved;
 	}
-	/* A network file system may allocate only at writeback. */
-	if ((sb->s_type->fs_flags & FS_REQUIRES_DEV) ||
-	    !(sb->s_bdi->capabilities & BDI_CAP_WRITEBACK))
+	if (!allocates_late(sb))
 		return 0;
 	return (wb_stat_sum(wb, WB_RECLAIMABLE) + wb_stat_sum(wb, WB_WRITEBACK)) << PAGE_SHIFT;
 }
@@ -125,16 +130,17 @@ static struct openmosix_change store_to(struct file *file)
 /**
  * openmosix_before_store - make room for a store to a page of a mapped file
  *
- * Return: the argument for openmosix_after_failed_store(), or 0 if no record can affect the store.
+ * Return: the argument for openmosix_after_failed_store(). It is 0 if no record can affect the
+ * store, and an error if the store must count as failed without an attempt.
  */
-u64 openmosix_before_store(struct file *file)
+s64 openmosix_before_store(struct file *file)
 {
 	struct openmosix_change store = store_to(file);
 	struct inode *inode = file_inode(file);
 
 	if (!S_ISREG(inode->i_mode) || (file->f_path.mnt->mnt_flags & MNT_INTERNAL))
 		return 0;
-	return openmosix_charge_store(&store);
+	return openmosix_charge_store(&store, allocates_late(inode->i_sb));
 }
 
 /**
@@ -142,41 +148,44 @@ u64 openmosix_before_store(struct file *file)
  * @file: the mapped file
  * @generation: the result of openmosix_before_store()
  *
- * Return: 0 if the caller should retry, -ETIMEDOUT if a recorder has not replied, or another error
- * if the failure is final.
+ * Return: 0 if the caller should retry, -ETIMEDOUT if a recorder has not replied, -EAGAIN if the
+ * task waits until the user has freed space, or another error if the failure is final.
  */
-int openmosix_after_failed_store(struct file *file, u64 generation)
+int openmosix_after_failed_store(struct file *file, s64 generation)
 {
 	struct openmosix_change store = store_to(file);
 
 	if (!generation || fatal_signal_pending(current))
 		return -ENOSPC;
-	return openmosix_reclaim_for_store(&store, generation);
+	return generation < 0 ? generation : openmosix_reclaim_for_store(&store, generation);
 }
 
 /* Slow paths of openmosix_guard_fault(). */
-u64 openmosix_charge_fault(struct vm_area_struct *vma, unsigned int flags)
+vm_fault_t openmosix_charge_fault(struct vm_area_struct *vma, unsigned int flags,
+				  struct openmosix_fault_space *space)
 {
 	bool is_store = (vma->vm_flags & VM_SHARED) && (flags & FAULT_FLAG_WRITE);
 
 	/* tmpfs fills a hole at any access. */
-	return is_store || shmem_file(vma->vm_file) ? openmosix_before_store(vma->vm_file) : 0;
+	if (is_store || shmem_file(vma->vm_file))
+		space->generation = openmosix_before_store(vma->vm_file);
+	return space->generation < 0 ? VM_FAULT_SIGBUS : 0;
 }
 
-bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags, u64 generation,
-			   unsigned int *timeouts, vm_fault_t *result)
+bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags,
+			   struct openmosix_fault_space *space, vm_fault_t *result)
 {
 	int ret;
 
 	/* After the other results, @vma may be gone. */
 	if ((*result & (VM_FAULT_SIGBUS | VM_FAULT_RETRY | VM_FAULT_COMPLETED)) != VM_FAULT_SIGBUS)
 		return false;
-	ret = openmosix_after_failed_store(vma->vm_file, generation);
-	if (ret != -ETIMEDOUT)
+	ret = openmosix_after_failed_store(vma->vm_file, space->generation);
+	if (ret != -ETIMEDOUT && ret != -EAGAIN)
 		return !ret;
 	/* The recorder may need a lock of this task. A system call releases it only by failing. */
-	if (!(flags & FAULT_FLAG_USER)) {
-		if (++*timeouts < MAX_TIMEOUTS)
+	if (ret == -ETIMEDOUT && !(flags & FAULT_FLAG_USER)) {
+		if (++space->timeouts < MAX_TIMEOUTS)
 			return true;
 		pr_warn_ratelimited("openmosix: a call of process %d fails: mosrecord has not freed disk space\n",
 				    current->tgid);

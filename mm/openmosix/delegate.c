@@ -293,22 +293,27 @@ static int store_disk(struct file *file, pgoff_t index, const void *data)
 	return write.written == write.len ? 0 : -ENOSPC;
 }
 
-/* As in a page fault, a saved job gets the disk space of records. */
+/*
+ * As in a page fault, a saved job gets the disk space of records. A fatal signal ends the wait; the
+ * exit consumes the signal, and repeats the writeback.
+ */
 static int store_page(struct file *file, pgoff_t index, const void *data)
 {
 	int ret, reclaim;
 
 	do {
-		u64 generation = openmosix_before_store(file);
+		s64 generation = openmosix_before_store(file);
 
-		if (shmem_mapping(file->f_mapping))
+		if (generation < 0)
+			ret = -ENOSPC;
+		else if (shmem_mapping(file->f_mapping))
 			ret = store_shmem(file, index, data);
 		else
 			ret = store_disk(file, index, data);
 		if (ret != -ENOSPC && ret != -EDQUOT)
 			break;
 		reclaim = openmosix_after_failed_store(file, generation);
-	} while (!reclaim || reclaim == -ETIMEDOUT);
+	} while (!reclaim || reclaim == -ETIMEDOUT || reclaim == -EAGAIN);
 	return ret;
 }
 

@@ -25,7 +25,8 @@ use crate::{
         },
         wait::{
             Deadline,
-            Wait, //
+            Wait,
+            WaitQueue, //
         }, //
     },
     wire::{
@@ -68,9 +69,13 @@ impl RecorderState {
         self.owner.is_some() && self.enrolments == 0
     }
 
-    fn is_readable(&self) -> bool {
+    fn has_event(&self) -> bool {
         let has_request = matches!(self.stage, RequestStage::Sent(_));
-        has_request || self.is_urgent || self.end.is_some() || self.has_job_ended()
+        has_request || self.is_urgent || self.end.is_some()
+    }
+
+    fn is_readable(&self) -> bool {
+        self.has_event() || self.has_job_ended()
     }
 }
 
@@ -206,7 +211,8 @@ impl FrameIo for RecorderFile {
         let waited = recorder
             .reader
             .wait(wait, Deadline::ms(READ_MS), is_readable);
-        let state = recorder.state.lock();
+        let mut state = recorder.state.lock();
+        state.is_unresponsive = false;
         let (end, has_job_ended) = (state.end, state.has_job_ended());
         drop(state);
         if let Some(reason) = end {
@@ -228,7 +234,11 @@ impl FrameIo for RecorderFile {
             return Err(EINVAL);
         }
         let command: RecorderCommand = Reader::new(&bytes).get().map_err(|_| EINVAL)?;
-        let is_full = |fd| !space::fits(command.limit, DiskSpace::at_descriptor(fd));
+        let is_full = |fd| {
+            let mut free = DiskSpace::at_descriptor(fd);
+            free.inodes = free.inodes.saturating_sub(command.object.into());
+            !space::fits(command.limit, free)
+        };
         match command.kind {
             RecorderCommand::ENROL => enrol(&self.0, &*raw::traceable(command.value)?),
             RecorderCommand::START => self.start(),
@@ -247,6 +257,15 @@ impl FrameIo for RecorderFile {
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())
+    }
+
+    fn readers(&self) -> Option<&WaitQueue> {
+        Some(&self.0.reader)
+    }
+
+    /// Ignores the end of the job, because a program may answer requests for space without one.
+    fn has_input(&self) -> bool {
+        self.0.state.lock().has_event()
     }
 }
 

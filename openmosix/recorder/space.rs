@@ -32,6 +32,7 @@ use crate::{
         APPEND, //
     }, //
 };
+use core::cell::Cell;
 use kernel::{
     prelude::*,
     sync::{
@@ -54,11 +55,13 @@ const SPARE_BYTES: u64 = 512 << 10;
 const SPARE_INODES: u64 = 8;
 /// The part of a measurement that may be charged. The record and other programs take space too.
 const SHARE: u64 = 8;
-/// Milliseconds for which a page fault, which holds locks, waits for the recorders.
-const FAULT_MS: u32 = 10_000;
+/// Milliseconds after which a task withdraws its request. A page fault holds locks meanwhile.
+const REPLY_MS: u32 = 10_000;
+/// Milliseconds between the requests of a task that waits until the user has freed space.
+const RETRY_MS: u32 = 1_000;
 
 /// Advances whenever a recorder is closed, which may have freed its record.
-static GENERATION: Atomic<u64> = Atomic::new(1);
+static GENERATION: Atomic<i64> = Atomic::new(1);
 
 /// Must precede the removal from [`RECORDERS`], after which no task waits for the recorder.
 pub(super) fn note_closed_recorder() {
@@ -82,8 +85,10 @@ struct SpaceAccount {
 pub(super) struct SpaceAccounts {
     /// The file systems that the job has changed last, the latest first.
     recent: [Option<SpaceAccount>; 4],
-    /// Until then, stores ask only when they fail, because a recorder has not replied in time.
+    /// Until then, stores to local files ask only when they fail, because a request has timed out.
     backoff: Option<Deadline>,
+    /// The kernel has logged that this recorder makes a task wait.
+    has_logged_wait: bool,
 }
 
 impl SpaceAccounts {
@@ -104,15 +109,7 @@ impl SpaceAccounts {
 
     /// Accounts for a change. Returns the pending bytes if it needs a measurement.
     fn charge(&mut self, device: u32, event: &RecorderEvent) -> Option<u64> {
-        let (data, inodes) = match event.kind {
-            RecorderEvent::CREATE | RecorderEvent::REPLACE => (0, 1),
-            RecorderEvent::RENAME | RecorderEvent::ATTRIBUTES => (0, 0),
-            // A write without an end is a clone.
-            RecorderEvent::WRITE if event.length == APPEND => (0, 0),
-            RecorderEvent::WRITE | RecorderEvent::WROTE | RecorderEvent::SPACE => (event.length, 0),
-            _ => return None,
-        };
-        let (bytes, account) = (data.saturating_add(OVERHEAD), self.of(device));
+        let (DiskSpace { bytes, inodes }, account) = (cost(event)?, self.of(device));
         if event.kind == RecorderEvent::WROTE {
             account.pending = account.pending.saturating_sub(bytes);
             return None;
@@ -124,6 +121,20 @@ impl SpaceAccounts {
         let is_covered = charged.bytes < free.bytes / SHARE && charged.inodes < free.inodes / SHARE;
         (!is_covered).then_some(account.pending)
     }
+}
+
+/// Returns the space that a change may take.
+fn cost(event: &RecorderEvent) -> Option<DiskSpace> {
+    let (data, inodes) = match event.kind {
+        RecorderEvent::CREATE | RecorderEvent::REPLACE => (0, 1),
+        RecorderEvent::RENAME | RecorderEvent::ATTRIBUTES => (0, 0),
+        // A write without an end is a clone.
+        RecorderEvent::WRITE if event.length == APPEND => (0, 0),
+        RecorderEvent::WRITE | RecorderEvent::WROTE | RecorderEvent::SPACE => (event.length, 0),
+        _ => return None,
+    };
+    let bytes = data.saturating_add(OVERHEAD);
+    Some(DiskSpace { bytes, inodes })
 }
 
 /// Returns whether `bytes` more fit into the `free` space.
@@ -171,7 +182,6 @@ struct SpaceDemand<'a> {
     /// The bytes that the change may take, and those without which it fails.
     bytes: u64,
     min_bytes: u64,
-    deadline: Deadline,
 }
 
 impl<'a> SpaceDemand<'a> {
@@ -181,7 +191,6 @@ impl<'a> SpaceDemand<'a> {
             change,
             bytes: change.event(0).length,
             min_bytes: 0,
-            deadline: Deadline::ms(FAULT_MS),
         }
     }
 
@@ -193,33 +202,68 @@ impl<'a> SpaceDemand<'a> {
 
     fn ask(&self, recorder: &Recorder, kind: u32) -> Result<u64> {
         let event = RecorderEvent::new(kind, 0, 0, self.bytes);
-        recorder.request(self.change, event, Urgency::Optional(self.deadline))
+        let urgency = Urgency::Optional(Deadline::ms(REPLY_MS));
+        recorder
+            .request(self.change, event, urgency)
+            .inspect_err(|error| recorder.state.lock().is_unresponsive |= *error == ETIMEDOUT)
     }
 
     /// Asks one recorder after another for space. Returns whether the change fits.
+    ///
+    /// # Errors
+    ///
+    /// `EAGAIN`, after a pause, if it does not fit and a recorder has told the task to wait.
     fn ask_in_turn<'r>(&self, recorders: impl Iterator<Item = &'r Arc<Recorder>>) -> Result<bool> {
+        let mut awaited = None;
         for recorder in recorders.filter(|it| it.offers_space()) {
-            self.ask(recorder, RecorderEvent::SPACE)?;
+            if self.ask(recorder, RecorderEvent::SPACE)? != 0 {
+                awaited = Some(recorder);
+            }
             // Only a recorder that has ended has finished freeing its record.
             if !recorder.offers_space() && fits(self.bytes, self.measure()) {
                 return Ok(true);
             }
         }
-        Ok(false)
+        let Some(recorder) = awaited else {
+            return Ok(false);
+        };
+        // The recorder's own message may not fit on the disk.
+        if !core::mem::replace(&mut recorder.state.lock().space.has_logged_wait, true) {
+            let pid = current!().tgid();
+            pr_info!("process {pid} waits for disk space that the copies of a restart take\n");
+        }
+        match recorder.wait_until(Urgency::Optional(Deadline::ms(RETRY_MS)), |_| None::<()>) {
+            Err(error) if error != ETIMEDOUT => Err(error),
+            _ => Err(EAGAIN),
+        }
     }
 
-    /// Frees records until the change fits, beginning with those of the task's own job.
-    fn make_room(&self) -> Result {
-        if self.ask_in_turn(self.own.iter().map(|it| &it.0))? {
-            return Ok(());
+    /// Asks the selected recorders, first those of the task's job. Returns whether the change fits.
+    fn ask_selected(&self, is_selected: impl Fn(&Recorder) -> bool) -> Result<bool> {
+        let own = self.own.iter().map(|it| &it.0);
+        if self.ask_in_turn(own.filter(|it| is_selected(it)))? {
+            return Ok(true);
         }
-        let (others, mut kept) = (other_recorders(self.own)?, 0u64);
+        let (mut others, mut kept) = (other_recorders(self.own)?, 0u64);
+        others.retain(|it| is_selected(it));
         for recorder in &others {
             kept = kept.saturating_add(self.ask(recorder, RecorderEvent::KEPT)?);
         }
         // Other jobs keep their records if the change would fail anyway.
-        if kept > 0 && self.min_bytes <= self.measure().bytes.saturating_add(kept) {
-            self.ask_in_turn(others.iter())?;
+        let may_fit = kept > 0 && self.min_bytes <= self.measure().bytes.saturating_add(kept);
+        Ok(may_fit && self.ask_in_turn(others.iter())?)
+    }
+
+    /// Frees records until the change fits. Waits for unresponsive recorders only as a last resort.
+    fn make_room(&self) -> Result {
+        let has_skipped = Cell::new(false);
+        let is_responsive = |recorder: &Recorder| {
+            let is_unresponsive = recorder.state.lock().is_unresponsive;
+            has_skipped.set(has_skipped.get() || is_unresponsive);
+            !is_unresponsive
+        };
+        if !self.ask_selected(is_responsive)? && has_skipped.get() {
+            self.ask_selected(|_| true)?;
         }
         Ok(())
     }
@@ -247,44 +291,58 @@ pub(super) fn provide(own: &[Enrolment], change: &FileChange) {
     let Some((latest, device)) = account_of(own, change) else {
         return;
     };
-    let Some(bytes) = latest.state.lock().space.charge(device, &change.event(0)) else {
-        return;
-    };
-    let demand = SpaceDemand {
-        own,
-        change,
-        bytes,
-        min_bytes: bytes,
-        deadline: Deadline::NEVER,
-    };
-    // The change itself reports a lack of space.
-    let _ = demand.satisfy(latest, device);
+    let event = change.event(0);
+    let charge = || latest.state.lock().space.charge(device, &event);
+    while let Some(bytes) = charge() {
+        let demand = SpaceDemand {
+            own,
+            change,
+            bytes,
+            min_bytes: cost(&event).map_or(0, |it| it.bytes),
+        };
+        // The change itself reports a lack of space.
+        if ![Err(ETIMEDOUT), Err(EAGAIN)].contains(&demand.satisfy(latest, device)) {
+            break;
+        }
+    }
 }
 
 /// Frees records until a store to a mapping fits. Returns the generation, or 0 outside a saved job.
-pub(crate) fn charge_store(store: &FileChange) -> u64 {
+///
+/// # Errors
+///
+/// `ETIMEDOUT` if a recorder has not replied, and the file system `allocates_late`. It would accept
+/// the store, and lose it at writeback. `EAGAIN` if the task waits for the user, and `EINTR` if it
+/// is killed.
+pub(crate) fn charge_store(store: &FileChange, allocates_late: bool) -> Result<i64> {
     let recorders = TaskRecorders::of(current!());
     let mut demand = SpaceDemand::of_store(enrolments(&recorders), store);
     let Some((latest, device)) = account_of(demand.own, store) else {
-        return 0;
+        return Ok(0);
     };
     let mut state = latest.state.lock();
-    let may_ask = state.space.backoff.is_none_or(|it| it.is_over());
+    let may_ask = allocates_late || state.space.backoff.is_none_or(|it| it.is_over());
     let account = state.space.of(device);
     // Most stores take only a page, so they expire the measurement instead of being charged.
     account.free.bytes = account.free.bytes.saturating_sub(demand.bytes);
     let is_covered = fits(account.charged.bytes, account.free);
     demand.bytes = demand.bytes.saturating_add(account.pending);
     drop(state);
-    if may_ask && !is_covered && demand.satisfy(latest, device) == Err(ETIMEDOUT) {
-        latest.state.lock().space.backoff = Some(Deadline::ms(FAULT_MS));
+    if may_ask && !is_covered {
+        match demand.satisfy(latest, device) {
+            Err(error) if error == ETIMEDOUT && !allocates_late => {
+                latest.state.lock().space.backoff = Some(Deadline::ms(REPLY_MS));
+            }
+            Err(error) if error != ENOMEM => return Err(error),
+            _ => {}
+        }
     }
-    GENERATION.load(Acquire)
+    Ok(GENERATION.load(Acquire))
 }
 
 /// Frees records for a store that has failed. Succeeds if any has ended since `generation`, also at
 /// the request of another task.
-pub(crate) fn reclaim_for_store(store: &FileChange, generation: u64) -> Result {
+pub(crate) fn reclaim_for_store(store: &FileChange, generation: i64) -> Result {
     let recorders = TaskRecorders::of(current!());
     SpaceDemand::of_store(enrolments(&recorders), store).make_room()?;
     (GENERATION.load(Acquire) != generation)

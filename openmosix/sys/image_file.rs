@@ -5,7 +5,10 @@
 //! C header:
 //! [`include/linux/openmosix_checkpoint.h`](srctree/include/linux/openmosix_checkpoint.h)
 
-use super::wait::Wait;
+use super::wait::{
+    Wait,
+    WaitQueue, //
+};
 use kernel::{
     bindings,
     iov::{
@@ -22,6 +25,16 @@ pub(crate) trait FrameIo: Send + Sync + 'static {
 
     /// Takes one frame from the caller, and returns its size.
     fn write(&self, from: &mut IovIterSource<'_>, wait: Wait) -> Result<usize>;
+
+    /// Returns the queue on which `poll()` waits, if the file has one.
+    fn readers(&self) -> Option<&WaitQueue> {
+        None
+    }
+
+    /// Returns whether `poll()` reports the file as readable.
+    fn has_input(&self) -> bool {
+        true
+    }
 }
 
 /// The target of a file's `private_data`.
@@ -81,6 +94,27 @@ unsafe extern "C" fn openmosix_image_write(
     to_size(unsafe {
         (*image.cast::<OpenImage>()).write(IovIterSource::from_raw(from), to_wait(may_wait))
     })
+}
+
+/// C: `openmosix_image_poll()`.
+///
+/// # Safety
+///
+/// `image` comes from [`into_private_data`], and is released only with `file`. `file` and `table`
+/// are the arguments of `poll`.
+#[export]
+unsafe extern "C" fn openmosix_image_poll(
+    image: *mut c_void,
+    file: *mut bindings::file,
+    table: *mut bindings::poll_table_struct,
+) -> bool {
+    // SAFETY: By the safety requirements.
+    let image = unsafe { &*image.cast::<OpenImage>() };
+    if let Some(queue) = image.readers() {
+        // SAFETY: The queue is borrowed from `image`, and so outlives the waiters of `file`.
+        unsafe { bindings::poll_wait(file, queue.as_raw(), table) };
+    }
+    image.has_input()
 }
 
 /// C: `openmosix_image_release()`.

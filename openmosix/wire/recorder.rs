@@ -64,6 +64,7 @@ impl RecorderEvent {
     /// Notice: the job has read a log, possibly before the watch began.
     pub(crate) const READ: u32 = 11;
     /// Request: a saved job of the user may need `length` bytes, and its disk lacks them or inodes.
+    /// A reply other than 0 makes the task wait, and ask again.
     pub(crate) const SPACE: u32 = 12;
     /// Request: the recorder replies with the bytes that it could free on that disk.
     pub(crate) const KEPT: u32 = 13;
@@ -120,7 +121,8 @@ impl RecorderCommand {
     pub(crate) const CHECK_UNLEASED: u32 = 6;
     /// Fails with `EBUSY` if the file behind `value` is open for writing.
     pub(crate) const CHECK_CLOSED: u32 = 7;
-    /// Fails with `EBUSY` unless the caller may add `limit` bytes to the file behind `value`.
+    /// Fails with `EBUSY` unless the caller may add `limit` bytes to the file behind `value`, and
+    /// `object` inodes to its file system.
     pub(crate) const CHECK_SPACE: u32 = 8;
     /// Fails with `EBUSY` if a process holds a lock on the file behind `value`.
     pub(crate) const CHECK_UNLOCKED: u32 = 9;

@@ -189,15 +189,29 @@ static int sync_fs(struct super_block *sb, int wait)
 	return xchg(&super->generation, call.generation) == call.generation ? 0 : -EIO;
 }
 
-static int ask_statfs(const struct mfs_super *super, struct mfs_statfs *told)
+static int ask_statfs(const struct mfs_super *super, const struct mfs_object *at,
+		      struct mfs_statfs *told)
 {
 	struct mfs_call call = {
-		.request = { .code = MFS_STATFS, .at = super->root },
+		.request = { .code = MFS_STATFS, .at = *at },
 		.data = told,
 		.room = sizeof(*told),
 	};
 
 	return min(mfs_call(super->server, &call), 0);
+}
+
+/* Group and project quotas depend on the directory. A request for a file could recall its lease. */
+static int ask_directory_statfs(struct dentry *dentry, struct mfs_statfs *told)
+{
+	struct dentry *dir = d_is_dir(dentry) ? dget(dentry) : dget_parent(dentry);
+	const struct mfs_super *super = mfs_super(dentry->d_sb);
+	int error = -ESTALE;
+
+	if (d_is_dir(dir))
+		error = ask_statfs(super, &mfs_inode(d_inode(dir))->object, told);
+	dput(dir);
+	return error == -ESTALE ? ask_statfs(super, &super->root, told) : error;
 }
 
 static int statfs(struct dentry *dentry, struct kstatfs *to)
@@ -208,7 +222,7 @@ static int statfs(struct dentry *dentry, struct kstatfs *to)
 
 	if (!mfs_super(sb)->node)
 		return simple_statfs(dentry, to);
-	error = ask_statfs(mfs_super(sb), &told);
+	error = ask_directory_statfs(dentry, &told);
 	if (error)
 		return error;
 	*to = (struct kstatfs){
@@ -421,7 +435,7 @@ static int find(struct dentry *at, struct mfs_super *super)
 	error = above->node ? 0 : mfs_call(server, &call);
 	super->root = above->node ? inode->object : call.reply.object;
 	super->attr = above->node ? inode->attr : call.reply.found.attr;
-	error = error ?: ask_statfs(super, &limits);
+	error = error ?: ask_statfs(super, &super->root, &limits);
 	super->maxbytes = limits.maxbytes;
 	return error;
 }

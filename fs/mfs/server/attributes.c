@@ -3,6 +3,7 @@
 #include <linux/fs.h>
 #include <linux/fileattr.h>
 #include <linux/mount.h>
+#include <linux/openmosix_recorder.h>
 #include <linux/posix_acl_xattr.h>
 #include <linux/statfs.h>
 #include <linux/syscalls.h>
@@ -122,16 +123,18 @@ long mfs_vfs_readlink(const struct path *path, struct kvec buffer)
 	return result;
 }
 
+/* A client cannot read quotas, so it gets the space that is available to its caller. */
 long mfs_vfs_statfs(const struct path *path, struct kvec buffer)
 {
+	struct openmosix_space space = openmosix_path_space(path);
 	struct kstatfs stat;
 
 	return vfs_statfs(path, &stat) ?: copy_out(buffer, &(struct mfs_statfs){
 		.blocks = stat.f_blocks,
 		.bfree = stat.f_bfree,
-		.bavail = stat.f_bavail,
-		.files = stat.f_files,
-		.ffree = stat.f_ffree,
+		.bavail = min(stat.f_bavail, div64_u64(space.bytes, stat.f_frsize ?: 1)),
+		.files = stat.f_files - (stat.f_ffree - min(stat.f_ffree, space.inodes)),
+		.ffree = min(stat.f_ffree, space.inodes),
 		.bsize = stat.f_bsize,
 		.frsize = stat.f_frsize,
 		.namelen = stat.f_namelen,

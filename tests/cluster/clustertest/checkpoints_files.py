@@ -52,12 +52,12 @@ def gated(work, script, before=""):
         yield job
 
 
-def run_on(work, script, before="", node=None):
+def run_on(work, script, before="", node=None, file="job.ckpt"):
     """Save a script at gate 1, and kill it at gate 2."""
     with gated(work, script, before) as job:
         if node:
             job.process.move(node)
-        job.save()
+        job.save(file=file)
         job.reach(2)
         job.crash()
 

@@ -58,6 +58,13 @@ def quota(cluster):
         claims(work, "rm in", MAPPER.format(14 << 20, 14 << 20))
 
 
+def group_quota(cluster):
+    """The record yields at the quota of a directory's group, although the checkpoint has another one."""
+    with workspace(cluster[1]) as work, limited(work, "grpquota,grpquota_block_hardlimit=20M"):
+        as_root(work, "install -d -m 2777 -g users disk/shared")
+        claims(work, "rm shared/in", "head -c 18M /dev/zero >shared/out", "yes | head -c 6M >disk/shared/in")
+
+
 def unseen(cluster):
     """Files without a name get the space, and so do a mapping and a write that fit only one at a time."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
@@ -190,36 +197,122 @@ def too_large(cluster):
         work.run(f"{KEPT} | grep .")
 
 
-def delegated(cluster):
-    """The writeback of a mapping that the job has filled on another node gets its space."""
+@contextlib.contextmanager
+def delegated_on_full_disk(cluster):
+    """Yield a job that has filled a mapping on another node, and the recorder that has its space. Check its file."""
     program = """python3 -c 'import ctypes, os; c = ctypes.CDLL(None); c.mmap.restype = ctypes.c_void_p; size = 1 << 17
 f = open("out", "w+b"); at = c.mmap(None, f.truncate(size), 3, 1, f.fileno(), None); f.close()
-os.system(f"migrate {os.getpid()} 2"); ctypes.memset(at, 65, size); print("here", flush=True); input()'"""
+os.system(f"migrate {os.getpid()} 2"); ctypes.memset(at, 65, size); print("here", flush=True); eval(input())'"""
     with beside_record(cluster) as (work, _):
+        recorder = work.find("mosrecord")
         with work.start(f"mkfifo go; exec <>go >at; {OTHER_JOB} {program}") as process:
             work.until("at", "here")
             expect("node", "2\n", work.output(f"cat /proc/{work.find('python3')}/where"))
-            work.run(f"cat /dev/zero >disk/third || {KEPT} | grep .; echo >go")
-            succeeds(process)
+            work.run(f"cat /dev/zero >disk/third || {KEPT} | grep .")
+            yield work, process, recorder
         expect("stored bytes", f"{1 << 17}\n", work.output("tr -cd A <disk/out | wc -c"))
 
 
-def network(cluster):
-    """A record on another node's disk yields to a mapping and to cached writes."""
+def delegated(cluster):
+    """The writeback of a mapping that the job has filled on another node gets its space."""
+    with delegated_on_full_disk(cluster) as (work, process, _):
+        work.run("echo None >go")
+        succeeds(process)
+
+
+def delegated_killed(cluster):
+    """A job keeps its stores although it is killed while their writeback waits for space."""
+    with delegated_on_full_disk(cluster) as (work, process, recorder):
+        pid = work.find("python3")
+        work.run(f"kill -STOP {recorder}; echo 'os.sync()' >go")
+        await_request(work, pid)
+        work.run(f"kill -KILL {pid}")
+        work.node.until(f"/proc/{pid}/stack", "do_exit", 180)
+        await_request(work, pid)
+        work.run(f"kill -CONT {recorder}")
+        process.finish()
+
+
+@contextlib.contextmanager
+def remote_disk(cluster, options):
+    """Yield a workspace whose `disk` is a tmpfs of another node."""
     with mounted(cluster, 1, 2), workspace(cluster[1]) as work, workspace(cluster[2]) as server, \
-            limited(server, "size=48M"):
+            limited(server, options):
         remote = f"/mfs/2{DIRECTORY}/disk"
         work.run(f"ln -s {remote}")
         try:
-            for use in ("fallocate -l 28M other; " + MAPPER.format(1 << 30, 6 << 20),
-                        "dd if=/dev/zero of=out bs=1M count=38"):
-                script = f"set -e; cd disk; gate 1; rm in; find *.changes -size 14M | grep .; {use}"
-                with gated(work, script, "rm -rf disk/*; yes | head -c 14M >disk/in") as job:
-                    job.save(file="disk/job.ckpt")
-                    work.run("touch gates/go1")
-                    succeeds(job.process)
+            yield work
         finally:
             as_root(work, f"umount -l {remote}")
+
+
+def network(cluster, options="size=48M"):
+    """A record on another node's disk yields to a mapping and to cached writes."""
+    with remote_disk(cluster, options) as work:
+        for use in ("fallocate -l 28M other; " + MAPPER.format(1 << 30, 6 << 20),
+                    "dd if=/dev/zero of=out bs=1M count=38"):
+            script = f"set -e; cd disk; gate 1; rm in; find *.changes -size 14M | grep .; {use}"
+            with gated(work, script, "rm -rf disk/*; yes | head -c 14M >disk/in") as job:
+                job.save(file="disk/job.ckpt")
+                work.run("touch gates/go1")
+                succeeds(job.process)
+
+
+def network_quota(cluster):
+    """A record yields at the user's quota on another node."""
+    network(cluster, "usrquota,usrquota_block_hardlimit=48M")
+
+
+def network_group_quota(cluster):
+    """The available space on another node follows the quota of a directory's group. A removed directory has some too."""
+    with remote_disk(cluster, "grpquota,grpquota_block_hardlimit=8M") as work:
+        cluster[2].shell(f"install -d -m 2777 -g users {DIRECTORY}/disk/project")
+        found = work.output("cd disk; fallocate -l 2M own; fallocate -l 5M project/file; mkdir gone;"
+                            "stat -f -c %a . project project/file; cd gone; rmdir ../gone; stat -f -c %a .")
+        expect("available MiB", [6, 3, 3, 6], [int(it) / 256 for it in found.split()])
+
+
+def await_request(work, pid):
+    """Wait until a store of a process waits for a recorder."""
+    work.node.until(f"/proc/{pid}/stack", r"Recorder[\s\S]*_store", 180)
+
+
+def network_stopped(cluster):
+    """Stores to a nearly full network disk wait for a stopped recorder, also beyond the timeout of a request."""
+    with remote_disk(cluster, "size=32M") as work, gated(work, "gate 1; rm disk/in; gate 2", INPUT) as job:
+        job.save(file="disk/job.ckpt")
+        job.reach(2)
+        recorder = work.find("mosrecord")
+        work.run(f"fallocate -l $(($(df -k --output=avail disk/ | tail -1) - 3072))K disk/filler; kill -STOP {recorder}")
+        with work.start(f"cd disk; exec mosrun -L -A 60 -C {DIRECTORY}/other.ckpt {MAPPER.format(4 << 20, 4 << 20)}") \
+                as process:
+            pid = work.find("python3")
+            for _ in range(2):
+                await_request(work, pid)
+                # The signal takes effect when the request times out.
+                work.run(f"kill -STOP {pid}")
+                work.node.until(f"/proc/{pid}/status", r"State:\sT", 180)
+                work.run(f"[ $(df -k --output=avail disk/ | tail -1) -gt 2048 ]; kill -CONT {pid}")
+            work.run(f"kill -CONT {recorder}")
+            succeeds(process)
+        expect("stored pages", "1024\n", work.output(r"tr -cd '\1' <disk/out | wc -c"))
+
+
+def bypassed_recorder(cluster):
+    """A stopped recorder on another disk does not keep a write or a store from the space of a later record."""
+    for use in ("fallocate -l 14M out", mappings(1, 14 << 20)):
+        with workspace(cluster[1]) as work, limited(work, "size=32M"), \
+                gated(work, "gate 1; rm in; gate 2", f"{INPUT}; cp disk/in in") as job:
+            job.save()
+            job.reach(2)
+            work.run(f"kill -STOP {work.find('mosrecord')}")
+            with work.start("exec </dev/null &>/dev/null; gates/gate 3; rm disk/in; gates/gate 4") as process:
+                work.until("gates/at3", "here")
+                later = Job(work, process)
+                later.save(file="disk/job.ckpt")
+                later.reach(4)
+                work.run(f"cat /dev/zero >disk/filler || truncate -s -10M disk/filler; {KEPT} | grep .")
+                work.run(f"{OTHER_JOB} {use}")
 
 
 def stopped_recorder(cluster):
@@ -292,26 +385,6 @@ def early_save(cluster):
             expect("size", f"{24 << 20}\n", work.output("wc -c <disk/out"))
 
 
-def copies(cluster):
-    """The copies of a restart leave the job its space. Without them, a shared log fails the final check."""
-    for begin, size, copied in ((":", 22, 0), ("exec 3>big", 22, 0), (":", 1, 2)):
-        script = f"set -e; cd disk; {begin}; gate 1; yes | head -c {size}M >big; echo step >>list; gate 2"
-        with workspace(cluster[1]) as work, limited(work, "size=46M"):
-            with gated(work, script, "echo head >disk/list") as job:
-                job.save(file="disk/job.ckpt")
-                job.reach(2)
-                job.crash()
-            work.run("echo other >>disk/list")
-            for _ in range(copied):
-                work.run("mosrestore --supervised disk/job.ckpt")
-            work.refuses("mosrestore --supervised disk/job.ckpt", REFUSED, "will fail .*/list .*\n.* may have skipped")
-            found = work.output("wc -c <disk/big; find disk -name 'job.ckpt.*.[0-9]' | wc -l")
-            expect("size and copies", f"{size << 20}\n{copied}\n", found)
-            if not copied:
-                work.refuses("mosrestore --shared-logs disk/job.ckpt", REFUSED, "no room for the newer .*/big")
-                work.run("mosrestore --shared-logs --discard-changes disk/job.ckpt")
-
-
 def outgrows(cluster, size, before, script, reason):
     """Run a job that needs the space of its record on a disk of `size` MiB."""
     with workspace(cluster[1]) as work, disk(work, size):
@@ -338,7 +411,8 @@ def overflow(cluster):
 def register():
     """Register the scenarios."""
     for run in (writes, quota, unseen, holes, several_mappings, scratch_files, other_job, small_holes, other_mapper,
-                without_recorder, accesses, locked_inode, too_large, delegated, network, stopped_recorder,
-                unanswered, inodes, needless, early_save, copies, survey, overflow):
+                without_recorder, accesses, locked_inode, too_large, delegated, delegated_killed, network,
+                network_quota, network_group_quota, network_stopped, bypassed_recorder, stopped_recorder, unanswered,
+                inodes, needless, early_save, group_quota, survey, overflow):
         single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (quota, other_job, accesses, locked_inode, network))
+               debug=run in (quota, other_job, accesses, locked_inode, delegated_killed, network_quota, network_stopped))

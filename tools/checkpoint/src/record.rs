@@ -10,6 +10,7 @@
 
 mod backlog;
 mod completeness;
+mod copies;
 mod entry;
 mod family;
 mod files;
@@ -23,6 +24,7 @@ mod review;
 mod tests;
 mod tracker;
 mod undo;
+mod usage;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -39,15 +41,18 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Context, Error, Result, refuse};
 use crate::manifest::{Backlog, Manifest, Name, OpenKind, Owner, RecordName, Role};
 use crate::{proc, signals};
-use kernel::{Kernel, Watches};
+use kernel::Kernel;
 
 pub(crate) use backlog::{Outstanding, StaleLogs};
+pub(crate) use copies::{Copies, CopyGuard};
 pub(crate) use family::{Relative, protects_descendant, recorded};
 pub(crate) use files::{copy_sparse, is_remote, modified, own_mfs_root, set_modified};
 pub(crate) use log::RecordDirectory;
 pub(crate) use messages::{ends_with_messages, is_standard_error};
 pub(crate) use recorder::run_helper;
 pub(crate) use review::{Author, Conflict, Review, list};
+pub(crate) use undo::CopyScope;
+pub(crate) use usage::DiskUsage;
 
 /// The name of a recorder.
 const RECORDER_NAME: &str = "mosrecord";
@@ -68,12 +73,6 @@ const START_POLL: Duration = Duration::from_millis(100);
 /// Returns whether a process is a recorder.
 pub(crate) fn is_recorder(pid: u32) -> bool {
     proc::text(pid, "comm").is_ok_and(|name| name == RECORDER_NAME)
-}
-
-/// Returns whether the disk and the quotas allow `bytes` more in `file`. That is assumed if the kernel
-/// cannot tell.
-pub(crate) fn has_space(file: &fs::File, bytes: u64) -> bool {
-    Kernel::open(std::process::id()).ok().is_none_or(|it| it.has_space(file, bytes))
 }
 
 /// Returns a name for a new record.

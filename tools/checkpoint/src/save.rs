@@ -226,8 +226,9 @@ fn attempt(
     manifest.validate()?;
     let has_sandbox = record.check(&manifest, request, &owner)?;
     let outputs = copy(&mut attempt, &mut manifest, files, &mut writer)?;
-    let (file, size) = writer.usage();
-    if request.is_early && !crate::record::has_space(file, size) {
+    let (file, bytes) = writer.usage();
+    let usage = crate::record::DiskUsage { bytes, inodes: 0 };
+    if request.is_early && !usage.fits_in(file) {
         refuse!("the job may need the little space that is left on the disk");
     }
     record.start(&attempt, &mut manifest)?;

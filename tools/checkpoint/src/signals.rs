@@ -49,10 +49,14 @@ impl Signals {
         })
     }
 
-    /// Waits for a signal, for `other` to be readable, or for the timeout. Returns whether `other`
-    /// is readable.
-    pub(crate) fn wait(&self, other: Option<BorrowedFd<'_>>, timeout: Option<Duration>) -> bool {
-        let sources = [self.0.as_fd()].into_iter().chain(other);
+    /// Waits for a signal, for one of `others` to be readable, or for the timeout. Returns whether the
+    /// first of those is readable.
+    pub(crate) fn wait<'a>(
+        &'a self,
+        others: impl IntoIterator<Item = BorrowedFd<'a>>,
+        timeout: Option<Duration>,
+    ) -> bool {
+        let sources = [self.0.as_fd()].into_iter().chain(others);
         let mut fds: Vec<_> =
             sources.map(|it| PollFd::from_borrowed_fd(it, PollFlags::IN)).collect();
         let timeout = timeout.and_then(|it| Timespec::try_from(it).ok());

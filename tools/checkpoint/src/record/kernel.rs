@@ -6,6 +6,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 
+use super::DiskUsage;
 use crate::error::{Context, Error, Result, refuse};
 use crate::wire::codec::{Field, Reader};
 use crate::wire::recorder::{MAX_DATA, NO_DESCRIPTOR, RecorderCommand, RecorderEvent};
@@ -98,9 +99,7 @@ impl Watches for Kernel {
     }
 
     fn has_space(&self, file: &File, bytes: u64) -> bool {
-        let (kind, value) = (RecorderCommand::CHECK_SPACE, file.as_raw_fd() as u32);
-        let command = RecorderCommand { kind, value, object: 0, flags: 0, limit: bytes };
-        !self.write(command).is_err_and(|it| it.is(libc::EBUSY))
+        self.fits(file, DiskUsage { bytes, inodes: 0 })
     }
 
     fn is_in_call(&self, file: &File) -> bool {
@@ -142,6 +141,14 @@ impl Kernel {
 
     fn is_busy(&self, check: u32, file: &File) -> bool {
         self.command(check, file.as_raw_fd() as u32).is_err_and(|it| it.is(libc::EBUSY))
+    }
+
+    /// Returns whether the disk and the quotas allow `usage` more in a file or a directory.
+    pub(super) fn fits(&self, file: &File, usage: DiskUsage) -> bool {
+        let (kind, value) = (RecorderCommand::CHECK_SPACE, file.as_raw_fd() as u32);
+        let object = usage.inodes.try_into().unwrap_or(u32::MAX);
+        let command = RecorderCommand { kind, value, object, flags: 0, limit: usage.bytes };
+        !self.write(command).is_err_and(|it| it.is(libc::EBUSY))
     }
 
     pub(super) fn enrol(&self, thread: u32) -> Result<()> {

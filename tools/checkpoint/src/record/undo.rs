@@ -13,7 +13,7 @@ use super::entry::{Attributes, CHUNK, Chunk, Entry, Mark, ObjectId, Prior};
 use super::files::{self, Node, copy_sparse};
 use super::log::{Log, RecordDirectory};
 use super::review::{Action, Review};
-use super::tracker;
+use super::{DiskUsage, tracker};
 use crate::error::{Context, Error, Result};
 use crate::manifest::Backlog;
 use crate::store::is_zero;
@@ -24,6 +24,14 @@ fn set_mode(path: &Path, mode: u32) -> Result<()> {
 
 fn create_new(path: &Path) -> Result<File> {
     Ok(File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?)
+}
+
+/// The newer files of which the undoing keeps copies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CopyScope {
+    /// Those on network file systems, which another machine may have written unnoticed.
+    Remote,
+    All,
 }
 
 /// The old files that have left their present paths.
@@ -97,19 +105,14 @@ impl Review<'_> {
         paths.map(|(path, _)| (path, &self.record.paths[path].prior))
     }
 
-    /// Returns whether the undoing could remove anything that the job will not produce again.
-    pub(crate) fn is_doubtful(&self) -> bool {
-        let mut present = self.actions.keys().filter(|it| self.present.contains_key(*it));
-        !self.conflicts.is_empty() || present.any(|path| files::is_remote(path))
-    }
-
     /// Returns the files whose present contents the undoing removes, each with its old object.
-    fn newer_files(&self) -> impl Iterator<Item = (&PathBuf, Option<ObjectId>)> {
-        self.actions.keys().filter_map(|path| {
+    fn newer_files(&self, scope: CopyScope) -> impl Iterator<Item = (&PathBuf, Option<ObjectId>)> {
+        self.actions.keys().filter_map(move |path| {
             let present =
                 self.present.get(path).filter(|it| it.is(libc::S_IFREG) && it.stamp.size > 0)?;
             let old = present.object.filter(|id| self.record.object(*id).is_old);
-            old.is_none_or(|id| self.needs_contents(id)).then_some((path, old))
+            let is_newer = old.is_none_or(|id| self.needs_contents(id));
+            (is_newer && (scope == CopyScope::All || files::is_remote(path))).then_some((path, old))
         })
     }
 
@@ -119,22 +122,23 @@ impl Review<'_> {
         log.map_or(0, |it| it.size)
     }
 
-    /// Returns the files that [`Self::keep`] copies, and the disk space that each copy takes.
-    pub(crate) fn copies(&self) -> impl Iterator<Item = (&PathBuf, u64)> {
-        self.newer_files().filter_map(|(path, old)| {
-            let metadata = fs::symlink_metadata(path).ok()?;
-            Some((
-                path,
-                metadata.len().saturating_sub(self.newer_start(old)).min(metadata.blocks() * 512),
-            ))
-        })
+    /// Returns the files that [`Self::keep`] copies, and the disk space that it takes.
+    pub(crate) fn copies(&self, scope: CopyScope) -> (Vec<&PathBuf>, DiskUsage) {
+        let newer: Vec<_> = self.newer_files(scope).collect();
+        let paths: Vec<_> = newer.iter().map(|it| it.0).collect();
+        let directories: HashSet<_> = paths.iter().flat_map(|it| it.ancestors().skip(1)).collect();
+        let files = newer.into_iter().filter_map(|(path, old)| {
+            Some(DiskUsage::of_copy(&fs::symlink_metadata(path).ok()?, self.newer_start(old)))
+        });
+        let usage = DiskUsage::DIRECTORY.times(directories.len() as u64) + files.sum();
+        (paths, usage)
     }
 
     /// Copies the files whose present contents the undoing removes into a new `directory`. Returns
     /// their number.
-    pub(crate) fn keep(&self, directory: &Path) -> Result<usize> {
+    pub(crate) fn keep(&self, scope: CopyScope, directory: &Path) -> Result<usize> {
         let mut count = 0;
-        for (path, old) in self.newer_files() {
+        for (path, old) in self.newer_files(scope) {
             let action = &self.actions[path];
             let kept = directory.join(path.strip_prefix("/").unwrap_or(path));
             let copy = || -> Result<()> {

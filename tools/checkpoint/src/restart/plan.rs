@@ -22,7 +22,7 @@ use crate::error::{Context, Result, refuse};
 use crate::holders::Holders;
 use crate::manifest::{Manifest, Name, OpenKind, Owner, Processor, Relocations, Role};
 use crate::proc;
-use crate::record::{Conflict, RecordDirectory, Review};
+use crate::record::{Conflict, CopyScope, DiskUsage, RecordDirectory, Review};
 use crate::store::Checkpoint;
 
 /// The treatment of one file.
@@ -51,7 +51,7 @@ pub(super) enum Backup {
 }
 
 /// The place for the data that a restart removes from the job's files.
-#[derive(Serialize, Deserialize, Default)]
+#[derive(Serialize, Deserialize, Default, Clone)]
 pub(super) struct Kept {
     /// The beginning of each path, and its name for people.
     pub(super) prefix: Name,
@@ -100,16 +100,17 @@ pub(super) struct Findings {
     pub(super) obstacles: Vec<Obstacle>,
     /// The things that the user must know if the job restarts, including the overridden obstacles.
     pub(super) notes: Vec<String>,
-    /// Whether the undoing keeps copies of the newer files.
-    pub(super) keeps_undone: bool,
+    /// The newer files of which the undoing keeps copies.
+    pub(super) copy_scope: Option<CopyScope>,
     /// The logs that fail the final check, because the job's earlier results are not kept.
     pub(super) unprotected_logs: BTreeSet<Name>,
     /// Whether the job is expected to do its work again, so that its own changes need no copies.
     is_redone: bool,
-    /// The size of the planned backups in bytes.
-    backup_size: u64,
-    /// That of the backups of earlier restarts.
-    earlier_size: OnceCell<u64>,
+    /// The space of the planned copies, and that of the copies of earlier restarts.
+    copies: DiskUsage,
+    earlier_copies: OnceCell<DiskUsage>,
+    /// Whether a copy has been rejected for lack of space.
+    lacks_room: bool,
 }
 
 struct Planner<'a> {
@@ -128,10 +129,12 @@ pub(super) fn make(
     options: &Options,
     review: &Review<'_>,
     holders: &OnceCell<Holders>,
+    kept: &Kept,
 ) -> Result<Findings> {
     let manifest = &checkpoint.manifest;
     let plan = |is_redone| {
-        let findings = Findings { is_redone, ..Findings::default() };
+        let plan = Plan { kept: kept.clone(), ..Plan::default() };
+        let findings = Findings { plan, is_redone, ..Findings::default() };
         let mut planner =
             Planner { manifest, checkpoint: Some(checkpoint), options, review, holders, findings };
         if let Err(error) = manifest.processor.check(&Processor::current()?) {
@@ -153,9 +156,8 @@ pub(super) fn make(
     }
     // The final check misses a job that branches on fstat() of a log, yet repeats every line.
     let careful = plan(false)?;
-    let size = careful.findings.backup_size;
-    let is_affordable = careful.findings.obstacles.len() == findings.obstacles.len()
-        && (size == findings.backup_size || careful.can_afford(size));
+    let is_affordable = !careful.findings.lacks_room
+        && (careful.findings.copies == findings.copies || careful.can_afford(DiskUsage::default()));
     Ok(if is_affordable {
         careful.findings
     } else {
@@ -182,7 +184,10 @@ impl Planner<'_> {
         let obstacle = Obstacle::new(text, kind);
         match kind.filter(|it| self.options.overrides.contains(it)) {
             Some(kind) => {
-                let text = obstacle.text.trim_end_matches("; end it first");
+                let text = obstacle
+                    .text
+                    .trim_end_matches("; end it first")
+                    .trim_end_matches("; free some space");
                 self.findings.notes.push(format!("{}: {text}", kind.option()));
             }
             None => self.findings.obstacles.push(obstacle),

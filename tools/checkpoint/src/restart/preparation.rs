@@ -21,8 +21,8 @@ use crate::holders::{Holders, ancestors};
 use crate::manifest::{Name, Owner, RecordName, Relocations};
 use crate::proc::{self, Fields};
 use crate::record::{
-    OpenFile, Owed, RecordDirectory, Recording, Relative, Review, StaleLogs, Start, held_paths,
-    is_appended, is_standard_error, list, set_modified,
+    CopyScope, OpenFile, Owed, RecordDirectory, Recording, Relative, Review, StaleLogs, Start,
+    held_paths, is_appended, is_standard_error, list, set_modified,
 };
 use crate::store::Checkpoint;
 use crate::watcher::Pending;
@@ -52,15 +52,35 @@ pub(super) struct Notes<'a> {
     stale_logs: Option<StaleLogs>,
 }
 
+fn append(path: &Path, line: &str) -> std::io::Result<()> {
+    writeln!(std::fs::File::options().append(true).create(true).open(path)?, "{line}")
+}
+
+/// Keeps the job's lines and the messages on standard error from overwriting each other.
+fn set_append_on_standard_error() -> Result<()> {
+    let stream = std::io::stderr();
+    Ok(fcntl_setfl(&stream, fcntl_getfl(&stream)? | OFlags::APPEND)?)
+}
+
 impl Notes<'_> {
     pub(super) fn add(&mut self, text: impl std::fmt::Display) {
         let text = Error::new(text).to_string();
-        let append = |path| {
-            writeln!(std::fs::File::options().append(true).create(true).open(path)?, "{text}")
-        };
-        if self.seen.insert(text.clone()) && self.file.as_ref().is_none_or(|it| append(it).is_err())
+        if self.seen.insert(text.clone())
+            && self.file.as_ref().is_none_or(|it| append(it, &text).is_err())
         {
             self.observer.note(&text);
+        }
+    }
+
+    /// Passes a note on, even again, while a task may hold the position lock of standard error.
+    pub(super) fn add_during_wait(&mut self, text: impl std::fmt::Display) {
+        let (text, stream) = (Error::new(text).to_string(), Path::new("/proc/self/fd/2"));
+        if let Some(file) = &self.file {
+            let _ = append(file, &text);
+        } else if !stream.is_file() {
+            self.observer.note(&text);
+        } else if set_append_on_standard_error().is_ok() {
+            let _ = append(stream, &format!("mosrestore: {text}"));
         }
     }
 
@@ -110,14 +130,14 @@ impl Restart {
         let saved = (&self.checkpoint.manifest, self.options.path.as_path());
         let mut review =
             Review::new(&self.directory, saved, |it| self.relocations.place(it), writer)?;
-        let mut findings = plan::make(&self.checkpoint, &self.options, &review, &holders)?;
-        review.unrepeatable.append(&mut findings.unprotected_logs);
         let name = self.options.path.file_name().unwrap_or_default();
         let [prefix, shown] = match self.directory.is_provided() {
             true => [self.directory.path(), self.directory.shown.clone()].map(|it| it.join(name)),
             false => [self.options.path.clone(), self.options.path.clone()],
         };
-        findings.plan.kept = Kept { prefix: prefix.into(), shown: shown.into() };
+        let kept = Kept { prefix: prefix.into(), shown: shown.into() };
+        let mut findings = plan::make(&self.checkpoint, &self.options, &review, &holders, &kept)?;
+        review.unrepeatable.append(&mut findings.unprotected_logs);
         findings.plan.relocations = self.relocations.clone();
         Ok((review, findings))
     }
@@ -174,7 +194,7 @@ impl Restart {
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {
         let mut deferred = Vec::new();
         for round in 0..MAX_REVIEWS {
-            let (review, Findings { plan, obstacles, notes: found, keeps_undone, .. }) =
+            let (review, Findings { plan, obstacles, notes: found, copy_scope, .. }) =
                 self.examine_when_idle()?;
             if let Some((last, others)) = obstacles.split_last() {
                 deferred.iter().for_each(|text| notes.add(text));
@@ -197,7 +217,7 @@ impl Restart {
                 self.verify_memory()?;
                 namespaces::probe()?;
             }
-            match self.undo(&review, &plan, keeps_undone) {
+            match self.undo(&review, &plan, copy_scope) {
                 Err(error) if error.is_transient() => {}
                 undone => deferred.extend(undone?),
             }
@@ -218,9 +238,14 @@ impl Restart {
     }
 
     /// Undoes the recorded changes. Returns a note if files have been kept.
-    fn undo(&self, review: &Review<'_>, plan: &Plan, wants_copies: bool) -> Result<Option<String>> {
+    fn undo(
+        &self,
+        review: &Review<'_>,
+        plan: &Plan,
+        scope: Option<CopyScope>,
+    ) -> Result<Option<String>> {
         let [directory, shown] = plan.kept.new_path(Path::new("undone"));
-        let count = if wants_copies { review.keep(&directory)? } else { 0 };
+        let count = scope.map_or(Ok(0), |it| review.keep(it, &directory))?;
         let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
         let undone = review.undo().about("undoing the job's changes since the checkpoint");
         mask.thread_set_mask()?;
@@ -296,9 +321,7 @@ impl Companions {
             let Some(file) = OpenFile::new(manifest, index) else { continue };
             files.push(OpenFile { path: path.clone(), expected: None, is_shared, ..file });
             if is_appended(manifest, index) && is_standard_error(path.path()) {
-                // Later messages must not overwrite the job's lines.
-                let stream = std::io::stderr();
-                fcntl_setfl(&stream, fcntl_getfl(&stream)? | OFlags::APPEND)?;
+                set_append_on_standard_error()?;
             }
             let left = review.owed(path.path());
             if is_shared && review.may_repeat(path.path()) {

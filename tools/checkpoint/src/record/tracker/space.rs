@@ -2,20 +2,17 @@
 //! Bounds the record, and ends it when the job needs its disk space.
 
 use std::fs::File;
+use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
 use super::{MAX_PATHS, SMALL_FILE, Tracker};
 use crate::error::{Result, refuse};
 use crate::record::files::Node;
+use crate::record::usage::{DiskUsage, NEGLIGIBLE, shares_disk};
 
 /// The limits of a record. It also leaves half of the free space of its file system.
 pub(super) const MAX_LOG: u64 = 256 << 20;
 const MAX_KEPT: u64 = 16 << 30;
-/// The size below which preserved contents are never freed. A job that has filled its disk can then
-/// still be restarted.
-const NEGLIGIBLE: u64 = 1 << 20;
-/// The same for the number of linked files.
-const NEGLIGIBLE_LINKS: u64 = 16;
 /// The longest wait for the blocks of removed files, and the time between the checks.
 const FREE_TIME: Duration = Duration::from_secs(2);
 const FREE_POLL: Duration = Duration::from_millis(20);
@@ -56,7 +53,8 @@ impl Tracker<'_> {
         let space = rustix::fs::statvfs(self.log.directory.path())?;
         // A file system without a size has no blocks.
         let free = if space.f_blocks == 0 { MAX_KEPT } else { space.f_bavail * space.f_frsize };
-        self.space.max_kept = (free.saturating_add(self.kept()) / 2).clamp(NEGLIGIBLE, MAX_KEPT);
+        self.space.max_kept =
+            (free.saturating_add(self.kept()) / 2).clamp(NEGLIGIBLE.bytes, MAX_KEPT);
         Ok(())
     }
 
@@ -90,18 +88,7 @@ impl Tracker<'_> {
     }
 
     fn is_worth_freeing(&self) -> bool {
-        self.kept() >= NEGLIGIBLE || self.space.links >= NEGLIGIBLE_LINKS
-    }
-
-    /// Returns whether a file may take its space from the record's disk. Device numbers differ between
-    /// subvolumes, and in stacked file systems.
-    fn shares_disk(&self, node: &Node) -> bool {
-        let own = rustix::fs::statvfs(self.log.directory.path()).ok();
-        own.zip(rustix::fs::fstatvfs(&node.handle).ok()).is_none_or(|(own, its)| {
-            let is_close =
-                |a: u64, b: u64| (a * own.f_frsize).abs_diff(b * its.f_frsize) < NEGLIGIBLE;
-            is_close(own.f_blocks, its.f_blocks) || is_close(own.f_bavail, its.f_bavail)
-        })
+        !DiskUsage { bytes: self.kept(), inodes: self.space.links }.is_negligible()
     }
 
     /// Fails if the record should be freed, so that its disk can take `bytes` more.
@@ -116,12 +103,22 @@ impl Tracker<'_> {
     pub(crate) fn freeable(&self, node: &Node) -> Option<u64> {
         let may_free = self.is_worth_freeing() && !self.log.record.has_ended;
         // Links to empty files take only inodes.
-        (may_free && self.shares_disk(node)).then(|| self.kept().max(1))
+        (may_free && shares_disk(&self.log.directory.path(), node)).then(|| self.kept().max(1))
     }
 
     /// Handles the lack of `bytes` for a change of `node`.
     pub(crate) fn make_room(&self, node: &Node, bytes: u64) -> Result<()> {
-        self.freeable(node).map_or(Ok(()), |_| self.check_space(bytes))
+        if self.freeable(node).is_none() {
+            return Ok(());
+        }
+        self.check_space(bytes)?;
+        // A linked file counts against the quotas of its own user and group.
+        let device = self.log.directory.path().metadata().map(|it| it.dev()).ok();
+        let may_share_quota = self.space.links > 0 && device == Some(node.metadata.dev());
+        if may_share_quota && !self.watches.has_space(&node.handle, bytes) {
+            refuse!("a quota has run out");
+        }
+        Ok(())
     }
 
     /// Follows the free space, which other programs take too. A large record yields to them.

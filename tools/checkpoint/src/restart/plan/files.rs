@@ -13,7 +13,7 @@ use crate::error::{Result, refuse};
 use crate::holders::{Holder, Holders, ancestors, describe};
 use crate::manifest::{Descriptor, File, Manifest, Name, Open, OpenKind, Role};
 use crate::proc::{self, Fields};
-use crate::record::{Author, ends_with_messages, is_appended, is_remote, modified};
+use crate::record::{Author, DiskUsage, ends_with_messages, is_appended, is_remote, modified};
 use crate::restart::files::{Match, compare};
 use crate::restart::obstacle::Override;
 
@@ -349,21 +349,16 @@ impl Planner<'_> {
         }
         // A supervised job is about to do this work again, and a database may be large.
         let is_redone = self.findings.is_redone && author == Author::Job && !is_remote(path);
-        let lost =
-            metadata.size().saturating_sub(if found == Match::Different { 0 } else { file.size });
-        let total = self.findings.backup_size + lost.min(metadata.blocks() * 512);
+        let start = if found == Match::Different { 0 } else { file.size };
+        let usage = DiskUsage::of_copy(metadata, start);
         let backup = match author {
-            _ if is_redone && is_output && self.can_afford(total) => Backup::Optional,
+            _ if is_redone && is_output && self.can_afford(usage) => Backup::Optional,
             _ if is_redone => Backup::None,
-            Author::Job if !self.has_room(total) => {
-                let text = format_args!("the checkpoint's disk has no room for the newer {name}");
-                self.add(text, Some(Override::DiscardChanges));
-                Backup::None
-            }
+            Author::Job if !self.admit_copies(name, usage) => Backup::None,
             _ => Backup::Required,
         };
         if backup != Backup::None {
-            self.findings.backup_size = total;
+            self.findings.copies = self.findings.copies + usage;
         }
         Ok(Step::RollBack { size: metadata.size(), modified: modified(metadata), is_log, backup })
     }

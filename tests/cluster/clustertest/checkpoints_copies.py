@@ -1,0 +1,155 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Checkpoints: the copies that a restart keeps do not make the job fail."""
+
+import contextlib
+
+from .checkpoints_files import Job, as_root, gated, run_on
+from .checkpoints_space import limited, mappings, remote_disk
+from .failed import expect
+from .scenario import single
+from .workspace import LIVE_STATES, REFUSED, succeeds, workspace
+
+QUOTA = "usrquota,usrquota_block_hardlimit=46M"
+WRITE = "head -c 22M /dev/zero >out0"
+
+
+def precaution(cluster, options="size=46M"):
+    """The copies of a restart leave the job its space. Without them, a shared log fails the final check."""
+    for begin, size, copied in ((":", 22, 0), ("exec 3>big", 22, 0), (":", 1, 2)):
+        script = f"set -e; cd disk; {begin}; gate 1; yes | head -c {size}M >big; echo step >>list; gate 2"
+        with workspace(cluster[1]) as work, limited(work, options):
+            with gated(work, script, "echo head >disk/list") as job:
+                job.save(file="disk/job.ckpt")
+                job.reach(2)
+                job.crash()
+            work.run("echo other >>disk/list")
+            for _ in range(copied):
+                work.run("mosrestore --supervised disk/job.ckpt")
+            work.refuses("mosrestore --supervised disk/job.ckpt", REFUSED, "will fail .*/list .*\n.* may have skipped")
+            found = work.output("wc -c <disk/big; find disk -name 'job.ckpt.*.[0-9]' | wc -l")
+            expect("size and copies", f"{size << 20}\n{copied}\n", found)
+            if not copied:
+                work.refuses("mosrestore --shared-logs disk/job.ckpt", REFUSED, "no room for the newer .*/big")
+                work.run("mosrestore --shared-logs --discard-changes disk/job.ckpt")
+
+
+def quota(cluster):
+    """The same holds at a quota."""
+    precaution(cluster, QUOTA)
+
+
+def small(cluster):
+    """The copies of small files count with their blocks and their inodes."""
+    script = "set -e; cd disk; gate 1; for n in {1..400}; do echo >out$n; done; gate 2"
+    for options, fill in (("size=32M,nr_inodes=700", ":"), ("size=32M", "yes >disk/fill || truncate -s -1M disk/fill")):
+        with workspace(cluster[1]) as work, limited(work, options):
+            run_on(work, script, file="disk/job.ckpt")
+            work.run(f"while pgrep -x mosrecord -r {LIVE_STATES}; do sleep 0.1; done; {fill}")
+            work.refuses("mosrestore disk/job.ckpt", REFUSED, "no room for the newer .*/out1")
+            expect("results", "400\n", work.output("mosrestore --discard-changes disk/job.ckpt; cat disk/out* | wc -l"))
+
+
+@contextlib.contextmanager
+def waiting(work, use, command="mosrestore", first="yes | head -c 14M >big"):
+    """Restart a job that makes a result again. Yield the command once `use` lacks the space of the copy."""
+    run_on(work, f"set -e; cd disk; gate 1; {first}; gate 2; {use}", "rm -rf disk/* err", file="disk/job.ckpt")
+    with work.start(f"exec {command} disk/job.ckpt 2>err") as process:
+        work.until("err", "waits for disk space.*/job.ckpt.undone.1$")
+        yield process
+
+
+def completes(work, process):
+    """Remove the copy, which must be intact, and check the results of the job."""
+    work.run("cmp disk/big $(find disk/job.ckpt.undone.1 -name big); rm -r disk/job.ckpt.undone.1")
+    succeeds(process)
+    work.run("head -c 22M /dev/zero | cmp - disk/out0")
+
+
+def waits(cluster):
+    """A write, a store and a read() into a mapping wait until the user has removed a copy."""
+    read = 'assert os.readv(os.open("/dev/zero", 0), maps) == len(maps[0])'
+    with workspace(cluster[1]) as work, limited(work, QUOTA):
+        for use in (WRITE, mappings(1, 22 << 20), mappings(1, 22 << 20, read)):
+            with waiting(work, use) as process:
+                completes(work, process)
+
+
+def waits_for_inodes(cluster):
+    """A job waits for the inodes of copies."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M,nr_inodes=120"), \
+            waiting(work, "touch out{1..50}", first="seq 40 | split -l 1") as process:
+        work.run("rm -r disk/job.ckpt.undone.1")
+        succeeds(process)
+
+
+def network(cluster):
+    """A restart by mosrun -A keeps a remote file, and the job waits for its space."""
+    with remote_disk(cluster, QUOTA) as work, waiting(work, WRITE, "mosrestore --supervised") as process:
+        completes(work, process)
+
+
+def supervised(cluster):
+    """A waiting job outlasts the failed saves of mosrun -A."""
+    with workspace(cluster[1]) as work, limited(work, "size=46M"), \
+            waiting(work, WRITE, "mosrun -A 0.05 -C other.ckpt mosrestore") as process:
+        work.until("err", r"waits for disk space[\s\S]*the checkpoint has failed")
+        completes(work, process)
+
+
+def terminated(cluster):
+    """The note reaches a log in whose write the job waits. SIGTERM ends that job, and its copy stays."""
+    script = "exec </dev/null; gates/gate 3; yes | head -c 14M >disk/big; gates/gate 4; exec head -c 22M /dev/zero"
+    with workspace(cluster[1]) as work, limited(work, "size=46M"), gated(work, "gate 1"):
+        with work.start(script) as process:
+            work.until("gates/at3", "here")
+            job = Job(work, process)
+            job.save(file="disk/job.ckpt")
+            job.reach(4)
+            job.crash()
+        with work.start("touch gates/go4; exec mosrestore disk/job.ckpt >disk/log 2>&1") as process:
+            work.run(f"until tail -c 300 disk/log | grep -aq 'waits for disk'; do sleep 0.2; done; kill {process.pid}")
+            process.finish()
+        work.run("cmp disk/big $(find disk/job.ckpt.undone.1 -name big)")
+        as_root(work, "dmesg | grep 'waits for disk space'")
+
+
+def burst(cluster):
+    """A call waits although it would not fit together with the one that has just completed."""
+    use = """python3 -c 'import os; f = os.open("out0", os.O_RDWR | os.O_CREAT)
+os.posix_fallocate(f, 0, 8 << 20); os.posix_fallocate(f, 8 << 20, 14 << 20)'"""
+    with workspace(cluster[1]) as work, limited(work, "size=44M"), waiting(work, use) as process:
+        completes(work, process)
+
+
+def endless(cluster):
+    """A job that fills the space of the removed copies too finds the disk full."""
+    with workspace(cluster[1]) as work, limited(work, "size=46M"), waiting(work, "yes >out || exit 7") as process:
+        work.run("rm -r disk/job.ckpt.undone.1")
+        expect("exit status", 7, process.finish(300)["status"])
+
+
+def too_large(cluster):
+    """A call does not wait if it would fail without the copies too, or once the user has removed them."""
+    script = "set -e; cd disk; gate 1; yes | head -c 4M >big; gate 2; fallocate -l 60M out && exit 1;" \
+             "gate 4; cat /dev/zero >out || exit 7"
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, script, file="disk/job.ckpt")
+        with work.start("exec mosrestore disk/job.ckpt") as process:
+            work.until("gates/at4", "here")
+            work.run("rm -r disk/job.ckpt.undone.1; touch gates/go4")
+            expect("exit status", 7, process.finish()["status"])
+
+
+def mixed(cluster):
+    """A remote file is kept although the job's local files are too large for copies."""
+    with remote_disk(cluster, "size=32M") as work:
+        run_on(work, "set -e; gate 1; echo done >disk/status; fallocate -l 32M big; gate 2", file="disk/job.ckpt")
+        work.run("mosrestore --supervised disk/job.ckpt; mosrestore --discard-changes disk/job.ckpt")
+        expect("copies", "status\nstatus\n", work.output(r"find disk/*.undone.* -type f -printf '%f\n'"))
+
+
+def register():
+    """Register the scenarios."""
+    for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
+                too_large, mixed):
+        single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True, debug=run in (waits, network))

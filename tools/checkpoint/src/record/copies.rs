@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Makes saved jobs wait, instead of failing, when the copies of restarts take the space that they need.
+//!
+//! A copy may be the only one of a result, so only the user removes it. `mosrestore` answers the
+//! kernel's requests for space as a recorder without a job.
+
+use std::fs::{self, DirEntry};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use super::files::Node;
+use super::kernel::{Events, Kernel, Watches};
+use super::usage::{DiskUsage, shares_disk};
+use crate::error::Result;
+use crate::wire::recorder::RecorderEvent;
+
+/// The time after which a task that has not asked again no longer counts as waiting.
+const WAIT_TIME: Duration = Duration::from_secs(10);
+/// The time for which a removed copy still counts during a wait. Btrfs frees blocks at its next commit.
+const FREE_TIME: Duration = Duration::from_secs(40);
+/// The minimum ratio of the time between two scans of the copies to the time that a scan takes.
+const SCAN_SHARE: u32 = 10;
+
+/// The copies `FILE.NAME.N` of all restarts from one path.
+pub(crate) struct Copies {
+    paths: Vec<PathBuf>,
+    pub(crate) usage: DiskUsage,
+}
+
+impl Copies {
+    pub(crate) fn find(file: &Path) -> Self {
+        let prefix = [file.as_os_str().as_bytes(), b"."].concat();
+        let is_copy = |entry: &DirEntry| {
+            let path = entry.path();
+            let rest = path.as_os_str().as_bytes().strip_prefix(&prefix[..]);
+            let parts = rest.and_then(|it| std::str::from_utf8(it).ok()?.rsplit_once('.'));
+            parts.is_some_and(|(_, number)| number.parse::<u64>().is_ok())
+                && entry.metadata().is_ok_and(|it| it.is_dir() || it.mode() & 0o077 == 0)
+        };
+        let entries = file.parent().into_iter().flat_map(fs::read_dir).flatten().flatten();
+        let entries: Vec<_> = entries.filter(is_copy).collect();
+        let paths = entries.iter().map(DirEntry::path).collect();
+        Self { paths, usage: entries.into_iter().map(DiskUsage::of_tree).sum() }
+    }
+}
+
+/// See the module documentation.
+pub(crate) struct CopyGuard {
+    kernel: Kernel,
+    file: PathBuf,
+    copies: Copies,
+    /// The time at which a scan has last found `copies`.
+    confirmed: Instant,
+    next_scan: Instant,
+    /// The time at which a task was last told to wait.
+    last_wait: Option<Instant>,
+}
+
+impl CopyGuard {
+    /// Subscribes to the requests for space, unless the copies of `file` are negligible.
+    pub(crate) fn start(file: &Path) -> Result<Option<Self>> {
+        let (copies, now) = (Copies::find(file), Instant::now());
+        if copies.usage.is_negligible() {
+            return Ok(None);
+        }
+        let (kernel, file) = (Kernel::open(std::process::id())?, file.into());
+        kernel.start()?;
+        kernel.offer_space();
+        Ok(Some(Self { kernel, file, copies, confirmed: now, next_scan: now, last_wait: None }))
+    }
+
+    fn has_waiter(&self) -> bool {
+        self.last_wait.is_some_and(|it| it.elapsed() < WAIT_TIME)
+    }
+
+    /// Follows the user's removals.
+    fn rescan(&mut self) {
+        let begin = Instant::now();
+        if begin < self.next_scan {
+            return;
+        }
+        let found = Copies::find(&self.file);
+        let may_be_freeing = self.has_waiter() && self.confirmed.elapsed() < FREE_TIME;
+        if found.usage == self.copies.usage || !may_be_freeing {
+            (self.copies, self.confirmed) = (found, begin);
+        }
+        self.next_scan = begin + begin.elapsed() * SCAN_SHARE;
+    }
+
+    /// Returns whether `node` lacks `bytes` on the disk of the copies.
+    fn lacks_space(&self, node: &Node, bytes: u64) -> bool {
+        let directory = self.file.parent().unwrap_or(&self.file);
+        let is_full = |it: &Node| !self.kernel.has_space(&it.handle, bytes);
+        let is_same = |it: Node| {
+            it.metadata.dev() == node.metadata.dev()
+                || (shares_disk(directory, node) && is_full(&it))
+        };
+        is_full(node) && Node::behind(directory).is_ok_and(is_same)
+    }
+
+    /// Answers the pending request, if there is one. Returns the copies if a wait begins.
+    pub(crate) fn serve(&mut self) -> Result<Option<&[PathBuf]>> {
+        let mut buffer = vec![0; Kernel::ROOM];
+        let Events::Request(request) = self.kernel.read(&mut buffer)? else { return Ok(None) };
+        let (event, node) = (request.event, Node::behind(&request.links()[0]));
+        drop(request);
+        self.rescan();
+        let usage = self.copies.usage;
+        let is_cause =
+            !usage.is_negligible() && node.is_ok_and(|it| self.lacks_space(&it, event.length));
+        // Empty files take only inodes.
+        self.kernel.reply(is_cause.then_some(usage.bytes.max(1)))?;
+        if !is_cause || event.kind != RecorderEvent::SPACE {
+            return Ok(None);
+        }
+        let is_new = !self.has_waiter();
+        self.last_wait = Some(Instant::now());
+        Ok(is_new.then_some(&self.copies.paths))
+    }
+}
+
+impl AsFd for CopyGuard {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.kernel.0.as_fd()
+    }
+}
