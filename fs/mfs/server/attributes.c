@@ -133,7 +133,7 @@ long mfs_vfs_statfs(const struct path *path, struct kvec buffer)
 		.blocks = stat.f_blocks,
 		.bfree = stat.f_bfree,
 		.bavail = min(stat.f_bavail, div64_u64(space.bytes, stat.f_frsize ?: 1)),
-		.files = stat.f_files - (stat.f_ffree - min(stat.f_ffree, space.inodes)),
+		.files = stat.f_files,
 		.ffree = min(stat.f_ffree, space.inodes),
 		.bsize = stat.f_bsize,
 		.frsize = stat.f_frsize,
