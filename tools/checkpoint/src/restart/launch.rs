@@ -186,8 +186,9 @@ impl StandIn {
     }
 
     fn abandon_guard(&mut self, error: &Error, notes: &mut Notes<'_>) {
-        notes.add(format_args!("the job will not wait for the space of the copies: {error}"));
+        // A waiting task may hold the position lock of standard error.
         self.guard = None;
+        notes.add(format_args!("the job will not wait for the space of the copies: {error}"));
     }
 
     /// Returns the commands of the job: their ids here and in the job, and their groups here.

@@ -51,9 +51,6 @@ impl Planner<'_> {
         if !has_conflicts && !self.admit_copies(list(paths), usage) {
             scope = CopyScope::Remote;
             usage = self.review.copies(scope).1;
-            if !self.has_room(usage) {
-                return;
-            }
         }
         (self.findings.copy_scope, self.findings.copies) = (Some(scope), usage);
     }
