@@ -39,10 +39,12 @@ void openmosix_end_fault(struct file *counted);
  * struct openmosix_fault_space - the state of a fault that may need the disk space of a record
  * @generation: the result of openmosix_before_store()
  * @timeouts: the number of unanswered requests for space
+ * @is_last_attempt: the store is repeated although no recorder has freed space
  */
 struct openmosix_fault_space {
 	s64 generation;
 	unsigned int timeouts;
+	bool is_last_attempt;
 };
 
 vm_fault_t openmosix_charge_fault(struct vm_area_struct *vma, unsigned int flags,

@@ -10,7 +10,9 @@
 
 struct cred;
 struct file;
+struct inode;
 struct iov_iter;
+struct openmosix_fault_space;
 struct path;
 struct task_struct;
 
@@ -75,7 +77,10 @@ struct openmosix_space {
 struct openmosix_space openmosix_path_space(const struct path *path);
 struct openmosix_space openmosix_descriptor_space(u32 fd);
 s64 openmosix_before_store(struct file *file);
-int openmosix_after_failed_store(struct file *file, s64 generation);
+int openmosix_after_failed_store(struct file *file, struct openmosix_fault_space *space);
+
+/* kernel/openmosix/space_btrfs.c */
+u64 openmosix_btrfs_limit(struct inode *inode, struct openmosix_space *space);
 
 /* kernel/openmosix/changes.c */
 int openmosix_descriptor_key(u32 fd, struct openmosix_inode_key *key);

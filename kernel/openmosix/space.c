@@ -14,9 +14,6 @@
 #include <linux/shmem_fs.h>
 #include <linux/statfs.h>
 
-#include "../../fs/btrfs/fs.h"
-#include "../../fs/btrfs/space-info.h"
-
 /* The number of unanswered requests for space after which a fault in a system call fails. */
 #define MAX_TIMEOUTS	10
 
@@ -71,14 +68,6 @@ static u64 unallocated_bytes(struct super_block *sb)
 {
 	struct bdi_writeback *wb = &sb->s_bdi->wb;
 
-	/* Btrfs counts new data only when its transaction commits, and has no interface for this. */
-	if (!strcmp(sb->s_type->name, "btrfs")) {
-		struct btrfs_fs_info *info = sb->s_fs_info;
-		struct btrfs_space_info *data = info->data_sinfo;
-
-		guard(spinlock)(&data->lock);
-		return data->bytes_may_use + data->bytes_reserved;
-	}
 	if (!allocates_late(sb))
 		return 0;
 	return (wb_stat_sum(wb, WB_RECLAIMABLE) + wb_stat_sum(wb, WB_WRITEBACK)) << PAGE_SHIFT;
@@ -89,18 +78,20 @@ static u64 unallocated_bytes(struct super_block *sb)
  */
 struct openmosix_space openmosix_path_space(const struct path *path)
 {
+	struct inode *real = d_inode(d_real(path->dentry, D_REAL_METADATA));
 	struct openmosix_space space = { U64_MAX, U64_MAX };
-	u64 cached = unallocated_bytes(d_inode(d_real(path->dentry, D_REAL_METADATA))->i_sb);
+	u64 cached = unallocated_bytes(real->i_sb) + openmosix_btrfs_limit(real, &space);
+	u64 available = U64_MAX;
 	struct kstatfs stat;
 
 	/* This includes project quotas. */
 	if (!vfs_statfs(path, &stat)) {
 		if (stat.f_blocks)
-			space.bytes = size_mul(stat.f_bavail, stat.f_frsize);
+			available = size_mul(stat.f_bavail, stat.f_frsize);
 		if (stat.f_files)
 			space.inodes = stat.f_ffree;
 	}
-	space.bytes -= min(space.bytes, cached);
+	space.bytes = min(space.bytes, available - min(available, cached));
 	apply_quotas(d_inode(path->dentry), &space);
 	return space;
 }
@@ -130,7 +121,7 @@ static struct openmosix_change store_to(struct file *file)
 /**
  * openmosix_before_store - make room for a store to a page of a mapped file
  *
- * Return: the argument for openmosix_after_failed_store(). It is 0 if no record can affect the
+ * Return: the generation for openmosix_after_failed_store(). It is 0 if no record can affect the
  * store, and an error if the store must count as failed without an attempt.
  */
 s64 openmosix_before_store(struct file *file)
@@ -146,18 +137,23 @@ s64 openmosix_before_store(struct file *file)
 /**
  * openmosix_after_failed_store - ask the recorders for the space that a store may have lacked
  * @file: the mapped file
- * @generation: the result of openmosix_before_store()
+ * @space: the state of the store, which lasts through its attempts
  *
  * Return: 0 if the caller should retry, -ETIMEDOUT if a recorder has not replied, -EAGAIN if the
  * task waits until the user has freed space, or another error if the failure is final.
  */
-int openmosix_after_failed_store(struct file *file, s64 generation)
+int openmosix_after_failed_store(struct file *file, struct openmosix_fault_space *space)
 {
 	struct openmosix_change store = store_to(file);
+	s64 generation = space->generation;
+	int ret;
 
 	if (!generation || fatal_signal_pending(current))
 		return -ENOSPC;
-	return generation < 0 ? generation : openmosix_reclaim_for_store(&store, generation);
+	ret = generation < 0 ? generation : openmosix_reclaim_for_store(&store, generation);
+	/* The user may have removed a restart's copies between the failure and the request. */
+	space->is_last_attempt = ret == -ENOSPC && !space->is_last_attempt;
+	return space->is_last_attempt ? 0 : ret;
 }
 
 /* Slow paths of openmosix_guard_fault(). */
@@ -180,7 +176,7 @@ bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags,
 	/* After the other results, @vma may be gone. */
 	if ((*result & (VM_FAULT_SIGBUS | VM_FAULT_RETRY | VM_FAULT_COMPLETED)) != VM_FAULT_SIGBUS)
 		return false;
-	ret = openmosix_after_failed_store(vma->vm_file, space->generation);
+	ret = openmosix_after_failed_store(vma->vm_file, space);
 	if (ret != -ETIMEDOUT && ret != -EAGAIN)
 		return !ret;
 	/* The recorder may need a lock of this task. A system call releases it only by failing. */

@@ -15,6 +15,7 @@
 #include <linux/mm.h>
 #include <linux/openmosix.h>
 #include <linux/openmosix_edge.h>
+#include <linux/openmosix_mm.h>
 #include <linux/openmosix_recorder.h>
 #include <linux/pagemap.h>
 #include <linux/shmem_fs.h>
@@ -299,12 +300,12 @@ static int store_disk(struct file *file, pgoff_t index, const void *data)
  */
 static int store_page(struct file *file, pgoff_t index, const void *data)
 {
+	struct openmosix_fault_space space = {};
 	int ret, reclaim;
 
 	do {
-		s64 generation = openmosix_before_store(file);
-
-		if (generation < 0)
+		space.generation = openmosix_before_store(file);
+		if (space.generation < 0)
 			ret = -ENOSPC;
 		else if (shmem_mapping(file->f_mapping))
 			ret = store_shmem(file, index, data);
@@ -312,7 +313,7 @@ static int store_page(struct file *file, pgoff_t index, const void *data)
 			ret = store_disk(file, index, data);
 		if (ret != -ENOSPC && ret != -EDQUOT)
 			break;
-		reclaim = openmosix_after_failed_store(file, generation);
+		reclaim = openmosix_after_failed_store(file, &space);
 	} while (!reclaim || reclaim == -ETIMEDOUT || reclaim == -EAGAIN);
 	return ret;
 }

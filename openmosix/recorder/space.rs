@@ -59,6 +59,8 @@ const SHARE: u64 = 8;
 const REPLY_MS: u32 = 10_000;
 /// Milliseconds between the requests of a task that waits until the user has freed space.
 const RETRY_MS: u32 = 1_000;
+/// Milliseconds without a waiting task after which the kernel logs the next one.
+const LOG_GAP_MS: u32 = 60_000;
 
 /// Advances whenever a recorder is closed, which may have freed its record.
 static GENERATION: Atomic<i64> = Atomic::new(1);
@@ -87,8 +89,8 @@ pub(super) struct SpaceAccounts {
     recent: [Option<SpaceAccount>; 4],
     /// Until then, stores to local files ask only when they fail, because a request has timed out.
     backoff: Option<Deadline>,
-    /// The kernel has logged that this recorder makes a task wait.
-    has_logged_wait: bool,
+    /// Until then, a wait for this recorder continues the one that the kernel has logged.
+    logged_wait: Option<Deadline>,
 }
 
 impl SpaceAccounts {
@@ -228,7 +230,9 @@ impl<'a> SpaceDemand<'a> {
             return Ok(false);
         };
         // The recorder's own message may not fit on the disk.
-        if !core::mem::replace(&mut recorder.state.lock().space.has_logged_wait, true) {
+        let end = Deadline::ms(LOG_GAP_MS);
+        let previous = recorder.state.lock().space.logged_wait.replace(end);
+        if previous.is_none_or(|it| it.is_over()) {
             let pid = current!().tgid();
             pr_info!("process {pid} waits for disk space that the copies of a restart take\n");
         }

@@ -2,9 +2,10 @@
 """Checkpoints: the copies that a restart keeps do not make the job fail."""
 
 import contextlib
+import signal
 
 from .checkpoints_files import Job, as_root, gated, run_on
-from .checkpoints_space import limited, mappings, remote_disk
+from .checkpoints_space import limited, mappings, quota_group, remote_disk
 from .failed import expect
 from .scenario import single
 from .workspace import LIVE_STATES, REFUSED, succeeds, workspace
@@ -88,6 +89,44 @@ def network(cluster):
         completes(work, process)
 
 
+def btrfs(cluster):
+    """A job waits at the limit of a quota group."""
+    with workspace(cluster[1]) as work, quota_group(work, "46M 0/5"), waiting(work, WRITE) as process:
+        completes(work, process)
+
+
+def background(cluster):
+    """A child that outlives mosrestore waits too, also after a logout. The guard exits after it."""
+    script = f"set -e; cd disk; gate 1; yes | head -c 14M >big; gate 2; (gate 4; {WRITE}) &"
+    with workspace(cluster[1]) as work, limited(work, "size=46M"):
+        run_on(work, script, file="disk/job.ckpt")
+        work.run("setsid -w mosrestore disk/job.ckpt; pkill -HUP -x mosrestore-disk; touch gates/go4")
+        work.until("disk/job.ckpt.log", "waits for disk space.*/job.ckpt.undone.1$")
+        work.run(f"rm -r disk/job.ckpt.undone.1; while pgrep -x mosrestore-disk -r {LIVE_STATES}; do sleep 0.1; done")
+        work.run("head -c 22M /dev/zero | cmp - disk/out0")
+
+
+def by_root(cluster):
+    """A job waits for the copies in the directory that root has provided."""
+    script = f"set -e; cd disk; gate 1; yes | head -c 14M >big; gate 2; {WRITE}; echo done >../status"
+    with workspace(cluster[1]) as work, limited(work, "size=46M"):
+        with gated(work, script) as job:
+            as_root(work, f"mkdir -m 700 disk/root; migrate {job.pid} checkpoint -C disk/root/job.ckpt")
+            job.reach(2)
+            job.crash()
+        as_root(work, "mosrestore disk/root/job.ckpt 2> >(cat >err) & restart=$!;"
+                      "until grep -s 'waits for disk space.*changes/job.ckpt.undone.1$' err; do kill -0 $restart;"
+                      "sleep 0.2; done; rm -r disk/root/*.changes/*.undone.1; wait $restart; grep done status")
+
+
+def remote_output(cluster):
+    """No option discards the newer end of a remote output, which another machine may have written."""
+    with remote_disk(cluster, "size=32M") as work:
+        run_on(work, "set -e; exec 3>disk/out; gate 1; yes | head -c 18M >&3; gate 2", file="disk/job.ckpt")
+        work.refuses("mosrestore --discard-changes disk/job.ckpt", REFUSED, "/out.*No space left")
+        work.run("yes | head -c 18M | cmp - disk/out")
+
+
 def supervised(cluster):
     """A waiting job outlasts the failed saves of mosrun -A."""
     with workspace(cluster[1]) as work, limited(work, "size=46M"), \
@@ -108,7 +147,7 @@ def terminated(cluster):
             job.crash()
         with work.start("touch gates/go4; exec mosrestore disk/job.ckpt >disk/log 2>&1") as process:
             work.run(f"until tail -c 300 disk/log | grep -aq 'waits for disk'; do sleep 0.2; done; kill {process.pid}")
-            process.finish()
+            expect("exit status", -signal.SIGTERM, process.finish()["status"])
         work.run("cmp disk/big $(find disk/job.ckpt.undone.1 -name big)")
         as_root(work, "dmesg | grep 'waits for disk space'")
 
@@ -151,5 +190,6 @@ def mixed(cluster):
 def register():
     """Register the scenarios."""
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
-                too_large, mixed):
-        single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True, debug=run in (waits, network))
+                too_large, mixed, btrfs, background, by_root, remote_output):
+        single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
+               debug=run in (waits, network, btrfs))

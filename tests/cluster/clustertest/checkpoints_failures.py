@@ -179,9 +179,9 @@ def labelled(cluster):
 
 
 @contextlib.contextmanager
-def disk(work, megabytes):
+def disk(work, megabytes, mkfs="mkfs.ext4 -q -m0"):
     """Mount a new journalling file system at `disk`."""
-    work.node.shell(f"cd {DIRECTORY}; truncate -s {megabytes}M /tmp/disk; mkfs.ext4 -q -m0 /tmp/disk; mkdir disk;"
+    work.node.shell(f"cd {DIRECTORY}; truncate -s {megabytes}M /tmp/disk; {mkfs} /tmp/disk; mkdir disk;"
                     "mount -o loop /tmp/disk disk; chown user disk", 120)
     try:
         yield

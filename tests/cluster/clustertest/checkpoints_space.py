@@ -5,7 +5,7 @@ import contextlib
 
 from .checkpoints_failures import disk
 from .checkpoints_files import Job, as_root, gated
-from .failed import expect
+from .failed import Skip, expect
 from .files import mounted
 from .scenario import single
 from .workspace import DIRECTORY, LIVE_STATES, REFUSED, succeeds, workspace
@@ -27,6 +27,17 @@ def limited(work, options):
         yield
     finally:
         as_root(work, "umount -l disk")
+
+
+@contextlib.contextmanager
+def quota_group(work, limit):
+    """Mount a Btrfs at `disk`, whose quota group 0/5 belongs to 1/1, and set a limit."""
+    if not work.node.cluster.debug and "btrfs" not in work.output("cat /proc/filesystems"):
+        raise Skip("this kernel has no Btrfs; make test-debug requires it")
+    with disk(work, 400, "mkfs.btrfs -q -m single"):
+        as_root(work, "btrfs quota enable disk; btrfs quota rescan -W disk; btrfs qgroup create 1/1 disk;"
+                      f"btrfs qgroup assign 0/5 1/1 disk; btrfs quota rescan -W disk; btrfs qgroup limit {limit} disk")
+        yield
 
 
 def run_with_10_mib(work, script, before=INPUT):
@@ -63,6 +74,18 @@ def group_quota(cluster):
     with workspace(cluster[1]) as work, limited(work, "grpquota,grpquota_block_hardlimit=20M"):
         as_root(work, "install -d -m 2777 -g users disk/shared")
         claims(work, "rm shared/in", "head -c 18M /dev/zero >shared/out", "yes | head -c 6M >disk/shared/in")
+
+
+def btrfs(cluster):
+    """The record yields at the limit of a subvolume, and at that of its parent group."""
+    for limit, use in (("40M 0/5", "head -c 30M /dev/zero >out"), ("-e 40M 1/1", MAPPER.format(30 << 20, 30 << 20))):
+        script = f"set -e; cd disk; gate 1; rm in; find *.changes -size 12M | grep .; {use}"
+        with workspace(cluster[1]) as work, quota_group(work, limit), \
+                gated(work, script, "yes | head -c 12M >disk/in") as job:
+            job.save(file="disk/job.ckpt")
+            work.run("touch gates/go1")
+            succeeds(job.process)
+            work.refuses("mosrestore disk/job.ckpt", REFUSED, "has ended early")
 
 
 def unseen(cluster):
@@ -413,6 +436,7 @@ def register():
     for run in (writes, quota, unseen, holes, several_mappings, scratch_files, other_job, small_holes, other_mapper,
                 without_recorder, accesses, locked_inode, too_large, delegated, delegated_killed, network,
                 network_quota, network_group_quota, network_stopped, bypassed_recorder, stopped_recorder, unanswered,
-                inodes, needless, early_save, group_quota, survey, overflow):
+                inodes, needless, early_save, group_quota, survey, overflow, btrfs):
         single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (quota, other_job, accesses, locked_inode, delegated_killed, network_quota, network_stopped))
+               debug=run in (quota, other_job, accesses, locked_inode, delegated_killed, network_quota, network_stopped,
+                             btrfs))

@@ -65,9 +65,11 @@ pub(crate) fn ancestors(pid: u32) -> HashSet<u32> {
     std::iter::successors(parent(&pid), parent).collect()
 }
 
-/// Returns whether a process is a recorder or a watcher, which belong to no job.
+/// Returns whether a process is a recorder, a watcher or a guard, which belong to no job.
 pub(crate) fn is_helper(pid: u32) -> bool {
-    crate::record::is_recorder(pid) || crate::watcher::is_watcher(pid)
+    crate::record::is_recorder(pid)
+        || crate::watcher::is_watcher(pid)
+        || crate::restart::is_guard(pid)
 }
 
 /// Returns "process PID (NAME)".

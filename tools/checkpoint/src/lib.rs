@@ -9,6 +9,7 @@
 
 mod durability;
 mod error;
+mod helper;
 mod holders;
 mod image;
 pub mod manifest;

@@ -212,6 +212,11 @@ pub(crate) fn close_inherited() {
     }
 }
 
+/// Sets the `comm` of the current thread.
+pub(crate) fn set_name(name: &str) -> Result<()> {
+    Ok(rustix::thread::set_name(&std::ffi::CString::new(name).map_err(std::io::Error::from)?)?)
+}
+
 /// An entry of `mountinfo`.
 pub(crate) struct Mount {
     pub(crate) id: u64,

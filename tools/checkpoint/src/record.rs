@@ -46,7 +46,9 @@ use kernel::Kernel;
 pub(crate) use backlog::{Outstanding, StaleLogs};
 pub(crate) use copies::{Copies, CopyGuard};
 pub(crate) use family::{Relative, protects_descendant, recorded};
-pub(crate) use files::{copy_sparse, is_remote, modified, own_mfs_root, set_modified};
+pub(crate) use files::{
+    copy_sparse, is_remote, may_hide_quota, modified, own_mfs_root, set_modified,
+};
 pub(crate) use log::RecordDirectory;
 pub(crate) use messages::{ends_with_messages, is_standard_error};
 pub(crate) use recorder::run_helper;

@@ -14,6 +14,7 @@
 //! The two helpers are further instances of the current program: see [`crate::run_helper`].
 
 mod files;
+mod guard;
 mod init;
 mod ipc;
 mod launch;
@@ -38,6 +39,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 
+pub(crate) use guard::is_guard;
 pub(crate) use namespaces::probe as probe_namespaces;
 pub use obstacle::{Obstacle, Override};
 pub(crate) use plan::obstacles_at_save;
@@ -97,6 +99,7 @@ impl Report {
 
 /// Does the work of a helper and exits, if a restart has started the program as one.
 pub(crate) fn run_helper() {
+    guard::run_helper();
     let Ok(role) = std::env::var(HELPER) else { return };
     let result: Result<()> = match role.parse() {
         Ok(main) => init::run_parent(main),

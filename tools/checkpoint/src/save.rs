@@ -47,6 +47,10 @@ const SYNC_POLL: Duration = Duration::from_millis(100);
 /// The remedy if `chkexit` is refused, although root or an option could restart the job.
 const KEEPS_JOB: &str = "checkpoint and chkstop save it anyway";
 
+/// The warning for a checkpoint on a network file system other than oMFS.
+pub const HIDDEN_QUOTA: &str = "the checkpoint's file server does not report quotas; if you have one \
+    there, the job's deleted and overwritten data still counts against it, so use -C with another disk";
+
 /// The state of the job after a successful save.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Afterwards {
@@ -82,6 +86,9 @@ pub struct Saved {
     pub has_sandbox: bool,
     /// Whether the saving process could not create the namespaces of a restart.
     pub needs_root: bool,
+    /// Whether [`HIDDEN_QUOTA`] applies.
+    #[serde(skip)]
+    pub may_hide_quota: bool,
 }
 
 impl Saved {
@@ -227,6 +234,7 @@ fn attempt(
     let has_sandbox = record.check(&manifest, request, &owner)?;
     let outputs = copy(&mut attempt, &mut manifest, files, &mut writer)?;
     let (file, bytes) = writer.usage();
+    let may_hide_quota = crate::record::may_hide_quota(file);
     let usage = crate::record::DiskUsage { bytes, inodes: 0 };
     if request.is_early && !usage.fits_in(file) {
         refuse!("the job may need the little space that is left on the disk");
@@ -257,6 +265,7 @@ fn attempt(
         threads: manifest.processes.iter().map(|process| process.threads.len()).sum(),
         freeze_us: frozen.as_micros() as u64,
         total_us: 0,
+        may_hide_quota,
         has_outside_stream: !manifest.outside_streams().is_empty(),
         outside_streams: manifest.outside_streams(),
         has_sandbox,

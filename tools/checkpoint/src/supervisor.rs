@@ -23,7 +23,7 @@ use crate::error::{Context, Result, refuse};
 use crate::holders::is_helper;
 use crate::image::Image;
 use crate::record::{RECORDER_TIME, RecordDirectory, SAVE_AGAIN, is_recorder, protects_descendant};
-use crate::restart::{INIT_NAME, Override};
+use crate::restart::{INIT_NAME, Override, is_guard};
 use crate::save::{self, Afterwards, Request};
 use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
 use crate::{Observer, proc};
@@ -105,6 +105,7 @@ struct Supervisor<'a> {
     /// Whether the job can be restarted from the file, or else the reason.
     protection: std::result::Result<(), &'static str>,
     restarts: u32,
+    has_warned_of_quota: bool,
 }
 
 impl Supervision {
@@ -139,6 +140,7 @@ impl Supervision {
             child,
             protection: Err("it has no checkpoint"),
             restarts: 0,
+            has_warned_of_quota: false,
         };
         if is_restart {
             // The job is the one that this program restarts.
@@ -354,8 +356,9 @@ impl Supervisor<'_> {
     /// Waits for the seal of the record, unless the job has left processes behind. A slow recorder
     /// completes the seal on its own.
     fn await_recorders(&self) {
-        let is_awaited =
-            |it| is_recorder(it) || proc::Stat::read(it).is_ok_and(|it| it.is_zombie());
+        let is_awaited = |it| {
+            is_recorder(it) || is_guard(it) || proc::Stat::read(it).is_ok_and(|it| it.is_zombie())
+        };
         if !proc::children(std::process::id()).into_iter().all(is_awaited) {
             return;
         }
@@ -393,6 +396,9 @@ impl Supervisor<'_> {
                 return false;
             }
         };
+        if saved.may_hide_quota && !std::mem::replace(&mut self.has_warned_of_quota, true) {
+            self.observer.note(save::HIDDEN_QUOTA);
+        }
         let protection = match (self.options.on_loss, saved.caveat()) {
             (OnLoss::Never, _) => Err("--lost never is in effect"),
             (_, Some(caveat)) => Err(caveat),

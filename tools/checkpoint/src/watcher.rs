@@ -4,30 +4,27 @@
 //! Each registered process has a watcher, to which the kernel diverts that signal. The name of the
 //! watcher is the only record of a registration.
 
-use std::ffi::CString;
-use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 
 use nix::sys::signal::Signal;
 use rustix::process::WaitOptions;
 use serde::Serialize;
 
-use crate::error::{Context, Error, Result};
+use crate::error::{Context, Result};
+use crate::helper::{self, Helper};
 use crate::image::Image;
 use crate::save::{self, Afterwards, Request};
 use crate::signals::{self, Signals};
 use crate::{Observer, proc};
 
 /// The environment variable that makes the program a watcher. Its arguments are the signal and the
-/// file, and its input is the id of the process.
+/// file.
 const WATCHER: &str = "OPENMOSIX_CHPOX_WATCHER";
 /// The beginning of a watcher's name, which the id of its process follows.
 const PREFIX: &str = "chpox-";
 const REQUEST: Signal = Signal::SIGUSR1;
-const READY: &str = "ready";
 
 /// A registered process.
 #[derive(Serialize, Debug)]
@@ -86,53 +83,26 @@ pub(crate) fn is_watcher(pid: u32) -> bool {
     proc::text(pid, "comm").is_ok_and(|name| name.starts_with(PREFIX))
 }
 
-/// A watcher that waits for the id of its process. It exits when this value is dropped.
-pub(crate) struct Pending(Child);
-
-impl Pending {
-    pub(crate) fn spawn(signal: u32, file: &Path) -> Result<Self> {
-        let mut command = Command::new("/proc/self/exe");
-        command.env(WATCHER, "1").arg0("chpoxctl").arg(signal.to_string()).arg(file);
-        command.current_dir("/").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-        Ok(Self(command.spawn()?))
-    }
-
-    /// Completes the registration.
-    pub(crate) fn attach(mut self, pid: u32) -> Result<()> {
-        self.0.stdin.take().map(|mut it| write!(it, "{pid}")).transpose()?;
-        let mut answer = String::new();
-        self.0.stderr.take().map(|mut it| it.read_to_string(&mut answer)).transpose()?;
-        if answer != READY {
-            self.0.wait()?;
-            return Err(Error::new(answer));
-        }
-        Ok(())
-    }
+/// Spawns a watcher. [`Helper::attach`] completes the registration.
+pub(crate) fn spawn(signal: u32, file: &Path) -> Result<Helper> {
+    Helper::spawn(WATCHER, |it| it.arg0("chpoxctl").arg(signal.to_string()).arg(file))
 }
 
 /// Registers a process, or changes its registration.
 pub fn add(pid: u32, signal: u32, file: &Path) -> Result<()> {
     let (before, file) = (list()?, std::path::absolute(file).about(file.display())?);
     drop(crate::store::Writer::create(&file)?);
-    Pending::spawn(signal, &file)?.attach(pid)?;
+    spawn(signal, &file)?.attach(pid)?;
     before.iter().filter(|it| it.pid == pid).try_for_each(Registration::remove)
 }
 
 /// Does the work of a watcher and exits, if the program has been started as one.
 pub(crate) fn run_helper() {
-    if std::env::var_os(WATCHER).is_none() {
-        return;
-    }
-    proc::close_inherited();
-    let (mut arguments, mut pid) = (std::env::args_os().skip(1), String::new());
-    let signal = arguments.next().and_then(|it| it.to_str()?.parse().ok()).unwrap_or(0);
-    let file = PathBuf::from(arguments.next().unwrap_or_default());
-    let _ = io::stdin().read_to_string(&mut pid);
-    let result = pid.parse().map_or(Ok(()), |pid| watch(pid, signal, &file));
-    if let Err(error) = &result {
-        let _ = write!(io::stderr(), "{error}");
-    }
-    std::process::exit(result.is_err().into())
+    helper::run(WATCHER, |pid| {
+        let mut arguments = std::env::args_os().skip(1);
+        let signal = arguments.next().and_then(|it| it.to_str()?.parse().ok()).unwrap_or(0);
+        watch(pid, signal, &PathBuf::from(arguments.next().unwrap_or_default()))
+    });
 }
 
 /// Appends to a file beside the checkpoint, because a watcher has no terminal.
@@ -140,8 +110,7 @@ struct Log(PathBuf);
 
 impl Observer for Log {
     fn note(&mut self, text: &str) {
-        let file = std::fs::File::options().append(true).create(true).open(&self.0);
-        let _ = file.and_then(|mut file| writeln!(file, "{text}"));
+        let _ = helper::append(&self.0, text);
     }
 }
 
@@ -150,10 +119,7 @@ fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
     let exit = signals::exit_event(pid).about(format_args!("process {pid}"))?;
     let _subscription = Image::subscribe(pid, signal, REQUEST as i32)?;
     crate::supervisor::stay_at_home()?;
-    nix::unistd::setsid()?;
-    rustix::thread::set_name(&CString::new(format!("{PREFIX}{pid}")).map_err(io::Error::from)?)?;
-    write!(io::stderr(), "{READY}")?;
-    nix::unistd::dup2_stderr(io::stdout())?;
+    helper::announce(&format!("{PREFIX}{pid}"))?;
 
     let mut log = Log([file.as_os_str(), ".log".as_ref()].join("".as_ref()).into());
     while !signals.wait(Some(exit.as_fd()), None) {

@@ -146,6 +146,9 @@ impl Migrate {
                 "the job has a pipe or socket to the outside; mosrestore replaces it with its own stream",
             );
         }
+        if saved.may_hide_quota {
+            say("migrate", save::HIDDEN_QUOTA);
+        }
         if let Some(caveat) = saved.caveat() {
             say("migrate", caveat);
         }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Makes saved jobs wait, instead of failing, when the copies of restarts take the space that they need.
 //!
-//! A copy may be the only one of a result, so only the user removes it. `mosrestore` answers the
+//! A copy may be the only one of a result, so only the user removes it. A *guard* answers the
 //! kernel's requests for space as a recorder without a job.
 
 use std::fs::{self, DirEntry};

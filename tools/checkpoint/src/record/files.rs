@@ -33,9 +33,15 @@ pub(super) fn link_of(descriptor: &impl AsRawFd) -> PathBuf {
     format!("/proc/self/fd/{}", descriptor.as_raw_fd()).into()
 }
 
-/// Returns whether a file is on a file system that other machines may write too.
+/// Returns whether a file is on a file system that other machines may write too, or on an
+/// unknown one.
 pub(crate) fn is_remote(path: &Path) -> bool {
-    rustix::fs::statfs(path).is_ok_and(|it| REMOTE.contains(&it.f_type))
+    rustix::fs::statfs(path).ok().is_none_or(|it| REMOTE.contains(&it.f_type))
+}
+
+/// Returns whether the server of a file may enforce a quota that this node cannot read.
+pub(crate) fn may_hide_quota(file: &File) -> bool {
+    rustix::fs::fstatfs(file).is_ok_and(|it| it.f_type != MFS_MAGIC && REMOTE.contains(&it.f_type))
 }
 
 /// Returns the directory of this node below `/mfs`, which need not exist.

@@ -5,7 +5,7 @@
 //! It ignores all signals but `SIGKILL`, so that it seals the record after a shutdown has ended the
 //! job. Without it, the job continues unrecorded.
 
-use std::ffi::{CString, OsStr};
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufRead, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -64,7 +64,7 @@ fn listen() -> String {
 }
 
 fn run(supervisor: u32) -> Result<()> {
-    rustix::thread::set_name(&CString::new(RECORDER_NAME).map_err(io::Error::from)?)?;
+    proc::set_name(RECORDER_NAME)?;
     proc::close_inherited();
     let signals = Signals::block(&[])?;
     nix::unistd::setsid()?;

@@ -27,10 +27,11 @@ fn create_new(path: &Path) -> Result<File> {
 }
 
 /// The newer files of which the undoing keeps copies.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum CopyScope {
     /// Those on network file systems, which another machine may have written unnoticed.
     Remote,
+    #[default]
     All,
 }
 

@@ -52,7 +52,7 @@ impl DiskUsage {
         own + entries.flatten().flatten().map(Self::of_tree).sum()
     }
 
-    pub(super) fn is_negligible(self) -> bool {
+    pub(crate) fn is_negligible(self) -> bool {
         self.bytes < NEGLIGIBLE.bytes && self.inodes < NEGLIGIBLE.inodes
     }
 

@@ -2,7 +2,6 @@
 //! The two helpers within the job's namespaces.
 
 use std::collections::HashSet;
-use std::ffi::CString;
 use std::fs;
 use std::io::{self, BufRead};
 use std::os::fd::AsFd;
@@ -29,10 +28,6 @@ use crate::store::Checkpoint;
 /// The time between reports of progress.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
-fn set_name(name: &str) -> Result<()> {
-    Ok(rustix::thread::set_name(&CString::new(name).map_err(io::Error::from)?)?)
-}
-
 /// Reaps children until there are none, and passes each one's id and wait status to `changed`.
 fn reap(options: WaitOptions, mut changed: impl FnMut(u32, i32)) {
     loop {
@@ -48,7 +43,7 @@ fn reap(options: WaitOptions, mut changed: impl FnMut(u32, i32)) {
 /// Runs the job's parent. Init creates its children while it waits for the end of its input.
 pub(super) fn run_parent(main: u32) -> Result<()> {
     SigSet::all().thread_block()?;
-    set_name(PARENT_NAME)?;
+    proc::set_name(PARENT_NAME)?;
     // Init waits for the end of this stream.
     nix::unistd::close(libc::STDERR_FILENO)?;
     io::copy(&mut io::stdin(), &mut io::sink())?;
@@ -204,7 +199,7 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
         // A process that is already running may have killed this one.
         let _ = image.resume();
     }
-    set_name(INIT_NAME)?;
+    proc::set_name(INIT_NAME)?;
     Report::Running.send();
     // The parent has continued already if this process was frozen for too long during the rollback.
     let _ = parent.resume();

@@ -12,13 +12,12 @@ use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use rustix::thread::CapabilitySet;
 
-use super::plan::{Kept, Plan};
+use super::plan::Plan;
 use super::preparation::{Companions, Notes};
 use super::{HELPER, PARENT_NAME, Report, namespaces};
 use crate::error::{Context, Error, Result, refuse};
 use crate::manifest::Identity;
 use crate::proc::{self, Fields};
-use crate::record::{CopyGuard, list};
 use crate::signals::{self, Arrived, Signals, TERMINAL_STOPS};
 use crate::store::Checkpoint;
 
@@ -78,8 +77,6 @@ pub(super) fn launch(
         init: child,
         main,
         companions,
-        kept: plan.kept,
-        guard: None,
         ignores_hangup,
         is_running: false,
         lent_terminal: None,
@@ -92,8 +89,6 @@ struct StandIn {
     init: Child,
     main: Identity,
     companions: Companions,
-    kept: Kept,
-    guard: Option<CopyGuard>,
     ignores_hangup: bool,
     is_running: bool,
     /// The controlling terminal, while the job's own group is in the foreground.
@@ -109,7 +104,7 @@ impl StandIn {
     ) -> Result<ExitStatus> {
         let (mut unread, mut status) = (Vec::new(), None);
         loop {
-            let guard = self.guard.as_ref().map(AsFd::as_fd);
+            let guard = self.companions.guard_socket();
             let is_readable = signals.wait([socket.as_fd()].into_iter().chain(guard), None);
             while let Some(arrived) = signals.next() {
                 // A blocked signal arrives although it is ignored.
@@ -121,7 +116,7 @@ impl StandIn {
                 }
                 self.forward(arrived);
             }
-            self.serve_guard(notes);
+            self.companions.relay(notes);
             let mut buffer = [0; 4096];
             match is_readable.then(|| socket.read(&mut buffer)).transpose()? {
                 Some(0) => refuse!("the init process of the job has ended: {}", self.init.wait()?),
@@ -134,10 +129,6 @@ impl StandIn {
                     Report::Note(text) => notes.add(text),
                     Report::Shared(index) => self.companions.share(index, notes),
                     Report::Loaded => {
-                        match CopyGuard::start(self.kept.prefix.path()) {
-                            Ok(guard) => self.guard = guard,
-                            Err(error) => self.abandon_guard(&error, notes),
-                        }
                         self.companions.start(self.init.id(), notes);
                         socket.write_all(b"\n")?;
                     }
@@ -157,7 +148,6 @@ impl StandIn {
                         None => status = Some(ExitStatus::from_raw(raw)),
                     },
                     Report::Ended => {
-                        self.guard = None;
                         self.take_terminal_back();
                         // A restart that follows at once must find the record sealed.
                         if proc::children(self.init.id()).is_empty() {
@@ -169,26 +159,6 @@ impl StandIn {
                 }
             }
         }
-    }
-
-    /// Answers a request for space, and tells the user when a wait begins.
-    fn serve_guard(&mut self, notes: &mut Notes<'_>) {
-        let shown = |it| self.kept.shown.path().with_file_name(it);
-        match self.guard.as_mut().map_or(Ok(None), CopyGuard::serve) {
-            Ok(None) => {}
-            Ok(Some(copies)) => notes.add_during_wait(format_args!(
-                "a saved job waits for disk space, inodes or quota; free some, or move these copies \
-                 to another disk: {}",
-                list(copies.iter().filter_map(|it| it.file_name()).map(shown))
-            )),
-            Err(error) => self.abandon_guard(&error, notes),
-        }
-    }
-
-    fn abandon_guard(&mut self, error: &Error, notes: &mut Notes<'_>) {
-        // A waiting task may hold the position lock of standard error.
-        self.guard = None;
-        notes.add(format_args!("the job will not wait for the space of the copies: {error}"));
     }
 
     /// Returns the commands of the job: their ids here and in the job, and their groups here.

@@ -101,7 +101,7 @@ pub(super) struct Findings {
     /// The things that the user must know if the job restarts, including the overridden obstacles.
     pub(super) notes: Vec<String>,
     /// The newer files of which the undoing keeps copies.
-    pub(super) copy_scope: Option<CopyScope>,
+    pub(super) copy_scope: CopyScope,
     /// The logs that fail the final check, because the job's earlier results are not kept.
     pub(super) unprotected_logs: BTreeSet<Name>,
     /// Whether the job is expected to do its work again, so that its own changes need no copies.

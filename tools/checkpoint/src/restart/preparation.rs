@@ -4,7 +4,7 @@
 
 use std::cell::OnceCell;
 use std::collections::{HashMap, HashSet};
-use std::io::Write;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
@@ -14,9 +14,10 @@ use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
 use super::obstacle::{Obstacle, Override};
 use super::plan::{self, Findings, Kept, Plan, Step};
-use super::{Options, launch, namespaces};
+use super::{Options, guard, launch, namespaces};
 use crate::Observer;
 use crate::error::{Context, Error, Result, refuse};
+use crate::helper::{Helper, append};
 use crate::holders::{Holders, ancestors};
 use crate::manifest::{Name, Owner, RecordName, Relocations};
 use crate::proc::{self, Fields};
@@ -25,7 +26,7 @@ use crate::record::{
     held_paths, is_appended, is_standard_error, list, set_modified,
 };
 use crate::store::Checkpoint;
-use crate::watcher::Pending;
+use crate::watcher;
 
 /// The number of reviews after which files that keep changing prevent the restart.
 const MAX_REVIEWS: u32 = 8;
@@ -33,6 +34,8 @@ const MAX_REVIEWS: u32 = 8;
 /// time between the checks.
 const BUSY_TIME: Duration = Duration::from_secs(60);
 const BUSY_POLL: Duration = Duration::from_secs(1);
+/// The time for which the exit of the guard is awaited.
+const GUARD_EXIT_TIME: Duration = Duration::from_secs(5);
 
 /// A checkpoint that is about to be restarted or described.
 pub struct Restart {
@@ -52,10 +55,6 @@ pub(super) struct Notes<'a> {
     stale_logs: Option<StaleLogs>,
 }
 
-fn append(path: &Path, line: &str) -> std::io::Result<()> {
-    writeln!(std::fs::File::options().append(true).create(true).open(path)?, "{line}")
-}
-
 /// Keeps the job's lines and the messages on standard error from overwriting each other.
 fn set_append_on_standard_error() -> Result<()> {
     let stream = std::io::stderr();
@@ -73,7 +72,7 @@ impl Notes<'_> {
     }
 
     /// Passes a note on, even again, while a task may hold the position lock of standard error.
-    pub(super) fn add_during_wait(&mut self, text: impl std::fmt::Display) {
+    fn add_during_wait(&mut self, text: impl std::fmt::Display) {
         let (text, stream) = (Error::new(text).to_string(), Path::new("/proc/self/fd/2"));
         if let Some(file) = &self.file {
             let _ = append(file, &text);
@@ -238,14 +237,9 @@ impl Restart {
     }
 
     /// Undoes the recorded changes. Returns a note if files have been kept.
-    fn undo(
-        &self,
-        review: &Review<'_>,
-        plan: &Plan,
-        scope: Option<CopyScope>,
-    ) -> Result<Option<String>> {
+    fn undo(&self, review: &Review<'_>, plan: &Plan, scope: CopyScope) -> Result<Option<String>> {
         let [directory, shown] = plan.kept.new_path(Path::new("undone"));
-        let count = scope.map_or(Ok(0), |it| review.keep(it, &directory))?;
+        let count = review.keep(scope, &directory)?;
         let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
         let undone = review.undo().about("undoing the job's changes since the checkpoint");
         mask.thread_set_mask()?;
@@ -288,14 +282,15 @@ fn check_logs(directory: &RecordDirectory, options: &Options, notes: &mut Notes<
     Ok(())
 }
 
-/// The recorder and the watchers of a restarted job, which run outside its namespaces.
+/// The recorder, the watchers and the guard of a restarted job, which run outside its namespaces.
 pub(super) struct Companions {
     recording: Option<(Recording, Start)>,
     /// The path of each file of the manifest that is still to be rolled back, and the output that the
     /// abandoned run has left in it.
     candidates: HashMap<usize, (Name, Option<Owed>)>,
     /// The watchers, each with the id of its process in the job.
-    watchers: Vec<(u32, Pending)>,
+    watchers: Vec<(u32, Helper)>,
+    guard: Option<Helper>,
 }
 
 impl Companions {
@@ -306,12 +301,13 @@ impl Companions {
         notes: &mut Notes<'_>,
     ) -> Result<Self> {
         let manifest = &restart.checkpoint.manifest;
+        let guard = guard::spawn(plan, &restart.directory)?;
         let mut companions =
-            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new() };
+            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new(), guard };
         for trigger in &manifest.triggers {
             companions
                 .watchers
-                .push((trigger.process, Pending::spawn(trigger.signal, trigger.file.path())?));
+                .push((trigger.process, watcher::spawn(trigger.signal, trigger.file.path())?));
         }
         let mut owed: Vec<_> = review.shared_logs().filter_map(|path| review.owed(path)).collect();
         review.shared_logs().for_each(|path| notes.add_shared(path));
@@ -381,6 +377,10 @@ impl Companions {
 
     /// Begins the record and renews the registrations. The job is loaded, and has not run yet.
     pub(super) fn start(&mut self, init: u32, notes: &mut Notes<'_>) {
+        if let Some(Err(error)) = self.guard.as_mut().map(|it| it.attach(init)) {
+            self.guard = None;
+            notes.add(format_args!("{}: {error}", guard::FAILURE));
+        }
         if let Some((recording, start)) = &mut self.recording {
             notes.stale_logs = start.complete_backlog();
             match recording.start(start, || Ok(())) {
@@ -402,8 +402,27 @@ impl Companions {
         }
     }
 
-    /// Waits for the recorder of a job that has ended.
+    /// Returns the descriptor that is readable when [`Self::relay`] has work.
+    pub(super) fn guard_socket(&self) -> Option<BorrowedFd<'_>> {
+        self.guard.as_ref().map(AsFd::as_fd)
+    }
+
+    /// Passes a note of the guard on, or reaps a guard that has exited.
+    pub(super) fn relay(&mut self, notes: &mut Notes<'_>) {
+        match self.guard.as_ref().and_then(Helper::message).as_deref() {
+            None => {}
+            Some("") => self.reap_guard(),
+            Some(text) => notes.add_during_wait(text),
+        }
+    }
+
+    fn reap_guard(&mut self) {
+        self.guard.take().into_iter().for_each(|it| it.reap(GUARD_EXIT_TIME));
+    }
+
+    /// Waits for the guard and the recorder of a job that has ended.
     pub(super) fn wait(&mut self) {
+        self.reap_guard();
         self.recording.take().into_iter().for_each(|(recording, _)| recording.wait());
     }
 }

@@ -52,6 +52,6 @@ impl Planner<'_> {
             scope = CopyScope::Remote;
             usage = self.review.copies(scope).1;
         }
-        (self.findings.copy_scope, self.findings.copies) = (Some(scope), usage);
+        (self.findings.copy_scope, self.findings.copies) = (scope, usage);
     }
 }
