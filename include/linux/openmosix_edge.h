@@ -493,6 +493,7 @@ void openmosix_get_action(int sig, struct sigaction *out);
 void openmosix_set_action(int sig, const struct sigaction *in);
 bool openmosix_handled(int sig);
 bool openmosix_dumps_core(void);
+bool openmosix_will_terminate(void);
 bool openmosix_compat_call(void);
 bool openmosix_kick_later(s64 time);
 unsigned long openmosix_window(unsigned long len);

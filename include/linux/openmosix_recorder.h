@@ -76,6 +76,7 @@ struct openmosix_space {
 /* kernel/openmosix/space.c */
 struct openmosix_space openmosix_path_space(const struct path *path);
 struct openmosix_space openmosix_descriptor_space(u32 fd);
+u32 openmosix_quota_scope(const struct path *path);
 s64 openmosix_before_store(struct file *file);
 int openmosix_after_failed_store(struct file *file, struct openmosix_fault_space *space);
 

@@ -20,20 +20,36 @@ static sigset_t bits_sigset(u64 bits)
 	return set;
 }
 
-/* Check whether a pending signal would make the current task dump core. Requires siglock. */
-static bool dumps_core(void)
+/* Check whether a pending signal in @mask would take its default action. Requires siglock. */
+static bool has_default_pending(u64 mask)
 {
 	sigset_t waiting;
 	int sig;
 
 	sigorsets(&waiting, &current->pending.signal, &current->signal->shared_pending.signal);
 	sigandnsets(&waiting, &waiting, &current->blocked);
-	for (sig = 1; sig <= SIGRTMIN; sig++) {
-		if (sigismember(&waiting, sig) && sig_kernel_coredump(sig) &&
+	for (sig = 1; sig <= _NSIG; sig++) {
+		if (sigismember(&waiting, sig) && (mask & sigmask(sig)) &&
 		    current->sighand->action[sig - 1].sa.sa_handler == SIG_DFL)
 			return true;
 	}
 	return false;
+}
+
+static bool dumps_core(void)
+{
+	return has_default_pending(SIG_KERNEL_COREDUMP_MASK);
+}
+
+/**
+ * openmosix_will_terminate - check whether a pending signal would terminate the current task
+ *
+ * Unlike fatal_signal_pending(), this sees a signal that dumps core, or that follows another one.
+ */
+bool openmosix_will_terminate(void)
+{
+	guard(spinlock_irq)(&current->sighand->siglock);
+	return has_default_pending(~(SIG_KERNEL_IGNORE_MASK | SIG_KERNEL_STOP_MASK));
 }
 
 /**

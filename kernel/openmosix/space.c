@@ -7,6 +7,7 @@
 #include <linux/cred.h>
 #include <linux/file.h>
 #include <linux/fs.h>
+#include <linux/jhash.h>
 #include <linux/mount.h>
 #include <linux/openmosix_mm.h>
 #include <linux/openmosix_recorder.h>
@@ -104,6 +105,21 @@ struct openmosix_space openmosix_descriptor_space(u32 fd)
 	CLASS(fd_raw, f)(fd);
 
 	return fd_empty(f) ? (struct openmosix_space){} : openmosix_path_space(&fd_file(f)->f_path);
+}
+
+/**
+ * openmosix_quota_scope - return a hash of what selects the quotas at a path
+ *
+ * The directory stands for the subvolume and the project.
+ */
+u32 openmosix_quota_scope(const struct path *path)
+{
+	const struct dentry *dentry = path->dentry;
+	const struct inode *inode = d_inode(dentry);
+	u64 directory = (uintptr_t)(d_is_dir(dentry) ? dentry : READ_ONCE(dentry->d_parent));
+
+	return jhash_3words(__kuid_val(inode->i_uid), __kgid_val(inode->i_gid),
+			    lower_32_bits(directory), upper_32_bits(directory));
 }
 
 /* ---- stores to mappings ---- */

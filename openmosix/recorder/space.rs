@@ -55,6 +55,8 @@ const SPARE_BYTES: u64 = 512 << 10;
 const SPARE_INODES: u64 = 8;
 /// The part of a measurement that may be charged. The record and other programs take space too.
 const SHARE: u64 = 8;
+/// The number of quota scopes that a measurement can cover.
+const MAX_SCOPES: usize = 32;
 /// Milliseconds after which a task withdraws its request. A page fault holds locks meanwhile.
 const REPLY_MS: u32 = 10_000;
 /// Milliseconds between the requests of a task that waits until the user has freed space.
@@ -70,16 +72,42 @@ pub(super) fn note_closed_recorder() {
     GENERATION.fetch_add(1, Release);
 }
 
+/// The file system of a change, and its [`DiskSpace::quota_scope`].
+#[derive(Clone, Copy)]
+struct SpaceTarget {
+    device: u32,
+    scope: u32,
+}
+
 /// The job's use of one file system during a period.
 #[derive(Clone, Copy)]
 struct SpaceAccount {
     device: u32,
     end: Deadline,
-    /// The measurement, less what stores to mappings may have taken since.
+    /// The lowest measurement in `scopes`, less what stores to mappings may have taken since.
     free: DiskSpace,
+    scopes: [u32; MAX_SCOPES],
+    scope_count: usize,
     charged: DiskSpace,
     /// The charged bytes that a new measurement may not include yet.
     pending: u64,
+}
+
+impl SpaceAccount {
+    fn is_measured(&self, scope: u32) -> bool {
+        self.scopes[..self.scope_count].contains(&scope)
+    }
+
+    /// Adds the measurement of a further scope. That of a known one replaces all others.
+    fn add_measurement(&mut self, scope: u32, free: DiskSpace) {
+        if matches!(self.scope_count, 0 | MAX_SCOPES) || self.is_measured(scope) {
+            (self.free, self.scope_count) = (free, 0);
+        }
+        self.free.bytes = self.free.bytes.min(free.bytes);
+        self.free.inodes = self.free.inodes.min(free.inodes);
+        self.scopes[self.scope_count] = scope;
+        self.scope_count += 1;
+    }
 }
 
 /// The job's use of disk space.
@@ -104,14 +132,16 @@ impl SpaceAccounts {
             device,
             end: Deadline::ms(PERIOD_MS),
             free: DiskSpace::default(),
+            scopes: [0; MAX_SCOPES],
+            scope_count: 0,
             charged: DiskSpace::default(),
             pending: 0,
         })
     }
 
     /// Accounts for a change. Returns the pending bytes if it needs a measurement.
-    fn charge(&mut self, device: u32, event: &RecorderEvent) -> Option<u64> {
-        let (DiskSpace { bytes, inodes }, account) = (cost(event)?, self.of(device));
+    fn charge(&mut self, target: SpaceTarget, event: &RecorderEvent) -> Option<u64> {
+        let (DiskSpace { bytes, inodes }, account) = (cost(event)?, self.of(target.device));
         if event.kind == RecorderEvent::WROTE {
             account.pending = account.pending.saturating_sub(bytes);
             return None;
@@ -121,7 +151,7 @@ impl SpaceAccounts {
         charged.bytes = charged.bytes.saturating_add(bytes);
         charged.inodes += inodes;
         let is_covered = charged.bytes < free.bytes / SHARE && charged.inodes < free.inodes / SHARE;
-        (!is_covered).then_some(account.pending)
+        (!is_covered || !account.is_measured(target.scope)).then_some(account.pending)
     }
 }
 
@@ -273,10 +303,11 @@ impl<'a> SpaceDemand<'a> {
     }
 
     /// Renews the measurement in the accounts of `latest`, or makes room.
-    fn satisfy(&self, latest: &Recorder, device: u32) -> Result {
+    fn satisfy(&self, latest: &Recorder, SpaceTarget { device, scope }: SpaceTarget) -> Result {
         let free = self.measure();
         if fits(self.bytes, free) {
-            latest.state.lock().space.of(device).free = free;
+            let mut state = latest.state.lock();
+            state.space.of(device).add_measurement(scope, free);
             return Ok(());
         }
         // The change may fail, and must not count against the next ones.
@@ -285,18 +316,23 @@ impl<'a> SpaceDemand<'a> {
     }
 }
 
-/// Returns the recorder that has the job's accounts, which outlast it, and the device of a change.
-fn account_of<'a>(own: &'a [Enrolment], change: &FileChange) -> Option<(&'a Recorder, u32)> {
-    Some((&own.last()?.0, DiskSpace::device(change.paths()[0]?)))
+/// Returns the recorder that has the job's accounts, which outlast it, and the target of a change.
+fn account_of<'a>(
+    own: &'a [Enrolment],
+    change: &FileChange,
+) -> Option<(&'a Recorder, SpaceTarget)> {
+    let (latest, path) = (&own.last()?.0, change.paths()[0]?);
+    let (device, scope) = (DiskSpace::device(path), DiskSpace::quota_scope(path));
+    Some((latest, SpaceTarget { device, scope }))
 }
 
 /// Frees records until the change of a task with these recorders fits.
 pub(super) fn provide(own: &[Enrolment], change: &FileChange) {
-    let Some((latest, device)) = account_of(own, change) else {
+    let Some((latest, target)) = account_of(own, change) else {
         return;
     };
     let event = change.event(0);
-    let charge = || latest.state.lock().space.charge(device, &event);
+    let charge = || latest.state.lock().space.charge(target, &event);
     while let Some(bytes) = charge() {
         let demand = SpaceDemand {
             own,
@@ -305,7 +341,8 @@ pub(super) fn provide(own: &[Enrolment], change: &FileChange) {
             min_bytes: cost(&event).map_or(0, |it| it.bytes),
         };
         // The change itself reports a lack of space.
-        if ![Err(ETIMEDOUT), Err(EAGAIN)].contains(&demand.satisfy(latest, device)) {
+        let must_wait = [Err(ETIMEDOUT), Err(EAGAIN)].contains(&demand.satisfy(latest, target));
+        if !must_wait || raw::will_terminate() {
             break;
         }
     }
@@ -321,19 +358,19 @@ pub(super) fn provide(own: &[Enrolment], change: &FileChange) {
 pub(crate) fn charge_store(store: &FileChange, allocates_late: bool) -> Result<i64> {
     let recorders = TaskRecorders::of(current!());
     let mut demand = SpaceDemand::of_store(enrolments(&recorders), store);
-    let Some((latest, device)) = account_of(demand.own, store) else {
+    let Some((latest, target)) = account_of(demand.own, store) else {
         return Ok(0);
     };
     let mut state = latest.state.lock();
     let may_ask = allocates_late || state.space.backoff.is_none_or(|it| it.is_over());
-    let account = state.space.of(device);
+    let account = state.space.of(target.device);
     // Most stores take only a page, so they expire the measurement instead of being charged.
     account.free.bytes = account.free.bytes.saturating_sub(demand.bytes);
-    let is_covered = fits(account.charged.bytes, account.free);
+    let is_covered = account.is_measured(target.scope) && fits(account.charged.bytes, account.free);
     demand.bytes = demand.bytes.saturating_add(account.pending);
     drop(state);
     if may_ask && !is_covered {
-        match demand.satisfy(latest, device) {
+        match demand.satisfy(latest, target) {
             Err(error) if error == ETIMEDOUT && !allocates_late => {
                 latest.state.lock().space.backoff = Some(Deadline::ms(REPLY_MS));
             }

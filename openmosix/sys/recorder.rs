@@ -108,9 +108,17 @@ impl DiskSpace {
         // SAFETY: The path keeps its dentry and its superblock alive, and neither field changes.
         unsafe { (*(*path.0.dentry).d_sb).s_dev }
     }
+
+    /// Returns a number that only paths with the same quotas share within a file system.
+    pub(crate) fn quota_scope(path: &VfsPath) -> u32 {
+        // SAFETY: The path is valid.
+        unsafe { bindings::openmosix_quota_scope(&path.0) }
+    }
 }
 
 safe_calls! {
+    /// Returns whether a pending signal terminates the current task when its call returns.
+    will_terminate = openmosix_will_terminate() -> bool;
     /// Returns whether the file behind a descriptor has a shared mapping that may be written.
     is_mapped = openmosix_descriptor_is_mapped(fd: u32) -> bool;
     /// Returns whether opening the file behind a descriptor for reading would break a lease.

@@ -100,7 +100,10 @@ def background(cluster):
     script = f"set -e; cd disk; gate 1; yes | head -c 14M >big; gate 2; (gate 4; {WRITE}) &"
     with workspace(cluster[1]) as work, limited(work, "size=46M"):
         run_on(work, script, file="disk/job.ckpt")
-        work.run("setsid -w mosrestore disk/job.ckpt; pkill -HUP -x mosrestore-disk; touch gates/go4")
+        work.run("setsid -w mosrestore disk/job.ckpt; pkill -HUP -x mosrestore-disk")
+        # At first the disk has no room for the note.
+        work.run("cat /dev/zero >disk/filler || touch gates/go4;"
+                 "until [ -e disk/job.ckpt.log ]; do sleep 0.1; done; rm disk/filler")
         work.until("disk/job.ckpt.log", "waits for disk space.*/job.ckpt.undone.1$")
         work.run(f"rm -r disk/job.ckpt.undone.1; while pgrep -x mosrestore-disk -r {LIVE_STATES}; do sleep 0.1; done")
         work.run("head -c 22M /dev/zero | cmp - disk/out0")
@@ -123,8 +126,37 @@ def remote_output(cluster):
     """No option discards the newer end of a remote output, which another machine may have written."""
     with remote_disk(cluster, "size=32M") as work:
         run_on(work, "set -e; exec 3>disk/out; gate 1; yes | head -c 18M >&3; gate 2", file="disk/job.ckpt")
-        work.refuses("mosrestore --discard-changes disk/job.ckpt", REFUSED, "/out.*No space left")
+        work.refuses("mosrestore --discard-changes disk/job.ckpt", REFUSED, "no room for the newer .*/out")
         work.run("yes | head -c 18M | cmp - disk/out")
+
+
+def renamed(cluster):
+    """A job waits after a save under a new name, and after a rename of the directory. Only copies are named."""
+    script = f"set -e; cd disk; gate 1; yes | head -c 14M >big; gate 2; gate 4; gate 5; {WRITE}"
+    with workspace(cluster[1]) as work, limited(work, "size=50M"):
+        run_on(work, script, "mkdir -p disk/old/first.results.1", file="disk/old/first")
+        with work.start("exec mosrestore disk/old/first") as process:
+            work.until("gates/at4", "here")
+            work.save(process.pid, "chkexit", "disk/old/second")
+            process.finish()
+        with work.start("exec mosrestore disk/old/second") as process:
+            Job(work, process).reach(5)
+            work.run("mv disk/old disk/new; touch gates/go5")
+            work.until("disk/new/second.log", "another disk: [^,]*/new/first.undone.1$")
+            work.run("rm -r disk/new/*.undone.1 disk/new/{first,second}")
+            succeeds(process)
+
+
+def signals(cluster):
+    """A fatal signal ends a wait also after Ctrl-Z. The loss of the guard is reported."""
+    with workspace(cluster[1]) as work, limited(work, "size=46M"):
+        for names, status in (("TSTP TERM", -signal.SIGTERM), ("QUIT", -signal.SIGQUIT)):
+            with waiting(work, f"ulimit -c 0; exec {WRITE}") as process:
+                work.run(f"for name in {names}; do kill -$name {work.find('head')}; done")
+                expect("exit status", status, process.finish()["status"])
+        with waiting(work, f"{WRITE} || gate 4"):
+            work.run(f"kill -KILL {work.find('mosrestore-disk')}")
+            work.until("err", "the job will not wait")
 
 
 def supervised(cluster):
@@ -190,6 +222,6 @@ def mixed(cluster):
 def register():
     """Register the scenarios."""
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
-                too_large, mixed, btrfs, background, by_root, remote_output):
+                too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
                debug=run in (waits, network, btrfs))

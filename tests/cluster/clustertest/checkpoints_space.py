@@ -76,6 +76,20 @@ def group_quota(cluster):
         claims(work, "rm shared/in", "head -c 18M /dev/zero >shared/out", "yes | head -c 6M >disk/shared/in")
 
 
+def two_quotas(cluster):
+    """The measurement for one group's file does not cover the next call, which is at another group's quota."""
+    use = """python3 -c 'import os; own, shared = [os.open(it, os.O_RDWR | os.O_CREAT) for it in ("out", "shared/out")]
+os.write(shared, b"x"); os.system("../gates/gate 2"); os.write(own, b"x"); os.posix_fallocate(shared, 0, 4 << 20)'"""
+    with workspace(cluster[1]) as work, limited(work, "grpquota,grpquota_block_hardlimit=80M"):
+        as_root(work, "install -d -m 2777 -g users disk/shared")
+        before = "fallocate -l 72M disk/shared/filler; yes | head -c 6M >disk/shared/in"
+        with gated(work, f"set -e; cd disk; gate 1; rm shared/in; {use}", before) as job:
+            job.save(file="disk/job.ckpt")
+            job.reach(2)
+            work.run(f"{KEPT} | grep .; touch gates/go2")
+            succeeds(job.process)
+
+
 def btrfs(cluster):
     """The record yields at the limit of a subvolume, and at that of its parent group."""
     for limit, use in (("40M 0/5", "head -c 30M /dev/zero >out"), ("-e 40M 1/1", MAPPER.format(30 << 20, 30 << 20))):
@@ -436,7 +450,7 @@ def register():
     for run in (writes, quota, unseen, holes, several_mappings, scratch_files, other_job, small_holes, other_mapper,
                 without_recorder, accesses, locked_inode, too_large, delegated, delegated_killed, network,
                 network_quota, network_group_quota, network_stopped, bypassed_recorder, stopped_recorder, unanswered,
-                inodes, needless, early_save, group_quota, survey, overflow, btrfs):
+                inodes, needless, early_save, group_quota, survey, overflow, btrfs, two_quotas):
         single(f"checkpoint/space/{run.__name__.replace('_', '-')}", run, slow=True,
                debug=run in (quota, other_job, accesses, locked_inode, delegated_killed, network_quota, network_stopped,
                              btrfs))

@@ -6,8 +6,8 @@
 
 use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType};
@@ -72,10 +72,9 @@ impl Helper {
     }
 
     /// Waits at most `time` for the helper's exit.
-    pub(crate) fn reap(mut self, time: Duration) {
-        if signals::exit_event(self.child.id()).is_ok_and(|it| signals::exits_within(&it, time)) {
-            let _ = self.child.try_wait();
-        }
+    pub(crate) fn reap(mut self, time: Duration) -> Option<ExitStatus> {
+        signals::exits_within(&signals::exit_event(self.child.id()).ok()?, time);
+        self.child.try_wait().ok()?
     }
 }
 
@@ -109,6 +108,11 @@ pub(crate) fn announce(name: &str) -> Result<()> {
 /// Sends a message to the creator, without waiting. Fails if the creator no longer listens.
 pub(crate) fn tell(text: &str) -> Result<()> {
     send(io::stdin(), text)
+}
+
+/// Returns `FILE.log` for a checkpoint.
+pub(crate) fn log_of(file: &Path) -> PathBuf {
+    [file.as_os_str(), ".log".as_ref()].join("".as_ref()).into()
 }
 
 /// Appends a note to a log, in place of a terminal.

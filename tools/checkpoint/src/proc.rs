@@ -226,6 +226,7 @@ pub(crate) struct Mount {
     pub(crate) root: PathBuf,
     pub(crate) point: PathBuf,
     pub(crate) is_proc: bool,
+    pub(crate) is_9p: bool,
     /// Whether the file system is writable, and on a local disk.
     pub(crate) is_on_disk: bool,
 }
@@ -255,6 +256,7 @@ fn parse_mount(line: &[u8]) -> Option<Mount> {
         root: unescape(words.get(3)?)?,
         point: unescape(words.get(4)?)?,
         is_proc: kind == b"proc",
+        is_9p: kind == b"9p",
     })
 }
 

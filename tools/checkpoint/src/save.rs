@@ -48,8 +48,8 @@ const SYNC_POLL: Duration = Duration::from_millis(100);
 const KEEPS_JOB: &str = "checkpoint and chkstop save it anyway";
 
 /// The warning for a checkpoint on a network file system other than oMFS.
-pub const HIDDEN_QUOTA: &str = "the checkpoint's file server does not report quotas; if you have one \
-    there, the job's deleted and overwritten data still counts against it, so use -C with another disk";
+pub(crate) const HIDDEN_QUOTA: &str = "the checkpoint's file server does not report quotas; if you have one \
+    there, the job's deleted and overwritten data still counts against it, so keep the checkpoint on another disk";
 
 /// The state of the job after a successful save.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -88,10 +88,15 @@ pub struct Saved {
     pub needs_root: bool,
     /// Whether [`HIDDEN_QUOTA`] applies.
     #[serde(skip)]
-    pub may_hide_quota: bool,
+    pub(crate) may_hide_quota: bool,
 }
 
 impl Saved {
+    /// Returns all that the user should know about the checkpoint.
+    pub fn warnings(&self) -> impl Iterator<Item = &'static str> {
+        self.may_hide_quota.then_some(HIDDEN_QUOTA).into_iter().chain(self.caveat())
+    }
+
     /// Returns how the job can be restarted, if a plain `mosrestore` by the caller is refused.
     pub fn caveat(&self) -> Option<&'static str> {
         match (self.needs_root, self.has_sandbox) {

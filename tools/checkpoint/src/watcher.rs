@@ -121,7 +121,7 @@ fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
     crate::supervisor::stay_at_home()?;
     helper::announce(&format!("{PREFIX}{pid}"))?;
 
-    let mut log = Log([file.as_os_str(), ".log".as_ref()].join("".as_ref()).into());
+    let mut log = Log(helper::log_of(file));
     while !signals.wait(Some(exit.as_fd()), None) {
         match signals.next().map(|arrived| arrived.signal) {
             Some(Signal::SIGTERM) => break,
@@ -138,7 +138,7 @@ fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
                     is_cancelled: &|| false,
                 };
                 match save::save(&request, &mut log) {
-                    Ok(saved) => saved.caveat().into_iter().for_each(|it| log.note(it)),
+                    Ok(saved) => saved.warnings().for_each(|it| log.note(it)),
                     Err(error) => log.note(&format!("the checkpoint has failed: {error}")),
                 }
             }

@@ -146,12 +146,7 @@ impl Migrate {
                 "the job has a pipe or socket to the outside; mosrestore replaces it with its own stream",
             );
         }
-        if saved.may_hide_quota {
-            say("migrate", save::HIDDEN_QUOTA);
-        }
-        if let Some(caveat) = saved.caveat() {
-            say("migrate", caveat);
-        }
+        saved.warnings().for_each(|it| say("migrate", it));
         self.json.print("checkpoint", &saved, || format!("{}\n", saved.file))
     }
 

@@ -56,7 +56,7 @@ pub struct Mosrestore {
     changed_inputs: bool,
 
     /// Roll files back although other programs may have changed them; copies are kept, except of
-    /// the job's own output on a full disk
+    /// the job's own local output on a full disk
     #[arg(long, help_heading = OVERRIDES)]
     discard_changes: bool,
 

@@ -4,7 +4,8 @@
 //! A copy may be the only one of a result, so only the user removes it. A *guard* answers the
 //! kernel's requests for space as a recorder without a job.
 
-use std::fs::{self, DirEntry};
+use std::collections::HashSet;
+use std::fs::{self, DirEntry, Metadata};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
@@ -24,24 +25,45 @@ const FREE_TIME: Duration = Duration::from_secs(40);
 /// The minimum ratio of the time between two scans of the copies to the time that a scan takes.
 const SCAN_SHARE: u32 = 10;
 
-/// The copies `FILE.NAME.N` of all restarts from one path.
+/// The files `FILE.NAME.N` and the directories `FILE.undone.N` that restarts have kept.
 pub(crate) struct Copies {
     paths: Vec<PathBuf>,
     pub(crate) usage: DiskUsage,
 }
 
+fn is_copy(entry: &DirEntry, checkpoints: &HashSet<Vec<u8>>) -> bool {
+    let name = PathBuf::from(entry.file_name());
+    let stem = name.file_stem().unwrap_or_default().as_bytes();
+    let is_kind = |it: Metadata| match it.is_dir() {
+        true => stem.ends_with(b".undone"),
+        false => it.mode() & 0o077 == 0,
+    };
+    name.extension().is_some_and(|it| it.to_string_lossy().parse::<u64>().is_ok())
+        && (0..stem.len()).any(|at| stem[at] == b'.' && checkpoints.contains(&stem[..at]))
+        && entry.metadata().is_ok_and(is_kind)
+}
+
 impl Copies {
+    /// Returns the copies of one checkpoint.
     pub(crate) fn find(file: &Path) -> Self {
-        let prefix = [file.as_os_str().as_bytes(), b"."].concat();
-        let is_copy = |entry: &DirEntry| {
-            let path = entry.path();
-            let rest = path.as_os_str().as_bytes().strip_prefix(&prefix[..]);
-            let parts = rest.and_then(|it| std::str::from_utf8(it).ok()?.rsplit_once('.'));
-            parts.is_some_and(|(_, number)| number.parse::<u64>().is_ok())
-                && entry.metadata().is_ok_and(|it| it.is_dir() || it.mode() & 0o077 == 0)
-        };
+        Self::scan(file, |_| None)
+    }
+
+    /// Also returns those of the user's other recorded checkpoints in the directory, because each
+    /// save of a job may have a new name.
+    pub(crate) fn beside(file: &Path) -> Self {
+        Self::scan(file, |entry| {
+            let name = entry.file_name().as_bytes().strip_suffix(b".changes")?.to_vec();
+            (entry.metadata().ok()?.uid() == rustix::process::geteuid().as_raw()).then_some(name)
+        })
+    }
+
+    fn scan(file: &Path, other_checkpoint: impl Fn(&DirEntry) -> Option<Vec<u8>>) -> Self {
         let entries = file.parent().into_iter().flat_map(fs::read_dir).flatten().flatten();
-        let entries: Vec<_> = entries.filter(is_copy).collect();
+        let mut entries: Vec<_> = entries.collect();
+        let own = file.file_name().map(|it| it.as_bytes().to_vec());
+        let checkpoints = entries.iter().filter_map(other_checkpoint).chain(own).collect();
+        entries.retain(|it| is_copy(it, &checkpoints));
         let paths = entries.iter().map(DirEntry::path).collect();
         Self { paths, usage: entries.into_iter().map(DiskUsage::of_tree).sum() }
     }
@@ -60,9 +82,9 @@ pub(crate) struct CopyGuard {
 }
 
 impl CopyGuard {
-    /// Subscribes to the requests for space, unless the copies of `file` are negligible.
+    /// Subscribes to the requests for space, unless the copies beside `file` are negligible.
     pub(crate) fn start(file: &Path) -> Result<Option<Self>> {
-        let (copies, now) = (Copies::find(file), Instant::now());
+        let (copies, now) = (Copies::beside(file), Instant::now());
         if copies.usage.is_negligible() {
             return Ok(None);
         }
@@ -82,7 +104,7 @@ impl CopyGuard {
         if begin < self.next_scan {
             return;
         }
-        let found = Copies::find(&self.file);
+        let found = Copies::beside(&self.file);
         let may_be_freeing = self.has_waiter() && self.confirmed.elapsed() < FREE_TIME;
         if found.usage == self.copies.usage || !may_be_freeing {
             (self.copies, self.confirmed) = (found, begin);

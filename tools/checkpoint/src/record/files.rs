@@ -36,12 +36,22 @@ pub(super) fn link_of(descriptor: &impl AsRawFd) -> PathBuf {
 /// Returns whether a file is on a file system that other machines may write too, or on an
 /// unknown one.
 pub(crate) fn is_remote(path: &Path) -> bool {
-    rustix::fs::statfs(path).ok().is_none_or(|it| REMOTE.contains(&it.f_type))
+    rustix::fs::statfs(path).ok().is_none_or(|it| REMOTE.contains(&it.f_type)) || is_on_9p(path)
+}
+
+/// The `statfs()` of 9P2000.L returns the type of the server's file system.
+fn is_on_9p(path: &Path) -> bool {
+    static DEVICES: OnceLock<Vec<u64>> = OnceLock::new();
+    let devices = DEVICES.get_or_init(|| {
+        let mounts = crate::proc::mounts(std::process::id()).unwrap_or_default();
+        mounts.iter().filter(|it| it.is_9p).map(|it| it.device).collect()
+    });
+    !devices.is_empty() && fs::metadata(path).is_ok_and(|it| devices.contains(&it.dev()))
 }
 
 /// Returns whether the server of a file may enforce a quota that this node cannot read.
 pub(crate) fn may_hide_quota(file: &File) -> bool {
-    rustix::fs::fstatfs(file).is_ok_and(|it| it.f_type != MFS_MAGIC && REMOTE.contains(&it.f_type))
+    rustix::fs::fstatfs(file).is_ok_and(|it| it.f_type != MFS_MAGIC) && is_remote(&link_of(file))
 }
 
 /// Returns the directory of this node below `/mfs`, which need not exist.

@@ -91,8 +91,8 @@ impl RecordDirectory {
         self.handle.is_some()
     }
 
-    /// Returns the path for a helper, and the descriptor that it needs as its standard error.
-    pub(crate) fn for_child(&self) -> Result<(PathBuf, Option<OwnedFd>)> {
+    /// Returns the path for a recorder, and the descriptor that it needs as its standard error.
+    pub(super) fn for_child(&self) -> Result<(PathBuf, Option<OwnedFd>)> {
         Ok(match &self.handle {
             Some(handle) => (files::link_of(&libc::STDERR_FILENO), Some(handle.try_clone()?)),
             None => (self.shown.clone(), None),

@@ -59,6 +59,13 @@ pub(super) struct Kept {
 }
 
 impl Kept {
+    /// Opens the directory of the copies.
+    pub(super) fn directory(&self) -> Result<std::fs::File> {
+        use rustix::fs::{Mode, OFlags};
+        let path = self.prefix.path().with_file_name(".");
+        Ok(rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?.into())
+    }
+
     /// Returns the path that ends with `suffix`, and its name for people.
     pub(super) fn path(&self, suffix: &str) -> [PathBuf; 2] {
         [&self.prefix, &self.shown]

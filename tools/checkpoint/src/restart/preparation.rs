@@ -74,9 +74,7 @@ impl Notes<'_> {
     /// Passes a note on, even again, while a task may hold the position lock of standard error.
     fn add_during_wait(&mut self, text: impl std::fmt::Display) {
         let (text, stream) = (Error::new(text).to_string(), Path::new("/proc/self/fd/2"));
-        if let Some(file) = &self.file {
-            let _ = append(file, &text);
-        } else if !stream.is_file() {
+        if !stream.is_file() {
             self.observer.note(&text);
         } else if set_append_on_standard_error().is_ok() {
             let _ = append(stream, &format!("mosrestore: {text}"));
@@ -301,7 +299,7 @@ impl Companions {
         notes: &mut Notes<'_>,
     ) -> Result<Self> {
         let manifest = &restart.checkpoint.manifest;
-        let guard = guard::spawn(plan, &restart.directory)?;
+        let guard = guard::spawn(plan)?;
         let mut companions =
             Self { recording: None, candidates: HashMap::new(), watchers: Vec::new(), guard };
         for trigger in &manifest.triggers {
@@ -411,13 +409,19 @@ impl Companions {
     pub(super) fn relay(&mut self, notes: &mut Notes<'_>) {
         match self.guard.as_ref().and_then(Helper::message).as_deref() {
             None => {}
-            Some("") => self.reap_guard(),
+            Some("") => {
+                if let Some(status) = self.reap_guard().filter(|it| it.code().is_none()) {
+                    notes.add(format_args!("{}: their guard has ended: {status}", guard::FAILURE));
+                }
+            }
+            // The guard writes to that file itself.
+            Some(_) if notes.file.is_some() => {}
             Some(text) => notes.add_during_wait(text),
         }
     }
 
-    fn reap_guard(&mut self) {
-        self.guard.take().into_iter().for_each(|it| it.reap(GUARD_EXIT_TIME));
+    fn reap_guard(&mut self) -> Option<ExitStatus> {
+        self.guard.take()?.reap(GUARD_EXIT_TIME)
     }
 
     /// Waits for the guard and the recorder of a job that has ended.

@@ -3,8 +3,6 @@
 
 use std::fmt::Display;
 
-use rustix::fs::{Mode, OFlags};
-
 use super::Planner;
 use crate::record::{Copies, CopyScope, DiskUsage, list};
 use crate::restart::obstacle::Override;
@@ -15,9 +13,7 @@ const ROOM_PER_COPY: u64 = 16;
 impl Planner<'_> {
     /// Returns whether `usage` fits in the directory of the copies.
     fn has_room(&self, usage: DiskUsage) -> bool {
-        let open = |it| rustix::fs::open(it, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok();
-        let directory = self.findings.plan.kept.prefix.path().parent().and_then(open);
-        directory.is_none_or(|it| usage.fits_in(&it.into()))
+        self.findings.plan.kept.directory().ok().is_none_or(|it| usage.fits_in(&it))
     }
 
     /// Returns whether `mosrun -A` may make the planned copies and `more` as a precaution.
@@ -28,14 +24,19 @@ impl Planner<'_> {
     }
 
     /// Returns whether there is room to copy the files `names`, or adds an obstacle. The job is about
-    /// to write as much again.
-    pub(super) fn admit_copies(&mut self, names: impl Display, usage: DiskUsage) -> bool {
+    /// to write as much again. No option discards a remote file.
+    pub(super) fn admit_copies(
+        &mut self,
+        names: impl Display,
+        usage: DiskUsage,
+        is_remote: bool,
+    ) -> bool {
         let has_room = usage.inodes == 0 || self.has_room(self.findings.copies + usage);
         if !has_room {
             let text = format_args!(
                 "the checkpoint's disk has no room for the newer {names}; free some space"
             );
-            self.add(text, Some(Override::DiscardChanges));
+            self.add(text, (!is_remote).then_some(Override::DiscardChanges));
             self.findings.lacks_room = true;
         }
         has_room
@@ -47,10 +48,11 @@ impl Planner<'_> {
         let has_conflicts = !self.review.conflicts.is_empty();
         let is_redone = self.findings.is_redone && !has_conflicts;
         let mut scope = if is_redone { CopyScope::Remote } else { CopyScope::All };
-        let (paths, mut usage) = self.review.copies(scope);
-        if !has_conflicts && !self.admit_copies(list(paths), usage) {
+        let (mut paths, mut usage) = self.review.copies(scope);
+        if !has_conflicts && !self.admit_copies(list(paths), usage, is_redone) && !is_redone {
             scope = CopyScope::Remote;
-            usage = self.review.copies(scope).1;
+            (paths, usage) = self.review.copies(scope);
+            self.admit_copies(list(paths), usage, true);
         }
         (self.findings.copy_scope, self.findings.copies) = (scope, usage);
     }

@@ -354,7 +354,7 @@ impl Planner<'_> {
         let backup = match author {
             _ if is_redone && is_output && self.can_afford(usage) => Backup::Optional,
             _ if is_redone => Backup::None,
-            Author::Job if !self.admit_copies(name, usage) && !is_remote(path) => Backup::None,
+            Author::Job if !self.admit_copies(name, usage, is_remote(path)) => Backup::None,
             _ => Backup::Required,
         };
         if backup != Backup::None {
