@@ -48,6 +48,9 @@ static bool dumps_core(void)
  */
 bool openmosix_will_terminate(void)
 {
+	/* A tracer may suppress any other signal. */
+	if (current->ptrace)
+		return fatal_signal_pending(current);
 	guard(spinlock_irq)(&current->sighand->siglock);
 	return has_default_pending(~(SIG_KERNEL_IGNORE_MASK | SIG_KERNEL_STOP_MASK));
 }

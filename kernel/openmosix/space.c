@@ -9,6 +9,7 @@
 #include <linux/fs.h>
 #include <linux/jhash.h>
 #include <linux/mount.h>
+#include <linux/openmosix_edge.h>
 #include <linux/openmosix_mm.h>
 #include <linux/openmosix_recorder.h>
 #include <linux/quota.h>
@@ -195,6 +196,9 @@ bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags,
 	ret = openmosix_after_failed_store(vma->vm_file, space);
 	if (ret != -ETIMEDOUT && ret != -EAGAIN)
 		return !ret;
+	/* A system call would repeat the fault without handling its signals. */
+	if (!(flags & FAULT_FLAG_USER) && openmosix_will_terminate())
+		return false;
 	/* The recorder may need a lock of this task. A system call releases it only by failing. */
 	if (ret == -ETIMEDOUT && !(flags & FAULT_FLAG_USER)) {
 		if (++space->timeouts < MAX_TIMEOUTS)

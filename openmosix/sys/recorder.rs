@@ -109,7 +109,7 @@ impl DiskSpace {
         unsafe { (*(*path.0.dentry).d_sb).s_dev }
     }
 
-    /// Returns a number that only paths with the same quotas share within a file system.
+    /// Returns a hash of what selects the quotas of `path` within a file system.
     pub(crate) fn quota_scope(path: &VfsPath) -> u32 {
         // SAFETY: The path is valid.
         unsafe { bindings::openmosix_quota_scope(&path.0) }

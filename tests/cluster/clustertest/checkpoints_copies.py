@@ -12,6 +12,7 @@ from .workspace import LIVE_STATES, REFUSED, succeeds, workspace
 
 QUOTA = "usrquota,usrquota_block_hardlimit=46M"
 WRITE = "head -c 22M /dev/zero >out0"
+READ = mappings(1, 22 << 20, 'assert os.readv(os.open("/dev/zero", 0), maps) == len(maps[0])')
 
 
 def precaution(cluster, options="size=46M"):
@@ -68,9 +69,8 @@ def completes(work, process):
 
 def waits(cluster):
     """A write, a store and a read() into a mapping wait until the user has removed a copy."""
-    read = 'assert os.readv(os.open("/dev/zero", 0), maps) == len(maps[0])'
     with workspace(cluster[1]) as work, limited(work, QUOTA):
-        for use in (WRITE, mappings(1, 22 << 20), mappings(1, 22 << 20, read)):
+        for use in (WRITE, mappings(1, 22 << 20), READ):
             with waiting(work, use) as process:
                 completes(work, process)
 
@@ -103,8 +103,8 @@ def background(cluster):
         work.run("setsid -w mosrestore disk/job.ckpt; pkill -HUP -x mosrestore-disk")
         # At first the disk has no room for the note.
         work.run("cat /dev/zero >disk/filler || touch gates/go4;"
-                 "until [ -e disk/job.ckpt.log ]; do sleep 0.1; done; rm disk/filler")
-        work.until("disk/job.ckpt.log", "waits for disk space.*/job.ckpt.undone.1$")
+                 "until [ -e disk/job.ckpt.waits ]; do sleep 0.1; done; rm disk/filler")
+        work.until("disk/job.ckpt.waits", "waits for disk space.*/job.ckpt.undone.1$")
         work.run(f"rm -r disk/job.ckpt.undone.1; while pgrep -x mosrestore-disk -r {LIVE_STATES}; do sleep 0.1; done")
         work.run("head -c 22M /dev/zero | cmp - disk/out0")
 
@@ -141,8 +141,8 @@ def renamed(cluster):
             process.finish()
         with work.start("exec mosrestore disk/old/second") as process:
             Job(work, process).reach(5)
-            work.run("mv disk/old disk/new; touch gates/go5")
-            work.until("disk/new/second.log", "another disk: [^,]*/new/first.undone.1$")
+            work.run("mv disk/old disk/new; rm -r disk/new/first.changes; touch gates/go5")
+            work.until("disk/new/second.waits", "another disk: [^,]*/new/first.undone.1$")
             work.run("rm -r disk/new/*.undone.1 disk/new/{first,second}")
             succeeds(process)
 
@@ -150,9 +150,9 @@ def renamed(cluster):
 def signals(cluster):
     """A fatal signal ends a wait also after Ctrl-Z. The loss of the guard is reported."""
     with workspace(cluster[1]) as work, limited(work, "size=46M"):
-        for names, status in (("TSTP TERM", -signal.SIGTERM), ("QUIT", -signal.SIGQUIT)):
-            with waiting(work, f"ulimit -c 0; exec {WRITE}") as process:
-                work.run(f"for name in {names}; do kill -$name {work.find('head')}; done")
+        for use, names, status in ((WRITE, "TSTP TERM", -signal.SIGTERM), (READ, "QUIT", -signal.SIGQUIT)):
+            with waiting(work, f"ulimit -c 0; exec {use}") as process:
+                work.run(f"for name in {names}; do kill -$name {work.find(use.split()[0])}; done")
                 expect("exit status", status, process.finish()["status"])
         with waiting(work, f"{WRITE} || gate 4"):
             work.run(f"kill -KILL {work.find('mosrestore-disk')}")

@@ -6,7 +6,7 @@
 
 use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -108,11 +108,6 @@ pub(crate) fn announce(name: &str) -> Result<()> {
 /// Sends a message to the creator, without waiting. Fails if the creator no longer listens.
 pub(crate) fn tell(text: &str) -> Result<()> {
     send(io::stdin(), text)
-}
-
-/// Returns `FILE.log` for a checkpoint.
-pub(crate) fn log_of(file: &Path) -> PathBuf {
-    [file.as_os_str(), ".log".as_ref()].join("".as_ref()).into()
 }
 
 /// Appends a note to a log, in place of a terminal.

@@ -98,7 +98,7 @@ impl Saved {
     }
 
     /// Returns how the job can be restarted, if a plain `mosrestore` by the caller is refused.
-    pub fn caveat(&self) -> Option<&'static str> {
+    pub(crate) fn caveat(&self) -> Option<&'static str> {
         match (self.needs_root, self.has_sandbox) {
             (false, false) => None,
             (false, true) => Some(

@@ -121,7 +121,7 @@ fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
     crate::supervisor::stay_at_home()?;
     helper::announce(&format!("{PREFIX}{pid}"))?;
 
-    let mut log = Log(helper::log_of(file));
+    let mut log = Log([file.as_os_str(), ".log".as_ref()].join("".as_ref()).into());
     while !signals.wait(Some(exit.as_fd()), None) {
         match signals.next().map(|arrived| arrived.signal) {
             Some(Signal::SIGTERM) => break,

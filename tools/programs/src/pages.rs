@@ -48,7 +48,7 @@ pub fn of(program: &str) -> Page {
                 ("mosrestore -I run.ckpt", "show the job and what prevents its restart"),
                 ("mosrestore -O 1=new.out run.ckpt", "use a moved copy of the job's output"),
             ],
-            files: &[CHECKPOINTS],
+            files: &[CHECKPOINTS, ("FILE.waits", "copies for whose disk space a job has waited")],
             see_also: &["migrate(1)", "mosrun(1)", "chpoxctl(1)"],
         },
         "chpoxctl" => Page {

@@ -7,7 +7,7 @@
 use std::collections::HashSet;
 use std::fs::{self, DirEntry, Metadata};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::ffi::OsStrExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -27,45 +27,61 @@ const SCAN_SHARE: u32 = 10;
 
 /// The files `FILE.NAME.N` and the directories `FILE.undone.N` that restarts have kept.
 pub(crate) struct Copies {
+    checkpoints: CheckpointNames,
     paths: Vec<PathBuf>,
     pub(crate) usage: DiskUsage,
 }
 
-fn is_copy(entry: &DirEntry, checkpoints: &HashSet<Vec<u8>>) -> bool {
-    let name = PathBuf::from(entry.file_name());
-    let stem = name.file_stem().unwrap_or_default().as_bytes();
+/// The file names of some checkpoints.
+type CheckpointNames = HashSet<Vec<u8>>;
+
+/// Returns a name without its extension, if that is a number.
+fn without_number(name: &[u8]) -> Option<&[u8]> {
+    let digits = name.iter().rev().take_while(|it| it.is_ascii_digit()).count();
+    name[..name.len() - digits].strip_suffix(b".").filter(|_| digits > 0)
+}
+
+fn is_copy(entry: &DirEntry, checkpoints: &CheckpointNames) -> bool {
+    let name = entry.file_name().into_vec();
+    let Some(stem) = without_number(&name) else { return false };
     let is_kind = |it: Metadata| match it.is_dir() {
         true => stem.ends_with(b".undone"),
-        false => it.mode() & 0o077 == 0,
+        false => it.mode() & 0o077 == 0 && !checkpoints.contains(&name),
     };
-    name.extension().is_some_and(|it| it.to_string_lossy().parse::<u64>().is_ok())
-        && (0..stem.len()).any(|at| stem[at] == b'.' && checkpoints.contains(&stem[..at]))
+    (0..stem.len()).any(|at| stem[at] == b'.' && checkpoints.contains(&stem[..at]))
         && entry.metadata().is_ok_and(is_kind)
+}
+
+/// Returns the checkpoint of one of the user's records, or of a directory of undone files.
+fn checkpoint_of(entry: &DirEntry) -> Option<Vec<u8>> {
+    let name = entry.file_name().into_vec();
+    let of_undone = || without_number(&name)?.strip_suffix(b".undone");
+    let checkpoint = name.strip_suffix(b".changes").or_else(of_undone)?;
+    let is_own = |it: Metadata| it.is_dir() && it.uid() == rustix::process::geteuid().as_raw();
+    entry.metadata().is_ok_and(is_own).then(|| checkpoint.into())
+}
+
+fn siblings(file: &Path) -> impl Iterator<Item = DirEntry> {
+    file.parent().into_iter().flat_map(fs::read_dir).flatten().flatten()
 }
 
 impl Copies {
     /// Returns the copies of one checkpoint.
     pub(crate) fn find(file: &Path) -> Self {
-        Self::scan(file, |_| None)
+        Self::scan(file, HashSet::new())
     }
 
-    /// Also returns those of the user's other recorded checkpoints in the directory, because each
-    /// save of a job may have a new name.
+    /// Also returns those of the user's other checkpoints in the directory, because each save of a
+    /// job may have a new name.
     pub(crate) fn beside(file: &Path) -> Self {
-        Self::scan(file, |entry| {
-            let name = entry.file_name().as_bytes().strip_suffix(b".changes")?.to_vec();
-            (entry.metadata().ok()?.uid() == rustix::process::geteuid().as_raw()).then_some(name)
-        })
+        Self::scan(file, siblings(file).filter_map(|it| checkpoint_of(&it)).collect())
     }
 
-    fn scan(file: &Path, other_checkpoint: impl Fn(&DirEntry) -> Option<Vec<u8>>) -> Self {
-        let entries = file.parent().into_iter().flat_map(fs::read_dir).flatten().flatten();
-        let mut entries: Vec<_> = entries.collect();
-        let own = file.file_name().map(|it| it.as_bytes().to_vec());
-        let checkpoints = entries.iter().filter_map(other_checkpoint).chain(own).collect();
-        entries.retain(|it| is_copy(it, &checkpoints));
+    fn scan(file: &Path, mut checkpoints: CheckpointNames) -> Self {
+        checkpoints.extend(file.file_name().map(|it| it.as_bytes().to_vec()));
+        let entries: Vec<_> = siblings(file).filter(|it| is_copy(it, &checkpoints)).collect();
         let paths = entries.iter().map(DirEntry::path).collect();
-        Self { paths, usage: entries.into_iter().map(DiskUsage::of_tree).sum() }
+        Self { checkpoints, paths, usage: entries.into_iter().map(DiskUsage::of_tree).sum() }
     }
 }
 
@@ -104,7 +120,7 @@ impl CopyGuard {
         if begin < self.next_scan {
             return;
         }
-        let found = Copies::beside(&self.file);
+        let found = Copies::scan(&self.file, self.copies.checkpoints.clone());
         let may_be_freeing = self.has_waiter() && self.confirmed.elapsed() < FREE_TIME;
         if found.usage == self.copies.usage || !may_be_freeing {
             (self.copies, self.confirmed) = (found, begin);
@@ -147,5 +163,28 @@ impl CopyGuard {
 impl AsFd for CopyGuard {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.kernel.0.as_fd()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::OpenOptionsExt;
+
+    use super::*;
+
+    #[test]
+    fn copies_are_recognized_by_name_and_type() {
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name| directory.path().join(name);
+        for name in ["old.changes", "gone.undone.12", "old.results.1"] {
+            fs::create_dir(at(name)).unwrap();
+        }
+        for name in ["old.v2.1", "old.v2.1.out.1", "old.out.1", "old.out.", "other.out.1"] {
+            fs::File::options().write(true).create_new(true).mode(0o600).open(at(name)).unwrap();
+        }
+        assert_eq!(Copies::find(&at("old.v2.1")).paths, [at("old.v2.1.out.1")]);
+        let mut paths = Copies::beside(&at("old.v2.1")).paths;
+        paths.sort();
+        assert_eq!(paths, ["gone.undone.12", "old.out.1", "old.v2.1.out.1"].map(at));
     }
 }

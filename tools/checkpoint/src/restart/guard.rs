@@ -2,7 +2,7 @@
 //! The process that runs the [`CopyGuard`] of a restarted job.
 //!
 //! It exits after init, which outlives all processes of the job, and ignores all signals but
-//! `SIGKILL`. Its notes go to `mosrestore`, and to `FILE.log`.
+//! `SIGKILL`. Its notes go to `mosrestore`, and to `FILE.waits`; `FILE.log` may be the job's.
 
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
@@ -51,7 +51,8 @@ fn run(init: u32) -> Result<()> {
     let guard = CopyGuard::start(&file)?;
     helper::announce(NAME)?;
     let Some(mut guard) = guard else { return Ok(()) };
-    let (log, mut unlogged) = (helper::log_of(&file), None);
+    let (log, mut unlogged) =
+        (PathBuf::from([file.as_os_str(), "waits".as_ref()].join(".".as_ref())), None);
     while !signals.wait([exit.as_fd(), guard.as_fd()], None) {
         while signals.next().is_some() {}
         let served = guard.serve().about(FAILURE);

@@ -414,7 +414,7 @@ impl Companions {
                     notes.add(format_args!("{}: their guard has ended: {status}", guard::FAILURE));
                 }
             }
-            // The guard writes to that file itself.
+            // Standard error is the job's output, and the guard has a log of its own.
             Some(_) if notes.file.is_some() => {}
             Some(text) => notes.add_during_wait(text),
         }
