@@ -34,7 +34,9 @@ def read_past(image, *ignored):
     while (result := read(image)) in ignored:
         pass
     return result
-child = subprocess.Popen(["cat"], stdin=subprocess.PIPE)
+child = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+# Popen() returns during execve(), while the child's files in /proc still belong to root.
+child.stdout.read(child.stdin.write(b"x"))
 polled, blocking = (os.open(f"/proc/{child.pid}/image", os.O_RDWR | flag) for flag in (os.O_NONBLOCK, 0))
 signal.signal(signal.SIGALRM, lambda *_: None)
 signal.setitimer(signal.ITIMER_REAL, 0.005, 0.005)

@@ -23,6 +23,8 @@ use crate::wire::checkpoint::Frozen;
 /// The time that a process may take to freeze, unless it is migrating.
 const FREEZE_TIME: Duration = Duration::from_secs(20);
 const RETRY: Duration = Duration::from_millis(5);
+/// The number of attempts after which a denied access to a process is final.
+const MAX_DENIALS: u32 = 4;
 /// The namespaces that a restart creates, and those that it takes from its caller.
 const OWN_NAMESPACES: [&str; 6] =
     ["mnt", "pid", "pid_for_children", "time", "time_for_children", "user"];
@@ -170,6 +172,7 @@ fn freeze(pid: u32, request: &Request<'_>) -> Result<Option<(Image, Frozen)>> {
         }
         request.check_cancelled()
     };
+    let mut denials = 0;
     loop {
         let stat = match Stat::read(pid) {
             Ok(stat) if !stat.is_zombie() => stat,
@@ -192,9 +195,11 @@ fn freeze(pid: u32, request: &Request<'_>) -> Result<Option<(Image, Frozen)>> {
         // The files of a process that is exiting belong to root.
         let is_exiting = is_exiting
             || Stat::read(pid).map_or(true, |it| it.field(23).is_ok_and(|size: u64| size == 0));
+        // So do those of a process within execve(), for whose end a read of `stat` waits.
+        denials += u32::from(error.is(libc::EACCES) && !is_exiting);
         if !(error.is(libc::ESRCH)
             || error.is(libc::ESTALE)
-            || (error.is(libc::EACCES) && is_exiting))
+            || (error.is(libc::EACCES) && denials < MAX_DENIALS))
         {
             return Err(error);
         }
