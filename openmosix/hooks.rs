@@ -644,6 +644,12 @@ pub(crate) extern "C" fn openmosix_is_answering() -> bool {
     recorder::is_answering()
 }
 
+/// C: `openmosix_has_copies()`. Before the delegation of a mapping; does not sleep.
+#[export]
+pub(crate) extern "C" fn openmosix_has_copies(device: u32, user: u32) -> bool {
+    recorder::space::has_copies(device, user)
+}
+
 /// C: `openmosix_divert_kill()`. In `kill()`; does not sleep.
 ///
 /// # Safety

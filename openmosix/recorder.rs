@@ -143,6 +143,8 @@ struct RecorderState {
     space: space::SpaceAccounts,
     /// The recorder has sent [`RecorderCommand::OFFER_SPACE`].
     offers_space: bool,
+    /// The file system of [`RecorderCommand::GUARD_COPIES`].
+    guarded_device: Option<u32>,
     /// A request for space has timed out since the recorder's last read.
     is_unresponsive: bool,
     notices: KVVec<RecorderEvent>,
@@ -183,6 +185,7 @@ impl Recorder {
             reads: Default::default(),
             space: Default::default(),
             offers_space: false,
+            guarded_device: None,
             is_unresponsive: false,
             notices: KVVec::with_capacity(MAX_NOTICES, GFP_KERNEL_ACCOUNT)?,
             is_urgent: false,

@@ -102,6 +102,7 @@ u64 openmosix_report_change(const struct openmosix_change *change);
 s64 openmosix_charge_store(const struct openmosix_change *store, bool allocates_late);
 int openmosix_reclaim_for_store(const struct openmosix_change *store, s64 generation);
 bool openmosix_is_answering(void);
+bool openmosix_has_copies(u32 device, u32 user);
 
 /* openmosix/sys/recorder.rs */
 void openmosix_inherit_recorders(struct task_struct *child);

@@ -45,6 +45,30 @@ bool openmosix_is_retained(const struct vm_area_struct *vma)
 	return openmosix_is_shmem(vma) && !openmosix_may_write(vma);
 }
 
+/**
+ * openmosix_may_delegate - check that the writeback of a mapping will not wait for the user
+ * @vma: a shared file mapping of a departing process
+ *
+ * A saved job waits for the disk space that the copies of a restart take. It must do so before it
+ * stores, because a shutdown would discard the pages of a waiting writeback.
+ */
+bool openmosix_may_delegate(struct vm_area_struct *vma)
+{
+	struct file *file = vma->vm_file;
+	struct task_struct *task;
+	bool is_saved;
+
+	if (!openmosix_may_write(vma) ||
+	    !openmosix_has_copies(file_inode(file)->i_sb->s_dev, __kuid_val(file->f_cred->uid)))
+		return true;
+	task = openmosix_user(vma->vm_mm);
+	if (!task)
+		return true;
+	is_saved = READ_ONCE(task->openmosix_recorders);
+	put_task_struct(task);
+	return !is_saved;
+}
+
 /* ---- other users of the file ---- */
 
 /**

@@ -126,6 +126,8 @@ bool openmosix_is_family_object(struct vm_area_struct *vma)
  * @mm: address space of the member
  * @family: one task of each member
  * @nr: number of members
+ *
+ * The check also fails for an object that must not be delegated.
  */
 bool openmosix_is_family_only(struct mm_struct *mm, struct task_struct *const *family, u32 nr)
 {
@@ -136,7 +138,8 @@ bool openmosix_is_family_only(struct mm_struct *mm, struct task_struct *const *f
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma)
 		if (openmosix_shares(vma) && openmosix_is_family_object(vma))
-			all &= is_family_only(vma->vm_file, family, nr);
+			all &= is_family_only(vma->vm_file, family, nr) &&
+			       openmosix_may_delegate(vma);
 	mmap_read_unlock(mm);
 	return all;
 }

@@ -18,6 +18,7 @@ int openmosix_share_anon_vma(struct mm_struct *mm, unsigned long addr);
 void openmosix_drop_shmem(struct vm_area_struct *vma, unsigned long start, unsigned long len);
 long openmosix_open_files(struct inode *inode);
 bool openmosix_is_retained(const struct vm_area_struct *vma);
+bool openmosix_may_delegate(struct vm_area_struct *vma);
 void openmosix_delegate(struct file *file);
 unsigned long openmosix_delegatee(struct address_space *mapping);
 int openmosix_store_pages(struct vm_area_struct *vma, unsigned long addr, struct page **pages,

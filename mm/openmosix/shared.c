@@ -82,7 +82,8 @@ static bool is_sole_user(struct vm_area_struct *vma)
 	       is_mgtime(inode) && !(file->f_mode & FMODE_BACKING) && !is_sxid(inode->i_mode) &&
 	       !(file->f_flags & (O_APPEND | O_DIRECT)) && file_count(file) == 1 &&
 	       atomic_read(&inode->i_writecount) == 1 && !atomic_read(&inode->i_readcount) &&
-	       vma_pages(vma) <= MAX_DELEGATED_PAGES && vma->vm_pgoff + vma_pages(vma) <= pages;
+	       vma_pages(vma) <= MAX_DELEGATED_PAGES && vma->vm_pgoff + vma_pages(vma) <= pages &&
+	       openmosix_may_delegate(vma);
 }
 
 /**

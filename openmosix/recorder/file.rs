@@ -254,6 +254,8 @@ impl FrameIo for RecorderFile {
                 self.0.state.lock().offers_space = true;
                 Ok(())
             }
+            RecorderCommand::GUARD_COPIES => InodeKey::of_descriptor(command.value)
+                .map(|it| self.0.state.lock().guarded_device = Some(it.device)),
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())

@@ -183,6 +183,14 @@ impl Recorder {
     }
 }
 
+/// Returns whether the saved jobs of `user` may have to wait for space on a file system.
+pub(crate) fn has_copies(device: u32, user: u32) -> bool {
+    let is_guard =
+        |it: &Arc<Recorder>| it.user == user && it.state.lock().guarded_device == Some(device);
+    let all = RECORDERS.as_ref();
+    all.is_some_and(|it| it.lock().iter().any(is_guard))
+}
+
 /// Returns the recorders of the current user's other jobs that offer space.
 fn other_recorders(own: &[Enrolment]) -> Result<RecorderList> {
     let all = RECORDERS.as_ref().ok_or(ENODEV)?;

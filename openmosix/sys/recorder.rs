@@ -45,7 +45,8 @@ const _: () = {
 pub(crate) struct InodeKey {
     /// The inode number.
     pub(crate) number: u64,
-    device: u32,
+    /// The file system.
+    pub(crate) device: u32,
     generation: u32,
 }
 

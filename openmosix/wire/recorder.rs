@@ -130,6 +130,8 @@ impl RecorderCommand {
     pub(crate) const CHECK_IDLE: u32 = 10;
     /// Subscribes to requests for space, because the record now has some to free.
     pub(crate) const OFFER_SPACE: u32 = 11;
+    /// Announces that tasks may have to wait for space on the file system behind `value`.
+    pub(crate) const GUARD_COPIES: u32 = 12;
 
     /// Sends [`RecorderEvent::WROTE`] and [`RecorderEvent::READ`] for the file.
     pub(crate) const TRACK: u32 = 1;
