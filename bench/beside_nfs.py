@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from clustertest.failed import Failed
+from clustertest.nfs import ASYNC, SYNC, mounted
 from policy import set_plain
 
 if TYPE_CHECKING:
@@ -30,31 +31,11 @@ TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 # Workloads that also run on NFS, with the block size of those that have one.
 COMPARED = {**{"files_postmark_%d" % block: block for block in BLOCKS}, "files_tree": 0}
-# Flags of an export: any port, no check of subtrees, a number for the file system; and what async adds.
-SYNC, ASYNC = 0x2402, 0x2412
 
 # Suffix of a figure: whether oMFS is plain, the flags of the NFS export, and the samples of each side.
 # NFS is never encrypted.
 PAIRS = {"": (True, ASYNC, 4), "_encrypted": (False, ASYNC, 2), "_sync": (True, SYNC, 1)}
 FIGURES = (*(name + suffix for name in COMPARED for suffix in PAIRS), "files_stream", "files_own")
-
-# The kernel asks mountd for these, and waits; here they are told before.
-SERVE = r"""
-grep -q nfsd /proc/filesystems
-[ -e /proc/fs/nfsd/threads ] || mount -t nfsd nfsd /proc/fs/nfsd
-for cache in auth.unix.ip nfsd.fh nfsd.export; do date +%s > /proc/net/rpc/$cache/flush; done
-sleep 1 # what is as old as that is flushed, too
-echo "nfsd {client} 2147483647 bench" > /proc/net/rpc/auth.unix.ip/channel
-echo 'bench 1 \x00000000 2147483647 {data}' > /proc/net/rpc/nfsd.fh/channel
-echo "bench {data} 2147483647 {flags} 65534 65534 0" > /proc/net/rpc/nfsd.export/channel
-cd /proc/fs/nfsd
-echo "-3 +4 +4.1 +4.2" > versions
-echo 10 > nfsv4leasetime
-echo 10 > nfsv4gracetime
-# There is no rpcbind, which makes no difference to NFS 4.
-grep -q 2049 portlist || echo "tcp 2049" > portlist || grep -q 2049 portlist
-echo 8 > threads
-"""
 
 # Make the source tree one with a history, as its authors have it.
 PACK = """
@@ -87,17 +68,8 @@ class Files:
     @contextlib.contextmanager
     def nfs(self, flags: int) -> Iterator[str]:
         """The files by NFS 4.2."""
-        addresses = [self.user.read("/proc/hpc/nodes/%d/address" % number).strip() for number in (1, 2)]
-        self.owner.shell(SERVE.format(client=addresses[0], data=EXPORTED, flags=flags))
-        self.user.shell("mkdir -p {1}; mount -i -t nfs4 -o vers=4.2,proto=tcp,addr={0},clientaddr={2} {0}:/ {1}".format(
-            addresses[1], NFS, addresses[0]))
-        try:
-            # The server lets nobody open a file for some seconds after its start.
-            self.user.shell(f"touch {NFS}/x; rm {NFS}/x", 120)
+        with mounted(self.owner, EXPORTED, self.user, NFS, flags):
             yield NFS
-        finally:
-            self.user.shell("umount %s" % NFS)
-            self.owner.shell("echo 0 > /proc/fs/nfsd/threads")
 
     @contextlib.contextmanager
     def mfs(self, plain: bool) -> Iterator[str]:

@@ -147,6 +147,69 @@ def renamed(cluster):
             succeeds(process)
 
 
+def other_directory(cluster):
+    """A job waits for the copies of a restart from another directory, two checkpoints earlier."""
+    script = f"set -e; cd disk; gate 1; yes | head -c 14M >big; gate 2; gate 4; {WRITE}"
+    with workspace(cluster[1]) as work, limited(work, "size=46M"):
+        run_on(work, script, file="disk/job.ckpt")
+        for old, new in (("disk/job.ckpt", "second"), ("second", "third")):
+            with work.start(f"exec mosrestore {old}") as process:
+                work.until("gates/at4", "here")
+                work.find("mosrestore-init")
+                work.save(process.pid, "chkexit", new)
+                process.finish()
+            work.run(f"rm -r {old} {old}.changes")
+        with work.start("touch gates/go4; exec mosrestore third 2>err") as process:
+            work.until("err", "waits for disk space.*/job.ckpt.undone.1$")
+            completes(work, process)
+
+
+def chosen(cluster):
+    """OPENMOSIX_KEEP_DIR takes the copies for which the checkpoint's disk has no room. -I creates nothing."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, "set -e; exec 3>disk/out; gate 1; yes | head -c 18M >&3; echo new >result; gate 2",
+               file="disk/job.ckpt")
+        restart = "OPENMOSIX_KEEP_DIR='my copies' mosrestore disk/job.ckpt"
+        work.refuses("mosrestore disk/job.ckpt", REFUSED, "no room for the newer .*/out.*OPENMOSIX_KEEP_DIR")
+        work.refuses(restart, REFUSED, "OPENMOSIX_KEEP_DIR=my copies: No such file")
+        work.run(f"mkdir 'my copies'; {restart} -I; [ -z \"$(ls my*)\" ]; {restart}")
+        work.run("cmp disk/out my*$PWD/disk/job.ckpt.out.1; cmp result my*$PWD/disk/job.ckpt.undone.1$PWD/result")
+
+
+def undelegated(cluster):
+    """A job stores to a small mapped file at home while copies are on its disk, and anywhere after their removal."""
+    program = """python3 -c 'import ctypes, os; c = ctypes.CDLL(None); c.mmap.restype = ctypes.c_void_p; size = 1 << 17
+f = open("out", "w+b"); at = c.mmap(None, f.truncate(size), 3, 1, f.fileno(), None); f.close()
+def gate(n):  # A fork would end the delegation.
+    open(f"../gates/at{n}", "w").write("here")
+    while not os.path.exists(f"../gates/go{n}"): c.usleep(200000)
+for n in range(2): gate(4 + 2 * n); ctypes.memset(at + n * size // 2, 65, size // 2); gate(5 + 2 * n)'"""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, f"set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; {program}", file="disk/job.ckpt")
+        with work.start("exec mosrestore disk/job.ckpt") as process:
+            job = Job(work, process)
+            for gate, node in ((4, 0), (6, 2)):
+                job.reach(gate)
+                pid = work.find("python3")
+                work.run(f"until migrate {pid} 2; do sleep 0.2; done")
+                job.reach(gate + 1)
+                found = work.output(f"cat /proc/{pid}/where; du -k disk/out | cut -f1")
+                expect("node, and KiB at home", f"{node}\n64\n", found)
+                work.run(f"rm -rf disk/*.undone.1; while pgrep -x mosrestore-disk -r {LIVE_STATES}; do sleep 0.2; done")
+            work.run("touch gates/go7")
+            succeeds(process)
+        expect("stored bytes", f"{1 << 17}\n", work.output("tr -cd A <disk/out | wc -c"))
+
+
+def group_signal(cluster):
+    """The guard survives a signal during the load of the job."""
+    send = "until pkill -USR1 -f '^mosrestore-disk'; do :; done"
+    with workspace(cluster[1]) as work, limited(work, "size=46M"), work.start(send) as sender, \
+            waiting(work, WRITE) as process:
+        succeeds(sender)
+        completes(work, process)
+
+
 def signals(cluster):
     """A fatal signal ends a wait also after Ctrl-Z. The loss of the guard is reported."""
     with workspace(cluster[1]) as work, limited(work, "size=46M"):
@@ -222,6 +285,7 @@ def mixed(cluster):
 def register():
     """Register the scenarios."""
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
-                too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals):
+                too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals, other_directory, chosen,
+                undelegated, group_signal):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (waits, network, btrfs))
+               debug=run in (waits, network, btrfs, undelegated))

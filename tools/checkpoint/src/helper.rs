@@ -10,12 +10,16 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+use nix::sys::signal::{SigSet, SigmaskHow};
+use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType};
 
 use crate::error::{Error, Result, refuse};
 use crate::{proc, signals};
 
 const READY: &str = "ready";
+/// The time after which a helper that is not ready is killed.
+const START_TIME: Duration = Duration::from_secs(60);
 /// The bytes beyond which a message is truncated.
 const MAX_MESSAGE: usize = 32 << 10;
 
@@ -49,13 +53,21 @@ impl Helper {
         let mut command = Command::new("/proc/self/exe");
         command.env(variable, "1").current_dir("/");
         command.stdin(peer).stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Self { child: configure(&mut command).spawn()?, socket })
+        set_socket_timeout(&socket, Timeout::Recv, Some(START_TIME))?;
+        // The helper inherits the mask, and so survives a signal to the group before it has left it.
+        let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+        let child = configure(&mut command).spawn();
+        mask.thread_set_mask()?;
+        Ok(Self { child: child?, socket })
     }
 
     /// Names the helper's process, and waits until the helper is ready.
     pub(crate) fn attach(&mut self, pid: u32) -> Result<()> {
         send(&self.socket, &pid.to_string())?;
-        let answer = receive(&self.socket, RecvFlags::empty())?;
+        let Ok(answer) = receive(&self.socket, RecvFlags::empty()) else {
+            self.child.kill()?;
+            refuse!("the helper does not respond");
+        };
         if answer == READY {
             return Ok(());
         }
@@ -90,6 +102,8 @@ pub(crate) fn run(variable: &str, work: impl FnOnce(u32) -> Result<()>) {
         return;
     }
     proc::close_inherited();
+    // This fails only in the leader of a group.
+    let _ = nix::unistd::setsid();
     let pid = receive(io::stdin(), RecvFlags::empty());
     let result = pid.and_then(|it| it.parse().map_or(Ok(()), work));
     if let Err(error) = &result {
@@ -98,9 +112,8 @@ pub(crate) fn run(variable: &str, work: impl FnOnce(u32) -> Result<()>) {
     std::process::exit(result.is_err().into())
 }
 
-/// Leaves the creator's session, takes a name, and completes [`Helper::attach`].
+/// Takes a name, and completes [`Helper::attach`].
 pub(crate) fn announce(name: &str) -> Result<()> {
-    nix::unistd::setsid()?;
     proc::set_name(name)?;
     tell(READY)
 }

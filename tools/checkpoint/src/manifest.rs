@@ -67,6 +67,9 @@ pub struct Manifest {
     /// The logs in which an earlier restart has left lines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<Backlog>,
+    /// The beginnings of the paths at which its earlier restarts have kept copies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<Name>,
     /// The temporary directories that it needs, parents first.
     #[serde(default)]
     pub directories: Vec<Directory>,

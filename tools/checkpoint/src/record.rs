@@ -20,6 +20,7 @@ mod messages;
 mod recorder;
 mod replay;
 mod review;
+mod spool;
 #[cfg(test)]
 mod tests;
 mod tracker;

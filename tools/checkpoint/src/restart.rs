@@ -17,6 +17,7 @@ mod files;
 mod guard;
 mod init;
 mod ipc;
+mod kept;
 mod launch;
 mod memory;
 mod namespaces;
@@ -39,7 +40,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 
-pub(crate) use guard::is_guard;
+pub(crate) use guard::{guarded_places, is_guard};
 pub(crate) use namespaces::probe as probe_namespaces;
 pub use obstacle::{Obstacle, Override};
 pub(crate) use plan::obstacles_at_save;

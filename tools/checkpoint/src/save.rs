@@ -47,10 +47,6 @@ const SYNC_POLL: Duration = Duration::from_millis(100);
 /// The remedy if `chkexit` is refused, although root or an option could restart the job.
 const KEEPS_JOB: &str = "checkpoint and chkstop save it anyway";
 
-/// The warning for a checkpoint on a network file system other than oMFS.
-pub(crate) const HIDDEN_QUOTA: &str = "the checkpoint's file server does not report quotas; if you have one \
-    there, the job's deleted and overwritten data still counts against it, so keep the checkpoint on another disk";
-
 /// The state of the job after a successful save.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Afterwards {
@@ -86,19 +82,11 @@ pub struct Saved {
     pub has_sandbox: bool,
     /// Whether the saving process could not create the namespaces of a restart.
     pub needs_root: bool,
-    /// Whether [`HIDDEN_QUOTA`] applies.
-    #[serde(skip)]
-    pub(crate) may_hide_quota: bool,
 }
 
 impl Saved {
-    /// Returns all that the user should know about the checkpoint.
-    pub fn warnings(&self) -> impl Iterator<Item = &'static str> {
-        self.may_hide_quota.then_some(HIDDEN_QUOTA).into_iter().chain(self.caveat())
-    }
-
     /// Returns how the job can be restarted, if a plain `mosrestore` by the caller is refused.
-    pub(crate) fn caveat(&self) -> Option<&'static str> {
+    pub fn caveat(&self) -> Option<&'static str> {
         match (self.needs_root, self.has_sandbox) {
             (false, false) => None,
             (false, true) => Some(
@@ -239,7 +227,6 @@ fn attempt(
     let has_sandbox = record.check(&manifest, request, &owner)?;
     let outputs = copy(&mut attempt, &mut manifest, files, &mut writer)?;
     let (file, bytes) = writer.usage();
-    let may_hide_quota = crate::record::may_hide_quota(file);
     let usage = crate::record::DiskUsage { bytes, inodes: 0 };
     if request.is_early && !usage.fits_in(file) {
         refuse!("the job may need the little space that is left on the disk");
@@ -270,7 +257,6 @@ fn attempt(
         threads: manifest.processes.iter().map(|process| process.threads.len()).sum(),
         freeze_us: frozen.as_micros() as u64,
         total_us: 0,
-        may_hide_quota,
         has_outside_stream: !manifest.outside_streams().is_empty(),
         outside_streams: manifest.outside_streams(),
         has_sandbox,
@@ -346,6 +332,7 @@ fn describe(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest,
         record: None,
         directories: Vec::new(),
         backlog: None,
+        copies: crate::restart::guarded_places(job.members[0].image.pid, job.owner.0)?,
         triggers: context::triggers(job, attempt.request)?,
         processes,
         zombies: job.zombies(),

@@ -105,7 +105,6 @@ struct Supervisor<'a> {
     /// Whether the job can be restarted from the file, or else the reason.
     protection: std::result::Result<(), &'static str>,
     restarts: u32,
-    has_warned_of_quota: bool,
 }
 
 impl Supervision {
@@ -140,7 +139,6 @@ impl Supervision {
             child,
             protection: Err("it has no checkpoint"),
             restarts: 0,
-            has_warned_of_quota: false,
         };
         if is_restart {
             // The job is the one that this program restarts.
@@ -396,9 +394,6 @@ impl Supervisor<'_> {
                 return false;
             }
         };
-        if saved.may_hide_quota && !std::mem::replace(&mut self.has_warned_of_quota, true) {
-            self.observer.note(save::HIDDEN_QUOTA);
-        }
         let protection = match (self.options.on_loss, saved.caveat()) {
             (OnLoss::Never, _) => Err("--lost never is in effect"),
             (_, Some(caveat)) => Err(caveat),

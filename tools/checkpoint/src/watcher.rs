@@ -138,7 +138,7 @@ fn watch(pid: u32, signal: u32, file: &Path) -> Result<()> {
                     is_cancelled: &|| false,
                 };
                 match save::save(&request, &mut log) {
-                    Ok(saved) => saved.warnings().for_each(|it| log.note(it)),
+                    Ok(saved) => saved.caveat().into_iter().for_each(|it| log.note(it)),
                     Err(error) => log.note(&format!("the checkpoint has failed: {error}")),
                 }
             }

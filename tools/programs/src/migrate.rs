@@ -146,7 +146,7 @@ impl Migrate {
                 "the job has a pipe or socket to the outside; mosrestore replaces it with its own stream",
             );
         }
-        saved.warnings().for_each(|it| say("migrate", it));
+        saved.caveat().into_iter().for_each(|it| say("migrate", it));
         self.json.print("checkpoint", &saved, || format!("{}\n", saved.file))
     }
 

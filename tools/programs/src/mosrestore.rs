@@ -32,6 +32,9 @@ const OVERRIDES: &str = "Overrides (each obstacle that one overrides is printed)
 /// would remove the work of another program. The standard streams of mosrestore replace a terminal,
 /// and pipes to programs outside the job.
 ///
+/// For a checkpoint on NFS or a similar file system, large copies go to /var/tmp. The environment
+/// variable OPENMOSIX_KEEP_DIR names another directory for all copies.
+///
 /// A checkpoint is a program: restart only those that you trust. The job gets the rights of the
 /// caller; root restarts it as the owner of the file.
 #[derive(Parser, Debug)]

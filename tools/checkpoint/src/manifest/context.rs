@@ -128,6 +128,7 @@ impl Manifest {
             .chain(self.directories.iter_mut().map(|directory| &mut directory.path))
             .chain(self.triggers.iter_mut().map(|trigger| &mut trigger.file))
             .chain(self.backlog.iter_mut().flat_map(|it| &mut it.pending).map(|it| &mut it.path))
+            .chain(&mut self.copies)
             .chain(self.record.iter_mut().map(|record| &mut record.checkpoint));
         names.for_each(|name| *name = relocations.place(name).into());
         for logs in self.backlog.iter_mut().flat_map(|it| [&mut it.examined, &mut it.unrepeated]) {

@@ -6,6 +6,7 @@
 
 use std::collections::HashSet;
 use std::fs::{self, DirEntry, Metadata};
+use std::io::ErrorKind;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
@@ -90,6 +91,8 @@ pub(crate) struct CopyGuard {
     kernel: Kernel,
     file: PathBuf,
     copies: Copies,
+    /// The copies at the start.
+    first_paths: Vec<PathBuf>,
     /// The time at which a scan has last found `copies`.
     confirmed: Instant,
     next_scan: Instant,
@@ -104,10 +107,19 @@ impl CopyGuard {
         if copies.usage.is_negligible() {
             return Ok(None);
         }
-        let (kernel, file) = (Kernel::open(std::process::id())?, file.into());
+        let (kernel, file) = (Kernel::open(std::process::id())?, file.to_path_buf());
         kernel.start()?;
+        kernel.guard_copies(&Node::behind(&file.with_file_name("."))?.handle)?;
         kernel.offer_space();
-        Ok(Some(Self { kernel, file, copies, confirmed: now, next_scan: now, last_wait: None }))
+        Ok(Some(Self {
+            kernel,
+            file,
+            first_paths: copies.paths.clone(),
+            copies,
+            confirmed: now,
+            next_scan: now,
+            last_wait: None,
+        }))
     }
 
     fn has_waiter(&self) -> bool {
@@ -126,6 +138,17 @@ impl CopyGuard {
             (self.copies, self.confirmed) = (found, begin);
         }
         self.next_scan = begin + begin.elapsed() * SCAN_SHARE;
+    }
+
+    /// Returns whether the user has removed the copies. An unreachable disk does not count.
+    pub(crate) fn is_done(&mut self) -> bool {
+        let is_gone =
+            |it: &PathBuf| it.symlink_metadata().is_err_and(|it| it.kind() == ErrorKind::NotFound);
+        if !self.first_paths.iter().all(is_gone) {
+            return false;
+        }
+        self.rescan();
+        self.copies.usage.is_negligible()
     }
 
     /// Returns whether `node` lacks `bytes` on the disk of the copies.

@@ -102,6 +102,11 @@ impl RecordDirectory {
         family.ok().filter(|it| it.id == id)
     }
 
+    /// Returns the job's other checkpoints.
+    pub(crate) fn relatives(&self, id: &str) -> impl Iterator<Item = Name> {
+        self.family(id).unwrap_or_default().others.into_iter().map(|it| it.checkpoint)
+    }
+
     /// Replaces the file, and writes it to the disk.
     fn set_family(&self, family: &Family) -> Result<()> {
         let path = self.path().join(FILE_NAME);

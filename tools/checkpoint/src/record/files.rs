@@ -22,9 +22,23 @@ use crate::wire::BULK;
 const SECOND: i64 = 1_000_000_000;
 /// The maximum size of a list of extended attributes, and of a value.
 const XATTR_SIZE: usize = 64 << 10;
-/// The file systems that other machines may write too: oMFS, NFS, SMB, FUSE, 9P and Ceph.
-const REMOTE: [i64; 7] =
-    [MFS_MAGIC, 0x6969, 0xff53_4d42, 0xfe53_4d42, 0x6573_5546, 0x0102_1997, 0x00c3_6400];
+/// The file systems that other machines may write too.
+const REMOTE: [i64; 13] = [
+    MFS_MAGIC,
+    libc::NFS_SUPER_MAGIC,
+    0xff53_4d42, // SMB 1
+    0xfe53_4d42, // SMB 2
+    0x6573_5546, // FUSE
+    0x0102_1997, // 9P
+    0x00c3_6400, // Ceph
+    0x5346_414f, // OpenAFS
+    0x6b41_4653, // kAFS
+    0x2003_0528, // OrangeFS
+    0x0bd0_0bd0, // Lustre
+    0x4750_4653, // GPFS
+    0x1983_0326, // BeeGFS
+];
+const ZFS_MAGIC: i64 = 0x2fc1_2fc1;
 const OVERLAY_MAGIC: i64 = 0x794c_7630;
 const MFS_MAGIC: i64 = 0x006d_6673;
 
@@ -49,9 +63,10 @@ fn is_on_9p(path: &Path) -> bool {
     !devices.is_empty() && fs::metadata(path).is_ok_and(|it| devices.contains(&it.dev()))
 }
 
-/// Returns whether the server of a file may enforce a quota that this node cannot read.
-pub(crate) fn may_hide_quota(file: &File) -> bool {
-    rustix::fs::fstatfs(file).is_ok_and(|it| it.f_type != MFS_MAGIC) && is_remote(&link_of(file))
+/// Returns whether the file system of `path` may enforce a quota that the kernel cannot read.
+pub(crate) fn may_hide_quota(path: &Path) -> bool {
+    rustix::fs::statfs(path)
+        .is_ok_and(|it| it.f_type == ZFS_MAGIC || (it.f_type != MFS_MAGIC && is_remote(path)))
 }
 
 /// Returns the directory of this node below `/mfs`, which need not exist.

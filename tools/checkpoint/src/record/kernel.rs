@@ -151,6 +151,11 @@ impl Kernel {
         !self.write(command).is_err_and(|it| it.is(libc::EBUSY))
     }
 
+    /// Keeps the mappings of saved jobs at home on the disk of `directory`.
+    pub(super) fn guard_copies(&self, directory: &File) -> Result<()> {
+        self.command(RecorderCommand::GUARD_COPIES, directory.as_raw_fd() as u32)
+    }
+
     pub(super) fn enrol(&self, thread: u32) -> Result<()> {
         self.command(RecorderCommand::ENROL, thread)
     }

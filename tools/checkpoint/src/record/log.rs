@@ -20,7 +20,7 @@ use rustix::fs::{Access, FlockOperation, Mode, OFlags};
 use xxhash_rust::xxh64::xxh64;
 
 use super::entry::{Chunk, Entry, FORMAT, Header, ObjectId, Record};
-use super::{files, is_recorder};
+use super::{files, is_recorder, spool};
 use crate::error::{Context, Error, Result, refuse};
 use crate::manifest::{Name, Owner};
 use crate::{proc, signals};
@@ -242,6 +242,8 @@ pub(super) struct Log {
     /// The log and its lock. An idle recorder does not keep the file system busy.
     held: Option<File>,
     data: Option<File>,
+    /// The file that stands in for the data file.
+    pub(super) spool: Option<File>,
     /// The sizes of the log and of the data file, in bytes.
     pub(super) sizes: [u64; 2],
     is_named_on_disk: bool,
@@ -250,20 +252,21 @@ pub(super) struct Log {
 impl Log {
     /// Begins a record, in place of an earlier one with this id.
     pub(super) fn create(directory: RecordDirectory, id: &str, restarter: u32) -> Result<Self> {
-        let attempt = || -> Result<()> {
+        let attempt = || -> Result<Option<File>> {
             directory.create()?;
+            let spool = spool::create(&directory.path())?;
             directory.discard(id);
             File::options()
                 .write(true)
                 .create_new(true)
                 .mode(0o600)
                 .open(directory.file(id, "log"))?;
-            Ok(())
+            Ok(spool)
         };
         // The recorder of another record removes the directory when it is empty.
         let created = attempt().or_else(|it| if it.is(libc::ENOENT) { attempt() } else { Err(it) });
-        created.about(directory.shown.display())?;
-        let mut log = Self::resume(directory, id, Record::default());
+        let spool = created.about(directory.shown.display())?;
+        let mut log = Self { spool, ..Self::resume(directory, id, Record::default()) };
         let (host, boot, recorder) = (host_name(), boot_id(), std::process::id());
         log.append(Entry::Begin(Header { format: FORMAT, host, boot, recorder, restarter }))?;
         log.append(Entry::Alive(files::now()))?;
@@ -273,7 +276,16 @@ impl Log {
     /// Continues a record that has been read.
     pub(super) fn resume(directory: RecordDirectory, id: &str, record: Record) -> Self {
         let (id, sizes) = (id.into(), [0; 2]);
-        Self { directory, id, record, held: None, data: None, sizes, is_named_on_disk: false }
+        Self {
+            directory,
+            id,
+            record,
+            held: None,
+            data: None,
+            spool: None,
+            sizes,
+            is_named_on_disk: false,
+        }
     }
 
     fn open(&self) -> Result<File> {
@@ -322,18 +334,17 @@ impl Log {
     pub(super) fn store(&mut self, object: ObjectId, index: u64, bytes: &[u8]) -> Result<()> {
         let mut chunk = Chunk { length: bytes.len() as u32, stored: None };
         if !crate::store::is_zero(bytes) {
-            let data = match self.data.take() {
-                Some(data) => data,
-                None => File::options()
-                    .write(true)
-                    .create_new(true)
-                    .mode(0o600)
-                    .open(self.directory.file(&self.id, "data"))?,
+            let data = match (&self.spool, &mut self.data) {
+                (Some(spool), _) => spool,
+                (None, Some(data)) => data,
+                (None, data) => {
+                    let path = self.directory.file(&self.id, "data");
+                    data.insert(
+                        File::options().write(true).create_new(true).mode(0o600).open(path)?,
+                    )
+                }
             };
-            self.data
-                .insert(data)
-                .write_all_at(bytes, self.sizes[1])
-                .about("writing the record")?;
+            data.write_all_at(bytes, self.sizes[1]).about("writing the record")?;
             chunk.stored = Some((self.sizes[1], xxh64(bytes, 0)));
             self.sizes[1] += bytes.len() as u64;
         }
@@ -344,6 +355,7 @@ impl Log {
     /// Those whose removal `may_block` go last.
     pub(super) fn remove_contents(&mut self, may_block: impl Fn(&Path) -> bool) {
         self.data = None;
+        self.spool.iter().for_each(|it| drop(it.set_len(0)));
         for path in self.directory.contents(&self.id).iter().filter(|it| !may_block(it)) {
             let _ = fs::remove_file(path);
         }
@@ -365,8 +377,12 @@ impl Log {
         Ok(File::open(self.directory.path())?.sync_all()?)
     }
 
-    /// Writes the preserved pieces and links to the disk.
-    pub(super) fn sync_data(&self) -> Result<()> {
+    /// Writes the preserved pieces and links to the disk, at the end of the record.
+    pub(super) fn sync_data(&mut self) -> Result<()> {
+        if let Some(spool) = self.spool.take().filter(|_| self.sizes[1] > 0) {
+            spool::publish(&spool, &self.directory.file(&self.id, "data"))
+                .about("moving the preserved data to the checkpoint's disk")?;
+        }
         self.data.iter().try_for_each(File::sync_data)?;
         if self.record.has_changes { self.sync_names() } else { Ok(()) }
     }

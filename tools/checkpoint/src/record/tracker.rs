@@ -329,7 +329,9 @@ impl<'a> Tracker<'a> {
         }
         let (link, size) =
             (self.log.directory.file(&self.log.id, id), node.metadata.blocks() * 512);
-        if rustix::fs::linkat(CWD, node.link(), CWD, link, AtFlags::SYMLINK_FOLLOW).is_err() {
+        if !self.may_link(size)
+            || rustix::fs::linkat(CWD, node.link(), CWD, link, AtFlags::SYMLINK_FOLLOW).is_err()
+        {
             return Ok(false);
         }
         self.reserve_link(size)?;

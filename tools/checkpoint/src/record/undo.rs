@@ -158,6 +158,10 @@ impl Review<'_> {
                 .about(format_args!("keeping the newer {}", path.display()))?;
             count += 1;
         }
+        // The names of the copies may be on another disk than the job's files.
+        if count > 0 {
+            crate::durability::sync_file_systems([directory].into_iter(), false)?;
+        }
         Ok(count)
     }
 

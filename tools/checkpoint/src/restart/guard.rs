@@ -1,17 +1,27 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! The process that runs the [`CopyGuard`] of a restarted job.
+//! The processes that run the [`CopyGuard`]s of a restarted job, one for each directory with copies.
 //!
-//! It exits after init, which outlives all processes of the job, and ignores all signals but
-//! `SIGKILL`. Its notes go to `mosrestore`, and to `FILE.waits`; `FILE.log` may be the job's.
+//! A guard exits when its copies are gone, or after init, which outlives all processes of the job. It
+//! ignores all signals but `SIGKILL`. Its notes go to `mosrestore`, and to `FILE.waits`; `FILE.log`
+//! may be the job's.
 
+use std::collections::HashSet;
+use std::ffi::OsStr;
 use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use super::plan::{Backup, Plan, Step};
+use super::INIT_NAME;
+use super::kept::open_directory;
+use super::plan::Plan;
 use crate::error::{Context, Error, Result};
 use crate::helper::{self, Helper};
-use crate::proc;
+use crate::holders::ancestors;
+use crate::manifest::Name;
+use crate::proc::{self, Fields};
 use crate::record::{Copies, CopyGuard, list};
 use crate::signals::{self, Signals};
 
@@ -20,6 +30,8 @@ const GUARD: &str = "OPENMOSIX_COPY_GUARD";
 const NAME: &str = "mosrestore-disk";
 /// The directory of the copies, which the user may rename.
 const DIRECTORY: &str = "/proc/self/fd/2";
+/// The time between two checks whether the copies still exist.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The consequence of a guard's failure.
 pub(super) const FAILURE: &str = "the job will not wait for the space of the copies";
 
@@ -28,16 +40,35 @@ pub(crate) fn is_guard(pid: u32) -> bool {
     proc::text(pid, "comm").is_ok_and(|name| name == NAME)
 }
 
-/// Spawns a guard if there are copies, or if init may make some.
-pub(super) fn spawn(plan: &Plan) -> Result<Option<Helper>> {
-    let copies = |step| matches!(step, Step::RollBack { backup, .. } if backup != Backup::None);
-    let prefix = plan.kept.prefix.path();
-    if !plan.files.iter().any(|it| copies(it.1)) && Copies::beside(prefix).usage.is_negligible() {
-        return Ok(None);
+/// Returns the places of the copies that the guards of a user's job have now. `pid` is in that job.
+pub(crate) fn guarded_places(pid: u32, user: u32) -> Result<Vec<Name>> {
+    let is_init = |it: &u32| proc::text(*it, "comm").is_ok_and(|name| name == INIT_NAME);
+    let Some(init) = ancestors(pid).into_iter().find(is_init) else { return Ok(Vec::new()) };
+    let place = |guard: u32| {
+        proc::path(guard, "").metadata().ok().filter(|it| it.uid() == user && is_guard(guard))?;
+        let target = |it| Fields::read(guard, format_args!("fdinfo/{it}"))?.first::<u32>("Pid");
+        let descriptors = proc::numbered(proc::path(guard, "fd")).ok()?;
+        descriptors.into_iter().flat_map(target).find(|it| *it == init)?;
+        let line = proc::read(guard, "cmdline").ok()?;
+        let name = OsStr::from_bytes(line.split(|byte| *byte == 0).nth(1)?);
+        Some(proc::path(guard, "fd/2").read_link().ok()?.join(name).into())
+    };
+    Ok(proc::numbered("/proc")?.into_iter().filter_map(place).collect())
+}
+
+/// Spawns a guard for each directory in which init may make copies, or `places` have some.
+pub(super) fn spawn(plan: &Plan, places: &[Name]) -> Result<Vec<Helper>> {
+    let (mut guards, mut seen) = (Vec::new(), HashSet::new());
+    let used = places.iter().filter(|it| !Copies::beside(it.path()).usage.is_negligible());
+    for prefix in plan.has_backups().then_some(&plan.kept.prefix).into_iter().chain(used) {
+        let directory = open_directory(&prefix.path().with_file_name(".")).about(prefix)?;
+        let (metadata, name) = (directory.metadata()?, prefix.path().file_name());
+        if seen.insert((metadata.dev(), metadata.ino())) {
+            let guard = Helper::spawn(GUARD, |it| it.arg0(NAME).args(name).stderr(directory));
+            guards.push(guard.about(format_args!("starting {NAME}"))?);
+        }
     }
-    let name = prefix.file_name().unwrap_or_default();
-    let spawn = |directory| Helper::spawn(GUARD, |it| it.arg0(NAME).arg(name).stderr(directory));
-    plan.kept.directory().and_then(spawn).about(format_args!("starting {NAME}")).map(Some)
+    Ok(guards)
 }
 
 /// Does the work of a guard and exits, if a restart has started the program as one.
@@ -53,7 +84,7 @@ fn run(init: u32) -> Result<()> {
     let Some(mut guard) = guard else { return Ok(()) };
     let (log, mut unlogged) =
         (PathBuf::from([file.as_os_str(), "waits".as_ref()].join(".".as_ref())), None);
-    while !signals.wait([exit.as_fd(), guard.as_fd()], None) {
+    while !signals.wait([exit.as_fd(), guard.as_fd()], Some(CHECK_INTERVAL)) {
         while signals.next().is_some() {}
         let served = guard.serve().about(FAILURE);
         if let Some(copies) =
@@ -63,6 +94,9 @@ fn run(init: u32) -> Result<()> {
         }
         // The disk may have room for the note only later.
         unlogged.take_if(|it| helper::append(&log, &Error::new(it).to_string()).is_ok());
+        if guard.is_done() {
+            break;
+        }
     }
     Ok(())
 }

@@ -104,8 +104,8 @@ impl StandIn {
     ) -> Result<ExitStatus> {
         let (mut unread, mut status) = (Vec::new(), None);
         loop {
-            let guard = self.companions.guard_socket();
-            let is_readable = signals.wait([socket.as_fd()].into_iter().chain(guard), None);
+            let guards = self.companions.guard_sockets();
+            let is_readable = signals.wait([socket.as_fd()].into_iter().chain(guards), None);
             while let Some(arrived) = signals.next() {
                 // A blocked signal arrives although it is ignored.
                 if self.ignores_hangup && arrived.signal == Signal::SIGHUP {

@@ -10,11 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::fs;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustix::fs::Access;
 use serde::{Deserialize, Serialize};
 
+use super::kept::Kept;
 use super::objects::descriptor_obstacles;
 use super::obstacle::{Obstacle, Override};
 use super::{Options, vdso};
@@ -48,37 +49,6 @@ pub(super) enum Backup {
     /// The restart continues if the copy fails, as it may at a quota.
     Optional,
     Required,
-}
-
-/// The place for the data that a restart removes from the job's files.
-#[derive(Serialize, Deserialize, Default, Clone)]
-pub(super) struct Kept {
-    /// The beginning of each path, and its name for people.
-    pub(super) prefix: Name,
-    pub(super) shown: Name,
-}
-
-impl Kept {
-    /// Opens the directory of the copies.
-    pub(super) fn directory(&self) -> Result<std::fs::File> {
-        use rustix::fs::{Mode, OFlags};
-        let path = self.prefix.path().with_file_name(".");
-        Ok(rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?.into())
-    }
-
-    /// Returns the path that ends with `suffix`, and its name for people.
-    pub(super) fn path(&self, suffix: &str) -> [PathBuf; 2] {
-        [&self.prefix, &self.shown]
-            .map(|it| Name::from([it.bytes(), suffix.as_bytes()].concat()).path().into())
-    }
-
-    /// Returns an unused path for the newer contents of `file`, and its name for people.
-    pub(super) fn new_path(&self, file: &Path) -> [PathBuf; 2] {
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        let name: String = name.chars().take(32).collect();
-        let mut paths = (1_u64..).map(|number| self.path(&format!(".{name}.{number}")));
-        paths.find(|[path, _]| path.symlink_metadata().is_err()).unwrap_or_default()
-    }
 }
 
 /// The decisions that init carries out.
@@ -132,6 +102,17 @@ struct Planner<'a> {
 
 /// Plans a restart. The files that `review` restores are checked only after that.
 pub(super) fn make(
+    checkpoint: &Checkpoint,
+    options: &Options,
+    review: &Review<'_>,
+    holders: &OnceCell<Holders>,
+    beside: &Kept,
+) -> Result<Findings> {
+    copies::place(&options.path, beside, |it| make_for(checkpoint, options, review, holders, it))
+}
+
+/// Plans a restart that keeps its copies in one place.
+fn make_for(
     checkpoint: &Checkpoint,
     options: &Options,
     review: &Review<'_>,
@@ -191,10 +172,8 @@ impl Planner<'_> {
         let obstacle = Obstacle::new(text, kind);
         match kind.filter(|it| self.options.overrides.contains(it)) {
             Some(kind) => {
-                let text = obstacle
-                    .text
-                    .trim_end_matches("; end it first")
-                    .trim_end_matches("; free some space");
+                let text = obstacle.text.trim_end_matches("; end it first");
+                let text = text.rsplit_once("; free some space").map_or(text, |it| it.0);
                 self.findings.notes.push(format!("{}: {text}", kind.option()));
             }
             None => self.findings.obstacles.push(obstacle),

@@ -3,7 +3,7 @@
 //! that the job has made since the save.
 
 use std::cell::OnceCell;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{SigSet, SigmaskHow};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
+use super::kept::Kept;
 use super::obstacle::{Obstacle, Override};
-use super::plan::{self, Findings, Kept, Plan, Step};
+use super::plan::{self, Findings, Plan, Step};
 use super::{Options, guard, launch, namespaces};
 use crate::Observer;
 use crate::error::{Context, Error, Result, refuse};
@@ -23,7 +24,7 @@ use crate::manifest::{Name, Owner, RecordName, Relocations};
 use crate::proc::{self, Fields};
 use crate::record::{
     CopyScope, OpenFile, Owed, RecordDirectory, Recording, Relative, Review, StaleLogs, Start,
-    held_paths, is_appended, is_standard_error, list, set_modified,
+    held_paths, is_appended, is_standard_error, list, may_hide_quota, set_modified,
 };
 use crate::store::Checkpoint;
 use crate::watcher;
@@ -118,6 +119,29 @@ impl Restart {
         Ok(Self { checkpoint, options, relocations, directory })
     }
 
+    fn kept_beside(&self) -> Kept {
+        Kept::beside(&self.options.path, &self.directory)
+    }
+
+    /// Returns the places in which a restart from any checkpoint of the job may have kept copies.
+    fn copy_places(&self) -> Vec<Name> {
+        let manifest = &self.checkpoint.manifest;
+        let mut checkpoints = vec![Name::from(self.options.path.clone())];
+        if let Some(name) = &manifest.record {
+            checkpoints.push(name.checkpoint.clone());
+            checkpoints.extend(self.directory.relatives(&name.id));
+        }
+        let (mut places, mut seen) = (vec![self.kept_beside().prefix], BTreeSet::new());
+        for path in checkpoints.iter().map(Name::path) {
+            let local = may_hide_quota(path).then(|| Kept::local(path).ok());
+            let elsewhere = [Kept::chosen(path).ok(), local].into_iter().flatten().flatten();
+            places.extend(elsewhere.map(|it| it.prefix));
+        }
+        places.extend(checkpoints.into_iter().chain(manifest.copies.clone()));
+        places.retain(|it| seen.insert(it.clone()));
+        places
+    }
+
     fn examine(&self) -> Result<(Review<'_>, Findings)> {
         let (holders, callers) = (OnceCell::new(), ancestors(std::process::id()));
         let writer = |file| {
@@ -127,24 +151,24 @@ impl Restart {
         let saved = (&self.checkpoint.manifest, self.options.path.as_path());
         let mut review =
             Review::new(&self.directory, saved, |it| self.relocations.place(it), writer)?;
-        let name = self.options.path.file_name().unwrap_or_default();
-        let [prefix, shown] = match self.directory.is_provided() {
-            true => [self.directory.path(), self.directory.shown.clone()].map(|it| it.join(name)),
-            false => [self.options.path.clone(), self.options.path.clone()],
-        };
-        let kept = Kept { prefix: prefix.into(), shown: shown.into() };
+        let kept = self.kept_beside();
         let mut findings = plan::make(&self.checkpoint, &self.options, &review, &holders, &kept)?;
         review.unrepeatable.append(&mut findings.unprotected_logs);
         findings.plan.relocations = self.relocations.clone();
         Ok((review, findings))
     }
 
-    /// Like [`Self::examine`], but a supervised job waits while its files are only busy.
+    /// Like [`Self::examine`], but creates the directory of the copies. A supervised job waits
+    /// while its files are only busy.
     fn examine_when_idle(&self) -> Result<(Review<'_>, Findings)> {
         let (begin, busy) = (Instant::now(), Some(Override::BusyFiles.option()));
         loop {
             let (review, findings) = self.examine()?;
             let obstacles = &findings.obstacles;
+            // The new directory may be among the job's files, or another user may have been faster.
+            if obstacles.is_empty() && findings.has_copies() && findings.plan.kept.create()? {
+                continue;
+            }
             let is_busy = !obstacles.is_empty() && obstacles.iter().all(|it| it.option == busy);
             if !(self.options.is_supervised && is_busy && begin.elapsed() < BUSY_TIME) {
                 return Ok((review, findings));
@@ -201,7 +225,7 @@ impl Restart {
             deferred.extend(found);
             self.supersede_others(&plan, &review)?;
             if !review.has_work() {
-                let [log, _] = plan.kept.path(".log");
+                let [log, _] = self.kept_beside().path(".log");
                 notes.file = plan.owns_standard_error().then_some(log);
                 for (old, new) in &self.relocations.0 {
                     notes.add(format_args!("the job finds {old} at {new}"));
@@ -280,7 +304,7 @@ fn check_logs(directory: &RecordDirectory, options: &Options, notes: &mut Notes<
     Ok(())
 }
 
-/// The recorder, the watchers and the guard of a restarted job, which run outside its namespaces.
+/// The recorder, the watchers and the guards of a restarted job, which run outside its namespaces.
 pub(super) struct Companions {
     recording: Option<(Recording, Start)>,
     /// The path of each file of the manifest that is still to be rolled back, and the output that the
@@ -288,7 +312,7 @@ pub(super) struct Companions {
     candidates: HashMap<usize, (Name, Option<Owed>)>,
     /// The watchers, each with the id of its process in the job.
     watchers: Vec<(u32, Helper)>,
-    guard: Option<Helper>,
+    guards: Vec<Helper>,
 }
 
 impl Companions {
@@ -299,9 +323,9 @@ impl Companions {
         notes: &mut Notes<'_>,
     ) -> Result<Self> {
         let manifest = &restart.checkpoint.manifest;
-        let guard = guard::spawn(plan)?;
+        let guards = guard::spawn(plan, &restart.copy_places())?;
         let mut companions =
-            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new(), guard };
+            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new(), guards };
         for trigger in &manifest.triggers {
             companions
                 .watchers
@@ -375,10 +399,8 @@ impl Companions {
 
     /// Begins the record and renews the registrations. The job is loaded, and has not run yet.
     pub(super) fn start(&mut self, init: u32, notes: &mut Notes<'_>) {
-        if let Some(Err(error)) = self.guard.as_mut().map(|it| it.attach(init)) {
-            self.guard = None;
-            notes.add(format_args!("{}: {error}", guard::FAILURE));
-        }
+        let mut report = |error: &Error| notes.add(format_args!("{}: {error}", guard::FAILURE));
+        self.guards.retain_mut(|it| it.attach(init).inspect_err(&mut report).is_ok());
         if let Some((recording, start)) = &mut self.recording {
             notes.stale_logs = start.complete_backlog();
             match recording.start(start, || Ok(())) {
@@ -400,33 +422,39 @@ impl Companions {
         }
     }
 
-    /// Returns the descriptor that is readable when [`Self::relay`] has work.
-    pub(super) fn guard_socket(&self) -> Option<BorrowedFd<'_>> {
-        self.guard.as_ref().map(AsFd::as_fd)
+    /// Returns the descriptors that are readable when [`Self::relay`] has work.
+    pub(super) fn guard_sockets(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        self.guards.iter().map(AsFd::as_fd)
     }
 
-    /// Passes a note of the guard on, or reaps a guard that has exited.
+    /// Passes the notes of the guards on, and reaps those that have exited.
     pub(super) fn relay(&mut self, notes: &mut Notes<'_>) {
-        match self.guard.as_ref().and_then(Helper::message).as_deref() {
-            None => {}
-            Some("") => {
-                if let Some(status) = self.reap_guard().filter(|it| it.code().is_none()) {
-                    notes.add(format_args!("{}: their guard has ended: {status}", guard::FAILURE));
+        for guard in std::mem::take(&mut self.guards) {
+            match guard.message().as_deref() {
+                Some("") => {
+                    if let Some(status) =
+                        guard.reap(GUARD_EXIT_TIME).filter(|it| it.code().is_none())
+                    {
+                        notes.add(format_args!(
+                            "{}: their guard has ended: {status}",
+                            guard::FAILURE
+                        ));
+                    }
+                    continue;
                 }
+                // If standard error is the job's output, only the guard's own log has the note.
+                Some(text) if notes.file.is_none() => notes.add_during_wait(text),
+                _ => {}
             }
-            // Standard error is the job's output, and the guard has a log of its own.
-            Some(_) if notes.file.is_some() => {}
-            Some(text) => notes.add_during_wait(text),
+            self.guards.push(guard);
         }
     }
 
-    fn reap_guard(&mut self) -> Option<ExitStatus> {
-        self.guard.take()?.reap(GUARD_EXIT_TIME)
-    }
-
-    /// Waits for the guard and the recorder of a job that has ended.
+    /// Waits for the guards and the recorder of a job that has ended.
     pub(super) fn wait(&mut self) {
-        self.reap_guard();
+        for guard in self.guards.drain(..) {
+            guard.reap(GUARD_EXIT_TIME);
+        }
         self.recording.take().into_iter().for_each(|(recording, _)| recording.wait());
     }
 }

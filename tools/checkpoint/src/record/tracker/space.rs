@@ -3,11 +3,12 @@
 
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::{MAX_PATHS, SMALL_FILE, Tracker};
 use crate::error::{Result, refuse};
-use crate::record::files::Node;
+use crate::record::files::{Node, link_of};
 use crate::record::usage::{DiskUsage, NEGLIGIBLE, shares_disk};
 
 /// The limits of a record. It also leaves half of the free space of its file system.
@@ -34,6 +35,12 @@ impl Default for Space {
     }
 }
 
+fn free_bytes(path: &Path) -> Result<u64> {
+    let space = rustix::fs::statvfs(path)?;
+    // A file system without a size has no blocks.
+    Ok(if space.f_blocks == 0 { MAX_KEPT } else { space.f_bavail * space.f_frsize })
+}
+
 impl Tracker<'_> {
     fn kept(&self) -> u64 {
         self.log.sizes[1] + self.space.linked
@@ -49,10 +56,16 @@ impl Tracker<'_> {
         self.usage().into_iter().any(|(used, limit)| used > limit / 2)
     }
 
+    /// Returns a path on the disk that has the preserved pieces now.
+    fn data_disk(&self) -> PathBuf {
+        self.log.spool.as_ref().map_or_else(|| self.log.directory.path(), link_of)
+    }
+
     fn update_limit(&mut self) -> Result<()> {
-        let space = rustix::fs::statvfs(self.log.directory.path())?;
-        // A file system without a size has no blocks.
-        let free = if space.f_blocks == 0 { MAX_KEPT } else { space.f_bavail * space.f_frsize };
+        let mut free = free_bytes(&self.data_disk())?;
+        if self.log.spool.is_some() {
+            free = free.min(free_bytes(&self.log.directory.path())?.saturating_sub(self.kept()));
+        }
         self.space.max_kept =
             (free.saturating_add(self.kept()) / 2).clamp(NEGLIGIBLE.bytes, MAX_KEPT);
         Ok(())
@@ -74,10 +87,19 @@ impl Tracker<'_> {
     }
 
     fn has_space(&self, bytes: u64) -> bool {
+        if let Some(spool) = &self.log.spool {
+            return self.watches.has_space(spool, bytes);
+        }
         // In overlayfs, only a regular file leads to the file system below.
         let log = Node::at(&self.log.directory.file(&self.log.id, "log")).ok().flatten();
         log.or_else(|| Node::behind(&self.log.directory.path()).ok())
             .is_none_or(|it| self.watches.has_space(&it.handle, bytes))
+    }
+
+    /// Returns whether the record may link a file of this size. No link can be spooled.
+    pub(super) fn may_link(&self, bytes: u64) -> bool {
+        let links = DiskUsage { bytes: self.space.linked + bytes, inodes: self.space.links + 1 };
+        self.log.spool.is_none() || links.is_negligible()
     }
 
     /// Adds a link to a file of this size.
@@ -103,7 +125,7 @@ impl Tracker<'_> {
     pub(crate) fn freeable(&self, node: &Node) -> Option<u64> {
         let may_free = self.is_worth_freeing() && !self.log.record.has_ended;
         // Links to empty files take only inodes.
-        (may_free && shares_disk(&self.log.directory.path(), node)).then(|| self.kept().max(1))
+        (may_free && shares_disk(&self.data_disk(), node)).then(|| self.kept().max(1))
     }
 
     /// Handles the lack of `bytes` for a change of `node`.
@@ -136,6 +158,7 @@ impl Tracker<'_> {
     /// Frees the preserved contents. Without a recorder, the job could not claim their space.
     pub(crate) fn free_space(&mut self) {
         if !self.is_worth_freeing() {
+            let _ = self.log.sync_data();
             return;
         }
         // A task that waits for space in a page fault may hold the lock that a removal needs.
@@ -143,7 +166,7 @@ impl Tracker<'_> {
         self.log.remove_contents(|it| Node::at(it).ok().flatten().is_some_and(is_in_call));
         // Btrfs frees the blocks when its transaction commits, and XFS in the background.
         if !self.has_space(self.kept() / 2) {
-            let _ = File::open(self.log.directory.path()).map(rustix::fs::syncfs);
+            let _ = File::open(self.data_disk()).map(rustix::fs::syncfs);
         }
         let begin = Instant::now();
         while !self.has_space(self.kept() / 2) && begin.elapsed() < FREE_TIME {

@@ -1,19 +1,70 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! Decides which of the job's newer files a restart has room to copy.
+//! Decides which of the job's newer files a restart has room to copy, and where.
 
+use std::cell::LazyCell;
 use std::fmt::Display;
+use std::path::Path;
 
-use super::Planner;
-use crate::record::{Copies, CopyScope, DiskUsage, list};
-use crate::restart::obstacle::Override;
+use super::{Backup, Findings, Plan, Planner, Step};
+use crate::error::Result;
+use crate::record::{Copies, CopyScope, DiskUsage, list, may_hide_quota};
+use crate::restart::kept::{Allowance, KEEP_DIR, Kept};
+use crate::restart::obstacle::{Obstacle, Override};
 
 /// The ratio of the free space to the copies that `mosrun -A` makes as a precaution.
 const ROOM_PER_COPY: u64 = 16;
 
+/// Returns the result of `plan` for the place that suits the copies.
+pub(super) fn place(
+    checkpoint: &Path,
+    beside: &Kept,
+    plan: impl Fn(&Kept) -> Result<Findings>,
+) -> Result<Findings> {
+    if let Some(chosen) = Kept::chosen(checkpoint)? {
+        return plan(&chosen);
+    }
+    let mut findings = plan(beside)?;
+    let earlier = LazyCell::new(|| Copies::beside(beside.prefix.path()).usage);
+    let is_small = |it: &Findings| it.copies.inodes == 0 || (it.copies + *earlier).is_negligible();
+    if !may_hide_quota(beside.directory()) || (!findings.lacks_room && is_small(&findings)) {
+        return Ok(findings);
+    }
+    let cause = match Kept::local(checkpoint) {
+        Ok(local) => return plan(&local),
+        Err(error) => error,
+    };
+    // Some copies are only a precaution.
+    let reduced = plan(&beside.clone().with(Allowance::Negligible))?;
+    if reduced.obstacles.is_empty() && is_small(&reduced) {
+        return Ok(reduced);
+    }
+    let text = format!(
+        "copies of the job's newer files could fill a quota on the checkpoint's file server, and \
+         {cause}; name a directory for them in {KEEP_DIR}"
+    );
+    findings.obstacles.push(Obstacle::new(text, None));
+    Ok(findings)
+}
+
+impl Plan {
+    /// Returns whether init may make copies.
+    pub(in crate::restart) fn has_backups(&self) -> bool {
+        let copies = |step| matches!(step, Step::RollBack { backup, .. } if backup != Backup::None);
+        self.files.iter().any(|it| copies(it.1))
+    }
+}
+
+impl Findings {
+    /// Returns whether the undoing or init may make copies.
+    pub(in crate::restart) fn has_copies(&self) -> bool {
+        self.copies.inodes > 0 || self.plan.has_backups()
+    }
+}
+
 impl Planner<'_> {
     /// Returns whether `usage` fits in the directory of the copies.
     fn has_room(&self, usage: DiskUsage) -> bool {
-        self.findings.plan.kept.directory().ok().is_none_or(|it| usage.fits_in(&it))
+        self.findings.plan.kept.has_room(usage)
     }
 
     /// Returns whether `mosrun -A` may make the planned copies and `more` as a precaution.
@@ -33,8 +84,10 @@ impl Planner<'_> {
     ) -> bool {
         let has_room = usage.inodes == 0 || self.has_room(self.findings.copies + usage);
         if !has_room {
-            let text = format_args!(
-                "the checkpoint's disk has no room for the newer {names}; free some space"
+            let text = format!(
+                "the disk of {} has no room for the newer {names}; free some space, or name another \
+                 directory in {KEEP_DIR}",
+                self.findings.plan.kept.shown
             );
             self.add(text, (!is_remote).then_some(Override::DiscardChanges));
             self.findings.lacks_room = true;
