@@ -171,7 +171,7 @@ def chosen(cluster):
                file="disk/job.ckpt")
         restart = "OPENMOSIX_KEEP_DIR='my copies' mosrestore disk/job.ckpt"
         work.refuses("mosrestore disk/job.ckpt", REFUSED, "no room for the newer .*/out.*OPENMOSIX_KEEP_DIR")
-        work.refuses(restart, REFUSED, "OPENMOSIX_KEEP_DIR=my copies: No such file")
+        work.refuses(restart, REFUSED, "OPENMOSIX_KEEP_DIR=.*/my copies: No such file")
         work.run(f"mkdir 'my copies'; {restart} -I; [ -z \"$(ls my*)\" ]; {restart}")
         work.run("cmp disk/out my*$PWD/disk/job.ckpt.out.1; cmp result my*$PWD/disk/job.ckpt.undone.1$PWD/result")
 
@@ -201,13 +201,24 @@ for n in range(2): gate(4 + 2 * n); ctypes.memset(at + n * size // 2, 65, size /
         expect("stored bytes", f"{1 << 17}\n", work.output("tr -cd A <disk/out | wc -c"))
 
 
-def group_signal(cluster):
-    """The guard survives a signal during the load of the job."""
-    send = "until pkill -USR1 -f '^mosrestore-disk'; do :; done"
-    with workspace(cluster[1]) as work, limited(work, "size=46M"), work.start(send) as sender, \
-            waiting(work, WRITE) as process:
-        succeeds(sender)
-        completes(work, process)
+def chosen_within(cluster):
+    """OPENMOSIX_KEEP_DIR in a directory that the restart would remove is refused, and leaves nothing there."""
+    with workspace(cluster[1]) as work:
+        run_on(work, "set -e; gate 1; mkdir new; echo result >new/out; gate 2")
+        work.refuses("OPENMOSIX_KEEP_DIR=new mosrestore job.ckpt", REFUSED, "/new/home")
+        work.run("mosrestore job.ckpt")
+
+
+def compared(cluster):
+    """A restart is refused if the input that xz has removed would return as a copy."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        work.run("head -c 4M /dev/urandom >disk/in")
+        with work.start("exec xz -T1 -1 disk/in </dev/null &>/dev/null") as process:
+            work.run(f"until [ -e disk/in.xz ]; do :; done; kill -STOP {process.pid}")
+            work.save(process.pid, "checkpoint")
+            work.run(f"kill -CONT {process.pid}")
+            succeeds(process)
+        work.refuses("mosrestore job.ckpt", REFUSED, "deleted the input .*/disk/in, .*--changed-inputs")
 
 
 def signals(cluster):
@@ -286,6 +297,6 @@ def register():
     """Register the scenarios."""
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
                 too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals, other_directory, chosen,
-                undelegated, group_signal):
+                undelegated, chosen_within, compared):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
                debug=run in (waits, network, btrfs, undelegated))

@@ -8,7 +8,7 @@ from .checkpoints_files import as_root, gated, run_on
 from .checkpoints_space import limited
 from .failed import Skip, expect
 from .scenario import single
-from .workspace import AS_USER, DIRECTORY, REFUSED, succeeds, workspace
+from .workspace import AS_USER, DIRECTORY, LIVE_STATES, REFUSED, workspace
 
 KEPT = "/var/tmp/openmosix-kept-*"
 INPUT = "rm -rf disk/*; yes | head -c 8M >disk/in"
@@ -33,30 +33,55 @@ def served(cluster):
 
 
 def record(cluster):
-    """A job gets the quota of the data that it has deleted or truncated. The restart is then refused by name."""
+    """A job gets the quota of the data that it has deleted or truncated, and can still be restarted."""
     with served(cluster) as work:
         for removal in ("rm in", ": >in"):
-            script = f"set -e; cd disk; gate 1; {removal}; dd if=/dev/zero of=out bs=1M count=20 conv=fsync"
-            with gated(work, script, INPUT) as job:
-                job.save(file="disk/job.ckpt")
-                work.run("touch gates/go1")
-                succeeds(job.process)
-            work.refuses("mosrestore disk/job.ckpt", REFUSED, "has ended early.*quota exceeded")
-            work.run("[ $(du -sk disk/job.ckpt.changes | cut -f1) -lt 100 ]")
+            script = f"set -e; cd disk; gate 1; cksum <in >sum; {removal}; fallocate -l 20M out; rm out; gate 2"
+            run_on(work, script, INPUT, file="disk/job.ckpt")
+            work.run("mosrestore disk/job.ckpt; yes | head -c 8M | cksum | cmp - disk/sum")
+        expect("spools", "2\n", work.output(f"find {KEPT} -name '*.data' | wc -l"))
 
 
-def undone(cluster):
-    """The preserved data reaches the server when the job ends, and a restart uses it."""
-    script = "set -e; cd disk; gate 1; cksum <in >sum; rm in; gate 2"
+def obstacles(cluster):
+    """A restart names a missing spool, and a file that exceeds the quota. It succeeds after each remedy."""
     with served(cluster) as work:
-        with gated(work, script, INPUT) as job:
-            job.save(file="disk/job.ckpt")
-            job.reach(2)
-            work.run("[ $(du -sk disk/job.ckpt.changes | cut -f1) -lt 100 ]")
-            job.crash()
-        work.run("mosrestore -I disk/job.ckpt")
-        cluster[2].shell(f"yes | head -c 8M | cmp - {DIRECTORY}/disk/job.ckpt.changes/*.data")
-        work.run("mosrestore disk/job.ckpt; yes | head -c 8M | cksum | cmp - disk/sum; ls disk/job.ckpt.undone.1")
+        run_on(work, "set -e; cd disk; gate 1; cksum <in >sum; rm in; gate 2", INPUT, file="disk/job.ckpt")
+        spool = work.output("mosrestore -I disk/job.ckpt >/dev/null; readlink disk/*.changes/*.data").strip()
+        work.refuses(f"mv {spool} away; mosrestore disk/job.ckpt", REFUSED, f"/in was kept in {spool} on node1")
+        work.run(f"mv away {spool}; fallocate -l 20M disk/filler")
+        work.refuses("mosrestore disk/job.ckpt", REFUSED, "/in: .*uota exceeded.*--discard-changes")
+        work.run("[ ! -e disk/in ]; rm disk/filler; mosrestore --discard-changes disk/job.ckpt")
+        work.run("yes | head -c 8M | cksum | cmp - disk/sum")
+
+
+def declared_room(cluster):
+    """With OPENMOSIX_KEEP_DIR on the server, a large deleted file returns with its inode."""
+    script = "set -e; cd disk; old=$(stat -c %i in); gate 1; [ $(stat -c %i in) = $old ]; rm in; gate 2"
+    with served(cluster) as work, gated(work, script, INPUT) as job:
+        work.run(f"OPENMOSIX_KEEP_DIR=disk migrate {job.pid} checkpoint -C disk/job.ckpt")
+        job.reach(2)
+        job.crash()
+        work.run(f"[ ! -e {KEPT} ]; mosrestore disk/job.ckpt")
+
+
+def deleted_open(cluster):
+    """Files that the job deletes while they are open count as deleted, although NFS renames them."""
+    script = "set -e; cd disk; mkdir d; echo old >d/in; exec 3<d/in 4>d/log 5<d/log; rm d/in d/log; gate 1;" \
+             "exec 6>d/new; rm d/new; echo new >&6; echo new >&4; gate 2; cat <&3 >out; cat <&5 >>out;" \
+             "exec 3<&- 4>&- 5<&- 6>&-; rmdir d"
+    with served(cluster) as work:
+        run_on(work, script, file="disk/job.ckpt")
+        expect("output", "old\nnew\n", work.output("mosrestore disk/job.ckpt; cat disk/out"))
+
+
+def git(cluster):
+    """The record survives git commits, in which two processes remove one lock file."""
+    before = "git init -q --template= disk/r; cd disk/r; git config user.name a; git config user.email a@localhost"
+    script = "set -e; cd disk/r; gate 1; for n in 1 2 3; do echo $n >file; git add file; git commit -qm $n; done; gate 2"
+    with served(cluster) as work:
+        run_on(work, script, before, file="disk/job.ckpt")
+        work.run(f"while pgrep -x git -r {LIVE_STATES}; do sleep 0.2; done; mosrestore disk/job.ckpt")
+        expect("commits", "3\n2\n1\n", work.output("cd disk/r; git fsck; git log --format=%s"))
 
 
 def copies(cluster):
@@ -83,5 +108,5 @@ def private_tmp(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (record, undone, copies, private_tmp):
+    for run in (record, obstacles, declared_room, deleted_open, git, copies, private_tmp):
         single(f"checkpoint/nfs/{run.__name__.replace('_', '-')}", run, slow=True, debug=True)

@@ -10,7 +10,6 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use nix::sys::signal::{SigSet, SigmaskHow};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType};
 
@@ -51,14 +50,11 @@ impl Helper {
         let (family, kind) = (AddressFamily::UNIX, SocketType::SEQPACKET);
         let (socket, peer) = rustix::net::socketpair(family, kind, SocketFlags::CLOEXEC, None)?;
         let mut command = Command::new("/proc/self/exe");
-        command.env(variable, "1").current_dir("/");
+        command.env(variable, "1").current_dir("/").envs(crate::keep_dir::environment());
         command.stdin(peer).stdout(Stdio::null()).stderr(Stdio::null());
         set_socket_timeout(&socket, Timeout::Recv, Some(START_TIME))?;
         // The helper inherits the mask, and so survives a signal to the group before it has left it.
-        let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
-        let child = configure(&mut command).spawn();
-        mask.thread_set_mask()?;
-        Ok(Self { child: child?, socket })
+        signals::blocked(|| Ok(Self { child: configure(&mut command).spawn()?, socket }))
     }
 
     /// Names the helper's process, and waits until the helper is ready.

@@ -12,6 +12,7 @@ mod error;
 mod helper;
 mod holders;
 mod image;
+mod keep_dir;
 pub mod manifest;
 mod owner;
 mod proc;

@@ -48,7 +48,8 @@ pub(crate) use backlog::{Outstanding, StaleLogs};
 pub(crate) use copies::{Copies, CopyGuard};
 pub(crate) use family::{Relative, protects_descendant, recorded};
 pub(crate) use files::{
-    copy_sparse, is_remote, may_hide_quota, modified, own_mfs_root, set_modified,
+    copy_sparse, create_new, is_remote, is_silly_renamed, may_hide_quota, modified, own_mfs_root,
+    set_modified, sync_if_remote,
 };
 pub(crate) use log::RecordDirectory;
 pub(crate) use messages::{ends_with_messages, is_standard_error};
@@ -193,7 +194,7 @@ impl Recording {
         let (socket, its_socket) = UnixStream::pair()?;
         let (path, handle) = directory.for_child()?;
         let mut command = Command::new("/proc/self/exe");
-        command.arg0(RECORDER_NAME).current_dir("/");
+        command.arg0(RECORDER_NAME).current_dir("/").envs(crate::keep_dir::environment());
         // A later save finds the job's checkpoints by these arguments.
         command.arg(path).arg(&record.id).arg(leader.to_string()).arg(record.checkpoint.path());
         command.env(RECORDER, supervisor.unwrap_or(0).to_string());

@@ -6,7 +6,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::process::{Pid, Resource, Rlimit};
@@ -63,6 +63,14 @@ impl Signals {
         let _ = rustix::event::poll(&mut fds, timeout.as_ref());
         fds.get(1).is_some_and(|fd| !fd.revents().is_empty())
     }
+}
+
+/// Calls `work` while all signals are blocked.
+pub(crate) fn blocked<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+    let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+    let result = work();
+    mask.thread_set_mask()?;
+    result
 }
 
 /// Sends a signal to a process, or to a group if `target` is negative. It may have exited.

@@ -111,8 +111,9 @@ impl Supervision {
     /// Runs `command`, another instance of this program that calls [`stop_at_exec`], until the job
     /// has ended. The calling process must have one thread.
     pub fn run(&self, mut command: Command, observer: &mut dyn Observer) -> Result<ExitStatus> {
-        // The directory must be usable before the job has done any work.
+        // The directories must be usable before the job has done any work.
         drop(crate::store::Writer::create(&self.file)?);
+        crate::keep_dir::KeepDir::chosen().transpose()?;
         rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
         let mut subscription = subscribe()?;
         let child = command.env(SUPERVISED, std::process::id().to_string()).spawn()?.id();

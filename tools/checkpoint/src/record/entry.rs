@@ -104,6 +104,8 @@ pub(super) enum Mark {
     LookedUp,
     /// The recorder no longer expects the job to repeat such lines.
     Unrepeated,
+    /// The program that has deleted it would not accept a copy.
+    Compared,
 }
 
 /// A preserved piece of a file, which begins at a multiple of [`CHUNK`].
@@ -375,5 +377,17 @@ impl Record {
             }
         }
         Some(())
+    }
+}
+
+#[cfg(test)]
+impl Record {
+    /// Parses a valid log.
+    pub(super) fn sample(log: &str) -> Self {
+        let mut record = Self::default();
+        for line in log.lines() {
+            record.apply(serde_json::from_str(line).unwrap(), |it| it.path().into()).unwrap();
+        }
+        record
     }
 }

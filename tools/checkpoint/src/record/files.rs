@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::SystemTime;
@@ -67,6 +67,29 @@ fn is_on_9p(path: &Path) -> bool {
 pub(crate) fn may_hide_quota(path: &Path) -> bool {
     rustix::fs::statfs(path)
         .is_ok_and(|it| it.f_type == ZFS_MAGIC || (it.f_type != MFS_MAGIC && is_remote(path)))
+}
+
+/// Returns whether `path` is the name that NFS or FUSE gives a deleted file until its last close.
+pub(crate) fn is_silly_renamed(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().as_bytes();
+    let has_form = |(prefix, digits): (&str, usize)| {
+        let rest = name.strip_prefix(prefix.as_bytes()).unwrap_or_default();
+        rest.len() == digits && rest.iter().all(u8::is_ascii_hexdigit)
+    };
+    [(".nfs", 24), (".fuse_hidden", 16)].into_iter().any(has_form) && is_remote(path)
+}
+
+/// Sends a file's data to its server, which may report a lack of space only then.
+pub(crate) fn sync_if_remote(file: &File) -> Result<()> {
+    if is_remote(&link_of(file)) {
+        file.sync_data()?;
+    }
+    Ok(())
+}
+
+/// Creates a private file.
+pub(crate) fn create_new(path: &Path) -> Result<File> {
+    Ok(File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?)
 }
 
 /// Returns the directory of this node below `/mfs`, which need not exist.
@@ -138,11 +161,27 @@ impl Node {
     /// job can replace a directory with one.
     pub(super) fn at(path: &Path) -> Result<Option<Self>> {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        match rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
+        let attempt = || match rustix::fs::openat2(
+            CWD,
+            path,
+            flags,
+            Mode::empty(),
+            ResolveFlags::NO_SYMLINKS,
+        ) {
+            Ok(_) if is_silly_renamed(path) => Ok(None),
             Ok(handle) => Self::new(handle.into()).map(Some),
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
             Err(errno) => Err(errno).about(path.display()),
-        }
+        };
+        // On NFS, a file that another task is removing has no attributes.
+        let is_final = |it: &Result<_>| !it.as_ref().is_err_and(|it| it.is(libc::ESTALE));
+        (0..3).map(|_| attempt()).find(is_final).unwrap_or_else(attempt)
+    }
+
+    /// Returns whether the file has lost its last name.
+    pub(super) fn is_deleted(&self) -> Result<bool> {
+        let is_renamed = is_silly_renamed(&fs::read_link(self.link())?);
+        Ok(self.handle.metadata()?.nlink() <= u64::from(is_renamed))
     }
 
     /// Returns the file behind a link in `/proc`.

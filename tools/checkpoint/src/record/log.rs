@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! ID.log    the entries
-//! ID.data   the preserved pieces of files
+//! ID.data   the preserved pieces of files, or a link to their spool
 //! ID.N      a hard link to object N, a file that the job has deleted
 //! others    the job's other checkpoints
 //! ```
@@ -13,7 +13,7 @@
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, FlockOperation, Mode, OFlags};
@@ -198,7 +198,7 @@ impl RecordDirectory {
         if !keeps_log {
             let _ = fs::remove_file(self.file(id, "log"));
         }
-        self.contents(id).into_iter().for_each(|it| drop(fs::remove_file(it)));
+        self.contents(id).iter().for_each(|it| spool::remove(it));
     }
 
     /// Returns the files of a record other than its log.
@@ -242,8 +242,8 @@ pub(super) struct Log {
     /// The log and its lock. An idle recorder does not keep the file system busy.
     held: Option<File>,
     data: Option<File>,
-    /// The file that stands in for the data file.
-    pub(super) spool: Option<File>,
+    /// The directory of the data file, if that is a spool.
+    pub(super) spool: Option<PathBuf>,
     /// The sizes of the log and of the data file, in bytes.
     pub(super) sizes: [u64; 2],
     is_named_on_disk: bool,
@@ -252,21 +252,15 @@ pub(super) struct Log {
 impl Log {
     /// Begins a record, in place of an earlier one with this id.
     pub(super) fn create(directory: RecordDirectory, id: &str, restarter: u32) -> Result<Self> {
-        let attempt = || -> Result<Option<File>> {
+        let attempt = || -> Result<()> {
             directory.create()?;
-            let spool = spool::create(&directory.path())?;
             directory.discard(id);
-            File::options()
-                .write(true)
-                .create_new(true)
-                .mode(0o600)
-                .open(directory.file(id, "log"))?;
-            Ok(spool)
+            files::create_new(&directory.file(id, "log")).map(drop)
         };
         // The recorder of another record removes the directory when it is empty.
         let created = attempt().or_else(|it| if it.is(libc::ENOENT) { attempt() } else { Err(it) });
-        let spool = created.about(directory.shown.display())?;
-        let mut log = Self { spool, ..Self::resume(directory, id, Record::default()) };
+        created.about(directory.shown.display())?;
+        let mut log = Self::resume(directory, id, Record::default());
         let (host, boot, recorder) = (host_name(), boot_id(), std::process::id());
         log.append(Entry::Begin(Header { format: FORMAT, host, boot, recorder, restarter }))?;
         log.append(Entry::Alive(files::now()))?;
@@ -330,21 +324,31 @@ impl Log {
         Ok(log.write_all(b"\n")?)
     }
 
+    fn data(&mut self) -> Result<&File> {
+        let data = match self.data.take() {
+            Some(data) => data,
+            None => files::create_new(&self.directory.file(&self.id, "data"))?,
+        };
+        Ok(self.data.insert(data))
+    }
+
+    /// Makes the data file a spool, unless it is one.
+    pub(super) fn begin_spool(&mut self) -> Result<()> {
+        if self.spool.is_none() {
+            self.data()?;
+            self.data = None;
+            let (data, directory) = spool::create(&self.directory.file(&self.id, "data"))?;
+            (self.data, self.spool) = (Some(data), Some(directory));
+        }
+        Ok(())
+    }
+
     /// Stores a piece of a file.
     pub(super) fn store(&mut self, object: ObjectId, index: u64, bytes: &[u8]) -> Result<()> {
         let mut chunk = Chunk { length: bytes.len() as u32, stored: None };
         if !crate::store::is_zero(bytes) {
-            let data = match (&self.spool, &mut self.data) {
-                (Some(spool), _) => spool,
-                (None, Some(data)) => data,
-                (None, data) => {
-                    let path = self.directory.file(&self.id, "data");
-                    data.insert(
-                        File::options().write(true).create_new(true).mode(0o600).open(path)?,
-                    )
-                }
-            };
-            data.write_all_at(bytes, self.sizes[1]).about("writing the record")?;
+            let end = self.sizes[1];
+            self.data()?.write_all_at(bytes, end).about("writing the record")?;
             chunk.stored = Some((self.sizes[1], xxh64(bytes, 0)));
             self.sizes[1] += bytes.len() as u64;
         }
@@ -355,9 +359,8 @@ impl Log {
     /// Those whose removal `may_block` go last.
     pub(super) fn remove_contents(&mut self, may_block: impl Fn(&Path) -> bool) {
         self.data = None;
-        self.spool.iter().for_each(|it| drop(it.set_len(0)));
         for path in self.directory.contents(&self.id).iter().filter(|it| !may_block(it)) {
-            let _ = fs::remove_file(path);
+            spool::remove(path);
         }
         self.directory.remove_files(&self.id, true);
     }
@@ -377,13 +380,10 @@ impl Log {
         Ok(File::open(self.directory.path())?.sync_all()?)
     }
 
-    /// Writes the preserved pieces and links to the disk, at the end of the record.
-    pub(super) fn sync_data(&mut self) -> Result<()> {
-        if let Some(spool) = self.spool.take().filter(|_| self.sizes[1] > 0) {
-            spool::publish(&spool, &self.directory.file(&self.id, "data"))
-                .about("moving the preserved data to the checkpoint's disk")?;
-        }
+    /// Writes the preserved pieces and links to the disk.
+    pub(super) fn sync_data(&self) -> Result<()> {
         self.data.iter().try_for_each(File::sync_data)?;
+        crate::durability::sync_file_systems(self.spool.as_deref().into_iter(), false)?;
         if self.record.has_changes { self.sync_names() } else { Ok(()) }
     }
 }

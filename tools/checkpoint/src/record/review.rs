@@ -341,7 +341,17 @@ impl<'a> Review<'a> {
             self.conflicts.push(Conflict::Changed(text));
         }
         if !gone.is_empty() {
-            let text = format!("the earlier state of these files is gone: {}", list(gone));
+            let spool = self.directory.file(&self.id, "data").read_link().ok();
+            let text = match spool.filter(|it| !it.exists()) {
+                Some(spool) => format!(
+                    "the earlier state of {} was kept in {} on {}; restart the job there, or copy \
+                     that file to this node",
+                    list(gone),
+                    spool.display(),
+                    self.record.header.host
+                ),
+                None => format!("the earlier state of these files is gone: {}", list(gone)),
+            };
             self.conflicts.push(Conflict::Changed(text));
         }
     }

@@ -1,46 +1,49 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! Keeps the preserved pieces of a record on this node while the job runs.
+//! Moves the preserved pieces of a record away from a quota that this node cannot read.
 //!
-//! A record cannot yield in time to a quota that this node cannot read. Its data file is then a
-//! *spool*, a local file without a name, which moves to the record's directory at the end.
+//! A record could not yield to such a quota in time. Its data file therefore becomes a *spool* in the
+//! [`KeepDir`], and a symbolic link takes its place.
 
 use std::fs::{self, File};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::os::unix::fs::{MetadataExt, symlink};
+use std::path::{Path, PathBuf};
 
-use super::files::{copy_sparse, is_remote, may_hide_quota};
-use crate::error::{Result, refuse};
+use super::files::{copy_sparse, create_new, may_hide_quota};
+use crate::error::{Context, Error, Result};
+use crate::keep_dir::{KEEP_DIR, KeepDir};
 
-/// The directories for a spool, the best first.
-const PLACES: [&str; 3] = ["/var/tmp", "/tmp", "/dev/shm"];
-
-/// Creates a spool, if a record in `directory` needs one.
-pub(super) fn create(directory: &Path) -> Result<Option<File>> {
-    if !may_hide_quota(directory) {
-        return Ok(None);
-    }
-    let mut options = File::options();
-    options.read(true).write(true).custom_flags(libc::O_TMPFILE).mode(0o600);
-    let mut local = PLACES.iter().filter(|it| !is_remote(it.as_ref()));
-    let Some(spool) = local.find_map(|it| options.open(it).ok()) else {
-        refuse!(
-            "its file server does not report quotas, and none of {} is local and writable; keep \
-             the checkpoint on a local disk",
-            PLACES.join(", ")
-        );
-    };
-    Ok(Some(spool))
+/// Returns whether a record in `directory` must stay small. A user who has chosen a [`KeepDir`] on
+/// its file system has room there.
+pub(super) fn is_needed(directory: &Path) -> bool {
+    let device = |path: &Path| path.metadata().ok().map(|it| it.dev());
+    let chosen = || device(KeepDir::chosen()?.ok()?.top.path());
+    may_hide_quota(directory) && chosen() != device(directory)
 }
 
-/// Copies a spool to a new file, and writes that to the disk. A failure leaves no file.
-pub(super) fn publish(spool: &File, path: &Path) -> Result<()> {
-    let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
-    // A failed writeback would also fail the next `syncfs()` of any job. NFS needs no alignment.
-    if rustix::fs::fstatfs(&file).is_ok_and(|it| it.f_type == libc::NFS_SUPER_MAGIC) {
-        let _ = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::DIRECT);
+/// Replaces a data file with a link to a spool. Returns the spool and its directory.
+pub(super) fn create(data: &Path) -> Result<(File, PathBuf)> {
+    let keep_dir = KeepDir::chosen().unwrap_or_else(KeepDir::local).map_err(|cause| {
+        Error::new(format_args!("{cause}; in future, name a directory in {KEEP_DIR}"))
+    })?;
+    let old = File::open(data)?;
+    let path = keep_dir.place(&fs::read_link(super::files::link_of(&old))?);
+    let (directory, link) = (path.parent().unwrap_or(&path), data.with_extension("link"));
+    keep_dir.create(directory)?;
+    let spool = create_new(&path).about(path.display())?;
+    let replace = || -> Result<()> {
+        copy_sparse(&old, 0, &spool)?;
+        drop(old);
+        symlink(&path, &link)?;
+        Ok(fs::rename(&link, data)?)
+    };
+    replace().inspect_err(|_| drop(fs::remove_file(&path))).about(path.display())?;
+    Ok((spool, directory.into()))
+}
+
+/// Removes a file of a record, together with its spool if it has one.
+pub(super) fn remove(path: &Path) {
+    let spool = path.read_link().ok().filter(|it| it.file_name() == path.file_name());
+    for path in spool.as_deref().into_iter().chain([path]) {
+        let _ = fs::remove_file(path);
     }
-    let copied = copy_sparse(spool, 0, &file).and_then(|()| Ok(file.sync_data()?));
-    // NFS would only rename an open file.
-    drop(file);
-    copied.inspect_err(|_| drop(fs::remove_file(path)))
 }

@@ -38,6 +38,8 @@ const SMALL_FILE: u64 = 16 << 20;
 const MAX_HASHED: u64 = 256 << 20;
 /// The maximum number of paths in a record.
 const MAX_PATHS: u64 = 200_000;
+/// The programs that compare the inode of their input with the one that they have seen earlier.
+const COMPARERS: [&str; 2] = ["mv", "xz"];
 /// The time by which the clock of a file system may lag.
 const CLOCK_ERROR: Duration = Duration::from_secs(2);
 
@@ -83,6 +85,7 @@ pub(super) struct Tracker<'a> {
 impl<'a> Tracker<'a> {
     pub(super) fn new(log: Log, watches: &'a dyn Watches) -> Self {
         let own = Node::behind(&log.directory.path()).ok().and_then(|it| it.path());
+        let space = Space::new(&log.directory.path());
         let (objects, copied, logs, aliased, replays, doomed, names) = Default::default();
         Self {
             log,
@@ -99,7 +102,7 @@ impl<'a> Tracker<'a> {
             directories: Directories::default(),
             held: HashMap::new(),
             own,
-            space: Space::default(),
+            space,
             begin: SystemTime::now(),
             thread: 0,
         }
@@ -313,6 +316,11 @@ impl<'a> Tracker<'a> {
         let is_linked = wants_link && self.link(node, id)?;
         if !is_linked {
             self.preserve(node, id, [0, u64::MAX])?;
+            let compares =
+                || crate::proc::program(self.thread).is_some_and(|it| COMPARERS.contains(&&*it));
+            if is_last && self.held.contains_key(&node.id()) && compares() {
+                self.mark(id, Mark::Compared)?;
+            }
         }
         if is_last {
             let is_unwatched = !is_linked && self.watches.watch(&node.handle, 0, 0, 0).is_ok();
@@ -329,7 +337,9 @@ impl<'a> Tracker<'a> {
         }
         let (link, size) =
             (self.log.directory.file(&self.log.id, id), node.metadata.blocks() * 512);
-        if !self.may_link(size)
+        let is_compared =
+            self.held.contains_key(&node.id()) || self.log.record.object(id).is_placeholder();
+        if !self.may_link(size, is_compared)
             || rustix::fs::linkat(CWD, node.link(), CWD, link, AtFlags::SYMLINK_FOLLOW).is_err()
         {
             return Ok(false);
@@ -385,9 +395,7 @@ impl<'a> Tracker<'a> {
             // The job has removed its name for a file that has others.
             None if known.map(|id| self.link(node, id)).transpose()? == Some(true) => Ok(known),
             // The job may link a temporary file into a directory.
-            None if node.handle.metadata()?.nlink() == 0 => {
-                known.map_or_else(|| self.add_object(node), Ok).map(Some)
-            }
+            None if node.is_deleted()? => known.map_or_else(|| self.add_object(node), Ok).map(Some),
             None => refuse!("{} is out of its reach", fs::read_link(node.link())?.display()),
         }
     }

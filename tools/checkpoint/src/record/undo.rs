@@ -10,7 +10,7 @@ use rustix::fs::{CWD, FileType, Mode};
 use xxhash_rust::xxh64::xxh64;
 
 use super::entry::{Attributes, CHUNK, Chunk, Entry, Mark, ObjectId, Prior};
-use super::files::{self, Node, copy_sparse};
+use super::files::{self, Node, copy_sparse, create_new};
 use super::log::{Log, RecordDirectory};
 use super::review::{Action, Review};
 use super::{DiskUsage, tracker};
@@ -20,10 +20,6 @@ use crate::store::is_zero;
 
 fn set_mode(path: &Path, mode: u32) -> Result<()> {
     Ok(fs::set_permissions(path, fs::Permissions::from_mode(mode))?)
-}
-
-fn create_new(path: &Path) -> Result<File> {
-    Ok(File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?)
 }
 
 /// The newer files of which the undoing keeps copies.
@@ -168,6 +164,10 @@ impl Review<'_> {
     /// Undoes the changes, and leaves a sealed record of the rest. Fails with a transient error, and
     /// changes nothing, if a file has changed since the review.
     pub(crate) fn undo(&self) -> Result<()> {
+        // The final sync would report a writeback that has failed earlier, as at a server's quota.
+        let parents: HashSet<_> = self.actions.keys().filter_map(|it| it.parent()).collect();
+        let remote = parents.iter().copied().filter(|it| files::is_remote(it));
+        let _ = crate::durability::sync_file_systems(remote, false);
         for path in self.actions.keys() {
             let now = Node::at(path)?.filter(|it| it.metadata.is_file()).map(|it| it.stamp(false));
             let seen = self.present.get(path).filter(|it| it.is(libc::S_IFREG)).map(|it| it.stamp);
@@ -194,7 +194,9 @@ impl Review<'_> {
         let replaced = self.clear().and_then(|mut asides| {
             self.paths(Action::Replace).try_for_each(|(path, prior)| {
                 let is_new = self.put_back(path, prior, &mut asides).about(path.display())?;
-                repair(path, prior, is_new).about(path.display())
+                // An incomplete copy must not pass for the old file.
+                let remove = |_: &Error| drop(is_new.then(|| fs::remove_file(path)));
+                repair(path, prior, is_new).inspect_err(remove).about(path.display())
             })
         });
         let stays = |path: &Path| self.actions.get(path) != Some(&Action::Replace);
@@ -210,10 +212,7 @@ impl Review<'_> {
             }
         }
         // The preserved contents may go only once the files are on the disk.
-        crate::durability::sync_file_systems(
-            self.actions.keys().filter_map(|it| it.parent()),
-            false,
-        )?;
+        crate::durability::sync_file_systems(parents.into_iter(), false)?;
         self.reseal(&mut log)
     }
 
@@ -343,6 +342,7 @@ impl Review<'_> {
                     file.write_all_at(old, index * CHUNK)?;
                 }
             }
+            files::sync_if_remote(&file)?;
         }
         if let Some(node) =
             Node::at(path)?.filter(|_| needs_contents || object.has(Mark::Attributed))

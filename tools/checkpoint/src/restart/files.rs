@@ -109,7 +109,8 @@ fn write_back(checkpoint: &Checkpoint, file: &File, current: &fs::File) -> Resul
         }
         Ok(())
     })?;
-    Ok(current.set_len(file.size)?)
+    current.set_len(file.size)?;
+    crate::record::sync_if_remote(current)
 }
 
 /// Returns the path by which the other processes of the namespace open a descriptor of init.
@@ -220,6 +221,12 @@ impl Provided {
     fn copy(&mut self, checkpoint: &Checkpoint, file: &File) -> Result<Name> {
         let path = file.path.path();
         let in_place = || {
+            // NFS has no O_TMPFILE.
+            if file.role == Role::Deleted && crate::record::is_silly_renamed(path) {
+                let name = path.with_file_name(crate::record::new_id().ok()?);
+                let copy = crate::record::create_new(&name).ok()?;
+                return fs::remove_file(name).ok().map(|()| copy.into());
+            }
             let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
             rustix::fs::open(
                 path.parent().filter(|_| file.role == Role::Deleted)?,
@@ -346,12 +353,11 @@ impl Drop for Provided {
     }
 }
 
-/// Copies the part of a file that a rollback destroys to the disk, beside the checkpoint. Returns
+/// Copies the part of a file that a rollback destroys to the place for copies. Returns
 /// the path of the copy, and its name for people.
 fn keep(plan: &Plan, path: &Path, current: &fs::File, from: u64) -> Result<[PathBuf; 2]> {
     let [kept, shown] = plan.kept.new_path(path);
-    let copy = fs::File::options().write(true).create_new(true).mode(0o600).open(&kept);
-    let copy = copy.about(shown.display())?;
+    let copy = crate::record::create_new(&kept).about(shown.display())?;
     let copied = copy_sparse(current, from, &copy).and_then(|()| Ok(copy.sync_all()?));
     copied.inspect_err(|_| drop(fs::remove_file(&kept))).about(shown.display())?;
     fs::File::open(kept.parent().unwrap_or(Path::new("/")))?.sync_all()?;

@@ -4,22 +4,16 @@
 //! That is beside the checkpoint, unless the user has named a directory, or the copies could fill a
 //! quota that this node cannot read.
 
-use std::fs::{self, File};
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Access, Mode, OFlags};
+use rustix::fs::{Mode, OFlags};
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Context, Result, refuse};
+use crate::error::Result;
+use crate::keep_dir::KeepDir;
 use crate::manifest::Name;
-use crate::proc;
-use crate::record::{DiskUsage, RecordDirectory, is_remote};
-
-/// The environment variable with the user's directory for the copies.
-pub(super) const KEEP_DIR: &str = "OPENMOSIX_KEEP_DIR";
-const LOCAL: &str = "/var/tmp";
+use crate::record::{DiskUsage, RecordDirectory};
 
 /// The part of the free space that copies may take.
 #[derive(Serialize, Deserialize, Default, Clone, Copy)]
@@ -39,18 +33,7 @@ pub(super) struct Kept {
     pub(super) prefix: Name,
     pub(super) shown: Name,
     allowance: Allowance,
-    /// Whether the directory has yet to be created.
-    is_missing: bool,
-}
-
-/// Returns whether the files in `directory` are local, and outlast a reboot and the caller's service.
-fn is_lasting(directory: &Path) -> Result<bool> {
-    let mounts = proc::mounts(std::process::id())?;
-    let above = mounts.iter().filter(|it| directory.starts_with(&it.point));
-    let is_private =
-        |root: &Path| root.iter().any(|it| it.as_bytes().starts_with(b"systemd-private-"));
-    let mount = above.max_by_key(|it| it.point.as_os_str().len());
-    Ok(!is_remote(directory) && mount.is_some_and(|it| it.is_on_disk && !is_private(&it.root)))
+    keep_dir: Option<KeepDir>,
 }
 
 impl Kept {
@@ -64,46 +47,10 @@ impl Kept {
         Self { prefix: prefix.into(), shown: shown.into(), ..Self::default() }
     }
 
-    /// The whole path distinguishes checkpoints that have the same name.
-    fn below(top: &Path, checkpoint: &Path) -> Self {
-        let prefix = Name::from(top.join(checkpoint.strip_prefix("/").unwrap_or(checkpoint)));
-        let is_missing = !prefix.path().with_file_name(".").is_dir();
-        Self { shown: prefix.clone(), prefix, is_missing, ..Self::default() }
-    }
-
-    /// Returns the place below [`KEEP_DIR`], if that is set.
-    pub(super) fn chosen(checkpoint: &Path) -> Result<Option<Self>> {
-        let Some(top) = std::env::var_os(KEEP_DIR).filter(|it| !it.is_empty()) else {
-            return Ok(None);
-        };
-        let top = Path::new(&top);
-        let find = || -> Result<PathBuf> {
-            rustix::fs::access(top.join("."), Access::WRITE_OK)?;
-            Ok(fs::canonicalize(top)?)
-        };
-        let top = find().about(format_args!("{KEEP_DIR}={}", top.display()))?;
-        Ok(Some(Self::below(&top, checkpoint)))
-    }
-
-    /// Returns a place on a disk of this node.
-    pub(super) fn local(checkpoint: &Path) -> Result<Self> {
-        let parent = fs::canonicalize(LOCAL).about(LOCAL)?;
-        rustix::fs::access(&parent, Access::WRITE_OK | Access::EXEC_OK).about(LOCAL)?;
-        if !is_lasting(&parent)? {
-            refuse!("{LOCAL} is not a lasting directory on a local disk");
-        }
-        let user = rustix::process::geteuid().as_raw();
-        let is_own = |it: fs::Metadata| it.is_dir() && it.uid() == user;
-        // Another user may have taken a name.
-        let tops = (1_u64..).map(|it| parent.join(format!("openmosix-kept-{user}-{it}")));
-        let mut usable = tops.filter_map(|top| {
-            let kept = Self::below(&top, checkpoint);
-            match top.symlink_metadata() {
-                Ok(found) => is_own(found).then_some(kept),
-                Err(_) => Some(Self { is_missing: true, ..kept }),
-            }
-        });
-        Ok(usable.next().unwrap_or_default().with(Allowance::Half))
+    /// Returns the place for a checkpoint's copies in another directory.
+    pub(super) fn below(keep_dir: KeepDir, checkpoint: &Path) -> Self {
+        let prefix = Name::from(keep_dir.place(checkpoint));
+        Self { shown: prefix.clone(), prefix, keep_dir: Some(keep_dir), ..Self::default() }
     }
 
     /// Returns the directory of the copies.
@@ -111,11 +58,11 @@ impl Kept {
         self.prefix.path().parent().unwrap_or(Path::new("/"))
     }
 
-    /// Creates that directory. Returns false if it has existed since this place was chosen.
-    pub(super) fn create(&self) -> Result<bool> {
-        let path = self.directory();
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(path).about(path.display())?;
-        Ok(self.is_missing)
+    /// Creates that directory. Returns the new directories, parents first.
+    pub(super) fn create(&self) -> Result<Vec<PathBuf>> {
+        // A guard recognizes the names of checkpoints by the directories of their records.
+        let [record, _] = self.path(".changes");
+        self.keep_dir.as_ref().map_or(Ok(Vec::new()), |it| it.create(&record))
     }
 
     pub(super) fn with(self, allowance: Allowance) -> Self {

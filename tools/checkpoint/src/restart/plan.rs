@@ -195,9 +195,8 @@ impl Planner<'_> {
                 Conflict::Busy(text) => self.add(text, Some(Override::BusyFiles)),
             }
         }
-        if let Some(path) = self.review.lost_placeholder().map(Path::display) {
-            let text =
-                format!("the job has replaced the placeholder {path}, and would ignore a copy");
+        if let Some((path, change)) = self.review.lost_inode() {
+            let text = format!("the job has {change} {}, and would ignore a copy", path.display());
             self.add(text, Some(Override::ChangedInputs));
         }
         self.check_directories();

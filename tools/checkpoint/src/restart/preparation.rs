@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{SigSet, SigmaskHow};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
 use super::kept::Kept;
@@ -20,6 +19,7 @@ use crate::Observer;
 use crate::error::{Context, Error, Result, refuse};
 use crate::helper::{Helper, append};
 use crate::holders::{Holders, ancestors};
+use crate::keep_dir::KeepDir;
 use crate::manifest::{Name, Owner, RecordName, Relocations};
 use crate::proc::{self, Fields};
 use crate::record::{
@@ -133,9 +133,9 @@ impl Restart {
         }
         let (mut places, mut seen) = (vec![self.kept_beside().prefix], BTreeSet::new());
         for path in checkpoints.iter().map(Name::path) {
-            let local = may_hide_quota(path).then(|| Kept::local(path).ok());
-            let elsewhere = [Kept::chosen(path).ok(), local].into_iter().flatten().flatten();
-            places.extend(elsewhere.map(|it| it.prefix));
+            let elsewhere = [KeepDir::chosen(), may_hide_quota(path).then(KeepDir::local)];
+            places
+                .extend(elsewhere.into_iter().flatten().flatten().map(|it| it.place(path).into()));
         }
         places.extend(checkpoints.into_iter().chain(manifest.copies.clone()));
         places.retain(|it| seen.insert(it.clone()));
@@ -162,12 +162,18 @@ impl Restart {
     /// while its files are only busy.
     fn examine_when_idle(&self) -> Result<(Review<'_>, Findings)> {
         let (begin, busy) = (Instant::now(), Some(Override::BusyFiles.option()));
+        let mut created: Vec<PathBuf> = Vec::new();
         loop {
             let (review, findings) = self.examine()?;
             let obstacles = &findings.obstacles;
-            // The new directory may be among the job's files, or another user may have been faster.
-            if obstacles.is_empty() && findings.has_copies() && findings.plan.kept.create()? {
-                continue;
+            if !obstacles.is_empty() {
+                created.drain(..).rev().for_each(|it| drop(std::fs::remove_dir(it)));
+            } else if findings.has_copies() {
+                created = findings.plan.kept.create()?;
+                // The new directories may be among the job's files.
+                if !created.is_empty() {
+                    continue;
+                }
             }
             let is_busy = !obstacles.is_empty() && obstacles.iter().all(|it| it.option == busy);
             if !(self.options.is_supervised && is_busy && begin.elapsed() < BUSY_TIME) {
@@ -262,11 +268,16 @@ impl Restart {
     fn undo(&self, review: &Review<'_>, plan: &Plan, scope: CopyScope) -> Result<Option<String>> {
         let [directory, shown] = plan.kept.new_path(Path::new("undone"));
         let count = review.keep(scope, &directory)?;
-        let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
-        let undone = review.undo().about("undoing the job's changes since the checkpoint");
-        mask.thread_set_mask()?;
+        let undone = crate::signals::blocked(|| review.undo())
+            .about("undoing the job's changes since the checkpoint");
         if undone.as_ref().is_err_and(Error::is_transient) && count > 0 {
             std::fs::remove_dir_all(&directory)?;
+        }
+        if let Some(error) =
+            undone.as_ref().err().filter(|it| it.is(libc::ENOSPC) || it.is(libc::EDQUOT))
+        {
+            let option = Override::DiscardChanges.option();
+            refuse!("{error}; free some space, and complete the restart with {option}");
         }
         undone?;
         // tar(1) compares the time of a directory before and after its entries.

@@ -22,6 +22,7 @@ use crate::holders::describe;
 use crate::image::Image;
 use crate::manifest::{Content, File, Name, Role};
 use crate::proc::{self, FileId, MapsEntry};
+use crate::record::is_silly_renamed;
 use crate::store::{ContentWriter, Writer};
 use crate::wire::checkpoint::{BackingData, BackingRequest};
 use crate::wire::pages::FetchShared;
@@ -88,11 +89,12 @@ impl Used {
         let bytes = shown.as_os_str().as_bytes();
         let name = bytes.strip_suffix(DELETED).filter(|_| !is_named);
         let path = name.unwrap_or(bytes).to_vec().into();
+        let is_renamed = is_silly_renamed(shown);
         Self {
             file: File { path, ..file },
             id,
-            links,
-            is_unlinked: name.is_some(),
+            links: links.saturating_sub(is_renamed.into()),
+            is_unlinked: name.is_some() || is_renamed,
             ..Self::default()
         }
     }
@@ -100,7 +102,8 @@ impl Used {
     /// Finds the current name of a file that was opened by another one, as `sem_open()` does.
     fn find_other_link(&mut self) {
         let entries = self.file.path.path().parent().and_then(|it| fs::read_dir(it).ok());
-        let mut entries = entries.into_iter().flatten().flatten();
+        let mut entries =
+            entries.into_iter().flatten().flatten().filter(|it| !is_silly_renamed(&it.path()));
         if let Some(entry) = entries.find(|it| it.metadata().is_ok_and(|it| id_of(&it) == self.id))
         {
             (self.file.path, self.is_unlinked) = (entry.path().into(), false);

@@ -57,13 +57,17 @@ impl Review<'_> {
         })
     }
 
-    /// Returns a placeholder of a link that the job would no longer recognize.
-    pub(crate) fn lost_placeholder(&self) -> Option<&Path> {
-        let is_lost = |path: &&Path| match self.record.paths[*path].prior {
-            Prior::File(id) => self.record.object(id).is_placeholder() && self.recreates(path),
-            _ => false,
-        };
-        self.actions.keys().map(PathBuf::as_path).find(is_lost)
+    /// Returns a file that the job would no longer recognize, and what the job has done with it.
+    pub(crate) fn lost_inode(&self) -> Option<(&Path, &'static str)> {
+        self.actions.keys().find_map(|path| {
+            let Prior::File(id) = self.record.paths[path].prior else { return None };
+            let change = match self.record.object(id) {
+                object if object.is_placeholder() => "replaced the placeholder",
+                object if object.has(Mark::Compared) => "deleted the input",
+                _ => return None,
+            };
+            self.recreates(path).then_some((path.as_path(), change))
+        })
     }
 
     /// Returns the prior files of those entries of `directory` that [`Self::undo`] replaces.
@@ -136,5 +140,22 @@ impl Review<'_> {
     /// Returns the shared logs that the job did not have open at the save.
     pub(crate) fn shared_logs(&self) -> impl Iterator<Item = &Path> {
         self.shared.keys().map(PathBuf::as_path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::RecordDirectory;
+
+    #[test]
+    fn the_compared_input_of_the_sample_is_found() {
+        let directory = RecordDirectory::at("/job/job.ckpt.changes".into());
+        let mut review = Review::unchanged(&directory);
+        review.record = crate::record::entry::Record::sample(include_str!(
+            "../../../../../tests/samples/changes-1-compared.log"
+        ));
+        review.actions.insert("/job/in".into(), Action::Replace);
+        assert_eq!(review.lost_inode(), Some((Path::new("/job/in"), "deleted the input")));
     }
 }

@@ -41,12 +41,9 @@ mod tests {
     fn the_missing_log_of_the_sample_is_found() {
         let directory = RecordDirectory::at("/job/job.ckpt.changes".into());
         let mut review = Review::unchanged(&directory);
-        for line in include_str!("../../../../../tests/samples/changes-1-new-log.log").lines() {
-            review
-                .record
-                .apply(serde_json::from_str(line).unwrap(), |it| it.path().into())
-                .unwrap();
-        }
+        review.record = crate::record::entry::Record::sample(include_str!(
+            "../../../../../tests/samples/changes-1-new-log.log"
+        ));
         review.find_rotated();
         assert!(review.unrepeatable.iter().map(|it| it.path()).eq([Path::new("/job/list")]));
     }

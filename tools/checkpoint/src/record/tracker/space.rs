@@ -8,12 +8,17 @@ use std::time::{Duration, Instant};
 
 use super::{MAX_PATHS, SMALL_FILE, Tracker};
 use crate::error::{Result, refuse};
-use crate::record::files::{Node, link_of};
+use crate::record::files::Node;
+use crate::record::spool;
 use crate::record::usage::{DiskUsage, NEGLIGIBLE, shares_disk};
 
 /// The limits of a record. It also leaves half of the free space of its file system.
 pub(super) const MAX_LOG: u64 = 256 << 20;
 const MAX_KEPT: u64 = 16 << 30;
+/// The part of its disk that a spool leaves free. Spools accumulate on the system's disk.
+const SPOOL_SPARE: u64 = 20;
+/// See [`Tracker::may_link`].
+const COMPARED_FACTOR: u64 = 8;
 /// The longest wait for the blocks of removed files, and the time between the checks.
 const FREE_TIME: Duration = Duration::from_secs(2);
 const FREE_POLL: Duration = Duration::from_millis(20);
@@ -27,18 +32,16 @@ pub(super) struct Space {
     max_kept: u64,
     /// Whether the kernel sends requests for space.
     is_offered: bool,
+    /// Whether the record must stay small in its own directory.
+    needs_spool: bool,
 }
 
-impl Default for Space {
-    fn default() -> Self {
-        Self { linked: 0, links: 0, max_kept: MAX_KEPT, is_offered: false }
+impl Space {
+    /// Returns the amounts of an empty record in `directory`.
+    pub(super) fn new(directory: &Path) -> Self {
+        let needs_spool = spool::is_needed(directory);
+        Self { linked: 0, links: 0, max_kept: MAX_KEPT, is_offered: false, needs_spool }
     }
-}
-
-fn free_bytes(path: &Path) -> Result<u64> {
-    let space = rustix::fs::statvfs(path)?;
-    // A file system without a size has no blocks.
-    Ok(if space.f_blocks == 0 { MAX_KEPT } else { space.f_bavail * space.f_frsize })
 }
 
 impl Tracker<'_> {
@@ -58,14 +61,15 @@ impl Tracker<'_> {
 
     /// Returns a path on the disk that has the preserved pieces now.
     fn data_disk(&self) -> PathBuf {
-        self.log.spool.as_ref().map_or_else(|| self.log.directory.path(), link_of)
+        self.log.spool.clone().unwrap_or_else(|| self.log.directory.path())
     }
 
     fn update_limit(&mut self) -> Result<()> {
-        let mut free = free_bytes(&self.data_disk())?;
-        if self.log.spool.is_some() {
-            free = free.min(free_bytes(&self.log.directory.path())?.saturating_sub(self.kept()));
-        }
+        let space = rustix::fs::statvfs(self.data_disk())?;
+        let spare = if self.log.spool.is_some() { space.f_blocks / SPOOL_SPARE } else { 0 };
+        let blocks = space.f_bavail.saturating_sub(spare);
+        // A file system without a size has no blocks.
+        let free = if space.f_blocks == 0 { MAX_KEPT } else { blocks * space.f_frsize };
         self.space.max_kept =
             (free.saturating_add(self.kept()) / 2).clamp(NEGLIGIBLE.bytes, MAX_KEPT);
         Ok(())
@@ -75,6 +79,9 @@ impl Tracker<'_> {
     pub(super) fn reserve(&mut self, bytes: u64) -> Result<()> {
         if self.is_worth_freeing() && !std::mem::replace(&mut self.space.is_offered, true) {
             self.watches.offer_space();
+        }
+        if self.space.needs_spool && self.log.sizes[1] + bytes >= NEGLIGIBLE.bytes {
+            self.log.begin_spool()?;
         }
         if bytes > 0 {
             self.update_limit()?;
@@ -87,19 +94,20 @@ impl Tracker<'_> {
     }
 
     fn has_space(&self, bytes: u64) -> bool {
-        if let Some(spool) = &self.log.spool {
-            return self.watches.has_space(spool, bytes);
-        }
         // In overlayfs, only a regular file leads to the file system below.
-        let log = Node::at(&self.log.directory.file(&self.log.id, "log")).ok().flatten();
-        log.or_else(|| Node::behind(&self.log.directory.path()).ok())
+        let name = if self.log.spool.is_some() { "data" } else { "log" };
+        let file = Node::behind(&self.log.directory.file(&self.log.id, name));
+        file.or_else(|_| Node::behind(&self.data_disk()))
+            .ok()
             .is_none_or(|it| self.watches.has_space(&it.handle, bytes))
     }
 
-    /// Returns whether the record may link a file of this size. No link can be spooled.
-    pub(super) fn may_link(&self, bytes: u64) -> bool {
-        let links = DiskUsage { bytes: self.space.linked + bytes, inodes: self.space.links + 1 };
-        self.log.spool.is_none() || links.is_negligible()
+    /// Returns whether the record may link a file of this size. No link can be spooled. A file whose
+    /// inode `is_compared` has a higher limit.
+    pub(super) fn may_link(&self, bytes: u64, is_compared: bool) -> bool {
+        let limit = NEGLIGIBLE.times(if is_compared { COMPARED_FACTOR } else { 1 });
+        let fits = self.space.linked + bytes < limit.bytes && self.space.links < limit.inodes;
+        !self.space.needs_spool || fits
     }
 
     /// Adds a link to a file of this size.
@@ -158,7 +166,6 @@ impl Tracker<'_> {
     /// Frees the preserved contents. Without a recorder, the job could not claim their space.
     pub(crate) fn free_space(&mut self) {
         if !self.is_worth_freeing() {
-            let _ = self.log.sync_data();
             return;
         }
         // A task that waits for space in a page fault may hold the lock that a removal needs.

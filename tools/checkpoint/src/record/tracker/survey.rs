@@ -22,7 +22,8 @@ impl Tracker<'_> {
             || record.objects().any(|(_, it)| {
                 // A new checkpoint would not end the sharing of a mapping.
                 let is_rewritten = it.has(Mark::Rewritten) && !it.has(Mark::Open);
-                it.has(Mark::Foreign) && (is_rewritten || it.is_read_back())
+                it.has(Mark::Compared)
+                    || (it.has(Mark::Foreign) && (is_rewritten || it.is_read_back()))
             })
             || self.held.iter().any(is_moved)
             || self.moved_parent().is_some()

@@ -7,8 +7,9 @@ use std::path::Path;
 
 use super::{Backup, Findings, Plan, Planner, Step};
 use crate::error::Result;
+use crate::keep_dir::{KEEP_DIR, KeepDir};
 use crate::record::{Copies, CopyScope, DiskUsage, list, may_hide_quota};
-use crate::restart::kept::{Allowance, KEEP_DIR, Kept};
+use crate::restart::kept::{Allowance, Kept};
 use crate::restart::obstacle::{Obstacle, Override};
 
 /// The ratio of the free space to the copies that `mosrun -A` makes as a precaution.
@@ -20,17 +21,21 @@ pub(super) fn place(
     beside: &Kept,
     plan: impl Fn(&Kept) -> Result<Findings>,
 ) -> Result<Findings> {
-    if let Some(chosen) = Kept::chosen(checkpoint)? {
-        return plan(&chosen);
-    }
+    let unusable = match KeepDir::chosen() {
+        Some(Ok(chosen)) => return plan(&Kept::below(chosen, checkpoint)),
+        chosen => chosen.and_then(Result::err),
+    };
     let mut findings = plan(beside)?;
+    if let Some(error) = unusable.filter(|_| findings.has_copies() || findings.lacks_room) {
+        return Err(error);
+    }
     let earlier = LazyCell::new(|| Copies::beside(beside.prefix.path()).usage);
     let is_small = |it: &Findings| it.copies.inodes == 0 || (it.copies + *earlier).is_negligible();
     if !may_hide_quota(beside.directory()) || (!findings.lacks_room && is_small(&findings)) {
         return Ok(findings);
     }
-    let cause = match Kept::local(checkpoint) {
-        Ok(local) => return plan(&local),
+    let cause = match KeepDir::local() {
+        Ok(local) => return plan(&Kept::below(local, checkpoint).with(Allowance::Half)),
         Err(error) => error,
     };
     // Some copies are only a precaution.
