@@ -221,6 +221,25 @@ def compared(cluster):
         work.refuses("mosrestore job.ckpt", REFUSED, "deleted the input .*/disk/in, .*--changed-inputs")
 
 
+def stranded(cluster):
+    """A restart is refused if a change remains under a hard link that the record cannot reach."""
+    script, before = "set -e; cd disk; gate 1; echo new >a; rm {}; gate 2", "echo old >disk/a; ln disk/a disk/b"
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, script.format("a b"), before)
+        work.run("mosrestore job.ckpt")
+        run_on(work, script.format("a"), before)
+        work.refuses("mosrestore job.ckpt", REFUSED, "/disk/a remain under another hard link")
+
+
+def extracted(cluster):
+    """A restart is refused if tar would find a new directory above a link that it has yet to extract."""
+    before = "mkdir -p s/d; ln -s ../z s/d/l; head -c 200K /dev/zero >s/z; tar --sort=name -cf s.tar s; rm -r s"
+    script = "{ head -c 100K; until [ -e s/z ]; do sleep 0.1; done; gate 1; cat; } <s.tar | tar -x; rm -r s; gate 2"
+    with workspace(cluster[1]) as work:
+        run_on(work, script, before)
+        work.refuses("mosrestore job.ckpt", REFUSED, "removed the extracted directory .*/s/d")
+
+
 def signals(cluster):
     """A fatal signal ends a wait also after Ctrl-Z. The loss of the guard is reported."""
     with workspace(cluster[1]) as work, limited(work, "size=46M"):
@@ -297,6 +316,6 @@ def register():
     """Register the scenarios."""
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
                 too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals, other_directory, chosen,
-                undelegated, chosen_within, compared):
+                undelegated, chosen_within, compared, stranded, extracted):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
                debug=run in (waits, network, btrfs, undelegated))

@@ -4,6 +4,7 @@
 import contextlib
 
 from . import nfs
+from .checkpoints_exerciser import exercise
 from .checkpoints_files import as_root, gated, run_on
 from .checkpoints_space import limited
 from .failed import Skip, expect
@@ -17,11 +18,16 @@ GROWING = "set -e; cd disk; exec 3>out; gate 1; yes | head -c 4M | tee big >&3; 
           "dd if=/dev/zero of=last bs=1M count=12 conv=fsync"
 
 
+def require_nfs(cluster):
+    """Skip the scenario on a kernel without NFS."""
+    if not cluster.debug and "nfsd" not in cluster[2].read("/proc/filesystems"):
+        raise Skip("this kernel has no NFS; make test-debug requires it")
+
+
 @contextlib.contextmanager
 def served(cluster):
     """Yield a workspace whose `disk` is on an NFS server, with a quota of 28 MiB."""
-    if not cluster.debug and "nfsd" not in cluster[2].read("/proc/filesystems"):
-        raise Skip("this kernel has no NFS; make test-debug requires it")
+    require_nfs(cluster)
     disk = f"{DIRECTORY}/disk"
     with workspace(cluster[1]) as work, workspace(cluster[2]) as server, \
             limited(server, "usrquota,usrquota_block_hardlimit=28M"), nfs.mounted(cluster[2], disk, cluster[1], disk):
@@ -39,7 +45,18 @@ def record(cluster):
             script = f"set -e; cd disk; gate 1; cksum <in >sum; {removal}; fallocate -l 20M out; rm out; gate 2"
             run_on(work, script, INPUT, file="disk/job.ckpt")
             work.run("mosrestore disk/job.ckpt; yes | head -c 8M | cksum | cmp - disk/sum")
-        expect("spools", "2\n", work.output(f"find {KEPT} -name '*.data' | wc -l"))
+
+
+def spools(cluster):
+    """A save removes the spool of its own checkpoint only, and reports that it has no place for one."""
+    with served(cluster) as work, gated(work, "gate 1; rm disk/in; gate 2", INPUT) as job:
+        job.save(file="disk/job.ckpt")
+        job.reach(2)
+        work.run("cp -a disk/job.ckpt.changes disk/copy.changes")
+        for name, count in (("copy", 1), ("job.ckpt", 0)):
+            work.refuses(f"OPENMOSIX_KEEP_DIR=missing migrate {job.pid} checkpoint -C disk/{name}", 0,
+                         "a restart will be refused.*/missing: No such file")
+            expect("spools", f"{count}\n", work.output(f"find {KEPT} -name '*.data' | wc -l"))
 
 
 def obstacles(cluster):
@@ -106,7 +123,19 @@ def private_tmp(cluster):
         work.run("OPENMOSIX_KEEP_DIR=. mosrestore disk/job.ckpt; cmp disk/out .$PWD/disk/job.ckpt.out.1")
 
 
+def lost_node(cluster):
+    """Jobs in a home directory on NFS lose their node, and leave the files of an undisturbed run."""
+    require_nfs(cluster)
+    home = cluster[1]
+    home.shell("install -d -o user /var/tmp/exported")
+    try:
+        with nfs.mounted(home, "/var/tmp/exported", home, "/home/user"):
+            exercise(1, ("journal", "git"), cluster)
+    finally:
+        home.shell(f"rm -rf /var/tmp/exported {KEPT}")
+
+
 def register():
     """Register the scenarios."""
-    for run in (record, obstacles, declared_room, deleted_open, git, copies, private_tmp):
+    for run in (record, spools, obstacles, declared_room, deleted_open, git, copies, private_tmp, lost_node):
         single(f"checkpoint/nfs/{run.__name__.replace('_', '-')}", run, slow=True, debug=True)

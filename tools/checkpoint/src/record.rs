@@ -55,6 +55,7 @@ pub(crate) use log::RecordDirectory;
 pub(crate) use messages::{ends_with_messages, is_standard_error};
 pub(crate) use recorder::run_helper;
 pub(crate) use review::{Author, Conflict, Review, list};
+pub(crate) use spool::check as check_spool;
 pub(crate) use undo::CopyScope;
 pub(crate) use usage::DiskUsage;
 

@@ -240,6 +240,7 @@ fn attempt(
     let manifest = Arc::new(manifest);
     sync(manifest.clone(), outputs, request, observer)?;
     let bytes = writer.commit(&manifest, || job.iter().try_for_each(check_frozen))?;
+    let spool = record.check_spool(&owner);
     record.commit(&owner).about("the job is saved, but its other checkpoints are not updated")?;
     let frozen = thawed.unwrap_or(begin.elapsed());
     if let Some(job) = job {
@@ -250,6 +251,7 @@ fn attempt(
         }
         end(job, request.afterwards)?;
     }
+    spool.unwrap_or_else(|it| observer.note(&it.to_string()));
     Ok(Saved {
         file: request.file.to_string_lossy().into(),
         bytes,

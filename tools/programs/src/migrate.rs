@@ -67,6 +67,9 @@ pub struct Migrate {
     no_wait: bool,
 
     /// Write the checkpoint to FILE, and not to a new file in ~/.local/state/openmosix
+    ///
+    /// If FILE is on NFS or a similar file system, the data that the job later deletes is kept in
+    /// /var/tmp, or in the directory that the environment variable OPENMOSIX_KEEP_DIR names.
     #[arg(short = 'C', long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: Option<PathBuf>,
 

@@ -383,7 +383,7 @@ impl Log {
     /// Writes the preserved pieces and links to the disk.
     pub(super) fn sync_data(&self) -> Result<()> {
         self.data.iter().try_for_each(File::sync_data)?;
-        crate::durability::sync_file_systems(self.spool.as_deref().into_iter(), false)?;
+        crate::durability::sync_directories(self.spool.as_deref().into_iter())?;
         if self.record.has_changes { self.sync_names() } else { Ok(()) }
     }
 }

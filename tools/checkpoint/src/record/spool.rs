@@ -8,26 +8,44 @@ use std::fs::{self, File};
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
-use super::files::{copy_sparse, create_new, may_hide_quota};
-use crate::error::{Context, Error, Result};
+use super::files::{Node, copy_sparse, create_new, may_hide_quota};
+use crate::error::{Context, Result, refuse};
 use crate::keep_dir::{KEEP_DIR, KeepDir};
 
-/// Returns whether a record in `directory` must stay small. A user who has chosen a [`KeepDir`] on
-/// its file system has room there.
+fn keep_dir() -> Result<KeepDir> {
+    KeepDir::chosen().unwrap_or_else(KeepDir::local)
+}
+
+/// Returns whether a record in `directory` must stay small. A user who has the [`KeepDir`] on its
+/// file system has room there.
 pub(super) fn is_needed(directory: &Path) -> bool {
-    let device = |path: &Path| path.metadata().ok().map(|it| it.dev());
-    let chosen = || device(KeepDir::chosen()?.ok()?.top.path());
-    may_hide_quota(directory) && chosen() != device(directory)
+    let device = |path: &Path| path.ancestors().flat_map(fs::metadata).next().map(|it| it.dev());
+    may_hide_quota(directory)
+        && keep_dir().ok().and_then(|it| device(it.top.path())) != device(directory)
+}
+
+/// Fails if a record in `directory` needs a spool, and cannot have one.
+pub(crate) fn check(directory: &Path) -> Result<()> {
+    if let Some(Err(cause)) = may_hide_quota(directory).then(keep_dir) {
+        refuse!(
+            "a restart will be refused once the job has deleted or overwritten 1 MiB: {cause}; save \
+             the job with a usable directory in {KEEP_DIR}"
+        );
+    }
+    Ok(())
+}
+
+/// Returns the directory of a file of a record, without links.
+fn parent(file: &Path) -> Result<PathBuf> {
+    Ok(Node::behind(&file.with_file_name("."))?.link().read_link()?)
 }
 
 /// Replaces a data file with a link to a spool. Returns the spool and its directory.
 pub(super) fn create(data: &Path) -> Result<(File, PathBuf)> {
-    let keep_dir = KeepDir::chosen().unwrap_or_else(KeepDir::local).map_err(|cause| {
-        Error::new(format_args!("{cause}; in future, name a directory in {KEEP_DIR}"))
-    })?;
-    let old = File::open(data)?;
-    let path = keep_dir.place(&fs::read_link(super::files::link_of(&old))?);
-    let (directory, link) = (path.parent().unwrap_or(&path), data.with_extension("link"));
+    let (keep_dir, old) = (keep_dir()?, File::open(data)?);
+    let directory = &keep_dir.place(&parent(data)?);
+    // An earlier run from the checkpoint may have left its spool.
+    let (path, link) = (directory.join(super::new_id()? + ".data"), data.with_extension("link"));
     keep_dir.create(directory)?;
     let spool = create_new(&path).about(path.display())?;
     let replace = || -> Result<()> {
@@ -40,9 +58,18 @@ pub(super) fn create(data: &Path) -> Result<(File, PathBuf)> {
     Ok((spool, directory.into()))
 }
 
-/// Removes a file of a record, together with its spool if it has one.
+/// Removes a file of a record, together with its spool. A copy of a record leaves that of the original.
 pub(super) fn remove(path: &Path) {
-    let spool = path.read_link().ok().filter(|it| it.file_name() == path.file_name());
+    let is_own = |spool: &PathBuf| {
+        let directory = spool.parent().unwrap_or(spool);
+        let origin = keep_dir().ok().and_then(|it| directory.strip_prefix(it.top.path()).ok());
+        let has_moved =
+            origin.is_some_and(|it| matches!(Path::new("/").join(it).try_exists(), Ok(false)));
+        has_moved
+            || parent(path)
+                .is_ok_and(|own| directory.ends_with(own.strip_prefix("/").unwrap_or(&own)))
+    };
+    let spool = path.read_link().ok().filter(is_own);
     for path in spool.as_deref().into_iter().chain([path]) {
         let _ = fs::remove_file(path);
     }

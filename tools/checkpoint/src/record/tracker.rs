@@ -68,6 +68,8 @@ pub(super) struct Tracker<'a> {
     pub(super) is_started: bool,
     /// The objects that had several names when they were first seen.
     aliased: HashSet<ObjectId>,
+    /// The changed objects that have lost a name and keep another, which the record may not have.
+    stranded: HashMap<ObjectId, PathBuf>,
     replays: HashMap<ObjectId, Replay>,
     doomed: Vec<Doomed>,
     names: Names,
@@ -96,6 +98,7 @@ impl<'a> Tracker<'a> {
             stale: HashMap::new(),
             is_started: false,
             aliased,
+            stranded: HashMap::new(),
             replays,
             doomed,
             names,
@@ -313,7 +316,12 @@ impl<'a> Tracker<'a> {
                 // The job's changes remain under a name that the record may not have.
                 false => self.aliased.contains(&id) && (is_in_use || object.has(Mark::Attributed)),
             };
+        let is_changed = object.has(Mark::Written) || object.has(Mark::Attributed);
         let is_linked = wants_link && self.link(node, id)?;
+        self.stranded.remove(&id);
+        if wants_link && is_changed && !is_linked && !is_last {
+            self.stranded.insert(id, path.into());
+        }
         if !is_linked {
             self.preserve(node, id, [0, u64::MAX])?;
             let compares =

@@ -134,7 +134,7 @@ impl Review<'_> {
     /// Copies the files whose present contents the undoing removes into a new `directory`. Returns
     /// their number.
     pub(crate) fn keep(&self, scope: CopyScope, directory: &Path) -> Result<usize> {
-        let mut count = 0;
+        let mut copies = Vec::new();
         for (path, old) in self.newer_files(scope) {
             let action = &self.actions[path];
             let kept = directory.join(path.strip_prefix("/").unwrap_or(path));
@@ -152,13 +152,11 @@ impl Review<'_> {
             copy()
                 .inspect_err(|_| drop(fs::remove_dir_all(directory)))
                 .about(format_args!("keeping the newer {}", path.display()))?;
-            count += 1;
+            copies.push(kept);
         }
         // The names of the copies may be on another disk than the job's files.
-        if count > 0 {
-            crate::durability::sync_file_systems([directory].into_iter(), false)?;
-        }
-        Ok(count)
+        crate::durability::sync_directories(copies.iter().filter_map(|it| it.parent()))?;
+        Ok(copies.len())
     }
 
     /// Undoes the changes, and leaves a sealed record of the rest. Fails with a transient error, and

@@ -43,12 +43,15 @@ pub(crate) fn is_guard(pid: u32) -> bool {
 /// Returns the places of the copies that the guards of a user's job have now. `pid` is in that job.
 pub(crate) fn guarded_places(pid: u32, user: u32) -> Result<Vec<Name>> {
     let is_init = |it: &u32| proc::text(*it, "comm").is_ok_and(|name| name == INIT_NAME);
-    let Some(init) = ancestors(pid).into_iter().find(is_init) else { return Ok(Vec::new()) };
+    let inits: Vec<_> = ancestors(pid).into_iter().filter(is_init).collect();
+    if inits.is_empty() {
+        return Ok(Vec::new());
+    }
     let place = |guard: u32| {
         proc::path(guard, "").metadata().ok().filter(|it| it.uid() == user && is_guard(guard))?;
         let target = |it| Fields::read(guard, format_args!("fdinfo/{it}"))?.first::<u32>("Pid");
         let descriptors = proc::numbered(proc::path(guard, "fd")).ok()?;
-        descriptors.into_iter().flat_map(target).find(|it| *it == init)?;
+        descriptors.into_iter().flat_map(target).find(|it| inits.contains(it))?;
         let line = proc::read(guard, "cmdline").ok()?;
         let name = OsStr::from_bytes(line.split(|byte| *byte == 0).nth(1)?);
         Some(proc::path(guard, "fd/2").read_link().ok()?.join(name).into())

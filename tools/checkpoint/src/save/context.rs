@@ -201,6 +201,12 @@ impl NewRecord {
         Ok(true)
     }
 
+    /// Fails if the record has no place for large amounts of data.
+    pub(super) fn check_spool(&self, owner: &Owner) -> Result<()> {
+        let directory = self.directory.path();
+        self.recording.iter().try_for_each(|_| owner.run(|| record::check_spool(&directory)))
+    }
+
     /// Lets the recorder outlive the save, discards the record of the replaced checkpoint, and
     /// relates the new one to the job's others.
     pub(super) fn commit(mut self, owner: &Owner) -> Result<()> {

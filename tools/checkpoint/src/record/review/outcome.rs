@@ -61,7 +61,13 @@ impl Review<'_> {
     pub(crate) fn lost_inode(&self) -> Option<(&Path, &'static str)> {
         self.actions.keys().find_map(|path| {
             let Prior::File(id) = self.record.paths[path].prior else { return None };
-            let change = match self.record.object(id) {
+            let object = self.record.object(id);
+            // tar also compares the directories above a placeholder.
+            let mut above = path.ancestors().skip(1).take_while(|_| object.is_placeholder());
+            if let Some(directory) = above.find(|it| self.recreates(it)) {
+                return Some((directory, "removed the extracted directory"));
+            }
+            let change = match object {
                 object if object.is_placeholder() => "replaced the placeholder",
                 object if object.has(Mark::Compared) => "deleted the input",
                 _ => return None,

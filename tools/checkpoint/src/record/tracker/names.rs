@@ -99,14 +99,18 @@ impl Tracker<'_> {
     /// Returns the path of an entry of a directory, unless the job cannot change that entry or the
     /// entry belongs to the record.
     pub(crate) fn entry(&self, directory: &Path, name: &Path) -> Result<Option<PathBuf>> {
-        let node = Node::behind(directory)?;
-        let is_valid = name.as_os_str().len() <= 255 && node.metadata.nlink() > 0;
-        if !is_valid || !may_access(directory, Access::EXEC_OK) {
+        let existing = || match Node::behind(directory) {
+            // NFS has no attributes of a removed directory.
+            Err(error) if error.is(libc::ESTALE) => Ok(None),
+            found => found.map(|it| (it.metadata.nlink() > 0).then_some(it)),
+        };
+        let Some(node) = existing()? else { return Ok(None) };
+        if name.as_os_str().len() > 255 || !may_access(directory, Access::EXEC_OK) {
             return Ok(None);
         }
         let Some(path) = node.path() else {
             // A directory in use that another process has just removed has no entries.
-            if Node::behind(directory)?.metadata.nlink() == 0 {
+            if existing()?.is_none() {
                 return Ok(None);
             }
             refuse!("{} is out of its reach", fs::read_link(directory)?.display());
@@ -247,13 +251,18 @@ impl Tracker<'_> {
         }
         let (mut paths, mut foreign) = (Vec::new(), Vec::new());
         for path in self.log.record.paths.keys() {
-            let node = Node::at(path)?.filter(|it| self.object_of(it).is_none());
-            match (node, self.names.vacated.get(path)) {
+            let node = Node::at(path)?;
+            let object = node.as_ref().and_then(|it| self.object_of(it));
+            object.and_then(|id| self.stranded.remove(&id));
+            match (node.filter(|_| object.is_none()), self.names.vacated.get(path)) {
                 (Some(node), Some(removed)) if node.identity() != *removed => continue,
                 (Some(node), _) if self.is_foreign_link(&node) => foreign.push(path.clone()),
                 _ => {}
             }
             paths.push(path.clone());
+        }
+        if let Some(path) = self.stranded.values().next() {
+            refuse!("the job's changes to {} remain under another hard link", path.display());
         }
         foreign.into_iter().try_for_each(|path| self.log.append(Entry::Consumed(path.into())))?;
         Ok(paths)

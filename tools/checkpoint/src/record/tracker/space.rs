@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::{MAX_PATHS, SMALL_FILE, Tracker};
 use crate::error::{Result, refuse};
+use crate::keep_dir::KEEP_DIR;
 use crate::record::files::Node;
 use crate::record::spool;
 use crate::record::usage::{DiskUsage, NEGLIGIBLE, shares_disk};
@@ -88,6 +89,9 @@ impl Tracker<'_> {
         }
         let is_over = self.usage().iter().any(|(used, limit)| used > limit);
         if is_over || self.kept() + bytes > self.space.max_kept {
+            if let Some(spool) = self.log.spool.as_ref().filter(|_| !is_over) {
+                refuse!("it has no more room in {}, which {KEEP_DIR} can replace", spool.display());
+            }
             refuse!("it is full");
         }
         Ok(())

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::Tracker;
 use crate::record::entry::{Mark, Prior, Tracked};
-use crate::record::files::Node;
+use crate::record::files::{Node, is_silly_renamed};
 
 impl Tracker<'_> {
     /// Returns whether only a new checkpoint could be restarted. A change of the job that is under
@@ -25,6 +25,7 @@ impl Tracker<'_> {
                 it.has(Mark::Compared)
                     || (it.has(Mark::Foreign) && (is_rewritten || it.is_read_back()))
             })
+            || !self.stranded.is_empty()
             || self.held.iter().any(is_moved)
             || self.moved_parent().is_some()
             || record.paths.iter().any(|(path, tracked)| self.has_foreign_name(path, tracked))
@@ -34,7 +35,9 @@ impl Tracker<'_> {
     /// has added to a directory that the job has created.
     fn has_foreign_name(&self, path: &Path, tracked: &Tracked) -> bool {
         let (record, is_vacated) = (&self.log.record, self.names.vacated.contains_key(path));
-        let is_unknown = |path: PathBuf| !record.paths.contains_key(&path) && !self.is_own(&path);
+        let is_unknown = |path: PathBuf| {
+            !record.paths.contains_key(&path) && !self.is_own(&path) && !is_silly_renamed(&path)
+        };
         let is_new = tracked.prior == Prior::Absent && !is_vacated;
         let is_changed = tracked.is_displaced
             || matches!(tracked.prior, Prior::File(id) if record.object(id).has(Mark::Written));

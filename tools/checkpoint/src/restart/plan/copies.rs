@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::path::Path;
 
 use super::{Backup, Findings, Plan, Planner, Step};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::keep_dir::{KEEP_DIR, KeepDir};
 use crate::record::{Copies, CopyScope, DiskUsage, list, may_hide_quota};
 use crate::restart::kept::{Allowance, Kept};
@@ -35,7 +35,18 @@ pub(super) fn place(
         return Ok(findings);
     }
     let cause = match KeepDir::local() {
-        Ok(local) => return plan(&Kept::below(local, checkpoint).with(Allowance::Half)),
+        Ok(local) => {
+            let local = Kept::below(local, checkpoint).with(Allowance::Half);
+            let planned = plan(&local)?;
+            // The plan does not check the room for the data of other programs.
+            if !planned.has_copies()
+                || !planned.obstacles.is_empty()
+                || local.has_room(planned.copies)
+            {
+                return Ok(planned);
+            }
+            Error::new(format_args!("the disk of {} has too little room", local.shown))
+        }
         Err(error) => error,
     };
     // Some copies are only a precaution.
