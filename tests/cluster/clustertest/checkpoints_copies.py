@@ -5,7 +5,7 @@ import contextlib
 import signal
 
 from .checkpoints_files import Job, as_root, gated, run_on
-from .checkpoints_space import limited, mappings, quota_group, remote_disk
+from .checkpoints_space import OTHER_JOB, limited, mappings, quota_group, remote_disk
 from .failed import expect
 from .scenario import single
 from .workspace import LIVE_STATES, REFUSED, succeeds, workspace
@@ -13,6 +13,13 @@ from .workspace import LIVE_STATES, REFUSED, succeeds, workspace
 QUOTA = "usrquota,usrquota_block_hardlimit=46M"
 WRITE = "head -c 22M /dev/zero >out0"
 READ = mappings(1, 22 << 20, 'assert os.readv(os.open("/dev/zero", 0), maps) == len(maps[0])')
+# Fills one half of a small mapping after gate 4, and the other after gate 6.
+DELEGATE = """python3 -c 'import ctypes, os; c = ctypes.CDLL(None); c.mmap.restype = ctypes.c_void_p; size = 1 << 17
+f = open("out", "w+b"); at = c.mmap(None, f.truncate(size), 3, 1, f.fileno(), None); f.close()
+def gate(n):  # A fork would end the delegation.
+    open(f"../gates/at{n}", "w").write("here")
+    while not os.path.exists(f"../gates/go{n}"): c.usleep(200000)
+for n in range(2): gate(4 + 2 * n); ctypes.memset(at + n * size // 2, 65, size // 2); gate(5 + 2 * n)'"""
 
 
 def precaution(cluster, options="size=46M"):
@@ -178,14 +185,8 @@ def chosen(cluster):
 
 def undelegated(cluster):
     """A job stores to a small mapped file at home while copies are on its disk, and anywhere after their removal."""
-    program = """python3 -c 'import ctypes, os; c = ctypes.CDLL(None); c.mmap.restype = ctypes.c_void_p; size = 1 << 17
-f = open("out", "w+b"); at = c.mmap(None, f.truncate(size), 3, 1, f.fileno(), None); f.close()
-def gate(n):  # A fork would end the delegation.
-    open(f"../gates/at{n}", "w").write("here")
-    while not os.path.exists(f"../gates/go{n}"): c.usleep(200000)
-for n in range(2): gate(4 + 2 * n); ctypes.memset(at + n * size // 2, 65, size // 2); gate(5 + 2 * n)'"""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
-        run_on(work, f"set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; {program}", file="disk/job.ckpt")
+        run_on(work, f"set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; {DELEGATE}", file="disk/job.ckpt")
         with work.start("exec mosrestore disk/job.ckpt") as process:
             job = Job(work, process)
             for gate, node in ((4, 0), (6, 2)):
@@ -199,6 +200,21 @@ for n in range(2): gate(4 + 2 * n); ctypes.memset(at + n * size // 2, 65, size /
             work.run("touch gates/go7")
             succeeds(process)
         expect("stored bytes", f"{1 << 17}\n", work.output("tr -cd A <disk/out | wc -c"))
+
+
+def recalled(cluster):
+    """A restart that keeps copies recalls another job that has left with a mapping of their disk."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, "set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; gate 9", file="disk/job.ckpt")
+        with work.start(f"{OTHER_JOB} {DELEGATE}") as process:
+            work.until("gates/at4", "here")
+            pid = work.find("python3")
+            work.run(f"migrate {pid} 2")
+            Job(work, process).reach(5)
+            expect("KiB at home", "0\n", work.output("du -k disk/out | cut -f1"))
+            with work.start("exec mosrestore disk/job.ckpt"):
+                work.node.until(f"/proc/{pid}/where", "^0$", 180)
+                expect("KiB at home", "64\n", work.output("du -k disk/out | cut -f1"))
 
 
 def chosen_within(cluster):
@@ -316,6 +332,6 @@ def register():
     """Register the scenarios."""
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
                 too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals, other_directory, chosen,
-                undelegated, chosen_within, compared, stranded, extracted):
+                undelegated, chosen_within, compared, stranded, extracted, recalled):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (waits, network, btrfs, undelegated))
+               debug=run in (waits, network, btrfs, undelegated, recalled))

@@ -17,6 +17,7 @@ use super::files::Node;
 use super::kernel::{Events, Kernel, Watches};
 use super::usage::{DiskUsage, shares_disk};
 use crate::error::Result;
+use crate::proc;
 use crate::wire::recorder::RecorderEvent;
 
 /// The time after which a task that has not asked again no longer counts as waiting.
@@ -86,6 +87,28 @@ impl Copies {
     }
 }
 
+/// Recalls the user's processes that have left with a mapped file of the disk of `directory`, while
+/// their stores still fit. An `open()` of the file does that, and waits for the return.
+fn recall_mappings(directory: &Path) {
+    let user = rustix::process::geteuid().as_raw();
+    let is_away = |pid: &u32| {
+        proc::path(*pid, "").metadata().is_ok_and(|it| it.uid() == user)
+            && proc::text(*pid, "where").is_ok_and(|it| it != "0")
+    };
+    let is_due = |it: &Node| {
+        let usage = DiskUsage { bytes: it.metadata.len(), inodes: 0 };
+        it.metadata.is_file() && shares_disk(directory, it) && usage.fits_in(&it.handle)
+    };
+    for pid in proc::numbered("/proc").unwrap_or_default().into_iter().filter(is_away) {
+        let entries = proc::mappings(pid, "smaps").unwrap_or_default().into_iter();
+        for mapping in entries.map(|it| it.mapping).filter(|it| it.has("sh")) {
+            let link = format!("map_files/{:x}-{:x}", mapping.start, mapping.end);
+            let node = proc::link(pid, link).and_then(|it| Node::at(&it)).ok().flatten();
+            let _ = node.filter(is_due).map(|it| fs::File::open(it.link()));
+        }
+    }
+}
+
 /// See the module documentation.
 pub(crate) struct CopyGuard {
     kernel: Kernel,
@@ -109,8 +132,11 @@ impl CopyGuard {
         }
         let (kernel, file) = (Kernel::open(std::process::id())?, file.to_path_buf());
         kernel.start()?;
-        kernel.guard_copies(&Node::behind(&file.with_file_name("."))?.handle)?;
+        let directory = file.with_file_name(".");
+        kernel.guard_copies(&Node::behind(&directory)?.handle)?;
         kernel.offer_space();
+        // A returning process may ask this guard for space.
+        std::thread::Builder::new().spawn(move || recall_mappings(&directory))?;
         Ok(Some(Self {
             kernel,
             file,
