@@ -250,6 +250,7 @@ impl FrameIo for RecorderFile {
             RecorderCommand::CHECK_SPACE => check_not(is_full, command.value),
             RecorderCommand::CHECK_UNLOCKED => check_not(raw::is_locked, command.value),
             RecorderCommand::CHECK_IDLE => check_not(raw::is_in_call, command.value),
+            RecorderCommand::CHECK_WRITEBACK => raw::check_writeback(command.value),
             RecorderCommand::OFFER_SPACE => {
                 self.0.state.lock().offers_space = true;
                 Ok(())

@@ -132,6 +132,20 @@ safe_calls! {
     is_in_call = openmosix_descriptor_is_in_call(fd: u32) -> bool;
 }
 
+/// Fails with the unseen writeback error of the file behind a descriptor, which may have `O_PATH`.
+/// Unlike `fsync()`, this leaves the error for the file's writer to find.
+pub(crate) fn check_writeback(fd: u32) -> Result {
+    // SAFETY: The function accepts any number.
+    let file = NonNull::new(unsafe { bindings::fget_raw(fd) }).ok_or(EBADF)?;
+    // SAFETY: The reference keeps the file and its mapping alive, and is put after their last use.
+    to_result(unsafe {
+        let errors = &raw mut (*(*file.as_ptr()).f_mapping).wb_err;
+        let error = bindings::errseq_check(errors, bindings::errseq_sample(errors));
+        bindings::fput(file.as_ptr());
+        error
+    })
+}
+
 /// A change that the current task is making.
 ///
 /// # Invariants

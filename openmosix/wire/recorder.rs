@@ -132,6 +132,8 @@ impl RecorderCommand {
     pub(crate) const OFFER_SPACE: u32 = 11;
     /// Announces that tasks may have to wait for space on the file system behind `value`.
     pub(crate) const GUARD_COPIES: u32 = 12;
+    /// Fails with the error of a writeback of the file behind `value` that no `fsync()` has reported.
+    pub(crate) const CHECK_WRITEBACK: u32 = 13;
 
     /// Sends [`RecorderEvent::WROTE`] and [`RecorderEvent::READ`] for the file.
     pub(crate) const TRACK: u32 = 1;
