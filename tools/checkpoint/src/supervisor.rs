@@ -105,6 +105,8 @@ struct Supervisor<'a> {
     /// Whether the job can be restarted from the file, or else the reason.
     protection: std::result::Result<(), &'static str>,
     restarts: u32,
+    /// The notes of the saves, each of which is passed on once.
+    noted: HashSet<String>,
 }
 
 impl Supervision {
@@ -140,6 +142,7 @@ impl Supervision {
             child,
             protection: Err("it has no checkpoint"),
             restarts: 0,
+            noted: HashSet::new(),
         };
         if is_restart {
             // The job is the one that this program restarts.
@@ -320,6 +323,7 @@ struct Relay<'a> {
     observer: &'a mut dyn Observer,
     inbox: &'a Inbox,
     child: u32,
+    noted: &'a mut HashSet<String>,
 }
 
 impl Observer for Relay<'_> {
@@ -328,7 +332,9 @@ impl Observer for Relay<'_> {
     }
 
     fn note(&mut self, text: &str) {
-        self.observer.note(text);
+        if self.noted.insert(text.into()) {
+            self.observer.note(text);
+        }
     }
 }
 
@@ -386,7 +392,12 @@ impl Supervisor<'_> {
             is_early,
             is_cancelled: &is_cancelled,
         };
-        let mut relay = Relay { observer: self.observer, inbox: &self.inbox, child: self.child };
+        let mut relay = Relay {
+            observer: self.observer,
+            inbox: &self.inbox,
+            child: self.child,
+            noted: &mut self.noted,
+        };
         let saved = match save::save(&request, &mut relay) {
             Ok(saved) => saved,
             Err(_) if is_cancelled() => return false,
