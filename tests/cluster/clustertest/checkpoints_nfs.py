@@ -9,13 +9,30 @@ from .checkpoints_files import as_root, gated, run_on
 from .checkpoints_space import limited
 from .failed import Skip, expect
 from .scenario import single
-from .workspace import AS_USER, DIRECTORY, LIVE_STATES, REFUSED, workspace
+from .workspace import AS_USER, DIRECTORY, LIVE_STATES, REFUSED, succeeds, workspace
 
 KEPT = "/var/tmp/openmosix-kept-*"
 INPUT = "rm -rf disk/*; yes | head -c 8M >disk/in"
 # A job whose files fit in the quota, but not together with a copy of its first two.
 GROWING = "set -e; cd disk; exec 3>out; gate 1; yes | head -c 4M | tee big >&3; gate 2;" \
           "dd if=/dev/zero of=last bs=1M count=12 conv=fsync"
+FILLED = "rm -rf disk/*; fallocate -l 25M disk/filler"
+# A job that writes more than the quota has left, and learns of that only at the end.
+REJECTED = """
+import os
+out = os.open("disk/out", os.{mode} | os.O_CREAT)
+os.write(out, b"x" * (6 << 20))
+os.system("gate 1")
+os.close(out)
+"""
+# A job of which the quota takes one checkpoint, and that keeps appending.
+APPENDING = """
+open R, "/dev/urandom"; read R, $data, 12 << 20;
+until (-e "go") {
+    open F, ">>disk/results" or die $!; print F "x" x 4096; close F or die $!;
+    select undef, undef, undef, 0.1;
+}
+"""
 
 
 def require_nfs(cluster):
@@ -69,6 +86,61 @@ def obstacles(cluster):
         work.refuses("mosrestore disk/job.ckpt", REFUSED, "/in: .*uota exceeded.*--discard-changes")
         work.run("[ ! -e disk/in ]; rm disk/filler; mosrestore --discard-changes disk/job.ckpt")
         work.run("yes | head -c 8M | cksum | cmp - disk/sum")
+
+
+def write_error(cluster):
+    """No save succeeds after a write that the server has rejected, and the job still gets the error."""
+    with served(cluster) as work:
+        for mode in ("O_WRONLY", "O_RDWR"):
+            work.write("job.py", REJECTED.format(mode=mode))
+            with gated(work, "exec python3 job.py 2>err", FILLED) as job:
+                for _ in range(3):
+                    work.refuses(f"migrate {job.pid} checkpoint -C job.ckpt", 1, "write to .*/out .*uota exceeded")
+                work.run("touch gates/go1")
+                work.until("err", r"os.close\(out\)[^$]*uota exceeded")
+
+
+def old_error(cluster):
+    """A job that has failed at the quota restarts once there is room, whether or not its output was open."""
+    with served(cluster) as work:
+        for script in ("exec 3>>disk/out; gate 1; cat in >&3", "gate 1; cat in >>disk/out"):
+            with gated(work, script, f"{FILLED}; echo old >disk/out; yes | head -c 6M >in") as job:
+                job.save()
+                work.run("touch gates/go1")
+                expect("exit status", 1, job.process.finish(180)["status"])
+            work.run("rm disk/filler; mosrestore job.ckpt; echo old | cat - in | cmp - disk/out")
+
+
+def failed_save(cluster):
+    """A job does not run while a checkpoint that fails has filled the quota."""
+    with served(cluster) as work:
+        work.write("job.pl", APPENDING)
+        with work.start("exec perl job.pl </dev/null >/dev/null 2>err") as job:
+            work.until("disk/results")
+            work.save(job.pid, "checkpoint", "disk/job.ckpt")
+            for _ in range(3):
+                work.refuses(f"migrate {job.pid} checkpoint -C disk/job.ckpt", 1, "uota")
+            work.run("touch go")
+            succeeds(job)
+
+
+def killed_save(cluster):
+    """A save removes the incomplete checkpoint of one that was killed, but not that of a running one."""
+    with served(cluster) as work, gated(work, "gate 1") as job:
+        names = [f"disk/.checkpoint.{pid}.18f0a5d7c3b2e100" for pid in (1, 2)]
+        work.run(f"echo data | tee {' '.join(names)} disk/.checkpoint.3.notes")
+        work.run(f"flock {names[1]} migrate {job.pid} checkpoint -C disk/job.ckpt")
+        expect("files", f"{names[1]}\ndisk/.checkpoint.3.notes\n", work.output("ls disk/.checkpoint.*"))
+
+
+def reader(cluster):
+    """A restart removes a new directory although a reader has a file in it open."""
+    script = "set -e; cd disk; gate 1; mkdir run; echo first >run/log; gate 2; echo last >>run/log"
+    with served(cluster) as work:
+        run_on(work, script, file="disk/job.ckpt")
+        with work.start("exec tail -f disk/run/log >seen"):
+            work.until("seen", "first")
+            expect("log", "first\nlast\n", work.output("mosrestore --supervised disk/job.ckpt; cat disk/run/log"))
 
 
 def declared_room(cluster):
@@ -137,5 +209,6 @@ def lost_node(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (record, spools, obstacles, declared_room, deleted_open, git, copies, private_tmp, lost_node):
+    for run in (record, spools, obstacles, write_error, old_error, failed_save, killed_save, reader, declared_room,
+                deleted_open, git, copies, private_tmp, lost_node):
         single(f"checkpoint/nfs/{run.__name__.replace('_', '-')}", run, slow=True, debug=True)

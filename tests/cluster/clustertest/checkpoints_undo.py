@@ -220,9 +220,49 @@ def lost_in_cleanup(cluster):
         work.run("grep 'continue the job with mosrestore' err")
 
 
+def interrupted(cluster):
+    """An undoing that has filled its disk is completed, although its copies have the numbers of other files."""
+    before = "cd disk; yes b | head -c 6M >b; yes a | head -c 2M >a; mkdir z; ln -s b y; cksum a b >../expected; cd .."
+    script = "set -e; cd disk; gate 1; cksum a b >../sums; rm a b; mv z done; mv y link; gate 2"
+    with workspace(cluster[1]) as work, disk(work, 40):
+        run_on(work, script, before)
+        work.run("cat /dev/zero >disk/filler || truncate -s -4M disk/filler")
+        work.refuses("mosrestore job.ckpt", REFUSED, "/b: No space left.*--discard-changes")
+        work.run("rm disk/filler; mosrestore --discard-changes job.ckpt; cmp expected sums")
+        expect("files", "done\nlink\nlost+found\n", work.output("ls -A disk"))
+
+
+ARCHIVED = "cd disk; for n in {29..10}; do yes $n | head -c 20K >f$n; done; cksum f* >../expected; cd .."
+AT_GATE = "--checkpoint=25 --checkpoint-action=exec='gate 1'"
+
+
+def archived(cluster):
+    """tar does not take the copies of deleted files for links, or else the restart is refused."""
+    with workspace(cluster[1]) as work, disk(work, 32):
+        run_on(work, f"cd disk; tar cf ../a.tar {AT_GATE} f* && rm f*; gate 2", ARCHIVED)
+        work.run("mosrestore job.ckpt; mkdir out; cd out; tar xf ../a.tar; cksum f* | cmp - ../expected")
+        expect("files", "lost+found\n", work.output("ls -A disk"))
+        script = f"cd disk; tar cf ../a.tar {AT_GATE} --remove-files f*; gate 2"
+        run_on(work, script, ARCHIVED)
+        work.refuses("mosrestore job.ckpt", REFUSED, "has deleted the input .*/disk/f.*--changed-inputs")
+        run_on(work, script, f"{ARCHIVED}; : >disk/f29; cd disk; cksum f* >../expected; cd ..", file="disk/job.ckpt")
+        work.run("mosrestore disk/job.ckpt; rm out/*; cd out; tar xf ../a.tar; cksum f* | cmp - ../expected")
+
+
+def renumbered(cluster):
+    """A search is not continued in a file system that has been mounted with another device number."""
+    with workspace(cluster[1]) as work, disk(work, 32):
+        with gated(work, "find disk/t -xdev -name f -exec gate 1 ';' -print >found", "mkdir -p disk/t/{a,b}/f") as job:
+            job.save("chkexit")
+        as_root(work, "touch gates/go1; umount disk; truncate -s 1M other; device=$(losetup -f --show other);"
+                      "mount -o loop /tmp/disk disk; losetup -d $device")
+        work.refuses("mosrestore job.ckpt", REFUSED, "disk/t.* has another device number.*--changed-inputs")
+
+
 def register():
     """Register the scenarios."""
     for run in (identities, other_disk, placeholders, viewer, read_log, tested_log, listing, walk,
-                rendezvous, attributes, position, no_room, aliases, delegated, moved, cleanup, lost_in_cleanup):
+                rendezvous, attributes, position, no_room, aliases, delegated, moved, cleanup, lost_in_cleanup, interrupted,
+                archived, renumbered):
         single(f"checkpoint/undo/{run.__name__.replace('_', '-')}", run, slow=True,
                debug=run in (read_log, tested_log, attributes, aliases, delegated))

@@ -4,39 +4,45 @@
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::error::{Context, Result, refuse};
 
-/// Writes the file systems of `directories`, and if `with_local` is true all those on local disks.
-///
-/// A job may have closed a file anywhere. The network file systems in which it has nothing open are
-/// left out, because their servers may be away.
-pub(crate) fn sync_file_systems<'a>(
-    directories: impl Iterator<Item = &'a Path>,
-    with_local: bool,
-) -> Result<()> {
-    let mounts = if with_local { crate::proc::mounts(std::process::id())? } else { Vec::new() };
-    let local = mounts.into_iter().filter(|it| it.is_on_disk).map(|it| it.point);
-    let mut done = HashSet::new();
-    for path in directories.map(PathBuf::from).collect::<HashSet<_>>().into_iter().chain(local) {
-        let Some(metadata) = fs::metadata(&path).ok().filter(|it| it.is_dir()) else { continue };
-        if let Some(directory) =
-            (!done.contains(&metadata.dev())).then(|| File::open(&path).ok()).flatten()
-        {
-            done.insert(metadata.dev());
-            let synced = rustix::fs::syncfs(directory)
-                .about(format_args!("writing {} to the disk", path.display()));
-            if let Some(error) = synced.as_ref().err().filter(|_| crate::record::is_remote(&path)) {
-                refuse!(
-                    "{error}; the file server has rejected a write of some program, as it does at a \
-                     quota; try again if that was not the job"
-                );
-            }
-            synced?;
+/// Writes each of some file systems once.
+#[derive(Default)]
+pub(crate) struct SyncedFileSystems(HashSet<u64>);
+
+impl SyncedFileSystems {
+    /// Writes the file system of `file`, whose name is `path`.
+    pub(crate) fn add(&mut self, file: &File, path: &Path) -> Result<()> {
+        if !self.0.insert(file.metadata().about(path.display())?.dev()) {
+            return Ok(());
         }
+        let synced =
+            rustix::fs::syncfs(file).about(format_args!("writing {} to the disk", path.display()));
+        if let Some(error) = synced.as_ref().err().filter(|_| crate::record::is_remote(path)) {
+            refuse!(
+                "{error}; the file server has rejected a write of some program, as it does at a \
+                 quota; try again"
+            );
+        }
+        synced
     }
-    Ok(())
+
+    /// Writes the file systems of those of `directories` that can be opened.
+    pub(crate) fn add_directories<'a>(
+        &mut self,
+        directories: impl Iterator<Item = &'a Path>,
+    ) -> Result<()> {
+        for path in directories.collect::<HashSet<_>>() {
+            let is_due =
+                fs::metadata(path).is_ok_and(|it| it.is_dir() && !self.0.contains(&it.dev()));
+            if let Some(Ok(directory)) = is_due.then(|| File::open(path)) {
+                self.add(&directory, path)?;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Writes the entries of some new directories, and of all above them, to the disk.

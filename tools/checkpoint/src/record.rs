@@ -14,6 +14,7 @@ mod copies;
 mod entry;
 mod family;
 mod files;
+mod inodes;
 mod kernel;
 mod log;
 mod messages;
@@ -26,6 +27,7 @@ mod tests;
 mod tracker;
 mod undo;
 mod usage;
+pub(crate) mod writeback;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -49,7 +51,7 @@ pub(crate) use copies::{Copies, CopyGuard};
 pub(crate) use family::{Relative, protects_descendant, recorded};
 pub(crate) use files::{
     copy_sparse, create_new, is_remote, is_silly_renamed, may_hide_quota, modified, own_mfs_root,
-    set_modified, sync_if_remote,
+    set_modified,
 };
 pub(crate) use log::RecordDirectory;
 pub(crate) use messages::{ends_with_messages, is_standard_error};

@@ -228,22 +228,27 @@ fn attempt(
     let outputs = copy(&mut attempt, &mut manifest, files, &mut writer)?;
     let (file, bytes) = writer.usage();
     let usage = crate::record::DiskUsage { bytes, inodes: 0 };
-    if request.is_early && !usage.fits_in(file) {
+    let has_room = usage.fits_in(file);
+    if request.is_early && !has_room {
         refuse!("the job may need the little space that is left on the disk");
     }
     record.start(&attempt, &mut manifest)?;
     check_frozen(&job)?;
 
-    // A job that continues does not wait for the disk.
-    let job = (request.afterwards != Afterwards::Continue).then_some(job);
+    // A job that continues waits for the disk only if it may need the space of the second checkpoint.
+    let continues = request.afterwards == Afterwards::Continue;
+    let job = (!continues || !has_room || writer.may_exceed_quota()).then_some(job);
+    // After a failure, the file still goes first.
+    let writer = writer;
     let thawed = job.is_none().then(|| begin.elapsed());
     let manifest = Arc::new(manifest);
     sync(manifest.clone(), outputs, request, observer)?;
-    let bytes = writer.commit(&manifest, || job.iter().try_for_each(check_frozen))?;
+    let check = || job.iter().filter(|_| !continues).try_for_each(check_frozen);
+    let bytes = writer.commit(&manifest, check)?;
     let spool = record.check_spool(&owner);
     record.commit(&owner).about("the job is saved, but its other checkpoints are not updated")?;
     let frozen = thawed.unwrap_or(begin.elapsed());
-    if let Some(job) = job {
+    if let Some(job) = job.filter(|_| !continues) {
         check_frozen(&job).about("the job has continued since its checkpoint; save it again")?;
         if request.afterwards == Afterwards::Exit {
             sockets::release_ports(&job, &manifest);
@@ -280,13 +285,8 @@ fn sync(
     observer: &mut dyn Observer,
 ) -> Result<()> {
     let (sender, receiver) = mpsc::channel();
-    let work = move || {
-        for (path, output) in outputs {
-            output.sync_data().about(path)?;
-        }
-        context::sync(&manifest)
-    };
-    std::thread::Builder::new().spawn(move || drop(sender.send(work())))?;
+    let work = move || drop(sender.send(context::sync(&manifest, outputs)));
+    std::thread::Builder::new().spawn(work)?;
     loop {
         match receiver.recv_timeout(SYNC_POLL) {
             Ok(result) => return result,

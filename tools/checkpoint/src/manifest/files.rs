@@ -41,6 +41,9 @@ pub struct File {
     /// Its inode number.
     #[serde(default)]
     pub inode: Option<u64>,
+    /// The device number of its file system, unless that is one of the kernel such as `/proc`.
+    #[serde(default)]
+    pub device: Option<u64>,
     /// Its size in bytes.
     pub size: u64,
     /// Its modification time in nanoseconds.

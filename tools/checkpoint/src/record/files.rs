@@ -79,14 +79,6 @@ pub(crate) fn is_silly_renamed(path: &Path) -> bool {
     [(".nfs", 24), (".fuse_hidden", 16)].into_iter().any(has_form) && is_remote(path)
 }
 
-/// Sends a file's data to its server, which may report a lack of space only then.
-pub(crate) fn sync_if_remote(file: &File) -> Result<()> {
-    if is_remote(&link_of(file)) {
-        file.sync_data()?;
-    }
-    Ok(())
-}
-
 /// Creates a private file.
 pub(crate) fn create_new(path: &Path) -> Result<File> {
     Ok(File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?)

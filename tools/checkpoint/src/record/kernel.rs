@@ -151,6 +151,11 @@ impl Kernel {
         !self.write(command).is_err_and(|it| it.is(libc::EBUSY))
     }
 
+    /// Fails with a writeback error of `file` that no program has seen, and leaves it unseen.
+    pub(super) fn check_writeback(&self, file: &File) -> Result<()> {
+        self.command(RecorderCommand::CHECK_WRITEBACK, file.as_raw_fd() as u32)
+    }
+
     /// Keeps the mappings of saved jobs at home on the disk of `directory`.
     pub(super) fn guard_copies(&self, directory: &File) -> Result<()> {
         self.command(RecorderCommand::GUARD_COPIES, directory.as_raw_fd() as u32)

@@ -86,6 +86,8 @@ pub(crate) struct Review<'a> {
     pub(super) places: HashMap<ObjectId, PathBuf>,
     /// The objects that an interrupted restart has moved aside.
     pub(super) asides: HashMap<ObjectId, PathBuf>,
+    /// The other files that it has moved aside, each with its inode number if it was to return.
+    pub(super) other_asides: Vec<(Option<u64>, PathBuf)>,
     /// The objects that another program has changed, and those of which that is not known.
     pub(super) foreign: HashSet<ObjectId>,
     doubtful: HashSet<ObjectId>,
@@ -159,6 +161,7 @@ impl<'a> Review<'a> {
             unrepeatable: BTreeSet::new(),
             conflicts,
             asides,
+            other_asides: Vec::new(),
         }
     }
 
@@ -185,8 +188,11 @@ impl<'a> Review<'a> {
                         Prior::File(id) if !tracked.is_displaced => Some(id),
                         _ => None,
                     };
-                    let object = unmoved.or(by_inode.get(&metadata.ino()).copied());
-                    (object.filter(|_| metadata.is_file()), stamp.modified <= period.job_until)
+                    let moved = || {
+                        by_inode.get(&metadata.ino()).copied().filter(|id| self.may_be(&node, *id))
+                    };
+                    let object = metadata.is_file().then(|| unmoved.or_else(moved)).flatten();
+                    (object, stamp.modified <= period.job_until)
                 }
             };
             let is_prior = match &tracked.prior {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Records real changes of a directory, with a model of the kernel's requests, and undoes them.
 
-use std::cell::RefCell;
+mod interrupted;
+
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File};
 use std::io::Write;
@@ -23,9 +25,9 @@ use crate::wire::recorder::{APPEND, RecorderCommand};
 
 const ID: &str = "1234abcd";
 
-/// The object, the flags and the limit of each watched inode.
+/// The object, the flags and the limit of each watched inode, and whether all files are locked.
 #[derive(Default)]
-struct Table(RefCell<HashMap<u64, (u32, u32, u64)>>);
+struct Table(RefCell<HashMap<u64, (u32, u32, u64)>>, Cell<bool>);
 
 impl Watches for Table {
     fn watch(&self, file: &File, object: u32, flags: u32, limit: u64) -> Result<()> {
@@ -51,7 +53,7 @@ impl Watches for Table {
     }
 
     fn is_locked(&self, _: &File) -> bool {
-        false
+        self.1.get()
     }
 
     fn offer_space(&self) {}

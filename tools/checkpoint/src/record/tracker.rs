@@ -4,6 +4,7 @@
 //! A request precedes its change, which may then fail. The tracker therefore stores states and not
 //! operations: the first state of each path, and the old contents of each file.
 
+mod comparers;
 mod directories;
 mod names;
 mod space;
@@ -38,8 +39,6 @@ const SMALL_FILE: u64 = 16 << 20;
 const MAX_HASHED: u64 = 256 << 20;
 /// The maximum number of paths in a record.
 const MAX_PATHS: u64 = 200_000;
-/// The programs that compare the inode of their input with the one that they have seen earlier.
-const COMPARERS: [&str; 2] = ["mv", "xz"];
 /// The time by which the clock of a file system may lag.
 const CLOCK_ERROR: Duration = Duration::from_secs(2);
 
@@ -305,7 +304,9 @@ impl<'a> Tracker<'a> {
         let wants_link = object.is_old
             && match is_last {
                 // The users of a lock file may test whether it still has a name.
-                true if object.size == 0 && !is_in_use && !object.is_placeholder() => false,
+                true if object.size == 0 && !is_in_use && !object.is_placeholder() => {
+                    self.is_archiving()
+                }
                 // Programs such as SQLite, mv and tar compare inode numbers.
                 true if !self.watches.has_writer(&node.handle)
                     && !self.watches.is_locked(&node.handle) =>
@@ -324,9 +325,7 @@ impl<'a> Tracker<'a> {
         }
         if !is_linked {
             self.preserve(node, id, [0, u64::MAX])?;
-            let compares =
-                || crate::proc::program(self.thread).is_some_and(|it| COMPARERS.contains(&&*it));
-            if is_last && self.held.contains_key(&node.id()) && compares() {
+            if is_last && self.is_compared(node) {
                 self.mark(id, Mark::Compared)?;
             }
         }

@@ -9,17 +9,37 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{CWD, FileType, Mode};
 use xxhash_rust::xxh64::xxh64;
 
-use super::entry::{Attributes, CHUNK, Chunk, Entry, Mark, ObjectId, Prior};
+use super::entry::{Attributes, CHUNK, Chunk, Entry, Mark, Object, ObjectId, Prior};
 use super::files::{self, Node, copy_sparse, create_new};
+use super::inodes::InodeAllocator;
 use super::log::{Log, RecordDirectory};
 use super::review::{Action, Review};
-use super::{DiskUsage, tracker};
+use super::{DiskUsage, tracker, writeback};
+use crate::durability::SyncedFileSystems;
 use crate::error::{Context, Error, Result};
 use crate::manifest::Backlog;
 use crate::store::is_zero;
 
+/// The part of a temporary name before the inode number of a file that is not a regular one.
+const INODE: &str = "inode-";
+
 fn set_mode(path: &Path, mode: u32) -> Result<()> {
     Ok(fs::set_permissions(path, fs::Permissions::from_mode(mode))?)
+}
+
+fn remove_any(path: &Path) -> Result<()> {
+    Ok(fs::remove_file(path).or_else(|_| fs::remove_dir(path))?)
+}
+
+/// Returns whether a file equals an object of which the record has all contents.
+fn has_old_contents(node: &Node, object: &Object) -> bool {
+    let (file, mut buffer) = (File::open(node.link()), Vec::new());
+    let is_equal = |(index, chunk): (&u64, &Chunk)| {
+        buffer.resize(chunk.length as usize, 0);
+        file.as_ref().is_ok_and(|it| it.read_exact_at(&mut buffer, index * CHUNK).is_ok())
+            && chunk.stored.map_or_else(|| is_zero(&buffer), |it| xxh64(&buffer, 0) == it.1)
+    };
+    node.metadata.len() == object.size && object.chunks.iter().all(is_equal)
 }
 
 /// The newer files of which the undoing keeps copies.
@@ -60,20 +80,44 @@ impl Review<'_> {
         File::open(self.directory.file(&self.id, "data")).ok()
     }
 
-    /// Returns the beginning of the name that an object has while it moves back.
+    /// Returns the beginning of the name that a file has while it moves back, or is being removed.
     fn aside_prefix(&self) -> String {
         format!("openmosix-undo-{}-", self.id)
     }
 
-    /// Finds the objects that an interrupted restart has left under such names.
+    /// Finds the files that an interrupted restart has left under such names.
     pub(super) fn find_asides(&mut self) {
         let paths = self.record.paths.keys().filter(|_| self.record.lost.is_some());
         let directories: HashSet<_> = paths.flat_map(|it| it.ancestors().skip(1)).collect();
         let (prefix, entries) = (self.aside_prefix(), directories.iter().flat_map(fs::read_dir));
-        let parse = |entry: fs::DirEntry| {
-            Some((entry.file_name().to_str()?.strip_prefix(&prefix)?.parse().ok()?, entry.path()))
-        };
-        self.asides = entries.flatten().flatten().filter_map(parse).collect();
+        for entry in entries.flatten().flatten() {
+            let name = entry.file_name();
+            let Some(suffix) = name.to_str().and_then(|it| it.strip_prefix(&prefix)) else {
+                continue;
+            };
+            if let Ok(id) = suffix.parse() {
+                self.asides.insert(id, entry.path());
+            } else {
+                let inode = suffix.strip_prefix(INODE).and_then(|it| it.parse().ok());
+                self.other_asides.push((inode, entry.path()));
+            }
+        }
+    }
+
+    /// Returns whether a file with the inode number of an object can stand for that. The number of a
+    /// deleted file is used again, even by the copies that an interrupted restart has made.
+    pub(super) fn may_be(&self, node: &Node, id: ObjectId) -> bool {
+        let object = self.record.object(id);
+        // The record has kept the inode of any other old object alive.
+        if !object.is_old || !object.is_whole() {
+            return true;
+        }
+        let (is_written, mut own) = (object.has(Mark::Written), node.attributes());
+        if is_written {
+            own.modified = object.attributes.modified;
+        }
+        (object.has(Mark::Attributed) || own == object.attributes)
+            && (is_written || has_old_contents(node, object))
     }
 
     /// Returns the path at which an old object is, if it still exists.
@@ -165,7 +209,7 @@ impl Review<'_> {
         // The final sync would report a writeback that has failed earlier, as at a server's quota.
         let parents: HashSet<_> = self.actions.keys().filter_map(|it| it.parent()).collect();
         let remote = parents.iter().copied().filter(|it| files::is_remote(it));
-        let _ = crate::durability::sync_file_systems(remote, false);
+        let _ = SyncedFileSystems::default().add_directories(remote);
         for path in self.actions.keys() {
             let now = Node::at(path)?.filter(|it| it.metadata.is_file()).map(|it| it.stamp(false));
             let seen = self.present.get(path).filter(|it| it.is(libc::S_IFREG)).map(|it| it.stamp);
@@ -190,8 +234,10 @@ impl Review<'_> {
         log.sync()?;
         let unlocked = self.unlock_directories()?;
         let replaced = self.clear().and_then(|mut asides| {
+            let mut inodes = InodeAllocator::new(&self.record, self.aside_prefix() + "spare-");
             self.paths(Action::Replace).try_for_each(|(path, prior)| {
-                let is_new = self.put_back(path, prior, &mut asides).about(path.display())?;
+                let is_new =
+                    self.put_back(path, prior, &mut asides, &mut inodes).about(path.display())?;
                 // An incomplete copy must not pass for the old file.
                 let remove = |_: &Error| drop(is_new.then(|| fs::remove_file(path)));
                 repair(path, prior, is_new).inspect_err(remove).about(path.display())
@@ -210,7 +256,7 @@ impl Review<'_> {
             }
         }
         // The preserved contents may go only once the files are on the disk.
-        crate::durability::sync_file_systems(parents.into_iter(), false)?;
+        SyncedFileSystems::default().add_directories(parents.into_iter())?;
         self.reseal(&mut log)
     }
 
@@ -237,6 +283,12 @@ impl Review<'_> {
         let mut homes: HashMap<u64, (&Path, &Prior)> = (self.paths(Action::Replace))
             .filter_map(|(path, prior)| Some((self.record.paths[path].inode?, (&**path, prior))))
             .collect();
+        for (inode, aside) in &self.other_asides {
+            match inode.and_then(|it| homes.remove(&it)) {
+                Some((home, _)) => drop(asides.others.insert(home, aside.clone())),
+                None => remove_any(aside).about(aside.display())?,
+            }
+        }
         for (path, _) in self.paths(Action::Replace).rev() {
             let Some(present) = self.present.get(path) else { continue };
             let aside = |number: String| {
@@ -253,7 +305,7 @@ impl Review<'_> {
                 _ => false,
             };
             if let Some((home, _)) = homes.remove(&present.id.1).filter(|it| is_prior(it.1)) {
-                let aside = aside(format!("inode-{}", present.id.1));
+                let aside = aside(format!("{INODE}{}", present.id.1));
                 if fs::rename(path, &aside).is_ok() {
                     asides.others.insert(home, aside);
                     continue;
@@ -269,6 +321,12 @@ impl Review<'_> {
                     fs::rename(path, aside)
                 }
                 None if present.is(libc::S_IFDIR) => fs::remove_dir(path),
+                // NFS only renames a file that a reader has open, which would keep its directory.
+                None if files::is_remote(path) && present.is(libc::S_IFREG) => {
+                    let aside = aside(format!("removed-{}", present.id.1));
+                    let moved = aside.parent() != path.parent() && fs::rename(path, &aside).is_ok();
+                    fs::remove_file(if moved { &aside } else { path })
+                }
                 None => fs::remove_file(path),
             }
             .about(path.display())?;
@@ -277,13 +335,19 @@ impl Review<'_> {
     }
 
     /// Creates the prior file of a path. Returns whether that is a regular file without contents.
-    fn put_back(&self, path: &Path, prior: &Prior, asides: &mut Asides<'_>) -> Result<bool> {
+    fn put_back(
+        &self,
+        path: &Path,
+        prior: &Prior,
+        asides: &mut Asides<'_>,
+        inodes: &mut InodeAllocator,
+    ) -> Result<bool> {
         if let Some(aside) = asides.others.remove(path) {
             if fs::rename(&aside, path).is_ok() {
                 return Ok(false);
             }
             // It was a new file with the same inode number, on another file system.
-            fs::remove_file(&aside).or_else(|_| fs::remove_dir(&aside))?;
+            remove_any(&aside)?;
         }
         match prior {
             Prior::Absent => {}
@@ -297,10 +361,11 @@ impl Review<'_> {
             }
             Prior::File(id) => {
                 let kept = || self.source(*id).map(|it| (it, !self.places.contains_key(id)));
+                let mut create = || inodes.create(path, self.record.object(*id).inode);
                 match asides.objects.insert(*id, (path.into(), false)).or_else(kept) {
-                    Some((source, true)) => move_file(&source, path)?,
+                    Some((source, true)) => move_file(&source, path, create)?,
                     Some((source, false)) => fs::hard_link(source, path)?,
-                    None => return create_new(path).map(|_| true),
+                    None => return create().map(|_| true),
                 }
             }
         }
@@ -317,8 +382,10 @@ impl Review<'_> {
             attributes = Attributes { modified: attributes.modified, ..node.attributes() };
         }
         if needs_contents {
-            let open =
-                || File::options().read(true).write(true).custom_flags(libc::O_NOFOLLOW).open(path);
+            let open = || {
+                writeback::forget(path);
+                File::options().read(true).write(true).custom_flags(libc::O_NOFOLLOW).open(path)
+            };
             let file = match open() {
                 Ok(file) => file,
                 Err(_) => set_mode(path, 0o600).and_then(|()| Ok(open()?))?,
@@ -340,7 +407,7 @@ impl Review<'_> {
                     file.write_all_at(old, index * CHUNK)?;
                 }
             }
-            files::sync_if_remote(&file)?;
+            writeback::sync_if_remote(&file)?;
         }
         if let Some(node) =
             Node::at(path)?.filter(|_| needs_contents || object.has(Mark::Attributed))
@@ -386,10 +453,10 @@ impl Review<'_> {
 }
 
 /// Renames a file, or copies it if the record has moved to another file system.
-fn move_file(from: &Path, to: &Path) -> Result<()> {
+fn move_file(from: &Path, to: &Path, create: impl FnOnce() -> Result<File>) -> Result<()> {
     match fs::rename(from, to) {
         Err(error) if error.raw_os_error() == Some(libc::EXDEV) => {
-            copy_sparse(&File::open(from)?, 0, &create_new(to)?)?;
+            copy_sparse(&File::open(from)?, 0, &create()?)?;
             Node::behind(to)?.set_attributes(&Node::behind(from)?.attributes());
             Ok(())
         }

@@ -15,7 +15,7 @@ use super::Report;
 use super::plan::{Backup, Plan, Step};
 use crate::error::{Context, Error, Result};
 use crate::manifest::{Directory, File, Name, Pipe, Role};
-use crate::record::{copy_sparse, modified, set_modified};
+use crate::record::{copy_sparse, modified, set_modified, writeback};
 use crate::store::{Checkpoint, is_zero};
 use crate::wire::BULK;
 
@@ -110,7 +110,7 @@ fn write_back(checkpoint: &Checkpoint, file: &File, current: &fs::File) -> Resul
         Ok(())
     })?;
     current.set_len(file.size)?;
-    crate::record::sync_if_remote(current)
+    writeback::sync_if_remote(current)
 }
 
 /// Returns the path by which the other processes of the namespace open a descriptor of init.
@@ -160,6 +160,12 @@ impl Provided {
                 }
             };
             provided.files.push(place.about(path)?);
+            // The error of a shared file may be that of another program.
+            if matches!(step, Step::Use | Step::RollBack { .. })
+                && matches!(file.role, Role::Output | Role::Mutable)
+            {
+                writeback::forget(path.path());
+            }
         }
         for pipe in &checkpoint.manifest.pipes {
             let name = pipe.path.as_ref().map_or("a pipe".into(), Name::to_string);

@@ -41,6 +41,11 @@ pub(super) fn open(image: &Image, path: &Name, flags: i32) -> Result<u32> {
     Ok(opened?.value as u32)
 }
 
+/// Has a process close a descriptor of any file. `close()` would report the file's failed writes.
+pub(super) fn close(image: &Image, number: u32) -> Result<()> {
+    call!(image, SYS_close_range, number, number, 0).map(drop)
+}
+
 /// Gives the parent a copy of a descriptor of this process. Unlike one that is opened for writing,
 /// the original description of a memfd does not keep the file from being executed.
 fn take_from_init(parent: &Image, number: RawFd) -> Result<u32> {
@@ -182,7 +187,7 @@ impl Creator<'_> {
                 self.numbers[index] = Some(copy);
                 return Ok(());
             }
-            call!(self.parent, SYS_close, copy)?;
+            close(self.parent, copy)?;
         }
     }
 
@@ -193,7 +198,7 @@ impl Creator<'_> {
             call!(self.parent, SYS_fcntl, number, libc::F_SETFL, flags)?;
         }
         self.keep(index, number)?;
-        call!(self.parent, SYS_close, number).map(drop)
+        close(self.parent, number)
     }
 
     fn add(&mut self, index: usize, Open { flags, kind }: &Open) -> Result<()> {
@@ -238,7 +243,7 @@ impl Creator<'_> {
                 };
                 let number = open(parent, path, access).about(path)?;
                 self.keep(index, number)?;
-                return call!(parent, SYS_close, number).map(drop);
+                return close(parent, number);
             }
             OpenKind::Pipe(pipe) => {
                 open(parent, &self.provided.pipes[*pipe], flags & O_ACCMODE | O_NONBLOCK)?

@@ -200,6 +200,7 @@ impl Planner<'_> {
             self.add(text, Some(Override::ChangedInputs));
         }
         self.check_directories();
+        self.check_devices();
         // The undoing may bring a watched path back.
         let has_watches = manifest.opens.iter().any(|it| matches!(it.kind, OpenKind::Inotify(_)));
         if !(self.review.has_work() && has_watches) {

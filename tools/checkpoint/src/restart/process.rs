@@ -157,7 +157,7 @@ impl Loader<'_> {
                 let _ = call!(image, SYS_madvise, start, size, hint);
             }
         }
-        file.map_or(Ok(()), |number| call!(image, SYS_close, number).map(drop))
+        file.map_or(Ok(()), |number| opens::close(image, number))
     }
 
     fn set_bounds(&self, image: &Image, Process { layout, program, .. }: &Process) -> Result<()> {

@@ -8,16 +8,17 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::files::is_volatile;
+use super::files::{Outputs, is_volatile};
 use super::tree::Job;
 use super::{Afterwards, Attempt, KEEPS_JOB, Request};
+use crate::durability::SyncedFileSystems;
 use crate::error::{Context, Result, refuse};
 use crate::holders::ancestors;
 use crate::manifest::{Directory, Manifest, Owner, Process, RecordName, Role, Trigger};
 use crate::record::{self, OpenFile, RecordDirectory, Recording, Relative, Start};
 use crate::restart::{self, Obstacle, Override};
 use crate::store::Checkpoint;
-use crate::{durability, proc, watcher};
+use crate::{proc, watcher};
 
 /// The time between two checks for a cancellation, while a save waits for a recorder.
 const POLL: Duration = Duration::from_millis(1);
@@ -227,12 +228,16 @@ impl Drop for NewRecord {
 }
 
 /// Writes all that the job has written to the disk, including the files that it has closed.
-pub(super) fn sync(manifest: &Manifest) -> Result<()> {
+///
+/// A job may have closed a file anywhere. The network file systems in which it has nothing open are
+/// left out, because their servers may be away. An `fsync()` would take an error away from the job.
+pub(super) fn sync(manifest: &Manifest, outputs: Outputs) -> Result<()> {
+    let mut synced = SyncedFileSystems::default();
+    outputs.iter().try_for_each(|(path, file)| synced.add(file, path.path()))?;
     let written =
         manifest.files.iter().filter(|it| matches!(it.role, Role::Output | Role::Mutable));
     let working = manifest.processes.iter().map(|it| it.directory.path());
-    durability::sync_file_systems(
-        written.filter_map(|it| it.path.path().parent()).chain(working),
-        true,
-    )
+    synced.add_directories(written.filter_map(|it| it.path.path().parent()).chain(working))?;
+    let mounts = proc::mounts(std::process::id())?;
+    synced.add_directories(mounts.iter().filter(|it| it.is_on_disk).map(|it| &*it.point))
 }

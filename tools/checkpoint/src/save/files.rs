@@ -22,7 +22,7 @@ use crate::holders::describe;
 use crate::image::Image;
 use crate::manifest::{Content, File, Name, Role};
 use crate::proc::{self, FileId, MapsEntry};
-use crate::record::is_silly_renamed;
+use crate::record::{is_silly_renamed, writeback};
 use crate::store::{ContentWriter, Writer};
 use crate::wire::checkpoint::{BackingData, BackingRequest};
 use crate::wire::pages::FetchShared;
@@ -292,12 +292,16 @@ impl Files {
             used.file.role = role;
             used.file.owner = current.as_ref().map(Metadata::uid);
             used.file.inode = current.as_ref().map(Metadata::ino);
+            used.file.device = current.as_ref().filter(|_| !used.is_kernels).map(Metadata::dev);
             used.file.is_volatile = is_volatile(path.path());
             if let Some(name) = used.memory_name() {
                 used.file.path = name.into();
             }
         }
-        Ok(())
+        writeback::check(self.used.iter().filter(|it| it.is_written).filter_map(|used| {
+            let path = used.file.path.path();
+            Some((used.link.as_deref().or(used.file.inode.and(Some(path)))?, path))
+        }))
     }
 
     /// Returns the files as [`Self::copy`] will, but with empty copies.

@@ -4,16 +4,19 @@
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD};
+use rustix::fs::{AtFlags, CWD, FlockOperation};
 
 use super::disk::{Transfer, Trial};
 use super::pipeline::{Pipeline, Segment, Stage};
 use super::*;
 use crate::error::{Context, Result, refuse};
 use crate::manifest::{Content, Manifest};
+
+/// The beginning of the name of an incomplete checkpoint, on a file system without `O_TMPFILE`.
+const TEMPORARY: &str = ".checkpoint.";
 
 /// A checkpoint that has no name yet. Dropping it leaves nothing behind.
 pub(crate) struct Writer {
@@ -31,6 +34,29 @@ pub(crate) struct Writer {
 
 fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Removes the incomplete checkpoints of the user's saves that were killed. A running save holds a
+/// lock before it writes.
+fn remove_abandoned(directory: &Path) {
+    let is_temporary = |name: &str| {
+        let numbers = name.strip_prefix(TEMPORARY).and_then(|it| it.split_once('.'));
+        numbers.is_some_and(|(pid, time)| {
+            pid.parse::<u32>().is_ok() && time.len() >= 16 && u128::from_str_radix(time, 16).is_ok()
+        })
+    };
+    let is_own = |it: fs::Metadata| {
+        it.is_file() && it.len() > 0 && it.uid() == rustix::process::geteuid().as_raw()
+    };
+    let lock = |it: File| rustix::fs::flock(it, FlockOperation::NonBlockingLockShared).is_ok();
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if entry.file_name().to_str().is_some_and(is_temporary)
+            && entry.metadata().is_ok_and(is_own)
+            && File::open(entry.path()).is_ok_and(lock)
+        {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
 }
 
 /// Returns the pipeline that hashes each segment, and writes it to `file`.
@@ -63,12 +89,18 @@ impl Writer {
         }
         let directory = directory_of(target);
         let unique = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let temporary = directory.join(format!(".checkpoint.{}.{unique:x}", std::process::id()));
+        let temporary = directory.join(format!("{TEMPORARY}{}.{unique:x}", std::process::id()));
         let mut options = File::options();
         options.write(true).mode(0o700);
         let (file, is_named) = match options.clone().custom_flags(libc::O_TMPFILE).open(directory) {
             Ok(file) => (file, false),
-            Err(_) => (options.create_new(true).open(&temporary).about(directory.display())?, true),
+            Err(_) => {
+                remove_abandoned(directory);
+                let file = options.create_new(true).open(&temporary).about(directory.display())?;
+                // Not every file system has locks.
+                let _ = rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive);
+                (file, true)
+            }
         };
         Ok(Self {
             pipeline: pipeline(&file, target.into())?,
@@ -112,6 +144,11 @@ impl Writer {
         (&self.file, self.end)
     }
 
+    /// Returns whether the file may have filled a quota without an error so far.
+    pub(crate) fn may_exceed_quota(&self) -> bool {
+        crate::record::may_hide_quota(directory_of(&self.target))
+    }
+
     /// Completes the file, and replaces the target with it unless `check` then fails. Returns its size.
     pub(crate) fn commit(
         mut self,
@@ -150,6 +187,8 @@ impl Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         if self.temporary.1 {
+            // NFS would free an open file only some time after its last close.
+            let _ = self.file.set_len(0);
             let _ = fs::remove_file(&self.temporary.0);
         }
     }

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Writes that have failed after their call had returned, as at the quota of a file server.
+//!
+//! The kernel keeps such an error with the file. On NFS, `write()` and `close()` report it only until
+//! any program has called `fsync()`. A save must therefore leave the error to the job, and a restart
+//! must take that of the abandoned run away.
+
+use std::fs::File;
+use std::path::Path;
+
+use super::files::{Node, is_remote, link_of};
+use super::kernel::Kernel;
+use crate::error::{Context, Result, refuse};
+
+/// Fails if one of the job's files has lost data. Each file is a path that leads to it, and its name.
+pub(crate) fn check<'a>(files: impl Iterator<Item = (&'a Path, &'a Path)>) -> Result<()> {
+    let mut files = files.peekable();
+    if files.peek().is_none() {
+        return Ok(());
+    }
+    let kernel = Kernel::open(std::process::id())?;
+    for (link, name) in files {
+        let name = name.display();
+        if let Err(error) = kernel.check_writeback(&Node::behind(link).about(&name)?.handle) {
+            refuse!(
+                "a write to {name} has failed: {error}; if that was not this job's, clear the error \
+                 by running sync on the file"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Sends a file's data to its server, which may report a lack of space only then.
+pub(crate) fn sync_if_remote(file: &File) -> Result<()> {
+    if is_remote(&link_of(file)) {
+        file.sync_data()?;
+    }
+    Ok(())
+}
+
+/// Clears the error of a file whose contents return to the checkpoint, for those that open it later.
+pub(crate) fn forget(path: &Path) {
+    if is_remote(path) {
+        let file = File::open(path).or_else(|_| File::options().write(true).open(path));
+        let _ = file.and_then(|it| it.sync_data());
+    }
+}
