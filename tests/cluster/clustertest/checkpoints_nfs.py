@@ -128,7 +128,7 @@ def killed_save(cluster):
     """A save removes the incomplete checkpoint of one that was killed, but not that of a running one."""
     with served(cluster) as work, gated(work, "gate 1") as job:
         names = [f"disk/.checkpoint.{pid}.18f0a5d7c3b2e100" for pid in (1, 2)]
-        work.run(f"echo data | tee {' '.join(names)} disk/.checkpoint.3.notes")
+        work.run(f"echo data | tee {' '.join(names)} disk/.checkpoint.3.notes; touch -d -1hour disk/.checkpoint.*")
         work.run(f"flock {names[1]} migrate {job.pid} checkpoint -C disk/job.ckpt")
         expect("files", f"{names[1]}\ndisk/.checkpoint.3.notes\n", work.output("ls disk/.checkpoint.*"))
 

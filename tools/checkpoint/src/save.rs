@@ -44,6 +44,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// The time between two checks whether a save that waits for the disk is cancelled.
 const SYNC_POLL: Duration = Duration::from_millis(100);
+/// The longest wait of a continuing job for the sync of all disks, of which any may be slow.
+const FROZEN_SYNC: Duration = Duration::from_secs(10);
 /// The remedy if `chkexit` is refused, although root or an option could restart the job.
 const KEEPS_JOB: &str = "checkpoint and chkstop save it anyway";
 
@@ -237,12 +239,20 @@ fn attempt(
 
     // A job that continues waits for the disk only if it may need the space of the second checkpoint.
     let continues = request.afterwards == Afterwards::Continue;
-    let job = (!continues || !has_room || writer.may_exceed_quota()).then_some(job);
+    let mut job = (!continues || !has_room || writer.may_exceed_quota()).then_some(job);
     // After a failure, the file still goes first.
     let writer = writer;
-    let thawed = job.is_none().then(|| begin.elapsed());
-    let manifest = Arc::new(manifest);
-    sync(manifest.clone(), outputs, request, observer)?;
+    if continues && job.is_some() {
+        writer.flush()?;
+    }
+    let mut thawed = job.is_none().then(|| begin.elapsed());
+    let (manifest, sync_begin) = (Arc::new(manifest), Instant::now());
+    sync(manifest.clone(), outputs, request, || {
+        if job.take_if(|_| continues && sync_begin.elapsed() > FROZEN_SYNC).is_some() {
+            thawed = Some(begin.elapsed());
+        }
+        observer.syncing();
+    })?;
     let check = || job.iter().filter(|_| !continues).try_for_each(check_frozen);
     let bytes = writer.commit(&manifest, check)?;
     let spool = record.check_spool(&owner);
@@ -277,12 +287,12 @@ fn check_frozen(job: &Job) -> Result<()> {
 }
 
 /// Writes the job's files to the disk. That may take any time, so a thread does it, which a
-/// cancelled save leaves behind.
+/// cancelled save leaves behind. `waiting` is called periodically.
 fn sync(
     manifest: Arc<Manifest>,
     outputs: files::Outputs,
     request: &Request<'_>,
-    observer: &mut dyn Observer,
+    mut waiting: impl FnMut(),
 ) -> Result<()> {
     let (sender, receiver) = mpsc::channel();
     let work = move || drop(sender.send(context::sync(&manifest, outputs)));
@@ -293,7 +303,7 @@ fn sync(
             Err(RecvTimeoutError::Disconnected) => refuse!("a thread has failed"),
             Err(RecvTimeoutError::Timeout) => request.check_cancelled()?,
         }
-        observer.syncing();
+        waiting();
     }
 }
 

@@ -40,7 +40,7 @@ const REMOTE: [i64; 13] = [
 ];
 const ZFS_MAGIC: i64 = 0x2fc1_2fc1;
 const OVERLAY_MAGIC: i64 = 0x794c_7630;
-const MFS_MAGIC: i64 = 0x006d_6673;
+pub(super) const MFS_MAGIC: i64 = 0x006d_6673;
 
 /// Returns the link in `/proc` that opens the file behind a descriptor.
 pub(super) fn link_of(descriptor: &impl AsRawFd) -> PathBuf {

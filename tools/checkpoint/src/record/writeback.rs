@@ -8,20 +8,18 @@
 use std::fs::File;
 use std::path::Path;
 
-use super::files::{Node, is_remote, link_of};
+use super::files::{MFS_MAGIC, Node, is_remote, link_of};
 use super::kernel::Kernel;
 use crate::error::{Context, Result, refuse};
 
 /// Fails if one of the job's files has lost data. Each file is a path that leads to it, and its name.
 pub(crate) fn check<'a>(files: impl Iterator<Item = (&'a Path, &'a Path)>) -> Result<()> {
-    let mut files = files.peekable();
-    if files.peek().is_none() {
-        return Ok(());
-    }
-    let kernel = Kernel::open(std::process::id())?;
+    // A kernel that lacks the file or the command cannot tell.
+    let Ok(kernel) = Kernel::open(std::process::id()) else { return Ok(()) };
     for (link, name) in files {
         let name = name.display();
-        if let Err(error) = kernel.check_writeback(&Node::behind(link).about(&name)?.handle) {
+        let checked = kernel.check_writeback(&Node::behind(link).about(&name)?.handle);
+        if let Some(error) = checked.err().filter(|it| !it.is(libc::EINVAL)) {
             refuse!(
                 "a write to {name} has failed: {error}; if that was not this job's, clear the error \
                  by running sync on the file"
@@ -29,6 +27,14 @@ pub(crate) fn check<'a>(files: impl Iterator<Item = (&'a Path, &'a Path)>) -> Re
         }
     }
     Ok(())
+}
+
+/// Completes the `syncfs()` of an output on SMB, FUSE or 9P, which ends in the server's cache.
+pub(crate) fn flush_server(file: &File) -> Result<()> {
+    match rustix::fs::fstatfs(file)?.f_type {
+        libc::NFS_SUPER_MAGIC | MFS_MAGIC => Ok(()),
+        _ => sync_if_remote(file),
+    }
 }
 
 /// Sends a file's data to its server, which may report a lack of space only then.

@@ -230,10 +230,13 @@ impl Drop for NewRecord {
 /// Writes all that the job has written to the disk, including the files that it has closed.
 ///
 /// A job may have closed a file anywhere. The network file systems in which it has nothing open are
-/// left out, because their servers may be away. An `fsync()` would take an error away from the job.
+/// left out, because their servers may be away.
 pub(super) fn sync(manifest: &Manifest, outputs: Outputs) -> Result<()> {
     let mut synced = SyncedFileSystems::default();
-    outputs.iter().try_for_each(|(path, file)| synced.add(file, path.path()))?;
+    for (path, file) in &outputs {
+        synced.add(file, path.path())?;
+        record::writeback::flush_server(file).about(path)?;
+    }
     let written =
         manifest.files.iter().filter(|it| matches!(it.role, Role::Output | Role::Mutable));
     let working = manifest.processes.iter().map(|it| it.directory.path());

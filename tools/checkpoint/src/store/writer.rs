@@ -6,6 +6,7 @@ use std::io::Read;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rustix::fs::{AtFlags, CWD, FlockOperation};
 
@@ -17,6 +18,8 @@ use crate::manifest::{Content, Manifest};
 
 /// The beginning of the name of an incomplete checkpoint, on a file system without `O_TMPFILE`.
 const TEMPORARY: &str = ".checkpoint.";
+/// The time without a write before such a file is removed. Some file systems lock only within a node.
+const ABANDONED_TIME: Duration = Duration::from_secs(60);
 
 /// A checkpoint that has no name yet. Dropping it leaves nothing behind.
 pub(crate) struct Writer {
@@ -36,8 +39,7 @@ fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Removes the incomplete checkpoints of the user's saves that were killed. A running save holds a
-/// lock before it writes.
+/// Removes the incomplete checkpoints of saves that were killed. A running save holds a lock.
 fn remove_abandoned(directory: &Path) {
     let is_temporary = |name: &str| {
         let numbers = name.strip_prefix(TEMPORARY).and_then(|it| it.split_once('.'));
@@ -45,13 +47,15 @@ fn remove_abandoned(directory: &Path) {
             pid.parse::<u32>().is_ok() && time.len() >= 16 && u128::from_str_radix(time, 16).is_ok()
         })
     };
-    let is_own = |it: fs::Metadata| {
-        it.is_file() && it.len() > 0 && it.uid() == rustix::process::geteuid().as_raw()
+    let user = rustix::process::geteuid();
+    let is_idle = |it: fs::Metadata| {
+        let age = it.modified().ok().and_then(|time| time.elapsed().ok());
+        it.is_file() && (user.is_root() || it.uid() == user.as_raw()) && age > Some(ABANDONED_TIME)
     };
     let lock = |it: File| rustix::fs::flock(it, FlockOperation::NonBlockingLockShared).is_ok();
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         if entry.file_name().to_str().is_some_and(is_temporary)
-            && entry.metadata().is_ok_and(is_own)
+            && entry.metadata().is_ok_and(is_idle)
             && File::open(entry.path()).is_ok_and(lock)
         {
             let _ = fs::remove_file(entry.path());
@@ -149,6 +153,11 @@ impl Writer {
         crate::record::may_hide_quota(directory_of(&self.target))
     }
 
+    /// Writes the contents so far to the disk.
+    pub(crate) fn flush(&self) -> Result<()> {
+        self.file.sync_data().about(self.target.display())
+    }
+
     /// Completes the file, and replaces the target with it unless `check` then fails. Returns its size.
     pub(crate) fn commit(
         mut self,
@@ -186,10 +195,10 @@ impl Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        if self.temporary.1 {
+        // A rename may have taken place although it has failed.
+        if self.temporary.1 && fs::remove_file(&self.temporary.0).is_ok() {
             // NFS would free an open file only some time after its last close.
             let _ = self.file.set_len(0);
-            let _ = fs::remove_file(&self.temporary.0);
         }
     }
 }
