@@ -318,7 +318,7 @@ impl Inbox {
     }
 }
 
-/// The observer of a periodic save, which forwards signals again as soon as the job runs.
+/// The observer of a periodic save, which forwards signals again once the job is copied.
 struct Relay<'a> {
     observer: &'a mut dyn Observer,
     inbox: &'a Inbox,

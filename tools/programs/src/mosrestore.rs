@@ -54,7 +54,8 @@ pub struct Mosrestore {
           value_parser = OsStringValueParser::new().try_map(relocation))]
     relocate: Vec<(PathBuf, PathBuf)>,
 
-    /// Restart although files that the job reads have changed or are missing
+    /// Restart although files that the job reads have changed, are missing, or have other inode or
+    /// device numbers
     #[arg(long, help_heading = OVERRIDES)]
     changed_inputs: bool,
 

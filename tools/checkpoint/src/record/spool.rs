@@ -16,8 +16,8 @@ fn keep_dir() -> Result<KeepDir> {
     KeepDir::chosen().unwrap_or_else(KeepDir::local)
 }
 
-/// Returns whether a record in `directory` must stay small. A user who has the [`KeepDir`] on its
-/// file system has room there.
+/// Returns whether a record in `directory` must stay small. A [`KeepDir`] on the same file system
+/// declares that the quota suffices.
 pub(super) fn is_needed(directory: &Path) -> bool {
     let device = |path: &Path| path.ancestors().flat_map(fs::metadata).next().map(|it| it.dev());
     may_hide_quota(directory)

@@ -45,7 +45,7 @@ pub(crate) fn sync_if_remote(file: &File) -> Result<()> {
     Ok(())
 }
 
-/// Clears the error of a file whose contents return to the checkpoint, for those that open it later.
+/// Clears the error of a file whose contents return to the checkpoint, for later descriptors.
 pub(crate) fn forget(path: &Path) {
     if is_remote(path) {
         let file = File::open(path).or_else(|_| File::options().write(true).open(path));

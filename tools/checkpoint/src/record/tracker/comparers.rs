@@ -21,8 +21,8 @@ impl Tracker<'_> {
         (self.held.contains_key(&node.id()) && compares()) || self.is_archiving()
     }
 
-    /// Returns whether it is from a `tar --remove-files` that is in the checkpoint. That program would
-    /// store a copy as a link if it had the number of a file that it has removed before the save.
+    /// Returns whether the request is from a `tar --remove-files` that is in the checkpoint. tar would
+    /// store a copy as a link if the copy had the number of a file removed before the save.
     pub(super) fn is_archiving(&self) -> bool {
         let removes = |line: Vec<u8>| line.split(|it| *it == 0).any(|it| it.starts_with(b"--rem"));
         let is_saved = || {
