@@ -19,6 +19,7 @@ mod reads;
 pub(crate) mod space;
 
 use crate::{
+    deputy,
     sys::{
         checkpoint::is_same_process,
         crypto,
@@ -433,6 +434,10 @@ fn enrol(recorder: &Arc<Recorder>, task: &Task) -> Result {
     }
     new.push(Enrolment::new(recorder), GFP_KERNEL_ACCOUNT)?;
     TaskRecorders::set(task, Some(TaskRecorders::new(new)?));
+    if old.is_none() {
+        // The task now waits for the space of copies, which it must not do in a writeback.
+        deputy::table::recall_if(|it| it.task.tgid() == task.tgid() && it.must_return());
+    }
     Ok(())
 }
 

@@ -69,6 +69,22 @@ bool openmosix_may_delegate(struct vm_area_struct *vma)
 	return !is_saved;
 }
 
+/**
+ * openmosix_must_return - check for a delegated mapping that openmosix_may_delegate() now refuses
+ * @mm: home address space of a migrated process
+ */
+bool openmosix_must_return(struct mm_struct *mm)
+{
+	struct vm_area_struct *vma;
+
+	guard(mmap_read_lock)(mm);
+	VMA_ITERATOR(vmi, mm, 0);
+	for_each_vma(vmi, vma)
+		if (is_delegated(vma) && !openmosix_may_delegate(vma))
+			return true;
+	return false;
+}
+
 /* ---- other users of the file ---- */
 
 /**

@@ -82,6 +82,11 @@ impl AwayProcess {
         }
     }
 
+    /// See [`AddressSpace::must_return`].
+    pub(crate) fn must_return(&self) -> bool {
+        AddressSpace::of(&self.task).is_some_and(|it| it.must_return())
+    }
+
     /// Returns whether the memory has not migrated since `before` was looked up.
     pub(crate) fn has_same_location(&self, before: &Self) -> bool {
         let same_stream = match (&self.pages, &before.pages) {
@@ -302,22 +307,22 @@ pub(crate) fn nodes() -> Result<KVec<NodeId>> {
     Ok(nodes)
 }
 
-/// Asks all departed processes to return home.
-pub(crate) fn recall_all() {
+/// Asks the departed processes that `is_due` selects to return home. Returns whether there are any.
+pub(crate) fn recall_if(is_due: impl Fn(&AwayProcess) -> bool) -> bool {
     let Some(table) = TABLE.as_ref() else {
-        return;
+        return false;
     };
-    let mut number = 0;
-    loop {
-        // A concurrent removal shifts the entries. The next call recalls those that are skipped.
+    let mut has_found = false;
+    // A concurrent removal moves the later entries down, so this order skips none.
+    for number in (0..count()).rev() {
         let entry = table.entries.lock().get(number).cloned();
-        let Some(entry) = entry else {
-            return;
-        };
-        // A process that is exiting need not return.
-        let _ = (table.recall)(&entry.task);
-        number += 1;
+        if let Some(entry) = entry.filter(&is_due) {
+            // A process that is exiting need not return.
+            let _ = (table.recall)(&entry.task);
+            has_found = true;
+        }
     }
+    has_found
 }
 
 /// Waits interruptibly until no process is away.

@@ -131,6 +131,6 @@ fn tick(now_ms: u64) {
     link::pool::prune();
     link::reroute_stranded();
     if cluster::settings().bring {
-        deputy::table::recall_all();
+        deputy::table::recall_if(|_| true);
     }
 }

@@ -315,7 +315,7 @@ fn bring(_: &(), text: &[u8]) -> Result {
     if !bring {
         return Ok(());
     }
-    deputy::table::recall_all();
+    deputy::table::recall_if(|_| true);
     await_all(deputy::table::await_none, |settings| settings.bring)
 }
 

@@ -15,6 +15,7 @@ use super::{
     RECORDERS, //
 };
 use crate::{
+    deputy,
     sys::{
         self,
         image_file::FrameIo,
@@ -187,6 +188,14 @@ impl RecorderFile {
         Ok(())
     }
 
+    fn guard_copies(&self, fd: u32) -> Result {
+        let device = InodeKey::of_descriptor(fd)?.device;
+        self.0.state.lock().guarded_device = Some(device);
+        let is_own = |task: &Task| task.uid().into_raw().val == self.0.user;
+        let has_recalled = deputy::table::recall_if(|it| is_own(&it.task) && it.must_return());
+        (!has_recalled).then_some(()).ok_or(EBUSY)
+    }
+
     fn reply(&self, repeated_end: u64) -> Result {
         let mut state = self.0.state.lock();
         state.stage = match state.stage {
@@ -255,8 +264,7 @@ impl FrameIo for RecorderFile {
                 self.0.state.lock().offers_space = true;
                 Ok(())
             }
-            RecorderCommand::GUARD_COPIES => InodeKey::of_descriptor(command.value)
-                .map(|it| self.0.state.lock().guarded_device = Some(it.device)),
+            RecorderCommand::GUARD_COPIES => self.guard_copies(command.value),
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())

@@ -66,6 +66,12 @@ impl AddressSpace {
         (count > 0).then_some((addr as u64, count))
     }
 
+    /// Returns whether the writeback of a delegated mapping may have to wait for disk space.
+    pub(crate) fn must_return(&self) -> bool {
+        // SAFETY: The reference keeps the address space alive.
+        unsafe { bindings::openmosix_must_return(self.as_ptr()) }
+    }
+
     /// Releases the delegated files of a process that exited while migrated.
     pub(crate) fn end_delegation(&self) {
         // SAFETY: The reference keeps the address space alive.

@@ -131,6 +131,7 @@ impl RecorderCommand {
     /// Subscribes to requests for space, because the record now has some to free.
     pub(crate) const OFFER_SPACE: u32 = 11;
     /// Announces that tasks may have to wait for space on the file system behind `value`.
+    /// Recalls the user's saved jobs that have a delegated mapping there, and then fails with `EBUSY`.
     pub(crate) const GUARD_COPIES: u32 = 12;
     /// Fails with the error of a writeback of the file behind `value` that no `fsync()` has reported.
     pub(crate) const CHECK_WRITEBACK: u32 = 13;
