@@ -202,19 +202,43 @@ def undelegated(cluster):
         expect("stored bytes", f"{1 << 17}\n", work.output("tr -cd A <disk/out | wc -c"))
 
 
+def depart_with_stores(work, process):
+    """Let DELEGATE make its first stores on node 2. Return its pid."""
+    work.until("gates/at4", "here")
+    pid = work.find("python3")
+    work.run(f"migrate {pid} 2")
+    Job(work, process).reach(5)
+    expect("KiB at home", "0\n", work.output("du -k disk/out | cut -f1"))
+    return pid
+
+
 def recalled(cluster):
-    """A restart that keeps copies recalls another job that has left with a mapping of their disk."""
+    """A restart makes no copies until another job has returned with its mapping of their disk."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         run_on(work, "set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; gate 9", file="disk/job.ckpt")
         with work.start(f"{OTHER_JOB} {DELEGATE}") as process:
-            work.until("gates/at4", "here")
-            pid = work.find("python3")
-            work.run(f"migrate {pid} 2")
-            Job(work, process).reach(5)
-            expect("KiB at home", "0\n", work.output("du -k disk/out | cut -f1"))
-            with work.start("exec mosrestore disk/job.ckpt"):
-                work.node.until(f"/proc/{pid}/where", "^0$", 180)
-                expect("KiB at home", "64\n", work.output("du -k disk/out | cut -f1"))
+            pid = depart_with_stores(work, process)
+            cluster.cut(2)
+            with work.start("exec mosrestore disk/job.ckpt 2>err"):
+                try:
+                    work.until("err", "waiting for the return of your other saved jobs", 60)
+                    work.run("[ ! -e disk/job.ckpt.undone.1 ]")
+                finally:
+                    cluster.heal(2)
+                work.until("gates/at9", "here")
+                expect("node, and KiB at home", "0\n64\n", work.output(f"cat /proc/{pid}/where; du -k disk/out | cut -f1"))
+
+
+def first_save(cluster):
+    """The first save of a job recalls it, if it has left with a mapping of a disk with copies."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, "set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; gate 9", file="disk/job.ckpt")
+        with work.start("exec mosrestore disk/job.ckpt"), work.start(f"cd disk; exec {DELEGATE}") as process:
+            work.until("gates/at9", "here")
+            pid = depart_with_stores(work, process)
+            work.save(pid, "checkpoint", "other.ckpt")
+            work.node.until(f"/proc/{pid}/where", "^0$", 180)
+            expect("KiB at home", "64\n", work.output("du -k disk/out | cut -f1"))
 
 
 def chosen_within(cluster):
@@ -234,7 +258,7 @@ def compared(cluster):
             work.save(process.pid, "checkpoint")
             work.run(f"kill -CONT {process.pid}")
             succeeds(process)
-        work.refuses("mosrestore job.ckpt", REFUSED, "deleted the input .*/disk/in, .*--changed-inputs")
+        work.refuses("mosrestore job.ckpt", REFUSED, "deleted the input .*/disk/in, .*--other-inodes")
 
 
 def stranded(cluster):
@@ -332,6 +356,6 @@ def register():
     """Register the scenarios."""
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
                 too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals, other_directory, chosen,
-                undelegated, chosen_within, compared, stranded, extracted, recalled):
+                undelegated, chosen_within, compared, stranded, extracted, recalled, first_save):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (waits, network, btrfs, undelegated, recalled))
+               debug=run in (waits, network, btrfs, undelegated, recalled, first_save))

@@ -424,6 +424,17 @@ def nonblocking(cluster):
         expect("results", "EAGAIN\nFrozen\nfull\nFailure\n", work.output("python3 reader.py"))
 
 
+def recorder_limit(cluster):
+    """A save that cannot check for failed writes is refused, and keeps the job."""
+    hold = "ulimit -n 2048; while exec {fd}<>/proc/self/changes; do :; done; echo full >held; exec sleep 600"
+    with workspace(cluster[1]) as work, work.start("exec </dev/null >out 2>&1; echo begun; exec sleep 600") as job:
+        work.until("out", "begun")
+        with work.start(f"exec 2>/dev/null; {hold}"):
+            work.until("held", "full")
+            work.refuses(f"migrate {job.pid} chkexit -C job.ckpt", 1, "records the changes of too many jobs")
+        work.run(f"until migrate {job.pid} chkexit -C job.ckpt; do kill -0 {job.pid}; done")
+
+
 def register():
     """Register the scenarios."""
     single("checkpoint/unsavable", unsavable, slow=True)
@@ -433,6 +444,7 @@ def register():
     single("checkpoint/labelled", labelled, slow=True)
     single("checkpoint/nonblocking", nonblocking, debug=True)
     single("checkpoint/full-disk", full_disk, slow=True)
+    single("checkpoint/recorder-limit", recorder_limit, slow=True)
     single("checkpoint/early-refusal", early_refusal, slow=True)
     single("checkpoint/interrupted", interrupted, slow=True, debug=True)
     single("checkpoint/silent-tool", silent_tool, slow=True, idle=True)

@@ -244,19 +244,26 @@ def archived(cluster):
         expect("files", "lost+found\n", work.output("ls -A disk"))
         script = f"cd disk; tar cf ../a.tar {AT_GATE} --remove-files f*; gate 2"
         run_on(work, script, ARCHIVED)
-        work.refuses("mosrestore job.ckpt", REFUSED, "has deleted the input .*/disk/f.*--changed-inputs")
+        work.refuses("mosrestore job.ckpt", REFUSED, "has deleted the input .*/disk/f.*--other-inodes")
         run_on(work, script, f"{ARCHIVED}; : >disk/f29; cd disk; cksum f* >../expected; cd ..", file="disk/job.ckpt")
         work.run("mosrestore disk/job.ckpt; rm out/*; cd out; tar xf ../a.tar; cksum f* | cmp - ../expected")
 
 
 def renumbered(cluster):
-    """A search is not continued in a file system that has been mounted with another device number."""
-    with workspace(cluster[1]) as work, disk(work, 32):
-        with gated(work, "find disk/t -xdev -name f -exec gate 1 ';' -print >found", "mkdir -p disk/t/{a,b}/f") as job:
-            job.save("chkexit")
-        as_root(work, "touch gates/go1; umount disk; truncate -s 1M other; device=$(losetup -f --show other);"
-                      "mount -o loop /tmp/disk disk; losetup -d $device")
-        work.refuses("mosrestore job.ckpt", REFUSED, "disk/t.* has another device number.*--changed-inputs")
+    """A search or a copy is not continued in a file system that has been mounted with another device number."""
+    search = "echo begun >err; find disk/t -xdev -name f -exec gate 1 ';' -print >found"
+    # At its question, cp has no file open.
+    copy = "mkdir -p to/t; touch disk/t/old to/t/old; { gate 1; echo y; } | cp -rxi disk/t to 2>err"
+    for script in (search, copy):
+        with workspace(cluster[1]) as work, disk(work, 32):
+            with gated(work, script, "mkdir -p disk/t/{a,b}/f") as job:
+                work.until("err", "begun|overwrite")
+                job.save("chkexit")
+            work.run("mosrestore -I job.ckpt")
+            as_root(work, "touch gates/go1; umount disk; truncate -s 1M other; device=$(losetup -f --show other);"
+                          "mount -o loop /tmp/disk disk; losetup -d $device")
+            work.refuses("mosrestore --changed-inputs job.ckpt", REFUSED, "disk/t.* another device number.*--other-inodes")
+            work.run("mosrestore --other-inodes job.ckpt")
 
 
 def register():

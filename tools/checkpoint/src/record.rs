@@ -35,7 +35,6 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -47,11 +46,11 @@ use crate::{proc, signals};
 use kernel::Kernel;
 
 pub(crate) use backlog::{Outstanding, StaleLogs};
-pub(crate) use copies::{Copies, CopyGuard};
+pub(crate) use copies::{Copies, CopyGuard, MappingBarrier};
 pub(crate) use family::{Relative, protects_descendant, recorded};
 pub(crate) use files::{
     copy_sparse, create_new, is_remote, is_silly_renamed, may_hide_quota, modified, own_mfs_root,
-    set_modified,
+    remove_any, set_modified,
 };
 pub(crate) use log::RecordDirectory;
 pub(crate) use messages::{ends_with_messages, is_standard_error};
@@ -189,7 +188,7 @@ impl Recording {
         leader: u32,
         supervisor: Option<u32>,
     ) -> Result<Option<Self>> {
-        if !Path::new("/proc/self/changes").exists() {
+        if !Kernel::is_available() {
             return Ok(None);
         }
         let leader = supervisor.unwrap_or(leader);

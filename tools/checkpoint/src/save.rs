@@ -16,6 +16,7 @@ pub(crate) mod sandbox;
 pub(crate) mod sockets;
 mod terminals;
 mod thread;
+mod traversals;
 mod tree;
 
 use std::cell::OnceCell;
@@ -32,6 +33,7 @@ use crate::error::{Context, Error, Result, refuse};
 use crate::holders::{self, Holders};
 use crate::image::{Arg, KeepAlive, call, word_at};
 use crate::manifest::{CONFINEMENT, Clocks, GUARD_REGIONS, Manifest, Owner, Processor};
+use crate::record::{DiskUsage, writeback};
 use crate::store::Writer;
 use crate::{Observer, proc, signals};
 use context::NewRecord;
@@ -44,8 +46,6 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// The time between two checks whether a save that waits for the disk is cancelled.
 const SYNC_POLL: Duration = Duration::from_millis(100);
-/// The longest wait of a continuing job for the sync of all disks, of which any may be slow.
-const FROZEN_SYNC: Duration = Duration::from_secs(10);
 /// The remedy if `chkexit` is refused, although root or an option could restart the job.
 const KEEPS_JOB: &str = "checkpoint and chkstop save it anyway";
 
@@ -229,7 +229,7 @@ fn attempt(
     let has_sandbox = record.check(&manifest, request, &owner)?;
     let outputs = copy(&mut attempt, &mut manifest, files, &mut writer)?;
     let (file, bytes) = writer.usage();
-    let usage = crate::record::DiskUsage { bytes, inodes: 0 };
+    let usage = DiskUsage { bytes, inodes: 0 };
     let has_room = usage.fits_in(file);
     if request.is_early && !has_room {
         refuse!("the job may need the little space that is left on the disk");
@@ -237,22 +237,18 @@ fn attempt(
     record.start(&attempt, &mut manifest)?;
     check_frozen(&job)?;
 
-    // A job that continues waits for the disk only if it may need the space of the second checkpoint.
+    // A job that continues waits for the disk only if it may need the space of the second checkpoint,
+    // or if the sync could consume the error of one of its later writes.
     let continues = request.afterwards == Afterwards::Continue;
-    let mut job = (!continues || !has_room || writer.may_exceed_quota()).then_some(job);
+    let may_lack_space = !has_room || writer.may_exceed_quota();
+    let may_lose_error = outputs.iter().any(|(_, file)| writeback::needs_server_flush(file));
+    let job = (!continues || may_lack_space || may_lose_error).then_some(job);
     // After a failure, the file still goes first.
     let writer = writer;
-    if continues && job.is_some() {
-        writer.flush()?;
-    }
-    let mut thawed = job.is_none().then(|| begin.elapsed());
-    let (manifest, sync_begin) = (Arc::new(manifest), Instant::now());
-    sync(manifest.clone(), outputs, request, || {
-        if job.take_if(|_| continues && sync_begin.elapsed() > FROZEN_SYNC).is_some() {
-            thawed = Some(begin.elapsed());
-        }
-        observer.syncing();
-    })?;
+    let thawed = job.is_none().then(|| begin.elapsed());
+    let (flush, manifest) = (writer.flusher()?, Arc::new(manifest));
+    let synced = manifest.clone();
+    sync(move || flush().and_then(|()| context::sync(&synced, outputs)), request, observer)?;
     let check = || job.iter().filter(|_| !continues).try_for_each(check_frozen);
     let bytes = writer.commit(&manifest, check)?;
     let spool = record.check_spool(&owner);
@@ -286,24 +282,22 @@ fn check_frozen(job: &Job) -> Result<()> {
     job.members.iter().try_for_each(|it| it.image.check_frozen().about(&it.name))
 }
 
-/// Writes the job's files to the disk. That may take any time, so a thread does it, which a
-/// cancelled save leaves behind. `waiting` is called periodically.
+/// Runs `work`, which writes to disks. That may take any time, so a thread does it, which a cancelled
+/// save leaves behind.
 fn sync(
-    manifest: Arc<Manifest>,
-    outputs: files::Outputs,
+    work: impl FnOnce() -> Result<()> + Send + 'static,
     request: &Request<'_>,
-    mut waiting: impl FnMut(),
+    observer: &mut dyn Observer,
 ) -> Result<()> {
     let (sender, receiver) = mpsc::channel();
-    let work = move || drop(sender.send(context::sync(&manifest, outputs)));
-    std::thread::Builder::new().spawn(work)?;
+    std::thread::Builder::new().spawn(move || drop(sender.send(work())))?;
     loop {
         match receiver.recv_timeout(SYNC_POLL) {
             Ok(result) => return result,
             Err(RecvTimeoutError::Disconnected) => refuse!("a thread has failed"),
             Err(RecvTimeoutError::Timeout) => request.check_cancelled()?,
         }
-        waiting();
+        observer.syncing();
     }
 }
 
@@ -345,6 +339,7 @@ fn describe(attempt: &mut Attempt<'_>, writer: &mut Writer) -> Result<(Manifest,
         directories: Vec::new(),
         backlog: None,
         copies: crate::restart::guarded_places(job.members[0].image.pid, job.owner.0)?,
+        traversals: traversals::describe(job, &processes, attempt.owner)?,
         triggers: context::triggers(job, attempt.request)?,
         processes,
         zombies: job.zombies(),

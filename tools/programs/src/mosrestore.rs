@@ -54,10 +54,13 @@ pub struct Mosrestore {
           value_parser = OsStringValueParser::new().try_map(relocation))]
     relocate: Vec<(PathBuf, PathBuf)>,
 
-    /// Restart although files that the job reads have changed, are missing, or have other inode or
-    /// device numbers
+    /// Restart although files that the job reads have changed or are missing
     #[arg(long, help_heading = OVERRIDES)]
     changed_inputs: bool,
+
+    /// Restart although the job would find other inode numbers, device numbers or directory positions
+    #[arg(long, help_heading = OVERRIDES)]
+    other_inodes: bool,
 
     /// Roll files back although other programs may have changed them; copies are kept, except of
     /// the job's own local output on a full disk
@@ -123,6 +126,7 @@ impl Program for Mosrestore {
         checkpoint::defer_to_previous("mosrestore")?;
         let overrides = [
             (self.changed_inputs, Override::ChangedInputs),
+            (self.other_inodes, Override::OtherInodes),
             (self.discard_changes, Override::DiscardChanges),
             (self.keep_output, Override::KeepOutput),
             (self.busy_files, Override::BusyFiles),

@@ -68,6 +68,15 @@ pub struct Directory {
     pub has_other_files: bool,
 }
 
+/// A directory whose device number a program of the job may remember.
+#[derive(Serialize, Deserialize, Debug)]
+pub struct Traversal {
+    /// Its absolute path.
+    pub path: Name,
+    /// That number.
+    pub device: u64,
+}
+
 /// A registration with `chpoxctl`.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Trigger {
@@ -128,6 +137,7 @@ impl Manifest {
             .chain(self.directories.iter_mut().map(|directory| &mut directory.path))
             .chain(self.triggers.iter_mut().map(|trigger| &mut trigger.file))
             .chain(self.backlog.iter_mut().flat_map(|it| &mut it.pending).map(|it| &mut it.path))
+            .chain(self.traversals.iter_mut().map(|traversal| &mut traversal.path))
             .chain(&mut self.copies)
             .chain(self.record.iter_mut().map(|record| &mut record.checkpoint));
         names.for_each(|name| *name = relocations.place(name).into());

@@ -17,7 +17,6 @@ use super::files::Node;
 use super::kernel::{Events, Kernel, Watches};
 use super::usage::{DiskUsage, shares_disk};
 use crate::error::Result;
-use crate::proc;
 use crate::wire::recorder::RecorderEvent;
 
 /// The time after which a task that has not asked again no longer counts as waiting.
@@ -26,6 +25,8 @@ const WAIT_TIME: Duration = Duration::from_secs(10);
 const FREE_TIME: Duration = Duration::from_secs(40);
 /// The minimum ratio of the time between two scans of the copies to the time that a scan takes.
 const SCAN_SHARE: u32 = 10;
+/// The time between two checks whether the recalled jobs have returned.
+const RETURN_POLL: Duration = Duration::from_millis(100);
 
 /// The files `FILE.NAME.N` and the directories `FILE.undone.N` that restarts have kept.
 pub(crate) struct Copies {
@@ -87,25 +88,25 @@ impl Copies {
     }
 }
 
-/// Recalls the user's processes that have left with a mapped file of the disk of `directory`, while
-/// their stores still fit. An `open()` of the file does that, and waits for the return.
-fn recall_mappings(directory: &Path) {
-    let user = rustix::process::geteuid().as_raw();
-    let is_away = |pid: &u32| {
-        proc::path(*pid, "").metadata().is_ok_and(|it| it.uid() == user)
-            && proc::text(*pid, "where").is_ok_and(|it| it != "0")
-    };
-    let is_due = |it: &Node| {
-        let usage = DiskUsage { bytes: it.metadata.len(), inodes: 0 };
-        it.metadata.is_file() && shares_disk(directory, it) && usage.fits_in(&it.handle)
-    };
-    for pid in proc::numbered("/proc").unwrap_or_default().into_iter().filter(is_away) {
-        let entries = proc::mappings(pid, "smaps").unwrap_or_default().into_iter();
-        for mapping in entries.map(|it| it.mapping).filter(|it| it.has("sh")) {
-            let link = format!("map_files/{:x}-{:x}", mapping.start, mapping.end);
-            let node = proc::link(pid, link).and_then(|it| Node::at(&it)).ok().flatten();
-            let _ = node.filter(is_due).map(|it| fs::File::open(it.link()));
+/// Keeps the mappings of saved jobs at home on a disk, from before its copies exist until their guard
+/// runs. Stores that a job has made on another node thus reach the disk while they fit.
+pub(crate) struct MappingBarrier {
+    _kernel: Kernel,
+}
+
+impl MappingBarrier {
+    /// Waits until the user's saved jobs have returned with their mappings of the disk of `directory`.
+    /// `waiting` is called periodically.
+    pub(crate) fn raise(directory: &Path, mut waiting: impl FnMut()) -> Result<Option<Self>> {
+        if !Kernel::is_available() {
+            return Ok(None);
         }
+        let (kernel, directory) = (Kernel::open(std::process::id())?, Node::behind(directory)?);
+        while !kernel.guard_copies(&directory.handle)? {
+            waiting();
+            std::thread::sleep(RETURN_POLL);
+        }
+        Ok(Some(Self { _kernel: kernel }))
     }
 }
 
@@ -132,11 +133,9 @@ impl CopyGuard {
         }
         let (kernel, file) = (Kernel::open(std::process::id())?, file.to_path_buf());
         kernel.start()?;
-        let directory = file.with_file_name(".");
-        kernel.guard_copies(&Node::behind(&directory)?.handle)?;
         kernel.offer_space();
-        // A returning process may ask this guard for space.
-        std::thread::Builder::new().spawn(move || recall_mappings(&directory))?;
+        // A returning process may ask this guard for space, so the guard does not wait for it.
+        kernel.guard_copies(&Node::behind(&file.with_file_name("."))?.handle)?;
         Ok(Some(Self {
             kernel,
             file,

@@ -79,6 +79,11 @@ pub(crate) fn is_silly_renamed(path: &Path) -> bool {
     [(".nfs", 24), (".fuse_hidden", 16)].into_iter().any(has_form) && is_remote(path)
 }
 
+/// Removes a file or an empty directory.
+pub(crate) fn remove_any(path: &Path) -> Result<()> {
+    Ok(fs::remove_file(path).or_else(|_| fs::remove_dir(path))?)
+}
+
 /// Creates a private file.
 pub(crate) fn create_new(path: &Path) -> Result<File> {
     Ok(File::options().read(true).write(true).create_new(true).mode(0o600).open(path)?)

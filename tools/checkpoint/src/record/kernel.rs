@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::{ErrorKind, Read, Write};
 use std::os::fd::AsRawFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::DiskUsage;
 use crate::error::{Context, Error, Result, refuse};
@@ -117,6 +117,11 @@ impl Kernel {
     /// The size of the buffer for [`Self::read`].
     pub(super) const ROOM: usize = RecorderEvent::SIZE + MAX_DATA;
 
+    /// Returns whether the kernel can record changes.
+    pub(super) fn is_available() -> bool {
+        Path::new("/proc/self/changes").exists()
+    }
+
     /// Creates a recorder for which the writes of `stand_in` count as those of the job.
     pub(super) fn open(stand_in: u32) -> Result<Self> {
         let path = crate::proc::path(stand_in, "changes");
@@ -156,9 +161,13 @@ impl Kernel {
         self.command(RecorderCommand::CHECK_WRITEBACK, file.as_raw_fd() as u32)
     }
 
-    /// Keeps the mappings of saved jobs at home on the disk of `directory`.
-    pub(super) fn guard_copies(&self, directory: &File) -> Result<()> {
-        self.command(RecorderCommand::GUARD_COPIES, directory.as_raw_fd() as u32)
+    /// Keeps the mappings of saved jobs at home on the disk of `directory`, and recalls the user's jobs
+    /// that have left with one. Returns whether all are at home.
+    pub(super) fn guard_copies(&self, directory: &File) -> Result<bool> {
+        match self.command(RecorderCommand::GUARD_COPIES, directory.as_raw_fd() as u32) {
+            Err(error) if error.is(libc::EBUSY) => Ok(false),
+            result => result.map(|()| true),
+        }
     }
 
     pub(super) fn enrol(&self, thread: u32) -> Result<()> {

@@ -344,9 +344,7 @@ impl<'a> Tracker<'a> {
         }
         let (link, size) =
             (self.log.directory.file(&self.log.id, id), node.metadata.blocks() * 512);
-        let is_compared =
-            self.held.contains_key(&node.id()) || self.log.record.object(id).is_placeholder();
-        if !self.may_link(size, is_compared)
+        if !self.may_link(size, self.may_be_compared(node, id))
             || rustix::fs::linkat(CWD, node.link(), CWD, link, AtFlags::SYMLINK_FOLLOW).is_err()
         {
             return Ok(false);

@@ -10,7 +10,7 @@ use rustix::fs::{CWD, FileType, Mode};
 use xxhash_rust::xxh64::xxh64;
 
 use super::entry::{Attributes, CHUNK, Chunk, Entry, Mark, Object, ObjectId, Prior};
-use super::files::{self, Node, copy_sparse, create_new};
+use super::files::{self, Node, copy_sparse, create_new, remove_any};
 use super::inodes::InodeAllocator;
 use super::log::{Log, RecordDirectory};
 use super::review::{Action, Review};
@@ -25,10 +25,6 @@ const INODE: &str = "inode-";
 
 fn set_mode(path: &Path, mode: u32) -> Result<()> {
     Ok(fs::set_permissions(path, fs::Permissions::from_mode(mode))?)
-}
-
-fn remove_any(path: &Path) -> Result<()> {
-    Ok(fs::remove_file(path).or_else(|_| fs::remove_dir(path))?)
 }
 
 /// Returns whether a file equals an object of which the record has all contents.

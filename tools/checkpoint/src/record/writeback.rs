@@ -15,7 +15,10 @@ use crate::error::{Context, Result, refuse};
 /// Fails if one of the job's files has lost data. Each file is a path that leads to it, and its name.
 pub(crate) fn check<'a>(files: impl Iterator<Item = (&'a Path, &'a Path)>) -> Result<()> {
     // A kernel that lacks the file or the command cannot tell.
-    let Ok(kernel) = Kernel::open(std::process::id()) else { return Ok(()) };
+    if !Kernel::is_available() {
+        return Ok(());
+    }
+    let kernel = Kernel::open(std::process::id())?;
     for (link, name) in files {
         let name = name.display();
         let checked = kernel.check_writeback(&Node::behind(link).about(&name)?.handle);
@@ -29,12 +32,11 @@ pub(crate) fn check<'a>(files: impl Iterator<Item = (&'a Path, &'a Path)>) -> Re
     Ok(())
 }
 
-/// Completes the `syncfs()` of an output on SMB, FUSE or 9P, which ends in the server's cache.
-pub(crate) fn flush_server(file: &File) -> Result<()> {
-    match rustix::fs::fstatfs(file)?.f_type {
-        libc::NFS_SUPER_MAGIC | MFS_MAGIC => Ok(()),
-        _ => sync_if_remote(file),
-    }
+/// Returns whether an output needs `fsync()`, because `syncfs()` ends in the cache of its server, as on
+/// SMB, FUSE and 9P.
+pub(crate) fn needs_server_flush(file: &File) -> bool {
+    let kind = rustix::fs::fstatfs(file).map(|it| it.f_type);
+    !matches!(kind, Ok(libc::NFS_SUPER_MAGIC | MFS_MAGIC)) && is_remote(&link_of(file))
 }
 
 /// Sends a file's data to its server, which may report a lack of space only then.

@@ -354,7 +354,7 @@ impl Drop for Provided {
     fn drop(&mut self) {
         self.restore_modes();
         for path in self.created.iter().rev() {
-            let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
+            let _ = crate::record::remove_any(path);
         }
     }
 }

@@ -10,6 +10,8 @@ use serde::Serialize;
 pub enum Override {
     /// An input has changed or is missing.
     ChangedInputs,
+    /// The job would find other inode numbers, device numbers or positions in a directory.
+    OtherInodes,
     /// A rollback could remove the work of another program.
     DiscardChanges,
     /// An output cannot be rolled back.
@@ -29,6 +31,7 @@ impl Override {
     pub fn option(self) -> &'static str {
         match self {
             Self::ChangedInputs => "--changed-inputs",
+            Self::OtherInodes => "--other-inodes",
             Self::DiscardChanges => "--discard-changes",
             Self::KeepOutput => "--keep-output",
             Self::BusyFiles => "--busy-files",

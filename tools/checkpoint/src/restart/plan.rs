@@ -84,7 +84,7 @@ pub(super) struct Findings {
     /// Whether the job is expected to do its work again, so that its own changes need no copies.
     is_redone: bool,
     /// The space of the planned copies, and that of the copies of earlier restarts.
-    copies: DiskUsage,
+    pub(super) copies: DiskUsage,
     earlier_copies: OnceCell<DiskUsage>,
     /// Whether a copy has been rejected for lack of space.
     lacks_room: bool,
@@ -197,7 +197,7 @@ impl Planner<'_> {
         }
         if let Some((path, change)) = self.review.lost_inode() {
             let text = format!("the job has {change} {}, and would ignore a copy", path.display());
-            self.add(text, Some(Override::ChangedInputs));
+            self.add(text, Some(Override::OtherInodes));
         }
         self.check_directories();
         self.check_devices();

@@ -219,10 +219,14 @@ impl Restart {
     }
 
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {
-        let mut deferred = Vec::new();
+        let (mut deferred, mut barriers) = (Vec::new(), guard::Barriers::default());
         for round in 0..MAX_REVIEWS {
-            let (review, Findings { plan, obstacles, notes: found, copy_scope, .. }) =
-                self.examine_when_idle()?;
+            let (mut review, mut findings) = self.examine_when_idle()?;
+            // The files and the free space may change during the wait.
+            while barriers.raise(&findings, notes.observer)? {
+                (review, findings) = self.examine_when_idle()?;
+            }
+            let Findings { plan, obstacles, notes: found, copy_scope, .. } = findings;
             if let Some((last, others)) = obstacles.split_last() {
                 deferred.iter().for_each(|text| notes.add(text));
                 others.iter().for_each(|obstacle| notes.observer.note(&obstacle.refusal()));
@@ -237,7 +241,7 @@ impl Restart {
                     notes.add(format_args!("the job finds {old} at {new}"));
                 }
                 deferred.iter().for_each(|text| notes.add(text));
-                let companions = Companions::new(self, &plan, &review, notes)?;
+                let companions = Companions::new(self, &plan, &review, barriers, notes)?;
                 return Ok((plan, companions));
             }
             if round == 0 {
@@ -324,6 +328,8 @@ pub(super) struct Companions {
     /// The watchers, each with the id of its process in the job.
     watchers: Vec<(u32, Helper)>,
     guards: Vec<Helper>,
+    /// These last until the guards run.
+    barriers: guard::Barriers,
 }
 
 impl Companions {
@@ -331,12 +337,18 @@ impl Companions {
         restart: &Restart,
         plan: &Plan,
         review: &Review<'_>,
+        barriers: guard::Barriers,
         notes: &mut Notes<'_>,
     ) -> Result<Self> {
         let manifest = &restart.checkpoint.manifest;
         let guards = guard::spawn(plan, &restart.copy_places())?;
-        let mut companions =
-            Self { recording: None, candidates: HashMap::new(), watchers: Vec::new(), guards };
+        let mut companions = Self {
+            recording: None,
+            candidates: HashMap::new(),
+            watchers: Vec::new(),
+            guards,
+            barriers,
+        };
         for trigger in &manifest.triggers {
             companions
                 .watchers
@@ -412,6 +424,7 @@ impl Companions {
     pub(super) fn start(&mut self, init: u32, notes: &mut Notes<'_>) {
         let mut report = |error: &Error| notes.add(format_args!("{}: {error}", guard::FAILURE));
         self.guards.retain_mut(|it| it.attach(init).inspect_err(&mut report).is_ok());
+        self.barriers = guard::Barriers::default();
         if let Some((recording, start)) = &mut self.recording {
             notes.stale_logs = start.complete_backlog();
             match recording.start(start, || Ok(())) {

@@ -235,7 +235,9 @@ pub(super) fn sync(manifest: &Manifest, outputs: Outputs) -> Result<()> {
     let mut synced = SyncedFileSystems::default();
     for (path, file) in &outputs {
         synced.add(file, path.path())?;
-        record::writeback::flush_server(file).about(path)?;
+        if record::writeback::needs_server_flush(file) {
+            file.sync_data().about(path)?;
+        }
     }
     let written =
         manifest.files.iter().filter(|it| matches!(it.role, Role::Output | Role::Mutable));

@@ -153,9 +153,10 @@ impl Writer {
         crate::record::may_hide_quota(directory_of(&self.target))
     }
 
-    /// Writes the contents so far to the disk.
-    pub(crate) fn flush(&self) -> Result<()> {
-        self.file.sync_data().about(self.target.display())
+    /// Returns a function that writes the contents so far to the disk.
+    pub(crate) fn flusher(&self) -> Result<impl FnOnce() -> Result<()> + Send + use<>> {
+        let (file, target) = (self.file.try_clone()?, self.target.clone());
+        Ok(move || file.sync_data().about(target.display()))
     }
 
     /// Completes the file, and replaces the target with it unless `check` then fails. Returns its size.

@@ -7,6 +7,7 @@ use nix::time::ClockId;
 
 use super::Tracker;
 use crate::proc;
+use crate::record::entry::ObjectId;
 use crate::record::files::Node;
 
 /// The programs that compare the inode of their input with the one that they have seen earlier.
@@ -15,6 +16,13 @@ const COMPARERS: [&str; 2] = ["mv", "xz"];
 const TICK: Duration = Duration::from_millis(10);
 
 impl Tracker<'_> {
+    /// Returns whether any program of the checkpoint may know the inode of an object.
+    pub(super) fn may_be_compared(&self, node: &Node, id: ObjectId) -> bool {
+        self.held.contains_key(&node.id())
+            || self.log.record.object(id).is_placeholder()
+            || self.is_archiving()
+    }
+
     /// Returns whether the current request is from a program that needs the inode of `node` back.
     pub(super) fn is_compared(&self, node: &Node) -> bool {
         let compares = || proc::program(self.thread).is_some_and(|it| COMPARERS.contains(&&*it));

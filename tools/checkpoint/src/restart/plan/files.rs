@@ -20,9 +20,6 @@ use crate::restart::obstacle::Override;
 /// The positions that mean the same in every directory: the beginning, and the marks for the end.
 const DIRECTORY_ENDS: [u64; 3] = [0, i32::MAX as u64, i64::MAX as u64];
 
-/// The programs that can traverse a tree without keeping a directory open.
-const COPIERS: [&str; 2] = ["cp", "rsync"];
-
 /// Returns whether the caller has passed `file` as descriptor `number`, opened like `flags`.
 fn is_passed(number: u32, file: &Metadata, flags: u32) -> bool {
     let own = std::process::id();
@@ -89,7 +86,7 @@ impl Planner<'_> {
         let is_open = |it: &Path| self.manifest.files.iter().any(|file| file.path.path() == it);
         if path.parent().is_some_and(|it| self.review.recreates(it) && !is_open(it)) {
             let text = format_args!("the job was within {name}, and has since removed its parent");
-            self.add(text, Some(Override::ChangedInputs));
+            self.add(text, Some(Override::OtherInodes));
         }
         if descriptions(self.manifest, index).all(|it| DIRECTORY_ENDS.contains(&it.1)) {
             return;
@@ -107,32 +104,29 @@ impl Planner<'_> {
             _ => return,
         };
         let text = format_args!("the job was reading the directory {name}, and {cause}");
-        self.add(text, Some(Override::ChangedInputs));
+        self.add(text, Some(Override::OtherInodes));
     }
 
     /// Checks that the trees that the job is traversing keep their device numbers. Programs such as
     /// `find -xdev` would take the rest of such a tree for another file system, and skip it.
     pub(super) fn check_devices(&mut self) {
         let manifest = self.manifest;
-        let mut traversed = manifest.processes.iter().flat_map(|process| {
-            let program = manifest.files[process.program].path.path();
-            let is_copier = COPIERS.iter().any(|it| program.ends_with(it));
-            let open = process.descriptors.iter().filter_map(|it| manifest.opens[it.open].file());
-            let files = open.map(|index| &manifest.files[index]);
-            files.filter(move |it| it.is_directory() || (is_copier && it.role == Role::Input))
-        });
-        let has_moved = |file: &&File| {
-            let path = file.path.path();
+        let open = manifest.opens.iter().filter_map(|it| Some(&manifest.files[it.file()?]));
+        let directories =
+            open.filter(|it| it.is_directory()).filter_map(|it| Some((&it.path, it.device?)));
+        let has_moved = |(path, saved): &(&Name, u64)| {
+            let path = path.path();
             let levels = if self.review.restores(path) { usize::MAX } else { 1 };
             let found = path.ancestors().take(levels).find_map(|it| fs::metadata(it).ok());
-            file.device.zip(found).is_some_and(|(saved, found)| saved != found.dev())
+            found.is_some_and(|it| it.dev() != *saved)
         };
-        if let Some(File { path, .. }) = traversed.find(has_moved) {
+        let copied = manifest.traversals.iter().map(|it| (&it.path, it.device));
+        if let Some((path, _)) = directories.chain(copied).find(has_moved) {
             let text = format_args!(
                 "the file system of {path} has another device number, so a search or a copy that \
                  stays on one file system would skip the rest"
             );
-            self.add(text, Some(Override::ChangedInputs));
+            self.add(text, Some(Override::OtherInodes));
         }
     }
 
@@ -150,7 +144,7 @@ impl Planner<'_> {
             let text = format_args!(
                 "the job has deleted the database {name}, and could not write to a copy"
             );
-            self.add(text, Some(Override::ChangedInputs));
+            self.add(text, Some(Override::OtherInodes));
         }
         Ok(())
     }
