@@ -250,6 +250,11 @@ class Live(unittest.TestCase):
         self.assertNotEqual(omlab("pull", 1, "/missing", one).returncode, 0)
         self.assertNotEqual(omlab("push", 1, "/missing", "/root").returncode, 0)
 
+    def test_stat_keeps_appended_data_on_a_share(self):
+        script = ("cd /share; : >lines; (until [ -e written ]; do [ -s lines ]; done) & "
+                  "for n in $(seq 5000); do echo $n; done >lines; touch written; wait; seq 5000 | cmp - lines; echo $?")
+        self.assertEqual(run(1, "sh", "-c", script), "0\n")
+
     def test_share_is_read_write(self):
         with open(os.path.join(self.dir, "ours"), "w") as file:
             file.write("from the host\n")
