@@ -2,7 +2,6 @@
 """Checkpoints: saving and restarting a job of 1 GiB, beside dd, the link and CRIU."""
 
 import os
-import shlex
 import subprocess
 import tempfile
 import time
@@ -26,18 +25,11 @@ data = os.urandom(1 << 20) * int(sys.argv[1])
 os.closerange(3, 1024)
 open("pid", "w").write("%d\\n" % os.getpid())
 while True:
-    signal.pause()
+    open("running", "w").close()
 """
-# The job runs once init has its final name. The loop starts no program, which would slow the restart.
-RESTART = """
-exec 9<> <(:)
-setsid mosrestore file </dev/null >/dev/null 2>&1 9>&- &
-until [ "$name" = mosrestore-init ]; do
-    read -rt 0.05 -u 9
-    read -r recorder init </proc/$!/task/$!/children || [ -e /proc/$! ] || exit
-    [ -z "$init" ] || read -r name </proc/$init/comm
-done
-"""
+RESTART = "{ setsid mosrestore file || echo failed >running; } </dev/null >/dev/null 2>&1 &"
+# Both sides wait until the job opens the FIFO. Polling would slow the restart.
+AWAIT_JOB = "! read -r _ <running"
 DROP_CACHES = "sync; echo 1 >/proc/sys/vm/drop_caches"
 
 
@@ -58,7 +50,7 @@ class Job:
 
     def start(self) -> None:
         """Start the process."""
-        self.timed(f"rm -f pid; setsid -f python3 job.py {self.mib} </dev/null >/dev/null 2>&1")
+        self.timed(f"setsid -f python3 job.py {self.mib} </dev/null >/dev/null 2>&1", "rm -f pid running; mkfifo running")
         self.pid = int(self.home.until(DIRECTORY + "/pid", r"\d\n", 600))
 
     def end(self) -> None:
@@ -80,7 +72,7 @@ class Job:
 
     def restart(self, script: str) -> float:
         """Restart it from a file that is not cached, and end it again."""
-        seconds = self.timed(script, DROP_CACHES)
+        seconds = self.timed(f"{script}\n{AWAIT_JOB}", DROP_CACHES)
         self.end()
         return seconds
 
@@ -95,7 +87,7 @@ def measure(bench: Any, cluster: Cluster, link_seconds: float) -> None:
     bench.result("checkpoint_memory", int(job.home.read(DIRECTORY + "/kib")) / 1024, MEMORY_LIMIT_MIB, "MiB")
     job.end()
     ours, theirs = medians([
-        lambda: job.restart("bash -c " + shlex.quote(RESTART)),
+        lambda: job.restart(RESTART),
         lambda: job.restart(f"{job.criu} restore -d -D criu"),
     ])
     bench.result("checkpoint_restart_criu", ours, theirs, "s")
