@@ -436,7 +436,9 @@ fn enrol(recorder: &Arc<Recorder>, task: &Task) -> Result {
     TaskRecorders::set(task, Some(TaskRecorders::new(new)?));
     if old.is_none() {
         // The task now waits for the space of copies, which it must not do in a writeback.
-        deputy::table::recall_if(|it| it.task.tgid() == task.tgid() && it.must_return());
+        deputy::table::recall_if(|it| {
+            it.task.tgid() == task.tgid() && it.must_return(None) && !it.cannot_return()
+        });
     }
     Ok(())
 }

@@ -295,7 +295,7 @@ enum openmosix_writeback {
 enum openmosix_writeback openmosix_writeback_at(struct mm_struct *mm, unsigned long addr);
 bool openmosix_is_needed(unsigned long start, unsigned long len);
 void openmosix_end_delegation(struct mm_struct *mm);
-bool openmosix_must_return(struct mm_struct *mm);
+bool openmosix_must_return(struct mm_struct *mm, dev_t device);
 
 /* mm/openmosix/family.c */
 bool openmosix_is_family_object(struct vm_area_struct *vma);

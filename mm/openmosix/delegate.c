@@ -72,15 +72,17 @@ bool openmosix_may_delegate(struct vm_area_struct *vma)
 /**
  * openmosix_must_return - check for a delegated mapping that openmosix_may_delegate() now refuses
  * @mm: home address space of a migrated process
+ * @device: the file system of the mapping, or 0 for any
  */
-bool openmosix_must_return(struct mm_struct *mm)
+bool openmosix_must_return(struct mm_struct *mm, dev_t device)
 {
 	struct vm_area_struct *vma;
 
 	guard(mmap_read_lock)(mm);
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma)
-		if (is_delegated(vma) && !openmosix_may_delegate(vma))
+		if (is_delegated(vma) && !openmosix_may_delegate(vma) &&
+		    (!device || file_inode(vma->vm_file)->i_sb->s_dev == device))
 			return true;
 	return false;
 }

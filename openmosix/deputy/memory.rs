@@ -8,6 +8,7 @@
 
 use super::{
     copies::PageCopies,
+    writeback::FailedReturns,
     Deputy, //
 };
 use crate::{
@@ -97,8 +98,7 @@ pub(crate) struct PageStream {
     /// The temporary copies in the home address space, which all deputies share.
     #[pin]
     pub(super) copies: Mutex<PageCopies>,
-    /// When a return first failed on a full file system, in milliseconds since boot, or 0.
-    pub(super) full_since_ms: Atomic<u64>,
+    pub(super) failed_returns: FailedReturns,
     /// The windows that `vfork()` children have left in the address space.
     #[pin]
     left: SpinLock<KVec<LeftWindow>>,
@@ -124,7 +124,7 @@ impl PageStream {
                             is_over: Atomic::new(false),
                             copying <- new_killable_mutex!((), "PageStream::copying"),
                             copies <- new_mutex!(PageCopies::new(), "PageStream::copies"),
-            full_since_ms: Atomic::new(0),
+            failed_returns: FailedReturns::new(),
                             left <- new_spinlock!(KVec::new(), "PageStream::left"),
                             has_left: Atomic::new(false),
                         }),

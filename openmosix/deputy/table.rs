@@ -83,8 +83,17 @@ impl AwayProcess {
     }
 
     /// See [`AddressSpace::must_return`].
-    pub(crate) fn must_return(&self) -> bool {
-        AddressSpace::of(&self.task).is_some_and(|it| it.must_return())
+    pub(crate) fn must_return(&self, device: Option<u32>) -> bool {
+        let mm = task::live_thread(&self.task).and_then(|it| AddressSpace::of(&it));
+        mm.is_some_and(|it| it.must_return(device))
+    }
+
+    /// Returns whether a recall could do harm: the process exceeds the free memory, or its return has
+    /// just failed, which on a full file system ends with its death if it is repeated.
+    pub(crate) fn cannot_return(&self) -> bool {
+        self.deputy.as_ref().is_some_and(|it| {
+            it.pages.failed_returns.are_recent() || it.claim().shown() > sys::machine::free_memory()
+        })
     }
 
     /// Returns whether the memory has not migrated since `before` was looked up.
@@ -307,22 +316,19 @@ pub(crate) fn nodes() -> Result<KVec<NodeId>> {
     Ok(nodes)
 }
 
-/// Asks the departed processes that `is_due` selects to return home. Returns whether there are any.
-pub(crate) fn recall_if(is_due: impl Fn(&AwayProcess) -> bool) -> bool {
+/// Asks the departed processes that `is_due` selects to return home.
+pub(crate) fn recall_if(mut is_due: impl FnMut(&AwayProcess) -> bool) {
     let Some(table) = TABLE.as_ref() else {
-        return false;
+        return;
     };
-    let mut has_found = false;
     // A concurrent removal moves the later entries down, so this order skips none.
     for number in (0..count()).rev() {
         let entry = table.entries.lock().get(number).cloned();
-        if let Some(entry) = entry.filter(&is_due) {
+        if let Some(entry) = entry.filter(&mut is_due) {
             // A process that is exiting need not return.
             let _ = (table.recall)(&entry.task);
-            has_found = true;
         }
     }
-    has_found
 }
 
 /// Waits interruptibly until no process is away.

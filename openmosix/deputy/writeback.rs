@@ -48,7 +48,10 @@ use core::ops::Range;
 use kernel::{
     bindings,
     prelude::*,
-    sync::atomic::Relaxed,
+    sync::atomic::{
+        Atomic,
+        Relaxed, //
+    },
     task::Task, //
 };
 
@@ -57,6 +60,31 @@ const EVERYTHING: Range<u64> = 0..u64::MAX;
 
 /// Milliseconds for which a full file system may keep a process from returning.
 const FULL_MS: u64 = 30_000;
+
+/// Milliseconds without a failed return after which the next one begins a new series.
+const SERIES_GAP_MS: u64 = 10_000;
+
+/// The latest series of failed returns. The times are milliseconds since boot, or 0.
+pub(super) struct FailedReturns {
+    last_ms: Atomic<u64>,
+    /// The first failure of the series on a full file system.
+    full_since_ms: Atomic<u64>,
+}
+
+impl FailedReturns {
+    pub(super) fn new() -> Self {
+        Self {
+            last_ms: Atomic::new(0),
+            full_since_ms: Atomic::new(0),
+        }
+    }
+
+    /// Returns whether a further failure would continue the series.
+    pub(super) fn are_recent(&self) -> bool {
+        let last_ms = self.last_ms.load(Relaxed);
+        last_ms != 0 && now_ms().saturating_sub(last_ms) < SERIES_GAP_MS
+    }
+}
 
 /// Returns whether a call sets the times of a file, which a later writeback would overwrite.
 fn sets_times(nr: u32) -> bool {
@@ -151,11 +179,21 @@ impl Deputy {
             .try_for_each(|(range, _)| self.write_back(Some(family), range, Extent::Touched))
     }
 
+    /// Notes that a return has failed, for any reason.
+    pub(crate) fn note_failed_return(&self) {
+        let failed = &self.pages.failed_returns;
+        if !failed.are_recent() {
+            failed.full_since_ms.store(0, Relaxed);
+        }
+        failed.last_ms.store(now_ms(), Relaxed);
+    }
+
     /// Notes that a return has failed for lack of space in a mapped file of `task`'s process. At
     /// home the store would have ended that process, so it may not block the file for ever.
     pub(super) fn note_full(&self, task: &Task) {
-        let now_ms = now_ms();
-        let first = self.pages.full_since_ms.cmpxchg(0, now_ms, Relaxed);
+        self.note_failed_return();
+        let (failed, now_ms) = (&self.pages.failed_returns, now_ms());
+        let first = failed.full_since_ms.cmpxchg(0, now_ms, Relaxed);
         if first.is_err_and(|since_ms| now_ms.saturating_sub(since_ms) >= FULL_MS) {
             log::kill(task, fmt!("the file system of a mapped file is full"));
         }

@@ -197,7 +197,7 @@ fn coordinate(
         }
         Err(error) => {
             let error = stopped.image.as_ref().err().copied().unwrap_or(error);
-            fail_return(process, start_return(process, stopped), error);
+            fail_return(process, deputy, start_return(process, stopped), error);
             Err(error)
         }
     }
@@ -213,7 +213,8 @@ fn start_return(process: &Process, stopped: &QuiescedThread) -> Timer {
 }
 
 /// Records a failed return. The due requests fail with it, or they would be retried at once.
-fn fail_return(process: &Process, timer: Timer, error: MigrationError) {
+fn fail_return(process: &Process, deputy: &Deputy, timer: Timer, error: MigrationError) {
+    deputy.note_failed_return();
     drop(process.begin_request(|_| true));
     checkpoint::refuse(process, error);
     process.failed(timer, error);
@@ -229,7 +230,7 @@ fn return_home(
     let pages = match group.commit_home(deputy.fetch_memory(), deputy::shmem::fetch_objects) {
         Ok(pages) => pages,
         Err(error) => {
-            fail_return(process, timer, error);
+            fail_return(process, deputy, timer, error);
             deputy.mm().release();
             return Err(error);
         }
@@ -263,6 +264,7 @@ fn follow_vfork_parent(
         if deadline.is_over() {
             fail_return(
                 process,
+                deputy,
                 start_return(process, stopped),
                 MigrationError::MemberFailed,
             );

@@ -191,9 +191,19 @@ impl RecorderFile {
     fn guard_copies(&self, fd: u32) -> Result {
         let device = InodeKey::of_descriptor(fd)?.device;
         self.0.state.lock().guarded_device = Some(device);
-        let is_own = |task: &Task| task.uid().into_raw().val == self.0.user;
-        let has_recalled = deputy::table::recall_if(|it| is_own(&it.task) && it.must_return());
-        (!has_recalled).then_some(()).ok_or(EBUSY)
+        let mut result = Ok(());
+        deputy::table::recall_if(|it| {
+            if it.task.uid().into_raw().val != self.0.user || !it.must_return(Some(device)) {
+                return false;
+            }
+            if it.cannot_return() {
+                result = Err(ECANCELED);
+                return false;
+            }
+            result = result.and(Err(EBUSY));
+            true
+        });
+        result
     }
 
     fn reply(&self, repeated_end: u64) -> Result {

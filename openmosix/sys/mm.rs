@@ -538,6 +538,11 @@ impl Claim {
         Ok(())
     }
 
+    /// Returns the accounted bytes, which are 0 during a return.
+    pub(crate) fn shown(&self) -> u64 {
+        (self.shown.load(Ordering::Relaxed) * PAGE) as u64
+    }
+
     /// Removes the accounting of remote memory.
     pub(crate) fn hide(&self) {
         // Uncharging cannot fail.

@@ -20,6 +20,16 @@ def gate(n):  # A fork would end the delegation.
     open(f"../gates/at{n}", "w").write("here")
     while not os.path.exists(f"../gates/go{n}"): c.usleep(200000)
 for n in range(2): gate(4 + 2 * n); ctypes.memset(at + n * size // 2, 65, size // 2); gate(5 + 2 * n)'"""
+# Fills twelve small mappings after gate 4.
+MANY_STORES = """python3 -c 'import ctypes, os; c = ctypes.CDLL(None); c.mmap.restype = ctypes.c_void_p; size = 1 << 18
+def create(name):
+    with open(name, "w+b") as f: return c.mmap(None, f.truncate(size), 3, 1, f.fileno(), None)
+def gate(n):
+    open(f"../gates/at{n}", "w").write("here")
+    while not os.path.exists(f"../gates/go{n}"): c.usleep(200000)
+maps = [create("out" + "x" * n) for n in range(12)]; gate(4)
+for at in maps: ctypes.memset(ctypes.c_void_p(at), 65, size)
+gate(5)'"""
 
 
 def precaution(cluster, options="size=46M"):
@@ -221,12 +231,26 @@ def recalled(cluster):
             cluster.cut(2)
             with work.start("exec mosrestore disk/job.ckpt 2>err"):
                 try:
-                    work.until("err", "waiting for the return of your other saved jobs", 60)
+                    work.until("err", f"waiting for the return of a saved job .*{pid}", 60)
                     work.run("[ ! -e disk/job.ckpt.undone.1 ]")
                 finally:
                     cluster.heal(2)
                 work.until("gates/at9", "here")
                 expect("node, and KiB at home", "0\n64\n", work.output(f"cat /proc/{pid}/where; du -k disk/out | cut -f1"))
+
+
+def unrecalled(cluster):
+    """A restart is refused while the stores of another job do not fit, and that job survives."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, "set -e; cd disk; gate 1; yes | head -c 1100K >big; gate 2", file="disk/job.ckpt")
+        with work.start(f"{OTHER_JOB} {MANY_STORES}") as process:
+            pid = depart_with_stores(work, process)
+            work.run("cat /dev/zero >disk/filler || truncate -s -2M disk/filler")
+            work.refuses("mosrestore disk/job.ckpt", REFUSED, f"a saved job .*{pid}.* cannot return home")
+            work.run("mosrestore --supervised disk/job.ckpt; [ ! -e disk/job.ckpt.undone.1 ]")
+            work.run("rm disk/filler; until mosrestore disk/job.ckpt; do sleep 1; done; touch gates/go5")
+            succeeds(process)
+        expect("stored bytes", f"{3 << 20}\n", work.output("cat disk/out* | tr -cd A | wc -c"))
 
 
 def first_save(cluster):
@@ -356,6 +380,6 @@ def register():
     """Register the scenarios."""
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
                 too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals, other_directory, chosen,
-                undelegated, chosen_within, compared, stranded, extracted, recalled, first_save):
+                undelegated, chosen_within, compared, stranded, extracted, recalled, unrecalled, first_save):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (waits, network, btrfs, undelegated, recalled, first_save))
+               debug=run in (waits, network, btrfs, undelegated, recalled, unrecalled, first_save))

@@ -253,7 +253,7 @@ def renumbered(cluster):
     """A search or a copy is not continued in a file system that has been mounted with another device number."""
     search = "echo begun >err; find disk/t -xdev -name f -exec gate 1 ';' -print >found"
     # At its question, cp has no file open.
-    copy = "mkdir -p to/t; touch disk/t/old to/t/old; { gate 1; echo y; } | cp -rxi disk/t to 2>err"
+    copy = "mkdir -p to/t; touch disk/t/old to/t/old; { gate 1; echo y; } | cp -ai disk/t to 2>err"
     for script in (search, copy):
         with workspace(cluster[1]) as work, disk(work, 32):
             with gated(work, script, "mkdir -p disk/t/{a,b}/f") as job:
@@ -263,7 +263,7 @@ def renumbered(cluster):
             as_root(work, "touch gates/go1; umount disk; truncate -s 1M other; device=$(losetup -f --show other);"
                           "mount -o loop /tmp/disk disk; losetup -d $device")
             work.refuses("mosrestore --changed-inputs job.ckpt", REFUSED, "disk/t.* another device number.*--other-inodes")
-            work.run("mosrestore --other-inodes job.ckpt")
+            work.run(f"mosrestore --other-inodes job.ckpt || [ $? != {REFUSED} ]")
 
 
 def register():

@@ -70,7 +70,7 @@ pub struct Manifest {
     /// The beginnings of the paths at which its earlier restarts have kept copies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<Name>,
-    /// The trees that it is copying without leaving their file systems.
+    /// A path on each file system from which it may be copying.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub traversals: Vec<Traversal>,
     /// The temporary directories that it needs, parents first.

@@ -13,6 +13,7 @@
 //!
 //! The two helpers are further instances of the current program: see [`crate::run_helper`].
 
+mod barriers;
 mod files;
 mod guard;
 mod init;

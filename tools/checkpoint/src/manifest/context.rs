@@ -68,7 +68,7 @@ pub struct Directory {
     pub has_other_files: bool,
 }
 
-/// A directory whose device number a program of the job may remember.
+/// A file or a directory whose device number a program of the job may remember.
 #[derive(Serialize, Deserialize, Debug)]
 pub struct Traversal {
     /// Its absolute path.

@@ -135,7 +135,8 @@ impl CopyGuard {
         kernel.start()?;
         kernel.offer_space();
         // A returning process may ask this guard for space, so the guard does not wait for it.
-        kernel.guard_copies(&Node::behind(&file.with_file_name("."))?.handle)?;
+        let guarded = kernel.guard_copies(&Node::behind(&file.with_file_name("."))?.handle);
+        guarded.or_else(|it| if it.is(libc::ECANCELED) { Ok(false) } else { Err(it) })?;
         Ok(Some(Self {
             kernel,
             file,

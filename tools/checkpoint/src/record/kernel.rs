@@ -162,7 +162,8 @@ impl Kernel {
     }
 
     /// Keeps the mappings of saved jobs at home on the disk of `directory`, and recalls the user's jobs
-    /// that have left with one. Returns whether all are at home.
+    /// that have left with one. Returns whether all are at home. Fails with `ECANCELED` if one has
+    /// failed to return.
     pub(super) fn guard_copies(&self, directory: &File) -> Result<bool> {
         match self.command(RecorderCommand::GUARD_COPIES, directory.as_raw_fd() as u32) {
             Err(error) if error.is(libc::EBUSY) => Ok(false),

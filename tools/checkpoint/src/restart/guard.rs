@@ -5,25 +5,24 @@
 //! ignores all signals but `SIGKILL`. Its notes go to `mosrestore`, and to `FILE.waits`; `FILE.log`
 //! may be the job's.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::INIT_NAME;
 use super::kept::open_directory;
-use super::plan::{Findings, Plan};
-use crate::Observer;
+use super::plan::Plan;
 use crate::error::{Context, Error, Result};
 use crate::helper::{self, Helper};
 use crate::holders::ancestors;
 use crate::manifest::Name;
 use crate::proc::{self, Fields};
-use crate::record::{Copies, CopyGuard, MappingBarrier, list};
+use crate::record::{Copies, CopyGuard, list};
 use crate::signals::{self, Signals};
 
 /// The environment variable that makes the program a guard. Its argument is the checkpoint's name.
@@ -33,8 +32,6 @@ const NAME: &str = "mosrestore-disk";
 const DIRECTORY: &str = "/proc/self/fd/2";
 /// The time between two checks whether the copies still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// The time after which a restart reports that it waits for other jobs.
-const QUIET_TIME: Duration = Duration::from_secs(10);
 /// The consequence of a guard's failure.
 pub(super) const FAILURE: &str = "the job will not wait for the space of the copies";
 
@@ -60,40 +57,6 @@ pub(crate) fn guarded_places(pid: u32, user: u32) -> Result<Vec<Name>> {
         Some(proc::path(guard, "fd/2").read_link().ok()?.join(name).into())
     };
     Ok(proc::numbered("/proc")?.into_iter().filter_map(place).collect())
-}
-
-/// The [`MappingBarrier`] of each directory in which a restart makes copies.
-#[derive(Default)]
-pub(super) struct Barriers(HashMap<PathBuf, Option<MappingBarrier>>);
-
-impl Barriers {
-    /// Raises the barrier that a restart with these findings lacks. Returns whether it has had to wait.
-    pub(super) fn raise(
-        &mut self,
-        findings: &Findings,
-        observer: &mut dyn Observer,
-    ) -> Result<bool> {
-        let kept = &findings.plan.kept;
-        if !findings.obstacles.is_empty()
-            || !findings.has_copies()
-            || self.0.contains_key(kept.directory())
-            || (findings.copies + Copies::beside(kept.prefix.path()).usage).is_negligible()
-        {
-            return Ok(false);
-        }
-        let (begin, mut has_waited, mut has_noted) = (Instant::now(), false, false);
-        let barrier = MappingBarrier::raise(kept.directory(), || {
-            has_waited = true;
-            if begin.elapsed() > QUIET_TIME && !std::mem::replace(&mut has_noted, true) {
-                observer.note(&format!(
-                    "waiting for the return of your other saved jobs that map files on the disk of {}",
-                    kept.shown
-                ));
-            }
-        })?;
-        self.0.insert(kept.directory().into(), barrier);
-        Ok(has_waited)
-    }
 }
 
 /// Spawns a guard for each directory in which init may make copies, or `places` have some.

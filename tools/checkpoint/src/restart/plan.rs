@@ -15,7 +15,7 @@ use std::path::Path;
 use rustix::fs::Access;
 use serde::{Deserialize, Serialize};
 
-use super::kept::Kept;
+use super::kept::{Allowance, Kept};
 use super::objects::descriptor_obstacles;
 use super::obstacle::{Obstacle, Override};
 use super::{Options, vdso};
@@ -107,8 +107,12 @@ pub(super) fn make(
     review: &Review<'_>,
     holders: &OnceCell<Holders>,
     beside: &Kept,
+    forbids_copies: bool,
 ) -> Result<Findings> {
-    copies::place(&options.path, beside, |it| make_for(checkpoint, options, review, holders, it))
+    copies::place(&options.path, beside, |kept| {
+        let limited = forbids_copies.then(|| kept.clone().with(Allowance::Negligible));
+        make_for(checkpoint, options, review, holders, limited.as_ref().unwrap_or(kept))
+    })
 }
 
 /// Plans a restart that keeps its copies in one place.

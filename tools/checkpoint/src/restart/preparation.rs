@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
+use super::barriers::Barriers;
 use super::kept::Kept;
 use super::obstacle::{Obstacle, Override};
 use super::plan::{self, Findings, Plan, Step};
@@ -142,7 +143,7 @@ impl Restart {
         places
     }
 
-    fn examine(&self) -> Result<(Review<'_>, Findings)> {
+    fn examine(&self, forbids_copies: bool) -> Result<(Review<'_>, Findings)> {
         let (holders, callers) = (OnceCell::new(), ancestors(std::process::id()));
         let writer = |file| {
             let mut all = holders.get_or_init(|| Holders::scan(&HashSet::new())).of(file);
@@ -152,7 +153,8 @@ impl Restart {
         let mut review =
             Review::new(&self.directory, saved, |it| self.relocations.place(it), writer)?;
         let kept = self.kept_beside();
-        let mut findings = plan::make(&self.checkpoint, &self.options, &review, &holders, &kept)?;
+        let mut findings =
+            plan::make(&self.checkpoint, &self.options, &review, &holders, &kept, forbids_copies)?;
         review.unrepeatable.append(&mut findings.unprotected_logs);
         findings.plan.relocations = self.relocations.clone();
         Ok((review, findings))
@@ -160,11 +162,11 @@ impl Restart {
 
     /// Like [`Self::examine`], but creates the directory of the copies. A supervised job waits
     /// while its files are only busy.
-    fn examine_when_idle(&self) -> Result<(Review<'_>, Findings)> {
+    fn examine_when_idle(&self, forbids_copies: bool) -> Result<(Review<'_>, Findings)> {
         let (begin, busy) = (Instant::now(), Some(Override::BusyFiles.option()));
         let mut created: Vec<PathBuf> = Vec::new();
         loop {
-            let (review, findings) = self.examine()?;
+            let (review, findings) = self.examine(forbids_copies)?;
             let obstacles = &findings.obstacles;
             if !obstacles.is_empty() {
                 created.drain(..).rev().for_each(|it| drop(std::fs::remove_dir(it)));
@@ -197,7 +199,7 @@ impl Restart {
     pub fn obstacles(&self) -> Result<Vec<Obstacle>> {
         self.verify_memory()?;
         self.verify_others()?;
-        let mut obstacles = self.examine()?.1.obstacles;
+        let mut obstacles = self.examine(false)?.1.obstacles;
         obstacles.extend(namespaces::probe().err().map(|error| Obstacle::new(error, None)));
         Ok(obstacles)
     }
@@ -219,12 +221,12 @@ impl Restart {
     }
 
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {
-        let (mut deferred, mut barriers) = (Vec::new(), guard::Barriers::default());
+        let (mut deferred, mut barriers) = (Vec::new(), Barriers::default());
         for round in 0..MAX_REVIEWS {
-            let (mut review, mut findings) = self.examine_when_idle()?;
+            let (mut review, mut findings) = self.examine_when_idle(barriers.forbids_copies)?;
             // The files and the free space may change during the wait.
-            while barriers.raise(&findings, notes.observer)? {
-                (review, findings) = self.examine_when_idle()?;
+            while barriers.raise(&findings, &self.options, notes.observer)? {
+                (review, findings) = self.examine_when_idle(barriers.forbids_copies)?;
             }
             let Findings { plan, obstacles, notes: found, copy_scope, .. } = findings;
             if let Some((last, others)) = obstacles.split_last() {
@@ -329,7 +331,7 @@ pub(super) struct Companions {
     watchers: Vec<(u32, Helper)>,
     guards: Vec<Helper>,
     /// These last until the guards run.
-    barriers: guard::Barriers,
+    barriers: Barriers,
 }
 
 impl Companions {
@@ -337,7 +339,7 @@ impl Companions {
         restart: &Restart,
         plan: &Plan,
         review: &Review<'_>,
-        barriers: guard::Barriers,
+        barriers: Barriers,
         notes: &mut Notes<'_>,
     ) -> Result<Self> {
         let manifest = &restart.checkpoint.manifest;
@@ -424,7 +426,7 @@ impl Companions {
     pub(super) fn start(&mut self, init: u32, notes: &mut Notes<'_>) {
         let mut report = |error: &Error| notes.add(format_args!("{}: {error}", guard::FAILURE));
         self.guards.retain_mut(|it| it.attach(init).inspect_err(&mut report).is_ok());
-        self.barriers = guard::Barriers::default();
+        self.barriers = Barriers::default();
         if let Some((recording, start)) = &mut self.recording {
             notes.stale_logs = start.complete_backlog();
             match recording.start(start, || Ok(())) {

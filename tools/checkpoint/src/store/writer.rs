@@ -27,6 +27,7 @@ pub(crate) struct Writer {
     target: PathBuf,
     /// The name under which the file is renamed to `target`, and whether it exists.
     temporary: (PathBuf, bool),
+    is_published: bool,
     /// The size so far.
     end: u64,
     /// The segment that is being filled, and the buffers of those that have been written.
@@ -111,6 +112,7 @@ impl Writer {
             file,
             target: target.into(),
             temporary: (temporary, is_named),
+            is_published: false,
             end: PAGE as u64,
             segment: Segment::new(u64::MAX),
             spare: Vec::new(),
@@ -186,7 +188,7 @@ impl Writer {
                 this.temporary.1 = true;
             }
             fs::rename(&this.temporary.0, &this.target)?;
-            this.temporary.1 = false;
+            this.is_published = true;
             Ok(File::open(directory_of(&this.target))?.sync_all()?)
         };
         publish(&mut self).about(self.target.display())?;
@@ -197,8 +199,8 @@ impl Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         // A rename may have taken place although it has failed.
-        if self.temporary.1 && fs::remove_file(&self.temporary.0).is_ok() {
-            // NFS would free an open file only some time after its last close.
+        if !self.is_published && (!self.temporary.1 || fs::remove_file(&self.temporary.0).is_ok()) {
+            // A thread may still have the file open, and NFS frees it only some time after its last close.
             let _ = self.file.set_len(0);
         }
     }

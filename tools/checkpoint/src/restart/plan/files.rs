@@ -123,8 +123,8 @@ impl Planner<'_> {
         let copied = manifest.traversals.iter().map(|it| (&it.path, it.device));
         if let Some((path, _)) = directories.chain(copied).find(has_moved) {
             let text = format_args!(
-                "the file system of {path} has another device number, so a search or a copy that \
-                 stays on one file system would skip the rest"
+                "the file system of {path} has another device number, so the job could skip files \
+                 or miss hard links"
             );
             self.add(text, Some(Override::OtherInodes));
         }

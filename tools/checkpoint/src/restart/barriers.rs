@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: GPL-2.0-only
+//! Lets the user's other jobs bring their stores home before a restart takes space for copies.
+
+use std::collections::HashMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use super::Options;
+use super::kept::Kept;
+use super::plan::Findings;
+use crate::error::{Result, refuse};
+use crate::holders::describe;
+use crate::keep_dir::KEEP_DIR;
+use crate::record::{Copies, MappingBarrier};
+use crate::{Observer, proc};
+
+/// The time after which a restart reports that it waits for other jobs.
+const QUIET_TIME: Duration = Duration::from_secs(10);
+/// The maximum number of processes that a message names.
+const MAX_NAMES: usize = 8;
+
+/// The [`MappingBarrier`] of each directory in which a restart makes copies.
+#[derive(Default)]
+pub(super) struct Barriers {
+    raised: HashMap<PathBuf, Option<MappingBarrier>>,
+    /// Whether a supervised restart must do without copies, because a job has failed to return.
+    pub(super) forbids_copies: bool,
+}
+
+impl Barriers {
+    /// Raises the barrier that a restart with these findings lacks. Returns whether they are outdated.
+    pub(super) fn raise(
+        &mut self,
+        findings: &Findings,
+        options: &Options,
+        observer: &mut dyn Observer,
+    ) -> Result<bool> {
+        let kept = &findings.plan.kept;
+        if self.forbids_copies
+            || !findings.obstacles.is_empty()
+            || !findings.has_copies()
+            || self.raised.contains_key(kept.directory())
+            || (findings.copies + Copies::beside(kept.prefix.path()).usage).is_negligible()
+        {
+            return Ok(false);
+        }
+        let (begin, mut has_waited, mut has_noted) = (Instant::now(), false, false);
+        let barrier = MappingBarrier::raise(kept.directory(), || {
+            has_waited = true;
+            if begin.elapsed() > QUIET_TIME && !std::mem::replace(&mut has_noted, true) {
+                observer.note(&format!("waiting for the return of {}", describe_mappers(kept)));
+            }
+        });
+        match barrier {
+            Err(error) if error.is(libc::ECANCELED) && options.is_supervised => {
+                self.forbids_copies = true;
+            }
+            Err(error) if error.is(libc::ECANCELED) => refuse!(
+                "{} cannot return home; free memory or disk space and try again in 10 seconds, or \
+                 name another disk for the copies in {KEEP_DIR}",
+                describe_mappers(kept)
+            ),
+            barrier => drop(self.raised.insert(kept.directory().into(), barrier?)),
+        }
+        Ok(has_waited || self.forbids_copies)
+    }
+}
+
+/// Describes the jobs for which a barrier waits. Only the kernel knows exactly which they are.
+fn describe_mappers(kept: &Kept) -> String {
+    let user = rustix::process::geteuid().as_raw();
+    let is_mapper = |pid: &u32| {
+        proc::path(*pid, "").metadata().is_ok_and(|it| it.uid() == user)
+            && proc::text(*pid, "where").is_ok_and(|it| it != "0")
+            && proc::text(*pid, "maps").is_ok_and(|it| it.contains(" rw-s "))
+    };
+    let pids = proc::numbered("/proc").unwrap_or_default().into_iter().filter(is_mapper);
+    let names: Vec<_> = pids.take(MAX_NAMES).map(describe).collect();
+    let hint =
+        if names.is_empty() { String::new() } else { format!(" (see {})", names.join(", ")) };
+    format!("a saved job on another node that maps a file on the disk of {}{hint}", kept.shown)
+}
