@@ -16,10 +16,10 @@
 pub(crate) mod file;
 mod index;
 mod reads;
+mod recall;
 pub(crate) mod space;
 
 use crate::{
-    deputy,
     sys::{
         checkpoint::is_same_process,
         crypto,
@@ -435,10 +435,7 @@ fn enrol(recorder: &Arc<Recorder>, task: &Task) -> Result {
     new.push(Enrolment::new(recorder), GFP_KERNEL_ACCOUNT)?;
     TaskRecorders::set(task, Some(TaskRecorders::new(new)?));
     if old.is_none() {
-        // The task now waits for the space of copies, which it must not do in a writeback.
-        deputy::table::recall_if(|it| {
-            it.task.tgid() == task.tgid() && it.must_return(None) && !it.cannot_return()
-        });
+        recall::after_first_enrolment(task);
     }
     Ok(())
 }

@@ -82,18 +82,20 @@ impl AwayProcess {
         }
     }
 
-    /// See [`AddressSpace::must_return`].
-    pub(crate) fn must_return(&self, device: Option<u32>) -> bool {
-        let mm = task::live_thread(&self.task).and_then(|it| AddressSpace::of(&it));
-        mm.is_some_and(|it| it.must_return(device))
+    /// Returns the address space at home, unless all threads have exited.
+    pub(crate) fn address_space(&self) -> Option<AddressSpace> {
+        task::live_thread(&self.task).and_then(|it| AddressSpace::of(&it))
     }
 
-    /// Returns whether a recall could do harm: the process exceeds the free memory, or its return has
-    /// just failed, which on a full file system ends with its death if it is repeated.
-    pub(crate) fn cannot_return(&self) -> bool {
-        self.deputy.as_ref().is_some_and(|it| {
-            it.pages.failed_returns.are_recent() || it.claim().shown() > sys::machine::free_memory()
-        })
+    /// Returns the bytes that a return would bring home, or 0 if one has begun.
+    pub(crate) fn remote_bytes(&self) -> u64 {
+        self.deputy.as_ref().map_or(0, |it| it.claim().shown())
+    }
+
+    /// Returns whether a return has just failed.
+    pub(crate) fn has_failed_return(&self) -> bool {
+        let pages = self.pages.as_ref();
+        pages.is_some_and(|it| it.failed_returns.are_recent())
     }
 
     /// Returns whether the memory has not migrated since `before` was looked up.
@@ -316,18 +318,20 @@ pub(crate) fn nodes() -> Result<KVec<NodeId>> {
     Ok(nodes)
 }
 
+/// Returns the departed processes. A concurrent removal may repeat one, but skips none.
+pub(crate) fn entries() -> impl Iterator<Item = AwayProcess> {
+    let get = |number: usize| TABLE.as_ref()?.entries.lock().get(number).cloned();
+    (0..count()).rev().filter_map(get)
+}
+
 /// Asks the departed processes that `is_due` selects to return home.
-pub(crate) fn recall_if(mut is_due: impl FnMut(&AwayProcess) -> bool) {
+pub(crate) fn recall_if(is_due: impl Fn(&AwayProcess) -> bool) {
     let Some(table) = TABLE.as_ref() else {
         return;
     };
-    // A concurrent removal moves the later entries down, so this order skips none.
-    for number in (0..count()).rev() {
-        let entry = table.entries.lock().get(number).cloned();
-        if let Some(entry) = entry.filter(&mut is_due) {
-            // A process that is exiting need not return.
-            let _ = (table.recall)(&entry.task);
-        }
+    for entry in entries().filter(is_due) {
+        // A process that is exiting need not return.
+        let _ = (table.recall)(&entry.task);
     }
 }
 

@@ -61,7 +61,7 @@ const EVERYTHING: Range<u64> = 0..u64::MAX;
 /// Milliseconds for which a full file system may keep a process from returning.
 const FULL_MS: u64 = 30_000;
 
-/// Milliseconds without a failed return after which the next one begins a new series.
+/// Milliseconds after a failed return from which the next attempt begins a new series.
 const SERIES_GAP_MS: u64 = 10_000;
 
 /// The latest series of failed returns. The times are milliseconds since boot, or 0.
@@ -179,13 +179,17 @@ impl Deputy {
             .try_for_each(|(range, _)| self.write_back(Some(family), range, Extent::Touched))
     }
 
-    /// Notes that a return has failed, for any reason.
-    pub(crate) fn note_failed_return(&self) {
+    /// Notes that the guest has stopped. A return that begins after a pause begins a new series.
+    pub(crate) fn note_stop(&self) {
         let failed = &self.pages.failed_returns;
         if !failed.are_recent() {
             failed.full_since_ms.store(0, Relaxed);
         }
-        failed.last_ms.store(now_ms(), Relaxed);
+    }
+
+    /// Notes that a return has failed, for any reason.
+    pub(crate) fn note_failed_return(&self) {
+        self.pages.failed_returns.last_ms.store(now_ms(), Relaxed);
     }
 
     /// Notes that a return has failed for lack of space in a mapped file of `task`'s process. At

@@ -91,6 +91,7 @@ pub(super) fn run(
     mut stopped: QuiescedThread,
 ) -> Result<Option<DeputyEnd>> {
     let _boost = PriorityBoost::begin();
+    deputy.note_stop();
     let threads = state.process().threads();
     let awaits_futex = stopped.awaits_futex();
     if awaits_futex && threads.count() > 1 {

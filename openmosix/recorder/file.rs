@@ -5,6 +5,7 @@
 use super::{
     enrol,
     index,
+    recall,
     space,
     ChangeRequest,
     Recorder,
@@ -15,7 +16,6 @@ use super::{
     RECORDERS, //
 };
 use crate::{
-    deputy,
     sys::{
         self,
         image_file::FrameIo,
@@ -191,19 +191,7 @@ impl RecorderFile {
     fn guard_copies(&self, fd: u32) -> Result {
         let device = InodeKey::of_descriptor(fd)?.device;
         self.0.state.lock().guarded_device = Some(device);
-        let mut result = Ok(());
-        deputy::table::recall_if(|it| {
-            if it.task.uid().into_raw().val != self.0.user || !it.must_return(Some(device)) {
-                return false;
-            }
-            if it.cannot_return() {
-                result = Err(ECANCELED);
-                return false;
-            }
-            result = result.and(Err(EBUSY));
-            true
-        });
-        result
+        recall::from_device(self.0.user, device)
     }
 
     fn reply(&self, repeated_end: u64) -> Result {

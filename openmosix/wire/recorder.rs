@@ -132,7 +132,7 @@ impl RecorderCommand {
     pub(crate) const OFFER_SPACE: u32 = 11;
     /// Announces that tasks may have to wait for space on the file system behind `value`.
     /// Recalls the user's saved jobs that have a delegated mapping there, and then fails with `EBUSY`.
-    /// Fails with `ECANCELED` if one exceeds the free memory, or has just failed to return.
+    /// Fails with `ECANCELED` if they exceed the free memory, or one has just failed to return.
     pub(crate) const GUARD_COPIES: u32 = 12;
     /// Fails with the error of a writeback of the file behind `value` that no `fsync()` has reported.
     pub(crate) const CHECK_WRITEBACK: u32 = 13;

@@ -96,14 +96,17 @@ pub(crate) struct MappingBarrier {
 
 impl MappingBarrier {
     /// Waits until the user's saved jobs have returned with their mappings of the disk of `directory`.
-    /// `waiting` is called periodically.
-    pub(crate) fn raise(directory: &Path, mut waiting: impl FnMut()) -> Result<Option<Self>> {
+    /// `waiting` is called periodically, and may end the wait.
+    pub(crate) fn raise(
+        directory: &Path,
+        mut waiting: impl FnMut() -> Result<()>,
+    ) -> Result<Option<Self>> {
         if !Kernel::is_available() {
             return Ok(None);
         }
         let (kernel, directory) = (Kernel::open(std::process::id())?, Node::behind(directory)?);
         while !kernel.guard_copies(&directory.handle)? {
-            waiting();
+            waiting()?;
             std::thread::sleep(RETURN_POLL);
         }
         Ok(Some(Self { _kernel: kernel }))

@@ -17,6 +17,8 @@ use crate::{Observer, proc};
 
 /// The time after which a restart reports that it waits for other jobs.
 const QUIET_TIME: Duration = Duration::from_secs(10);
+/// The time after which `mosrun -A` restarts its job without the others. It outlasts an outage.
+const SUPERVISED_TIME: Duration = Duration::from_secs(120);
 /// The maximum number of processes that a message names.
 const MAX_NAMES: usize = 8;
 
@@ -24,8 +26,8 @@ const MAX_NAMES: usize = 8;
 #[derive(Default)]
 pub(super) struct Barriers {
     raised: HashMap<PathBuf, Option<MappingBarrier>>,
-    /// Whether a supervised restart must do without copies, because a job has failed to return.
-    pub(super) forbids_copies: bool,
+    /// Whether a supervised restart omits its optional copies, because a job has not returned.
+    pub(super) omits_precautions: bool,
 }
 
 impl Barriers {
@@ -37,7 +39,7 @@ impl Barriers {
         observer: &mut dyn Observer,
     ) -> Result<bool> {
         let kept = &findings.plan.kept;
-        if self.forbids_copies
+        if self.omits_precautions
             || !findings.obstacles.is_empty()
             || !findings.has_copies()
             || self.raised.contains_key(kept.directory())
@@ -51,10 +53,14 @@ impl Barriers {
             if begin.elapsed() > QUIET_TIME && !std::mem::replace(&mut has_noted, true) {
                 observer.note(&format!("waiting for the return of {}", describe_mappers(kept)));
             }
+            match options.is_supervised && begin.elapsed() > SUPERVISED_TIME {
+                true => Err(nix::Error::ECANCELED.into()),
+                false => Ok(()),
+            }
         });
         match barrier {
             Err(error) if error.is(libc::ECANCELED) && options.is_supervised => {
-                self.forbids_copies = true;
+                self.omits_precautions = true;
             }
             Err(error) if error.is(libc::ECANCELED) => refuse!(
                 "{} cannot return home; free memory or disk space and try again in 10 seconds, or \
@@ -63,7 +69,7 @@ impl Barriers {
             ),
             barrier => drop(self.raised.insert(kept.directory().into(), barrier?)),
         }
-        Ok(has_waited || self.forbids_copies)
+        Ok(has_waited || self.omits_precautions)
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) enum Allowance {
     All,
     /// On the system's disk, which the user has not chosen.
     Half,
-    /// At an unknown quota, or while another job may need the space.
+    /// At an unknown quota.
     Negligible,
 }
 

@@ -15,7 +15,7 @@ use std::path::Path;
 use rustix::fs::Access;
 use serde::{Deserialize, Serialize};
 
-use super::kept::{Allowance, Kept};
+use super::kept::Kept;
 use super::objects::descriptor_obstacles;
 use super::obstacle::{Obstacle, Override};
 use super::{Options, vdso};
@@ -85,6 +85,8 @@ pub(super) struct Findings {
     is_redone: bool,
     /// The space of the planned copies, and that of the copies of earlier restarts.
     pub(super) copies: DiskUsage,
+    /// Whether another job may need the space of copies that are only a precaution.
+    omits_precautions: bool,
     earlier_copies: OnceCell<DiskUsage>,
     /// Whether a copy has been rejected for lack of space.
     lacks_room: bool,
@@ -107,12 +109,11 @@ pub(super) fn make(
     review: &Review<'_>,
     holders: &OnceCell<Holders>,
     beside: &Kept,
-    forbids_copies: bool,
+    omits_precautions: bool,
 ) -> Result<Findings> {
-    copies::place(&options.path, beside, |kept| {
-        let limited = forbids_copies.then(|| kept.clone().with(Allowance::Negligible));
-        make_for(checkpoint, options, review, holders, limited.as_ref().unwrap_or(kept))
-    })
+    let plan =
+        |kept: &Kept| make_for(checkpoint, options, review, holders, kept, omits_precautions);
+    copies::place(&options.path, beside, plan)
 }
 
 /// Plans a restart that keeps its copies in one place.
@@ -122,11 +123,12 @@ fn make_for(
     review: &Review<'_>,
     holders: &OnceCell<Holders>,
     kept: &Kept,
+    omits_precautions: bool,
 ) -> Result<Findings> {
     let manifest = &checkpoint.manifest;
     let plan = |is_redone| {
         let plan = Plan { kept: kept.clone(), ..Plan::default() };
-        let findings = Findings { plan, is_redone, ..Findings::default() };
+        let findings = Findings { plan, is_redone, omits_precautions, ..Findings::default() };
         let mut planner =
             Planner { manifest, checkpoint: Some(checkpoint), options, review, holders, findings };
         if let Err(error) = manifest.processor.check(&Processor::current()?) {

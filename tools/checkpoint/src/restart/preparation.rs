@@ -143,7 +143,7 @@ impl Restart {
         places
     }
 
-    fn examine(&self, forbids_copies: bool) -> Result<(Review<'_>, Findings)> {
+    fn examine(&self, omits_precautions: bool) -> Result<(Review<'_>, Findings)> {
         let (holders, callers) = (OnceCell::new(), ancestors(std::process::id()));
         let writer = |file| {
             let mut all = holders.get_or_init(|| Holders::scan(&HashSet::new())).of(file);
@@ -153,8 +153,14 @@ impl Restart {
         let mut review =
             Review::new(&self.directory, saved, |it| self.relocations.place(it), writer)?;
         let kept = self.kept_beside();
-        let mut findings =
-            plan::make(&self.checkpoint, &self.options, &review, &holders, &kept, forbids_copies)?;
+        let mut findings = plan::make(
+            &self.checkpoint,
+            &self.options,
+            &review,
+            &holders,
+            &kept,
+            omits_precautions,
+        )?;
         review.unrepeatable.append(&mut findings.unprotected_logs);
         findings.plan.relocations = self.relocations.clone();
         Ok((review, findings))
@@ -162,11 +168,11 @@ impl Restart {
 
     /// Like [`Self::examine`], but creates the directory of the copies. A supervised job waits
     /// while its files are only busy.
-    fn examine_when_idle(&self, forbids_copies: bool) -> Result<(Review<'_>, Findings)> {
+    fn examine_when_idle(&self, omits_precautions: bool) -> Result<(Review<'_>, Findings)> {
         let (begin, busy) = (Instant::now(), Some(Override::BusyFiles.option()));
         let mut created: Vec<PathBuf> = Vec::new();
         loop {
-            let (review, findings) = self.examine(forbids_copies)?;
+            let (review, findings) = self.examine(omits_precautions)?;
             let obstacles = &findings.obstacles;
             if !obstacles.is_empty() {
                 created.drain(..).rev().for_each(|it| drop(std::fs::remove_dir(it)));
@@ -223,10 +229,10 @@ impl Restart {
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {
         let (mut deferred, mut barriers) = (Vec::new(), Barriers::default());
         for round in 0..MAX_REVIEWS {
-            let (mut review, mut findings) = self.examine_when_idle(barriers.forbids_copies)?;
+            let (mut review, mut findings) = self.examine_when_idle(barriers.omits_precautions)?;
             // The files and the free space may change during the wait.
             while barriers.raise(&findings, &self.options, notes.observer)? {
-                (review, findings) = self.examine_when_idle(barriers.forbids_copies)?;
+                (review, findings) = self.examine_when_idle(barriers.omits_precautions)?;
             }
             let Findings { plan, obstacles, notes: found, copy_scope, .. } = findings;
             if let Some((last, others)) = obstacles.split_last() {
