@@ -21,6 +21,7 @@ mod direct;
 pub(crate) mod execute;
 mod journal;
 mod mapped_files;
+pub(crate) mod mappers;
 pub(crate) mod memory;
 pub(crate) mod mirror;
 pub(crate) mod names;

@@ -128,7 +128,7 @@ fn start() -> Result {
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     omfs::start(hooks::current_node)?;
     process::subscription::start()?;
-    recorder::start()?;
+    recorder::start(deputy::mappers::recall)?;
     procfs::start()?;
     checkpoint::load::start(hooks::attach_process);
     Ok(())

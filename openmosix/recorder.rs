@@ -16,7 +16,6 @@
 pub(crate) mod file;
 mod index;
 mod reads;
-mod recall;
 pub(crate) mod space;
 
 use crate::{
@@ -79,8 +78,26 @@ type RecorderList = KVec<Arc<Recorder>>;
 
 static RECORDERS: SetOnce<Pin<KBox<SpinLock<RecorderList>>>> = SetOnce::new();
 
+/// Saved processes that may have left with a mapping of a disk with copies.
+pub(crate) enum Mappers<'a> {
+    /// Those of a user, on one file system.
+    OfDevice { user: bindings::uid_t, device: u32 },
+    /// That of a task, on any file system.
+    Process(&'a Task),
+}
+
+/// Recalls such processes. Succeeds if none is away.
+pub(crate) type RecallMappersFn = fn(Mappers<'_>) -> Result;
+
+static RECALL: SetOnce<RecallMappersFn> = SetOnce::new();
+
+fn recall(mappers: Mappers<'_>) -> Result {
+    RECALL.copy().ok_or(ENODEV)?(mappers)
+}
+
 /// Creates the empty list of recorders.
-pub(crate) fn start() -> Result {
+pub(crate) fn start(recall: RecallMappersFn) -> Result {
+    RECALL.populate(recall);
     index::start()?;
     let list = KVec::with_capacity(MAX_RECORDERS, GFP_KERNEL)?;
     let list = new_spinlock!(list, "recorder::RECORDERS");
@@ -435,7 +452,8 @@ fn enrol(recorder: &Arc<Recorder>, task: &Task) -> Result {
     new.push(Enrolment::new(recorder), GFP_KERNEL_ACCOUNT)?;
     TaskRecorders::set(task, Some(TaskRecorders::new(new)?));
     if old.is_none() {
-        recall::after_first_enrolment(task);
+        // The task now waits for the space of copies, which it should not do in a writeback.
+        let _ = recall(Mappers::Process(task));
     }
     Ok(())
 }

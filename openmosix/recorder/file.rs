@@ -8,6 +8,7 @@ use super::{
     recall,
     space,
     ChangeRequest,
+    Mappers,
     Recorder,
     RecorderState,
     RequestStage,
@@ -191,7 +192,8 @@ impl RecorderFile {
     fn guard_copies(&self, fd: u32) -> Result {
         let device = InodeKey::of_descriptor(fd)?.device;
         self.0.state.lock().guarded_device = Some(device);
-        recall::from_device(self.0.user, device)
+        let user = self.0.user;
+        recall(Mappers::OfDevice { user, device })
     }
 
     fn reply(&self, repeated_end: u64) -> Result {

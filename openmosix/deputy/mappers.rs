@@ -4,11 +4,12 @@
 //!
 //! No job has asked for such a return, so it is not attempted if it could do harm.
 
+use super::table::{
+    self,
+    AwayProcess, //
+};
 use crate::{
-    deputy::table::{
-        self,
-        AwayProcess, //
-    },
+    recorder::Mappers,
     sys::{
         family::KINDS,
         machine::free_memory, //
@@ -16,8 +17,7 @@ use crate::{
 };
 use kernel::{
     bindings::uid_t,
-    prelude::*,
-    task::Task, //
+    prelude::*, //
 };
 
 fn is_of_user(process: &AwayProcess, user: uid_t) -> bool {
@@ -40,7 +40,7 @@ fn must_return(process: &AwayProcess, device: Option<u32>) -> bool {
 ///
 /// `EBUSY` if they are on their way. `ECANCELED` if they exceed the free memory, or the return of
 /// one has just failed. Repeated failures on a full file system would kill that process.
-fn recall(user: uid_t, is_due: impl Fn(&AwayProcess) -> bool) -> Result {
+fn recall_selected(user: uid_t, is_due: impl Fn(&AwayProcess) -> bool) -> Result {
     let is_due = |it: &AwayProcess| is_of_user(it, user) && is_due(it);
     if !table::entries().any(|it| is_due(&it)) {
         return Ok(());
@@ -57,13 +57,14 @@ fn recall(user: uid_t, is_due: impl Fn(&AwayProcess) -> bool) -> Result {
     Err(EBUSY)
 }
 
-/// Recalls the jobs of `user` that map files on `device`. The result is that of [`recall`].
-pub(super) fn from_device(user: uid_t, device: u32) -> Result {
-    recall(user, |it| must_return(it, Some(device)))
-}
-
-/// Recalls the process of a task that has just become part of a saved job, if it must and can return.
-pub(super) fn after_first_enrolment(task: &Task) {
-    let is_due = |it: &AwayProcess| it.task.tgid() == task.tgid() && must_return(it, None);
-    let _ = recall(task.uid().into_raw().val, is_due);
+/// Recalls those of `mappers` that must return. The result is that of `recall_selected()`.
+pub(crate) fn recall(mappers: Mappers<'_>) -> Result {
+    match mappers {
+        Mappers::OfDevice { user, device } => {
+            recall_selected(user, |it| must_return(it, Some(device)))
+        }
+        Mappers::Process(task) => recall_selected(task.uid().into_raw().val, |it| {
+            it.task.tgid() == task.tgid() && must_return(it, None)
+        }),
+    }
 }
