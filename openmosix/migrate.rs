@@ -62,7 +62,10 @@ use crate::{
         signal,
         workqueue, //
     },
-    wire::id::NodeId, //
+    wire::{
+        id::NodeId,
+        life::Kill, //
+    }, //
 };
 use kernel::{
     prelude::*,
@@ -301,7 +304,7 @@ pub(crate) enum DeputyEnd {
     Relayed(Arc<Deputy>),
     /// `execve()` has replaced the program with one that runs at home.
     Replaced,
-    /// The guest is lost.
+    /// The guest is lost, or the process has been killed.
     Lost,
 }
 
@@ -310,18 +313,25 @@ pub(crate) enum DeputyEnd {
 pub(crate) fn run_deputy(state: &TaskState, deputy: &Deputy) -> DeputyEnd {
     let process = state.process();
     let error = loop {
-        let end = serve::serve(deputy, process).and_then(|end| match end {
-            ServeEnd::Quiesced(stopped) => recall::run(state, deputy, stopped),
-            ServeEnd::Replaced => deputy
+        let end = match serve::serve(deputy, process) {
+            Ok(ServeEnd::Quiesced(stopped)) => recall::run(state, deputy, stopped),
+            Ok(ServeEnd::Replaced) => deputy
                 .end_after_exec(process)
                 .map(|()| Some(DeputyEnd::Replaced)),
-        });
+            // The exit needs the call stream, to fetch deferred writes and to end the guest.
+            Err(error) if error == EINTR && fatal_signal_pending() => return DeputyEnd::Lost,
+            Err(error) => Err(error),
+        };
         match end {
             Ok(Some(end)) => return end,
             Ok(None) => {}
             Err(error) => break error,
         }
     };
+    if fatal_signal_pending() {
+        // Without this message the guest would report the loss of its home node.
+        let _ = deputy.stream().send(0, &Kill {});
+    }
     deputy.kill_after(error);
     // The page stream stays open for the exit protocol, and for the parent of a `vfork()` child.
     deputy.stream().close();

@@ -198,6 +198,22 @@ def stopped(cluster):
         not_lost(cluster, process)
 
 
+def polling(cluster):
+    """kill -9 ends the guest in order while the deputy waits for a reply from its node."""
+    home = cluster[1]
+    with home.start([probe("compute")]) as process:
+        process.ready()
+        process.move(2)
+        cluster.cut(2)
+        try:
+            home.until("/proc/%d/stack" % process.pid, "PageStream", PROMPTLY)
+            home.must(["kill", "-9", str(process.pid)])
+        finally:
+            cluster.heal(2)
+        gone(cluster, process, "during a poll")
+        not_lost(cluster, process)
+
+
 def moving(cluster):
     """kill -9 in all phases of a move: it ends, and nothing is left."""
     home = cluster[1]
@@ -554,6 +570,7 @@ def register():
     single("life/freed", freed, slow=True)
     single("life/seen", seen, 3)
     single("kill/stopped", stopped, 3, slow=True)
+    single("kill/polling", polling, 3, slow=True)
     single("kill/moving", moving, debug=True)
     single("life/nice", nice, 3)
     single("life/crossing", crossing, debug=True)
