@@ -11,6 +11,8 @@
 //!   Join (its page stream)  ───────────▶    runs
 //!                           ◀───────────    Done
 //! ```
+//!
+//! If the half at home is killed meanwhile, it sends `Kill` in place of its next message.
 
 use super::task_state::{
     Role,
@@ -46,11 +48,16 @@ use crate::{
         fsnotify::FileWatch,
         machine::now_ms,
         mm::AddressSpace,
-        wait::sleep_ms, //
+        wait::sleep_ms,
+        workqueue, //
     },
     wire::{
+        id::NodeId,
         image::Installed,
-        life::Forked,
+        life::{
+            Forked,
+            Kill, //
+        },
         pages::Done,
         prepare::{
             Join,
@@ -59,6 +66,7 @@ use crate::{
         Kind, //
     }, //
 };
+use core::cell::Cell;
 use kernel::{
     prelude::*,
     sync::Arc, //
@@ -77,14 +85,18 @@ impl Dialled {
     /// Connects to the node of `parent`. The guest is waiting, so this retries until `deadline`. If
     /// that node is lost, the parent is lost too.
     fn new(parent: &Deputy, deadline: Deadline) -> Result<Self> {
+        Self::to(parent.node(), parent.stream().epoch(), deadline)
+    }
+
+    fn to(node: NodeId, epoch: u32, deadline: Deadline) -> Result<Self> {
         let connection = loop {
-            match Connection::dial(parent.node(), Purpose::Pages, limits::DIAL_MS) {
+            match Connection::dial(node, Purpose::Pages, limits::DIAL_MS) {
                 Err(error) if error != EINTR && !deadline.is_over() => sleep_ms(REDIAL_MS)?,
                 dialled => break dialled?,
             }
         };
         Ok(Self {
-            stream: Stream::new(connection, parent.stream().epoch()),
+            stream: Stream::new(connection, epoch),
             since_ms: now_ms(),
         })
     }
@@ -120,15 +132,49 @@ impl Dialled {
 pub(crate) fn connect_to_guest(state: &TaskState, files: Option<Arc<FileWatch>>) -> Result {
     let mm = AddressSpace::current()?;
     let parent = deputy::table::first_deputy(&mm).ok_or(ESRCH)?;
+    let joined = Cell::new(None);
+    let connected = shake_hands(state, &parent, files, &joined);
+    if connected == Err(EINTR) {
+        // If this fails, the guest sees the end of its stream, or times out.
+        let _ = match joined.take() {
+            Some(stream) => stream.send(0, &Kill {}),
+            None => cancel_guest(&parent),
+        };
+    }
+    connected
+}
+
+/// Ends the guest of the current task, which has been killed and therefore cannot connect to it.
+fn cancel_guest(parent: &Deputy) -> Result {
+    let (node, epoch) = (parent.node(), parent.stream().epoch());
+    let (token, (_, id)) = (parent.pages().token(), sys::task::id(&sys::task::current()));
+    let cancel = move || {
+        let Dialled { stream, .. } = Dialled::to(node, epoch, Deadline::ms(limits::JOIN_MS))?;
+        stream.send(0, &Join { token, id })?;
+        stream.send(0, &Kill {})?;
+        // The connection must stay open until that node has read both.
+        stream.recv(Wait::Killable, Deadline::ms(limits::JOIN_MS))
+    };
+    workqueue::spawn(move || drop(cancel()))
+}
+
+/// Does the part of the half at home. Stores the call stream in `joined` once it has carried `Join`.
+fn shake_hands(
+    state: &TaskState,
+    parent: &Deputy,
+    files: Option<Arc<FileWatch>>,
+    joined: &Cell<Option<Stream>>,
+) -> Result {
     let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
-    let dial = || Dialled::new(&parent, deadline);
+    let dial = || Dialled::new(parent, deadline);
     let pages = files.as_ref().map(|_| dial()).transpose()?;
     let me = sys::task::current();
     let (token, id) = (parent.pages().token(), sys::task::id(&me).1);
     let is_child = sys::task::is_process(&me);
-    let (stream, token) = dial()?.join(&parent, deadline, |stream| {
+    let (stream, token) = dial()?.join(parent, deadline, |stream| {
         let together = stream.connection().together();
         stream.send(0, &Join { token, id })?;
+        joined.set(Some(stream.clone()));
         if is_child {
             let pid = u32::try_from(me.pid())?;
             stream.send(0, &Forked { pid })?;
@@ -140,7 +186,7 @@ pub(crate) fn connect_to_guest(state: &TaskState, files: Option<Arc<FileWatch>>)
     let deputy = match (files, pages, token) {
         (Some(files), Some(pages), Some(token)) => {
             let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
-            let (pages, ()) = pages.join(&parent, deadline, |pages| {
+            let (pages, ()) = pages.join(parent, deadline, |pages| {
                 pages.send(0, &Join { token, id: 0 })?;
                 pages.recv_message(deadline, |_: Done| Ok(()))
             })?;

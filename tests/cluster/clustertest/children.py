@@ -6,6 +6,7 @@ import errno
 
 from .failed import expect
 from .faults import FAULT, points
+from .fileops import armed
 from .mappings import PROMPTLY
 from .scenario import single
 
@@ -99,6 +100,26 @@ def refused(cluster):
         expect("is the fault still armed?", 0, points(cluster[2])["birth"], 2)
 
 
+KILLED = """
+import os, signal, sys
+sys.stdin.readline()
+child = os.fork() or signal.pause()
+os.kill(child, signal.SIGKILL)
+print("ended", os.wait()[1], flush=True)
+sys.stdin.readline()
+"""
+
+
+def killed(cluster):
+    """A child that is killed before it has connected to its guest leaves no task on the other node."""
+    with away(cluster, "python3", "-c", KILLED) as process:
+        with armed(cluster[1], "dial", 1_000_000):
+            process.type("\n")
+            process.expect(r"^ended 9\r\n", PROMPTLY)
+        tasks = "$(grep -ls ^Uid:.4294901760 /proc/[0-9]*/status | wc -l)"
+        cluster[2].shell(f"timeout {PROMPTLY} sh -c 'until [ {tasks} = 1 ]; do sleep 0.1; done'")
+
+
 # A child that borrows the memory of its parent has a descriptor that tells of its end.
 BORROWED = """
 import ctypes, os, select, sys
@@ -170,5 +191,6 @@ def register():
     """All of them."""
     for run in (replaced, subshells, commands, refused, borrowed):
         single("children/" + run.__name__, run, cpus=2, debug=run in (replaced, borrowed))
+    single("children/killed", killed, slow=True, debug=True)
     single("children/ordered", ordered, nodes=3, cpus=2, slow=True)
     single("children/sharing", sharing, nodes=3, cpus=2, long=True)
