@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Write;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::sync::{Arc, Weak};
-use std::thread;
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::Image;
@@ -15,12 +15,15 @@ use crate::wire::{Header, Kind};
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// A thread that pings images until this value is dropped. It stops and dies with the tool.
-pub(crate) struct KeepAlive(Sender<Weak<File>>);
+pub(crate) struct KeepAlive {
+    sender: Sender<Weak<File>>,
+    thread: Option<JoinHandle<()>>,
+}
 
 impl KeepAlive {
     pub(crate) fn start() -> Result<Self> {
         let (sender, receiver) = mpsc::channel::<Weak<File>>();
-        thread::Builder::new().spawn(move || {
+        let thread = thread::Builder::new().spawn(move || {
             let ping = Header { kind: Kind::Ping, len: 0, epoch: 0, received: 0, seq: 0 }.encode();
             let (mut files, mut due) = (Vec::new(), Instant::now() + INTERVAL);
             loop {
@@ -36,11 +39,35 @@ impl KeepAlive {
                 }
             }
         })?;
-        Ok(Self(sender))
+        Ok(Self { sender, thread: Some(thread) })
     }
 
     pub(crate) fn add(&self, image: &Image) {
         // Without the thread the process continues after a while, and the save fails.
-        let _ = self.0.send(Arc::downgrade(&image.file));
+        let _ = self.sender.send(Arc::downgrade(&image.file));
+    }
+}
+
+impl Drop for KeepAlive {
+    /// Waits for the thread, which owns a descriptor during a ping. The caller may close all next.
+    fn drop(&mut self) {
+        self.sender = mpsc::channel().0;
+        let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_file_is_in_use_after_the_drop() {
+        let file = Arc::new(File::open("/dev/null").unwrap());
+        for _ in 0..100 {
+            let keep_alive = KeepAlive::start().unwrap();
+            keep_alive.sender.send(Arc::downgrade(&file)).unwrap();
+            drop(keep_alive);
+            assert_eq!((Arc::strong_count(&file), Arc::weak_count(&file)), (1, 0));
+        }
     }
 }

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::sched::CloneFlags;
-use nix::sys::signal::SigSet;
+use nix::sys::signal::{SIGBUS, SIGSEGV, SigSet};
 use rustix::mount::{MountFlags, MountPropagationFlags};
 use rustix::process::{Signal, WaitOptions};
 use rustix::thread::CapabilitySet;
@@ -60,7 +60,10 @@ pub(super) fn run() -> Result<()> {
     if std::process::id() != 1 {
         refuse!("{HELPER} is set, but this is not a helper of a restart");
     }
-    SigSet::all().thread_block()?;
+    // Rust handles these two. The kernel does not log a fault whose handler is blocked.
+    let mut blocked = SigSet::all();
+    [SIGSEGV, SIGBUS].into_iter().for_each(|signal| blocked.remove(signal));
+    blocked.thread_set_mask()?;
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     let socket = fs::File::from(io::stdout().as_fd().try_clone_to_owned()?);
     let mut lines = io::BufReader::new(socket).lines();
