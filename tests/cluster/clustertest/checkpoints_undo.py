@@ -254,15 +254,17 @@ def renumbered(cluster):
     search = "echo begun >err; find disk/t -xdev -name f -exec gate 1 ';' -print >found"
     # At its question, cp has no file open.
     copy = "mkdir -p to/t; touch disk/t/old to/t/old; { gate 1; echo y; } | cp -ai disk/t to 2>err"
-    for script in (search, copy):
+    # The checkpoint stores one path for each disk. Another program removes that one.
+    sources = "mkdir to; touch disk/{a,b} to/a; { gate 1; echo y; } | cp -ai disk/a disk/b to 2>err"
+    for script, removed in ((search, ""), (copy, ""), (sources, "disk/b")):
         with workspace(cluster[1]) as work, disk(work, 32):
             with gated(work, script, "mkdir -p disk/t/{a,b}/f") as job:
                 work.until("err", "begun|overwrite")
                 job.save("chkexit")
             work.run("mosrestore -I job.ckpt")
-            as_root(work, "touch gates/go1; umount disk; truncate -s 1M other; device=$(losetup -f --show other);"
-                          "mount -o loop /tmp/disk disk; losetup -d $device")
-            work.refuses("mosrestore --changed-inputs job.ckpt", REFUSED, "disk/t.* another device number.*--other-inodes")
+            as_root(work, f"touch gates/go1; rm -f {removed}; umount disk; truncate -s 1M other;"
+                          "device=$(losetup -f --show other); mount -o loop /tmp/disk disk; losetup -d $device")
+            work.refuses("mosrestore --changed-inputs job.ckpt", REFUSED, "disk/[tb].* another device number.*--other-inodes")
             work.run(f"mosrestore --other-inodes job.ckpt || [ $? != {REFUSED} ]")
 
 

@@ -115,9 +115,8 @@ impl Planner<'_> {
         let directories =
             open.filter(|it| it.is_directory()).filter_map(|it| Some((&it.path, it.device?)));
         let has_moved = |(path, saved): &(&Name, u64)| {
-            let path = path.path();
-            let levels = if self.review.restores(path) { usize::MAX } else { 1 };
-            let found = path.ancestors().take(levels).find_map(|it| fs::metadata(it).ok());
+            // The job or another program may have removed the path.
+            let found = path.path().ancestors().find_map(|it| fs::metadata(it).ok());
             found.is_some_and(|it| it.dev() != *saved)
         };
         let copied = manifest.traversals.iter().map(|it| (&it.path, it.device));
