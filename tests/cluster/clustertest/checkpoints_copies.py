@@ -7,6 +7,7 @@ import signal
 from .checkpoints_files import Job, as_root, gated, run_on
 from .checkpoints_space import OTHER_JOB, limited, mappings, quota_group, remote_disk
 from .failed import expect
+from .fileops import armed
 from .scenario import single
 from .workspace import LIVE_STATES, REFUSED, succeeds, workspace
 
@@ -247,10 +248,22 @@ def unrecalled(cluster):
             pid = depart_with_stores(work, process)
             work.run("cat /dev/zero >disk/filler || truncate -s -2M disk/filler")
             work.refuses("mosrestore disk/job.ckpt", REFUSED, f"a saved job .*{pid}.* cannot return home")
-            work.run("mosrestore --supervised disk/job.ckpt; [ ! -e disk/job.ckpt.undone.1 ]")
             work.run("rm disk/filler; until mosrestore disk/job.ckpt; do sleep 1; done; touch gates/go5")
             succeeds(process)
         expect("stored bytes", f"{3 << 20}\n", work.output("cat disk/out* | tr -cd A | wc -c"))
+
+
+def omitted(cluster):
+    """A supervised restart omits its optional copies while another job cannot return."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, "set -e; cd disk; exec 3>big; gate 1; yes | head -c 1100K >&3; gate 2", file="disk/job.ckpt")
+        restart = "mosrestore --supervised disk/job.ckpt; find disk -name 'job.ckpt.big.*' | wc -l"
+        with work.start(f"{OTHER_JOB} {DELEGATE}") as process:
+            pid = depart_with_stores(work, process)
+            with armed(cluster[1], "return-memory", 1_000_000):
+                expect("copies", "0\n", work.output(restart))
+            work.run(f"migrate {pid} home")
+            expect("copies after the return", "1\n", work.output(restart))
 
 
 def first_save(cluster):
@@ -380,6 +393,7 @@ def register():
     """Register the scenarios."""
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
                 too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals, other_directory, chosen,
-                undelegated, chosen_within, compared, stranded, extracted, recalled, unrecalled, first_save):
+                undelegated, chosen_within, compared, stranded, extracted, recalled, unrecalled, omitted,
+                first_save):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
                debug=run in (waits, network, btrfs, undelegated, recalled, unrecalled, first_save))

@@ -54,7 +54,7 @@ pub(crate) const PARENT_NAME: &str = "mosrestore-wait";
 const HELPER: &str = "OPENMOSIX_RESTART_HELPER";
 
 /// The user's choices for a restart.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub struct Options {
     /// The checkpoint. The newer contents of files are kept beside it.
     pub path: PathBuf,
@@ -67,6 +67,8 @@ pub struct Options {
     /// Whether `mosrun -A` restarts the job, which then treats the changes of other programs as if
     /// it had not been interrupted.
     pub is_supervised: bool,
+    /// Whether a supervised restart makes only the copies that it must keep.
+    pub omits_precautions: bool,
 }
 
 /// A line that a helper sends to `mosrestore`.

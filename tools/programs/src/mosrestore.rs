@@ -145,6 +145,7 @@ impl Program for Mosrestore {
                 .map(|it| it.1)
                 .collect(),
             is_supervised: self.supervised,
+            omits_precautions: false,
         };
         let restart = Restart::new(checkpoint, options, !self.info)?;
         if self.info {

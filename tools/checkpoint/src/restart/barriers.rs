@@ -17,32 +17,30 @@ use crate::{Observer, proc};
 
 /// The time after which a restart reports that it waits for other jobs.
 const QUIET_TIME: Duration = Duration::from_secs(10);
-/// The time after which `mosrun -A` restarts its job without the others. It outlasts an outage.
-const SUPERVISED_TIME: Duration = Duration::from_secs(120);
+/// The longest wait for other jobs. It outlasts an outage.
+const MAX_TIME: Duration = Duration::from_secs(120);
 /// The maximum number of processes that a message names.
 const MAX_NAMES: usize = 8;
 
 /// The [`MappingBarrier`] of each directory in which a restart makes copies.
 #[derive(Default)]
-pub(super) struct Barriers {
-    raised: HashMap<PathBuf, Option<MappingBarrier>>,
-    /// Whether a supervised restart omits its optional copies, because a job has not returned.
-    pub(super) omits_precautions: bool,
-}
+pub(super) struct Barriers(HashMap<PathBuf, Option<MappingBarrier>>);
 
 impl Barriers {
     /// Raises the barrier that a restart with these findings lacks. Returns whether they are outdated.
+    ///
+    /// If a job does not return, a supervised restart continues with changed `options`.
     pub(super) fn raise(
         &mut self,
         findings: &Findings,
-        options: &Options,
+        options: &mut Options,
         observer: &mut dyn Observer,
     ) -> Result<bool> {
         let kept = &findings.plan.kept;
-        if self.omits_precautions
+        if options.omits_precautions
             || !findings.obstacles.is_empty()
             || !findings.has_copies()
-            || self.raised.contains_key(kept.directory())
+            || self.0.contains_key(kept.directory())
             || (findings.copies + Copies::beside(kept.prefix.path()).usage).is_negligible()
         {
             return Ok(false);
@@ -53,23 +51,29 @@ impl Barriers {
             if begin.elapsed() > QUIET_TIME && !std::mem::replace(&mut has_noted, true) {
                 observer.note(&format!("waiting for the return of {}", describe_mappers(kept)));
             }
-            match options.is_supervised && begin.elapsed() > SUPERVISED_TIME {
-                true => Err(nix::Error::ECANCELED.into()),
+            match begin.elapsed() > MAX_TIME {
+                true => Err(nix::Error::ETIMEDOUT.into()),
                 false => Ok(()),
             }
         });
-        match barrier {
-            Err(error) if error.is(libc::ECANCELED) && options.is_supervised => {
-                self.omits_precautions = true;
+        let problem = match barrier {
+            Err(error) if error.is(libc::ECANCELED) => {
+                "cannot return home; free memory or disk space and try again in 10 seconds"
             }
-            Err(error) if error.is(libc::ECANCELED) => refuse!(
-                "{} cannot return home; free memory or disk space and try again in 10 seconds, or \
-                 name another disk for the copies in {KEEP_DIR}",
-                describe_mappers(kept)
-            ),
-            barrier => drop(self.raised.insert(kept.directory().into(), barrier?)),
+            Err(error) if error.is(libc::ETIMEDOUT) => {
+                "has not returned home within two minutes; try again when it has"
+            }
+            barrier => {
+                self.0.insert(kept.directory().into(), barrier?);
+                return Ok(has_waited);
+            }
+        };
+        if !options.is_supervised {
+            let job = describe_mappers(kept);
+            refuse!("{job} {problem}, or name another disk for the copies in {KEEP_DIR}");
         }
-        Ok(has_waited || self.omits_precautions)
+        options.omits_precautions = true;
+        Ok(true)
     }
 }
 

@@ -85,8 +85,6 @@ pub(super) struct Findings {
     is_redone: bool,
     /// The space of the planned copies, and that of the copies of earlier restarts.
     pub(super) copies: DiskUsage,
-    /// Whether another job may need the space of copies that are only a precaution.
-    omits_precautions: bool,
     earlier_copies: OnceCell<DiskUsage>,
     /// Whether a copy has been rejected for lack of space.
     lacks_room: bool,
@@ -109,10 +107,8 @@ pub(super) fn make(
     review: &Review<'_>,
     holders: &OnceCell<Holders>,
     beside: &Kept,
-    omits_precautions: bool,
 ) -> Result<Findings> {
-    let plan =
-        |kept: &Kept| make_for(checkpoint, options, review, holders, kept, omits_precautions);
+    let plan = |kept: &Kept| make_for(checkpoint, options, review, holders, kept);
     copies::place(&options.path, beside, plan)
 }
 
@@ -123,12 +119,11 @@ fn make_for(
     review: &Review<'_>,
     holders: &OnceCell<Holders>,
     kept: &Kept,
-    omits_precautions: bool,
 ) -> Result<Findings> {
     let manifest = &checkpoint.manifest;
     let plan = |is_redone| {
         let plan = Plan { kept: kept.clone(), ..Plan::default() };
-        let findings = Findings { plan, is_redone, omits_precautions, ..Findings::default() };
+        let findings = Findings { plan, is_redone, ..Findings::default() };
         let mut planner =
             Planner { manifest, checkpoint: Some(checkpoint), options, review, holders, findings };
         if let Err(error) = manifest.processor.check(&Processor::current()?) {

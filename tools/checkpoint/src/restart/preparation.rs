@@ -143,7 +143,7 @@ impl Restart {
         places
     }
 
-    fn examine(&self, omits_precautions: bool) -> Result<(Review<'_>, Findings)> {
+    fn examine(&self, options: &Options) -> Result<(Review<'_>, Findings)> {
         let (holders, callers) = (OnceCell::new(), ancestors(std::process::id()));
         let writer = |file| {
             let mut all = holders.get_or_init(|| Holders::scan(&HashSet::new())).of(file);
@@ -153,14 +153,7 @@ impl Restart {
         let mut review =
             Review::new(&self.directory, saved, |it| self.relocations.place(it), writer)?;
         let kept = self.kept_beside();
-        let mut findings = plan::make(
-            &self.checkpoint,
-            &self.options,
-            &review,
-            &holders,
-            &kept,
-            omits_precautions,
-        )?;
+        let mut findings = plan::make(&self.checkpoint, options, &review, &holders, &kept)?;
         review.unrepeatable.append(&mut findings.unprotected_logs);
         findings.plan.relocations = self.relocations.clone();
         Ok((review, findings))
@@ -168,11 +161,11 @@ impl Restart {
 
     /// Like [`Self::examine`], but creates the directory of the copies. A supervised job waits
     /// while its files are only busy.
-    fn examine_when_idle(&self, omits_precautions: bool) -> Result<(Review<'_>, Findings)> {
+    fn examine_when_idle(&self, options: &Options) -> Result<(Review<'_>, Findings)> {
         let (begin, busy) = (Instant::now(), Some(Override::BusyFiles.option()));
         let mut created: Vec<PathBuf> = Vec::new();
         loop {
-            let (review, findings) = self.examine(omits_precautions)?;
+            let (review, findings) = self.examine(options)?;
             let obstacles = &findings.obstacles;
             if !obstacles.is_empty() {
                 created.drain(..).rev().for_each(|it| drop(std::fs::remove_dir(it)));
@@ -205,7 +198,7 @@ impl Restart {
     pub fn obstacles(&self) -> Result<Vec<Obstacle>> {
         self.verify_memory()?;
         self.verify_others()?;
-        let mut obstacles = self.examine(false)?.1.obstacles;
+        let mut obstacles = self.examine(&self.options)?.1.obstacles;
         obstacles.extend(namespaces::probe().err().map(|error| Obstacle::new(error, None)));
         Ok(obstacles)
     }
@@ -228,11 +221,12 @@ impl Restart {
 
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {
         let (mut deferred, mut barriers) = (Vec::new(), Barriers::default());
+        let mut options = self.options.clone();
         for round in 0..MAX_REVIEWS {
-            let (mut review, mut findings) = self.examine_when_idle(barriers.omits_precautions)?;
+            let (mut review, mut findings) = self.examine_when_idle(&options)?;
             // The files and the free space may change during the wait.
-            while barriers.raise(&findings, &self.options, notes.observer)? {
-                (review, findings) = self.examine_when_idle(barriers.omits_precautions)?;
+            while barriers.raise(&findings, &mut options, notes.observer)? {
+                (review, findings) = self.examine_when_idle(&options)?;
             }
             let Findings { plan, obstacles, notes: found, copy_scope, .. } = findings;
             if let Some((last, others)) = obstacles.split_last() {

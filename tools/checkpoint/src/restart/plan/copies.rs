@@ -87,7 +87,7 @@ impl Planner<'_> {
     pub(super) fn can_afford(&self, more: DiskUsage) -> bool {
         let find = || Copies::find(self.findings.plan.kept.prefix.path()).usage;
         let earlier = *self.findings.earlier_copies.get_or_init(find);
-        !self.findings.omits_precautions
+        !self.options.omits_precautions
             && self.has_room((earlier + self.findings.copies + more).times(ROOM_PER_COPY))
     }
 
