@@ -120,6 +120,26 @@ def killed(cluster):
         cluster[2].shell(f"timeout {PROMPTLY} sh -c 'until [ {tasks} = 1 ]; do sleep 0.1; done'")
 
 
+TERMINATED = """
+import os, signal, sys
+sys.stdin.readline()
+child = os.fork() or signal.pause()
+os.kill(child, signal.SIGTERM)
+print("sent", flush=True)
+print("ended", os.wait()[1], flush=True)
+sys.stdin.readline()
+"""
+
+
+def terminated(cluster):
+    """A signal for a child that cannot connect to its guest yet arrives with the connection."""
+    with away(cluster, "python3", "-c", TERMINATED) as process:
+        with armed(cluster[1], "dial", 1_000_000):
+            process.type("\n")
+            process.expect(r"^sent\r\n", PROMPTLY)
+        process.expect(r"^ended 15\r\n", PROMPTLY)
+
+
 # A child that borrows the memory of its parent has a descriptor that tells of its end.
 BORROWED = """
 import ctypes, os, select, sys
@@ -192,5 +212,6 @@ def register():
     for run in (replaced, subshells, commands, refused, borrowed):
         single("children/" + run.__name__, run, cpus=2, debug=run in (replaced, borrowed))
     single("children/killed", killed, slow=True, debug=True)
+    single("children/terminated", terminated, slow=True)
     single("children/ordered", ordered, nodes=3, cpus=2, slow=True)
     single("children/sharing", sharing, nodes=3, cpus=2, long=True)
