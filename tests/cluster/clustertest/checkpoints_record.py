@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Checkpoints: the record stays right beside other programs, other runs and unusual jobs."""
 
-from .checkpoints_files import gated, run_on
+from .checkpoints_files import Job, gated, run_on
 from .failed import expect
 from .scenario import single
-from .workspace import DIRECTORY, REFUSED, succeeds, workspace
+from .workspace import DIRECTORY, GATE, REFUSED, succeeds, workspace
 
 AWAIT_SEAL = "while pgrep -u user -r D,R,S -x mosrecord; do sleep 0.1; done"
 MAPPER = """
@@ -97,7 +97,25 @@ def two_jobs(cluster):
         expect(f"different ids among {ids}", True, len(ids) > 1)
 
 
+def cut_log(cluster):
+    """A restart cuts a log below the size that the checkpoint of another job has. No line is repeated."""
+    script = f"exec </dev/null >>log 2>&1; echo yes >opened; {GATE}; echo holder"
+    for first, second in (("opener", "holder"), ("holder", "opener")):
+        with workspace(cluster[1]) as work:
+            with gated(work, "gate 1; echo opener >>log; gate 2", "echo head >log") as opener:
+                opener.save(file="opener.ckpt")
+                opener.reach(2)
+                with work.start(script) as process:
+                    holder = Job(work, process)
+                    work.until("opened")
+                    holder.save(file="holder.ckpt")
+                    holder.crash()
+                opener.crash()
+            work.run(f"touch go; mosrestore {first}.ckpt; mosrestore {second}.ckpt")
+            expect("log", "head\nholder\nopener\n", work.output("sort log"))
+
+
 def register():
     """Register the scenarios."""
-    for run in (other_writers, other_runs, copied, unusual_jobs, two_jobs):
+    for run in (other_writers, other_runs, copied, unusual_jobs, two_jobs, cut_log):
         single(f"checkpoint/record/{run.__name__.replace('_', '-')}", run, slow=True)

@@ -50,7 +50,7 @@ pub(crate) use copies::{Copies, CopyGuard, MappingBarrier};
 pub(crate) use family::{Relative, protects_descendant, recorded};
 pub(crate) use files::{
     copy_sparse, create_new, is_remote, is_silly_renamed, may_hide_quota, modified, own_mfs_root,
-    remove_any, set_modified,
+    read_up_to, remove_any, set_modified,
 };
 pub(crate) use log::RecordDirectory;
 pub(crate) use messages::{ends_with_messages, is_standard_error};

@@ -322,7 +322,7 @@ fn extended_names(path: &Path) -> Vec<Vec<u8>> {
 }
 
 /// Reads as much of `buffer` as the file has at `position`, and returns that size.
-pub(super) fn read_up_to(file: &File, position: u64, buffer: &mut [u8]) -> Result<usize> {
+pub(crate) fn read_up_to(file: &File, position: u64, buffer: &mut [u8]) -> Result<usize> {
     let mut done = 0;
     while done < buffer.len() {
         match file.read_at(&mut buffer[done..], position + done as u64)? {

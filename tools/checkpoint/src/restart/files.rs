@@ -15,7 +15,7 @@ use super::Report;
 use super::plan::{Backup, Plan, Step};
 use crate::error::{Context, Error, Result};
 use crate::manifest::{Directory, File, Name, Pipe, Role};
-use crate::record::{copy_sparse, modified, set_modified, writeback};
+use crate::record::{copy_sparse, modified, read_up_to, set_modified, writeback};
 use crate::store::{Checkpoint, is_zero};
 use crate::wire::BULK;
 
@@ -55,15 +55,19 @@ fn pieces(
     advance(file.size, &[])
 }
 
-/// Reads as much of `buffer` as the file has.
+/// Reads as much of `buffer` as the file has below `size`. Lowers `size` if the file has shrunk, as
+/// a shared log does in a rotation or in the restart of another job.
 fn read_at<'a>(
     file: &fs::File,
-    size: u64,
+    size: &mut u64,
     position: u64,
     buffer: &'a mut [u8],
 ) -> Result<&'a [u8]> {
-    let length = size.saturating_sub(position).min(buffer.len() as u64) as usize;
-    file.read_exact_at(&mut buffer[..length], position)?;
+    let wanted = size.saturating_sub(position).min(buffer.len() as u64) as usize;
+    let length = read_up_to(file, position, &mut buffer[..wanted])?;
+    if length < wanted {
+        *size = position + length as u64;
+    }
     Ok(&buffer[..length])
 }
 
@@ -74,12 +78,12 @@ pub(super) fn compare(
     file: &File,
     current: &fs::File,
 ) -> Result<(Match, u64)> {
-    let (size, mut buffer, mut difference) = (current.metadata()?.len(), vec![0; BULK], None);
+    let (mut size, mut buffer, mut difference) = (current.metadata()?.len(), vec![0; BULK], None);
     pieces(checkpoint, file, |position, length, saved| {
         if difference.is_some() {
             return Ok(());
         }
-        let found = read_at(current, size, position, &mut buffer[..length])?;
+        let found = read_at(current, &mut size, position, &mut buffer[..length])?;
         if !saved.map_or_else(|| is_zero(found), |saved| saved.starts_with(found)) {
             let saved = saved.unwrap_or_default().iter().chain(std::iter::repeat(&0));
             difference = Some(
@@ -99,9 +103,9 @@ pub(super) fn compare(
 
 /// Gives `current` the saved size and the saved contents. Unchanged parts are not written.
 fn write_back(checkpoint: &Checkpoint, file: &File, current: &fs::File) -> Result<()> {
-    let (size, mut buffer) = (current.metadata()?.len(), vec![0; BULK]);
+    let (mut size, mut buffer) = (current.metadata()?.len(), vec![0; BULK]);
     pieces(checkpoint, file, |position, length, saved| {
-        let found = read_at(current, size, position, &mut buffer[..length])?;
+        let found = read_at(current, &mut size, position, &mut buffer[..length])?;
         match saved {
             Some(saved) if saved != found => current.write_all_at(saved, position)?,
             None if !is_zero(found) => current.write_all_at(&vec![0; found.len()], position)?,
@@ -418,4 +422,20 @@ pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_has_shrunk_counts_with_its_new_size() {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(b"first\n").unwrap();
+        let (mut size, mut buffer) = (13, [0; 4]);
+        assert_eq!(read_at(&file, &mut size, 0, &mut buffer).unwrap(), b"firs");
+        assert_eq!(size, 13);
+        assert_eq!(read_at(&file, &mut size, 4, &mut buffer).unwrap(), b"t\n");
+        assert_eq!(size, 6);
+    }
 }

@@ -9,7 +9,7 @@ use std::fs::{self, Metadata};
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, Mode, OFlags, SeekFrom};
@@ -17,12 +17,12 @@ use rustix::fs::{Access, Mode, OFlags, SeekFrom};
 use super::Attempt;
 use super::tree::Job;
 use crate::PAGE;
-use crate::error::{Context, Result, refuse};
+use crate::error::{Context, Error, Result, refuse};
 use crate::holders::describe;
 use crate::image::Image;
 use crate::manifest::{Content, File, Name, Role};
 use crate::proc::{self, FileId, MapsEntry};
-use crate::record::{is_silly_renamed, writeback};
+use crate::record::{is_silly_renamed, read_up_to, writeback};
 use crate::store::{ContentWriter, Writer};
 use crate::wire::checkpoint::{BackingData, BackingRequest};
 use crate::wire::pages::FetchShared;
@@ -387,11 +387,13 @@ fn copy_open(
     let (mut buffer, mut position) = (vec![0; BULK], range.start);
     while position < range.end {
         position = match rustix::fs::seek(file, SeekFrom::Data(position)) {
-            Err(rustix::io::Errno::NXIO) => break,
+            Err(rustix::io::Errno::NXIO) if file.metadata()?.len() >= range.end => break,
             data => data.unwrap_or(position),
         };
         let part = &mut buffer[..range.end.saturating_sub(position).min(BULK as u64) as usize];
-        file.read_exact_at(part, position)?;
+        if read_up_to(file, position, part)? < part.len() {
+            return Err(Error::transient("another program has truncated it"));
+        }
         to.append_sparse(position, part)?;
         position += part.len() as u64;
         attempt.advance(part.len())?;
