@@ -7,7 +7,7 @@ import time
 from lab import network, place
 
 LIMIT = 180        # seconds, on a busy computer
-LIMIT_DEBUG = 300  # the same with a debug kernel
+LIMIT_DEBUG = 600  # the same with a debug kernel
 
 # Runs on a node.  Prints what the others are waited for by.
 SWITCH_ON = r"""
