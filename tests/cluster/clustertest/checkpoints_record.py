@@ -98,21 +98,24 @@ def two_jobs(cluster):
 
 
 def cut_log(cluster):
-    """A restart cuts a log below the size that the checkpoint of another job has. No line is repeated."""
+    """A job restarts while the restart of another job has cut their log below its saved size."""
     script = f"exec </dev/null >>log 2>&1; echo yes >opened; {GATE}; echo holder"
-    for first, second in (("opener", "holder"), ("holder", "opener")):
-        with workspace(cluster[1]) as work:
-            with gated(work, "gate 1; echo opener >>log; gate 2", "echo head >log") as opener:
-                opener.save(file="opener.ckpt")
-                opener.reach(2)
-                with work.start(script) as process:
-                    holder = Job(work, process)
-                    work.until("opened")
-                    holder.save(file="holder.ckpt")
-                    holder.crash()
-                opener.crash()
-            work.run(f"touch go; mosrestore {first}.ckpt; mosrestore {second}.ckpt")
-            expect("log", "head\nholder\nopener\n", work.output("sort log"))
+    with workspace(cluster[1]) as work:
+        with gated(work, "gate 1; echo opener >>log; gate 2", "echo head >log") as opener:
+            opener.save(file="opener.ckpt")
+            opener.reach(2)
+            with work.start(script) as process:
+                holder = Job(work, process)
+                work.until("opened")
+                holder.save(file="holder.ckpt")
+                holder.crash()
+            opener.crash()
+        work.run("touch go; rm gates/go1")
+        with work.start("exec mosrestore opener.ckpt") as restart:
+            work.until("log", r"\Ahead\n\Z")
+            work.run("mosrestore holder.ckpt; touch gates/go1")
+            succeeds(restart)
+        expect("log", "head\nholder\nopener\n", work.output("cat log"))
 
 
 def register():
