@@ -100,11 +100,12 @@ def refused(cluster):
         expect("is the fault still armed?", 0, points(cluster[2])["birth"], 2)
 
 
-KILLED = """
+SIGNALLED = """
 import os, signal, sys
 sys.stdin.readline()
 child = os.fork() or signal.pause()
-os.kill(child, signal.SIGKILL)
+os.kill(child, signal.Signals[sys.argv[1]])
+print("sent", flush=True)
 print("ended", os.wait()[1], flush=True)
 sys.stdin.readline()
 """
@@ -112,7 +113,7 @@ sys.stdin.readline()
 
 def killed(cluster):
     """A child that is killed before it has connected to its guest leaves no task on the other node."""
-    with away(cluster, "python3", "-c", KILLED) as process:
+    with away(cluster, "python3", "-c", SIGNALLED, "SIGKILL") as process:
         with armed(cluster[1], "dial", 1_000_000):
             process.type("\n")
             process.expect(r"^ended 9\r\n", PROMPTLY)
@@ -120,20 +121,9 @@ def killed(cluster):
         cluster[2].shell(f"timeout {PROMPTLY} sh -c 'until [ {tasks} = 1 ]; do sleep 0.1; done'")
 
 
-TERMINATED = """
-import os, signal, sys
-sys.stdin.readline()
-child = os.fork() or signal.pause()
-os.kill(child, signal.SIGTERM)
-print("sent", flush=True)
-print("ended", os.wait()[1], flush=True)
-sys.stdin.readline()
-"""
-
-
 def terminated(cluster):
     """A signal for a child that cannot connect to its guest yet arrives with the connection."""
-    with away(cluster, "python3", "-c", TERMINATED) as process:
+    with away(cluster, "python3", "-c", SIGNALLED, "SIGTERM") as process:
         with armed(cluster[1], "dial", 1_000_000):
             process.type("\n")
             process.expect(r"^sent\r\n", PROMPTLY)
