@@ -392,7 +392,7 @@ fn copy_open(
         };
         let part = &mut buffer[..range.end.saturating_sub(position).min(BULK as u64) as usize];
         if read_up_to(file, position, part)? < part.len() {
-            return Err(Error::transient("another program has truncated it"));
+            return Err(Error::transient("another program has truncated the file"));
         }
         to.append_sparse(position, part)?;
         position += part.len() as u64;
