@@ -14,6 +14,7 @@
 //! The two helpers are further instances of the current program: see [`crate::run_helper`].
 
 mod barriers;
+mod contents;
 mod files;
 mod guard;
 mod init;

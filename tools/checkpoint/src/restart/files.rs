@@ -1,121 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! Compares files with their copies, creates the missing ones, and rolls the written ones back.
+//! Creates the missing files and pipes of a job, and rolls the written files back.
 
 use std::collections::HashMap;
 use std::fs;
 use std::io::Write;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, CWD, FileType, MemfdFlags, Mode, OFlags, SealFlags};
 use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags};
 
 use super::Report;
+use super::contents::{CHANGED, Match, compare, write_back};
 use super::plan::{Backup, Plan, Step};
 use crate::error::{Context, Error, Result};
 use crate::manifest::{Directory, File, Name, Pipe, Role};
-use crate::record::{copy_sparse, modified, read_up_to, set_modified, writeback};
-use crate::store::{Checkpoint, is_zero};
-use crate::wire::BULK;
-
-/// The relation of a file to its saved state.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Match {
-    Equal,
-    /// The file begins with the saved contents.
-    Longer,
-    /// The saved contents begin with the file.
-    Shorter,
-    Different,
-}
-
-/// Passes the saved part of a file to `take` in pieces of at most [`BULK`] bytes, each with its
-/// position and its size. A hole has no data.
-fn pieces(
-    checkpoint: &Checkpoint,
-    file: &File,
-    mut take: impl FnMut(u64, usize, Option<&[u8]>) -> Result<()>,
-) -> Result<()> {
-    let mut next = file.copied_from;
-    let mut advance = |position: u64, data: &[u8]| {
-        let end = position.checked_add(data.len() as u64).filter(|end| *end <= file.size);
-        let end = end
-            .filter(|_| position >= next)
-            .ok_or_else(|| Error::damaged("a copy exceeds its file"))?;
-        for hole in (next..position).step_by(BULK) {
-            take(hole, (position - hole).min(BULK as u64) as usize, None)?;
-        }
-        next = end;
-        take(position, data.len(), Some(data))
-    };
-    if let Some(content) = &file.content {
-        checkpoint.extents(content, &mut advance)?;
-    }
-    advance(file.size, &[])
-}
-
-/// Reads as much of `buffer` as the file has below `size`. Lowers `size` if the file has shrunk, as
-/// a shared log does in a rotation or in the restart of another job.
-fn read_at<'a>(
-    file: &fs::File,
-    size: &mut u64,
-    position: u64,
-    buffer: &'a mut [u8],
-) -> Result<&'a [u8]> {
-    let wanted = size.saturating_sub(position).min(buffer.len() as u64) as usize;
-    let length = read_up_to(file, position, &mut buffer[..wanted])?;
-    if length < wanted {
-        *size = position + length as u64;
-    }
-    Ok(&buffer[..length])
-}
-
-/// Compares `current` with the part of `file` that the checkpoint contains. Also returns the offset
-/// of the first difference.
-pub(super) fn compare(
-    checkpoint: &Checkpoint,
-    file: &File,
-    current: &fs::File,
-) -> Result<(Match, u64)> {
-    let (mut size, mut buffer, mut difference) = (current.metadata()?.len(), vec![0; BULK], None);
-    pieces(checkpoint, file, |position, length, saved| {
-        if difference.is_some() {
-            return Ok(());
-        }
-        let found = read_at(current, &mut size, position, &mut buffer[..length])?;
-        if !saved.map_or_else(|| is_zero(found), |saved| saved.starts_with(found)) {
-            let saved = saved.unwrap_or_default().iter().chain(std::iter::repeat(&0));
-            difference = Some(
-                position + found.iter().zip(saved).take_while(|it| it.0 == it.1).count() as u64,
-            );
-        }
-        Ok(())
-    })?;
-    let found = match size.cmp(&file.size) {
-        _ if difference.is_some() => Match::Different,
-        std::cmp::Ordering::Less => Match::Shorter,
-        std::cmp::Ordering::Equal => Match::Equal,
-        std::cmp::Ordering::Greater => Match::Longer,
-    };
-    Ok((found, difference.unwrap_or(size.min(file.size))))
-}
-
-/// Gives `current` the saved size and the saved contents. Unchanged parts are not written.
-fn write_back(checkpoint: &Checkpoint, file: &File, current: &fs::File) -> Result<()> {
-    let (mut size, mut buffer) = (current.metadata()?.len(), vec![0; BULK]);
-    pieces(checkpoint, file, |position, length, saved| {
-        let found = read_at(current, &mut size, position, &mut buffer[..length])?;
-        match saved {
-            Some(saved) if saved != found => current.write_all_at(saved, position)?,
-            None if !is_zero(found) => current.write_all_at(&vec![0; found.len()], position)?,
-            _ => {}
-        }
-        Ok(())
-    })?;
-    current.set_len(file.size)?;
-    writeback::sync_if_remote(current)
-}
+use crate::record::{copy_sparse, modified, set_modified, writeback};
+use crate::store::Checkpoint;
 
 /// Returns the path by which the other processes of the namespace open a descriptor of init.
 fn through_init(descriptor: &impl AsRawFd) -> Name {
@@ -407,12 +309,6 @@ pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
             Report::Shared(index).send();
             continue;
         }
-        // A log is cut before another program appends to it.
-        current.set_len(size.min(file.size)).about(path)?;
-        if (from == 0 && file.size > 0) || size < file.size {
-            write_back(checkpoint, file, &current).about(path)?;
-        }
-        set_modified(path.path(), file.modified);
         if let Some([_, kept]) = kept {
             let (part, kept) = (if from == 0 { "contents" } else { "end" }, kept.display());
             let text = format!(
@@ -420,22 +316,19 @@ pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
             );
             Report::Note(text).send();
         }
+        // A log is cut before another program appends to it.
+        if size > file.size {
+            current.set_len(file.size).about(path)?;
+        }
+        if (from == 0 && file.size > 0) || size < file.size {
+            write_back(checkpoint, file, &current).about(path)?;
+        }
+        // No lock keeps other programs out, and a write after their truncation leaves a hole.
+        match compare(checkpoint, file, &current).about(path)?.0 {
+            Match::Equal => set_modified(path.path(), file.modified),
+            Match::Longer | Match::Shorter if is_log => {}
+            _ => return Err(Error::new(CHANGED)).about(path),
+        }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_that_has_shrunk_counts_with_its_new_size() {
-        let mut file = tempfile::tempfile().unwrap();
-        file.write_all(b"first\n").unwrap();
-        let (mut size, mut buffer) = (13, [0; 4]);
-        assert_eq!(read_at(&file, &mut size, 0, &mut buffer).unwrap(), b"firs");
-        assert_eq!(size, 13);
-        assert_eq!(read_at(&file, &mut size, 4, &mut buffer).unwrap(), b"t\n");
-        assert_eq!(size, 6);
-    }
 }

@@ -37,6 +37,7 @@ const PACKAGED: [&str; 5] = ["/usr", "/lib", "/etc", "/opt", "/var/cache"];
 /// The directories that a reboot may clear, in addition to those on tmpfs.
 const VOLATILE: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/dev/shm"];
 const DELETED: &[u8] = b" (deleted)";
+const TRUNCATED: &str = "another program has truncated the file";
 
 /// The files that the job writes, with their paths.
 pub(super) type Outputs = Vec<(Name, fs::File)>;
@@ -392,7 +393,7 @@ fn copy_open(
         };
         let part = &mut buffer[..range.end.saturating_sub(position).min(BULK as u64) as usize];
         if read_up_to(file, position, part)? < part.len() {
-            return Err(Error::transient("another program has truncated the file"));
+            return Err(Error::transient(TRUNCATED));
         }
         to.append_sparse(position, part)?;
         position += part.len() as u64;
@@ -428,7 +429,10 @@ fn copy_from_home(
 ) -> Result<()> {
     while !range.is_empty() {
         let frame = request(&attempt.job.members[window.member].image, window.addr, range.clone())?;
-        let BackingData { offset, data, .. } = frame.read()?;
+        let BackingData { size, offset, data, .. } = frame.read()?;
+        if size < range.end {
+            return Err(Error::transient(TRUNCATED));
+        }
         if data.is_empty() {
             break;
         }

@@ -14,7 +14,7 @@ use crate::holders::{Holder, Holders, ancestors, describe};
 use crate::manifest::{Descriptor, File, Manifest, Name, Open, OpenKind, Role};
 use crate::proc::{self, Fields};
 use crate::record::{Author, DiskUsage, ends_with_messages, is_appended, is_remote, modified};
-use crate::restart::files::{Match, compare};
+use crate::restart::contents::{Match, compare};
 use crate::restart::obstacle::Override;
 
 /// The positions that mean the same in every directory: the beginning, and the marks for the end.
