@@ -37,16 +37,18 @@ def stopped(work, command, call, path):
 
 def save(cluster):
     """A save starts again if an open or a mapped file is truncated, and stores no hole for the missing end."""
-    for script in ("exec 3<in/data; gate 1; wc -c <&3 >size", "exec python3 mapper.py"):
+    reader = "exec 3<in/data; gate 1; wc -c <&3 >size"
+    for script, size in ((reader, 0), (reader, 5000), ("exec python3 mapper.py", 5000)):
         with workspace(cluster[1]) as work:
             work.write("mapper.py", MAPPER)
             with gated(work, script, "mkdir in; seq 300000 >in/data") as job:
                 # The save knows all sizes when it examines the file system of a directory.
-                with stopped(work, f"migrate {job.pid} chkexit -C job.ckpt", "statfs", DIRECTORY + "/in") as (saver, task):
-                    work.run(f"truncate -s 5000 in/data; kill -CONT {task}")
+                command = f"migrate {job.pid} chkexit -C job.ckpt"
+                with stopped(work, command, "statfs", DIRECTORY + "/in") as (saver, task):
+                    work.run(f"truncate -s {size} in/data; kill -CONT {task}")
                     succeeds(saver)
             work.run("touch gates/go1; mosrestore job.ckpt")
-            expect("size", "5000\n", work.output("cat size"))
+            expect("size", f"{size}\n", work.output("cat size"))
 
 
 def rollback(cluster):

@@ -16,7 +16,7 @@ use super::contents::{CHANGED, Match, compare, write_back};
 use super::plan::{Backup, Plan, Step};
 use crate::error::{Context, Error, Result};
 use crate::manifest::{Directory, File, Name, Pipe, Role};
-use crate::record::{copy_sparse, modified, set_modified, writeback};
+use crate::record::{copy_sparse, is_appended, modified, set_modified, writeback};
 use crate::store::Checkpoint;
 
 /// Returns the path by which the other processes of the namespace open a descriptor of init.
@@ -309,6 +309,7 @@ pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
             Report::Shared(index).send();
             continue;
         }
+        let rolled_back = restore(checkpoint, index, &current, size, from, is_log);
         if let Some([_, kept]) = kept {
             let (part, kept) = (if from == 0 { "contents" } else { "end" }, kept.display());
             let text = format!(
@@ -316,19 +317,36 @@ pub(super) fn roll_back(checkpoint: &Checkpoint, plan: &Plan) -> Result<()> {
             );
             Report::Note(text).send();
         }
-        // A log is cut before another program appends to it.
-        if size > file.size {
-            current.set_len(file.size).about(path)?;
-        }
-        if (from == 0 && file.size > 0) || size < file.size {
-            write_back(checkpoint, file, &current).about(path)?;
-        }
-        // No lock keeps other programs out, and a write after their truncation leaves a hole.
-        match compare(checkpoint, file, &current).about(path)?.0 {
-            Match::Equal => set_modified(path.path(), file.modified),
-            Match::Longer | Match::Shorter if is_log => {}
-            _ => return Err(Error::new(CHANGED)).about(path),
+        if rolled_back.about(path)? == Match::Equal {
+            set_modified(path.path(), file.modified);
         }
     }
     Ok(())
+}
+
+/// Restores the contents of a file that has `size` bytes, of which the first `unchanged` need no
+/// writeback. Returns the state in which the job finds the file.
+fn restore(
+    checkpoint: &Checkpoint,
+    index: usize,
+    current: &fs::File,
+    size: u64,
+    unchanged: u64,
+    is_log: bool,
+) -> Result<Match> {
+    let file = &checkpoint.manifest.files[index];
+    // A log is cut before another program appends to it.
+    if size > file.size {
+        current.set_len(file.size)?;
+    }
+    if size.min(unchanged) < file.size {
+        write_back(checkpoint, file, current)?;
+    }
+    // No lock keeps other programs out, and a write after their truncation leaves a hole.
+    match compare(checkpoint, file, current)?.0 {
+        found @ Match::Equal => Ok(found),
+        found @ Match::Longer if is_log => Ok(found),
+        found @ Match::Shorter if is_appended(&checkpoint.manifest, index) => Ok(found),
+        _ => Err(Error::new(CHANGED)),
+    }
 }

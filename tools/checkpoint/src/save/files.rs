@@ -418,7 +418,11 @@ fn copy_mapped(
         position = window.range.end.clamp(start, range.end);
         copy_from_guest(attempt, window, start..position, to)?;
     }
-    copy_from_home(attempt, home, position..range.end, to)
+    copy_from_home(attempt, home, position..range.end, to)?;
+    // The missing end of a truncated file looks like a hole.
+    let frame = request(&attempt.job.members[home.member].image, home.addr, 0..0)?;
+    let BackingData { size, .. } = frame.read()?;
+    if size < range.end { Err(Error::transient(TRUNCATED)) } else { Ok(()) }
 }
 
 fn copy_from_home(
@@ -429,10 +433,7 @@ fn copy_from_home(
 ) -> Result<()> {
     while !range.is_empty() {
         let frame = request(&attempt.job.members[window.member].image, window.addr, range.clone())?;
-        let BackingData { size, offset, data, .. } = frame.read()?;
-        if size < range.end {
-            return Err(Error::transient(TRUNCATED));
-        }
+        let BackingData { offset, data, .. } = frame.read()?;
         if data.is_empty() {
             break;
         }
