@@ -169,6 +169,19 @@ def pending(cluster):
             arrives(browser, job, 2)
 
 
+def slow_link(cluster):
+    """The page reconnects although every request takes longer than its usual timeout."""
+    start_daemons(cluster)
+    with forwarded(cluster) as link, chromium() as browser:
+        browser.open(link)
+        browser.wait("#health", "healthy")
+        browser.devtools("Network.enable")
+        browser.devtools("Network.emulateNetworkConditions", offline=False, latency=9000, downloadThroughput=-1,
+                         uploadThroughput=-1)
+        browser.wait("#disconnected", "No connection to omd")
+        browser.wait("#health", "healthy")
+
+
 def prometheus(cluster):
     """promtool accepts the metrics, and Prometheus scrapes a node, whatever its guests are called."""
     start_daemons(cluster)
@@ -201,4 +214,5 @@ def register():
     single("web/migrate", migrate, 3, debug=True)
     single("web/administer", administer, 3)
     single("web/pending", pending, slow=True)
+    single("web/slow-link", slow_link, slow=True)
     single("web/prometheus", prometheus)

@@ -5,6 +5,11 @@
 const SESSION = "omd-session";
 /** The time in milliseconds after which a query counts as unanswered. */
 const TIMEOUT = 8000;
+/**
+ * The same while the page is disconnected. A timeout closes the connection, and a new one may
+ * take longer than a query.
+ */
+const RECONNECT_TIMEOUT = 30000;
 /** The time in milliseconds after which a stream without even a comment counts as broken. */
 const STREAM_TIMEOUT = 30000;
 /** The milliseconds for which one request waits for an action, and between two polls for it. */
@@ -35,8 +40,10 @@ const request = async (path, options) => {
 };
 
 /** @type {(path: string) => Promise<any>} */
-export const get = async (path) =>
-  (await request(path, { signal: AbortSignal.timeout(TIMEOUT) })).json();
+export const get = async (path) => {
+  const timeout = document.body.dataset.state === "disconnected" ? RECONNECT_TIMEOUT : TIMEOUT;
+  return (await request(path, { signal: AbortSignal.timeout(timeout) })).json();
+};
 
 /** @type {(path: string, body: object) => Promise<any>} */
 const post = async (path, body) =>
