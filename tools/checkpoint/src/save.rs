@@ -187,9 +187,12 @@ pub fn save(request: &Request<'_>, observer: &mut dyn Observer) -> Result<Saved>
         probed => probed.is_err(),
     };
     let keep_alive = KeepAlive::start()?;
+    // The first attempt to save a large job can take longer than `PATIENCE` by itself.
+    let mut is_first = true;
     loop {
         match attempt(request, observer, &keep_alive) {
-            Err(error) if error.is_transient() && begin.elapsed() < PATIENCE => {
+            Err(error) if error.is_transient() && (is_first || begin.elapsed() < PATIENCE) => {
+                is_first = false;
                 request.check_cancelled()?;
                 std::thread::sleep(backoff);
                 backoff = MAX_BACKOFF.min(2 * backoff);
