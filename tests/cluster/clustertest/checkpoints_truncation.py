@@ -70,6 +70,7 @@ def rollback(cluster):
             errors = done["err"]["text"]
             expect(f"exit status; stderr: {errors}", REFUSED, done["status"])
             expect(f"cause in {errors!r}", True, "/data: another program has changed the file during" in errors)
+            work.refuses("mosrestore job.ckpt", REFUSED, "another program .*/data")
             work.run(f"{check}; mosrestore --discard-changes job.ckpt")
 
 
