@@ -78,22 +78,11 @@ type RecorderList = KVec<Arc<Recorder>>;
 
 static RECORDERS: SetOnce<Pin<KBox<SpinLock<RecorderList>>>> = SetOnce::new();
 
-/// Saved processes that may have left with a mapping of a disk with copies.
-pub(crate) enum Mappers<'a> {
-    /// Those of a user, on one file system.
-    OfDevice { user: bindings::uid_t, device: u32 },
-    /// That of a task, on any file system.
-    Process(&'a Task),
-}
-
-/// Recalls such processes. Succeeds if none is away.
-pub(crate) type RecallMappersFn = fn(Mappers<'_>) -> Result;
+/// Recalls a user's processes that have left with a mapping of a disk with copies. Succeeds if none
+/// is away.
+pub(crate) type RecallMappersFn = fn(user: bindings::uid_t, device: u32) -> Result;
 
 static RECALL: SetOnce<RecallMappersFn> = SetOnce::new();
-
-fn recall(mappers: Mappers<'_>) -> Result {
-    RECALL.copy().ok_or(ENODEV)?(mappers)
-}
 
 /// Creates the empty list of recorders.
 pub(crate) fn start(recall: RecallMappersFn) -> Result {
@@ -451,10 +440,6 @@ fn enrol(recorder: &Arc<Recorder>, task: &Task) -> Result {
     }
     new.push(Enrolment::new(recorder), GFP_KERNEL_ACCOUNT)?;
     TaskRecorders::set(task, Some(TaskRecorders::new(new)?));
-    if old.is_none() {
-        // The task now waits for the space of copies, which it should not do in a writeback.
-        let _ = recall(Mappers::Process(task));
-    }
     Ok(())
 }
 

@@ -11,7 +11,9 @@
  * of a family owns it. A task that opens the file waits until no delegated
  * mapping is left.
  */
+#include <linux/blk_types.h>
 #include <linux/fs.h>
+#include <linux/magic.h>
 #include <linux/mm.h>
 #include <linux/openmosix.h>
 #include <linux/openmosix_edge.h>
@@ -45,34 +47,40 @@ bool openmosix_is_retained(const struct vm_area_struct *vma)
 	return openmosix_is_shmem(vma) && !openmosix_may_write(vma);
 }
 
+/*
+ * Check whether a file can be overwritten without disk space. XFS and Btrfs may have to copy a
+ * block. SEEK_HOLE would take the inode lock, which nests outside mmap_lock.
+ */
+static bool is_allocated(struct file *file)
+{
+	struct inode *inode = file_inode(file);
+	struct kstat stat;
+
+	if (inode->i_sb->s_magic != EXT4_SUPER_MAGIC && !shmem_file(file))
+		return false;
+	return !vfs_getattr_nosec(&file->f_path, &stat, STATX_SIZE | STATX_BLOCKS, 0) &&
+	       stat.blocks << SECTOR_SHIFT == round_up(stat.size, i_blocksize(inode));
+}
+
 /**
- * openmosix_may_delegate - check that the writeback of a mapping will not wait for the user
+ * openmosix_may_delegate - check that a mapping's writeback does not compete with a restart
  * @vma: a shared file mapping of a departing process
  *
- * A saved job waits for the disk space that the copies of a restart take. It must do so before it
- * stores, because a shutdown would discard the pages of a waiting writeback.
+ * The copies of a restart must not take the disk space of stores that a process has already made.
  */
 bool openmosix_may_delegate(struct vm_area_struct *vma)
 {
 	struct file *file = vma->vm_file;
-	struct task_struct *task;
-	bool is_saved;
+	uid_t user = __kuid_val(file->f_cred->uid);
 
-	if (!openmosix_may_write(vma) ||
-	    !openmosix_has_copies(file_inode(file)->i_sb->s_dev, __kuid_val(file->f_cred->uid)))
-		return true;
-	task = openmosix_user(vma->vm_mm);
-	if (!task)
-		return true;
-	is_saved = READ_ONCE(task->openmosix_recorders);
-	put_task_struct(task);
-	return !is_saved;
+	return !openmosix_may_write(vma) ||
+	       !openmosix_has_copies(file_inode(file)->i_sb->s_dev, user) || is_allocated(file);
 }
 
 /**
  * openmosix_must_return - check for a delegated mapping that openmosix_may_delegate() now refuses
  * @mm: home address space of a migrated process
- * @device: the file system of the mapping, or 0 for any
+ * @device: the file system of the mapping
  */
 bool openmosix_must_return(struct mm_struct *mm, dev_t device)
 {
@@ -81,8 +89,8 @@ bool openmosix_must_return(struct mm_struct *mm, dev_t device)
 	guard(mmap_read_lock)(mm);
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma)
-		if (is_delegated(vma) && !openmosix_may_delegate(vma) &&
-		    (!device || file_inode(vma->vm_file)->i_sb->s_dev == device))
+		if (is_delegated(vma) && file_inode(vma->vm_file)->i_sb->s_dev == device &&
+		    !openmosix_may_delegate(vma))
 			return true;
 	return false;
 }
@@ -336,27 +344,31 @@ static int store_disk(struct file *file, pgoff_t index, const void *data)
 	return write.written == write.len ? 0 : -ENOSPC;
 }
 
+static int try_store(struct file *file, pgoff_t index, const void *data)
+{
+	if (shmem_mapping(file->f_mapping))
+		return store_shmem(file, index, data);
+	return store_disk(file, index, data);
+}
+
 /*
- * As in a page fault, a saved job gets the disk space of records. A fatal signal ends the wait; the
+ * The process has made the store already, so it may take the last blocks. If it does not fit, a
+ * saved job gets the disk space of records, as in a page fault. A fatal signal ends the wait; the
  * exit consumes the signal, and repeats the writeback.
  */
 static int store_page(struct file *file, pgoff_t index, const void *data)
 {
 	struct openmosix_fault_space space = {};
-	int ret, reclaim;
+	int ret = try_store(file, index, data);
+	int reclaim = 0;
 
-	do {
+	while ((ret == -ENOSPC || ret == -EDQUOT) &&
+	       (!reclaim || reclaim == -ETIMEDOUT || reclaim == -EAGAIN)) {
 		space.generation = openmosix_before_store(file);
-		if (space.generation < 0)
-			ret = -ENOSPC;
-		else if (shmem_mapping(file->f_mapping))
-			ret = store_shmem(file, index, data);
-		else
-			ret = store_disk(file, index, data);
-		if (ret != -ENOSPC && ret != -EDQUOT)
-			break;
-		reclaim = openmosix_after_failed_store(file, &space);
-	} while (!reclaim || reclaim == -ETIMEDOUT || reclaim == -EAGAIN);
+		ret = try_store(file, index, data);
+		if (ret == -ENOSPC || ret == -EDQUOT)
+			reclaim = openmosix_after_failed_store(file, &space);
+	}
 	return ret;
 }
 

@@ -247,7 +247,7 @@ bool openmosix_family_is_complete(struct task_struct *const *family, u32 nr)
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma) {
 		if (vma->vm_flags & VM_OPENMOSIX_FAMILY)
-			all &= is_marked(vma, &first) &&
+			all &= is_marked(vma, &first) && openmosix_may_delegate(vma) &&
 				(!first || is_family_only(vma->vm_file, family, nr));
 	}
 	mmap_read_unlock(mm);

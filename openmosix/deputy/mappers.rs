@@ -1,19 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Recalls the saved jobs whose writeback may have to wait for the space of a restart's copies.
+//! Recalls the processes whose writeback may need the space of a restart's copies.
 //!
-//! No job has asked for such a return, so it is not attempted if it could do harm.
+//! No process has asked for such a return, so it is not attempted if it could do harm.
 
 use super::table::{
     self,
     AwayProcess, //
 };
-use crate::{
-    recorder::Mappers,
-    sys::{
-        family::KINDS,
-        machine::free_memory, //
-    }, //
+use crate::sys::{
+    family::KINDS,
+    machine::free_memory, //
 };
 use kernel::{
     bindings::uid_t,
@@ -29,19 +26,19 @@ fn has_family(process: &AwayProcess) -> bool {
     mm.is_some_and(|it| it.range_has(0, u64::MAX, KINDS))
 }
 
-fn must_return(process: &AwayProcess, device: Option<u32>) -> bool {
+fn must_return(process: &AwayProcess, device: u32) -> bool {
     let mm = process.address_space();
     mm.is_some_and(|it| it.must_return(device))
 }
 
-/// Recalls the processes of `user` that `is_due` selects. Succeeds if there are none.
+/// Recalls the processes of `user` that have such a mapping on `device`. Succeeds if none is away.
 ///
 /// # Errors
 ///
 /// `EBUSY` if they are on their way. `ECANCELED` if they exceed the free memory, or the return of
 /// one has just failed. Repeated failures on a full file system would kill that process.
-fn recall_selected(user: uid_t, is_due: impl Fn(&AwayProcess) -> bool) -> Result {
-    let is_due = |it: &AwayProcess| is_of_user(it, user) && is_due(it);
+pub(crate) fn recall(user: uid_t, device: u32) -> Result {
+    let is_due = |it: &AwayProcess| is_of_user(it, user) && must_return(it, device);
     if !table::entries().any(|it| is_due(&it)) {
         return Ok(());
     }
@@ -55,16 +52,4 @@ fn recall_selected(user: uid_t, is_due: impl Fn(&AwayProcess) -> bool) -> Result
     }
     table::recall_if(is_due);
     Err(EBUSY)
-}
-
-/// Recalls those of `mappers` that must return. The result is that of `recall_selected()`.
-pub(crate) fn recall(mappers: Mappers<'_>) -> Result {
-    match mappers {
-        Mappers::OfDevice { user, device } => {
-            recall_selected(user, |it| must_return(it, Some(device)))
-        }
-        Mappers::Process(task) => recall_selected(task.uid().into_raw().val, |it| {
-            it.task.tgid() == task.tgid() && must_return(it, None)
-        }),
-    }
 }

@@ -5,15 +5,14 @@
 use super::{
     enrol,
     index,
-    recall,
     space,
     ChangeRequest,
-    Mappers,
     Recorder,
     RecorderState,
     RequestStage,
     WatchedFile,
     MAX_NOTICES,
+    RECALL,
     RECORDERS, //
 };
 use crate::{
@@ -192,8 +191,7 @@ impl RecorderFile {
     fn guard_copies(&self, fd: u32) -> Result {
         let device = InodeKey::of_descriptor(fd)?.device;
         self.0.state.lock().guarded_device = Some(device);
-        let user = self.0.user;
-        recall(Mappers::OfDevice { user, device })
+        RECALL.copy().ok_or(ENODEV)?(self.0.user, device)
     }
 
     fn reply(&self, repeated_end: u64) -> Result {

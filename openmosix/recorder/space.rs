@@ -183,7 +183,7 @@ impl Recorder {
     }
 }
 
-/// Returns whether the saved jobs of `user` may have to wait for space on a file system.
+/// Returns whether a restart by `user` has copies on a file system, or is about to make some.
 pub(crate) fn has_copies(device: u32, user: u32) -> bool {
     let is_guard =
         |it: &Arc<Recorder>| it.user == user && it.state.lock().guarded_device == Some(device);

@@ -66,11 +66,11 @@ impl AddressSpace {
         (count > 0).then_some((addr as u64, count))
     }
 
-    /// Returns whether the writeback of a delegated mapping may have to wait for disk space, on
-    /// `device` or else on any file system.
-    pub(crate) fn must_return(&self, device: Option<u32>) -> bool {
+    /// Returns whether the writeback of a delegated mapping may need the space that the copies of a
+    /// restart take on `device`.
+    pub(crate) fn must_return(&self, device: u32) -> bool {
         // SAFETY: The reference keeps the address space alive.
-        unsafe { bindings::openmosix_must_return(self.as_ptr(), device.unwrap_or(0)) }
+        unsafe { bindings::openmosix_must_return(self.as_ptr(), device) }
     }
 
     /// Releases the delegated files of a process that exited while migrated.

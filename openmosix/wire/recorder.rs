@@ -131,7 +131,7 @@ impl RecorderCommand {
     /// Subscribes to requests for space, because the record now has some to free.
     pub(crate) const OFFER_SPACE: u32 = 11;
     /// Announces that tasks may have to wait for space on the file system behind `value`.
-    /// Recalls the user's saved jobs that have a delegated mapping there, and then fails with `EBUSY`.
+    /// Recalls the user's processes whose writeback may need that space, and then fails with `EBUSY`.
     /// Fails with `ECANCELED` if they exceed the free memory, or one has just failed to return.
     pub(crate) const GUARD_COPIES: u32 = 12;
     /// Fails with the error of a writeback of the file behind `value` that no `fsync()` has reported.

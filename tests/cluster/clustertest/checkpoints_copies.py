@@ -4,12 +4,14 @@
 import contextlib
 import signal
 
+from .checkpoints_failures import disk
 from .checkpoints_files import Job, as_root, gated, run_on
 from .checkpoints_space import OTHER_JOB, limited, mappings, quota_group, remote_disk
 from .failed import expect
 from .fileops import armed
+from .files import mounted
 from .scenario import single
-from .workspace import LIVE_STATES, REFUSED, succeeds, workspace
+from .workspace import DIRECTORY, LIVE_STATES, REFUSED, succeeds, workspace
 
 QUOTA = "usrquota,usrquota_block_hardlimit=46M"
 WRITE = "head -c 22M /dev/zero >out0"
@@ -224,15 +226,15 @@ def depart_with_stores(work, process):
 
 
 def recalled(cluster):
-    """A restart makes no copies until another job has returned with its mapping of their disk."""
+    """A restart makes no copies until another process has returned with its mapping of their disk."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         run_on(work, "set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; gate 9", file="disk/job.ckpt")
-        with work.start(f"{OTHER_JOB} {DELEGATE}") as process:
+        with work.start(f"cd disk; exec {DELEGATE}") as process:
             pid = depart_with_stores(work, process)
             cluster.cut(2)
             with work.start("exec mosrestore disk/job.ckpt 2>err"):
                 try:
-                    work.until("err", f"waiting for the return of a saved job .*{pid}", 60)
+                    work.until("err", f"waiting for the return of a process .*{pid}", 60)
                     work.run("[ ! -e disk/job.ckpt.undone.1 ]")
                 finally:
                     cluster.heal(2)
@@ -247,7 +249,7 @@ def unrecalled(cluster):
         with work.start(f"{OTHER_JOB} {MANY_STORES}") as process:
             pid = depart_with_stores(work, process)
             work.run("cat /dev/zero >disk/filler || truncate -s -2M disk/filler")
-            work.refuses("mosrestore disk/job.ckpt", REFUSED, f"a saved job .*{pid}.* cannot return home")
+            work.refuses("mosrestore disk/job.ckpt", REFUSED, f"a process .*{pid}.* cannot return home")
             work.run("rm disk/filler; until mosrestore disk/job.ckpt; do sleep 1; done; touch gates/go5")
             succeeds(process)
         expect("stored bytes", f"{3 << 20}\n", work.output("cat disk/out* | tr -cd A | wc -c"))
@@ -266,16 +268,62 @@ def omitted(cluster):
             expect("copies after the return", "1\n", work.output(restart))
 
 
-def first_save(cluster):
-    """The first save of a job recalls it, if it has left with a mapping of a disk with copies."""
+def required(cluster):
+    """A supervised restart that must keep a copy waits while another job cannot return."""
+    script = f"set -e; gate 1; yes | head -c 2M >/mfs/2{DIRECTORY}/big; gate 2"
+    with mounted(cluster, 1, 2), workspace(cluster[2]), workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, script, file="disk/job.ckpt")
+        with work.start(f"{OTHER_JOB} {MANY_STORES}") as process:
+            pid = depart_with_stores(work, process)
+            # The disk has room for the copy or for the stores.
+            work.run("cat /dev/zero >disk/filler || truncate -s -4M disk/filler")
+            with contextlib.ExitStack() as failing:
+                failing.enter_context(armed(cluster[1], "return-memory", 1_000_000))
+                with work.start("exec mosrestore --supervised disk/job.ckpt 2>err") as restart:
+                    work.until("err", f"waiting for the return of a process .*{pid}", 120)
+                    work.run("[ ! -e disk/job.ckpt.undone.1 ]")
+                    failing.close()
+                    expect("exit status", REFUSED, restart.finish(180)["status"])
+            work.run("grep 'no room for the newer .*/big' err; touch gates/go5")
+            succeeds(process)
+        expect("stored bytes", f"{3 << 20}\n", work.output("cat disk/out* | tr -cd A | wc -c"))
+        work.run("rm disk/filler; mosrestore --supervised disk/job.ckpt")
+
+
+def unsaved(cluster):
+    """A process without a checkpoint also stores at home while copies are on its disk."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         run_on(work, "set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; gate 9", file="disk/job.ckpt")
         with work.start("exec mosrestore disk/job.ckpt"), work.start(f"cd disk; exec {DELEGATE}") as process:
             work.until("gates/at9", "here")
-            pid = depart_with_stores(work, process)
-            work.save(pid, "checkpoint", "other.ckpt")
-            work.node.until(f"/proc/{pid}/where", "^0$", 180)
-            expect("KiB at home", "64\n", work.output("du -k disk/out | cut -f1"))
+            work.until("gates/at4", "here")
+            work.run(f"until migrate {process.pid} 2; do sleep 0.2; done")
+            Job(work, process).reach(5)
+            found = work.output(f"cat /proc/{process.pid}/where; du -k disk/out | cut -f1")
+            expect("node, and KiB at home", "0\n64\n", found)
+
+
+def allocated(cluster):
+    """A job whose mapped file has its blocks stays away, and its writeback does not wait on a full disk."""
+    program = DELEGATE.replace("f.truncate(size)", "os.write(f.fileno(), bytes(size))")
+    for mount in (lambda work: limited(work, "size=32M"), lambda work: disk(work, 64)):
+        with workspace(cluster[1]) as work, mount(work):
+            run_on(work, "set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; gate 9", file="disk/job.ckpt")
+            with work.start(f"{OTHER_JOB} {program}") as process:
+                work.until("gates/at4", "here")
+                pid = work.find("python3")
+                work.run(f"migrate {pid} 2")
+                with work.start("exec mosrestore disk/job.ckpt") as restart:
+                    work.until("gates/at9", "here")
+                    work.run("touch gates/go4 gates/go5")
+                    Job(work, process).reach(7)
+                    expect("node", "2\n", work.output(f"cat /proc/{pid}/where"))
+                    work.run("cat /dev/zero >disk/filler || touch gates/go7")
+                    succeeds(process)
+                    work.run("rm disk/filler; touch gates/go9")
+                    succeeds(restart)
+            expect("stored bytes", f"{1 << 17}\n", work.output("tr -cd A <disk/out | wc -c"))
+            work.run(f"while pgrep -x 'mosrecord|mosrestore-disk' -r {LIVE_STATES}; do sleep 0.1; done")
 
 
 def chosen_within(cluster):
@@ -394,6 +442,6 @@ def register():
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
                 too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals, other_directory, chosen,
                 undelegated, chosen_within, compared, stranded, extracted, recalled, unrecalled, omitted,
-                first_save):
+                required, unsaved, allocated):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (waits, network, btrfs, undelegated, recalled, unrecalled, first_save))
+               debug=run in (waits, network, btrfs, undelegated, recalled, unrecalled, allocated))

@@ -25,7 +25,7 @@ const WAIT_TIME: Duration = Duration::from_secs(10);
 const FREE_TIME: Duration = Duration::from_secs(40);
 /// The minimum ratio of the time between two scans of the copies to the time that a scan takes.
 const SCAN_SHARE: u32 = 10;
-/// The time between two checks whether the recalled jobs have returned.
+/// The time between two checks whether the recalled processes have returned.
 const RETURN_POLL: Duration = Duration::from_millis(100);
 
 /// The files `FILE.NAME.N` and the directories `FILE.undone.N` that restarts have kept.
@@ -88,14 +88,14 @@ impl Copies {
     }
 }
 
-/// Keeps the mappings of saved jobs at home on a disk, from before its copies exist until their guard
-/// runs. Stores that a job has made on another node thus reach the disk while they fit.
+/// Keeps the user's mappings of a disk at home, from before its copies exist until their guard runs.
+/// Stores that a process has made on another node thus reach the disk while they fit.
 pub(crate) struct MappingBarrier {
     _kernel: Kernel,
 }
 
 impl MappingBarrier {
-    /// Waits until the user's saved jobs have returned with their mappings of the disk of `directory`.
+    /// Waits until the user's processes have returned with their mappings of the disk of `directory`.
     /// `waiting` is called periodically, and may end the wait.
     pub(crate) fn raise(
         directory: &Path,

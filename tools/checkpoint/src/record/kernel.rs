@@ -161,7 +161,7 @@ impl Kernel {
         self.command(RecorderCommand::CHECK_WRITEBACK, file.as_raw_fd() as u32)
     }
 
-    /// Keeps the mappings of saved jobs at home on the disk of `directory`, and recalls the user's jobs
+    /// Keeps the user's mappings at home on the disk of `directory`, and recalls the processes
     /// that have left with one. Returns whether all are at home. Fails with `ECANCELED` if one has
     /// failed to return.
     pub(super) fn guard_copies(&self, directory: &File) -> Result<bool> {

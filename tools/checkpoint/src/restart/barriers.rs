@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! Lets the user's other jobs bring their stores home before a restart takes space for copies.
+//! Lets the user's other processes bring their stores home before a restart takes space for copies.
 
 use std::collections::HashMap;
 use std::os::unix::fs::MetadataExt;
@@ -15,10 +15,12 @@ use crate::keep_dir::KEEP_DIR;
 use crate::record::{Copies, MappingBarrier};
 use crate::{Observer, proc};
 
-/// The time after which a restart reports that it waits for other jobs.
+/// The time after which a restart reports that it waits for other processes.
 const QUIET_TIME: Duration = Duration::from_secs(10);
-/// The longest wait for other jobs. It outlasts an outage.
+/// The longest wait for other processes. It outlasts an outage.
 const MAX_TIME: Duration = Duration::from_secs(120);
+/// The pause after a failed recall. The kernel refuses another one for 10 seconds.
+const RETRY_TIME: Duration = Duration::from_secs(15);
 /// The maximum number of processes that a message names.
 const MAX_NAMES: usize = 8;
 
@@ -29,7 +31,8 @@ pub(super) struct Barriers(HashMap<PathBuf, Option<MappingBarrier>>);
 impl Barriers {
     /// Raises the barrier that a restart with these findings lacks. Returns whether they are outdated.
     ///
-    /// If a job does not return, a supervised restart continues with changed `options`.
+    /// If a process does not return, a supervised restart first omits its optional copies by changing
+    /// `options`. It waits without a limit for those that it must keep.
     pub(super) fn raise(
         &mut self,
         findings: &Findings,
@@ -37,47 +40,54 @@ impl Barriers {
         observer: &mut dyn Observer,
     ) -> Result<bool> {
         let kept = &findings.plan.kept;
-        if options.omits_precautions
-            || !findings.obstacles.is_empty()
+        if !findings.obstacles.is_empty()
             || !findings.has_copies()
             || self.0.contains_key(kept.directory())
+            || (options.omits_precautions && findings.copies.is_negligible())
             || (findings.copies + Copies::beside(kept.prefix.path()).usage).is_negligible()
         {
             return Ok(false);
         }
         let (begin, mut has_waited, mut has_noted) = (Instant::now(), false, false);
-        let barrier = MappingBarrier::raise(kept.directory(), || {
+        let is_patient = options.omits_precautions;
+        let mut waiting = || {
             has_waited = true;
             if begin.elapsed() > QUIET_TIME && !std::mem::replace(&mut has_noted, true) {
                 observer.note(&format!("waiting for the return of {}", describe_mappers(kept)));
             }
-            match begin.elapsed() > MAX_TIME {
+            match begin.elapsed() > MAX_TIME && !is_patient {
                 true => Err(nix::Error::ETIMEDOUT.into()),
                 false => Ok(()),
             }
-        });
-        let problem = match barrier {
-            Err(error) if error.is(libc::ECANCELED) => {
-                "cannot return home; free memory or disk space and try again in 10 seconds"
-            }
-            Err(error) if error.is(libc::ETIMEDOUT) => {
-                "has not returned home within two minutes; try again when it has"
-            }
-            barrier => {
-                self.0.insert(kept.directory().into(), barrier?);
-                return Ok(has_waited);
+        };
+        let problem = loop {
+            match MappingBarrier::raise(kept.directory(), &mut waiting) {
+                Err(error) if error.is(libc::ECANCELED) && is_patient => {
+                    std::thread::sleep(RETRY_TIME);
+                    waiting()?;
+                }
+                Err(error) if error.is(libc::ECANCELED) => {
+                    break "cannot return home; free memory or disk space and try again in 10 seconds";
+                }
+                Err(error) if error.is(libc::ETIMEDOUT) => {
+                    break "has not returned home within two minutes; try again when it has";
+                }
+                barrier => {
+                    self.0.insert(kept.directory().into(), barrier?);
+                    return Ok(has_waited);
+                }
             }
         };
         if !options.is_supervised {
-            let job = describe_mappers(kept);
-            refuse!("{job} {problem}, or name another disk for the copies in {KEEP_DIR}");
+            let process = describe_mappers(kept);
+            refuse!("{process} {problem}, or name another disk for the copies in {KEEP_DIR}");
         }
         options.omits_precautions = true;
         Ok(true)
     }
 }
 
-/// Describes the jobs for which a barrier waits. Only the kernel knows exactly which they are.
+/// Describes the processes for which a barrier waits. Only the kernel knows exactly which they are.
 fn describe_mappers(kept: &Kept) -> String {
     let user = rustix::process::geteuid().as_raw();
     let is_mapper = |pid: &u32| {
@@ -89,5 +99,5 @@ fn describe_mappers(kept: &Kept) -> String {
     let names: Vec<_> = pids.take(MAX_NAMES).map(describe).collect();
     let hint =
         if names.is_empty() { String::new() } else { format!(" (see {})", names.join(", ")) };
-    format!("a saved job on another node that maps a file on the disk of {}{hint}", kept.shown)
+    format!("a process on another node that maps a file on the disk of {}{hint}", kept.shown)
 }
