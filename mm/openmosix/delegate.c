@@ -11,7 +11,7 @@
  * of a family owns it. A task that opens the file waits until no delegated
  * mapping is left.
  */
-#include <linux/blk_types.h>
+#include <linux/buffer_head.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <linux/mm.h>
@@ -47,19 +47,49 @@ bool openmosix_is_retained(const struct vm_area_struct *vma)
 	return openmosix_is_shmem(vma) && !openmosix_may_write(vma);
 }
 
-/*
- * Check whether a file can be overwritten without disk space. XFS and Btrfs may have to copy a
- * block. SEEK_HOLE would take the inode lock, which nests outside mmap_lock.
- */
-static bool is_allocated(struct file *file)
+/* Check whether the page cache shows that ext4 has allocated or reserved the blocks of a page. */
+static bool has_buffers(struct inode *inode, pgoff_t index)
 {
-	struct inode *inode = file_inode(file);
-	struct kstat stat;
+	struct folio *folio = __filemap_get_folio(inode->i_mapping, index, FGP_LOCK | FGP_NOWAIT, 0);
+	loff_t start = (loff_t)index << PAGE_SHIFT;
+	loff_t end = min(start + (loff_t)PAGE_SIZE, i_size_read(inode));
+	struct buffer_head *bh;
+	bool all;
 
-	if (inode->i_sb->s_magic != EXT4_SUPER_MAGIC && !shmem_file(file))
+	if (IS_ERR(folio))
 		return false;
-	return !vfs_getattr_nosec(&file->f_path, &stat, STATX_SIZE | STATX_BLOCKS, 0) &&
-	       stat.blocks << SECTOR_SHIFT == round_up(stat.size, i_blocksize(inode));
+	bh = folio_buffers(folio);
+	all = bh;
+	for (loff_t pos = folio_pos(folio); all && pos < end; pos += bh->b_size) {
+		all = pos < start || buffer_mapped(bh);
+		bh = bh->b_this_page;
+	}
+	folio_unlock(folio);
+	folio_put(folio);
+	return all;
+}
+
+/*
+ * Check whether the pages of @vma are known to need no disk space. SEEK_HOLE would take the inode
+ * lock, which nests outside mmap_lock. XFS and Btrfs may have to copy a block, and home may free the
+ * pages of an unlinked file.
+ */
+static bool is_allocated(struct vm_area_struct *vma)
+{
+	struct inode *inode = file_inode(vma->vm_file);
+	pgoff_t index = vma->vm_pgoff, end = index + vma_pages(vma);
+	loff_t end_pos = min((loff_t)end << PAGE_SHIFT, i_size_read(inode));
+
+	if (!inode->i_nlink)
+		return false;
+	if (shmem_mapping(inode->i_mapping))
+		return mapping_seek_hole_data(inode->i_mapping, (loff_t)index << PAGE_SHIFT, end_pos,
+					      SEEK_HOLE) >= end_pos;
+	if (inode->i_sb->s_magic != EXT4_SUPER_MAGIC)
+		return false;
+	while (index < end && has_buffers(inode, index))
+		index++;
+	return index == end;
 }
 
 /**
@@ -74,11 +104,11 @@ bool openmosix_may_delegate(struct vm_area_struct *vma)
 	uid_t user = __kuid_val(file->f_cred->uid);
 
 	return !openmosix_may_write(vma) ||
-	       !openmosix_has_copies(file_inode(file)->i_sb->s_dev, user) || is_allocated(file);
+	       !openmosix_has_copies(file_inode(file)->i_sb->s_dev, user) || is_allocated(vma);
 }
 
 /**
- * openmosix_must_return - check for a delegated mapping that openmosix_may_delegate() now refuses
+ * openmosix_must_return - check for a migrated mapping that openmosix_may_delegate() now refuses
  * @mm: home address space of a migrated process
  * @device: the file system of the mapping
  */
@@ -89,8 +119,8 @@ bool openmosix_must_return(struct mm_struct *mm, dev_t device)
 	guard(mmap_read_lock)(mm);
 	VMA_ITERATOR(vmi, mm, 0);
 	for_each_vma(vmi, vma)
-		if (is_delegated(vma) && file_inode(vma->vm_file)->i_sb->s_dev == device &&
-		    !openmosix_may_delegate(vma))
+		if ((is_delegated(vma) || openmosix_is_shmem(vma)) &&
+		    file_inode(vma->vm_file)->i_sb->s_dev == device && !openmosix_may_delegate(vma))
 			return true;
 	return false;
 }

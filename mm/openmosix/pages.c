@@ -408,6 +408,10 @@ static int put_shmem(struct vm_area_struct *vma, unsigned long addr, struct page
 		put_page(page);
 	}
 	mapping_set_gfp_mask(mapping, old_gfp);
+	/* The tmpfs of an unlinked file may be full. The fault reports only SIGBUS. */
+	if (ret == -EFAULT && !(mapping->host->i_sb->s_flags & SB_KERNMOUNT) &&
+	    linear_page_index(vma, addr) < DIV_ROUND_UP(i_size_read(mapping->host), PAGE_SIZE))
+		return -ENOSPC;
 	return ret;
 }
 

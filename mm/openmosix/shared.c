@@ -131,7 +131,7 @@ u32 openmosix_shares(struct vm_area_struct *vma)
 	if (!vma_is_anon_shmem(vma))
 		return openmosix_changes_silently(vma) &&
 		       !is_sole_user(vma) ? OPENMOSIX_STAY_MONKEY : 0;
-	if (moves_as_memory(vma))
+	if (moves_as_memory(vma) && openmosix_may_delegate(vma))
 		return 0;
 	return openmosix_is_anon_shared(vma) ? OPENMOSIX_STAY_SHM : OPENMOSIX_STAY_MONKEY;
 }

@@ -22,13 +22,7 @@ fn is_of_user(process: &AwayProcess, user: uid_t) -> bool {
 }
 
 fn has_family(process: &AwayProcess) -> bool {
-    let mm = process.address_space();
-    mm.is_some_and(|it| it.range_has(0, u64::MAX, KINDS))
-}
-
-fn must_return(process: &AwayProcess, device: u32) -> bool {
-    let mm = process.address_space();
-    mm.is_some_and(|it| it.must_return(device))
+    process.has_address_space(|it| it.range_has(0, u64::MAX, KINDS))
 }
 
 /// Recalls the processes of `user` that have such a mapping on `device`. Succeeds if none is away.
@@ -38,7 +32,9 @@ fn must_return(process: &AwayProcess, device: u32) -> bool {
 /// `EBUSY` if they are on their way. `ECANCELED` if they exceed the free memory, or the return of
 /// one has just failed. Repeated failures on a full file system would kill that process.
 pub(crate) fn recall(user: uid_t, device: u32) -> Result {
-    let is_due = |it: &AwayProcess| is_of_user(it, user) && must_return(it, device);
+    let is_due = |it: &AwayProcess| {
+        is_of_user(it, user) && it.has_address_space(|mm| mm.must_return(device))
+    };
     if !table::entries().any(|it| is_due(&it)) {
         return Ok(());
     }

@@ -82,9 +82,15 @@ impl AwayProcess {
         }
     }
 
-    /// Returns the address space at home, unless all threads have exited.
-    pub(crate) fn address_space(&self) -> Option<AddressSpace> {
-        task::live_thread(&self.task).and_then(|it| AddressSpace::of(&it))
+    /// Applies `test` to the address space at home, also during the writeback after an exit or an
+    /// `execve()`. Returns false if there is none.
+    pub(crate) fn has_address_space(&self, test: impl Fn(&AddressSpace) -> bool) -> bool {
+        match self.deputy.as_ref().filter(|it| it.mm().id() == self.mm) {
+            Some(deputy) => test(deputy.mm()),
+            None => task::live_thread(&self.task)
+                .and_then(|it| AddressSpace::of(&it))
+                .is_some_and(|it| test(&it)),
+        }
     }
 
     /// Returns the bytes that a return would bring home, or 0 if one has begun.

@@ -326,6 +326,60 @@ def allocated(cluster):
             work.run(f"while pgrep -x 'mosrecord|mosrestore-disk' -r {LIVE_STATES}; do sleep 0.1; done")
 
 
+def exiting(cluster):
+    """A restart waits for the writeback of a process that was killed during an outage."""
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, "set -e; exec 3>big; gate 1; yes | head -c 2M >&3; gate 2", file="disk/job.ckpt")
+        with work.start(f"cd disk; exec {MANY_STORES}") as process, contextlib.ExitStack() as outage:
+            pid = depart_with_stores(work, process)
+            work.run("cat /dev/zero >disk/filler || truncate -s -4M disk/filler")
+            cluster.cut(2)
+            outage.callback(cluster.heal, 2)
+            work.run(f"kill -KILL {pid}")
+            work.node.until(f"/proc/{pid}/stack", "do_exit", 60)
+            with work.start("exec mosrestore disk/job.ckpt 2>err") as restart:
+                work.until("err", "waiting for the return of a process", 60)
+                outage.close()
+                expect("exit status", REFUSED, restart.finish(180)["status"])
+            process.finish()
+        expect("stored bytes", f"{3 << 20}\n", work.output("cat disk/out* | tr -cd A | wc -c"))
+
+
+def hidden_holes(cluster):
+    """A restart recalls a process whose file has a hole, although its block count matches its size."""
+    hole = 'os.system("head -c 124K /dev/zero >out; truncate -s 128K out; fallocate -n -o 1M -l 4K out") or size'
+    program = DELEGATE.replace("f.truncate(size)", hole)
+    for mount in (lambda work: limited(work, "size=32M"), lambda work: disk(work, 64, "mkfs.ext4 -q -b 4096")):
+        with workspace(cluster[1]) as work, mount(work):
+            run_on(work, "set -e; exec 3>big; gate 1; yes | head -c 2M >&3; gate 2", file="disk/job.ckpt")
+            with work.start(f"cd disk; exec {program}") as process:
+                work.until("gates/at4", "here")
+                work.run(f"migrate {process.pid} 2")
+                found = work.output(f"du -k disk/out | cut -f1; mosrestore disk/job.ckpt; cat /proc/{process.pid}/where")
+                expect("KiB, and node", "128\n0\n", found)
+                work.run("touch gates/go{4..7}")
+                succeeds(process)
+            work.run(f"while pgrep -x 'mosrecord|mosrestore-disk' -r {LIVE_STATES}; do sleep 0.1; done")
+
+
+def unlinked(cluster):
+    """A restart recalls a process that maps an unlinked file. The process survives a return to a full tmpfs."""
+    program = MANY_STORES.replace("return c.mmap", "os.unlink(name); return c.mmap")
+    check = '; assert all(ctypes.string_at(at, size) == b"A" * size for at in maps)'
+    with workspace(cluster[1]) as work, limited(work, "size=32M"):
+        run_on(work, "set -e; exec 3>big; gate 1; yes | head -c 1100K >&3; gate 2", file="disk/job.ckpt")
+        with work.start(f"cd disk; exec {program[:-1]}{check}'") as process:
+            work.until("gates/at4", "here")
+            work.run(f"migrate {process.pid} 2")
+            Job(work, process).reach(5)
+            work.run("cat /dev/zero >disk/filler || truncate -s -2M disk/filler")
+            work.refuses("mosrestore disk/job.ckpt", REFUSED, f"a process .*{process.pid}.* cannot return home")
+            work.run("rm disk/filler; until mosrestore disk/job.ckpt; do sleep 1; done")
+            expect("node", "0\n", work.output(f"cat /proc/{process.pid}/where"))
+            work.run("touch gates/go5")
+            succeeds(process)
+
+
 def chosen_within(cluster):
     """OPENMOSIX_KEEP_DIR in a directory that the restart would remove is refused, and leaves nothing there."""
     with workspace(cluster[1]) as work:
@@ -442,6 +496,6 @@ def register():
     for run in (precaution, quota, small, waits, waits_for_inodes, network, supervised, terminated, burst, endless,
                 too_large, mixed, btrfs, background, by_root, remote_output, renamed, signals, other_directory, chosen,
                 undelegated, chosen_within, compared, stranded, extracted, recalled, unrecalled, omitted,
-                required, unsaved, allocated):
+                required, unsaved, allocated, exiting, hidden_holes, unlinked):
         single(f"checkpoint/copies/{run.__name__.replace('_', '-')}", run, slow=True,
-               debug=run in (waits, network, btrfs, undelegated, recalled, unrecalled, allocated))
+               debug=run in (waits, network, btrfs, undelegated, recalled, unrecalled, allocated, exiting, unlinked))
