@@ -269,7 +269,7 @@ def omitted(cluster):
 
 
 def required(cluster):
-    """A supervised restart that must keep a copy waits while another job cannot return."""
+    """A supervised restart that must keep a copy waits while another job cannot return, until SIGTERM."""
     script = f"set -e; gate 1; yes | head -c 2M >/mfs/2{DIRECTORY}/big; gate 2"
     with mounted(cluster, 1, 2), workspace(cluster[2]), workspace(cluster[1]) as work, limited(work, "size=32M"):
         run_on(work, script, file="disk/job.ckpt")
@@ -279,8 +279,13 @@ def required(cluster):
             work.run("cat /dev/zero >disk/filler || truncate -s -4M disk/filler")
             with contextlib.ExitStack() as failing:
                 failing.enter_context(armed(cluster[1], "return-memory", 1_000_000))
+                # mosrun starts the restart with blocked signals.
+                with work.start("exec env --block-signal mosrestore --supervised disk/job.ckpt 2>first") as restart:
+                    work.until("first", f"waiting for the return of a process .*{pid}", 120)
+                    work.run(f"kill {restart.pid}")
+                    expect("exit status", -signal.SIGTERM, restart.finish()["status"])
                 with work.start("exec mosrestore --supervised disk/job.ckpt 2>err") as restart:
-                    work.until("err", f"waiting for the return of a process .*{pid}", 120)
+                    work.until("err", "waiting for the return", 120)
                     work.run("[ ! -e disk/job.ckpt.undone.1 ]")
                     failing.close()
                     expect("exit status", REFUSED, restart.finish(180)["status"])

@@ -16,6 +16,9 @@ use crate::error::Result;
 /// The signals with which a terminal stops a job.
 pub(crate) const TERMINAL_STOPS: [Signal; 3] = [Signal::SIGTSTP, Signal::SIGTTIN, Signal::SIGTTOU];
 
+/// The signals with which a user asks a job to end.
+pub(crate) const ENDING: [Signal; 3] = [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM];
+
 /// A signal that has arrived.
 #[derive(Clone, Copy)]
 pub(crate) struct Arrived {
@@ -71,6 +74,14 @@ pub(crate) fn blocked<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     let result = work();
     mask.thread_set_mask()?;
     result
+}
+
+/// Sleeps while the [`ENDING`] signals are unblocked. A supervised restart has inherited a mask that
+/// keeps them for its job.
+pub(crate) fn sleep_interruptibly(time: Duration) -> Result<()> {
+    let mask = SigSet::from_iter(ENDING).thread_swap_mask(SigmaskHow::SIG_UNBLOCK)?;
+    std::thread::sleep(time);
+    Ok(mask.thread_set_mask()?)
 }
 
 /// Sends a signal to a process, or to a group if `target` is negative. It may have exited.

@@ -301,9 +301,7 @@ impl Inbox {
 
     /// Returns whether a deferred signal asks the job to end.
     fn is_ending(&self) -> bool {
-        let ends =
-            |it: &Arrived| matches!(it.signal, Signal::SIGINT | Signal::SIGQUIT | Signal::SIGTERM);
-        self.deferred.borrow().iter().any(ends)
+        self.deferred.borrow().iter().any(|it| signals::ENDING.contains(&it.signal))
     }
 
     /// Sends the deferred signals to the job.

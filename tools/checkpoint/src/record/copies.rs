@@ -17,6 +17,7 @@ use super::files::Node;
 use super::kernel::{Events, Kernel, Watches};
 use super::usage::{DiskUsage, shares_disk};
 use crate::error::Result;
+use crate::signals;
 use crate::wire::recorder::RecorderEvent;
 
 /// The time after which a task that has not asked again no longer counts as waiting.
@@ -107,7 +108,7 @@ impl MappingBarrier {
         let (kernel, directory) = (Kernel::open(std::process::id())?, Node::behind(directory)?);
         while !kernel.guard_copies(&directory.handle)? {
             waiting()?;
-            std::thread::sleep(RETURN_POLL);
+            signals::sleep_interruptibly(RETURN_POLL)?;
         }
         Ok(Some(Self { _kernel: kernel }))
     }

@@ -2,6 +2,7 @@
 //! Lets the user's other processes bring their stores home before a restart takes space for copies.
 
 use std::collections::HashMap;
+use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -12,8 +13,9 @@ use super::plan::Findings;
 use crate::error::{Result, refuse};
 use crate::holders::describe;
 use crate::keep_dir::KEEP_DIR;
+use crate::proc::MapsEntry;
 use crate::record::{Copies, MappingBarrier};
-use crate::{Observer, proc};
+use crate::{Observer, proc, signals};
 
 /// The time after which a restart reports that it waits for other processes.
 const QUIET_TIME: Duration = Duration::from_secs(10);
@@ -53,7 +55,10 @@ impl Barriers {
         let mut waiting = || {
             has_waited = true;
             if begin.elapsed() > QUIET_TIME && !std::mem::replace(&mut has_noted, true) {
-                observer.note(&format!("waiting for the return of {}", describe_mappers(kept)));
+                let process = describe_mappers(kept);
+                observer.note(&format!(
+                    "waiting for the return of {process}; it may need more memory or disk space"
+                ));
             }
             match begin.elapsed() > MAX_TIME && !is_patient {
                 true => Err(nix::Error::ETIMEDOUT.into()),
@@ -63,7 +68,7 @@ impl Barriers {
         let problem = loop {
             match MappingBarrier::raise(kept.directory(), &mut waiting) {
                 Err(error) if error.is(libc::ECANCELED) && is_patient => {
-                    std::thread::sleep(RETRY_TIME);
+                    signals::sleep_interruptibly(RETRY_TIME)?;
                     waiting()?;
                 }
                 Err(error) if error.is(libc::ECANCELED) => {
@@ -90,10 +95,16 @@ impl Barriers {
 /// Describes the processes for which a barrier waits. Only the kernel knows exactly which they are.
 fn describe_mappers(kept: &Kept) -> String {
     let user = rustix::process::geteuid().as_raw();
+    let device = kept.directory().metadata().map_or(0, |it| it.dev());
+    let is_on_disk = |entry: &MapsEntry| {
+        // A subvolume of Btrfs has another device in `stat()`.
+        let has_path = || fs::metadata(&entry.name).is_ok_and(|it| it.dev() == device);
+        entry.is_shared && (entry.file.0 == device || has_path())
+    };
     let is_mapper = |pid: &u32| {
         proc::path(*pid, "").metadata().is_ok_and(|it| it.uid() == user)
             && proc::text(*pid, "where").is_ok_and(|it| it != "0")
-            && proc::text(*pid, "maps").is_ok_and(|it| it.contains(" rw-s "))
+            && proc::mappings(*pid, "maps").is_ok_and(|it| it.iter().any(is_on_disk))
     };
     let pids = proc::numbered("/proc").unwrap_or_default().into_iter().filter(is_mapper);
     let names: Vec<_> = pids.take(MAX_NAMES).map(describe).collect();
