@@ -61,7 +61,7 @@ static bool has_buffers(struct inode *inode, pgoff_t index)
 	bh = folio_buffers(folio);
 	all = bh;
 	for (loff_t pos = folio_pos(folio); all && pos < end; pos += bh->b_size) {
-		all = pos < start || buffer_mapped(bh);
+		all = pos + bh->b_size <= start || buffer_mapped(bh);
 		bh = bh->b_this_page;
 	}
 	folio_unlock(folio);

@@ -2,10 +2,11 @@
 //! Lets the user's other processes bring their stores home before a restart takes space for copies.
 
 use std::collections::HashMap;
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+
+use rustix::fs::{major, minor, statfs};
 
 use super::Options;
 use super::kept::Kept;
@@ -13,7 +14,6 @@ use super::plan::Findings;
 use crate::error::{Result, refuse};
 use crate::holders::describe;
 use crate::keep_dir::KEEP_DIR;
-use crate::proc::MapsEntry;
 use crate::record::{Copies, MappingBarrier};
 use crate::{Observer, proc, signals};
 
@@ -95,16 +95,16 @@ impl Barriers {
 /// Describes the processes for which a barrier waits. Only the kernel knows exactly which they are.
 fn describe_mappers(kept: &Kept) -> String {
     let user = rustix::process::geteuid().as_raw();
-    let device = kept.directory().metadata().map_or(0, |it| it.dev());
-    let is_on_disk = |entry: &MapsEntry| {
-        // A subvolume of Btrfs has another device in `stat()`.
-        let has_path = || fs::metadata(&entry.name).is_ok_and(|it| it.dev() == device);
-        entry.is_shared && (entry.file.0 == device || has_path())
-    };
+    let directory = kept.directory();
+    let device = directory.metadata().map_or(0, |it| it.dev());
+    let device = format!(" {:02x}:{:02x} ", major(device), minor(device));
+    // Btrfs shows another device in `maps` than in `stat()`.
+    let is_btrfs = statfs(directory).is_ok_and(|it| it.f_type == libc::BTRFS_SUPER_MAGIC);
+    let is_on_disk = |line: &str| line.contains(" rw-s ") && (is_btrfs || line.contains(&device));
     let is_mapper = |pid: &u32| {
         proc::path(*pid, "").metadata().is_ok_and(|it| it.uid() == user)
             && proc::text(*pid, "where").is_ok_and(|it| it != "0")
-            && proc::mappings(*pid, "maps").is_ok_and(|it| it.iter().any(is_on_disk))
+            && proc::text(*pid, "maps").is_ok_and(|it| it.lines().any(is_on_disk))
     };
     let pids = proc::numbered("/proc").unwrap_or_default().into_iter().filter(is_mapper);
     let names: Vec<_> = pids.take(MAX_NAMES).map(describe).collect();
