@@ -19,7 +19,7 @@ use crate::{Observer, proc, signals};
 
 /// The time after which a restart reports that it waits for other processes.
 const QUIET_TIME: Duration = Duration::from_secs(10);
-/// The longest wait for other processes. It outlasts an outage.
+/// The wait after which a restart is refused, or omits its optional copies. It outlasts an outage.
 const MAX_TIME: Duration = Duration::from_secs(120);
 /// The pause after a failed recall. The kernel refuses another one for 10 seconds.
 const RETRY_TIME: Duration = Duration::from_secs(15);
