@@ -69,6 +69,7 @@ Take a node's network away, in both directions, until `heal`.
 Its cable is pulled at the far end: the node keeps its carrier and its address
 and merely meets silence.  exec, push, pull and shell go on working.""",
     "heal": "Give a node its network back.  Returns at once; the others see the node again a little later.",
+    "limit": "Limit the traffic towards a node to --rate.  Without the option, restore the cluster's rate.",
     "stall": """\
 Have a node stand still for SECONDS, and return when it goes on.
 
@@ -243,6 +244,7 @@ def parser():
                        help="with this processor model, by QEMU's name: Haswell (default: as for up)")
     start.add_argument("--append", metavar="PARAMETERS", help="with these further kernel parameters (default: as for up)")
     start.add_argument("--kernel", type=os.path.realpath, metavar="BZIMAGE", help="with this kernel (default: as for up)")
+    command("limit", "NODE").add_argument("--rate", type=rate, metavar="RATE", help="such as 8mbit")
     command("stall", "NODE").add_argument("seconds", type=count(LONGEST), metavar="SECONDS",
                                           help="from 1 to %d" % LONGEST)
     command("quota", "NODE").add_argument("percent", type=percent, metavar="PERCENT", help="from 5 to 100")
@@ -332,6 +334,12 @@ def do_start(cluster, options):
     return 0
 
 
+def do_limit(cluster: Cluster, options: argparse.Namespace) -> int:
+    """Change the rate of a link."""
+    cluster.connect().request("limit", node=options.node, rate=options.rate)
+    return 0
+
+
 def do_stall(cluster, options):
     """A node stands still."""
     cluster.connect().request("stall", node=options.node, seconds=options.seconds)
@@ -382,7 +390,7 @@ def do_down(cluster, _options):
 
 DO = {"up": do_up, "exec": do_exec, "push": do_push, "pull": do_pull, "shell": do_shell, "cut": do_request,
       "heal": do_request, "kill": do_request, "start": do_start, "quota": do_quota, "stall": do_stall,
-      "web": do_web, "status": do_status, "logs": do_logs, "down": do_down}
+      "limit": do_limit, "web": do_web, "status": do_status, "logs": do_logs, "down": do_down}
 
 
 def main(arguments):

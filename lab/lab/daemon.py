@@ -135,6 +135,12 @@ class Client:
             node.cut = False
         self.reply()
 
+    async def do_limit(self, node: int, rate: str | None) -> None:
+        """Limit the traffic towards a node, or restore the cluster's rate."""
+        target = self.cluster.node(node)
+        target.network.limit(target.number, rate or self.cluster.config["rate"])
+        self.reply()
+
     async def do_stall(self, node, seconds):
         """A node stands still for a while."""
         await stall(self.cluster.node(node), seconds)

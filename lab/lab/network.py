@@ -74,10 +74,19 @@ def build(nodes, rate):
                   "link set %s master %s up" % (tap(node), BRIDGE)]
     run("ip", *lines)
     if rate:
-        speed = bits(rate)
-        burst = max(64 << 10, speed // 8 // 100)  # 10 ms, as timers may be coarse
-        run("tc", *("qdisc add dev %s root tbf rate %dbit burst %d latency 50ms" % (tap(node), speed, burst)
-                    for node in range(1, nodes + 1)))
+        run("tc", *("qdisc add " + token_bucket(node, rate) for node in range(1, nodes + 1)))
+
+
+def token_bucket(node: int, rate: str) -> str:
+    """Return the arguments of tc that limit the traffic towards NODE."""
+    speed = bits(rate)
+    burst = max(64 << 10, speed // 8 // 100)  # 10 ms, as timers may be coarse
+    return "dev %s root tbf rate %dbit burst %d latency 50ms" % (tap(node), speed, burst)
+
+
+def limit(node: int, rate: str | None) -> None:
+    """Limit the traffic towards NODE to RATE, or remove the limit."""
+    run("tc", "qdisc replace " + (token_bucket(node, rate) if rate else "dev %s root pfifo_fast" % tap(node)))
 
 
 def cut(node):

@@ -20,9 +20,13 @@ class Switch:
     """All nodes' cables."""
 
     def __init__(self, rate):
+        self.limit(0, rate)
+        self.ports = {}  # address -> port
+
+    def limit(self, _node: int, rate: str | None) -> None:
+        """Refuse any limit on the rate."""
         if rate:
             raise place.Failure("--rate needs /dev/net/tun, which you may not open here (sudo chmod 666 /dev/net/tun)")
-        self.ports = {}  # address -> port
 
     async def plug(self, node):
         """QEMU's end of NODE's cable: a value for -netdev, and the socket that it names."""
