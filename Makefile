@@ -7,7 +7,7 @@ K ?= lab
 # The name of this command, for others that have to wait for it.
 export OPENMOSIX_TYPED := make $(MAKECMDGOALS), process $(shell echo $$PPID)
 
-.PHONY: help buildroot assemble refresh kernel menuconfig tools deb kunit format demo test test-debug test-suites test-full test-programs bench check clean distclean
+.PHONY: help buildroot assemble refresh kernel menuconfig tools deb kunit format demo test test-debug test-suites test-full test-filesystems test-programs bench check clean distclean
 .NOTPARALLEL:
 
 help:
@@ -28,6 +28,7 @@ help:
 	@echo '  test-suites    run test suites shipped by Debian while migrating them at random'
 	@echo '  test-full      run all three, the slow and long scenarios, and the comparison'
 	@echo '                 with the stock kernel'
+	@echo '  test-filesystems  run the scenarios of oMFS on XFS, Btrfs and overlayfs'
 	@echo '  test-programs  migrate many Debian programs; uses a larger lab disk'
 	@echo '  kunit          run only the in-kernel unit tests'
 	@echo '  bench          run the benchmarks, with reference measurements on the same link'
@@ -78,6 +79,9 @@ test-suites:
 
 test-full:
 	@scripts/test --full
+
+test-filesystems:
+	@scripts/test filesystems
 
 test-programs:
 	@scripts/test programs

@@ -81,6 +81,8 @@ points! {
     FileReply = "file-reply";
     /// The file server is short of memory for a client's writeback.
     FileWriteback = "file-writeback";
+    /// The file server cannot write a client's changes to its disk.
+    FileCommit = "file-commit";
     /// A frozen process sends its memory to a checkpoint tool.
     CheckpointCopy = "checkpoint-copy";
     /// A restarted process receives its memory.

@@ -112,7 +112,8 @@ impl LeaseState {
     pub(crate) fn marks(&mut self, inode: &VfsInode) -> LeaseMarks {
         LeaseMarks {
             blocking: self.table.has_leases(inode.key()),
-            nonblocking: self.table.nonblocking.find(inode.key()).is_some(),
+            nonblocking: self.table.nonblocking.find(inode.key()).is_some()
+                || self.pins.watches(inode.key()),
         }
     }
 }
@@ -241,11 +242,12 @@ pub(crate) fn holds_nonblocking(inode: &VfsInode, lease: LeaseId) -> bool {
 /// Breaks the non-blocking lease on an inode that is about to be changed or evicted.
 pub(crate) fn break_nonblocking(inode: &VfsInode) {
     locked(|state, _| {
-        if let Some(lease) = state.table.nonblocking.find(inode.key()) {
+        let lease = state.table.nonblocking.find(inode.key());
+        if lease.is_some() {
             state.table.nonblocking.break_lease(inode.key());
             LATEST_NOTICE.store(state.table.nonblocking.latest(), Release);
-            state.pins.retire(Some(lease));
         }
+        state.pins.before_change(inode.key(), lease);
         // Fully ordered, so a change that finds no mark follows the notice.
         inode.set_marks(state.marks(inode));
     });
@@ -259,7 +261,7 @@ pub(crate) fn invalidate_all() {
 fn invalidate_all_locked(state: &mut LeaseState) {
     state.table.nonblocking.invalidate_all();
     LATEST_NOTICE.store(state.table.nonblocking.latest(), Release);
-    state.pins.retire(None);
+    state.pins.retire_all();
 }
 
 /// Returns the number of non-blocking leases.

@@ -499,9 +499,12 @@ pub(crate) unsafe extern "C" fn openmosix_break_nonblocking(inode: *mut bindings
 ///
 /// The caller holds a reference to `mount`.
 #[export]
-pub(crate) unsafe extern "C" fn __openmosix_unpin_files(mount: *const bindings::path) {
+pub(crate) unsafe extern "C" fn __openmosix_unpin_files(
+    mount: *const bindings::path,
+    is_lazy: bool,
+) {
     // SAFETY: By the safety requirements; `VfsPath` is transparent.
-    pins::release_mount(unsafe { &*mount.cast::<VfsPath>() });
+    pins::release_mount(unsafe { &*mount.cast::<VfsPath>() }, is_lazy);
 }
 
 /// C: `openmosix_unpin_deleted()`. On the way to user mode; may sleep; no locks held.

@@ -14,6 +14,7 @@ pub(crate) mod cache;
 pub(crate) mod contention;
 pub(crate) mod nonblocking;
 pub(crate) mod table;
+pub(crate) mod version;
 
 /// How long a holder may use its leases, counted from when it sent a successful renewal.
 pub(crate) const TERM_MS: u64 = 10_000;

@@ -13,6 +13,7 @@ pub(crate) mod direct;
 pub(crate) mod export;
 mod folders;
 mod monitor;
+mod ranges;
 mod replay;
 mod server;
 mod user_table;
@@ -51,6 +52,7 @@ use crate::{
             VfsPath,
             VfsSuper, //
         },
+        write_back_all, //
     },
     wire::id::NodeId, //
 };
@@ -98,9 +100,15 @@ pub(crate) fn incoming(connection: Arc<Connection>, from: NodeId) {
     server::incoming(connection, from);
 }
 
-/// Waits until the clients have written back what they have cached. Killable.
-pub(crate) fn recall_writes() {
-    server::session::vacate(None, None);
+/// Completes this node's changes at its servers and those of its clients, and then calls `off`.
+/// The waits are killable.
+pub(crate) fn shut_down<R>(off: impl FnOnce() -> R) -> R {
+    // Programs that have exited may have left dirty data, for which unmounting does not wait.
+    let flush = || {
+        write_back_all();
+        client::session::commit_all();
+    };
+    server::shutdown::run(flush, off)
 }
 
 /// Derives the key for object names from the cluster's configuration.
@@ -143,12 +151,20 @@ impl FileSystem for Omfs {
         NodeId::new(node).is_some_and(|node| export::trusts(node, cluster::id_self()))
     }
 
-    fn get_server(node: u16, local: bool) -> Result<&'static FileServer> {
-        FileServer::mount(NodeId::new(node).ok_or(EINVAL)?, local)
+    fn is_awaited(node: u16) -> bool {
+        NodeId::new(node).is_some_and(client::session::was_reached)
     }
 
-    fn put_server(server: &'static FileServer) {
-        server.unmount();
+    fn get_server(node: u16, local: bool, hard: bool) -> Result<&'static FileServer> {
+        FileServer::mount(NodeId::new(node).ok_or(EINVAL)?, local, hard)
+    }
+
+    fn put_server(server: &'static FileServer, hard: bool) {
+        server.unmount(hard);
+    }
+
+    fn abandon_server(server: &'static FileServer) {
+        server.abandon();
     }
 
     fn server_time(server: &'static FileServer) -> i64 {
@@ -207,8 +223,15 @@ impl FileSystem for Omfs {
         inode.state().fault_done();
     }
 
-    fn note_loss(inode: &MfsInode) {
-        inode.state().note_loss();
+    fn note_loss(inode: &MfsInode, error: Error, is_fatal: bool) {
+        if is_fatal {
+            inode.state().note_loss();
+        }
+        inode.state().server.losses.note(&inode.object(), error);
+    }
+
+    fn take_loss(inode: &MfsInode) -> Result<i64> {
+        inode.state().server.losses.take(&inode.object()).and(Ok(0))
     }
 
     fn open(inode: &MfsInode, flags: u32, lease: LeaseId) -> Result<Pin<KBox<OpenFile>>> {
@@ -242,5 +265,9 @@ impl FileSystem for Omfs {
 
     fn vacate(sb: &VfsSuper, mount: Option<&VfsPath>) {
         server::session::vacate(Some(sb), mount);
+    }
+
+    fn recall_all() {
+        server::session::recall_all();
     }
 }

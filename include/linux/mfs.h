@@ -64,6 +64,7 @@ enum mfs_code {
 	MFS_SETFLAGS,		/* at, data: struct mfs_flags */
 	MFS_SYNCFS = 42,	/* at */
 	MFS_PARENT,		/* at */
+	MFS_EXCLUSIVE = 49,	/* handle, flags: readers conflict too */
 };
 
 /* Flags of MFS_LOCK. */
@@ -89,6 +90,10 @@ enum mfs_code {
 #define MFS_NOEXEC	0x040
 #define MFS_NOATIME	0x080
 #define MFS_INCOHERENT	0x100	/* the server cannot keep shared writable mappings coherent */
+#define MFS_OWN_DEVICE	0x200	/* st_dev may differ from that of other files of the mount */
+
+/* The device of a node's root directory, in struct mfs_attr. */
+#define MFS_ROOT_DEVICE	0
 
 /**
  * struct mfs_object - the persistent name of a file
@@ -111,6 +116,7 @@ struct mfs_times {
 };
 
 struct mfs_attr {
+	u64 device;
 	u64 ino;
 	u64 size;
 	u64 blocks;
@@ -159,6 +165,7 @@ struct mfs_reply {
 	u64 pos;
 	u64 ticket;
 	s64 time;
+	struct timespec64 before;
 	struct mfs_object object;
 	struct mfs_description target;
 	struct mfs_description found;
@@ -292,8 +299,10 @@ u16 mfs_self(void);
 u16 mfs_here(void);
 u16 mfs_next_node(u16 after);
 bool mfs_trusts(u16 node);
-const void *mfs_get_server(u16 node, bool local);
-void mfs_put_server(const void *server);
+bool mfs_is_awaited(u16 node);
+const void *mfs_get_server(u16 node, bool local, bool hard);
+void mfs_put_server(const void *server, bool hard);
+void mfs_abandon_server(const void *server);
 s64 mfs_server_time(const void *server);
 long mfs_call(const void *server, struct mfs_call *call);
 void mfs_discard(const void *server, struct mfs_call *call);
@@ -309,7 +318,8 @@ u64 mfs_pin_lease(struct inode *inode);
 void mfs_unpin_lease(struct inode *inode);
 void mfs_return_lease(struct inode *inode, u64 lease);
 void mfs_fault_done(struct inode *inode);
-void mfs_note_loss(struct inode *inode);
+void mfs_note_loss(struct inode *inode, long error, bool is_fatal);
+long mfs_take_loss(struct inode *inode);
 void *mfs_open(struct inode *inode, u32 flags, u64 lease);
 void *mfs_open_created(struct inode *inode, struct mfs_call *call);
 void mfs_close(void *state);
@@ -318,11 +328,16 @@ long mfs_acquire_lease(struct file *file, bool write, bool required);
 struct file *mfs_local_file(struct file *file);
 bool mfs_admit(struct inode *inode, bool write, bool counted, u32 wait_ms);
 void mfs_vacate(struct super_block *sb, const struct path *mount);
+void mfs_recall_all(void);
 
 /* fs/mfs/client/, for Rust. */
 void *mfs_inode_state(struct inode *inode);
 void *mfs_file_state(struct file *file);
 const struct mfs_object *mfs_inode_object(struct inode *inode);
+long mfs_inode_place(struct inode *inode, struct mfs_object *dir, char *name);
+u32 mfs_inode_device(struct inode *inode);
+u32 mfs_inode_names(struct inode *inode);
+u32 mfs_session_id(void);
 bool mfs_grab_inode(struct inode *inode);
 void mfs_put_inode(struct inode *inode);
 void mfs_get_user(const struct cred *cred, struct mfs_user *user);
@@ -349,6 +364,7 @@ size_t mfs_copy_buffers(const struct mfs_buffers *buffers, size_t skip, struct k
 void mfs_vfs_set_secret(u64 low, u64 high);
 long mfs_vfs_root(struct path *root);
 long mfs_vfs_decode(const struct mfs_object *object, struct path *path);
+long mfs_vfs_commit(const struct mfs_object *object, bool whole);
 long mfs_vfs_encode(const struct path *path, struct mfs_object *object);
 long mfs_vfs_absolute_name(const struct path *path, struct kvec buffer);
 long mfs_vfs_alias(const struct path *path, u32 index, struct path *found);
@@ -367,6 +383,8 @@ long mfs_vfs_rename(const struct path *dir, const char *name, const struct path 
 		    const char *new_name, u32 flags);
 
 long mfs_vfs_getattr(const struct path *path, struct mfs_attr *attr);
+void mfs_vfs_mtime(const struct path *path, struct timespec64 *mtime);
+bool mfs_vfs_is_owner(const struct path *path);
 long mfs_vfs_access(const struct path *path, u32 mask, bool read_only);
 long mfs_vfs_readlink(const struct path *path, struct kvec buffer);
 long mfs_vfs_statfs(const struct path *path, struct kvec buffer);
@@ -386,6 +404,7 @@ long mfs_vfs_reopen(const struct path *path, bool write, bool wait, struct file 
 void mfs_vfs_close(struct file *file);
 const struct path *mfs_vfs_path(struct file *file);
 bool mfs_vfs_permits(struct file *file, bool write);
+bool mfs_vfs_is_executed(struct file *file);
 long mfs_vfs_read(struct file *file, s64 pos, struct kvec buffer);
 long mfs_vfs_read_pages(struct file *file, s64 pos, size_t len, struct page **pages);
 long mfs_vfs_write(struct file *file, s64 *pos, struct kvec data, u32 flags);
@@ -395,14 +414,21 @@ long mfs_vfs_readdir(struct file *file, s64 *pos, struct kvec buffer);
 long mfs_vfs_ftruncate(struct file *file, s64 size);
 long mfs_vfs_fallocate(struct file *file, u32 mode, s64 pos, s64 len);
 long mfs_vfs_lock(struct file *file, u16 node, struct mfs_lock *lock, u32 flags);
+bool mfs_vfs_take_lock_conflict(u16 node);
+bool mfs_vfs_has_lock_waiters(struct file *file);
+bool mfs_vfs_has_had_locks(struct inode *inode);
+void mfs_vfs_start_writeback(struct file *file, s64 pos, size_t len);
 void mfs_vfs_delegate_times(struct file *file, bool delegated);
 void mfs_vfs_set_times(struct file *file, const struct mfs_times *times);
 
 bool mfs_vfs_is_directory(struct inode *inode);
 bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required);
+bool mfs_vfs_is_frozen(struct inode *inode, bool or_freezing);
+bool mfs_vfs_is_settled(struct inode *inode);
 bool mfs_vfs_has_other_opens(struct inode *inode, bool write, u32 readers, u32 writers);
 bool mfs_vfs_unmap(struct file *file, bool write);
 bool mfs_vfs_pins_mount(const struct path *path, struct super_block *sb, const struct path *mount);
+bool mfs_vfs_blocks_umount(const struct path *path, const struct path *mount);
 const struct cred *mfs_vfs_new_cred(const struct mfs_user *user);
 const struct cred *mfs_vfs_current_cred(void);
 const struct cred *mfs_vfs_begin_serving(const struct cred *cred);

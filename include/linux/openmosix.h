@@ -18,8 +18,10 @@
 #include <linux/openmosix_recorder.h>
 #include <linux/sched.h>
 
+struct file_lock_core;
 struct file_operations;
 struct kernel_siginfo;
+struct mount;
 struct path;
 struct pid;
 struct pt_regs;
@@ -34,12 +36,30 @@ void mfs_note_exec(void);
 u16 mfs_selected(const struct task_struct *task);
 void mfs_select(struct task_struct *task, u16 node);
 
+/* Notes that an inode which has had locks leaves the cache, even before the node is configured. */
+void openmosix_evict_locks(const struct inode *inode);
+
+/* Is this a mount of the node's own files below /mfs, which a copy of the tree has to leave out? */
+bool openmosix_is_own_node(struct mount *mount);
+
+/* Is @source such a mount that was left out, so that @copy belongs to a later one? */
+bool openmosix_has_skipped(struct mount *source, struct mount *copy);
+
 extern const struct file_operations openmosix_selected_fops;
 #define OPENMOSIX_PROC_MFS	REG("selected", S_IRUGO|S_IWUSR, openmosix_selected_fops),
 #else
 #define openmosix_file_open	do_file_open
 #define OPENMOSIX_PROC_MFS
 static __always_inline void mfs_note_exec(void) { }
+static __always_inline void openmosix_evict_locks(const struct inode *inode) { }
+static __always_inline bool openmosix_is_own_node(struct mount *mount)
+{
+	return false;
+}
+static __always_inline bool openmosix_has_skipped(struct mount *source, struct mount *copy)
+{
+	return false;
+}
 #endif
 
 #ifdef CONFIG_OPENMOSIX
@@ -64,7 +84,9 @@ int __openmosix_recall_file(struct inode *inode, bool write);
 void __openmosix_close_fd(unsigned int fd);
 int __openmosix_share_file(struct pid *pid, struct file *file);
 void __openmosix_note_marks(u32 mask);
-void __openmosix_unpin_files(const struct path *mount);
+void __openmosix_unpin_files(const struct path *mount, bool is_lazy);
+void __openmosix_unpin_namespace(struct vfsmount *root);
+void __openmosix_after_ioctl(struct file *file, unsigned int cmd);
 
 /**
  * openmosix_syscall - intercept a guest's system call, to run it locally or on the home node
@@ -297,6 +319,8 @@ extern const struct file_operations openmosix_migpolicy_fops;
 
 #ifdef CONFIG_OPENMOSIX_MFS
 int __openmosix_mount_flags(const struct vfsmount *mnt);
+void __openmosix_refresh_size(struct file *file);
+void __openmosix_note_overlap(const struct file_lock_core *wanted, const struct file_lock_core *held);
 #endif
 
 /**
@@ -343,16 +367,75 @@ static __always_inline void openmosix_note_marks(u32 mask)
 }
 
 /**
- * openmosix_unpin_files - release the files of a mount that are pinned for the opens of guests
+ * openmosix_before_umount - release the files that are kept for the caches of other nodes
  * @mount: the mount that is about to be unmounted
- * @is_lazy: the unmount succeeds even if the mount is busy
+ * @is_lazy: the mounts below it are unmounted too
  *
  * Context: process context, may sleep, no locks held.
  */
-static __always_inline void openmosix_unpin_files(const struct path *mount, bool is_lazy)
+static __always_inline void openmosix_before_umount(const struct path *mount, bool is_lazy)
 {
-	if (static_branch_unlikely(&openmosix_active) && !is_lazy)
-		__openmosix_unpin_files(mount);
+	if (static_branch_unlikely(&openmosix_active)) {
+		openmosix_recall_mount(mount->mnt->mnt_sb, mount);
+		__openmosix_unpin_files(mount, is_lazy);
+	}
+}
+
+/**
+ * openmosix_unpin_namespace - release the files that are pinned in a mount namespace that ends
+ * @root: its first mount
+ *
+ * Context: process context, may sleep, no locks held.
+ */
+static __always_inline void openmosix_unpin_namespace(struct vfsmount *root)
+{
+	if (static_branch_unlikely(&openmosix_active))
+		__openmosix_unpin_namespace(root);
+}
+
+/**
+ * openmosix_after_ioctl - end the leases on a file that its file system may have changed
+ * @file: the file
+ * @cmd: the command
+ * @result: its result
+ *
+ * Context: process context, may sleep, no locks held.
+ */
+static __always_inline void openmosix_after_ioctl(struct file *file, unsigned int cmd, int result)
+{
+	if (static_branch_unlikely(&openmosix_active) && result >= 0 &&
+	    (S_ISDIR(file_inode(file)->i_mode) || openmosix_is_leased(file_inode(file))))
+		__openmosix_after_ioctl(file, cmd);
+}
+
+/**
+ * openmosix_refresh_size - make i_size of a regular file current before the VFS reads it
+ * @file: a file of this node that another node may be writing, or a file below /mfs
+ *
+ * Context: process context, may sleep, no locks held.
+ */
+static __always_inline void openmosix_refresh_size(struct file *file)
+{
+#ifdef CONFIG_OPENMOSIX_MFS
+	if (static_branch_unlikely(&openmosix_active))
+		__openmosix_refresh_size(file);
+#endif
+}
+
+/**
+ * openmosix_note_overlap - note that a request may conflict with the lock of another node
+ * @wanted: the request
+ * @held: a lock of another owner that overlaps it
+ *
+ * Context: under flc_lock.
+ */
+static __always_inline void openmosix_note_overlap(const struct file_lock_core *wanted,
+						   const struct file_lock_core *held)
+{
+#ifdef CONFIG_OPENMOSIX_MFS
+	if (static_branch_unlikely(&openmosix_active))
+		__openmosix_note_overlap(wanted, held);
+#endif
 }
 
 /**
@@ -444,7 +527,12 @@ static __always_inline int openmosix_share_file(struct pid *pid, struct file *fi
 	return 0;
 }
 static __always_inline void openmosix_note_marks(u32 mask) { }
-static __always_inline void openmosix_unpin_files(const struct path *mount, bool is_lazy) { }
+static __always_inline void openmosix_before_umount(const struct path *mount, bool is_lazy) { }
+static __always_inline void openmosix_unpin_namespace(struct vfsmount *root) { }
+static __always_inline void openmosix_after_ioctl(struct file *file, unsigned int cmd, int result) { }
+static __always_inline void openmosix_refresh_size(struct file *file) { }
+static __always_inline void openmosix_note_overlap(const struct file_lock_core *wanted,
+						   const struct file_lock_core *held) { }
 static __always_inline void openmosix_close_fd(struct file *file, unsigned int fd) { }
 static __always_inline int openmosix_mount_flags(const struct vfsmount *mnt)
 {

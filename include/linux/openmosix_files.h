@@ -50,7 +50,8 @@ void openmosix_count_reads(u64 calls, u64 bytes);
 bool openmosix_may_defer_writes(u32 fd);
 int openmosix_replay_write(u32 fd, const void *data, size_t len, u32 calls);
 u64 openmosix_path_id(const struct path *path);
-bool openmosix_path_uses_mount(const struct path *path, const struct path *mount);
+bool openmosix_path_uses_mount(const struct path *path, const struct path *mount, bool is_lazy);
+bool openmosix_path_space_matters(const struct path *path);
 bool openmosix_path_is_deleted(const struct path *path);
 void openmosix_unpin_on_return(u64 lease);
 

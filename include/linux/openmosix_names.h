@@ -9,6 +9,8 @@
 #include <linux/fs.h>
 #include <linux/path.h>
 
+struct mount;
+
 #ifdef CONFIG_OPENMOSIX
 
 /* Marks in inode->i_openmosix, between the count and the sign bit that either of them implies. */
@@ -28,16 +30,30 @@ bool openmosix_inode_has_writers(struct inode *inode);
 /* openmosix/hooks.rs */
 void openmosix_break_nonblocking(struct inode *inode);
 
+/* The causes for which a task's lookups are forwarded. See openmosix/sys/names.rs for their names. */
+enum openmosix_obstacle {
+	OPENMOSIX_OBSTACLE_NONE,
+	OPENMOSIX_OBSTACLE_SETTING,
+	OPENMOSIX_OBSTACLE_IDS,
+	OPENMOSIX_OBSTACLE_LABEL,
+	OPENMOSIX_OBSTACLE_AUDIT,
+	OPENMOSIX_OBSTACLE_SHARED_FS,
+	OPENMOSIX_OBSTACLE_DESCRIPTORS,
+	OPENMOSIX_OBSTACLE_FILE_SYSTEM,
+};
+
 /**
  * struct openmosix_scope - the state of a task on which its path lookups depend
  * @view: identifies the credentials and the root; 0 if answers must not be cached
  * @cwd: identifies the view and the working directory
  * @fs_version: increases when the root or the working directory changes
+ * @obstacle: why @view is 0, or else why relative paths are not cached
  */
 struct openmosix_scope {
 	u64 view;
 	u64 cwd;
 	u64 fs_version;
+	enum openmosix_obstacle obstacle;
 };
 
 /**
@@ -63,7 +79,9 @@ u64 openmosix_fs_version(void);
 void openmosix_get_scope(bool is_private, u64 salt, struct openmosix_scope *scope);
 void openmosix_walk_start(bool at_root, struct path *start);
 struct inode *openmosix_path_inode(const struct path *path);
+struct mount *openmosix_next_mount(struct mount *mount, struct mount *root);
 bool openmosix_reports_changes(const struct inode *inode);
+bool openmosix_reports_attributes(const struct path *path);
 bool openmosix_updates_atime(const struct path *path);
 bool openmosix_identify(const struct path *path, struct openmosix_place *place);
 bool openmosix_may_search(const struct path *dir);

@@ -15,13 +15,18 @@
 #include <linux/statfs.h>
 
 #include "../../fs/internal.h"
-#include "../../fs/mount.h"
+#include "../../fs/pnode.h"
 
 /* The events that a replay cannot generate, or that must precede the access. */
 #define SYNCHRONOUS_EVENTS	(FS_ACCESS | ALL_FSNOTIFY_PERM_EVENTS)
 
 /* With less free space, or this close to the largest size, each write reports its own error. */
 #define WRITE_MARGIN		SZ_64M
+
+/* The deletion of a pinned file frees its blocks at once from this size on, or below this space. */
+#define LARGE_FILE		SZ_1M
+#define SHORT_SPACE		SZ_64M
+#define SHORT_INODES		SZ_1K
 
 /**
  * openmosix_owns_descriptors - check that only the current task can change its descriptor table
@@ -129,6 +134,17 @@ static bool has_file_leases(struct inode *inode)
 	return context && !list_empty_careful(&context->flc_lease);
 }
 
+/* autofs takes any reference to a mount for a user, and would never expire it. */
+static bool is_below_autofs(struct vfsmount *mnt)
+{
+	struct mount *mount = real_mount(mnt);
+
+	guard(mount_locked_reader)();
+	while (mnt_has_parent(mount) && mount->mnt.mnt_sb->s_magic != AUTOFS_SUPER_MAGIC)
+		mount = mount->mnt_parent;
+	return mount->mnt.mnt_sb->s_magic == AUTOFS_SUPER_MAGIC;
+}
+
 /**
  * openmosix_describe_descriptor - describe a descriptor whose file has a non-blocking lease
  * @fd: a descriptor for which openmosix_descriptor_path() has succeeded
@@ -151,7 +167,8 @@ bool openmosix_describe_descriptor(u32 fd, struct openmosix_open_file *out)
 		/* If the file is unlinked before the replay, tmpfs maps it as anonymous memory. */
 		.may_share = file_inode(file)->i_sb->s_magic != TMPFS_MAGIC,
 		/* Otherwise no later event would release the pin. */
-		.may_pin = is_mounted(file->f_path.mnt) && !d_unlinked(file->f_path.dentry),
+		.may_pin = is_mounted(file->f_path.mnt) && !d_unlinked(file->f_path.dentry) &&
+			   !is_below_autofs(file->f_path.mnt),
 	};
 	return true;
 }
@@ -224,6 +241,19 @@ void openmosix_count_reads(u64 calls, u64 bytes)
 #endif
 }
 
+/* XFS and Btrfs do not use the generic quota code. Btrfs has no interface to ask. */
+static bool may_have_quotas(struct super_block *sb)
+{
+	struct qc_state state = {};
+
+	if (sb_any_quota_loaded(sb) || sb->s_magic == BTRFS_SUPER_MAGIC)
+		return true;
+	if (sb->s_magic != XFS_SUPER_MAGIC || !sb->s_qcop || sb->s_qcop->get_state(sb, &state))
+		return false;
+	return (state.s_state[USRQUOTA].flags | state.s_state[GRPQUOTA].flags |
+		state.s_state[PRJQUOTA].flags) & QCI_LIMITS_ENFORCED;
+}
+
 static bool is_plain_append(struct file *file)
 {
 	struct inode *inode = file_inode(file);
@@ -248,7 +278,7 @@ bool openmosix_may_defer_writes(u32 fd)
 	return file && is_plain_append(file) && file_count(file) == 1 &&
 	       !mapping_mapped(file->f_mapping) && !openmosix_is_watched(&file->f_path) &&
 	       rlimit(RLIMIT_FSIZE) == RLIM_INFINITY &&
-	       !sb_any_quota_loaded(file_inode(file)->i_sb) && !vfs_statfs(&file->f_path, &space) &&
+	       !may_have_quotas(file_inode(file)->i_sb) && !vfs_statfs(&file->f_path, &space) &&
 	       (!space.f_blocks || space.f_bavail * space.f_bsize >= WRITE_MARGIN);
 }
 
@@ -293,14 +323,47 @@ u64 openmosix_path_id(const struct path *path)
 	return siphash_2u64((unsigned long)path->mnt, (unsigned long)path->dentry, &key);
 }
 
-/**
- * openmosix_path_uses_mount - check whether a reference to @path can make unmounting @mount fail
- *
- * An unmount propagates to the copies of the mount, which have the same root.
- */
-bool openmosix_path_uses_mount(const struct path *path, const struct path *mount)
+/* Would @pinned keep @mount busy, or keep its file system alive after it has been unmounted? */
+static bool outlives(struct vfsmount *pinned, struct mount *mount, bool propagates)
 {
-	return path->mnt->mnt_root == mount->mnt->mnt_root;
+	if (pinned->mnt_sb != mount->mnt.mnt_sb)
+		return false;
+	/* An unmount propagates to the copies of the mount, which have the same root. */
+	return pinned == &mount->mnt || !is_mounted(pinned) ||
+	       (propagates && pinned->mnt_root == mount->mnt.mnt_root && IS_MNT_SHARED(mount->mnt_parent));
+}
+
+/**
+ * openmosix_path_uses_mount - check whether a reference to @path changes the effect of an unmount
+ * @path: the reference
+ * @mount: the mount
+ * @is_lazy: the mounts below @mount are unmounted too
+ */
+bool openmosix_path_uses_mount(const struct path *path, const struct path *mount, bool is_lazy)
+{
+	struct mount *top = real_mount(mount->mnt), *at = top;
+
+	guard(mount_locked_reader)();
+	/* The end of a namespace does not propagate. */
+	while (at && !outlives(path->mnt, at, mnt_has_parent(top)))
+		at = is_lazy ? openmosix_next_mount(at, top) : NULL;
+	return at;
+}
+
+void __openmosix_unpin_namespace(struct vfsmount *root)
+{
+	__openmosix_unpin_files(&(struct path){ .mnt = root, .dentry = root->mnt_root }, true);
+}
+
+/**
+ * openmosix_path_space_matters - check whether a program may need the space of a deleted file at once
+ */
+bool openmosix_path_space_matters(const struct path *path)
+{
+	struct openmosix_space space = openmosix_path_space(path);
+
+	return i_size_read(d_inode(path->dentry)) >= LARGE_FILE || space.bytes < SHORT_SPACE ||
+	       space.inodes < SHORT_INODES;
 }
 
 /**

@@ -70,11 +70,9 @@ u64 openmosix_file_id(const struct file *file)
 	return siphash_3u64((unsigned long)inode, inode->i_ino, inode->i_sb->s_dev, file_id_key());
 }
 
-/* On Btrfs, only changes of directories escape the hooks. */
 static bool lease_covers_content(const struct inode *inode)
 {
-	return S_ISREG(inode->i_mode) &&
-	       (openmosix_reports_changes(inode) || inode->i_sb->s_magic == BTRFS_SUPER_MAGIC);
+	return S_ISREG(inode->i_mode) && openmosix_reports_changes(inode);
 }
 
 /**

@@ -3,7 +3,11 @@
  * The marks that make the hooks of <linux/openmosix_fs.h> consult the lease table, and the checks
  * that precede a grant. The lease table's lock serialises all changes of the marks.
  */
+#include <linux/btrfs.h>
 #include <linux/export.h>
+#include <linux/magic.h>
+#include <linux/mfs.h>
+#include <linux/openmosix.h>
 #include <linux/openmosix_names.h>
 
 #define MARK_LEASED	INT_MIN
@@ -15,6 +19,29 @@ void __openmosix_break_leases(struct inode *inode)
 		openmosix_break_nonblocking(inode);
 }
 EXPORT_SYMBOL(__openmosix_break_leases);
+
+/* Btrfs creates, removes and protects subvolumes without the VFS, and so without its hooks. */
+static bool changes_subvolume(unsigned int cmd)
+{
+	return cmd == BTRFS_IOC_SUBVOL_CREATE || cmd == BTRFS_IOC_SUBVOL_CREATE_V2 ||
+	       cmd == BTRFS_IOC_SNAP_CREATE || cmd == BTRFS_IOC_SNAP_CREATE_V2 ||
+	       cmd == BTRFS_IOC_SNAP_DESTROY || cmd == BTRFS_IOC_SNAP_DESTROY_V2 ||
+	       cmd == BTRFS_IOC_SUBVOL_SETFLAGS;
+}
+
+void __openmosix_after_ioctl(struct file *file, unsigned int cmd)
+{
+	struct inode *inode = file_inode(file);
+
+	openmosix_break_leases(inode);
+	if (inode->i_sb->s_magic != BTRFS_SUPER_MAGIC || !changes_subvolume(cmd))
+		return;
+	/* A subvolume can be removed by its number, from any directory. */
+	openmosix_change_node_version();
+	if (IS_ENABLED(CONFIG_OPENMOSIX_MFS) && cmd == BTRFS_IOC_SNAP_DESTROY_V2)
+		mfs_recall_all();
+	openmosix_recall_leases(inode, true);
+}
 
 /**
  * openmosix_set_marks - record which kinds of leases an inode has or is about to get

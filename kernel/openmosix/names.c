@@ -14,6 +14,7 @@
 #include <linux/sched/signal.h>
 #include <linux/security.h>
 #include <linux/siphash.h>
+#include <linux/slab.h>
 #include <linux/user_namespace.h>
 
 #include "../../fs/mount.h"
@@ -76,6 +77,22 @@ static bool has_id_maps(const struct user_namespace *ns)
 	return READ_ONCE(ns->uid_map.nr_extents) && READ_ONCE(ns->gid_map.nr_extents);
 }
 
+/* Does the current task's only AppArmor profile have the mode "unconfined", which allows everything? */
+static bool allows_everything(const char *profile)
+{
+	char *attribute __free(kfree) = NULL;
+	static const char mode[] = " (unconfined)\n";
+	int len;
+
+	if (!strcmp(profile, "unconfined"))
+		return true;
+	/* The attribute hides the profiles of outer namespaces in a stack. */
+	if (strstr(profile, "//&"))
+		return false;
+	len = security_getprocattr(current, LSM_ID_APPARMOR, "current", &attribute) - strlen(mode);
+	return len > 0 && !memcmp(attribute + len, mode, strlen(mode));
+}
+
 /* Does a security module decide on the lookups of the current task by a policy that may change? */
 static bool is_confined(void)
 {
@@ -88,7 +105,7 @@ static bool is_confined(void)
 		return false;
 	if (security_lsmprop_to_secctx(&prop, &label, LSM_ID_UNDEF) < 0)
 		return true;
-	confined = label.id != LSM_ID_APPARMOR || strcmp(label.context, "unconfined");
+	confined = label.id != LSM_ID_APPARMOR || !allows_everything(label.context);
 	security_release_secctx(&label);
 	return confined;
 }
@@ -117,6 +134,30 @@ static bool has_free_fd(void)
 	table = files_fdtable(files);
 	return find_next_zero_bit(table->open_fds, table->max_fds, READ_ONCE(files->next_fd)) <
 	       rlimit(RLIMIT_NOFILE);
+}
+
+static enum openmosix_obstacle find_obstacle(const struct cred *cred)
+{
+	if (!has_uniform_ids(cred) || !has_id_maps(cred->user_ns))
+		return OPENMOSIX_OBSTACLE_IDS;
+	if (is_confined())
+		return OPENMOSIX_OBSTACLE_LABEL;
+	if (audit_context() && has_audit_rules())
+		return OPENMOSIX_OBSTACLE_AUDIT;
+	if (shares_fs())
+		return OPENMOSIX_OBSTACLE_SHARED_FS;
+	return has_free_fd() ? OPENMOSIX_OBSTACLE_NONE : OPENMOSIX_OBSTACLE_DESCRIPTORS;
+}
+
+static bool is_overlay(const struct inode *inode)
+{
+	return inode->i_sb->s_magic == OVERLAYFS_SUPER_MAGIC;
+}
+
+/* An overlay does not support changes of its layers that bypass it. */
+static bool reports_names(const struct inode *inode)
+{
+	return openmosix_reports_changes(inode) || is_overlay(inode);
 }
 
 static u64 hash_path(u64 seed, const struct path *path, const siphash_key_t *key)
@@ -149,9 +190,11 @@ void openmosix_get_scope(bool is_private, u64 salt, struct openmosix_scope *scop
 	static siphash_aligned_key_t key;
 	u64 user;
 
-	*scope = (struct openmosix_scope){ .fs_version = openmosix_fs_version() };
-	if (!has_uniform_ids(cred) || !has_id_maps(cred->user_ns) || is_confined() || shares_fs() ||
-	    !has_free_fd() || (audit_context() && has_audit_rules()))
+	*scope = (struct openmosix_scope){
+		.fs_version = openmosix_fs_version(),
+		.obstacle = find_obstacle(cred),
+	};
+	if (scope->obstacle)
 		return;
 	get_random_once(&key, sizeof(key));
 	user = hash_cred(cred, &key) ^ salt;
@@ -160,6 +203,8 @@ void openmosix_get_scope(bool is_private, u64 salt, struct openmosix_scope *scop
 	read_seqlock_excl(&fs->seq);
 	scope->view = hash_path(user, &fs->root, &key);
 	scope->cwd = hash_path(scope->view, &fs->pwd, &key);
+	if (!reports_names(d_inode(fs->pwd.dentry)))
+		scope->obstacle = OPENMOSIX_OBSTACLE_FILE_SYSTEM;
 	read_sequnlock_excl(&fs->seq);
 }
 
@@ -185,16 +230,16 @@ struct inode *openmosix_path_inode(const struct path *path)
  * openmosix_reports_changes - check whether every change of a file passes the VFS hooks
  * @inode: the file
  *
- * That is not so on network, stacked or synthetic file systems, nor on Btrfs, whose ioctls create
- * and delete subvolumes without the hooks. The names in an encrypted directory change when its key
- * is added or removed. The files of the kernel's own tmpfs mounts do not count their writers.
+ * That is not so on network, stacked or synthetic file systems. The names in an encrypted directory
+ * change when its key is added or removed. The files of the kernel's own tmpfs mounts do not count
+ * their writers.
  */
 bool openmosix_reports_changes(const struct inode *inode)
 {
 	const struct super_block *sb = inode->i_sb;
 
 	return (sb->s_magic == EXT4_SUPER_MAGIC || sb->s_magic == XFS_SUPER_MAGIC ||
-		sb->s_magic == TMPFS_MAGIC) &&
+		sb->s_magic == BTRFS_SUPER_MAGIC || sb->s_magic == TMPFS_MAGIC) &&
 	       !(sb->s_flags & (SB_KERNMOUNT | SB_NOUSER)) && !IS_ENCRYPTED(inode);
 }
 
@@ -216,7 +261,20 @@ bool openmosix_identify(const struct path *path, struct openmosix_place *place)
 		.is_mount_root = path->dentry == path->mnt->mnt_root,
 		.is_subtree = path->mnt->mnt_root != inode->i_sb->s_root,
 	};
-	return openmosix_reports_changes(inode) && !IS_DEADDIR(inode);
+	return reports_names(inode) && !IS_DEADDIR(inode);
+}
+
+/**
+ * openmosix_reports_attributes - check whether the lease on a file covers its attributes
+ * @path: a file that has a lease
+ *
+ * On an overlay, copying a file up changes all directories above it, and a shared mapping keeps
+ * only the file of the upper layer open.
+ */
+bool openmosix_reports_attributes(const struct path *path)
+{
+	return !is_overlay(d_inode(path->dentry)) ||
+	       (!d_is_dir(path->dentry) && !inode_is_open_for_write(d_real_inode(path->dentry)));
 }
 
 bool openmosix_may_search(const struct path *dir)
@@ -231,6 +289,26 @@ void openmosix_walk_mounts(struct path *path)
 {
 	while (d_mountpoint(path->dentry) && follow_down_one(path))
 		;
+}
+
+/**
+ * openmosix_next_mount - get the mount after @mount in the tree below @root, or NULL after the last
+ * @mount: a mount of the tree
+ * @root: its first mount
+ *
+ * Context: under mount_lock.
+ */
+struct mount *openmosix_next_mount(struct mount *mount, struct mount *root)
+{
+	struct list_head *next = mount->mnt_mounts.next;
+
+	while (next == &mount->mnt_mounts) {
+		if (mount == root)
+			return NULL;
+		next = mount->mnt_child.next;
+		mount = mount->mnt_parent;
+	}
+	return list_entry(next, struct mount, mnt_child);
 }
 
 /**

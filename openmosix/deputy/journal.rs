@@ -111,7 +111,7 @@ impl Deputy {
         let Some(holder) = self.holder.as_ref() else {
             return 0;
         };
-        holder.begin();
+        holder.begin(view);
         self.state.lock().permit = JournalPermit {
             flags,
             view,

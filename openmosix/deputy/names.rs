@@ -26,7 +26,10 @@ use crate::{
     recorder,
     sys::{
         crypto,
-        names::CurrentNamespace,
+        names::{
+            CacheObstacle,
+            CurrentNamespace, //
+        },
         vfs::VfsPath, //
     },
     syscall::Request,
@@ -63,6 +66,9 @@ pub(super) fn is_off() -> bool {
 impl Deputy {
     /// Returns the scope of the current thread.
     pub(super) fn scope(&self, process: &Process) -> LookupScope {
+        if is_off() {
+            process.calls().set_obstacle(CacheObstacle::SETTING);
+        }
         if is_off() || self.is_vfork_child() {
             return CurrentNamespace.scope_without_view();
         }
@@ -70,7 +76,9 @@ impl Deputy {
         // other process may be given that answer.
         let is_private = process.threads().count() > 1;
         // A recorder must see each lookup of its job once.
-        CurrentNamespace.scope(is_private, recorder::view_salt())
+        let (scope, obstacle) = CurrentNamespace.scope(is_private, recorder::view_salt());
+        process.calls().set_obstacle(obstacle);
+        scope
     }
 
     /// Leases what the answer to `request` will depend on, if the request is a cacheable lookup.

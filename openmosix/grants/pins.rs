@@ -6,10 +6,15 @@
 //! have been renamed or deleted by then, so the replay uses a *pin*: a reference to the path.
 //!
 //! A pin is *retired* together with the notice that ends its use, and released after a grace period:
-//! once every [`JournalHolder`] has either received that notice or sent its journal.
+//! once every [`JournalHolder`] with the pin's view has either received that notice or sent its
+//! journal.
 //!
 //! Locks: the table is part of [`LeaseState`](super::LeaseState). `Pins::releasing` is taken outside
 //! that lock and outside `Pins::holders`, which is a leaf.
+
+mod holder;
+
+pub(crate) use holder::JournalHolder;
 
 use super::{
     invalidate_all,
@@ -17,7 +22,14 @@ use super::{
     locked, //
 };
 use crate::{
-    lease::LeaseId,
+    lease::{
+        table::{
+            FileKey,
+            MapKey,
+            OrderedMap, //
+        },
+        LeaseId, //
+    },
     sys::{
         descriptors,
         killable_mutex::{
@@ -29,12 +41,11 @@ use crate::{
             self,
             Reclaimable, //
         },
-        task,
         vfs::VfsPath,
         wait::{
-            sleep_ms,
             Deadline,
-            Wait, //
+            Wait,
+            WaitQueue, //
         },
         workqueue::{
             self,
@@ -42,6 +53,7 @@ use crate::{
         }, //
     }, //
 };
+use holder::HolderState;
 use kernel::{
     impl_has_delayed_work, new_delayed_work, new_mutex,
     prelude::*,
@@ -49,14 +61,13 @@ use kernel::{
         RBTree,
         RBTreeNode, //
     },
+    static_lock_class,
     sync::{
-        aref::ARef,
         atomic::{
             Acquire,
             Atomic,
             Full,
-            Relaxed,
-            Release, //
+            Relaxed, //
         },
         Arc,
         Mutex,
@@ -86,17 +97,14 @@ const RETIRED_CHECK_MS: u32 = 20;
 /// Milliseconds for which an unmount waits for a silent guest.
 const UNMOUNT_MS: u32 = 10_000;
 
-/// Milliseconds for which the deletion of a file waits for a silent guest.
+/// Milliseconds for which a deletion or a lazy unmount waits for a silent guest.
 const DELETE_MS: u32 = 1_000;
-
-/// The epoch of a holder whose guest has no journal.
-const NO_EPOCH: u64 = u64::MAX;
 
 /// Increases after each notice that retires a pin.
 static EPOCH: Atomic<u64> = Atomic::new(1);
 
-/// The epoch for which a deletion has last waited in vain. Until its end no other deletion waits.
-static OVERDUE_EPOCH: Atomic<u64> = Atomic::new(0);
+/// Counts the advances of holders that a grace period has waited for.
+static ADVANCES: Atomic<u64> = Atomic::new(0);
 
 /// The number of pins, for the shrinker.
 static COUNT: Atomic<usize> = Atomic::new(0);
@@ -119,15 +127,15 @@ type PinTree = RBTree<PinKey, PinnedFile>;
 pub(crate) struct PinTable {
     live: PinTree,
     retired: PinTree,
-    /// No pin in `retired` has a lower epoch.
-    oldest_retired: u64,
+    /// The broken leases of each inode that may have retired pins.
+    broken: RBTree<MapKey, ()>,
     used_ms: u64,
     emptied_ms: u64,
 }
 
 impl PinTable {
     /// Retires the pins under `lease`, or all pins. The notice must be in the log already.
-    pub(super) fn retire(&mut self, lease: Option<LeaseId>) {
+    fn retire(&mut self, lease: Option<LeaseId>) {
         let mut epoch = None;
         while let Some(mut cursor) = self.live.cursor_lower_bound_mut(&(lease.unwrap_or(0), 0)) {
             let (key, file) = cursor.current_mut();
@@ -137,87 +145,104 @@ impl PinTable {
             file.retired_epoch = *epoch.get_or_insert_with(next_epoch);
             self.retired.insert(cursor.remove_current().1);
         }
-        if let Some(pins) = PINS.as_ref().filter(|_| epoch.is_some()) {
+    }
+
+    /// Retires all pins, and has a worker release them.
+    pub(super) fn retire_all(&mut self) {
+        self.retire(None);
+        if let Some(pins) = PINS.as_ref().filter(|_| !self.retired.is_empty()) {
             workqueue::run_now_on(&BACKGROUND, pins.clone());
-            if let Some(lease) = lease {
-                descriptors::unpin_on_return(lease);
+        }
+    }
+
+    /// Prepares for a change of `file` by the current call, which has just broken `lease`.
+    ///
+    /// The call releases the retired pins of the file when it returns, in case it has deleted it.
+    pub(super) fn before_change(&mut self, file: FileKey, lease: Option<LeaseId>) {
+        if let Some(lease) = lease {
+            self.retire(Some(lease));
+            if self.first_retired(lease).is_some() {
+                // Without memory, the periodic worker releases the pins.
+                let _ = OrderedMap::insert(&mut self.broken, (file, lease), ());
+            }
+        }
+        let mut after = 0;
+        while let Some((lease, ())) = self.broken.next_in(file, after) {
+            after = lease;
+            match self.first_retired(lease) {
+                Some(_) => descriptors::unpin_on_return(lease),
+                None => self.broken.remove(&(file, lease)).unwrap_or_default(),
             }
         }
     }
 
-    /// Removes the pins that were retired up to `epoch`. The caller drops them without the lock.
-    fn take_retired(&mut self, epoch: u64) -> PinTree {
+    /// Returns whether changes of `file` have to call [`Self::before_change`] without a lease.
+    pub(super) fn watches(&self, file: FileKey) -> bool {
+        self.broken.next_in(file, 0).is_some()
+    }
+
+    fn first_retired(&self, lease: LeaseId) -> Option<&PinnedFile> {
+        let key = *self.retired.cursor_lower_bound(&(lease, 0))?.current().0;
+        self.retired.get(&key).filter(|_| key.0 == lease)
+    }
+
+    /// Removes the retired pins under `lease`, or all, whose grace period is over. The caller drops
+    /// them without the lock.
+    fn take_retired(&mut self, lease: Option<LeaseId>, grace: &mut GracePeriod) -> PinTree {
         let mut released = PinTree::new();
-        if epoch < self.oldest_retired {
-            return released;
-        }
-        self.oldest_retired = epoch + 1;
-        let mut next = self.retired.cursor_front_mut();
-        while let Some(cursor) = next {
-            next = if cursor.current().1.retired_epoch <= epoch {
-                // After the last node the cursor moves back, to a pin that stays.
-                let (rest, node) = cursor.remove_current();
-                released.insert(node);
+        let mut from = (lease.unwrap_or(0), 0);
+        while let Some(cursor) = self.retired.cursor_lower_bound_mut(&from) {
+            let (key, file) = cursor.current();
+            if lease.is_some_and(|lease| lease != key.0) {
+                break;
+            }
+            from = key
+                .1
+                .checked_add(1)
+                .map_or((key.0 + 1, 0), |id| (key.0, id));
+            if grace.is_over_for(file) {
+                released.insert(cursor.remove_current().1);
                 COUNT.store(count() - 1, Relaxed);
-                rest
-            } else {
-                cursor.move_next()
-            };
+            }
         }
         released
     }
 }
 
+/// A holder that has not seen all notices.
+struct LaggingHolder {
+    state: Arc<HolderState>,
+    view: u64,
+    epoch: u64,
+    /// It may have a retired pin in its journal.
+    is_awaited: bool,
+}
+
+/// The progress of all holders at one moment.
+struct GracePeriod {
+    epoch: u64,
+    lagging: KVec<LaggingHolder>,
+}
+
+impl GracePeriod {
+    fn is_over_for(&mut self, file: &PinnedFile) -> bool {
+        let mut is_over = file.retired_epoch <= self.epoch;
+        for holder in self.lagging.iter_mut() {
+            if holder.view == file.view && holder.epoch < file.retired_epoch {
+                (holder.is_awaited, is_over) = (true, false);
+            }
+        }
+        is_over
+    }
+
+    fn awaited(&self) -> impl Iterator<Item = &HolderState> {
+        let awaited = self.lagging.iter().filter(|holder| holder.is_awaited);
+        awaited.map(|holder| &*holder.state)
+    }
+}
+
 fn next_epoch() -> u64 {
     EPOCH.fetch_add(1, Full) + 1
-}
-
-struct HolderState {
-    /// The guest has applied the notices up to this epoch, and its journal has only later opens.
-    epoch: Atomic<u64>,
-    deputy: ARef<Task>,
-}
-
-/// A deputy whose guest may keep a journal.
-pub(crate) struct JournalHolder(Arc<HolderState>);
-
-impl JournalHolder {
-    /// Registers the current task.
-    pub(crate) fn new() -> Result<Self> {
-        let state = HolderState {
-            epoch: Atomic::new(NO_EPOCH),
-            deputy: task::current(),
-        };
-        let state = Arc::new(state, GFP_KERNEL)?;
-        let pins = PINS.as_ref().ok_or(ENODEV)?;
-        pins.holders.lock().push(state.clone(), GFP_KERNEL)?;
-        Ok(Self(state))
-    }
-
-    /// Records that the guest may start a journal. Must precede the collection of its notices.
-    pub(crate) fn begin(&self) {
-        self.0.epoch.xchg(EPOCH.load(Acquire), Full);
-    }
-
-    /// Records that the journal has been replayed, and that the guest keeps none for now.
-    pub(crate) fn end(&self) {
-        self.0.epoch.store(NO_EPOCH, Release);
-    }
-
-    /// Returns whether a grace period waits for this guest, which must then be paused.
-    pub(crate) fn is_awaited(&self) -> bool {
-        self.0.epoch.load(Relaxed) < EPOCH.load(Relaxed)
-    }
-}
-
-impl Drop for JournalHolder {
-    fn drop(&mut self) {
-        if let Some(pins) = PINS.as_ref() {
-            pins.holders
-                .lock()
-                .retain(|other| !Arc::ptr_eq(other, &self.0));
-        }
-    }
 }
 
 #[pin_data]
@@ -227,6 +252,8 @@ struct Pins {
     /// Held until the references of released pins have been dropped.
     #[pin]
     releasing: KillableMutex<()>,
+    #[pin]
+    advanced: WaitQueue,
     #[pin]
     work: DelayedWork<Self>,
 }
@@ -238,44 +265,66 @@ impl_has_delayed_work! {
 }
 
 impl Pins {
-    /// Returns the latest epoch whose grace period is over, for all deputies or only for `deputy`.
-    /// Wakes those that hold up a later one.
-    fn completed_epoch(&self, deputy: Option<&Task>) -> u64 {
-        let now = EPOCH.fetch_add(0, Full);
-        let holders = self.holders.lock();
-        let is_asked =
-            |it: &&Arc<HolderState>| deputy.is_none_or(|one| one.as_ptr() == it.deputy.as_ptr());
-        holders
-            .iter()
-            .filter(is_asked)
-            .fold(now, |completed, holder| {
-                let epoch = holder.epoch.load(Acquire);
-                if epoch < now {
-                    holder.deputy.wake_up();
-                }
-                completed.min(epoch)
-            })
+    fn grace_period(&self) -> Result<GracePeriod> {
+        let mut grace = GracePeriod {
+            epoch: EPOCH.fetch_add(0, Full),
+            lagging: KVec::new(),
+        };
+        for state in self.holders.lock().iter() {
+            let epoch = state.epoch.load(Acquire);
+            if epoch < grace.epoch {
+                let holder = LaggingHolder {
+                    state: state.clone(),
+                    view: state.view.load(Relaxed),
+                    epoch,
+                    is_awaited: false,
+                };
+                grace.lagging.push(holder, GFP_KERNEL)?;
+            }
+        }
+        Ok(grace)
     }
 
-    /// Releases the pins whose grace period is over. Returns the epoch up to which that is so.
+    /// Releases the retired pins under `lease`, or all, whose grace period is over.
     ///
     /// Dropping a pin may block, for example on a frozen file system.
-    fn release(&self, deadline: Deadline) -> Result<u64> {
-        let _guard = self.releasing.enter(Wait::Killable, deadline)?;
-        let epoch = self.completed_epoch(None);
-        drop(locked(|state, _| state.pins.take_retired(epoch)));
-        Ok(epoch)
+    fn release(
+        &self,
+        lease: Option<LeaseId>,
+        wait: Wait,
+        deadline: Deadline,
+    ) -> Result<GracePeriod> {
+        let _guard = self.releasing.enter(wait, deadline)?;
+        let mut grace = self.grace_period()?;
+        drop(locked(|state, _| {
+            state.pins.take_retired(lease, &mut grace)
+        }));
+        Ok(grace)
     }
 
-    /// Waits until the pins that were retired up to `epoch` have been released.
-    fn await_release(&self, epoch: u64, deadline: Deadline) -> Result {
-        while self.release(deadline)? < epoch {
-            if deadline.is_over() {
-                return Err(ETIMEDOUT);
+    /// Waits until the pins under `lease`, or all, that are retired now have been released.
+    fn await_release(&self, lease: Option<LeaseId>, deadline: Deadline) -> Result {
+        let epoch = EPOCH.load(Acquire);
+        loop {
+            let seen = ADVANCES.load(Relaxed);
+            let grace = self.release(lease, Wait::Killable, deadline)?;
+            let awaited = || {
+                grace.lagging.iter().filter(|holder| {
+                    let is_skipped = lease.is_some() && holder.state.is_overdue.load(Relaxed);
+                    holder.is_awaited && holder.epoch < epoch && !is_skipped
+                })
+            };
+            if awaited().next().is_none() {
+                return Ok(());
             }
-            sleep_ms(1)?;
+            awaited().for_each(|holder| holder.state.request(grace.epoch));
+            let has_advanced = || ADVANCES.load(Relaxed) != seen;
+            self.advanced
+                .wait(Wait::Killable, deadline, has_advanced)
+                .inspect_err(|_| {
+                    awaited().for_each(|holder| holder.state.is_overdue.store(true, Relaxed));
+                })?;
         }
-        Ok(())
     }
 }
 
@@ -284,7 +333,6 @@ impl WorkItem for Pins {
 
     fn run(pins: Arc<Self>) {
         let is_retiring = locked(|state, now_ms| {
-            // A pin would keep a file system alive after a lazy unmount.
             state.follow_node_version();
             if COUNT.load(Relaxed) > 0 && now_ms.saturating_sub(state.pins.used_ms) >= IDLE_MS {
                 state.pins.used_ms = now_ms;
@@ -293,8 +341,11 @@ impl WorkItem for Pins {
             !state.pins.retired.is_empty()
         });
         if is_retiring {
-            // A worker cannot be killed.
-            let _ = pins.release(Deadline::NEVER);
+            if let Ok(grace) = pins.release(None, Wait::Killable, Deadline::NEVER) {
+                grace
+                    .awaited()
+                    .for_each(|holder| holder.request(grace.epoch));
+            }
         }
         if COUNT.load(Relaxed) > 0 {
             let delay_ms = if is_retiring {
@@ -325,6 +376,7 @@ pub(super) fn start() -> Result {
     let pins = pin_init!(Pins {
         holders <- new_mutex!(KVec::new(), "Pins::holders"),
         releasing <- new_killable_mutex!((), "Pins::releasing"),
+        advanced <- WaitQueue::new(c"Pins::advanced", static_lock_class!()),
         work <- new_delayed_work!("Pins::work"),
     });
     PINS.populate(Arc::pin_init(pins, GFP_KERNEL)?);
@@ -385,22 +437,34 @@ pub(crate) fn find(lease: LeaseId, id: u64, view: u64) -> Option<VfsPath> {
     })
 }
 
-/// Releases the pins that keep `mount` busy. The files that guests really have open stay open.
-pub(crate) fn release_mount(mount: &VfsPath) {
+/// Releases the pins that would keep `mount` busy, or its file system alive. If the unmount
+/// `is_lazy`, that includes the mounts below. The files that guests really have open stay open.
+pub(crate) fn release_mount(mount: &VfsPath, is_lazy: bool) {
+    let Some(pins) = PINS.as_ref() else {
+        return;
+    };
     let is_used = locked(|state, _| {
-        let uses_mount = |pins: &PinTree| pins.values().any(|it| it.path.uses_mount(mount));
-        let is_used = uses_mount(&state.pins.live) || uses_mount(&state.pins.retired);
+        // Pins are many, and their mounts few.
+        let (mut unused, mut next) = ([0; 16], 0);
+        let is_used =
+            Iterator::chain(state.pins.live.values(), state.pins.retired.values()).any(|file| {
+                let key = file.path.mount_key();
+                if unused.contains(&key) {
+                    return false;
+                }
+                unused[next % unused.len()] = key;
+                next += 1;
+                file.path.uses_mount(mount, is_lazy)
+            });
         if is_used {
             invalidate_all_locked(state);
         }
         is_used
     });
-    let Some(pins) = PINS.as_ref() else {
-        return;
-    };
-    // If the wait fails, the unmount reports the error.
+    // If the wait fails, the mount is busy.
     let _ = if is_used {
-        pins.await_release(EPOCH.load(Acquire), Deadline::ms(UNMOUNT_MS))
+        let ms = if is_lazy { DELETE_MS } else { UNMOUNT_MS };
+        pins.await_release(None, Deadline::ms(ms))
     } else {
         // A worker may be dropping the last pins of the mount.
         pins.releasing
@@ -409,30 +473,25 @@ pub(crate) fn release_mount(mount: &VfsPath) {
     };
 }
 
-/// Releases the pins under `lease`, which the current call has broken, if that call has deleted the
-/// file. Its blocks are then free when the call returns, unless a guest has the file open.
+/// Releases the retired pins under `lease`, whose file the current call has changed.
+///
+/// The call waits for guests only if it has deleted the file, and if its space matters. The blocks
+/// are then free when the call returns, unless a guest has the file open.
 pub(crate) fn release_deleted(lease: LeaseId) {
     let Some(pins) = PINS.as_ref() else {
         return;
     };
-    let epoch = locked(|state, _| {
-        let cursor = state.pins.retired.cursor_lower_bound(&(lease, 0));
-        match cursor
-            .as_ref()
-            .map(|it| it.current())
-            .filter(|(key, _)| key.0 == lease)
-        {
-            Some((_, file)) => file.path.is_deleted().then_some(file.retired_epoch),
-            // A worker may be dropping the pins.
-            None => Some(0),
-        }
-    });
-    let Some(epoch) = epoch.filter(|_| pins.completed_epoch(None) >= OVERDUE_EPOCH.load(Relaxed))
-    else {
-        return;
+    let path = locked(|state, _| Some(state.pins.first_retired(lease)?.path.clone()));
+    // Without a pin, a worker may be dropping the last one.
+    let must_wait = path.is_none_or(|path| path.is_deleted() && path.space_matters());
+    let _ = if must_wait {
+        pins.await_release(Some(lease), Deadline::ms(DELETE_MS))
+    } else {
+        pins.release(Some(lease), Wait::Poll, Deadline::NEVER)
+            .map(drop)
     };
-    if pins.await_release(epoch, Deadline::ms(DELETE_MS)) == Err(ETIMEDOUT) {
-        OVERDUE_EPOCH.store(epoch, Relaxed);
+    if locked(|state, _| state.pins.first_retired(lease).is_some()) {
+        workqueue::run_now_on(&BACKGROUND, pins.clone());
     }
 }
 
@@ -441,13 +500,17 @@ pub(crate) fn await_descriptors(deputy: &Task) {
     let Some(pins) = PINS.as_ref() else {
         return;
     };
-    let is_holder = |it: &Arc<HolderState>| it.deputy.as_ptr() == deputy.as_ptr();
-    if !pins.holders.lock().iter().any(is_holder) {
+    let is_holder = |it: &&Arc<HolderState>| it.deputy.as_ptr() == deputy.as_ptr();
+    let Some(holder) = pins.holders.lock().iter().find(is_holder).cloned() else {
         return;
-    }
+    };
     // The guest learns of this with its next reply, if it is not paused before.
     invalidate_all();
     let epoch = next_epoch();
+    holder.request(epoch);
     // The wait ends at the latest when the deputy has lost its guest.
-    while pins.completed_epoch(Some(deputy)) < epoch && sleep_ms(1).is_ok() {}
+    let has_advanced = || holder.epoch.load(Acquire) >= epoch;
+    let _ = pins
+        .advanced
+        .wait(Wait::Killable, Deadline::NEVER, has_advanced);
 }

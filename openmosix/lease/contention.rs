@@ -14,9 +14,17 @@ const MAX_PAUSE_MS: u64 = 60_000;
 /// The constant pause for a directory. Lookups outnumber changes even in a busy directory.
 const DIRECTORY_PAUSE_MS: u64 = 12;
 
+/// A task that waits again this soon after a pause is taken to be in the same operation.
+const OPERATION_MS: u64 = 10;
+
+/// Identifies a task that waits for a recall. Never zero.
+pub(crate) type WaiterId = u32;
+
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Backoff {
     file: FileKey,
+    /// For a directory, the task that has waited for it last.
+    waiter: WaiterId,
     pause: u64,
     until: u64,
 }
@@ -30,12 +38,22 @@ impl Contention<'_> {
         self.0.get_mut(hash.checked_rem(self.0.len())?)
     }
 
-    /// Records that an access waits for a lease on `file`.
-    pub(crate) fn note(&mut self, file: FileKey, is_directory: bool, now: u64) {
+    /// Keeps the directories that `waiter` has just recalled unleased while it waits for another
+    /// file. A rename needs two directories at the same time.
+    pub(crate) fn extend(&mut self, waiter: WaiterId, now: u64, until: u64) {
+        for entry in self.0.iter_mut() {
+            if entry.waiter == waiter && now < entry.until + OPERATION_MS {
+                entry.until = until + DIRECTORY_PAUSE_MS;
+            }
+        }
+    }
+
+    /// Records that an access waits for a lease on `file`, which is a directory if it has a `waiter`.
+    pub(crate) fn note(&mut self, file: FileKey, waiter: Option<WaiterId>, now: u64) {
         let Some(entry) = self.entry(file) else {
             return;
         };
-        let pause = if is_directory {
+        let pause = if waiter.is_some() {
             DIRECTORY_PAUSE_MS
         } else if entry.file != file || now > entry.until + MAX_PAUSE_MS {
             FILE_PAUSE_MS
@@ -46,6 +64,7 @@ impl Contention<'_> {
         };
         *entry = Backoff {
             file,
+            waiter: waiter.unwrap_or(0),
             pause,
             until: now + pause,
         };

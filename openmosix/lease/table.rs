@@ -14,6 +14,9 @@
 //! * A lease is revoked only after its holder's term has ended, and the term is not renewed until
 //!   the holder has released that lease. A holder therefore never uses a revoked lease, and keeps
 //!   all other leases across an outage.
+//! * No lease of a holder is revoked while writeback under any of its leases advances.
+//!
+//! A revocation loses no data by itself: see [`super::version`].
 
 use super::{
     nonblocking::NonBlockingLeases,
@@ -31,8 +34,8 @@ pub(crate) type FileKey = u64;
 /// Identifies one session of a node. Zero stands for the programs of the file's own node.
 pub(crate) type HolderId = u64;
 
-/// How long a holder may make no progress on a recall before its term is no longer renewed. Longer
-/// than the 45 seconds that the holder's own `F_SETLEASE` users get.
+/// How long a holder may write nothing back despite a recall before its term is no longer renewed.
+/// Longer than the 45 seconds that the holder's own `F_SETLEASE` users get.
 pub(crate) const OVERDUE_MS: u64 = 60_000;
 
 /// How long a queued lease yields to accesses that waited for the previous lease.
@@ -118,6 +121,8 @@ pub(crate) struct PendingRecall {
 pub(crate) struct HolderRecord {
     heard_at: u64,
     renewed_at: u64,
+    /// The end of its last I/O under a write lease.
+    written_at: u64,
     /// Recalls that block renewal.
     blockers: u32,
     leases: u32,
@@ -168,6 +173,7 @@ impl<M: MapFamily> LeaseTable<M> {
         let record = HolderRecord {
             heard_at: now,
             renewed_at: now,
+            written_at: 0,
             blockers: 0,
             leases: 0,
             evicted: 0,
@@ -190,6 +196,13 @@ impl<M: MapFamily> LeaseTable<M> {
     /// Returns the time of the last request of `holder`.
     pub(crate) fn heard_at(&mut self, holder: HolderId) -> Option<u64> {
         Some(self.holders.get_mut((holder, 0))?.heard_at)
+    }
+
+    /// Returns until when it pays to wait for a recall that `holder` has had since `since`.
+    pub(crate) fn awaited_until(&mut self, holder: HolderId, since: u64) -> u64 {
+        self.holders.get_mut((holder, 0)).map_or(0, |record| {
+            (record.heard_at + REVOKE_MS).min(since.max(record.written_at) + OVERDUE_MS)
+        })
     }
 
     /// Renews the term of `holder`. Returns false while it has an overdue or revoked lease.
@@ -401,7 +414,7 @@ impl<M: MapFamily> LeaseTable<M> {
             return false;
         };
         let is_silent = now >= record.heard_at + REVOKE_MS;
-        let is_overdue = now >= recall.progress_at + OVERDUE_MS;
+        let is_overdue = now >= recall.progress_at.max(record.written_at) + OVERDUE_MS;
         if lease.stage != GrantStage::Active || lease.users > 0 || !(is_silent || is_overdue) {
             return false;
         }
@@ -434,8 +447,12 @@ impl<M: MapFamily> LeaseTable<M> {
 
     /// Ends the I/O of a successful [`Self::begin_use`].
     pub(crate) fn end_use(&mut self, holder: HolderId, id: LeaseId, now: u64) {
-        if let Some((_, lease)) = self.find(holder, id) {
+        let mode = self.find(holder, id).map(|(_, lease)| {
             lease.users = lease.users.saturating_sub(1);
+            lease.mode
+        });
+        if let (Some(LeaseMode::Write), Some(record)) = (mode, self.holders.get_mut((holder, 0))) {
+            record.written_at = now;
         }
         if let Some(recall) = self.recalls.get_mut((holder, id)) {
             recall.progress_at = now;

@@ -59,6 +59,8 @@ pub(crate) trait Namespace {
     fn start(&self, at_root: bool) -> Self::Path;
     /// Identifies a file on a file system that reports all its changes.
     fn identify(&self, path: &Self::Path) -> Option<FileIdentity>;
+    /// Returns whether the lease on a file also covers its attributes.
+    fn reports_attributes(&self, path: &Self::Path) -> bool;
     /// Returns whether the caller may search a directory.
     fn may_search(&self, dir: &Self::Path) -> bool;
     /// Looks up a name. Returns `Some(None)` if the name does not exist.
@@ -328,7 +330,9 @@ impl<'a, N: Namespace> PathWalk<'a, N> {
             if file_type == FileType::Special {
                 return None;
             }
-            self.unchanged(&file.identity, (self.lease)(&file.path)?)?;
+            let lease = (self.lease)(&file.path)
+                .filter(|_| self.namespace.reports_attributes(&file.path))?;
+            self.unchanged(&file.identity, lease)?;
             // Renaming a directory changes its `ctime`.
             if file_type == FileType::Directory {
                 if let Some((parent, lease)) = self.container(&file.path)? {

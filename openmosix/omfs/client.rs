@@ -7,15 +7,37 @@
 //!
 //! # Lock order
 //!
-//! `OpenFile::shares` or `DelayedUnlocks::queue`, `FileShare::state`, `OpenFile::handles` or
-//! `InodeCache::state`, then `RemoteHandles::table` or `i_lock`. All but the first two are
-//! spinlocks, because eviction takes them during memory reclaim.
+//! First the mutexes `OpenFile::shares`, `HeldLocks::table` or `UnlockQueue::queue`. Then
+//! `FileShare::state`, `OpenFile::handles` or `InodeCache::state`; `LockFile::handle`; and last
+//! `RemoteHandles::table` or `i_lock`. These are spinlocks, because eviction takes them during
+//! memory reclaim. All other locks are leaves.
 
+/// Logs a warning, unless many have been logged recently.
+macro_rules! pr_warn_ratelimited {
+    ($($argument:tt)*) => {
+        if $crate::omfs::client::may_warn() {
+            pr_warn!($($argument)*);
+        }
+    };
+}
+
+mod aliases;
 pub(super) mod cache;
+mod changes;
+mod commit;
 pub(super) mod direct;
+mod doubts;
 mod handles;
 mod lanes;
+mod locking;
+mod locks;
+mod log;
+mod losses;
 pub(super) mod open;
+mod poller;
+mod redo;
+mod requests;
+mod resume;
 pub(super) mod session;
 pub(super) mod shares;
 mod unlocks;
@@ -27,8 +49,8 @@ use crate::{
         LeaseId,
         LeaseMode, //
     },
-    link::Wait,
     sys::{
+        machine::now_ms,
         mfs::{
             call::FileCall,
             checked,
@@ -43,26 +65,30 @@ use crate::{
     wire::{
         file_ops::{
             flag,
-            OpCode,
-            F_RDLCK,
-            F_UNLCK, //
+            OpCode, //
         },
         files::{
             level,
+            object_key,
             option,
             FileDescription,
             FileReply,
-            HandleRelease,
-            RangeLock, //
+            HandleRelease, //
         },
     },
 };
+use doubts::Doubt;
 use handles::HandleRef;
 use kernel::{
     fs::file::flags::O_ACCMODE,
-    prelude::*, //
+    prelude::*,
+    sync::atomic::{
+        Atomic,
+        Relaxed, //
+    },
 };
 use lanes::RequestId;
+use requests::Requester;
 use session::FileServer;
 
 /// The pause before a required lease is requested again.
@@ -71,59 +97,41 @@ const RETRY_MS: u32 = 10;
 /// How often the server may refuse a required lease. Each refusal takes it about a second.
 const MAX_REFUSALS: u32 = 30;
 
-/// Executes an operation for C.
-pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<i64> {
-    if let (true, [Some(file), _]) = (call.request().is(OpCode::Lock), call.files()) {
-        let lock = RangeLock::parse(call.data().next().unwrap_or_default())?;
-        let flags = call.request().flags;
-        if flags & flag::LOCK_TEST == 0 {
-            if lock.kind != F_UNLCK {
-                return take_lock(server, file, &lock, call).and(Ok(0));
-            }
-            // Closing a file of an earlier session also releases the locks of the current one.
-            if flags & flag::LOCK_FLOCK == 0 && !is_dying() {
-                let _ = file.state().handle(file);
-            }
-            return file.state().unlock(lock, flags).and(Ok(0));
-        }
-        server.unlocks.wait_for_delayed(Wait::Killable)?;
-    }
-    execute(server, call)?;
-    Ok(call.reply().result)
+/// At most this many warnings are logged in each interval.
+const WARNINGS: u64 = 10;
+const WARNING_INTERVAL_MS: u64 = 5_000;
+
+fn may_warn() -> bool {
+    /// Each interval has its own `WARNINGS` numbers.
+    static NEXT: Atomic<u64> = Atomic::new(0);
+
+    let first = now_ms() / WARNING_INTERVAL_MS * WARNINGS;
+    let next = NEXT.load(Relaxed).max(first);
+    next < first + WARNINGS && NEXT.xchg(next + 1, Relaxed) <= next
 }
 
-/// Takes or converts a lock, in order with the unlocks that have returned but not taken effect.
-fn take_lock(
-    server: &'static FileServer,
-    file: &MfsFile,
-    lock: &RangeLock,
-    call: &mut FileCall<'_>,
-) -> Result {
-    let flags = call.request().flags;
-    let mut wait = match flags & flag::LOCK_WAIT {
-        0 => Wait::Killable,
-        _ => Wait::Interruptible,
-    };
-    // A conversion admits others like an unlock. Any descriptor can downgrade a POSIX lock.
-    if file.state().has_had_locks() || (flags & flag::LOCK_FLOCK == 0 && lock.kind == F_RDLCK) {
-        server.unlocks.wait_for_barriers(wait)?;
-    }
-    loop {
-        let before = server.unlocks.counted(lock.owner);
-        server.unlocks.wait_for_delayed(wait)?;
-        execute(server, call)?;
-        if server.unlocks.counted(lock.owner) == before {
-            return Ok(());
+/// Executes an operation for C.
+pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<i64> {
+    let request = call.request();
+    match (call.files(), call.inodes()) {
+        ([Some(file), _], _) if request.is(OpCode::Lock) => locking::call(file, call)?,
+        (_, [Some(inode), ..])
+            if request.is(OpCode::Write) && request.wants(option::UNDER_LEASE) =>
+        {
+            resume::write_back(inode, call)?
         }
-        // Another thread's unlock has returned meanwhile, and may remove the new lock when it
-        // takes effect. Until then the task may hold the lock, so a signal must not fail the call.
-        wait = Wait::Killable;
+        _ => drop(execute(server, call)?),
     }
+    if call.request().is(OpCode::Syncfs) {
+        server.losses.check_sync()?;
+    }
+    Ok(call.reply().result)
 }
 
 /// Executes an operation, and returns the handle that it has opened on its target.
 fn execute(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Option<HandleRef>> {
     let [file, file2] = call.files();
+    let (mut has_reopened, mut has_looked_up) = (false, false);
     loop {
         *call.reply_mut() = FileReply::default();
         let handle = file
@@ -134,7 +142,11 @@ fn execute(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Optio
             call.request_mut().handle = handle.id();
             call.request_mut().handle2 = handle2.as_ref().map_or(0, HandleRef::id);
         }
-        let opened = send(server, call)?;
+        let opened = match send(server, call)? {
+            Sent::Answered(opened) => opened,
+            Sent::InDoubt(doubt) if doubt.resolve(server, call)? => return Ok(None),
+            Sent::InDoubt(_) | Sent::Outdated => continue,
+        };
         let Err(error) = checked(call.reply().result) else {
             return Ok(opened);
         };
@@ -143,7 +155,17 @@ fn execute(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Optio
         match error {
             // The session has ended. The next round reopens the files, or fails.
             _ if error == EBADF && is_stale => {}
+            // The server withdraws the handles of a client that is silent for long.
+            _ if error == EBADF && file.is_some() && !has_reopened => {
+                has_reopened = true;
+                for file in [file, file2].into_iter().flatten() {
+                    file.state().reopen(file)?;
+                }
+            }
             _ if error == EBADF => return Err(EIO),
+            _ if error == ESTALE && !has_looked_up && renew_names(server, call) => {
+                has_looked_up = true
+            }
             // A broken lane has cancelled the wait for a lock, not a signal.
             _ if error == ERESTARTSYS && !current!().signal_pending() => {}
             _ => return Err(error),
@@ -151,23 +173,58 @@ fn execute(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Optio
     }
 }
 
-/// Sends an operation once and applies the reply to its inodes.
-fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Option<HandleRef>> {
-    let inodes = call.inodes();
-    let [target, second, third, _] = inodes;
-    let committed = match OpCode::new(call.request().code) {
-        Some(OpCode::Fsync) => target,
-        Some(OpCode::Link) => second,
-        Some(OpCode::Rename) => third,
-        _ => None,
+/// A server that exports folders accepts a file only while it has its name in the cache. Looks the
+/// files of `call` up again, and returns whether one of them still has its name.
+#[inline(never)]
+fn renew_names(server: &'static FileServer, call: &FileCall<'_>) -> bool {
+    let cred = call.cred();
+    let renew = |inode: &&MfsInode| {
+        let place = inode.place().filter(|_| !inode.state().is_directory());
+        let found = place.and_then(|it| {
+            Requester::new(server, &cred)
+                .lookup(&it.dir, &it.name)
+                .ok()?
+        });
+        found.is_some_and(|found| object_key(&found) == object_key(&inode.object()))
     };
-    if committed.is_some_and(|inode| inode.state().take_damage()) {
-        return Err(EIO);
-    }
+    let [target, second, ..] = call.inodes();
+    [target, second]
+        .iter()
+        .flatten()
+        .filter(|it| renew(it))
+        .count()
+        > 0
+}
+
+/// The outcome of one transmission.
+enum Sent {
+    /// The call has its reply, and this handle on its target.
+    Answered(Option<HandleRef>),
+    /// The session has ended before a change was answered, or before the disk had it.
+    InDoubt(Doubt),
+    /// The session for which the call was checked has ended before the call was sent.
+    Outdated,
+}
+
+/// Sends an operation once and applies the reply to its inodes.
+fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Sent> {
+    let inodes = call.inodes();
+    let [target, second, ..] = inodes;
+    // A recovery may find that the file which is to get a new name has lost data.
+    let is_naming = call.request().is(OpCode::Rename) || call.request().is(OpCode::Link);
+    let checked_in = (is_naming && server.is_hard())
+        .then(|| server.wait_recovered())
+        .transpose()?;
+    server.losses.check(call)?;
+    // A freeze waits for the return of a lease, and the commit that makes room waits for the freeze.
+    let is_writeback = call.request().wants(option::UNDER_LEASE);
+    let is_recalled =
+        || is_writeback && target.is_some_and(|it| it.state().usable(LeaseMode::Write).is_none());
+    let _change = server.begin_change(call.request(), is_recalled)?;
     for inode in inodes.iter().flatten() {
         inode.state().prepare(call.request())?;
     }
-    let mut identity = RequestId::new(server, call.request())?;
+    let mut identity = RequestId::new(server, call.request())?.only_in(checked_in);
     let surrendered = call.surrender();
     let returned = surrendered
         .map(|inode| inode.state().surrender(inode))
@@ -207,6 +264,7 @@ fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Option<H
         }
     }
 
+    let logged = server.log_change(call)?;
     let begun = inodes.map(|inode| inode.map(|inode| inode.state().begin_call(call.request())));
     let result = server.transmit(call, &mut identity);
     for (index, pending) in begun.into_iter().enumerate() {
@@ -214,20 +272,32 @@ fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Option<H
             pending.finish(result.is_ok().then_some(call), index == 0);
         }
     }
+    let doubt = match result {
+        Err(_) if checked_in.is_some() && !identity.was_sent() => Sent::Outdated,
+        _ => Sent::InDoubt(Doubt::new(&identity)),
+    };
     if let Err(error) = result {
         drop(returned);
+        if let Some(logged) = logged.filter(|_| identity.was_sent()) {
+            logged.keep_in_doubt();
+        }
         if identity.is_in_doubt() {
             abandon(server, call, identity);
         }
-        return Err(error);
+        return (error == ECONNRESET).then_some(doubt).ok_or(error);
     }
+    drop(identity);
     if let Some(returned) = returned {
         returned.confirm(&call.request().release);
     }
     let handle = adopt(server, target, call, &call.reply().target);
     let granted = handle.as_ref().filter(|_| call.reply().target.lease != 0);
     call.set_covering_lease(granted.map_or(call.request().exempt[0], HandleRef::id));
-    Ok(handle)
+    if logged.is_some_and(|logged| !logged.finish(call)) {
+        adopt_found(server, None, call);
+        return Ok(doubt);
+    }
+    Ok(Sent::Answered(handle))
 }
 
 /// Applies one description of a reply to `inode`. Dropping the result releases an unused handle.
@@ -323,6 +393,8 @@ pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> 
         call.set_file(file);
         asked = true;
         match execute(cache.server, &mut call) {
+            // The server is being switched off. It is about to be unreachable.
+            Err(error) if error == ESHUTDOWN => {}
             Err(error) if error == EINTR || (required && error != EAGAIN) => return Err(error),
             Err(_) if refusals == MAX_REFUSALS => return Err(EBUSY),
             Err(_) => refusals += 1,

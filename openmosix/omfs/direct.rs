@@ -71,6 +71,7 @@ impl DirectShares {
         // The recorders of a saved job see only the writes that this node executes.
         info.is_permitted
             && !(info.may_write && is_recorded())
+            && !(info.may_write && descriptor.file().inode().state().needs_log(self.node))
             && now_ms() >= self.backoff_until_ms.load(Relaxed)
             && descriptor.file().state().may_share()
     }

@@ -24,7 +24,9 @@ use kernel::{
     seq_print,
     sync::{
         atomic::{
+            Acquire,
             Atomic,
+            Full,
             Relaxed, //
         },
         Arc,
@@ -39,6 +41,8 @@ pub(super) const NOBODY: u32 = 65_534;
 /// The rights of a node over the files of this one.
 #[derive(Clone)]
 pub(crate) struct ServedRights {
+    /// The [`version`] of the policy from which the rights were derived.
+    pub(super) version: u64,
     pub(super) read_only: bool,
     /// Its root is mapped to [`NOBODY`].
     pub(super) squash: bool,
@@ -73,6 +77,7 @@ static EXPORT: SetOnce<Pin<KBox<Export>>> = SetOnce::new();
 
 /// The policy of a node that was told none.
 const DEFAULT: ServedRights = ServedRights {
+    version: 0,
     read_only: false,
     squash: true,
     folders: None,
@@ -80,6 +85,7 @@ const DEFAULT: ServedRights = ServedRights {
 
 /// The rights of this node over its own files.
 pub(super) static OWN_RIGHTS: ServedRights = ServedRights {
+    version: 0,
     read_only: false,
     squash: false,
     folders: None,
@@ -98,6 +104,18 @@ pub(super) fn start() -> Result {
     )?;
     EXPORT.populate(export);
     Ok(())
+}
+
+static VERSION: Atomic<u64> = Atomic::new(0);
+
+/// Returns a number that changes before the leases are recalled for new rights.
+pub(super) fn version() -> u64 {
+    VERSION.load(Acquire)
+}
+
+/// Records that the rights of some node have changed.
+pub(super) fn note_change() {
+    VERSION.fetch_add(1, Full);
 }
 
 /// Operations of nodes that see nothing here.
@@ -141,6 +159,7 @@ pub(crate) fn close(closed: bool) {
     if let Some(export) = EXPORT.as_ref() {
         export.policy.lock().closed = closed;
     }
+    note_change();
     recall_all();
 }
 
@@ -180,6 +199,7 @@ pub(crate) fn write(text: &[u8]) -> Result {
     let old = core::mem::replace(&mut policy.nodes, nodes);
     drop(policy);
     drop(old);
+    note_change();
     recall_all();
     Ok(())
 }

@@ -8,10 +8,14 @@
 mod confine;
 mod described;
 pub(super) mod execute;
+mod files;
+mod fresh;
 mod handles;
 pub(super) mod leases;
+mod restart;
 pub(super) mod session;
 pub(super) mod shares;
+pub(super) mod shutdown;
 
 use super::export::{
     ServedRights,
@@ -51,7 +55,10 @@ use crate::{
         Message, //
     },
 };
-use execute::Response;
+use execute::{
+    Caller,
+    Response, //
+};
 use kernel::{
     cred::Credential,
     prelude::*,
@@ -70,6 +77,8 @@ const REST_MS: u32 = 100;
 const KEPT_BYTES: usize = 64 << 10;
 
 pub(super) fn start() -> Result {
+    fresh::start()?;
+    restart::start()?;
     session::start()
 }
 
@@ -88,6 +97,12 @@ pub(super) fn incoming(connection: Arc<Connection>, from: NodeId) {
     if served.is_err() {
         pr_warn!("no memory to serve files to node {from}\n");
     }
+}
+
+/// Returns whether `root_squash` would change the caller's credentials.
+fn is_privileged(operation: &Operation<'_>, parts: &OperationParts<'_>) -> bool {
+    let mut groups = parts.groups.iter().flatten();
+    operation.uid == 0 || operation.gid == 0 || operation.caps != 0 || groups.any(|id| id == 0)
 }
 
 struct CachedUser {
@@ -167,9 +182,14 @@ impl ServedLane {
             return Ok(());
         };
         leases::hear(session.holder, request.is(OpCode::Hello));
+        restart::await_grace(request, &parts, || session.is_closed());
         let rights = session.rights();
         let rights = rights.as_ref();
         let cred = self.credential(operation, &parts, rights)?;
+        let caller = Caller {
+            rights,
+            is_privileged: is_privileged(operation, &parts),
+        };
         if request.needs_slot()
             && !session.begin(
                 operation.slot,
@@ -188,7 +208,7 @@ impl ServedLane {
             }
         }
         task::serve_as(&cred, || {
-            execute::run(&session, rights, request, &parts, response)
+            execute::run(&session, caller, request, &parts, response)
         });
         if request.waits() {
             self.connection.notify(None);

@@ -100,17 +100,18 @@ fn switch_off(_: &(), text: &[u8]) -> Result {
     if text.trim_ascii() != b"0" {
         return Err(EINVAL);
     }
-    // Programs that have exited may have left dirty data, for which unmounting does not wait.
+    let off = || {
+        reconfigure(|| {
+            cluster::gossip::farewell();
+            cluster::off();
+            Ok(())
+        })
+    };
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     if cluster::id_self().is_some() {
-        crate::sys::mfs::write_back_all();
-        omfs::recall_writes();
+        return omfs::shut_down(off);
     }
-    reconfigure(|| {
-        cluster::gossip::farewell();
-        cluster::off();
-        Ok(())
-    })
+    off()
 }
 
 fn show_version(_: &(), to: &SeqFile) -> Result {

@@ -88,6 +88,9 @@ pub(super) fn show(task: &Task, process: Option<&Process>, to: &SeqFile) {
         seq_print!(to, "calls_forwarded: {}\n", calls.forwarded);
         seq_print!(to, "calls_overhead_us: {}\n", calls.overhead_us);
     }
+    if let Some(name) = process.and_then(|process| process.calls().obstacle().name()) {
+        seq_print!(to, "cache_off: {}\n", name);
+    }
     let last = &account.history.last;
     if let Some(cost) = last.here {
         seq_print!(to, "cost: {}\n", cost);

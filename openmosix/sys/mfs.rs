@@ -23,6 +23,7 @@ use crate::wire::{
         FileDescription,
         FileReply,
         FileRequest,
+        FileTime,
         FileTimes,
         ObjectName,
         RangeLock, //
@@ -62,13 +63,14 @@ macro_rules! mirrors {
 
 mirrors! {
     ObjectName = mfs_object [];
+    FileTime = timespec64 [];
     FileTimes = mfs_times [atime mtime ctime];
-    FileAttributes = mfs_attr [ino size blocks times btime mode nlink uid gid rdev blksize flags];
+    FileAttributes = mfs_attr [device ino size blocks times btime mode nlink uid gid rdev blksize flags];
     FileRequest = mfs_request [
         code umask flags at to handle handle2 pos pos2 len mode rdev uid gid times options release
     ];
     FileDescription = mfs_description [attr handle lease];
-    FileReply = mfs_reply [result pos ticket time object target found];
+    FileReply = mfs_reply [result pos ticket time before object target found];
     RangeLock = mfs_lock [owner start end pid kind];
 }
 
@@ -85,6 +87,7 @@ const _: () = {
     assert!(bindings::mfs_code_MFS_TMPFILE == OpCode::Tmpfile as u32);
     assert!(bindings::mfs_code_MFS_SETFLAGS == OpCode::Setflags as u32);
     assert!(bindings::mfs_code_MFS_PARENT == OpCode::Parent as u32);
+    assert!(bindings::mfs_code_MFS_EXCLUSIVE == OpCode::Exclusive as u32);
 };
 
 /// In [`FileAttributes::flags`]: the server maps the client's root to nobody.

@@ -23,21 +23,44 @@ safe_calls! {
     node_version = openmosix_node_version() -> u32;
 }
 
+/// A cause for which the lookups of a task are forwarded: an `enum openmosix_obstacle`.
+#[derive(Clone, Copy)]
+pub(crate) struct CacheObstacle(pub(crate) u32);
+
+impl CacheObstacle {
+    pub(crate) const SETTING: Self = Self(bindings::openmosix_obstacle_OPENMOSIX_OBSTACLE_SETTING);
+
+    /// Returns its name in `/proc/PID/why`, or `None` if nothing hinders the cache.
+    pub(crate) fn name(self) -> Option<&'static str> {
+        Some(match self.0 {
+            bindings::openmosix_obstacle_OPENMOSIX_OBSTACLE_SETTING => "setting",
+            bindings::openmosix_obstacle_OPENMOSIX_OBSTACLE_IDS => "ids",
+            bindings::openmosix_obstacle_OPENMOSIX_OBSTACLE_LABEL => "label",
+            bindings::openmosix_obstacle_OPENMOSIX_OBSTACLE_AUDIT => "audit",
+            bindings::openmosix_obstacle_OPENMOSIX_OBSTACLE_SHARED_FS => "shared_fs",
+            bindings::openmosix_obstacle_OPENMOSIX_OBSTACLE_DESCRIPTORS => "descriptors",
+            bindings::openmosix_obstacle_OPENMOSIX_OBSTACLE_FILE_SYSTEM => "file_system",
+            _ => return None,
+        })
+    }
+}
+
 /// The namespace of a deputy that serves a call. Such a task has a root and a descriptor table.
 pub(crate) struct CurrentNamespace;
 
 impl CurrentNamespace {
     /// Returns the scope of the current task. If `is_private`, no other process has its view. Nor
     /// has a task with another `salt`.
-    pub(crate) fn scope(&self, is_private: bool, salt: u64) -> LookupScope {
+    pub(crate) fn scope(&self, is_private: bool, salt: u64) -> (LookupScope, CacheObstacle) {
         let mut scope = bindings::openmosix_scope::default();
         // SAFETY: `scope` is valid for writes.
         unsafe { bindings::openmosix_get_scope(is_private, salt, &mut scope) };
-        LookupScope {
+        let found = LookupScope {
             view: scope.view,
             cwd: scope.cwd,
             fs_version: scope.fs_version,
-        }
+        };
+        (found, CacheObstacle(scope.obstacle))
     }
 
     /// Returns a scope without a view, which is cheaper to find.
@@ -78,6 +101,11 @@ impl Namespace for CurrentNamespace {
             is_mount_root: place.is_mount_root,
             is_subtree: place.is_subtree,
         })
+    }
+
+    fn reports_attributes(&self, path: &VfsPath) -> bool {
+        // SAFETY: By the invariant of `VfsPath`.
+        unsafe { bindings::openmosix_reports_attributes(&path.0) }
     }
 
     fn may_search(&self, dir: &VfsPath) -> bool {

@@ -42,10 +42,21 @@ impl VfsPath {
         unsafe { bindings::openmosix_path_is_deleted(&self.0) }
     }
 
-    /// Returns whether this reference can make unmounting `mount` fail.
-    pub(crate) fn uses_mount(&self, mount: &Self) -> bool {
+    /// Returns whether a program may need the space of this deleted file at once.
+    pub(crate) fn space_matters(&self) -> bool {
         // SAFETY: By the type invariant.
-        unsafe { bindings::openmosix_path_uses_mount(&self.0, &mount.0) }
+        unsafe { bindings::openmosix_path_space_matters(&self.0) }
+    }
+
+    /// Returns a number that identifies the mount while this path exists.
+    pub(crate) fn mount_key(&self) -> usize {
+        self.0.mnt as usize
+    }
+
+    /// Returns whether this reference changes the effect of unmounting `mount`.
+    pub(crate) fn uses_mount(&self, mount: &Self, is_lazy: bool) -> bool {
+        // SAFETY: By the type invariant.
+        unsafe { bindings::openmosix_path_uses_mount(&self.0, &mount.0, is_lazy) }
     }
 }
 

@@ -12,10 +12,24 @@ pub(crate) mod flag {
     pub(crate) const LEASE_REQUIRED: u32 = 2;
     /// Wait for a recall before replying.
     pub(crate) const POLL_WAIT: u32 = 1;
+    /// In a greeting or a poll: the client waits for this server without a limit.
+    pub(crate) const SESSION_HARD: u32 = 2;
+    /// In a poll: the client has no change in flight, and sends none.
+    pub(crate) const POLL_QUIET: u32 = 4;
+    /// Commit the whole file system of the object.
+    pub(crate) const COMMIT_ALL: u32 = 1;
     /// The data is the sender's table of users.
     pub(crate) const USERS_TABLE: u32 = 1;
     /// The sender shares files with the receiver only if their users do not conflict.
     pub(crate) const USERS_STRICT: u32 = 2;
+}
+
+/// Bits of the result of a poll.
+pub(crate) mod polled {
+    /// The term has been renewed.
+    pub(crate) const RENEWED: i64 = 1;
+    /// The server is being switched off, and waits for a quiet poll.
+    pub(crate) const CLOSING: i64 = 2;
 }
 
 /// The operation modifies the file system.
@@ -100,4 +114,6 @@ op_codes! {
     Revoke = 45, 0;
     SetUsers = 46, 0;
     GetUsers = 47, 0;
+    Commit = 48, 0;
+    Exclusive = 49, 0;
 }

@@ -30,6 +30,7 @@ use core::ffi::CStr;
 
 pub(crate) use super::file_codes::{
     flag,
+    polled,
     OpCode, //
 };
 
@@ -67,10 +68,22 @@ impl From<Malformed> for InvalidFileRequest {
 /// A validated request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum FileOp<'a> {
-    /// Does nothing. It opens a session, or withdraws a request.
+    /// Does nothing. It withdraws a request.
     Nothing,
+    /// Opens a session.
+    Hello {
+        is_hard: bool,
+        /// The boot of the server that the client knew last, or zero.
+        boot: u64,
+    },
     Poll {
         wait: bool,
+        is_hard: bool,
+        is_quiet: bool,
+    },
+    /// Writes the object `at`, or its whole file system, to the disk.
+    Commit {
+        whole: bool,
     },
     Release(Records<'a, HandleRelease>),
     /// Announces the client's users. The server validates the table.
@@ -240,6 +253,10 @@ pub(crate) enum HandleOp<'a> {
         required: bool,
     },
     Duplicate,
+    /// Checks that no other node has the file open for writing, or with `write`, at all.
+    Exclusive {
+        write: bool,
+    },
     Share(ShareTerms),
     /// Ends a share, and waits for its running operations.
     Revoke {
@@ -276,6 +293,11 @@ fn entry_name(name: Option<&CStr>) -> Result<&CStr, InvalidFileRequest> {
 impl FileTime {
     pub(super) fn is_valid(&self) -> bool {
         (0..1_000_000_000).contains(&self.nanoseconds)
+    }
+
+    /// Converts a valid time to nanoseconds.
+    pub(crate) fn to_ns(self) -> i128 {
+        i128::from(self.seconds) * 1_000_000_000 + i128::from(self.nanoseconds)
     }
 }
 
@@ -385,9 +407,18 @@ impl FileRequest {
         }
         Ok(
             match OpCode::new(self.code).ok_or(InvalidFileRequest::UnknownCode)? {
-                OpCode::Hello | OpCode::Withdraw => FileOp::Nothing,
+                OpCode::Withdraw => FileOp::Nothing,
+                OpCode::Hello => FileOp::Hello {
+                    is_hard: flags & flag::SESSION_HARD != 0,
+                    boot: self.pos,
+                },
                 OpCode::Poll => FileOp::Poll {
                     wait: flags & flag::POLL_WAIT != 0,
+                    is_hard: flags & flag::SESSION_HARD != 0,
+                    is_quiet: flags & flag::POLL_QUIET != 0,
+                },
+                OpCode::Commit => FileOp::Commit {
+                    whole: flags & flag::COMMIT_ALL != 0,
                 },
                 OpCode::Release => {
                     let releases = Records::<HandleRelease>::new(parts.data)?;
@@ -507,6 +538,7 @@ impl FileRequest {
                     required: flags & flag::LEASE_REQUIRED != 0,
                 }),
                 OpCode::Duplicate => Handle(HandleOp::Duplicate),
+                OpCode::Exclusive => Handle(HandleOp::Exclusive { write: flags != 0 }),
                 OpCode::Share => Handle(HandleOp::Share(ShareTerms {
                     id: self.pos,
                     node: node(self.len)?,

@@ -38,6 +38,15 @@ pub(crate) const SLOTS: usize = 4096;
 /// The persistent, authenticated name of a file. Only its server interprets it.
 pub(crate) type ObjectName = [u64; 8];
 
+/// The part of an [`ObjectName`] that identifies the file. The rest changes with the cluster key.
+pub(crate) type ObjectKey = [u64; 7];
+
+/// Returns the identity of the file that `object` names.
+pub(crate) fn object_key(object: &ObjectName) -> ObjectKey {
+    let [_, key @ ..] = *object;
+    key
+}
+
 /// Declares records that C shares.
 macro_rules! shared_records {
     ( $( $(#[$meta:meta])* pub(crate) struct $name:ident { $($fields:tt)* } )* ) => { $(
@@ -68,6 +77,8 @@ shared_records! {
 
     /// The result of `statx()`. Absent if `mode` is zero.
     pub(crate) struct FileAttributes {
+        /// Equal for two files of the server if and only if their `st_dev` is.
+        device: u64,
         ino: u64,
         size: u64,
         blocks: u64,
@@ -137,6 +148,8 @@ shared_records! {
         ticket: u64,
         /// The server's real time, in nanoseconds.
         time: i64,
+        /// With [`option::LOGGED`], the modification time of the target before the operation.
+        before: FileTime,
         /// The name of `found`.
         object: ObjectName,
         /// The file that `at` or `handle` refers to.
@@ -174,6 +187,12 @@ pub(crate) mod option {
     pub(crate) const RETAIN: u64 = 8;
     /// A read or write uses the `handle` of node `pos2`, through its share `handle2`.
     pub(crate) const SHARED: u64 = 16;
+    /// The client regains a file that it had open. The owner may, whatever the file's mode is now.
+    pub(crate) const REOPEN: u64 = 32;
+    /// The client restores a change or a lock that a restart of the server has lost.
+    pub(crate) const RESTORE: u64 = 64;
+    /// The client keeps this change of a file's content until it is on the disk.
+    pub(crate) const LOGGED: u64 = 128;
 }
 
 message! {

@@ -136,16 +136,25 @@ bool mfs_take_times(struct inode *inode, struct mfs_times *times)
 	return xchg(&mfs_inode(inode)->touched, false);
 }
 
-/* Does the mode of a file tell all about what the current user may do with it? */
+/* Does the server take the current user for the same one, apart from capabilities? */
+static bool keeps_ids(const struct inode *inode)
+{
+	return !(mfs_inode(inode)->attr.flags & MFS_SQUASHED) ||
+	       (!uid_eq(current_fsuid(), GLOBAL_ROOT_UID) && !in_group_p(GLOBAL_ROOT_GID));
+}
+
+/* Does generic_permission() give the server's answer for the current user? */
 static bool is_told(struct inode *inode)
 {
-	bool leased = mfs_lease(inode, false);
-	u32 flags = mfs_inode(inode)->attr.flags;
+	bool keeps_caps = !(mfs_inode(inode)->attr.flags & MFS_SQUASHED) && current_user_ns() == &init_user_ns;
 
-	if (!leased || flags & MFS_HAS_ACL)
-		return false;
-	/* Root here may be nobody there. */
-	return !(flags & MFS_SQUASHED) || !uid_eq(current_fsuid(), GLOBAL_ROOT_UID);
+	return mfs_lease(inode, false) && keeps_ids(inode) &&
+	       (keeps_caps || cap_isclear(current_cred()->cap_effective));
+}
+
+static bool has_acl(const struct inode *inode)
+{
+	return mfs_inode(inode)->attr.flags & MFS_HAS_ACL;
 }
 
 /** mfs_allows - the lease under which the current user is known to have an access, or 0 */
@@ -182,8 +191,13 @@ int mfs_permission(struct mnt_idmap *idmap, struct inode *inode, int mask)
 		if (error)
 			return error;
 	}
+	/* Only the server knows whether its mount and its export are writable. */
+	if (mask & MAY_ACCESS && mask & MAY_WRITE)
+		return mask & MAY_NOT_BLOCK ? -ECHILD : ask_permission(inode, mask);
 	if (is_told(inode))
 		return generic_permission(idmap, inode, mask);
+	if (mfs_lease(inode, false) && keeps_ids(inode) && !has_acl(inode) && mode_allows(inode, mask))
+		return 0;
 	/*
 	 * The operation itself will tell, unless this is the operation, as the opening of a
 	 * special file is, or the cache answers. But what is refused for another reason must not
@@ -226,6 +240,7 @@ int mfs_getattr(struct mnt_idmap *idmap, const struct path *path, struct kstat *
 	generic_fillattr(idmap, mask, inode, stat);
 	/* The VFS takes a time that it does not update for none. */
 	stat->result_mask |= STATX_ATIME;
+	stat->dev = mfs_inode_device(inode);
 	stat->ino = attr->ino;
 	stat->blksize = attr->blksize;
 	/* Data that was not sent has no blocks at the file's node yet, and must not be taken for a hole. */
@@ -274,6 +289,9 @@ static long truncate_cached(struct inode *inode, loff_t size, u64 lease)
 	/* The last page may have been read again meanwhile. */
 	truncate_pagecache(inode, size);
 	change_now(inode, true);
+	/* After a crash, this node recognises its own version of the file by the times in the replies. */
+	if (call.reply.target.attr.mode)
+		inode_set_mtime_to_ts(inode, call.reply.target.attr.times.mtime);
 	return 0;
 }
 
@@ -309,7 +327,7 @@ static bool set_times(struct inode *inode, const struct iattr *attr)
 	bool given = attr->ia_valid & (ATTR_ATIME_SET | ATTR_MTIME_SET | ATTR_TIMES_SET);
 
 	if (attr->ia_valid & others || !(attr->ia_valid & (ATTR_ATIME | ATTR_MTIME)) ||
-	    !mapping_tagged(inode->i_mapping, PAGECACHE_TAG_DIRTY) || !is_told(inode))
+	    !mapping_tagged(inode->i_mapping, PAGECACHE_TAG_DIRTY) || !is_told(inode) || has_acl(inode))
 		return false;
 	if ((attr->ia_valid & ATTR_ATIME_SET && !is_usual(&attr->ia_atime)) ||
 	    (attr->ia_valid & ATTR_MTIME_SET && !is_usual(&attr->ia_mtime)))
@@ -356,7 +374,7 @@ int mfs_setattr(struct mnt_idmap *idmap, struct dentry *dentry, struct iattr *at
 		error = inode_newsize_ok(inode, attr->ia_size) ?: truncate(inode, attr);
 		/* An empty file has no lost data. */
 		if (!error && !attr->ia_size)
-			WRITE_ONCE(mfs_inode(inode)->unreported, 0);
+			mfs_take_loss(inode);
 		return error;
 	}
 	if (mfs_pin_lease(inode)) {
@@ -388,6 +406,7 @@ int mfs_setattr(struct mnt_idmap *idmap, struct dentry *dentry, struct iattr *at
 	if (S_ISREG(inode->i_mode) && (request->code == MFS_UTIMES || request->mode & (S_ISUID | S_ISGID)))
 		call.surrender = inode;
 	error = mfs_do(inode, &call);
+	mfs_forget_xattrs(inode);
 	if (!error)
 		mfs_changed(inode);
 	return error;

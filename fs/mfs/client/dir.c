@@ -192,14 +192,10 @@ static int symlink(struct mnt_idmap *idmap, struct inode *dir, struct dentry *de
 	return make_file(dir, dentry, &call);
 }
 
-/* A file must not get a new name before the server has its content, or after losing some of it. */
+/* A file must not get a new name before the server has its content. Rust refuses it after a loss. */
 static int write_back_source(struct inode *inode)
 {
-	errseq_t since = filemap_sample_wb_err(inode->i_mapping);
-
-	return mfs_write_back(inode, 0, LLONG_MAX) ?:
-	       errseq_check_and_advance(&inode->i_mapping->wb_err, &since) ?:
-	       xchg(&mfs_inode(inode)->unreported, 0);
+	return mfs_write_back(inode, 0, LLONG_MAX);
 }
 
 static int link(struct dentry *old, struct inode *dir, struct dentry *dentry)
@@ -232,6 +228,8 @@ static void set_victim(struct mfs_call *call, struct dentry *victim)
 static void lose_name(struct inode *inode)
 {
 	mfs_changed(inode);
+	if (inode->i_nlink == 1)
+		mfs_take_loss(inode);
 	guard(spinlock)(&inode->i_lock);
 	if (S_ISDIR(inode->i_mode))
 		clear_nlink(inode);
@@ -391,7 +389,7 @@ const struct inode_operations mfs_dir_inode_operations = {
 	.update_time = mfs_update_time,
 	.setattr = mfs_setattr,
 	.listxattr = mfs_listxattr,
-	.get_inode_acl = mfs_no_acl,
+	.get_inode_acl = mfs_get_inode_acl,
 	.get_acl = mfs_get_acl,
 	.set_acl = mfs_set_acl,
 	.fileattr_get = mfs_fileattr_get,

@@ -4,6 +4,7 @@
 #include <linux/falloc.h>
 #include <linux/file.h>
 #include <linux/fsnotify.h>
+#include <linux/openmosix.h>
 #include <linux/pagemap.h>
 #include <linux/splice.h>
 #include <linux/uio.h>
@@ -24,6 +25,16 @@ static int take_error(struct file *file)
 		return 0;
 	guard(spinlock)(&file->f_lock);
 	return errseq_check_and_advance(errors, &mfs_file(file)->since);
+}
+
+/* Like take_error(), for a caller that passes the error on to the writer. */
+static int report_error(struct file *file)
+{
+	int error = take_error(file);
+
+	if (error)
+		mfs_take_loss(file_inode(file));
+	return error;
 }
 
 static void reset_errors(struct file *file)
@@ -50,9 +61,6 @@ int mfs_attach_file(struct file *file, void *state)
 	file->private_data = mfs;
 	mfs->local = mfs_local_file(file);
 	file->f_mode |= FMODE_CAN_ODIRECT;
-	if (file->f_mode & FMODE_WRITE && !file->f_wb_err)
-		cmpxchg(&mfs_inode(file_inode(file))->unreported, 0,
-			filemap_check_wb_err(file->f_mapping, 0));
 	/* Earlier errors are not this writer's. fsync() still reports them, through f_wb_err. */
 	reset_errors(file);
 	return 0;
@@ -215,7 +223,7 @@ static ssize_t write_iter(struct kiocb *iocb, struct iov_iter *from)
 
 	if (mfs_file(file)->local)
 		return use_own(mfs_file(file)->local, iocb, from);
-	result = take_error(file) ?: inode_lock_killable(inode);
+	result = report_error(file) ?: inode_lock_killable(inode);
 	if (result)
 		return result;
 	/* A write that has reached RLIMIT_FSIZE is short, and raises no signal. */
@@ -227,6 +235,8 @@ static ssize_t write_iter(struct kiocb *iocb, struct iov_iter *from)
 		if (result <= 0)
 			break;
 		done += result;
+		if (mfs_limit_backlog(inode))
+			break;
 	}
 	inode_unlock(inode);
 	mfs_count_traffic(inode, done);
@@ -255,6 +265,16 @@ static loff_t llseek(struct file *file, loff_t pos, int whence)
 	return error ?: generic_file_llseek(file, pos, whence);
 }
 
+void __openmosix_refresh_size(struct file *file)
+{
+	struct inode *inode = file_inode(file);
+
+	if (file->f_op != &mfs_file_operations)
+		openmosix_recall_leases(inode, false);
+	else if (!mfs_lease(inode, false))
+		mfs_refresh(inode);
+}
+
 static int fsync(struct file *file, loff_t start, loff_t end, int datasync)
 {
 	struct mfs_call call = {
@@ -268,6 +288,7 @@ static int fsync(struct file *file, loff_t start, loff_t end, int datasync)
 	if (error && call.reply.result == error && error != -EINVAL)
 		mapping_set_error(file->f_mapping, error);
 	reset_errors(file);
+	error = mfs_take_loss(file_inode(file)) ?: error;
 	return file_check_and_advance_wb_err(file) ?: error;
 }
 
@@ -320,8 +341,12 @@ static ssize_t copy_at_server(u16 code, struct file *from, loff_t source_pos, st
 static ssize_t copy_file_range(struct file *from, loff_t source_pos, struct file *to, loff_t pos,
 			       size_t len, unsigned int flags)
 {
-	ssize_t done = copy_at_server(MFS_COPY, from, source_pos, to, pos, len, 0);
+	const struct mfs_super *super = mfs_super(file_inode(to)->i_sb);
+	ssize_t done = -EXDEV;
 
+	/* On a hard mount the server's copy waits for its disk. A small one is faster through the cache. */
+	if (!super->hard || super->local || len > MFS_DATA)
+		done = copy_at_server(MFS_COPY, from, source_pos, to, pos, len, 0);
 	return done == -EXDEV ? splice_copy_file_range(from, source_pos, to, pos, len) : done;
 }
 

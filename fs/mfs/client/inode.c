@@ -9,9 +9,7 @@
 #include <linux/jhash.h>
 #include <linux/pagemap.h>
 #include <linux/posix_acl.h>
-#include <linux/posix_acl_xattr.h>
 #include <linux/slab.h>
-#include <linux/xattr.h>
 
 #include "mfs.h"
 
@@ -32,138 +30,54 @@ const struct mfs_object *mfs_inode_object(struct inode *inode)
 	return &mfs_inode(inode)->object;
 }
 
+/**
+ * mfs_inode_place - get one name of a file
+ * @inode: the file
+ * @dir: receives the directory
+ * @name: receives the entry, of at most NAME_MAX bytes, and its terminator
+ *
+ * Return: the length of the entry, or %-ENOENT.
+ */
+long mfs_inode_place(struct inode *inode, struct mfs_object *dir, char *name)
+{
+	struct dentry *alias;
+
+	guard(spinlock)(&inode->i_lock);
+	for_each_alias(alias, inode) {
+		guard(spinlock)(&alias->d_lock);
+		if (IS_ROOT(alias) || d_unhashed(alias) || d_is_negative(alias->d_parent))
+			continue;
+		*dir = mfs_inode(d_inode(alias->d_parent))->object;
+		return strscpy(name, alias->d_name.name, NAME_MAX + 1);
+	}
+	return -ENOENT;
+}
+
+u32 mfs_inode_names(struct inode *inode)
+{
+	return S_ISDIR(inode->i_mode) ? 1 : READ_ONCE(inode->i_nlink);
+}
+
+/* The target of a symbolic link never changes, so it needs no lease. The VFS reads i_link first. */
 static const char *get_link(struct dentry *dentry, struct inode *inode, struct delayed_call *done)
 {
-	struct mfs_call call = { .request = { .code = MFS_READLINK } };
+	struct mfs_call call = { .request.code = MFS_READLINK, .room = PATH_MAX - 1 };
+	char *buffer __free(kfree) = NULL;
 	char *target;
-	long error;
+	long len;
 
 	if (!dentry)
 		return ERR_PTR(-ECHILD);
-	target = kzalloc(PATH_MAX, GFP_KERNEL);
+	call.data = buffer = kmalloc(PATH_MAX, GFP_KERNEL);
+	len = buffer ? mfs_do(inode, &call) : -ENOMEM;
+	if (len < 0)
+		return ERR_PTR(len);
+	target = kmemdup_nul(buffer, len, GFP_KERNEL_ACCOUNT);
 	if (!target)
 		return ERR_PTR(-ENOMEM);
-	call.data = target;
-	call.room = PATH_MAX - 1;
-	error = mfs_do(inode, &call);
-	if (error < 0) {
+	if (cmpxchg_release(&inode->i_link, NULL, target))
 		kfree(target);
-		return ERR_PTR(error);
-	}
-	set_delayed_call(done, kfree_link, target);
-	return target;
-}
-
-ssize_t mfs_listxattr(struct dentry *dentry, char *list, size_t size)
-{
-	struct inode *inode = d_inode(dentry);
-	struct mfs_call call = {
-		.request = { .code = MFS_LISTXATTR },
-		.data = list,
-		.room = size,
-	};
-
-	return mfs_do(inode, &call);
-}
-
-static ssize_t get_xattr(struct inode *inode, const char *name, void *value, size_t size)
-{
-	struct mfs_call call = {
-		.request = { .code = MFS_GETXATTR },
-		.name = name,
-		.data = value,
-		.room = size,
-	};
-
-	return mfs_do(inode, &call);
-}
-
-/* Sets an attribute; removes it if @value is NULL. */
-static int set_xattr(struct inode *inode, const char *name, const void *value, size_t size, int flags)
-{
-	struct mfs_call call = {
-		.request = {
-			.code = value ? MFS_SETXATTR : MFS_REMOVEXATTR,
-			.flags = flags,
-		},
-		.name = name,
-		.data = (void *)value,
-		.size = size,
-	};
-	long error;
-
-	/* As with a mode that gives privileges. */
-	if (!strcmp(name, XATTR_NAME_CAPS))
-		call.surrender = inode;
-	error = mfs_do(inode, &call);
-	if (!error)
-		mfs_changed(inode);
-	return error;
-}
-
-static int handler_get(const struct xattr_handler *handler, struct dentry *dentry, struct inode *inode,
-		       const char *name, void *value, size_t size)
-{
-	u32 flags = mfs_inode(inode)->attr.flags;
-
-	/* The VFS asks for this one whenever a program is executed, or a file gets an owner. */
-	if (mfs_lease(inode, false) && !(flags & MFS_HAS_CAPS) && !strcmp(name, XATTR_NAME_CAPS))
-		return flags & MFS_NO_CAPS ? -EOPNOTSUPP : -ENODATA;
-	return get_xattr(inode, name, value, size);
-}
-
-static int handler_set(const struct xattr_handler *handler, struct mnt_idmap *idmap,
-		       struct dentry *dentry, struct inode *inode, const char *name, const void *value,
-		       size_t size, int flags)
-{
-	return set_xattr(inode, name, value, size, flags);
-}
-
-static const struct xattr_handler any_xattr = {
-	.prefix = "",
-	.get = handler_get,
-	.set = handler_set,
-};
-
-const struct xattr_handler * const mfs_xattr_handlers[] = { &any_xattr, NULL };
-
-/* For generic_permission(), which is used only while the file is known to have no ACL. */
-struct posix_acl *mfs_no_acl(struct inode *inode, int type, bool rcu)
-{
-	return NULL;
-}
-
-struct posix_acl *mfs_get_acl(struct mnt_idmap *idmap, struct dentry *dentry, int type)
-{
-	void *value = kvmalloc(XATTR_SIZE_MAX, GFP_KERNEL);
-	struct posix_acl *acl;
-	ssize_t size;
-
-	if (!value)
-		return ERR_PTR(-ENOMEM);
-	size = get_xattr(d_inode(dentry), posix_acl_xattr_name(type), value, XATTR_SIZE_MAX);
-	if (size > 0)
-		acl = posix_acl_from_xattr(&init_user_ns, value, size);
-	else
-		acl = size == -ENODATA || !size ? NULL : ERR_PTR(size);
-	kvfree(value);
-	return acl;
-}
-
-int mfs_set_acl(struct mnt_idmap *idmap, struct dentry *dentry, struct posix_acl *acl, int type)
-{
-	size_t size = 0;
-	void *value = NULL;
-	int error;
-
-	if (acl) {
-		value = posix_acl_to_xattr(&init_user_ns, acl, &size, GFP_KERNEL);
-		if (!value)
-			return -ENOMEM;
-	}
-	error = set_xattr(d_inode(dentry), posix_acl_xattr_name(type), value, size, 0);
-	kfree(value);
-	return error;
+	return READ_ONCE(inode->i_link);
 }
 
 int mfs_fileattr_get(struct dentry *dentry, struct file_kattr *attr)
@@ -219,7 +133,7 @@ static const struct inode_operations file_inode_operations = {
 	.update_time = mfs_update_time,
 	.setattr = mfs_setattr,
 	.listxattr = mfs_listxattr,
-	.get_inode_acl = mfs_no_acl,
+	.get_inode_acl = mfs_get_inode_acl,
 	.get_acl = mfs_get_acl,
 	.set_acl = mfs_set_acl,
 	.fileattr_get = mfs_fileattr_get,
@@ -237,7 +151,7 @@ static const struct inode_operations link_inode_operations = {
 
 /* A directory on which the file's node has mounted another file system. */
 static const struct inode_operations mount_inode_operations = {
-	.get_inode_acl = mfs_no_acl,
+	.get_inode_acl = mfs_get_inode_acl,
 	.getattr = mfs_getattr,
 	.update_time = mfs_update_time,
 };
@@ -251,6 +165,21 @@ static int set_object(struct inode *inode, void *object)
 {
 	mfs_inode(inode)->object = *(const struct mfs_object *)object;
 	return 0;
+}
+
+/* A file has the device of its mount, even if a reboot of the server has renumbered that. */
+static int set_device(struct inode *inode, const struct mfs_attr *attr)
+{
+	const struct mfs_super *super = mfs_super(inode->i_sb);
+	struct mfs_device *device;
+
+	if (attr->device == super->attr.device ||
+	    (mfs_inode(inode)->object.fs == super->root.fs && !(attr->flags & MFS_OWN_DEVICE)))
+		return 0;
+	device = mfs_get_device(super->node, attr->device);
+	if (!IS_ERR(device))
+		mfs_inode(inode)->device = device;
+	return PTR_ERR_OR_ZERO(device);
 }
 
 /**
@@ -273,7 +202,8 @@ struct inode *mfs_get_inode(struct super_block *sb, const struct mfs_object *obj
 	if (!inode)
 		return ERR_PTR(-ENOMEM);
 	if (inode_state_read_once(inode) & I_NEW) {
-		inode->i_private = mfs_new_inode_state(mfs_super(sb)->server, inode);
+		if (!set_device(inode, attr))
+			inode->i_private = mfs_new_inode_state(mfs_super(sb)->server, inode);
 		if (!inode->i_private) {
 			iget_failed(inode);
 			return ERR_PTR(-ENOMEM);

@@ -19,6 +19,11 @@ static u64 owner_number(fl_owner_t owner)
 	return ((u64)owner ^ mask) & MFS_OWNER;
 }
 
+u32 mfs_session_id(void)
+{
+	return task_session_nr_ns(current, &init_pid_ns);
+}
+
 static long ask(struct file *file, const struct file_lock *lock, u32 flags, struct mfs_lock *told)
 {
 	struct mfs_lock asked = {
@@ -111,6 +116,12 @@ int mfs_flock(struct file *file, int cmd, struct file_lock *lock)
 	return set(file, lock, MFS_LOCK_FLOCK | (IS_SETLKW(cmd) ? MFS_LOCK_WAIT : 0));
 }
 
+/* Fails with -EAGAIN if another node has the file open for writing, or with @write, at all. */
+static noinline int check_exclusive(struct file *file, bool write)
+{
+	return mfs_do_file(file, &(struct mfs_call){ .request = { .code = MFS_EXCLUSIVE, .flags = write } });
+}
+
 /**
  * mfs_setlease - take a lease for a program, or give it back
  *
@@ -125,7 +136,8 @@ int mfs_setlease(struct file *file, int arg, struct file_lease **lease, void **p
 		/* Files of this node have theirs below their own names. */
 		if (mfs_super(inode->i_sb)->local)
 			return -EINVAL;
-		error = min(mfs_acquire_lease(file, arg == F_WRLCK, true), 0);
+		error = min(mfs_acquire_lease(file, arg == F_WRLCK, true), 0) ?:
+			check_exclusive(file, arg == F_WRLCK);
 		if (error)
 			return error;
 	}

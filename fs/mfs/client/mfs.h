@@ -21,12 +21,15 @@ DEFINE_LOCK_GUARD_0(mfs_stacked,
  * @node: the node; 0 for the directory of all
  * @wire: use the network even if @node is this node
  * @local: this node's server is called directly
+ * @hard: operations wait for the server without a limit
  * @no_direct: migrated processes access the files through this node
  * @has_direct_writes: a migrated process may have written without this node
  * @server: from mfs_get_server()
  * @root: the root directory
  * @attr: its attributes at mount time
  * @maxbytes: the maximum file size
+ * @device: supplies s_dev
+ * @spare_dev: the s_dev that the VFS has allocated, and frees
  * @sb: the superblock
  * @release: drops the last active reference on behalf of a worker
  * @reads: runs readahead
@@ -41,12 +44,15 @@ struct mfs_super {
 	u16 node;
 	bool wire;
 	bool local;
+	bool hard;
 	bool no_direct;
 	bool has_direct_writes;
 	const void *server;
 	struct mfs_object root;
 	struct mfs_attr attr;
 	u64 maxbytes;
+	struct mfs_device *device;
+	dev_t spare_dev;
 	struct super_block *sb;
 	struct work_struct release;
 	struct workqueue_struct *reads;
@@ -63,9 +69,14 @@ struct mfs_super {
  * @object: the server's name for it
  * @attr: the newest attributes from the server
  * @touched: the server does not have the current timestamps
- * @unreported: a writeback error that an open has marked as seen, without reporting it
+ * @device: supplies st_dev if it differs from s_dev, or NULL
  * @writer: the last user who dirtied the cache; writeback is subject to that user's limits
  * @listing: all entries of a directory, or NULL
+ * @xattrs: the cached extended attributes
+ * @xattr_changes: counts this node's changes of them
+ * @backlog: the writeback that waits for its turn in the queue of the file system
+ * @backlog_size: its number of bytes
+ * @batches: the number of batches in that queue
  * @flush: see mfs_write_back_detached()
  * @inode: the VFS inode
  */
@@ -73,9 +84,14 @@ struct mfs_inode {
 	struct mfs_object object;
 	struct mfs_attr attr;
 	bool touched;
-	int unreported;
+	struct mfs_device *device;
 	const struct cred *writer;
 	struct mfs_listing *listing;
+	struct hlist_head xattrs;
+	unsigned int xattr_changes;
+	struct list_head backlog;
+	size_t backlog_size;
+	unsigned int batches;
 	struct work_struct flush;
 	struct inode inode;
 };
@@ -152,6 +168,11 @@ int mfs_getattr(struct mnt_idmap *idmap, const struct path *path, struct kstat *
 		unsigned int flags);
 int mfs_setattr(struct mnt_idmap *idmap, struct dentry *dentry, struct iattr *attr);
 
+/* devices.c */
+struct mfs_device *mfs_get_device(u16 node, u64 id);
+void mfs_put_device(struct mfs_device *device);
+dev_t mfs_device_number(const struct mfs_device *device);
+
 /* dir.c */
 extern const struct dentry_operations mfs_dentry_operations;
 extern const struct inode_operations mfs_dir_inode_operations;
@@ -169,14 +190,9 @@ extern const struct file_operations mfs_dir_operations;
 int mfs_attach_file(struct file *file, void *state);
 
 /* inode.c */
-extern const struct xattr_handler * const mfs_xattr_handlers[];
 struct inode *mfs_get_inode(struct super_block *sb, const struct mfs_object *object,
 			    const struct mfs_attr *attr);
 bool mfs_is_inode(struct inode *inode, const struct mfs_object *object);
-ssize_t mfs_listxattr(struct dentry *dentry, char *list, size_t size);
-struct posix_acl *mfs_no_acl(struct inode *inode, int type, bool rcu);
-struct posix_acl *mfs_get_acl(struct mnt_idmap *idmap, struct dentry *dentry, int type);
-int mfs_set_acl(struct mnt_idmap *idmap, struct dentry *dentry, struct posix_acl *acl, int type);
 int mfs_fileattr_get(struct dentry *dentry, struct file_kattr *attr);
 int mfs_fileattr_set(struct mnt_idmap *idmap, struct dentry *dentry, struct file_kattr *attr);
 
@@ -206,11 +222,13 @@ struct inode *mfs_nodes_root(struct super_block *sb);
 #define MFS_STAGE	".binding"
 int mfs_bind_own(const struct path *at);
 bool mfs_is_binding(void);
+dev_t mfs_bound_device(const struct path *at);
 
 /* pages.c */
 extern const struct address_space_operations mfs_address_space_operations;
 ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease);
 int mfs_write_back(struct inode *inode, loff_t start, loff_t end);
+int mfs_limit_backlog(struct inode *inode);
 void mfs_write_back_detached(struct inode *inode);
 int mfs_wait_unlocked(struct address_space *mapping);
 void mfs_flush_work(struct work_struct *work);
@@ -221,5 +239,13 @@ void mfs_note_change(struct mfs_super *super, u32 generation);
 long mfs_do(struct inode *inode, struct mfs_call *call);
 long mfs_do_file(struct file *file, struct mfs_call *call);
 struct vfsmount *mfs_automount(struct path *path);
+
+/* xattrs.c */
+extern const struct xattr_handler * const mfs_xattr_handlers[];
+void mfs_forget_xattrs(struct inode *inode);
+ssize_t mfs_listxattr(struct dentry *dentry, char *list, size_t size);
+struct posix_acl *mfs_get_inode_acl(struct inode *inode, int type, bool rcu);
+struct posix_acl *mfs_get_acl(struct mnt_idmap *idmap, struct dentry *dentry, int type);
+int mfs_set_acl(struct mnt_idmap *idmap, struct dentry *dentry, struct posix_acl *acl, int type);
 
 #endif /* _MFS_CLIENT_H */

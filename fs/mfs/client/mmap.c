@@ -14,6 +14,9 @@
 
 #include "mfs.h"
 
+/* The number of pages that a fault reads around, however often the file changes hands. */
+#define MIN_READAROUND	16U
+
 static u64 usable_lease(struct file *file, bool write)
 {
 	u64 lease = mfs_lease(file_inode(file), write);
@@ -40,6 +43,9 @@ static vm_fault_t acquire(struct vm_fault *fault, bool write)
 	struct file *file = fault->vma->vm_file;
 	long result;
 
+	/* Each recall empties the cache, so little is read around in a file that is contended. */
+	if (mapping_writably_mapped(file->f_mapping))
+		WRITE_ONCE(file->f_ra.ra_pages, max(READ_ONCE(file->f_ra.ra_pages) / 2, MIN_READAROUND));
 	if (!fault_flag_allow_retry_first(fault->flags)) {
 		result = mfs_acquire_lease(file, write, true);
 		if (result >= 0)
@@ -57,6 +63,26 @@ static vm_fault_t acquire(struct vm_fault *fault, bool write)
 	return VM_FAULT_RETRY;
 }
 
+/* filemap_fault() waits uninterruptibly unless it may retry, so read the folio first. */
+static int read_killably(struct vm_fault *fault)
+{
+	struct file *file = fault->vma->vm_file;
+	struct folio *folio;
+	int error = 0;
+
+	if (fault->flags & FAULT_FLAG_KILLABLE ||
+	    (loff_t)fault->pgoff << PAGE_SHIFT >= i_size_read(file_inode(file)))
+		return 0;
+	folio = filemap_get_folio(file->f_mapping, fault->pgoff);
+	if (IS_ERR(folio))
+		folio = read_mapping_folio(file->f_mapping, fault->pgoff, file);
+	if (!IS_ERR(folio)) {
+		error = folio_wait_locked_killable(folio);
+		folio_put(folio);
+	}
+	return error ?: fatal_signal_pending(current) ? -EINTR : 0;
+}
+
 static vm_fault_t fault_page(struct vm_fault *fault)
 {
 	bool write = fault->flags & FAULT_FLAG_WRITE && fault->vma->vm_flags & VM_SHARED;
@@ -66,6 +92,8 @@ static vm_fault_t fault_page(struct vm_fault *fault)
 
 	if (!lease)
 		return acquire(fault, write);
+	if (!(fault->flags & FAULT_FLAG_RETRY_NOWAIT) && read_killably(fault))
+		return VM_FAULT_SIGBUS;
 	result = filemap_fault(fault);
 	if (result & VM_FAULT_RETRY)
 		return result;

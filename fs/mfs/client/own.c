@@ -4,8 +4,8 @@
  * cost what they cost by their other names.
  *
  * That is for mounts that share their changes, as systemd has them: what is mounted or
- * unmounted later changes below /mfs, too. Elsewhere (containers, chroot) this node is
- * a node like others, without a network between.
+ * unmounted later changes below /mfs, too. Otherwise this node is a node like others,
+ * without a network between. Only tasks with the root of init get here: see nodes.c.
  */
 #include <linux/cred.h>
 #include <linux/fs.h>
@@ -212,10 +212,24 @@ static int bind_all(const struct path *at, const struct path *root)
 
 	if (IS_ERR(paths))
 		return PTR_ERR(paths);
-	/* MS_MOVE needs a parent that is not shared. Other namespaces automount on their own first access. */
+	/* MS_MOVE needs a parent that is not shared. Other namespaces must not get these mounts. */
 	error = path_mount(NULL, &whole, NULL, MS_PRIVATE, NULL) ?: bind_staged(at, &whole, paths);
 	drop_collected_paths(paths, NULL);
 	return error;
+}
+
+/** mfs_bound_device - get the st_dev that mfs_bind_own() would give to @at, or 0 */
+dev_t mfs_bound_device(const struct path *at)
+{
+	struct kstat stat;
+	struct path root;
+	bool is_bound;
+
+	if (!is_own(at) || mfs_vfs_root(&root))
+		return 0;
+	is_bound = may_bind(at, &root) && !vfs_getattr_nosec(&root, &stat, 0, AT_STATX_DONT_SYNC);
+	path_put(&root);
+	return is_bound ? stat.dev : 0;
 }
 
 /**

@@ -14,6 +14,7 @@
 #include <linux/pagemap.h>
 #include <linux/sched/mm.h>
 #include <linux/slab.h>
+#include <linux/wait_bit.h>
 #include <linux/writeback.h>
 
 #include "../server/server.h"
@@ -27,9 +28,13 @@
 /* Batches in flight in each direction. Each needs a lane, and only IDLE_LANES are reused. */
 #define MAX_BATCHES	8
 
+/* A writer waits while this much of its file's writeback has not been sent. A recall waits for it. */
+#define MAX_BACKLOG	(4 * BEHIND)
+
 /**
  * struct batch - a contiguous range that travels in one operation
  * @work: performs the operation
+ * @link: in the backlog of @inode
  * @inode: the file
  * @grabbed: the batch holds a reference to @inode, so that eviction does not wait for the network
  * @lease: the lease under which it travels
@@ -40,6 +45,7 @@
  */
 struct batch {
 	struct work_struct work;
+	struct list_head link;
 	struct inode *inode;
 	bool grabbed;
 	u64 lease;
@@ -74,11 +80,56 @@ static void free_batch(struct batch *batch)
 	kfree(batch);
 }
 
+/*
+ * A file has at most MAX_BATCHES in the queue for writeback, so files take turns: one that is
+ * recalled or synced does not wait for all of a large copy.
+ */
 static void submit(struct batch *batch)
 {
 	struct mfs_super *super = mfs_super(batch->inode->i_sb);
+	struct mfs_inode *mfs = mfs_inode(batch->inode);
 
-	queue_work(batch->work.func == read_batch ? super->reads : super->writes, &batch->work);
+	if (batch->work.func == read_batch) {
+		queue_work(super->reads, &batch->work);
+		return;
+	}
+	guard(spinlock)(&batch->inode->i_lock);
+	if (mfs->batches < MAX_BATCHES) {
+		mfs->batches++;
+		queue_work(super->writes, &batch->work);
+	} else {
+		list_add_tail(&batch->link, &mfs->backlog);
+		WRITE_ONCE(mfs->backlog_size, mfs->backlog_size + batch->size);
+	}
+}
+
+/* Passes the place of a finished batch in the queue on to the next one of its file. */
+static void submit_next(struct inode *inode)
+{
+	struct mfs_inode *mfs = mfs_inode(inode);
+	struct batch *next;
+
+	scoped_guard(spinlock, &inode->i_lock) {
+		next = list_first_entry_or_null(&mfs->backlog, struct batch, link);
+		if (!next) {
+			mfs->batches--;
+			return;
+		}
+		list_del(&next->link);
+		WRITE_ONCE(mfs->backlog_size, mfs->backlog_size - next->size);
+		queue_work(mfs_super(inode->i_sb)->writes, &next->work);
+	}
+	/* Orders the new size before the check for waiters. */
+	smp_mb();
+	wake_up_var(&mfs->backlog_size);
+}
+
+/** mfs_limit_backlog - wait killably while too much of a file's writeback is unsent */
+int mfs_limit_backlog(struct inode *inode)
+{
+	size_t *size = &mfs_inode(inode)->backlog_size;
+
+	return wait_var_event_killable(size, READ_ONCE(*size) <= MAX_BACKLOG);
 }
 
 static void add(struct batch *batch, struct folio *folio, size_t offset, size_t len)
@@ -230,12 +281,14 @@ static void report_loss(struct batch *batch, long error)
 
 	pr_warn_ratelimited("mfs: lost %zu bytes written to inode %llu of node %u: %s (%pe)\n",
 			    batch->size, mfs_inode(inode)->attr.ino, mfs_super(inode->i_sb)->node,
-			    error == -ENOLINK ? "the lease has ended" : "writeback failed",
+			    error == -ENOLINK ? "another program has changed the file" : "writeback failed",
 			    ERR_PTR(error));
+	if (error == -ENOLINK)
+		error = -EIO;
 	/* A program can recover from a full disk, but a mapping has no way to return the error. */
-	if ((error != -ENOSPC && error != -EDQUOT) || mapping_writably_mapped(inode->i_mapping))
-		mfs_note_loss(inode);
-	mapping_set_error(inode->i_mapping, error == -ENOLINK ? -EIO : error);
+	mfs_note_loss(inode, error,
+		      (error != -ENOSPC && error != -EDQUOT) || mapping_writably_mapped(inode->i_mapping));
+	mapping_set_error(inode->i_mapping, error);
 	mfs_return_lease(inode, batch->lease);
 }
 
@@ -272,6 +325,8 @@ static void write_batch(struct work_struct *work)
 	}
 	if (done != batch->size)
 		report_loss(batch, done < 0 ? done : -EIO);
+	if (current_work() == work)
+		submit_next(inode);
 	for (unsigned int i = 0; i < batch->count; i++)
 		iomap_finish_folio_write(inode, virt_to_folio(batch->parts[i].iov_base),
 					 round_up(batch->parts[i].iov_len, i_blocksize(inode)));
@@ -467,6 +522,7 @@ long mfs_invalidate(struct inode *inode)
 	struct address_space *mapping = inode->i_mapping;
 	int error;
 
+	mfs_forget_xattrs(inode);
 	if (S_ISDIR(inode->i_mode)) {
 		mfs_forget_listing(inode);
 		return 0;

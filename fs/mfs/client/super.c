@@ -43,14 +43,18 @@ static struct inode *new_inode_in(struct super_block *sb)
 	if (!inode)
 		return NULL;
 	memset(inode, 0, offsetof(struct mfs_inode, inode));
+	INIT_LIST_HEAD(&inode->backlog);
 	INIT_WORK(&inode->flush, mfs_flush_work);
 	return &inode->inode;
 }
 
 static void free_inode(struct inode *inode)
 {
-	if (inode->i_private)
+	if (inode->i_private) {
 		mfs_free_inode_state(inode->i_private);
+		if (S_ISLNK(inode->i_mode))
+			kfree(inode->i_link);
+	}
 	kmem_cache_free(inodes, mfs_inode(inode));
 }
 
@@ -59,10 +63,12 @@ static void evict_inode(struct inode *inode)
 	truncate_inode_pages_final(&inode->i_data);
 	if (inode->i_private) {
 		mfs_forget_listing(inode);
+		mfs_forget_xattrs(inode);
 		mfs_evict_inode_state(inode);
 	}
 	clear_inode(inode);
 	put_cred(mfs_inode(inode)->writer);
+	mfs_put_device(mfs_inode(inode)->device);
 }
 
 static void release_super(struct work_struct *work)
@@ -185,8 +191,8 @@ static int sync_fs(struct super_block *sb, int wait)
 	if (error || changes <= super->synced)
 		return error;
 	super->synced = changes;
-	/* Changes of an earlier session may have been lost in a crash. */
-	return xchg(&super->generation, call.generation) == call.generation ? 0 : -EIO;
+	/* Changes of an earlier session may have been lost in a crash, unless they were repeated. */
+	return xchg(&super->generation, call.generation) == call.generation || super->hard ? 0 : -EIO;
 }
 
 static int ask_statfs(const struct mfs_super *super, const struct mfs_object *at,
@@ -240,8 +246,16 @@ static int statfs(struct dentry *dentry, struct kstatfs *to)
 	return 0;
 }
 
+static void umount_begin(struct super_block *sb)
+{
+	if (mfs_super(sb)->server)
+		mfs_abandon_server(mfs_super(sb)->server);
+}
+
 static int show_options(struct seq_file *m, struct dentry *root)
 {
+	if (mfs_super(root->d_sb)->hard)
+		seq_puts(m, ",hard");
 	if (mfs_super(root->d_sb)->wire)
 		seq_puts(m, ",nolocal");
 	if (mfs_super(root->d_sb)->no_direct)
@@ -255,8 +269,23 @@ static const struct super_operations super_operations = {
 	.evict_inode = evict_inode,
 	.statfs = statfs,
 	.sync_fs = sync_fs,
+	.umount_begin = umount_begin,
 	.show_options = show_options,
 };
+
+/* Superblocks with different options, and bind mounts at the server, share the device number. */
+static int set_device(struct super_block *sb)
+{
+	struct mfs_super *super = mfs_super(sb);
+	struct mfs_device *device = mfs_get_device(super->node, super->attr.device);
+
+	if (IS_ERR(device))
+		return PTR_ERR(device);
+	super->device = device;
+	super->spare_dev = sb->s_dev;
+	sb->s_dev = mfs_device_number(device);
+	return 0;
+}
 
 static int fill(struct super_block *sb, struct fs_context *fc)
 {
@@ -283,7 +312,7 @@ static int fill(struct super_block *sb, struct fs_context *fc)
 		sb->s_xattr = mfs_xattr_handlers;
 		sb->s_export_op = &mfs_export_operations;
 		sb->s_maxbytes = min_t(u64, super->maxbytes, MAX_LFS_FILESIZE);
-		error = mfs_start_pages(super) ?: super_setup_bdi(sb);
+		error = set_device(sb) ?: mfs_start_pages(super) ?: super_setup_bdi(sb);
 		if (error)
 			return error;
 		sb->s_bdi->ra_pages = READAHEAD;
@@ -299,9 +328,11 @@ static int fill(struct super_block *sb, struct fs_context *fc)
 	return sb->s_root ? 0 : -ENOMEM;
 }
 
-enum { OPT_NOLOCAL, OPT_DFSA };
+enum { OPT_HARD, OPT_SOFT, OPT_NOLOCAL, OPT_DFSA };
 
 static const struct fs_parameter_spec parameters[] = {
+	fsparam_flag("hard", OPT_HARD),
+	fsparam_flag("soft", OPT_SOFT),
 	fsparam_flag("nolocal", OPT_NOLOCAL),
 	fsparam_string("dfsa", OPT_DFSA),
 	{}
@@ -313,7 +344,9 @@ static int parse_param(struct fs_context *fc, struct fs_parameter *parameter)
 	struct fs_parse_result result;
 	int option = fs_parse(fc, parameters, parameter, &result);
 
-	if (option == OPT_NOLOCAL)
+	if (option == OPT_HARD || option == OPT_SOFT)
+		super->hard = option == OPT_HARD;
+	else if (option == OPT_NOLOCAL)
 		super->wire = true;
 	else if (option == OPT_DFSA)
 		super->no_direct = !strcmp(parameter->string, "0");
@@ -326,7 +359,7 @@ static int is_same(struct super_block *sb, struct fs_context *fc)
 	const struct mfs_super *a = mfs_super(sb), *b = fc->s_fs_info;
 
 	return a->node == b->node && a->wire == b->wire && a->server == b->server &&
-	       a->no_direct == b->no_direct &&
+	       a->no_direct == b->no_direct && a->hard == b->hard &&
 	       !memcmp(&a->root.fs, &b->root.fs, sizeof(a->root) - 8);
 }
 
@@ -353,7 +386,7 @@ static int get_tree(struct fs_context *fc)
 static void free_super(struct mfs_super *super)
 {
 	if (super && super->server)
-		mfs_put_server(super->server);
+		mfs_put_server(super->server, super->hard);
 	kfree(super);
 }
 
@@ -379,7 +412,10 @@ static void kill(struct super_block *sb)
 {
 	struct mfs_super *super = mfs_super(sb);
 
+	if (super->device)
+		sb->s_dev = super->spare_dev;
 	kill_anon_super(sb);
+	mfs_put_device(super->device);
 	if (super->reads)
 		destroy_workqueue(super->reads);
 	if (super->writes)
@@ -425,10 +461,11 @@ static int find(struct dentry *at, struct mfs_super *super)
 	long error;
 
 	super->wire = above->wire;
+	super->hard = above->hard;
 	super->no_direct = above->no_direct;
 	super->node = above->node ?: inode->inode.i_ino;
 	super->local = !super->wire && super->node == mfs_self();
-	server = mfs_get_server(super->node, super->local);
+	server = mfs_get_server(super->node, super->local, super->hard);
 	if (IS_ERR(server))
 		return PTR_ERR(server);
 	super->server = server;

@@ -63,8 +63,10 @@ static u32 flags_of(const struct path *path, const struct kstat *stat)
 	if (path->mnt->mnt_flags & MNT_NOEXEC)
 		flags |= MFS_NOEXEC;
 	if (path->mnt->mnt_flags & (S_ISDIR(stat->mode) ? MNT_NOATIME | MNT_NODIRATIME : MNT_NOATIME) ||
-	    IS_NOATIME(d_inode(dentry)))
+	    IS_NOATIME(d_inode(dentry)) || __mnt_is_readonly(path->mnt))
 		flags |= MFS_NOATIME;
+	if (stat->dev != dentry->d_sb->s_dev)
+		flags |= MFS_OWN_DEVICE;
 	if (S_ISREG(stat->mode) && !mfs_is_coherent(d_inode(dentry)))
 		flags |= MFS_INCOHERENT;
 	return flags;
@@ -79,6 +81,7 @@ long mfs_vfs_getattr(const struct path *path, struct mfs_attr *attr)
 	if (error)
 		return error;
 	*attr = (struct mfs_attr){
+		.device = mfs_device_id(path, &stat),
 		.ino = stat.ino,
 		.size = stat.size,
 		.blocks = stat.blocks,
@@ -94,6 +97,21 @@ long mfs_vfs_getattr(const struct path *path, struct mfs_attr *attr)
 		.flags = flags_of(path, &stat),
 	};
 	return 0;
+}
+
+/* Leaves @mtime unchanged if the file system fails. */
+void mfs_vfs_mtime(const struct path *path, struct timespec64 *mtime)
+{
+	struct kstat stat;
+
+	if (!vfs_getattr_nosec(path, &stat, STATX_MTIME, AT_STATX_SYNC_AS_STAT))
+		*mtime = stat.mtime;
+}
+
+bool mfs_vfs_is_owner(const struct path *path)
+{
+	return vfsuid_eq_kuid(i_uid_into_vfsuid(mnt_idmap(path->mnt), d_inode(path->dentry)),
+			      current_fsuid());
 }
 
 long mfs_vfs_access(const struct path *path, u32 mask, bool read_only)

@@ -114,6 +114,11 @@ bool mfs_vfs_permits(struct file *file, bool write)
 	return file->f_mode & (write ? FMODE_WRITE : FMODE_READ);
 }
 
+bool mfs_vfs_is_executed(struct file *file)
+{
+	return file->f_flags & __FMODE_EXEC;
+}
+
 struct page_reader {
 	struct page **pages;
 	size_t done;
@@ -241,6 +246,12 @@ long mfs_vfs_ftruncate(struct file *file, s64 size)
 long mfs_vfs_fallocate(struct file *file, u32 mode, s64 pos, s64 len)
 {
 	return vfs_fallocate(file, mode, pos, len);
+}
+
+/* Lets the disk work while the next part of a stream is still on the network. */
+void mfs_vfs_start_writeback(struct file *file, s64 pos, size_t len)
+{
+	filemap_flush_range(file->f_mapping, pos, pos + len - 1);
 }
 
 /* While times are delegated to the holder of a write lease, writes do not update them. */

@@ -23,6 +23,9 @@
 /* With less free space clients write through, so that write() itself reports ENOSPC. */
 #define LOW_SPACE	SZ_16M
 
+/* For how long the writers of a file must have been idle before clients may cache it. */
+#define SETTLED_SECONDS	1
+
 /* An exiting task cannot be killed, so it does not wait for a silent holder. */
 #define EXIT_SLICES	8
 
@@ -208,6 +211,9 @@ void openmosix_recall_mount(struct super_block *sb, const struct path *mount)
 			return;
 		openmosix_recall_mountpoint(mount->mnt);
 		mfs_forget_mount(mount->mnt);
+	} else if (READ_ONCE(sb->s_writers.frozen) != SB_UNFROZEN) {
+		/* No writeback can advance, and the thaw needs the s_umount that the caller holds. */
+		return;
 	}
 	mfs_vacate(sb, mount);
 }
@@ -225,6 +231,16 @@ bool mfs_vfs_pins_mount(const struct path *path, struct super_block *sb, const s
 		return path->mnt->mnt_sb == sb;
 	/* An unmount propagates to copies of the mount, which have the same root. */
 	return path->mnt->mnt_root == mount->mnt->mnt_root || path_is_under(path, mount);
+}
+
+bool mfs_vfs_blocks_umount(const struct path *path, const struct path *mount)
+{
+	struct mount *used = real_mount(path->mnt), *ending = real_mount(mount->mnt);
+
+	guard(mount_locked_reader)();
+	return used == ending ||
+	       (used->mnt_mountpoint == ending->mnt_mountpoint && ending->mnt_parent->mnt_group_id &&
+		used->mnt_parent->mnt_group_id == ending->mnt_parent->mnt_group_id);
 }
 
 bool mfs_vfs_is_directory(struct inode *inode)
@@ -269,6 +285,22 @@ static bool has_local_lease(struct inode *inode)
 	return context && !list_empty_careful(&context->flc_lease);
 }
 
+/* A freeze and a remount hold s_umount while they recall the write leases. */
+bool mfs_vfs_is_frozen(struct inode *inode, bool or_freezing)
+{
+	struct super_block *sb = inode->i_sb;
+
+	return (or_freezing && atomic_long_read_acquire(&sb->s_umount.count) & RWSEM_WRITER_LOCKED) ||
+	       READ_ONCE(sb->s_writers.frozen) != SB_UNFROZEN;
+}
+
+/* May a file be cached for reading although it is open for writing? Each write then recalls. */
+bool mfs_vfs_is_settled(struct inode *inode)
+{
+	return !mapping_writably_mapped(inode->i_mapping) &&
+	       ktime_get_real_seconds() - inode_get_ctime_sec(inode) > SETTLED_SECONDS;
+}
+
 bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required)
 {
 	struct inode *inode = d_inode(path->dentry);
@@ -286,7 +318,7 @@ bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required)
 	if (!write)
 		return true;
 	/* Readers of a frozen file system must not wait for writeback, which waits for the thaw. */
-	if (READ_ONCE(inode->i_sb->s_writers.frozen) != SB_UNFROZEN)
+	if (mfs_vfs_is_frozen(inode, true))
 		return false;
 	/* A write has to remove privileges at once. */
 	if (inode->i_mode & (S_ISUID | S_ISGID) || security_inode_need_killpriv(path->dentry) > 0)

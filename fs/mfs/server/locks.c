@@ -7,12 +7,22 @@
  */
 #include <linux/filelock.h>
 #include <linux/fs.h>
+#include <linux/hash.h>
+#include <linux/openmosix.h>
 
 #include "server.h"
 
 /* An owner: a node, a zero, and a number of its own. Pointers of the kernel begin with 17 ones. */
 #define NODE_SHIFT	48
 #define KERNEL_SHIFT	(NODE_SHIFT - 1)
+
+#define EVICTED_BITS	16
+
+/* The nodes with whose locks a request has conflicted. */
+static DECLARE_BITMAP(conflicts, U16_MAX + 1);
+
+/* Hashes of the files that have had locks and have left the inode cache. */
+static DECLARE_BITMAP(evicted, 1 << EVICTED_BITS);
 
 static fl_owner_t owner_of(u16 node, u64 number)
 {
@@ -57,13 +67,11 @@ long mfs_vfs_lock(struct file *file, u16 node, struct mfs_lock *asked, u32 flags
 	lock.c.flc_file = file;
 	lock.fl_start = asked->start;
 	lock.fl_end = asked->end;
-	if (flags & MFS_LOCK_FLOCK) {
-		lock.c.flc_owner = file;
+	lock.c.flc_owner = owner_of(node, asked->owner);
+	if (flags & MFS_LOCK_FLOCK)
 		lock.c.flc_flags = FL_FLOCK;
-	} else {
-		lock.c.flc_owner = owner_of(node, asked->owner);
+	else
 		lock.c.flc_flags = FL_POSIX | (flags & MFS_LOCK_OFD ? FL_OFDLCK : 0);
-	}
 	if (flags & MFS_LOCK_TEST)
 		return test_lock(node, file, &lock, asked);
 	if (flags & MFS_LOCK_WAIT)
@@ -97,4 +105,57 @@ void mfs_drop_locks(struct file *file)
 			return;
 		locks_remove_posix(file, owner);
 	}
+}
+
+void __openmosix_note_overlap(const struct file_lock_core *wanted, const struct file_lock_core *held)
+{
+	u16 node = node_of(held->flc_owner);
+
+	if (node != mfs_self() && (wanted->flc_type == F_WRLCK || held->flc_type == F_WRLCK))
+		set_bit(node, conflicts);
+}
+
+/* Has a request conflicted with a lock of @node since the last call? */
+bool mfs_vfs_take_lock_conflict(u16 node)
+{
+	return test_and_clear_bit(node, conflicts);
+}
+
+static bool has_waiters(const struct list_head *locks, const struct file *file)
+{
+	struct file_lock_core *lock;
+
+	list_for_each_entry(lock, locks, flc_list) {
+		if (lock->flc_file == file && !list_empty(&lock->flc_blocked_requests))
+			return true;
+	}
+	return false;
+}
+
+/* Does a request wait for a lock that was taken through @file? */
+bool mfs_vfs_has_lock_waiters(struct file *file)
+{
+	struct file_lock_context *context = locks_inode_context(file_inode(file));
+
+	if (!context)
+		return false;
+	guard(spinlock)(&context->flc_lock);
+	return has_waiters(&context->flc_posix, file) || has_waiters(&context->flc_flock, file);
+}
+
+static u32 hash_inode(const struct inode *inode)
+{
+	return hash_64(inode->i_ino ^ (u64)(inode->i_generation ^ inode->i_sb->s_dev) << 32, EVICTED_BITS);
+}
+
+void openmosix_evict_locks(const struct inode *inode)
+{
+	if (inode->i_nlink && inode->i_sb->s_export_op)
+		set_bit(hash_inode(inode), evicted);
+}
+
+/* May any program have locked the file since this node has booted? */
+bool mfs_vfs_has_had_locks(struct inode *inode)
+{
+	return locks_inode_context(inode) || test_bit(hash_inode(inode), evicted);
 }

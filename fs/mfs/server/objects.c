@@ -8,14 +8,17 @@
  */
 #include <linux/cred.h>
 #include <linux/exportfs.h>
+#include <linux/file.h>
 #include <linux/fs.h>
 #include <linux/fs_struct.h>
 #include <linux/magic.h>
 #include <linux/mount.h>
 #include <linux/namei.h>
+#include <linux/openmosix_names.h>
 #include <linux/sched/mm.h>
 #include <linux/sched/signal.h>
 #include <linux/siphash.h>
+#include <linux/stat.h>
 
 #include "../../internal.h"
 #include "../../mount.h"
@@ -23,6 +26,12 @@
 
 /* The root file system: it has the same number each time that this node starts. */
 #define ROOT_FS		1
+
+/* In the identifier of a mount: the file system is on a disk, and may return after a reboot. */
+#define ON_DISK		BIT_ULL(61)
+
+/* The word of a Btrfs handle that has the file's birth time. */
+#define BIRTH_WORD	10
 
 #define DECODE_TIMEOUT	(30 * HZ)
 
@@ -87,8 +96,55 @@ static u64 mount_id(struct vfsmount *mnt)
 		memcpy(&key, &mnt->mnt_sb->s_uuid, sizeof(key));
 	name = d_absolute_path(&top, buffer, PATH_MAX);
 	id = IS_ERR(name) ? unique : siphash(name, strlen(name), &key);
-	id = siphash_2u64(id, d_inode(top.dentry)->i_ino, &key) >> 2 | BIT_ULL(62);
+	id = siphash_2u64(id, d_inode(top.dentry)->i_ino, &key) >> 3 | BIT_ULL(62);
+	if (mnt->mnt_sb->s_type->fs_flags & FS_REQUIRES_DEV)
+		id |= ON_DISK;
 	return xa_is_err(xa_store(&mount_ids, unique, xa_mk_value(id), GFP_KERNEL)) ? 0 : id;
+}
+
+/* Reads the attributes that never change, without recalling a lease. */
+static void get_btrfs_identity(const struct path *path, struct kstat *stat)
+{
+	struct inode *inode = d_inode(path->dentry);
+
+	*stat = (struct kstat){};
+	if (inode->i_op->getattr)
+		inode->i_op->getattr(mnt_idmap(path->mnt), path, stat, STATX_BTIME, AT_STATX_DONT_SYNC);
+}
+
+/**
+ * mfs_device_id - get a number that is equal for two files if and only if their st_dev is
+ * @path: a file
+ * @stat: its attributes
+ */
+u64 mfs_device_id(const struct path *path, const struct kstat *stat)
+{
+	struct super_block *sb = path->dentry->d_sb;
+	bool is_subvolume = sb->s_magic == BTRFS_SUPER_MAGIC && stat->result_mask & STATX_SUBVOL;
+	struct path root __free(path_put) = {};
+	struct kstat of_root;
+	siphash_key_t key;
+
+	get_fs_root(userspace_init_fs, &root);
+	of_root.dev = root.dentry->d_sb->s_dev;
+	if (is_subvolume && sb == root.dentry->d_sb)
+		get_btrfs_identity(&root, &of_root);
+	if (stat->dev == of_root.dev)
+		return MFS_ROOT_DEVICE;
+	memcpy(&key, &sb->s_uuid, sizeof(key));
+	/* The st_dev of a subvolume changes with each boot. Copies of other disks share their UUID. */
+	return siphash_1u64(is_subvolume ? stat->subvol : stat->dev, &key) | 1;
+}
+
+/* After a crash, Btrfs gives the handles of the files that it has lost to new files. */
+static u32 birth_of(const struct path *path)
+{
+	struct kstat stat;
+
+	if (path->dentry->d_sb->s_magic != BTRFS_SUPER_MAGIC)
+		return 0;
+	get_btrfs_identity(path, &stat);
+	return stat.btime.tv_sec * NSEC_PER_SEC + stat.btime.tv_nsec;
 }
 
 /** mfs_forget_mount - drop the cached identifier of a mount that is about to be unmounted */
@@ -115,20 +171,6 @@ static void identify_mounts(void)
 	drop_collected_paths(paths, NULL);
 }
 
-/* The mount after @mount in the tree below @root; NULL after the last. */
-static struct mount *next_mount(struct mount *mount, struct mount *root)
-{
-	struct list_head *next = mount->mnt_mounts.next;
-
-	while (next == &mount->mnt_mounts) {
-		if (mount == root)
-			return NULL;
-		next = mount->mnt_child.next;
-		mount = mount->mnt_parent;
-	}
-	return list_entry(next, struct mount, mnt_child);
-}
-
 /* Returns a reference to the mount with that id. Stacked bind mounts share one: the top wins. */
 static struct vfsmount *get_mount(u64 id)
 {
@@ -139,7 +181,7 @@ static struct vfsmount *get_mount(u64 id)
 	get_fs_root(userspace_init_fs, &root);
 	top = real_mount(root.mnt);
 	scoped_guard(mount_locked_reader) {
-		for (mount = top; mount; mount = next_mount(mount, top)) {
+		for (mount = top; mount; mount = openmosix_next_mount(mount, top)) {
 			if (id == ROOT_FS || xa_to_value(xa_load(&mount_ids, mount->mnt_id_unique)) == id)
 				found = &mount->mnt;
 			if (id == ROOT_FS)
@@ -175,31 +217,86 @@ static struct dentry *decode_handle(struct vfsmount *mnt, struct mfs_object *obj
 	}
 }
 
-/* Returns -EKEYREJECTED for a forged object, and -ESTALE if the file is gone. */
-long mfs_vfs_decode(const struct mfs_object *object, struct path *path)
+static struct vfsmount *decode_mount(const struct mfs_object *object)
 {
-	struct mfs_object copy = *object;
-	struct dentry *dentry;
 	struct vfsmount *mnt;
 
-	if (copy.mac != mac_of(&copy))
-		return -EKEYREJECTED;
-	mnt = get_mount(copy.fs);
+	if (object->mac != mac_of(object))
+		return ERR_PTR(-EKEYREJECTED);
+	mnt = get_mount(object->fs);
 	if (!mnt) {
 		identify_mounts();
-		mnt = get_mount(copy.fs);
+		mnt = get_mount(object->fs);
 	}
-	if (!mnt)
-		return -ESTALE;
+	return mnt ?: ERR_PTR(object->fs & ON_DISK ? -ENODEV : -ESTALE);
+}
+
+/*
+ * Returns -EKEYREJECTED for a forged object, -ENODEV if its disk is not mounted, and -ESTALE if the
+ * file is gone.
+ */
+long mfs_vfs_decode(const struct mfs_object *object, struct path *path)
+{
+	struct path found = { .mnt = decode_mount(object) };
+	struct mfs_object copy = *object;
+
+	if (IS_ERR(found.mnt))
+		return PTR_ERR(found.mnt);
 	/* Reconnecting a directory searches its ancestors, which the caller need not be allowed to. */
 	scoped_with_kernel_creds()
-		dentry = decode_handle(mnt, &copy);
-	if (IS_ERR_OR_NULL(dentry)) {
-		mntput(mnt);
-		return dentry == ERR_PTR(-ENOMEM) ? -ENOMEM : -ESTALE;
+		found.dentry = decode_handle(found.mnt, &copy);
+	if (IS_ERR_OR_NULL(found.dentry)) {
+		mntput(found.mnt);
+		return found.dentry == ERR_PTR(-ENOMEM) ? -ENOMEM : -ESTALE;
 	}
-	*path = (struct path){ .mnt = mnt, .dentry = dentry };
+	if (birth_of(&found) && birth_of(&found) != object->id[BIRTH_WORD]) {
+		path_put(&found);
+		return -ESTALE;
+	}
+	*path = found;
 	return 0;
+}
+
+static long commit_file(const struct path *path)
+{
+	struct file *file;
+	long error;
+
+	scoped_with_kernel_creds()
+		error = mfs_vfs_reopen(path, false, false, &file);
+	if (error)
+		return -EAGAIN;
+	/* An earlier error stays pending for the programs that have the file open. */
+	file->f_wb_err = READ_ONCE(file->f_mapping->wb_err);
+	error = vfs_fsync(file, false);
+	__fput_sync(file);
+	return error == -EINVAL ? -EAGAIN : error;
+}
+
+/* Writes a file, or its @whole file system, to the disk. One that is gone needs no writing. */
+long mfs_vfs_commit(const struct mfs_object *object, bool whole)
+{
+	struct vfsmount *mnt;
+	struct path path;
+	long error = whole ? -EAGAIN : mfs_vfs_decode(object, &path);
+
+	if (!error) {
+		error = commit_file(&path);
+		path_put(&path);
+	}
+	if (error == -EAGAIN) {
+		mnt = decode_mount(object);
+		error = PTR_ERR_OR_ZERO(mnt);
+		if (!error) {
+			struct super_block *sb = mnt->mnt_sb;
+			errseq_t since = READ_ONCE(sb->s_wb_err);
+
+			scoped_guard(rwsem_read, &sb->s_umount)
+				error = sync_filesystem(sb) ?: errseq_check(&sb->s_wb_err, since);
+			mntput(mnt);
+		}
+	}
+	return error == -ESTALE || error == -ENODEV ? 0 : error;
 }
 
 long mfs_vfs_encode(const struct path *path, struct mfs_object *object)
@@ -211,6 +308,8 @@ long mfs_vfs_encode(const struct path *path, struct mfs_object *object)
 	type = exportfs_encode_inode_fh(d_inode(path->dentry), (struct fid *)object->id, &len, NULL, 0);
 	if (type < 0 || type == FILEID_INVALID)
 		return -EOPNOTSUPP;
+	if (len <= BIRTH_WORD)
+		object->id[BIRTH_WORD] = birth_of(path);
 	object->kind = type | len << 16;
 	object->fs = mount_id(path->mnt);
 	object->mac = mac_of(object);

@@ -14,6 +14,7 @@ bool mfs_is_coherent(const struct inode *inode);
 bool mfs_has_pinned_pages(struct address_space *mapping);
 long mfs_return_file(struct file *opened, struct file **file);
 void mfs_drop_locks(struct file *file);
+u64 mfs_device_id(const struct path *path, const struct kstat *stat);
 void mfs_forget_mount(struct vfsmount *mnt);
 struct fs_struct *mfs_switch_fs(struct fs_struct *fs);
 

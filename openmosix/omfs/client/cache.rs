@@ -5,6 +5,11 @@
 //! Returning a lease takes no inode lock and waits only for I/O under that lease, which the server
 //! never delays for another lease. Nodes that recall each other's leases therefore cannot deadlock.
 
+mod calls;
+mod late;
+
+pub(super) use calls::AbandonedChange;
+
 use super::{
     handles::HandleRef,
     session::FileServer, //
@@ -16,6 +21,7 @@ use crate::{
             HeldLease,
             HoldStage, //
         },
+        version::OwnVersion,
         LeaseId,
         LeaseMode, //
     },
@@ -41,17 +47,16 @@ use crate::{
             flag,
             OpCode, //
         },
-        files::{
-            option,
-            FileAttributes,
-            FileRequest, //
-        },
+        files::FileAttributes,
+        id::NodeId, //
     },
 };
 use kernel::{
     bindings::{
+        STATX_ATTR_APPEND,
         S_IFDIR,
-        S_IFMT, //
+        S_IFMT,
+        S_IFREG, //
     },
     impl_has_work, new_spinlock, new_work,
     prelude::*,
@@ -61,23 +66,19 @@ use kernel::{
         WorkItem, //
     },
 };
-
-/// How long no optional lease is requested after a refusal.
-const REFUSED_MS: u64 = 250;
+use late::LateWriteback;
 
 /// A lease for a mapping resists recall until the fault has completed, for at most `FAULT_MS`, and
 /// then for `QUANTUM_MS`. Otherwise competing nodes might never execute the faulting instruction.
 const FAULT_MS: u64 = 500;
 const QUANTUM_MS: u64 = 8;
 
-/// Operations on an inode count as stalled after this time without a reply.
-const STALLED_MS: u64 = 20;
-
 #[derive(Default)]
 struct CachedFile {
     cache: CacheState,
     /// The handle of the lease.
     handle: Option<HandleRef>,
+    late: LateWriteback,
     /// The attributes with the highest version.
     attr: FileAttributes,
     requesting: bool,
@@ -115,6 +116,15 @@ impl CachedFile {
 
     fn is_directory(&self) -> bool {
         self.attr.mode & S_IFMT == S_IFDIR
+    }
+
+    /// Returns the handle through which dirty data is written back.
+    fn writeback_handle(&self) -> Option<&HandleRef> {
+        self.late.handle.as_ref().or(self.handle.as_ref())
+    }
+
+    fn is_writeback_handle(&self, id: u64) -> bool {
+        self.writeback_handle().is_some_and(|it| it.id() == id)
     }
 }
 
@@ -158,6 +168,24 @@ impl InodeCache {
 
     pub(crate) fn writeback_lease(&self) -> Option<LeaseId> {
         self.state.lock().cache.write_lease()
+    }
+
+    pub(super) fn is_directory(&self) -> bool {
+        self.state.lock().is_directory()
+    }
+
+    pub(super) fn is_regular(&self) -> bool {
+        self.state.lock().attr.mode & S_IFMT == S_IFREG
+    }
+
+    pub(super) fn is_append_only(&self) -> bool {
+        self.state.lock().attr.attributes & STATX_ATTR_APPEND != 0
+    }
+
+    /// Returns whether the writes of a guest on `node` must pass this node, which logs them. A guest
+    /// on the server itself does not outlive a crash.
+    pub(crate) fn needs_log(&self, node: NodeId) -> bool {
+        node != self.server.node && self.server.is_logging()
     }
 
     pub(crate) fn has_attributes(&self) -> bool {
@@ -228,8 +256,7 @@ impl InodeCache {
         self.state.lock().cache.may_change(false)
     }
 
-    /// Reports once that a crash of the server has truncated the file. It must not replace another
-    /// file or count as synced, even if its writer has closed it.
+    /// Returns once whether a crash of the server has truncated the file.
     pub(super) fn take_damage(&self) -> bool {
         core::mem::take(&mut self.state.lock().damaged)
     }
@@ -275,6 +302,7 @@ impl InodeCache {
         }) {
             handle.begin_lease(self);
             state.handle = Some(handle.clone());
+            state.late.version = OwnVersion::new(call.reply().ticket, attr);
             let for_fault = call.request().is(OpCode::Lease)
                 && call.request().flags & flag::LEASE_REQUIRED != 0;
             state.hold_until = if for_fault {
@@ -341,10 +369,12 @@ impl InodeCache {
     pub(crate) fn end_return(&self, inode: &MfsInode) -> Option<HandleRef> {
         self.state.update(|state| {
             state.cache.end_return();
-            state
-                .handle
-                .take()
-                .inspect(|handle| handle.end_lease(inode.take_times()))
+            let late = core::mem::take(&mut state.late);
+            let handle = state.handle.take()?;
+            handle.end_lease(None);
+            let times = inode.take_times();
+            late.handle.as_ref().unwrap_or(&handle).end_lease(times);
+            Some(handle)
         })
     }
 
@@ -352,81 +382,6 @@ impl InodeCache {
     pub(super) fn surrender(self: &Arc<Self>, inode: &MfsInode) -> Result<Option<HandleRef>> {
         let lease = self.state.lock().cache.lease();
         lease.map_or(Ok(None), |(lease, _)| self.return_now(inode, lease.id))
-    }
-
-    /// Waits until `request` may be sent.
-    pub(super) fn prepare(self: &Arc<Self>, request: &FileRequest) -> Result {
-        if request.is(OpCode::Lock) {
-            return Ok(());
-        }
-        let under_lease = request.wants(option::UNDER_LEASE);
-        let is_ordered =
-            request.modifies() || request.is(OpCode::Lease) || request.is(OpCode::Fsync);
-        self.state.wait(|state| {
-            // Neither node has the right size until an unusable write lease has been returned.
-            let unusable = state
-                .cache
-                .write_lease()
-                .filter(|_| !under_lease && self.usable_in(state, LeaseMode::Write).is_none());
-            if unusable.is_some_and(|lease| state.cache.stop(lease)) {
-                workqueue::run(self.clone());
-            }
-            unusable.is_none() && (!is_ordered || state.cache.may_change(under_lease))
-        })
-    }
-
-    /// Records an operation in flight.
-    pub(super) fn begin_call(&self, request: &FileRequest) -> PendingCall<'_> {
-        let mut state = self.state.lock();
-        if state.calls == 0 {
-            state.progress_at = lease_clock();
-        }
-        let weight = (!request.waits()).into();
-        state.calls += weight;
-        PendingCall {
-            cache: self,
-            weight,
-            writes: state.writes,
-        }
-    }
-
-    /// Waits while operations on the inode are stalled.
-    ///
-    /// Their tasks hold VFS locks, for which the caller could not wait killably.
-    pub(crate) fn wait_responsive(&self) -> Result {
-        let mut first = None;
-        self.state.wait(|state| {
-            state.calls == 0
-                || *first.get_or_insert(state.progress_at) != state.progress_at
-                || lease_clock() < state.progress_at + STALLED_MS
-        })
-    }
-
-    /// Serialises lease requests. Returns `None` if another task has obtained the lease.
-    pub(super) fn begin_request(
-        &self,
-        mode: LeaseMode,
-        required: bool,
-    ) -> Result<Option<LeaseRequest<'_>>> {
-        let mut outcome = Ok(false);
-        self.state.wait(|state| {
-            let now = lease_clock();
-            if self.usable_in(state, mode).is_some() {
-                return true;
-            }
-            if !required
-                && (state.requesting
-                    || state.direct_writers > 0
-                    || now < state.refused_until
-                    || !self.server.term().is_running(now))
-            {
-                outcome = Err(EAGAIN);
-            } else if !core::mem::replace(&mut state.requesting, true) {
-                outcome = Ok(true);
-            }
-            outcome != Ok(false)
-        })?;
-        Ok(outcome?.then(|| LeaseRequest(self)))
     }
 }
 
@@ -461,85 +416,5 @@ impl WorkItem for InodeCache {
         }
         // A worker is never killed.
         let _ = this.return_now(&inode, lease.id);
-    }
-}
-
-/// See [`InodeCache::begin_call`].
-pub(super) struct PendingCall<'a> {
-    cache: &'a InodeCache,
-    weight: u32,
-    writes: u64,
-}
-
-impl PendingCall<'_> {
-    /// Records the effects of the operation, if it was `answered`.
-    pub(super) fn finish(self, answered: Option<&FileCall<'_>>, is_target: bool) {
-        self.cache.state.update(|state| {
-            state.calls -= self.weight;
-            state.progress_at = lease_clock();
-            let Some(call) = answered.filter(|call| call.reply().result >= 0) else {
-                return;
-            };
-            let request = call.request();
-            state.check_unsynced(call.generation());
-            if request.modifies() {
-                state
-                    .cache
-                    .note_change((call.generation(), call.reply().ticket));
-            }
-            if request.is(OpCode::Truncate) {
-                (state.expected_size, state.damaged) = (None, false);
-            }
-            if request.modifies()
-                && (state.is_directory() || (is_target && request.touches_content()))
-            {
-                state.writes += 1;
-                state.unsynced = Some(call.generation());
-            }
-            let is_whole = request.pos == 0 && request.len.saturating_add(1) >= state.attr.size;
-            let is_quiet = state.writes == self.writes && state.direct_writers == 0;
-            if request.is(OpCode::Fsync) && is_whole && is_quiet {
-                state.unsynced = None;
-            }
-        });
-    }
-}
-
-/// The right to request a lease on one inode.
-pub(super) struct LeaseRequest<'a>(&'a InodeCache);
-
-impl Drop for LeaseRequest<'_> {
-    fn drop(&mut self) {
-        self.0.state.update(|state| {
-            state.requesting = false;
-            if state.cache.lease().is_none() {
-                state.refused_until = lease_clock() + REFUSED_MS;
-            }
-        });
-    }
-}
-
-/// A change by a killed task. Later changes to the inode wait until this is dropped.
-pub(super) struct AbandonedChange {
-    inode: InodeRef,
-    under_lease: bool,
-}
-
-impl AbandonedChange {
-    pub(super) fn new(inode: InodeRef, under_lease: bool) -> Self {
-        let cache = inode.state();
-        if cache.state.update(|state| state.cache.abandon(under_lease)) {
-            workqueue::run(cache.clone());
-        }
-        Self { inode, under_lease }
-    }
-}
-
-impl Drop for AbandonedChange {
-    fn drop(&mut self) {
-        self.inode
-            .state()
-            .state
-            .update(|state| state.cache.settle(self.under_lease));
     }
 }

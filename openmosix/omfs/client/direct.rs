@@ -67,7 +67,7 @@ impl DirectClient {
         if let Some(known) = servers.iter().find(|it| it.0.node == node) {
             return Ok(known.0);
         }
-        let server = FileServer::mount(node, false)?;
+        let server = FileServer::mount(node, false, false)?;
         servers.push(ServerUse(server), GFP_KERNEL)?;
         Ok(server)
     }
@@ -179,7 +179,8 @@ impl PendingTransfer<'_> {
         request.options = option::SHARED;
         (request.handle, request.handle2) = (self.file.handle, self.file.share);
         (request.pos, request.pos2) = (*position, self.home.get().into());
-        let mut identity = RequestId::new(server, call.request()).ok()?;
+        let _change = server.try_begin_change(call.request()).ok()?;
+        let mut identity = RequestId::new(server, call.request()).ok()?.impatient();
         if server.transmit(&mut call, &mut identity).is_err() {
             let may_have_written = self.is_write && identity.was_sent();
             if identity.is_in_doubt() {

@@ -28,6 +28,7 @@ use crate::{
         server::{
             execute::{
                 self,
+                Caller,
                 Response, //
             },
             session::FileSession, //
@@ -45,6 +46,7 @@ use crate::{
         codec::Field,
         file_ops::OpCode,
         files::{
+            option,
             FileReply,
             FileRequest,
             Operation,
@@ -73,6 +75,9 @@ const RETRY_MS: u32 = 100;
 /// The interval at which a waiting request checks that its session still exists.
 const CHECK_MS: u32 = 1_000;
 
+/// The slot of a recovery. The requests that wait for it may occupy all others.
+const RECOVERY_SLOT: u16 = 0;
+
 /// The number of unused lanes that stay open.
 const IDLE_LANES: usize = 16;
 
@@ -93,11 +98,12 @@ pub(super) struct LanePool {
 
 impl LanePool {
     pub(super) fn new() -> impl PinInit<Self> {
-        let state = PoolState {
+        let mut state = PoolState {
             idle: Default::default(),
             slots: [0; SLOTS / 64],
             sequence: 0,
         };
+        state.slots[0] = 1 << RECOVERY_SLOT;
         pin_init!(Self { state <- Monitor::new(new_spinlock!(state, "LanePool::state")) })
     }
 
@@ -128,8 +134,25 @@ impl LanePool {
 
     /// Returns whether no slot is in use.
     pub(super) fn is_idle(&self) -> bool {
-        self.state.lock().slots.iter().all(|word| *word == 0)
+        let state = self.state.lock();
+        state
+            .slots
+            .iter()
+            .map(|word| word.count_ones())
+            .sum::<u32>()
+            == 1
     }
+}
+
+/// How long a request waits for a server that is away.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WaitLimit {
+    /// As long as the mounts of the server say.
+    Mount,
+    /// As on a soft mount.
+    Limited,
+    /// As long as the session lasts that the request restores.
+    Recovery(u32),
 }
 
 /// The identity of a request across its transmissions. Dropping it frees the slot.
@@ -139,6 +162,11 @@ pub(super) struct RequestId {
     sequence: u64,
     /// The session in which the request may have been executed.
     sent_in: Option<u32>,
+    /// The server's time when it was sent first.
+    sent_at: i64,
+    wait: WaitLimit,
+    /// The only session in which it may be sent.
+    only_in: Option<u32>,
 }
 
 impl RequestId {
@@ -149,7 +177,42 @@ impl RequestId {
             slot: None,
             sequence: 0,
             sent_in: None,
+            sent_at: 0,
+            wait: WaitLimit::Mount,
+            only_in: None,
         }
+    }
+
+    /// Returns the identity for a request that restores session `generation`.
+    pub(super) fn recovering(
+        server: &'static FileServer,
+        request: &FileRequest,
+        generation: u32,
+    ) -> Self {
+        let mut this = Self::unordered(server);
+        this.wait = WaitLimit::Recovery(generation);
+        if request.needs_slot() {
+            let mut pool = server.lanes.state.lock();
+            pool.sequence += 1;
+            (this.slot, this.sequence) = (Some(RECOVERY_SLOT), pool.sequence);
+        }
+        this
+    }
+
+    /// Makes the request fail as on a soft mount, whichever mounts this node has.
+    pub(super) fn impatient(mut self) -> Self {
+        self.wait = WaitLimit::Limited;
+        self
+    }
+
+    /// Makes the request fail with `ECONNRESET` in any session but `generation`, if that is given.
+    pub(super) fn only_in(mut self, generation: Option<u32>) -> Self {
+        self.only_in = generation;
+        self
+    }
+
+    pub(super) fn sent_at(&self) -> i64 {
+        self.sent_at
     }
 
     /// Takes a slot if `request` needs one.
@@ -188,7 +251,7 @@ impl RequestId {
 
 impl Drop for RequestId {
     fn drop(&mut self) {
-        if let Some(slot) = self.slot {
+        if let Some(slot) = self.slot.filter(|slot| *slot != RECOVERY_SLOT) {
             self.server.lanes.state.update(|pool| {
                 if let Some(word) = pool.slots.get_mut(usize::from(slot / 64)) {
                     *word &= !(1 << (slot % 64));
@@ -208,19 +271,23 @@ impl FileServer {
     }
 
     /// Returns a lane and the generation of an established session.
-    fn connect(&'static self, limit: Deadline) -> Result<(Arc<Connection>, u32)> {
+    fn connect(&'static self, wait: WaitLimit, limit: Deadline) -> Result<(Arc<Connection>, u32)> {
+        if wait == WaitLimit::Mount {
+            self.wait_recovered()?;
+        }
         // An idle lane is readable only if the server has closed it.
         let idle = core::iter::from_fn(|| self.lanes.take())
             .find(|lane| !lane.is_readable() && !lane.is_worn());
         let lane = idle.map_or_else(|| self.dial(), Ok)?;
-        self.establish(&lane, limit)
+        self.establish(&lane, limit, matches!(wait, WaitLimit::Recovery(_)))
             .map(|generation| (lane, generation))
     }
 
     /// Delivers a request and stores its reply in `call`.
     ///
     /// Fails with `EINTR` if the task is killed. Fails with `EIO` if the server is unreachable and
-    /// there is no session, or if the session has ended while a change was unanswered.
+    /// there is no session, unless a hard mount waits for it. Fails with `ECONNRESET` if the session
+    /// has ended while a change was unanswered.
     pub(super) fn transmit(
         &'static self,
         call: &mut FileCall<'_>,
@@ -230,15 +297,28 @@ impl FileServer {
             return self.call_local(session, call);
         }
         let limit = exit_deadline();
-        let is_repeatable = !call.request().modifies() && !call.request().is(OpCode::Withdraw);
+        let request = call.request();
+        // A request under a lease fails in another session, and so has no effect there.
+        let is_repeatable = (!request.modifies() || request.wants(option::UNDER_LEASE))
+            && !request.is(OpCode::Withdraw);
         loop {
             if fatal_signal_pending() || limit.is_over() {
                 return Err(EINTR);
             }
-            match self.connect(limit) {
+            let connected = self.connect(identity.wait, limit);
+            if matches!(identity.wait, WaitLimit::Recovery(it) if it != self.term().generation) {
+                return Err(ECONNRESET);
+            }
+            match connected {
                 Ok((lane, generation)) => {
-                    if !is_repeatable && identity.sent_in.is_some_and(|sent| sent != generation) {
-                        return Err(EIO);
+                    let bound_to = identity
+                        .only_in
+                        .or(identity.sent_in.filter(|_| !is_repeatable));
+                    if bound_to.is_some_and(|it| it != generation) {
+                        return Err(ECONNRESET);
+                    }
+                    if identity.sent_in.is_none() {
+                        identity.sent_at = self.real_time();
                     }
                     match self.exchange(&lane, generation, call, identity, limit) {
                         Ok(()) if call.reply().result == FileReply::NO_SESSION => {}
@@ -254,7 +334,8 @@ impl FileServer {
                         Err(_) => identity.sent_in = Some(generation),
                     }
                 }
-                Err(error) if error == EINTR || self.is_established() => {}
+                Err(error)
+                    if error == EINTR || self.is_expected(identity.wait != WaitLimit::Limited) => {}
                 Err(error) => {
                     return Err(if call.request().is(OpCode::Root) {
                         error
@@ -283,13 +364,11 @@ impl FileServer {
             data: call.data().next().unwrap_or_default(),
         };
         let mut response = Response::new(call.room(), false);
-        execute::run(
-            session,
-            Some(&export::OWN_RIGHTS),
-            call.request(),
-            &parts,
-            &mut response,
-        );
+        let caller = Caller {
+            rights: Some(&export::OWN_RIGHTS),
+            is_privileged: false,
+        };
+        execute::run(session, caller, call.request(), &parts, &mut response);
         call.complete(self.term().generation, &response.reply, &response.data);
         Ok(())
     }
@@ -344,6 +423,7 @@ impl FileServer {
             self.end_session(generation, "the node has restarted or has expired it");
         }
         call.complete(generation, reply, data);
+        self.aliases.to_client(&mut call.reply_mut().object);
         Ok(())
     }
 
@@ -367,7 +447,7 @@ impl FileServer {
         let mut head = KVVec::with_capacity(size_of::<Operation<'_>>() + 64, GFP_KERNEL)?;
         call.with_user(|user| {
             let to = &mut Growing(&mut head);
-            Operation {
+            let mut operation = Operation {
                 session: self.session_id(generation),
                 flags: if incoming.count() > 0 {
                     Operation::PAGES
@@ -384,8 +464,9 @@ impl FileServer {
                 name2: name2.len() as u16,
                 request: *call.request(),
                 rest: &[],
-            }
-            .encode(to)?;
+            };
+            self.aliases.to_server(&mut operation.request);
+            operation.encode(to)?;
             user.groups.iter().try_for_each(|group| group.put(to))
         })?;
         let mut parts = KVec::with_capacity(8, GFP_KERNEL)?;

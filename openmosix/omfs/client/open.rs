@@ -1,28 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Open files: their handles, their locks, and recovery after the end of a session.
+//! Open files: their handles, and recovery after the end of a session.
 //!
 //! A file is reopened in a new session unless continuing could corrupt data. It fails with `EIO`
-//! instead if it had locks, or if it is open for writing and either its data or any lock of this
-//! node may have been lost. A lock on one file often protects another.
+//! instead if it has lost locks, or if it is open for writing and either its data or a
+//! [lock](super::locks) that may protect it has been lost.
 
 use super::{
     cache::InodeCache,
     execute,
     handles::HandleRef,
-    lanes::RequestId,
+    locking,
+    locks::LockFile,
     shares::FileShare, //
 };
 use crate::{
-    error::Growing,
     lease::{
         LeaseId,
         LeaseMode, //
     },
-    omfs::monitor::is_dying,
     sys::mfs::{
         call::FileCall,
-        checked,
         inode::{
             MfsFile,
             MfsInode, //
@@ -31,14 +29,13 @@ use crate::{
         OPEN_EXEC, //
     },
     wire::{
-        codec::Field,
         file_ops::{
             flag,
             OpCode, //
         },
         files::{
-            FileRequest,
-            RangeLock, //
+            option,
+            FileRequest, //
         },
     },
 };
@@ -60,8 +57,7 @@ use kernel::{
 struct FileHandles {
     /// May be shared with a lease and with other files.
     io: HandleRef,
-    /// A handle of this file alone, which owns its locks at the server.
-    locks: Option<HandleRef>,
+    locks: Option<Arc<LockFile>>,
 }
 
 /// See the module documentation.
@@ -81,6 +77,7 @@ fn is_writable(flags: u32) -> bool {
     flags & O_ACCMODE != 0
 }
 
+/// Opens a file as the current task, or again with the credentials of its first open.
 #[inline(never)]
 fn open_at_server(inode: &MfsInode, flags: u32, cred: Option<&Credential>) -> Result<HandleRef> {
     let cache = inode.state();
@@ -93,6 +90,7 @@ fn open_at_server(inode: &MfsInode, flags: u32, cred: Option<&Credential>) -> Re
     call.set_inode(inode, surrender);
     if let Some(cred) = cred {
         call.set_cred(cred);
+        call.request_mut().options = option::REOPEN;
     }
     execute(cache.server, &mut call)?.ok_or(EIO)
 }
@@ -135,17 +133,7 @@ impl OpenFile {
         shares.iter().for_each(FileShare::end);
         shares.into_iter().for_each(|share| share.wait_revoked());
         let locks = this.handles.lock().locks.take();
-        if let Some(locks) = locks {
-            server.count_lockers(locks.generation(), -1);
-            if server.unlocks.has_barrier() {
-                // Closing the handle releases its locks. Without memory that happens early.
-                let mut locks = Some(locks);
-                let _ = server.unlocks.delay(None, move || {
-                    drop(locks.take());
-                    server.handles.wait_released();
-                });
-            }
-        }
+        locks.into_iter().for_each(locking::close);
         drop(this);
         if server.handles.queued() != queued {
             server.handles.wait_released();
@@ -157,8 +145,8 @@ impl OpenFile {
         let writable = is_writable(self.flags);
         let lost_data = (writable || for_fsync) && self.cache.losses() != self.losses;
         let handles = self.handles.lock();
-        let lost_locks = handles.locks.as_ref().is_some_and(HandleRef::is_stale)
-            || (writable && self.cache.server.has_lost_locks(handles.io.generation()));
+        let lost_locks = handles.locks.as_ref().is_some_and(|it| it.is_lost())
+            || (writable && self.cache.server.locks.fences(handles.io.generation()));
         if lost_data || lost_locks {
             Err(EIO)
         } else {
@@ -191,9 +179,15 @@ impl OpenFile {
     /// Returns the handle for I/O, after reopening `file` if its session has ended.
     pub(super) fn handle(&self, file: &MfsFile) -> Result<HandleRef> {
         let handle = self.handles.lock().io.clone();
-        if !handle.is_stale() {
-            return Ok(handle);
+        if handle.is_stale() {
+            self.reopen(file)
+        } else {
+            Ok(handle)
         }
+    }
+
+    /// Replaces the handle for I/O.
+    pub(super) fn reopen(&self, file: &MfsFile) -> Result<HandleRef> {
         self.check(false)?;
         let handle = open_at_server(file.inode(), self.flags, Some(file.cred()))?;
         self.check(false)?;
@@ -204,78 +198,32 @@ impl OpenFile {
     /// Returns the handle through which `request` is sent.
     pub(super) fn handle_for(&self, file: &MfsFile, request: &FileRequest) -> Result<HandleRef> {
         if request.is(OpCode::Lock) && request.flags & flag::LOCK_TEST == 0 {
-            self.lock_handle(file)
+            Ok(self.lock_file(file)?.handle())
         } else {
             self.handle(file)
         }
     }
 
-    pub(super) fn has_had_locks(&self) -> bool {
-        self.handles.lock().locks.is_some()
-    }
-
+    /// Returns the file through which locks are taken, with a handle of the current session.
     #[inline(never)]
-    fn lock_handle(&self, file: &MfsFile) -> Result<HandleRef> {
+    pub(super) fn lock_file(&self, file: &MfsFile) -> Result<Arc<LockFile>> {
         let known = self.handles.lock().locks.clone();
-        if let Some(locks) = known {
-            return Ok(locks);
+        if let Some(known) = known {
+            if known.handle().is_stale() {
+                self.cache.server.wait_recovered()?;
+                self.check(false)?;
+            }
+            if !known.handle().is_stale() {
+                return Ok(known);
+            }
         }
         let mut call = FileCall::new(OpCode::Duplicate, 0);
         call.set_file(file);
-        let new = execute(self.cache.server, &mut call)?.ok_or(EIO)?;
-        let mut handles = self.handles.lock();
-        let locks = handles.locks.get_or_insert_with(|| {
-            self.cache.server.count_lockers(new.generation(), 1);
-            new
-        });
-        Ok(locks.clone())
-    }
-
-    /// Releases a lock. A worker does that for a dying task, and while an abandoned change, which the
-    /// lock may protect, can still be running.
-    pub(super) fn unlock(&self, lock: RangeLock, flags: u32) -> Result {
-        let server = self.cache.server;
-        let handle = match &*self.handles.lock() {
-            FileHandles {
-                locks: Some(locks), ..
-            } => locks.clone(),
-            // Closing any descriptor releases the POSIX locks that were taken through others.
-            FileHandles { io, .. } if flags & flag::LOCK_FLOCK == 0 => io.clone(),
-            _ => return Ok(()),
-        };
-        let mut data = KVVec::new();
-        lock.put(&mut Growing(&mut data))?;
-        let mut identity = None;
-        let mut send = move || {
-            if handle.is_stale() {
-                return Ok(());
-            }
-            let mut call = FileCall::new(OpCode::Lock, flags & !flag::LOCK_WAIT);
-            call.request_mut().handle = handle.id();
-            call.set_data(&data);
-            // The worker repeats an interrupted request under the same identity.
-            let identity = match &mut identity {
-                Some(identity) => identity,
-                none => none.insert(RequestId::new(server, call.request())?),
-            };
-            let result = server
-                .transmit(&mut call, identity)
-                .and_then(|()| checked(call.reply().result));
-            result
-                .map(drop)
-                .or_else(|error| handle.is_stale().then_some(()).ok_or(error))
-        };
-        if !(is_dying() || server.unlocks.has_barrier()) || server.local.is_some() {
-            match send() {
-                Err(error) if error == EINTR => {}
-                result => return result,
-            }
-        }
-        server.unlocks.delay(Some(lock.owner), move || {
-            let _ = send();
-        })?;
-        server.unlocks.linger_for_delayed();
-        Ok(())
+        let handle = execute(self.cache.server, &mut call)?.ok_or(EIO)?;
+        let new = LockFile::new(file, self.flags, handle.clone())?;
+        let locks = self.handles.lock().locks.get_or_insert(new).clone();
+        locks.renew(handle);
+        Ok(locks)
     }
 
     /// Returns the underlying file if the server is local.

@@ -2,15 +2,21 @@
 
 //! This node's session with one file server: establishment, renewal and loss.
 //!
-//! While a file system of the server is mounted, one worker polls it. Each poll renews the term of
-//! all leases and brings the server's recalls.
+//! A soft mount gives a silent server up, with all handles, leases and locks. A hard mount waits. If
+//! the server has lost the session, the [poller](super::poller) restores it before others may send.
 
 use super::{
+    aliases::ObjectAliases,
+    commit::Committer,
     handles::RemoteHandles,
     lanes::{
         LanePool, //
         RequestId,
     },
+    locks::HeldLocks,
+    log::ChangeLog,
+    losses::Losses,
+    poller::Watchdog,
     unlocks::DelayedUnlocks,
 };
 use crate::{
@@ -24,9 +30,7 @@ use crate::{
         monitor::Monitor,
         server::session::FileSession,
         session_timeout_ms,
-        users,
-        POLL_WAIT_MS,
-        RECALL_BATCH, //
+        users, //
     },
     sys::{
         crypto,
@@ -45,13 +49,16 @@ use crate::{
             flag,
             OpCode, //
         },
-        files::FileReply,
-        id::NodeId,
-        Records, //
+        files::{
+            option,
+            FileReply,
+            FileRequest, //
+        },
+        id::NodeId, //
     },
 };
 use kernel::{
-    impl_has_delayed_work, new_delayed_work, new_mutex, new_spinlock,
+    new_mutex, new_spinlock,
     prelude::*,
     sync::{
         atomic::{
@@ -62,30 +69,42 @@ use kernel::{
         Mutex,
         SetOnce, //
     },
-    workqueue::{
-        DelayedWork,
-        WorkItem, //
-    },
 };
 
 /// How long a poll or a greeting may take beyond the server's own wait.
-const REPLY_MS: u32 = 3_000;
+pub(super) const REPLY_MS: u32 = 3_000;
 
-/// The pause after a failed poll, and the interval of the watchdog.
-const TICK_MS: u32 = 500;
-
-/// How often mappings are removed after the term has ended. A fault may race with the first pass.
-const SWEEPS: u32 = 3;
+/// The interval at which a wait for a commit checks that the server still answers.
+const COMMIT_CHECK_MS: u32 = 500;
 
 #[derive(Default)]
 struct SessionState {
     established: bool,
+    /// The session replaces one that was lost, and only its recovery may send.
+    is_recovering: bool,
     /// The version of this node's users that the server has in this session.
     announced: u64,
     mounts: u32,
+    hard_mounts: u32,
+    /// The administrator has ended the wait for the server, until it answers again.
+    is_abandoned: bool,
     polling: bool,
-    /// Files that have taken locks in this session.
-    lockers: u32,
+    /// The boot of the server in its latest greeting, and the one that has this node's changes.
+    boot: u64,
+    restored_boot: u64,
+    /// The server is being switched off, so changes wait.
+    is_paused: bool,
+    /// The number of [`ChangeGuard`]s.
+    changes: u32,
+}
+
+/// Tells a server that is being switched off that a change is in flight.
+pub(super) struct ChangeGuard(&'static FileServer);
+
+impl Drop for ChangeGuard {
+    fn drop(&mut self) {
+        self.0.state.lock().changes -= 1;
+    }
 }
 
 /// A node whose files are or were mounted here. It is never freed.
@@ -98,12 +117,13 @@ pub(crate) struct FileServer {
     origin: u64,
     /// A [`Term`]. Written under `state`.
     term: Atomic<u64>,
-    /// The last generation that has ended while this node held locks.
-    lost_locks: Atomic<u32>,
+    /// The server has a hard mount. Written under `state`.
+    is_logging: Atomic<bool>,
     heard_at: Atomic<u64>,
     /// The server's real time minus the local monotonic time.
     clock_offset: Atomic<i64>,
     watchdog: SetOnce<Arc<Watchdog>>,
+    pub(super) committer: SetOnce<Arc<Committer>>,
     #[pin]
     state: Monitor<SessionState>,
     #[pin]
@@ -111,7 +131,15 @@ pub(crate) struct FileServer {
     #[pin]
     pub(super) handles: RemoteHandles,
     #[pin]
+    pub(super) locks: HeldLocks,
+    #[pin]
     pub(super) unlocks: DelayedUnlocks,
+    #[pin]
+    pub(super) log: ChangeLog,
+    #[pin]
+    pub(super) aliases: ObjectAliases,
+    #[pin]
+    pub(crate) losses: Losses,
 }
 
 static SERVERS: SetOnce<Pin<KBox<Mutex<KVVec<&'static FileServer>>>>> = SetOnce::new();
@@ -124,6 +152,31 @@ pub(crate) fn start() -> Result {
     Ok(())
 }
 
+/// Iterates over the servers without holding the list's lock.
+fn servers() -> impl Iterator<Item = &'static FileServer> {
+    (0..).map_while(|index| SERVERS.as_ref()?.lock().get(index).copied())
+}
+
+/// Returns whether `node` has served this node, and has not been given up since.
+pub(crate) fn was_reached(node: NodeId) -> bool {
+    servers()
+        .filter(|server| server.node == node)
+        .any(|server| {
+            let state = server.state.lock();
+            state.boot != 0 && !state.is_abandoned
+        })
+}
+
+/// Waits killably until the servers that still answer have committed this node's changes.
+pub(crate) fn commit_all() {
+    for server in servers().filter(|server| !server.log.is_empty()) {
+        server.schedule_commit(true);
+        while server.log.wait_until_empty(COMMIT_CHECK_MS) == Err(ETIMEDOUT)
+            && server.term().is_running(lease_clock())
+        {}
+    }
+}
+
 impl FileServer {
     fn new(node: NodeId, local: bool) -> Result<&'static Self> {
         let local = local.then(|| FileSession::local(node)).transpose()?;
@@ -133,33 +186,31 @@ impl FileServer {
                 local,
                 origin: u64::from_le_bytes(crypto::random()),
                 term: Atomic::new(Term::new(1).to_bits()),
-                lost_locks: Atomic::new(0),
+                is_logging: Atomic::new(false),
                 heard_at: Atomic::new(0),
                 clock_offset: Atomic::new(0),
                 watchdog: SetOnce::new(),
+                committer: SetOnce::new(),
                 state <- Monitor::new(new_spinlock!(SessionState::default(), "FileServer::state")),
                 lanes <- LanePool::new(),
                 handles <- RemoteHandles::new(),
+                locks <- HeldLocks::new(),
                 unlocks <- DelayedUnlocks::new(),
+                log <- ChangeLog::new(),
+                aliases <- ObjectAliases::new(),
+                losses <- Losses::new(),
             }),
             GFP_KERNEL,
         )?;
         let server: &'static Self = KBox::leak(KBox::new(server, GFP_KERNEL)?);
         server.handles.start(server)?;
-        server.watchdog.populate(Arc::pin_init(
-            pin_init!(Watchdog {
-                server,
-                sweeps: Atomic::new(0),
-                lapsed: Atomic::new(0),
-                work <- new_delayed_work!("Watchdog::work"),
-            }),
-            GFP_KERNEL,
-        )?);
+        server.watchdog.populate(Watchdog::new(server)?);
+        server.committer.populate(Committer::new(server)?);
         Ok(server)
     }
 
     /// Registers a mount of one of the node's file systems.
-    pub(crate) fn mount(node: NodeId, local: bool) -> Result<&'static Self> {
+    pub(crate) fn mount(node: NodeId, local: bool, hard: bool) -> Result<&'static Self> {
         let mut servers = SERVERS.as_ref().ok_or(ENODEV)?.lock();
         let known = servers
             .iter()
@@ -184,18 +235,211 @@ impl FileServer {
             })?;
             server.wake_watchdog();
         }
+        server.count_hard_mounts(hard.into());
         Ok(server)
     }
 
+    fn count_hard_mounts(&self, change: i32) {
+        let mut state = self.state.lock();
+        state.hard_mounts = state.hard_mounts.saturating_add_signed(change);
+        self.is_logging
+            .store(state.hard_mounts > 0 && self.local.is_none(), Relaxed);
+    }
+
     /// Unregisters a mount. Waits briefly for its leases to be released, in case of a shutdown.
-    pub(crate) fn unmount(&self) {
+    pub(crate) fn unmount(&self, hard: bool) {
         self.handles.wait_released();
+        self.count_hard_mounts(-i32::from(hard));
+        if !self.is_logging() && !self.log.is_empty() {
+            self.schedule_commit(true);
+        }
         self.leave();
     }
 
-    /// Undoes [`Self::mount`] for a user without handles. Does not sleep.
+    /// Undoes [`Self::mount`] for a soft user without handles. Does not sleep.
     pub(super) fn leave(&self) {
         self.state.lock().mounts -= 1;
+    }
+
+    /// Returns whether changes enter the log. Does not sleep.
+    pub(super) fn is_logging(&self) -> bool {
+        self.is_logging.load(Relaxed)
+    }
+
+    /// Returns whether this node waits for the server without a limit, and restores its session.
+    ///
+    /// While openMosix is off here, no server can answer, and no mount may be left for `umount -f`.
+    pub(super) fn is_hard(&self) -> bool {
+        (self.is_logging() || !self.log.is_empty())
+            && crate::cluster::id_self().is_some()
+            && !self.state.lock().is_abandoned
+    }
+
+    /// Returns the flags of a greeting or a poll.
+    pub(super) fn session_flags(&self) -> u32 {
+        let is_hard = self.is_logging() || !self.log.is_empty();
+        u32::from(is_hard) * flag::SESSION_HARD
+    }
+
+    /// Returns whether a request should wait for a server that it cannot reach. A hard mount makes
+    /// it wait if it `may_be_hard`, and if the server has ever answered.
+    pub(super) fn is_expected(&self, may_be_hard: bool) -> bool {
+        let is_hard = may_be_hard && self.is_hard();
+        let state = self.state.lock();
+        (is_hard && state.boot != 0)
+            || (state.established && !state.is_recovering && !self.is_silent())
+    }
+
+    /// Returns whether the server has been silent for as long as a soft session lasts.
+    fn is_silent(&self) -> bool {
+        now_ms() > self.heard_at.load(Relaxed) + session_timeout_ms()
+    }
+
+    /// Ends a session that no hard mount waits for, if its server is silent.
+    pub(super) fn check_silence(&self) {
+        let (is_hard, state) = (self.is_hard(), self.state.lock());
+        let generation = self.term().generation;
+        let is_over = !is_hard && (state.is_recovering || state.established && self.is_silent());
+        drop(state);
+        if is_over {
+            self.end_session(generation, "the node is silent");
+        }
+    }
+
+    /// Gives an unreachable server up, as a soft mount does after its timeout.
+    pub(crate) fn abandon(&self) {
+        let term = self.term();
+        if self.local.is_some() || now_ms() < self.heard_at.load(Relaxed) + u64::from(REPLY_MS) {
+            return;
+        }
+        self.state.lock().is_abandoned = true;
+        self.end_session(term.generation, "a forced unmount");
+        if !self.log.is_empty() {
+            pr_warn!(
+                "node {} may lack the last changes of this node\n",
+                self.node
+            );
+            self.losses.note_unrepeated();
+            self.log.trim(u64::MAX);
+        }
+    }
+
+    /// Returns the server's current boot: a number that is about its real time in nanoseconds.
+    pub(super) fn boot(&self) -> u64 {
+        self.state.lock().boot
+    }
+
+    /// Waits until no recovery is due, and returns the session.
+    pub(super) fn wait_recovered(&self) -> Result<u32> {
+        let mut generation = 0;
+        self.state.wait(|state| {
+            generation = self.term().generation;
+            !state.is_recovering
+        })?;
+        Ok(generation)
+    }
+
+    /// Returns the session if it needs a recovery.
+    pub(super) fn recovering(&self) -> Option<u32> {
+        let state = self.state.lock();
+        state.is_recovering.then_some(self.term().generation)
+    }
+
+    /// Returns whether the server has rebooted since it has had this node's changes.
+    pub(super) fn has_rebooted(&self) -> bool {
+        let state = self.state.lock();
+        state.boot != state.restored_boot
+    }
+
+    /// Lets the requests go on that have waited for the recovery of session `generation`.
+    pub(super) fn end_recovery(&self, generation: u32) {
+        self.state.update(|state| {
+            if self.term().generation == generation {
+                (state.is_recovering, state.restored_boot) = (false, state.boot);
+            }
+        });
+    }
+
+    /// Waits until `request` may be sent: a change needs room in the log, and a server that is not
+    /// being switched off. An urgent change may exceed the size of the log.
+    pub(super) fn begin_change(
+        &'static self,
+        request: &FileRequest,
+        is_urgent: impl Fn() -> bool,
+    ) -> Result<Option<ChangeGuard>> {
+        if request.modifies() {
+            self.log.wait_for_room(is_urgent)?;
+        }
+        loop {
+            match self.try_begin_change(request) {
+                Err(_) => self.state.wait(|state| !state.is_paused)?,
+                guard => return guard,
+            }
+        }
+    }
+
+    /// Like [`Self::begin_change`] for a change that is not logged. Fails instead of waiting.
+    pub(super) fn try_begin_change(
+        &'static self,
+        request: &FileRequest,
+    ) -> Result<Option<ChangeGuard>> {
+        // The server waits for the return of a lease in any case.
+        if !request.modifies() || request.wants(option::UNDER_LEASE) {
+            return Ok(None);
+        }
+        let mut state = self.state.lock();
+        if state.is_paused {
+            return Err(ESHUTDOWN);
+        }
+        state.changes += 1;
+        Ok(Some(ChangeGuard(self)))
+    }
+
+    /// Records whether the server of session `generation` is being switched off.
+    pub(super) fn set_paused(&self, generation: u32, is_paused: bool) {
+        if self.state.lock().is_paused != is_paused {
+            self.state.update(|state| {
+                state.is_paused = is_paused && self.term().generation == generation
+            });
+        }
+    }
+
+    /// Returns whether the server may be switched off without leaving a change in doubt.
+    pub(super) fn is_quiet(&self) -> bool {
+        let state = self.state.lock();
+        let is_idle = state.is_paused && state.changes == 0;
+        drop(state);
+        if is_idle && !self.log.is_empty() {
+            self.schedule_commit(true);
+            return self.log.wait_until_empty(COMMIT_CHECK_MS).is_ok();
+        }
+        is_idle
+    }
+
+    /// Ends the session if nothing uses it. Returns its generation if the poller has to stop.
+    pub(super) fn stop_polling(&self) -> Option<u32> {
+        let is_unused = self.handles.is_empty() && self.lanes.is_idle() && self.log.is_empty();
+        let mut state = self.state.lock();
+        let generation = self.term().generation;
+        (is_unused && state.mounts == 0).then(|| {
+            state.polling = false;
+            self.next_generation(&mut state, false);
+            generation
+        })
+    }
+
+    pub(super) fn is_polling(&self) -> bool {
+        self.state.lock().polling
+    }
+
+    /// Lets the poller pause for `ms` without counting towards the load, or until a recovery is due.
+    pub(super) fn rest(&self, ms: u32) {
+        let generation = self.term().generation;
+        let _ = self
+            .state
+            .wait_until(Wait::Interruptible, Deadline::ms(ms), |state| {
+                state.is_recovering && self.term().generation != generation
+            });
     }
 
     pub(super) fn term(&self) -> Term {
@@ -221,17 +465,21 @@ impl FileServer {
         }
     }
 
-    pub(super) fn is_established(&self) -> bool {
-        self.state.lock().established
-    }
-
     /// Returns the current generation, after opening its session and announcing this node's users
-    /// if necessary.
+    /// if necessary. Fails with `EAGAIN` during a recovery, unless the caller `is_recovery`.
     ///
     /// The lane must exist before this is called. A greeting then cannot recreate, on a rebooted
     /// server, a session in which requests have already been sent.
-    pub(super) fn establish(&'static self, lane: &Connection, limit: Deadline) -> Result<u32> {
+    pub(super) fn establish(
+        &'static self,
+        lane: &Connection,
+        limit: Deadline,
+        is_recovery: bool,
+    ) -> Result<u32> {
         let state = self.state.lock();
+        if state.is_recovering && !is_recovery {
+            return Err(EAGAIN);
+        }
         let generation = self.term().generation;
         let (is_established, announced) = (state.established, state.announced);
         drop(state);
@@ -252,7 +500,8 @@ impl FileServer {
     #[inline(never)]
     fn greet(&'static self, lane: &Connection, generation: u32, limit: Deadline) -> Result {
         let sent = lease_clock();
-        let mut call = FileCall::new(OpCode::Hello, 0);
+        let mut call = FileCall::new(OpCode::Hello, self.session_flags());
+        call.request_mut().pos = self.state.lock().restored_boot;
         let deadline = Deadline::ms(REPLY_MS).min(limit);
         self.exchange(
             lane,
@@ -264,11 +513,19 @@ impl FileServer {
         if call.reply().result != 0 {
             return Err(EIO);
         }
+        let mut state = self.state.lock();
+        if self.term().generation == generation {
+            (state.boot, state.is_abandoned) = (call.reply().pos, false);
+            if !state.is_recovering {
+                state.restored_boot = state.boot;
+            }
+        }
+        drop(state);
         self.renew(generation, sent);
         Ok(())
     }
 
-    fn renew(&self, generation: u32, sent: u64) {
+    pub(super) fn renew(&self, generation: u32, sent: u64) {
         let mut state = self.state.lock();
         let mut term = self.term();
         state.established |= term.generation == generation;
@@ -276,149 +533,38 @@ impl FileServer {
         self.term.store(term.to_bits(), Relaxed);
     }
 
-    /// Invalidates all handles, leases and locks of the current session.
-    fn next_generation(&self, state: &mut SessionState) {
+    /// Invalidates all handles and leases of the current session, and its locks unless it `recovers`.
+    fn next_generation(&self, state: &mut SessionState, recovers: bool) {
         let generation = self.term().generation;
-        if core::mem::take(&mut state.lockers) > 0 {
-            self.lost_locks.store(generation, Relaxed);
+        if !recovers {
+            self.locks.lose_all(generation);
         }
         (state.established, state.announced) = (false, 0);
+        (state.is_recovering, state.is_paused) = (recovers, false);
         self.term
             .store(Term::new(generation + 1).to_bits(), Relaxed);
     }
 
     /// Gives up the session `generation`, unless that has already happened.
     pub(super) fn end_session(&self, generation: u32, cause: &str) {
-        let mut state = self.state.lock();
-        if self.term().generation != generation {
-            return;
+        let recovers = self.is_hard();
+        let has_ended = self.state.update(|state| {
+            let is_current = self.term().generation == generation;
+            if is_current {
+                self.next_generation(state, recovers);
+            }
+            is_current
+        });
+        if has_ended {
+            pr_warn!("file session with node {} ended: {cause}\n", self.node);
+            self.lanes.close_idle();
+            self.wake_watchdog();
         }
-        self.next_generation(&mut state);
-        drop(state);
-        pr_warn!("file session with node {} ended: {cause}\n", self.node);
-        self.lanes.close_idle();
-        self.wake_watchdog();
     }
 
     fn wake_watchdog(&self) {
         if let Some(watchdog) = self.watchdog.as_ref() {
-            watchdog.sweeps.store(SWEEPS, Relaxed);
-            workqueue::run_now(watchdog.clone());
-        }
-    }
-
-    /// Adds `change` to the number of files with locks in session `generation`.
-    pub(super) fn count_lockers(&self, generation: u32, change: i32) {
-        let mut state = self.state.lock();
-        if self.term().generation == generation {
-            state.lockers = state.lockers.saturating_add_signed(change);
-        }
-    }
-
-    /// Returns whether this node has lost locks in session `generation` or later.
-    pub(super) fn has_lost_locks(&self, generation: u32) -> bool {
-        generation <= self.lost_locks.load(Relaxed)
-    }
-
-    fn run_polls(&'static self) {
-        let mut lane = None;
-        loop {
-            let is_unused = self.handles.is_empty() && self.lanes.is_idle();
-            let mut state = self.state.lock();
-            if is_unused && state.mounts == 0 {
-                state.polling = false;
-                self.next_generation(&mut state);
-                drop(state);
-                return self.lanes.close_idle();
-            }
-            drop(state);
-            lane = self.poll(lane).ok().filter(|lane| !lane.is_worn());
-            if lane.is_none() {
-                // A change that is sent into a dead connection would be left in doubt.
-                self.lanes.close_idle();
-                let _ = self
-                    .state
-                    .wait_until(Wait::Interruptible, Deadline::ms(TICK_MS), |_| false);
-            }
-        }
-    }
-
-    fn poll(&'static self, lane: Option<Arc<Connection>>) -> Result<Arc<Connection>> {
-        let lane = lane.map_or_else(|| self.dial(), Ok)?;
-        let generation = self.establish(&lane, Deadline::NEVER)?;
-        let sent = lease_clock();
-        let may_wait = self
-            .term()
-            .is_running(sent + u64::from(POLL_WAIT_MS + REPLY_MS));
-        let mut recalls = [0; RECALL_BATCH * size_of::<u64>()];
-        let mut call = FileCall::new(OpCode::Poll, if may_wait { flag::POLL_WAIT } else { 0 });
-        call.set_buffer(&mut recalls);
-        let deadline = Deadline::ms(POLL_WAIT_MS + REPLY_MS);
-        self.exchange(
-            &lane,
-            generation,
-            &mut call,
-            &RequestId::unordered(self),
-            deadline,
-        )?;
-        match call.reply().result {
-            0 => {}
-            1 => self.renew(generation, sent),
-            _ => return Err(EIO),
-        }
-        // A recall that overtakes its grant finds no lessee. The server repeats it.
-        for lease in Records::<u64>::new(&recalls)?
-            .iter()
-            .flatten()
-            .take_while(|lease| *lease != 0)
-        {
-            if let Some(cache) = self.handles.lessee(lease) {
-                cache.recall(lease);
-            }
-        }
-        Ok(lane)
-    }
-}
-
-/// Enforces the end of the term and of the session, while the poller may be blocked.
-#[pin_data]
-struct Watchdog {
-    server: &'static FileServer,
-    /// Remaining passes over the leased files.
-    sweeps: Atomic<u32>,
-    /// The last term whose end was noticed.
-    lapsed: Atomic<u64>,
-    #[pin]
-    work: DelayedWork<Watchdog>,
-}
-
-impl_has_delayed_work! {
-    impl HasDelayedWork<Self> for Watchdog { self.work }
-}
-
-impl WorkItem for Watchdog {
-    type Pointer = Arc<Watchdog>;
-
-    fn run(this: Arc<Watchdog>) {
-        let (server, now) = (this.server, lease_clock());
-        let term = server.term();
-        if server.is_established()
-            && now_ms() > server.heard_at.load(Relaxed) + session_timeout_ms()
-        {
-            server.end_session(term.generation, "the node is silent");
-        }
-        if !term.is_running(now) && this.lapsed.xchg(term.to_bits(), Relaxed) != term.to_bits() {
-            this.sweeps.store(SWEEPS, Relaxed);
-        }
-        if this.sweeps.load(Relaxed) > 0 {
-            this.sweeps.fetch_sub(1, Relaxed);
-            server
-                .handles
-                .lessees()
-                .for_each(|cache| cache.enforce_term());
-        }
-        if server.state.lock().polling {
-            workqueue::run_after(this, TICK_MS);
+            watchdog.wake();
         }
     }
 }

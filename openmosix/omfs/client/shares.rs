@@ -219,5 +219,12 @@ impl WorkItem for FileShare {
             state.is_revoked = true;
             state.fence.take()
         }));
+        // The log lacks the guest's writes, so they would be in doubt after a reboot.
+        let is_logging = this.file.permits(true) && this.cache.server.is_logging();
+        if let Some(inode) = is_logging.then(|| this.cache.grab()).flatten() {
+            let mut call = FileCall::new(OpCode::Commit, 0);
+            call.set_inode(&inode, false);
+            let _ = send(this.cache.server, &mut call);
+        }
     }
 }

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Delays the unlocks at one server while an abandoned change, which a lock may protect, can run.
+//! Unlocks that take effect after their call has returned.
 //!
-//! A single worker executes the delayed unlocks, in order. With one worker each, they could fill
-//! the work queue, which also runs the work that they wait for.
-//!
-//! A lock request waits for all earlier unlocks at the server, because the client cannot tell which
-//! concern the same file: that file may have several inodes here, one for each mount at the server.
+//! A dying task cannot wait for the server. And while an abandoned change can still run, the locks
+//! that were held when it was abandoned must stay, because they may protect it. Each kind has one
+//! worker. With one worker for each unlock, they could fill the work queue, which also runs the work
+//! that they wait for.
 
 use crate::{
     link::{
@@ -23,17 +22,14 @@ use kernel::{
     sync::Mutex, //
 };
 
-/// Lock owners are hashed to this many bits.
-const OWNER_BITS: u32 = 5;
-
 #[derive(Default)]
 struct UnlockCounts {
+    /// The number of barriers so far, and how many of them exist.
+    raised: u64,
     barriers: u32,
-    /// The number of delayed unlocks so far, and how many of them have taken effect.
-    delayed: u64,
-    completed: u64,
-    /// The number of delayed unlocks so far, for each hash of an owner.
-    by_owner: [u32; 1 << OWNER_BITS],
+    /// For each queue, the number of unlocks so far, and how many of them have taken effect.
+    delayed: [u64; 2],
+    completed: [u64; 2],
 }
 
 #[derive(Default)]
@@ -47,11 +43,12 @@ struct UnlockQueue {
 pub(super) struct DelayedUnlocks {
     #[pin]
     counts: Monitor<UnlockCounts>,
+    /// The second queue waits for the barriers.
     #[pin]
-    queue: Mutex<UnlockQueue>,
+    queues: Mutex<[UnlockQueue; 2]>,
 }
 
-/// Delays the release of locks until it is dropped.
+/// Delays the release of the locks that are held at its creation, until it is dropped.
 pub(super) struct UnlockBarrier(&'static DelayedUnlocks);
 
 impl Drop for UnlockBarrier {
@@ -60,27 +57,30 @@ impl Drop for UnlockBarrier {
     }
 }
 
-fn hash(owner: u64) -> usize {
-    const GOLDEN_RATIO: u64 = 0x61c8_8646_80b5_83eb;
-
-    (owner.wrapping_mul(GOLDEN_RATIO) >> (u64::BITS - OWNER_BITS)) as usize
-}
-
 impl DelayedUnlocks {
     pub(super) fn new() -> impl PinInit<Self> {
         pin_init!(Self {
             counts <- Monitor::new(new_spinlock!(UnlockCounts::default(), "DelayedUnlocks::counts")),
-            queue <- new_mutex!(UnlockQueue::default(), "DelayedUnlocks::queue"),
+            queues <- new_mutex!(<[UnlockQueue; 2]>::default(), "DelayedUnlocks::queues"),
         })
     }
 
     pub(super) fn barrier(&'static self) -> UnlockBarrier {
-        self.counts.lock().barriers += 1;
+        let mut counts = self.counts.lock();
+        counts.raised += 1;
+        counts.barriers += 1;
         UnlockBarrier(self)
     }
 
-    pub(super) fn has_barrier(&self) -> bool {
-        self.counts.lock().barriers > 0
+    /// Returns the number of barriers so far.
+    pub(super) fn clock(&self) -> u64 {
+        self.counts.lock().raised
+    }
+
+    /// Returns whether a barrier protects a lock that was requested at `clock`.
+    pub(super) fn guards(&self, clock: u64) -> bool {
+        let counts = self.counts.lock();
+        counts.barriers > 0 && clock < counts.raised
     }
 
     /// Waits until no [`UnlockBarrier`] is left.
@@ -93,64 +93,48 @@ impl DelayedUnlocks {
         self.counts.linger(|counts| counts.barriers == 0);
     }
 
-    /// Returns a condition that holds once the unlocks delayed so far have taken effect.
-    fn have_completed(&self) -> impl Fn(&mut UnlockCounts) -> bool {
-        let delayed = self.counts.lock().delayed;
-        move |counts| counts.completed >= delayed
-    }
-
-    /// Waits until the unlocks delayed so far have taken effect.
-    pub(super) fn wait_for_delayed(&self, wait: Wait) -> Result {
-        self.counts
-            .wait_until(wait, Deadline::NEVER, self.have_completed())
-    }
-
-    pub(super) fn linger_for_delayed(&self) {
-        self.counts.linger(self.have_completed());
-    }
-
-    /// Returns a number that changes with each delayed unlock of `owner`, and of some others.
-    pub(super) fn counted(&self, owner: u64) -> u32 {
-        self.counts.lock().by_owner[hash(owner)]
-    }
-
-    /// Has the worker call and drop `job`, once the current barriers are gone. The job releases
-    /// locks of `owner`, or those of a closed file, for which no request can be running.
+    /// Has a worker call and drop `job`: once the barriers are gone if it `is_guarded`, and otherwise
+    /// at once. Waits briefly for that.
     pub(super) fn delay(
         &'static self,
-        owner: Option<u64>,
+        is_guarded: bool,
         job: impl FnMut() + Send + 'static,
     ) -> Result {
-        let job = KBox::new(job, GFP_KERNEL)?;
-        let mut queue = self.queue.lock();
+        let (job, index) = (KBox::new(job, GFP_KERNEL)?, usize::from(is_guarded));
+        let mut queues = self.queues.lock();
+        let queue = &mut queues[index];
         if !queue.has_worker {
-            workqueue::spawn(|| self.run())?;
+            workqueue::spawn(move || self.run(is_guarded))?;
             queue.has_worker = true;
         }
         queue.jobs.push(job, GFP_KERNEL)?;
         let mut counts = self.counts.lock();
-        counts.delayed += 1;
-        if let Some(owner) = owner {
-            let count = &mut counts.by_owner[hash(owner)];
-            *count = count.wrapping_add(1);
-        }
+        counts.delayed[index] += 1;
+        let delayed = counts.delayed[index];
+        drop((counts, queues));
+        self.counts
+            .linger(|counts| counts.completed[index] >= delayed);
         Ok(())
     }
 
-    fn run(&self) {
+    fn run(&self, is_guarded: bool) {
+        let index = usize::from(is_guarded);
         loop {
-            let mut queue = self.queue.lock();
-            if queue.jobs.is_empty() {
-                queue.has_worker = false;
+            let mut queues = self.queues.lock();
+            let jobs = core::mem::take(&mut queues[index].jobs);
+            queues[index].has_worker = !jobs.is_empty();
+            drop(queues);
+            if jobs.is_empty() {
                 return;
             }
-            let jobs = core::mem::take(&mut queue.jobs);
-            drop(queue);
-            // A worker cannot be killed.
-            let _ = self.wait_for_barriers(Wait::Killable);
+            if is_guarded {
+                // A worker cannot be killed.
+                let _ = self.wait_for_barriers(Wait::Killable);
+            }
             for mut job in jobs {
                 job();
-                self.counts.update(|counts| counts.completed += 1);
+                drop(job);
+                self.counts.update(|counts| counts.completed[index] += 1);
             }
         }
     }

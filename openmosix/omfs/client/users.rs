@@ -68,7 +68,7 @@ impl FileServer {
         let mut table = KVVec::zeroed(MAX_USER_TABLE, GFP_KERNEL)?;
         let (lane, limit) = (self.dial()?, Deadline::ms(QUERY_MS));
         let mut ask = || -> Result<(i64, u64)> {
-            let generation = self.establish(&lane, limit)?;
+            let generation = self.establish(&lane, limit, false)?;
             let mut call = FileCall::new(OpCode::GetUsers, 0);
             call.set_buffer(&mut table);
             let identity = RequestId::unordered(self);
@@ -86,7 +86,7 @@ impl FileServer {
 }
 
 fn show_node(to: &SeqFile, node: NodeId) -> Result {
-    let server = FileServer::mount(node, false)?;
+    let server = FileServer::mount(node, false, false)?;
     let other = server.query_users();
     server.leave();
     let Ok(other) = other else {

@@ -5,6 +5,7 @@
 use super::{
     handles::{
         reopen,
+        HandleChecks,
         ServedHandle, //
     },
     leases::{
@@ -26,7 +27,8 @@ use crate::{
     },
     wire::files::{
         level,
-        FileDescription, //
+        FileDescription,
+        HandleRelease, //
     },
 };
 use kernel::{
@@ -44,19 +46,36 @@ pub(super) struct DescribedFile {
     /// The number of the handle, reserved so that the operation is exempt from its own new lease.
     pub(super) id: u64,
     pub(super) path: Option<VfsPath>,
-    pub(super) handle: Option<ServedHandle>,
+    handle: Option<ServedHandle>,
     /// The client has opened the file, so it needs the handle even without a lease.
     pub(super) opened: bool,
+    /// The caller has privileges that a later policy may withdraw.
+    is_privileged: bool,
 }
 
 impl DescribedFile {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(is_privileged: bool) -> Self {
         Self {
             id: grants::next_id(),
             path: None,
             handle: None,
             opened: false,
+            is_privileged,
         }
+    }
+
+    /// Sets the handle. Each read has to check the permission of an `unchecked` one.
+    pub(super) fn set_handle(
+        &mut self,
+        file: Arc<VfsFile>,
+        lease: Option<LeaseGuard>,
+        unchecked: bool,
+    ) {
+        let checks = HandleChecks {
+            unchecked,
+            is_privileged: self.is_privileged,
+        };
+        self.handle = Some(ServedHandle::new(file, lease, checks));
     }
 
     /// Tries to lease a file that the client has only looked up.
@@ -69,11 +88,7 @@ impl DescribedFile {
         }
         if let Ok(file) = reopen(path, false, false) {
             let lease = LeaseGuard::offer(session.holder, self.id, &file, None);
-            self.handle = Some(ServedHandle {
-                file,
-                lease,
-                unchecked: is_directory,
-            });
+            self.set_handle(file, lease, is_directory);
         }
     }
 
@@ -94,37 +109,46 @@ impl DescribedFile {
         let lease = leasable
             .then(|| LeaseGuard::offer(session.holder, self.id, &file, None))
             .flatten();
-        self.handle = Some(ServedHandle {
-            file,
-            lease,
-            unchecked: false,
-        });
+        self.set_handle(file, lease, false);
         self.opened = true;
         Ok(())
     }
 
-    /// Hands the handle and its lease over to the client.
-    pub(super) fn publish(&mut self, session: &FileSession, to: &mut FileDescription) -> Result {
+    /// Hands the handle over to the client, with its lease if `may_lease` still agrees.
+    pub(super) fn publish(
+        &mut self,
+        session: &FileSession,
+        to: &mut FileDescription,
+        may_lease: impl FnOnce(&VfsFile) -> bool,
+    ) -> Result {
         let Some(mut handle) = self.handle.take() else {
             return Ok(());
         };
         handle
             .lease
             .take_if(|lease| to.attr.mode == 0 || !lease.confirm());
-        let lease = match &handle.lease {
-            Some(lease) if lease.is_write() => {
-                vfs::delegate_times(&handle.file, true);
-                level::WRITE
-            }
-            Some(_) => level::READ,
-            _ if self.opened => level::NONE,
-            _ => return Ok(()),
-        };
-        match session.handles.insert(self.id, handle) {
-            Ok(()) => (to.handle, to.lease) = (self.id, lease.into()),
-            Err(error) if self.opened => return Err(error),
-            Err(_) => {}
+        if handle.lease.is_none() && !self.opened {
+            return Ok(());
         }
+        let file = handle.file.clone();
+        let write = vfs::permits(&file, true);
+        let lease = match session.handles.insert(self.id, handle, || may_lease(&file)) {
+            Ok(true) if write => level::WRITE,
+            Ok(true) => level::READ,
+            Ok(false) if self.opened => level::NONE,
+            Ok(false) => {
+                session.handles.release(&HandleRelease {
+                    handle: self.id,
+                    ..HandleRelease::default()
+                });
+                return Ok(());
+            }
+            Err(error) => return if self.opened { Err(error) } else { Ok(()) },
+        };
+        if lease == level::WRITE {
+            vfs::delegate_times(&file, true);
+        }
+        (to.handle, to.lease) = (self.id, lease.into());
         Ok(())
     }
 }

@@ -5,16 +5,13 @@
 use super::{
     confine::Confinement,
     described::DescribedFile,
-    handles::{
-        reopen,
-        ServedHandle, //
-    },
-    leases::{
-        self,
-        LeaseGuard, //
-    },
+    fresh,
+    handles::without_recalls,
+    leases,
+    restart,
     session::FileSession,
-    shares, //
+    shares,
+    shutdown, //
 };
 use crate::{
     error::Growing,
@@ -42,14 +39,16 @@ use crate::{
                 VfsFile,
                 VfsPath, //
             },
+            OPEN_EXEC,
             SQUASHED, //
         },
-        pages::Held, //
+        pages::Held,
+        wait::sleep_ms, //
     },
     wire::{
         codec::Field,
         file_ops::{
-            flag,
+            polled,
             EntryOp,
             FileOp,
             HandleOp,
@@ -63,8 +62,7 @@ use crate::{
             FileReply,
             FileRequest,
             ObjectName,
-            OperationParts,
-            RangeLock, //
+            OperationParts, //
         },
     },
 };
@@ -75,23 +73,14 @@ use kernel::{
         O_RDWR,
         O_WRONLY, //
     },
-    prelude::*,
-    sync::{
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
-        Arc, //
-    },
+    prelude::*, //
 };
 
-/// How long a poll waits if the term could not be renewed.
-const BLOCKED_POLL_MS: u32 = 100;
+/// How long a poll waits if the term could not be renewed, or during a shutdown.
+const SHORT_POLL_MS: u32 = 100;
 
-/// How many requests may wait for a lock. Each occupies a worker, and unlocking needs one too.
-const MAX_LOCK_WAITERS: u32 = 1024;
-
-static LOCK_WAITERS: Atomic<u32> = Atomic::new(0);
+/// The interval at which a request looks for its disk after a reboot.
+const DISK_MS: u32 = 200;
 
 /// A reply and its data.
 pub(crate) struct Response {
@@ -99,8 +88,8 @@ pub(crate) struct Response {
     pub(crate) data: KVVec<u8>,
     /// Page cache pages that are sent in place of `data`.
     pub(super) pages: Held,
-    room: usize,
-    in_pages: bool,
+    pub(super) room: usize,
+    pub(super) in_pages: bool,
 }
 
 impl Response {
@@ -124,20 +113,29 @@ impl Response {
     }
 }
 
-struct Execution<'a> {
-    session: &'a FileSession,
-    rights: Option<&'a ServedRights>,
-    folders: Confinement<'a>,
-    request: &'a FileRequest,
-    response: &'a mut Response,
-    target: DescribedFile,
+/// The rights of the user who has sent a request.
+#[derive(Clone, Copy)]
+pub(crate) struct Caller<'a> {
+    pub(crate) rights: Option<&'a ServedRights>,
+    /// `root_squash` would change the user's credentials.
+    pub(crate) is_privileged: bool,
+}
+
+/// One request in progress.
+pub(super) struct Execution<'a> {
+    pub(super) session: &'a FileSession,
+    pub(super) rights: Option<&'a ServedRights>,
+    pub(super) folders: Confinement<'a>,
+    pub(super) request: &'a FileRequest,
+    pub(super) response: &'a mut Response,
+    pub(super) target: DescribedFile,
     found: DescribedFile,
 }
 
 /// Executes a request with the credentials of the current task.
 pub(crate) fn run(
     session: &FileSession,
-    rights: Option<&ServedRights>,
+    caller: Caller<'_>,
     request: &FileRequest,
     parts: &OperationParts<'_>,
     response: &mut Response,
@@ -145,7 +143,9 @@ pub(crate) fn run(
     if request.release.handle != 0 {
         session.handles.release(&request.release);
     }
-    let (target, found) = (DescribedFile::new(), DescribedFile::new());
+    let rights = caller.rights;
+    let is_privileged = caller.is_privileged && rights.is_some_and(|rights| !rights.squash);
+    let [target, found] = [(); 2].map(|()| DescribedFile::new(is_privileged));
     let [a, b, c, d] = request.exempt;
     let exemption = Exemption {
         all: false,
@@ -181,30 +181,16 @@ pub(crate) fn run(
     });
 }
 
-fn decode(object: &ObjectName) -> Result<VfsPath> {
-    vfs::decode(object).map_err(|error| {
-        if error != EKEYREJECTED {
-            return error;
-        }
+/// Converts the errors of decoding an object. `ESTALE` makes the client look its name up again.
+fn to_stale(error: Error) -> Error {
+    if error == EKEYREJECTED {
         export::count_forged();
-        ESTALE
-    })
-}
-
-/// Sets or tests a lock. Fails with `ENOLCK` instead of waiting beyond [`MAX_LOCK_WAITERS`].
-fn set_lock(session: &FileSession, file: &VfsFile, lock: &mut RangeLock, flags: u32) -> Result {
-    let mut attempt = |flags| vfs::lock(file, session.node.get(), lock, flags).map(drop);
-    if flags & flag::LOCK_WAIT == 0 || session.holder == 0 {
-        return attempt(flags);
     }
-    let result = if LOCK_WAITERS.fetch_add(1, Relaxed) < MAX_LOCK_WAITERS {
-        attempt(flags)
+    if error == EKEYREJECTED || error == ENODEV {
+        ESTALE
     } else {
-        attempt(flags & !flag::LOCK_WAIT)
-            .map_err(|error| if error == EAGAIN { ENOLCK } else { error })
-    };
-    LOCK_WAITERS.fetch_sub(1, Relaxed);
-    result
+        error
+    }
 }
 
 impl Execution<'_> {
@@ -217,7 +203,24 @@ impl Execution<'_> {
         })?;
         match op {
             FileOp::Nothing => Ok(0),
-            FileOp::Poll { wait } => self.poll(wait),
+            FileOp::Hello { is_hard, boot } => {
+                self.session.set_state(is_hard, self.session.is_quiet());
+                restart::greet(if is_hard { boot } else { 0 });
+                self.response.reply.pos = restart::boot();
+                Ok(0)
+            }
+            FileOp::Poll {
+                wait,
+                is_hard,
+                is_quiet,
+            } => {
+                self.session.set_state(is_hard, is_quiet);
+                self.poll(wait)
+            }
+            FileOp::Commit { whole } => {
+                fault_inject::hit(Point::FileCommit).or(Err(ENOMEM))?;
+                without_recalls(|| vfs::commit(&request.at, whole)).map_err(to_stale)
+            }
             FileOp::Release(releases) => {
                 releases
                     .iter()
@@ -274,24 +277,25 @@ impl Execution<'_> {
         }
     }
 
-    /// Finds the file of an object. `ESTALE` makes the client repeat the lookup of its name.
+    /// Finds the file of an object. After a reboot, a hard client waits for its disk to be mounted.
     fn resolve(&self, object: &ObjectName) -> Result<VfsPath> {
-        let (path, write) = (decode(object)?, self.request.needs_write_access());
-        self.folders.admit(path, write, ESTALE)
+        let may_wait =
+            || self.session.is_hard() && !self.session.is_closed() && restart::awaits_disks();
+        let path = loop {
+            match vfs::decode(object) {
+                Err(error) if error == ENODEV && may_wait() => sleep_ms(DISK_MS)?,
+                result => break result.map_err(to_stale)?,
+            }
+        };
+        self.folders
+            .admit(path, self.request.needs_write_access(), ESTALE)
     }
 
-    fn admit_handle(&self, handle: u64, write: bool) -> Result {
-        if self.folders.0.is_none() {
-            return Ok(());
+    /// Tells a client that logs its changes which version of the file this one is based on.
+    pub(super) fn note_mtime(&mut self, path: &VfsPath) {
+        if self.request.wants(option::LOGGED) {
+            vfs::mtime(path, &mut self.response.reply.before);
         }
-        let (file, _) = self.session.handles.get(handle)?;
-        self.folders.admit_file(&file, write)
-    }
-
-    /// Returns the file from which the request copies.
-    fn source(&self) -> Result<Arc<VfsFile>> {
-        self.admit_handle(self.request.handle2, false)?;
-        self.readable(self.request.handle2)
     }
 
     fn is_read_only(&self) -> bool {
@@ -319,41 +323,65 @@ impl Execution<'_> {
         // The client treats missing attributes of the target as unknown.
         let _ = read(&self.target, &mut reply.target);
         let result = result.and_then(|result| read(&self.found, &mut reply.found).and(Ok(result)));
-        self.target.publish(self.session, &mut reply.target)?;
+        // A recall for a new policy, a freeze or a shutdown may have begun since the grant.
+        let may_lease = |file: &VfsFile| {
+            let is_current = |rights: &ServedRights| rights.version == export::version();
+            let is_late = shutdown::refuses_writers() || vfs::is_frozen(file.path().inode(), true);
+            self.rights.is_some_and(is_current)
+                && !(is_late && vfs::permits(file, true) && !self.request.wants(option::REOPEN))
+        };
+        self.target
+            .publish(self.session, &mut reply.target, may_lease)?;
         result.and_then(|result| {
             self.found
-                .publish(self.session, &mut reply.found)
+                .publish(self.session, &mut reply.found, may_lease)
                 .and(Ok(result))
         })
     }
 
-    /// Renews the client's term and returns recalls. The result is 1 if the term was renewed.
+    /// Renews the client's term and returns recalls. The result is a set of [`polled`] bits.
     fn poll(&mut self, wait: bool) -> Result<i64> {
-        let renewed = leases::hear(self.session.holder, true);
-        let ms = match (renewed, wait) {
-            (false, _) => BLOCKED_POLL_MS,
+        let (renewed, was_closing) = (
+            leases::hear(self.session.holder, true),
+            shutdown::is_closing(),
+        );
+        let ms = match (renewed && !was_closing, wait) {
+            (false, _) => SHORT_POLL_MS,
             (true, true) => POLL_WAIT_MS,
             (true, false) => 0,
         };
         let mut due = [0; RECALL_BATCH];
         let count = leases::wait_for_recalls(self.session.holder, ms, &mut due, || {
-            self.session.is_closed()
+            self.session.is_closed() || shutdown::is_closing() != was_closing
         });
         for lease in due.iter().take(count) {
             lease.put(&mut Growing(&mut self.response.data))?;
         }
-        Ok(renewed.into())
+        Ok((i64::from(renewed) * polled::RENEWED)
+            | (i64::from(shutdown::is_closing()) * polled::CLOSING))
     }
 
     /// Makes `path` the file that the operation has found.
     fn find(&mut self, path: &VfsPath) -> Result<i64> {
         vfs::encode(path, &mut self.response.reply.object)?;
         self.found.path = Some(path.clone());
+        if self.session.is_hard() {
+            fresh::share(&self.response.reply.object, self.session.node.get());
+        }
+        Ok(0)
+    }
+
+    /// Like [`Self::find`], for a file that the operation has created if `is_new`.
+    fn find_new(&mut self, path: &VfsPath, is_new: bool) -> Result<i64> {
+        self.find(path)?;
+        if is_new && self.session.is_hard() {
+            fresh::note_created(&self.response.reply.object, self.session.node.get());
+        }
         Ok(0)
     }
 
     fn created(&mut self, (file, result): (VfsFile, i64), flags: u32) -> Result<i64> {
-        self.find(file.path())?;
+        self.find_new(file.path(), result != 0)?;
         let wanted = self.wants(option::LEASE_FOUND);
         self.found.open(self.session, file, flags, wanted)?;
         Ok(result)
@@ -386,10 +414,16 @@ impl Execution<'_> {
         if self.wants(option::LEASE_FOUND) {
             self.found.offer(self.session, &path);
         }
-        self.find(&path)
+        self.find_new(&path, self.request.modifies())
+    }
+
+    /// A file may have lost its permissions while it was open. Its owner could restore them anyway.
+    fn may_reopen(&self, path: &VfsPath, flags: u32) -> bool {
+        self.request.wants(option::REOPEN) && flags & OPEN_EXEC == 0 && vfs::is_owner(path)
     }
 
     fn on_object(&mut self, path: &VfsPath, op: ObjectOp<'_>) -> Result<i64> {
+        self.note_mtime(path);
         match op {
             ObjectOp::Getattr { accessed } => {
                 if accessed {
@@ -406,8 +440,13 @@ impl Execution<'_> {
                 {
                     flags = flags & !O_ACCMODE | O_RDWR;
                 }
-                self.target
-                    .open(self.session, vfs::open(path, flags)?.0, flags, wanted)?;
+                let (file, _) = match vfs::open(path, flags) {
+                    Err(error) if error == EACCES && self.may_reopen(path, flags) => {
+                        vfs::reopen(path, flags & O_ACCMODE != 0, true)?
+                    }
+                    opened => opened?,
+                };
+                self.target.open(self.session, file, flags, wanted)?;
                 Ok(0)
             }
             ObjectOp::Tmpfile { flags, mode } => {
@@ -434,143 +473,5 @@ impl Execution<'_> {
             ObjectOp::Getflags => self.response.fill(|buffer| vfs::getflags(path, buffer)),
             ObjectOp::Setflags(flags) => vfs::setflags(path, flags),
         }
-    }
-
-    /// Returns the file of a handle through which the caller may read.
-    fn readable(&self, handle: u64) -> Result<Arc<VfsFile>> {
-        let (file, unchecked) = self.session.handles.get(handle)?;
-        if unchecked {
-            vfs::access(file.path(), MAY_READ, false)?;
-        }
-        Ok(file)
-    }
-
-    fn on_handle(&mut self, op: HandleOp<'_>) -> Result<i64> {
-        let request = self.request;
-        let (file, unchecked) = match op {
-            HandleOp::Read { .. } | HandleOp::Readdir { .. } => {
-                (self.readable(request.handle)?, false)
-            }
-            _ => self.session.handles.get(request.handle)?,
-        };
-        // Reading the attributes would recall a write lease, which locking has no need to do.
-        if !matches!(op, HandleOp::Lock { .. } | HandleOp::Duplicate) {
-            self.target.path = Some(file.path().clone());
-        }
-        let (folders, response) = (self.folders, &mut *self.response);
-        match op {
-            HandleOp::Read { pos } if response.in_pages => {
-                let (len, pages) = file.read_pages(pos, response.room)?;
-                response.pages = pages;
-                Ok(len)
-            }
-            HandleOp::Read { pos } => response.fill(|buffer| vfs::read(&file, pos, buffer)),
-            HandleOp::Write { pos, data, .. } if request.wants(option::UNDER_LEASE) => {
-                self.write_back(&file, pos, data)
-            }
-            HandleOp::Write {
-                mut pos,
-                data,
-                flags,
-            } => vfs::write(&file, &mut pos, data, flags)
-                .inspect(|_| response.reply.pos = pos as u64),
-            HandleOp::Readdir { mut pos } => {
-                let len = response.fill(|buffer| folders.readdir(&file, &mut pos, buffer))?;
-                response.reply.pos = pos.try_into().map_err(|_| EOVERFLOW)?;
-                Ok(len)
-            }
-            HandleOp::Fsync {
-                start,
-                end,
-                data_only,
-            } => vfs::fsync(&file, start, end, data_only.into()),
-            HandleOp::Seek { .. } if vfs::is_directory(file.path().inode()) => Err(EINVAL),
-            HandleOp::Seek { pos, whence } => vfs::seek(&file, pos, whence as i32),
-            HandleOp::Truncate { size } => vfs::ftruncate(&file, size),
-            HandleOp::Fallocate { mode, pos, len } => vfs::fallocate(&file, mode, pos, len),
-            HandleOp::Copy {
-                pos,
-                source_pos,
-                len,
-            } => vfs::copy(&*self.source()?, source_pos, &file, pos, len as usize, 0),
-            HandleOp::Clone {
-                pos,
-                source_pos,
-                len,
-                may_shorten,
-            } => file.clone_range(pos, &*self.source()?, source_pos, len, may_shorten),
-            HandleOp::Lock { mut lock, flags } => {
-                set_lock(self.session, &file, &mut lock, flags)?;
-                if flags & flag::LOCK_TEST != 0 {
-                    lock.put(&mut Growing(&mut response.data))?;
-                }
-                Ok(response.data.len() as i64)
-            }
-            HandleOp::Duplicate => {
-                let copy = reopen(file.path(), false, true)?;
-                self.target.handle = Some(ServedHandle {
-                    file: copy,
-                    lease: None,
-                    unchecked: true,
-                });
-                self.target.opened = true;
-                Ok(0)
-            }
-            HandleOp::Lease { write, required } => self.lease(&file, unchecked, write, required),
-            HandleOp::Share(terms) => {
-                if terms.permits(false) {
-                    self.readable(request.handle)?;
-                }
-                shares::grant(self.session, request.handle, terms, self.rights)
-            }
-            HandleOp::Revoke { id } => shares::revoke(self.session, request.handle, id),
-        }
-    }
-
-    /// Writes cached data completely, so that the client learns the cause of a short write.
-    fn write_back(&self, file: &VfsFile, mut pos: i64, data: &[u8]) -> Result<i64> {
-        fault_inject::hit(Point::FileWriteback).map_err(|_| ENOMEM)?;
-        let mut rest = data;
-        while !rest.is_empty() {
-            let done = vfs::write(file, &mut pos, rest, 0)? as usize;
-            rest = rest.get(done..).filter(|_| done > 0).ok_or(EIO)?;
-        }
-        vfs::set_times(file, &self.request.times);
-        Ok(data.len() as i64)
-    }
-
-    /// Leases an open file under a new handle. Fails with `EAGAIN` if no lease is available now.
-    fn lease(
-        &mut self,
-        via: &VfsFile,
-        unchecked: bool,
-        write: bool,
-        required: bool,
-    ) -> Result<i64> {
-        let (session, path, id) = (self.session, via.path(), self.target.id);
-        if session.holder == 0 || (write && !vfs::permits(via, true)) {
-            return Err(EINVAL);
-        }
-        if unchecked || !vfs::permits(via, false) {
-            vfs::access(path, MAY_READ, false)?;
-        }
-        if required && !vfs::is_leasable(path, write, true) {
-            return Err(ENODEV);
-        }
-        if !required && !leases::may_offer(path, LeaseMode::new(write)) {
-            return Err(EAGAIN);
-        }
-        let file = reopen(path, write, required)?;
-        let lease = if required {
-            LeaseGuard::require(session.holder, id, &file, || session.is_closed())?
-        } else {
-            LeaseGuard::offer(session.holder, id, &file, Some(via)).ok_or(EAGAIN)?
-        };
-        self.target.handle = Some(ServedHandle {
-            file,
-            lease: Some(lease),
-            unchecked: false,
-        });
-        Ok(0)
     }
 }

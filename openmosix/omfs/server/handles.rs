@@ -23,6 +23,7 @@ use crate::{
             vfs::{
                 self,
                 VfsFile,
+                VfsInode,
                 VfsPath,
                 VfsSuper, //
             },
@@ -39,7 +40,8 @@ use kernel::{
     prelude::*,
     rbtree::{
         RBTree,
-        RBTreeNode, //
+        RBTreeNode,
+        RBTreeNodeReservation, //
     },
     sync::{
         Arc,
@@ -55,7 +57,7 @@ const MAX_RETAINED: usize = 256;
 
 /// Runs `work`, which opens or closes files. IMA reads the attributes of a file that is closed,
 /// and would wait for the lease that ends afterwards.
-fn without_recalls<T>(work: impl FnOnce() -> T) -> T {
+pub(super) fn without_recalls<T>(work: impl FnOnce() -> T) -> T {
     let exemption = Exemption {
         all: true,
         ..Exemption::default()
@@ -73,8 +75,29 @@ pub(super) fn reopen(path: &VfsPath, write: bool, wait: bool) -> Result<Arc<VfsF
 pub(super) struct ServedHandle {
     pub(super) file: Arc<VfsFile>,
     pub(super) lease: Option<LeaseGuard>,
+    pub(super) checks: HandleChecks,
+    /// The server has withdrawn the handle, and keeps only the record of its revoked lease.
+    is_withdrawn: bool,
+}
+
+impl ServedHandle {
+    pub(super) fn new(file: Arc<VfsFile>, lease: Option<LeaseGuard>, checks: HandleChecks) -> Self {
+        Self {
+            file,
+            lease,
+            checks,
+            is_withdrawn: false,
+        }
+    }
+}
+
+/// The permission checks that the open of a handle has not settled.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct HandleChecks {
     /// Read permission has not been checked, so each read has to check it.
     pub(super) unchecked: bool,
+    /// The open has used privileges. Once the policy withdraws them, each access is checked.
+    pub(super) is_privileged: bool,
 }
 
 #[derive(Default)]
@@ -106,22 +129,90 @@ impl ServedHandles {
         self.set.lock().count == 0
     }
 
-    pub(super) fn insert(&self, id: u64, handle: ServedHandle) -> Result {
-        let node = RBTreeNode::new(id, handle, GFP_KERNEL)?;
+    /// Adds a handle. Its lease is dropped unless `may_keep` agrees, which runs under the lock that
+    /// all recalls take. Returns whether the handle has a lease.
+    pub(super) fn insert(
+        &self,
+        id: u64,
+        mut handle: ServedHandle,
+        may_keep: impl FnOnce() -> bool,
+    ) -> Result<bool> {
+        let node = RBTreeNodeReservation::new(GFP_KERNEL)?;
         let mut set = self.set.lock();
         if set.count >= MAX_HANDLES {
             return Err(ENFILE);
         }
+        let refused = handle.lease.take_if(|_| !may_keep());
+        let has_lease = handle.lease.is_some();
         set.count += 1;
-        set.open.insert(node);
-        Ok(())
+        set.open.insert(node.into_node(id, handle));
+        drop(set);
+        drop(refused);
+        Ok(has_lease)
     }
 
-    /// Returns the file of a handle, and [`ServedHandle::unchecked`].
-    pub(crate) fn get(&self, id: u64) -> Result<(Arc<VfsFile>, bool)> {
+    /// Returns the file of a handle.
+    pub(crate) fn get(&self, id: u64) -> Result<(Arc<VfsFile>, HandleChecks)> {
         let set = self.set.lock();
-        let handle = set.open.get(&id).ok_or(EBADF)?;
-        Ok((handle.file.clone(), handle.unchecked))
+        let handle = set.open.get(&id).filter(|it| !it.is_withdrawn);
+        handle.map(|it| (it.file.clone(), it.checks)).ok_or(EBADF)
+    }
+
+    /// Returns whether the file of any handle satisfies `test`.
+    pub(super) fn any(&self, test: impl Fn(&VfsFile) -> bool) -> bool {
+        self.set.lock().open.values().any(|it| test(&it.file))
+    }
+
+    /// Returns how many handles of `inode` are read-only, and how many are writable.
+    pub(super) fn count_opens(&self, inode: &VfsInode) -> (u32, u32) {
+        let set = self.set.lock();
+        let files = set.open.values().map(|handle| &handle.file);
+        files
+            .filter(|file| file.path().inode().key() == inode.key())
+            .fold((0, 0), |(readers, writers), file| {
+                let write = vfs::permits(file, true);
+                (readers + u32::from(!write), writers + u32::from(write))
+            })
+    }
+
+    /// Withdraws the handles that cause `ETXTBSY` or keep a file system writable, if the client can
+    /// open their files again. It does so when it gets `EBADF`.
+    pub(super) fn withdraw(&self, sb: Option<&VfsSuper>) {
+        let is_obstacle = |file: &VfsFile| {
+            (vfs::permits(file, true) || vfs::is_executed(file))
+                && !file.path().is_deleted()
+                && sb.is_none_or(|sb| vfs::pins_mount(file.path(), sb, None))
+        };
+        let mut next = 0;
+        let next_file = || {
+            let set = self.set.lock();
+            let cursor = set.open.cursor_lower_bound(&next)?;
+            let (id, handle) = cursor.current();
+            next = id + 1;
+            Some((*id, handle.file.clone()))
+        };
+        for (id, file) in core::iter::from_fn(next_file).filter(|(_, file)| is_obstacle(file)) {
+            let Ok(mut other) = reopen(file.path(), false, false) else {
+                continue;
+            };
+            if let Some(handle) = self.set.lock().open.get_mut(&id) {
+                if handle.lease.as_ref().is_none_or(LeaseGuard::revoke) {
+                    core::mem::swap(&mut handle.file, &mut other);
+                    handle.is_withdrawn = true;
+                }
+            }
+            without_recalls(|| drop((file, other)));
+        }
+    }
+
+    /// Closes all files, and with them their leases and locks.
+    pub(super) fn close_all(&self) {
+        let mut set = self.set.lock();
+        let releasing = set.releasing;
+        let closed = core::mem::take(&mut *set);
+        set.releasing = releasing;
+        drop(set);
+        without_recalls(|| drop(closed));
     }
 
     /// Adds a share of a handle.
@@ -140,7 +231,7 @@ impl ServedHandles {
     pub(super) fn shared(&self, handle: u64, id: u64) -> Option<(Arc<VfsFile>, Arc<ServedShare>)> {
         let set = self.set.lock();
         let (handle, share) = set.open.get(&handle).zip(set.shares.get(&(handle, id)))?;
-        Some((handle.file.clone(), share.clone()))
+        (!handle.is_withdrawn).then(|| (handle.file.clone(), share.clone()))
     }
 
     /// Removes a share, if it exists.
@@ -251,8 +342,7 @@ impl ServedHandles {
 #[pinned_drop]
 impl PinnedDrop for ServedHandles {
     fn drop(self: Pin<&mut Self>) {
-        let set = core::mem::take(&mut *self.set.lock());
-        without_recalls(|| drop(set));
+        self.close_all();
         leases::remove_holder(self.holder);
     }
 }

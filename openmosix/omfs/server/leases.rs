@@ -2,6 +2,7 @@
 
 //! The blocking leases that this node grants to oMFS clients, in the [table](crate::grants).
 
+use super::shutdown;
 use crate::{
     grants::{
         locked,
@@ -10,7 +11,10 @@ use crate::{
         LeaseState, //
     },
     lease::{
-        contention::Contention,
+        contention::{
+            Contention,
+            WaiterId, //
+        },
         table::{
             FileAccess,
             HolderId,
@@ -70,6 +74,11 @@ pub(super) fn heard_at(holder: HolderId) -> u64 {
     locked(|state, _| state.table.heard_at(holder)).unwrap_or(0)
 }
 
+/// Returns whether it pays to wait for `holder`, which was asked to finish its writes at `since`.
+pub(super) fn is_awaited(holder: HolderId, since: u64) -> bool {
+    locked(|state, now| now < state.table.awaited_until(holder, since))
+}
+
 /// Waits up to `ms` for recalls to send to `holder`, and returns their number.
 pub(super) fn wait_for_recalls(
     holder: HolderId,
@@ -109,15 +118,19 @@ pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, counted: bool, ms: u32) -
         holder,
         exempt: &leases,
     };
+    let waiter = current!().pid() as WaiterId;
+    let mut has_waited = false;
     all || wait_for(Wait::Killable, ms, |state, now| {
         let admitted = state.table.admit(&access, now);
+        let mut contention = Contention(&mut state.backoffs);
         if !admitted {
-            Contention(&mut state.backoffs).note(
-                inode.fingerprint(),
-                vfs::is_directory(inode),
-                now,
-            );
+            let directory = vfs::is_directory(inode).then_some(waiter);
+            contention.note(inode.fingerprint(), directory, now);
+            contention.extend(waiter, now, now + u64::from(ms));
+        } else if has_waited {
+            contention.extend(waiter, now, now);
         }
+        has_waited = true;
         admitted
     })
 }
@@ -140,6 +153,7 @@ pub(super) fn under_lease(
 /// Returns whether an optional lease on `path` is worth trying.
 pub(super) fn may_offer(path: &VfsPath, mode: LeaseMode) -> bool {
     !locked(|state, now| Contention(&mut state.backoffs).is_paused(path.inode().fingerprint(), now))
+        && !(mode == LeaseMode::Write && shutdown::refuses_writers())
         && vfs::is_leasable(path, mode == LeaseMode::Write, false)
 }
 
@@ -174,7 +188,8 @@ impl LeaseGuard {
         }
     }
 
-    /// Grants a tentative lease if `file` and `via` are the only conflicting opens.
+    /// Grants a tentative lease if `file` and `via` are the only conflicting opens, or for reading,
+    /// if the other writers are idle.
     pub(super) fn offer(
         holder: HolderId,
         id: LeaseId,
@@ -187,9 +202,9 @@ impl LeaseGuard {
         let readers = own().count() as u32 - writers;
         let granted = locked(|state, _| {
             mark(state, inode);
-            let granted = !vfs::has_other_opens(inode, guard.is_write(), readers, writers)
-                && inode.is_idle()
-                && state.table.offer(guard.claim);
+            let is_free = !vfs::has_other_opens(inode, guard.is_write(), readers, writers)
+                || (!guard.is_write() && vfs::is_settled(inode));
+            let granted = is_free && inode.is_idle() && state.table.offer(guard.claim);
             state.table.activate_tentatively(guard.claim);
             granted
         });
@@ -241,6 +256,11 @@ impl LeaseGuard {
     /// Makes the lease final. Returns false if a conflicting access has cancelled it.
     pub(super) fn confirm(&self) -> bool {
         locked(|state, now| state.table.confirm(self.claim, now))
+    }
+
+    /// Revokes the lease if its holder is silent. Returns whether it has ended.
+    pub(super) fn revoke(&self) -> bool {
+        locked(|state, now| state.table.reclaim(self.claim.holder, self.claim.id, now))
     }
 
     pub(super) fn recall(&self) {

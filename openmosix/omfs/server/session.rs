@@ -4,6 +4,9 @@
 //!
 //! A session ends when its client begins a new one or has been silent for too long. Its files,
 //! leases and locks are released when the last running operation has dropped its reference.
+//!
+//! The session of a silent hard client stays until it is in the way: until another program wants
+//! one of its locks, or unmounts a file system on which it has files.
 
 use super::{
     execute::Response,
@@ -12,13 +15,7 @@ use super::{
 };
 use crate::{
     cluster, grants,
-    lease::{
-        table::{
-            HolderId,
-            OVERDUE_MS, //
-        },
-        REVOKE_MS, //
-    },
+    lease::table::HolderId,
     link::Connection,
     omfs::{
         export::{
@@ -39,6 +36,7 @@ use crate::{
     sys::{
         machine::now_ms,
         mfs::vfs::{
+            self,
             VfsPath,
             VfsSuper, //
         },
@@ -90,6 +88,12 @@ pub(crate) struct FileSession {
     /// Zero for a local client, which gets no leases.
     pub(super) holder: HolderId,
     closed: Atomic<bool>,
+    /// The client waits for this node without a limit.
+    is_hard: Atomic<bool>,
+    /// By its last poll, the client has no change in flight and sends none.
+    is_quiet: Atomic<bool>,
+    /// The client has been silent for too long, and its handles have been withdrawn.
+    is_dormant: Atomic<bool>,
     #[pin]
     pub(crate) handles: ServedHandles,
     #[pin]
@@ -117,7 +121,7 @@ fn sessions() -> Result<&'static SessionList> {
 }
 
 /// Iterates over the sessions without holding the list's lock.
-fn all() -> impl Iterator<Item = Arc<FileSession>> {
+pub(super) fn all() -> impl Iterator<Item = Arc<FileSession>> {
     let mut last = 0;
     core::iter::from_fn(move || {
         let next = sessions()
@@ -140,16 +144,34 @@ pub(crate) fn recall_all() {
 /// Killable.
 pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
     // A client that keeps using the mount must not delay the caller indefinitely.
-    let before = grants::next_id();
-    let end = now_ms() + OVERDUE_MS;
+    let (before, since) = (grants::next_id(), now_ms());
     // A silent client may have the files open and dirty, so the mount stays busy for it.
     let is_pending = |session: &Arc<FileSession>| {
-        !session.handles.vacate(sb, mount, before)
-            && now_ms() < end.min(leases::heard_at(session.holder) + REVOKE_MS)
+        !session.handles.vacate(sb, mount, before) && leases::is_awaited(session.holder, since)
     };
     while all().filter(is_pending).count() > 0 {
         if sleep_ms(POLL_MS).is_err() {
             return;
+        }
+    }
+    let Some(sb) = sb else {
+        return;
+    };
+    // No client can close its files while this node is off.
+    let is_off = cluster::id_self().is_none();
+    for session in all().filter(|session| session.is_timed_out() || is_off && session.is_quiet()) {
+        let Some(mount) = mount else {
+            session.handles.withdraw(Some(sb));
+            continue;
+        };
+        if session
+            .handles
+            .any(|it| vfs::blocks_umount(it.path(), mount))
+        {
+            session.expire();
+            if session.slots.lock().iter().all(|slot| slot.lane.is_none()) {
+                session.handles.close_all();
+            }
         }
     }
 }
@@ -162,6 +184,9 @@ impl FileSession {
                 id,
                 holder,
                 closed: Atomic::new(false),
+                is_hard: Atomic::new(false),
+                is_quiet: Atomic::new(true),
+                is_dormant: Atomic::new(false),
                 handles <- ServedHandles::new(*holder),
                 slots <- new_mutex!(KVVec::new(), "FileSession::slots"),
                 users <- new_mutex!(ClientUsers::default(), "FileSession::users"),
@@ -209,9 +234,59 @@ impl FileSession {
 
     /// Returns the client's rights under the export policy and the comparison of users.
     pub(super) fn rights(&self) -> Option<ServedRights> {
-        let own = cluster::id_self();
+        let (own, version) = (cluster::id_self(), export::version());
         let is_accepted = own == Some(self.node) || self.users.lock().are_accepted(self.node);
-        export::rights(self.node, own).filter(|_| is_accepted)
+        let mut rights = export::rights(self.node, own).filter(|_| is_accepted)?;
+        rights.version = version;
+        Some(rights)
+    }
+
+    /// Records what a greeting or a poll says about the client.
+    pub(super) fn set_state(&self, is_hard: bool, is_quiet: bool) {
+        self.is_hard.store(is_hard, Relaxed);
+        self.is_quiet.store(is_quiet, Relaxed);
+    }
+
+    pub(super) fn is_hard(&self) -> bool {
+        self.is_hard.load(Relaxed)
+    }
+
+    pub(super) fn is_quiet(&self) -> bool {
+        self.is_quiet.load(Relaxed)
+    }
+
+    fn is_timed_out(&self) -> bool {
+        now_ms() >= leases::heard_at(self.holder) + session_timeout_ms()
+    }
+
+    /// Ends the session of a silent client.
+    fn expire(&self) {
+        if !self.handles.is_empty() {
+            pr_warn!(
+                "node {} is silent: closing its files and releasing its locks\n",
+                self.node
+            );
+        }
+        if let Ok(list) = sessions() {
+            list.lock().retain(|other| other.holder != self.holder);
+        }
+        self.close();
+    }
+
+    /// Returns whether the session goes on. Called periodically.
+    fn survives(&self) -> bool {
+        // A request that has failed before the timeout does not count.
+        let has_conflict = vfs::take_lock_conflict(self.node.get());
+        let is_timed_out = self.is_timed_out();
+        let was_dormant = self.is_dormant.xchg(is_timed_out, Relaxed);
+        if !is_timed_out || !self.is_hard() {
+            return !is_timed_out;
+        }
+        if was_dormant {
+            return !has_conflict;
+        }
+        self.handles.withdraw(None);
+        !self.handles.any(vfs::has_lock_waiters)
     }
 
     /// Stores the client's users. If they end its access, that applies to cached files too.
@@ -219,6 +294,7 @@ impl FileSession {
         let claim = UserClaim::decode(version, flags, table)?;
         let is_new = self.users.lock().update(claim);
         if is_new && self.rights().is_none() {
+            export::note_change();
             self.handles.recall_all();
         }
         Ok(0)
@@ -310,18 +386,10 @@ impl WorkItem for FileSession {
         if session.is_closed() {
             return;
         }
-        if now_ms() < leases::heard_at(session.holder) + session_timeout_ms() {
-            return workqueue::run_after(session, CHECK_MS);
+        if session.survives() {
+            workqueue::run_after(session, CHECK_MS);
+        } else {
+            session.expire();
         }
-        if !session.handles.is_empty() {
-            pr_warn!(
-                "node {} is silent: closing its files and releasing its locks\n",
-                session.node
-            );
-        }
-        if let Ok(list) = sessions() {
-            list.lock().retain(|other| !Arc::ptr_eq(other, &session));
-        }
-        session.close();
     }
 }

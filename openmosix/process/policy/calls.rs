@@ -2,7 +2,10 @@
 
 //! Counters of the system calls that processes have made as guests. They are kept at home.
 
-use crate::wire::call::CallTotals;
+use crate::{
+    sys::names::CacheObstacle,
+    wire::call::CallTotals, //
+};
 use kernel::sync::atomic::{
     Atomic,
     Relaxed, //
@@ -40,6 +43,7 @@ pub(crate) struct CallCounters {
     bytes: Atomic<u64>,
     overhead_ns: Atomic<u64>,
     fills: Atomic<u64>,
+    obstacle: Atomic<u32>,
 }
 
 impl CallCounters {
@@ -50,6 +54,7 @@ impl CallCounters {
             bytes: Atomic::new(0),
             overhead_ns: Atomic::new(0),
             fills: Atomic::new(0),
+            obstacle: Atomic::new(0),
         }
     }
 
@@ -72,6 +77,16 @@ impl CallCounters {
             counters.local.add(increase.local_calls, Relaxed);
             counters.overhead_ns.add(increase.overhead_ns, Relaxed);
         }
+    }
+
+    /// Records what has kept the latest call from using the name cache.
+    pub(crate) fn set_obstacle(&self, obstacle: CacheObstacle) {
+        self.obstacle.store(obstacle.0, Relaxed);
+    }
+
+    /// Returns what [`Self::set_obstacle`] has recorded.
+    pub(crate) fn obstacle(&self) -> CacheObstacle {
+        CacheObstacle(self.obstacle.load(Relaxed))
     }
 
     /// Returns the current values.

@@ -7,7 +7,10 @@ use super::{
         MfsFile,
         MfsInode, //
     },
-    task::FileUser, //
+    task::{
+        current_cred,
+        FileUser, //
+    },
 };
 use crate::{
     lease::LeaseId,
@@ -29,7 +32,8 @@ use core::{
 use kernel::{
     bindings,
     cred::Credential,
-    prelude::*, //
+    prelude::*,
+    sync::aref::ARef, //
 };
 
 /// The number of pages from which a transfer without copying pays.
@@ -68,6 +72,21 @@ impl<'a> FileCall<'a> {
     /// Sets the caller, in place of the current task.
     pub(crate) fn set_cred(&mut self, cred: &'a Credential) {
         self.0.cred = cred.as_ptr();
+    }
+
+    /// Sets both names.
+    pub(crate) fn set_names(&mut self, names: [Option<&'a CStr>; 2]) {
+        [self.0.name, self.0.name2] =
+            names.map(|name| name.map_or(core::ptr::null(), CStr::as_char_ptr));
+    }
+
+    /// Returns the caller's credentials.
+    pub(crate) fn cred(&self) -> ARef<Credential> {
+        if self.0.cred.is_null() {
+            return current_cred();
+        }
+        // SAFETY: By the type invariant.
+        unsafe { Credential::from_ptr(self.0.cred) }.into()
     }
 
     /// Sets the data to send.

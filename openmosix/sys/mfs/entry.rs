@@ -70,6 +70,7 @@ from_c! {
     u16 = |value: u16| value;
     u32 = |value: u32| value;
     u64 = |value: u64| value;
+    Error = |error: c_long| Error::from_errno(error as i32);
     &'static AnyServer = |server: *const c_void| &*server.cast();
     AnyFileState = |state: *mut c_void| KBox::into_pin(KBox::from_raw(state.cast()));
     &mut FileCall<'_> = |call: *mut bindings::mfs_call| &mut *call.cast();
@@ -162,10 +163,14 @@ entry_points! {
     /// Returns whether root of `node` is root here.
     mfs_trusts = trusts(node: u16) -> bool;
 
+    /// Returns whether hard mounts wait for `node` while it is unreachable.
+    mfs_is_awaited = is_awaited(node: u16) -> bool;
     /// Registers a mount of a node's file system. A `local` server is called directly.
-    mfs_get_server = get_server(node: u16, local: bool) -> Result<&'static AnyServer>;
+    mfs_get_server = get_server(node: u16, local: bool, hard: bool) -> Result<&'static AnyServer>;
     /// Unregisters a mount.
-    mfs_put_server = put_server(server: &'static AnyServer);
+    mfs_put_server = put_server(server: &'static AnyServer, hard: bool);
+    /// Stops waiting for a server if it is unreachable.
+    mfs_abandon_server = abandon_server(server: &'static AnyServer);
     /// Returns a lower bound of the server's real time in nanoseconds. Does not sleep.
     mfs_server_time = server_time(server: &'static AnyServer) -> i64;
     /// Executes an operation and updates its target. If it finds a file, C passes the call on to
@@ -192,8 +197,10 @@ entry_points! {
     mfs_return_lease = return_lease(inode: &MfsInode, lease: LeaseId);
     /// Reports that a page fault has completed. Does not sleep.
     mfs_fault_done = fault_done(inode: &MfsInode);
-    /// Reports lost data. Files that are open for writing fail from now on.
-    mfs_note_loss = note_loss(inode: &MfsInode);
+    /// Records lost data. If that `is_fatal`, files that are open for writing fail from now on.
+    mfs_note_loss = note_loss(inode: &MfsInode, error: Error, is_fatal: bool);
+    /// Fails with the cause of a recorded loss, and forgets that loss.
+    mfs_take_loss = take_loss(inode: &MfsInode) -> Result<i64>;
 
     /// Opens a file. `lease` is the one under which permission was checked, or 0.
     mfs_open = open(inode: &MfsInode, flags: u32, lease: LeaseId) -> Result<AnyFileState>;
@@ -212,6 +219,8 @@ entry_points! {
     mfs_admit = admit(inode: &VfsInode, write: bool, counted: bool, wait_ms: u32) -> bool;
     /// Ends all leases below `mount`, or without one, the write leases on `sb`.
     mfs_vacate = vacate(sb: &VfsSuper, mount: Option<&VfsPath>);
+    /// Starts to recall all leases.
+    mfs_recall_all = recall_all();
 }
 
 /// Returns the attachment for a new inode, or null if memory is short.

@@ -27,6 +27,7 @@ use kernel::{
     fs::LocalFile,
     new_spinlock,
     prelude::*,
+    str::CString,
     sync::{
         Arc,
         SpinLock, //
@@ -38,6 +39,12 @@ use kernel::{
 pub(super) struct InodeAttachment {
     pub(super) weak: WeakInode,
     pub(super) state: <Omfs as FileSystem>::InodeState,
+}
+
+/// An entry of a directory.
+pub(crate) struct FilePlace {
+    pub(crate) dir: ObjectName,
+    pub(crate) name: CString,
 }
 
 /// The inode of a node's file.
@@ -72,6 +79,32 @@ impl MfsInode {
                 .cast::<ObjectName>()
                 .read_volatile()
         }
+    }
+
+    /// Returns one of the file's names, if it has one in the cache and there is memory.
+    pub(crate) fn place(&self) -> Option<FilePlace> {
+        let mut name = [0u8; bindings::NAME_MAX as usize + 1];
+        let mut dir = ObjectName::default();
+        // SAFETY: The inode is valid, `ObjectName` mirrors the C structure, and `name` has the size
+        // that the function requires.
+        let len = unsafe {
+            bindings::mfs_inode_place(self.as_ptr(), (&raw mut dir).cast(), name.as_mut_ptr())
+        };
+        let name = CStr::from_bytes_until_nul(&name).ok().filter(|_| len > 0)?;
+        let name = name.try_into().ok()?;
+        Some(FilePlace { dir, name })
+    }
+
+    /// Returns the file's `st_dev` on this node.
+    pub(crate) fn device(&self) -> u32 {
+        // SAFETY: The inode is valid.
+        unsafe { bindings::mfs_inode_device(self.as_ptr()) }
+    }
+
+    /// Returns the number of the file's names.
+    pub(crate) fn names(&self) -> u32 {
+        // SAFETY: The inode is valid.
+        unsafe { bindings::mfs_inode_names(self.as_ptr()) }
     }
 
     /// Takes a reference, unless the inode or its superblock is being destroyed. Does not sleep.

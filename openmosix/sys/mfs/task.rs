@@ -91,6 +91,8 @@ impl Exemption {
 safe_calls! {
     /// Lets the current kernel thread sleep again after a kick.
     clear_kick = mfs_vfs_clear_kick();
+    /// Returns the session ID of the current task.
+    session_id = mfs_session_id() -> u32;
     /// Returns milliseconds since boot, including time in suspend.
     lease_clock = mfs_lease_clock() -> u64;
 }

@@ -16,6 +16,7 @@ use crate::{
     wire::{
         files::{
             FileAttributes,
+            FileTime,
             FileTimes,
             ObjectName,
             RangeLock, //
@@ -220,8 +221,11 @@ vfs_calls! {
     /// Sets the key that authenticates object names.
     set_secret = mfs_vfs_set_secret(low: u64, high: u64) -> ();
     root = mfs_vfs_root() -> path;
-    /// Fails with `EKEYREJECTED` for a forged name, and with `ESTALE` if the file is gone.
+    /// Fails with `EKEYREJECTED` for a forged name, with `ENODEV` if its disk is not mounted, and
+    /// with `ESTALE` if the file is gone.
     decode = mfs_vfs_decode(object: &ObjectName) -> path;
+    /// Writes a file, or its `whole` file system, to the disk.
+    commit = mfs_vfs_commit(object: &ObjectName, whole: bool) -> count;
     encode = mfs_vfs_encode(path: &VfsPath, object: &mut ObjectName) -> count;
     /// Fails with `ENOENT` if the path is not connected to the root.
     absolute_name = mfs_vfs_absolute_name(path: &VfsPath, buffer: &mut [u8]) -> count;
@@ -243,6 +247,8 @@ vfs_calls! {
     ) -> count;
 
     getattr = mfs_vfs_getattr(path: &VfsPath, attr: &mut FileAttributes) -> count;
+    mtime = mfs_vfs_mtime(path: &VfsPath, mtime: &mut FileTime) -> ();
+    is_owner = mfs_vfs_is_owner(path: &VfsPath) -> bool;
     touch_atime = touch_atime(path: &VfsPath) -> ();
     access = mfs_vfs_access(path: &VfsPath, mask: u32, read_only: bool) -> count;
     readlink = mfs_vfs_readlink(path: &VfsPath, buffer: &mut [u8]) -> count;
@@ -264,6 +270,8 @@ vfs_calls! {
     reopen = mfs_vfs_reopen(path: &VfsPath, write: bool, wait: bool) -> file;
     /// Returns whether the file is open for writing, or for reading if `write` is false.
     permits = mfs_vfs_permits(file: &VfsFile, write: bool) -> bool;
+    /// Returns whether the file was opened by `execve()`.
+    is_executed = mfs_vfs_is_executed(file: &VfsFile) -> bool;
     read = mfs_vfs_read(file: &VfsFile, pos: i64, buffer: &mut [u8]) -> count;
     write = mfs_vfs_write(file: &VfsFile, pos: &mut i64, data: &[u8], flags: u32) -> count;
     readdir = mfs_vfs_readdir(file: &VfsFile, pos: &mut i64, buffer: &mut [u8]) -> count;
@@ -276,12 +284,22 @@ vfs_calls! {
     ) -> count;
     /// Sets a lock, or overwrites `lock` with the result of a test.
     lock = mfs_vfs_lock(file: &VfsFile, node: u16, lock: &mut RangeLock, flags: u32) -> count;
+    /// Returns whether a request has conflicted with a lock of `node` since the last call.
+    take_lock_conflict = mfs_vfs_take_lock_conflict(node: u16) -> bool;
+    has_lock_waiters = mfs_vfs_has_lock_waiters(file: &VfsFile) -> bool;
+    /// Returns whether any program may have locked the file since the boot.
+    has_had_locks = mfs_vfs_has_had_locks(inode: &VfsInode) -> bool;
+    start_writeback = mfs_vfs_start_writeback(file: &VfsFile, pos: i64, len: usize) -> ();
     /// Selects whether writes leave the timestamps to [`set_times`].
     delegate_times = mfs_vfs_delegate_times(file: &VfsFile, delegated: bool) -> ();
     set_times = mfs_vfs_set_times(file: &VfsFile, times: &FileTimes) -> ();
 
     is_directory = mfs_vfs_is_directory(inode: &VfsInode) -> bool;
     is_leasable = mfs_vfs_is_leasable(path: &VfsPath, write: bool, required: bool) -> bool;
+    /// With `or_freezing`, this includes the recalls that precede a freeze or a remount.
+    is_frozen = mfs_vfs_is_frozen(inode: &VfsInode, or_freezing: bool) -> bool;
+    /// Returns whether the programs that have the file open for writing are idle.
+    is_settled = mfs_vfs_is_settled(inode: &VfsInode) -> bool;
     /// Returns whether more than the given numbers of opens conflict with a lease.
     has_other_opens = mfs_vfs_has_other_opens(
         inode: &VfsInode, write: bool, readers: u32, writers: u32
@@ -290,4 +308,6 @@ vfs_calls! {
     unmap = mfs_vfs_unmap(file: &VfsFile, write: bool) -> bool;
     /// Returns whether `path` is below `mount`, or without one, whether it is on `sb`.
     pins_mount = mfs_vfs_pins_mount(path: &VfsPath, sb: &VfsSuper, mount: Option<&VfsPath>) -> bool;
+    /// Returns whether `path` is on `mount`, or on a copy to which its unmount propagates.
+    blocks_umount = mfs_vfs_blocks_umount(path: &VfsPath, mount: &VfsPath) -> bool;
 }

@@ -22,6 +22,7 @@ class Cluster:
                  options=()):
         self.name, self.size, self.page_levels = name, nodes, page_levels
         self.debug = debug
+        self.disk = "ext4"  # the kind of disk that file servers export
         self.cache = cache  # the mode of the name cache on every node between scenarios
         self.abandoned = False  # the run was interrupted: the cluster must not boot again
         self.wish = ["--nodes", str(nodes)] + (["--mem", str(mem)] if mem else []) + \

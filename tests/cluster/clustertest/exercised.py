@@ -10,11 +10,14 @@ import collections
 import contextlib
 import fcntl
 import functools
+import os
 import random
+import time
 
 from . import fileops
-from .failed import Failed, expect
+from .failed import Failed, Skip, expect
 from .fileops import DISK, Driven, actors, disconnected, seen_from
+from .files_hard import SESSION, short_sessions
 from .kit import probe
 from .members import switched
 from .outages import LOST, retransmitted
@@ -147,11 +150,11 @@ def short_outage(phase):
         until(lambda: "no segment was lost", lambda: retransmitted(client) > before)
 
 
-def revocation(phase):
+def revocation(phase, away=None):
     """A client is disconnected until the server revokes its leases."""
     with actors(phase.cluster, 1, phase.victim, path=phase.path) as (server, client):
         client.dirty("sentinel", "data")
-        with disconnected(phase.cluster, phase.victim):
+        with disconnected(phase.cluster, *away or [phase.victim]):
             for name in ("sentinel", "data", "turn", "slots", "records"):
                 server.attempt("size", name)
 
@@ -183,23 +186,99 @@ def server_reboot(phase):
         fileops.reboot_server(phase.cluster)
 
 
+def readers(phase):
+    """The server reads all files while a client is away. It stops its own workers, which would change them."""
+    phase.running[1]("stop")
+    phase.retire(1)
+    revocation(phase, away=(2, 3))
+
+
+def freezes(phase):
+    """A backup freezes the disk and reads it."""
+    for _ in range(3):
+        phase.cluster[1].shell(f"fsfreeze -f {DISK}; trap 'fsfreeze -u {DISK}' EXIT; cksum {phase.path}/*s", LOST)
+        phase.progress()
+
+
+def switch_off(phase):
+    """openMosix is switched off and on again on the server."""
+    for _ in range(3):
+        with fileops.switched_off(phase.cluster, 1):
+            pass
+        phase.progress()
+
+
+def long_outage(phase):
+    """The server is away for longer than the timeout of a session. None of its programs wants a lock."""
+    phase.running[1]("stop")
+    phase.retire(1)
+    with short_sessions(phase.cluster), disconnected(phase.cluster, 1):
+        time.sleep(SESSION + 10)
+
+
+def shutdown(phase):
+    """The server is shut down in order, and boots again."""
+    def stop(cluster):
+        fileops.shut_down(cluster)
+        stack.enter_context(disconnected(cluster, 2, 3))
+
+    phase.running[1]("stop")
+    phase.retire(1)
+    with contextlib.ExitStack() as stack:
+        fileops.reboot_server(phase.cluster, stop)
+
+
+def lone_crash(phase):
+    """The server loses power under a single client."""
+    for node in set(NODES) - {phase.victim}:
+        phase.running[node]("stop")
+        phase.retire(node)
+    phase.cluster[1].must(["sync"])
+    phase.cluster[phase.victim].must(["sync"], LOST)
+    phase.progress()
+    with disconnected(phase.cluster, 2, 3):
+        fileops.reboot_server(phase.cluster)
+
+
+def slow_link(phase):
+    """A large copy fills a slow link to the server."""
+    client = phase.cluster[phase.victim]
+    phase.cluster.omlab("limit", 1, "--rate", "8mbit")
+    try:
+        with client.start(["dd", "if=/dev/zero", "of=" + seen_from(phase.victim, DISK + "/copy"), "bs=1M", "count=16"]) as copy:
+            phase.progress()
+            expect("dd", 0, copy.finish(LOST)["status"], phase.victim)
+    finally:
+        phase.cluster.omlab("limit", 1)
+        client.shell(f"rm -f {seen_from(phase.victim, DISK)}/copy")
+
+
 # Disturbances, each with the exerciser's policy for errors and acknowledgments.
 SHORT = ((kills, "strict"), (full_disk, "space"), (short_outage, "outage"))
 ALL = (*SHORT, (faults, "strict"), (revocation, "outage"), (expiry, "outage"),
        (client_reboot, "outage"), (server_reboot, "crash"))
+# On a hard mount, no call may fail, and write() itself acknowledges.
+HARD = tuple((disturb, "strict") for disturb in
+             (kills, faults, readers, freezes, switch_off, long_outage, shutdown, lone_crash))
 
 
-def exercised(phases, rounds, cluster):
+def exercised(phases, rounds, cluster, options="defaults"):
     """Run the phases on one disk."""
     if cluster.debug:
         rounds = max(rounds // DEBUG_SCALE, 1)
-    with fileops.exported(cluster, 2, 3):
+    with fileops.exported(cluster, 2, 3, options=options):
         for number, (disturb, policy) in enumerate(phases, seed()):
             try:
                 Phase(cluster, number, rounds).run(disturb, policy)
             except Failed as error:
                 error.text = f"{disturb.__name__}, OPENMOSIX_SEED={seed()}: {error.text}"
                 raise
+
+
+def slowly_exercised(cluster):
+    if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
+        raise Skip("a limit on the rate of a link needs /dev/net/tun")
+    exercised(((slow_link, "strict"),), 4, cluster, "hard")
 
 
 def register():
@@ -209,5 +288,9 @@ def register():
         functools.partial(exercised, SHORT, 4), 3, cpus=2)
     add("files/many/exercised", about + "also revoked leases, expired sessions and reboots",
         functools.partial(exercised, ALL, 8), 3, cpus=2, long=True)
+    add("files/hard/exercised", about + "no call fails through readers, freezes, long outages and reboots",
+        functools.partial(exercised, HARD, 8, options="hard"), 3, cpus=2, long=True, debug=True)
+    add("files/hard/slow-link", about + "no call fails behind a large copy on a slow link",
+        slowly_exercised, 3, cpus=2, long=True, debug=True)
     add("files/many/contended", about + "a long run in which no call may fail",
         functools.partial(exercised, ((kills, "strict"),) * 2, 60), 3, cpus=2, long=True)

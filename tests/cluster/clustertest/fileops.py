@@ -14,13 +14,20 @@ from .faults import FAULT
 from .files import mounted
 from .kit import probe
 from .patience import LONG, until
+from .strangers import configure
 
 # The mount point is part of the guest image, so it is the same inode after a reboot.
 DISK, IMAGE = "/mnt", "/tmp/disk.img"
 CREATE = os.O_RDWR | os.O_CREAT
 WRITABLE = mmap.PROT_READ | mmap.PROT_WRITE
 MIB = 1 << 20
-EXT4_IOC_SHUTDOWN, NOLOGFLUSH = 0x8004587D, 2
+EXT4_IOC_SHUTDOWN, NOLOGFLUSH = 0x8004587D, 2  # also for XFS
+# How each kind of disk is made and mounted. Journals commit only on request, which exposes a missing sync.
+DISKS = {
+    "ext4": ("mkfs.ext4 -q -b 4096 -m 0 -N 1024", "48M", "commit=600"),
+    "xfs": ("mkfs.xfs -q", "300M", "defaults"),
+    "btrfs": ("mkfs.btrfs -q -m single", "128M", "commit=300"),
+}
 
 
 def seen_from(number, path=DISK):
@@ -105,8 +112,9 @@ def actors(cluster, *numbers, path=DISK):
 
 
 def mount_disk(server):
-    """Mount the ext4 image. The journal commits only on request, which exposes a missing sync."""
-    server.must(["mount", "-t", "ext4", "-o", "loop,commit=600", IMAGE, DISK])
+    """Mount the image of the disk."""
+    kind = server.cluster.disk
+    server.must(["mount", "-t", kind, "-o", "loop," + DISKS[kind][2], IMAGE, DISK])
 
 
 def unmount_disk(server):
@@ -116,19 +124,20 @@ def unmount_disk(server):
 
 
 @contextlib.contextmanager
-def exported(cluster, *clients, tmpfs=None):
-    """Export a new file system at DISK: ext4, or tmpfs with the given options.
+def exported(cluster, *clients, tmpfs=None, options="defaults"):
+    """Export a new file system at DISK: the cluster's kind of disk, or tmpfs with the given options.
 
-    The ext4 disk has well over 16 MiB free, below which clients write through.
+    The disk has well over 16 MiB free, below which clients write through.
     """
     server = cluster[1]
     if tmpfs:
         server.must(["mount", "-t", "tmpfs", "-o", tmpfs, "disk", DISK])
     else:
-        server.shell(f"rm -f {IMAGE}; mkfs.ext4 -q -b 4096 -m 0 -N 1024 {IMAGE} 48M")
+        mkfs, size, _ = DISKS[cluster.disk]
+        server.shell(f"rm -f {IMAGE}; truncate -s {size} {IMAGE}; {mkfs} {IMAGE}")
         mount_disk(server)
     try:
-        with mounted(cluster, 1, *clients):
+        with mounted(cluster, 1, *clients, options=options):
             yield
     finally:
         unmount_disk(server)
@@ -150,7 +159,10 @@ def free_disk(server):
 
 
 def stop_disk(cluster):
-    """Stop the ext4 disk as a power failure would: whatever was not synced is lost."""
+    """Stop the disk as a power failure would: whatever was not synced is lost."""
+    if cluster.disk == "btrfs":
+        # It has no such call, and writes nothing before its next commit.
+        return
     with actors(cluster, 1) as (server,):
         server("ioctl", server.open(".", os.O_RDONLY), EXT4_IOC_SHUTDOWN, NOLOGFLUSH)
 
@@ -195,12 +207,12 @@ def reboot(cluster, number):
     cluster[number].shell("mkdir -p /mfs; mount -t mfs mfs /mfs")
 
 
-def reboot_server(cluster):
-    """Power-cycle the server. The clients must be disconnected until its disk is back.
+def reboot_server(cluster, stop=stop_disk):
+    """Power-cycle the server after STOP. The clients must be disconnected until its disk is back.
 
     The lab discards a node's disks at power-off, so the image is carried over by the host.
     """
-    stop_disk(cluster)
+    stop(cluster)
     cluster[1].must(["zstd", "-qf1", IMAGE])
     with tempfile.NamedTemporaryFile() as saved:
         cluster.omlab("pull", 1, IMAGE + ".zst", saved.name)
@@ -208,6 +220,24 @@ def reboot_server(cluster):
         cluster.omlab("push", 1, saved.name, IMAGE + ".zst")
     cluster[1].must(["zstd", "-qdf", "--rm", IMAGE + ".zst"])
     mount_disk(cluster[1])
+
+
+@contextlib.contextmanager
+def switched_off(cluster, number):
+    """Switch openMosix off on a node, and on again afterwards."""
+    table = cluster[number].read("/proc/hpc/admin/config").splitlines()
+    try:
+        cluster[number].must(["setpe", "-off"], LONG)
+        yield
+    finally:
+        configure(cluster[number], lambda lines: table + lines)
+        cluster.whole()
+
+
+def shut_down(cluster):
+    """Stop the server as an orderly shutdown does. The disk is free although clients have open files."""
+    cluster[1].must(["setpe", "-off"], LONG)
+    cluster[1].must(["umount", DISK], LONG)
 
 
 @contextlib.contextmanager

@@ -151,11 +151,11 @@ def between(pairs, cluster):
 
 
 def alike(number, options, arguments, cluster):
-    """The same calls on a local directory and on one behind /mfs, which no mount namespace but the first has bound."""
+    """The same calls on a local directory and on one behind /mfs."""
     node = cluster[number]
     with mounted(cluster, *{1, number}, options=options):
         result = node.run(
-            ["unshare", "--mount", "python3", THERE + "/files.py", "--most", "5", *arguments, DATA + "/one", "/mfs/1" + DATA + "/two"], 3600
+            ["python3", THERE + "/files.py", "--most", "5", *arguments, DATA + "/one", "/mfs/1" + DATA + "/two"], 3600
         )
     if result["status"]:
         lines = (result["out"] + result["err"]).splitlines()
@@ -167,7 +167,7 @@ PAIRS = ((1, 2), (2, 1), (2, 3))
 # How /mfs is used: by which node, mounted how; and each so manieth case for a quick look and for a long one.
 WAYS = {
     "wire": (1, "nolocal", 401, 3, "of its own, by the network"),
-    "own": (1, "defaults", 701, 11, "of its own, as in a container"),
+    "own": (1, "nodev", 701, 11, "of its own, which a restricted /mfs does not bind"),
     "other": (2, "defaults", 701, 31, "of another node"),
 }
 

@@ -157,7 +157,7 @@ def killed(cluster):
 
 
 def revoked(cluster):
-    """A silent client loses only the files that others use, and its writers get errors"""
+    """A silent client loses only the files that others change, and its writers get errors"""
     with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
         for name in ("replaced", "written", "mapped", "clean"):
             server("put", name, "old")
@@ -178,7 +178,8 @@ def revoked(cluster):
                     server("cat", name, gives="new")
                 for name in ("written", "mapped"):
                     server("cat", name, gives="old")
-                server("put", "written", "server")
+                for name in ("written", "mapped"):
+                    server("put", name, "server")
         for fd in (written, mapped, written):
             client("fsync", fd, gives="EIO")
         client("write", written, "more", gives="EIO")
@@ -186,7 +187,7 @@ def revoked(cluster):
         client("cat", "written", gives="server")
         client("put", "written", "again")
         server("cat", "written", gives="again")
-        server("cat", "mapped", gives="old")
+        server("cat", "mapped", gives="server")
         for name, fd in (("unused", unused), ("clean", clean)):
             client("write", fd, "er")
             client("close", fd)
@@ -202,7 +203,7 @@ def unreported_loss(cluster):
             with disconnected(cluster, 2):
                 cluster[2].must(["kill", "-9", str(writer.process.pid)])
                 writer.process.finish(HEARD)
-                server("size", "temporary", gives=0)
+                server("put", "temporary", "other")
         fd = client.open("temporary", os.O_WRONLY | os.O_APPEND)
         client("write", fd, "second")
         client("close", fd)
@@ -319,6 +320,9 @@ def server_reboot(cluster):
         locker("fsync", guarded)
         client("syncfs", root)
         client("write", unsynced, "data")
+        # The server then has the data, but not on its disk.
+        client("close", client.open("unsynced"))
+        cluster[1].must(["cksum", DISK + "/unsynced"])
         client("put", "closed", "data")
         with disconnected(cluster, 2, 3):
             waiter.begin("mkdir", "outer/in-flight")

@@ -6,7 +6,7 @@ import struct
 from wire import FILES, Over, dial
 
 NOBODY = 65534
-ROOT, LOOKUP, GETATTR, OPEN, READ, MKNOD, RENAME, HELLO, SET_USERS, CODES = 1, 2, 3, 7, 11, 21, 26, 39, 46, 47  # OpCode
+ROOT, LOOKUP, GETATTR, OPEN, READ, MKNOD, RENAME, HELLO, SET_USERS, CODES = 1, 2, 3, 7, 11, 21, 26, 39, 46, 49  # OpCode
 ESTALE, EACCES, EINVAL, EBADF, ENOTDIR = -116, -13, -22, -9, -20
 TABLE, STRICT = 1, 2            # flags of SET_USERS
 OBJECT = 64                     # bytes of struct mfs_object
@@ -29,7 +29,7 @@ class Client:
         head = struct.pack("<QHHIIIQIHH", self.session, flags, self.seq % 4, room, user, user, caps, 0, *map(len, names))
         self.lane.send("Operation", head + request + b"".join(names) + data, self.seq)
         _, payload, _ = self.lane.until("Outcome", seconds=seconds)
-        result, found, target_handle, found_handle = struct.unpack_from("<q24x64s120xQ128xQ", payload)
+        result, found, target_handle, found_handle = struct.unpack_from("<q40x64s128xQ136xQ", payload)
         return result, found, target_handle or found_handle
 
 

@@ -23,4 +23,5 @@ mod scenarios;
 mod search;
 mod server;
 mod table;
+mod version;
 mod world;

@@ -38,6 +38,7 @@ mod event_log {
 #[path = "../../../openmosix/omfs"]
 mod omfs {
     pub(crate) mod folders;
+    pub(crate) mod ranges;
     pub(crate) mod replay;
     pub(crate) mod user_table;
 }
@@ -69,6 +70,8 @@ mod map_tests;
 mod name_tests;
 #[cfg(test)]
 mod query_tests;
+#[cfg(test)]
+mod range_tests;
 #[cfg(test)]
 mod search;
 #[cfg(test)]

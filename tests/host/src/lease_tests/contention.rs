@@ -6,7 +6,7 @@ use crate::lease::contention::{Backoff, Contention};
 
 /// Records a conflict on file 1 and returns the length of the pause.
 fn conflict(table: &mut Contention<'_>, is_directory: bool, now: u64) -> u64 {
-    table.note(1, is_directory, now);
+    table.note(1, is_directory.then_some(7), now);
     (0..100_000)
         .find(|pause| !table.is_paused(1, now + pause))
         .unwrap()
@@ -38,7 +38,18 @@ fn the_pause_of_a_directory_is_constant() {
 fn a_small_table_only_shortens_pauses() {
     assert_eq!(conflict(&mut Contention(&mut []), false, 0), 0);
     let mut table = Contention(&mut [Backoff::default()]);
-    table.note(2, false, 0);
+    table.note(2, None, 0);
     assert!(!table.is_paused(1, 0));
     assert_eq!(conflict(&mut table, false, 250), 250);
+}
+
+#[test]
+fn a_directory_stays_paused_while_its_waiter_waits_for_another() {
+    for (waiter, now, is_extended) in [(7, 5, true), (8, 5, false), (7, 100, false)] {
+        let mut table = Contention(&mut [Backoff::default(); 8]);
+        table.note(1, Some(7), 0);
+        table.extend(waiter, now, 500);
+        assert_eq!(table.is_paused(1, 500), is_extended);
+        assert!(!table.is_paused(1, 512));
+    }
 }

@@ -93,6 +93,18 @@ fn slow_writeback_is_not_overdue() {
 }
 
 #[test]
+fn a_lease_behind_the_writeback_of_another_is_not_overdue() {
+    let mut table = with_leases(2);
+    for now in (0..5).map(|round| round * (OVERDUE_MS - 1)) {
+        table.hear(HOLDER, now);
+        assert!(!write(&mut table, now) && table.renew(HOLDER, now));
+        assert!(table.begin_use(HOLDER, 2, LeaseMode::Write));
+        table.end_use(HOLDER, 2, now);
+        assert_eq!(table.awaited_until(HOLDER, 0), now + REVOKE_MS);
+    }
+}
+
+#[test]
 fn recalls_are_repeated_with_backoff() {
     let mut table = with_leases(1);
     table.recall(HOLDER, 1, 0);

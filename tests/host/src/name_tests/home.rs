@@ -368,6 +368,10 @@ impl Namespace for Walker<'_> {
         })
     }
 
+    fn reports_attributes(&self, _: &Place) -> bool {
+        true
+    }
+
     fn may_search(&self, dir: &Place) -> bool {
         self.with(|home| home.tree.files[dir.file].allows(self.caller.user))
     }

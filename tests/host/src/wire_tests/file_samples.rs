@@ -51,6 +51,7 @@ pub(super) fn file_request() -> FileRequest {
 
 pub(super) fn file_reply() -> FileReply {
     let attr = FileAttributes {
+        device: 40,
         ino: 1,
         size: 2,
         blocks: 3,
@@ -70,6 +71,7 @@ pub(super) fn file_reply() -> FileReply {
         pos: 12,
         ticket: 13,
         time: 14,
+        before: time(41),
         object: [15; 8],
         target: FileDescription {
             attr,

@@ -1,0 +1,248 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! One change in the [log](super::log): all that is needed to repeat it.
+
+use super::cache::InodeCache;
+use crate::{
+    sys::{
+        mfs::{
+            call::FileCall,
+            inode::{
+                FilePlace,
+                MfsInode, //
+            },
+        },
+        pages::Held, //
+    },
+    wire::{
+        file_ops::OpCode,
+        files::{
+            option,
+            FileRequest,
+            FileTimes,
+            ObjectName, //
+        },
+    },
+};
+use kernel::{
+    bindings::{
+        RENAME_EXCHANGE,
+        S_IFDIR,
+        S_IFMT,
+        S_IFREG, //
+    },
+    cred::Credential,
+    prelude::*,
+    str::CString,
+    sync::{
+        aref::ARef,
+        Arc, //
+    },
+};
+
+/// `RWF_APPEND`.
+const APPEND: u32 = 0x10;
+
+/// `FALLOC_FL_COLLAPSE_RANGE` and `FALLOC_FL_INSERT_RANGE`.
+const SHIFTING_MODES: u32 = 0x28;
+
+/// Returns whether `request` writes at the end of its file, wherever that is.
+pub(super) fn appends(request: &FileRequest) -> bool {
+    request.is(OpCode::Write) && request.flags & APPEND != 0
+}
+
+/// Returns whether `request` moves the content of its file.
+pub(super) fn shifts(request: &FileRequest) -> bool {
+    request.is(OpCode::Fallocate) && request.flags & SHIFTING_MODES != 0
+}
+
+/// How a change is repeated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Create,
+    Link,
+    Remove,
+    Rename,
+    /// Writes, truncates or allocates.
+    Content,
+    /// Sets the times of a regular file.
+    Times,
+    Attributes,
+    /// Has brought all earlier content of the file to the disk.
+    Sync,
+    /// Cannot be repeated, so its caller waits until the disk has it.
+    Opaque,
+}
+
+impl Effect {
+    /// Returns `None` if a crash cannot undo anything that `call` does.
+    pub(super) fn of(call: &FileCall<'_>) -> Option<Self> {
+        let (request, [target, second, ..]) = (call.request(), call.inodes());
+        // A file without a name does not survive a reboot.
+        let cache = target.filter(|target| target.names() > 0)?.state();
+        Some(match OpCode::new(request.code)? {
+            OpCode::Create | OpCode::Mkdir | OpCode::Mknod | OpCode::Symlink => Self::Create,
+            OpCode::Link if second?.names() == 0 => Self::Opaque,
+            OpCode::Link => Self::Link,
+            OpCode::Unlink | OpCode::Rmdir => Self::Remove,
+            OpCode::Rename => Self::Rename,
+            OpCode::Copy | OpCode::Clone | OpCode::Setflags => Self::Opaque,
+            OpCode::Write | OpCode::Fallocate if shifts(request) || cache.is_append_only() => {
+                Self::Opaque
+            }
+            OpCode::Write | OpCode::Fallocate | OpCode::Truncate => Self::Content,
+            OpCode::Utimes if cache.is_regular() => Self::Times,
+            OpCode::Utimes | OpCode::Chmod | OpCode::Chown => Self::Attributes,
+            OpCode::Setxattr | OpCode::Removexattr => Self::Attributes,
+            OpCode::Fsync if request.pos == 0 && request.len == i64::MAX as u64 => Self::Sync,
+            _ => return None,
+        })
+    }
+
+    /// Returns whether the change concerns the content or the modification time of its target.
+    pub(super) fn is_versioned(self) -> bool {
+        matches!(self, Self::Content | Self::Times)
+    }
+}
+
+/// The data of a change. Whole pages of the cache are not copied: only later writes of this node
+/// can alter them.
+enum ChangeData {
+    Bytes(KVVec<u8>),
+    Pages(Held),
+}
+
+/// See the module documentation.
+pub(super) struct Change {
+    pub(super) effect: Effect,
+    pub(super) request: FileRequest,
+    pub(super) cred: ARef<Credential>,
+    /// The server's time before the change was sent.
+    pub(super) began: i64,
+    names: [Option<CString>; 2],
+    data: ChangeData,
+    /// The file that is renamed.
+    pub(super) source: Option<ObjectName>,
+    /// The file that has the name before a removal or a rename, and whether the change deletes it.
+    pub(super) victim: Option<(ObjectName, bool)>,
+    /// The target, and its name if it is no directory.
+    pub(super) cache: Arc<InodeCache>,
+    pub(super) place: Option<FilePlace>,
+}
+
+impl Change {
+    #[inline(never)]
+    pub(super) fn new(effect: Effect, call: &FileCall<'_>) -> Result<Arc<Self>> {
+        let (request, [target, _, source, victim]) = (call.request(), call.inodes());
+        let (target, [name, name2]) = (target.ok_or(EINVAL)?, call.names());
+        let copy = |name: Option<&CStr>| name.map(CString::try_from).transpose();
+        let data = match call.pages()? {
+            pages if pages.count() > 0 => ChangeData::Pages(pages),
+            _ => {
+                let mut bytes = KVVec::with_capacity(call.size(), GFP_KERNEL)?;
+                for part in call.data() {
+                    bytes.extend_from_slice(part, GFP_KERNEL)?;
+                }
+                ChangeData::Bytes(bytes)
+            }
+        };
+        let keeps_victim = request.is(OpCode::Rename) && request.flags & RENAME_EXCHANGE != 0;
+        let change = Self {
+            effect,
+            request: *request,
+            cred: call.cred(),
+            began: target.state().server.real_time(),
+            names: [copy(name)?, copy(name2)?],
+            data,
+            source: source.map(MfsInode::object),
+            victim: victim.map(|it| (it.object(), !keeps_victim && it.names() <= 1)),
+            cache: target.state().clone(),
+            place: (!target.state().is_directory())
+                .then(|| target.place())
+                .flatten(),
+        };
+        Ok(Arc::new(change, GFP_KERNEL)?)
+    }
+
+    pub(super) fn names(&self) -> [Option<&CStr>; 2] {
+        self.names.each_ref().map(Option::as_deref)
+    }
+
+    /// Returns the memory that the change occupies, roughly.
+    pub(super) fn size(&self) -> usize {
+        let data = match &self.data {
+            ChangeData::Bytes(bytes) => bytes.len(),
+            ChangeData::Pages(pages) => pages.len(),
+        };
+        data + 2 * size_of::<Self>()
+    }
+
+    /// Passes the data to `work`.
+    pub(super) fn with_data<R>(&self, work: impl FnOnce(&[u8]) -> Result<R>) -> Result<R> {
+        match &self.data {
+            ChangeData::Bytes(bytes) => work(bytes),
+            ChangeData::Pages(pages) => {
+                let mut bytes = KVVec::with_capacity(pages.len(), GFP_KERNEL)?;
+                for page in pages.iter() {
+                    bytes.extend_from_slice(page, GFP_KERNEL)?;
+                }
+                work(&bytes)
+            }
+        }
+    }
+}
+
+/// The result of a change, from its reply. Times are the server's, in nanoseconds.
+#[derive(Clone, Copy)]
+pub(super) struct ChangeOutcome {
+    pub(super) time: i128,
+    /// The modification time of the target before the change.
+    pub(super) before: i128,
+    /// The times of the target afterwards, or of the file that was created.
+    pub(super) times: FileTimes,
+    /// Where the data was written, and how much of it.
+    pub(super) pos: u64,
+    pub(super) len: usize,
+    /// The file that was created, and its type.
+    created: Option<(ObjectName, u32)>,
+}
+
+impl ChangeOutcome {
+    /// Returns `None` if the answered `call` has left nothing to repeat.
+    pub(super) fn new(effect: Effect, call: &FileCall<'_>) -> Option<Self> {
+        let (request, reply) = (call.request(), call.reply());
+        let len = usize::try_from(reply.result).ok()?;
+        let created =
+            (effect == Effect::Create).then_some((reply.object, reply.found.attr.mode & S_IFMT));
+        if created.is_some_and(|(_, kind)| kind == 0 || request.is(OpCode::Create) && len == 0) {
+            return None;
+        }
+        let is_placed = appends(request) && !request.wants(option::UNDER_LEASE);
+        Some(Self {
+            time: reply.time.into(),
+            before: reply.before.to_ns(),
+            times: created.map_or(reply.target.attr.times, |_| reply.found.attr.times),
+            pos: if is_placed {
+                reply.pos.saturating_sub(len as u64)
+            } else {
+                request.pos
+            },
+            len,
+            created,
+        })
+    }
+
+    pub(super) fn created(&self) -> Option<ObjectName> {
+        self.created.map(|(object, _)| object)
+    }
+
+    pub(super) fn created_regular(&self) -> Option<ObjectName> {
+        self.created
+            .and_then(|(object, kind)| (kind == S_IFREG).then_some(object))
+    }
+
+    pub(super) fn created_directory(&self) -> Option<ObjectName> {
+        self.created
+            .and_then(|(object, kind)| (kind == S_IFDIR).then_some(object))
+    }
+}

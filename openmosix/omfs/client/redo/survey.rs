@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Learns from the log, and from the server's disk, what a crash has undone.
+
+use crate::{
+    omfs::client::{
+        changes::{
+            appends,
+            Effect, //
+        },
+        log::{
+            LogEntry,
+            RedoDecision, //
+        },
+        requests::Requester,
+        session::FileServer, //
+    },
+    wire::files::{
+        object_key,
+        option,
+        FileAttributes,
+        ObjectKey,
+        ObjectName, //
+    },
+};
+use kernel::{
+    bindings::{
+        S_IFMT,
+        S_IFREG, //
+    },
+    prelude::*,
+    rbtree::RBTree, //
+};
+
+/// The history of one file. Positions in the log are on the scale of [`LogEntry::serial`].
+#[derive(Clone, Copy, Default)]
+pub(super) struct SurveyedFile {
+    /// Its change time on the disk once that has been read, or `Some(None)` if it is gone.
+    ctime: Option<Option<i128>>,
+    /// The changes of its content that had ended here are on the disk.
+    synced: u64,
+    /// The end of the first change of its content that is not.
+    first_unsynced: Option<u64>,
+    /// The start of the last change of its content or times.
+    pub(super) last: u64,
+    /// A change without a reply has set an unknown modification time after this.
+    doubted_since: Option<i128>,
+    /// Another program has changed it between two of this node's changes.
+    is_shared: bool,
+    /// This node has done more than to append.
+    pub(super) is_overwritten: bool,
+    /// The log deletes it, or the disk shows that another program has.
+    pub(super) is_deleted: bool,
+    pub(super) is_recreated: bool,
+    /// Some of its content has been written again.
+    pub(super) is_rewritten: bool,
+    /// Its content could not be restored.
+    pub(super) is_damaged: bool,
+}
+
+impl SurveyedFile {
+    pub(super) fn is_synced(&self, entry: &LogEntry) -> bool {
+        entry.ended.is_some_and(|ended| ended < self.synced)
+    }
+}
+
+/// The files of the log.
+pub(super) struct LogSurvey {
+    /// The time of the server's boot.
+    boot: i128,
+    files: RBTree<ObjectKey, SurveyedFile>,
+    /// The modification times that each file has had from this node's changes, or before them.
+    own_times: RBTree<(ObjectKey, i128), ()>,
+}
+
+impl LogSurvey {
+    /// Gives each entry of the log a verdict. Changes nothing at the server.
+    pub(super) fn new(server: &'static FileServer, generation: u32) -> Result<Self> {
+        let mut survey = Self {
+            boot: server.boot().into(),
+            files: RBTree::new(),
+            own_times: RBTree::new(),
+        };
+        for entry in server.log.entries() {
+            survey.collect(&entry)?;
+        }
+        for entry in server.log.entries() {
+            survey.link(&entry)?;
+            let requester = Requester::recovering(server, &entry.change.cred, generation);
+            cache_names(requester, &entry)?;
+        }
+        for entry in server.log.entries().filter(|it| it.outcome.is_some()) {
+            let requester = Requester::recovering(server, &entry.change.cred, generation);
+            let verdict = match entry.verdict {
+                RedoDecision::Undecided => survey.judge(requester, &entry)?,
+                verdict => verdict,
+            };
+            server.log.set_verdict(entry.serial, verdict);
+            let created = entry.outcome.and_then(|it| it.created());
+            if let Some(created) = created.filter(|_| verdict == RedoDecision::Skip) {
+                // If it is gone, a later change has deleted it.
+                survey.file(&created)?.is_deleted = true;
+            }
+        }
+        Ok(survey)
+    }
+
+    pub(super) fn file(&mut self, object: &ObjectName) -> Result<&mut SurveyedFile> {
+        let key = object_key(object);
+        if self.files.get(&key).is_none() {
+            self.files
+                .try_create_and_insert(key, SurveyedFile::default(), GFP_KERNEL)?;
+        }
+        self.files.get_mut(&key).ok_or(ENOMEM)
+    }
+
+    pub(super) fn add_time(&mut self, object: &ObjectName, mtime: i128) -> Result {
+        self.own_times
+            .try_create_and_insert((object_key(object), mtime), (), GFP_KERNEL)
+            .map(drop)
+    }
+
+    pub(super) fn is_own_time(&self, object: &ObjectName, mtime: i128) -> bool {
+        self.own_times.get(&(object_key(object), mtime)).is_some()
+    }
+
+    /// Returns whether another program has written to a file with `attr` since the boot.
+    pub(super) fn is_written_since_boot(&self, object: &ObjectName, attr: &FileAttributes) -> bool {
+        let (mtime, ctime) = (attr.times.mtime.to_ns(), attr.times.ctime.to_ns());
+        attr.mode & S_IFMT == S_IFREG
+            && mtime.min(ctime) >= self.boot
+            && !self.is_own_time(object, mtime)
+    }
+
+    /// Returns whether repeating the changes of a file with `mtime` overwrites no other program's.
+    pub(super) fn may_rewrite(&mut self, object: &ObjectName, mtime: i128) -> Result<bool> {
+        let (is_own, is_older) = (self.is_own_time(object, mtime), mtime < self.boot);
+        let file = self.file(object)?;
+        let is_doubted = is_older && file.doubted_since.is_some_and(|since| mtime >= since);
+        // The server has given the appends of all writers their own places.
+        Ok((is_own || is_doubted) && !file.is_shared
+            || (is_own || is_older) && !file.is_overwritten)
+    }
+
+    /// Records the effects of `entry` on its files.
+    fn collect(&mut self, entry: &LogEntry) -> Result {
+        let (change, at) = (&entry.change, &entry.change.request.at);
+        let is_leased = change.request.wants(option::UNDER_LEASE);
+        if is_leased && change.effect == Effect::Content {
+            self.add_time(at, change.request.times.mtime.to_ns())?;
+        }
+        let Some(outcome) = entry.outcome.filter(|_| change.effect != Effect::Opaque) else {
+            if change.request.touches_content() || change.effect == Effect::Times {
+                let since = &mut self.file(at)?.doubted_since;
+                since.get_or_insert(i128::from(change.began) - super::TICK_NS);
+            }
+            return Ok(());
+        };
+        if let Some(created) = outcome.created_regular() {
+            self.add_time(&created, outcome.times.mtime.to_ns())?;
+        }
+        if let Some((victim, true)) = change.victim {
+            self.file(&victim)?.is_deleted = true;
+        }
+        if change.effect.is_versioned() {
+            self.add_time(at, outcome.times.mtime.to_ns())?;
+            self.file(at)?.last = entry.serial;
+        } else if change.effect == Effect::Sync {
+            self.file(at)?.synced = entry.serial;
+        }
+        Ok(())
+    }
+
+    /// Checks that a change of content is based on this node's previous one.
+    fn link(&mut self, entry: &LogEntry) -> Result {
+        let (change, at) = (&entry.change, &entry.change.request.at);
+        let Some(outcome) = entry.outcome.filter(|_| change.effect.is_versioned()) else {
+            return Ok(());
+        };
+        let is_own = self.is_own_time(at, outcome.before);
+        let file = self.file(at)?;
+        // Changes that were in flight together may have been executed in any order.
+        let is_first = file.first_unsynced.is_none_or(|ended| entry.serial < ended);
+        file.is_shared |= !is_first && !is_own;
+        if !file.is_synced(entry) && change.effect == Effect::Content {
+            file.first_unsynced = [file.first_unsynced, entry.ended]
+                .into_iter()
+                .flatten()
+                .min();
+            file.is_overwritten |= !appends(&change.request);
+        }
+        if is_first {
+            self.add_time(at, outcome.before)?;
+        }
+        Ok(())
+    }
+
+    /// A change of names or attributes is on the disk if a later change of its target is.
+    fn judge(&mut self, requester: Requester<'_>, entry: &LogEntry) -> Result<RedoDecision> {
+        let (at, boot) = (&entry.change.request.at, self.boot);
+        let time = match (entry.change.effect, entry.outcome) {
+            (Effect::Content | Effect::Times, _) => return Ok(RedoDecision::Repeat),
+            (Effect::Sync | Effect::Opaque, _) | (_, None) => return Ok(RedoDecision::Skip),
+            (_, Some(outcome)) => outcome.time,
+        };
+        let file = self.file(at)?;
+        if file.ctime.is_none() {
+            let attr = super::unless_refused(requester.attributes(at))?.flatten();
+            file.ctime = Some(attr.map(|attr| attr.times.ctime.to_ns()));
+        }
+        // A change after the boot hides the state that the crash has left.
+        let is_file_attribute =
+            entry.change.effect == Effect::Attributes && !entry.change.cache.is_directory();
+        Ok(match file.ctime.flatten() {
+            Some(ctime) if time < ctime && ctime < boot => RedoDecision::Skip,
+            Some(ctime) if ctime >= boot && is_file_attribute => RedoDecision::Conflict,
+            _ => RedoDecision::Repeat,
+        })
+    }
+}
+
+/// A server that exports folders accepts a file only while it has its name in the cache. That name
+/// may be any that the file has in the log.
+fn cache_names(requester: Requester<'_>, entry: &LogEntry) -> Result {
+    let (change, [name, name2]) = (&entry.change, entry.change.names());
+    let places = match change.effect {
+        Effect::Create | Effect::Link | Effect::Remove => {
+            [name.map(|it| (&change.request.at, it)), None]
+        }
+        Effect::Rename => [
+            name.map(|it| (&change.request.at, it)),
+            name2.map(|it| (&change.request.to, it)),
+        ],
+        Effect::Attributes => [change.place.as_ref().map(|it| (&it.dir, &*it.name)), None],
+        _ => [None, None],
+    };
+    for (dir, name) in places.into_iter().flatten() {
+        super::unless_refused(requester.lookup(dir, name))?;
+    }
+    Ok(())
+}

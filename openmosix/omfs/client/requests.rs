@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Requests that name their files by objects, and bypass the caches of inodes.
+
+use super::{
+    abandon,
+    adopt,
+    adopt_found,
+    handles::HandleRef,
+    lanes::RequestId,
+    session::FileServer,
+    MAX_REFUSALS,
+    RETRY_MS, //
+};
+use crate::{
+    sys::{
+        mfs::{
+            call::FileCall,
+            checked,
+            inode::FilePlace, //
+        },
+        wait::sleep_ms, //
+    },
+    wire::{
+        file_ops::{
+            flag,
+            OpCode, //
+        },
+        files::{
+            option,
+            FileAttributes,
+            FileTimes,
+            ObjectName, //
+        },
+    },
+};
+use kernel::{
+    cred::Credential,
+    prelude::*, //
+};
+
+/// Sends requests on behalf of one user.
+#[derive(Clone, Copy)]
+pub(super) struct Requester<'a> {
+    server: &'static FileServer,
+    cred: &'a Credential,
+    /// The session that the requests restore. They fail with `ECONNRESET` once it has ended.
+    recovery: Option<u32>,
+}
+
+/// A write lease that no inode uses for its cache.
+pub(super) struct BareLease {
+    pub(super) handle: HandleRef,
+    /// The reply that has granted it.
+    pub(super) ticket: u64,
+    pub(super) attr: FileAttributes,
+}
+
+impl<'a> Requester<'a> {
+    pub(super) fn new(server: &'static FileServer, cred: &'a Credential) -> Self {
+        Self {
+            server,
+            cred,
+            recovery: None,
+        }
+    }
+
+    /// Like [`Self::new`], for the recovery of session `generation`, which all others wait for.
+    pub(super) fn recovering(
+        server: &'static FileServer,
+        cred: &'a Credential,
+        generation: u32,
+    ) -> Self {
+        Self {
+            recovery: Some(generation),
+            ..Self::new(server, cred)
+        }
+    }
+
+    /// Executes `call` on the object `at`, and returns the handle that it has opened on it.
+    pub(super) fn send<'c>(
+        &self,
+        at: &ObjectName,
+        call: &mut FileCall<'c>,
+    ) -> Result<Option<HandleRef>>
+    where
+        'a: 'c,
+    {
+        let server = self.server;
+        call.set_cred(self.cred);
+        let request = call.request_mut();
+        request.at = *at;
+        request.options |= option::REOPEN | self.recovery.map_or(0, |_| option::RESTORE);
+        if request.wants(option::UNDER_LEASE) {
+            request.exempt[0] = request.handle;
+        }
+        let mut identity = match self.recovery {
+            Some(generation) => RequestId::recovering(server, request, generation),
+            None => RequestId::new(server, request)?,
+        };
+        if let Err(error) = server.transmit(call, &mut identity) {
+            if identity.is_in_doubt() && self.recovery.is_none() {
+                abandon(server, call, identity);
+            }
+            // Any other cause than a kill is the loss of the server.
+            return Err(self.recovery.map_or(error, |_| ECONNRESET));
+        }
+        adopt_found(server, None, call);
+        let handle = adopt(server, None, call, &call.reply().target);
+        checked(call.reply().result).and(Ok(handle))
+    }
+
+    /// Returns the file that has a name, and its attributes.
+    #[inline(never)]
+    pub(super) fn find(
+        &self,
+        dir: &ObjectName,
+        name: &CStr,
+    ) -> Result<Option<(ObjectName, FileAttributes)>> {
+        let mut call = FileCall::new(OpCode::Lookup, 0);
+        call.set_names([Some(name), None]);
+        match self.send(dir, &mut call) {
+            Err(error) if error == ENOENT || error == ESTALE => Ok(None),
+            result => result.and(Ok(Some((call.reply().object, call.reply().found.attr)))),
+        }
+    }
+
+    /// Returns the file that has a name.
+    #[inline(never)]
+    pub(super) fn lookup(&self, dir: &ObjectName, name: &CStr) -> Result<Option<ObjectName>> {
+        Ok(self.find(dir, name)?.map(|(object, _)| object))
+    }
+
+    /// Returns the attributes of a file, unless it is gone.
+    #[inline(never)]
+    pub(super) fn attributes(&self, object: &ObjectName) -> Result<Option<FileAttributes>> {
+        let mut call = FileCall::new(OpCode::Getattr, 0);
+        match self.send(object, &mut call) {
+            Err(error) if error == ESTALE => Ok(None),
+            result => result.and(Ok(Some(call.reply().target.attr))),
+        }
+    }
+
+    /// Opens a file again. A server that exports folders may need its name, which `place` supplies.
+    pub(super) fn open(
+        &self,
+        object: &ObjectName,
+        flags: u32,
+        place: Option<&FilePlace>,
+    ) -> Result<HandleRef> {
+        match (self.open_once(object, flags), place) {
+            (Err(error), Some(place)) if error == ESTALE => {
+                self.lookup(&place.dir, &place.name)?;
+                self.open_once(object, flags)
+            }
+            (result, _) => result,
+        }
+    }
+
+    #[inline(never)]
+    fn open_once(&self, object: &ObjectName, flags: u32) -> Result<HandleRef> {
+        self.send(object, &mut FileCall::new(OpCode::Open, flags))?
+            .ok_or(EIO)
+    }
+
+    /// Executes `call` on an open file.
+    pub(super) fn send_via<'c>(
+        &self,
+        via: &HandleRef,
+        call: &mut FileCall<'c>,
+    ) -> Result<Option<HandleRef>>
+    where
+        'a: 'c,
+    {
+        call.request_mut().handle = via.id();
+        self.send(&ObjectName::default(), call)
+    }
+
+    /// Takes a file away from all its other users.
+    #[inline(never)]
+    pub(super) fn lease(&self, via: &HandleRef) -> Result<BareLease> {
+        for _ in 0..MAX_REFUSALS {
+            let mut call = FileCall::new(OpCode::Lease, flag::LEASE_WRITE | flag::LEASE_REQUIRED);
+            match self.send_via(via, &mut call) {
+                Ok(Some(handle)) => {
+                    let (ticket, attr) = (call.reply().ticket, call.reply().target.attr);
+                    return Ok(BareLease {
+                        handle,
+                        ticket,
+                        attr,
+                    });
+                }
+                Err(error) if error != EAGAIN && error != EBUSY => return Err(error),
+                _ => sleep_ms(RETRY_MS)?,
+            }
+        }
+        Err(EBUSY)
+    }
+
+    /// Releases a handle at once, and sets the `times` of its file if it has a write lease.
+    #[inline(never)]
+    pub(super) fn release(&self, handle: HandleRef, times: Option<FileTimes>) -> Result {
+        handle.end_lease(times);
+        let mut call = FileCall::new(OpCode::Release, 0);
+        call.request_mut().release = handle.to_release();
+        self.send(&ObjectName::default(), &mut call)?;
+        handle.confirm(&call.request().release);
+        Ok(())
+    }
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Writeback after the loss of its lease: see [`crate::lease::version`].
+
+use super::{
+    execute,
+    handles::HandleRef,
+    requests::{
+        BareLease,
+        Requester, //
+    },
+};
+use crate::{
+    lease::LeaseId,
+    sys::{
+        mfs::{
+            call::FileCall,
+            inode::MfsInode, //
+        },
+        wait::sleep_ms, //
+    },
+};
+use kernel::{
+    cred::Credential,
+    fs::file::flags::O_RDWR,
+    prelude::*, //
+};
+
+/// The interval at which a hard mount retries a file that is being executed or is pinned.
+const BUSY_MS: u32 = 5_000;
+
+/// Executes the writeback in `call`. Fails with `ENOLINK` if another program has changed the file.
+pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
+    let (cache, lease) = (inode.state(), call.request().handle);
+    let result = loop {
+        let used = cache.writeback_handle().unwrap_or(lease);
+        call.request_mut().handle = used;
+        match execute(cache.server, call) {
+            Err(error) if error == ENOLINK => {}
+            result => break result.map(drop),
+        }
+        let resumed = match resume(inode, used, &call.cred()) {
+            Err(error) if (error == ETXTBSY || error == EBUSY) && cache.server.is_hard() => {
+                pr_warn_ratelimited!(
+                    "writeback to node {} waits for a program there that uses the file ({error:?})\n",
+                    cache.server.node
+                );
+                sleep_ms(BUSY_MS)
+            }
+            resumed => resumed,
+        };
+        if resumed.is_err() {
+            break resumed;
+        }
+    };
+    call.request_mut().handle = lease;
+    result
+}
+
+/// Replaces the lease `lost`, unless another batch of the writeback has done that.
+#[inline(never)]
+fn resume(inode: &MfsInode, lost: LeaseId, cred: &Credential) -> Result {
+    let cache = inode.state();
+    let Some(via) = cache.begin_resume(lost)? else {
+        return Ok(());
+    };
+    cache.end_resume(take_lease(inode, via, cred))
+}
+
+fn take_lease(inode: &MfsInode, mut via: HandleRef, cred: &Credential) -> Result<BareLease> {
+    let requester = Requester::new(inode.state().server, cred);
+    let mut has_reopened = false;
+    loop {
+        match requester.lease(&via) {
+            Err(error) if error == EBADF && (via.is_stale() || !has_reopened) => {}
+            result => return result,
+        }
+        via = requester.open(&inode.object(), O_RDWR, inode.place().as_ref())?;
+        has_reopened = true;
+    }
+}

@@ -1,0 +1,258 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The operations on open files.
+
+use super::{
+    execute::Execution,
+    handles::reopen,
+    leases::{
+        self,
+        LeaseGuard, //
+    },
+    restart,
+    session::FileSession,
+    shares,
+    shutdown, //
+};
+use crate::{
+    error::Growing,
+    fault_inject::{
+        self,
+        Point, //
+    },
+    lease::LeaseMode,
+    sys::{
+        mfs::vfs::{
+            self,
+            VfsFile, //
+        },
+        wait::sleep_ms, //
+    },
+    wire::{
+        codec::Field,
+        file_ops::{
+            flag,
+            HandleOp, //
+        },
+        files::{
+            option,
+            RangeLock, //
+        },
+        BULK, //
+    },
+};
+use kernel::{
+    bindings::{
+        MAY_READ,
+        MAY_WRITE, //
+    },
+    prelude::*,
+    sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
+        Arc, //
+    },
+};
+
+/// The interval at which a request for a write lease looks for the end of a freeze.
+const THAW_MS: u32 = 20;
+
+/// How many requests may wait for a lock. Each occupies a worker, and unlocking needs one too.
+const MAX_LOCK_WAITERS: u32 = 1024;
+
+static LOCK_WAITERS: Atomic<u32> = Atomic::new(0);
+
+/// Sets or tests a lock. Fails with `ENOLCK` instead of waiting beyond [`MAX_LOCK_WAITERS`].
+fn set_lock(session: &FileSession, file: &VfsFile, lock: &mut RangeLock, flags: u32) -> Result {
+    let mut attempt = |flags| vfs::lock(file, session.node.get(), lock, flags).map(drop);
+    if flags & flag::LOCK_WAIT == 0 || session.holder == 0 {
+        return attempt(flags);
+    }
+    let result = if LOCK_WAITERS.fetch_add(1, Relaxed) < MAX_LOCK_WAITERS {
+        attempt(flags)
+    } else {
+        attempt(flags & !flag::LOCK_WAIT)
+            .map_err(|error| if error == EAGAIN { ENOLCK } else { error })
+    };
+    LOCK_WAITERS.fetch_sub(1, Relaxed);
+    result
+}
+
+impl Execution<'_> {
+    /// Applies the current export policy to an open file.
+    pub(super) fn admit_handle(&self, handle: u64, write: bool) -> Result {
+        let (file, checks) = self.session.handles.get(handle)?;
+        self.folders.admit_file(&file, write)?;
+        if checks.is_privileged && self.rights.is_some_and(|rights| rights.squash) {
+            let write = write || !vfs::permits(&file, false);
+            vfs::access(file.path(), if write { MAY_WRITE } else { MAY_READ }, false)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the file from which the request copies.
+    fn source(&self) -> Result<Arc<VfsFile>> {
+        self.admit_handle(self.request.handle2, false)?;
+        self.readable(self.request.handle2)
+    }
+
+    /// Returns the file of a handle through which the caller may read.
+    fn readable(&self, handle: u64) -> Result<Arc<VfsFile>> {
+        let (file, checks) = self.session.handles.get(handle)?;
+        if checks.unchecked {
+            vfs::access(file.path(), MAY_READ, false)?;
+        }
+        Ok(file)
+    }
+
+    pub(super) fn on_handle(&mut self, op: HandleOp<'_>) -> Result<i64> {
+        let request = self.request;
+        let (file, unchecked) = match op {
+            HandleOp::Read { .. } | HandleOp::Readdir { .. } => {
+                (self.readable(request.handle)?, false)
+            }
+            _ => {
+                let (file, checks) = self.session.handles.get(request.handle)?;
+                (file, checks.unchecked)
+            }
+        };
+        // Reading the attributes would recall a write lease, which locking has no need to do.
+        if !matches!(op, HandleOp::Lock { .. } | HandleOp::Duplicate) {
+            self.target.path = Some(file.path().clone());
+        }
+        self.note_mtime(file.path());
+        let (folders, response) = (self.folders, &mut *self.response);
+        match op {
+            HandleOp::Read { pos } if response.in_pages => {
+                let (len, pages) = file.read_pages(pos, response.room)?;
+                response.pages = pages;
+                Ok(len)
+            }
+            HandleOp::Read { pos } => response.fill(|buffer| vfs::read(&file, pos, buffer)),
+            HandleOp::Write { pos, data, .. } if request.wants(option::UNDER_LEASE) => {
+                self.write_back(&file, pos, data)
+            }
+            HandleOp::Write {
+                mut pos,
+                data,
+                flags,
+            } => vfs::write(&file, &mut pos, data, flags)
+                .inspect(|_| response.reply.pos = pos as u64),
+            HandleOp::Readdir { mut pos } => {
+                let len = response.fill(|buffer| folders.readdir(&file, &mut pos, buffer))?;
+                response.reply.pos = pos.try_into().map_err(|_| EOVERFLOW)?;
+                Ok(len)
+            }
+            HandleOp::Fsync {
+                start,
+                end,
+                data_only,
+            } => vfs::fsync(&file, start, end, data_only.into()),
+            HandleOp::Seek { .. } if vfs::is_directory(file.path().inode()) => Err(EINVAL),
+            HandleOp::Seek { pos, whence } => vfs::seek(&file, pos, whence as i32),
+            HandleOp::Truncate { size } => vfs::ftruncate(&file, size),
+            HandleOp::Fallocate { mode, pos, len } => vfs::fallocate(&file, mode, pos, len),
+            HandleOp::Copy {
+                pos,
+                source_pos,
+                len,
+            } => vfs::copy(&*self.source()?, source_pos, &file, pos, len as usize, 0),
+            HandleOp::Clone {
+                pos,
+                source_pos,
+                len,
+                may_shorten,
+            } => file.clone_range(pos, &*self.source()?, source_pos, len, may_shorten),
+            HandleOp::Lock { mut lock, flags } => {
+                if request.wants(option::RESTORE) {
+                    restart::admit_lock(file.path().inode())?;
+                }
+                set_lock(self.session, &file, &mut lock, flags)?;
+                if flags & flag::LOCK_TEST != 0 {
+                    lock.put(&mut Growing(&mut response.data))?;
+                }
+                Ok(response.data.len() as i64)
+            }
+            HandleOp::Duplicate => {
+                let copy = reopen(file.path(), false, true)?;
+                self.target.set_handle(copy, None, true);
+                self.target.opened = true;
+                Ok(0)
+            }
+            HandleOp::Exclusive { write } => {
+                let inode = file.path().inode();
+                let (readers, writers) = self.session.handles.count_opens(inode);
+                let is_shared = vfs::has_other_opens(inode, write, readers, writers);
+                (!is_shared).then_some(0).ok_or(EAGAIN)
+            }
+            HandleOp::Lease { write, required } => self.lease(&file, unchecked, write, required),
+            HandleOp::Share(terms) => {
+                if terms.permits(false) {
+                    self.readable(request.handle)?;
+                }
+                shares::grant(self.session, request.handle, terms, self.rights)
+            }
+            HandleOp::Revoke { id } => shares::revoke(self.session, request.handle, id),
+        }
+    }
+
+    /// Writes cached data completely, so that the client learns the cause of a short write.
+    fn write_back(&self, file: &VfsFile, mut pos: i64, data: &[u8]) -> Result<i64> {
+        fault_inject::hit(Point::FileWriteback).map_err(|_| ENOMEM)?;
+        let (mut rest, start) = (data, pos);
+        while !rest.is_empty() {
+            let done = vfs::write(file, &mut pos, rest, 0)? as usize;
+            rest = rest.get(done..).filter(|_| done > 0).ok_or(EIO)?;
+        }
+        vfs::set_times(file, &self.request.times);
+        if data.len() == BULK {
+            vfs::start_writeback(file, start, data.len());
+        }
+        Ok(data.len() as i64)
+    }
+
+    /// Leases an open file under a new handle. Fails with `EAGAIN` if no lease is available now, and
+    /// with `ESHUTDOWN` while this node is being switched off.
+    fn lease(
+        &mut self,
+        via: &VfsFile,
+        unchecked: bool,
+        write: bool,
+        required: bool,
+    ) -> Result<i64> {
+        let (session, path, id) = (self.session, via.path(), self.target.id);
+        if session.holder == 0 || (write && !vfs::permits(via, true)) {
+            return Err(EINVAL);
+        }
+        if unchecked || !vfs::permits(via, false) {
+            vfs::access(path, MAY_READ, false)?;
+        }
+        if required && !vfs::is_leasable(path, write, true) {
+            return Err(ENODEV);
+        }
+        if !required && !leases::may_offer(path, LeaseMode::new(write)) {
+            return Err(EAGAIN);
+        }
+        // A late writeback takes a new lease, and a shutdown or a freeze may be waiting for it.
+        let is_new = write && !self.request.wants(option::REOPEN);
+        if is_new && shutdown::refuses_writers() {
+            return Err(ESHUTDOWN);
+        }
+        while write && vfs::is_frozen(path.inode(), is_new) {
+            if session.is_closed() {
+                return Err(EAGAIN);
+            }
+            sleep_ms(THAW_MS)?;
+        }
+        let file = reopen(path, write, required)?;
+        let lease = if required {
+            LeaseGuard::require(session.holder, id, &file, || session.is_closed())?
+        } else {
+            LeaseGuard::offer(session.holder, id, &file, Some(via)).ok_or(EAGAIN)?
+        };
+        self.target.set_handle(file, Some(lease), false);
+        Ok(0)
+    }
+}

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The time after a reboot, in which clients restore their changes and their locks.
+//!
+//! The server stores nothing about its clients. The first hard client that knew an earlier boot
+//! starts the *grace period*, during which all other changes and locks of clients wait. Local
+//! programs do not wait, so a lock is restored only if no program has locked its file since the boot.
+
+use crate::{
+    lease::table::FileKey,
+    sys::{
+        self,
+        crypto,
+        machine::now_ms,
+        mfs::vfs::VfsInode,
+        wait::sleep_ms, //
+    },
+    wire::{
+        file_ops::{
+            OpCode,
+            F_UNLCK, //
+        },
+        files::{
+            option,
+            FileRequest,
+            OperationParts,
+            RangeLock, //
+        },
+    },
+};
+use kernel::{
+    new_mutex,
+    prelude::*,
+    rbtree::RBTree,
+    sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
+        Mutex,
+        SetOnce, //
+    },
+};
+
+/// The length of the grace period. A client that can reach the server tries every few seconds.
+const GRACE_MS: u64 = 15_000;
+
+/// The grace period lasts this long after the last restoring request, up to [`RESTART_MS`].
+const RESTORING_MS: u64 = 2_000;
+
+/// How long after the start of the grace period a request waits for a disk to be mounted.
+const RESTART_MS: u64 = 120_000;
+
+const POLL_MS: u32 = 100;
+
+/// The random part of [`boot`], about a second.
+const RANDOM_BITS: u64 = (1 << 30) - 1;
+
+static BOOT: Atomic<u64> = Atomic::new(0);
+
+/// The start and the end of the grace period, or zero.
+static GRACE_START: Atomic<u64> = Atomic::new(0);
+static GRACE_END: Atomic<u64> = Atomic::new(0);
+
+/// The files whose first lock since the boot was a restored one.
+#[derive(Default)]
+struct RestoredFiles {
+    files: RBTree<FileKey, ()>,
+    /// From this time on, other programs may have locked them.
+    until: u64,
+}
+
+static RESTORED: SetOnce<Pin<KBox<Mutex<RestoredFiles>>>> = SetOnce::new();
+
+pub(super) fn start() -> Result {
+    let restored = new_mutex!(RestoredFiles::default(), "RESTORED");
+    RESTORED.populate(KBox::pin_init(restored, GFP_KERNEL)?);
+    Ok(())
+}
+
+/// Identifies this boot. The number is its real time in nanoseconds, with random low bits.
+pub(super) fn boot() -> u64 {
+    let time = sys::task::realtime_offset_ns().max(0) as u64;
+    let new = time & !RANDOM_BITS | u64::from_le_bytes(crypto::random()) & RANDOM_BITS | 1;
+    BOOT.cmpxchg(0, new, Relaxed)
+        .map_or_else(|old| old, |_| new)
+}
+
+/// Starts the grace period if a hard client knew an earlier boot, unless it has been started before.
+pub(super) fn greet(known_boot: u64) {
+    let now = now_ms();
+    if ![0, boot()].contains(&known_boot) && GRACE_START.cmpxchg(0, now, Relaxed).is_ok() {
+        GRACE_END.store(now + GRACE_MS, Relaxed);
+    }
+}
+
+/// Returns whether a disk that is not mounted may still be about to return.
+pub(super) fn awaits_disks() -> bool {
+    let start = GRACE_START.load(Relaxed);
+    start != 0 && now_ms() < start + RESTART_MS
+}
+
+/// Delays a request that could overtake a change or a lock that is yet to be restored.
+pub(super) fn await_grace(
+    request: &FileRequest,
+    parts: &OperationParts<'_>,
+    cancelled: impl Fn() -> bool,
+) {
+    let is_running = || now_ms() < GRACE_END.load(Relaxed);
+    if !is_running() {
+        return;
+    }
+    if request.wants(option::RESTORE) {
+        if awaits_disks() {
+            GRACE_END.store(
+                GRACE_END.load(Relaxed).max(now_ms() + RESTORING_MS),
+                Relaxed,
+            );
+        }
+        return;
+    }
+    let locks = request.is(OpCode::Lock)
+        && RangeLock::parse(parts.data).is_ok_and(|lock| lock.kind != F_UNLCK);
+    // The return of a lease must not wait.
+    let changes = request.needs_write_access() && !request.wants(option::UNDER_LEASE);
+    while (locks || changes) && is_running() && !cancelled() && sleep_ms(POLL_MS).is_ok() {}
+}
+
+/// Fails with `ENOLCK` if another program may have had a lock on `inode` since the boot.
+pub(super) fn admit_lock(inode: &VfsInode) -> Result {
+    let mut restored = RESTORED.as_ref().ok_or(ENOLCK)?.lock();
+    let (now, key) = (now_ms(), inode.fingerprint());
+    if now >= restored.until {
+        restored.files = RBTree::new();
+    }
+    if restored.files.get(&key).is_none() {
+        if sys::mfs::vfs::has_had_locks(inode) {
+            return Err(ENOLCK);
+        }
+        restored.files.try_create_and_insert(key, (), GFP_KERNEL)?;
+    }
+    restored.until = now + GRACE_MS;
+    Ok(())
+}

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Switches the server off without losing a change, and without leaving one in doubt.
+//!
+//! The server first refuses new write leases and recalls the others. It then asks its clients to
+//! hold back further changes, and waits until each has had all replies and has committed its log.
+
+use super::{
+    leases,
+    session, //
+};
+use crate::{
+    grants,
+    sys::{
+        machine::now_ms,
+        wait::sleep_ms, //
+    },
+};
+use kernel::sync::atomic::{
+    Atomic,
+    Full,
+    Relaxed, //
+};
+
+/// The interval at which the clients are checked.
+const POLL_MS: u32 = 10;
+
+/// The number of tasks that have begun the first and the second step.
+static RECALLING: Atomic<u32> = Atomic::new(0);
+static CLOSING: Atomic<u32> = Atomic::new(0);
+
+/// Returns whether write leases are refused.
+pub(super) fn refuses_writers() -> bool {
+    RECALLING.load(Relaxed) > 0
+}
+
+/// Returns whether the clients are asked to be quiet.
+pub(super) fn is_closing() -> bool {
+    CLOSING.load(Relaxed) > 0
+}
+
+/// Calls `off` once the clients are quiet or silent, or the task has been killed.
+///
+/// `flush` may wait for an unreachable node until the task is killed, so it follows the recall.
+pub(crate) fn run<R>(flush: impl FnOnce(), off: impl FnOnce() -> R) -> R {
+    RECALLING.fetch_add(1, Full);
+    session::vacate(None, None);
+    flush();
+    CLOSING.fetch_add(1, Full);
+    grants::wake_waiters();
+    let since = now_ms();
+    while session::all().any(|it| !it.is_quiet() && leases::is_awaited(it.holder, since))
+        && sleep_ms(POLL_MS).is_ok()
+    {}
+    let result = off();
+    CLOSING.fetch_sub(1, Full);
+    RECALLING.fetch_sub(1, Full);
+    result
+}

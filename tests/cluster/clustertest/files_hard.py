@@ -1,0 +1,325 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Hard mounts: programs wait through long outages and reboots of a server, and then continue."""
+
+import contextlib
+import os
+import time
+from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, LOCK_UN
+
+from . import fileops
+from .failed import expect
+from .fileops import CREATE, DISK, MIB, Actor, actors, disconnected, exported, seen_from
+from .kit import probe
+from .members import switched
+from .outages import HEARD, LOST
+from .patience import LONG, until
+from .scenario import single
+
+REFUSALS = 1000000
+LONG_CUT, SESSION = 300, 30  # seconds
+TREE = "find . -path ./lost+found -prune -o -type f -printf '%p %m %n %s %T@\\n' -exec cksum {} + -o -printf '%p %y %m %l\\n'"
+
+# Everyday changes, none of which is synced.
+CHANGES = """
+mkdir -p new/sub; echo first >new/sub/file; ln new/sub/file new/link; ln -s sub/file new/symlink; mkfifo new/fifo
+head -c 3M /dev/urandom >new/large; truncate -s 2500000 new/large; setfattr -n user.a -v value new/large
+for version in 1 2 3; do echo $version >document.tmp; mv document.tmp document; done
+echo more >>old; chmod 400 old; touch -d 2001-01-01 new/link; rm removed; mv moved new/; cp new/link copy
+mkdir gone; echo gone >gone/file; mv gone/file kept; rmdir gone; chmod 555 new/sub
+"""
+
+# A user's day: each round compiles, commits, inserts a row and talks to a socket.
+DAY = """
+cd "$HOME"; git init -q .; git config user.name user; git config user.email user@localhost
+printf 'program: main.o\\n\\t$(CC) -o $@ $^\\n' >Makefile; echo db* >.gitignore
+sqlite3 db 'pragma journal_mode = wal; create table t(x)' >/dev/null
+socat UNIX-LISTEN:socket,fork PIPE & trap "kill $!" EXIT
+# One connection keeps the database mapped and locked all day.
+mkfifo "$1/sql"; sqlite3 -bail db <"$1/sql" & exec 3>"$1/sql"; database=$!
+round=0
+until [ -e "$1/stop" ]; do
+    round=$((round + 1))
+    echo "int main(void) { return $round % 100; }" >main.c; make -s
+    ./program || test $? = $((round % 100))
+    git add main.c Makefile; git commit -qm $round
+    echo "insert into t values($round);" >&3
+    test "$(echo $round | socat - UNIX-CONNECT:socket)" = $round
+    echo $round >>log; echo $round >"$1/round"
+done
+exec 3>&-; wait $database
+git fsck --strict --no-progress; test $(git rev-list --count HEAD) = $round; seq $round | cmp - log
+test "$(sqlite3 db 'pragma integrity_check; select count(*) from t' | xargs)" = "ok $round"
+"""
+
+
+def hard(cluster, *clients):
+    return exported(cluster, *clients, options="hard")
+
+
+@contextlib.contextmanager
+def short_sessions(cluster):
+    """Let sessions time out after SESSION seconds."""
+    with contextlib.ExitStack() as stack:
+        for node in cluster.nodes.values():
+            stack.enter_context(switched(node, silence_ms=10000))
+        yield
+
+
+def tree(cluster, number):
+    """Describe the files on the disk as a node sees them."""
+    return sorted(cluster[number].shell(f"cd {seen_from(number)}; {TREE}; getfattr -Rd .", LOST).splitlines())
+
+
+@contextlib.contextmanager
+def crashed(cluster, *clients):
+    """Let the server lose power. The body runs after its boot, before the clients reach it."""
+    with disconnected(cluster, *clients):
+        fileops.reboot_server(cluster)
+        yield
+    for number in clients:
+        cluster[number].must(["stat", "-f", seen_from(number)], LOST)
+
+
+def uncommitted(cluster):
+    """Keep the clients from committing their logs."""
+    return fileops.armed(cluster[1], "file-commit", REFUSALS)
+
+
+def changes(cluster):
+    """A client repeats all changes that a crash has undone, also in an exported folder"""
+    with hard(cluster, 2):
+        for policy, is_on_disk in (("no_root_squash " + DISK, False), ("no_root_squash", True)):
+            place = f"{seen_from(2)}/{is_on_disk}"
+            cluster[1].shell(f"cd {DISK}; mkdir {is_on_disk}; cd {is_on_disk}; echo old | tee document old removed moved; sync")
+            with uncommitted(cluster):
+                cluster[2].shell(f"cd {place}; {CHANGES}")
+                before = tree(cluster, 1)
+                if is_on_disk:
+                    cluster[1].must(["sync"])
+                with crashed(cluster, 2):
+                    expect("the crash has undone changes", is_on_disk, tree(cluster, 1) == before, 1)
+                    cluster[1].write("/proc/hpc/admin/export", policy)
+                    # A change after the boot hides which of the client's changes the directory has.
+                    cluster[1].shell(f"cd {DISK}/{is_on_disk}; touch other; rm other; echo 2 >/proc/sys/vm/drop_caches")
+            for number in (1, 2):
+                expect("the files after the recovery", before, tree(cluster, number), number)
+            cluster[2].must(["sync", "-f", place])
+
+
+def descriptors(cluster):
+    """Descriptors, mappings, running programs, unsynced writes and locks survive a crash"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 2, 3) as (client, waiter, other), contextlib.ExitStack() as stack:
+        cluster[1].shell(f"cd {DISK}; cp {probe('fileops')} program; touch shared; sync")
+        program = Actor(stack.enter_context(cluster[2].start([seen_from(2, DISK + "/program")], tty=True)))
+        with uncommitted(cluster):
+            created, mapped = client.dirty("created", "one"), client.map("mapped", 8)
+            client("store", mapped, 0, "stored")
+            client("chmod", "created", 0o444)
+            other("cat", "created", gives="one")
+            client("write", created, "two")
+            logs = {actor: actor.open("shared", os.O_WRONLY | os.O_APPEND) for actor in (client, other)}
+            for actor, text in ((client, "a"), (other, "b")) * 2:
+                actor("write", logs[actor], text)
+            whole, part = client.open("whole"), client.open("part")
+            client("flock", whole, LOCK_EX)
+            client("lockf", part, os.F_LOCK, 0)
+            waiting = other.open("whole")
+            other.begin("flock", waiting, LOCK_SH)
+            with disconnected(cluster, 2, 3):
+                waiter.begin("mkdir", "in-flight")
+                fileops.reboot_server(cluster)
+        waiter.returns(0, LOST)
+        program("put", seen_from(2, DISK + "/output"), "running")
+        client("write", created, "three")
+        client("store", mapped, 6, "!!")
+        client("write", logs[client], "c")
+        with actors(cluster, 1) as (server,):
+            for name, text in (("created", "onetwothree"), ("mapped", "stored!!"), ("shared", "ababc")):
+                server("cat", name, gives=text)
+            server("flock", server.open("whole"), LOCK_SH | LOCK_NB, gives="EAGAIN")
+            fd = server.open("part")
+            server("lockf", fd, os.F_TLOCK, 0, gives="EAGAIN")
+            client("close", part)
+            server("lockf", fd, os.F_TLOCK, 0)
+        client("flock", whole, LOCK_UN)
+        other.returns(0)
+        for call in ("fsync", "syncfs", "close"):
+            client(call, created)
+
+
+def conflicts(cluster):
+    """After a crash, a client overwrites no other program's work, and reports what it has lost"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 2, 2) as (client, locker, bystander):
+        cluster[1].shell(f"cd {DISK}; for name in changed lock good; do printf old >$name; done; sync")
+        with uncommitted(cluster):
+            changed = client.dirty("changed", "new")
+            client("close", client.open("changed"))
+            client("put", "taken", "new")
+            lock, guarded, unrelated = locker.open("lock"), locker.open("guarded"), bystander.open("unrelated")
+            locker("flock", lock, LOCK_EX)
+            with crashed(cluster, 2, 3):
+                cluster[1].shell(f"cd {DISK}; printf other | tee changed >taken; flock lock true")
+        for name in ("changed", "taken"):
+            client("cat", name, gives="other")
+        client("write", changed, "more", gives="EIO")
+        client("rename", "changed", "good", gives="EIO")
+        locker("flock", lock, LOCK_UN)
+        for fd in (lock, guarded):
+            locker("write", fd, "stale", gives="EIO")
+        bystander("write", unrelated, "kept")
+        bystander("syncfs", unrelated, gives="EIO")
+        bystander("syncfs", unrelated)
+        log = cluster[2].must(["dmesg"])
+        for text in ('a change of "taken": another program', "has lost a lock at node 1"):
+            expect("the log has: " + text, True, text in log, 2)
+
+
+def later_work(cluster):
+    """A repeated removal, chmod or append destroys no later work, and a damaged file replaces no good one"""
+    names = ("removed", "replaced", "private", "mailbox", "draft", "good")
+    with hard(cluster, 2, 3), actors(cluster, 2, 2) as (client, mover):
+        cluster[1].shell(f"cd {DISK}; printf old | tee {' '.join(names)}; sync")
+        with uncommitted(cluster):
+            with actors(cluster, 1) as (server,):
+                # A second writer makes the append a request.
+                server.open("mailbox")
+                client("write", client.open("mailbox", os.O_WRONLY | os.O_APPEND), "new")
+            cluster[1].shell(f"cd {DISK}; printf rewritten >mailbox; sync mailbox")
+            client("unlink", "removed")
+            client("put", "temporary", "new")
+            client("rename", "temporary", "replaced")
+            client("chmod", "private", 0o666)
+            client("close", client.dirty("draft", "new"))
+            for name in ("draft", "good"):
+                mover("size", name, gives=3)
+            with disconnected(cluster, 2, 3):
+                fileops.reboot_server(cluster)
+                mover.begin("rename", "draft", "good")
+                cluster[1].shell(f"cd {DISK}; printf later | tee removed replaced draft; chmod 600 private")
+        mover.returns("EIO", LOST)
+        for name, text in (("removed", "later"), ("replaced", "later"), ("mailbox", "rewritten"), ("good", "old")):
+            client("cat", name, gives=text)
+        expect("the mode", "600\n", cluster[1].must(["stat", "-c", "%a", DISK + "/private"]), 1)
+        client("syncfs", client.open("good"), gives="EIO")
+
+
+def in_doubt(cluster):
+    """Changes that a crash has left without a reply take effect once"""
+    calls = (("mkdir", "a/new"), ("rename", "b/old", "b/new"), ("unlink", "c/old"), ("link", "d/old", "d/new"))
+    with hard(cluster, 2, 3), actors(cluster, *[2] * 6) as (creator, appender, *others):
+        cluster[1].shell(f"cd {DISK}; mkdir a b c d e; touch b/old c/old d/old log")
+        with actors(cluster, 1) as (server,):
+            # A second writer makes each append a request.
+            server.open("log")
+            log = appender.open("log", os.O_WRONLY | os.O_APPEND)
+            appender("write", log, "one")
+            for directory in "abcde":
+                creator("size", directory + "/new", gives="ENOENT")
+            cluster[1].write("/proc/hpc/admin/fault", f"file-reply {REFUSALS}")
+            for actor, call in zip(others, calls, strict=True):
+                actor.send(*call)
+            creator.send("open", "e/new", CREATE | os.O_EXCL)
+            appender.send("write", log, "two")
+            # Listing a directory recalls no lease.
+            wanted = {"a": ["new"], "b": ["new"], "c": [], "d": ["new", "old"], "e": ["new"]}
+            until(lambda: "the server has not executed all calls",
+                  lambda: all(sorted(cluster[1].list(f"{DISK}/{it}")) == names for it, names in wanted.items()))
+            cluster[1].until(DISK + "/log", "onetwo")
+        cluster[1].must(["sync"])
+        with disconnected(cluster, 2, 3):
+            fileops.reboot_server(cluster)
+        for actor in (*others, appender):
+            actor.returns(0, LOST)
+        expect("open() returns a descriptor", True, isinstance(creator.result(LOST), int), 2)
+        appender("cat", "log", gives="onetwo")
+
+
+def outage(cluster):
+    """A session outlasts its timeout, but keeps neither a program busy nor a lock that another one wants"""
+    with short_sessions(cluster), hard(cluster, 2, 3), actors(cluster, 1, 2, 3) as (server, client, loser):
+        cluster[1].must(["cp", "/bin/true", DISK + "/program"])
+        client.open("program")
+        deleted = client.dirty("deleted", "kept")
+        client("unlink", "deleted")
+        client("flock", deleted, LOCK_EX)
+        lost = loser.open("lock")
+        loser("flock", lost, LOCK_EX)
+        with fileops.armed(cluster[1], "file-writeback", REFUSALS):
+            log = client.dirty("log", "one")
+            cluster.cut(2)
+        with disconnected(cluster, 2, 3):
+            client.send("fsync", log)
+            until(lambda: "the program is busy", lambda: not cluster[1].run(["env", DISK + "/program"], LONG)["status"], LOST)
+            fd = server.open("lock")
+            until(lambda: "the lock is held", lambda: server.attempt("flock", fd, LOCK_EX | LOCK_NB) == 0, LOST)
+        client.returns(0, LOST)
+        client("write", log, "two")
+        server("cat", "log", gives="onetwo")
+        client("pread", deleted, 0, 9, gives="kept")
+        loser("write", lost, "stale", gives="EIO")
+
+
+def given_up(cluster):
+    """SIGKILL ends the wait for a server, and umount -f ends it for all programs"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 2) as (killed, waiter):
+        def warnings():
+            return cluster[2].must(["dmesg"]).count("hard mounts wait")
+
+        fd, before = waiter.open("file"), warnings()
+        with disconnected(cluster, 2):
+            killed.begin("mkdir", "new")
+            waiter.begin("fsync", fd)
+            until(lambda: "no warning", lambda: warnings() > before)
+            cluster[2].must(["kill", "-9", str(killed.process.pid)])
+            killed.process.finish(HEARD)
+            expect("the mount is in use", 32, cluster[2].run(["umount", "-cf", seen_from(2)], HEARD)["status"], 2)
+            waiter.returns("EIO")
+        fileops.await_server(cluster[2])
+        waiter("fill", fd, MIB)
+        waiter("fsync", fd)
+
+
+def home(cluster):
+    """A user's build, git, SQLite and socket on /mfs survive a five-minute cut, a crash and a reboot"""
+    state = "/tmp/day"
+
+    def advances():
+        def done():
+            return int(cluster[2].read(state + "/round") or 0)
+        goal = done() + 2
+        until(lambda: f"round {done()}; {cluster[2].stacks(day.pid)}",
+              lambda: done() >= goal or cluster[2].read(state + "/status") is not None, 2 * LOST)
+
+    with hard(cluster, 2, 3):
+        cluster[1].must(["install", "-d", "-o", "user", DISK + "/user"])
+        cluster[2].shell(f"rm -rf {state}; install -d -o user {state}")
+        argv = ["setpriv", "--reuid=user", "--regid=user", "--clear-groups", "env", f"HOME={seen_from(2)}/user",
+                "sh", "-c", 'bash -ec "$0" day "$1"; echo $? >"$1/status"', DAY, state]
+        with cluster[2].start(argv) as day:
+            advances()
+            with disconnected(cluster, 2):
+                time.sleep(LONG_CUT)
+            advances()
+            with crashed(cluster, 2, 3):
+                pass
+            advances()
+
+            def stop(cluster):
+                fileops.shut_down(cluster)
+                for number in (2, 3):
+                    cluster.cut(number)
+            with disconnected(cluster, 3):
+                fileops.reboot_server(cluster, stop)
+                cluster.heal(2)
+            advances()
+            cluster[2].must(["touch", state + "/stop"])
+            result = day.finish(LOST)
+        expect("errors", "", result["err"]["text"], 2)
+        expect("status", "0\n", cluster[2].read(state + "/status"), 2)
+
+
+def register():
+    """Register the scenarios."""
+    for run in (changes, descriptors, conflicts, later_work, in_doubt, outage, given_up, home):
+        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
+               debug=run in (changes, descriptors, outage))

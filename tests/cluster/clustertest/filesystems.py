@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""The scenarios of oMFS, the name cache and direct access, on the file systems of users' machines.
+
+The lab's kernel lacks these file systems: see `make test-filesystems`.
+"""
+
+import contextlib
+import dataclasses
+import fnmatch
+from functools import partial
+
+from . import fileops
+from .failed import Skip, expect
+from .fileops import DISK, actors, exported, seen_from
+from .files_views import first_access
+from .patience import until
+from .scenario import ALL, single
+
+# Replaces /var/tmp, where the scenarios keep their files.
+STORE = "/run/filesystem"
+MOUNTS = {
+    "xfs": f"truncate -s 1G {STORE}/image; mkfs.xfs -q {STORE}/image; mount -o loop {STORE}/image /var/tmp",
+    "btrfs": f"truncate -s 1G {STORE}/image; mkfs.btrfs -q {STORE}/image; mount -o loop {STORE}/image /var/tmp",
+    "overlay": f"cd {STORE}; mkdir lower upper work; "
+               "mount -t overlay -o lowerdir=lower,upperdir=upper,workdir=work,index=on,nfs_export=on overlay /var/tmp",
+}
+
+NAMES = ("names/*/ext4", "descriptors/*/ext4")
+DIRECT = ("direct/bypass/*", "direct/results/*")
+UNCACHED = ("files/between", "files/some/other", "files/views/sizes", "files/views/sockets")
+LEASED = ("files/retries", "files/killed", "files/policy", "files/local-calls", "files/frozen-*", "files/freeze-recall",
+          "files/kept/shutdown", "files/kept/freeze", "files/kept/readers", "files/some/exercised",
+          "files/hard/changes", "files/hard/descriptors", "files/hard/in-doubt")
+# oMFS grants no leases on an overlay, and guests open no files there from their cache.
+SCENARIOS = {"xfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED), "btrfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED),
+             "overlay": ("names/*/ext4", "direct/bypass/*", *UNCACHED)}
+# Those of them that the debug kernel runs.
+DEBUG = ("names/entries/ext4", "files/between", "files/hard/changes")
+
+
+def require(cluster, kind):
+    if kind not in cluster[1].read("/proc/filesystems").split():
+        raise Skip(f"the kernel has no {kind}")
+
+
+@contextlib.contextmanager
+def disks(cluster, kind):
+    """Make the disks that servers export of one KIND."""
+    require(cluster, kind)
+    cluster.disk = kind if kind in fileops.DISKS else "ext4"
+    try:
+        yield
+    finally:
+        cluster.disk = "ext4"
+
+
+def run_on(kind, run, cluster):
+    """Run a scenario with a new file system at /var/tmp of every node."""
+    with disks(cluster, kind):
+        try:
+            cluster.each(lambda node: node.shell(
+                f"mkdir -p {STORE} /var/tmp/store; mount --bind /var/tmp/store {STORE}; mount --make-private {STORE}; "
+                f"{MOUNTS[kind]}; chmod 1777 /var/tmp"))
+            run(cluster)
+        finally:
+            # A node may have rebooted.
+            cluster.each(lambda node: node.shell(
+                f"! mountpoint -q {STORE} || {{ umount --lazy /var/tmp {STORE}; rm -r /var/tmp/store; }}"))
+
+
+def subvolumes(cluster):
+    """Clients tell Btrfs subvolumes apart, and follow their creation and removal"""
+    with disks(cluster, "btrfs"), exported(cluster, 2), actors(cluster, 2) as (client,):
+        def admin(script):
+            cluster[1].shell(f"cd {DISK}; {script}")
+
+        admin("btrfs subvolume create outer; btrfs subvolume create outer/inner; echo data >outer/inner/file")
+        client("size", "snapshot", gives="ENOENT")
+        admin("btrfs subvolume snapshot outer/inner snapshot")
+        client("cat", "snapshot/file", gives="data.")
+        client("rename", "snapshot/file", "outer/file", gives="EXDEV")
+        client("chdir", "/")
+        for script in ("find . -name file | sort", "find . -xdev | sort", "test snapshot/file -ef outer/inner/file"):
+            expect(script, first_access(cluster, script, 1), first_access(cluster, script, 2), 2)
+        client("chdir", seen_from(2))
+        for name, how in (("snapshot", "snapshot"), ("outer/inner", "-i $(btrfs inspect-internal rootid outer/inner) .")):
+            client("cat", name + "/file", gives="data.")
+            admin("btrfs subvolume delete " + how)
+            until(lambda: "the subvolume is still there", partial(is_gone, client, name))
+
+
+def is_gone(client, name):
+    return client.attempt("size", name) == "ENOENT"
+
+
+def register():
+    """Register the scenarios. This module follows those whose scenarios it repeats."""
+    originals = list(ALL.values())
+    for kind, patterns in SCENARIOS.items():
+        for one in originals:
+            if any(fnmatch.fnmatch(one.name, pattern) for pattern in patterns):
+                name = f"on/{kind}/{one.name.removesuffix('/ext4')}"
+                ALL[name] = dataclasses.replace(one, name=name, run=partial(run_on, kind, one.run), nodes=3, cpus=2,
+                                                long=True, debug=one.name in DEBUG, module="")
+    single("on/btrfs/subvolumes", subvolumes, 3, cpus=2, long=True, debug=True)
