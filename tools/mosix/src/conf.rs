@@ -15,6 +15,9 @@ use crate::text;
 /// The file, below the root directory.
 pub const PATH: &str = "etc/openmosix/openmosix.conf";
 
+/// The word that selects the mount option of `/mfs`.
+pub const MOUNT: &str = "mfsmount";
+
 /// What else than settings can be said, each with its meaning.
 pub const WORDS: &[(&str, &str)] = &[
     ("id", "node number of this node, 1 to 65535"),
@@ -25,6 +28,10 @@ pub const WORDS: &[(&str, &str)] = &[
     ("closed", "admit only the nodes listed in the map (yes or no)"),
     ("discover", "let omdiscd discover other nodes by multicast (yes or no)"),
     ("interface", "network interfaces that omdiscd uses"),
+    (
+        MOUNT,
+        "whether programs wait for an unreachable node under /mfs: hard, or soft (two minutes)",
+    ),
 ];
 
 /// A configuration.
@@ -46,6 +53,8 @@ pub struct Conf {
     pub closed: bool,
     /// Whether neighbours are looked for by multicast.
     pub discover: bool,
+    /// Whether `/mfs` is mounted with the option `hard`.
+    pub hard_mount: bool,
     /// The names that the file sets.
     pub given: Vec<String>,
     /// The interfaces to look on; none means all.
@@ -112,6 +121,10 @@ impl Conf {
             "closed" => self.closed = truth(name, value)?,
             "discover" => self.discover = truth(name, value)?,
             "interface" => self.interfaces = words(value).collect(),
+            MOUNT => match value.to_ascii_lowercase().as_str() {
+                mode @ ("hard" | "soft") => self.hard_mount = mode == "hard",
+                _ => return Err(format!("{MOUNT} must be hard or soft, not '{value}'")),
+            },
             _ => {
                 let Some(setting) = setting::find(name) else {
                     return Err(format!("unknown setting '{name}'; see openmosix.conf(5)"));
@@ -222,6 +235,7 @@ mod tests {
         assert_eq!(error("stay = 2"), "line 1: stay must be yes or no, not '2'");
         assert_eq!(error("closed = perhaps"), "line 1: closed must be yes or no, not 'perhaps'");
         assert_eq!(error("id = 1\nid = 2"), "line 2: id is already set on line 1");
+        assert_eq!(error("mfsmount = yes"), "line 1: mfsmount must be hard or soft, not 'yes'");
         assert_eq!(error("map ="), "line 1: map has no value");
     }
 

@@ -215,7 +215,7 @@ impl System {
         }
         let path = self.path(conf::PATH);
         if path.exists() {
-            let names = ["id", "join", "discover", "key", "oldkey", sharing::TRUST];
+            let names = ["id", "join", "discover", "key", "oldkey", sharing::TRUST, conf::MOUNT];
             self.change_conf(&names.map(|name| (name, None)))?;
             if fs::read(&path).is_ok_and(|rest| rest == HEADER.as_bytes()) {
                 fs::remove_file(&path).map_err(|error| Error::io(&path, error))?;
@@ -318,11 +318,14 @@ impl System {
     }
 }
 
-/// Adds the comparison of users to the settings of a new member. Returns the lines to write for it
-/// and, if `discovers`, for discovery. Values that the administrator has set remain.
+/// Adds the comparison of users to the settings of a new member. Returns the lines to write for it,
+/// for a hard mount and, if `discovers`, for discovery. Values that the administrator has set remain.
 fn add_defaults(conf: &mut Conf, discovers: bool) -> Vec<Line> {
     let is_given = |name: &str| conf.given.iter().any(|given| given == name);
     let mut lines = vec![];
+    if !is_given(conf::MOUNT) {
+        lines.push((conf::MOUNT, Some("hard".into())));
+    }
     if discovers && !is_given("discover") {
         lines.push(("discover", Some("yes".into())));
     }

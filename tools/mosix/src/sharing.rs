@@ -97,6 +97,19 @@ impl System {
         self.hpc("admin/export").exists()
     }
 
+    /// Mounts `/mfs` as `openmosix.conf` says, unless it is a mount point or the kernel lacks oMFS.
+    pub fn mount_files(&self) -> Result<()> {
+        self.require_root()?;
+        let mounts = fs::read_to_string(self.path("proc/self/mounts")).unwrap_or_default();
+        if !self.has_omfs() || mounts.lines().any(|it| it.split(' ').nth(1) == Some("/mfs")) {
+            return Ok(());
+        }
+        let option = if self.conf(None)?.hard_mount { "hard" } else { "soft" };
+        fs::create_dir_all(self.path("mfs")).map_err(|error| Error::io(self.path("mfs"), error))?;
+        let mounted = self.run("mount", &["-t", "mfs", "-o", option, "mfs", "/mfs"]);
+        mounted.map_err(|why| Error::Me(format!("cannot mount /mfs ({why})")))
+    }
+
     /// Asks the other nodes for their users, and reports those with which no files are shared.
     pub fn user_conflicts(&self) -> Result<Vec<Warning>> {
         const FILE: &str = "admin/peer_users";

@@ -37,6 +37,9 @@ pub struct Account {
     /// Total time that forwarding added, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub calls_overhead_us: Option<u64>,
+    /// The kernel's word for what keeps the guest from using the name cache.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cache_off: Option<String>,
     /// The last decisions, newest first.
     pub decided: Vec<Decision>,
 }
@@ -86,6 +89,7 @@ impl Account {
                 "calls_local" => account.calls_local = value.parse().ok(),
                 "calls_forwarded" => account.calls_forwarded = value.parse().ok(),
                 "calls_overhead_us" => account.calls_overhead_us = value.parse().ok(),
+                "cache_off" => account.cache_off = Some(value.to_string()),
                 "decided" => account.decided.extend(Decision::parse(value)),
                 _ => {}
             }
@@ -144,6 +148,22 @@ pub fn meaning(word: &str) -> Option<&'static str> {
         "bound" => "the process has a CPU affinity on its home node (taskset)",
         _ => return None,
     })
+}
+
+/// Explains a value of [`Account::cache_off`]. An unknown word stands for itself.
+pub fn cache_obstacle(word: &str) -> &str {
+    match word {
+        "setting" => "the cache setting of the home node is off",
+        "ids" => "the process has different real and effective IDs or capabilities",
+        "label" => "a security module such as AppArmor or SELinux confines the process",
+        "audit" => "audit rules may apply to the process (auditctl -l)",
+        "shared_fs" => "the process shares its working directory with another process",
+        "descriptors" => "the process has no free file descriptor (ulimit -n)",
+        "file_system" => {
+            "the working directory is encrypted, or not on ext4, XFS, Btrfs, tmpfs or an overlay"
+        }
+        _ => word,
+    }
 }
 
 /// Whether a kernel's word for a reason says that a process may not move by itself.

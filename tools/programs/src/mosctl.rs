@@ -133,6 +133,8 @@ enum Word {
     Mfs,
     /// Stop exporting this node's files (requires oMFS)
     Nomfs,
+    /// Mount /mfs with the option that openmosix.conf selects, unless it is mounted (requires oMFS)
+    Mount,
     /// Show or set the access of other nodes to this node's files (requires oMFS)
     ///
     /// A new policy replaces the previous one. The default is rw,root_squash: all nodes can read
@@ -316,6 +318,7 @@ impl Program for Mosctl {
             Word::Noquiet => steer::switch(system, "quiet", false),
             Word::Mfs => steer::switch(system, "nomfs", false),
             Word::Nomfs => steer::switch(system, "nomfs", true),
+            Word::Mount => system.mount_files(),
             Word::Export { policy } => {
                 // The shell has removed the quotes around a folder with spaces.
                 let escaped = |word: &String| match word.starts_with('/') && !word.contains(',') {

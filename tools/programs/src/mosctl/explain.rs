@@ -100,6 +100,10 @@ impl Why {
             if let Some(calls) = calls(account) {
                 let _ = writeln!(text, "system calls as a guest: {calls}");
             }
+            if let Some(word) = &account.cache_off {
+                let _ =
+                    writeln!(text, "the name cache is off: {} ({word})", why::cache_obstacle(word));
+            }
         }
         if self.cantmove.is_empty() {
             let forbids = |account: &Account| why::forbids(&account.why);

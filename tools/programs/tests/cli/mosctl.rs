@@ -158,6 +158,32 @@ fn why_shows_forwarded_calls() {
 }
 
 #[test]
+fn why_names_what_disables_the_cache() {
+    let tree = Tree::cluster();
+    tree.process(42, 0, "xz");
+    tree.write("proc/42/why", "node: 2\nwhy: best\ncache_off: audit\n");
+    let text = mosctl(&tree, &["why", "42"]).data();
+    assert!(text.contains("the name cache is off: audit rules may apply"), "{text}");
+    let json = mosctl(&tree, &["why", "42", "-j=short"]).data();
+    assert!(json.contains(r#""cache_off":"audit""#), "{json}");
+}
+
+#[test]
+fn mount_takes_its_option_from_the_configuration() {
+    let tree = Tree::cluster();
+    tree.write("proc/hpc/admin/export", "rw,root_squash\n");
+    let script = format!("#!/bin/sh\necho \"$@\" >>{}/mounted\n", tree.root().display());
+    tree.write_mode("usr/bin/mount", &script, 0o755);
+    for line in ["", "mfsmount = Hard\r\n"] {
+        tree.write("etc/openmosix/openmosix.conf", &format!("id = 1\n{line}"));
+        assert_eq!(mosctl(&tree, &["mount"]).data(), "");
+    }
+    tree.write("proc/self/mounts", "mfs /mfs mfs rw 0 0\n");
+    assert_eq!(mosctl(&tree, &["mount"]).data(), "");
+    assert_eq!(tree.read("mounted"), "-t mfs -o soft mfs /mfs\n-t mfs -o hard mfs /mfs\n");
+}
+
+#[test]
 fn the_last_move() {
     let tree = Tree::cluster();
     tree.process(42, 0, "xz");

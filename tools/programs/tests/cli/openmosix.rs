@@ -56,7 +56,7 @@ fn a_cluster_begins() {
     assert!(text.contains("\n    sudo openmosix join alpha --token omx1"), "{text}");
     assert!(tree.read(CONFIG).starts_with("me 1\nkey "), "{}", tree.read(CONFIG));
     assert!(!tree.read(CONFIG).contains("join"), "nobody yet");
-    let lines = "\ndiscover = yes\ntrustuids = none\nid = 1\njoin = 127.0.0.1\n";
+    let lines = "\nmfsmount = hard\ndiscover = yes\ntrustuids = none\nid = 1\njoin = 127.0.0.1\n";
     assert!(tree.read(CONF).ends_with(lines), "{}", tree.read(CONF));
     assert_eq!(tree.read("said"), format!("enable --quiet {UNITS}\nstart {UNITS}\n"));
     // Once more it says the same, and changes nothing.
@@ -82,7 +82,7 @@ fn another_node_joins() {
     let text = join(&tree, &["join", "--id", "2", "--token", first, rest, "203.0.113.1"], "up");
     assert_eq!(text.data(), "joined 203.0.113.1; 3 nodes, 12 processors, all compatible\n");
     assert_eq!(tree.read(KEY), SECRET);
-    let conf = "# ours\ndiscover = no\nmaxguests = 7\ntrustuids = none\nid = 2\n\
+    let conf = "# ours\ndiscover = no\nmaxguests = 7\nmfsmount = hard\ntrustuids = none\nid = 2\n\
                 join = 10.0.0.1, 10.0.0.3\n";
     assert_eq!(tree.read(CONF), conf);
     assert_eq!(tree.read("proc/hpc/admin/maxguests"), "7\n");
