@@ -101,7 +101,7 @@ impl OpenTarget {
         change: &Change,
         outcome: &ChangeOutcome,
     ) -> Result {
-        let mut found = KVVec::zeroed(outcome.len as usize, GFP_KERNEL)?;
+        let mut found = KVVec::zeroed(outcome.len, GFP_KERNEL)?;
         let mut read = FileCall::new(OpCode::Read, 0);
         read.request_mut().pos = outcome.pos;
         read.request_mut().options = self.lease.as_ref().map_or(0, |_| option::UNDER_LEASE);
