@@ -218,14 +218,9 @@ def long_outage(phase):
 
 def shutdown(phase):
     """The server is shut down in order, and boots again."""
-    def stop(cluster):
-        fileops.shut_down(cluster)
-        stack.enter_context(disconnected(cluster, 2, 3))
-
     phase.running[1]("stop")
     phase.retire(1)
-    with contextlib.ExitStack() as stack:
-        fileops.reboot_server(phase.cluster, stop)
+    fileops.restart_in_order(phase.cluster)
 
 
 def lone_crash(phase):

@@ -234,10 +234,15 @@ def switched_off(cluster, number):
         cluster.whole()
 
 
-def shut_down(cluster):
-    """Stop the server as an orderly shutdown does. The disk is free although clients have open files."""
-    cluster[1].must(["setpe", "-off"], LONG)
-    cluster[1].must(["umount", DISK], LONG)
+def restart_in_order(cluster):
+    """Shut the server down and boot it again. The disk is free although clients have open files."""
+    def stop(cluster):
+        cluster[1].must(["setpe", "-off"], LONG)
+        cluster[1].must(["umount", DISK], LONG)
+        stack.enter_context(disconnected(cluster, 2, 3))
+
+    with contextlib.ExitStack() as stack:
+        reboot_server(cluster, stop)
 
 
 @contextlib.contextmanager

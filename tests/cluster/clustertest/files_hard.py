@@ -33,7 +33,7 @@ DAY = """
 cd "$HOME"; git init -q .; git config user.name user; git config user.email user@localhost
 printf 'program: main.o\\n\\t$(CC) -o $@ $^\\n' >Makefile; echo db* >.gitignore
 sqlite3 db 'pragma journal_mode = wal; create table t(x)' >/dev/null
-socat UNIX-LISTEN:socket,fork PIPE & trap "kill $!" EXIT
+socat UNIX-LISTEN:socket,fork PIPE 2>/dev/null & trap "kill $!" EXIT
 # One connection keeps the database mapped and locked all day.
 mkfifo "$1/sql"; sqlite3 -bail db <"$1/sql" & exec 3>"$1/sql"; database=$!
 round=0
@@ -303,14 +303,7 @@ def home(cluster):
             with crashed(cluster, 2, 3):
                 pass
             advances()
-
-            def stop(cluster):
-                fileops.shut_down(cluster)
-                for number in (2, 3):
-                    cluster.cut(number)
-            with disconnected(cluster, 3):
-                fileops.reboot_server(cluster, stop)
-                cluster.heal(2)
+            fileops.restart_in_order(cluster)
             advances()
             cluster[2].must(["touch", state + "/stop"])
             result = day.finish(LOST)
