@@ -234,7 +234,7 @@ def samples(cluster):
         cluster.omlab("push", 1, os.path.join(SAMPLES, name), "/tmp/" + name)
     home.user.shell("cd /tmp; for n in 1 2 3; do head -c 300000 /dev/urandom > farm$n; done; "
                     "bash farm-out.sh farm1 farm2 farm3 | grep xz; "
-                    "for n in 1 2 3; do xz -dc farm$n.xz | cmp - farm$n; done; rm farm*", 120)
+                    "for n in 1 2 3; do xz -dc farm$n.xz | cmp - farm$n; done; rm farm[123]*", 120)
     with home.user.start(["sh", "/tmp/keep-home.sh", "sleep", "600"]) as process:
         home.until("/proc/%d/comm" % process.pid, "^sleep$")
         expect("lock", "1", process.proc("lock"), 1, process.command)
