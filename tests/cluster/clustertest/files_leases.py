@@ -150,7 +150,7 @@ def damaged(cluster):
         expect("the good file", "good\n", cluster[1].read(DISK + "/file"), 1)
 
     with exported(cluster, 2, tmpfs="size=17M"):
-        for remedy in ("! mv new file; mv new file", "! sync new; mv new file"):
+        for remedy in ("! mv new file && mv new file", "! sync new && mv new file"):
             cluster[1].shell(f"cd {DISK}; rm -f new file; echo good >file")
             client.shell(f"{OVERFLOW} >{place}/new")
             cluster[1].must(["cksum", DISK + "/new"])

@@ -91,10 +91,10 @@ def rights(cluster):
         server.must(["setfacl", "-m", "u:1000:r", DATA + "/group"])
         server.write("/proc/hpc/admin/export", "root_squash")
         client.shell(f"""cd {place}; {AS_1000} cat private group; {AS_1000} test -w private
-            ! {reader} cat private; ! setpriv --reuid=2000 --regid=0 --clear-groups cat group""")
+            ! {reader} cat private && ! setpriv --reuid=2000 --regid=0 --clear-groups cat group""")
         server.must(["setfacl", "-x", "u:1000", DATA + "/group"])
         server.write("/proc/hpc/admin/export", "ro")
-        client.shell(f"cd {place}; {AS_1000} cat private; ! {AS_1000} test -w private; ! {AS_1000} cat group")
+        client.shell(f"cd {place}; {AS_1000} cat private; ! {AS_1000} test -w private && ! {AS_1000} cat group")
 
 
 def sizes(cluster):
@@ -147,7 +147,7 @@ def cached(cluster):
         cluster[2].shell(f"cd {place}; setfattr -n user.a -v near one/file; setfattr -x user.b one/file")
         expect("after changes on the client", "newnear3\n", cluster[2].shell(show), 2)
         cluster[1].shell(f"cd {DISK}; setfacl -m u:1000:- acl; ln -sfn acl link")
-        cluster[2].shell(f"cd {place}; ! {AS_1000} stat acl/file; test $(readlink link) = acl")
+        cluster[2].shell(f"cd {place}; ! {AS_1000} stat acl/file && test $(readlink link) = acl")
 
 
 def sockets(cluster):
