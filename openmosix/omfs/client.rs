@@ -7,7 +7,7 @@
 //!
 //! # Lock order
 //!
-//! First the mutexes `OpenFile::shares`, `HeldLocks::table` or `UnlockQueue::queue`. Then
+//! First the mutexes `OpenFile::shares`, `HeldLocks::table` or `DelayedUnlocks::queues`. Then
 //! `FileShare::state`, `OpenFile::handles` or `InodeCache::state`; `LockFile::handle`; and last
 //! `RemoteHandles::table` or `i_lock`. These are spinlocks, because eviction takes them during
 //! memory reclaim. All other locks are leaves.

@@ -113,7 +113,7 @@ impl Response {
     }
 }
 
-/// The rights of the user who has sent a request.
+/// The rights of a request's sender.
 #[derive(Clone, Copy)]
 pub(crate) struct Caller<'a> {
     pub(crate) rights: Option<&'a ServedRights>,

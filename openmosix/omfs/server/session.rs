@@ -273,7 +273,7 @@ impl FileSession {
         self.close();
     }
 
-    /// Returns whether the session goes on. Called periodically.
+    /// Returns whether the session continues. Called periodically.
     fn survives(&self) -> bool {
         // A request that has failed before the timeout does not count.
         let has_conflict = vfs::take_lock_conflict(self.node.get());
