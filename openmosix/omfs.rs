@@ -64,6 +64,10 @@ use client::{
 use kernel::{
     prelude::*,
     sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
         Arc,
         SetOnce, //
     },
@@ -85,6 +89,17 @@ fn session_timeout_ms() -> u64 {
 pub(crate) type Whereabouts = fn() -> u16;
 
 static WHEREABOUTS: SetOnce<Whereabouts> = SetOnce::new();
+
+static WRITTEN_BACK: Atomic<u64> = Atomic::new(0);
+
+fn count_writeback(bytes: usize) {
+    WRITTEN_BACK.add(bytes as u64, Relaxed);
+}
+
+/// Returns the bytes of cached data that this node has written back, and has received from clients.
+pub(crate) fn written_back() -> u64 {
+    WRITTEN_BACK.load(Relaxed)
+}
 
 /// Initialises oMFS.
 pub(crate) fn start(whereabouts: Whereabouts) -> Result {
@@ -188,7 +203,7 @@ impl FileSystem for Omfs {
     }
 
     fn evict(inode: &MfsInode) {
-        inode.state().end_return(inode);
+        inode.state().end_return(inode, false);
     }
 
     fn lease(inode: &MfsInode, write: bool) -> Option<LeaseId> {

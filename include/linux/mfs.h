@@ -65,6 +65,7 @@ enum mfs_code {
 	MFS_SYNCFS = 42,	/* at */
 	MFS_PARENT,		/* at */
 	MFS_EXCLUSIVE = 49,	/* handle, flags: readers conflict too */
+	MFS_LOCATE,		/* at; returns its path from the root of its mount */
 };
 
 /* Flags of MFS_LOCK. */
@@ -79,6 +80,7 @@ enum mfs_code {
 /* Request options; see openmosix/wire/files.rs. */
 #define MFS_UNDER_LEASE	0x4
 #define MFS_RETAIN	0x8
+#define MFS_ORPHANS	0x100
 
 /* Flags of struct mfs_attr. */
 #define MFS_HAS_BTIME	0x001
@@ -346,6 +348,7 @@ bool mfs_take_times(struct inode *inode, struct mfs_times *times);
 void mfs_break_user_leases(struct inode *inode, bool wait);
 void mfs_unmap(struct inode *inode);
 long mfs_invalidate(struct inode *inode);
+long mfs_retain_pages(struct inode *inode);
 void mfs_write_back_all(void);
 u64 mfs_lease_clock(void);
 
@@ -368,6 +371,12 @@ long mfs_vfs_commit(const struct mfs_object *object, bool whole);
 long mfs_vfs_encode(const struct path *path, struct mfs_object *object);
 long mfs_vfs_absolute_name(const struct path *path, struct kvec buffer);
 long mfs_vfs_alias(const struct path *path, u32 index, struct path *found);
+long mfs_vfs_mount_name(const struct path *path, struct kvec buffer);
+
+u32 mfs_vfs_links(struct inode *inode);
+long mfs_vfs_volume(const struct path *path, struct path *volume);
+long mfs_vfs_next_mount(s64 *cursor, struct path *found);
+long mfs_vfs_relink(const struct path *dir, const char *name, const struct path *file);
 
 long mfs_vfs_lookup(const struct path *dir, const char *name, struct path *found);
 long mfs_vfs_parent(const struct path *dir, struct path *found);

@@ -133,7 +133,7 @@ impl CacheState {
         }
     }
 
-    /// Forgets the lease. The cache must be empty.
+    /// Forgets the lease. The cache must be clean, and must not be used any more.
     pub(crate) fn end_return(&mut self) {
         self.lease = None;
     }

@@ -5,7 +5,7 @@
 //! ```text
 //! enqueue ─▶ Queued ── advance ─▶ Draining ── activate ─▶ Active ─▶ released by the holder,
 //!               ▲                  │    ▲                           or revoked
-//!               └──── requeue ─────┘  offer
+//!               └──── requeue ─────┘  offer          └─ watch ─▶ Watching
 //! ```
 //!
 //! # Invariants
@@ -94,6 +94,8 @@ enum GrantStage {
     /// Not yet sent to the holder. A conflicting access cancels it instead of waiting.
     Tentative,
     Active,
+    /// Has been returned, and delays nothing. The first write removes it.
+    Watching,
 }
 
 /// One lease in the table.
@@ -104,6 +106,8 @@ pub(crate) struct GrantedLease {
     stage: GrantStage,
     /// Reads and writes in progress under this lease. They prevent revocation.
     users: u32,
+    /// A write has waited for it. If its task is killed, that write proceeds without admission.
+    has_blocked_write: bool,
 }
 
 /// A recall that the holder has not answered.
@@ -240,6 +244,7 @@ impl<M: MapFamily> LeaseTable<M> {
             mode,
             stage,
             users: 0,
+            has_blocked_write: false,
         };
         self.leases.insert((file, id), lease).inspect_err(|_| {
             self.held.remove((holder, id));
@@ -251,8 +256,9 @@ impl<M: MapFamily> LeaseTable<M> {
     /// Adds an optional lease as draining, unless the file is in demand elsewhere.
     pub(crate) fn offer(&mut self, claim: LeaseClaim) -> bool {
         let is_free = self.leases.group(claim.file).all(|(id, other)| {
-            !other.mode.conflicts_with(claim.mode)
-                && self.recalls.get_mut((other.holder, id)).is_none()
+            other.stage == GrantStage::Watching
+                || !other.mode.conflicts_with(claim.mode)
+                    && self.recalls.get_mut((other.holder, id)).is_none()
         });
         is_free && self.insert(claim, GrantStage::Draining).is_ok()
     }
@@ -285,6 +291,7 @@ impl<M: MapFamily> LeaseTable<M> {
                 blocked |= match other.stage {
                     GrantStage::Queued { .. } => id < claim.id,
                     GrantStage::Draining | GrantStage::Tentative => true,
+                    GrantStage::Watching => false,
                     GrantStage::Active => !self.reclaim_for(claim.holder, other.holder, id, now),
                 };
             }
@@ -366,8 +373,11 @@ impl<M: MapFamily> LeaseTable<M> {
                 }
                 GrantStage::Queued { .. } => {}
                 GrantStage::Draining => blocked |= access.counted,
-                GrantStage::Tentative => self.release(lease.holder, id),
+                GrantStage::Tentative | GrantStage::Watching => self.release(lease.holder, id),
                 GrantStage::Active => {
+                    if let Some(lease) = self.leases.get_mut((access.file, id)) {
+                        lease.has_blocked_write |= access.mode == LeaseMode::Write;
+                    }
                     blocked |= !self.reclaim_for(access.holder, lease.holder, id, now)
                 }
             }
@@ -471,6 +481,24 @@ impl<M: MapFamily> LeaseTable<M> {
             record.blockers -= u32::from(recall.is_some_and(|recall| recall.blocks_renewal));
         }
         self.has_news |= recall.is_some();
+    }
+
+    /// Releases a lease, and watches its file unless a write may have passed already.
+    pub(crate) fn watch(&mut self, claim: LeaseClaim) {
+        let lease = self.find(claim.holder, claim.id);
+        let is_unwritten = lease.is_some_and(|(_, lease)| !lease.has_blocked_write);
+        self.release(claim.holder, claim.id);
+        if is_unwritten {
+            let mode = LeaseMode::Read;
+            // Without memory the file counts as written.
+            let _ = self.insert(LeaseClaim { mode, ..claim }, GrantStage::Watching);
+        }
+    }
+
+    /// Returns whether no write has been admitted since [`Self::watch`].
+    pub(crate) fn is_unwritten(&mut self, holder: HolderId, id: LeaseId) -> bool {
+        self.find(holder, id)
+            .is_some_and(|(_, lease)| lease.stage == GrantStage::Watching)
     }
 
     /// Fills `due` with the recalls to send to `holder` now.

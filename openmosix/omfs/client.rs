@@ -8,7 +8,7 @@
 //! # Lock order
 //!
 //! First the mutexes `OpenFile::shares`, `HeldLocks::table` or `DelayedUnlocks::queues`. Then
-//! `FileShare::state`, `OpenFile::handles` or `InodeCache::state`; `LockFile::handle`; and last
+//! `FileShare::state`, `FileBinding::handles` or `InodeCache::state`; `LockFile::handle`; and last
 //! `RemoteHandles::table` or `i_lock`. These are spinlocks, because eviction takes them during
 //! memory reclaim. All other locks are leaves.
 
@@ -123,7 +123,7 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
         _ => drop(execute(server, call)?),
     }
     if call.request().is(OpCode::Syncfs) {
-        server.losses.check_sync()?;
+        server.losses.check_sync(&call.request().at)?;
     }
     Ok(call.reply().result)
 }
@@ -226,8 +226,9 @@ fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Sent> {
     }
     let mut identity = RequestId::new(server, call.request())?.only_in(checked_in);
     let surrendered = call.surrender();
+    let is_lease = call.request().is(OpCode::Lease);
     let returned = surrendered
-        .map(|inode| inode.state().surrender(inode))
+        .map(|inode| inode.state().surrender(inode, is_lease))
         .transpose()?
         .flatten();
     if let [Some(file), _] = call.files() {
@@ -238,6 +239,9 @@ fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Sent> {
     let request = call.request_mut();
     request.at = target.map_or(request.at, MfsInode::object);
     request.to = second.map_or(request.to, MfsInode::object);
+    if let Some(target) = target.filter(|_| is_lease) {
+        request.pos = target.state().retained_lease();
+    }
     request.release = returned
         .as_ref()
         .map_or_else(HandleRelease::default, HandleRef::to_release);

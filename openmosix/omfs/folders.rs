@@ -82,21 +82,25 @@ pub(crate) struct ListedEntry<'a> {
     pub(crate) record: &'a [u8],
 }
 
-/// Returns the records of `listing` that lead to a folder from the directory `path`.
-pub(crate) fn visible_entries<'a>(
-    folders: &'a [u8],
-    path: &'a [u8],
-    mut listing: &'a [u8],
-) -> impl Iterator<Item = ListedEntry<'a>> {
-    let entries = core::iter::from_fn(move || {
+/// Iterates over the records of `listing`.
+pub(crate) fn entries(mut listing: &[u8]) -> impl Iterator<Item = ListedEntry<'_>> {
+    core::iter::from_fn(move || {
         let pos = i64::from_ne_bytes(*listing.get(ENTRY_POS..)?.first_chunk()?);
         let len = u32::from_ne_bytes(*listing.get(ENTRY_LEN..)?.first_chunk()?) as usize;
         let (record, rest) = listing.split_at_checked(ENTRY + len.next_multiple_of(8))?;
         listing = rest;
         let name = record.get(ENTRY..ENTRY + len)?;
         Some(ListedEntry { pos, name, record })
-    });
-    entries.filter(move |entry| {
+    })
+}
+
+/// Returns the records of `listing` that lead to a folder from the directory `path`.
+pub(crate) fn visible_entries<'a>(
+    folders: &'a [u8],
+    path: &'a [u8],
+    listing: &'a [u8],
+) -> impl Iterator<Item = ListedEntry<'a>> {
+    entries(listing).filter(move |entry| {
         matches!(entry.name, b"." | b"..")
             || exposure(folders, path, Some(entry.name)) != Exposure::Outside
     })

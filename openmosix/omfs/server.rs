@@ -12,6 +12,7 @@ mod files;
 mod fresh;
 mod handles;
 pub(super) mod leases;
+mod orphans;
 mod restart;
 pub(super) mod session;
 pub(super) mod shares;
@@ -78,6 +79,7 @@ const KEPT_BYTES: usize = 64 << 10;
 
 pub(super) fn start() -> Result {
     fresh::start()?;
+    orphans::start()?;
     restart::start()?;
     session::start()
 }

@@ -170,6 +170,7 @@ mod mfs {
             c"export_refused",
             Show::Text(|(), to| export::show_refused(to)),
         ),
+        ProcFile::new(c"written_back", Show::Number(|()| Ok(omfs::written_back()))),
         ProcFile::new(c"users", Show::Text(|(), to| users::show_table(to)))
             .writable_up_to(MAX_USER_TABLE, |(), text| users::write_table(text)),
         ProcFile::new(c"trustuids", Show::Text(|(), to| users::show_trusted(to)))

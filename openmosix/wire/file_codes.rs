@@ -116,4 +116,6 @@ op_codes! {
     GetUsers = 47, 0;
     Commit = 48, 0;
     Exclusive = 49, 0;
+    Locate = 50, 0;
+    Sweep = 51, 0;
 }

@@ -85,6 +85,8 @@ pub(crate) enum FileOp<'a> {
     Commit {
         whole: bool,
     },
+    /// Frees the client's deleted files that it has not mentioned in this session.
+    Sweep,
     Release(Records<'a, HandleRelease>),
     /// Announces the client's users. The server validates the table.
     SetUsers {
@@ -140,6 +142,8 @@ pub(crate) enum ObjectOp<'a> {
     Statfs,
     Syncfs,
     Parent,
+    /// Returns the path from the root of the mount.
+    Locate,
     Open {
         flags: u32,
     },
@@ -420,6 +424,7 @@ impl FileRequest {
                 OpCode::Commit => FileOp::Commit {
                     whole: flags & flag::COMMIT_ALL != 0,
                 },
+                OpCode::Sweep => FileOp::Sweep,
                 OpCode::Release => {
                     let releases = Records::<HandleRelease>::new(parts.data)?;
                     releases.iter().try_for_each(|release| release?.check())?;
@@ -441,6 +446,7 @@ impl FileRequest {
                 OpCode::Statfs => Object(ObjectOp::Statfs),
                 OpCode::Syncfs => Object(ObjectOp::Syncfs),
                 OpCode::Parent => Object(ObjectOp::Parent),
+                OpCode::Locate => Object(ObjectOp::Locate),
                 OpCode::Open => Object(ObjectOp::Open { flags }),
                 OpCode::Tmpfile => Object(ObjectOp::Tmpfile { flags, mode }),
                 OpCode::Chmod => Object(ObjectOp::Chmod { mode }),

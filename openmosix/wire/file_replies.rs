@@ -67,11 +67,13 @@ impl FileReply {
             OpCode::Getxattr
             | OpCode::GetUsers
             | OpCode::Listxattr
+            | OpCode::Locate
             | OpCode::Read
             | OpCode::Readdir
             | OpCode::Readlink => result == received,
             OpCode::Statfs | OpCode::Getflags | OpCode::Lock => result == room && received == room,
             OpCode::Write => result <= sent,
+            OpCode::Lease => result <= 1,
             OpCode::Copy => result as u64 <= request.len,
             OpCode::Seek | OpCode::Clone | OpCode::Poll | OpCode::Withdraw => true,
             OpCode::Create | OpCode::Tmpfile => {

@@ -101,7 +101,9 @@ shared_records! {
         /// The access that remains, a [`level`].
         keep: u32,
         /// Non-zero if the server has to store `times`.
-        has_times: u32,
+        has_times: u16,
+        /// Non-zero if the client keeps its pages, and will ask whether the file has changed.
+        watches: u16,
         times: FileTimes,
     }
 
@@ -193,6 +195,8 @@ pub(crate) mod option {
     pub(crate) const RESTORE: u64 = 64;
     /// The client keeps this change of a file's content until it is on the disk.
     pub(crate) const LOGGED: u64 = 128;
+    /// The removal or rename deletes a file that the client has open.
+    pub(crate) const ORPHANS: u64 = 256;
 }
 
 message! {

@@ -199,6 +199,20 @@ static long repeat_until(const char *path, char **arg)
 	return 0;
 }
 
+/* Returns how many of the first @size bytes of a file are in the page cache. */
+static long cached(int fd, long size)
+{
+	unsigned char resident[size / getpagesize()];
+	void *map = mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0);
+	long bytes = 0;
+
+	if (map == MAP_FAILED || mincore(map, size, resident) || munmap(map, size))
+		return -1;
+	for (size_t i = 0; i < sizeof(resident); i++)
+		bytes += (resident[i] & 1) * getpagesize();
+	return bytes;
+}
+
 static long execute(char **arg)
 {
 	long a = atol(arg[1]), b = atol(arg[2]), c = atol(arg[3]), d = atol(arg[4]);
@@ -228,6 +242,7 @@ static long execute(char **arg)
 
 	OP("mmap", (*mapping(a) = mmap(NULL, MAP_SIZE, b, c ?: MAP_SHARED, a, 0)) == MAP_FAILED ?
 	   -1 : 0);
+	OP("cached", cached(a, b));
 	OP("write_mapped", write(a, *mapping(b), c));
 	OP("munmap", munmap(*mapping(a), MAP_SIZE));
 	OP("msync", msync(*mapping(a), MAP_SIZE, MS_SYNC));
@@ -238,6 +253,7 @@ static long execute(char **arg)
 	OP("cat", cat(arg[1]));
 	OP("put", put(arg[1], arg[2]));
 	OP("size", stat(arg[1], &st) ?: st.st_size);
+	OP("links", fstat(a, &st) ?: (long)st.st_nlink);
 	OP("chdir", chdir(arg[1]));
 	OP("chmod", chmod(arg[1], b));
 	OP("mkdir", mkdir(arg[1], 0755));

@@ -190,6 +190,9 @@ int mfs_permission(struct mnt_idmap *idmap, struct inode *inode, int mask)
 
 		if (error)
 			return error;
+	} else if (S_ISDIR(inode->i_mode) && (mask & ~MAY_NOT_BLOCK) == MAY_EXEC && current->nameidata &&
+		   mfs_follow_move(inode, !(mask & MAY_NOT_BLOCK))) {
+		return -ECHILD;
 	}
 	/* Only the server knows whether its mount and its export are writable. */
 	if (mask & MAY_ACCESS && mask & MAY_WRITE)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /* Names of files of a node: looking them up, making, moving and removing them. */
+#include <linux/fs_struct.h>
 #include <linux/namei.h>
 #include <linux/pagemap.h>
 
@@ -78,6 +79,85 @@ static int revalidate(struct inode *dir, const struct qstr *name, struct dentry 
 	if (!inode && can_skip_lookup(dir, flags))
 		return 1;
 	return look_up_again(dir, name, dentry, flags);
+}
+
+/* Looks up the current path of a directory. d_splice_alias() then moves it and its ancestors. */
+static noinline void relocate(struct inode *dir)
+{
+	char *path __free(kfree) = kzalloc(PATH_MAX, GFP_KERNEL);
+	struct mfs_call call = { .request.code = MFS_LOCATE, .data = path, .room = PATH_MAX - 1 };
+	char *rest = path, *name;
+	struct dentry *at, *next;
+
+	if (!path || mfs_do(dir, &call) <= 0)
+		return;
+	at = dget(dir->i_sb->s_root);
+	while (d_can_lookup(at) && !IS_AUTOMOUNT(d_inode(at)) && (name = strsep(&rest, "/"))) {
+		if (!*name)
+			continue;
+		next = lookup_noperm_unlocked(&QSTR(name), at);
+		if (IS_ERR(next))
+			break;
+		dput(at);
+		at = next;
+	}
+	dput(at);
+}
+
+/* Returns the dentry of @dir if it is the working directory or above it. Under RCU. */
+static struct dentry *find_above_cwd(struct inode *dir)
+{
+	struct dentry *at = current->fs ? READ_ONCE(current->fs->pwd.dentry) : NULL;
+
+	if (!at || at->d_sb != dir->i_sb)
+		return NULL;
+	for (; !IS_ROOT(at); at = READ_ONCE(at->d_parent)) {
+		if (d_inode_rcu(at) == dir)
+			return at;
+	}
+	return NULL;
+}
+
+static bool is_current(struct dentry *dentry)
+{
+	struct inode *dir = d_inode_rcu(READ_ONCE(dentry->d_parent));
+	u64 lease = READ_ONCE(dentry->d_time);
+
+	return lease && dir && lease == mfs_lease(dir, false) && !d_unhashed(dentry);
+}
+
+/**
+ * mfs_follow_move - update the place of a directory that a path walk is about to search
+ * @dir: the directory, which the caller has not locked
+ * @may_block: the walk is not in RCU mode
+ *
+ * The VFS revalidates neither the working directory nor "..", although another node may have moved
+ * them.
+ *
+ * Return: 0, or %-ECHILD
+ */
+int mfs_follow_move(struct inode *dir, bool may_block)
+{
+	struct dentry *dentry, *parent;
+	struct name_snapshot name;
+
+	scoped_guard(rcu) {
+		dentry = find_above_cwd(dir);
+		if (!dentry || is_current(dentry))
+			return 0;
+		if (!may_block)
+			return -ECHILD;
+		if (!lockref_get_not_dead(&dentry->d_lockref))
+			return 0;
+	}
+	parent = dget_parent(dentry);
+	take_dentry_name_snapshot(&name, dentry);
+	if (d_unhashed(dentry) || !look_up_again(d_inode(parent), &name.name, dentry, 0))
+		relocate(dir);
+	release_dentry_name_snapshot(&name);
+	dput(parent);
+	dput(dentry);
+	return 0;
 }
 
 const struct dentry_operations mfs_dentry_operations = {
@@ -193,16 +273,11 @@ static int symlink(struct mnt_idmap *idmap, struct inode *dir, struct dentry *de
 }
 
 /* A file must not get a new name before the server has its content. Rust refuses it after a loss. */
-static int write_back_source(struct inode *inode)
-{
-	return mfs_write_back(inode, 0, LLONG_MAX);
-}
-
 static int link(struct dentry *old, struct inode *dir, struct dentry *dentry)
 {
 	struct inode *inode = d_inode(old);
 	struct mfs_call call = { .request.code = MFS_LINK, .inodes[1] = inode };
-	long error = write_back_source(inode) ?: change_entry(dir, dentry, &call);
+	long error = mfs_write_back(inode, 0, LLONG_MAX) ?: change_entry(dir, dentry, &call);
 
 	if (error)
 		return error;
@@ -223,6 +298,8 @@ static void set_victim(struct mfs_call *call, struct dentry *victim)
 	call->inodes[3] = inode;
 	if (inode && (d_is_dir(victim) || (d_count(victim) == 1 && inode->i_nlink == 1)))
 		call->surrender = inode;
+	if (d_is_reg(victim) && inode->i_nlink == 1 && mfs_is_open(inode))
+		call->request.options |= MFS_ORPHANS;
 }
 
 static void lose_name(struct inode *inode)
@@ -259,10 +336,10 @@ static int rename(struct mnt_idmap *idmap, struct inode *dir, struct dentry *den
 		.name2 = target->d_name.name,
 	};
 	u64 lease = mfs_lease(to, false);
-	long error = write_back_source(source);
+	long error = mfs_write_back(source, 0, LLONG_MAX);
 
 	if (flags & RENAME_EXCHANGE)
-		error = error ?: write_back_source(victim);
+		error = error ?: mfs_write_back(victim, 0, LLONG_MAX);
 	else
 		set_victim(&call, target);
 	error = error ?: change_entry(dir, dentry, &call);

@@ -95,6 +95,9 @@ static int release(struct inode *inode, struct file *file)
 	/* Dirty data is left by a mapping or by an exiting task, which cannot wait. */
 	if (file->f_mode & FMODE_WRITE && mfs_is_dirty(inode))
 		mfs_write_back_detached(inode);
+	/* The lease of a cached inode would keep a file that another node has deleted. */
+	if (!inode->i_nlink)
+		d_mark_dontcache(inode);
 	if (mfs->local)
 		__fput_sync(mfs->local);
 	mfs_close(mfs->state);

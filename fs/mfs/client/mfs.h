@@ -156,6 +156,11 @@ static inline bool mfs_is_dirty(struct inode *inode)
 	       mapping_tagged(inode->i_mapping, PAGECACHE_TAG_WRITEBACK);
 }
 
+static inline bool mfs_is_open(const struct inode *inode)
+{
+	return atomic_read(&inode->i_readcount) || atomic_read(&inode->i_writecount);
+}
+
 /* attr.c */
 void mfs_changed(struct inode *inode);
 void mfs_write_for(struct inode *inode, const struct file *file);
@@ -176,6 +181,7 @@ dev_t mfs_device_number(const struct mfs_device *device);
 /* dir.c */
 extern const struct dentry_operations mfs_dentry_operations;
 extern const struct inode_operations mfs_dir_inode_operations;
+int mfs_follow_move(struct inode *dir, bool may_block);
 
 /* direct.c */
 void __mfs_count_traffic(struct inode *inode, u64 bytes);

@@ -3,7 +3,8 @@
  * The page cache of files of other nodes.
  *
  * A folio is filled only if the lease was usable or pinned while the folio was locked. Returning
- * the lease locks and removes every folio afterwards, so the cache is empty without a lease.
+ * the lease locks every folio afterwards, and removes it unless the server watches the file. No
+ * folio is used without a lease.
  *
  * Dirty data is always held by an open file or by a worker with a reference to the inode. It stays
  * under writeback until the server has acknowledged it or its loss has been reported.
@@ -514,6 +515,23 @@ int mfs_wait_unlocked(struct address_space *mapping)
 		cond_resched();
 	}
 	return error;
+}
+
+/*
+ * Prepares a large open file to keep its pages after its stopped lease, and returns 1 if it may. A
+ * fault could map a page after the check of its lease, so a mapped file may not.
+ */
+long mfs_retain_pages(struct inode *inode)
+{
+	struct address_space *mapping = inode->i_mapping;
+
+	if (mapping->nrpages < MAX_FOLIOS || !mfs_is_open(inode) || mapping_mapped(mapping))
+		return 0;
+	mfs_forget_xattrs(inode);
+	mfs_break_user_leases(inode, false);
+	mfs_unmap(inode);
+	return mfs_wait_unlocked(mapping) ?: mfs_write_back(inode, 0, LLONG_MAX) ?:
+	       !mfs_is_dirty(inode) && !mfs_has_pinned_pages(mapping);
 }
 
 /* The lease has been stopped, so no folio is filled or dirtied any more. */

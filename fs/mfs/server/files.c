@@ -203,10 +203,14 @@ long mfs_vfs_transfer(struct file *file, s64 *pos, const struct mfs_buffers *buf
 					     vfs_iter_read(file, &iter, pos, 0);
 }
 
+/* DIRECTORY in openmosix/omfs/server/orphans.rs. */
+#define MFS_ORPHANS_NAME	".mfs-orphans"
+
 struct listing {
 	struct dir_context context;
 	struct kvec buffer;
 	size_t used;
+	bool is_top;
 };
 
 static bool add_entry(struct dir_context *context, const char *name, int len, loff_t pos, u64 ino,
@@ -217,6 +221,9 @@ static bool add_entry(struct dir_context *context, const char *name, int len, lo
 	void *to = listing->buffer.iov_base + listing->used;
 	size_t size = sizeof(entry) + ALIGN(len, 8);
 
+	/* Archivers would fail on it, as the top of a mount may be a user's home. */
+	if (listing->is_top && len == strlen(MFS_ORPHANS_NAME) && !memcmp(name, MFS_ORPHANS_NAME, len))
+		return true;
 	if (listing->buffer.iov_len - listing->used < size)
 		return false;
 	memcpy(to, &entry, sizeof(entry));
@@ -227,7 +234,11 @@ static bool add_entry(struct dir_context *context, const char *name, int len, lo
 
 long mfs_vfs_readdir(struct file *file, s64 *pos, struct kvec buffer)
 {
-	struct listing listing = { .context.actor = add_entry, .buffer = buffer };
+	struct listing listing = {
+		.context.actor = add_entry,
+		.buffer = buffer,
+		.is_top = mfs_is_volume(&file->f_path),
+	};
 	long error;
 
 	/* The handle is shared. A local client holds the f_pos_lock of its own file. */

@@ -193,7 +193,8 @@ static struct vfsmount *get_mount(u64 id)
 	return found;
 }
 
-static int any_name(void *context, struct dentry *dentry)
+/** mfs_any_name - accept any dentry of a decoded file */
+int mfs_any_name(void *context, struct dentry *dentry)
 {
 	return 1;
 }
@@ -209,7 +210,7 @@ static struct dentry *decode_handle(struct vfsmount *mnt, struct mfs_object *obj
 
 	for (;;) {
 		dentry = exportfs_decode_fh_raw(mnt, (struct fid *)object->id, object->kind >> 16,
-						object->kind & 0xffff, 0, any_name, NULL);
+						object->kind & 0xffff, 0, mfs_any_name, NULL);
 		if (dentry != ERR_PTR(-ENOMEM) || time_after(jiffies, deadline) ||
 		    fatal_signal_pending(current))
 			return dentry;
@@ -317,23 +318,34 @@ long mfs_vfs_encode(const struct path *path, struct mfs_object *object)
 }
 
 /*
- * Stores the name of @path below the exported root, and returns its length. Returns -ENOENT if the
- * dentry is not connected to that root, as after decoding a file whose name has left the cache.
+ * Stores the name of @path below @root, and returns its length. Returns -ENOENT if the dentry is not
+ * connected to that root, as after decoding a file whose name has left the cache.
  */
-long mfs_vfs_absolute_name(const struct path *path, struct kvec buffer)
+static long name_below(const struct path *path, const struct path *root, struct kvec buffer)
 {
-	struct path root;
-	char *name;
+	char *name = __d_path(path, root, buffer.iov_base, buffer.iov_len);
 	size_t len;
 
-	get_fs_root(userspace_init_fs, &root);
-	name = __d_path(path, &root, buffer.iov_base, buffer.iov_len);
-	path_put(&root);
 	if (IS_ERR_OR_NULL(name))
 		return name ? PTR_ERR(name) : -ENOENT;
 	len = strlen(name);
 	memmove(buffer.iov_base, name, len);
 	return len;
+}
+
+long mfs_vfs_absolute_name(const struct path *path, struct kvec buffer)
+{
+	struct path root __free(path_put) = {};
+
+	get_fs_root(userspace_init_fs, &root);
+	return name_below(path, &root, buffer);
+}
+
+long mfs_vfs_mount_name(const struct path *path, struct kvec buffer)
+{
+	struct path root = { .mnt = path->mnt, .dentry = path->mnt->mnt_root };
+
+	return d_unlinked(path->dentry) ? -ENOENT : name_below(path, &root, buffer);
 }
 
 /* Finds the cached name number @index of a file. The result need not be below its mount's root. */

@@ -10,7 +10,9 @@
 #define MFS_OPEN_FLAGS	(O_ACCMODE | O_APPEND | O_NOATIME | O_DIRECTORY | O_EXCL)
 
 bool mfs_is_exported(struct super_block *sb);
+int mfs_any_name(void *context, struct dentry *dentry);
 bool mfs_is_coherent(const struct inode *inode);
+bool mfs_is_volume(const struct path *dir);
 bool mfs_has_pinned_pages(struct address_space *mapping);
 long mfs_return_file(struct file *opened, struct file **file);
 void mfs_drop_locks(struct file *file);

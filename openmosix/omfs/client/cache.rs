@@ -5,8 +5,10 @@
 //! Returning a lease takes no inode lock and waits only for I/O under that lease, which the server
 //! never delays for another lease. Nodes that recall each other's leases therefore cannot deadlock.
 
+mod appends;
 mod calls;
 mod late;
+mod retained;
 
 pub(super) use calls::AbandonedChange;
 
@@ -51,6 +53,7 @@ use crate::{
         id::NodeId, //
     },
 };
+use appends::AppendHistory;
 use kernel::{
     bindings::{
         STATX_ATTR_APPEND,
@@ -67,6 +70,7 @@ use kernel::{
     },
 };
 use late::LateWriteback;
+use retained::RetainedPages;
 
 /// A lease for a mapping resists recall until the fault has completed, for at most `FAULT_MS`, and
 /// then for `QUANTUM_MS`. Otherwise competing nodes might never execute the faulting instruction.
@@ -79,6 +83,10 @@ struct CachedFile {
     /// The handle of the lease.
     handle: Option<HandleRef>,
     late: LateWriteback,
+    retained: RetainedPages,
+    /// The cache may differ from the file, so no page may outlast the lease.
+    is_spoiled: bool,
+    appends: AppendHistory,
     /// The attributes with the highest version.
     attr: FileAttributes,
     requesting: bool,
@@ -276,6 +284,9 @@ impl InodeCache {
         attr: &FileAttributes,
         granted: Option<&HandleRef>,
     ) {
+        if granted.is_some() {
+            self.drop_outdated(inode, call);
+        }
         let mut state = self.state.lock();
         if attr.mode == 0 {
             return;
@@ -292,7 +303,8 @@ impl InodeCache {
             state.attr = *attr;
         }
         inode.set_attributes(&state.attr, state.cache.write_lease().is_some());
-        let Some(handle) = granted.filter(|handle| !handle.is_stale()) else {
+        let Some(handle) = granted.filter(|it| !it.is_stale() && state.retained.are_current(call))
+        else {
             return;
         };
         if state.cache.accept(HeldLease {
@@ -301,6 +313,7 @@ impl InodeCache {
             generation: handle.generation(),
         }) {
             handle.begin_lease(self);
+            (state.retained, state.is_spoiled) = (RetainedPages::None, false);
             state.handle = Some(handle.clone());
             state.late.version = OwnVersion::new(call.reply().ticket, attr);
             let for_fault = call.request().is(OpCode::Lease)
@@ -320,9 +333,13 @@ impl InodeCache {
         }
     }
 
-    /// Stops using `lease`, and has a worker return it.
+    /// Stops using `lease`, and has a worker return it and empty the cache.
     pub(crate) fn return_soon(self: &Arc<Self>, lease: LeaseId) {
-        if self.state.update(|state| state.cache.stop(lease)) {
+        let stop = |state: &mut CachedFile| {
+            state.is_spoiled = true;
+            state.cache.stop(lease)
+        };
+        if self.state.update(stop) {
             workqueue::run(self.clone());
         }
     }
@@ -342,10 +359,25 @@ impl InodeCache {
         }
     }
 
-    /// Stops `lease`, writes dirty data back and empties the cache.
+    /// Writes dirty data back, and empties the cache unless it `may_retain` the pages. Returns
+    /// whether it has retained them.
+    fn clean(&self, inode: &MfsInode, may_retain: bool) -> Result<bool> {
+        // The writeback may spoil the cache.
+        if may_retain && inode.retain_pages()? && !self.state.lock().is_spoiled {
+            return Ok(true);
+        }
+        inode.invalidate().and(Ok(false))
+    }
+
+    /// Stops `lease` and [cleans](Self::clean) the cache.
     ///
     /// Returns the lease's handle, or `None` if another task has returned the lease.
-    fn return_now(self: &Arc<Self>, inode: &MfsInode, lease: LeaseId) -> Result<Option<HandleRef>> {
+    fn return_now(
+        self: &Arc<Self>,
+        inode: &MfsInode,
+        lease: LeaseId,
+        may_retain: bool,
+    ) -> Result<Option<HandleRef>> {
         let mut claimed = false;
         let result = self.state.wait(|state| {
             state.cache.stop(lease);
@@ -354,23 +386,28 @@ impl InodeCache {
                 claimed
             }
         });
-        let result = result.and_then(|()| if claimed { inode.invalidate() } else { Ok(()) });
-        if let Err(error) = result {
+        let result = result.and_then(|()| Ok(claimed && self.clean(inode, may_retain)?));
+        let is_retained = result.inspect_err(|_| {
             if claimed {
                 self.state.update(|state| state.cache.abort_return());
             }
             workqueue::run(self.clone());
-            return Err(error);
-        }
-        Ok(claimed.then(|| self.end_return(inode)).flatten())
+        })?;
+        Ok(claimed
+            .then(|| self.end_return(inode, is_retained))
+            .flatten())
     }
 
-    /// Forgets the lease of an empty cache. Dropping the result releases it.
-    pub(crate) fn end_return(&self, inode: &MfsInode) -> Option<HandleRef> {
+    /// Forgets the lease of a cache that is empty or `is_retained`. Dropping the result releases it.
+    pub(crate) fn end_return(&self, inode: &MfsInode, is_retained: bool) -> Option<HandleRef> {
         self.state.update(|state| {
             state.cache.end_return();
             let late = core::mem::take(&mut state.late);
             let handle = state.handle.take()?;
+            if is_retained {
+                state.retained = RetainedPages::Kept(handle.id(), handle.generation());
+                handle.request_watch();
+            }
             handle.end_lease(None);
             let times = inode.take_times();
             late.handle.as_ref().unwrap_or(&handle).end_lease(times);
@@ -379,9 +416,15 @@ impl InodeCache {
     }
 
     /// Returns the current lease in the calling task, whose next request carries the release.
-    pub(super) fn surrender(self: &Arc<Self>, inode: &MfsInode) -> Result<Option<HandleRef>> {
+    pub(super) fn surrender(
+        self: &Arc<Self>,
+        inode: &MfsInode,
+        may_retain: bool,
+    ) -> Result<Option<HandleRef>> {
         let lease = self.state.lock().cache.lease();
-        lease.map_or(Ok(None), |(lease, _)| self.return_now(inode, lease.id))
+        lease.map_or(Ok(None), |(lease, _)| {
+            self.return_now(inode, lease.id, may_retain)
+        })
     }
 }
 
@@ -415,6 +458,6 @@ impl WorkItem for InodeCache {
             inode.break_user_leases(true);
         }
         // A worker is never killed.
-        let _ = this.return_now(&inode, lease.id);
+        let _ = this.return_now(&inode, lease.id, true);
     }
 }

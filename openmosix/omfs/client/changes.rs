@@ -48,7 +48,7 @@ const SHIFTING_MODES: u32 = 0x28;
 
 /// Returns whether `request` writes at the end of its file, wherever that is.
 pub(super) fn appends(request: &FileRequest) -> bool {
-    request.is(OpCode::Write) && request.flags & APPEND != 0
+    request.is(OpCode::Write) && request.flags & APPEND != 0 && !request.wants(option::UNDER_LEASE)
 }
 
 /// Returns whether `request` moves the content of its file.
@@ -78,10 +78,10 @@ impl Effect {
     /// Returns `None` if a crash cannot undo anything that `call` does.
     pub(super) fn of(call: &FileCall<'_>) -> Option<Self> {
         let (request, [target, second, ..]) = (call.request(), call.inodes());
-        // A file without a name does not survive a reboot.
-        let cache = target.filter(|target| target.names() > 0)?.state();
+        let cache = target?.state();
         Some(match OpCode::new(request.code)? {
             OpCode::Create | OpCode::Mkdir | OpCode::Mknod | OpCode::Symlink => Self::Create,
+            OpCode::Tmpfile => Self::Create,
             OpCode::Link if second?.names() == 0 => Self::Opaque,
             OpCode::Link => Self::Link,
             OpCode::Unlink | OpCode::Rmdir => Self::Remove,
@@ -128,6 +128,8 @@ pub(super) struct Change {
     /// The target, and its name if it is no directory.
     pub(super) cache: Arc<InodeCache>,
     pub(super) place: Option<FilePlace>,
+    /// The target has no name, and is gone once it is closed.
+    pub(super) is_orphan: bool,
 }
 
 impl Change {
@@ -160,6 +162,7 @@ impl Change {
             place: (!target.state().is_directory())
                 .then(|| target.place())
                 .flatten(),
+            is_orphan: target.names() == 0,
         };
         Ok(Arc::new(change, GFP_KERNEL)?)
     }
@@ -203,8 +206,11 @@ pub(super) struct ChangeOutcome {
     /// Where the data was written, and how much of it.
     pub(super) pos: u64,
     pub(super) len: usize,
-    /// The file that was created, and its type.
-    created: Option<(ObjectName, u32)>,
+    /// The size of the target afterwards.
+    pub(super) size: u64,
+    /// The file that was created, and its mode.
+    created: Option<ObjectName>,
+    pub(super) mode: u32,
 }
 
 impl ChangeOutcome {
@@ -212,37 +218,38 @@ impl ChangeOutcome {
     pub(super) fn new(effect: Effect, call: &FileCall<'_>) -> Option<Self> {
         let (request, reply) = (call.request(), call.reply());
         let len = usize::try_from(reply.result).ok()?;
-        let created =
-            (effect == Effect::Create).then_some((reply.object, reply.found.attr.mode & S_IFMT));
-        if created.is_some_and(|(_, kind)| kind == 0 || request.is(OpCode::Create) && len == 0) {
+        let (created, mode) = (
+            (effect == Effect::Create).then_some(reply.object),
+            reply.found.attr.mode,
+        );
+        if created.is_some() && (mode == 0 || request.is(OpCode::Create) && len == 0) {
             return None;
         }
-        let is_placed = appends(request) && !request.wants(option::UNDER_LEASE);
         Some(Self {
             time: reply.time.into(),
             before: reply.before.to_ns(),
             times: created.map_or(reply.target.attr.times, |_| reply.found.attr.times),
-            pos: if is_placed {
+            pos: if appends(request) {
                 reply.pos.saturating_sub(len as u64)
             } else {
                 request.pos
             },
             len,
+            size: reply.target.attr.size,
             created,
+            mode,
         })
     }
 
     pub(super) fn created(&self) -> Option<ObjectName> {
-        self.created.map(|(object, _)| object)
+        self.created
     }
 
     pub(super) fn created_regular(&self) -> Option<ObjectName> {
-        self.created
-            .and_then(|(object, kind)| (kind == S_IFREG).then_some(object))
+        self.created.filter(|_| self.mode & S_IFMT == S_IFREG)
     }
 
     pub(super) fn created_directory(&self) -> Option<ObjectName> {
-        self.created
-            .and_then(|(object, kind)| (kind == S_IFDIR).then_some(object))
+        self.created.filter(|_| self.mode & S_IFMT == S_IFDIR)
     }
 }

@@ -3,7 +3,10 @@
 //! Has the server write the changes in the [log](super::log) to its disk, in the background.
 
 use super::{
-    changes::Effect,
+    changes::{
+        appends,
+        Effect, //
+    },
     log::LogEntry,
     requests::Requester,
     session::FileServer, //
@@ -23,6 +26,7 @@ use crate::{
         },
         files::{
             object_key,
+            option,
             ObjectName, //
         },
     },
@@ -51,7 +55,22 @@ fn changed_files(entry: &LogEntry) -> impl Iterator<Item = ObjectName> {
         .and_then(|it| it.created_regular().or(it.created_directory()));
     let second = (request.is(OpCode::Link) || request.is(OpCode::Rename)).then_some(request.to);
     let target = (effect != Effect::Sync).then_some(request.at);
-    [target, second, created].into_iter().flatten()
+    let orphan = entry
+        .change
+        .victim
+        .filter(|_| request.wants(option::ORPHANS));
+    [orphan.map(|it| it.0), target, second, created]
+        .into_iter()
+        .flatten()
+}
+
+fn note_committed(entry: &LogEntry) {
+    if let Some(outcome) = entry.outcome.filter(|_| appends(&entry.change.request)) {
+        entry
+            .change
+            .cache
+            .commit_append(outcome.pos + outcome.len as u64);
+    }
 }
 
 /// The worker for one server.
@@ -74,8 +93,7 @@ impl Committer {
 
     /// Commits the changes that had ended at `clock`.
     fn commit(&self, clock: u64) -> Result {
-        let entries = self.server.log.entries();
-        let entries = entries.filter(|entry| entry.ended.is_some_and(|ended| ended <= clock));
+        let entries = self.server.log.ended_by(clock);
         let (mut files, mut systems) = (KVec::new(), KVec::new());
         for object in entries.flat_map(|entry| changed_files(&entry)) {
             let key = object_key(&object);
@@ -102,7 +120,7 @@ impl Committer {
                     if flags == 0 {
                         self.server.losses.note(&object, error);
                     }
-                    self.server.losses.note_unrepeated();
+                    self.server.losses.note_unrepeated(&object);
                     return Err(error);
                 }
                 result => drop(result?),
@@ -121,7 +139,10 @@ impl WorkItem for Committer {
         match this.commit(clock) {
             // A recovery has repeated the changes meanwhile.
             _ if generation != server.term().generation => {}
-            Ok(()) => log.trim(clock),
+            Ok(()) => {
+                log.ended_by(clock).for_each(|entry| note_committed(&entry));
+                log.trim(clock);
+            }
             Err(error) => {
                 pr_warn_ratelimited!(
                     "node {} cannot write recent changes to its disk: {error:?}\n",
@@ -129,8 +150,7 @@ impl WorkItem for Committer {
                 );
                 // A reboot of the server may still let them be repeated, but writers must go on.
                 if log.is_full() {
-                    server.losses.note_unrepeated();
-                    log.trim(clock);
+                    server.discard_log(clock);
                 }
                 log.note_failure();
                 return server.schedule_commit(false);
@@ -143,6 +163,14 @@ impl WorkItem for Committer {
 }
 
 impl FileServer {
+    /// Removes the changes that had ended at `clock` from the log, although the disk may lack them.
+    pub(super) fn discard_log(&self, clock: u64) {
+        for entry in self.log.ended_by(clock) {
+            self.losses.note_unrepeated(&entry.change.request.at);
+        }
+        self.log.trim(clock);
+    }
+
     /// Has the log committed soon, or at once if that `is_urgent`. Does not sleep.
     pub(super) fn schedule_commit(&self, is_urgent: bool) {
         match self.committer.as_ref().cloned() {

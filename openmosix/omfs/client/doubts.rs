@@ -181,24 +181,30 @@ fn has_appended(
         return Ok(false);
     }
     let handle = requester.open(&object, O_RDONLY, inode.place().as_ref())?;
-    let mut tail = KVVec::zeroed(added.min(BULK), GFP_KERNEL)?;
-    let mut read = FileCall::new(OpCode::Read, 0);
-    read.request_mut().pos = start;
-    read.set_buffer(&mut tail);
-    requester.send_via(&handle, &mut read).map_err(|error| {
-        if error == EBADF {
-            ECONNRESET
-        } else {
-            error
-        }
-    })?;
+    let read = |pos, len| match requester.read(&handle, pos, len, 0) {
+        Err(error) if error == EBADF => Err(ECONNRESET),
+        result => result,
+    };
+    let tail = read(start, added.min(BULK))?;
     let data = call.data().next().unwrap_or_default();
     if added == data.len() && tail.as_slice() == data {
-        return Ok(true);
+        // If records repeat, this one may be another writer's.
+        let len = start.min(BULK as u64);
+        let is_ambiguous =
+            inode.state().has_other_writers() && contains(&read(start - len, len as usize)?, data);
+        return (!is_ambiguous).then_some(true).ok_or(EIO);
     }
     let sample = data.get(..SAMPLE).unwrap_or(data);
-    let is_absent = added <= BULK
-        && !data.starts_with(&tail)
-        && !tail.windows(sample.len().max(1)).any(|it| it == sample);
+    let is_absent = added <= BULK && !data.starts_with(&tail) && !contains(&tail, sample);
     is_absent.then_some(false).ok_or(EIO)
+}
+
+/// Compares at most [`SAMPLE`] bytes at each end of `record`, which bounds the cost.
+fn contains(text: &[u8], record: &[u8]) -> bool {
+    let has_ends = |it: &[u8]| {
+        let mut pairs = it.iter().zip(record);
+        pairs.clone().take(SAMPLE).all(|(a, b)| a == b)
+            && pairs.by_ref().rev().take(SAMPLE).all(|(a, b)| a == b)
+    };
+    text.windows(record.len().max(1)).any(has_ends)
 }

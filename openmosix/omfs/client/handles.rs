@@ -75,6 +75,8 @@ struct HandleEntry {
     lessee: Option<Arc<InodeCache>>,
     /// Timestamps to return with the lease.
     times: Option<FileTimes>,
+    /// The pages stay in the cache after the lease.
+    watches: bool,
     /// Set while the entry is queued for release: the next entry, or zero.
     next_queued: Option<u64>,
 }
@@ -101,6 +103,7 @@ impl HandleEntry {
             handle,
             keep: self.needed_level(),
             has_times: self.times.is_some().into(),
+            watches: self.watches.into(),
             times: self.times.unwrap_or_default(),
         }
     }
@@ -284,6 +287,11 @@ impl HandleRef {
     /// Marks the lease as unused. It is released when a reference is dropped.
     pub(super) fn end_lease(&self, times: Option<FileTimes>) {
         self.with_entry(|entry| (entry.lessee, entry.times) = (None, times));
+    }
+
+    /// Has the server watch the file for writes once the lease has ended.
+    pub(super) fn request_watch(&self) {
+        self.with_entry(|entry| entry.watches = true);
     }
 
     /// Returns the release that dropping this reference would send, to go with another request.

@@ -7,6 +7,7 @@
 
 use super::{
     changes::{
+        appends,
         Change,
         ChangeOutcome,
         Effect, //
@@ -178,10 +179,15 @@ impl ChangeLog {
         }));
     }
 
+    /// Iterates over the changes that had ended at `clock`.
+    pub(super) fn ended_by(&self, clock: u64) -> impl Iterator<Item = LogEntry> + '_ {
+        self.entries()
+            .filter(move |entry| entry.ended.is_some_and(|ended| ended <= clock))
+    }
+
     /// Removes the changes that had ended at `clock`.
     pub(super) fn trim(&self, clock: u64) {
-        self.entries()
-            .filter(|entry| entry.ended.is_some_and(|ended| ended <= clock))
+        self.ended_by(clock)
             .for_each(|entry| self.remove(entry.serial));
     }
 
@@ -255,6 +261,9 @@ impl PendingChange {
         let failures = server.log.state.lock().failures;
         if !self.end(Some(outcome), Some(call.generation())) {
             return false;
+        }
+        if let ([Some(file), ..], true) = (call.inodes(), appends(call.request())) {
+            server.schedule_commit(file.state().note_append(outcome.pos, outcome.len as u64));
         }
         if effect != Effect::Opaque {
             return true;

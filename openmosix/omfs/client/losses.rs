@@ -4,7 +4,7 @@
 //!
 //! Such a file must not get a new name: it would replace a good file, or pass for a complete one. The
 //! record outlives the inode and the mount. It ends when `write()` or `fsync()` has reported the
-//! loss, when the file is emptied or removed, or when a second process insists on replacing a file.
+//! loss, or when the file is emptied or removed.
 
 use crate::{
     sys::mfs::{
@@ -28,25 +28,21 @@ use kernel::{
         RBTree,
         RBTreeNode, //
     },
-    sync::SpinLock,
-    task::Pid, //
+    sync::SpinLock, //
 };
 
 /// The number of records. Further losses are only logged, and reported to open files.
 const MAX_LOSSES: u32 = 1 << 18;
 
-struct Loss {
-    error: Error,
-    /// The process whose attempt to replace a file has failed. Programs such as `mv` try again.
-    refused: Option<Pid>,
+/// Returns a name that stands for the mount of `object`, and that no file has.
+fn file_system(object: &ObjectName) -> ObjectName {
+    [0, object_key(object)[0], 0, 0, 0, 0, 0, 0]
 }
 
 #[derive(Default)]
 struct LossTable {
-    files: RBTree<ObjectKey, Loss>,
+    files: RBTree<ObjectKey, Error>,
     count: u32,
-    /// A change could not be repeated after a crash, and no `syncfs()` has reported that.
-    fails_sync: bool,
 }
 
 /// See the module documentation.
@@ -62,11 +58,7 @@ impl Losses {
     }
 
     pub(crate) fn note(&self, object: &ObjectName, error: Error) {
-        let loss = Loss {
-            error,
-            refused: None,
-        };
-        let Ok(node) = RBTreeNode::new(object_key(object), loss, GFP_KERNEL) else {
+        let Ok(node) = RBTreeNode::new(object_key(object), error, GFP_KERNEL) else {
             return;
         };
         let mut table = self.table.lock();
@@ -75,9 +67,9 @@ impl Losses {
         }
     }
 
-    /// Makes the next `syncfs()` fail.
-    pub(super) fn note_unrepeated(&self) {
-        self.table.lock().fails_sync = true;
+    /// Makes the next `syncfs()` of the file system of `object` fail.
+    pub(super) fn note_unrepeated(&self, object: &ObjectName) {
+        self.note(&file_system(object), EIO);
     }
 
     /// Fails with the cause of a file's loss, and forgets it.
@@ -85,7 +77,7 @@ impl Losses {
         let mut table = self.table.lock();
         let loss = table.files.remove(&object_key(object));
         table.count -= u32::from(loss.is_some());
-        loss.map_or(Ok(()), |loss| Err(loss.error))
+        loss.map_or(Ok(()), Err)
     }
 
     fn collect(&self, inode: &MfsInode) {
@@ -94,19 +86,12 @@ impl Losses {
         }
     }
 
-    fn check_name(&self, inode: &MfsInode, replaces: bool) -> Result {
+    fn check_name(&self, inode: &MfsInode) -> Result {
         self.collect(inode);
-        let (object, process) = (inode.object(), current!().group_leader().pid());
-        let mut table = self.table.lock();
-        let Some(loss) = table.files.get_mut(&object_key(&object)) else {
+        let (key, process) = (object_key(&inode.object()), current!().group_leader().pid());
+        let Some(error) = self.table.lock().files.get(&key).copied() else {
             return Ok(());
         };
-        if replaces && *loss.refused.get_or_insert(process) != process {
-            drop(table);
-            return self.take(&object).or(Ok(()));
-        }
-        let error = loss.error;
-        drop(table);
         pr_warn_ratelimited!(
             "process {process} cannot rename or link a file that has lost data; \
              'sync FILE' accepts the loss\n"
@@ -119,11 +104,11 @@ impl Losses {
         let request = call.request();
         match (OpCode::new(request.code), call.inodes()) {
             (Some(OpCode::Fsync), [Some(file), ..]) => self.collect(file),
-            (Some(OpCode::Link), [_, Some(file), ..]) => self.check_name(file, false)?,
+            (Some(OpCode::Link), [_, Some(file), ..]) => self.check_name(file)?,
             (Some(OpCode::Rename), [_, _, Some(file), other]) => {
-                self.check_name(file, other.is_some())?;
+                self.check_name(file)?;
                 if let Some(other) = other.filter(|_| request.flags & RENAME_EXCHANGE != 0) {
-                    self.check_name(other, true)?;
+                    self.check_name(other)?;
                 }
             }
             _ => {}
@@ -132,8 +117,7 @@ impl Losses {
     }
 
     /// Fails once after [`Self::note_unrepeated`].
-    pub(super) fn check_sync(&self) -> Result {
-        let fails = core::mem::take(&mut self.table.lock().fails_sync);
-        (!fails).then_some(()).ok_or(EIO)
+    pub(super) fn check_sync(&self, object: &ObjectName) -> Result {
+        self.take(&file_system(object))
     }
 }

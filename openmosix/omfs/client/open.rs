@@ -5,6 +5,9 @@
 //! A file is reopened in a new session unless continuing could corrupt data. It fails with `EIO`
 //! instead if it has lost locks, or if it is open for writing and either its data or a
 //! [lock](super::locks) that may protect it has been lost.
+//!
+//! A soft mount reopens a file at its next use. A hard mount reopens all files during its recovery,
+//! so that the server keeps those that are deleted.
 
 use super::{
     cache::InodeCache,
@@ -12,6 +15,7 @@ use super::{
     handles::HandleRef,
     locking,
     locks::LockFile,
+    requests::Requester,
     shares::FileShare, //
 };
 use crate::{
@@ -25,6 +29,7 @@ use crate::{
             MfsFile,
             MfsInode, //
         },
+        task,
         vfs::VfsFile,
         OPEN_EXEC, //
     },
@@ -35,7 +40,8 @@ use crate::{
         },
         files::{
             option,
-            FileRequest, //
+            FileRequest,
+            ObjectName, //
         },
     },
 };
@@ -43,11 +49,17 @@ use kernel::{
     cred::Credential,
     fs::file::flags::{
         O_ACCMODE,
+        O_DIRECTORY,
         O_NOATIME, //
     },
     new_mutex, new_spinlock,
     prelude::*,
+    rbtree::{
+        RBTree,
+        RBTreeNode, //
+    },
     sync::{
+        aref::ARef,
         Arc,
         Mutex,
         SpinLock, //
@@ -60,15 +72,98 @@ struct FileHandles {
     locks: Option<Arc<LockFile>>,
 }
 
+/// The part of an open file that a recovery needs.
+#[pin_data]
+struct FileBinding {
+    cache: Arc<InodeCache>,
+    flags: u32,
+    cred: ARef<Credential>,
+    /// [`InodeCache::losses`] at the time of the open.
+    losses: u32,
+    /// The session of the open. A lock that is lost later may have protected the file.
+    opened_in: u32,
+    #[pin]
+    handles: SpinLock<FileHandles>,
+}
+
+impl FileBinding {
+    fn key(&self) -> usize {
+        core::ptr::from_ref(self).addr()
+    }
+
+    fn check(&self, for_fsync: bool) -> Result {
+        let writable = is_writable(self.flags);
+        let lost_data = (writable || for_fsync) && self.cache.losses() != self.losses;
+        let handles = self.handles.lock();
+        let lost_locks = handles.locks.as_ref().is_some_and(|it| it.is_lost())
+            || (writable && self.cache.server.locks.fences(self.opened_in));
+        if lost_data || lost_locks {
+            Err(EIO)
+        } else {
+            Ok(())
+        }
+    }
+
+    #[inline(never)]
+    fn restore(&self, generation: u32) -> Result {
+        self.check(false)?;
+        let inode = self.cache.grab().ok_or(ESTALE)?;
+        let requester = Requester::recovering(self.cache.server, &self.cred, generation);
+        let handle = requester.open(&inode.object(), self.flags, inode.place().as_ref())?;
+        self.handles.lock().io = handle;
+        Ok(())
+    }
+}
+
+/// The regular files that are open on the hard mounts of one server.
+#[pin_data]
+pub(super) struct OpenFiles {
+    #[pin]
+    files: SpinLock<RBTree<usize, Arc<FileBinding>>>,
+}
+
+impl OpenFiles {
+    pub(super) fn new() -> impl PinInit<Self> {
+        pin_init!(Self { files <- new_spinlock!(RBTree::new(), "OpenFiles::files") })
+    }
+
+    /// Iterates over the files without holding the lock.
+    fn iter(&self) -> impl Iterator<Item = Arc<FileBinding>> + '_ {
+        let mut next = 0;
+        core::iter::from_fn(move || {
+            let file = self
+                .files
+                .lock()
+                .cursor_lower_bound(&next)?
+                .current()
+                .1
+                .clone();
+            next = file.key() + 1;
+            Some(file)
+        })
+    }
+
+    /// Iterates over the objects of the files, with the credentials of their opens.
+    pub(super) fn objects(&self) -> impl Iterator<Item = (ObjectName, ARef<Credential>)> + '_ {
+        self.iter()
+            .filter_map(|file| Some((file.cache.grab()?.object(), file.cred.clone())))
+    }
+
+    /// Reopens all files in session `generation`. Fails if that session has ended.
+    pub(super) fn restore(&self, generation: u32) -> Result {
+        // Any other failure is reported when the file is used.
+        self.iter()
+            .try_for_each(|file| match file.restore(generation) {
+                Err(error) if error == ECONNRESET => Err(error),
+                _ => Ok(()),
+            })
+    }
+}
+
 /// See the module documentation.
 #[pin_data]
 pub(crate) struct OpenFile {
-    cache: Arc<InodeCache>,
-    flags: u32,
-    /// [`InodeCache::losses`] at the time of the open.
-    losses: u32,
-    #[pin]
-    handles: SpinLock<FileHandles>,
+    binding: Arc<FileBinding>,
     #[pin]
     shares: Mutex<KVec<Arc<FileShare>>>,
 }
@@ -102,16 +197,24 @@ impl OpenFile {
             io: handle.share(is_writable(flags)),
             locks: None,
         };
-        KBox::pin_init(
-            pin_init!(Self {
-                cache: inode.state().clone(),
-                flags,
-                losses: inode.state().losses(),
-                handles <- new_spinlock!(handles, "OpenFile::handles"),
-                shares <- new_mutex!(KVec::new(), "OpenFile::shares"),
-            }),
-            GFP_KERNEL,
-        )
+        let cache = inode.state();
+        let binding = pin_init!(FileBinding {
+            cache: cache.clone(),
+            // `O_TMPFILE` includes this flag.
+            flags: flags & !O_DIRECTORY,
+            cred: task::current_cred(),
+            losses: cache.losses(),
+            opened_in: handle.generation(),
+            handles <- new_spinlock!(handles, "FileBinding::handles"),
+        });
+        let binding = Arc::pin_init(binding, GFP_KERNEL)?;
+        let shares = new_mutex!(KVec::new(), "OpenFile::shares");
+        let this = KBox::pin_init(pin_init!(Self { binding, shares <- shares }), GFP_KERNEL)?;
+        if cache.server.is_logging() && cache.is_regular() {
+            let node = RBTreeNode::new(this.binding.key(), this.binding.clone(), GFP_KERNEL)?;
+            cache.server.open_files.files.lock().insert(node);
+        }
+        Ok(this)
     }
 
     /// Opens a file. No request is needed if permission was checked under a sufficient `lease`.
@@ -127,12 +230,14 @@ impl OpenFile {
 
     /// Closes the file. The release continues in the background if the server is slow.
     pub(crate) fn close(this: Pin<KBox<Self>>) {
-        let server = this.cache.server;
+        let server = this.binding.cache.server;
         let queued = server.handles.queued();
+        let listed = server.open_files.files.lock().remove(&this.binding.key());
+        drop(listed);
         let shares = core::mem::take(&mut *this.shares.lock());
         shares.iter().for_each(FileShare::end);
         shares.into_iter().for_each(|share| share.wait_revoked());
-        let locks = this.handles.lock().locks.take();
+        let locks = this.binding.handles.lock().locks.take();
         locks.into_iter().for_each(locking::close);
         drop(this);
         if server.handles.queued() != queued {
@@ -142,21 +247,12 @@ impl OpenFile {
 
     /// Fails if the file must not be used any more. `fsync()` reports losses to readers too.
     pub(crate) fn check(&self, for_fsync: bool) -> Result {
-        let writable = is_writable(self.flags);
-        let lost_data = (writable || for_fsync) && self.cache.losses() != self.losses;
-        let handles = self.handles.lock();
-        let lost_locks = handles.locks.as_ref().is_some_and(|it| it.is_lost())
-            || (writable && self.cache.server.locks.fences(handles.io.generation()));
-        if lost_data || lost_locks {
-            Err(EIO)
-        } else {
-            Ok(())
-        }
+        self.binding.check(for_fsync)
     }
 
     /// Returns whether a migrated process may use the file at the server.
     pub(crate) fn may_share(&self) -> bool {
-        self.check(false).is_ok() && self.cache.is_settled()
+        self.check(false).is_ok() && self.binding.cache.is_settled()
     }
 
     /// Ends `share` when the file is closed.
@@ -173,12 +269,12 @@ impl OpenFile {
 
     /// Returns the session in which the file is open.
     pub(crate) fn generation(&self) -> u32 {
-        self.handles.lock().io.generation()
+        self.binding.handles.lock().io.generation()
     }
 
     /// Returns the handle for I/O, after reopening `file` if its session has ended.
     pub(super) fn handle(&self, file: &MfsFile) -> Result<HandleRef> {
-        let handle = self.handles.lock().io.clone();
+        let handle = self.binding.handles.lock().io.clone();
         if handle.is_stale() {
             self.reopen(file)
         } else {
@@ -189,9 +285,9 @@ impl OpenFile {
     /// Replaces the handle for I/O.
     pub(super) fn reopen(&self, file: &MfsFile) -> Result<HandleRef> {
         self.check(false)?;
-        let handle = open_at_server(file.inode(), self.flags, Some(file.cred()))?;
+        let handle = open_at_server(file.inode(), self.binding.flags, Some(file.cred()))?;
         self.check(false)?;
-        self.handles.lock().io = handle.share(is_writable(self.flags));
+        self.binding.handles.lock().io = handle.share(is_writable(self.binding.flags));
         Ok(handle)
     }
 
@@ -207,10 +303,10 @@ impl OpenFile {
     /// Returns the file through which locks are taken, with a handle of the current session.
     #[inline(never)]
     pub(super) fn lock_file(&self, file: &MfsFile) -> Result<Arc<LockFile>> {
-        let known = self.handles.lock().locks.clone();
+        let known = self.binding.handles.lock().locks.clone();
         if let Some(known) = known {
             if known.handle().is_stale() {
-                self.cache.server.wait_recovered()?;
+                self.binding.cache.server.wait_recovered()?;
                 self.check(false)?;
             }
             if !known.handle().is_stale() {
@@ -219,17 +315,17 @@ impl OpenFile {
         }
         let mut call = FileCall::new(OpCode::Duplicate, 0);
         call.set_file(file);
-        let handle = execute(self.cache.server, &mut call)?.ok_or(EIO)?;
-        let new = LockFile::new(file, self.flags, handle.clone())?;
-        let locks = self.handles.lock().locks.get_or_insert(new).clone();
+        let handle = execute(self.binding.cache.server, &mut call)?.ok_or(EIO)?;
+        let new = LockFile::new(file, self.binding.flags, handle.clone())?;
+        let locks = self.binding.handles.lock().locks.get_or_insert(new).clone();
         locks.renew(handle);
         Ok(locks)
     }
 
     /// Returns the underlying file if the server is local.
     pub(crate) fn local_file(&self) -> Option<Arc<VfsFile>> {
-        let session = self.cache.server.local.as_ref()?;
-        let id = self.handles.lock().io.id();
+        let session = self.binding.cache.server.local.as_ref()?;
+        let id = self.binding.handles.lock().io.id();
         session.handles.get(id).ok().map(|(file, _)| file)
     }
 }

@@ -103,7 +103,8 @@ impl FileServer {
         }
     }
 
-    /// Gives a new session what the lost one had: the changes that a crash has undone, and the locks.
+    /// Gives a new session what the lost one had: the changes that a crash has undone, the locks
+    /// and the open files.
     #[inline(never)]
     fn recover(&'static self, generation: u32) -> Result {
         // The greeting that precedes any request tells whether the server has rebooted.
@@ -116,6 +117,7 @@ impl FileServer {
             redo::run(self, generation)?;
         }
         locking::restore(self, generation)?;
+        self.open_files.restore(generation)?;
         self.end_recovery(generation);
         self.schedule_commit(true);
         Ok(())

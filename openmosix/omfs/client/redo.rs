@@ -6,6 +6,8 @@
 //! therefore repeated only if its files are still in a state that this node has left: a name must
 //! belong to the same file, and a file must have a modification time that the log knows.
 
+mod busy;
+mod names;
 mod survey;
 
 use super::{
@@ -38,15 +40,12 @@ use crate::{
 };
 use kernel::{
     bindings::{
-        S_IFREG,
         S_ISGID,
         S_ISUID, //
     },
-    fs::file::flags::{
-        O_RDWR,
-        O_WRONLY, //
-    },
     prelude::*,
+    rbtree::RBTree,
+    str::BStr,
     sync::Arc, //
 };
 use survey::LogSurvey;
@@ -56,6 +55,9 @@ pub(super) const TICK_NS: i128 = 20_000_000;
 
 /// The error of a change that would overwrite another program's.
 const CONFLICT: Error = ENOLINK;
+
+/// The number of lost changes that a recovery names in the kernel log.
+const MAX_LOGGED: u32 = 1_000;
 
 /// Returns whether the recovery has to start again after `error`.
 pub(super) fn is_transient(error: Error) -> bool {
@@ -74,6 +76,18 @@ fn is_same(found: Option<ObjectName>, expected: Option<ObjectName>) -> bool {
     found.is_some() && found.as_ref().map(object_key) == expected.as_ref().map(object_key)
 }
 
+/// Returns the name of the changed file for the kernel log.
+fn name_of(change: &Change) -> &BStr {
+    BStr::from_bytes(match (&change.place, change.names()) {
+        (Some(place), _) => place.name.to_bytes(),
+        (None, [name, _]) => name.map_or(&b"."[..], CStr::to_bytes),
+    })
+}
+
+fn uid_of(change: &Change) -> u32 {
+    change.cred.euid().into_uid_in_current_ns()
+}
+
 fn grants_privileges(change: &Change) -> bool {
     let (request, [name, _]) = (&change.request, change.names());
     request.is(OpCode::Chmod) && request.mode & (S_ISUID | S_ISGID) != 0
@@ -90,6 +104,9 @@ struct OpenTarget {
     times: Option<FileTimes>,
     /// The times of a file that another program has written after this node's last change on disk.
     foreign_times: Option<FileTimes>,
+    /// The size that the crash has left, and the bytes that have been moved behind it.
+    size: u64,
+    appended: u64,
 }
 
 impl OpenTarget {
@@ -101,12 +118,10 @@ impl OpenTarget {
         change: &Change,
         outcome: &ChangeOutcome,
     ) -> Result {
-        let mut found = KVVec::zeroed(outcome.len, GFP_KERNEL)?;
-        let mut read = FileCall::new(OpCode::Read, 0);
-        read.request_mut().pos = outcome.pos;
-        read.request_mut().options = self.lease.as_ref().map_or(0, |_| option::UNDER_LEASE);
-        read.set_buffer(&mut found);
-        unless_refused(requester.send_via(self.lease.as_ref().unwrap_or(&self.file), &mut read))?;
+        let options = self.lease.as_ref().map_or(0, |_| option::UNDER_LEASE);
+        let via = self.lease.as_ref().unwrap_or(&self.file);
+        let found = unless_refused(requester.read(via, outcome.pos, outcome.len, options))?;
+        let found = found.unwrap_or_default();
         change.with_data(|data| {
             let is_vacant = found
                 .iter()
@@ -122,6 +137,9 @@ struct Redo {
     generation: u32,
     survey: LogSurvey,
     open: Option<OpenTarget>,
+    /// The number of lost changes, and their users.
+    lost: u32,
+    losers: RBTree<u32, ()>,
 }
 
 /// Repeats the log in session `generation`. Fails if it has to be called again.
@@ -131,6 +149,8 @@ pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
         generation,
         survey: LogSurvey::new(server, generation)?,
         open: None,
+        lost: 0,
+        losers: RBTree::new(),
     };
     let result = server
         .log
@@ -139,6 +159,13 @@ pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
             Err(error) if !is_transient(error) => redo.give_up(&entry, error),
             result => result,
         });
+    if redo.lost > MAX_LOGGED {
+        pr_warn!(
+            "the crash of node {} may have lost {} changes in all\n",
+            server.node,
+            redo.lost
+        );
+    }
     redo.close().and(result)
 }
 
@@ -198,21 +225,22 @@ impl Redo {
             change.cache.note_loss();
             self.server.losses.note(at, EIO);
         }
-        self.server.losses.note_unrepeated();
-        let name = match (&change.place, change.names()) {
-            (Some(place), _) => place.name.to_bytes(),
-            (None, [name, _]) => name.map_or(&b"."[..], CStr::to_bytes),
-        };
+        self.server.losses.note_unrepeated(at);
+        let (user, count) = (uid_of(change), self.lost);
+        self.lost += 1;
+        self.losers.try_create_and_insert(user, (), GFP_KERNEL)?;
         let cause = if error == CONFLICT {
             "another program has changed it"
         } else {
             "the node refuses to repeat it"
         };
-        pr_warn_ratelimited!(
-            "the crash of node {} may have lost a change of {:?}: {cause} ({error:?})\n",
-            self.server.node,
-            kernel::str::BStr::from_bytes(name)
-        );
+        if count < MAX_LOGGED {
+            pr_warn!(
+                "the crash of node {} may have lost a change of {:?}: {cause} ({error:?})\n",
+                self.server.node,
+                name_of(change)
+            );
+        }
         Ok(())
     }
 
@@ -240,133 +268,33 @@ impl Redo {
         })
     }
 
-    #[inline(never)]
-    fn create(&mut self, change: &Change, outcome: &ChangeOutcome) -> Result {
-        let (requester, old) = (self.requester(change), outcome.created().ok_or(EINVAL)?);
-        if requester.attributes(&old)?.is_some() {
-            return Ok(());
-        }
-        let created = self.resend(change, |request| {
-            if request.is(OpCode::Create) {
-                (request.code, request.mode) = (OpCode::Mknod as u16, request.mode | S_IFREG);
-            }
-        });
-        let file = self.survey.file(&old)?;
-        let new = match created {
-            // The disk has the deletion too, and a later file with that name.
-            Err(error) if error == EEXIST && file.is_deleted => return Ok(()),
-            Err(error) if error == EEXIST => return Err(CONFLICT),
-            new => new?,
-        };
-        file.is_recreated = true;
-        self.server.aliases.add(&old, &new)?;
-        if outcome.created_regular().is_some() {
-            let mut call = FileCall::new(OpCode::Utimes, 0);
-            call.request_mut().times = outcome.times;
-            unless_refused(requester.send(&old, &mut call))?;
-            let attr = requester.attributes(&old)?.ok_or(ESTALE)?;
-            self.survey.add_time(&old, attr.times.mtime.to_ns())?;
-        }
-        Ok(())
-    }
-
-    fn lookup(&self, change: &Change, second: bool) -> Result<Option<ObjectName>> {
-        let (request, [name, name2]) = (&change.request, change.names());
-        let (dir, name) = if second {
-            (&request.to, name2)
-        } else {
-            (&request.at, name)
-        };
-        self.requester(change).lookup(dir, name.ok_or(EINVAL)?)
-    }
-
-    fn link(&mut self, change: &Change) -> Result {
-        let file = *self.survey.file(&change.request.to)?;
-        let result = match self.lookup(change, false)? {
-            found if is_same(found, Some(change.request.to)) => Ok(()),
-            None if !file.is_damaged => self.resend(change, |_| {}).map(drop),
-            _ => Err(CONFLICT),
-        };
-        result.or_else(|error| {
-            (file.is_deleted && !is_transient(error))
-                .then_some(())
-                .ok_or(error)
-        })
-    }
-
-    fn remove(&mut self, change: &Change) -> Result {
-        if is_same(self.lookup(change, false)?, change.victim.map(|it| it.0)) {
-            self.displace(change)?;
-        }
-        Ok(())
-    }
-
-    /// Repeats a removal or a rename, unless that would delete what another program has written.
-    #[inline(never)]
-    fn displace(&self, change: &Change) -> Result {
-        if let Some((victim, true)) = &change.victim {
-            let attr = self.requester(change).attributes(victim)?;
-            if attr.is_some_and(|attr| self.survey.is_written_since_boot(victim, &attr)) {
-                return Err(CONFLICT);
-            }
-        }
-        self.resend(change, |_| {}).map(drop)
-    }
-
-    #[inline(never)]
-    fn rename(&mut self, change: &Change) -> Result {
-        let (source, victim) = (change.source.ok_or(EINVAL)?, change.victim.map(|it| it.0));
-        let (old, new) = (self.lookup(change, false)?, self.lookup(change, true)?);
-        let file = *self.survey.file(&source)?;
-        if !is_same(old, Some(source)) {
-            // The disk has the rename. A file that it replaces may have been created again in vain.
-            return match change.victim {
-                Some((victim, true))
-                    if is_same(new, Some(victim)) && self.survey.file(&victim)?.is_recreated =>
-                {
-                    self.unlink(change, true)
-                }
-                _ => Ok(()),
-            };
-        }
-        match new {
-            // A damaged file must not replace a good one.
-            Some(_) if file.is_damaged => Err(CONFLICT),
-            Some(_) if !is_same(new, victim) && file.is_recreated && file.is_deleted => {
-                self.unlink(change, false)
-            }
-            Some(_) if !is_same(new, victim) => Err(CONFLICT),
-            _ => self.displace(change),
-        }
-    }
-
-    /// Removes the old name of a rename, or its `second` one.
-    #[inline(never)]
-    fn unlink(&self, change: &Change, second: bool) -> Result {
-        let (request, names) = (&change.request, change.names());
-        let mut call = FileCall::new(OpCode::Unlink, 0);
-        call.set_names([names[usize::from(second)], None]);
-        let dir = if second { &request.to } else { &request.at };
-        self.requester(change).send(dir, &mut call).map(drop)
-    }
-
     /// Repeats a change of a file's content or times.
     fn rewrite(&mut self, entry: &LogEntry, outcome: &ChangeOutcome) -> Result {
         let change = &entry.change;
         let file = *self.survey.file(&change.request.at)?;
         let has_data = change.effect == Effect::Content && !file.is_synced(entry);
         // Even `fdatasync()` leaves the times to be restored.
-        if file.is_damaged || !has_data && entry.serial != file.last {
+        if file.is_damaged || file.is_intact || !has_data && entry.serial != file.last {
             return Ok(());
         }
         let requester = self.requester(change);
-        let target = self.open(change)?;
-        let mut times = outcome.times;
+        let Some(target) = self.open(change)? else {
+            return Ok(());
+        };
+        let (mut times, mut pos) = (outcome.times, outcome.pos);
         if let Some(found) = target.foreign_times {
-            if !has_data {
+            let is_truncated = found.mtime.to_ns() >= times.mtime.to_ns()
+                && change.cache.is_truncated_to(target.size);
+            // The truncation has removed the append, unless other writers have hidden their order.
+            if !has_data || is_truncated && !change.cache.has_other_writers() {
                 return Ok(());
             }
-            target.check_vacant(requester, change, outcome)?;
+            if is_truncated {
+                pos = target.size + target.appended;
+                target.appended += outcome.len as u64;
+            } else {
+                target.check_vacant(requester, change, outcome)?;
+            }
             times = core::cmp::max_by_key(times, found, |it| it.mtime.to_ns());
         }
         target.times = Some(times);
@@ -378,26 +306,25 @@ impl Redo {
                 (request.handle, request.times) = (handle, times);
                 request.options = lease.map_or(0, |_| option::UNDER_LEASE);
                 if request.is(OpCode::Write) {
-                    (request.pos, request.len, request.flags) =
-                        (outcome.pos, outcome.len as u64, 0);
+                    (request.pos, request.len, request.flags) = (pos, outcome.len as u64, 0);
                 }
             })?;
         }
         Ok(())
     }
 
-    /// Opens the target of `change`, and checks that no other program has changed it.
+    /// Opens the target of `change`, and checks that no other program has changed it. Returns `None`
+    /// if the file needs no data, and is being executed.
     #[inline(never)]
-    fn open(&mut self, change: &Arc<Change>) -> Result<&mut OpenTarget> {
+    fn open(&mut self, change: &Arc<Change>) -> Result<Option<&mut OpenTarget>> {
         let (requester, at) = (self.requester(change), &change.request.at);
         let is_open = |open: &OpenTarget| is_same(Some(open.change.request.at), Some(*at));
         if self.open.as_ref().is_some_and(is_open) {
-            return self.open.as_mut().ok_or(EINVAL);
+            return Ok(self.open.as_mut());
         }
         self.close()?;
-        let file = match requester.open(at, O_RDWR, change.place.as_ref()) {
-            Err(error) if error == EACCES => requester.open(at, O_WRONLY, None)?,
-            file => file?,
+        let Some(file) = self.open_unless_executed(change)? else {
+            return Ok(None);
         };
         let (lease, attr) = match unless_refused(requester.lease(&file))? {
             Some(lease) => (Some(lease.handle), Some(lease.attr)),
@@ -413,6 +340,8 @@ impl Redo {
             lease,
             times: None,
             foreign_times,
+            size: attr.map_or(0, |attr| attr.size),
+            appended: 0,
         });
         let mtime = attr.map(|attr| attr.times.mtime.to_ns());
         if mtime
@@ -422,7 +351,7 @@ impl Redo {
         {
             return self.close().and(Err(CONFLICT));
         }
-        self.open.as_mut().ok_or(EINVAL)
+        Ok(self.open.as_mut())
     }
 
     /// Closes the open file. No recall of its lease could be answered during the recovery.

@@ -176,6 +176,23 @@ impl<'a> Requester<'a> {
         self.send(&ObjectName::default(), call)
     }
 
+    /// Reads `len` bytes of an open file. Those beyond its end are zero.
+    #[inline(never)]
+    pub(super) fn read(
+        &self,
+        via: &HandleRef,
+        pos: u64,
+        len: usize,
+        options: u64,
+    ) -> Result<KVVec<u8>> {
+        let mut data = KVVec::zeroed(len, GFP_KERNEL)?;
+        let mut call = FileCall::new(OpCode::Read, 0);
+        (call.request_mut().pos, call.request_mut().options) = (pos, options);
+        call.set_buffer(&mut data);
+        self.send_via(via, &mut call)?;
+        Ok(data)
+    }
+
     /// Takes a file away from all its other users.
     #[inline(never)]
     pub(super) fn lease(&self, via: &HandleRef) -> Result<BareLease> {

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     lease::LeaseId,
+    omfs::count_writeback,
     sys::{
         mfs::{
             call::FileCall,
@@ -27,7 +28,7 @@ use kernel::{
 };
 
 /// The interval at which a hard mount retries a file that is being executed or is pinned.
-const BUSY_MS: u32 = 5_000;
+pub(super) const BUSY_MS: u32 = 5_000;
 
 /// Executes the writeback in `call`. Fails with `ENOLINK` if another program has changed the file.
 pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
@@ -54,7 +55,7 @@ pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
         }
     };
     call.request_mut().handle = lease;
-    result
+    result.inspect(|()| count_writeback(call.size()))
 }
 
 /// Replaces the lease `lost`, unless another batch of the writeback has done that.

@@ -16,6 +16,7 @@ use super::{
     locks::HeldLocks,
     log::ChangeLog,
     losses::Losses,
+    open::OpenFiles,
     poller::Watchdog,
     unlocks::DelayedUnlocks,
 };
@@ -131,6 +132,8 @@ pub(crate) struct FileServer {
     #[pin]
     pub(super) handles: RemoteHandles,
     #[pin]
+    pub(super) open_files: OpenFiles,
+    #[pin]
     pub(super) locks: HeldLocks,
     #[pin]
     pub(super) unlocks: DelayedUnlocks,
@@ -194,6 +197,7 @@ impl FileServer {
                 state <- Monitor::new(new_spinlock!(SessionState::default(), "FileServer::state")),
                 lanes <- LanePool::new(),
                 handles <- RemoteHandles::new(),
+                open_files <- OpenFiles::new(),
                 locks <- HeldLocks::new(),
                 unlocks <- DelayedUnlocks::new(),
                 log <- ChangeLog::new(),
@@ -319,8 +323,7 @@ impl FileServer {
                 "node {} may lack the last changes of this node\n",
                 self.node
             );
-            self.losses.note_unrepeated();
-            self.log.trim(u64::MAX);
+            self.discard_log(u64::MAX);
         }
     }
 

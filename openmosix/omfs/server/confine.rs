@@ -5,6 +5,7 @@
 //! Each request is judged by the current path of its file, so an object name or a handle loses its
 //! use when the file leaves the folders. The server never follows a symbolic link for a client.
 
+use super::orphans;
 use crate::{
     omfs::{
         export,
@@ -62,6 +63,9 @@ impl Confinement<'_> {
             if by_name(&alias)? == Exposure::Inside {
                 return Ok((Exposure::Inside, alias));
             }
+        }
+        if orphans::is_adopted(path.inode()) {
+            return Ok((Exposure::Inside, path));
         }
         Ok((Exposure::Outside, path))
     }

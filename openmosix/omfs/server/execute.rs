@@ -8,6 +8,7 @@ use super::{
     fresh,
     handles::without_recalls,
     leases,
+    orphans,
     restart,
     session::FileSession,
     shares,
@@ -67,7 +68,11 @@ use crate::{
     },
 };
 use kernel::{
-    bindings::MAY_READ,
+    bindings::{
+        MAY_EXEC,
+        MAY_READ,
+        MAY_WRITE, //
+    },
     fs::file::flags::{
         O_ACCMODE,
         O_RDWR,
@@ -141,7 +146,7 @@ pub(crate) fn run(
     response: &mut Response,
 ) {
     if request.release.handle != 0 {
-        session.handles.release(&request.release);
+        session.release(&request.release);
     }
     let rights = caller.rights;
     let is_privileged = caller.is_privileged && rights.is_some_and(|rights| !rights.squash);
@@ -215,17 +220,19 @@ impl Execution<'_> {
                 is_quiet,
             } => {
                 self.session.set_state(is_hard, is_quiet);
+                self.session.note_poll();
                 self.poll(wait)
             }
             FileOp::Commit { whole } => {
                 fault_inject::hit(Point::FileCommit).or(Err(ENOMEM))?;
                 without_recalls(|| vfs::commit(&request.at, whole)).map_err(to_stale)
             }
+            FileOp::Sweep => self.session.orphans.sweep(self.session).and(Ok(0)),
             FileOp::Release(releases) => {
                 releases
                     .iter()
                     .flatten()
-                    .for_each(|release| self.session.handles.release(&release));
+                    .for_each(|release| self.session.release(&release));
                 Ok(0)
             }
             FileOp::SetUsers {
@@ -287,6 +294,9 @@ impl Execution<'_> {
                 result => break result.map_err(to_stale)?,
             }
         };
+        if self.wants(option::RESTORE) {
+            orphans::adopt(self.session.node, &path);
+        }
         self.folders
             .admit(path, self.request.needs_write_access(), ESTALE)
     }
@@ -317,6 +327,11 @@ impl Execution<'_> {
                 .path
                 .as_ref()
                 .map_or(Ok(0), |path| vfs::getattr(path, &mut to.attr));
+            let hidden = file
+                .path
+                .as_ref()
+                .map(|it| orphans::hidden_links(it.inode()));
+            to.attr.nlink = to.attr.nlink.saturating_sub(hidden.unwrap_or(0));
             to.attr.flags |= if squash { SQUASHED } else { 0 };
             result
         };
@@ -387,16 +402,41 @@ impl Execution<'_> {
         Ok(result)
     }
 
+    /// Runs `remove`, which deletes the entry `name` of `dir`.
+    #[inline(never)]
+    fn displace(
+        &self,
+        dir: &VfsPath,
+        name: &CStr,
+        remove: &dyn Fn() -> Result<i64>,
+    ) -> Result<i64> {
+        let is_kept = self.wants(option::ORPHANS)
+            && self.session.is_hard()
+            && vfs::access(dir, MAY_WRITE | MAY_EXEC, false).is_ok();
+        match is_kept.then(|| self.folders.lookup(dir, name)) {
+            Some(Ok(victim)) => orphans::keep_during(self.session, &victim, remove),
+            _ => remove(),
+        }
+    }
+
     fn on_entry(&mut self, dir: &VfsPath, name: &CStr, op: EntryOp<'_>) -> Result<i64> {
         let FileRequest { umask, to, .. } = self.request;
         match op {
             EntryOp::Create { flags, mode } => {
                 return self.created(vfs::create(dir, name, flags, mode, *umask)?, flags)
             }
-            EntryOp::Link => return vfs::link(dir, name, &self.resolve(to)?),
-            EntryOp::Remove { directory } => return vfs::remove(dir, name, directory),
+            EntryOp::Link => {
+                let file = self.resolve(to)?;
+                return vfs::link(dir, name, &file)
+                    .inspect(|_| orphans::release(self.session, &file));
+            }
+            EntryOp::Remove { directory } => {
+                return self.displace(dir, name, &|| vfs::remove(dir, name, directory));
+            }
             EntryOp::Rename { new_name, flags } => {
-                return vfs::rename(dir, name, &self.resolve(to)?, new_name, flags)
+                let new_dir = self.resolve(to)?;
+                let rename = || vfs::rename(dir, name, &new_dir, new_name, flags);
+                return self.displace(&new_dir, new_name, &rename);
             }
             EntryOp::Lookup => 0,
             EntryOp::Mkdir { mode } => vfs::mkdir(dir, name, mode, *umask)?,
@@ -450,8 +490,11 @@ impl Execution<'_> {
                 Ok(0)
             }
             ObjectOp::Tmpfile { flags, mode } => {
-                self.created(vfs::tmpfile(path, flags, mode, self.request.umask)?, flags)
+                let created = vfs::tmpfile(path, flags, mode, self.request.umask)?;
+                orphans::keep(self.session, created.0.path());
+                self.created(created, flags)
             }
+            ObjectOp::Locate => self.response.fill(|buffer| vfs::mount_name(path, buffer)),
             ObjectOp::Parent => self.find(&vfs::parent(path)?),
             ObjectOp::Access { mask } => {
                 let is_ancestor = self.folders.locate(path.clone())?.0 != Exposure::Inside;

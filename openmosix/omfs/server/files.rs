@@ -21,6 +21,7 @@ use crate::{
         Point, //
     },
     lease::LeaseMode,
+    omfs::count_writeback,
     sys::{
         mfs::vfs::{
             self,
@@ -207,6 +208,7 @@ impl Execution<'_> {
             rest = rest.get(done..).filter(|_| done > 0).ok_or(EIO)?;
         }
         vfs::set_times(file, &self.request.times);
+        count_writeback(data.len());
         if data.len() == BULK {
             vfs::start_writeback(file, start, data.len());
         }
@@ -214,7 +216,8 @@ impl Execution<'_> {
     }
 
     /// Leases an open file under a new handle. Fails with `EAGAIN` if no lease is available now, and
-    /// with `ESHUTDOWN` while this node is being switched off.
+    /// with `ESHUTDOWN` while this node is being switched off. Returns 1 if the file has not been
+    /// written since the client has returned the lease `pos`.
     fn lease(
         &mut self,
         via: &VfsFile,
@@ -253,6 +256,9 @@ impl Execution<'_> {
             LeaseGuard::offer(session.holder, id, &file, Some(via)).ok_or(EAGAIN)?
         };
         self.target.set_handle(file, Some(lease), false);
-        Ok(0)
+        Ok(session
+            .handles
+            .end_watch(path.inode(), self.request.pos)
+            .into())
     }
 }

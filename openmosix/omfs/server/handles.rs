@@ -14,7 +14,11 @@ use super::{
 };
 use crate::{
     lease::{
-        table::HolderId,
+        table::{
+            FileKey,
+            HolderId, //
+        },
+        LeaseId,
         LeaseMode, //
     },
     sys::{
@@ -110,6 +114,9 @@ struct HandleSet {
     /// Releases that are still closing their file.
     releasing: u32,
     retained: KVec<(VfsPath, Deadline)>,
+    /// The returned leases whose pages the client keeps. Each pins its file, so it ends when any
+    /// handle of that file is closed.
+    watches: RBTree<FileKey, LeaseGuard>,
 }
 
 /// See the module documentation. Files are closed outside the lock.
@@ -161,6 +168,39 @@ impl ServedHandles {
     /// Returns whether the file of any handle satisfies `test`.
     pub(super) fn any(&self, test: impl Fn(&VfsFile) -> bool) -> bool {
         self.set.lock().open.values().any(|it| test(&it.file))
+    }
+
+    /// Returns the files whose inodes satisfy `test`.
+    pub(super) fn select(&self, test: impl Fn(&VfsInode) -> bool) -> Result<KVVec<VfsPath>> {
+        let mut paths = KVVec::new();
+        let set = self.set.lock();
+        for path in set.open.values().map(|it| it.file.path()) {
+            if test(path.inode()) {
+                paths.push(path.clone(), GFP_KERNEL)?;
+            }
+        }
+        Ok(paths)
+    }
+
+    /// Returns whether a file has not been written since the return of `lease`, and ends its watch.
+    pub(super) fn end_watch(&self, inode: &VfsInode, lease: LeaseId) -> bool {
+        let watch = self.set.lock().watches.remove(&inode.key());
+        watch.is_some_and(|watch| watch.is_unwritten_since(lease))
+    }
+
+    /// Keeps a returned lease on `path` as a watch, if the client has that path open.
+    fn begin_watch(&self, lease: LeaseGuard, path: &VfsPath) -> Result {
+        let node = RBTreeNodeReservation::new(GFP_KERNEL)?;
+        let mut set = self.set.lock();
+        let is_open = set.open.values().any(|it| it.file.path().id() == path.id());
+        is_open.then_some(()).ok_or(EBADF)?;
+        lease.watch();
+        let older = set
+            .watches
+            .insert(node.into_node(path.inode().key(), lease));
+        drop(set);
+        drop(older);
+        Ok(())
     }
 
     /// Returns how many handles of `inode` are read-only, and how many are writable.
@@ -265,7 +305,7 @@ impl ServedHandles {
         let Some(handle) = set.open.get_mut(&id) else {
             return;
         };
-        let lease = handle.lease.take();
+        let (lease, path) = (handle.lease.take(), handle.file.path().clone());
         let replaced = read_only.map(|file| core::mem::replace(&mut handle.file, file));
         let closed = (release.keep == level::NONE).then(|| set.open.remove(&id));
         set.count -= u32::from(closed.is_some());
@@ -275,9 +315,19 @@ impl ServedHandles {
             share.remove_current();
             set.count -= 1;
         }
+        let watch = closed
+            .is_some()
+            .then(|| set.watches.remove(&path.inode().key()));
         set.releasing += 1;
         drop(set);
-        without_recalls(|| drop((replaced, closed, lease)));
+        without_recalls(|| {
+            drop((replaced, closed, watch));
+            // Without a watch the client drops its pages.
+            let _ = lease
+                .filter(|_| release.watches != 0)
+                .map(|it| self.begin_watch(it, &path));
+            drop(path);
+        });
         self.set.lock().releasing -= 1;
     }
 

@@ -263,6 +263,16 @@ impl LeaseGuard {
         locked(|state, now| state.table.reclaim(self.claim.holder, self.claim.id, now))
     }
 
+    /// Ends the lease, but notes the next write to the file.
+    pub(super) fn watch(&self) {
+        locked(|state, _| state.table.watch(self.claim));
+    }
+
+    /// Returns whether this is the lease `id`, and its file has not been written since it ended.
+    pub(super) fn is_unwritten_since(&self, id: LeaseId) -> bool {
+        id == self.claim.id && locked(|state, _| state.table.is_unwritten(self.claim.holder, id))
+    }
+
     pub(super) fn recall(&self) {
         locked(|state, now| state.table.recall(self.claim.holder, self.claim.id, now));
     }

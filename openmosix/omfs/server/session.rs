@@ -11,7 +11,11 @@
 use super::{
     execute::Response,
     handles::ServedHandles,
-    leases, //
+    leases,
+    orphans::{
+        self,
+        OrphanSweeper, //
+    },
 };
 use crate::{
     cluster, grants,
@@ -44,7 +48,10 @@ use crate::{
         workqueue, //
     },
     wire::{
-        files::FileReply,
+        files::{
+            FileReply,
+            HandleRelease, //
+        },
         id::NodeId, //
     },
 };
@@ -94,6 +101,10 @@ pub(crate) struct FileSession {
     is_quiet: Atomic<bool>,
     /// The client has been silent for too long, and its handles have been withdrawn.
     is_dormant: Atomic<bool>,
+    /// The client has polled, so it has restored all that it had in an earlier session.
+    is_restored: Atomic<bool>,
+    #[pin]
+    pub(super) orphans: OrphanSweeper,
     #[pin]
     pub(crate) handles: ServedHandles,
     #[pin]
@@ -187,6 +198,8 @@ impl FileSession {
                 is_hard: Atomic::new(false),
                 is_quiet: Atomic::new(true),
                 is_dormant: Atomic::new(false),
+                is_restored: Atomic::new(false),
+                orphans <- OrphanSweeper::new(),
                 handles <- ServedHandles::new(*holder),
                 slots <- new_mutex!(KVVec::new(), "FileSession::slots"),
                 users <- new_mutex!(ClientUsers::default(), "FileSession::users"),
@@ -229,6 +242,7 @@ impl FileSession {
             previous.close();
             workqueue::run_now(previous);
         }
+        orphans::forget(&new);
         Ok(Some(new))
     }
 
@@ -245,6 +259,27 @@ impl FileSession {
     pub(super) fn set_state(&self, is_hard: bool, is_quiet: bool) {
         self.is_hard.store(is_hard, Relaxed);
         self.is_quiet.store(is_quiet, Relaxed);
+    }
+
+    pub(super) fn note_poll(&self) {
+        self.is_restored.store(true, Relaxed);
+    }
+
+    pub(super) fn is_restored(&self) -> bool {
+        self.is_restored.load(Relaxed)
+    }
+
+    /// Processes a release. The space of an orphan is freed without delay.
+    pub(super) fn release(&self, release: &HandleRelease) {
+        let file = self
+            .is_hard()
+            .then(|| self.handles.get(release.handle).ok());
+        let path = file.flatten().map(|(file, _)| file.path().clone());
+        let orphan = path.filter(|path| orphans::hidden_links(path.inode()) > 0);
+        self.handles.release(release);
+        if let Some(orphan) = orphan {
+            orphans::release(self, &orphan);
+        }
     }
 
     pub(super) fn is_hard(&self) -> bool {
@@ -385,6 +420,10 @@ impl WorkItem for FileSession {
         session.handles.expire_retained();
         if session.is_closed() {
             return;
+        }
+        if session.is_restored() {
+            // Without memory the next run makes up for this one.
+            let _ = session.orphans.run(&session);
         }
         if session.survives() {
             workqueue::run_after(session, CHECK_MS);

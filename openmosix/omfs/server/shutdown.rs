@@ -7,6 +7,7 @@
 
 use super::{
     leases,
+    orphans,
     session, //
 };
 use crate::{
@@ -52,6 +53,7 @@ pub(crate) fn run<R>(flush: impl FnOnce(), off: impl FnOnce() -> R) -> R {
     while session::all().any(|it| !it.is_quiet() && leases::is_awaited(it.holder, since))
         && sleep_ms(POLL_MS).is_ok()
     {}
+    session::all().for_each(|session| drop(orphans::keep_all(&session)));
     let result = off();
     CLOSING.fetch_sub(1, Full);
     RECALLING.fetch_sub(1, Full);

@@ -140,6 +140,13 @@ impl MfsInode {
         unsafe { bindings::mfs_unmap(self.as_ptr()) };
     }
 
+    /// Writes dirty data back if the pages are worth keeping without a lease, and returns whether
+    /// they are. Fails only if the task is killed.
+    pub(crate) fn retain_pages(&self) -> Result<bool> {
+        // SAFETY: The inode is valid.
+        checked(unsafe { bindings::mfs_retain_pages(self.as_ptr()) } as i64).map(|it| it != 0)
+    }
+
     /// Writes dirty data back and empties the cache. Fails only if the task is killed.
     pub(crate) fn invalidate(&self) -> Result {
         // SAFETY: The inode is valid.

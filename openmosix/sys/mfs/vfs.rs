@@ -231,6 +231,18 @@ vfs_calls! {
     absolute_name = mfs_vfs_absolute_name(path: &VfsPath, buffer: &mut [u8]) -> count;
     /// Returns one of the cached names of a file. Fails with `ENOENT` after the last.
     alias = mfs_vfs_alias(path: &VfsPath, index: u32) -> path;
+    /// Like [`absolute_name`], from the root of the mount.
+    mount_name = mfs_vfs_mount_name(path: &VfsPath, buffer: &mut [u8]) -> count;
+
+    /// Returns the link count of a regular file, and `u32::MAX` for any other.
+    links = mfs_vfs_links(inode: &VfsInode) -> u32;
+    /// Returns the topmost directory into which a file can be linked. Fails with `EOPNOTSUPP` if
+    /// the file system does not outlast a reboot.
+    volume = mfs_vfs_volume(path: &VfsPath) -> path;
+    /// Iterates over the exported mounts. The cursor starts at zero.
+    next_mount = mfs_vfs_next_mount(cursor: &mut i64) -> path;
+    /// Like [`link`], also for a file without a name.
+    relink = mfs_vfs_relink(dir: &VfsPath, name: &CStr, file: &VfsPath) -> count;
 
     lookup = mfs_vfs_lookup(dir: &VfsPath, name: &CStr) -> path;
     parent = mfs_vfs_parent(dir: &VfsPath) -> path;

@@ -16,6 +16,7 @@ from .patience import LONG, until
 from .scenario import single
 
 REFUSALS = 1000000
+ORPHANS = DISK + "/.mfs-orphans"
 LONG_CUT, SESSION = 300, 30  # seconds
 TREE = "find . -path ./lost+found -prune -o -type f -printf '%p %m %n %s %T@\\n' -exec cksum {} + -o -printf '%p %y %m %l\\n'"
 
@@ -203,6 +204,166 @@ def later_work(cluster):
         client("syncfs", client.open("good"), gives="EIO")
 
 
+def copies(cluster):
+    """A recovery fills a directory that was made again, keeps the source of a lost copy, and reports on its disk"""
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        cluster[1].shell(f"cd {DISK}; printf data | tee first >second; printf old >backup; sync")
+        with uncommitted(cluster):
+            cluster[2].shell(f"cd {seen_from(2)}; mkdir out; cp first out/; rm first; cp second backup; rm second")
+            with crashed(cluster, 2, 3):
+                cluster[1].shell(f"cd {DISK}; mkdir out; printf other >backup")
+        for name, text in (("out/first", "data"), ("backup", "other"), ("second.mfs-rescued", "data")):
+            client("cat", name, gives=text)
+        expect("the names", ["backup", "lost+found", "out", "second.mfs-rescued"], sorted(cluster[1].list(DISK)), 1)
+        cluster[2].shell("touch /mfs/1/tmp/unrelated; sync -f /mfs/1/tmp; rm /mfs/1/tmp/unrelated")
+        client("syncfs", client.open("backup"), gives="EIO")
+
+
+def orphans(cluster):
+    """Open files without a name survive a crash and a reboot, and are removed when they are closed"""
+    def hidden():
+        return sorted(name.split("-")[0] for name in cluster[1].list(ORPHANS) or [])
+
+    def check(text):
+        for fd in files:
+            client("write", fd, text[-1])
+            client("pread", fd, 0, 9, gives=text)
+            client("links", fd)
+
+    with hard(cluster, 2, 3), actors(cluster, 2, 3) as (client, other), contextlib.ExitStack() as stack:
+        cluster[1].shell(f"cd {DISK}; mkdir folder; cp {probe('fileops')} folder/program; sync")
+        for actor in (client, other):
+            actor("chdir", "folder")
+        program = Actor(stack.enter_context(cluster[2].start([seen_from(2, DISK + "/folder/program")], tty=True)))
+        files = [client.open("foreign")]
+        shared = other.open("foreign")
+        cluster[1].shell(f"cd {DISK}/folder; rm foreign program")
+        until(hidden, lambda: hidden() == ["2", "2", "3"])
+        expect("a client lists the links", False, ".mfs-orphans" in cluster[2].list(seen_from(2)), 2)
+        for is_on_disk in (True, False):
+            cluster[1].must(["sync"])
+            with uncommitted(cluster):
+                files += [client.open(name) for name in ("removed", "replaced")]
+                files.append(client.open(".", os.O_RDWR | os.O_TMPFILE | os.O_EXCL))
+                client("unlink", "removed")
+                client("put", "new", "new")
+                client("rename", "new", "replaced")
+                client("unlink", "replaced")
+                if is_on_disk:
+                    cluster[1].must(["sync"])
+                    continue
+                check("a")
+                for fd in files:
+                    client("sync_range", fd)
+                with crashed(cluster, 2, 3):
+                    cluster[1].write("/proc/hpc/admin/export", f"no_root_squash {DISK}/folder")
+        check("ab")
+        cluster[1].write("/proc/hpc/admin/export", "no_root_squash")
+        late = client.dirty("late", "kept")
+        cluster[1].must(["rm", DISK + "/folder/late"])
+        fileops.restart_in_order(cluster)
+        check("abc")
+        client("pread", late, 0, 9, gives="kept")
+        other("pread", shared, 0, 9, gives="abc")
+        program("put", seen_from(2, DISK + "/output"), "running")
+        client("syncfs", late)
+        program.send("exit")
+        for fd in (*files, late):
+            client("close", fd)
+        until(hidden, lambda: hidden() == ["3"])
+        with crashed(cluster, 2, 3):
+            other("close", shared)
+        until(hidden, lambda: cluster[1].list(ORPHANS) is None)
+
+
+def temporary_files(cluster):
+    """A closed temporary file frees its space at once and for a recovery, and a lock file has no link"""
+    size = "import os; os.posix_fallocate(os.open('.', os.O_RDWR | os.O_TMPFILE), 0, 25 << 20)"
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        with actors(cluster, 1) as (server,):
+            ours, theirs = client.open("lock"), server.open("lock")
+            client("flock", ours, LOCK_EX)
+            client("unlink", "lock")
+            client("flock", ours, LOCK_UN)
+            server("flock", theirs, LOCK_EX)
+            server("links", theirs)
+            client("close", ours)
+        with uncommitted(cluster):
+            fd = client.open(".", os.O_RDWR | os.O_TMPFILE)
+            client("fill", fd, 25 * MIB)
+            client("sync_range", fd)
+            cluster[1].must(["sync"])
+            client("close", fd)
+            cluster[2].shell(f"""cd {seen_from(2)}; for _ in 1 2 3; do python3 -c "{size}"; done
+                head -c 20M /dev/urandom >result""")
+            checksum = cluster[1].must(["cksum", DISK + "/result"])
+            with crashed(cluster, 2, 3):
+                pass
+        client("syncfs", client.open("result"))
+        expect("the result", checksum, cluster[1].must(["cksum", DISK + "/result"]), 1)
+
+
+def executed(cluster):
+    """A recovery waits for a program on the server only if its file lacks data"""
+    with hard(cluster, 2, 3), contextlib.ExitStack() as stack:
+        cluster[1].shell(f"cd {DISK}; tee touched copied <{probe('fileops')} >program; chmod +x t* c* p*; sync")
+        with uncommitted(cluster):
+            cluster[2].shell(f"cd {seen_from(2)}; touch touched; cat {probe('fileops')} >copied")
+            cluster[1].must(["sync"])
+            cluster[2].shell(f"printf signature >>{seen_from(2)}/program")
+            with disconnected(cluster, 2, 3):
+                fileops.reboot_server(cluster)
+                for name in ("touched", "copied", "program"):
+                    program = Actor(stack.enter_context(cluster[1].start([f"{DISK}/{name}"], tty=True)))
+                    program("chdir", "/")
+        until(lambda: "no warning", lambda: 'the end of its program "program"' in cluster[2].must(["dmesg"]), LOST)
+        program.send("exit")
+        cluster[2].must(["sync", "-f", seen_from(2)], LOST)
+        expect("the end of the file", "signature", cluster[1].must(["tail", "-c", "9", DISK + "/program"]), 1)
+
+
+def shared_log(cluster):
+    """A recovery neither undoes the truncation of a shared log, nor takes a repeated record for its own"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 2) as (rotated, counter):
+        with actors(cluster, 1) as (server,):
+            theirs = {name: server.open(name, CREATE | os.O_APPEND) for name in ("log", "count")}
+            log, count = (actor.open(name, os.O_WRONLY | os.O_APPEND) for actor, name in ((rotated, "log"), (counter, "count")))
+            for actor, fd in ((counter, count), (server, theirs["count"]), (counter, count)):
+                actor("write", fd, "x")
+            rotated("write", log, "old")
+            # A change that cannot be repeated returns after the commit of the whole log.
+            cluster[2].must(["chattr", "+d", seen_from(2, DISK + "/count")])
+            cluster[1].write("/proc/hpc/admin/fault", f"file-commit {REFUSALS}")
+            rotated("write", log, "rotated")
+            server("ftruncate", theirs["log"], 0)
+            cluster[1].write("/proc/hpc/admin/fault", f"file-reply {REFUSALS}")
+            counter.send("write", count, "x")
+            cluster[1].until(DISK + "/count", "xxxx")
+        cluster[1].must(["sync"])
+        with crashed(cluster, 2, 3):
+            pass
+        counter.returns("EIO", LOST)
+        rotated("write", log, "new")
+        rotated("cat", "log", gives="new")
+
+
+def stepped_clock(cluster):
+    """A repeated removal destroys no later work if the server's clock is corrected after its boot"""
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        cluster[1].shell(f"cd {DISK}; printf old >file; sync")
+        try:
+            with uncommitted(cluster):
+                client("unlink", "file")
+                client("put", "new", "kept")
+                with crashed(cluster, 2, 3):
+                    cluster[1].shell(f"printf later >{DISK}/file; date -s '1 hour'")
+        finally:
+            cluster[1].must(["date", "-s", f"@{time.time()}"])
+        client("cat", "file", gives="later")
+        client("cat", "new", gives="kept")
+        client("syncfs", client.open("new"), gives="EIO")
+
+
 def in_doubt(cluster):
     """Changes that a crash has left without a reply take effect once"""
     calls = (("mkdir", "a/new"), ("rename", "b/old", "b/new"), ("unlink", "c/old"), ("link", "d/old", "d/new"))
@@ -313,6 +474,7 @@ def home(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (changes, descriptors, conflicts, later_work, in_doubt, outage, given_up, home):
+    for run in (changes, descriptors, conflicts, later_work, copies, orphans, temporary_files, executed, shared_log,
+                stepped_clock, in_doubt, outage, given_up, home):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
-               debug=run in (changes, descriptors, outage))
+               debug=run in (changes, descriptors, orphans, outage))

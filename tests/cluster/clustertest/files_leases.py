@@ -13,6 +13,7 @@ from .files_unlocks import abandoned, blocks, lockers
 from .outages import HEARD, LOST
 from .patience import LONG, until
 from .scenario import single
+from .strangers import configure
 
 REFUSALS = 1000000
 
@@ -68,6 +69,26 @@ def shutdown(cluster):
             with fileops.switched_off(cluster, 1):
                 lines = len(cluster[1].read(DATA + "/log")) // len("line\n")
                 cluster[2].until(COUNT, rf"^{lines}$", LONG)
+
+
+def slow_shutdown(cluster):
+    """setpe -off extends the timeout of its unit while a client writes back over a slow link"""
+    server, socket = cluster[1], DATA + "/notify"
+    with (mounted(cluster, 1, 2), actors(cluster, 2, path=DATA) as (client,),
+          server.start(["socat", "-u", "UNIX-RECV:" + socket, "-"]) as systemd):
+        table = server.read("/proc/hpc/admin/config").splitlines()
+        until(lambda: "no socket", lambda: "notify" in server.list(DATA))
+        cluster.omlab("limit", 1, "--rate", "8mbit")
+        try:
+            with fileops.armed(server, "file-writeback", REFUSALS):
+                client("fill", client.open("large"), 12 * MIB)
+            server.must(["env", "NOTIFY_SOCKET=" + socket, "setpe", "-off"], LOST)
+            systemd.expect("^EXTEND_TIMEOUT_USEC=90000000$")
+            expect("the size", f"{12 * MIB}\n", server.must(["stat", "-c", "%s", DATA + "/large"]), 1)
+        finally:
+            cluster.omlab("limit", 1)
+            configure(server, lambda lines: table + lines)
+            cluster.whole()
 
 
 def freeze(cluster):
@@ -150,15 +171,14 @@ def damaged(cluster):
         expect("the good file", "good\n", cluster[1].read(DISK + "/file"), 1)
 
     with exported(cluster, 2, tmpfs="size=17M"):
-        for remedy in ("! mv new file && mv new file", "! sync new && mv new file"):
+        for remedy in (": >new && mv new file", "! sync new && mv new file"):
             cluster[1].shell(f"cd {DISK}; rm -f new file; echo good >file")
             client.shell(f"{OVERFLOW} >{place}/new")
             cluster[1].must(["cksum", DISK + "/new"])
             client.shell("umount -R /mfs; mount -t mfs mfs /mfs")
             attempt("ln", "ln new backup")
             attempt("a rename after a link", "perl -e 'link qq(new), qq(x) or rename qq(new), qq(y) or die $!'")
-            if "sync" in remedy:
-                attempt("mv", "mv new file")
+            attempt("a repeated mv", "mv new file || mv new file")
             client.shell(f"cd {place}; {remedy}")
             expect("the names", ["file"], cluster[1].list(DISK), 1)
 
@@ -266,6 +286,6 @@ def register():
     for run in (shutdown, freeze, damaged, new_rights):
         single("files/kept/" + run.__name__.replace("_", "-"), run, cpus=2, slow=True,
                debug=run in (shutdown, freeze))
-    for run in (readers, turns, other_locks, waiting_downgrade, polled_renames, killed_fault):
+    for run in (readers, turns, slow_shutdown, other_locks, waiting_downgrade, polled_renames, killed_fault):
         single("files/kept/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
                debug=run in (readers, other_locks))

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """What programs see through /mfs: devices, mount namespaces, rights, sizes and cached metadata."""
 
+import itertools
 import os
 from fcntl import F_RDLCK, F_SETLEASE, F_UNLCK
 from termios import FIONREAD
 
 from .failed import expect
-from .fileops import DISK, actors, seen_from
+from .fileops import DISK, MIB, actors, seen_from
 from .files import DATA, mounted
 from .files_server import mount_area
 from .patience import until
@@ -150,6 +151,54 @@ def cached(cluster):
         cluster[2].shell(f"cd {place}; ! {AS_1000} stat acl/file && test $(readlink link) = acl")
 
 
+def retained(cluster):
+    """A large open file keeps its cache across a reader on another node, but across no writer"""
+    def sent_segments():
+        return int(cluster[2].shell("awk '/^Tcp: [0-9]/ { print $12 }' /proc/net/snmp"))
+
+    def await_lease(fd, text):
+        def is_leased():
+            before = sent_segments()
+            client("repeat", 200, "pread", fd, 0, 3)
+            client("pread", fd, 0, 3, gives=text)
+            return sent_segments() - before < 200
+        until(lambda: "each read is a request", is_leased)
+
+    with mounted(cluster, 1, 2, 3), actors(cluster, 1, 2, 3, path=DATA) as (server, client, other):
+        for writer, call in itertools.product((server, other), ("pwrite", "store")):
+            name = f"{call}{writer.node.number}"
+            fd = client.open(name)
+            client("fill", fd, 4 * MIB)
+            client("pwrite", fd, 0, "one")
+            server("size", name, gives=4 * MIB)
+            await_lease(fd, "one")
+            client("pwrite", fd, 0, "two")
+            other("size", name, gives=4 * MIB)
+            client("cached", fd, 4 * MIB, gives=4 * MIB)
+            mapped = writer.map(name)
+            writer(call, mapped, 0, "new")
+            writer("munmap", mapped)
+            writer("close", mapped)
+            await_lease(fd, "new")
+            client("close", fd)
+
+
+def moved(cluster):
+    """Relative paths follow a working directory, or its parent, that another node has moved"""
+    with mounted(cluster, 1, 2), actors(cluster, 2, path=DATA) as (client,):
+        def cwd():
+            return cluster[2].must(["readlink", f"/proc/{client.process.pid}/cwd"]).strip()
+
+        cluster[1].shell(f"cd {DATA}; mkdir -p one/work/sub; for name in one two; do printf $name >$name/name; done")
+        client("chdir", "one/work")
+        cluster[1].shell(f"cd {DATA}; mv one/work two/")
+        client("cat", "../name", gives="two")
+        client("chdir", "sub")
+        cluster[1].shell(f"cd {DATA}; mv two/work one/renamed")
+        client("cat", "../../name", gives="one")
+        expect("the working directory", seen_from(2, DATA + "/one/renamed/sub"), cwd(), 2)
+
+
 def sockets(cluster):
     """A socket in an exported folder accepts connections after the server has evicted its name"""
     script = """if True:
@@ -175,3 +224,5 @@ def register():
     for run in (devices, sandbox, rights, sizes, cached, sockets):
         single("files/views/" + run.__name__, run, cpus=2, slow=run in (devices, sandbox, cached),
                long=run in (rights, sizes, sockets), debug=run in (devices, sandbox, cached))
+    for run in (retained, moved):
+        single("files/views/" + run.__name__, run, 3, cpus=2, long=True, debug=True)

@@ -5,6 +5,7 @@
 use super::InodeCache;
 use crate::{
     lease::LeaseMode,
+    omfs::client::changes::appends,
     sys::{
         mfs::{
             call::FileCall,
@@ -143,6 +144,9 @@ impl PendingCall<'_> {
                     .cache
                     .note_change((call.generation(), call.reply().ticket));
             }
+            if is_target && request.modifies() && request.touches_content() && !appends(request) {
+                state.appends = Default::default();
+            }
             if request.is(OpCode::Truncate) {
                 (state.expected_size, state.damaged) = (None, false);
             }
@@ -184,6 +188,7 @@ pub(crate) struct AbandonedChange {
 impl AbandonedChange {
     pub(crate) fn new(inode: InodeRef, under_lease: bool) -> Self {
         let cache = inode.state();
+        cache.state.lock().is_spoiled = true;
         if cache.state.update(|state| state.cache.abandon(under_lease)) {
             workqueue::run(cache.clone());
         }

@@ -15,12 +15,19 @@ use crate::{
         requests::Requester,
         session::FileServer, //
     },
-    wire::files::{
-        object_key,
-        option,
-        FileAttributes,
-        ObjectKey,
-        ObjectName, //
+    sys::mfs::{
+        call::FileCall,
+        task::current_cred, //
+    },
+    wire::{
+        file_ops::OpCode,
+        files::{
+            object_key,
+            option,
+            FileAttributes,
+            ObjectKey,
+            ObjectName, //
+        },
     },
 };
 use kernel::{
@@ -52,8 +59,12 @@ pub(super) struct SurveyedFile {
     /// The log deletes it, or the disk shows that another program has.
     pub(super) is_deleted: bool,
     pub(super) is_recreated: bool,
+    /// A program of this node has it open.
+    pub(super) is_open: bool,
     /// Some of its content has been written again.
     pub(super) is_rewritten: bool,
+    /// A comparison has shown that the disk has its content.
+    pub(super) is_intact: bool,
     /// Its content could not be restored.
     pub(super) is_damaged: bool,
 }
@@ -74,13 +85,16 @@ pub(super) struct LogSurvey {
 }
 
 impl LogSurvey {
-    /// Gives each entry of the log a verdict. Changes nothing at the server.
+    /// Gives each entry of the log a verdict. Changes nothing that a program could see.
     pub(super) fn new(server: &'static FileServer, generation: u32) -> Result<Self> {
         let mut survey = Self {
             boot: server.boot().into(),
             files: RBTree::new(),
             own_times: RBTree::new(),
         };
+        if !server.log.is_empty() {
+            survey.free_closed_orphans(server, generation)?;
+        }
         for entry in server.log.entries() {
             survey.collect(&entry)?;
         }
@@ -103,6 +117,19 @@ impl LogSurvey {
             }
         }
         Ok(survey)
+    }
+
+    /// The log may need the space of deleted files that were closed just before the crash.
+    #[inline(never)]
+    fn free_closed_orphans(&mut self, server: &'static FileServer, generation: u32) -> Result {
+        for (object, cred) in server.open_files.objects() {
+            self.file(&object)?.is_open = true;
+            let requester = Requester::recovering(server, &cred, generation);
+            super::unless_refused(requester.attributes(&object))?;
+        }
+        let (cred, mut call) = (current_cred(), FileCall::new(OpCode::Sweep, 0));
+        let requester = Requester::recovering(server, &cred, generation);
+        super::unless_refused(requester.send(&ObjectName::default(), &mut call)).map(drop)
     }
 
     pub(super) fn file(&mut self, object: &ObjectName) -> Result<&mut SurveyedFile> {
@@ -132,6 +159,10 @@ impl LogSurvey {
             && !self.is_own_time(object, mtime)
     }
 
+    pub(super) fn is_born_since_boot(&self, attr: &FileAttributes) -> bool {
+        attr.btime.to_ns() >= self.boot
+    }
+
     /// Returns whether repeating the changes of a file with `mtime` overwrites no other program's.
     pub(super) fn may_rewrite(&mut self, object: &ObjectName, mtime: i128) -> Result<bool> {
         let (is_own, is_older) = (self.is_own_time(object, mtime), mtime < self.boot);
@@ -158,6 +189,9 @@ impl LogSurvey {
         };
         if let Some(created) = outcome.created_regular() {
             self.add_time(&created, outcome.times.mtime.to_ns())?;
+        }
+        if change.is_orphan {
+            self.file(at)?.is_deleted = true;
         }
         if let Some((victim, true)) = change.victim {
             self.file(&victim)?.is_deleted = true;
@@ -201,6 +235,15 @@ impl LogSurvey {
         let time = match (entry.change.effect, entry.outcome) {
             (Effect::Content | Effect::Times, _) => return Ok(RedoDecision::Repeat),
             (Effect::Sync | Effect::Opaque, _) | (_, None) => return Ok(RedoDecision::Skip),
+            // The directory does not show this change.
+            (_, Some(outcome)) if entry.change.request.is(OpCode::Tmpfile) => {
+                let is_open = self.file(&outcome.created().ok_or(EINVAL)?)?.is_open;
+                return Ok(if is_open {
+                    RedoDecision::Repeat
+                } else {
+                    RedoDecision::Skip
+                });
+            }
             (_, Some(outcome)) => outcome.time,
         };
         let file = self.file(at)?;

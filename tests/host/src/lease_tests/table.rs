@@ -55,6 +55,34 @@ fn recalls(table: &mut Table, now: u64) -> Vec<LeaseId> {
 }
 
 #[test]
+fn a_watch_delays_nothing_and_ends_with_the_first_write() {
+    let mut table = with_leases(1);
+    table.recall(HOLDER, 1, 0);
+    table.watch(claim(1, 1));
+    assert_eq!(recalls(&mut table, 0), []);
+    assert!(table.offer(claim(1, 2)));
+    table.release(HOLDER, 2);
+    table.enqueue(claim(1, 3)).unwrap();
+    assert!(table.advance(claim(1, 3), 0));
+    table.release(HOLDER, 3);
+    assert!(table.is_unwritten(HOLDER, 1));
+    assert!(write(&mut table, 0));
+    assert!(!table.is_unwritten(HOLDER, 1));
+    assert!(!table.has_leases(1));
+}
+
+#[test]
+fn a_lease_that_is_revoked_or_has_blocked_a_write_leaves_no_watch() {
+    for now in [0, REVOKE_MS] {
+        let mut table = with_leases(1);
+        assert_eq!(write(&mut table, now), now == REVOKE_MS);
+        table.watch(claim(1, 1));
+        assert!(!table.is_unwritten(HOLDER, 1));
+        assert!(table.renew(HOLDER, now));
+    }
+}
+
+#[test]
 fn each_lease_above_the_limit_evicts_the_oldest() {
     let mut table = with_leases(MAX_LEASES);
     assert_eq!(recalls(&mut table, 0), []);

@@ -44,6 +44,7 @@ pub(super) fn file_request() -> FileRequest {
             handle: 17,
             keep: 18,
             has_times: 19,
+            watches: 0,
             times: times(30),
         },
     }

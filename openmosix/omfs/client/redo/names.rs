@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Repeats the changes of directories.
+
+use super::{
+    is_same,
+    is_transient,
+    uid_of,
+    unless_refused,
+    Redo,
+    CONFLICT, //
+};
+use crate::{
+    omfs::client::changes::{
+        Change,
+        ChangeOutcome, //
+    },
+    sys::mfs::call::FileCall,
+    wire::{
+        file_ops::OpCode,
+        files::{
+            option,
+            ObjectName, //
+        },
+    },
+};
+use kernel::{
+    bindings::{
+        S_IFDIR,
+        S_IFMT,
+        S_IFREG,
+        S_IRWXG,
+        S_IRWXO, //
+    },
+    prelude::*,
+    str::BStr, //
+};
+
+/// Ends the name under which a deleted file stays if it may be the only copy of lost data.
+const RESCUED: &[u8] = b".mfs-rescued\0";
+
+impl Redo {
+    #[inline(never)]
+    pub(super) fn create(&mut self, change: &Change, outcome: &ChangeOutcome) -> Result {
+        let (requester, old) = (self.requester(change), outcome.created().ok_or(EINVAL)?);
+        if requester.attributes(&old)?.is_some() {
+            return Ok(());
+        }
+        let created = self.resend(change, |request| {
+            if request.is(OpCode::Create) {
+                (request.code, request.mode) = (OpCode::Mknod as u16, request.mode | S_IFREG);
+            }
+        });
+        let created = match created {
+            Err(error) if error == EEXIST => self.find_substitute(change, outcome)?.ok_or(error),
+            created => created,
+        };
+        let file = self.survey.file(&old)?;
+        let new = match created {
+            // The disk has the deletion too, and a later file with that name.
+            Err(error) if error == EEXIST && file.is_deleted => return Ok(()),
+            Err(error) if error == EEXIST => return Err(CONFLICT),
+            new => new?,
+        };
+        file.is_recreated = true;
+        self.server.aliases.add(&old, &new)?;
+        if outcome.created_regular().is_some() {
+            let mut call = FileCall::new(OpCode::Utimes, 0);
+            call.request_mut().times = outcome.times;
+            unless_refused(requester.send(&old, &mut call))?;
+            let attr = requester.attributes(&old)?.ok_or(ESTALE)?;
+            self.survey.add_time(&old, attr.times.mtime.to_ns())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the directory that a program has made since the boot in place of that of `change`, if
+    /// it exposes the files in it to no other user.
+    #[inline(never)]
+    fn find_substitute(
+        &self,
+        change: &Change,
+        outcome: &ChangeOutcome,
+    ) -> Result<Option<ObjectName>> {
+        let (Some(_), [Some(name), _]) = (outcome.created_directory(), change.names()) else {
+            return Ok(None);
+        };
+        let found = self.requester(change).find(&change.request.at, name)?;
+        Ok(found.and_then(|(object, attr)| {
+            let is_same_kind = attr.mode & S_IFMT == S_IFDIR
+                && [0, uid_of(change)].contains(&attr.uid)
+                && attr.mode & !outcome.mode & (S_IRWXG | S_IRWXO) == 0;
+            (is_same_kind && self.survey.is_born_since_boot(&attr)).then_some(object)
+        }))
+    }
+
+    /// Gives the victim of `change` a second name. A change that was lost before may have copied it.
+    #[inline(never)]
+    fn rescue(&self, change: &Change, victim: &ObjectName) -> Result {
+        let (dir, name) = match change.names() {
+            [_, Some(name)] => (&change.request.to, name),
+            [name, None] => (&change.request.at, name.ok_or(EINVAL)?),
+        };
+        let mut bytes = KVec::new();
+        bytes.extend_from_slice(name.to_bytes(), GFP_KERNEL)?;
+        bytes.extend_from_slice(RESCUED, GFP_KERNEL)?;
+        let rescued = CStr::from_bytes_with_nul(&bytes).map_err(|_| EINVAL)?;
+        if is_same(self.requester(change).lookup(dir, rescued)?, Some(*victim)) {
+            return Ok(());
+        }
+        let mut call = FileCall::new(OpCode::Link, 0);
+        call.request_mut().to = *victim;
+        call.set_names([Some(rescued), None]);
+        self.requester(change).send(dir, &mut call)?;
+        pr_warn_ratelimited!(
+            "a deleted file stays on node {} as {:?}, because its user has lost other changes\n",
+            self.server.node,
+            BStr::from_bytes(rescued.to_bytes())
+        );
+        Ok(())
+    }
+
+    fn lookup(&self, change: &Change, second: bool) -> Result<Option<ObjectName>> {
+        let (request, [name, name2]) = (&change.request, change.names());
+        let (dir, name) = if second {
+            (&request.to, name2)
+        } else {
+            (&request.at, name)
+        };
+        self.requester(change).lookup(dir, name.ok_or(EINVAL)?)
+    }
+
+    pub(super) fn link(&mut self, change: &Change) -> Result {
+        let file = *self.survey.file(&change.request.to)?;
+        let result = match self.lookup(change, false)? {
+            found if is_same(found, Some(change.request.to)) => Ok(()),
+            None if !file.is_damaged => self.resend(change, |_| {}).map(drop),
+            _ => Err(CONFLICT),
+        };
+        result.or_else(|error| {
+            (file.is_deleted && !is_transient(error))
+                .then_some(())
+                .ok_or(error)
+        })
+    }
+
+    pub(super) fn remove(&mut self, change: &Change) -> Result {
+        if is_same(self.lookup(change, false)?, change.victim.map(|it| it.0)) {
+            self.displace(change)?;
+        }
+        Ok(())
+    }
+
+    /// Repeats a removal or a rename, unless that would delete what another program has written.
+    #[inline(never)]
+    fn displace(&mut self, change: &Change) -> Result {
+        let mut options = 0;
+        if let Some((victim, true)) = &change.victim {
+            options = u64::from(self.survey.file(victim)?.is_open) * option::ORPHANS;
+            let attr = self.requester(change).attributes(victim)?;
+            if attr.is_some_and(|attr| self.survey.is_written_since_boot(victim, &attr)) {
+                return Err(CONFLICT);
+            }
+            let has_data = attr.is_some_and(|it| it.mode & S_IFMT == S_IFREG && it.size > 0);
+            if has_data && self.losers.get(&uid_of(change)).is_some() {
+                self.rescue(change, victim)?;
+            }
+        }
+        self.resend(change, |request| request.options = options)
+            .map(drop)
+    }
+
+    #[inline(never)]
+    pub(super) fn rename(&mut self, change: &Change) -> Result {
+        let (source, victim) = (change.source.ok_or(EINVAL)?, change.victim.map(|it| it.0));
+        let (old, new) = (self.lookup(change, false)?, self.lookup(change, true)?);
+        let file = *self.survey.file(&source)?;
+        if !is_same(old, Some(source)) {
+            // The disk has the rename. A file that it replaces may have been created again in vain.
+            return match change.victim {
+                Some((victim, true))
+                    if is_same(new, Some(victim)) && self.survey.file(&victim)?.is_recreated =>
+                {
+                    self.unlink(change, true)
+                }
+                _ => Ok(()),
+            };
+        }
+        match new {
+            // A damaged file must not replace a good one.
+            Some(_) if file.is_damaged => Err(CONFLICT),
+            Some(_) if !is_same(new, victim) && file.is_recreated && file.is_deleted => {
+                self.unlink(change, false)
+            }
+            Some(_) if !is_same(new, victim) => Err(CONFLICT),
+            _ => self.displace(change),
+        }
+    }
+
+    /// Removes the old name of a rename, or its `second` one.
+    #[inline(never)]
+    fn unlink(&self, change: &Change, second: bool) -> Result {
+        let (request, names) = (&change.request, change.names());
+        let mut call = FileCall::new(OpCode::Unlink, 0);
+        call.set_names([names[usize::from(second)], None]);
+        let dir = if second { &request.to } else { &request.at };
+        self.requester(change).send(dir, &mut call).map(drop)
+    }
+}
