@@ -104,6 +104,13 @@ impl System {
         self.write_hpc("admin/mospe", "0\n")
     }
 
+    /// The bytes of cached oMFS data that this node has written back or received.
+    pub fn written_back(&self) -> Result<u64> {
+        const FILE: &str = "admin/written_back";
+        let text = self.read_hpc(FILE)?;
+        text.trim().parse().map_err(|_| Error::format(self.hpc(FILE), "expected a number"))
+    }
+
     /// What the kernel says about its openMosix version.
     pub fn version(&self) -> Result<String> {
         self.read_hpc("admin/version")

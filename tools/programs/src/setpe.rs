@@ -2,9 +2,11 @@
 //! `setpe`: tell the kernel which nodes there are, or show it, or switch openMosix off.
 
 use std::ffi::OsString;
-use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use std::{fs, mem, thread};
 
 use clap::{ArgGroup, Parser, ValueEnum};
 use mosix::key::Key;
@@ -12,6 +14,7 @@ use mosix::map::Map;
 use mosix::resolver::Lookups;
 use mosix::table::{self, Table};
 use mosix::{Error, Result, System, setup};
+use sd_notify::NotifyState;
 
 use crate::cli::Program;
 use crate::output::{judge, print, report_skipped};
@@ -99,13 +102,39 @@ impl Program for Setpe {
 
     fn run(self, system: &System) -> Result<()> {
         if self.off {
-            system.switch_off()
+            switch_off(system)
         } else if self.read {
             self.show(&system.table()?)
         } else {
             self.configure(system)
         }
     }
+}
+
+/// The interval at which the progress of the writeback is checked.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long systemd has to wait for further progress. The kernel waits a minute for a client.
+const STOP_TIMEOUT_US: u32 = 90_000_000;
+
+/// Switches openMosix off. While writeback advances, extends the timeout of the calling unit.
+fn switch_off(system: &System) -> Result<()> {
+    let (running, ended) = mpsc::channel::<()>();
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            let mut last = system.written_back().ok();
+            while ended.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                let now = system.written_back().ok();
+                if mem::replace(&mut last, now) != now {
+                    // Without the notification, the unit's own timeout applies.
+                    let _ = sd_notify::notify(&[NotifyState::ExtendTimeoutUsec(STOP_TIMEOUT_US)]);
+                }
+            }
+        });
+        let result = system.switch_off();
+        drop(running);
+        result
+    })
 }
 
 impl Setpe {
