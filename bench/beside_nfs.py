@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Any
 from clustertest.failed import Failed
 from clustertest.nfs import ASYNC, SYNC, mounted
 from policy import set_plain
+from streams import FIGURES as STREAMS
+from streams import Streams
 
 if TYPE_CHECKING:
     from clustertest.cluster import Cluster
@@ -23,19 +25,17 @@ NFS = "/tmp/nfs"
 TIMES = 3
 FILES = 100                 # of a postmark sample
 BLOCKS = (64, 1024, 16384)
-STREAM = 256                # MiB of the large file
-WRITE = "dd if=/dev/zero of={0}/large bs=1M count={1} conv=fsync"
-READ = "dd if={0}/large of=/dev/null bs=1M"
 SOURCE = ("bench", "fs", "openmosix", "tests", "tools")  # a source tree: a part of this one
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 # Workloads that also run on NFS, with the block size of those that have one.
 COMPARED = {**{"files_postmark_%d" % block: block for block in BLOCKS}, "files_tree": 0}
 
-# Suffix of a figure: whether oMFS is plain, the flags of the NFS export, and the samples of each side.
-# NFS is never encrypted.
-PAIRS = {"": (True, ASYNC, 4), "_encrypted": (False, ASYNC, 2), "_sync": (True, SYNC, 1)}
-FIGURES = (*(name + suffix for name in COMPARED for suffix in PAIRS), "files_stream", "files_own")
+# Suffix of a figure: whether oMFS is plain, its mount option, the flags of the NFS export, and the samples
+# of each side. NFS is never encrypted.
+PAIRS = {"": (True, "soft", ASYNC, 4), "_hard": (True, "hard", ASYNC, 4), "_encrypted": (False, "soft", ASYNC, 2),
+         "_sync": (True, "soft", SYNC, 1)}
+FIGURES = (*(name + suffix for name in COMPARED for suffix in PAIRS), *STREAMS, "files_own")
 
 # Make the source tree one with a history, as its authors have it.
 PACK = """
@@ -72,11 +72,11 @@ class Files:
             yield NFS
 
     @contextlib.contextmanager
-    def mfs(self, plain: bool) -> Iterator[str]:
+    def mfs(self, plain: bool, options: str = "soft") -> Iterator[str]:
         """The files by oMFS."""
         set_plain(self.bench.cluster, plain)
         for node in (self.user, self.owner):
-            node.shell("mkdir -p /mfs; mount -t mfs mfs /mfs; echo no_root_squash > /proc/hpc/admin/export")
+            node.shell(f"mkdir -p /mfs; mount -t mfs -o {options} mfs /mfs; echo no_root_squash > /proc/hpc/admin/export")
         try:
             yield "/mfs/2" + DATA
         finally:
@@ -122,9 +122,9 @@ class Files:
         names = [name for name in COMPARED if self.bench.wants(name + suffix)]
         if not names:
             return
-        plain, flags, turns = PAIRS[suffix]
+        plain, options, flags, turns = PAIRS[suffix]
         turns = max(turns // self.bench.scale, 1)
-        with self.mfs(plain) as ours, self.nfs(flags) as theirs:
+        with self.mfs(plain, options) as ours, self.nfs(flags) as theirs:
             for name in names:
                 seconds = {ours: 0.0, theirs: 0.0}
                 for turn in range(turns):
@@ -132,26 +132,19 @@ class Files:
                         seconds[place] += self.sample(name, place) / turns
                 self.bench.result(name + suffix, seconds[ours], seconds[theirs], "s")
 
-    def rate(self, node: "Node", copy: str, place: str) -> float:
-        """Megabytes a second at which a node copies a large file."""
-        times = []
-        for _ in range(TIMES):
-            node.shell("echo 3 > /proc/sys/vm/drop_caches")
-            script = "start=$(date +%s%N); " + copy.format(place, STREAM) + "; echo $(($(date +%s%N) - start))"
-            times.append(float(node.shell(script, 900)) / 1e9)
-        return STREAM * 2**20 / 1e6 / min(times)
-
-    def stream(self, place: str, suffix: str) -> None:
-        """One large file, written and read, beside as many bytes by the plain connection, and written to the disk there."""
-        if not self.bench.wants("files_stream"):
+    def streams(self) -> None:
+        """The figures about one large file."""
+        if not any(self.bench.wants(name) for name in STREAMS):
             return
-        written, read = self.rate(self.user, WRITE, place), self.rate(self.user, READ, place)
-        disk = self.rate(self.owner, WRITE, DATA)
-        self.user.shell("rm %s/large" % place)
-        plain = STREAM * 2**20 / 1e6 / self.bench.stream(STREAM)
-        self.bench.result("files_stream_write" + suffix, written, plain, "MB/s")
-        self.bench.result("files_stream_disk" + suffix, written, disk, "MB/s")
-        self.bench.result("files_stream_read" + suffix, read, plain, "MB/s")
+        streams = Streams(self.cluster, self.bench.wants, self.bench.result)
+        with self.mfs(plain=False) as place:
+            streams.encrypted(place)
+        # An async export would ignore fsync().
+        with self.nfs(SYNC) as nfs:
+            with self.mfs(plain=True) as place:
+                streams.plain(place, nfs, DATA)
+            with self.mfs(plain=True, options="hard") as place:
+                streams.hard(place, nfs)
 
     def own(self) -> None:
         """Files of the node itself, with /mfs in their name and without."""
@@ -163,10 +156,8 @@ class Files:
     def all(self) -> None:
         """All figures about files."""
         self.owner.shell(f"mkdir -p {DATA} {EXPORTED}")
-        with self.mfs(plain=False) as place:
-            self.stream(place, "_encrypted")
-        with self.mfs(plain=True) as place:
-            self.stream(place, "")
+        self.streams()
+        with self.mfs(plain=True):
             self.own()
         self.pack()
         for suffix in PAIRS:
