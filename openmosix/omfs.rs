@@ -186,6 +186,10 @@ impl FileSystem for Omfs {
         server.real_time()
     }
 
+    fn is_reachable(server: &'static FileServer) -> bool {
+        server.is_reachable()
+    }
+
     fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<i64> {
         client::call(server, call)
     }

@@ -305,6 +305,7 @@ bool mfs_is_awaited(u16 node);
 const void *mfs_get_server(u16 node, bool local, bool hard);
 void mfs_put_server(const void *server, bool hard);
 void mfs_abandon_server(const void *server);
+bool mfs_is_reachable(const void *server);
 s64 mfs_server_time(const void *server);
 long mfs_call(const void *server, struct mfs_call *call);
 void mfs_discard(const void *server, struct mfs_call *call);

@@ -140,10 +140,12 @@ int mfs_follow_move(struct inode *dir, bool may_block)
 {
 	struct dentry *dentry, *parent;
 	struct name_snapshot name;
+	int valid;
 
 	scoped_guard(rcu) {
 		dentry = find_above_cwd(dir);
-		if (!dentry || is_current(dentry))
+		/* umount must reach the mounts of a silent server. */
+		if (!dentry || is_current(dentry) || !mfs_is_reachable(mfs_super(dir->i_sb)->server))
 			return 0;
 		if (!may_block)
 			return -ECHILD;
@@ -152,7 +154,8 @@ int mfs_follow_move(struct inode *dir, bool may_block)
 	}
 	parent = dget_parent(dentry);
 	take_dentry_name_snapshot(&name, dentry);
-	if (d_unhashed(dentry) || !look_up_again(d_inode(parent), &name.name, dentry, 0))
+	valid = d_unhashed(dentry) ? 0 : look_up_again(d_inode(parent), &name.name, dentry, 0);
+	if (!valid || valid == -ESTALE)
 		relocate(dir);
 	release_dentry_name_snapshot(&name);
 	dput(parent);

@@ -49,8 +49,10 @@ pub(super) enum RedoDecision {
     Repeat,
     /// Another program has changed the file since the boot.
     Conflict,
-    /// The disk has the change, or it has been given up.
+    /// The disk has the change, or it does not matter any more.
     Skip,
+    /// The change has been reported as lost.
+    Lost,
 }
 
 /// One change and its progress.

@@ -23,6 +23,8 @@ use crate::{
         LeaseId,
         LeaseMode, //
     },
+    link::Deadline,
+    retry,
     sys::mfs::{
         call::FileCall,
         inode::{
@@ -152,11 +154,12 @@ impl OpenFiles {
     /// Reopens all files in session `generation`. Fails if that session has ended.
     pub(super) fn restore(&self, generation: u32) -> Result {
         // Any other failure is reported when the file is used.
-        self.iter()
-            .try_for_each(|file| match file.restore(generation) {
+        self.iter().try_for_each(|file| {
+            match retry::on_enomem(Deadline::NEVER, || file.restore(generation)) {
                 Err(error) if error == ECONNRESET => Err(error),
                 _ => Ok(()),
-            })
+            }
+        })
     }
 }
 

@@ -178,8 +178,10 @@ impl Redo {
         let (change, Some(outcome)) = (&entry.change, &entry.outcome) else {
             return Ok(());
         };
-        if entry.verdict == RedoDecision::Conflict {
-            return Err(CONFLICT);
+        match entry.verdict {
+            RedoDecision::Conflict => return Err(CONFLICT),
+            RedoDecision::Lost => return self.note_lost(change),
+            _ => {}
         }
         // Writing removes privileges, which a later change may have granted.
         let is_undone =
@@ -201,6 +203,14 @@ impl Redo {
                 result => result.map(drop),
             },
         }
+    }
+
+    /// Protects the files that later changes would replace on the strength of `change`.
+    fn note_lost(&mut self, change: &Change) -> Result {
+        self.survey.file(&change.request.at)?.is_damaged |= change.effect == Effect::Content;
+        self.losers
+            .try_create_and_insert(uid_of(change), (), GFP_KERNEL)
+            .map(drop)
     }
 
     /// Reports a change that cannot be repeated, unless its file is meant to be gone.
@@ -226,22 +236,23 @@ impl Redo {
             self.server.losses.note(at, EIO);
         }
         self.server.losses.note_unrepeated(at);
-        let (user, count) = (uid_of(change), self.lost);
+        self.server
+            .log
+            .set_verdict(entry.serial, RedoDecision::Lost);
         self.lost += 1;
-        self.losers.try_create_and_insert(user, (), GFP_KERNEL)?;
         let cause = if error == CONFLICT {
             "another program has changed it"
         } else {
             "the node refuses to repeat it"
         };
-        if count < MAX_LOGGED {
+        if self.lost <= MAX_LOGGED {
             pr_warn!(
                 "the crash of node {} may have lost a change of {:?}: {cause} ({error:?})\n",
                 self.server.node,
                 name_of(change)
             );
         }
-        Ok(())
+        self.note_lost(change)
     }
 
     /// Sends the request of `change` again, after `adjust`. Returns the file that it has created.

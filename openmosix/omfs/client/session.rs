@@ -445,6 +445,11 @@ impl FileServer {
             });
     }
 
+    /// Returns whether the server is this node, or has renewed the term. Does not sleep.
+    pub(crate) fn is_reachable(&self) -> bool {
+        self.local.is_some() || self.term().is_running(lease_clock())
+    }
+
     pub(super) fn term(&self) -> Term {
         Term::from_bits(self.term.load(Relaxed))
     }

@@ -331,6 +331,14 @@ impl ServedHandles {
         self.set.lock().releasing -= 1;
     }
 
+    /// Runs `work`, which holds files of no handle. An unmount waits for it, as for a release.
+    pub(super) fn while_releasing<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.set.lock().releasing += 1;
+        let result = work();
+        self.set.lock().releasing -= 1;
+        result
+    }
+
     /// Keeps a file accessible for a while, even if it loses its last name.
     pub(super) fn retain(&self, path: &VfsPath) {
         let entry = (path.clone(), Deadline::ms(RETAIN_MS));

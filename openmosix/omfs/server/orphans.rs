@@ -130,6 +130,11 @@ pub(super) fn is_adopted(inode: &VfsInode) -> bool {
     count_links(inode, |_, link| link.made_at.is_none()) > 0
 }
 
+/// Returns whether a file has no name. An adopted one may have links that have no record yet.
+fn is_orphan(inode: &VfsInode) -> bool {
+    vfs::links(inode) <= hidden_links(inode) || is_adopted(inode)
+}
+
 fn has_link(inode: &VfsInode, node: NodeId) -> bool {
     count_links(inode, |owner, _| owner == node.get()) > 0
 }
@@ -247,7 +252,7 @@ pub(super) fn release(session: &FileSession, file: &VfsPath) {
     if !has_link(inode, node) || !session.is_restored() || vfs::is_frozen(inode, true) {
         return;
     }
-    if vfs::links(inode) <= hidden_links(inode) && session.handles.count_opens(inode) != (0, 0) {
+    if is_orphan(inode) && session.handles.count_opens(inode) != (0, 0) {
         return;
     }
     if let Some(link) = take_record(node, |key, _| key == inode.fingerprint()) {
@@ -288,7 +293,6 @@ pub(super) fn adopt(node: NodeId, file: &VfsPath) {
 /// Links the open files of `session` that other programs have deleted. Returns all its orphans.
 pub(super) fn keep_all(session: &FileSession) -> Result<RBTree<FileKey, ()>> {
     let mut orphans = RBTree::new();
-    let is_orphan = |inode: &VfsInode| vfs::links(inode) <= hidden_links(inode);
     for file in session.handles.select(is_orphan)? {
         orphans.try_create_and_insert(file.inode().fingerprint(), (), GFP_KERNEL)?;
         if !vfs::is_frozen(file.inode(), true) && !is_local_lock_file(file.inode()) {
@@ -301,7 +305,7 @@ pub(super) fn keep_all(session: &FileSession) -> Result<RBTree<FileKey, ()>> {
 /// Removes the links of `node` that have no record. If there are none, removes the directory, unless
 /// it is still in use. Returns whether the volume needs another visit.
 fn sweep(volume: &VfsPath, node: NodeId) -> Result<bool> {
-    let (dir, prefix) = (directory(volume)?, CString::try_from_fmt(fmt!("{node}-"))?);
+    let dir = directory(volume)?;
     if vfs::is_frozen(dir.inode(), true) {
         return Ok(true);
     }
@@ -313,8 +317,10 @@ fn sweep(volume: &VfsPath, node: NodeId) -> Result<bool> {
                 continue;
             };
             let name = CString::try_from_fmt(fmt!("{name}"))?;
-            let is_unused = entry.name.starts_with(prefix.to_bytes())
-                && vfs::lookup(&dir, &name).is_ok_and(|it| !has_link(it.inode(), node));
+            let is_unused = vfs::lookup(&dir, &name).is_ok_and(|file| {
+                link_name(&file, node).is_ok_and(|it| it.to_bytes() == entry.name)
+                    && !has_link(file.inode(), node)
+            });
             has_removed |= is_unused && vfs::remove(&dir, &name, false).is_ok();
         }
     }

@@ -276,10 +276,12 @@ impl FileSession {
             .then(|| self.handles.get(release.handle).ok());
         let path = file.flatten().map(|(file, _)| file.path().clone());
         let orphan = path.filter(|path| orphans::hidden_links(path.inode()) > 0);
-        self.handles.release(release);
-        if let Some(orphan) = orphan {
-            orphans::release(self, &orphan);
-        }
+        self.handles.while_releasing(|| {
+            self.handles.release(release);
+            orphan
+                .into_iter()
+                .for_each(|it| orphans::release(self, &it));
+        });
     }
 
     pub(super) fn is_hard(&self) -> bool {
@@ -423,7 +425,9 @@ impl WorkItem for FileSession {
         }
         if session.is_restored() {
             // Without memory the next run makes up for this one.
-            let _ = session.orphans.run(&session);
+            let _ = session
+                .handles
+                .while_releasing(|| session.orphans.run(&session));
         }
         if session.survives() {
             workqueue::run_after(session, CHECK_MS);

@@ -173,6 +173,8 @@ entry_points! {
     mfs_abandon_server = abandon_server(server: &'static AnyServer);
     /// Returns a lower bound of the server's real time in nanoseconds. Does not sleep.
     mfs_server_time = server_time(server: &'static AnyServer) -> i64;
+    /// Returns whether the server has answered lately. Does not sleep.
+    mfs_is_reachable = is_reachable(server: &'static AnyServer) -> bool;
     /// Executes an operation and updates its target. If it finds a file, C passes the call on to
     /// `adopt`, `open_created` or `discard`.
     mfs_call = call(server: &'static AnyServer, call: &mut FileCall<'_>) -> Result<i64>;

@@ -207,14 +207,16 @@ def later_work(cluster):
 def copies(cluster):
     """A recovery fills a directory that was made again, keeps the source of a lost copy, and reports on its disk"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
-        cluster[1].shell(f"cd {DISK}; printf data | tee first >second; printf old >backup; sync")
+        cluster[1].shell(f"cd {DISK}; mkdir old; printf data | tee first >old/second; printf old >backup; sync")
+        rescued = "old/second.%s.mfs-rescued" % cluster[1].must(["stat", "-c", "%i", DISK + "/old/second"]).strip()
         with uncommitted(cluster):
-            cluster[2].shell(f"cd {seen_from(2)}; mkdir out; cp first out/; rm first; cp second backup; rm second")
+            cluster[2].shell(f"""cd {seen_from(2)}; mkdir out lock; rmdir lock; cp first out/; rm first
+                cp old/second backup; rm -r old; mkdir old; for n in 1 2 3; do printf $n >new; mv new old/state; done""")
             with crashed(cluster, 2, 3):
-                cluster[1].shell(f"cd {DISK}; mkdir out; printf other >backup")
-        for name, text in (("out/first", "data"), ("backup", "other"), ("second.mfs-rescued", "data")):
+                cluster[1].shell(f"cd {DISK}; mkdir out lock; printf other >backup")
+        for name, text in (("out/first", "data"), ("backup", "other"), (rescued, "data"), ("old/state", "3")):
             client("cat", name, gives=text)
-        expect("the names", ["backup", "lost+found", "out", "second.mfs-rescued"], sorted(cluster[1].list(DISK)), 1)
+        expect("the names", ["backup", "lock", "lost+found", "old", "out"], sorted(cluster[1].list(DISK)), 1)
         cluster[2].shell("touch /mfs/1/tmp/unrelated; sync -f /mfs/1/tmp; rm /mfs/1/tmp/unrelated")
         client("syncfs", client.open("backup"), gives="EIO")
 

@@ -194,7 +194,7 @@ def moved(cluster):
         cluster[1].shell(f"cd {DATA}; mv one/work two/")
         client("cat", "../name", gives="two")
         client("chdir", "sub")
-        cluster[1].shell(f"cd {DATA}; mv two/work one/renamed")
+        cluster[1].shell(f"cd {DATA}; mv two/work one/renamed; rm -r two")
         client("cat", "../../name", gives="one")
         expect("the working directory", seen_from(2, DATA + "/one/renamed/sub"), cwd(), 2)
 

@@ -33,11 +33,14 @@ use kernel::{
         S_IRWXO, //
     },
     prelude::*,
-    str::BStr, //
+    str::{
+        BStr,
+        CString, //
+    },
 };
 
-/// Ends the name under which a deleted file stays if it may be the only copy of lost data.
-const RESCUED: &[u8] = b".mfs-rescued\0";
+/// The bytes of its name that a rescued file keeps, which leaves room for the suffix.
+const RESCUED_STEM: usize = 200;
 
 impl Redo {
     #[inline(never)]
@@ -74,36 +77,46 @@ impl Redo {
         Ok(())
     }
 
-    /// Returns the directory that a program has made since the boot in place of that of `change`, if
-    /// it exposes the files in it to no other user.
+    /// Returns the directory that stands in for that of `change`: one that a [rescue](Self::rescue)
+    /// has kept, or one that a program has made since the boot. The latter must expose its files to
+    /// no other user, and the log must only fill it.
     #[inline(never)]
     fn find_substitute(
-        &self,
+        &mut self,
         change: &Change,
         outcome: &ChangeOutcome,
     ) -> Result<Option<ObjectName>> {
-        let (Some(_), [Some(name), _]) = (outcome.created_directory(), change.names()) else {
+        let (Some(own), [Some(name), _]) = (outcome.created_directory(), change.names()) else {
             return Ok(None);
         };
-        let found = self.requester(change).find(&change.request.at, name)?;
-        Ok(found.and_then(|(object, attr)| {
-            let is_same_kind = attr.mode & S_IFMT == S_IFDIR
-                && [0, uid_of(change)].contains(&attr.uid)
-                && attr.mode & !outcome.mode & (S_IRWXG | S_IRWXO) == 0;
-            (is_same_kind && self.survey.is_born_since_boot(&attr)).then_some(object)
-        }))
+        let Some((found, attr)) = self.requester(change).find(&change.request.at, name)? else {
+            return Ok(None);
+        };
+        let (own, is_kept) = (
+            *self.survey.file(&own)?,
+            self.survey.file(&found)?.is_deleted,
+        );
+        let is_same_kind = attr.mode & S_IFMT == S_IFDIR
+            && [0, uid_of(change)].contains(&attr.uid)
+            && attr.mode & !outcome.mode & (S_IRWXG | S_IRWXO) == 0;
+        let is_new = self.survey.is_born_since_boot(&attr) && !own.is_altered;
+        Ok((is_same_kind && !own.is_deleted && (is_kept || is_new)).then_some(found))
     }
 
     /// Gives the victim of `change` a second name. A change that was lost before may have copied it.
     #[inline(never)]
-    fn rescue(&self, change: &Change, victim: &ObjectName) -> Result {
+    fn rescue(&self, change: &Change, victim: &ObjectName, ino: u64) -> Result {
         let (dir, name) = match change.names() {
             [_, Some(name)] => (&change.request.to, name),
             [name, None] => (&change.request.at, name.ok_or(EINVAL)?),
         };
         let mut bytes = KVec::new();
-        bytes.extend_from_slice(name.to_bytes(), GFP_KERNEL)?;
-        bytes.extend_from_slice(RESCUED, GFP_KERNEL)?;
+        let (name, suffix) = (
+            name.to_bytes(),
+            CString::try_from_fmt(fmt!(".{ino}.mfs-rescued"))?,
+        );
+        bytes.extend_from_slice(name.get(..RESCUED_STEM).unwrap_or(name), GFP_KERNEL)?;
+        bytes.extend_from_slice(suffix.to_bytes_with_nul(), GFP_KERNEL)?;
         let rescued = CStr::from_bytes_with_nul(&bytes).map_err(|_| EINVAL)?;
         if is_same(self.requester(change).lookup(dir, rescued)?, Some(*victim)) {
             return Ok(());
@@ -161,9 +174,12 @@ impl Redo {
             if attr.is_some_and(|attr| self.survey.is_written_since_boot(victim, &attr)) {
                 return Err(CONFLICT);
             }
-            let has_data = attr.is_some_and(|it| it.mode & S_IFMT == S_IFREG && it.size > 0);
-            if has_data && self.losers.get(&uid_of(change)).is_some() {
-                self.rescue(change, victim)?;
+            let may_be_copied = !self.survey.file(victim)?.is_recreated
+                && self.losers.get(&uid_of(change)).is_some();
+            let attr =
+                attr.filter(|it| may_be_copied && it.mode & S_IFMT == S_IFREG && it.size > 0);
+            if let Some(attr) = attr {
+                self.rescue(change, victim, attr.ino)?;
             }
         }
         self.resend(change, |request| request.options = options)

@@ -58,6 +58,8 @@ pub(super) struct SurveyedFile {
     pub(super) is_overwritten: bool,
     /// The log deletes it, or the disk shows that another program has.
     pub(super) is_deleted: bool,
+    /// The log renames it, or changes its attributes other than the times.
+    pub(super) is_altered: bool,
     pub(super) is_recreated: bool,
     /// A program of this node has it open.
     pub(super) is_open: bool,
@@ -189,6 +191,10 @@ impl LogSurvey {
         };
         if let Some(created) = outcome.created_regular() {
             self.add_time(&created, outcome.times.mtime.to_ns())?;
+        }
+        let sets_rights = change.effect == Effect::Attributes && !change.request.is(OpCode::Utimes);
+        if let Some(altered) = change.source.or(sets_rights.then_some(*at)) {
+            self.file(&altered)?.is_altered = true;
         }
         if change.is_orphan {
             self.file(at)?.is_deleted = true;
