@@ -163,9 +163,11 @@ fn failed_allocations_leave_the_table_unchanged() {
         FAIL_AFTER.set(Some(successes));
         assert!(!table.offer(claim(2, 2)));
     }
+    assert!(table == with_leases(1));
     // Without a recall, the holder would never learn of the revocation.
     FAIL_AFTER.set(Some(0));
     assert!(!write(&mut table, REVOKE_MS));
-    assert!(table == with_leases(1));
+    assert_eq!(recalls(&mut table, REVOKE_MS), []);
+    assert!(table.has_leases(1));
     assert!(write(&mut table, REVOKE_MS));
 }
