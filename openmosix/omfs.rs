@@ -8,6 +8,9 @@
 //!
 //! See Documentation/openmosix/internals/leases.rst.
 
+#[macro_use]
+mod warnings;
+
 mod client;
 pub(crate) mod direct;
 pub(crate) mod export;

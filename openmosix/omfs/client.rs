@@ -12,15 +12,6 @@
 //! `RemoteHandles::table` or `i_lock`. These are spinlocks, because eviction takes them during
 //! memory reclaim. All other locks are leaves.
 
-/// Logs a warning, unless many have been logged recently.
-macro_rules! pr_warn_ratelimited {
-    ($($argument:tt)*) => {
-        if $crate::omfs::client::may_warn() {
-            pr_warn!($($argument)*);
-        }
-    };
-}
-
 mod aliases;
 pub(super) mod cache;
 mod changes;
@@ -50,7 +41,6 @@ use crate::{
         LeaseMode, //
     },
     sys::{
-        machine::now_ms,
         mfs::{
             call::FileCall,
             checked,
@@ -81,11 +71,7 @@ use doubts::Doubt;
 use handles::HandleRef;
 use kernel::{
     fs::file::flags::O_ACCMODE,
-    prelude::*,
-    sync::atomic::{
-        Atomic,
-        Relaxed, //
-    },
+    prelude::*, //
 };
 use lanes::RequestId;
 use requests::Requester;
@@ -96,19 +82,6 @@ const RETRY_MS: u32 = 10;
 
 /// How often the server may refuse a required lease. Each refusal takes it about a second.
 const MAX_REFUSALS: u32 = 30;
-
-/// At most this many warnings are logged in each interval.
-const WARNINGS: u64 = 10;
-const WARNING_INTERVAL_MS: u64 = 5_000;
-
-fn may_warn() -> bool {
-    /// Each interval has its own `WARNINGS` numbers.
-    static NEXT: Atomic<u64> = Atomic::new(0);
-
-    let first = now_ms() / WARNING_INTERVAL_MS * WARNINGS;
-    let next = NEXT.load(Relaxed).max(first);
-    next < first + WARNINGS && NEXT.xchg(next + 1, Relaxed) <= next
-}
 
 /// Executes an operation for C.
 pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<i64> {

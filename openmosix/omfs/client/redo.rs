@@ -8,10 +8,12 @@
 
 mod busy;
 mod names;
+mod rescue;
 mod survey;
 
 use super::{
     changes::{
+        appends,
         Change,
         ChangeOutcome,
         Effect, //
@@ -44,14 +46,17 @@ use kernel::{
         S_ISUID, //
     },
     prelude::*,
-    rbtree::RBTree,
     str::BStr,
     sync::Arc, //
 };
+use rescue::Rescues;
 use survey::LogSurvey;
 
 /// The lag of the coarse clock from which file systems take their times.
 pub(super) const TICK_NS: i128 = 20_000_000;
+
+/// `FALLOC_FL_KEEP_SIZE`, the only mode that changes no data.
+const KEEP_SIZE: u32 = 1;
 
 /// The error of a change that would overwrite another program's.
 const CONFLICT: Error = ENOLINK;
@@ -107,9 +112,20 @@ struct OpenTarget {
     /// The size that the crash has left, and the bytes that have been moved behind it.
     size: u64,
     appended: u64,
+    /// The size after the changes that have been repeated, at most.
+    end: u64,
 }
 
 impl OpenTarget {
+    /// Returns whether `request` may overwrite or remove data of the file.
+    fn is_destroyed_by(&self, request: &FileRequest) -> bool {
+        match OpCode::new(request.code) {
+            Some(OpCode::Truncate) => request.len < self.end,
+            Some(OpCode::Write) => request.pos < self.end && !appends(request),
+            _ => request.pos < self.end && request.flags & !KEEP_SIZE != 0,
+        }
+    }
+
     /// Fails if another program's data is in the place of an append. A hole is none.
     #[inline(never)]
     fn check_vacant(
@@ -137,9 +153,9 @@ struct Redo {
     generation: u32,
     survey: LogSurvey,
     open: Option<OpenTarget>,
-    /// The number of lost changes, and their users.
+    /// The number of lost changes.
     lost: u32,
-    losers: RBTree<u32, ()>,
+    rescues: Rescues,
 }
 
 /// Repeats the log in session `generation`. Fails if it has to be called again.
@@ -150,7 +166,7 @@ pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
         survey: LogSurvey::new(server, generation)?,
         open: None,
         lost: 0,
-        losers: RBTree::new(),
+        rescues: Rescues::default(),
     };
     let result = server
         .log
@@ -166,7 +182,8 @@ pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
             redo.lost
         );
     }
-    redo.close().and(result)
+    redo.close().and(result)?;
+    redo.rescue_rest()
 }
 
 impl Redo {
@@ -180,7 +197,7 @@ impl Redo {
         };
         match entry.verdict {
             RedoDecision::Conflict => return Err(CONFLICT),
-            RedoDecision::Lost => return self.note_lost(change),
+            RedoDecision::Lost => return self.note_lost(entry),
             _ => {}
         }
         // Writing removes privileges, which a later change may have granted.
@@ -205,12 +222,19 @@ impl Redo {
         }
     }
 
-    /// Protects the files that later changes would replace on the strength of `change`.
-    fn note_lost(&mut self, change: &Change) -> Result {
-        self.survey.file(&change.request.at)?.is_damaged |= change.effect == Effect::Content;
-        self.losers
-            .try_create_and_insert(uid_of(change), (), GFP_KERNEL)
-            .map(drop)
+    /// Protects the data that later changes would destroy on the strength of `entry`.
+    fn note_lost(&mut self, entry: &LogEntry) -> Result {
+        let request = &entry.change.request;
+        match entry.change.effect {
+            Effect::Content => {
+                let file = self.survey.file(&request.at)?;
+                (file.is_damaged, file.is_lost) = (true, true);
+                return self.queue_rescue(entry);
+            }
+            Effect::Link => self.survey.file(&request.to)?.has_lost_link = true,
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Reports a change that cannot be repeated, unless its file is meant to be gone.
@@ -228,7 +252,7 @@ impl Redo {
             Effect::Times => true,
             _ => false,
         };
-        if is_reported || (file.is_deleted && error == ESTALE) {
+        if is_reported || (file.may_be_gone() && error == ESTALE) {
             return Ok(());
         }
         if change.effect == Effect::Content {
@@ -252,7 +276,7 @@ impl Redo {
                 name_of(change)
             );
         }
-        self.note_lost(change)
+        self.note_lost(entry)
     }
 
     /// Sends the request of `change` again, after `adjust`. Returns the file that it has created.
@@ -273,7 +297,8 @@ impl Redo {
                 _ => data.len(),
             };
             call.set_data(data.get(..len).ok_or(EIO)?);
-            self.requester(change).send(&change.request.at, &mut call)?;
+            let at = call.request().at;
+            self.requester(change).send(&at, &mut call)?;
             let is_short = call.request().is(OpCode::Write) && call.reply().result != len as i64;
             (!is_short).then_some(call.reply().object).ok_or(ENOSPC)
         })
@@ -284,6 +309,9 @@ impl Redo {
         let change = &entry.change;
         let file = *self.survey.file(&change.request.at)?;
         let has_data = change.effect == Effect::Content && !file.is_synced(entry);
+        if has_data && file.is_lost {
+            return self.queue_rescue(entry);
+        }
         // Even `fdatasync()` leaves the times to be restored.
         if file.is_damaged || file.is_intact || !has_data && entry.serial != file.last {
             return Ok(());
@@ -308,9 +336,13 @@ impl Redo {
             }
             times = core::cmp::max_by_key(times, found, |it| it.mtime.to_ns());
         }
-        target.times = Some(times);
         let lease = target.lease.as_ref().map(HandleRef::id);
         let handle = lease.unwrap_or(target.file.id());
+        let is_destructive = has_data && target.is_destroyed_by(&change.request);
+        (target.times, target.end) = (Some(times), target.end.max(outcome.size));
+        if is_destructive && !change.is_orphan {
+            self.rescue_before(change, change.place.as_ref().map(|place| &place.dir))?;
+        }
         if has_data {
             self.survey.file(&change.request.at)?.is_rewritten = true;
             self.resend(change, |request| {
@@ -353,6 +385,7 @@ impl Redo {
             foreign_times,
             size: attr.map_or(0, |attr| attr.size),
             appended: 0,
+            end: attr.map_or(0, |attr| attr.size),
         });
         let mtime = attr.map(|attr| attr.times.mtime.to_ns());
         if mtime

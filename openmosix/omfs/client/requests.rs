@@ -193,6 +193,14 @@ impl<'a> Requester<'a> {
         Ok(data)
     }
 
+    /// Brings an open file to the server's disk.
+    #[inline(never)]
+    pub(super) fn sync(&self, via: &HandleRef) -> Result {
+        let mut call = FileCall::new(OpCode::Fsync, 0);
+        call.request_mut().len = i64::MAX as u64;
+        self.send_via(via, &mut call).map(drop)
+    }
+
     /// Takes a file away from all its other users.
     #[inline(never)]
     pub(super) fn lease(&self, via: &HandleRef) -> Result<BareLease> {

@@ -173,6 +173,9 @@ pub(crate) fn run(
             result => break execution.describe(result),
         }
     });
+    if let (Err(error), true) = (result, request.wants(option::RESTORE)) {
+        orphans::keep_refused(session.node, request, error);
+    }
     response.reply.time = (sys::machine::now_ns() + sys::task::realtime_offset_ns()).max(0);
     response.reply.result = result.unwrap_or_else(|error| {
         let error = match error {

@@ -33,8 +33,10 @@ use crate::{
         },
     },
     wire::{
+        file_ops::OpCode,
         files::{
             FileAttributes,
+            FileRequest,
             ObjectName, //
         },
         id::NodeId,
@@ -76,6 +78,8 @@ struct HiddenLink {
     volume: ObjectName,
     /// `None` if the file has been an orphan in an earlier session.
     made_at: Option<u64>,
+    /// The client has the file open, but may not reopen it.
+    is_refused: bool,
 }
 
 /// By the fingerprint of the file, and the node.
@@ -139,20 +143,30 @@ fn has_link(inode: &VfsInode, node: NodeId) -> bool {
     count_links(inode, |owner, _| owner == node.get()) > 0
 }
 
-/// Removes the first record of `node` that satisfies `test`. Its link stays.
-fn take_record(node: NodeId, test: impl Fn(FileKey, &HiddenLink) -> bool) -> Option<HiddenLink> {
+/// Removes the record of a link. The link stays.
+fn take_record(inode: &VfsInode, node: NodeId) -> Option<HiddenLink> {
+    with_links(|links| links.remove(&(inode.fingerprint(), node.get())))?
+}
+
+/// Leaves the links of `session` that satisfy `test` to the sweep.
+fn drop_records(session: &FileSession, test: impl Fn(FileKey, &HiddenLink) -> bool) {
     with_links(|links| {
-        let is_wanted = |key: &(FileKey, u16), link| key.1 == node.get() && test(key.0, link);
-        let key = *links.iter().find(|(key, link)| is_wanted(key, link))?.0;
-        links.remove(&key)
-    })?
+        let mut next = links.cursor_front_mut();
+        while let Some(cursor) = next {
+            let (&(file, node), link) = cursor.current();
+            next = if node == session.node.get() && test(file, link) {
+                session.orphans.add(link.volume);
+                cursor.remove_current().0
+            } else {
+                cursor.move_next()
+            };
+        }
+    });
 }
 
 /// Forgets the links of a node that begins a new session. It [adopts](adopt) those that it needs.
 pub(super) fn forget(session: &FileSession) {
-    while let Some(link) = take_record(session.node, |_, _| true) {
-        session.orphans.add(link.volume);
-    }
+    drop_records(session, |_, _| true);
 }
 
 fn as_root<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
@@ -186,6 +200,7 @@ fn record(file: &VfsPath, node: NodeId, volume: &VfsPath, made_at: Option<u64>) 
     let mut link = HiddenLink {
         volume: ObjectName::default(),
         made_at,
+        is_refused: false,
     };
     vfs::encode(volume, &mut link.volume)?;
     let key = (file.inode().fingerprint(), node.get());
@@ -232,7 +247,7 @@ pub(super) fn keep(session: &FileSession, file: &VfsPath) {
         // A link without a record would be removed.
         record(file, node, &volume, session.is_restored().then(now_ms))?;
         make_link(file, node, &volume).inspect_err(|_| {
-            take_record(node, |key, _| key == inode.fingerprint());
+            take_record(inode, node);
         })
     });
     match result {
@@ -255,7 +270,7 @@ pub(super) fn release(session: &FileSession, file: &VfsPath) {
     if is_orphan(inode) && session.handles.count_opens(inode) != (0, 0) {
         return;
     }
-    if let Some(link) = take_record(node, |key, _| key == inode.fingerprint()) {
+    if let Some(link) = take_record(inode, node) {
         // The sweep makes up for a failure, and removes the directory.
         let _ = as_root(|| {
             let (dir, name) = (directory(&vfs::volume(file)?)?, link_name(file, node)?);
@@ -287,6 +302,28 @@ pub(super) fn adopt(node: NodeId, file: &VfsPath) {
             vfs::lookup(&directory(&volume)?, &link_name(file, node)?)?;
             record(file, node, &volume, None)
         });
+    }
+}
+
+/// Keeps the link of an orphan whose reopening has failed, until a later one has succeeded or the
+/// session ends. The file has no other name, so its data would be lost.
+#[inline(never)]
+pub(super) fn keep_refused(node: NodeId, request: &FileRequest, error: Error) {
+    let Ok(file) = vfs::decode(&request.at) else {
+        return;
+    };
+    // A recovery names its open files before it asks for the first sweep.
+    adopt(node, &file);
+    if !request.is(OpCode::Open) {
+        return;
+    }
+    let key = (file.inode().fingerprint(), node.get());
+    let mark = |links: &mut HiddenLinks| links.get_mut(&key).map(|link| link.is_refused = true);
+    if let (Some(Some(())), Ok(name)) = (with_links(mark), as_root(|| link_name(&file, node))) {
+        pr_warn_ratelimited!(
+            "node {node} cannot reopen a deleted file ({error:?}), which stays as {name:?} in \
+             {DIRECTORY:?} at the top of its mount\n"
+        );
     }
 }
 
@@ -390,12 +427,11 @@ impl OrphanSweeper {
         let (begun, orphans) = (now_ms(), keep_all(session)?);
         let is_unused = |file, link: &HiddenLink| {
             orphans.get(&file).is_none()
+                && !link.is_refused
                 && link.made_at.is_none_or(|at| at + SETTLE_MS <= begun)
                 && !session.is_closed()
         };
-        while let Some(link) = take_record(session.node, is_unused) {
-            self.add(link.volume);
-        }
+        drop_records(session, is_unused);
         self.sweep(session)
     }
 }

@@ -204,21 +204,74 @@ def later_work(cluster):
         client("syncfs", client.open("good"), gives="EIO")
 
 
+def rescued(cluster):
+    """Return the content of each rescued file, by its path without the suffix."""
+    lines = cluster[1].shell(f"cd {DISK}; grep -r '' --include='*.mfs-rescued' || true").splitlines()
+    return sorted((path.rsplit(".", 2)[0], text) for path, text in (line.split(":") for line in lines))
+
+
 def copies(cluster):
-    """A recovery fills a directory that was made again, keeps the source of a lost copy, and reports on its disk"""
+    """A recovery fills a directory that was made again, rescues lost copies, and reports on their disk"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
-        cluster[1].shell(f"cd {DISK}; mkdir old; printf data | tee first >old/second; printf old >backup; sync")
-        rescued = "old/second.%s.mfs-rescued" % cluster[1].must(["stat", "-c", "%i", DISK + "/old/second"]).strip()
+        cluster[1].shell(f"""cd {DISK}; mkdir old empty logs; printf data | tee first >old/second
+            printf old >backup; printf lines >logs/log; printf text >logs/text; sync""")
         with uncommitted(cluster):
+            cluster[2].shell(f"cd {seen_from(2)}; printf linked >source")
+            cluster[1].must(["sync"])
             cluster[2].shell(f"""cd {seen_from(2)}; mkdir out lock; rmdir lock; cp first out/; rm first
-                cp old/second backup; rm -r old; mkdir old; for n in 1 2 3; do printf $n >new; mv new old/state; done""")
+                cp old/second backup; rm -r old; mkdir old; for n in 1 2 3; do printf $n >new; mv new old/state; done
+                printf made >made; cp made taken; rm made; ln source link; rm source
+                cp logs/log empty/; : >logs/log; cp logs/text empty/; printf next 1<>logs/text""")
             with crashed(cluster, 2, 3):
-                cluster[1].shell(f"cd {DISK}; mkdir out lock; printf other >backup")
-        for name, text in (("out/first", "data"), ("backup", "other"), (rescued, "data"), ("old/state", "3")):
+                cluster[1].shell(f"cd {DISK}; mkdir out lock; rmdir empty; printf other | tee backup taken >link")
+        expect("the rescued files", [("backup", "data"), ("logs/log", "lines"), ("logs/text", "text"), ("taken", "made")],
+               rescued(cluster), 1)
+        for name, text in (("out/first", "data"), ("backup", "other"), ("old/state", "3"), ("source", "linked"), ("logs/text", "next")):
             client("cat", name, gives=text)
-        expect("the names", ["backup", "lock", "lost+found", "old", "out"], sorted(cluster[1].list(DISK)), 1)
+        client("size", "logs/log", gives=0)
+        expect("the names", ["backup", "link", "lock", "logs", "lost+found", "old", "out", "source", "taken"],
+               sorted(name for name in cluster[1].list(DISK) if "rescued" not in name), 1)
         cluster[2].shell("touch /mfs/1/tmp/unrelated; sync -f /mfs/1/tmp; rm /mfs/1/tmp/unrelated")
         client("syncfs", client.open("backup"), gives="EIO")
+
+
+def full_disk(cluster):
+    """A recovery that has no room for a copy neither truncates nor deletes its original"""
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        cluster[1].shell(f"cd {DISK}; head -c 1M /dev/urandom | tee truncated >removed; sync")
+        before = cluster[1].shell(f"cd {DISK}; cksum truncated removed")
+        with uncommitted(cluster):
+            cluster[2].shell(f"cd {seen_from(2)}; cat truncated removed | cat >copy; : >truncated; rm removed")
+            with crashed(cluster, 2, 3):
+                fileops.fill_disk(cluster[1])
+        expect("the originals", before, cluster[1].shell(f"cd {DISK}; cksum truncated removed"), 1)
+        client("syncfs", client.open("truncated"), gives="EIO")
+
+
+def denied_orphan(cluster):
+    """An open file without a name stays if its reopening is denied, and works again once it is allowed"""
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        fd, closed = client.dirty("file", "kept"), client.open("closed")
+        for name in ("file", "closed"):
+            client("unlink", name)
+        client("fsync", fd)
+        # A change that cannot be repeated returns after the commit of the whole log.
+        cluster[2].must(["chattr", "+d", seen_from(2)])
+        with uncommitted(cluster):
+            client("mkdir", "logged")
+            with disconnected(cluster, 2, 3):
+                fileops.reboot_server(cluster)
+                client("close", closed)
+                cluster[1].write("/proc/hpc/admin/export", "no_root_squash 3")
+        until(lambda: "no warning", lambda: "cannot reopen a deleted file" in cluster[1].must(["dmesg"]), LOST)
+        client("write", fd, "denied", gives="EACCES")
+        # The sweep that removes the link of the closed file would have removed both.
+        until(lambda: "no sweep", lambda: len(cluster[1].list(ORPHANS) or []) < 2)
+        cluster[1].write("/proc/hpc/admin/export", "no_root_squash")
+        client("write", fd, "!")
+        client("pread", fd, 0, 9, gives="kept!")
+        client("close", fd)
+        until(lambda: "the link stays", lambda: cluster[1].list(ORPHANS) is None)
 
 
 def orphans(cluster):
@@ -476,7 +529,7 @@ def home(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (changes, descriptors, conflicts, later_work, copies, orphans, temporary_files, executed, shared_log,
-                stepped_clock, in_doubt, outage, given_up, home):
+    for run in (changes, descriptors, conflicts, later_work, copies, full_disk, orphans, denied_orphan, temporary_files,
+                executed, shared_log, stepped_clock, in_doubt, outage, given_up, home):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
-               debug=run in (changes, descriptors, orphans, outage))
+               debug=run in (changes, descriptors, copies, orphans, outage))

@@ -5,7 +5,8 @@
 use super::{
     name_of,
     unless_refused,
-    Redo, //
+    Redo,
+    KEEP_SIZE, //
 };
 use crate::{
     omfs::client::{
@@ -30,9 +31,6 @@ use kernel::{
     },
     prelude::*, //
 };
-
-/// `FALLOC_FL_KEEP_SIZE`, the only mode that changes no data.
-const KEEP_SIZE: u32 = 1;
 
 impl Redo {
     /// Opens the target of `change` for writing. If it is being executed, returns `None` if it has

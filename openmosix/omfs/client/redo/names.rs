@@ -26,21 +26,15 @@ use crate::{
 };
 use kernel::{
     bindings::{
+        RENAME_EXCHANGE,
         S_IFDIR,
         S_IFMT,
         S_IFREG,
         S_IRWXG,
         S_IRWXO, //
     },
-    prelude::*,
-    str::{
-        BStr,
-        CString, //
-    },
+    prelude::*, //
 };
-
-/// The bytes of its name that a rescued file keeps, which leaves room for the suffix.
-const RESCUED_STEM: usize = 200;
 
 impl Redo {
     #[inline(never)]
@@ -77,9 +71,9 @@ impl Redo {
         Ok(())
     }
 
-    /// Returns the directory that stands in for that of `change`: one that a [rescue](Self::rescue)
-    /// has kept, or one that a program has made since the boot. The latter must expose its files to
-    /// no other user, and the log must only fill it.
+    /// Returns the directory that stands in for that of `change`: one whose removal has failed, or
+    /// one that a program has made since the boot. The latter must expose its files to no other user,
+    /// and the log must only fill it.
     #[inline(never)]
     fn find_substitute(
         &mut self,
@@ -103,36 +97,6 @@ impl Redo {
         Ok((is_same_kind && !own.is_deleted && (is_kept || is_new)).then_some(found))
     }
 
-    /// Gives the victim of `change` a second name. A change that was lost before may have copied it.
-    #[inline(never)]
-    fn rescue(&self, change: &Change, victim: &ObjectName, ino: u64) -> Result {
-        let (dir, name) = match change.names() {
-            [_, Some(name)] => (&change.request.to, name),
-            [name, None] => (&change.request.at, name.ok_or(EINVAL)?),
-        };
-        let mut bytes = KVec::new();
-        let (name, suffix) = (
-            name.to_bytes(),
-            CString::try_from_fmt(fmt!(".{ino}.mfs-rescued"))?,
-        );
-        bytes.extend_from_slice(name.get(..RESCUED_STEM).unwrap_or(name), GFP_KERNEL)?;
-        bytes.extend_from_slice(suffix.to_bytes_with_nul(), GFP_KERNEL)?;
-        let rescued = CStr::from_bytes_with_nul(&bytes).map_err(|_| EINVAL)?;
-        if is_same(self.requester(change).lookup(dir, rescued)?, Some(*victim)) {
-            return Ok(());
-        }
-        let mut call = FileCall::new(OpCode::Link, 0);
-        call.request_mut().to = *victim;
-        call.set_names([Some(rescued), None]);
-        self.requester(change).send(dir, &mut call)?;
-        pr_warn_ratelimited!(
-            "a deleted file stays on node {} as {:?}, because its user has lost other changes\n",
-            self.server.node,
-            BStr::from_bytes(rescued.to_bytes())
-        );
-        Ok(())
-    }
-
     fn lookup(&self, change: &Change, second: bool) -> Result<Option<ObjectName>> {
         let (request, [name, name2]) = (&change.request, change.names());
         let (dir, name) = if second {
@@ -151,9 +115,14 @@ impl Redo {
             _ => Err(CONFLICT),
         };
         result.or_else(|error| {
-            (file.is_deleted && !is_transient(error))
-                .then_some(())
-                .ok_or(error)
+            let is_gone = !is_transient(error)
+                && file.may_be_gone()
+                && (file.is_deleted
+                    || self
+                        .requester(change)
+                        .attributes(&change.request.to)?
+                        .is_none());
+            is_gone.then_some(()).ok_or(error)
         })
     }
 
@@ -164,22 +133,29 @@ impl Redo {
         Ok(())
     }
 
-    /// Repeats a removal or a rename, unless that would delete what another program has written.
+    /// Repeats a removal or a rename, unless that would delete what another program has written, or
+    /// the last name of a file that is meant to stay.
     #[inline(never)]
     fn displace(&mut self, change: &Change) -> Result {
-        let mut options = 0;
-        if let Some((victim, true)) = &change.victim {
-            options = u64::from(self.survey.file(victim)?.is_open) * option::ORPHANS;
-            let attr = self.requester(change).attributes(victim)?;
-            if attr.is_some_and(|attr| self.survey.is_written_since_boot(victim, &attr)) {
-                return Err(CONFLICT);
-            }
-            let may_be_copied = !self.survey.file(victim)?.is_recreated
-                && self.losers.get(&uid_of(change)).is_some();
-            let attr =
-                attr.filter(|it| may_be_copied && it.mode & S_IFMT == S_IFREG && it.size > 0);
-            if let Some(attr) = attr {
-                self.rescue(change, victim, attr.ino)?;
+        let (request, mut options) = (&change.request, 0);
+        let is_rename = request.is(OpCode::Rename);
+        let is_exchange = is_rename && request.flags & RENAME_EXCHANGE != 0;
+        let dir = if is_rename { &request.to } else { &request.at };
+        if let (Some((victim, is_last)), false) = (&change.victim, is_exchange) {
+            let file = *self.survey.file(victim)?;
+            options = u64::from(*is_last && file.is_open) * option::ORPHANS;
+            let attr = (*is_last || file.has_lost_link)
+                .then(|| self.requester(change).attributes(victim))
+                .transpose()?;
+            if let Some(attr) = attr.flatten() {
+                if *is_last && self.survey.is_written_since_boot(victim, &attr)
+                    || !file.is_deleted && attr.nlink <= 1
+                {
+                    return Err(CONFLICT);
+                }
+                if attr.mode & S_IFMT == S_IFREG && attr.size > 0 {
+                    self.rescue_before(change, Some(dir))?;
+                }
             }
         }
         self.resend(change, |request| request.options = options)

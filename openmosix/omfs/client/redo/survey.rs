@@ -56,8 +56,10 @@ pub(super) struct SurveyedFile {
     is_shared: bool,
     /// This node has done more than to append.
     pub(super) is_overwritten: bool,
-    /// The log deletes it, or the disk shows that another program has.
+    /// The log deletes it.
     pub(super) is_deleted: bool,
+    /// The disk has its creation. If it is gone, a later change has deleted it.
+    is_created: bool,
     /// The log renames it, or changes its attributes other than the times.
     pub(super) is_altered: bool,
     pub(super) is_recreated: bool,
@@ -69,9 +71,17 @@ pub(super) struct SurveyedFile {
     pub(super) is_intact: bool,
     /// Its content could not be restored.
     pub(super) is_damaged: bool,
+    /// That has been reported, because the file is not meant to be gone.
+    pub(super) is_lost: bool,
+    /// It lacks a name that the log has given it.
+    pub(super) has_lost_link: bool,
 }
 
 impl SurveyedFile {
+    pub(super) fn may_be_gone(&self) -> bool {
+        self.is_deleted || self.is_created
+    }
+
     pub(super) fn is_synced(&self, entry: &LogEntry) -> bool {
         entry.ended.is_some_and(|ended| ended < self.synced)
     }
@@ -114,8 +124,7 @@ impl LogSurvey {
             server.log.set_verdict(entry.serial, verdict);
             let created = entry.outcome.and_then(|it| it.created());
             if let Some(created) = created.filter(|_| verdict == RedoDecision::Skip) {
-                // If it is gone, a later change has deleted it.
-                survey.file(&created)?.is_deleted = true;
+                survey.file(&created)?.is_created = true;
             }
         }
         Ok(survey)

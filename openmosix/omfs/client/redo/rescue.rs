@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Writes the data of lost changes to new files, `NAME.NUMBER.mfs-rescued`.
+//!
+//! That data may be a copy whose original a later change of the same user destroys. Such a change
+//! is therefore repeated only after the rescue. If the directory of the lost file is gone, that of
+//! the original takes its place.
+
+use super::{
+    is_same,
+    name_of,
+    uid_of,
+    unless_refused,
+    Redo, //
+};
+use crate::{
+    omfs::client::{
+        changes::Change,
+        log::LogEntry, //
+    },
+    sys::mfs::call::FileCall,
+    wire::{
+        file_ops::OpCode,
+        files::{
+            object_key,
+            ObjectKey,
+            ObjectName, //
+        },
+    },
+};
+use kernel::{
+    bindings::{
+        S_IFREG,
+        S_IRUSR,
+        S_IWUSR, //
+    },
+    fs::file::flags::O_WRONLY,
+    prelude::*,
+    rbtree::RBTree,
+    str::{
+        BStr,
+        CString, //
+    },
+};
+
+/// The bytes of its name that a rescued file keeps, which leaves room for the suffix.
+const STEM: usize = 200;
+
+/// How many numbers are tried. A recovery that starts again finds the files of its last attempt.
+const NUMBERS: usize = 100;
+
+/// The progress of the rescue.
+#[derive(Default)]
+pub(super) struct Rescues {
+    /// The changes that have not been written yet, by their users and in the order of the log.
+    queue: RBTree<(u32, u64), LogEntry>,
+    /// The new file of each user for each lost file.
+    files: RBTree<(u32, ObjectKey), ObjectName>,
+}
+
+impl Rescues {
+    /// Returns the first change from position `key` of the queue on.
+    fn next(&self, key: (u32, u64)) -> Option<LogEntry> {
+        Some(self.queue.cursor_lower_bound(&key)?.current().1.clone())
+    }
+}
+
+fn key_of(entry: &LogEntry) -> (u32, u64) {
+    (uid_of(&entry.change), entry.serial)
+}
+
+/// Returns the name of a rescued file, with its terminator.
+fn rescued_name(change: &Change, number: u64) -> Result<KVec<u8>> {
+    let place = change.place.as_ref();
+    let (mut name, stem) = (
+        KVec::new(),
+        place.map_or(c"unnamed", |it| &it.name).to_bytes(),
+    );
+    let suffix = CString::try_from_fmt(fmt!(".{number}.mfs-rescued"))?;
+    name.extend_from_slice(stem.get(..STEM).unwrap_or(stem), GFP_KERNEL)?;
+    name.extend_from_slice(suffix.to_bytes_with_nul(), GFP_KERNEL)?;
+    Ok(name)
+}
+
+impl Redo {
+    /// Queues a lost change of content, unless its file is deleted and closed.
+    pub(super) fn queue_rescue(&mut self, entry: &LogEntry) -> Result {
+        let file = self.survey.file(&entry.change.request.at)?;
+        if !file.is_deleted || file.is_open {
+            let queue = &mut self.rescues.queue;
+            queue.try_create_and_insert(key_of(entry), entry.clone(), GFP_KERNEL)?;
+        }
+        Ok(())
+    }
+
+    /// Rescues all that its user has lost, before `change` destroys a file in `dir`.
+    pub(super) fn rescue_before(&mut self, change: &Change, dir: Option<&ObjectName>) -> Result {
+        let uid = uid_of(change);
+        while let Some(entry) = self.rescues.next((uid, 0)).filter(|it| key_of(it).0 == uid) {
+            self.rescue(&entry, dir)?;
+            self.rescues.queue.remove(&key_of(&entry));
+        }
+        Ok(())
+    }
+
+    /// Rescues the rest of the queue, as far as the server allows.
+    pub(super) fn rescue_rest(&mut self) -> Result {
+        while let Some(entry) = self.rescues.next((0, 0)) {
+            unless_refused(self.rescue(&entry, None))?;
+            self.rescues.queue.remove(&key_of(&entry));
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn rescue(&mut self, entry: &LogEntry, spare_dir: Option<&ObjectName>) -> Result {
+        let (request, place) = (&entry.change.request, entry.change.place.as_ref());
+        let key = (uid_of(&entry.change), object_key(&request.at));
+        if request.is(OpCode::Write) && self.rescues.files.get(&key).is_none() {
+            let create = |dir: Option<&ObjectName>| self.create_rescued(entry, dir.ok_or(ESTALE)?);
+            let beside = unless_refused(create(place.map(|place| &place.dir)))?;
+            let file = beside.map_or_else(|| create(spare_dir), Ok)?;
+            let files = &mut self.rescues.files;
+            files.try_create_and_insert(key, file, GFP_KERNEL)?;
+        }
+        let file = self.rescues.files.get(&key);
+        file.map_or(Ok(()), |file| self.write_rescued(entry, file))
+    }
+
+    #[inline(never)]
+    fn create_rescued(&self, entry: &LogEntry, dir: &ObjectName) -> Result<ObjectName> {
+        let change = &entry.change;
+        // Many lost files with one name may share a directory.
+        for number in (entry.serial..).take(NUMBERS) {
+            let name = rescued_name(change, number)?;
+            let name = CStr::from_bytes_with_nul(&name).map_err(|_| EINVAL)?;
+            let mut call = FileCall::new(OpCode::Mknod, 0);
+            call.request_mut().mode = S_IFREG | S_IRUSR | S_IWUSR;
+            call.set_names([Some(name), None]);
+            match self.requester(change).send(dir, &mut call) {
+                Err(error) if error == EEXIST => continue,
+                result => drop(result?),
+            }
+            pr_warn_ratelimited!(
+                "node {} keeps the lost data of {:?} as {:?}\n",
+                self.server.node,
+                name_of(change),
+                BStr::from_bytes(name.to_bytes())
+            );
+            return Ok(call.reply().object);
+        }
+        Err(EEXIST)
+    }
+
+    /// Writes one change. The last of its file in a row is synced, since no log covers the new file.
+    #[inline(never)]
+    fn write_rescued(&self, entry: &LogEntry, file: &ObjectName) -> Result {
+        let (change, requester) = (&entry.change, self.requester(&entry.change));
+        let next = self.rescues.next((uid_of(change), entry.serial + 1));
+        let is_continued = next.is_some_and(|next| {
+            uid_of(&next.change) == uid_of(change)
+                && is_same(Some(next.change.request.at), Some(change.request.at))
+        });
+        let handle = requester.open(file, O_WRONLY, None)?;
+        let mut result = self
+            .resend(change, |request| {
+                (request.at, request.handle) = (*file, handle.id());
+                if let (true, Some(outcome)) = (request.is(OpCode::Write), &entry.outcome) {
+                    (request.pos, request.len, request.flags) =
+                        (outcome.pos, outcome.len as u64, 0);
+                }
+            })
+            .map(drop);
+        if !is_continued {
+            result = result.and_then(|()| requester.sync(&handle));
+        }
+        requester.release(handle, None).and(result)
+    }
+}
