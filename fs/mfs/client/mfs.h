@@ -222,11 +222,17 @@ int mfs_setlease(struct file *file, int arg, struct file_lease **lease, void **p
 int mfs_mmap(struct file *file, struct vm_area_struct *vma);
 
 /* nodes.c */
+struct mount;
 struct inode *mfs_nodes_root(struct super_block *sb);
+bool mfs_is_on_own_node(const struct mount *mount);
 
 /* own.c */
 #define MFS_STAGE	".binding"
+/* The flags that restrict a mount. Those of the mount at /mfs hold for all that is below it. */
+#define MFS_MOUNT_LIMITS	(MNT_READONLY | MNT_NOSUID | MNT_NODEV | MNT_NOEXEC | MNT_NOSYMFOLLOW)
+
 int mfs_bind_own(const struct path *at);
+bool mfs_has_bound(void);
 bool mfs_is_binding(void);
 dev_t mfs_bound_device(const struct path *at);
 

@@ -190,7 +190,8 @@ static const struct dentry_operations dentry_operations = {
 	.d_automount = mfs_automount,
 };
 
-static bool is_on_own_node(const struct mount *mount)
+/** mfs_is_on_own_node - is @mount at the directory of this node? */
+bool mfs_is_on_own_node(const struct mount *mount)
 {
 	const struct dentry *mountpoint = mount->mnt_mountpoint;
 
@@ -214,7 +215,7 @@ bool openmosix_is_own_node(struct mount *mount)
 	struct fs_struct *fs = current->fs;
 	bool is_used;
 
-	if (!is_on_own_node(mount))
+	if (!mfs_is_on_own_node(mount))
 		return false;
 	/* The root and the working directory can follow into a new namespace only with their mounts. */
 	read_seqlock_excl(&fs->seq);
@@ -225,7 +226,7 @@ bool openmosix_is_own_node(struct mount *mount)
 
 bool openmosix_has_skipped(struct mount *source, struct mount *copy)
 {
-	if (!is_on_own_node(source))
+	if (!mfs_is_on_own_node(source))
 		return false;
 	if (source->mnt_mountpoint != copy->mnt_mountpoint)
 		return true;

@@ -22,12 +22,16 @@
 #include "../server/server.h"
 #include "mfs.h"
 
-/* Limits of the mount at /mfs, which hold for all that is below it. */
-#define LIMITS	(MNT_READONLY | MNT_NOSUID | MNT_NODEV | MNT_NOEXEC | MNT_NOSYMFOLLOW)
-
 /* The task that holds @binding. It builds the tree at MFS_STAGE, and then moves it as a whole. */
 static DEFINE_MUTEX(binding);
 static const struct task_struct *binder;
+static bool has_bound;
+
+/** mfs_has_bound - may binds of this node's file systems exist? */
+bool mfs_has_bound(void)
+{
+	return READ_ONCE(has_bound);
+}
 
 /** mfs_is_binding - may the current task see the directory MFS_STAGE? */
 bool mfs_is_binding(void)
@@ -63,7 +67,7 @@ static bool may_bind(const struct path *at, const struct path *root)
 	same = path_equal(&own, root);
 	path_put(&own);
 	return same && mount->mnt_ns == current->nsproxy->mnt_ns && IS_MNT_SHARED(mount) &&
-	       real_mount(at->mnt)->mnt_ns == mount->mnt_ns && !(at->mnt->mnt_flags & LIMITS) &&
+	       real_mount(at->mnt)->mnt_ns == mount->mnt_ns && !(at->mnt->mnt_flags & MFS_MOUNT_LIMITS) &&
 	       !is_covered(root);
 }
 
@@ -248,6 +252,7 @@ int mfs_bind_own(const struct path *at)
 		return -EOPNOTSUPP;
 	error = may_bind(at, &root) ? mutex_lock_killable(&binding) : -EOPNOTSUPP;
 	if (!error) {
+		WRITE_ONCE(has_bound, true);
 		WRITE_ONCE(binder, current);
 		/* The task that goes there need not have the right to mount. */
 		scoped_with_kernel_creds()

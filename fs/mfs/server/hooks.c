@@ -218,11 +218,14 @@ void openmosix_recall_mount(struct super_block *sb, const struct path *mount)
 	mfs_vacate(sb, mount);
 }
 
-/* Ends the write leases that would keep @mount from getting MNT_READONLY. */
+/* Precedes a change of the flags of @mount. Write leases would keep it from getting MNT_READONLY. */
 void openmosix_recall_writers(const struct path *mount, unsigned int mnt_flags)
 {
-	if (mnt_flags & MNT_READONLY && READ_ONCE(real_mount(mount->mnt)->mnt_ns) == &init_mnt_ns)
+	if (READ_ONCE(real_mount(mount->mnt)->mnt_ns) != &init_mnt_ns)
+		return;
+	if (mnt_flags & MNT_READONLY)
 		openmosix_recall_mount(mount->mnt->mnt_sb, NULL);
+	mfs_follow_remount(mount->mnt);
 }
 
 bool mfs_vfs_pins_mount(const struct path *path, struct super_block *sb, const struct path *mount)

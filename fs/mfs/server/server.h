@@ -18,6 +18,7 @@ long mfs_return_file(struct file *opened, struct file **file);
 void mfs_drop_locks(struct file *file);
 u64 mfs_device_id(const struct path *path, const struct kstat *stat);
 void mfs_forget_mount(struct vfsmount *mnt);
+void mfs_follow_remount(struct vfsmount *mnt);
 struct fs_struct *mfs_switch_fs(struct fs_struct *fs);
 
 #endif /* _MFS_SERVER_H */

@@ -82,6 +82,30 @@ def sandbox(cluster):
             expect("after chroot()", "['mfs']\n", listed, 1)
 
 
+def remounted(cluster):
+    """A node's own files below /mfs follow a remount, also for a program that is already there"""
+    node, own = cluster[1], f"/mfs/1{DATA}/one"
+
+    def is_writable(name):
+        status = node.run(["touch", f"{own}/{name}"])["status"]
+        worker("put", name, "text", gives="EROFS" if status else 0)
+        return not status
+
+    with mounted(cluster, 1):
+        node.shell(f"cd {DATA}; mount -t tmpfs none one; mkdir one/inner; mount -t tmpfs none one/inner")
+        try:
+            with actors(cluster, 1, path=DATA) as (worker,):
+                worker("chdir", own)
+                for command, writable in (("true", [True, True]),
+                                          ("LIBMOUNT_FORCE_MOUNT2=always mount -o remount,bind,ro one", [False, True]),
+                                          ("mount -o remount,bind,rw one", [True, True]),
+                                          ("mount -o remount,bind,ro=recursive one", [False, False])):
+                    node.shell(f"cd {DATA}; {command}")
+                    expect("after " + command, writable, [is_writable(name) for name in ("file", "inner/file")], 1)
+        finally:
+            node.must(["umount", "--lazy", DATA + "/one"])
+
+
 def rights(cluster):
     """A lease gives no rights that the server denies: to capabilities, or on a read-only export"""
     reader = ("setpriv --reuid=2000 --regid=2000 --clear-groups --inh-caps=+dac_read_search "
@@ -221,8 +245,8 @@ def sockets(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (devices, sandbox, rights, sizes, cached, sockets):
-        single("files/views/" + run.__name__, run, cpus=2, slow=run in (devices, sandbox, cached),
-               long=run in (rights, sizes, sockets), debug=run in (devices, sandbox, cached))
+    for run in (devices, sandbox, remounted, rights, sizes, cached, sockets):
+        single("files/views/" + run.__name__, run, cpus=2, slow=run in (devices, sandbox, remounted, cached),
+               long=run in (rights, sizes, sockets), debug=run in (devices, sandbox, remounted, cached))
     for run in (retained, moved):
         single("files/views/" + run.__name__, run, 3, cpus=2, long=True, debug=True)
