@@ -234,9 +234,7 @@ impl Deputy {
             let request = Request::parse(u64::from(nr), &args, call.data).map_err(|_| EPROTO)?;
             match self.place(nr, request) {
                 Ok(placed) => {
-                    if call.flags & Call::WANTS_VIEW != 0 {
-                        self.walk(process, &request);
-                    }
+                    self.walk(process, &request, call.flags & Call::WANTS_VIEW != 0);
                     return Ok((self.run_placed(process, nr, &args, &placed)?, true));
                 }
                 // Without memory for the window, the call uses the program's own pointers.

@@ -83,7 +83,14 @@ impl Deputy {
 
     /// Leases what the answer to `request` will depend on, if the request is a cacheable lookup.
     #[inline(never)]
-    pub(super) fn walk(&self, process: &Process, request: &Request<'_>) {
+    pub(super) fn walk(&self, process: &Process, request: &Request<'_>, wants_view: bool) {
+        // The guest wants a view for each lookup, unless its node has switched caching off.
+        if !wants_view {
+            if PathLookup::parse(request).is_some() {
+                process.calls().set_obstacle(CacheObstacle::SETTING);
+            }
+            return;
+        }
         // Another thread may fill the descriptor table, which turns `ENOENT` into `EMFILE`.
         let is_threaded = process.threads().count() > 1;
         let walk = PathLookup::parse(request)

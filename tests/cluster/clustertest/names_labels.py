@@ -49,10 +49,11 @@ def labels(cluster):
     for name, mode in (("editor", UNCONFINED), ("watched", COMPLAIN)):
         load = f"open('{SECURITY}/apparmor/.replace', 'wb', 0).write({profile(name, mode)!r})"
         home.must(["python3", "-c", load])
-    for setting, place, name, cause in (("on", "/", "editor", None), ("on", "/", "watched", "label"),
-                                        ("off", "/", "editor", "setting"), ("on", "/proc", "editor", "file_system")):
+    for settings, place, name, cause in (("on on", "/", "editor", None), ("on on", "/", "watched", "label"),
+                                         ("off on", "/", "editor", "setting"), ("on off", "/", "editor", "setting"),
+                                         ("on on", "/proc", "editor", "file_system")):
         before = uses(cluster)
-        with cache_modes(cluster, setting, "on"), home.start(["python3", "-c", LOOKER, place, name], tty=True) as looker:
+        with cache_modes(cluster, *settings.split()), home.start(["python3", "-c", LOOKER, place, name], tty=True) as looker:
             looker.expect("^done")
             lines = home.must(["mosctl", "why", str(looker.pid)]).splitlines()
         expect("causes", [f"({cause})"] if cause else [],

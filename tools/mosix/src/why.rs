@@ -153,7 +153,9 @@ pub fn meaning(word: &str) -> Option<&'static str> {
 /// Explains a value of [`Account::cache_off`]. An unknown word stands for itself.
 pub fn cache_obstacle(word: &str) -> &str {
     match word {
-        "setting" => "the cache setting of the home node is off",
+        "setting" => {
+            "the cache setting is off on the home node, or on the node that runs the process"
+        }
         "ids" => "the process has different real and effective IDs or capabilities",
         "label" => "a security module such as AppArmor or SELinux confines the process",
         "audit" => "audit rules may apply to the process (auditctl -l)",
