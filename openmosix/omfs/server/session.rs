@@ -76,6 +76,10 @@ use kernel::{
 /// The interval between two checks for expiry.
 const CHECK_MS: u32 = 1_000;
 
+/// How long a dormant session keeps a lock that another program wants. After an outage of this node,
+/// the client that wants the lock may be back before the one that holds it.
+const CONTESTED_MS: u64 = 15_000;
+
 /// The polling interval on rare paths: a duplicate of a running request, and unmounting.
 const POLL_MS: u32 = 10;
 
@@ -101,6 +105,8 @@ pub(crate) struct FileSession {
     is_quiet: Atomic<bool>,
     /// The client has been silent for too long, and its handles have been withdrawn.
     is_dormant: Atomic<bool>,
+    /// When another program first wanted a lock of the dormant session, or zero.
+    contested_at: Atomic<u64>,
     /// The client has polled, so it has restored all that it had in an earlier session.
     is_restored: Atomic<bool>,
     #[pin]
@@ -198,6 +204,7 @@ impl FileSession {
                 is_hard: Atomic::new(false),
                 is_quiet: Atomic::new(true),
                 is_dormant: Atomic::new(false),
+            contested_at: Atomic::new(0),
                 is_restored: Atomic::new(false),
                 orphans <- OrphanSweeper::new(),
                 handles <- ServedHandles::new(*holder),
@@ -316,14 +323,26 @@ impl FileSession {
         let has_conflict = vfs::take_lock_conflict(self.node.get());
         let is_timed_out = self.is_timed_out();
         let was_dormant = self.is_dormant.xchg(is_timed_out, Relaxed);
+        // The wait of a silent client must not cost another silent client its lock.
+        if now_ms() >= leases::heard_at(self.holder) + session_timeout_ms() / 2 {
+            self.end_lanes();
+        }
         if !is_timed_out || !self.is_hard() {
+            self.contested_at.store(0, Relaxed);
             return !is_timed_out;
         }
-        if was_dormant {
-            return !has_conflict;
+        let is_contested = if was_dormant {
+            has_conflict
+        } else {
+            self.handles.withdraw(None);
+            self.handles.any(vfs::has_lock_waiters)
+        };
+        match self.contested_at.load(Relaxed) {
+            0 if is_contested => self.contested_at.store(now_ms(), Relaxed),
+            0 => {}
+            since => return now_ms() < since + CONTESTED_MS,
         }
-        self.handles.withdraw(None);
-        !self.handles.any(vfs::has_lock_waiters)
+        true
     }
 
     /// Stores the client's users. If they end its access, that applies to cached files too.
@@ -352,6 +371,12 @@ impl FileSession {
     /// Interrupts the operations that wait on behalf of the client.
     fn close(&self) {
         self.closed.store(true, Relaxed);
+        self.end_lanes();
+        grants::wake_waiters();
+    }
+
+    /// Ends the lanes of the running requests. That cancels a wait for a lock.
+    fn end_lanes(&self) {
         for lane in self
             .slots
             .lock()
@@ -360,7 +385,6 @@ impl FileSession {
         {
             lane.shutdown();
         }
-        grants::wake_waiters();
     }
 
     pub(super) fn is_closed(&self) -> bool {

@@ -475,6 +475,29 @@ def outage(cluster):
         loser("write", lost, "stale", gives="EIO")
 
 
+def contested(cluster):
+    """A lock outlasts a long outage although another client waits for it, and is back first"""
+    def is_awaited():
+        return "->" in cluster[1].read("/proc/locks")
+
+    with hard(cluster, 2, 3), actors(cluster, 2, 3) as (waiter, holder):
+        cluster[1].must(["cp", "/bin/true", DISK + "/program"])
+        holder.open("program")
+        held, wanted = holder.open("lock"), waiter.open("lock")
+        holder("flock", held, LOCK_EX)
+        waiter.send("flock", wanted, LOCK_EX)
+        until(lambda: "no request waits", is_awaited)
+        with short_sessions(cluster), disconnected(cluster, 2, 3):
+            until(lambda: "the program is busy", lambda: not cluster[1].run(["env", DISK + "/program"], LONG)["status"], LOST)
+            expect("a silent client waits", False, is_awaited(), 1)
+            cluster.heal(2)
+            until(lambda: "the waiter is not back", is_awaited, LOST)
+        holder("write", held, "kept")
+        holder("flock", held, LOCK_UN)
+        waiter.returns(0)
+        waiter("cat", "lock", gives="kept")
+
+
 def given_up(cluster):
     """SIGKILL ends the wait for a server, and umount -f ends it for all programs"""
     with hard(cluster, 2, 3), actors(cluster, 2, 2) as (killed, waiter):
@@ -530,6 +553,6 @@ def home(cluster):
 def register():
     """Register the scenarios."""
     for run in (changes, descriptors, conflicts, later_work, copies, full_disk, orphans, denied_orphan, temporary_files,
-                executed, shared_log, stepped_clock, in_doubt, outage, given_up, home):
+                executed, shared_log, stepped_clock, in_doubt, outage, contested, given_up, home):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
                debug=run in (changes, descriptors, copies, orphans, outage))
