@@ -15,6 +15,8 @@
 struct remount {
 	struct callback_head work;
 	struct vfsmount *mnt;
+	/* Its limits before the system call, which may fail or leave them unchanged. */
+	int limits;
 };
 
 /* Does @copy have the same place below this node's directory as @original below @root? */
@@ -54,7 +56,7 @@ static void finish_remount(struct callback_head *work)
 		/* The remount may have been recursive. If not, it must lift no limit of a submount's bind. */
 		scoped_guard(mount_writer) {
 			for (struct mount *mount = top; mount; mount = openmosix_next_mount(mount, top))
-				copy_limits(mount, real_mount(root.mnt), mount == top ? MFS_MOUNT_LIMITS : 0);
+				copy_limits(mount, real_mount(root.mnt), mount == top ? remount->limits : 0);
 		}
 		path_put(&root);
 	}
@@ -71,6 +73,7 @@ void mfs_follow_remount(struct vfsmount *mnt)
 		return;
 	remount = kmalloc_obj(*remount, GFP_KERNEL | __GFP_NOFAIL);
 	remount->mnt = mntget(mnt);
+	remount->limits = READ_ONCE(mnt->mnt_flags) & MFS_MOUNT_LIMITS;
 	init_task_work(&remount->work, finish_remount);
 	if (task_work_add(current, &remount->work, TWA_RESUME))
 		finish_remount(&remount->work);

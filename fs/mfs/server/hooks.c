@@ -8,6 +8,7 @@
 #include <linux/fsnotify_backend.h>
 #include <linux/mnt_namespace.h>
 #include <linux/namei.h>
+#include <linux/nsproxy.h>
 #include <linux/openmosix_edge.h>
 #include <linux/openmosix_mm.h>
 #include <linux/pagemap.h>
@@ -218,10 +219,11 @@ void openmosix_recall_mount(struct super_block *sb, const struct path *mount)
 	mfs_vacate(sb, mount);
 }
 
-/* Precedes a change of the flags of @mount. Write leases would keep it from getting MNT_READONLY. */
+/* Precedes a change of the flags of @mount, if any. Write leases would keep it from getting MNT_READONLY. */
 void openmosix_recall_writers(const struct path *mount, unsigned int mnt_flags)
 {
-	if (READ_ONCE(real_mount(mount->mnt)->mnt_ns) != &init_mnt_ns)
+	if (!mount || current->nsproxy->mnt_ns != &init_mnt_ns ||
+	    READ_ONCE(real_mount(mount->mnt)->mnt_ns) != &init_mnt_ns)
 		return;
 	if (mnt_flags & MNT_READONLY)
 		openmosix_recall_mount(mount->mnt->mnt_sb, NULL);

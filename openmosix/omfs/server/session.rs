@@ -204,7 +204,7 @@ impl FileSession {
                 is_hard: Atomic::new(false),
                 is_quiet: Atomic::new(true),
                 is_dormant: Atomic::new(false),
-            contested_at: Atomic::new(0),
+                contested_at: Atomic::new(0),
                 is_restored: Atomic::new(false),
                 orphans <- OrphanSweeper::new(),
                 handles <- ServedHandles::new(*holder),

@@ -99,6 +99,9 @@ def remounted(cluster):
                 for command, writable in (("true", [True, True]),
                                           ("LIBMOUNT_FORCE_MOUNT2=always mount -o remount,bind,ro one", [False, True]),
                                           ("mount -o remount,bind,rw one", [True, True]),
+                                          ("mount -o remount,bind,ro one", [False, True]),
+                                          ("LIBMOUNT_FORCE_MOUNT2=always mount -o remount,rw one", [True, True]),
+                                          (f"mount -c -o remount,bind,ro {own}; mount -o remount,bind,noatime one", [False, True]),
                                           ("mount -o remount,bind,ro=recursive one", [False, False])):
                     node.shell(f"cd {DATA}; {command}")
                     expect("after " + command, writable, [is_writable(name) for name in ("file", "inner/file")], 1)
