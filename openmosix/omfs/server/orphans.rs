@@ -85,6 +85,7 @@ struct HiddenLink {
 /// By the fingerprint of the file, and the node.
 type HiddenLinks = RBTree<(FileKey, u16), HiddenLink>;
 
+/// Taken before `OrphanSweeper::volumes`.
 static LINKS: SetOnce<Pin<KBox<Mutex<HiddenLinks>>>> = SetOnce::new();
 
 /// Spares all other requests the lock.

@@ -71,7 +71,7 @@ pub(super) struct SurveyedFile {
     pub(super) is_intact: bool,
     /// Its content could not be restored.
     pub(super) is_damaged: bool,
-    /// That has been reported, because the file is not meant to be gone.
+    /// The recovery has reported the damage, and rescues the file's further changes.
     pub(super) is_lost: bool,
     /// It lacks a name that the log has given it.
     pub(super) has_lost_link: bool,
