@@ -69,6 +69,10 @@ pub(super) fn is_transient(error: Error) -> bool {
     error == ECONNRESET || error == ENOMEM
 }
 
+fn is_full(error: Error) -> bool {
+    error == ENOSPC || error == EDQUOT
+}
+
 /// Turns the server's refusal of a request into `None`.
 fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
@@ -168,13 +172,14 @@ pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
         lost: 0,
         rescues: Rescues::default(),
     };
-    let result = server
-        .log
-        .entries()
-        .try_for_each(|entry| match redo.repeat(&entry) {
-            Err(error) if !is_transient(error) => redo.give_up(&entry, error),
-            result => result,
-        });
+    let result =
+        server
+            .log
+            .entries()
+            .try_for_each(|entry| match redo.with_space(&entry, Redo::repeat) {
+                Err(error) if !is_transient(error) => redo.give_up(&entry, error),
+                result => result,
+            });
     if redo.lost > MAX_LOGGED {
         pr_warn!(
             "the crash of node {} may have lost {} changes in all\n",
@@ -189,6 +194,28 @@ pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
 impl Redo {
     fn requester<'a>(&self, change: &'a Change) -> Requester<'a> {
         Requester::recovering(self.server, &change.cred, self.generation)
+    }
+
+    /// Retries `step` while the server has no space for it, since no caller is left to be refused.
+    fn with_space(
+        &mut self,
+        entry: &LogEntry,
+        step: impl Fn(&mut Self, &LogEntry) -> Result,
+    ) -> Result {
+        loop {
+            match step(self, entry) {
+                Err(error) if is_full(error) => pr_warn_ratelimited!(
+                    "hard mounts of node {} wait for space there, to restore {:?} of user {} \
+                     after its crash ({error:?})\n",
+                    self.server.node,
+                    name_of(&entry.change),
+                    uid_of(&entry.change)
+                ),
+                result => return result,
+            }
+            self.close()?;
+            self.server.block_recovery();
+        }
     }
 
     fn repeat(&mut self, entry: &LogEntry) -> Result {

@@ -27,7 +27,7 @@ use kernel::{
     prelude::*, //
 };
 
-/// The interval at which a hard mount retries a file that is being executed or is pinned.
+/// The interval at which a hard mount retries a file that is busy, or that lacks space.
 pub(super) const BUSY_MS: u32 = 5_000;
 
 /// Executes the writeback in `call`. Fails with `ENOLINK` if another program has changed the file.

@@ -18,6 +18,7 @@ use super::{
     losses::Losses,
     open::OpenFiles,
     poller::Watchdog,
+    resume::BUSY_MS,
     unlocks::DelayedUnlocks,
 };
 use crate::{
@@ -83,6 +84,8 @@ struct SessionState {
     established: bool,
     /// The session replaces one that was lost, and only its recovery may send.
     is_recovering: bool,
+    /// The recovery has had to wait for the server's programs or its administrator.
+    is_blocked: bool,
     /// The version of this node's users that the server has in this session.
     announced: u64,
     mounts: u32,
@@ -310,13 +313,16 @@ impl FileServer {
         }
     }
 
-    /// Gives an unreachable server up, as a soft mount does after its timeout.
+    /// Gives up an unreachable server or a blocked recovery, as a soft mount does after its timeout.
     pub(crate) fn abandon(&self) {
+        let answers = now_ms() < self.heard_at.load(Relaxed) + u64::from(REPLY_MS);
+        let mut state = self.state.lock();
         let term = self.term();
-        if self.local.is_some() || now_ms() < self.heard_at.load(Relaxed) + u64::from(REPLY_MS) {
+        if self.local.is_some() || answers && !(state.is_recovering && state.is_blocked) {
             return;
         }
-        self.state.lock().is_abandoned = true;
+        state.is_abandoned = true;
+        drop(state);
         self.end_session(term.generation, "a forced unmount");
         if !self.log.is_empty() {
             pr_warn!(
@@ -352,6 +358,12 @@ impl FileServer {
     pub(super) fn has_rebooted(&self) -> bool {
         let state = self.state.lock();
         state.boot != state.restored_boot
+    }
+
+    /// Pauses a recovery that cannot proceed, and lets a forced unmount end it.
+    pub(super) fn block_recovery(&self) {
+        self.state.lock().is_blocked = true;
+        self.rest(BUSY_MS);
     }
 
     /// Lets the requests go on that have waited for the recovery of session `generation`.
@@ -548,7 +560,7 @@ impl FileServer {
             self.locks.lose_all(generation);
         }
         (state.established, state.announced) = (false, 0);
-        (state.is_recovering, state.is_paused) = (recovers, false);
+        (state.is_recovering, state.is_blocked, state.is_paused) = (recovers, false, false);
         self.term
             .store(Term::new(generation + 1).to_bits(), Relaxed);
     }

@@ -235,16 +235,46 @@ def copies(cluster):
         client("syncfs", client.open("backup"), gives="EIO")
 
 
+@contextlib.contextmanager
+def without_space(cluster, name):
+    """Crash the server, and fill its disk. The body runs while the recovery of node 2 waits at a file."""
+    def warnings():
+        return cluster[2].must(["dmesg"]).count(f'wait for space there, to restore "{name}"')
+
+    before = warnings()
+    with disconnected(cluster, 2, 3):
+        fileops.reboot_server(cluster)
+        cluster[1].shell(f"cd {DISK}; test ! -e taken || printf other >taken")
+        fileops.fill_disk(cluster[1])
+    until(lambda: "no warning", lambda: warnings() > before, LOST)
+    yield
+
+
 def full_disk(cluster):
-    """A recovery that has no room for a copy neither truncates nor deletes its original"""
+    """A recovery waits for space, for rescued data too, unless umount -f ends it"""
+    def checksums(*names):
+        return [cluster[1].shell(f"cd {DISK}; cat {name} | cksum") for name in names]
+
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
-        cluster[1].shell(f"cd {DISK}; head -c 1M /dev/urandom | tee truncated >removed; sync")
-        before = cluster[1].shell(f"cd {DISK}; cksum truncated removed")
+        for target, copy, blocked in (("copy", "copy", "copy"), ("taken", "taken.*.mfs-rescued", "truncated")):
+            cluster[1].shell(f"cd {DISK}; head -c 1M /dev/urandom | tee truncated >removed; touch {target}; sync")
+            before = checksums("truncated removed")
+            with uncommitted(cluster):
+                cluster[2].shell(f"cd {seen_from(2)}; cat truncated removed | cat >{target}; : >truncated; rm removed")
+                with without_space(cluster, blocked):
+                    expect("the originals", before, checksums("truncated removed"), 1)
+            fileops.free_disk(cluster[1])
+            client("size", "truncated", gives=0)
+            expect("the copy", before, checksums(copy), 1)
+            expect("the original is left", False, "removed" in cluster[1].list(DISK), 1)
+            client("syncfs", client.open(target), gives="EIO" if target == "taken" else 0)
+
         with uncommitted(cluster):
-            cluster[2].shell(f"cd {seen_from(2)}; cat truncated removed | cat >copy; : >truncated; rm removed")
-            with crashed(cluster, 2, 3):
-                fileops.fill_disk(cluster[1])
-        expect("the originals", before, cluster[1].shell(f"cd {DISK}; cksum truncated removed"), 1)
+            cluster[2].shell(f"head -c 1M /dev/urandom >{seen_from(2)}/abandoned")
+            with without_space(cluster, "abandoned"):
+                expect("the mount is in use", 32, cluster[2].run(["umount", "-cf", seen_from(2)], HEARD)["status"], 2)
+        fileops.await_server(cluster[2])
+        client("unlink", "copy")
         client("syncfs", client.open("truncated"), gives="EIO")
 
 

@@ -14,10 +14,8 @@ use crate::{
             Change,
             Effect, //
         },
-        handles::HandleRef,
-        resume::BUSY_MS, //
+        handles::HandleRef, //
     },
-    sys::wait::sleep_ms,
     wire::{
         file_ops::OpCode,
         files::object_key, //
@@ -56,7 +54,7 @@ impl Redo {
                         self.server.node,
                         name_of(change)
                     );
-                    sleep_ms(BUSY_MS)?;
+                    self.server.block_recovery();
                 }
                 file => return file.map(Some),
             }

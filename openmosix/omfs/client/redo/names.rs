@@ -3,6 +3,7 @@
 //! Repeats the changes of directories.
 
 use super::{
+    is_full,
     is_same,
     is_transient,
     uid_of,
@@ -116,6 +117,7 @@ impl Redo {
         };
         result.or_else(|error| {
             let is_gone = !is_transient(error)
+                && !is_full(error)
                 && file.may_be_gone()
                 && (file.is_deleted
                     || self

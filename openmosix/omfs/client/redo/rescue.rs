@@ -7,7 +7,9 @@
 //! the original takes its place.
 
 use super::{
+    is_full,
     is_same,
+    is_transient,
     name_of,
     uid_of,
     unless_refused,
@@ -106,7 +108,7 @@ impl Redo {
     /// Rescues the rest of the queue, as far as the server allows.
     pub(super) fn rescue_rest(&mut self) -> Result {
         while let Some(entry) = self.rescues.next((0, 0)) {
-            unless_refused(self.rescue(&entry, None))?;
+            unless_refused(self.with_space(&entry, |redo, entry| redo.rescue(entry, None)))?;
             self.rescues.queue.remove(&key_of(&entry));
         }
         Ok(())
@@ -118,8 +120,10 @@ impl Redo {
         let key = (uid_of(&entry.change), object_key(&request.at));
         if request.is(OpCode::Write) && self.rescues.files.get(&key).is_none() {
             let create = |dir: Option<&ObjectName>| self.create_rescued(entry, dir.ok_or(ESTALE)?);
-            let beside = unless_refused(create(place.map(|place| &place.dir)))?;
-            let file = beside.map_or_else(|| create(spare_dir), Ok)?;
+            let file = match create(place.map(|place| &place.dir)) {
+                Err(error) if !is_transient(error) && !is_full(error) => create(spare_dir)?,
+                beside => beside?,
+            };
             let files = &mut self.rescues.files;
             files.try_create_and_insert(key, file, GFP_KERNEL)?;
         }
