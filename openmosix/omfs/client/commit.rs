@@ -5,6 +5,7 @@
 use super::{
     changes::{
         appends,
+        Change,
         Effect, //
     },
     log::LogEntry,
@@ -166,9 +167,18 @@ impl FileServer {
     /// Removes the changes that had ended at `clock` from the log, although the disk may lack them.
     pub(super) fn discard_log(&self, clock: u64) {
         for entry in self.log.ended_by(clock) {
-            self.losses.note_unrepeated(&entry.change.request.at);
+            self.note_lost_change(&entry.change);
         }
         self.log.trim(clock);
+    }
+
+    /// Makes `syncfs()` fail, and for a change of content also the users of its file.
+    pub(super) fn note_lost_change(&self, change: &Change) {
+        if change.effect == Effect::Content {
+            change.cache.note_loss();
+            self.losses.note(&change.request.at, EIO);
+        }
+        self.losses.note_unrepeated(&change.request.at);
     }
 
     /// Has the log committed soon, or at once if that `is_urgent`. Does not sleep.

@@ -8,6 +8,7 @@
 
 mod busy;
 mod names;
+mod obstacles;
 mod rescue;
 mod survey;
 
@@ -50,7 +51,10 @@ use kernel::{
     sync::Arc, //
 };
 use rescue::Rescues;
-use survey::LogSurvey;
+use survey::{
+    LogSurvey,
+    Rights, //
+};
 
 /// The lag of the coarse clock from which file systems take their times.
 pub(super) const TICK_NS: i128 = 20_000_000;
@@ -67,10 +71,6 @@ const MAX_LOGGED: u32 = 1_000;
 /// Returns whether the recovery has to start again after `error`.
 pub(super) fn is_transient(error: Error) -> bool {
     error == ECONNRESET || error == ENOMEM
-}
-
-fn is_full(error: Error) -> bool {
-    error == ENOSPC || error == EDQUOT
 }
 
 /// Turns the server's refusal of a request into `None`.
@@ -130,6 +130,13 @@ impl OpenTarget {
         }
     }
 
+    /// Returns whether `request` only allocates a range that is already inside the file.
+    fn is_allocated_by(&self, request: &FileRequest) -> bool {
+        request.is(OpCode::Fallocate)
+            && request.flags & !KEEP_SIZE == 0
+            && request.pos.saturating_add(request.len) <= self.end
+    }
+
     /// Fails if another program's data is in the place of an append. A hole is none.
     #[inline(never)]
     fn check_vacant(
@@ -164,6 +171,7 @@ struct Redo {
 
 /// Repeats the log in session `generation`. Fails if it has to be called again.
 pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
+    obstacles::await_disks(server, generation)?;
     let mut redo = Redo {
         server,
         generation,
@@ -176,7 +184,7 @@ pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
         server
             .log
             .entries()
-            .try_for_each(|entry| match redo.with_space(&entry, Redo::repeat) {
+            .try_for_each(|entry| match redo.persist(&entry, Redo::repeat) {
                 Err(error) if !is_transient(error) => redo.give_up(&entry, error),
                 result => result,
             });
@@ -194,28 +202,6 @@ pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
 impl Redo {
     fn requester<'a>(&self, change: &'a Change) -> Requester<'a> {
         Requester::recovering(self.server, &change.cred, self.generation)
-    }
-
-    /// Retries `step` while the server has no space for it, since no caller is left to be refused.
-    fn with_space(
-        &mut self,
-        entry: &LogEntry,
-        step: impl Fn(&mut Self, &LogEntry) -> Result,
-    ) -> Result {
-        loop {
-            match step(self, entry) {
-                Err(error) if is_full(error) => pr_warn_ratelimited!(
-                    "hard mounts of node {} wait for space there, to restore {:?} of user {} \
-                     after its crash ({error:?})\n",
-                    self.server.node,
-                    name_of(&entry.change),
-                    uid_of(&entry.change)
-                ),
-                result => return result,
-            }
-            self.close()?;
-            self.server.block_recovery();
-        }
     }
 
     fn repeat(&mut self, entry: &LogEntry) -> Result {
@@ -242,11 +228,27 @@ impl Redo {
             Effect::Link => self.link(change),
             Effect::Remove => self.remove(change),
             Effect::Rename => self.rename(change),
-            _ => match self.resend(change, |request| request.flags = 0) {
-                Err(error) if error == ENODATA => Ok(()),
-                result => result.map(drop),
-            },
+            _ => self.set_attribute(change),
         }
+    }
+
+    /// Repeats a change of attributes, unless another program has changed the file's rights since
+    /// the survey, which may be long ago.
+    #[inline(never)]
+    fn set_attribute(&mut self, change: &Change) -> Result {
+        let (requester, at) = (self.requester(change), &change.request.at);
+        let rights = || Ok::<_, Error>(requester.attributes(at)?.as_ref().map(Rights::of));
+        if let Some(known) = self.survey.file(at)?.rights {
+            if rights()?.is_some_and(|found| found != known) {
+                return Err(CONFLICT);
+            }
+        }
+        match self.resend(change, |request| request.flags = 0) {
+            Err(error) if error == ENODATA => {}
+            result => drop(result?),
+        }
+        self.survey.file(at)?.rights = unless_refused(rights())?.flatten();
+        Ok(())
     }
 
     /// Protects the data that later changes would destroy on the strength of `entry`.
@@ -282,11 +284,7 @@ impl Redo {
         if is_reported || (file.may_be_gone() && error == ESTALE) {
             return Ok(());
         }
-        if change.effect == Effect::Content {
-            change.cache.note_loss();
-            self.server.losses.note(at, EIO);
-        }
-        self.server.losses.note_unrepeated(at);
+        self.server.note_lost_change(change);
         self.server
             .log
             .set_verdict(entry.serial, RedoDecision::Lost);
@@ -366,19 +364,24 @@ impl Redo {
         let lease = target.lease.as_ref().map(HandleRef::id);
         let handle = lease.unwrap_or(target.file.id());
         let is_destructive = has_data && target.is_destroyed_by(&change.request);
+        let is_allocated = target.is_allocated_by(&change.request);
         (target.times, target.end) = (Some(times), target.end.max(outcome.size));
         if is_destructive && !change.is_orphan {
             self.rescue_before(change, change.place.as_ref().map(|place| &place.dir))?;
         }
         if has_data {
             self.survey.file(&change.request.at)?.is_rewritten = true;
-            self.resend(change, |request| {
+            let result = self.resend(change, |request| {
                 (request.handle, request.times) = (handle, times);
                 request.options = lease.map_or(0, |_| option::UNDER_LEASE);
                 if request.is(OpCode::Write) {
                     (request.pos, request.len, request.flags) = (pos, outcome.len as u64, 0);
                 }
-            })?;
+            });
+            // XFS asks for space even if the file has its blocks.
+            if !(is_allocated && result == Err(ENOSPC)) {
+                result?;
+            }
         }
         Ok(())
     }

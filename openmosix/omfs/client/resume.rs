@@ -27,7 +27,7 @@ use kernel::{
     prelude::*, //
 };
 
-/// The interval at which a hard mount retries a file that is busy, or that lacks space.
+/// The interval at which a hard mount retries a file that is busy, or a recovery that is blocked.
 pub(super) const BUSY_MS: u32 = 5_000;
 
 /// Executes the writeback in `call`. Fails with `ENOLINK` if another program has changed the file.

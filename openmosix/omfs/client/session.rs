@@ -79,13 +79,22 @@ pub(super) const REPLY_MS: u32 = 3_000;
 /// The interval at which a wait for a commit checks that the server still answers.
 const COMMIT_CHECK_MS: u32 = 500;
 
+/// Whether a recovery waits for the programs or the administrator of a server that answers.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Blocking {
+    #[default]
+    NotYet,
+    Begun,
+    /// A forced unmount has ended these waits.
+    Ended,
+}
+
 #[derive(Default)]
 struct SessionState {
     established: bool,
     /// The session replaces one that was lost, and only its recovery may send.
     is_recovering: bool,
-    /// The recovery has had to wait for the server's programs or its administrator.
-    is_blocked: bool,
+    blocking: Blocking,
     /// The version of this node's users that the server has in this session.
     announced: u64,
     mounts: u32,
@@ -178,8 +187,11 @@ pub(crate) fn commit_all() {
     for server in servers().filter(|server| !server.log.is_empty()) {
         server.schedule_commit(true);
         while server.log.wait_until_empty(COMMIT_CHECK_MS) == Err(ETIMEDOUT)
-            && server.term().is_running(lease_clock())
+            && (server.term().is_running(lease_clock()) || server.is_being_restored())
         {}
+        if !server.log.is_empty() {
+            server.warn_of_log();
+        }
     }
 }
 
@@ -313,24 +325,41 @@ impl FileServer {
         }
     }
 
-    /// Gives up an unreachable server or a blocked recovery, as a soft mount does after its timeout.
+    /// Returns whether a recovery is under way whose server answers. It renews no term.
+    fn is_being_restored(&self) -> bool {
+        let heard_until = self.heard_at.load(Relaxed) + u64::from(BUSY_MS + REPLY_MS);
+        self.recovering().is_some() && now_ms() < heard_until
+    }
+
+    /// Makes a blocked recovery go on without the changes that block it. Otherwise gives an
+    /// unreachable server up, as a soft mount does after its timeout.
     pub(crate) fn abandon(&self) {
-        let answers = now_ms() < self.heard_at.load(Relaxed) + u64::from(REPLY_MS);
-        let mut state = self.state.lock();
+        let is_unblocked = self.is_being_restored()
+            && self.state.update(|state| {
+                let is_blocked = state.blocking == Blocking::Begun;
+                if is_blocked {
+                    state.blocking = Blocking::Ended;
+                }
+                is_blocked
+            });
         let term = self.term();
-        if self.local.is_some() || answers && !(state.is_recovering && state.is_blocked) {
+        let answers = now_ms() < self.heard_at.load(Relaxed) + u64::from(REPLY_MS);
+        if is_unblocked || answers || self.local.is_some() {
             return;
         }
-        state.is_abandoned = true;
-        drop(state);
-        self.end_session(term.generation, "a forced unmount");
+        self.state.lock().is_abandoned = true;
         if !self.log.is_empty() {
-            pr_warn!(
-                "node {} may lack the last changes of this node\n",
-                self.node
-            );
+            self.warn_of_log();
             self.discard_log(u64::MAX);
         }
+        self.end_session(term.generation, "a forced unmount");
+    }
+
+    fn warn_of_log(&self) {
+        pr_warn!(
+            "node {} may lack the last changes of this node\n",
+            self.node
+        );
     }
 
     /// Returns the server's current boot: a number that is about its real time in nanoseconds.
@@ -360,10 +389,20 @@ impl FileServer {
         state.boot != state.restored_boot
     }
 
-    /// Pauses a recovery that cannot proceed, and lets a forced unmount end it.
+    /// Returns whether a recovery may call [`Self::block_recovery`].
+    pub(super) fn may_block_recovery(&self) -> bool {
+        self.state.lock().blocking != Blocking::Ended
+    }
+
+    /// Pauses a recovery that cannot proceed, without counting towards the load.
     pub(super) fn block_recovery(&self) {
-        self.state.lock().is_blocked = true;
-        self.rest(BUSY_MS);
+        let is_over = |state: &mut SessionState| {
+            if state.blocking == Blocking::NotYet {
+                state.blocking = Blocking::Begun;
+            }
+            !state.is_recovering || state.blocking == Blocking::Ended
+        };
+        let _ = (self.state).wait_until(Wait::Interruptible, Deadline::ms(BUSY_MS), is_over);
     }
 
     /// Lets the requests go on that have waited for the recovery of session `generation`.
@@ -533,9 +572,16 @@ impl FileServer {
         if call.reply().result != 0 {
             return Err(EIO);
         }
+        let has_log = !self.log.is_empty();
         let mut state = self.state.lock();
         if self.term().generation == generation {
             (state.boot, state.is_abandoned) = (call.reply().pos, false);
+            // The last session has ended without a recovery while openMosix was off.
+            if has_log && !state.is_recovering && state.restored_boot != state.boot {
+                drop(state);
+                self.end_session(generation, "the node has restarted");
+                return Err(EAGAIN);
+            }
             if !state.is_recovering {
                 state.restored_boot = state.boot;
             }
@@ -560,7 +606,8 @@ impl FileServer {
             self.locks.lose_all(generation);
         }
         (state.established, state.announced) = (false, 0);
-        (state.is_recovering, state.is_blocked, state.is_paused) = (recovers, false, false);
+        (state.is_recovering, state.is_paused) = (recovers, false);
+        state.blocking = Blocking::NotYet;
         self.term
             .store(Term::new(generation + 1).to_bits(), Relaxed);
     }

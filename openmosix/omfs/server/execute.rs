@@ -288,12 +288,14 @@ impl Execution<'_> {
     }
 
     /// Finds the file of an object. After a reboot, a hard client waits for its disk to be mounted.
+    /// A recovery that needs longer gets `ENODEV`, and retries.
     fn resolve(&self, object: &ObjectName) -> Result<VfsPath> {
         let may_wait =
             || self.session.is_hard() && !self.session.is_closed() && restart::awaits_disks();
         let path = loop {
             match vfs::decode(object) {
                 Err(error) if error == ENODEV && may_wait() => sleep_ms(DISK_MS)?,
+                Err(error) if error == ENODEV && self.wants(option::RESTORE) => return Err(error),
                 result => break result.map_err(to_stale)?,
             }
         };

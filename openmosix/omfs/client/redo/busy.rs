@@ -47,7 +47,7 @@ impl Redo {
                     }
                     is_compared = true;
                 }
-                Err(error) if error == ETXTBSY => {
+                Err(error) if error == ETXTBSY && self.server.may_block_recovery() => {
                     pr_warn_ratelimited!(
                         "hard mounts of node {} wait for the end of its program {:?}, \
                          whose last changes its crash has undone\n",

@@ -3,9 +3,8 @@
 //! Repeats the changes of directories.
 
 use super::{
-    is_full,
     is_same,
-    is_transient,
+    obstacles::may_pass,
     uid_of,
     unless_refused,
     Redo,
@@ -116,8 +115,7 @@ impl Redo {
             _ => Err(CONFLICT),
         };
         result.or_else(|error| {
-            let is_gone = !is_transient(error)
-                && !is_full(error)
+            let is_gone = !may_pass(error)
                 && file.may_be_gone()
                 && (file.is_deleted
                     || self

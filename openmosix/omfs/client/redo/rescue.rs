@@ -7,10 +7,9 @@
 //! the original takes its place.
 
 use super::{
-    is_full,
     is_same,
-    is_transient,
     name_of,
+    obstacles::may_pass,
     uid_of,
     unless_refused,
     Redo, //
@@ -65,6 +64,26 @@ impl Rescues {
     fn next(&self, key: (u32, u64)) -> Option<LogEntry> {
         Some(self.queue.cursor_lower_bound(&key)?.current().1.clone())
     }
+
+    /// Iterates over `first` and the changes of the same user and file that follow it directly.
+    fn run(&self, first: &LogEntry) -> impl Iterator<Item = LogEntry> + '_ {
+        core::iter::successors(Some(first.clone()), |entry| self.successor(entry))
+    }
+
+    fn successor(&self, entry: &LogEntry) -> Option<LogEntry> {
+        let (uid, at) = (uid_of(&entry.change), entry.change.request.at);
+        self.next((uid, entry.serial + 1)).filter(|next| {
+            uid_of(&next.change) == uid && is_same(Some(next.change.request.at), Some(at))
+        })
+    }
+
+    fn remove_run(&mut self, first: LogEntry) {
+        let mut next = Some(first);
+        while let Some(entry) = next {
+            next = self.successor(&entry);
+            self.queue.remove(&key_of(&entry));
+        }
+    }
 }
 
 fn key_of(entry: &LogEntry) -> (u32, u64) {
@@ -100,7 +119,7 @@ impl Redo {
         let uid = uid_of(change);
         while let Some(entry) = self.rescues.next((uid, 0)).filter(|it| key_of(it).0 == uid) {
             self.rescue(&entry, dir)?;
-            self.rescues.queue.remove(&key_of(&entry));
+            self.rescues.remove_run(entry);
         }
         Ok(())
     }
@@ -108,20 +127,22 @@ impl Redo {
     /// Rescues the rest of the queue, as far as the server allows.
     pub(super) fn rescue_rest(&mut self) -> Result {
         while let Some(entry) = self.rescues.next((0, 0)) {
-            unless_refused(self.with_space(&entry, |redo, entry| redo.rescue(entry, None)))?;
-            self.rescues.queue.remove(&key_of(&entry));
+            unless_refused(self.persist(&entry, |redo, entry| redo.rescue(entry, None)))?;
+            self.rescues.remove_run(entry);
         }
         Ok(())
     }
 
+    /// Writes the run of changes that starts with `entry`.
     #[inline(never)]
     fn rescue(&mut self, entry: &LogEntry, spare_dir: Option<&ObjectName>) -> Result {
         let (request, place) = (&entry.change.request, entry.change.place.as_ref());
         let key = (uid_of(&entry.change), object_key(&request.at));
-        if request.is(OpCode::Write) && self.rescues.files.get(&key).is_none() {
+        let writes = |entry: LogEntry| entry.change.request.is(OpCode::Write);
+        if self.rescues.files.get(&key).is_none() && self.rescues.run(entry).any(writes) {
             let create = |dir: Option<&ObjectName>| self.create_rescued(entry, dir.ok_or(ESTALE)?);
             let file = match create(place.map(|place| &place.dir)) {
-                Err(error) if !is_transient(error) && !is_full(error) => create(spare_dir)?,
+                Err(error) if !may_pass(error) => create(spare_dir)?,
                 beside => beside?,
             };
             let files = &mut self.rescues.files;
@@ -156,28 +177,22 @@ impl Redo {
         Err(EEXIST)
     }
 
-    /// Writes one change. The last of its file in a row is synced, since no log covers the new file.
+    /// Writes a run of changes, and syncs them, since no log covers the new file.
     #[inline(never)]
-    fn write_rescued(&self, entry: &LogEntry, file: &ObjectName) -> Result {
-        let (change, requester) = (&entry.change, self.requester(&entry.change));
-        let next = self.rescues.next((uid_of(change), entry.serial + 1));
-        let is_continued = next.is_some_and(|next| {
-            uid_of(&next.change) == uid_of(change)
-                && is_same(Some(next.change.request.at), Some(change.request.at))
-        });
+    fn write_rescued(&self, first: &LogEntry, file: &ObjectName) -> Result {
+        let requester = self.requester(&first.change);
         let handle = requester.open(file, O_WRONLY, None)?;
-        let mut result = self
-            .resend(change, |request| {
+        let result = self.rescues.run(first).try_for_each(|entry| {
+            let written = self.resend(&entry.change, |request| {
                 (request.at, request.handle) = (*file, handle.id());
                 if let (true, Some(outcome)) = (request.is(OpCode::Write), &entry.outcome) {
                     (request.pos, request.len, request.flags) =
                         (outcome.pos, outcome.len as u64, 0);
                 }
-            })
-            .map(drop);
-        if !is_continued {
-            result = result.and_then(|()| requester.sync(&handle));
-        }
+            });
+            written.map(drop)
+        });
+        let result = result.and_then(|()| requester.sync(&handle));
         requester.release(handle, None).and(result)
     }
 }

@@ -33,17 +33,31 @@ use crate::{
 use kernel::{
     bindings::{
         S_IFMT,
-        S_IFREG, //
+        S_IFREG,
+        S_ISGID,
+        S_ISUID, //
     },
     prelude::*,
     rbtree::RBTree, //
 };
+
+/// The owner, group and permissions of a file, without the bits that a write clears.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Rights(u32, u32, u32);
+
+impl Rights {
+    pub(super) fn of(attr: &FileAttributes) -> Self {
+        Self(attr.uid, attr.gid, attr.mode & !(S_ISUID | S_ISGID))
+    }
+}
 
 /// The history of one file. Positions in the log are on the scale of [`LogEntry::serial`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct SurveyedFile {
     /// Its change time on the disk once that has been read, or `Some(None)` if it is gone.
     ctime: Option<Option<i128>>,
+    /// Its rights when the recovery last read or set them.
+    pub(super) rights: Option<Rights>,
     /// The changes of its content that had ended here are on the disk.
     synced: u64,
     /// The end of the first change of its content that is not.
@@ -265,6 +279,7 @@ impl LogSurvey {
         if file.ctime.is_none() {
             let attr = super::unless_refused(requester.attributes(at))?.flatten();
             file.ctime = Some(attr.map(|attr| attr.times.ctime.to_ns()));
+            file.rights = attr.as_ref().map(Rights::of);
         }
         // A change after the boot hides the state that the crash has left.
         let is_file_attribute =
