@@ -88,6 +88,7 @@ fn is_same(found: Option<ObjectName>, expected: Option<ObjectName>) -> bool {
 /// Returns the name of the changed file for the kernel log.
 fn name_of(change: &Change) -> &BStr {
     BStr::from_bytes(match (&change.place, change.names()) {
+        (_, [_, Some(new)]) if change.effect == Effect::Rename => new.to_bytes(),
         (Some(place), _) => place.name.to_bytes(),
         (None, [name, _]) => name.map_or(&b"."[..], CStr::to_bytes),
     })
@@ -289,17 +290,17 @@ impl Redo {
             .log
             .set_verdict(entry.serial, RedoDecision::Lost);
         self.lost += 1;
-        let cause = if error == CONFLICT {
-            "another program has changed it"
-        } else {
-            "the node refuses to repeat it"
-        };
-        if self.lost <= MAX_LOGGED {
-            pr_warn!(
-                "the crash of node {} may have lost a change of {:?}: {cause} ({error:?})\n",
-                self.server.node,
-                name_of(change)
-            );
+        let (node, name) = (self.server.node, name_of(change));
+        match error {
+            _ if self.lost > MAX_LOGGED => {}
+            error if error == CONFLICT => pr_warn!(
+                "the crash of node {node} may have lost a change of {name:?}: \
+                 another program has changed it\n"
+            ),
+            error => pr_warn!(
+                "the crash of node {node} may have lost a change of {name:?}: \
+                 the node refuses to repeat it ({error:?})\n"
+            ),
         }
         self.note_lost(entry)
     }

@@ -79,6 +79,9 @@ pub(super) const REPLY_MS: u32 = 3_000;
 /// The interval at which a wait for a commit checks that the server still answers.
 const COMMIT_CHECK_MS: u32 = 500;
 
+/// Longer than a server takes to answer a poll, and shorter than it takes to reboot.
+const CRASH_MARGIN_NS: i128 = 10_000_000_000;
+
 /// Whether a recovery waits for the programs or the administrator of a server that answers.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Blocking {
@@ -105,6 +108,8 @@ struct SessionState {
     /// The boot of the server in its latest greeting, and the one that has this node's changes.
     boot: u64,
     restored_boot: u64,
+    /// The server's time when it last answered in a session that had this node's changes.
+    lost_at: i64,
     /// The server is being switched off, so changes wait.
     is_paused: bool,
     /// The number of [`ChangeGuard`]s.
@@ -133,6 +138,8 @@ pub(crate) struct FileServer {
     /// The server has a hard mount. Written under `state`.
     is_logging: Atomic<bool>,
     heard_at: Atomic<u64>,
+    /// The server's time in its last reply within a session.
+    served_at: Atomic<i64>,
     /// The server's real time minus the local monotonic time.
     clock_offset: Atomic<i64>,
     watchdog: SetOnce<Arc<Watchdog>>,
@@ -206,6 +213,7 @@ impl FileServer {
                 term: Atomic::new(Term::new(1).to_bits()),
                 is_logging: Atomic::new(false),
                 heard_at: Atomic::new(0),
+                served_at: Atomic::new(0),
                 clock_offset: Atomic::new(0),
                 watchdog: SetOnce::new(),
                 committer: SetOnce::new(),
@@ -367,6 +375,13 @@ impl FileServer {
         self.state.lock().boot
     }
 
+    /// Returns the time after which a change on the server may belong to a later boot than this
+    /// node's changes. The server may have booted several times since.
+    pub(super) fn crash_time(&self) -> i128 {
+        let state = self.state.lock();
+        (i128::from(state.lost_at) + CRASH_MARGIN_NS).min(state.boot.into())
+    }
+
     /// Waits until no recovery is due, and returns the session.
     pub(super) fn wait_recovered(&self) -> Result<u32> {
         let mut generation = 0;
@@ -521,6 +536,9 @@ impl FileServer {
         self.heard_at.store(now as u64 / 1_000_000, Relaxed);
         if is_fresh && reply.time != 0 {
             self.clock_offset.store(reply.time - now, Relaxed);
+            if reply.result != FileReply::NO_SESSION {
+                self.served_at.store(reply.time, Relaxed);
+            }
         }
     }
 
@@ -604,6 +622,9 @@ impl FileServer {
         let generation = self.term().generation;
         if !recovers {
             self.locks.lose_all(generation);
+        }
+        if state.established && !state.is_recovering {
+            state.lost_at = self.served_at.load(Relaxed);
         }
         (state.established, state.announced) = (false, 0);
         (state.is_recovering, state.is_paused) = (recovers, false);

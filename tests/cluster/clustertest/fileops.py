@@ -148,7 +148,9 @@ def fill_disk(server):
     """Use up the free space of the disk, until free_disk()."""
     server.shell(f"""
         cd {DISK}; filler=$(mktemp filler.XXXXXX) || exit 0
-        fallocate -l $(($(stat -f -c '%a * %S' .))) $filler || :
+        # XFS allocates nothing unless it has room for the metadata too.
+        free=$(($(stat -f -c '%a * %S' .)))
+        for size in $free $((free - free / 64)) $((free - free / 8)); do ! fallocate -l $size $filler || break; done
         ! dd if=/dev/zero bs=4k >>$filler
     """)
 

@@ -204,6 +204,21 @@ def later_work(cluster):
         client("syncfs", client.open("good"), gives="EIO")
 
 
+def two_boots(cluster):
+    """The work of a boot that the client has missed is neither destroyed nor taken for its own changes"""
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        cluster[1].shell(f"cd {DISK}; printf old | tee removed >replaced; sync")
+        with uncommitted(cluster):
+            cluster[2].shell(f"cd {seen_from(2)}; printf new | tee created >temporary; mv temporary replaced; rm removed")
+            with crashed(cluster, 2, 3):
+                cluster[1].shell(f"cd {DISK}; printf later | tee -a removed replaced >other; sync")
+                fileops.reboot_server(cluster)
+        for name, text in (("created", "new"), ("temporary", "new"), ("removed", "oldlater"), ("replaced", "oldlater")):
+            client("cat", name, gives=text)
+        client("syncfs", client.open("other"), gives="EIO")
+        expect("the log names the target", True, 'a change of "replaced": another' in cluster[2].must(["dmesg"]), 2)
+
+
 def rescued(cluster):
     """Return the content of each rescued file, by its path without the suffix."""
     lines = cluster[1].shell(f"cd {DISK}; grep -r '' --include='*.mfs-rescued' || true").splitlines()
@@ -631,8 +646,8 @@ def home(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (changes, descriptors, conflicts, later_work, copies, full_disk, late_disk, switched_off, orphans,
-                denied_orphan, temporary_files, executed, shared_log, stepped_clock, in_doubt, outage, contested,
-                given_up, home):
+    for run in (changes, descriptors, conflicts, later_work, two_boots, copies, full_disk, late_disk, switched_off,
+                orphans, denied_orphan, temporary_files, executed, shared_log, stepped_clock, in_doubt, outage,
+                contested, given_up, home):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
                debug=run in (changes, descriptors, copies, orphans, outage))

@@ -93,7 +93,7 @@ impl Redo {
         let is_same_kind = attr.mode & S_IFMT == S_IFDIR
             && [0, uid_of(change)].contains(&attr.uid)
             && attr.mode & !outcome.mode & (S_IRWXG | S_IRWXO) == 0;
-        let is_new = self.survey.is_born_since_boot(&attr) && !own.is_altered;
+        let is_new = self.survey.is_born_since_crash(&attr) && !own.is_altered;
         Ok((is_same_kind && !own.is_deleted && (is_kept || is_new)).then_some(found))
     }
 
@@ -148,7 +148,7 @@ impl Redo {
                 .then(|| self.requester(change).attributes(victim))
                 .transpose()?;
             if let Some(attr) = attr.flatten() {
-                if *is_last && self.survey.is_written_since_boot(victim, &attr)
+                if *is_last && self.survey.is_written_since_crash(victim, &attr)
                     || !file.is_deleted && attr.nlink <= 1
                 {
                     return Err(CONFLICT);

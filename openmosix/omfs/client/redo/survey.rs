@@ -103,8 +103,10 @@ impl SurveyedFile {
 
 /// The files of the log.
 pub(super) struct LogSurvey {
-    /// The time of the server's boot.
+    /// The time of the server's latest boot.
     boot: i128,
+    /// See [`FileServer::crash_time`].
+    crash: i128,
     files: RBTree<ObjectKey, SurveyedFile>,
     /// The modification times that each file has had from this node's changes, or before them.
     own_times: RBTree<(ObjectKey, i128), ()>,
@@ -115,6 +117,7 @@ impl LogSurvey {
     pub(super) fn new(server: &'static FileServer, generation: u32) -> Result<Self> {
         let mut survey = Self {
             boot: server.boot().into(),
+            crash: server.crash_time(),
             files: RBTree::new(),
             own_times: RBTree::new(),
         };
@@ -176,23 +179,28 @@ impl LogSurvey {
         self.own_times.get(&(object_key(object), mtime)).is_some()
     }
 
-    /// Returns whether another program has written to a file with `attr` since the boot.
-    pub(super) fn is_written_since_boot(&self, object: &ObjectName, attr: &FileAttributes) -> bool {
+    /// Returns whether another program has written to a file with `attr` since the crash.
+    pub(super) fn is_written_since_crash(
+        &self,
+        object: &ObjectName,
+        attr: &FileAttributes,
+    ) -> bool {
         let (mtime, ctime) = (attr.times.mtime.to_ns(), attr.times.ctime.to_ns());
         attr.mode & S_IFMT == S_IFREG
-            && mtime.min(ctime) >= self.boot
+            && mtime.min(ctime) >= self.crash
             && !self.is_own_time(object, mtime)
     }
 
-    pub(super) fn is_born_since_boot(&self, attr: &FileAttributes) -> bool {
-        attr.btime.to_ns() >= self.boot
+    pub(super) fn is_born_since_crash(&self, attr: &FileAttributes) -> bool {
+        attr.btime.to_ns() >= self.crash
     }
 
     /// Returns whether repeating the changes of a file with `mtime` overwrites no other program's.
     pub(super) fn may_rewrite(&mut self, object: &ObjectName, mtime: i128) -> Result<bool> {
         let (is_own, is_older) = (self.is_own_time(object, mtime), mtime < self.boot);
+        let crash = self.crash;
         let file = self.file(object)?;
-        let is_doubted = is_older && file.doubted_since.is_some_and(|since| mtime >= since);
+        let is_doubted = (file.doubted_since).is_some_and(|since| (since..crash).contains(&mtime));
         // The server has given the appends of all writers their own places.
         Ok((is_own || is_doubted) && !file.is_shared
             || (is_own || is_older) && !file.is_overwritten)
@@ -260,7 +268,7 @@ impl LogSurvey {
 
     /// A change of names or attributes is on the disk if a later change of its target is.
     fn judge(&mut self, requester: Requester<'_>, entry: &LogEntry) -> Result<RedoDecision> {
-        let (at, boot) = (&entry.change.request.at, self.boot);
+        let (at, crash) = (&entry.change.request.at, self.crash);
         let time = match (entry.change.effect, entry.outcome) {
             (Effect::Content | Effect::Times, _) => return Ok(RedoDecision::Repeat),
             (Effect::Sync | Effect::Opaque, _) | (_, None) => return Ok(RedoDecision::Skip),
@@ -285,8 +293,8 @@ impl LogSurvey {
         let is_file_attribute =
             entry.change.effect == Effect::Attributes && !entry.change.cache.is_directory();
         Ok(match file.ctime.flatten() {
-            Some(ctime) if time < ctime && ctime < boot => RedoDecision::Skip,
-            Some(ctime) if ctime >= boot && is_file_attribute => RedoDecision::Conflict,
+            Some(ctime) if time < ctime && ctime < crash => RedoDecision::Skip,
+            Some(ctime) if ctime >= crash && is_file_attribute => RedoDecision::Conflict,
             _ => RedoDecision::Repeat,
         })
     }
