@@ -7,8 +7,6 @@
 //! as a link or a guest lasts: sockets queue [items](crate::link::receiver) when there is something to do. And what many
 //! items may wait for at once has a queue of its own: whatever their number, all else goes on.
 //!
-//! Memory may be freed by what runs here: a queue goes on when there is none for another thread.
-//!
 //! C header: [`include/linux/workqueue.h`](srctree/include/linux/workqueue.h)
 
 use kernel::{
@@ -31,26 +29,30 @@ static QUEUE: WorkQueue = SetOnce::new();
 pub(crate) static LINKS: WorkQueue = SetOnce::new();
 /// For the page streams of guests, whose pages may have to be read from a disk, or wait for memory.
 pub(crate) static STREAMS: WorkQueue = SetOnce::new();
+/// For the lanes of oMFS. A file system may flush any queue, so this one cannot serve reclaim.
 static FILES: WorkQueue = SetOnce::new();
 /// For work that may wait for reclaim or for a file system: the kernel's default queue.
 pub(crate) static BACKGROUND: WorkQueue = SetOnce::new();
 
+/// The flag of a queue that goes on when there is no memory for another thread.
+const RECLAIMS: u32 = bindings::wq_flags_WQ_MEM_RECLAIM;
+
 /// Makes the queues. They exist for ever.
 pub(crate) fn start() -> Result {
-    QUEUE.populate(make(c"openmosix")?);
-    LINKS.populate(make(c"openmosix_links")?);
-    STREAMS.populate(make(c"openmosix_streams")?);
-    FILES.populate(make(c"openmosix_files")?);
+    QUEUE.populate(make(c"openmosix", RECLAIMS)?);
+    LINKS.populate(make(c"openmosix_links", RECLAIMS)?);
+    STREAMS.populate(make(c"openmosix_streams", RECLAIMS)?);
+    FILES.populate(make(c"openmosix_files", 0)?);
     BACKGROUND.populate(kernel::workqueue::system_dfl());
     Ok(())
 }
 
-fn make(name: &'static CStr) -> Result<&'static Queue> {
+fn make(name: &'static CStr, flags: u32) -> Result<&'static Queue> {
     // SAFETY: The format takes one string, which is valid.
     let queue = unsafe {
         bindings::alloc_workqueue_noprof(
             c"%s".as_char_ptr(),
-            bindings::wq_flags_WQ_UNBOUND | bindings::wq_flags_WQ_MEM_RECLAIM,
+            bindings::wq_flags_WQ_UNBOUND | flags,
             bindings::wq_consts_WQ_UNBOUND_MAX_ACTIVE as i32,
             name.as_char_ptr(),
         )

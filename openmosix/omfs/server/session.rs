@@ -45,7 +45,10 @@ use crate::{
             VfsSuper, //
         },
         wait::sleep_ms,
-        workqueue, //
+        workqueue::{
+            self,
+            BACKGROUND, //
+        },
     },
     wire::{
         files::{
@@ -244,10 +247,10 @@ impl FileSession {
         list.retain(|session| session.node != node);
         list.push(new.clone(), GFP_KERNEL)?;
         drop(list);
-        workqueue::run_after(new.clone(), CHECK_MS);
+        workqueue::run_after_on(&BACKGROUND, new.clone(), CHECK_MS);
         if let Some(previous) = current {
             previous.close();
-            workqueue::run_now(previous);
+            workqueue::run_now_on(&BACKGROUND, previous);
         }
         orphans::forget(&new);
         Ok(Some(new))
@@ -454,7 +457,7 @@ impl WorkItem for FileSession {
                 .while_releasing(|| session.orphans.run(&session));
         }
         if session.survives() {
-            workqueue::run_after(session, CHECK_MS);
+            workqueue::run_after_on(&BACKGROUND, session, CHECK_MS);
         } else {
             session.expire();
         }
