@@ -6,11 +6,13 @@
  * the file system's UUID, the mount's root and its path, so it survives a reboot or a remount at
  * the same place. An object pins nothing.
  */
+#include <linux/bitfield.h>
 #include <linux/cred.h>
 #include <linux/exportfs.h>
 #include <linux/file.h>
 #include <linux/fs.h>
 #include <linux/fs_struct.h>
+#include <linux/hash.h>
 #include <linux/magic.h>
 #include <linux/mount.h>
 #include <linux/namei.h>
@@ -19,9 +21,11 @@
 #include <linux/sched/signal.h>
 #include <linux/siphash.h>
 #include <linux/stat.h>
+#include <linux/xattr.h>
 
 #include "../../internal.h"
 #include "../../mount.h"
+#include "../../overlayfs/overlayfs.h"
 #include "server.h"
 
 /* The root file system: it has the same number each time that this node starts. */
@@ -30,8 +34,10 @@
 /* In the identifier of a mount: the file system is on a disk, and may return after a reboot. */
 #define ON_DISK		BIT_ULL(61)
 
-/* The word of a Btrfs handle that has the file's birth time. */
-#define BIRTH_WORD	10
+/* The fields of an object's kind: the type and the length of its handle, and a hash of its birth. */
+#define KIND_TYPE	GENMASK_U32(7, 0)
+#define KIND_WORDS	GENMASK_U32(19, 16)
+#define KIND_BIRTH	(~(KIND_TYPE | KIND_WORDS))
 
 #define DECODE_TIMEOUT	(30 * HZ)
 
@@ -103,7 +109,7 @@ static u64 mount_id(struct vfsmount *mnt)
 }
 
 /* Reads the attributes that never change, without recalling a lease. */
-static void get_btrfs_identity(const struct path *path, struct kstat *stat)
+static void get_identity(const struct path *path, struct kstat *stat)
 {
 	struct inode *inode = d_inode(path->dentry);
 
@@ -128,7 +134,7 @@ u64 mfs_device_id(const struct path *path, const struct kstat *stat)
 	get_fs_root(userspace_init_fs, &root);
 	of_root.dev = root.dentry->d_sb->s_dev;
 	if (is_subvolume && sb == root.dentry->d_sb)
-		get_btrfs_identity(&root, &of_root);
+		get_identity(&root, &of_root);
 	if (stat->dev == of_root.dev)
 		return MFS_ROOT_DEVICE;
 	memcpy(&key, &sb->s_uuid, sizeof(key));
@@ -136,15 +142,28 @@ u64 mfs_device_id(const struct path *path, const struct kstat *stat)
 	return siphash_1u64(is_subvolume ? stat->subvol : stat->dev, &key) | 1;
 }
 
-/* After a crash, Btrfs gives the handles of the files that it has lost to new files. */
-static u32 birth_of(const struct path *path)
+/*
+ * After a crash, Btrfs and XFS give the handles of the files that they have lost to new files, also
+ * below an overlay. A file that an overlay may still copy up has no fixed birth time.
+ */
+static bool may_reuse(struct super_block *sb, const struct mfs_object *object)
+{
+	const struct ovl_fh *handle = (const void *)object->id;
+
+	if (sb->s_magic == OVERLAYFS_SUPER_MAGIC)
+		return handle->fb.flags & OVL_FH_FLAG_PATH_UPPER;
+	return sb->s_magic == BTRFS_SUPER_MAGIC || sb->s_magic == XFS_SUPER_MAGIC;
+}
+
+/* Returns the KIND_BIRTH of the file with the handle in @object, or 0 if it needs or has none. */
+static u32 birth_of(const struct path *path, const struct mfs_object *object)
 {
 	struct kstat stat;
 
-	if (path->dentry->d_sb->s_magic != BTRFS_SUPER_MAGIC)
+	if (!may_reuse(path->dentry->d_sb, object))
 		return 0;
-	get_btrfs_identity(path, &stat);
-	return stat.btime.tv_sec * NSEC_PER_SEC + stat.btime.tv_nsec;
+	get_identity(path, &stat);
+	return hash_64(timespec64_to_ns(&stat.btime), 32) & KIND_BIRTH;
 }
 
 /** mfs_forget_mount - drop the cached identifier of a mount that is about to be unmounted */
@@ -209,8 +228,9 @@ static struct dentry *decode_handle(struct vfsmount *mnt, struct mfs_object *obj
 	struct dentry *dentry;
 
 	for (;;) {
-		dentry = exportfs_decode_fh_raw(mnt, (struct fid *)object->id, object->kind >> 16,
-						object->kind & 0xffff, 0, mfs_any_name, NULL);
+		dentry = exportfs_decode_fh_raw(mnt, (struct fid *)object->id,
+						FIELD_GET(KIND_WORDS, object->kind),
+						FIELD_GET(KIND_TYPE, object->kind), 0, mfs_any_name, NULL);
 		if (dentry != ERR_PTR(-ENOMEM) || time_after(jiffies, deadline) ||
 		    fatal_signal_pending(current))
 			return dentry;
@@ -240,6 +260,7 @@ long mfs_vfs_decode(const struct mfs_object *object, struct path *path)
 {
 	struct path found = { .mnt = decode_mount(object) };
 	struct mfs_object copy = *object;
+	u32 birth;
 
 	if (IS_ERR(found.mnt))
 		return PTR_ERR(found.mnt);
@@ -250,7 +271,8 @@ long mfs_vfs_decode(const struct mfs_object *object, struct path *path)
 		mntput(found.mnt);
 		return found.dentry == ERR_PTR(-ENOMEM) ? -ENOMEM : -ESTALE;
 	}
-	if (birth_of(&found) && birth_of(&found) != object->id[BIRTH_WORD]) {
+	birth = birth_of(&found, object);
+	if (birth && birth != (object->kind & KIND_BIRTH)) {
 		path_put(&found);
 		return -ESTALE;
 	}
@@ -309,9 +331,7 @@ long mfs_vfs_encode(const struct path *path, struct mfs_object *object)
 	type = exportfs_encode_inode_fh(d_inode(path->dentry), (struct fid *)object->id, &len, NULL, 0);
 	if (type < 0 || type == FILEID_INVALID)
 		return -EOPNOTSUPP;
-	if (len <= BIRTH_WORD)
-		object->id[BIRTH_WORD] = birth_of(path);
-	object->kind = type | len << 16;
+	object->kind = FIELD_PREP(KIND_TYPE, type) | FIELD_PREP(KIND_WORDS, len) | birth_of(path, object);
 	object->fs = mount_id(path->mnt);
 	object->mac = mac_of(object);
 	return object->fs ? 0 : -ENOMEM;
