@@ -174,7 +174,7 @@ impl FileServer {
 
     /// Makes `syncfs()` fail, and for a change of content also the users of its file.
     pub(super) fn note_lost_change(&self, change: &Change) {
-        if change.effect == Effect::Content {
+        if matches!(change.effect, Effect::Content | Effect::Opaque) && change.cache.is_regular() {
             change.cache.note_loss();
             self.losses.note(&change.request.at, EIO);
         }

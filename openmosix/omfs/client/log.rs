@@ -49,6 +49,8 @@ pub(super) enum RedoDecision {
     Repeat,
     /// Another program has changed the file since the boot.
     Conflict,
+    /// It cannot be repeated, and its caller has gone on after a failed commit.
+    Unrepeatable,
     /// The disk has the change, or it does not matter any more.
     Skip,
     /// The change has been reported as lost.
@@ -278,6 +280,9 @@ impl PendingChange {
             let waited =
                 (server.log.state).wait_until(Wait::Killable, Deadline::ms(CHECK_MS), is_over);
             let is_current = server.term().generation == call.generation();
+            if waited.is_ok() && is_current {
+                server.log.set_verdict(serial, RedoDecision::Unrepeatable);
+            }
             if waited != Err(ETIMEDOUT) || !is_current {
                 return is_current;
             }

@@ -211,6 +211,7 @@ impl Redo {
         };
         match entry.verdict {
             RedoDecision::Conflict => return Err(CONFLICT),
+            RedoDecision::Unrepeatable => return Err(EOPNOTSUPP),
             RedoDecision::Lost => return self.note_lost(entry),
             _ => {}
         }

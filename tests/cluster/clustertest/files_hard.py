@@ -18,14 +18,14 @@ from .scenario import single
 REFUSALS = 1000000
 ORPHANS = DISK + "/.mfs-orphans"
 LONG_CUT, SESSION = 300, 30  # seconds
-TREE = "find . -path ./lost+found -prune -o -type f -printf '%p %m %n %s %T@\\n' -exec cksum {} + -o -printf '%p %y %m %l\\n'"
+TREE = "find . -path ./lost+found -prune -o -path ./.mfs-orphans -prune -o -type f -printf '%p %m %n %s %T@\\n' -exec cksum {} + -o -printf '%p %y %m %l\\n'"
 
 # Everyday changes, none of which is synced.
 CHANGES = """
 mkdir -p new/sub; echo first >new/sub/file; ln new/sub/file new/link; ln -s sub/file new/symlink; mkfifo new/fifo
 head -c 3M /dev/urandom >new/large; truncate -s 2500000 new/large; setfattr -n user.a -v value new/large
 for version in 1 2 3; do echo $version >document.tmp; mv document.tmp document; done
-echo more >>old; chmod 400 old; touch -d 2001-01-01 new/link; rm removed; mv moved new/; cp new/link copy
+echo more >>old; chmod 400 old; touch -d 2001-01-01 new/link; rm removed; mv moved new/; cp --reflink=never new/link copy
 mkdir gone; echo gone >gone/file; mv gone/file kept; rmdir gone; chmod 555 new/sub
 """
 
@@ -151,11 +151,12 @@ def descriptors(cluster):
 def conflicts(cluster):
     """After a crash, a client overwrites no other program's work, and reports what it has lost"""
     with hard(cluster, 2, 3), actors(cluster, 2, 2, 2) as (client, locker, bystander):
-        cluster[1].shell(f"cd {DISK}; for name in changed lock good; do printf old >$name; done; sync")
+        cluster[1].shell(f"cd {DISK}; for name in changed lock good; do printf old >$name; done; seq 400000 >large; sync")
         with uncommitted(cluster):
             changed = client.dirty("changed", "new")
             client("close", client.open("changed"))
             client("put", "taken", "new")
+            cluster[2].shell(f"cd {seen_from(2)}; cp large copy")
             lock, guarded, unrelated = locker.open("lock"), locker.open("guarded"), bystander.open("unrelated")
             locker("flock", lock, LOCK_EX)
             with crashed(cluster, 2, 3):
@@ -163,7 +164,8 @@ def conflicts(cluster):
         for name in ("changed", "taken"):
             client("cat", name, gives="other")
         client("write", changed, "more", gives="EIO")
-        client("rename", "changed", "good", gives="EIO")
+        for name in ("changed", "copy"):
+            client("rename", name, "good", gives="EIO")
         locker("flock", lock, LOCK_UN)
         for fd in (lock, guarded):
             locker("write", fd, "stale", gives="EIO")
