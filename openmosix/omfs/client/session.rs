@@ -5,6 +5,8 @@
 //! A soft mount gives a silent server up, with all handles, leases and locks. A hard mount waits. If
 //! the server has lost the session, the [poller](super::poller) restores it before others may send.
 
+mod recovery;
+
 use super::{
     aliases::ObjectAliases,
     commit::Committer,
@@ -18,7 +20,6 @@ use super::{
     losses::Losses,
     open::OpenFiles,
     poller::Watchdog,
-    resume::BUSY_MS,
     unlocks::DelayedUnlocks,
 };
 use crate::{
@@ -72,25 +73,13 @@ use kernel::{
         SetOnce, //
     },
 };
+use recovery::Blocking;
 
 /// How long a poll or a greeting may take beyond the server's own wait.
 pub(super) const REPLY_MS: u32 = 3_000;
 
 /// The interval at which a wait for a commit checks that the server still answers.
 const COMMIT_CHECK_MS: u32 = 500;
-
-/// Longer than a server takes to answer a poll, and shorter than it takes to reboot.
-const CRASH_MARGIN_NS: i128 = 10_000_000_000;
-
-/// Whether a recovery waits for the programs or the administrator of a server that answers.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Blocking {
-    #[default]
-    NotYet,
-    Begun,
-    /// A forced unmount has ended these waits.
-    Ended,
-}
 
 #[derive(Default)]
 struct SessionState {
@@ -331,102 +320,6 @@ impl FileServer {
         if is_over {
             self.end_session(generation, "the node is silent");
         }
-    }
-
-    /// Returns whether a recovery is under way whose server answers. It renews no term.
-    fn is_being_restored(&self) -> bool {
-        let heard_until = self.heard_at.load(Relaxed) + u64::from(BUSY_MS + REPLY_MS);
-        self.recovering().is_some() && now_ms() < heard_until
-    }
-
-    /// Makes a blocked recovery go on without the changes that block it. Otherwise gives an
-    /// unreachable server up, as a soft mount does after its timeout.
-    pub(crate) fn abandon(&self) {
-        let is_unblocked = self.is_being_restored()
-            && self.state.update(|state| {
-                let is_blocked = state.blocking == Blocking::Begun;
-                if is_blocked {
-                    state.blocking = Blocking::Ended;
-                }
-                is_blocked
-            });
-        let term = self.term();
-        let answers = now_ms() < self.heard_at.load(Relaxed) + u64::from(REPLY_MS);
-        if is_unblocked || answers || self.local.is_some() {
-            return;
-        }
-        self.state.lock().is_abandoned = true;
-        if !self.log.is_empty() {
-            self.warn_of_log();
-            self.discard_log(u64::MAX);
-        }
-        self.end_session(term.generation, "a forced unmount");
-    }
-
-    fn warn_of_log(&self) {
-        pr_warn!(
-            "node {} may lack the last changes of this node\n",
-            self.node
-        );
-    }
-
-    /// Returns the server's current boot: a number that is about its real time in nanoseconds.
-    pub(super) fn boot(&self) -> u64 {
-        self.state.lock().boot
-    }
-
-    /// Returns the time after which a change on the server may belong to a later boot than this
-    /// node's changes. The server may have booted several times since.
-    pub(super) fn crash_time(&self) -> i128 {
-        let state = self.state.lock();
-        (i128::from(state.lost_at) + CRASH_MARGIN_NS).min(state.boot.into())
-    }
-
-    /// Waits until no recovery is due, and returns the session.
-    pub(super) fn wait_recovered(&self) -> Result<u32> {
-        let mut generation = 0;
-        self.state.wait(|state| {
-            generation = self.term().generation;
-            !state.is_recovering
-        })?;
-        Ok(generation)
-    }
-
-    /// Returns the session if it needs a recovery.
-    pub(super) fn recovering(&self) -> Option<u32> {
-        let state = self.state.lock();
-        state.is_recovering.then_some(self.term().generation)
-    }
-
-    /// Returns whether the server has rebooted since it has had this node's changes.
-    pub(super) fn has_rebooted(&self) -> bool {
-        let state = self.state.lock();
-        state.boot != state.restored_boot
-    }
-
-    /// Returns whether a recovery may call [`Self::block_recovery`].
-    pub(super) fn may_block_recovery(&self) -> bool {
-        self.state.lock().blocking != Blocking::Ended
-    }
-
-    /// Pauses a recovery that cannot proceed, without counting towards the load.
-    pub(super) fn block_recovery(&self) {
-        let is_over = |state: &mut SessionState| {
-            if state.blocking == Blocking::NotYet {
-                state.blocking = Blocking::Begun;
-            }
-            !state.is_recovering || state.blocking == Blocking::Ended
-        };
-        let _ = (self.state).wait_until(Wait::Interruptible, Deadline::ms(BUSY_MS), is_over);
-    }
-
-    /// Lets the requests go on that have waited for the recovery of session `generation`.
-    pub(super) fn end_recovery(&self, generation: u32) {
-        self.state.update(|state| {
-            if self.term().generation == generation {
-                (state.is_recovering, state.restored_boot) = (false, state.boot);
-            }
-        });
     }
 
     /// Waits until `request` may be sent: a change needs room in the log, and a server that is not

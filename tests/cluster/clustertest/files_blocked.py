@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Hard mounts: a recovery that cannot start or go on waits, and loses nothing."""
+
+import contextlib
+
+from . import fileops
+from .failed import expect
+from .fileops import DISK, MIB, actors, disconnected, seen_from
+from .files_hard import hard, uncommitted
+from .members import switched
+from .outages import HEARD, LOST
+from .patience import until
+from .scenario import single
+
+
+@contextlib.contextmanager
+def without_space(cluster, name):
+    """Crash the server, and fill its disk. The body runs while the recovery of node 2 waits at a file."""
+    def warnings():
+        return cluster[2].must(["dmesg"]).count(f'wait for space there, to restore "{name}"')
+
+    before = warnings()
+    with disconnected(cluster, 2, 3):
+        fileops.reboot_server(cluster)
+        cluster[1].shell(f"cd {DISK}; test ! -e taken || printf other >taken")
+        fileops.fill_disk(cluster[1])
+    until(lambda: "no warning", lambda: warnings() > before, LOST)
+    yield
+
+
+def full_disk(cluster):
+    """A recovery waits for space, for rescued data too, and umount -f gives up only what does not fit"""
+    def checksums(*names):
+        return [cluster[1].shell(f"cd {DISK}; cat {name} | cksum") for name in names]
+
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        for target, copy, blocked in (("copy", "copy", "copy"), ("taken", "taken.*.mfs-rescued", "truncated")):
+            cluster[1].shell(f"cd {DISK}; head -c 1M /dev/urandom | tee truncated >removed; touch {target}; sync")
+            before = checksums("truncated removed")
+            with uncommitted(cluster):
+                cluster[2].shell(f"cd {seen_from(2)}; cat truncated removed | cat >{target}; : >truncated; rm removed")
+                if target == "taken":
+                    client("chmod", "copy", 0o666)
+                with without_space(cluster, blocked):
+                    expect("the originals", before, checksums("truncated removed"), 1)
+                    cluster[1].must(["chmod", "600" if target == "taken" else "644", DISK + "/copy"])
+            fileops.free_disk(cluster[1])
+            client("size", "truncated", gives=0)
+            expect("the copy", before, checksums(copy), 1)
+            expect("the original is left", False, "removed" in cluster[1].list(DISK), 1)
+            client("syncfs", client.open(target), gives="EIO" if target == "taken" else 0)
+
+        expect("the later mode", "600\n", cluster[1].must(["stat", "-c", "%a", DISK + "/copy"]), 1)
+
+        with uncommitted(cluster):
+            cluster[2].shell(f"cd {seen_from(2)}; head -c 1M /dev/urandom >abandoned; chmod 400 truncated")
+            client("size", "abandoned", gives=MIB)
+            with without_space(cluster, "abandoned"):
+                client.begin("rename", "abandoned", "copy")
+                expect("the mount is in use", 32, cluster[2].run(["umount", "-cf", seen_from(2)], HEARD)["status"], 2)
+        client.returns("EIO", LOST)
+        expect("the unrelated change", "400\n", cluster[1].must(["stat", "-c", "%a", DISK + "/truncated"]), 1)
+        client("syncfs", client.open("copy"), gives="EIO")
+
+
+def late_disk(cluster):
+    """A recovery waits for a disk that is mounted late, and then for write access"""
+    def awaits(text):
+        until(lambda: "no warning", lambda: f"hard mounts of node 1 wait for {text}" in cluster[2].must(["dmesg"]), 2 * LOST)
+
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        with uncommitted(cluster):
+            client("put", "closed", "logged")
+            fd = client.dirty("open", "cached")
+            with disconnected(cluster, 2, 3):
+                fileops.reboot_server(cluster)
+                fileops.unmount_disk(cluster[1])
+        awaits("a disk")
+        with switched(cluster[1], export="ro no_root_squash"):
+            fileops.mount_disk(cluster[1])
+            awaits("write access")
+        client.send("fsync", fd)
+        client.returns(0, LOST)
+        client("syncfs", fd)
+        expect("the files", "loggedcached", cluster[1].shell(f"cd {DISK}; cat closed open"), 1)
+
+
+def switched_off(cluster):
+    """A client that is switched off and on during a crash of its server still repeats its changes"""
+    def ends():
+        return cluster[2].must(["dmesg"]).count("ended: the node is silent")
+
+    with hard(cluster, 2), switched(cluster[2], silence_ms=10000):
+        with uncommitted(cluster):
+            cluster[2].shell(f"printf logged >{seen_from(2)}/file")
+            before = ends()
+            with fileops.switched_off(cluster, 2):
+                cluster.cut(2)
+                try:
+                    fileops.reboot_server(cluster)
+                finally:
+                    cluster.heal(2)
+                until(lambda: "the session goes on", lambda: ends() > before, LOST)
+        cluster[2].must(["sync", "-f", seen_from(2)], LOST)
+        expect("the file", "logged", cluster[1].read(DISK + "/file"), 1)
+
+
+def register():
+    """Register the scenarios."""
+    for run in (full_disk, late_disk, switched_off):
+        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True)
