@@ -151,7 +151,9 @@ impl WorkItem for Committer {
                 );
                 // A reboot of the server may still let them be repeated, but writers must go on.
                 if log.is_full() {
-                    server.discard_log(clock);
+                    let note = |it: LogEntry| server.losses.note_unrepeated(&it.change.request.at);
+                    log.ended_by(clock).for_each(note);
+                    log.trim(clock);
                 }
                 log.note_failure();
                 return server.schedule_commit(false);
@@ -164,8 +166,9 @@ impl WorkItem for Committer {
 }
 
 impl FileServer {
-    /// Removes the changes that had ended at `clock` from the log, although the disk may lack them.
-    pub(super) fn discard_log(&self, clock: u64) {
+    /// Reports all changes as lost, and removes them from the log.
+    pub(super) fn discard_log(&self) {
+        let clock = self.log.clock();
         for entry in self.log.ended_by(clock) {
             self.note_lost_change(&entry.change);
         }

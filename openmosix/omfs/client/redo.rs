@@ -94,6 +94,11 @@ fn name_of(change: &Change) -> &BStr {
     })
 }
 
+/// Returns whether `request` reserves space, and changes no data.
+fn is_allocation(request: &FileRequest) -> bool {
+    request.is(OpCode::Fallocate) && request.flags & !KEEP_SIZE == 0
+}
+
 fn uid_of(change: &Change) -> u32 {
     change.cred.euid().into_uid_in_current_ns()
 }
@@ -133,9 +138,7 @@ impl OpenTarget {
 
     /// Returns whether `request` only allocates a range that is already inside the file.
     fn is_allocated_by(&self, request: &FileRequest) -> bool {
-        request.is(OpCode::Fallocate)
-            && request.flags & !KEEP_SIZE == 0
-            && request.pos.saturating_add(request.len) <= self.end
+        is_allocation(request) && request.pos.saturating_add(request.len) <= self.end
     }
 
     /// Fails if another program's data is in the place of an append. A hole is none.

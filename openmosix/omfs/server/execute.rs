@@ -55,6 +55,7 @@ use crate::{
             HandleOp,
             InvalidFileRequest,
             ObjectOp,
+            OpCode,
             F_UNLCK, //
         },
         files::{
@@ -288,10 +289,15 @@ impl Execution<'_> {
     }
 
     /// Finds the file of an object. After a reboot, a hard client waits for its disk to be mounted.
-    /// A recovery that needs longer gets `ENODEV`, and retries.
+    /// A recovery asks for attributes to learn of that, and gets `ENODEV`.
     fn resolve(&self, object: &ObjectName) -> Result<VfsPath> {
-        let may_wait =
-            || self.session.is_hard() && !self.session.is_closed() && restart::awaits_disks();
+        let is_probe = self.wants(option::RESTORE) && self.request.is(OpCode::Getattr);
+        let may_wait = || {
+            !is_probe
+                && self.session.is_hard()
+                && !self.session.is_closed()
+                && restart::awaits_disks()
+        };
         let path = loop {
             match vfs::decode(object) {
                 Err(error) if error == ENODEV && may_wait() => sleep_ms(DISK_MS)?,

@@ -14,7 +14,8 @@ use crate::{
             Change,
             Effect, //
         },
-        handles::HandleRef, //
+        handles::HandleRef,
+        resume::BUSY_MS, //
     },
     wire::{
         file_ops::OpCode,
@@ -54,7 +55,7 @@ impl Redo {
                         self.server.node,
                         name_of(change)
                     );
-                    self.server.block_recovery();
+                    self.server.block_recovery(BUSY_MS);
                 }
                 file => return file.map(Some),
             }

@@ -15,6 +15,7 @@ use crate::{
     omfs::client::{
         log::LogEntry,
         requests::Requester,
+        resume::BUSY_MS,
         session::FileServer, //
     },
     wire::files::{
@@ -26,6 +27,9 @@ use kernel::{
     cred::Credential,
     prelude::*, //
 };
+
+/// The interval at which a recovery asks for a disk. Each request extends the server's grace period.
+const DISK_MS: u32 = 1_000;
 
 /// Returns what a recovery waits for after `error`, if anything.
 fn remedy(error: Error) -> Option<&'static str> {
@@ -46,7 +50,7 @@ pub(super) fn may_pass(error: Error) -> bool {
 /// Waits until the server has mounted the disks of the log and of the open files.
 #[inline(never)]
 pub(super) fn await_disks(server: &'static FileServer, generation: u32) -> Result {
-    let mut mounts = KVec::new();
+    let (mut mounts, mut has_warned) = (KVec::new(), false);
     let mut await_disk = |object: &ObjectName, cred: &Credential| -> Result {
         // The first word of a key identifies the mount.
         let (mount, requester) = (
@@ -57,12 +61,14 @@ pub(super) fn await_disks(server: &'static FileServer, generation: u32) -> Resul
             match requester.attributes(object) {
                 Err(error) if is_transient(error) => return Err(error),
                 Err(error) if error == ENODEV && server.may_block_recovery() => {
-                    pr_warn_ratelimited!(
-                        "hard mounts of node {} wait for a disk that it had mounted before its \
-                         reboot; 'umount -f' gives that disk up\n",
-                        server.node
-                    );
-                    server.block_recovery();
+                    if !core::mem::replace(&mut has_warned, true) {
+                        pr_warn!(
+                            "hard mounts of node {} wait for a disk that it had mounted before \
+                             its reboot; 'umount -f' gives that disk up\n",
+                            server.node
+                        );
+                    }
+                    server.block_recovery(DISK_MS);
                 }
                 _ => mounts.push(mount, GFP_KERNEL)?,
             }
@@ -97,7 +103,7 @@ impl Redo {
                 uid_of(&entry.change)
             );
             self.close()?;
-            self.server.block_recovery();
+            self.server.block_recovery(BUSY_MS);
         }
     }
 }

@@ -7,7 +7,9 @@
 //! the original takes its place.
 
 use super::{
+    is_allocation,
     is_same,
+    is_transient,
     name_of,
     obstacles::may_pass,
     uid_of,
@@ -141,8 +143,11 @@ impl Redo {
         let writes = |entry: LogEntry| entry.change.request.is(OpCode::Write);
         if self.rescues.files.get(&key).is_none() && self.rescues.run(entry).any(writes) {
             let create = |dir: Option<&ObjectName>| self.create_rescued(entry, dir.ok_or(ESTALE)?);
+            let is_final = |error| {
+                !may_pass(error) || !is_transient(error) && !self.server.may_block_recovery()
+            };
             let file = match create(place.map(|place| &place.dir)) {
-                Err(error) if !may_pass(error) => create(spare_dir)?,
+                Err(error) if is_final(error) => create(spare_dir)?,
                 beside => beside?,
             };
             let files = &mut self.rescues.files;
@@ -182,7 +187,9 @@ impl Redo {
     fn write_rescued(&self, first: &LogEntry, file: &ObjectName) -> Result {
         let requester = self.requester(&first.change);
         let handle = requester.open(file, O_WRONLY, None)?;
-        let result = self.rescues.run(first).try_for_each(|entry| {
+        let run = self.rescues.run(first);
+        let mut run = run.filter(|entry| !is_allocation(&entry.change.request));
+        let result = run.try_for_each(|entry| {
             let written = self.resend(&entry.change, |request| {
                 (request.at, request.handle) = (*file, handle.id());
                 if let (true, Some(outcome)) = (request.is(OpCode::Write), &entry.outcome) {

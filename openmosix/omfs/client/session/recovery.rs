@@ -59,7 +59,7 @@ impl FileServer {
         self.state.lock().is_abandoned = true;
         if !self.log.is_empty() {
             self.warn_of_log();
-            self.discard_log(u64::MAX);
+            self.discard_log();
         }
         self.end_session(term.generation, "a forced unmount");
     }
@@ -110,15 +110,15 @@ impl FileServer {
         self.state.lock().blocking != Blocking::Ended
     }
 
-    /// Pauses a recovery that cannot proceed, without counting towards the load.
-    pub(in crate::omfs::client) fn block_recovery(&self) {
+    /// Pauses a recovery that cannot proceed for `ms`, without counting towards the load.
+    pub(in crate::omfs::client) fn block_recovery(&self, ms: u32) {
         let is_over = |state: &mut SessionState| {
             if state.blocking == Blocking::NotYet {
                 state.blocking = Blocking::Begun;
             }
             !state.is_recovering || state.blocking == Blocking::Ended
         };
-        let _ = (self.state).wait_until(Wait::Interruptible, Deadline::ms(BUSY_MS), is_over);
+        let _ = (self.state).wait_until(Wait::Interruptible, Deadline::ms(ms), is_over);
     }
 
     /// Lets the requests go on that have waited for the recovery of session `generation`.
