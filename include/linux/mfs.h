@@ -101,7 +101,7 @@ enum mfs_code {
  * struct mfs_object - the persistent name of a file
  * @mac: authenticates the other fields with a secret of the server
  * @fs: identifies the mount
- * @kind: exportfs type and length of @id
+ * @kind: exportfs type and length of @id, and a hash of the file's birth time
  * @id: the exportfs handle
  */
 struct mfs_object {

@@ -34,7 +34,7 @@ static FILES: WorkQueue = SetOnce::new();
 /// For work that may wait for reclaim or for a file system: the kernel's default queue.
 pub(crate) static BACKGROUND: WorkQueue = SetOnce::new();
 
-/// The flag of a queue that goes on when there is no memory for another thread.
+/// Gives a queue a rescuer thread, which guarantees forward progress under memory pressure.
 const RECLAIMS: u32 = bindings::wq_flags_WQ_MEM_RECLAIM;
 
 /// Makes the queues. They exist for ever.

@@ -47,9 +47,9 @@ const CHECK_MS: u32 = 500;
 pub(super) enum RedoDecision {
     Undecided,
     Repeat,
-    /// Another program has changed the file since the boot.
+    /// Another program has changed the file since the crash.
     Conflict,
-    /// It cannot be repeated, and its caller has gone on after a failed commit.
+    /// The change cannot be repeated, and its caller has gone on after a failed commit.
     Unrepeatable,
     /// The disk has the change, or it does not matter any more.
     Skip,

@@ -20,7 +20,7 @@ use kernel::{
     sync::atomic::Relaxed, //
 };
 
-/// Longer than a server takes to answer a poll, and shorter than it takes to reboot.
+/// Longer than a server takes to answer a poll. A missed boot goes unnoticed within this time.
 const CRASH_MARGIN_NS: i128 = 10_000_000_000;
 
 /// Whether a recovery waits for the programs or the administrator of a server that answers.
@@ -34,7 +34,7 @@ pub(super) enum Blocking {
 }
 
 impl FileServer {
-    /// Returns whether a recovery is under way whose server answers. It renews no term.
+    /// Returns whether a recovery is under way whose server answers. A recovery renews no term.
     pub(super) fn is_being_restored(&self) -> bool {
         let heard_until = self.heard_at.load(Relaxed) + u64::from(BUSY_MS + REPLY_MS);
         self.recovering().is_some() && now_ms() < heard_until
