@@ -289,6 +289,10 @@ impl FileSystem for Omfs {
         server::session::vacate(Some(sb), mount);
     }
 
+    fn keep_deleted(file: u64) {
+        server::orphans::keep_deleted(file, 0);
+    }
+
     fn recall_all() {
         server::session::recall_all();
     }

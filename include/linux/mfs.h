@@ -331,6 +331,7 @@ long mfs_acquire_lease(struct file *file, bool write, bool required);
 struct file *mfs_local_file(struct file *file);
 bool mfs_admit(struct inode *inode, bool write, bool counted, u32 wait_ms);
 void mfs_vacate(struct super_block *sb, const struct path *mount);
+void mfs_keep_deleted(u64 file);
 void mfs_recall_all(void);
 
 /* fs/mfs/client/, for Rust. */
@@ -377,6 +378,7 @@ long mfs_vfs_mount_name(const struct path *path, struct kvec buffer);
 u32 mfs_vfs_links(struct inode *inode);
 long mfs_vfs_volume(const struct path *path, struct path *volume);
 long mfs_vfs_next_mount(s64 *cursor, struct path *found);
+void mfs_vfs_watch_deletions(struct inode *inode);
 long mfs_vfs_relink(const struct path *dir, const char *name, const struct path *file);
 
 long mfs_vfs_lookup(const struct path *dir, const char *name, struct path *found);
@@ -431,8 +433,11 @@ void mfs_vfs_start_writeback(struct file *file, s64 pos, size_t len);
 void mfs_vfs_delegate_times(struct file *file, bool delegated);
 void mfs_vfs_set_times(struct file *file, const struct mfs_times *times);
 
+void mfs_vfs_boot_time(struct timespec64 *time);
+
 bool mfs_vfs_is_directory(struct inode *inode);
 bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required);
+bool mfs_vfs_has_headroom(const struct path *path);
 bool mfs_vfs_is_frozen(struct inode *inode, bool or_freezing);
 bool mfs_vfs_is_settled(struct inode *inode);
 bool mfs_vfs_has_other_opens(struct inode *inode, bool write, u32 readers, u32 writers);

@@ -28,10 +28,12 @@ pub(super) mod open;
 mod poller;
 mod redo;
 mod requests;
+mod rescued;
 mod resume;
 pub(super) mod session;
 pub(super) mod shares;
 mod unlocks;
+mod unwritten;
 pub(super) mod users;
 
 use super::monitor::is_dying;
@@ -95,8 +97,14 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
         }
         _ => drop(execute(server, call)?),
     }
-    if call.request().is(OpCode::Syncfs) {
-        server.losses.check_sync(&call.request().at)?;
+    let request = call.request();
+    if request.is(OpCode::Syncfs) {
+        server.losses.check_sync(&request.at)?;
+    }
+    if let Some(unwritten) = server.unwritten() {
+        if request.is(OpCode::Truncate) && request.len == 0 {
+            unwritten.forget(&request.at);
+        }
     }
     Ok(call.reply().result)
 }
@@ -345,6 +353,10 @@ fn abandon(server: &'static FileServer, call: &FileCall<'_>, mut identity: Reque
 pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> Result<LeaseId> {
     let (inode, mut asked, mut refusals) = (file.inode(), false, 0);
     let cache = inode.state();
+    let unwritten = cache.server.unwritten();
+    if mode == LeaseMode::Write && unwritten.is_some_and(|it| it.is_full_for(file.state().uid())) {
+        return Err(if required { ENOSPC } else { EAGAIN });
+    }
     loop {
         let lease = cache.usable(mode);
         file.state().check(false)?;

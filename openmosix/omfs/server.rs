@@ -12,7 +12,7 @@ mod files;
 mod fresh;
 mod handles;
 pub(super) mod leases;
-mod orphans;
+pub(super) mod orphans;
 mod restart;
 pub(super) mod session;
 pub(super) mod shares;

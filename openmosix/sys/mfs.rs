@@ -23,6 +23,7 @@ use crate::wire::{
         FileDescription,
         FileReply,
         FileRequest,
+        FileSystemStatus,
         FileTime,
         FileTimes,
         ObjectName,
@@ -69,6 +70,7 @@ mirrors! {
     FileRequest = mfs_request [
         code umask flags at to handle handle2 pos pos2 len mode rdev uid gid times options release
     ];
+    FileSystemStatus = mfs_statfs [blocks bavail frsize];
     FileDescription = mfs_description [attr handle lease];
     FileReply = mfs_reply [result pos ticket time before object target found];
     RangeLock = mfs_lock [owner start end pid kind];

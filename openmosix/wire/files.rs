@@ -75,6 +75,20 @@ shared_records! {
         ctime: FileTime,
     }
 
+    /// The result of `statfs()`. `bavail` and `ffree` include the caller's quotas.
+    pub(crate) struct FileSystemStatus {
+        blocks: u64,
+        bfree: u64,
+        bavail: u64,
+        files: u64,
+        ffree: u64,
+        bsize: u32,
+        frsize: u32,
+        namelen: u32,
+        flags: u32,
+        maxbytes: u64,
+    }
+
     /// The result of `statx()`. Absent if `mode` is zero.
     pub(crate) struct FileAttributes {
         /// Equal for two files of the server if and only if their `st_dev` is.
@@ -150,7 +164,8 @@ shared_records! {
         ticket: u64,
         /// The server's real time, in nanoseconds.
         time: i64,
-        /// With [`option::LOGGED`], the modification time of the target before the operation.
+        /// With [`option::LOGGED`], the modification time of the target before the operation. For
+        /// a greeting, the earliest time that this boot can have given a file.
         before: FileTime,
         /// The name of `found`.
         object: ObjectName,
@@ -197,6 +212,8 @@ pub(crate) mod option {
     pub(crate) const LOGGED: u64 = 128;
     /// The removal or rename deletes a file that the client has open.
     pub(crate) const ORPHANS: u64 = 256;
+    /// The client asks whether a file exists. Only a deleted one fails with `ESTALE`.
+    pub(crate) const PROBE: u64 = 512;
 }
 
 message! {

@@ -45,6 +45,15 @@ static void reset_errors(struct file *file)
 	}
 }
 
+/* Whole pages are written back, and may end in a rescued file that belongs to their last writer. */
+static bool may_cache_writes(struct file *file)
+{
+	struct inode *inode = file_inode(file);
+
+	return file->f_mode & FMODE_READ || inode_owner_or_capable(&nop_mnt_idmap, inode) ||
+	       !generic_permission(&nop_mnt_idmap, inode, MAY_READ);
+}
+
 /** mfs_attach_file - complete an open; consumes @state, which may be an error pointer */
 int mfs_attach_file(struct file *file, void *state)
 {
@@ -60,6 +69,7 @@ int mfs_attach_file(struct file *file, void *state)
 	mfs->state = state;
 	file->private_data = mfs;
 	mfs->local = mfs_local_file(file);
+	mfs->caches_writes = file->f_mode & FMODE_WRITE && may_cache_writes(file);
 	file->f_mode |= FMODE_CAN_ODIRECT;
 	/* Earlier errors are not this writer's. fsync() still reports them, through f_wb_err. */
 	reset_errors(file);
@@ -199,7 +209,7 @@ static ssize_t write_chunk(struct kiocb *iocb, struct iov_iter *from)
 {
 	struct file *file = iocb->ki_filp;
 	struct inode *inode = file_inode(file);
-	long lease = mfs_acquire_lease(file, true, false);
+	long lease = mfs_file(file)->caches_writes ? mfs_acquire_lease(file, true, false) : -EAGAIN;
 	ssize_t result = -ENOLINK;
 	u64 pinned;
 

@@ -121,6 +121,7 @@ struct mfs_listing {
  * @synced: the mapping's error state at open or at the last fsync(); close() reports changes
  * @since: the same, or at the last report by write()
  * @has_direct_writes: as in &struct mfs_super
+ * @caches_writes: its opener may read the file, so write() may use the cache
  * @listing: the directory entries that were read last
  * @next: the offset of the first entry that has not been returned
  */
@@ -130,6 +131,7 @@ struct mfs_file {
 	errseq_t synced;
 	errseq_t since;
 	bool has_direct_writes;
+	bool caches_writes;
 	struct mfs_listing *listing;
 	size_t next;
 };

@@ -11,6 +11,7 @@
 #include <linux/nsproxy.h>
 #include <linux/openmosix_edge.h>
 #include <linux/openmosix_mm.h>
+#include <linux/openmosix_recorder.h>
 #include <linux/pagemap.h>
 #include <linux/security.h>
 #include <linux/statfs.h>
@@ -23,6 +24,9 @@
 
 /* With less free space clients write through, so that write() itself reports ENOSPC. */
 #define LOW_SPACE	SZ_16M
+
+/* A growing file can have about this much more in the cache when a recall arrives. */
+#define STREAM_SPACE	(3 * SZ_16M)
 
 /* For how long the writers of a file must have been idle before clients may cache it. */
 #define SETTLED_SECONDS	1
@@ -330,6 +334,13 @@ bool mfs_vfs_is_leasable(const struct path *path, bool write, bool required)
 		return false;
 	return !is_close_watched(path->dentry) && !vfs_statfs(path, &space) &&
 	       (!space.f_blocks || space.f_bavail * space.f_bsize >= LOW_SPACE);
+}
+
+bool mfs_vfs_has_headroom(const struct path *path)
+{
+	loff_t size = i_size_read(d_inode(path->dentry));
+
+	return openmosix_path_space(path).bytes >= LOW_SPACE + min_t(loff_t, size, STREAM_SPACE);
 }
 
 bool mfs_vfs_has_other_opens(struct inode *inode, bool write, u32 readers, u32 writers)

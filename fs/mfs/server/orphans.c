@@ -3,9 +3,12 @@
 #include <linux/cred.h>
 #include <linux/exportfs.h>
 #include <linux/fs_struct.h>
+#include <linux/fsnotify_backend.h>
 #include <linux/magic.h>
 #include <linux/mount.h>
 #include <linux/openmosix_names.h>
+#include <linux/slab.h>
+#include <linux/task_work.h>
 
 #include "../../mount.h"
 #include "server.h"
@@ -107,3 +110,83 @@ long mfs_vfs_relink(const struct path *dir, const char *name, const struct path 
 	}
 	return error;
 }
+
+/* The deletion of an open file. It holds no reference, which would keep the file system busy. */
+struct deletion {
+	struct callback_head work;
+	u64 file;
+};
+
+static struct fsnotify_group *deletions __ro_after_init;
+
+static void finish_deletion(struct callback_head *work)
+{
+	struct deletion *deletion = container_of(work, struct deletion, work);
+	unsigned int flags = current->flags;
+
+	mfs_keep_deleted(deletion->file);
+	current_restore_flags(flags, PF_LOCAL_THROTTLE);
+	kfree(deletion);
+}
+
+/* The caller holds the lock of a directory, so the link is made at the end of its system call. */
+static int note_deletion(struct fsnotify_group *group, u32 mask, const void *data, int type,
+			 struct inode *dir, const struct qstr *name, u32 cookie,
+			 struct fsnotify_iter_info *marks)
+{
+	struct inode *inode = fsnotify_data_inode(data, type);
+	struct deletion *deletion;
+
+	if (!inode || mfs_vfs_links(inode) || current->flags & PF_KTHREAD ||
+	    !mfs_vfs_has_other_opens(inode, true, 0, 0))
+		return 0;
+	deletion = kmalloc_obj(*deletion, GFP_NOFS);
+	if (!deletion)
+		return 0;
+	deletion->file = (u64)inode;
+	init_task_work(&deletion->work, finish_deletion);
+	if (task_work_add(current, &deletion->work, TWA_RESUME))
+		kfree(deletion);
+	return 0;
+}
+
+static void free_mark(struct fsnotify_mark *mark)
+{
+	kfree(mark);
+}
+
+static const struct fsnotify_ops deletion_operations = {
+	.handle_event = note_deletion,
+	.free_mark = free_mark,
+};
+
+/* The mark lasts as long as the file system. Without memory the periodic check finds the files. */
+void mfs_vfs_watch_deletions(struct inode *inode)
+{
+	struct super_block *sb = inode->i_sb;
+	struct fsnotify_mark *mark;
+
+	if (!deletions || sb->s_magic == TMPFS_MAGIC)
+		return;
+	mark = fsnotify_find_mark(sb, FSNOTIFY_OBJ_TYPE_SB, deletions);
+	if (!mark) {
+		mark = kmalloc_obj(*mark);
+		if (!mark)
+			return;
+		fsnotify_init_mark(mark, deletions);
+		mark->mask = FS_ATTRIB;
+		fsnotify_add_mark(mark, sb, FSNOTIFY_OBJ_TYPE_SB, 0);
+	}
+	fsnotify_put_mark(mark);
+}
+
+static int __init start_deletions(void)
+{
+	struct fsnotify_group *group = fsnotify_alloc_group(&deletion_operations, 0);
+
+	if (IS_ERR(group))
+		return PTR_ERR(group);
+	deletions = group;
+	return 0;
+}
+fs_initcall(start_deletions);

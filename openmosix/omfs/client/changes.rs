@@ -18,6 +18,7 @@ use crate::{
         file_ops::OpCode,
         files::{
             option,
+            FileAttributes,
             FileRequest,
             FileTimes,
             ObjectName, //
@@ -29,11 +30,16 @@ use kernel::{
         RENAME_EXCHANGE,
         S_IFDIR,
         S_IFMT,
-        S_IFREG, //
+        S_IFREG,
+        S_ISGID,
+        S_ISUID, //
     },
     cred::Credential,
     prelude::*,
-    str::CString,
+    str::{
+        BStr,
+        CString, //
+    },
     sync::{
         aref::ARef,
         Arc, //
@@ -171,6 +177,19 @@ impl Change {
         self.names.each_ref().map(Option::as_deref)
     }
 
+    /// Returns the name of the changed file for the kernel log.
+    pub(super) fn name(&self) -> &BStr {
+        BStr::from_bytes(match (&self.place, self.names()) {
+            (_, [_, Some(new)]) if self.effect == Effect::Rename => new.to_bytes(),
+            (Some(place), _) => place.name.to_bytes(),
+            (None, [name, _]) => name.map_or(&b"."[..], CStr::to_bytes),
+        })
+    }
+
+    pub(super) fn uid(&self) -> u32 {
+        self.cred.euid().into_uid_in_current_ns()
+    }
+
     /// Returns the memory that the change occupies, roughly.
     pub(super) fn size(&self) -> usize {
         let data = match &self.data {
@@ -251,5 +270,34 @@ impl ChangeOutcome {
 
     pub(super) fn created_directory(&self) -> Option<ObjectName> {
         self.created.filter(|_| self.mode & S_IFMT == S_IFDIR)
+    }
+}
+
+/// The owner, group and permissions of a file, without the bits that a write clears.
+#[derive(Clone, Copy)]
+pub(super) struct KnownRights {
+    rights: (u32, u32, u32),
+    /// The change time with which the file has had them.
+    pub(super) ctime: i128,
+}
+
+impl KnownRights {
+    pub(super) fn of(attr: &FileAttributes) -> Self {
+        Self {
+            rights: (attr.uid, attr.gid, attr.mode & !(S_ISUID | S_ISGID)),
+            ctime: attr.times.ctime.to_ns(),
+        }
+    }
+
+    /// Returns rights that may be changing. No state of the file counts as later than these.
+    pub(super) fn in_doubt(self) -> Self {
+        Self {
+            ctime: i128::MAX,
+            ..self
+        }
+    }
+
+    pub(super) fn differ_from(&self, other: &Self) -> bool {
+        self.rights != other.rights
     }
 }

@@ -139,10 +139,10 @@ impl Doubt {
         let Some((_, attr)) = requester.find(&request.at, name.ok_or(EINVAL)?)? else {
             return Ok(());
         };
-        let (ctime, crash) = (attr.times.ctime.to_ns(), server.crash_time());
+        let (ctime, crash) = (attr.times.ctime.to_ns(), server.doubt_time());
         let kind = attr.mode & S_IFMT;
         let is_other = ctime < self.sent_at - TICK_NS
-            || (ctime >= crash && i128::from(server.boot()) > self.sent_at)
+            || (ctime >= crash && server.boot_time() > self.sent_at)
             || (kind == S_IFREG && attr.size > 0)
             || call.with_user(|user| user.uid != 0 && user.uid != attr.uid);
         // The lease on the directory has kept all other programs out.

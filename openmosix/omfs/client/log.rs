@@ -10,7 +10,8 @@ use super::{
         appends,
         Change,
         ChangeOutcome,
-        Effect, //
+        Effect,
+        KnownRights, //
     },
     session::FileServer, //
 };
@@ -24,7 +25,10 @@ use crate::{
         machine,
         mfs::call::FileCall, //
     },
-    wire::files::option, //
+    wire::files::{
+        option,
+        ObjectName, //
+    },
 };
 use kernel::{
     new_spinlock,
@@ -68,6 +72,16 @@ pub(super) struct LogEntry {
     /// Its end, on the same scale as `serial`.
     pub(super) ended: Option<u64>,
     pub(super) verdict: RedoDecision,
+    /// The rights of its subject when the unfinished recovery last read or set them.
+    pub(super) rights: Option<KnownRights>,
+}
+
+impl LogEntry {
+    /// Returns the file that the change has created or renamed, or else its target.
+    pub(super) fn subject(&self) -> ObjectName {
+        let created = self.outcome.and_then(|it| it.created());
+        (created.or(self.change.source)).unwrap_or(self.change.request.at)
+    }
 }
 
 #[derive(Default)]
@@ -159,6 +173,12 @@ impl ChangeLog {
         }
     }
 
+    pub(super) fn set_rights(&self, serial: u64, rights: Option<KnownRights>) {
+        if let Some(entry) = self.state.lock().entries.get_mut(&serial) {
+            entry.rights = rights;
+        }
+    }
+
     fn append(&self, change: Arc<Change>) -> Result<u64> {
         let node = RBTreeNodeReservation::new(GFP_KERNEL)?;
         let mut state = self.state.lock();
@@ -169,6 +189,7 @@ impl ChangeLog {
             outcome: None,
             ended: None,
             verdict: RedoDecision::Undecided,
+            rights: None,
         };
         state.entries.insert(node.into_node(entry.serial, entry));
         Ok(state.clock)

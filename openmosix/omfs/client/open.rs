@@ -253,6 +253,11 @@ impl OpenFile {
         self.binding.check(for_fsync)
     }
 
+    /// Returns the user who has opened the file.
+    pub(super) fn uid(&self) -> u32 {
+        self.binding.cred.euid().into_uid_in_current_ns()
+    }
+
     /// Returns whether a migrated process may use the file at the server.
     pub(crate) fn may_share(&self) -> bool {
         self.check(false).is_ok() && self.binding.cache.is_settled()

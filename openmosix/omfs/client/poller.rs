@@ -84,7 +84,7 @@ impl FileServer {
                 && (was_away
                     || self.is_hard()
                         && !self.term().is_running(lease_clock())
-                        && self.boot() != 0);
+                        && self.has_answered());
             match (was_away, is_away) {
                 (false, true) => pr_warn!(
                     "node {} does not answer; hard mounts wait for it\n",
@@ -118,7 +118,10 @@ impl FileServer {
         }
         locking::restore(self, generation)?;
         self.open_files.restore(generation)?;
-        self.end_recovery(generation);
+        if self.end_recovery(generation) {
+            // From now on, this node's programs may change the rights too.
+            (self.log.entries()).for_each(|entry| self.log.set_rights(entry.serial, None));
+        }
         self.schedule_commit(true);
         Ok(())
     }

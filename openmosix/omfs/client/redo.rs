@@ -17,7 +17,8 @@ use super::{
         appends,
         Change,
         ChangeOutcome,
-        Effect, //
+        Effect,
+        KnownRights, //
     },
     handles::HandleRef,
     log::{
@@ -27,18 +28,14 @@ use super::{
     requests::Requester,
     session::FileServer, //
 };
-use crate::{
-    sys::mfs::call::FileCall,
-    wire::{
-        file_ops::OpCode,
-        files::{
-            object_key,
-            option,
-            FileRequest,
-            FileTimes,
-            HandleRelease,
-            ObjectName, //
-        },
+use crate::wire::{
+    file_ops::OpCode,
+    files::{
+        object_key,
+        option,
+        FileRequest,
+        FileTimes,
+        ObjectName, //
     },
 };
 use kernel::{
@@ -47,14 +44,10 @@ use kernel::{
         S_ISUID, //
     },
     prelude::*,
-    str::BStr,
     sync::Arc, //
 };
 use rescue::Rescues;
-use survey::{
-    LogSurvey,
-    Rights, //
-};
+use survey::LogSurvey;
 
 /// The lag of the coarse clock from which file systems take their times.
 pub(super) const TICK_NS: i128 = 20_000_000;
@@ -85,22 +78,9 @@ fn is_same(found: Option<ObjectName>, expected: Option<ObjectName>) -> bool {
     found.is_some() && found.as_ref().map(object_key) == expected.as_ref().map(object_key)
 }
 
-/// Returns the name of the changed file for the kernel log.
-fn name_of(change: &Change) -> &BStr {
-    BStr::from_bytes(match (&change.place, change.names()) {
-        (_, [_, Some(new)]) if change.effect == Effect::Rename => new.to_bytes(),
-        (Some(place), _) => place.name.to_bytes(),
-        (None, [name, _]) => name.map_or(&b"."[..], CStr::to_bytes),
-    })
-}
-
 /// Returns whether `request` reserves space, and changes no data.
 fn is_allocation(request: &FileRequest) -> bool {
     request.is(OpCode::Fallocate) && request.flags & !KEEP_SIZE == 0
-}
-
-fn uid_of(change: &Change) -> u32 {
-    change.cred.euid().into_uid_in_current_ns()
 }
 
 fn grants_privileges(change: &Change) -> bool {
@@ -208,6 +188,10 @@ impl Redo {
         Requester::recovering(self.server, &change.cred, self.generation)
     }
 
+    fn resend(&self, change: &Change, adjust: impl FnOnce(&mut FileRequest)) -> Result<ObjectName> {
+        self.requester(change).resend(change, adjust)
+    }
+
     fn repeat(&mut self, entry: &LogEntry) -> Result {
         let (change, Some(outcome)) = (&entry.change, &entry.outcome) else {
             return Ok(());
@@ -229,30 +213,39 @@ impl Redo {
         }
         self.close()?;
         match change.effect {
-            Effect::Create => self.create(change, outcome),
+            Effect::Create => self.create(entry, outcome),
             Effect::Link => self.link(change),
             Effect::Remove => self.remove(change),
             Effect::Rename => self.rename(change),
-            _ => self.set_attribute(change),
+            _ => self.set_attribute(entry),
         }
     }
 
     /// Repeats a change of attributes, unless another program has changed the file's rights since
-    /// the survey, which may be long ago.
+    /// the first survey, which may be several crashes ago.
     #[inline(never)]
-    fn set_attribute(&mut self, change: &Change) -> Result {
+    fn set_attribute(&mut self, entry: &LogEntry) -> Result {
+        let change = &entry.change;
         let (requester, at) = (self.requester(change), &change.request.at);
-        let rights = || Ok::<_, Error>(requester.attributes(at)?.as_ref().map(Rights::of));
-        if let Some(known) = self.survey.file(at)?.rights {
-            if rights()?.is_some_and(|found| found != known) {
+        let rights = || Ok::<_, Error>(requester.attributes(at)?.as_ref().map(KnownRights::of));
+        let known = self.survey.file(at)?.rights;
+        if let Some(known) = known {
+            if rights()?.is_some_and(|found| found.differ_from(&known)) {
                 return Err(CONFLICT);
             }
         }
+        let in_doubt = known.map(KnownRights::in_doubt);
+        self.server.log.set_rights(entry.serial, in_doubt);
         match self.resend(change, |request| request.flags = 0) {
-            Err(error) if error == ENODATA => {}
-            result => drop(result?),
+            Err(error) if is_transient(error) => Err(error),
+            Err(error) if error != ENODATA => self.note_rights(entry, known).and(Err(error)),
+            _ => self.note_rights(entry, unless_refused(rights())?.flatten()),
         }
-        self.survey.file(at)?.rights = unless_refused(rights())?.flatten();
+    }
+
+    fn note_rights(&mut self, entry: &LogEntry, rights: Option<KnownRights>) -> Result {
+        self.survey.file(&entry.subject())?.rights = rights;
+        self.server.log.set_rights(entry.serial, rights);
         Ok(())
     }
 
@@ -273,13 +266,11 @@ impl Redo {
 
     /// Reports a change that cannot be repeated, unless its file is meant to be gone.
     fn give_up(&mut self, entry: &LogEntry, error: Error) -> Result {
-        let (change, at) = (&entry.change, &entry.change.request.at);
+        let change = &entry.change;
         self.server
             .log
             .set_verdict(entry.serial, RedoDecision::Skip);
-        let created = entry.outcome.and_then(|it| it.created());
-        let subject = created.or(change.source).unwrap_or(*at);
-        let file = self.survey.file(&subject)?;
+        let file = self.survey.file(&entry.subject())?;
         let is_reported = match change.effect {
             Effect::Content if file.is_synced(entry) => return Ok(()),
             Effect::Content => core::mem::replace(&mut file.is_damaged, true),
@@ -294,7 +285,7 @@ impl Redo {
             .log
             .set_verdict(entry.serial, RedoDecision::Lost);
         self.lost += 1;
-        let (node, name) = (self.server.node, name_of(change));
+        let (node, name) = (self.server.node, change.name());
         match error {
             _ if self.lost > MAX_LOGGED => {}
             error if error == CONFLICT => pr_warn!(
@@ -307,31 +298,6 @@ impl Redo {
             ),
         }
         self.note_lost(entry)
-    }
-
-    /// Sends the request of `change` again, after `adjust`. Returns the file that it has created.
-    #[inline(never)]
-    fn resend(&self, change: &Change, adjust: impl FnOnce(&mut FileRequest)) -> Result<ObjectName> {
-        change.with_data(|data| {
-            let mut call = FileCall::new(OpCode::Withdraw, 0);
-            *call.request_mut() = FileRequest {
-                options: 0,
-                exempt: [0; 4],
-                release: HandleRelease::default(),
-                ..change.request
-            };
-            adjust(call.request_mut());
-            call.set_names(change.names());
-            let len = match call.request() {
-                request if request.is(OpCode::Write) => request.len as usize,
-                _ => data.len(),
-            };
-            call.set_data(data.get(..len).ok_or(EIO)?);
-            let at = call.request().at;
-            self.requester(change).send(&at, &mut call)?;
-            let is_short = call.request().is(OpCode::Write) && call.reply().result != len as i64;
-            (!is_short).then_some(call.reply().object).ok_or(ENOSPC)
-        })
     }
 
     /// Repeats a change of a file's content or times.

@@ -6,6 +6,7 @@ use super::{
     abandon,
     adopt,
     adopt_found,
+    changes::Change,
     handles::HandleRef,
     lanes::RequestId,
     session::FileServer,
@@ -29,7 +30,9 @@ use crate::{
         files::{
             option,
             FileAttributes,
+            FileRequest,
             FileTimes,
+            HandleRelease,
             ObjectName, //
         },
     },
@@ -42,7 +45,7 @@ use kernel::{
 /// Sends requests on behalf of one user.
 #[derive(Clone, Copy)]
 pub(super) struct Requester<'a> {
-    server: &'static FileServer,
+    pub(super) server: &'static FileServer,
     cred: &'a Credential,
     /// The session that the requests restore. They fail with `ECONNRESET` once it has ended.
     recovery: Option<u32>,
@@ -108,6 +111,35 @@ impl<'a> Requester<'a> {
         adopt_found(server, None, call);
         let handle = adopt(server, None, call, &call.reply().target);
         checked(call.reply().result).and(Ok(handle))
+    }
+
+    /// Sends the request of `change` again, after `adjust`. Returns the file that it has created.
+    #[inline(never)]
+    pub(super) fn resend(
+        &self,
+        change: &Change,
+        adjust: impl FnOnce(&mut FileRequest),
+    ) -> Result<ObjectName> {
+        change.with_data(|data| {
+            let mut call = FileCall::new(OpCode::Withdraw, 0);
+            *call.request_mut() = FileRequest {
+                options: 0,
+                exempt: [0; 4],
+                release: HandleRelease::default(),
+                ..change.request
+            };
+            adjust(call.request_mut());
+            call.set_names(change.names());
+            let len = match call.request() {
+                request if request.is(OpCode::Write) => request.len as usize,
+                _ => data.len(),
+            };
+            call.set_data(data.get(..len).ok_or(EIO)?);
+            let at = call.request().at;
+            self.send(&at, &mut call)?;
+            let is_short = call.request().is(OpCode::Write) && call.reply().result != len as i64;
+            (!is_short).then_some(call.reply().object).ok_or(ENOSPC)
+        })
     }
 
     /// Returns the file that has a name, and its attributes.

@@ -55,7 +55,14 @@ pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
         }
     };
     call.request_mut().handle = lease;
-    result.inspect(|()| count_writeback(call.size()))
+    match (result, cache.server.unwritten.as_ref()) {
+        (Ok(()), _) => count_writeback(call.size()),
+        // The caller repeats the writeback after `EINTR` and `ENOMEM`.
+        (Err(error), _) if [ENOLINK, EINTR, ENOMEM].contains(&error) => {}
+        (_, Some(unwritten)) if cache.server.is_hard() => unwritten.keep(call)?,
+        _ => {}
+    }
+    result
 }
 
 /// Replaces the lease `lost`, unless another batch of the writeback has done that.

@@ -21,6 +21,7 @@ use super::{
     open::OpenFiles,
     poller::Watchdog,
     unlocks::DelayedUnlocks,
+    unwritten::UnwrittenData,
 };
 use crate::{
     lease::Term,
@@ -97,6 +98,8 @@ struct SessionState {
     /// The boot of the server in its latest greeting, and the one that has this node's changes.
     boot: u64,
     restored_boot: u64,
+    /// See [`FileServer::boot_time`].
+    booted_at: i128,
     /// The server's time when it last answered in a session that had this node's changes.
     lost_at: i64,
     /// The server is being switched off, so changes wait.
@@ -133,6 +136,7 @@ pub(crate) struct FileServer {
     clock_offset: Atomic<i64>,
     watchdog: SetOnce<Arc<Watchdog>>,
     pub(super) committer: SetOnce<Arc<Committer>>,
+    pub(super) unwritten: SetOnce<Arc<UnwrittenData>>,
     #[pin]
     state: Monitor<SessionState>,
     #[pin]
@@ -189,6 +193,8 @@ pub(crate) fn commit_all() {
             server.warn_of_log();
         }
     }
+    let unwritten = servers().filter_map(FileServer::unwritten);
+    unwritten.for_each(|it| it.warn());
 }
 
 impl FileServer {
@@ -206,6 +212,7 @@ impl FileServer {
                 clock_offset: Atomic::new(0),
                 watchdog: SetOnce::new(),
                 committer: SetOnce::new(),
+                unwritten: SetOnce::new(),
                 state <- Monitor::new(new_spinlock!(SessionState::default(), "FileServer::state")),
                 lanes <- LanePool::new(),
                 handles <- RemoteHandles::new(),
@@ -222,6 +229,7 @@ impl FileServer {
         server.handles.start(server)?;
         server.watchdog.populate(Watchdog::new(server)?);
         server.committer.populate(Committer::new(server)?);
+        server.unwritten.populate(UnwrittenData::new(server)?);
         Ok(server)
     }
 
@@ -275,6 +283,11 @@ impl FileServer {
     /// Undoes [`Self::mount`] for a soft user without handles. Does not sleep.
     pub(super) fn leave(&self) {
         self.state.lock().mounts -= 1;
+    }
+
+    /// Returns the data that the server has refused, if there is any.
+    pub(super) fn unwritten(&self) -> Option<&Arc<UnwrittenData>> {
+        self.unwritten.as_ref().filter(|it| !it.is_empty())
     }
 
     /// Returns whether changes enter the log. Does not sleep.
@@ -383,7 +396,7 @@ impl FileServer {
         let is_unused = self.handles.is_empty() && self.lanes.is_idle() && self.log.is_empty();
         let mut state = self.state.lock();
         let generation = self.term().generation;
-        (is_unused && state.mounts == 0).then(|| {
+        (is_unused && state.mounts == 0 && self.unwritten().is_none()).then(|| {
             state.polling = false;
             self.next_generation(&mut state, false);
             generation
@@ -487,6 +500,7 @@ impl FileServer {
         let mut state = self.state.lock();
         if self.term().generation == generation {
             (state.boot, state.is_abandoned) = (call.reply().pos, false);
+            state.booted_at = call.reply().before.to_ns();
             // The last session has ended without a recovery while openMosix was off.
             if has_log && !state.is_recovering && state.restored_boot != state.boot {
                 drop(state);

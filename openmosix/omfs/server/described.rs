@@ -83,7 +83,9 @@ impl DescribedFile {
         let is_directory = vfs::is_directory(path.inode());
         let mask = if is_directory { MAY_EXEC } else { MAY_READ };
         self.handle = None;
-        if !leases::may_offer(path, LeaseMode::Read) || vfs::access(path, mask, false).is_err() {
+        if !leases::may_offer(session, path, LeaseMode::Read)
+            || vfs::access(path, mask, false).is_err()
+        {
             return;
         }
         if let Ok(file) = reopen(path, false, false) {
@@ -105,7 +107,11 @@ impl DescribedFile {
         let leasable = wanted
             && flags & (OPEN_EXEC | O_NOATIME) == 0
             && vfs::permits(&file, false)
-            && leases::may_offer(file.path(), LeaseMode::new(vfs::permits(&file, true)));
+            && leases::may_offer(
+                session,
+                file.path(),
+                LeaseMode::new(vfs::permits(&file, true)),
+            );
         let lease = leasable
             .then(|| LeaseGuard::offer(session.holder, self.id, &file, None))
             .flatten();
@@ -131,6 +137,9 @@ impl DescribedFile {
             return Ok(());
         }
         let file = handle.file.clone();
+        if session.is_hard() {
+            vfs::watch_deletions(file.path().inode());
+        }
         let write = vfs::permits(&file, true);
         let lease = match session.handles.insert(self.id, handle, || may_lease(&file)) {
             Ok(true) if write => level::WRITE,

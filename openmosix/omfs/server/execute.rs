@@ -216,6 +216,7 @@ impl Execution<'_> {
                 self.session.set_state(is_hard, self.session.is_quiet());
                 restart::greet(if is_hard { boot } else { 0 });
                 self.response.reply.pos = restart::boot();
+                vfs::boot_time(&mut self.response.reply.before);
                 Ok(0)
             }
             FileOp::Poll {
@@ -291,9 +292,12 @@ impl Execution<'_> {
     /// Finds the file of an object. After a reboot, a hard client waits for its disk to be mounted.
     /// A recovery asks for attributes to learn of that, and gets `ENODEV`.
     fn resolve(&self, object: &ObjectName) -> Result<VfsPath> {
-        let is_probe = self.wants(option::RESTORE) && self.request.is(OpCode::Getattr);
+        if self.wants(option::PROBE) {
+            return self.folders.admit(vfs::decode(object)?, true, EACCES);
+        }
+        let is_inquiry = self.wants(option::RESTORE) && self.request.is(OpCode::Getattr);
         let may_wait = || {
-            !is_probe
+            !is_inquiry
                 && self.session.is_hard()
                 && !self.session.is_closed()
                 && restart::awaits_disks()
@@ -424,10 +428,19 @@ impl Execution<'_> {
         let is_kept = self.wants(option::ORPHANS)
             && self.session.is_hard()
             && vfs::access(dir, MAY_WRITE | MAY_EXEC, false).is_ok();
-        match is_kept.then(|| self.folders.lookup(dir, name)) {
-            Some(Ok(victim)) => orphans::keep_during(self.session, &victim, remove),
-            _ => remove(),
+        let is_needed = is_kept || orphans::has_other_keepers(self.session);
+        let Some(Ok(victim)) = is_needed.then(|| self.folders.lookup(dir, name)) else {
+            return remove();
+        };
+        let result = if is_kept {
+            orphans::keep_during(self.session, &victim, remove)
+        } else {
+            remove()
+        };
+        if vfs::has_other_opens(victim.inode(), true, 0, 0) {
+            orphans::keep_deleted(victim.inode().key(), self.session.holder);
         }
+        result
     }
 
     fn on_entry(&mut self, dir: &VfsPath, name: &CStr, op: EntryOp<'_>) -> Result<i64> {

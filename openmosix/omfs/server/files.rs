@@ -209,6 +209,9 @@ impl Execution<'_> {
         }
         vfs::set_times(file, &self.request.times);
         count_writeback(data.len());
+        if self.session.is_hard() && !vfs::has_headroom(file.path()) {
+            self.session.handles.recall_optional(self.request.handle);
+        }
         if data.len() == BULK {
             vfs::start_writeback(file, start, data.len());
         }
@@ -235,7 +238,7 @@ impl Execution<'_> {
         if required && !vfs::is_leasable(path, write, true) {
             return Err(ENODEV);
         }
-        if !required && !leases::may_offer(path, LeaseMode::new(write)) {
+        if !required && !leases::may_offer(session, path, LeaseMode::new(write)) {
             return Err(EAGAIN);
         }
         // A late writeback takes a new lease, and a shutdown or a freeze may be waiting for it.

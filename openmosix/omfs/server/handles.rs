@@ -363,6 +363,13 @@ impl ServedHandles {
         self.drop_retained(|(_, until)| until.is_over());
     }
 
+    /// Recalls the lease of a handle, unless its holder requires it.
+    pub(super) fn recall_optional(&self, id: u64) {
+        let set = self.set.lock();
+        let lease = set.open.get(&id).and_then(|it| it.lease.as_ref());
+        lease.filter(|it| !it.is_required).inspect(|it| it.recall());
+    }
+
     pub(super) fn recall_all(&self) {
         let set = self.set.lock();
         set.open

@@ -2,7 +2,10 @@
 
 //! The blocking leases that this node grants to oMFS clients, in the [table](crate::grants).
 
-use super::shutdown;
+use super::{
+    session::FileSession,
+    shutdown, //
+};
 use crate::{
     grants::{
         locked,
@@ -151,10 +154,11 @@ pub(super) fn under_lease(
 }
 
 /// Returns whether an optional lease on `path` is worth trying.
-pub(super) fn may_offer(path: &VfsPath, mode: LeaseMode) -> bool {
+pub(super) fn may_offer(session: &FileSession, path: &VfsPath, mode: LeaseMode) -> bool {
     !locked(|state, now| Contention(&mut state.backoffs).is_paused(path.inode().fingerprint(), now))
         && !(mode == LeaseMode::Write && shutdown::refuses_writers())
         && vfs::is_leasable(path, mode == LeaseMode::Write, false)
+        && (mode != LeaseMode::Write || !session.is_hard() || vfs::has_headroom(path))
 }
 
 /// Makes local accesses to `inode` consult the table. Must precede the checks for a grant.
@@ -170,11 +174,13 @@ pub(super) struct LeaseGuard {
     claim: LeaseClaim,
     /// Keeps the inode, and with it the table's key, alive.
     path: VfsPath,
+    /// The holder cannot do without it, and would ask for it again after a recall.
+    pub(super) is_required: bool,
 }
 
 impl LeaseGuard {
     /// The mode of the lease is that of the open file.
-    fn new(holder: HolderId, id: LeaseId, file: &VfsFile) -> Self {
+    fn new(holder: HolderId, id: LeaseId, file: &VfsFile, is_required: bool) -> Self {
         let mode = LeaseMode::new(vfs::permits(file, true));
         let claim = LeaseClaim {
             file: file.path().inode().key(),
@@ -185,6 +191,7 @@ impl LeaseGuard {
         Self {
             claim,
             path: file.path().clone(),
+            is_required,
         }
     }
 
@@ -196,7 +203,7 @@ impl LeaseGuard {
         file: &VfsFile,
         via: Option<&VfsFile>,
     ) -> Option<Self> {
-        let (guard, inode) = (Self::new(holder, id, file), file.path().inode());
+        let (guard, inode) = (Self::new(holder, id, file, false), file.path().inode());
         let own = || [Some(file), via].into_iter().flatten();
         let writers = own().filter(|file| vfs::permits(file, true)).count() as u32;
         let readers = own().count() as u32 - writers;
@@ -221,7 +228,7 @@ impl LeaseGuard {
         file: &VfsFile,
         cancelled: impl Fn() -> bool,
     ) -> Result<Self> {
-        let (guard, inode) = (Self::new(holder, id, file), file.path().inode());
+        let (guard, inode) = (Self::new(holder, id, file, true), file.path().inode());
         let claim = guard.claim;
         locked(|state, _| {
             mark(state, inode);

@@ -16,7 +16,10 @@ use super::{
     },
 };
 use crate::{
-    lease::table::FileKey,
+    lease::table::{
+        FileKey,
+        HolderId, //
+    },
     omfs::folders::entries,
     sys::{
         machine::now_ms,
@@ -262,6 +265,19 @@ pub(super) fn keep(session: &FileSession, file: &VfsPath) {
     }
 }
 
+/// Like [`keep`], but refuses a [lock file](is_local_lock_file).
+fn keep_unless_lock(session: &FileSession, file: &VfsPath) {
+    if !is_local_lock_file(file.inode()) {
+        keep(session, file);
+    } else if session.is_hard() && !session.orphans.has_refused.xchg(true, Relaxed) {
+        pr_info!(
+            "node {} has a deleted lock file open, which will not survive a reboot, \
+             because a program of this node uses it too\n",
+            session.node
+        );
+    }
+}
+
 /// Removes the link of a file that has a name, or that `session` has closed.
 pub(super) fn release(session: &FileSession, file: &VfsPath) {
     let (node, inode) = (session.node, file.inode());
@@ -288,9 +304,7 @@ pub(super) fn keep_during(
     file: &VfsPath,
     remove: impl FnOnce() -> Result<i64>,
 ) -> Result<i64> {
-    if !is_local_lock_file(file.inode()) {
-        keep(session, file);
-    }
+    keep_unless_lock(session, file);
     remove().inspect_err(|_| release(session, file))
 }
 
@@ -328,14 +342,35 @@ pub(super) fn keep_refused(node: NodeId, request: &FileRequest, error: Error) {
     }
 }
 
-/// Links the open files of `session` that other programs have deleted. Returns all its orphans.
+fn keep_found(session: &FileSession, orphan: &VfsPath) {
+    if !vfs::is_frozen(orphan.inode(), true) && !has_link(orphan.inode(), session.node) {
+        keep_unless_lock(session, orphan);
+    }
+}
+
+/// Returns whether another session may need a link for a file that `session` deletes.
+pub(super) fn has_other_keepers(session: &FileSession) -> bool {
+    session::all().any(|other| other.is_hard() && other.holder != session.holder)
+}
+
+/// Links a file that `deleter` may just have deleted, for the other sessions that have it open.
+pub(crate) fn keep_deleted(file: FileKey, deleter: HolderId) {
+    for session in session::all().filter(|it| it.is_hard() && it.holder != deleter) {
+        let handles = &session.handles;
+        handles.while_releasing(|| {
+            // Without memory the worker makes up for this.
+            let paths = handles.select(|it| it.key() == file && is_orphan(it));
+            (paths.iter().flatten()).for_each(|path| keep_found(&session, path));
+        });
+    }
+}
+
+/// Links the open files of `session` that [`keep_deleted`] has missed. Returns all its orphans.
 pub(super) fn keep_all(session: &FileSession) -> Result<RBTree<FileKey, ()>> {
     let mut orphans = RBTree::new();
     for file in session.handles.select(is_orphan)? {
         orphans.try_create_and_insert(file.inode().fingerprint(), (), GFP_KERNEL)?;
-        if !vfs::is_frozen(file.inode(), true) && !is_local_lock_file(file.inode()) {
-            keep(session, &file);
-        }
+        keep_found(session, &file);
     }
     Ok(orphans)
 }
@@ -374,6 +409,7 @@ pub(super) struct OrphanSweeper {
     /// The cursor behind the mounts that have been examined.
     mounts: Atomic<i64>,
     has_warned: Atomic<bool>,
+    has_refused: Atomic<bool>,
     /// The volumes that may have unused links.
     #[pin]
     volumes: Mutex<KVec<ObjectName>>,
@@ -384,6 +420,7 @@ impl OrphanSweeper {
         pin_init!(Self {
             mounts: Atomic::new(0),
             has_warned: Atomic::new(false),
+            has_refused: Atomic::new(false),
             volumes <- new_mutex!(KVec::new(), "OrphanSweeper::volumes"),
         })
     }

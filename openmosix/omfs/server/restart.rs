@@ -53,13 +53,7 @@ const RESTART_MS: u64 = 120_000;
 
 const POLL_MS: u32 = 100;
 
-/// The random part of [`boot`], about a second.
-const RANDOM_BITS: u64 = (1 << 30) - 1;
-
 static BOOT: Atomic<u64> = Atomic::new(0);
-
-/// The real time of the boot by the hardware clock, which a time service may correct later.
-static HARDWARE_BOOT: Atomic<i64> = Atomic::new(0);
 
 /// The start and the end of the grace period, or zero.
 static GRACE_START: Atomic<u64> = Atomic::new(0);
@@ -76,21 +70,14 @@ struct RestoredFiles {
 static RESTORED: SetOnce<Pin<KBox<Mutex<RestoredFiles>>>> = SetOnce::new();
 
 pub(super) fn start() -> Result {
-    HARDWARE_BOOT.store(sys::task::realtime_offset_ns(), Relaxed);
     let restored = new_mutex!(RestoredFiles::default(), "RESTORED");
     RESTORED.populate(KBox::pin_init(restored, GFP_KERNEL)?);
     Ok(())
 }
 
-/// Identifies this boot. The number is its real time in nanoseconds, with random low bits.
-///
-/// Clients take a later time of a file for a change since the boot. After a step of the clock, the
-/// earlier reading is therefore the safe one.
+/// Identifies this boot by a positive number that is valid as an offset.
 pub(super) fn boot() -> u64 {
-    let time = sys::task::realtime_offset_ns()
-        .min(HARDWARE_BOOT.load(Relaxed))
-        .max(0) as u64;
-    let new = time & !RANDOM_BITS | u64::from_le_bytes(crypto::random()) & RANDOM_BITS | 1;
+    let new = u64::from_le_bytes(crypto::random()) >> 1 | 1;
     BOOT.cmpxchg(0, new, Relaxed)
         .map_or_else(|old| old, |_| new)
 }

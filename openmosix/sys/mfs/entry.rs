@@ -221,6 +221,8 @@ entry_points! {
     mfs_admit = admit(inode: &VfsInode, write: bool, counted: bool, wait_ms: u32) -> bool;
     /// Ends all leases below `mount`, or without one, the write leases on `sb`.
     mfs_vacate = vacate(sb: &VfsSuper, mount: Option<&VfsPath>);
+    /// Links the inode at address `file`, if it still exists, for the hard clients that have it open.
+    mfs_keep_deleted = keep_deleted(file: u64);
     /// Starts to recall all leases.
     mfs_recall_all = recall_all();
 }

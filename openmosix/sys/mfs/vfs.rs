@@ -241,6 +241,8 @@ vfs_calls! {
     volume = mfs_vfs_volume(path: &VfsPath) -> path;
     /// Iterates over the exported mounts. The cursor starts at zero.
     next_mount = mfs_vfs_next_mount(cursor: &mut i64) -> path;
+    /// Has the programs that delete an open file on this file system call `mfs_keep_deleted()`.
+    watch_deletions = mfs_vfs_watch_deletions(inode: &VfsInode) -> ();
     /// Like [`link`], also for a file without a name.
     relink = mfs_vfs_relink(dir: &VfsPath, name: &CStr, file: &VfsPath) -> count;
 
@@ -306,8 +308,13 @@ vfs_calls! {
     delegate_times = mfs_vfs_delegate_times(file: &VfsFile, delegated: bool) -> ();
     set_times = mfs_vfs_set_times(file: &VfsFile, times: &FileTimes) -> ();
 
+    /// Returns the earliest time that this boot can have given a file, however the clock was set.
+    boot_time = mfs_vfs_boot_time(time: &mut FileTime) -> ();
+
     is_directory = mfs_vfs_is_directory(inode: &VfsInode) -> bool;
     is_leasable = mfs_vfs_is_leasable(path: &VfsPath, write: bool, required: bool) -> bool;
+    /// Returns whether the disk and the quotas have room for all that a writer of the file may cache.
+    has_headroom = mfs_vfs_has_headroom(path: &VfsPath) -> bool;
     /// With `or_freezing`, this includes the recalls that precede a freeze or a remount.
     is_frozen = mfs_vfs_is_frozen(inode: &VfsInode, or_freezing: bool) -> bool;
     /// Returns whether the programs that have the file open for writing are idle.

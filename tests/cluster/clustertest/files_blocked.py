@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""Hard mounts: a recovery that cannot start or go on waits, and loses nothing."""
+"""Hard mounts: a recovery or a writeback that cannot go on waits, and loses nothing."""
 
 import contextlib
 
 from . import fileops
 from .failed import expect
-from .fileops import DISK, MIB, actors, disconnected, seen_from
-from .files_hard import hard, uncommitted
+from .fileops import DISK, MIB, actors, disconnected, exported, seen_from
+from .files_hard import REFUSALS, hard, rescued, uncommitted
 from .members import switched
 from .outages import HEARD, LOST
-from .patience import until
+from .patience import LONG, until
 from .scenario import single
 
 
@@ -63,6 +63,55 @@ def full_disk(cluster):
         client("syncfs", client.open("copy"), gives="EIO")
 
 
+def second_crash(cluster):
+    """A blocked recovery that starts again repeats its own chmod, and keeps one that was made during its wait"""
+    with hard(cluster, 2, 3):
+        cluster[1].shell(f"cd {DISK}; touch early late; sync")
+        with uncommitted(cluster):
+            cluster[2].shell(f"""cd {seen_from(2)}; : >>early; chmod 640 early; head -c 1M /dev/urandom >large
+                chmod 666 late; chmod 604 early""")
+            with without_space(cluster, "large"):
+                cluster[1].shell(f"cd {DISK}; chmod 600 late; sync late")
+            with disconnected(cluster, 2, 3):
+                fileops.reboot_server(cluster)
+                fileops.free_disk(cluster[1])
+        expect("the modes", "604\n600\n", cluster[2].shell(f"cd {seen_from(2)}; stat -c %a early late", LOST), 2)
+        expect("the size", f"{MIB}\n", cluster[1].must(["stat", "-c", "%s", DISK + "/large"]), 1)
+        expect("syncfs() reports the lost chmod", 1, cluster[2].run(["sync", "-f", seen_from(2)])["status"], 2)
+
+
+def refused_writeback(cluster):
+    """Cached data that a full disk refuses is reported, and rescued unless its file is emptied or deleted"""
+    names = ("deleted", "emptied", "log")
+    with hard(cluster, 2), actors(cluster, 2) as (client,):
+        with fileops.armed(cluster[1], "file-writeback", REFUSALS):
+            files = [client.dirty(name, name) for name in names]
+            fileops.fill_disk(cluster[1])
+        for fd in files:
+            client("close", fd, gives="ENOSPC")
+        cluster[1].must(["rm", DISK + "/deleted"])
+        cluster[2].shell(f": >{seen_from(2)}/emptied")
+        # A disk is often enlarged while it is unmounted.
+        fileops.unmount_disk(cluster[1])
+        fileops.mount_disk(cluster[1])
+        fileops.free_disk(cluster[1])
+        until(lambda: "no rescue", lambda: 'keeps the lost data of "log"' in cluster[2].must(["dmesg"]))
+        expect("the rescued files", [("log", "log")], rescued(cluster), 1)
+
+
+def little_space(cluster):
+    """A hard mount stops caching before a quota or the disk is full, so that write() itself fails"""
+    options = "size=100M,mode=1777,usrquota,usrquota_block_hardlimit=1M"
+    with exported(cluster, 2, tmpfs=options, options="hard"), actors(cluster, 2) as (user,):
+        user("setuid", 1000)
+        fd = user.open("over-quota")
+        user("fill", fd, 2 * MIB, gives="EDQUOT")
+        user("close", fd)
+        result = cluster[2].run(["dd", "if=/dev/zero", f"of={seen_from(2)}/stream", "bs=1M"], LONG)
+        written = result["err"].splitlines()[-1].split()[0]
+        expect("the acknowledged bytes", written, cluster[1].must(["stat", "-c", "%s", DISK + "/stream"]).strip(), 1)
+
+
 def late_disk(cluster):
     """A recovery waits for a disk that is mounted late, and then for write access"""
     def awaits(text):
@@ -107,5 +156,6 @@ def switched_off(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (full_disk, late_disk, switched_off):
-        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True)
+    for run in (full_disk, second_crash, refused_writeback, little_space, late_disk, switched_off):
+        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
+               debug=run is refused_writeback)

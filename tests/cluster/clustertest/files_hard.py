@@ -296,8 +296,9 @@ def orphans(cluster):
         program = Actor(stack.enter_context(cluster[2].start([seen_from(2, DISK + "/folder/program")], tty=True)))
         files = [client.open("foreign")]
         shared = other.open("foreign")
-        cluster[1].shell(f"cd {DISK}/folder; rm foreign program")
-        until(hidden, lambda: hidden() == ["2", "2", "3"])
+        cluster[1].shell(f"cd {DISK}/folder; rm program; test -e {ORPHANS}/2-*")
+        other("unlink", "foreign")
+        expect("the links after the deletions", ["2", "2", "3"], hidden(), 1)
         expect("a client lists the links", False, ".mfs-orphans" in cluster[2].list(seen_from(2)), 2)
         for is_on_disk in (True, False):
             cluster[1].must(["sync"])
@@ -407,19 +408,20 @@ def shared_log(cluster):
 
 
 def stepped_clock(cluster):
-    """A repeated removal destroys no later work if the server's clock is corrected after its boot"""
+    """A repeated removal destroys no later work if the server's clock is stepped after its boot"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
-        cluster[1].shell(f"cd {DISK}; printf old >file; sync")
+        cluster[1].shell(f"cd {DISK}; printf old | tee file >early; sync")
         try:
             with uncommitted(cluster):
-                client("unlink", "file")
+                for name in ("file", "early"):
+                    client("unlink", name)
                 client("put", "new", "kept")
                 with crashed(cluster, 2, 3):
-                    cluster[1].shell(f"printf later >{DISK}/file; date -s '1 hour'")
+                    cluster[1].shell(f"cd {DISK}; printf later >file; date -s '1 hour ago'; printf later >early; date -s '2 hours'")
         finally:
             cluster[1].must(["date", "-s", f"@{time.time()}"])
-        client("cat", "file", gives="later")
-        client("cat", "new", gives="kept")
+        for name, text in (("file", "later"), ("early", "later"), ("new", "kept")):
+            client("cat", name, gives=text)
         client("syncfs", client.open("new"), gives="EIO")
 
 

@@ -3,7 +3,6 @@
 //! The files of the log that the server already executes, and that therefore cannot be written.
 
 use super::{
-    name_of,
     unless_refused,
     Redo,
     KEEP_SIZE, //
@@ -53,7 +52,7 @@ impl Redo {
                         "hard mounts of node {} wait for the end of its program {:?}, \
                          whose last changes its crash has undone\n",
                         self.server.node,
-                        name_of(change)
+                        change.name()
                     );
                     self.server.block_recovery(BUSY_MS);
                 }

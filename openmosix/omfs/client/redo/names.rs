@@ -5,15 +5,18 @@
 use super::{
     is_same,
     obstacles::may_pass,
-    uid_of,
     unless_refused,
     Redo,
     CONFLICT, //
 };
 use crate::{
-    omfs::client::changes::{
-        Change,
-        ChangeOutcome, //
+    omfs::client::{
+        changes::{
+            Change,
+            ChangeOutcome,
+            KnownRights, //
+        },
+        log::LogEntry, //
     },
     sys::mfs::call::FileCall,
     wire::{
@@ -38,7 +41,8 @@ use kernel::{
 
 impl Redo {
     #[inline(never)]
-    pub(super) fn create(&mut self, change: &Change, outcome: &ChangeOutcome) -> Result {
+    pub(super) fn create(&mut self, entry: &LogEntry, outcome: &ChangeOutcome) -> Result {
+        let change = &*entry.change;
         let (requester, old) = (self.requester(change), outcome.created().ok_or(EINVAL)?);
         if requester.attributes(&old)?.is_some() {
             return Ok(());
@@ -65,10 +69,12 @@ impl Redo {
             let mut call = FileCall::new(OpCode::Utimes, 0);
             call.request_mut().times = outcome.times;
             unless_refused(requester.send(&old, &mut call))?;
-            let attr = requester.attributes(&old)?.ok_or(ESTALE)?;
+        }
+        let attr = requester.attributes(&old)?.ok_or(ESTALE)?;
+        if outcome.created_regular().is_some() {
             self.survey.add_time(&old, attr.times.mtime.to_ns())?;
         }
-        Ok(())
+        self.note_rights(entry, Some(KnownRights::of(&attr)))
     }
 
     /// Returns the directory that stands in for that of `change`: one whose removal has failed, or
@@ -91,7 +97,7 @@ impl Redo {
             self.survey.file(&found)?.is_deleted,
         );
         let is_same_kind = attr.mode & S_IFMT == S_IFDIR
-            && [0, uid_of(change)].contains(&attr.uid)
+            && [0, change.uid()].contains(&attr.uid)
             && attr.mode & !outcome.mode & (S_IRWXG | S_IRWXO) == 0;
         let is_new = self.survey.is_born_since_crash(&attr) && !own.is_altered;
         Ok((is_same_kind && !own.is_deleted && (is_kept || is_new)).then_some(found))

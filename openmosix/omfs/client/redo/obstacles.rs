@@ -7,8 +7,6 @@
 
 use super::{
     is_transient,
-    name_of,
-    uid_of,
     Redo, //
 };
 use crate::{
@@ -99,8 +97,8 @@ impl Redo {
                 "hard mounts of node {} wait for {awaited} there, to restore {:?} of user {} \
                  after its crash; 'umount -f' gives that change up\n",
                 self.server.node,
-                name_of(&entry.change),
-                uid_of(&entry.change)
+                entry.change.name(),
+                entry.change.uid()
             );
             self.close()?;
             self.server.block_recovery(BUSY_MS);

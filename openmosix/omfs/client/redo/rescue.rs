@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Writes the data of lost changes to new files, `NAME.NUMBER.mfs-rescued`.
+//! Writes the data of lost changes to [new files](RescuedFile).
 //!
 //! That data may be a copy whose original a later change of the same user destroys. Such a change
 //! is therefore repeated only after the rescue. If the directory of the lost file is gone, that of
@@ -10,18 +10,16 @@ use super::{
     is_allocation,
     is_same,
     is_transient,
-    name_of,
     obstacles::may_pass,
-    uid_of,
     unless_refused,
     Redo, //
 };
 use crate::{
     omfs::client::{
         changes::Change,
-        log::LogEntry, //
+        log::LogEntry,
+        rescued::RescuedFile, //
     },
-    sys::mfs::call::FileCall,
     wire::{
         file_ops::OpCode,
         files::{
@@ -32,25 +30,9 @@ use crate::{
     },
 };
 use kernel::{
-    bindings::{
-        S_IFREG,
-        S_IRUSR,
-        S_IWUSR, //
-    },
-    fs::file::flags::O_WRONLY,
     prelude::*,
-    rbtree::RBTree,
-    str::{
-        BStr,
-        CString, //
-    },
+    rbtree::RBTree, //
 };
-
-/// The bytes of its name that a rescued file keeps, which leaves room for the suffix.
-const STEM: usize = 200;
-
-/// How many numbers are tried. A recovery that starts again finds the files of its last attempt.
-const NUMBERS: usize = 100;
 
 /// The progress of the rescue.
 #[derive(Default)]
@@ -58,7 +40,7 @@ pub(super) struct Rescues {
     /// The changes that have not been written yet, by their users and in the order of the log.
     queue: RBTree<(u32, u64), LogEntry>,
     /// The new file of each user for each lost file.
-    files: RBTree<(u32, ObjectKey), ObjectName>,
+    files: RBTree<(u32, ObjectKey), RescuedFile>,
 }
 
 impl Rescues {
@@ -73,9 +55,9 @@ impl Rescues {
     }
 
     fn successor(&self, entry: &LogEntry) -> Option<LogEntry> {
-        let (uid, at) = (uid_of(&entry.change), entry.change.request.at);
+        let (uid, at) = (entry.change.uid(), entry.change.request.at);
         self.next((uid, entry.serial + 1)).filter(|next| {
-            uid_of(&next.change) == uid && is_same(Some(next.change.request.at), Some(at))
+            next.change.uid() == uid && is_same(Some(next.change.request.at), Some(at))
         })
     }
 
@@ -89,20 +71,7 @@ impl Rescues {
 }
 
 fn key_of(entry: &LogEntry) -> (u32, u64) {
-    (uid_of(&entry.change), entry.serial)
-}
-
-/// Returns the name of a rescued file, with its terminator.
-fn rescued_name(change: &Change, number: u64) -> Result<KVec<u8>> {
-    let place = change.place.as_ref();
-    let (mut name, stem) = (
-        KVec::new(),
-        place.map_or(c"unnamed", |it| &it.name).to_bytes(),
-    );
-    let suffix = CString::try_from_fmt(fmt!(".{number}.mfs-rescued"))?;
-    name.extend_from_slice(stem.get(..STEM).unwrap_or(stem), GFP_KERNEL)?;
-    name.extend_from_slice(suffix.to_bytes_with_nul(), GFP_KERNEL)?;
-    Ok(name)
+    (entry.change.uid(), entry.serial)
 }
 
 impl Redo {
@@ -118,7 +87,7 @@ impl Redo {
 
     /// Rescues all that its user has lost, before `change` destroys a file in `dir`.
     pub(super) fn rescue_before(&mut self, change: &Change, dir: Option<&ObjectName>) -> Result {
-        let uid = uid_of(change);
+        let uid = change.uid();
         while let Some(entry) = self.rescues.next((uid, 0)).filter(|it| key_of(it).0 == uid) {
             self.rescue(&entry, dir)?;
             self.rescues.remove_run(entry);
@@ -139,10 +108,13 @@ impl Redo {
     #[inline(never)]
     fn rescue(&mut self, entry: &LogEntry, spare_dir: Option<&ObjectName>) -> Result {
         let (request, place) = (&entry.change.request, entry.change.place.as_ref());
-        let key = (uid_of(&entry.change), object_key(&request.at));
+        let key = (entry.change.uid(), object_key(&request.at));
         let writes = |entry: LogEntry| entry.change.request.is(OpCode::Write);
         if self.rescues.files.get(&key).is_none() && self.rescues.run(entry).any(writes) {
-            let create = |dir: Option<&ObjectName>| self.create_rescued(entry, dir.ok_or(ESTALE)?);
+            let (change, requester) = (&entry.change, self.requester(&entry.change));
+            let create = |dir: Option<&ObjectName>| {
+                RescuedFile::create(requester, change, dir.ok_or(ESTALE)?, entry.serial)
+            };
             let is_final = |error| {
                 !may_pass(error) || !is_transient(error) && !self.server.may_block_recovery()
             };
@@ -150,6 +122,7 @@ impl Redo {
                 Err(error) if is_final(error) => create(spare_dir)?,
                 beside => beside?,
             };
+            file.announce(requester, change);
             let files = &mut self.rescues.files;
             files.try_create_and_insert(key, file, GFP_KERNEL)?;
         }
@@ -158,48 +131,10 @@ impl Redo {
     }
 
     #[inline(never)]
-    fn create_rescued(&self, entry: &LogEntry, dir: &ObjectName) -> Result<ObjectName> {
-        let change = &entry.change;
-        // Many lost files with one name may share a directory.
-        for number in (entry.serial..).take(NUMBERS) {
-            let name = rescued_name(change, number)?;
-            let name = CStr::from_bytes_with_nul(&name).map_err(|_| EINVAL)?;
-            let mut call = FileCall::new(OpCode::Mknod, 0);
-            call.request_mut().mode = S_IFREG | S_IRUSR | S_IWUSR;
-            call.set_names([Some(name), None]);
-            match self.requester(change).send(dir, &mut call) {
-                Err(error) if error == EEXIST => continue,
-                result => drop(result?),
-            }
-            pr_warn_ratelimited!(
-                "node {} keeps the lost data of {:?} as {:?}\n",
-                self.server.node,
-                name_of(change),
-                BStr::from_bytes(name.to_bytes())
-            );
-            return Ok(call.reply().object);
-        }
-        Err(EEXIST)
-    }
-
-    /// Writes a run of changes, and syncs them, since no log covers the new file.
-    #[inline(never)]
-    fn write_rescued(&self, first: &LogEntry, file: &ObjectName) -> Result {
-        let requester = self.requester(&first.change);
-        let handle = requester.open(file, O_WRONLY, None)?;
+    fn write_rescued(&self, first: &LogEntry, file: &RescuedFile) -> Result {
         let run = self.rescues.run(first);
-        let mut run = run.filter(|entry| !is_allocation(&entry.change.request));
-        let result = run.try_for_each(|entry| {
-            let written = self.resend(&entry.change, |request| {
-                (request.at, request.handle) = (*file, handle.id());
-                if let (true, Some(outcome)) = (request.is(OpCode::Write), &entry.outcome) {
-                    (request.pos, request.len, request.flags) =
-                        (outcome.pos, outcome.len as u64, 0);
-                }
-            });
-            written.map(drop)
-        });
-        let result = result.and_then(|()| requester.sync(&handle));
-        requester.release(handle, None).and(result)
+        let run = run.filter(|entry| !is_allocation(&entry.change.request));
+        let changes = run.map(|entry| (entry.change, entry.outcome.map(|it| (it.pos, it.len))));
+        file.write(self.requester(&first.change), changes)
     }
 }

@@ -6,7 +6,8 @@ use crate::{
     omfs::client::{
         changes::{
             appends,
-            Effect, //
+            Effect,
+            KnownRights, //
         },
         log::{
             LogEntry,
@@ -33,37 +34,27 @@ use crate::{
 use kernel::{
     bindings::{
         S_IFMT,
-        S_IFREG,
-        S_ISGID,
-        S_ISUID, //
+        S_IFREG, //
     },
     prelude::*,
     rbtree::RBTree, //
 };
-
-/// The owner, group and permissions of a file, without the bits that a write clears.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Rights(u32, u32, u32);
-
-impl Rights {
-    pub(super) fn of(attr: &FileAttributes) -> Self {
-        Self(attr.uid, attr.gid, attr.mode & !(S_ISUID | S_ISGID))
-    }
-}
 
 /// The history of one file. Positions in the log are on the scale of [`LogEntry::serial`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct SurveyedFile {
     /// Its change time on the disk once that has been read, or `Some(None)` if it is gone.
     ctime: Option<Option<i128>>,
-    /// Its rights when the recovery last read or set them.
-    pub(super) rights: Option<Rights>,
+    /// Its rights when a recovery last read or set them.
+    pub(super) rights: Option<KnownRights>,
     /// The changes of its content that had ended here are on the disk.
     synced: u64,
     /// The end of the first change of its content that is not.
     first_unsynced: Option<u64>,
     /// The start of the last change of its content or times.
     pub(super) last: u64,
+    /// It is the target of a change without a reply.
+    has_doubts: bool,
     /// A change without a reply has set an unknown modification time after this.
     doubted_since: Option<i128>,
     /// Another program has changed it between two of this node's changes.
@@ -103,10 +94,12 @@ impl SurveyedFile {
 
 /// The files of the log.
 pub(super) struct LogSurvey {
-    /// The time of the server's latest boot.
+    /// See [`FileServer::boot_time`].
     boot: i128,
     /// See [`FileServer::crash_time`].
     crash: i128,
+    /// See [`FileServer::doubt_time`].
+    doubt: i128,
     files: RBTree<ObjectKey, SurveyedFile>,
     /// The modification times that each file has had from this node's changes, or before them.
     own_times: RBTree<(ObjectKey, i128), ()>,
@@ -116,8 +109,9 @@ impl LogSurvey {
     /// Gives each entry of the log a verdict. Changes nothing that a program could see.
     pub(super) fn new(server: &'static FileServer, generation: u32) -> Result<Self> {
         let mut survey = Self {
-            boot: server.boot().into(),
+            boot: server.boot_time(),
             crash: server.crash_time(),
+            doubt: server.doubt_time(),
             files: RBTree::new(),
             own_times: RBTree::new(),
         };
@@ -139,6 +133,10 @@ impl LogSurvey {
                 verdict => verdict,
             };
             server.log.set_verdict(entry.serial, verdict);
+            if entry.rights.is_some() || entry.change.effect == Effect::Attributes {
+                let rights = survey.examine(requester, &entry.subject())?.rights;
+                server.log.set_rights(entry.serial, rights);
+            }
             let created = entry.outcome.and_then(|it| it.created());
             if let Some(created) = created.filter(|_| verdict == RedoDecision::Skip) {
                 survey.file(&created)?.is_created = true;
@@ -179,6 +177,14 @@ impl LogSurvey {
         self.own_times.get(&(object_key(object), mtime)).is_some()
     }
 
+    /// Returns the time from which a change of `object` counts as one since the crash.
+    fn crash_of(&self, object: &ObjectName) -> i128 {
+        match self.files.get(&object_key(object)) {
+            Some(file) if file.has_doubts => self.doubt,
+            _ => self.crash,
+        }
+    }
+
     /// Returns whether another program has written to a file with `attr` since the crash.
     pub(super) fn is_written_since_crash(
         &self,
@@ -187,7 +193,7 @@ impl LogSurvey {
     ) -> bool {
         let (mtime, ctime) = (attr.times.mtime.to_ns(), attr.times.ctime.to_ns());
         attr.mode & S_IFMT == S_IFREG
-            && mtime.min(ctime) >= self.crash
+            && mtime.min(ctime) >= self.crash_of(object)
             && !self.is_own_time(object, mtime)
     }
 
@@ -198,9 +204,9 @@ impl LogSurvey {
     /// Returns whether repeating the changes of a file with `mtime` overwrites no other program's.
     pub(super) fn may_rewrite(&mut self, object: &ObjectName, mtime: i128) -> Result<bool> {
         let (is_own, is_older) = (self.is_own_time(object, mtime), mtime < self.boot);
-        let crash = self.crash;
+        let until = self.doubt;
         let file = self.file(object)?;
-        let is_doubted = (file.doubted_since).is_some_and(|since| (since..crash).contains(&mtime));
+        let is_doubted = (file.doubted_since).is_some_and(|since| (since..until).contains(&mtime));
         // The server has given the appends of all writers their own places.
         Ok((is_own || is_doubted) && !file.is_shared
             || (is_own || is_older) && !file.is_overwritten)
@@ -209,11 +215,14 @@ impl LogSurvey {
     /// Records the effects of `entry` on its files.
     fn collect(&mut self, entry: &LogEntry) -> Result {
         let (change, at) = (&entry.change, &entry.change.request.at);
+        let known = &mut self.file(&entry.subject())?.rights;
+        *known = core::cmp::max_by_key(*known, entry.rights, |it| it.map(|it| it.ctime));
         let is_leased = change.request.wants(option::UNDER_LEASE);
         if is_leased && change.effect == Effect::Content {
             self.add_time(at, change.request.times.mtime.to_ns())?;
         }
         let Some(outcome) = entry.outcome.filter(|_| change.effect != Effect::Opaque) else {
+            self.file(at)?.has_doubts |= entry.outcome.is_none();
             if change.request.touches_content() || change.effect == Effect::Times {
                 let since = &mut self.file(at)?.doubted_since;
                 since.get_or_insert(i128::from(change.began) - super::TICK_NS);
@@ -266,9 +275,26 @@ impl LogSurvey {
         Ok(())
     }
 
+    /// Reads the state of a file on the disk, once.
+    fn examine(&mut self, requester: Requester<'_>, at: &ObjectName) -> Result<SurveyedFile> {
+        let file = self.file(at)?;
+        if file.ctime.is_none() {
+            let attr = super::unless_refused(requester.attributes(at))?.flatten();
+            let found = attr.as_ref().map(KnownRights::of);
+            file.ctime = Some(found.map(|it| it.ctime));
+            // Older rights than an earlier attempt has seen are the work of another crash.
+            let is_changed = |known: &KnownRights| {
+                found.is_some_and(|found| found.differ_from(known) && found.ctime > known.ctime)
+            };
+            file.rights = file.rights.filter(is_changed).or(found);
+        }
+        Ok(*file)
+    }
+
     /// A change of names or attributes is on the disk if a later change of its target is.
     fn judge(&mut self, requester: Requester<'_>, entry: &LogEntry) -> Result<RedoDecision> {
-        let (at, crash) = (&entry.change.request.at, self.crash);
+        let at = &entry.change.request.at;
+        let crash = self.crash_of(at);
         let time = match (entry.change.effect, entry.outcome) {
             (Effect::Content | Effect::Times, _) => return Ok(RedoDecision::Repeat),
             (Effect::Sync | Effect::Opaque, _) | (_, None) => return Ok(RedoDecision::Skip),
@@ -283,12 +309,7 @@ impl LogSurvey {
             }
             (_, Some(outcome)) => outcome.time,
         };
-        let file = self.file(at)?;
-        if file.ctime.is_none() {
-            let attr = super::unless_refused(requester.attributes(at))?.flatten();
-            file.ctime = Some(attr.map(|attr| attr.times.ctime.to_ns()));
-            file.rights = attr.as_ref().map(Rights::of);
-        }
+        let file = self.examine(requester, at)?;
         // A change after the boot hides the state that the crash has left.
         let is_file_attribute =
             entry.change.effect == Effect::Attributes && !entry.change.cache.is_directory();

@@ -12,7 +12,10 @@ use crate::{
         Deadline,
         Wait, //
     },
-    omfs::client::resume::BUSY_MS,
+    omfs::{
+        client::resume::BUSY_MS,
+        POLL_WAIT_MS, //
+    },
     sys::machine::now_ms, //
 };
 use kernel::{
@@ -20,8 +23,11 @@ use kernel::{
     sync::atomic::Relaxed, //
 };
 
-/// Longer than a server takes to answer a poll. A missed boot goes unnoticed within this time.
-const CRASH_MARGIN_NS: i128 = 10_000_000_000;
+/// Longer than a server takes to answer a poll, and shorter than a reboot.
+const CRASH_MARGIN_MS: u32 = POLL_WAIT_MS + 1_000;
+
+/// How long after its last reply an overloaded server may still execute a request.
+const LATE_REQUEST_MS: u32 = 10_000;
 
 /// Whether a recovery waits for the programs or the administrator of a server that answers.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -41,8 +47,9 @@ impl FileServer {
     }
 
     /// Makes a blocked recovery go on without the changes that block it. Otherwise gives an
-    /// unreachable server up, as a soft mount does after its timeout.
+    /// unreachable server up, as a soft mount does after its timeout. Drops refused data in any case.
     pub(crate) fn abandon(&self) {
+        self.unwritten().inspect(|it| it.discard());
         let is_unblocked = self.is_being_restored()
             && self.state.update(|state| {
                 let is_blocked = state.blocking == Blocking::Begun;
@@ -71,16 +78,30 @@ impl FileServer {
         );
     }
 
-    /// Returns the server's current boot: a number that is about its real time in nanoseconds.
-    pub(in crate::omfs::client) fn boot(&self) -> u64 {
-        self.state.lock().boot
+    /// Returns whether the server has ever answered a greeting.
+    pub(in crate::omfs::client) fn has_answered(&self) -> bool {
+        self.state.lock().boot != 0
+    }
+
+    /// Returns the earliest time that the server's current boot can have given a file.
+    pub(in crate::omfs::client) fn boot_time(&self) -> i128 {
+        self.state.lock().booted_at
     }
 
     /// Returns the time after which a change on the server may belong to a later boot than this
     /// node's changes. The server may have booted several times since.
     pub(in crate::omfs::client) fn crash_time(&self) -> i128 {
+        self.after_last_reply(CRASH_MARGIN_MS)
+    }
+
+    /// Returns the time until which the server may have executed a request that has no reply.
+    pub(in crate::omfs::client) fn doubt_time(&self) -> i128 {
+        self.after_last_reply(LATE_REQUEST_MS)
+    }
+
+    fn after_last_reply(&self, ms: u32) -> i128 {
         let state = self.state.lock();
-        (i128::from(state.lost_at) + CRASH_MARGIN_NS).min(state.boot.into())
+        (i128::from(state.lost_at) + i128::from(ms) * 1_000_000).min(state.booted_at)
     }
 
     /// Waits until no recovery is due, and returns the session.
@@ -121,12 +142,15 @@ impl FileServer {
         let _ = (self.state).wait_until(Wait::Interruptible, Deadline::ms(ms), is_over);
     }
 
-    /// Lets the requests go on that have waited for the recovery of session `generation`.
-    pub(in crate::omfs::client) fn end_recovery(&self, generation: u32) {
+    /// Lets the requests go on that have waited for the recovery of session `generation`. Returns
+    /// false if that session has ended.
+    pub(in crate::omfs::client) fn end_recovery(&self, generation: u32) -> bool {
         self.state.update(|state| {
-            if self.term().generation == generation {
+            let is_current = self.term().generation == generation;
+            if is_current {
                 (state.is_recovering, state.restored_boot) = (false, state.boot);
             }
-        });
+            is_current
+        })
     }
 }
