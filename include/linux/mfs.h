@@ -370,6 +370,7 @@ void mfs_vfs_set_secret(u64 low, u64 high);
 long mfs_vfs_root(struct path *root);
 long mfs_vfs_decode(const struct mfs_object *object, struct path *path);
 long mfs_vfs_commit(const struct mfs_object *object, bool whole);
+bool mfs_vfs_has_failed(const struct mfs_object *object);
 long mfs_vfs_encode(const struct path *path, struct mfs_object *object);
 long mfs_vfs_absolute_name(const struct path *path, struct kvec buffer);
 long mfs_vfs_alias(const struct path *path, u32 index, struct path *found);

@@ -97,14 +97,8 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
         }
         _ => drop(execute(server, call)?),
     }
-    let request = call.request();
-    if request.is(OpCode::Syncfs) {
-        server.losses.check_sync(&request.at)?;
-    }
-    if let Some(unwritten) = server.unwritten() {
-        if request.is(OpCode::Truncate) && request.len == 0 {
-            unwritten.forget(&request.at);
-        }
+    if call.request().is(OpCode::Syncfs) {
+        server.losses.check_sync(&call.request().at)?;
     }
     Ok(call.reply().result)
 }

@@ -8,6 +8,7 @@
 mod confine;
 mod described;
 pub(super) mod execute;
+mod failed_disks;
 mod files;
 mod fresh;
 mod handles;
@@ -78,6 +79,7 @@ const REST_MS: u32 = 100;
 const KEPT_BYTES: usize = 64 << 10;
 
 pub(super) fn start() -> Result {
+    failed_disks::start()?;
     fresh::start()?;
     orphans::start()?;
     restart::start()?;

@@ -212,8 +212,6 @@ pub(crate) mod option {
     pub(crate) const LOGGED: u64 = 128;
     /// The removal or rename deletes a file that the client has open.
     pub(crate) const ORPHANS: u64 = 256;
-    /// The client asks whether a file exists. Only a deleted one fails with `ESTALE`.
-    pub(crate) const PROBE: u64 = 512;
 }
 
 message! {

@@ -322,6 +322,18 @@ long mfs_vfs_commit(const struct mfs_object *object, bool whole)
 	return error == -ESTALE || error == -ENODEV ? 0 : error;
 }
 
+bool mfs_vfs_has_failed(const struct mfs_object *object)
+{
+	struct vfsmount *mnt = decode_mount(object);
+	bool has_failed;
+
+	if (IS_ERR(mnt))
+		return false;
+	has_failed = mfs_has_failed(mnt);
+	mntput(mnt);
+	return has_failed;
+}
+
 long mfs_vfs_encode(const struct path *path, struct mfs_object *object)
 {
 	int len = ARRAY_SIZE(object->id);

@@ -35,6 +35,7 @@ use crate::{
 use kernel::{
     impl_has_delayed_work, new_delayed_work,
     prelude::*,
+    rbtree::RBTree,
     sync::Arc,
     workqueue::{
         DelayedWork,
@@ -74,6 +75,19 @@ fn note_committed(entry: &LogEntry) {
     }
 }
 
+/// Returns the mount of the target of `entry`: the first word of a key identifies it.
+fn disk_of(entry: &LogEntry) -> u64 {
+    object_key(&entry.change.request.at)[0]
+}
+
+/// Why a commit has not secured all changes on one disk.
+#[derive(Clone, Copy)]
+enum DiskTrouble {
+    Refuses(Error),
+    /// Its file system has failed, and has been unmounted with the changes up to this time.
+    LostUntil(i128),
+}
+
 /// The worker for one server.
 #[pin_data]
 pub(super) struct Committer {
@@ -92,8 +106,8 @@ impl Committer {
         Arc::pin_init(committer, GFP_KERNEL)
     }
 
-    /// Commits the changes that had ended at `clock`.
-    fn commit(&self, clock: u64) -> Result {
+    /// Commits the changes that had ended at `clock`. Returns the disks that may lack some.
+    fn commit(&self, clock: u64) -> Result<RBTree<u64, DiskTrouble>> {
         let entries = self.server.log.ended_by(clock);
         let (mut files, mut systems) = (KVec::new(), KVec::new());
         for object in entries.flat_map(|entry| changed_files(&entry)) {
@@ -110,24 +124,96 @@ impl Committer {
             ..=MAX_FILES => (files, 0),
             _ => (systems, flag::COMMIT_ALL),
         };
-        let cred = task::current_cred();
+        let (cred, mut troubles) = (task::current_cred(), RBTree::new());
         for object in objects {
-            let mut call = FileCall::new(OpCode::Commit, flags);
-            match Requester::new(self.server, &cred).send(&object, &mut call) {
+            let (mut call, disk) = (FileCall::new(OpCode::Commit, flags), object_key(&object)[0]);
+            let trouble = match Requester::new(self.server, &cred).send(&object, &mut call) {
                 // The cluster has a new key.
-                Err(error) if error == ESTALE => {}
-                // The server reports a failed write only once, so a later commit would hide it.
-                Err(error) if [EIO, ENOSPC, EDQUOT].contains(&error) && call.reply().result < 0 => {
-                    if flags == 0 {
-                        self.server.losses.note(&object, error);
+                Err(error) if error == ESTALE => continue,
+                Err(error) => {
+                    // The server reports a failed write only once, so a later commit would hide it.
+                    if [EIO, ENOSPC, EDQUOT].contains(&error) && call.reply().result < 0 {
+                        if flags == 0 {
+                            self.server.losses.note(&object, error);
+                        }
+                        self.server.losses.note_unrepeated(&object);
+                    } else if error != EROFS {
+                        return Err(error);
                     }
-                    self.server.losses.note_unrepeated(&object);
-                    return Err(error);
+                    DiskTrouble::Refuses(error)
                 }
-                result => drop(result?),
+                Ok(_) if call.reply().pos == 0 || troubles.get(&disk).is_some() => continue,
+                Ok(_) => DiskTrouble::LostUntil(call.reply().pos.into()),
+            };
+            troubles.try_create_and_insert(disk, trouble, GFP_KERNEL)?;
+        }
+        Ok(troubles)
+    }
+
+    /// Reports the changes that `is_lost` selects, and keeps the data that still matters.
+    fn salvage(&self, clock: u64, is_lost: impl Fn(&LogEntry) -> bool) -> Result {
+        let server = self.server;
+        let lost = || server.log.ended_by(clock).filter(&is_lost);
+        // The content of each file is on the disk, or deleted, up to this place in the log.
+        let mut settled = RBTree::new();
+        for entry in lost().filter(|it| it.outcome.is_some()) {
+            let (file, until) = match (entry.change.effect, entry.change.victim) {
+                (Effect::Sync, _) => (entry.change.request.at, entry.serial),
+                (_, Some((victim, true))) => (victim, entry.serial),
+                _ => continue,
+            };
+            settled.try_create_and_insert(object_key(&file), until, GFP_KERNEL)?;
+        }
+        for entry in lost() {
+            let change = &entry.change;
+            let is_settled = change.effect == Effect::Sync
+                || change.effect == Effect::Content
+                    && settled.get(&object_key(&change.request.at)) > entry.ended.as_ref();
+            if let Some(outcome) = entry.outcome.filter(|_| !is_settled) {
+                if change.request.is(OpCode::Write) {
+                    let unwritten = server.unwritten.as_ref().ok_or(ENOMEM)?;
+                    unwritten.keep(change.clone(), outcome.pos, outcome.len)?;
+                }
+                server.note_lost_change(change);
+                pr_warn_ratelimited!(
+                    "a failed disk of node {} may have lost a change of {:?}\n",
+                    server.node,
+                    change.name()
+                );
             }
+            server.log.remove(entry.serial);
         }
         Ok(())
+    }
+
+    /// Removes the changes that a commit has settled. Fails if a disk has refused some.
+    fn trim(&self, clock: u64, troubles: &RBTree<u64, DiskTrouble>) -> Result {
+        let log = &self.server.log;
+        let trouble = |entry: &LogEntry| troubles.get(&disk_of(entry)).copied();
+        let refusal = |entry: &LogEntry| match trouble(entry) {
+            Some(DiskTrouble::Refuses(error)) => Some(error),
+            _ => None,
+        };
+        if !troubles.is_empty() {
+            self.salvage(clock, |entry| match (trouble(entry), entry.outcome) {
+                (Some(DiskTrouble::LostUntil(time)), Some(outcome)) => outcome.time <= time,
+                _ => false,
+            })?;
+        }
+        let mut result = Ok(());
+        for entry in log.ended_by(clock) {
+            match refusal(&entry) {
+                Some(error) => result = Err(error),
+                None => {
+                    note_committed(&entry);
+                    log.remove(entry.serial);
+                }
+            }
+        }
+        if log.is_full() {
+            self.salvage(clock, |entry| refusal(entry) == Some(EROFS))?;
+        }
+        result
     }
 }
 
@@ -137,27 +223,24 @@ impl WorkItem for Committer {
     fn run(this: Arc<Committer>) {
         let (server, log) = (this.server, &this.server.log);
         let (generation, clock) = (server.term().generation, log.clock());
-        match this.commit(clock) {
+        let result = match this.commit(clock) {
             // A recovery has repeated the changes meanwhile.
-            _ if generation != server.term().generation => {}
-            Ok(()) => {
-                log.ended_by(clock).for_each(|entry| note_committed(&entry));
+            _ if generation != server.term().generation => Ok(()),
+            troubles => troubles.and_then(|it| this.trim(clock, &it)),
+        };
+        if let Err(error) = result {
+            pr_warn_ratelimited!(
+                "node {} cannot write recent changes to its disk: {error:?}\n",
+                server.node
+            );
+            // A reboot of the server may still let them be repeated, but writers must go on.
+            if log.is_full() {
+                let note = |it: LogEntry| server.losses.note_unrepeated(&it.change.request.at);
+                log.ended_by(clock).for_each(note);
                 log.trim(clock);
             }
-            Err(error) => {
-                pr_warn_ratelimited!(
-                    "node {} cannot write recent changes to its disk: {error:?}\n",
-                    server.node
-                );
-                // A reboot of the server may still let them be repeated, but writers must go on.
-                if log.is_full() {
-                    let note = |it: LogEntry| server.losses.note_unrepeated(&it.change.request.at);
-                    log.ended_by(clock).for_each(note);
-                    log.trim(clock);
-                }
-                log.note_failure();
-                return server.schedule_commit(false);
-            }
+            log.note_failure();
+            return server.schedule_commit(false);
         }
         if !log.is_empty() {
             server.schedule_commit(log.is_half_full());

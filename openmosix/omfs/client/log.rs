@@ -195,7 +195,7 @@ impl ChangeLog {
         Ok(state.clock)
     }
 
-    fn remove(&self, serial: u64) {
+    pub(super) fn remove(&self, serial: u64) {
         // The change is freed without the lock.
         drop(self.state.update(|state| {
             let entry = state.entries.remove(&serial)?;

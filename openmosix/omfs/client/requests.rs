@@ -142,6 +142,13 @@ impl<'a> Requester<'a> {
         })
     }
 
+    #[inline(never)]
+    pub(super) fn root(&self) -> Result<ObjectName> {
+        let mut call = FileCall::new(OpCode::Root, 0);
+        self.send(&ObjectName::default(), &mut call)?;
+        Ok(call.reply().object)
+    }
+
     /// Returns the file that has a name, and its attributes.
     #[inline(never)]
     pub(super) fn find(

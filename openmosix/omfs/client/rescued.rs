@@ -77,10 +77,10 @@ impl RescuedFile {
         Err(EEXIST)
     }
 
-    /// Logs where the data of `change` is.
-    pub(super) fn announce(&self, requester: Requester<'_>, change: &Change) {
+    /// Logs where the data of `change` is. `prefix` names the directory, unless it is the usual one.
+    pub(super) fn announce(&self, requester: Requester<'_>, change: &Change, prefix: &str) {
         pr_warn_ratelimited!(
-            "node {} keeps the lost data of {:?} as {:?}\n",
+            "node {} keeps the lost data of {:?} as {prefix}{:?}\n",
             requester.server.node,
             change.name(),
             BStr::from_bytes(self.name.to_bytes())

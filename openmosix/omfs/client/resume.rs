@@ -3,6 +3,10 @@
 //! Writeback after the loss of its lease: see [`crate::lease::version`].
 
 use super::{
+    changes::{
+        Change,
+        Effect, //
+    },
     execute,
     handles::HandleRef,
     requests::{
@@ -59,7 +63,10 @@ pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
         (Ok(()), _) => count_writeback(call.size()),
         // The caller repeats the writeback after `EINTR` and `ENOMEM`.
         (Err(error), _) if [ENOLINK, EINTR, ENOMEM].contains(&error) => {}
-        (_, Some(unwritten)) if cache.server.is_hard() => unwritten.keep(call)?,
+        (_, Some(unwritten)) if cache.server.is_hard() => {
+            let change = Change::new(Effect::Content, call)?;
+            unwritten.keep(change, call.request().pos, call.size())?
+        }
         _ => {}
     }
     result

@@ -1,24 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The cached data of a hard mount that the server has refused, as a full disk does.
+//! The acknowledged data of a hard mount that the server's disk has refused or lost.
 //!
-//! The writer gets the error, and the file stays usable, so the data cannot go there later: it would
-//! overtake newer writes, and ignore locks. It waits in memory until it fits into a [`RescuedFile`],
-//! or until its own file has been emptied or deleted.
+//! The writer gets an error, and the file stays usable, so the data cannot go there later: it would
+//! overtake newer writes, and ignore locks. It waits in memory until it fits into a [`RescuedFile`].
+//! Deleting its file does not drop it, since that may be the end of a move.
 
 use super::{
-    changes::{
-        Change,
-        Effect, //
-    },
+    changes::Change,
     requests::Requester,
     rescued::RescuedFile,
     resume::BUSY_MS,
     session::FileServer, //
 };
 use crate::{
+    cluster,
     sys::{
-        mfs::call::FileCall,
+        mfs::{
+            call::FileCall,
+            task, //
+        },
         workqueue::{
             self,
             BACKGROUND, //
@@ -29,7 +30,6 @@ use crate::{
         file_ops::OpCode,
         files::{
             object_key,
-            option,
             FileSystemStatus,
             ObjectKey,
             ObjectName, //
@@ -38,6 +38,7 @@ use crate::{
     },
 };
 use kernel::{
+    cred::Credential,
     impl_has_delayed_work, new_delayed_work, new_spinlock,
     prelude::*,
     rbtree::{
@@ -64,11 +65,12 @@ const LIMIT: usize = 64 << 20;
 /// The user, the file, and a number that orders the writes.
 type WriteKey = (u32, ObjectKey, u64);
 
-/// One refused writeback.
+/// One write.
 #[derive(Clone)]
 struct RefusedWrite {
     key: WriteKey,
     change: Arc<Change>,
+    pos: u64,
     len: usize,
     /// The kernel log has the reason why its rescue fails.
     is_logged: bool,
@@ -91,17 +93,6 @@ impl_has_delayed_work! {
     impl HasDelayedWork<Self> for UnwrittenData { self.work }
 }
 
-/// Returns whether the server confirms that the target of `change` has been deleted.
-#[inline(never)]
-fn is_deleted(requester: Requester<'_>, change: &Change) -> bool {
-    let mut call = FileCall::new(OpCode::Getattr, 0);
-    call.request_mut().options = option::PROBE;
-    match requester.send(&change.request.at, &mut call) {
-        Ok(_) => call.reply().target.attr.nlink == 0,
-        Err(error) => error == ESTALE,
-    }
-}
-
 /// Returns the bytes that the user may add to `dir`.
 #[inline(never)]
 fn free_space(requester: Requester<'_>, dir: &ObjectName) -> Result<u64> {
@@ -115,6 +106,44 @@ fn free_space(requester: Requester<'_>, dir: &ObjectName) -> Result<u64> {
         0 => u64::MAX,
         _ => status.bavail.saturating_mul(status.frsize.into()),
     })
+}
+
+/// Writes the data of one file to a new one in `dir`. The log shows its name behind `prefix`.
+fn store(
+    requester: Requester<'_>,
+    dir: &ObjectName,
+    prefix: &str,
+    writes: &[RefusedWrite],
+) -> Result {
+    // An attempt in vain would take the rest of the space from other programs.
+    if free_space(requester, dir)? < writes.iter().map(|it| it.len as u64).sum() {
+        return Err(ENOSPC);
+    }
+    let first = writes.first().ok_or(EINVAL)?;
+    let file = RescuedFile::create(requester, &first.change, dir, first.key.2)?;
+    let changes = (writes.iter()).map(|it| (it.change.clone(), Some((it.pos, it.len))));
+    if let Err(error) = file.write(requester, changes) {
+        return file.remove(requester, dir).and(Err(error));
+    }
+    file.announce(requester, &first.change, prefix);
+    Ok(())
+}
+
+/// Like [`store`], into `/var/tmp` of this node.
+#[inline(never)]
+fn store_locally(cred: &Credential, writes: &[RefusedWrite]) -> Result {
+    let own = FileServer::mount(cluster::id_self().ok_or(ENODEV)?, true, false)?;
+    let requester = Requester::new(own, cred);
+    // The local server acts with the credentials of the task.
+    let result = task::serve_as(cred, || {
+        let mut dir = requester.root()?;
+        for name in [c"var", c"tmp"] {
+            dir = requester.lookup(&dir, name)?.ok_or(ENOENT)?;
+        }
+        store(requester, &dir, "/var/tmp/", writes)
+    });
+    own.unmount(false);
+    result
 }
 
 impl UnwrittenData {
@@ -139,15 +168,17 @@ impl UnwrittenData {
         self.size.load(Relaxed) >= LIMIT && writes.next().is_some_and(|it| it.key.0 == uid)
     }
 
-    /// Keeps the data of the writeback in `call`.
-    pub(super) fn keep(self: &Arc<Self>, call: &FileCall<'_>) -> Result {
-        let change = Change::new(Effect::Content, call)?;
+    /// Keeps the first `len` bytes of `change`, which belong at `pos`, unless its file has no name.
+    pub(super) fn keep(self: &Arc<Self>, change: Arc<Change>, pos: u64, len: usize) -> Result {
+        if change.is_orphan || len == 0 {
+            return Ok(());
+        }
         let node = RBTreeNodeReservation::new(GFP_KERNEL)?;
         let (uid, file) = (change.uid(), object_key(&change.request.at));
         if self.group((uid, file, 0)).next().is_none() {
             pr_warn_ratelimited!(
-                "node {} refuses cached data of {:?}, which stays in memory until the node has \
-                 room for it in a new file\n",
+                "node {} has not stored data of {:?}, which stays in memory until there is room \
+                 for it in a new file\n",
                 self.server.node,
                 change.name()
             );
@@ -155,7 +186,8 @@ impl UnwrittenData {
         let write = RefusedWrite {
             key: (uid, file, self.serial.fetch_add(1, Relaxed)),
             change,
-            len: call.size(),
+            pos,
+            len,
             is_logged: false,
         };
         let mut writes = self.writes.lock();
@@ -191,12 +223,6 @@ impl UnwrittenData {
         }
     }
 
-    /// Drops the data of a file that has been emptied.
-    pub(super) fn forget(&self, object: &ObjectName) {
-        let writes = self.starting_at(WriteKey::default());
-        self.remove(writes.filter(|it| it.key.1 == object_key(object)));
-    }
-
     /// Logs that the data is lost unless this node goes on.
     pub(super) fn warn(&self) {
         if let size @ 1.. = self.size.load(Relaxed) {
@@ -213,26 +239,19 @@ impl UnwrittenData {
         self.remove(self.starting_at(WriteKey::default()));
     }
 
-    /// Rescues the group that begins with `first`, unless its file is gone.
+    /// Rescues the group that begins with `first`.
     fn rescue(&self, first: &RefusedWrite) -> Result {
-        let (change, mut writes) = (&first.change, KVVec::new());
-        let requester = Requester::new(self.server, &change.cred);
+        let mut writes = KVVec::new();
         for write in self.group(first.key) {
             writes.push(write, GFP_KERNEL)?;
         }
-        if !is_deleted(requester, change) {
-            let dir = &change.place.as_ref().ok_or(ESTALE)?.dir;
-            // An attempt in vain would take the rest of the space from other programs.
-            if free_space(requester, dir)? < writes.iter().map(|it| it.len as u64).sum() {
-                return Err(ENOSPC);
+        let requester = Requester::new(self.server, &first.change.cred);
+        let dir = first.change.place.as_ref().map(|it| &it.dir).ok_or(ESTALE);
+        match dir.and_then(|dir| store(requester, dir, "", &writes)) {
+            Err(error) if [ESTALE, ENOENT, EACCES, EPERM].contains(&error) => {
+                store_locally(&first.change.cred, &writes)?
             }
-            let file = RescuedFile::create(requester, change, dir, first.key.2)?;
-            let changes = (writes.iter())
-                .map(|it| (it.change.clone(), Some((it.change.request.pos, it.len))));
-            if let Err(error) = file.write(requester, changes) {
-                return file.remove(requester, dir).and(Err(error));
-            }
-            file.announce(requester, change);
+            result => result?,
         }
         self.remove(writes.into_iter());
         Ok(())
@@ -243,8 +262,8 @@ impl UnwrittenData {
             write.is_logged = true;
         }
         pr_warn_ratelimited!(
-            "user {} cannot create a file for the refused data of {:?} in its directory at node {} \
-             ({error:?}); deleting or emptying the file gives that data up\n",
+            "user {} cannot yet create a file for the data of {:?} that node {} has not stored \
+             ({error:?})\n",
             first.key.0,
             first.change.name(),
             self.server.node

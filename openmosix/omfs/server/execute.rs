@@ -5,8 +5,8 @@
 use super::{
     confine::Confinement,
     described::DescribedFile,
+    failed_disks,
     fresh,
-    handles::without_recalls,
     leases,
     orphans,
     restart,
@@ -230,7 +230,9 @@ impl Execution<'_> {
             }
             FileOp::Commit { whole } => {
                 fault_inject::hit(Point::FileCommit).or(Err(ENOMEM))?;
-                without_recalls(|| vfs::commit(&request.at, whole)).map_err(to_stale)
+                let failed_at = failed_disks::commit(&request.at, whole).map_err(to_stale)?;
+                self.response.reply.pos = failed_at;
+                Ok(0)
             }
             FileOp::Sweep => self.session.orphans.sweep(self.session).and(Ok(0)),
             FileOp::Release(releases) => {
@@ -292,12 +294,9 @@ impl Execution<'_> {
     /// Finds the file of an object. After a reboot, a hard client waits for its disk to be mounted.
     /// A recovery asks for attributes to learn of that, and gets `ENODEV`.
     fn resolve(&self, object: &ObjectName) -> Result<VfsPath> {
-        if self.wants(option::PROBE) {
-            return self.folders.admit(vfs::decode(object)?, true, EACCES);
-        }
-        let is_inquiry = self.wants(option::RESTORE) && self.request.is(OpCode::Getattr);
+        let is_probe = self.wants(option::RESTORE) && self.request.is(OpCode::Getattr);
         let may_wait = || {
-            !is_inquiry
+            !is_probe
                 && self.session.is_hard()
                 && !self.session.is_closed()
                 && restart::awaits_disks()

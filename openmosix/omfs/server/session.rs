@@ -10,6 +10,7 @@
 
 use super::{
     execute::Response,
+    failed_disks,
     handles::ServedHandles,
     leases,
     orphans::{
@@ -177,6 +178,9 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
     let Some(sb) = sb else {
         return;
     };
+    if let Some(mount) = mount.filter(|_| all().any(|it| it.is_hard())) {
+        failed_disks::note_unmount(mount);
+    }
     // No client can close its files while this node is off.
     let is_off = cluster::id_self().is_none();
     for session in all().filter(|session| session.is_timed_out() || is_off && session.is_quiet()) {

@@ -226,6 +226,8 @@ vfs_calls! {
     decode = mfs_vfs_decode(object: &ObjectName) -> path;
     /// Writes a file, or its `whole` file system, to the disk.
     commit = mfs_vfs_commit(object: &ObjectName, whole: bool) -> count;
+    /// Returns whether the file system of `object` is mounted, and has stopped writing after an error.
+    has_failed = mfs_vfs_has_failed(object: &ObjectName) -> bool;
     encode = mfs_vfs_encode(path: &VfsPath, object: &mut ObjectName) -> count;
     /// Fails with `ENOENT` if the path is not connected to the root.
     absolute_name = mfs_vfs_absolute_name(path: &VfsPath, buffer: &mut [u8]) -> count;

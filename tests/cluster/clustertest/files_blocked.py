@@ -2,6 +2,7 @@
 """Hard mounts: a recovery or a writeback that cannot go on waits, and loses nothing."""
 
 import contextlib
+import os
 
 from . import fileops
 from .failed import expect
@@ -80,23 +81,58 @@ def second_crash(cluster):
         expect("syncfs() reports the lost chmod", 1, cluster[2].run(["sync", "-f", seen_from(2)])["status"], 2)
 
 
+def awaits_rescue(cluster, *names):
+    until(lambda: "no rescue", lambda: all(f'keeps the lost data of "{it}"' in cluster[2].must(["dmesg"]) for it in names))
+
+
 def refused_writeback(cluster):
-    """Cached data that a full disk refuses is reported, and rescued unless its file is emptied or deleted"""
-    names = ("deleted", "emptied", "log")
+    """Cached data that a full disk refuses is reported, and rescued even if its file or its directory is gone"""
     with hard(cluster, 2), actors(cluster, 2) as (client,):
+        cluster[1].shell(f"cd {DISK}; install -d -o 1000 run logs; head -c 8k /dev/zero | tr '\\0' o | install -o 1000 /dev/stdin logs/log")
+        cluster[1].must(["install", "-m", "622", "/dev/null", DISK + "/secret"])
+        client.open("secret")
+        client("setuid", 1000)
+        blind = client.open("secret", os.O_WRONLY)
         with fileops.armed(cluster[1], "file-writeback", REFUSALS):
-            files = [client.dirty(name, name) for name in names]
+            files = [client.dirty("run/job", "job"), client.dirty("logs/moved", "moved"), client.open("logs/log", os.O_WRONLY | os.O_APPEND)]
+            client("write", files[-1], "new")
+            client("write", blind, "uncached")
             fileops.fill_disk(cluster[1])
+        # A rescued page would show this user the data of others.
+        client("close", blind)
         for fd in files:
             client("close", fd, gives="ENOSPC")
-        cluster[1].must(["rm", DISK + "/deleted"])
-        cluster[2].shell(f": >{seen_from(2)}/emptied")
-        # A disk is often enlarged while it is unmounted.
-        fileops.unmount_disk(cluster[1])
-        fileops.mount_disk(cluster[1])
+        cluster[1].shell(f"cd {DISK}; rm -r run logs/moved")
         fileops.free_disk(cluster[1])
-        until(lambda: "no rescue", lambda: 'keeps the lost data of "log"' in cluster[2].must(["dmesg"]))
-        expect("the rescued files", [("log", "log")], rescued(cluster), 1)
+        awaits_rescue(cluster, "job", "moved", "log")
+        cluster[1].shell(f"cd {DISK}/logs; dd if=$(echo log.*) of=log conv=notrunc,sparse bs=4k; rm log.*")
+        expect("the completed file", "o" * 8192 + "new", cluster[1].read(DISK + "/logs/log"), 1)
+        expect("the rescued files", [("logs/moved", "moved")], rescued(cluster), 1)
+        expect("the owner, mode and data of the file without a directory", "1000 600\njob",
+               cluster[2].shell("cd /var/tmp; stat -c '%u %a' job.*.mfs-rescued; cat job.*.mfs-rescued; rm job.*.mfs-rescued"), 2)
+
+
+def failed_disk(cluster):
+    """The changes that a failed file system loses at its unmount are reported, and their data is rescued"""
+    def refusals():
+        return cluster[2].must(["dmesg"]).count("cannot write recent changes to its disk: EROFS")
+
+    with hard(cluster, 2):
+        for name in ("noticed", "unnoticed"):
+            before = refusals()
+            with uncommitted(cluster):
+                cluster[2].shell(f"""cd {seen_from(2)}; printf {name} >synced; sync synced
+                    printf data >temporary; rm temporary; printf {name} >{name}""")
+                fileops.stop_disk(cluster)
+                if name == "noticed":
+                    cluster[1].write("/proc/hpc/admin/fault", "file-commit 0")
+                    until(lambda: "no commit has failed", lambda before=before: refusals() > before)
+                    cluster[1].write("/proc/hpc/admin/fault", f"file-commit {REFUSALS}")
+                fileops.unmount_disk(cluster[1])
+                fileops.mount_disk(cluster[1])
+            awaits_rescue(cluster, name)
+            expect("two calls of syncfs()", [1, 0], [cluster[2].run(["sync", "-f", seen_from(2)])["status"] for _ in range(2)], 2)
+        expect("the rescued files", [("noticed", "noticed"), ("unnoticed", "unnoticed")], rescued(cluster), 1)
 
 
 def little_space(cluster):
@@ -156,6 +192,6 @@ def switched_off(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (full_disk, second_crash, refused_writeback, little_space, late_disk, switched_off):
+    for run in (full_disk, second_crash, refused_writeback, failed_disk, little_space, late_disk, switched_off):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
-               debug=run is refused_writeback)
+               debug=run in (refused_writeback, failed_disk))

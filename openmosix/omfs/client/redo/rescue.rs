@@ -122,7 +122,7 @@ impl Redo {
                 Err(error) if is_final(error) => create(spare_dir)?,
                 beside => beside?,
             };
-            file.announce(requester, change);
+            file.announce(requester, change, "");
             let files = &mut self.rescues.files;
             files.try_create_and_insert(key, file, GFP_KERNEL)?;
         }
