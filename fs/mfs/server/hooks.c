@@ -215,12 +215,13 @@ void openmosix_recall_mount(struct super_block *sb, const struct path *mount)
 		if (READ_ONCE(real_mount(mount->mnt)->mnt_ns) != &init_mnt_ns)
 			return;
 		openmosix_recall_mountpoint(mount->mnt);
-		mfs_forget_mount(mount->mnt);
 	} else if (READ_ONCE(sb->s_writers.frozen) != SB_UNFROZEN) {
 		/* No writeback can advance, and the thaw needs the s_umount that the caller holds. */
 		return;
 	}
 	mfs_vacate(sb, mount);
+	if (mount)
+		mfs_forget_mount(mount->mnt);
 }
 
 /* Precedes a change of the flags of @mount, if any. Write leases would keep it from getting MNT_READONLY. */

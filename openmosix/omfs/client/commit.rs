@@ -46,7 +46,7 @@ use kernel::{
 /// How long a change stays in a log that is not filling up.
 const DELAY_MS: u32 = 5_000;
 
-/// Up to this many files are committed singly, which does not wait for the data of other programs.
+/// Up to this many files of a disk are committed singly, which does not wait for the data of other programs.
 const MAX_FILES: usize = 16;
 
 /// Returns the files that `entry` has changed.
@@ -109,45 +109,52 @@ impl Committer {
     /// Commits the changes that had ended at `clock`. Returns the disks that may lack some.
     fn commit(&self, clock: u64) -> Result<RBTree<u64, DiskTrouble>> {
         let entries = self.server.log.ended_by(clock);
-        let (mut files, mut systems) = (KVec::new(), KVec::new());
+        let mut disks = RBTree::<u64, KVec<ObjectName>>::new();
         for object in entries.flat_map(|entry| changed_files(&entry)) {
             let key = object_key(&object);
+            if disks.get(&key[0]).is_none() {
+                disks.try_create_and_insert(key[0], KVec::new(), GFP_KERNEL)?;
+            }
+            let files = disks.get_mut(&key[0]).ok_or(ENOMEM)?;
             if files.len() <= MAX_FILES && !files.iter().any(|it| object_key(it) == key) {
                 files.push(object, GFP_KERNEL)?;
             }
-            // The first word of a key identifies the mount.
-            if !systems.iter().any(|it| object_key(it)[0] == key[0]) {
-                systems.push(object, GFP_KERNEL)?;
+        }
+        let mut troubles = RBTree::new();
+        for (disk, files) in &disks {
+            if let Some(trouble) = self.commit_disk(files)? {
+                troubles.try_create_and_insert(*disk, trouble, GFP_KERNEL)?;
             }
         }
-        let (objects, flags) = match files.len() {
-            ..=MAX_FILES => (files, 0),
-            _ => (systems, flag::COMMIT_ALL),
-        };
-        let (cred, mut troubles) = (task::current_cred(), RBTree::new());
-        for object in objects {
-            let (mut call, disk) = (FileCall::new(OpCode::Commit, flags), object_key(&object)[0]);
-            let trouble = match Requester::new(self.server, &cred).send(&object, &mut call) {
-                // The cluster has a new key.
-                Err(error) if error == ESTALE => continue,
-                Err(error) => {
-                    // The server reports a failed write only once, so a later commit would hide it.
-                    if [EIO, ENOSPC, EDQUOT].contains(&error) && call.reply().result < 0 {
-                        if flags == 0 {
-                            self.server.losses.note(&object, error);
-                        }
-                        self.server.losses.note_unrepeated(&object);
-                    } else if error != EROFS {
-                        return Err(error);
-                    }
-                    DiskTrouble::Refuses(error)
-                }
-                Ok(_) if call.reply().pos == 0 || troubles.get(&disk).is_some() => continue,
-                Ok(_) => DiskTrouble::LostUntil(call.reply().pos.into()),
-            };
-            troubles.try_create_and_insert(disk, trouble, GFP_KERNEL)?;
-        }
         Ok(troubles)
+    }
+
+    /// Commits some files of one disk, or all if these are too many.
+    fn commit_disk(&self, files: &[ObjectName]) -> Result<Option<DiskTrouble>> {
+        let (count, flags) = match files.len() {
+            count @ ..=MAX_FILES => (count, 0),
+            _ => (1, flag::COMMIT_ALL),
+        };
+        let (cred, mut failed_at) = (task::current_cred(), 0);
+        for object in files.iter().take(count) {
+            let mut call = FileCall::new(OpCode::Commit, flags);
+            match Requester::new(self.server, &cred).send(object, &mut call) {
+                Ok(_) => failed_at = call.reply().pos,
+                // The cluster has a new key.
+                Err(error) if error == ESTALE => {}
+                Err(error) if error == EROFS => return Ok(Some(DiskTrouble::Refuses(error))),
+                // The server reports a failed write only once, so a later commit would hide it.
+                Err(error) if [EIO, ENOSPC, EDQUOT].contains(&error) && call.reply().result < 0 => {
+                    if flags == 0 {
+                        self.server.losses.note(object, error);
+                    }
+                    self.server.losses.note_unrepeated(object);
+                    return Ok(Some(DiskTrouble::Refuses(error)));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok((failed_at != 0).then_some(DiskTrouble::LostUntil(failed_at.into())))
     }
 
     /// Reports the changes that `is_lost` selects, and keeps the data that still matters.
@@ -157,12 +164,14 @@ impl Committer {
         // The content of each file is on the disk, or deleted, up to this place in the log.
         let mut settled = RBTree::new();
         for entry in lost().filter(|it| it.outcome.is_some()) {
-            let (file, until) = match (entry.change.effect, entry.change.victim) {
-                (Effect::Sync, _) => (entry.change.request.at, entry.serial),
-                (_, Some((victim, true))) => (victim, entry.serial),
+            let request = &entry.change.request;
+            let file = match (entry.change.effect, entry.change.victim) {
+                (_, Some((victim, true))) => victim,
+                (Effect::Sync, _) => request.at,
+                _ if request.is(OpCode::Truncate) && request.len == 0 => request.at,
                 _ => continue,
             };
-            settled.try_create_and_insert(object_key(&file), until, GFP_KERNEL)?;
+            settled.try_create_and_insert(object_key(&file), entry.serial, GFP_KERNEL)?;
         }
         for entry in lost() {
             let change = &entry.change;
@@ -172,7 +181,7 @@ impl Committer {
             if let Some(outcome) = entry.outcome.filter(|_| !is_settled) {
                 if change.request.is(OpCode::Write) {
                     let unwritten = server.unwritten.as_ref().ok_or(ENOMEM)?;
-                    unwritten.keep(change.clone(), outcome.pos, outcome.len)?;
+                    unwritten.keep(change.clone(), entry.serial, outcome.pos, outcome.len)?;
                 }
                 server.note_lost_change(change);
                 pr_warn_ratelimited!(
@@ -234,12 +243,12 @@ impl WorkItem for Committer {
                 server.node
             );
             // A reboot of the server may still let them be repeated, but writers must go on.
-            if log.is_full() {
+            if log.is_full() && error != EROFS {
                 let note = |it: LogEntry| server.losses.note_unrepeated(&it.change.request.at);
                 log.ended_by(clock).for_each(note);
                 log.trim(clock);
             }
-            log.note_failure();
+            log.note_failure(clock);
             return server.schedule_commit(false);
         }
         if !log.is_empty() {

@@ -93,6 +93,8 @@ struct LogState {
     size: usize,
     /// Counts the commits that have failed.
     failures: u32,
+    /// The last of them was for the changes that had ended here.
+    failed_at: u64,
 }
 
 /// See the module documentation.
@@ -216,8 +218,9 @@ impl ChangeLog {
             .for_each(|entry| self.remove(entry.serial));
     }
 
-    pub(super) fn note_failure(&self) {
-        self.state.update(|state| state.failures += 1);
+    pub(super) fn note_failure(&self, clock: u64) {
+        (self.state)
+            .update(|state| (state.failures, state.failed_at) = (state.failures + 1, clock));
     }
 }
 
@@ -283,7 +286,6 @@ impl PendingChange {
         let Some(outcome) = ChangeOutcome::new(effect, call) else {
             return true;
         };
-        let failures = server.log.state.lock().failures;
         if !self.end(Some(outcome), Some(call.generation())) {
             return false;
         }
@@ -296,7 +298,7 @@ impl PendingChange {
         server.schedule_commit(true);
         loop {
             let is_over = |state: &mut LogState| {
-                state.entries.get(&serial).is_none() || state.failures != failures
+                (state.entries.get(&serial)).is_none_or(|it| it.ended <= Some(state.failed_at))
             };
             let waited =
                 (server.log.state).wait_until(Wait::Killable, Deadline::ms(CHECK_MS), is_over);

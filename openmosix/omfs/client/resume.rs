@@ -65,7 +65,8 @@ pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
         (Err(error), _) if [ENOLINK, EINTR, ENOMEM].contains(&error) => {}
         (_, Some(unwritten)) if cache.server.is_hard() => {
             let change = Change::new(Effect::Content, call)?;
-            unwritten.keep(change, call.request().pos, call.size())?
+            let order = cache.server.log.clock() + 1;
+            unwritten.keep(change, order, call.request().pos, call.size())?
         }
         _ => {}
     }

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     cluster,
     sys::{
+        crypto,
         mfs::{
             call::FileCall,
             task, //
@@ -62,7 +63,7 @@ use kernel::{
 /// From this size on, the users who have such data get no write leases.
 const LIMIT: usize = 64 << 20;
 
-/// The user, the file, and a number that orders the writes.
+/// The user, the file, and a unique number.
 type WriteKey = (u32, ObjectKey, u64);
 
 /// One write.
@@ -70,6 +71,8 @@ type WriteKey = (u32, ObjectKey, u64);
 struct RefusedWrite {
     key: WriteKey,
     change: Arc<Change>,
+    /// Its time on the clock of the log. A lost write may be older than a refused one.
+    order: u64,
     pos: u64,
     len: usize,
     /// The kernel log has the reason why its rescue fails.
@@ -120,7 +123,9 @@ fn store(
         return Err(ENOSPC);
     }
     let first = writes.first().ok_or(EINVAL)?;
-    let file = RescuedFile::create(requester, &first.change, dir, first.key.2)?;
+    // Other users may take names in the directory.
+    let number = u32::from_le_bytes(crypto::random());
+    let file = RescuedFile::create(requester, &first.change, dir, number.into())?;
     let changes = (writes.iter()).map(|it| (it.change.clone(), Some((it.pos, it.len))));
     if let Err(error) = file.write(requester, changes) {
         return file.remove(requester, dir).and(Err(error));
@@ -169,7 +174,13 @@ impl UnwrittenData {
     }
 
     /// Keeps the first `len` bytes of `change`, which belong at `pos`, unless its file has no name.
-    pub(super) fn keep(self: &Arc<Self>, change: Arc<Change>, pos: u64, len: usize) -> Result {
+    pub(super) fn keep(
+        self: &Arc<Self>,
+        change: Arc<Change>,
+        order: u64,
+        pos: u64,
+        len: usize,
+    ) -> Result {
         if change.is_orphan || len == 0 {
             return Ok(());
         }
@@ -186,6 +197,7 @@ impl UnwrittenData {
         let write = RefusedWrite {
             key: (uid, file, self.serial.fetch_add(1, Relaxed)),
             change,
+            order,
             pos,
             len,
             is_logged: false,
@@ -245,10 +257,11 @@ impl UnwrittenData {
         for write in self.group(first.key) {
             writes.push(write, GFP_KERNEL)?;
         }
+        writes.sort_unstable_by_key(|it| (it.order, it.key.2));
         let requester = Requester::new(self.server, &first.change.cred);
         let dir = first.change.place.as_ref().map(|it| &it.dir).ok_or(ESTALE);
         match dir.and_then(|dir| store(requester, dir, "", &writes)) {
-            Err(error) if [ESTALE, ENOENT, EACCES, EPERM].contains(&error) => {
+            Err(error) if [ESTALE, ENOENT, EACCES, EPERM, EROFS].contains(&error) => {
                 store_locally(&first.change.cred, &writes)?
             }
             result => result?,
