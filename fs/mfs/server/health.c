@@ -6,6 +6,8 @@
 #include <linux/mount.h>
 
 #include "../../btrfs/fs.h"
+/* Both drivers define it. */
+#undef ASSERT
 #include "../../ext4/ext4.h"
 #include "server.h"
 

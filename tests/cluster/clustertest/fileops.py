@@ -119,7 +119,8 @@ def mount_disk(server):
 
 def unmount_disk(server):
     """Unmount the disk. The files of killed clients are closed asynchronously, hence the retry."""
-    script = f"! mountpoint -q {DISK} || umount {DISK}"
+    # mountpoint(1) fails on an XFS that has shut down.
+    script = f"! grep -q ' {DISK} ' /proc/mounts || umount {DISK}"
     until(lambda: f"{DISK} is busy", lambda: not server.run(["sh", "-c", script])["status"])
 
 
