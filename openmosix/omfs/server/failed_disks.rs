@@ -31,7 +31,9 @@ use kernel::{
 };
 
 /// The last real time at which each mount was seen to have failed, by the first word of its keys.
-static FAILURES: SetOnce<Pin<KBox<Mutex<RBTree<u64, u64>>>>> = SetOnce::new();
+type FailureTimes = RBTree<u64, u64>;
+
+static FAILURES: SetOnce<Pin<KBox<Mutex<FailureTimes>>>> = SetOnce::new();
 
 pub(super) fn start() -> Result {
     let failures = new_mutex!(RBTree::new(), "FAILURES");
