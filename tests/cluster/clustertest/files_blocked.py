@@ -81,8 +81,16 @@ def second_crash(cluster):
         expect("syncfs() reports the lost chmod", 1, cluster[2].run(["sync", "-f", seen_from(2)])["status"], 2)
 
 
-def awaits_rescue(cluster, *names):
-    until(lambda: "no rescue", lambda: all(f'keeps the lost data of "{it}"' in cluster[2].must(["dmesg"]) for it in names))
+@contextlib.contextmanager
+def rescuing(cluster, *names):
+    """Wait after the body until node 2 has logged one more rescue of each file."""
+    def counts():
+        log = cluster[2].must(["dmesg"])
+        return [log.count(f'keeps the lost data of "{name}"') for name in names]
+
+    before = counts()
+    yield
+    until(lambda: "no rescue", lambda: all(new > old for new, old in zip(counts(), before, strict=True)))
 
 
 def refused_writeback(cluster):
@@ -102,9 +110,9 @@ def refused_writeback(cluster):
         client("close", blind)
         for fd in files:
             client("close", fd, gives="ENOSPC")
-        cluster[1].shell(f"cd {DISK}; rm -r run logs/moved")
-        fileops.free_disk(cluster[1])
-        awaits_rescue(cluster, "job", "moved", "log")
+        with rescuing(cluster, "job", "moved", "log"):
+            cluster[1].shell(f"cd {DISK}; rm -r run logs/moved")
+            fileops.free_disk(cluster[1])
         cluster[1].shell(f"cd {DISK}/logs; dd if=$(echo log.*) of=log conv=notrunc,sparse bs=4k; rm log.*")
         expect("the completed file", "o" * 8192 + "new", cluster[1].read(DISK + "/logs/log"), 1)
         expect("the rescued files", [("logs/moved", "moved")], rescued(cluster), 1)
@@ -120,7 +128,7 @@ def failed_disk(cluster):
     with hard(cluster, 2):
         for name in ("noticed", "unnoticed"):
             before = refusals()
-            with uncommitted(cluster):
+            with rescuing(cluster, name), uncommitted(cluster):
                 cluster[2].shell(f"""cd {seen_from(2)}; printf {name} >synced; sync synced
                     printf data >temporary; rm temporary; printf {name} >{name}""")
                 fileops.stop_disk(cluster)
@@ -130,7 +138,6 @@ def failed_disk(cluster):
                     cluster[1].write("/proc/hpc/admin/fault", f"file-commit {REFUSALS}")
                 fileops.unmount_disk(cluster[1])
                 fileops.mount_disk(cluster[1])
-            awaits_rescue(cluster, name)
             expect("two calls of syncfs()", [1, 0], [cluster[2].run(["sync", "-f", seen_from(2)])["status"] for _ in range(2)], 2)
         expect("the rescued files", [("noticed", "noticed"), ("unnoticed", "unnoticed")], rescued(cluster), 1)
 
