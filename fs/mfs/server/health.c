@@ -6,7 +6,7 @@
 #include <linux/mount.h>
 
 #include "../../btrfs/fs.h"
-/* Both drivers define it. */
+/* Both drivers define this macro. */
 #undef ASSERT
 #include "../../ext4/ext4.h"
 #include "server.h"

@@ -46,7 +46,8 @@ use kernel::{
 /// How long a change stays in a log that is not filling up.
 const DELAY_MS: u32 = 5_000;
 
-/// Up to this many files of a disk are committed singly, which does not wait for the data of other programs.
+/// Up to this many files of a disk are committed singly, which does not wait for the data of other
+/// programs.
 const MAX_FILES: usize = 16;
 
 /// Returns the files that `entry` has changed.

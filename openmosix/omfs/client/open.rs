@@ -253,7 +253,7 @@ impl OpenFile {
         self.binding.check(for_fsync)
     }
 
-    /// Returns the user who has opened the file.
+    /// Returns the UID of the file's opener.
     pub(super) fn uid(&self) -> u32 {
         self.binding.cred.euid().into_uid_in_current_ns()
     }

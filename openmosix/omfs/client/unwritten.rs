@@ -60,7 +60,7 @@ use kernel::{
     },
 };
 
-/// From this size on, the users who have such data get no write leases.
+/// From this total size on, a user with unwritten data gets no write leases.
 const LIMIT: usize = 64 << 20;
 
 /// The user, the file, and a unique number.
@@ -71,7 +71,7 @@ type WriteKey = (u32, ObjectKey, u64);
 struct RefusedWrite {
     key: WriteKey,
     change: Arc<Change>,
-    /// Its time on the clock of the log. A lost write may be older than a refused one.
+    /// The write's time on the log's clock. A lost write may be older than a refused one.
     order: u64,
     pos: u64,
     len: usize,
@@ -235,7 +235,7 @@ impl UnwrittenData {
         }
     }
 
-    /// Logs that the data is lost unless this node goes on.
+    /// Logs the size of the data that a shutdown of this node would drop.
     pub(super) fn warn(&self) {
         if let size @ 1.. = self.size.load(Relaxed) {
             pr_warn!(

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""Hard mounts: a recovery or a writeback that cannot go on waits, and loses nothing."""
+"""Hard mounts: a blocked recovery waits, and the data that a disk refuses or loses is rescued."""
 
 import contextlib
 import os

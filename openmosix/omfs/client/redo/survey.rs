@@ -53,7 +53,7 @@ pub(super) struct SurveyedFile {
     first_unsynced: Option<u64>,
     /// The start of the last change of its content or times.
     pub(super) last: u64,
-    /// It is the target of a change without a reply.
+    /// The file is the target of a change without a reply.
     has_doubts: bool,
     /// A change without a reply has set an unknown modification time after this.
     doubted_since: Option<i128>,
