@@ -69,6 +69,10 @@ use crate::{
         },
     },
 };
+use cache::space::{
+    lacks_space,
+    RefusedData, //
+};
 use doubts::Doubt;
 use handles::HandleRef;
 use kernel::{
@@ -88,6 +92,9 @@ const MAX_REFUSALS: u32 = 30;
 /// Executes an operation for C.
 pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<i64> {
     let request = call.request();
+    let discards = request.is(OpCode::Unlink)
+        || request.is(OpCode::Rename)
+        || request.is(OpCode::Truncate) && request.len == 0;
     match (call.files(), call.inodes()) {
         ([Some(file), _], _) if request.is(OpCode::Lock) => locking::call(file, call)?,
         (_, [Some(inode), ..])
@@ -95,9 +102,13 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
         {
             resume::write_back(inode, call)?
         }
-        _ => drop(execute(server, call)?),
+        _ => match call.surrender().filter(|_| discards) {
+            Some(file) => discard(server, file, call)?,
+            None => drop(execute(server, call)?),
+        },
     }
     if call.request().is(OpCode::Syncfs) {
+        server.check_failed_disk(&call.request().at, call.reply().pos)?;
         server.losses.check_sync(&call.request().at)?;
     }
     Ok(call.reply().result)
@@ -146,6 +157,25 @@ fn execute(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Optio
             _ => return Err(error),
         }
     }
+}
+
+/// Executes an operation that deletes or empties `file`, whose data may be waiting for space.
+#[inline(never)]
+fn discard(server: &'static FileServer, file: &MfsInode, call: &mut FileCall<'_>) -> Result {
+    let end_wait = || file.state().end_space_wait(RefusedData::Obsolete);
+    let result = if end_wait() {
+        execute(server, call)
+    } else {
+        match execute(server, call) {
+            Err(error) if lacks_space(error) && end_wait() => execute(server, call),
+            result => return result.map(drop),
+        }
+    };
+    // The file still exists, without that data.
+    result.map(drop).inspect_err(|_| {
+        file.state().note_loss();
+        server.losses.note(&file.object(), ENOSPC);
+    })
 }
 
 /// A server that exports folders accepts a file only while it has its name in the cache. Looks the
@@ -348,8 +378,9 @@ pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> 
     let (inode, mut asked, mut refusals) = (file.inode(), false, 0);
     let cache = inode.state();
     let unwritten = cache.server.unwritten();
-    if mode == LeaseMode::Write && unwritten.is_some_and(|it| it.is_full_for(file.state().uid())) {
-        return Err(if required { ENOSPC } else { EAGAIN });
+    let is_full = unwritten.is_some_and(|it| it.is_full_for(file.state().uid()));
+    if is_full && mode == LeaseMode::Write && !required {
+        return Err(EAGAIN);
     }
     loop {
         let lease = cache.usable(mode);
@@ -378,6 +409,8 @@ pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> 
         match execute(cache.server, &mut call) {
             // The server is being switched off. It is about to be unreachable.
             Err(error) if error == ESHUTDOWN => {}
+            // The data of the previous lease waits for space.
+            Err(error) if lacks_space(error) => {}
             Err(error) if error == EINTR || (required && error != EAGAIN) => return Err(error),
             Err(_) if refusals == MAX_REFUSALS => return Err(EBUSY),
             Err(_) => refusals += 1,

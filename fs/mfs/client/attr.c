@@ -311,7 +311,8 @@ static noinline int truncate(struct inode *inode, const struct iattr *attr)
 	if (lease) {
 		error = mfs_is_intact(attr->ia_file) ? truncate_cached(inode, attr->ia_size, lease) : -EIO;
 		mfs_unpin_lease(inode);
-		if (error != -ENOLINK)
+		/* Returning the lease ends the wait of data that the truncation makes obsolete. */
+		if (error != -ENOLINK && (attr->ia_size || !mfs_lacks_space(error)))
 			return error;
 	}
 	return mfs_do_file(attr->ia_file, &call);

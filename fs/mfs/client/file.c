@@ -236,7 +236,9 @@ static ssize_t write_iter(struct kiocb *iocb, struct iov_iter *from)
 
 	if (mfs_file(file)->local)
 		return use_own(mfs_file(file)->local, iocb, from);
-	result = report_error(file) ?: inode_lock_killable(inode);
+	/* No write is acknowledged while earlier ones wait for space. */
+	result = READ_ONCE(mfs_inode(inode)->refusal) ? mfs_write_back(inode, 0, LLONG_MAX) : 0;
+	result = result ?: report_error(file) ?: inode_lock_killable(inode);
 	if (result)
 		return result;
 	/* A write that has reached RLIMIT_FSIZE is short, and raises no signal. */
@@ -273,7 +275,7 @@ static loff_t llseek(struct file *file, loff_t pos, int whence)
 	struct inode *inode = file_inode(file);
 	int error = whence == SEEK_END && !mfs_lease(inode, false) ? mfs_refresh(inode) : 0;
 
-	if (whence == SEEK_DATA || whence == SEEK_HOLE)
+	if ((whence == SEEK_DATA || whence == SEEK_HOLE) && !READ_ONCE(mfs_inode(inode)->refusal))
 		return seek_at_server(file, pos, whence);
 	return error ?: generic_file_llseek(file, pos, whence);
 }

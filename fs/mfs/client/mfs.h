@@ -77,6 +77,9 @@ struct mfs_super {
  * @backlog: the writeback that waits for its turn in the queue of the file system
  * @backlog_size: its number of bytes
  * @batches: the number of batches in that queue
+ * @refusal: the server's error while a batch waits for space, or 0
+ * @refusals: counts those errors
+ * @retry: sends that batch again
  * @flush: see mfs_write_back_detached()
  * @inode: the VFS inode
  */
@@ -92,6 +95,9 @@ struct mfs_inode {
 	struct list_head backlog;
 	size_t backlog_size;
 	unsigned int batches;
+	int refusal;
+	unsigned int refusals;
+	struct delayed_work retry;
 	struct work_struct flush;
 	struct inode inode;
 };
@@ -163,6 +169,11 @@ static inline bool mfs_is_open(const struct inode *inode)
 	return atomic_read(&inode->i_readcount) || atomic_read(&inode->i_writecount);
 }
 
+static inline bool mfs_lacks_space(long error)
+{
+	return error == -ENOSPC || error == -EDQUOT;
+}
+
 /* attr.c */
 void mfs_changed(struct inode *inode);
 void mfs_write_for(struct inode *inode, const struct file *file);
@@ -174,6 +185,10 @@ int mfs_update_time(struct inode *inode, enum fs_update_time type, unsigned int 
 int mfs_getattr(struct mnt_idmap *idmap, const struct path *path, struct kstat *stat, u32 mask,
 		unsigned int flags);
 int mfs_setattr(struct mnt_idmap *idmap, struct dentry *dentry, struct iattr *attr);
+
+/* backlog.c */
+int mfs_limit_backlog(struct inode *inode);
+void mfs_retry_work(struct work_struct *work);
 
 /* devices.c */
 struct mfs_device *mfs_get_device(u16 node, u64 id);
@@ -242,7 +257,6 @@ dev_t mfs_bound_device(const struct path *at);
 extern const struct address_space_operations mfs_address_space_operations;
 ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease);
 int mfs_write_back(struct inode *inode, loff_t start, loff_t end);
-int mfs_limit_backlog(struct inode *inode);
 void mfs_write_back_detached(struct inode *inode);
 int mfs_wait_unlocked(struct address_space *mapping);
 void mfs_flush_work(struct work_struct *work);

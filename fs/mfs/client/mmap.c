@@ -28,7 +28,6 @@ static void log_refusal(struct file *file, long error)
 {
 	const char *cause = error == -EBUSY ? "I/O on its node does not finish" :
 			    error == -ENODEV ? "its node cannot keep a shared mapping coherent" :
-			    error == -ENOSPC ? "its node has refused too much data of this user" :
 			    error == -EIO ? "data or locks were lost, or its node is unreachable" :
 			    "its node refuses the access";
 

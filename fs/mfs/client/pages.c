@@ -15,48 +15,11 @@
 #include <linux/pagemap.h>
 #include <linux/sched/mm.h>
 #include <linux/slab.h>
-#include <linux/wait_bit.h>
 #include <linux/writeback.h>
 
 #include "../server/server.h"
+#include "batch.h"
 #include "mfs.h"
-
-/* A growing file is written back in pieces of this size while the program continues. */
-#define BEHIND		(4 * MFS_DATA)
-
-#define MAX_FOLIOS	(MFS_DATA / PAGE_SIZE)
-
-/* Batches in flight in each direction. Each needs a lane, and only IDLE_LANES are reused. */
-#define MAX_BATCHES	8
-
-/* A writer waits while this much of its file's writeback has not been sent. A recall waits for it. */
-#define MAX_BACKLOG	(4 * BEHIND)
-
-/**
- * struct batch - a contiguous range that travels in one operation
- * @work: performs the operation
- * @link: in the backlog of @inode
- * @inode: the file
- * @grabbed: the batch holds a reference to @inode, so that eviction does not wait for the network
- * @lease: the lease under which it travels
- * @pos: its offset
- * @size: its length
- * @count: the number of its folios, each locked or under writeback
- * @parts: the bytes of each folio
- */
-struct batch {
-	struct work_struct work;
-	struct list_head link;
-	struct inode *inode;
-	bool grabbed;
-	u64 lease;
-	loff_t pos;
-	size_t size;
-	unsigned int count;
-	struct kvec parts[MAX_FOLIOS];
-};
-
-static void read_batch(struct work_struct *work);
 
 static struct batch *new_batch(struct inode *inode, u64 lease, loff_t pos, work_func_t work, gfp_t gfp)
 {
@@ -79,58 +42,6 @@ static void free_batch(struct batch *batch)
 	if (batch->grabbed)
 		mfs_put_inode(batch->inode);
 	kfree(batch);
-}
-
-/*
- * A file has at most MAX_BATCHES in the queue for writeback, so files take turns: one that is
- * recalled or synced does not wait for all of a large copy.
- */
-static void submit(struct batch *batch)
-{
-	struct mfs_super *super = mfs_super(batch->inode->i_sb);
-	struct mfs_inode *mfs = mfs_inode(batch->inode);
-
-	if (batch->work.func == read_batch) {
-		queue_work(super->reads, &batch->work);
-		return;
-	}
-	guard(spinlock)(&batch->inode->i_lock);
-	if (mfs->batches < MAX_BATCHES) {
-		mfs->batches++;
-		queue_work(super->writes, &batch->work);
-	} else {
-		list_add_tail(&batch->link, &mfs->backlog);
-		WRITE_ONCE(mfs->backlog_size, mfs->backlog_size + batch->size);
-	}
-}
-
-/* Passes the place of a finished batch in the queue on to the next one of its file. */
-static void submit_next(struct inode *inode)
-{
-	struct mfs_inode *mfs = mfs_inode(inode);
-	struct batch *next;
-
-	scoped_guard(spinlock, &inode->i_lock) {
-		next = list_first_entry_or_null(&mfs->backlog, struct batch, link);
-		if (!next) {
-			mfs->batches--;
-			return;
-		}
-		list_del(&next->link);
-		WRITE_ONCE(mfs->backlog_size, mfs->backlog_size - next->size);
-		queue_work(mfs_super(inode->i_sb)->writes, &next->work);
-	}
-	/* Orders the new size before the check for waiters. */
-	smp_mb();
-	wake_up_var(&mfs->backlog_size);
-}
-
-/** mfs_limit_backlog - wait killably while too much of a file's writeback is unsent */
-int mfs_limit_backlog(struct inode *inode)
-{
-	size_t *size = &mfs_inode(inode)->backlog_size;
-
-	return wait_var_event_killable(size, READ_ONCE(*size) <= MAX_BACKLOG);
 }
 
 static void add(struct batch *batch, struct folio *folio, size_t offset, size_t len)
@@ -184,6 +95,7 @@ static void read_batch(struct work_struct *work)
 static void readahead(struct readahead_control *control)
 {
 	struct inode *inode = control->mapping->host;
+	struct workqueue_struct *reads = mfs_super(inode->i_sb)->reads;
 	u64 lease = mfs_lease(inode, false);
 	struct batch *batch = NULL;
 	struct folio *folio;
@@ -193,7 +105,7 @@ static void readahead(struct readahead_control *control)
 	/* Folios that are skipped here are read on demand. */
 	while (lease && (folio = readahead_folio(control))) {
 		if (batch && batch->size + folio_size(folio) > MFS_DATA) {
-			submit(batch);
+			queue_work(reads, &batch->work);
 			batch = NULL;
 		}
 		batch = batch ?: new_batch(inode, lease, folio_pos(folio), read_batch, GFP_KERNEL);
@@ -204,7 +116,7 @@ static void readahead(struct readahead_control *control)
 		add(batch, folio, 0, folio_size(folio));
 	}
 	if (batch)
-		submit(batch);
+		queue_work(reads, &batch->work);
 }
 
 static int begin(struct inode *inode, loff_t pos, loff_t len, unsigned int flags, struct iomap *map,
@@ -287,8 +199,7 @@ static void report_loss(struct batch *batch, long error)
 	if (error == -ENOLINK)
 		error = -EIO;
 	/* A program can recover from a full disk, but a mapping has no way to return the error. */
-	mfs_note_loss(inode, error,
-		      (error != -ENOSPC && error != -EDQUOT) || mapping_writably_mapped(inode->i_mapping));
+	mfs_note_loss(inode, error, !mfs_lacks_space(error) || mapping_writably_mapped(inode->i_mapping));
 	mapping_set_error(inode->i_mapping, error);
 	mfs_return_lease(inode, batch->lease);
 }
@@ -321,16 +232,21 @@ static void write_batch(struct work_struct *work)
 	put_cred(call.cred);
 	memalloc_nofs_restore(flags);
 	if (done == -EINTR && current_work() != work) {
-		submit(batch);
+		mfs_submit_batch(batch);
+		return;
+	}
+	if (done == -EINPROGRESS) {
+		mfs_postpone_batch(batch, call.reply.result, current_work() == work);
 		return;
 	}
 	if (done != batch->size)
 		report_loss(batch, done < 0 ? done : -EIO);
 	if (current_work() == work)
-		submit_next(inode);
+		mfs_submit_next(inode);
 	for (unsigned int i = 0; i < batch->count; i++)
 		iomap_finish_folio_write(inode, virt_to_folio(batch->parts[i].iov_base),
 					 round_up(batch->parts[i].iov_len, i_blocksize(inode)));
+	mfs_wake_writers(inode);
 	free_batch(batch);
 }
 
@@ -341,7 +257,7 @@ static ssize_t write_range(struct iomap_writepage_ctx *context, struct folio *fo
 
 	if (batch && (batch->pos + batch->size != pos || batch->size + len > MFS_DATA ||
 		      batch->count == MAX_FOLIOS)) {
-		submit(batch);
+		mfs_submit_batch(batch);
 		batch = NULL;
 	}
 	batch = batch ?: new_batch(context->inode, mfs_writeback_lease(context->inode), pos,
@@ -377,7 +293,7 @@ static int start_writeback(struct inode *inode, struct writeback_control *contro
 	if (last && direct)
 		write_batch(&last->work);
 	else if (last)
-		submit(last);
+		mfs_submit_batch(last);
 	return error;
 }
 
@@ -443,17 +359,17 @@ ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease)
 	return done;
 }
 
-static int wait_written(struct address_space *mapping, loff_t start, loff_t end)
+static int wait_written(struct inode *inode, loff_t start, loff_t end, unsigned int refusals)
 {
 	pgoff_t index = start >> PAGE_SHIFT;
 	struct folio_batch batch;
 	int error = 0;
 
 	folio_batch_init(&batch);
-	while (!error && filemap_get_folios_tag(mapping, &index, end >> PAGE_SHIFT,
+	while (!error && filemap_get_folios_tag(inode->i_mapping, &index, end >> PAGE_SHIFT,
 						PAGECACHE_TAG_WRITEBACK, &batch)) {
 		for (unsigned int i = 0; !error && i < folio_batch_count(&batch); i++)
-			error = folio_wait_writeback_killable(batch.folios[i]);
+			error = mfs_wait_for_folio(batch.folios[i], inode, refusals);
 		folio_batch_release(&batch);
 	}
 	return error;
@@ -465,7 +381,8 @@ static int wait_written(struct address_space *mapping, loff_t start, loff_t end)
  * WB_SYNC_NONE skips folios under writeback. After the first wait, any such writeback has started
  * later than this call and includes the caller's data.
  *
- * Return: 0, or %-EINTR if the task is dying. Write errors are left in the mapping.
+ * Return: 0, %-EINTR if the task is dying, or the server's refusal if data of the file waits for
+ * space. The errors of lost data are left in the mapping.
  */
 int mfs_write_back(struct inode *inode, loff_t start, loff_t end)
 {
@@ -476,20 +393,24 @@ int mfs_write_back(struct inode *inode, loff_t start, loff_t end)
 		.range_start = start,
 		.range_end = end,
 	};
+	unsigned int refusals = READ_ONCE(mfs_inode(inode)->refusals);
 
 	if (!mfs_is_dirty(inode))
 		return 0;
 	if (current->flags & PF_EXITING)
 		return -EINTR;
-	return wait_written(inode->i_mapping, start, end) ?: start_writeback(inode, &control, true) ?:
-	       wait_written(inode->i_mapping, start, end);
+	return wait_written(inode, start, end, refusals) ?: start_writeback(inode, &control, true) ?:
+	       wait_written(inode, start, end, refusals);
 }
 
 void mfs_flush_work(struct work_struct *work)
 {
 	struct inode *inode = &container_of(work, struct mfs_inode, flush)->inode;
 
-	mfs_write_back(inode, 0, LLONG_MAX);
+	/* The reference has to last until all dirty folios are in batches. */
+	while (mfs_lacks_space(mfs_write_back(inode, 0, LLONG_MAX)) &&
+	       mapping_tagged(inode->i_mapping, PAGECACHE_TAG_DIRTY))
+		;
 	mfs_put_inode(inode);
 }
 
@@ -556,7 +477,7 @@ long mfs_invalidate(struct inode *inode)
 				return 0;
 		}
 		if (error || fatal_signal_pending(current))
-			return -EINTR;
+			return error ?: -EINTR;
 		schedule_timeout_killable(1);
 	}
 }

@@ -44,6 +44,7 @@ static struct inode *new_inode_in(struct super_block *sb)
 		return NULL;
 	memset(inode, 0, offsetof(struct mfs_inode, inode));
 	INIT_LIST_HEAD(&inode->backlog);
+	INIT_DELAYED_WORK(&inode->retry, mfs_retry_work);
 	INIT_WORK(&inode->flush, mfs_flush_work);
 	return &inode->inode;
 }
@@ -158,12 +159,12 @@ static int write_back_super(struct super_block *sb)
 
 	spin_lock(&sb->s_inode_list_lock);
 	list_for_each_entry(inode, &sb->s_inodes, i_sb_list) {
-		if (error || !mfs_is_dirty(inode) || !igrab(inode))
+		if (error == -EINTR || !mfs_is_dirty(inode) || !igrab(inode))
 			continue;
 		spin_unlock(&sb->s_inode_list_lock);
 		iput(previous);
 		previous = inode;
-		error = mfs_write_back(inode, 0, LLONG_MAX);
+		error = mfs_write_back(inode, 0, LLONG_MAX) ?: error;
 		spin_lock(&sb->s_inode_list_lock);
 	}
 	spin_unlock(&sb->s_inode_list_lock);
@@ -183,10 +184,10 @@ static int sync_fs(struct super_block *sb, int wait)
 		return 0;
 	error = write_back_super(sb);
 	changes = READ_ONCE(super->changes);
-	if (error || (changes == READ_ONCE(super->synced) && !super->local &&
-		      !READ_ONCE(super->has_direct_writes)))
+	if (error == -EINTR || (changes == READ_ONCE(super->synced) && !super->local &&
+				!READ_ONCE(super->has_direct_writes)))
 		return error;
-	error = mfs_do(d_inode(sb->s_root), &call);
+	error = mfs_do(d_inode(sb->s_root), &call) ?: error;
 	guard(spinlock)(&super->lock);
 	if (error || changes <= super->synced)
 		return error;
@@ -434,7 +435,9 @@ MODULE_ALIAS_FS("mfs");
 
 static void write_back_one(struct super_block *sb, void *unused)
 {
-	write_back_super(sb);
+	/* A batch that is refused from now on does not wait for space. */
+	while (mfs_lacks_space(write_back_super(sb)))
+		;
 }
 
 /** mfs_write_back_all - send all dirty data to the servers, also of unmounted file systems */

@@ -289,8 +289,6 @@ static long commit_file(const struct path *path)
 		error = mfs_vfs_reopen(path, false, false, &file);
 	if (error)
 		return -EAGAIN;
-	/* An earlier error stays pending for the programs that have the file open. */
-	file->f_wb_err = READ_ONCE(file->f_mapping->wb_err);
 	error = vfs_fsync(file, false);
 	__fput_sync(file);
 	return error == -EINVAL ? -EAGAIN : error;
@@ -312,7 +310,8 @@ long mfs_vfs_commit(const struct mfs_object *object, bool whole)
 		error = PTR_ERR_OR_ZERO(mnt);
 		if (!error) {
 			struct super_block *sb = mnt->mnt_sb;
-			errseq_t since = READ_ONCE(sb->s_wb_err);
+			/* An error stays pending for syncfs(), since it may be another program's. */
+			errseq_t since = errseq_sample(&sb->s_wb_err);
 
 			scoped_guard(rwsem_read, &sb->s_umount)
 				error = sync_filesystem(sb) ?: errseq_check(&sb->s_wb_err, since);

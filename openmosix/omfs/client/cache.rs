@@ -9,6 +9,7 @@ mod appends;
 mod calls;
 mod late;
 mod retained;
+pub(super) mod space;
 
 pub(super) use calls::AbandonedChange;
 
@@ -71,6 +72,7 @@ use kernel::{
 };
 use late::LateWriteback;
 use retained::RetainedPages;
+use space::SpaceWait;
 
 /// A lease for a mapping resists recall until the fault has completed, for at most `FAULT_MS`, and
 /// then for `QUANTUM_MS`. Otherwise competing nodes might never execute the faulting instruction.
@@ -83,6 +85,7 @@ struct CachedFile {
     /// The handle of the lease.
     handle: Option<HandleRef>,
     late: LateWriteback,
+    space: SpaceWait,
     retained: RetainedPages,
     /// The cache may differ from the file, so no page may outlast the lease.
     is_spoiled: bool,
@@ -95,6 +98,8 @@ struct CachedFile {
     /// Operations in flight, and the time of their last progress.
     calls: u32,
     progress_at: u64,
+    /// The writebacks among them.
+    writebacks: u32,
     /// Counts changes of the content.
     writes: u64,
     /// Migrated processes that may be writing at the server.
@@ -371,21 +376,24 @@ impl InodeCache {
 
     /// Stops `lease` and [cleans](Self::clean) the cache.
     ///
-    /// Returns the lease's handle, or `None` if another task has returned the lease.
+    /// Returns the lease's handle, or `None` if another task has returned the lease. Fails if dirty
+    /// data waits for [`space`].
     fn return_now(
         self: &Arc<Self>,
         inode: &MfsInode,
         lease: LeaseId,
         may_retain: bool,
     ) -> Result<Option<HandleRef>> {
-        let mut claimed = false;
+        let (mut claimed, mut seen, mut refusal) = (false, None, None);
         let result = self.state.wait(|state| {
             state.cache.stop(lease);
             state.cache.lease().is_none_or(|(held, _)| held.id != lease) || {
-                claimed = state.cache.begin_return().is_some();
-                claimed
+                refusal = (state.space).refusal_since(*seen.get_or_insert(state.space.refusals));
+                claimed = refusal.is_none() && state.cache.begin_return().is_some();
+                claimed || refusal.is_some()
             }
         });
+        let result = refusal.map_or(result, Err);
         let result = result.and_then(|()| Ok(claimed && self.clean(inode, may_retain)?));
         let is_retained = result.inspect_err(|_| {
             if claimed {
@@ -402,6 +410,7 @@ impl InodeCache {
     pub(crate) fn end_return(&self, inode: &MfsInode, is_retained: bool) -> Option<HandleRef> {
         self.state.update(|state| {
             state.cache.end_return();
+            state.space = SpaceWait::default();
             let late = core::mem::take(&mut state.late);
             let handle = state.handle.take()?;
             if is_retained {
@@ -457,7 +466,7 @@ impl WorkItem for InodeCache {
             {}
             inode.break_user_leases(true);
         }
-        // A worker is never killed.
+        // A worker is never killed. After a refusal, the work is queued again.
         let _ = this.return_now(&inode, lease.id, true);
     }
 }

@@ -42,7 +42,8 @@ use kernel::{
     },
     sync::{
         aref::ARef,
-        Arc, //
+        Arc,
+        UniqueArc, //
     },
 };
 
@@ -140,7 +141,7 @@ pub(super) struct Change {
 
 impl Change {
     #[inline(never)]
-    pub(super) fn new(effect: Effect, call: &FileCall<'_>) -> Result<Arc<Self>> {
+    pub(super) fn new(effect: Effect, call: &FileCall<'_>) -> Result<UniqueArc<Self>> {
         let (request, [target, _, source, victim]) = (call.request(), call.inodes());
         let (target, [name, name2]) = (target.ok_or(EINVAL)?, call.names());
         let copy = |name: Option<&CStr>| name.map(CString::try_from).transpose();
@@ -170,7 +171,17 @@ impl Change {
                 .flatten(),
             is_orphan: target.names() == 0,
         };
-        Ok(Arc::new(change, GFP_KERNEL)?)
+        Ok(UniqueArc::new(change, GFP_KERNEL)?)
+    }
+
+    /// Returns the failed write in `call`. A file that has no name any more gets its `former` one.
+    pub(super) fn unwritten(call: &FileCall<'_>, former: Option<&FilePlace>) -> Result<Arc<Self>> {
+        let mut change = Self::new(Effect::Content, call)?;
+        if let Some(former) = former.filter(|_| change.is_orphan || change.place.is_none()) {
+            let (dir, name) = (former.dir, CString::try_from(&*former.name)?);
+            (change.place, change.is_orphan) = (Some(FilePlace { dir, name }), false);
+        }
+        Ok(change.into())
     }
 
     pub(super) fn names(&self) -> [Option<&CStr>; 2] {

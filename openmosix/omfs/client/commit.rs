@@ -3,12 +3,16 @@
 //! Has the server write the changes in the [log](super::log) to its disk, in the background.
 
 use super::{
+    cache::space::lacks_space,
     changes::{
         appends,
         Change,
         Effect, //
     },
-    log::LogEntry,
+    log::{
+        LogEntry,
+        RedoDecision, //
+    },
     requests::Requester,
     session::FileServer, //
 };
@@ -28,6 +32,7 @@ use crate::{
         files::{
             object_key,
             option,
+            ObjectKey,
             ObjectName, //
         },
     },
@@ -81,10 +86,14 @@ fn disk_of(entry: &LogEntry) -> u64 {
     object_key(&entry.change.request.at)[0]
 }
 
+/// The files of one disk that a commit covers.
+type ChangedFiles = RBTree<ObjectKey, ObjectName>;
+
 /// Why a commit has not secured all changes on one disk.
 #[derive(Clone, Copy)]
 enum DiskTrouble {
-    Refuses(Error),
+    /// Its file system has failed. A reboot of the server would let the changes be repeated.
+    Failed,
     /// Its file system has failed, and has been unmounted with the changes up to this time.
     LostUntil(i128),
 }
@@ -110,52 +119,63 @@ impl Committer {
     /// Commits the changes that had ended at `clock`. Returns the disks that may lack some.
     fn commit(&self, clock: u64) -> Result<RBTree<u64, DiskTrouble>> {
         let entries = self.server.log.ended_by(clock);
-        let mut disks = RBTree::<u64, KVec<ObjectName>>::new();
+        let mut disks = RBTree::<u64, ChangedFiles>::new();
         for object in entries.flat_map(|entry| changed_files(&entry)) {
             let key = object_key(&object);
             if disks.get(&key[0]).is_none() {
-                disks.try_create_and_insert(key[0], KVec::new(), GFP_KERNEL)?;
+                disks.try_create_and_insert(key[0], RBTree::new(), GFP_KERNEL)?;
             }
             let files = disks.get_mut(&key[0]).ok_or(ENOMEM)?;
-            if files.len() <= MAX_FILES && !files.iter().any(|it| object_key(it) == key) {
-                files.push(object, GFP_KERNEL)?;
+            if files.get(&key).is_none() {
+                files.try_create_and_insert(key, object, GFP_KERNEL)?;
             }
         }
         let mut troubles = RBTree::new();
         for (disk, files) in &disks {
-            if let Some(trouble) = self.commit_disk(files)? {
-                troubles.try_create_and_insert(*disk, trouble, GFP_KERNEL)?;
-            }
+            let trouble = match self.commit_disk(files) {
+                Ok(0) => continue,
+                Ok(failed_at) => DiskTrouble::LostUntil(failed_at.into()),
+                Err(error) if error == EROFS => DiskTrouble::Failed,
+                Err(error) => return Err(error),
+            };
+            troubles.try_create_and_insert(*disk, trouble, GFP_KERNEL)?;
         }
         Ok(troubles)
     }
 
-    /// Commits some files of one disk, or all if these are too many.
-    fn commit_disk(&self, files: &[ObjectName]) -> Result<Option<DiskTrouble>> {
-        let (count, flags) = match files.len() {
-            count @ ..=MAX_FILES => (count, 0),
-            _ => (1, flag::COMMIT_ALL),
-        };
-        let (cred, mut failed_at) = (task::current_cred(), 0);
-        for object in files.iter().take(count) {
-            let mut call = FileCall::new(OpCode::Commit, flags);
-            match Requester::new(self.server, &cred).send(object, &mut call) {
-                Ok(_) => failed_at = call.reply().pos,
-                // The cluster has a new key.
-                Err(error) if error == ESTALE => {}
-                Err(error) if error == EROFS => return Ok(Some(DiskTrouble::Refuses(error))),
-                // The server reports a failed write only once, so a later commit would hide it.
-                Err(error) if [EIO, ENOSPC, EDQUOT].contains(&error) && call.reply().result < 0 => {
-                    if flags == 0 {
-                        self.server.losses.note(object, error);
-                    }
-                    self.server.losses.note_unrepeated(object);
-                    return Ok(Some(DiskTrouble::Refuses(error)));
-                }
-                Err(error) => return Err(error),
+    /// Commits `files`, which are on one disk. Returns the time of its last failure, or zero.
+    fn commit_disk(&self, files: &ChangedFiles) -> Result<u64> {
+        if let Some(object) = files.values().nth(MAX_FILES) {
+            if let Some(failed_at) = self.request(object, flag::COMMIT_ALL)? {
+                return Ok(failed_at);
             }
         }
-        Ok((failed_at != 0).then_some(DiskTrouble::LostUntil(failed_at.into())))
+        let mut failed_at = 0;
+        for (key, object) in files {
+            let concerns = |entry: &LogEntry| object_key(&entry.change.request.at) == *key;
+            match self.request(object, 0)? {
+                Some(time) => failed_at = failed_at.max(time),
+                // The server reports a failed write only once, so a later commit would hide it.
+                None => self.salvage(self.server.log.clock(), concerns)?,
+            }
+        }
+        Ok(failed_at)
+    }
+
+    /// Sends one commit. Returns `None` after a write error, and otherwise as [`Self::commit_disk`].
+    #[inline(never)]
+    fn request(&self, object: &ObjectName, flags: u32) -> Result<Option<u64>> {
+        let cred = task::current_cred();
+        let mut call = FileCall::new(OpCode::Commit, flags);
+        match Requester::new(self.server, &cred).send(object, &mut call) {
+            Ok(_) => Ok(Some(call.reply().pos)),
+            // The cluster has a new key.
+            Err(error) if error == ESTALE => Ok(Some(0)),
+            Err(error) if (error == EIO || lacks_space(error)) && call.reply().result < 0 => {
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Reports the changes that `is_lost` selects, and keeps the data that still matters.
@@ -196,14 +216,11 @@ impl Committer {
         Ok(())
     }
 
-    /// Removes the changes that a commit has settled. Fails if a disk has refused some.
+    /// Removes the changes that a commit has settled. Fails if a disk has failed.
     fn trim(&self, clock: u64, troubles: &RBTree<u64, DiskTrouble>) -> Result {
         let log = &self.server.log;
         let trouble = |entry: &LogEntry| troubles.get(&disk_of(entry)).copied();
-        let refusal = |entry: &LogEntry| match trouble(entry) {
-            Some(DiskTrouble::Refuses(error)) => Some(error),
-            _ => None,
-        };
+        let has_failed = |entry: &LogEntry| matches!(trouble(entry), Some(DiskTrouble::Failed));
         if !troubles.is_empty() {
             self.salvage(clock, |entry| match (trouble(entry), entry.outcome) {
                 (Some(DiskTrouble::LostUntil(time)), Some(outcome)) => outcome.time <= time,
@@ -212,16 +229,19 @@ impl Committer {
         }
         let mut result = Ok(());
         for entry in log.ended_by(clock) {
-            match refusal(&entry) {
-                Some(error) => result = Err(error),
-                None => {
-                    note_committed(&entry);
-                    log.remove(entry.serial);
-                }
+            if !has_failed(&entry) {
+                note_committed(&entry);
+                log.remove(entry.serial);
+                continue;
+            }
+            result = Err(EROFS);
+            // Its caller is still waiting, and must not go on to delete the source of a copy.
+            if entry.change.effect == Effect::Opaque && entry.verdict == RedoDecision::Undecided {
+                self.server.note_lost_change(&entry.change);
             }
         }
         if log.is_full() {
-            self.salvage(clock, |entry| refusal(entry) == Some(EROFS))?;
+            self.salvage(clock, has_failed)?;
         }
         result
     }
@@ -259,6 +279,18 @@ impl WorkItem for Committer {
 }
 
 impl FileServer {
+    /// Fails if the log has a change that the disk of `object` has lost in a failure at `failed_at`.
+    /// The next commit reports the details.
+    pub(super) fn check_failed_disk(&self, object: &ObjectName, failed_at: u64) -> Result {
+        let is_lost = |entry: LogEntry| {
+            let time = entry.outcome.map_or(i128::MAX, |it| it.time);
+            disk_of(&entry) == object_key(object)[0] && time <= failed_at.into()
+        };
+        (failed_at == 0 || !self.log.entries().any(is_lost))
+            .then_some(())
+            .ok_or(EIO)
+    }
+
     /// Reports all changes as lost, and removes them from the log.
     pub(super) fn discard_log(&self) {
         let clock = self.log.clock();

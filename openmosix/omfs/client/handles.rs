@@ -182,6 +182,16 @@ impl RemoteHandles {
         .flatten()
     }
 
+    /// Has the worker release the handle `id`, which is not yet queued.
+    fn queue_release(&self, table: &mut HandleTable, id: u64) {
+        if let (Some(entry), Some(releaser)) = (table.entries.get_mut(&id), self.releaser.as_ref())
+        {
+            entry.next_queued = Some(core::mem::replace(&mut table.first_queued, id));
+            table.queued += 1;
+            workqueue::run(releaser.clone());
+        }
+    }
+
     /// Returns how many releases have been queued so far.
     pub(super) fn queued(&self) -> u64 {
         self.table.lock().queued
@@ -289,6 +299,16 @@ impl HandleRef {
         self.with_entry(|entry| (entry.lessee, entry.times) = (None, times));
     }
 
+    /// Releases the lease at the server, although its inode still has data to write back.
+    pub(super) fn suspend_lease(&self) {
+        let handles = &self.server.handles;
+        let table = &mut *handles.table.lock();
+        let entry = table.entries.get(&self.id);
+        if entry.is_some_and(|it| it.leased && it.next_queued.is_none()) {
+            handles.queue_release(table, self.id);
+        }
+    }
+
     /// Has the server watch the file for writes once the lease has ended.
     pub(super) fn request_watch(&self) {
         self.with_entry(|entry| entry.watches = true);
@@ -328,11 +348,7 @@ impl Drop for HandleRef {
         if entry.next_queued.is_some() {
             table.queued += 1;
         } else if needed < entry.level || (entry.leased && entry.lessee.is_none()) {
-            entry.next_queued = Some(core::mem::replace(&mut table.first_queued, self.id));
-            table.queued += 1;
-            if let Some(releaser) = handles.releaser.as_ref() {
-                workqueue::run(releaser.clone());
-            }
+            handles.queue_release(table, self.id);
         } else if needed == level::NONE {
             table.entries.remove(&self.id);
         }

@@ -246,7 +246,7 @@ impl FileServer {
         }
         Ok(Some(PendingChange {
             server: self,
-            serial: self.log.append(Change::new(effect, call)?)?,
+            serial: self.log.append(Change::new(effect, call)?.into())?,
             effect,
         }))
     }

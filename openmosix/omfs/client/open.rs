@@ -145,6 +145,10 @@ impl OpenFiles {
         })
     }
 
+    pub(super) fn contains(&self, cache: &Arc<InodeCache>) -> bool {
+        self.iter().any(|file| Arc::ptr_eq(&file.cache, cache))
+    }
+
     /// Iterates over the objects of the files, with the credentials of their opens.
     pub(super) fn objects(&self) -> impl Iterator<Item = (ObjectName, ARef<Credential>)> + '_ {
         self.iter()
@@ -182,7 +186,7 @@ fn open_at_server(inode: &MfsInode, flags: u32, cred: Option<&Credential>) -> Re
     // A writer exchanges a read lease for a write lease, and `execve()` excludes all writers.
     let surrender = match cache.usable(LeaseMode::Write) {
         Some(_) => flags & OPEN_EXEC != 0,
-        None => is_writable(flags),
+        None => is_writable(flags) && cache.writeback_lease().is_none(),
     };
     let mut call = FileCall::new(OpCode::Open, flags);
     call.set_inode(inode, surrender);

@@ -3,16 +3,18 @@
 //! Writeback after the loss of its lease: see [`crate::lease::version`].
 
 use super::{
-    changes::{
-        Change,
-        Effect, //
+    cache::space::{
+        lacks_space,
+        RefusedData, //
     },
+    changes::Change,
     execute,
     handles::HandleRef,
     requests::{
         BareLease,
         Requester, //
     },
+    session::FileServer,
 };
 use crate::{
     lease::LeaseId,
@@ -20,7 +22,10 @@ use crate::{
     sys::{
         mfs::{
             call::FileCall,
-            inode::MfsInode, //
+            inode::{
+                FilePlace,
+                MfsInode, //
+            },
         },
         wait::sleep_ms, //
     },
@@ -34,7 +39,8 @@ use kernel::{
 /// The interval at which a hard mount retries a file that is busy, or a recovery that is blocked.
 pub(super) const BUSY_MS: u32 = 5_000;
 
-/// Executes the writeback in `call`. Fails with `ENOLINK` if another program has changed the file.
+/// Executes the writeback in `call`. Fails with `ENOLINK` if another program has changed the file,
+/// and with `EINPROGRESS` if the data has to wait for space.
 pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
     let (cache, lease) = (inode.state(), call.request().handle);
     let result = loop {
@@ -58,19 +64,48 @@ pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
             break resumed;
         }
     };
-    call.request_mut().handle = lease;
-    match (result, cache.server.unwritten.as_ref()) {
-        (Ok(()), _) => count_writeback(call.size()),
-        // The caller repeats the writeback after `EINTR` and `ENOMEM`.
-        (Err(error), _) if [ENOLINK, EINTR, ENOMEM].contains(&error) => {}
-        (_, Some(unwritten)) if cache.server.is_hard() => {
-            let change = Change::new(Effect::Content, call)?;
-            let order = cache.server.log.clock() + 1;
-            unwritten.keep(change, order, call.request().pos, call.size())?
-        }
-        _ => {}
+    let is_late = core::mem::replace(&mut call.request_mut().handle, lease) != lease;
+    if let Err(error) = result {
+        return settle_failure(inode, call, error);
     }
-    result
+    count_writeback(call.size());
+    // Another program may have moved the file without the data that has waited.
+    match cache.place_at_refusal() {
+        Some(former) if is_late && inode.names() == 0 => keep(cache.server, call, Some(&former)),
+        _ => Ok(()),
+    }
+}
+
+/// Keeps the data in `call` for a rescued file.
+#[inline(never)]
+fn keep(server: &FileServer, call: &FileCall<'_>, former: Option<&FilePlace>) -> Result {
+    let (change, order) = (Change::unwritten(call, former)?, server.log.clock() + 1);
+    let unwritten = server.unwritten.as_ref().ok_or(ENOMEM)?;
+    unwritten.keep(change, order, call.request().pos, call.size())
+}
+
+/// Decides what becomes of the data of a writeback that has failed with `error`.
+#[inline(never)]
+fn settle_failure(inode: &MfsInode, call: &mut FileCall<'_>, error: Error) -> Result {
+    let (cache, server) = (inode.state(), inode.state().server);
+    // The caller repeats the writeback.
+    if error == EINTR || error == ENOMEM {
+        return Err(error);
+    }
+    let fate = match lacks_space(error) {
+        true => cache.note_refusal(inode, error),
+        false => RefusedData::Lost,
+    };
+    if fate == RefusedData::Waits {
+        call.reply_mut().result = error.to_errno().into();
+        return Err(EINPROGRESS);
+    }
+    let former = cache.place_at_refusal();
+    if former.is_some() || server.is_hard() && error != ENOLINK {
+        keep(server, call, former.as_deref())?;
+    }
+    call.reply_mut().result = call.size() as i64;
+    (fate == RefusedData::Obsolete).then_some(()).ok_or(error)
 }
 
 /// Replaces the lease `lost`, unless another batch of the writeback has done that.

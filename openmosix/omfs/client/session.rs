@@ -182,7 +182,8 @@ pub(crate) fn was_reached(node: NodeId) -> bool {
         })
 }
 
-/// Waits killably until the servers that still answer have committed this node's changes.
+/// Waits killably until the servers that still answer have committed this node's changes, and moves
+/// the data for which they have no room to this node's disk.
 pub(crate) fn commit_all() {
     for server in servers().filter(|server| !server.log.is_empty()) {
         server.schedule_commit(true);
@@ -194,7 +195,7 @@ pub(crate) fn commit_all() {
         }
     }
     let unwritten = servers().filter_map(FileServer::unwritten);
-    unwritten.for_each(|it| it.warn());
+    unwritten.for_each(|it| it.evacuate());
 }
 
 impl FileServer {

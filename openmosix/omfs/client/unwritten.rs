@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The acknowledged data of a hard mount that the server's disk has refused or lost.
+//! The acknowledged data of a hard mount that cannot go to its file any more.
 //!
-//! The writer gets an error, and the file stays usable, so the data cannot go there later: it would
-//! overtake newer writes, and ignore locks. It waits in memory until it fits into a [`RescuedFile`].
-//! Deleting its file does not drop it, since that may be the end of a move.
+//! The server's disk has lost it, or its [wait for space](super::cache::space) has ended. It stays
+//! in memory until it fits into a [`RescuedFile`]. Deleting its file does not drop it, since that may
+//! be the end of a move.
 
 use super::{
     changes::Change,
@@ -60,7 +60,7 @@ use kernel::{
     },
 };
 
-/// From this total size on, a user with unwritten data gets no write leases.
+/// From this total size on, the data goes to this node, and the writes of its users are not cached.
 const LIMIT: usize = 64 << 20;
 
 /// The user, the file, and a unique number.
@@ -167,10 +167,14 @@ impl UnwrittenData {
         self.size.load(Relaxed) == 0
     }
 
+    fn is_full(&self) -> bool {
+        self.size.load(Relaxed) >= LIMIT
+    }
+
     /// Returns whether user `uid` may cache no further writes.
     pub(super) fn is_full_for(&self, uid: u32) -> bool {
         let mut writes = self.starting_at((uid, ObjectKey::default(), 0));
-        self.size.load(Relaxed) >= LIMIT && writes.next().is_some_and(|it| it.key.0 == uid)
+        self.is_full() && writes.next().is_some_and(|it| it.key.0 == uid)
     }
 
     /// Keeps the first `len` bytes of `change`, which belong at `pos`, unless its file has no name.
@@ -235,39 +239,51 @@ impl UnwrittenData {
         }
     }
 
-    /// Logs the size of the data that a shutdown of this node would drop.
-    pub(super) fn warn(&self) {
+    /// Iterates over the first writes of the groups.
+    fn groups(&self) -> impl Iterator<Item = RefusedWrite> + '_ {
+        let first = |key| self.starting_at(key).next();
+        core::iter::successors(first(WriteKey::default()), move |last| {
+            first((last.key.0, last.key.1, u64::MAX))
+        })
+    }
+
+    /// Moves all data to this node's disk, and logs the size of what stays in memory.
+    pub(super) fn evacuate(&self) {
+        self.groups()
+            .for_each(|first| self.rescue(&first, false, true));
         if let size @ 1.. = self.size.load(Relaxed) {
             pr_warn!(
-                "node {} has had no room for {size} bytes that this node has written\n",
+                "neither node {} nor /var/tmp has room for {size} bytes that this node has written\n",
                 self.server.node
             );
         }
     }
 
-    /// Drops all data.
-    pub(super) fn discard(&self) {
-        self.warn();
-        self.remove(self.starting_at(WriteKey::default()));
-    }
-
-    /// Rescues the group that begins with `first`.
-    fn rescue(&self, first: &RefusedWrite) -> Result {
+    /// Rescues the group that begins with `first`. It goes to this node unless it `may_be_remote`,
+    /// if its directory is unusable, or if it `is_urgent` and does not fit.
+    fn try_rescue(&self, first: &RefusedWrite, may_be_remote: bool, is_urgent: bool) -> Result {
         let mut writes = KVVec::new();
         for write in self.group(first.key) {
             writes.push(write, GFP_KERNEL)?;
         }
         writes.sort_unstable_by_key(|it| (it.order, it.key.2));
         let requester = Requester::new(self.server, &first.change.cred);
-        let dir = first.change.place.as_ref().map(|it| &it.dir).ok_or(ESTALE);
-        match dir.and_then(|dir| store(requester, dir, "", &writes)) {
-            Err(error) if [ESTALE, ENOENT, EACCES, EPERM, EROFS].contains(&error) => {
+        let place = first.change.place.as_ref().filter(|_| may_be_remote);
+        match (place.ok_or(ESTALE)).and_then(|it| store(requester, &it.dir, "", &writes)) {
+            Err(error) if is_urgent || [ESTALE, ENOENT, EACCES, EPERM, EROFS].contains(&error) => {
                 store_locally(&first.change.cred, &writes)?
             }
             result => result?,
         }
         self.remove(writes.into_iter());
         Ok(())
+    }
+
+    fn rescue(&self, first: &RefusedWrite, may_be_remote: bool, is_urgent: bool) {
+        match self.try_rescue(first, may_be_remote, is_urgent) {
+            Err(error) if error != ENOSPC && !first.is_logged => self.log_failure(first, error),
+            _ => {}
+        }
     }
 
     fn log_failure(&self, first: &RefusedWrite, error: Error) {
@@ -288,15 +304,11 @@ impl WorkItem for UnwrittenData {
     type Pointer = Arc<UnwrittenData>;
 
     fn run(this: Arc<UnwrittenData>) {
-        let mut next = WriteKey::default();
-        while let Some(first) = this.starting_at(next).next() {
-            match this.server.is_reachable().then(|| this.rescue(&first)) {
-                Some(Err(error)) if error != ENOSPC && !first.is_logged => {
-                    this.log_failure(&first, error)
-                }
-                _ => {}
+        for first in this.groups() {
+            let (is_reachable, is_urgent) = (this.server.is_reachable(), this.is_full());
+            if is_reachable || is_urgent {
+                this.rescue(&first, is_reachable, is_urgent);
             }
-            next = (first.key.0, first.key.1, u64::MAX);
         }
         if !this.is_empty() {
             workqueue::run_after_on(&BACKGROUND, this, BUSY_MS);

@@ -355,7 +355,7 @@ impl Execution<'_> {
         // A recall for a new policy, a freeze or a shutdown may have begun since the grant.
         let may_lease = |file: &VfsFile| {
             let is_current = |rights: &ServedRights| rights.version == export::version();
-            let is_late = shutdown::refuses_writers() || vfs::is_frozen(file.path().inode(), true);
+            let is_late = shutdown::has_begun() || vfs::is_frozen(file.path().inode(), true);
             self.rights.is_some_and(is_current)
                 && !(is_late && vfs::permits(file, true) && !self.request.wants(option::REOPEN))
         };
@@ -525,7 +525,11 @@ impl Execution<'_> {
             }
             ObjectOp::Readlink => self.response.fill(|buffer| vfs::readlink(path, buffer)),
             ObjectOp::Statfs => self.response.fill(|buffer| vfs::statfs(path, buffer)),
-            ObjectOp::Syncfs => vfs::syncfs(path),
+            ObjectOp::Syncfs => {
+                let result = vfs::syncfs(path)?;
+                self.response.reply.pos = failed_disks::check(&self.request.at, false)?;
+                Ok(result)
+            }
             ObjectOp::Chmod { mode } => vfs::chmod(path, mode),
             ObjectOp::Chown { uid, gid } => vfs::chown(path, uid, gid),
             ObjectOp::Utimes(times) => vfs::utimes(path, times),

@@ -43,7 +43,7 @@ pub(super) fn start() -> Result {
 
 /// Fails with `EROFS` if the file system of `object` has failed, as it has if a sync `was_refused`.
 /// Otherwise returns the time of its last failure, or zero.
-fn check(object: &ObjectName, was_refused: bool) -> Result<u64> {
+pub(super) fn check(object: &ObjectName, was_refused: bool) -> Result<u64> {
     let has_failed = was_refused || without_recalls(|| vfs::has_failed(object));
     let mount = object_key(object)[0];
     let mut failures = FAILURES.as_ref().ok_or(ENOMEM)?.lock();

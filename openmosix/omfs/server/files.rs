@@ -202,12 +202,14 @@ impl Execution<'_> {
     /// Writes cached data completely, so that the client learns the cause of a short write.
     fn write_back(&self, file: &VfsFile, mut pos: i64, data: &[u8]) -> Result<i64> {
         fault_inject::hit(Point::FileWriteback).map_err(|_| ENOMEM)?;
-        let (mut rest, start) = (data, pos);
-        while !rest.is_empty() {
-            let done = vfs::write(file, &mut pos, rest, 0)? as usize;
-            rest = rest.get(done..).filter(|_| done > 0).ok_or(EIO)?;
+        let (mut rest, start) = (Ok(data), pos);
+        while let Ok(part @ [_, ..]) = rest {
+            rest = vfs::write(file, &mut pos, part, 0)
+                .and_then(|done| part.get(done as usize..).filter(|_| done > 0).ok_or(EIO));
         }
+        // A failed write may change the times too, by which the client recognises the file.
         vfs::set_times(file, &self.request.times);
+        rest?;
         count_writeback(data.len());
         if self.session.is_hard() && !vfs::has_headroom(file.path()) {
             self.session.handles.recall_optional(self.request.handle);
@@ -243,7 +245,7 @@ impl Execution<'_> {
         }
         // A late writeback takes a new lease, and a shutdown or a freeze may be waiting for it.
         let is_new = write && !self.request.wants(option::REOPEN);
-        if is_new && shutdown::refuses_writers() {
+        if is_new && shutdown::has_begun() {
             return Err(ESHUTDOWN);
         }
         while write && vfs::is_frozen(path.inode(), is_new) {

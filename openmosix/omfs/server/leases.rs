@@ -156,7 +156,7 @@ pub(super) fn under_lease(
 /// Returns whether an optional lease on `path` is worth trying.
 pub(super) fn may_offer(session: &FileSession, path: &VfsPath, mode: LeaseMode) -> bool {
     !locked(|state, now| Contention(&mut state.backoffs).is_paused(path.inode().fingerprint(), now))
-        && !(mode == LeaseMode::Write && shutdown::refuses_writers())
+        && !(mode == LeaseMode::Write && shutdown::has_begun())
         && vfs::is_leasable(path, mode == LeaseMode::Write, false)
         && (mode != LeaseMode::Write || !session.is_hard() || vfs::has_headroom(path))
 }

@@ -30,8 +30,8 @@ const POLL_MS: u32 = 10;
 static RECALLING: Atomic<u32> = Atomic::new(0);
 static CLOSING: Atomic<u32> = Atomic::new(0);
 
-/// Returns whether write leases are refused.
-pub(super) fn refuses_writers() -> bool {
+/// Returns whether this node is being switched off, and refuses write leases.
+pub(in crate::omfs) fn has_begun() -> bool {
     RECALLING.load(Relaxed) > 0
 }
 

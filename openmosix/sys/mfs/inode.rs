@@ -141,13 +141,13 @@ impl MfsInode {
     }
 
     /// Writes dirty data back if the pages are worth keeping without a lease, and returns whether
-    /// they are. Fails only if the task is killed.
+    /// they are. Fails if the task is killed, or data waits for space.
     pub(crate) fn retain_pages(&self) -> Result<bool> {
         // SAFETY: The inode is valid.
         checked(unsafe { bindings::mfs_retain_pages(self.as_ptr()) } as i64).map(|it| it != 0)
     }
 
-    /// Writes dirty data back and empties the cache. Fails only if the task is killed.
+    /// Writes dirty data back and empties the cache. Fails like [`Self::retain_pages`].
     pub(crate) fn invalidate(&self) -> Result {
         // SAFETY: The inode is valid.
         checked(unsafe { bindings::mfs_invalidate(self.as_ptr()) } as i64).map(drop)

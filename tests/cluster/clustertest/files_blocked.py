@@ -1,16 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""Hard mounts: a blocked recovery waits, and the data that a disk refuses or loses is rescued."""
+"""Hard mounts: a recovery that is blocked waits."""
 
 import contextlib
-import os
 
 from . import fileops
 from .failed import expect
-from .fileops import DISK, MIB, actors, disconnected, exported, seen_from
-from .files_hard import REFUSALS, hard, rescued, uncommitted
+from .fileops import DISK, MIB, actors, disconnected, seen_from
+from .files_hard import hard, uncommitted
 from .members import switched
 from .outages import HEARD, LOST
-from .patience import LONG, until
+from .patience import until
 from .scenario import single
 
 
@@ -81,80 +80,6 @@ def second_crash(cluster):
         expect("syncfs() reports the lost chmod", 1, cluster[2].run(["sync", "-f", seen_from(2)])["status"], 2)
 
 
-@contextlib.contextmanager
-def rescuing(cluster, *names):
-    """Wait after the body until node 2 has logged one more rescue of each file."""
-    def counts():
-        log = cluster[2].must(["dmesg"])
-        return [log.count(f'keeps the lost data of "{name}"') for name in names]
-
-    before = counts()
-    yield
-    until(lambda: "no rescue", lambda: all(new > old for new, old in zip(counts(), before, strict=True)))
-
-
-def refused_writeback(cluster):
-    """Cached data that a full disk refuses is reported, and rescued even if its file or its directory is gone"""
-    with hard(cluster, 2), actors(cluster, 2) as (client,):
-        cluster[1].shell(f"cd {DISK}; install -d -o 1000 run logs; head -c 8k /dev/zero | tr '\\0' o | install -o 1000 /dev/stdin logs/log")
-        cluster[1].must(["install", "-m", "622", "/dev/null", DISK + "/secret"])
-        client.open("secret")
-        client("setuid", 1000)
-        blind = client.open("secret", os.O_WRONLY)
-        with fileops.armed(cluster[1], "file-writeback", REFUSALS):
-            files = [client.dirty("run/job", "job"), client.dirty("logs/moved", "moved"), client.open("logs/log", os.O_WRONLY | os.O_APPEND)]
-            client("write", files[-1], "new")
-            client("write", blind, "uncached")
-            fileops.fill_disk(cluster[1])
-        # A rescued page would show this user the data of others.
-        client("close", blind)
-        for fd in files:
-            client("close", fd, gives="ENOSPC")
-        with rescuing(cluster, "job", "moved", "log"):
-            cluster[1].shell(f"cd {DISK}; rm -r run logs/moved")
-            fileops.free_disk(cluster[1])
-        cluster[1].shell(f"cd {DISK}/logs; dd if=$(echo log.*) of=log conv=notrunc,sparse bs=4k; rm log.*")
-        expect("the completed file", "o" * 8192 + "new", cluster[1].read(DISK + "/logs/log"), 1)
-        expect("the rescued files", [("logs/moved", "moved")], rescued(cluster), 1)
-        expect("the owner, mode and data of the file without a directory", "1000 600\njob",
-               cluster[2].shell("cd /var/tmp; stat -c '%u %a' job.*.mfs-rescued; cat job.*.mfs-rescued; rm job.*.mfs-rescued"), 2)
-
-
-def failed_disk(cluster):
-    """The changes that a failed file system loses at its unmount are reported, and their data is rescued"""
-    def refusals():
-        return cluster[2].must(["dmesg"]).count("cannot write recent changes to its disk: EROFS")
-
-    with hard(cluster, 2):
-        for name in ("noticed", "unnoticed"):
-            before = refusals()
-            with rescuing(cluster, name), uncommitted(cluster):
-                cluster[2].shell(f"""cd {seen_from(2)}; printf {name} >synced; sync synced
-                    printf data >temporary; rm temporary; printf {name} >{name}""")
-                fileops.stop_disk(cluster)
-                if name == "noticed":
-                    cluster[1].write("/proc/hpc/admin/fault", "file-commit 0")
-                    until(lambda: "no commit has failed", lambda before=before: refusals() > before)
-                    cluster[1].write("/proc/hpc/admin/fault", f"file-commit {REFUSALS}")
-                fileops.unmount_disk(cluster[1])
-                fileops.mount_disk(cluster[1])
-            expect("two calls of syncfs()", [1, 0], [cluster[2].run(["sync", "-f", seen_from(2)])["status"] for _ in range(2)], 2)
-        expect("the rescued files", [("noticed", "noticed"), ("unnoticed", "unnoticed")], rescued(cluster), 1)
-
-
-def little_space(cluster):
-    """A hard mount stops caching before a quota or the disk is full, so that write() itself fails"""
-    options = "size=100M,mode=1777,usrquota,usrquota_block_hardlimit=1M"
-    with exported(cluster, 2, tmpfs=options, options="hard"), actors(cluster, 2) as (user,):
-        user("setuid", 1000)
-        fd = user.open("over-quota")
-        user("fill", fd, 2 * MIB, gives="EDQUOT")
-        user("close", fd)
-        result = cluster[2].run(["dd", "if=/dev/zero", f"of={seen_from(2)}/stream", "bs=1M"], LONG)
-        written = result["err"].splitlines()[-1].split()[0]
-        expect("the acknowledged bytes", written, cluster[1].must(["stat", "-c", "%s", DISK + "/stream"]).strip(), 1)
-
-
 def late_disk(cluster):
     """A recovery waits for a disk that is mounted late, and then for write access"""
     def awaits(text):
@@ -199,6 +124,5 @@ def switched_off(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (full_disk, second_crash, refused_writeback, failed_disk, little_space, late_disk, switched_off):
-        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
-               debug=run in (refused_writeback, failed_disk))
+    for run in (full_disk, second_crash, late_disk, switched_off):
+        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True)

@@ -15,7 +15,10 @@ use crate::{
         workqueue, //
     },
     wire::{
-        file_ops::OpCode,
+        file_ops::{
+            flag,
+            OpCode, //
+        },
         files::{
             option,
             FileRequest, //
@@ -34,14 +37,22 @@ const REFUSED_MS: u64 = 250;
 const STALLED_MS: u64 = 20;
 
 impl InodeCache {
-    /// Waits until `request` may be sent.
+    /// Waits until `request` may be sent. A change fails if earlier data waits for space.
     pub(crate) fn prepare(self: &Arc<Self>, request: &FileRequest) -> Result {
         if request.is(OpCode::Lock) {
             return Ok(());
         }
         let under_lease = request.wants(option::UNDER_LEASE);
-        let is_ordered =
-            request.modifies() || request.is(OpCode::Lease) || request.is(OpCode::Fsync);
+        let (is_lease, is_sync) = (request.is(OpCode::Lease), request.is(OpCode::Fsync));
+        let is_ordered = request.modifies() || is_lease || is_sync;
+        let is_share = request.is(OpCode::Share);
+        let needs_data = request.touches_content() || is_lease || is_sync || is_share;
+        // A reader or a mapping could not expect the error of a full disk.
+        let may_fail = request.modifies()
+            || is_sync
+            || is_share
+            || is_lease && request.flags == flag::LEASE_WRITE;
+        let (mut seen, mut refusal) = (None, None);
         self.state.wait(|state| {
             // Neither node has the right size until an unusable write lease has been returned.
             let unusable = state
@@ -51,8 +62,12 @@ impl InodeCache {
             if unusable.is_some_and(|lease| state.cache.stop(lease)) {
                 workqueue::run(self.clone());
             }
-            unusable.is_none() && (!is_ordered || state.cache.may_change(under_lease))
-        })
+            let seen = *seen.get_or_insert(state.space.refusals);
+            let is_held_up = unusable.is_some() && (needs_data || state.space.refusal.is_none());
+            refusal = (state.space.refusal_since(seen)).filter(|_| is_held_up && may_fail);
+            refusal.is_some() || !is_held_up && (!is_ordered || state.cache.may_change(under_lease))
+        })?;
+        refusal.map_or(Ok(()), Err)
     }
 
     /// Records an operation in flight.
@@ -61,14 +76,17 @@ impl InodeCache {
         if state.calls == 0 {
             state.progress_at = lease_clock();
         }
-        if request.is(OpCode::Write) && request.wants(option::UNDER_LEASE) {
+        let is_writeback = request.is(OpCode::Write) && request.wants(option::UNDER_LEASE);
+        if is_writeback {
             state.late.version.send(&request.times);
+            state.writebacks += 1;
         }
         let weight = (!request.waits()).into();
         state.calls += weight;
         PendingCall {
             cache: self,
             weight,
+            is_writeback,
             writes: state.writes,
         }
     }
@@ -117,6 +135,7 @@ impl InodeCache {
 pub(crate) struct PendingCall<'a> {
     cache: &'a InodeCache,
     weight: u32,
+    is_writeback: bool,
     writes: u64,
 }
 
@@ -126,11 +145,14 @@ impl PendingCall<'_> {
         let is_logged = self.cache.server.is_logging();
         self.cache.state.update(|state| {
             state.calls -= self.weight;
+            state.writebacks -= u32::from(self.is_writeback);
             state.progress_at = lease_clock();
             if let Some((request, reply)) = answered.map(|call| (call.request(), call.reply())) {
                 let is_own =
                     request.wants(option::UNDER_LEASE) && state.is_writeback_handle(request.handle);
-                if is_own && reply.target.attr.mode != 0 {
+                // No log has the part that a refused writeback has written.
+                let is_refused = self.is_writeback && reply.result < 0;
+                if is_own && !is_refused && reply.target.attr.mode != 0 {
                     state.late.version.hear(reply.ticket, &reply.target.attr);
                 }
             }
@@ -138,6 +160,9 @@ impl PendingCall<'_> {
                 return;
             };
             let request = call.request();
+            if self.is_writeback {
+                state.space.refusal = None;
+            }
             state.check_unsynced(call.generation());
             if request.modifies() {
                 state

@@ -13,7 +13,10 @@ use crate::{
         Wait, //
     },
     omfs::{
-        client::resume::BUSY_MS,
+        client::{
+            cache::space::RefusedData,
+            resume::BUSY_MS, //
+        },
         POLL_WAIT_MS, //
     },
     sys::machine::now_ms, //
@@ -47,9 +50,13 @@ impl FileServer {
     }
 
     /// Makes a blocked recovery go on without the changes that block it. Otherwise gives an
-    /// unreachable server up, as a soft mount does after its timeout. Drops refused data in any case.
+    /// unreachable server up, as a soft mount does after its timeout. In any case, data ceases to
+    /// wait for space.
     pub(crate) fn abandon(&self) {
-        self.unwritten().inspect(|it| it.discard());
+        for cache in self.handles.lessees() {
+            cache.end_space_wait(RefusedData::Lost);
+        }
+        self.unwritten().inspect(|it| it.evacuate());
         let is_unblocked = self.is_being_restored()
             && self.state.update(|state| {
                 let is_blocked = state.blocking == Blocking::Begun;

@@ -1,0 +1,241 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Hard mounts: data that a full disk refuses waits for space, and data that a disk loses is rescued."""
+
+import contextlib
+import os
+
+from . import fileops
+from .failed import expect
+from .fileops import DISK, MIB, Driven, actors, disconnected, exported, seen_from
+from .files import mounted
+from .files_hard import REFUSALS, hard, rescued, uncommitted
+from .outages import HEARD, LOST
+from .patience import LONG, until
+from .scenario import single
+
+# Inserts a row for each line of input, and prints the outcome.
+INSERTER = """
+import sqlite3, sys
+database = sqlite3.connect(sys.argv[1], isolation_level=None)
+database.executescript("pragma journal_mode = wal; pragma synchronous = normal; create table t(x)")
+print("=0", flush=True)
+for line in sys.stdin:
+    try:
+        database.execute("insert into t values(randomblob(9000))")
+        print("=0", flush=True)
+    except sqlite3.Error as error:
+        print("=" + error.sqlite_errorname, flush=True)
+"""
+
+
+@contextlib.contextmanager
+def rescuing(cluster, *names):
+    """Wait after the body until node 2 has logged one more rescue of each file."""
+    def counts():
+        log = cluster[2].must(["dmesg"])
+        return [log.count(f'keeps the lost data of "{name}"') for name in names]
+
+    before = counts()
+    yield
+    until(lambda: "no rescue", lambda: all(new > old for new, old in zip(counts(), before, strict=True)))
+
+
+@contextlib.contextmanager
+def filled_after(cluster):
+    """Hold back all writeback during the body, and then fill the disk."""
+    with fileops.armed(cluster[1], "file-writeback", REFUSALS):
+        yield
+        fileops.fill_disk(cluster[1])
+
+
+def take_local_rescue(cluster, name):
+    """Return the owner, mode and data of a rescued file in /var/tmp of node 2, and remove it."""
+    return cluster[2].shell(f"cd /var/tmp; set {name}.*.mfs-rescued; stat -c '%u %a' $@; cat $@; rm $@")
+
+
+def refused_writeback(cluster):
+    """Cached data that a full disk refuses goes to its file later, or is rescued if that file is gone or changed"""
+    with hard(cluster, 2), actors(cluster, 2) as (client,):
+        cluster[1].shell(f"cd {DISK}; install -d -o 1000 run logs; head -c 8k /dev/zero | tr '\\0' o | install -o 1000 /dev/stdin logs/log")
+        cluster[1].must(["install", "-m", "622", "/dev/null", DISK + "/secret"])
+        client.open("secret")
+        client("setuid", 1000)
+        blind = client.open("secret", os.O_WRONLY)
+        with filled_after(cluster):
+            files = [client.dirty(path, os.path.basename(path)) for path in ("run/job", "logs/changed", "logs/unread")]
+            client.dirty("logs/moved", "moved")
+            log = client.open("logs/log", os.O_RDWR | os.O_APPEND)
+            client("write", log, "new")
+            client("write", blind, "uncached")
+        # A rescued page would show this user the data of others.
+        client("close", blind)
+        for fd in files:
+            client("close", fd, gives="ENOSPC")
+        client("syncfs", log, gives="ENOSPC")
+        client("fsync", log, gives="ENOSPC")
+        client("write", log, "refused", gives="ENOSPC")
+        client("rename", "logs/unread", "logs/complete", gives="ENOSPC")
+        client("cat", "logs/unread", gives="unread")
+
+        expect("the size on the server", "8192\n", cluster[1].must(["stat", "-c", "%s", DISK + "/logs/log"], HEARD), 1)
+        client("size", "logs/log", gives=8195)
+        client("write", log, "refused", gives="ENOSPC")
+        client.begin("pread", log, 8190, 5)
+        with rescuing(cluster, "job", "moved", "changed"):
+            cluster[1].shell(f"cd {DISK}; truncate -s 1 logs/changed; rm -r run logs/moved")
+            fileops.free_disk(cluster[1])
+        client.returns("oonew")
+        client("write", log, "er")
+        client("close", log)
+        expect("the files", "o" * 8192 + "newerunread", cluster[1].shell(f"cd {DISK}/logs; cat log unread"), 1)
+        expect("the rescued files", [("logs/changed", "changed"), ("logs/moved", "moved")], rescued(cluster), 1)
+        expect("the file without a directory", "1000 600\njob", take_local_rescue(cluster, "job"), 2)
+
+
+def full_database(cluster):
+    """SQLite keeps each commit if the disk fills under its cached data, even during an outage"""
+    def refusals():
+        return cluster[2].must(["dmesg"]).count('no room for data of "db-wal"')
+
+    path = seen_from(2) + "/db"
+    with hard(cluster, 2), cluster[2].start(["python3", "-c", INSERTER, path], tty=True) as process:
+        database = Driven(process)
+        database.returns(0)
+        with filled_after(cluster):
+            database("insert")
+        cluster[2].run(["sync", path + "-wal"])
+        database("insert", gives="SQLITE_FULL")
+        fileops.free_disk(cluster[1])
+
+        database("insert")
+        before = refusals()
+        with disconnected(cluster, 2):
+            cluster[1].shell(f"ls -l {DISK}", LOST)
+            fileops.fill_disk(cluster[1])
+        until(lambda: "no refusal", lambda: refusals() > before)
+        # The process waits for its own data, in a page fault or in read().
+        database.send("insert")
+        cluster[2].until(f"/proc/{process.pid}/stat", r"\) D ", LONG)
+        fileops.free_disk(cluster[1])
+        database.returns(0)
+        check = ["sqlite3", DISK + "/db", "pragma integrity_check; select count(*) from t"]
+        expect("the database", "ok\n3\n", cluster[1].must(check), 1)
+        expect("the rescued files", [], rescued(cluster), 1)
+
+
+def ended_wait(cluster):
+    """Data ceases to wait for space when its file is removed or emptied, at umount -f and at a shutdown"""
+    with hard(cluster, 2), actors(cluster, 2) as (client,):
+        with filled_after(cluster):
+            files = [client.dirty(name, name) for name in ("removed", "emptied", "forced")]
+        for fd in files:
+            client("close", fd, gives="ENOSPC")
+        cluster[1].must(["ls", "-l", DISK], HEARD)
+        client("unlink", "removed")
+        emptied = client.open("emptied", os.O_WRONLY | os.O_TRUNC)
+        client("close", emptied)
+        expect("the mount is in use", 32, cluster[2].run(["umount", "-cf", seen_from(2)], HEARD)["status"], 2)
+        for name in ("removed", "emptied"):
+            expect("the rescued file", "0 600\n" + name, take_local_rescue(cluster, name), 2)
+        client("cat", "forced", gives="")
+        with rescuing(cluster, "forced"):
+            fileops.free_disk(cluster[1])
+
+        with filled_after(cluster):
+            fd = client.dirty("last", "last")
+        client("close", fd, gives="ENOSPC")
+        with fileops.switched_off(cluster, 2):
+            expect("the rescued file", "0 600\nlast", take_local_rescue(cluster, "last"), 2)
+        expect("the rescued files", [("forced", "forced")], rescued(cluster), 1)
+
+
+def unwritten_limit(cluster):
+    """A client moves data without a file to its own disk at 64 MiB, and its users' mappings keep working"""
+    names = [f"large{number}" for number in range(5)]
+    with exported(cluster, 2, tmpfs="size=200M", options="hard"), actors(cluster, 2) as (client,):
+        with filled_after(cluster):
+            files = [client.open(name) for name in names]
+            for fd in files:
+                client("fill", fd, 15 * MIB)
+        for fd in files:
+            client("close", fd, gives="ENOSPC")
+        cluster[2].shell(f"cd {seen_from(2)}; rm large*")
+        sizes = "stat -c %s /var/tmp/large*.mfs-rescued 2>/dev/null || true"
+        until(lambda: "no rescue", lambda: str(15 * MIB) in cluster[2].shell(sizes))
+        mapped = client.map("/mfs/1/tmp/mapped", 4096)
+        client("store", mapped, 0, "text")
+        cluster[2].run(["umount", "-cf", seen_from(2)], LONG)
+        cluster[2].shell("rm /var/tmp/large*.mfs-rescued /mfs/1/tmp/mapped")
+
+
+def write_error(cluster):
+    """The data that a thin disk fails to write is reported and rescued, and other files stay usable"""
+    server, pool = cluster[1], "/run/pool"
+    # Only the free blocks of the file system are missing from the pool.
+    server.shell(f"""mkdir -p {pool}; mount -t tmpfs -o size=110M pool {pool}; head -c 100M /dev/zero >{pool}/image
+        mkfs.ext4 -q -b 4096 -E nodiscard,assume_storage_prezeroed=1 {pool}/image; mount -o loop {pool}/image {DISK}
+        echo old >{DISK}/old; head -c 3M /dev/urandom >{DISK}/source; sync -f {DISK}; fstrim {DISK}""")
+    try:
+        with mounted(cluster, 1, 2, options="hard"), actors(cluster, 2) as (client,):
+            with rescuing(cluster, "new"):
+                with uncommitted(cluster):
+                    # These are too many files to be committed singly.
+                    cluster[2].shell(f"cd {seen_from(2)}; touch $(seq 20)")
+                    old, new = client.dirty("old", "OLD"), client.dirty("new", "new")
+                    client("sync_range", old)
+                    client("sync_range", new)
+                    server.shell(f"! cat /dev/zero >{pool}/filler; sync")
+                lost = 'may have lost a change of "new"'
+                until(lambda: "no loss", lambda: lost in cluster[2].must(["dmesg"]))
+                copied = cluster[2].run(["env", "-C", seen_from(2), "cp", "source", "copy"])
+                expect("cp reports the server's copy", 1, copied["status"], 2)
+                server.must(["rm", pool + "/filler"])
+            client("write", new, "more", gives="EIO")
+            client("fsync", old)
+            expect("the rescued files", [("new", "new")], rescued(cluster), 1)
+    finally:
+        fileops.unmount_disk(server)
+        until(lambda: "the pool is busy", lambda: not server.run(["umount", pool])["status"])
+
+
+def failed_disk(cluster):
+    """The changes that a failed file system loses at its unmount are reported, and their data is rescued"""
+    def refusals():
+        return cluster[2].must(["dmesg"]).count("cannot write recent changes to its disk: EROFS")
+
+    with hard(cluster, 2):
+        for name in ("noticed", "unnoticed"):
+            before = refusals()
+            with rescuing(cluster, name), uncommitted(cluster):
+                cluster[2].shell(f"""cd {seen_from(2)}; printf {name} >synced; sync synced
+                    printf data >temporary; rm temporary; printf {name} >{name}""")
+                fileops.stop_disk(cluster)
+                if name == "noticed":
+                    cluster[1].write("/proc/hpc/admin/fault", "file-commit 0")
+                    until(lambda: "no commit has failed", lambda before=before: refusals() > before)
+                    cluster[1].write("/proc/hpc/admin/fault", f"file-commit {REFUSALS}")
+                fileops.unmount_disk(cluster[1])
+                fileops.mount_disk(cluster[1])
+                expect("syncfs() before the next commit", 1, cluster[2].run(["sync", "-f", seen_from(2)])["status"], 2)
+            expect("two calls of syncfs()", [1, 0], [cluster[2].run(["sync", "-f", seen_from(2)])["status"] for _ in range(2)], 2)
+        expect("the rescued files", [("noticed", "noticed"), ("unnoticed", "unnoticed")], rescued(cluster), 1)
+
+
+def little_space(cluster):
+    """A hard mount stops caching before a quota or the disk is full, so that write() itself fails"""
+    options = "size=100M,mode=1777,usrquota,usrquota_block_hardlimit=1M"
+    with exported(cluster, 2, tmpfs=options, options="hard"), actors(cluster, 2) as (user,):
+        user("setuid", 1000)
+        fd = user.open("over-quota")
+        user("fill", fd, 2 * MIB, gives="EDQUOT")
+        user("close", fd)
+        result = cluster[2].run(["dd", "if=/dev/zero", f"of={seen_from(2)}/stream", "bs=1M"], LONG)
+        written = result["err"].splitlines()[-1].split()[0]
+        expect("the acknowledged bytes", written, cluster[1].must(["stat", "-c", "%s", DISK + "/stream"]).strip(), 1)
+
+
+def register():
+    """Register the scenarios."""
+    for run in (refused_writeback, full_database, ended_wait, unwritten_limit, write_error, failed_disk, little_space):
+        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
+               debug=run in (refused_writeback, ended_wait, failed_disk))
