@@ -104,6 +104,11 @@ pub(crate) fn written_back() -> u64 {
     WRITTEN_BACK.load(Relaxed)
 }
 
+/// Returns whether `error` is that of a full disk or an exceeded quota.
+fn lacks_space(error: Error) -> bool {
+    error == ENOSPC || error == EDQUOT
+}
+
 /// Initialises oMFS.
 pub(crate) fn start(whereabouts: Whereabouts) -> Result {
     WHEREABOUTS.populate(whereabouts);
@@ -123,6 +128,7 @@ pub(crate) fn incoming(connection: Arc<Connection>, from: NodeId) {
 pub(crate) fn shut_down<R>(off: impl FnOnce() -> R) -> R {
     // Programs that have exited may have left dirty data, for which unmounting does not wait.
     let flush = || {
+        client::session::end_space_waits();
         write_back_all();
         client::session::commit_all();
     };

@@ -108,7 +108,12 @@ pub(crate) struct GrantedLease {
     users: u32,
     /// A write has waited for it. If its task is killed, that write proceeds without admission.
     has_blocked_write: bool,
+    /// Set while its writeback waits for space on the disk.
+    stall: Option<HolderOpens>,
 }
+
+/// How often the holder of a lease has its file open: read-only, and writable.
+pub(crate) type HolderOpens = (u32, u32);
 
 /// A recall that the holder has not answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -245,6 +250,7 @@ impl<M: MapFamily> LeaseTable<M> {
             stage,
             users: 0,
             has_blocked_write: false,
+            stall: None,
         };
         self.leases.insert((file, id), lease).inspect_err(|_| {
             self.held.remove((holder, id));
@@ -455,13 +461,27 @@ impl<M: MapFamily> LeaseTable<M> {
         }
     }
 
+    /// Records whether the disk has refused the latest writeback under a lease.
+    pub(crate) fn set_stall(&mut self, holder: HolderId, id: LeaseId, stall: Option<HolderOpens>) {
+        if let Some((_, lease)) = self.find(holder, id) {
+            lease.stall = stall;
+            self.has_news |= stall.is_some();
+        }
+    }
+
+    /// Returns the holder whose writeback to `file` waits for space.
+    pub(crate) fn stall(&self, file: FileKey) -> Option<(HolderId, HolderOpens)> {
+        let mut leases = self.leases.group(file);
+        leases.find_map(|(_, lease)| Some((lease.holder, lease.stall?)))
+    }
+
     /// Ends the I/O of a successful [`Self::begin_use`].
     pub(crate) fn end_use(&mut self, holder: HolderId, id: LeaseId, now: u64) {
-        let mode = self.find(holder, id).map(|(_, lease)| {
+        let has_written = self.find(holder, id).is_some_and(|(_, lease)| {
             lease.users = lease.users.saturating_sub(1);
-            lease.mode
+            lease.mode == LeaseMode::Write && lease.stall.is_none()
         });
-        if let (Some(LeaseMode::Write), Some(record)) = (mode, self.holders.get_mut((holder, 0))) {
+        if let (true, Some(record)) = (has_written, self.holders.get_mut((holder, 0))) {
             record.written_at = now;
         }
         if let Some(recall) = self.recalls.get_mut((holder, id)) {

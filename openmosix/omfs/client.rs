@@ -36,7 +36,10 @@ mod unlocks;
 mod unwritten;
 pub(super) mod users;
 
-use super::monitor::is_dying;
+use super::{
+    lacks_space,
+    monitor::is_dying, //
+};
 use crate::{
     lease::{
         LeaseId,
@@ -69,10 +72,7 @@ use crate::{
         },
     },
 };
-use cache::space::{
-    lacks_space,
-    RefusedData, //
-};
+use cache::space::RefusedData;
 use doubts::Doubt;
 use handles::HandleRef;
 use kernel::{
@@ -163,6 +163,7 @@ fn execute(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Optio
 #[inline(never)]
 fn discard(server: &'static FileServer, file: &MfsInode, call: &mut FileCall<'_>) -> Result {
     let end_wait = || file.state().end_space_wait(RefusedData::Obsolete);
+    server.losses.check(call)?;
     let result = if end_wait() {
         execute(server, call)
     } else {

@@ -350,7 +350,8 @@ static ssize_t copy_at_server(u16 code, struct file *from, loff_t source_pos, st
 
 	if (from->f_op != to->f_op || mfs_super(other)->server != mfs_super(sb)->server)
 		return -EXDEV;
-	return mfs_do_file(to, &call);
+	/* The server would not wait for data of this node that waits for space. */
+	return mfs_write_back(file_inode(from), 0, LLONG_MAX) ?: mfs_do_file(to, &call);
 }
 
 static ssize_t copy_file_range(struct file *from, loff_t source_pos, struct file *to, loff_t pos,

@@ -310,11 +310,11 @@ long mfs_vfs_commit(const struct mfs_object *object, bool whole)
 		error = PTR_ERR_OR_ZERO(mnt);
 		if (!error) {
 			struct super_block *sb = mnt->mnt_sb;
-			/* An error stays pending for syncfs(), since it may be another program's. */
 			errseq_t since = errseq_sample(&sb->s_wb_err);
 
 			scoped_guard(rwsem_read, &sb->s_umount)
-				error = sync_filesystem(sb) ?: errseq_check(&sb->s_wb_err, since);
+				error = sync_filesystem(sb);
+			error = errseq_check_and_advance(&sb->s_wb_err, &since) ?: error;
 			mntput(mnt);
 		}
 	}

@@ -98,8 +98,6 @@ struct CachedFile {
     /// Operations in flight, and the time of their last progress.
     calls: u32,
     progress_at: u64,
-    /// The writebacks among them.
-    writebacks: u32,
     /// Counts changes of the content.
     writes: u64,
     /// Migrated processes that may be writing at the server.

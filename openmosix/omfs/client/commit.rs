@@ -3,7 +3,6 @@
 //! Has the server write the changes in the [log](super::log) to its disk, in the background.
 
 use super::{
-    cache::space::lacks_space,
     changes::{
         appends,
         Change,
@@ -17,6 +16,7 @@ use super::{
     session::FileServer, //
 };
 use crate::{
+    omfs::lacks_space,
     sys::{
         mfs::{
             call::FileCall,
@@ -149,6 +149,7 @@ impl Committer {
             if let Some(failed_at) = self.request(object, flag::COMMIT_ALL)? {
                 return Ok(failed_at);
             }
+            self.server.losses.note_unrepeated(object);
         }
         let mut failed_at = 0;
         for (key, object) in files {

@@ -299,8 +299,8 @@ impl HandleRef {
         self.with_entry(|entry| (entry.lessee, entry.times) = (None, times));
     }
 
-    /// Releases the lease at the server, although its inode still has data to write back.
-    pub(super) fn suspend_lease(&self) {
+    /// Releases a lost lease at the server, although its inode still has data to write back.
+    pub(super) fn release_lease(&self) {
         let handles = &self.server.handles;
         let table = &mut *handles.table.lock();
         let entry = table.entries.get(&self.id);

@@ -264,7 +264,8 @@ impl OpenFile {
 
     /// Returns whether a migrated process may use the file at the server.
     pub(crate) fn may_share(&self) -> bool {
-        self.check(false).is_ok() && self.binding.cache.is_settled()
+        let cache = &self.binding.cache;
+        self.check(false).is_ok() && cache.is_settled() && !cache.waits_for_space()
     }
 
     /// Ends `share` when the file is closed.

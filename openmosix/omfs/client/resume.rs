@@ -3,10 +3,7 @@
 //! Writeback after the loss of its lease: see [`crate::lease::version`].
 
 use super::{
-    cache::space::{
-        lacks_space,
-        RefusedData, //
-    },
+    cache::space::RefusedData,
     changes::Change,
     execute,
     handles::HandleRef,
@@ -18,7 +15,11 @@ use super::{
 };
 use crate::{
     lease::LeaseId,
-    omfs::count_writeback,
+    omfs::{
+        count_writeback,
+        lacks_space,
+        server::shutdown, //
+    },
     sys::{
         mfs::{
             call::FileCall,
@@ -69,7 +70,7 @@ pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
         return settle_failure(inode, call, error);
     }
     count_writeback(call.size());
-    // Another program may have moved the file without the data that has waited.
+    // During an outage, another program may have moved the file without the data.
     match cache.place_at_refusal() {
         Some(former) if is_late && inode.names() == 0 => keep(cache.server, call, Some(&former)),
         _ => Ok(()),
@@ -101,7 +102,8 @@ fn settle_failure(inode: &MfsInode, call: &mut FileCall<'_>, error: Error) -> Re
         return Err(EINPROGRESS);
     }
     let former = cache.place_at_refusal();
-    if former.is_some() || server.is_hard() && error != ENOLINK {
+    let is_abandoned = server.is_logging() && shutdown::has_begun();
+    if former.is_some() || (server.is_hard() || is_abandoned) && error != ENOLINK {
         keep(server, call, former.as_deref())?;
     }
     call.reply_mut().result = call.size() as i64;

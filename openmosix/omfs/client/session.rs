@@ -46,6 +46,7 @@ use crate::{
             call::FileCall,
             task::lease_clock, //
         },
+        wait::sleep_ms,
         workqueue, //
     },
     wire::{
@@ -180,6 +181,20 @@ pub(crate) fn was_reached(node: NodeId) -> bool {
             let state = server.state.lock();
             state.boot != 0 && !state.is_abandoned
         })
+}
+
+/// Waits killably until no data waits for space, once a shutdown has begun. Gives up a silent server
+/// for that, so that the data can be saved.
+pub(crate) fn end_space_waits() {
+    for server in servers() {
+        let has_waiters = || server.handles.lessees().any(|it| it.waits_for_space());
+        while has_waiters() && sleep_ms(COMMIT_CHECK_MS).is_ok() {
+            if !server.is_reachable() && !server.is_being_restored() {
+                server.abandon();
+            }
+        }
+        server.unwritten().inspect(|it| it.evacuate());
+    }
 }
 
 /// Waits killably until the servers that still answer have committed this node's changes, and moves

@@ -98,10 +98,6 @@ impl FileShare {
             position: 0,
         };
         let generation = handle.generation();
-        // The lease of such a file lets its readers go on.
-        if cache.waits_for_space() {
-            return Err(ENOSPC);
-        }
         let state = ShareState {
             handle: Some(handle),
             ..ShareState::default()

@@ -21,7 +21,10 @@ use crate::{
         Point, //
     },
     lease::LeaseMode,
-    omfs::count_writeback,
+    omfs::{
+        count_writeback,
+        lacks_space, //
+    },
     sys::{
         mfs::vfs::{
             self,
@@ -202,17 +205,25 @@ impl Execution<'_> {
     /// Writes cached data completely, so that the client learns the cause of a short write.
     fn write_back(&self, file: &VfsFile, mut pos: i64, data: &[u8]) -> Result<i64> {
         fault_inject::hit(Point::FileWriteback).map_err(|_| ENOMEM)?;
-        let (mut rest, start) = (Ok(data), pos);
+        let (mut rest, start, mut times) = (Ok(data), pos, self.request.times);
+        vfs::mtime(file.path(), &mut times.mtime);
         while let Ok(part @ [_, ..]) = rest {
             rest = vfs::write(file, &mut pos, part, 0)
                 .and_then(|done| part.get(done as usize..).filter(|_| done > 0).ok_or(EIO));
         }
-        // A failed write may change the times too, by which the client recognises the file.
-        vfs::set_times(file, &self.request.times);
+        let (session, handle) = (self.session, self.request.handle);
+        let is_stalled = session.is_hard() && rest.is_err_and(lacks_space);
+        let opens = is_stalled.then(|| session.handles.count_opens(file.path().inode()));
+        leases::set_stall(session.holder, handle, opens);
+        // A failed write may have changed the time by which the client recognises the file.
+        if rest.is_ok() {
+            times.mtime = self.request.times.mtime;
+        }
+        vfs::set_times(file, &times);
         rest?;
         count_writeback(data.len());
-        if self.session.is_hard() && !vfs::has_headroom(file.path()) {
-            self.session.handles.recall_optional(self.request.handle);
+        if session.is_hard() && !vfs::has_headroom(file.path()) {
+            session.handles.recall_optional(handle);
         }
         if data.len() == BULK {
             vfs::start_writeback(file, start, data.len());

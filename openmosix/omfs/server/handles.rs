@@ -379,7 +379,8 @@ impl ServedHandles {
     }
 
     /// Recalls the leases older than `before` that block an unmount, or without `mount`, a
-    /// read-only remount. Without `sb`, that of all file systems. Returns true if none is left.
+    /// read-only remount. Without `sb`, that of all file systems. Returns true if none is left but
+    /// those that wait for space.
     pub(super) fn vacate(
         &self,
         sb: Option<&VfsSuper>,
@@ -397,7 +398,7 @@ impl ServedHandles {
                 .filter(|lease| mount.is_some() || lease.is_write());
             if let Some(lease) = lease.filter(|_| pins(handle.file.path())) {
                 lease.recall();
-                vacated = false;
+                vacated &= leases::is_stalled(handle.file.path().inode());
             }
         }
         vacated

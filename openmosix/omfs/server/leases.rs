@@ -21,6 +21,7 @@ use crate::{
         table::{
             FileAccess,
             HolderId,
+            HolderOpens,
             LeaseClaim, //
         },
         LeaseId,
@@ -107,6 +108,25 @@ pub(super) fn wait_for_recalls(
     }
 }
 
+/// Returns whether `access` need not wait for writeback that waits for space, so that `du` and `rm`
+/// work on a full disk. An access to the content needs an open file, and the holder orders its own.
+fn passes_stall(state: &LeaseState, inode: &VfsInode, access: &FileAccess<'_>) -> bool {
+    let stall = state.table.stall(access.file).filter(|_| !access.counted);
+    stall.is_some_and(|(holder, (readers, writers))| {
+        holder == access.holder || !vfs::has_other_opens(inode, true, readers, writers)
+    })
+}
+
+/// See [`LeaseTable::set_stall`](crate::lease::table::LeaseTable::set_stall).
+pub(super) fn set_stall(holder: HolderId, id: LeaseId, stall: Option<HolderOpens>) {
+    locked(|state, _| state.table.set_stall(holder, id, stall));
+}
+
+/// Returns whether writeback to `inode` waits for space.
+pub(super) fn is_stalled(inode: &VfsInode) -> bool {
+    locked(|state, _| state.table.stall(inode.key()).is_some())
+}
+
 /// Recalls the leases that conflict with an access by the current task, and waits up to `ms`.
 pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, counted: bool, ms: u32) -> bool {
     let Exemption {
@@ -124,7 +144,10 @@ pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, counted: bool, ms: u32) -
     let waiter = current!().pid() as WaiterId;
     let mut has_waited = false;
     all || wait_for(Wait::Killable, ms, |state, now| {
-        let admitted = state.table.admit(&access, now);
+        let passes = passes_stall(state, inode, &access);
+        // A change that passes still makes the holder cease to trust its attributes.
+        let admitted =
+            passes && mode == LeaseMode::Read || state.table.admit(&access, now) || passes;
         let mut contention = Contention(&mut state.backoffs);
         if !admitted {
             let directory = vfs::is_directory(inode).then_some(waiter);
@@ -156,6 +179,7 @@ pub(super) fn under_lease(
 /// Returns whether an optional lease on `path` is worth trying.
 pub(super) fn may_offer(session: &FileSession, path: &VfsPath, mode: LeaseMode) -> bool {
     !locked(|state, now| Contention(&mut state.backoffs).is_paused(path.inode().fingerprint(), now))
+        && !is_stalled(path.inode())
         && !(mode == LeaseMode::Write && shutdown::has_begun())
         && vfs::is_leasable(path, mode == LeaseMode::Write, false)
         && (mode != LeaseMode::Write || !session.is_hard() || vfs::has_headroom(path))

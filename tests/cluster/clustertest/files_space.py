@@ -12,6 +12,7 @@ from .files_hard import REFUSALS, hard, rescued, uncommitted
 from .outages import HEARD, LOST
 from .patience import LONG, until
 from .scenario import single
+from .strangers import configure
 
 # Inserts a row for each line of input, and prints the outcome.
 INSERTER = """
@@ -54,16 +55,16 @@ def take_local_rescue(cluster, name):
 
 
 def refused_writeback(cluster):
-    """Cached data that a full disk refuses goes to its file later, or is rescued if that file is gone or changed"""
-    with hard(cluster, 2), actors(cluster, 2) as (client,):
+    """Cached data that a full disk refuses goes to its file later, or is rescued if that file is gone"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 3) as (client, other):
         cluster[1].shell(f"cd {DISK}; install -d -o 1000 run logs; head -c 8k /dev/zero | tr '\\0' o | install -o 1000 /dev/stdin logs/log")
         cluster[1].must(["install", "-m", "622", "/dev/null", DISK + "/secret"])
         client.open("secret")
+        losses = cluster[2].must(["dmesg"]).count("mfs: lost")
         client("setuid", 1000)
         blind = client.open("secret", os.O_WRONLY)
         with filled_after(cluster):
-            files = [client.dirty(path, os.path.basename(path)) for path in ("run/job", "logs/changed", "logs/unread")]
-            client.dirty("logs/moved", "moved")
+            files = [client.dirty(path, os.path.basename(path)) for path in ("run/job", "logs/moved", "logs/unread")]
             log = client.open("logs/log", os.O_RDWR | os.O_APPEND)
             client("write", log, "new")
             client("write", blind, "uncached")
@@ -77,18 +78,24 @@ def refused_writeback(cluster):
         client("rename", "logs/unread", "logs/complete", gives="ENOSPC")
         client("cat", "logs/unread", gives="unread")
 
-        expect("the size on the server", "8192\n", cluster[1].must(["stat", "-c", "%s", DISK + "/logs/log"], HEARD), 1)
+        other("size", "logs/log", gives=8192)
+        client("pread", log, 8190, 5, gives="oonew")
+        other.begin("cat", "logs/unread")
+        cluster[1].must(["chmod", "600", DISK + "/logs/log"], HEARD)
         client("size", "logs/log", gives=8195)
         client("write", log, "refused", gives="ENOSPC")
         client.begin("pread", log, 8190, 5)
-        with rescuing(cluster, "job", "moved", "changed"):
-            cluster[1].shell(f"cd {DISK}; truncate -s 1 logs/changed; rm -r run logs/moved")
+        with rescuing(cluster, "job", "moved"):
+            cluster[1].shell(f"cd {DISK}; rm run/job logs/moved")
+            until(lambda: "no loss", lambda: cluster[2].must(["dmesg"]).count("mfs: lost") >= losses + 2)
+            cluster[1].shell(f"rmdir {DISK}/run")
             fileops.free_disk(cluster[1])
         client.returns("oonew")
+        other.returns("unread")
         client("write", log, "er")
         client("close", log)
         expect("the files", "o" * 8192 + "newerunread", cluster[1].shell(f"cd {DISK}/logs; cat log unread"), 1)
-        expect("the rescued files", [("logs/changed", "changed"), ("logs/moved", "moved")], rescued(cluster), 1)
+        expect("the rescued files", [("logs/moved", "moved")], rescued(cluster), 1)
         expect("the file without a directory", "1000 600\njob", take_local_rescue(cluster, "job"), 2)
 
 
@@ -130,7 +137,7 @@ def ended_wait(cluster):
             files = [client.dirty(name, name) for name in ("removed", "emptied", "forced")]
         for fd in files:
             client("close", fd, gives="ENOSPC")
-        cluster[1].must(["ls", "-l", DISK], HEARD)
+        cluster[1].shell(f"cd {DISK}; chmod 600 removed emptied forced; fsfreeze -f .; fsfreeze -u .", HEARD)
         client("unlink", "removed")
         emptied = client.open("emptied", os.O_WRONLY | os.O_TRUNC)
         client("close", emptied)
@@ -146,6 +153,20 @@ def ended_wait(cluster):
         client("close", fd, gives="ENOSPC")
         with fileops.switched_off(cluster, 2):
             expect("the rescued file", "0 600\nlast", take_local_rescue(cluster, "last"), 2)
+
+        fileops.free_disk(cluster[1])
+        with filled_after(cluster):
+            fd = client.dirty("later", "later")
+        client("close", fd, gives="ENOSPC")
+        tables = {node: node.read("/proc/hpc/admin/config").splitlines() for node in (cluster[1], cluster[2])}
+        try:
+            for node in tables:
+                node.must(["setpe", "-off"], LONG)
+        finally:
+            for node, table in tables.items():
+                configure(node, lambda lines, table=table: table + lines)
+            cluster.whole()
+        expect("the file of a server that was off", "0 600\nlater", take_local_rescue(cluster, "later"), 2)
         expect("the rescued files", [("forced", "forced")], rescued(cluster), 1)
 
 
@@ -174,7 +195,9 @@ def write_error(cluster):
     # Only the free blocks of the file system are missing from the pool.
     server.shell(f"""mkdir -p {pool}; mount -t tmpfs -o size=110M pool {pool}; head -c 100M /dev/zero >{pool}/image
         mkfs.ext4 -q -b 4096 -E nodiscard,assume_storage_prezeroed=1 {pool}/image; mount -o loop {pool}/image {DISK}
-        echo old >{DISK}/old; head -c 3M /dev/urandom >{DISK}/source; sync -f {DISK}; fstrim {DISK}""")
+        echo old >{DISK}/old; head -c 3M /dev/urandom >{DISK}/source; umount {DISK}
+        # The new mount has no preallocated blocks, which fstrim would skip.
+        mount -o loop {pool}/image {DISK}; fstrim {DISK}; ! cat /dev/zero >{pool}/filler""")
     try:
         with mounted(cluster, 1, 2, options="hard"), actors(cluster, 2) as (client,):
             with rescuing(cluster, "new"):
@@ -184,7 +207,7 @@ def write_error(cluster):
                     old, new = client.dirty("old", "OLD"), client.dirty("new", "new")
                     client("sync_range", old)
                     client("sync_range", new)
-                    server.shell(f"! cat /dev/zero >{pool}/filler; sync")
+                    server.must(["sync"])
                 lost = 'may have lost a change of "new"'
                 until(lambda: "no loss", lambda: lost in cluster[2].must(["dmesg"]))
                 copied = cluster[2].run(["env", "-C", seen_from(2), "cp", "source", "copy"])

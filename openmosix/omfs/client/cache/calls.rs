@@ -79,7 +79,6 @@ impl InodeCache {
         let is_writeback = request.is(OpCode::Write) && request.wants(option::UNDER_LEASE);
         if is_writeback {
             state.late.version.send(&request.times);
-            state.writebacks += 1;
         }
         let weight = (!request.waits()).into();
         state.calls += weight;
@@ -145,7 +144,6 @@ impl PendingCall<'_> {
         let is_logged = self.cache.server.is_logging();
         self.cache.state.update(|state| {
             state.calls -= self.weight;
-            state.writebacks -= u32::from(self.is_writeback);
             state.progress_at = lease_clock();
             if let Some((request, reply)) = answered.map(|call| (call.request(), call.reply())) {
                 let is_own =

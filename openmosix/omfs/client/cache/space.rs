@@ -3,16 +3,12 @@
 //! Writeback that waits for space on the server's disk. Hard mounts only.
 //!
 //! C sends the refused data again until it fits. Meanwhile, a change that has to follow that data
-//! fails at the next refusal, as on a full local disk. If the lease is recalled, the client releases
-//! it between its attempts, and continues as after an [outage](super::late).
+//! fails at the next refusal, as on a full local disk. The lease stays, even if it is recalled.
 
 use super::InodeCache;
 use crate::{
     lease::cache::HoldStage,
-    omfs::{
-        client::handles::HandleRef,
-        server::shutdown, //
-    },
+    omfs::server::shutdown,
     sys::mfs::inode::{
         FilePlace,
         MfsInode, //
@@ -23,11 +19,6 @@ use kernel::{
     str::BStr,
     sync::Arc, //
 };
-
-/// Returns whether `error` is that of a full disk or an exceeded quota.
-pub(in crate::omfs::client) fn lacks_space(error: Error) -> bool {
-    error == ENOSPC || error == EDQUOT
-}
 
 /// What becomes of data that the server has refused for lack of space.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -59,7 +50,7 @@ impl SpaceWait {
 }
 
 impl InodeCache {
-    /// Records that the server has refused a writeback with `error`, which [`lacks_space`].
+    /// Records that the server has refused a writeback with `error`, for lack of space.
     #[inline(never)]
     pub(in crate::omfs::client) fn note_refusal(
         self: &Arc<Self>,
@@ -84,9 +75,8 @@ impl InodeCache {
             space.place = space.place.take().or(place.clone());
             let stage = state.cache.lease().map(|(_, stage)| stage);
             // A revoked lease would keep the server from renewing this node's term.
-            if stage == Some(HoldStage::Returning) && state.writebacks == 0 {
-                let handles = [&state.handle, &state.late.handle].into_iter().flatten();
-                handles.for_each(HandleRef::suspend_lease);
+            if stage == Some(HoldStage::Returning) && state.late.handle.is_some() {
+                state.handle.as_ref().inspect(|it| it.release_lease());
             }
             (fate, is_first)
         });

@@ -55,6 +55,23 @@ fn recalls(table: &mut Table, now: u64) -> Vec<LeaseId> {
 }
 
 #[test]
+fn a_lease_that_waits_for_space_is_not_revoked_and_delays_no_shutdown() {
+    let mut table = with_leases(1);
+    for now in (0..3 * OVERDUE_MS).step_by(1_000) {
+        table.hear(HOLDER, now);
+        assert!(table.renew(HOLDER, now));
+        assert!(table.begin_use(HOLDER, 1, LeaseMode::Write));
+        table.set_stall(HOLDER, 1, Some((0, 1)));
+        table.end_use(HOLDER, 1, now);
+        assert!(!write(&mut table, now));
+    }
+    assert_eq!(table.stall(1), Some((HOLDER, (0, 1))));
+    assert_eq!(table.awaited_until(HOLDER, 0), OVERDUE_MS);
+    table.set_stall(HOLDER, 1, None);
+    assert_eq!(table.stall(1), None);
+}
+
+#[test]
 fn a_watch_delays_nothing_and_ends_with_the_first_write() {
     let mut table = with_leases(1);
     table.recall(HOLDER, 1, 0);
