@@ -287,8 +287,8 @@ impl FileSystem for Omfs {
         file.state().local_file()
     }
 
-    fn admit(inode: &VfsInode, write: bool, counted: bool, wait_ms: u32) -> bool {
-        server::leases::admit(inode, LeaseMode::new(write), counted, wait_ms)
+    fn admit(inode: &VfsInode, write: bool, kind: u32, wait_ms: u32) -> bool {
+        server::leases::admit(inode, LeaseMode::new(write), kind, wait_ms)
     }
 
     fn vacate(sb: &VfsSuper, mount: Option<&VfsPath>) {

@@ -94,6 +94,11 @@ enum mfs_code {
 #define MFS_INCOHERENT	0x100	/* the server cannot keep shared writable mappings coherent */
 #define MFS_OWN_DEVICE	0x200	/* st_dev may differ from that of other files of the mount */
 
+/* The kinds of local access, for mfs_admit(). */
+#define MFS_ACCESS_METADATA	0	/* does not wait for writeback that waits for space */
+#define MFS_ACCESS_CONTENT	1
+#define MFS_ACCESS_COUNTED	2	/* delays the activation of leases while it runs */
+
 /* The device of a node's root directory, in struct mfs_attr. */
 #define MFS_ROOT_DEVICE	0
 
@@ -329,7 +334,7 @@ void mfs_close(void *state);
 bool mfs_is_intact(struct file *file);
 long mfs_acquire_lease(struct file *file, bool write, bool required);
 struct file *mfs_local_file(struct file *file);
-bool mfs_admit(struct inode *inode, bool write, bool counted, u32 wait_ms);
+bool mfs_admit(struct inode *inode, bool write, u32 kind, u32 wait_ms);
 void mfs_vacate(struct super_block *sb, const struct path *mount);
 void mfs_keep_deleted(u64 file);
 void mfs_recall_all(void);

@@ -58,6 +58,7 @@ struct super_block;
 struct vfsmount;
 
 int __openmosix_recall_leases(struct inode *inode, bool write);
+int __openmosix_recall_metadata(struct inode *inode, bool write);
 int __openmosix_try_recall(struct inode *inode, bool will_retry);
 void __openmosix_begin_write(struct inode *inode);
 bool openmosix_try_write(struct inode *inode);
@@ -70,6 +71,10 @@ unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, u
 /* Waits until no lease conflicts with reading @inode, or with changing it if @write is true. */
 #define openmosix_recall_leases(inode, write) \
 	({ openmosix_is_leased(inode) ? __openmosix_recall_leases(inode, write) : 0; })
+
+/* The same for attributes and names. Does not wait for a client's data that waits for space. */
+#define openmosix_recall_metadata(inode, write) \
+	({ openmosix_is_leased(inode) ? __openmosix_recall_metadata(inode, write) : 0; })
 
 /* The counterpart of try_break_deleg(). The caller holds i_rwsem. */
 #define openmosix_try_recall(inode, will_retry) \
@@ -105,6 +110,7 @@ unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, u
 /* Even an empty "if" in this expression changes the object code of do_dentry_open(). */
 #define openmosix_recall_leases(inode, write)	({ 0; })
 #endif
+#define openmosix_recall_metadata(inode, write)	openmosix_recall_leases(inode, write)
 #define openmosix_try_recall(inode, will_retry)	openmosix_recall_leases(inode, true)
 #define openmosix_recall_victim(inode, di)	openmosix_recall_leases(inode, true)
 #define openmosix_inode_lock(inode) do {					\

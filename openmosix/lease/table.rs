@@ -108,12 +108,9 @@ pub(crate) struct GrantedLease {
     users: u32,
     /// A write has waited for it. If its task is killed, that write proceeds without admission.
     has_blocked_write: bool,
-    /// Set while its writeback waits for space on the disk.
-    stall: Option<HolderOpens>,
+    /// Its writeback waits for space on the disk.
+    is_stalled: bool,
 }
-
-/// How often the holder of a lease has its file open: read-only, and writable.
-pub(crate) type HolderOpens = (u32, u32);
 
 /// A recall that the holder has not answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -250,7 +247,7 @@ impl<M: MapFamily> LeaseTable<M> {
             stage,
             users: 0,
             has_blocked_write: false,
-            stall: None,
+            is_stalled: false,
         };
         self.leases.insert((file, id), lease).inspect_err(|_| {
             self.held.remove((holder, id));
@@ -462,24 +459,32 @@ impl<M: MapFamily> LeaseTable<M> {
     }
 
     /// Records whether the disk has refused the latest writeback under a lease.
-    pub(crate) fn set_stall(&mut self, holder: HolderId, id: LeaseId, stall: Option<HolderOpens>) {
+    pub(crate) fn set_stalled(&mut self, holder: HolderId, id: LeaseId, is_stalled: bool) {
         if let Some((_, lease)) = self.find(holder, id) {
-            lease.stall = stall;
-            self.has_news |= stall.is_some();
+            lease.is_stalled = is_stalled;
+            self.has_news |= is_stalled;
         }
     }
 
     /// Returns the holder whose writeback to `file` waits for space.
-    pub(crate) fn stall(&self, file: FileKey) -> Option<(HolderId, HolderOpens)> {
+    pub(crate) fn stalled_holder(&self, file: FileKey) -> Option<HolderId> {
         let mut leases = self.leases.group(file);
-        leases.find_map(|(_, lease)| Some((lease.holder, lease.stall?)))
+        leases.find_map(|(_, lease)| lease.is_stalled.then_some(lease.holder))
+    }
+
+    /// Like [`Self::admit`], for an access to the attributes or the name of a file. It passes a
+    /// stalled lease, so that `du` and `rm` work on a full disk.
+    pub(crate) fn admit_metadata(&mut self, access: &FileAccess<'_>, now: u64) -> bool {
+        let is_stalled = self.stalled_holder(access.file).is_some();
+        // After a change, the holder must cease to trust its attributes.
+        is_stalled && access.mode == LeaseMode::Read || self.admit(access, now) || is_stalled
     }
 
     /// Ends the I/O of a successful [`Self::begin_use`].
     pub(crate) fn end_use(&mut self, holder: HolderId, id: LeaseId, now: u64) {
         let has_written = self.find(holder, id).is_some_and(|(_, lease)| {
             lease.users = lease.users.saturating_sub(1);
-            lease.mode == LeaseMode::Write && lease.stall.is_none()
+            lease.mode == LeaseMode::Write && !lease.is_stalled
         });
         if let (true, Some(record)) = (has_written, self.holders.get_mut((holder, 0))) {
             record.written_at = now;

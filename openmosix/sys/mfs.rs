@@ -95,6 +95,10 @@ const _: () = {
 /// In [`FileAttributes::flags`]: the server maps the client's root to nobody.
 pub(crate) const SQUASHED: u32 = bindings::MFS_SQUASHED;
 
+/// The kinds of local access that differ from a plain one: see `mfs_admit()`.
+pub(crate) const ACCESS_METADATA: u32 = bindings::MFS_ACCESS_METADATA;
+pub(crate) const ACCESS_COUNTED: u32 = bindings::MFS_ACCESS_COUNTED;
+
 /// In open flags: the file is opened by `execve()`.
 pub(crate) const OPEN_EXEC: u32 = 1 << 5;
 

@@ -270,10 +270,23 @@ static noinline loff_t seek_at_server(struct file *file, loff_t pos, int whence)
 	return pos < 0 ? pos : vfs_setpos(file, pos, inode->i_sb->s_maxbytes);
 }
 
+/* Unlike a request for attributes, a seek waits for the data of another node that waits for space. */
+static noinline int refresh_size(struct file *file)
+{
+	struct mfs_call call = { .request = { .code = MFS_SEEK, .pos = -1, .flags = SEEK_DATA } };
+	struct inode *inode = file_inode(file);
+	long error;
+
+	if (mfs_lease(inode, false) || READ_ONCE(mfs_inode(inode)->refusal))
+		return 0;
+	error = mfs_do_file(file, &call);
+	return call.reply.target.attr.mode ? 0 : error;
+}
+
 static loff_t llseek(struct file *file, loff_t pos, int whence)
 {
 	struct inode *inode = file_inode(file);
-	int error = whence == SEEK_END && !mfs_lease(inode, false) ? mfs_refresh(inode) : 0;
+	int error = whence == SEEK_END ? refresh_size(file) : 0;
 
 	if ((whence == SEEK_DATA || whence == SEEK_HOLE) && !READ_ONCE(mfs_inode(inode)->refusal))
 		return seek_at_server(file, pos, whence);
@@ -282,12 +295,10 @@ static loff_t llseek(struct file *file, loff_t pos, int whence)
 
 void __openmosix_refresh_size(struct file *file)
 {
-	struct inode *inode = file_inode(file);
-
 	if (file->f_op != &mfs_file_operations)
-		openmosix_recall_leases(inode, false);
-	else if (!mfs_lease(inode, false))
-		mfs_refresh(inode);
+		openmosix_recall_leases(file_inode(file), false);
+	else
+		refresh_size(file);
 }
 
 static int fsync(struct file *file, loff_t start, loff_t end, int datasync)
@@ -350,7 +361,7 @@ static ssize_t copy_at_server(u16 code, struct file *from, loff_t source_pos, st
 
 	if (from->f_op != to->f_op || mfs_super(other)->server != mfs_super(sb)->server)
 		return -EXDEV;
-	/* The server would not wait for data of this node that waits for space. */
+	/* The server would wait for data of the source that waits for space. */
 	return mfs_write_back(file_inode(from), 0, LLONG_MAX) ?: mfs_do_file(to, &call);
 }
 

@@ -38,12 +38,12 @@
 #define DEADLOCK_SLICES	20
 
 /* Ends the leases that conflict with an access. Returns whether all ended within @wait_ms. */
-static bool admit(struct inode *inode, bool write, bool counted, u32 wait_ms)
+static bool admit(struct inode *inode, bool write, u32 kind, u32 wait_ms)
 {
 	if (write)
 		__openmosix_break_leases(inode);
 	return !openmosix_has_mark(inode, OPENMOSIX_MARK_BLOCKING) ||
-	       mfs_admit(inode, write, counted, wait_ms);
+	       mfs_admit(inode, write, kind, wait_ms);
 }
 
 static bool holds_inode_lock(struct inode *inode)
@@ -67,14 +67,14 @@ static bool prepare_restart(void)
 	return true;
 }
 
-int __openmosix_recall_leases(struct inode *inode, bool write)
+static int recall(struct inode *inode, bool write, u32 kind)
 {
 	/* Writeback needs i_rwsem, under which nfsd reads attributes. */
 	if (!write && holds_inode_lock(inode)) {
-		admit(inode, false, false, 0);
+		admit(inode, false, kind, 0);
 		return 0;
 	}
-	while (!admit(inode, write, false, SLICE_MS)) {
+	while (!admit(inode, write, kind, SLICE_MS)) {
 		if (fatal_signal_pending(current))
 			return -EINTR;
 		/* A pending freeze blocks the writeback, and waits for the caller's write access. */
@@ -84,14 +84,32 @@ int __openmosix_recall_leases(struct inode *inode, bool write)
 	}
 	return 0;
 }
+
+/* nfsd truncates a file by a change of its attributes. */
+static u32 metadata_kind(bool write)
+{
+	return write && current->flags & PF_KTHREAD && !current->openmosix_exemption ?
+	       MFS_ACCESS_CONTENT : MFS_ACCESS_METADATA;
+}
+
+int __openmosix_recall_leases(struct inode *inode, bool write)
+{
+	return recall(inode, write, MFS_ACCESS_CONTENT);
+}
 EXPORT_SYMBOL(__openmosix_recall_leases);
+
+int __openmosix_recall_metadata(struct inode *inode, bool write)
+{
+	return recall(inode, write, metadata_kind(write));
+}
+EXPORT_SYMBOL(__openmosix_recall_metadata);
 
 int __openmosix_try_recall(struct inode *inode, bool will_retry)
 {
 	/* bind() and overlayfs do not retry. Returning a directory lease needs no i_rwsem. */
 	if (!will_retry && S_ISDIR(inode->i_mode))
 		return __openmosix_recall_leases(inode, true);
-	return admit(inode, true, false, 0) ? 0 : -EWOULDBLOCK;
+	return admit(inode, true, metadata_kind(true), 0) ? 0 : -EWOULDBLOCK;
 }
 EXPORT_SYMBOL(__openmosix_try_recall);
 
@@ -101,7 +119,7 @@ int openmosix_lock_unleased(struct inode *inode)
 	for (;;) {
 		int error = openmosix_recall_leases(inode, true) ?: inode_lock_killable(inode);
 
-		if (error || !openmosix_try_recall(inode, true))
+		if (error || !openmosix_is_leased(inode) || admit(inode, true, MFS_ACCESS_CONTENT, 0))
 			return error;
 		inode_unlock(inode);
 	}
@@ -120,7 +138,7 @@ static bool reader_blocks_writer(struct inode *inode)
  */
 static bool admit_counted(struct inode *inode, bool write, bool in_call)
 {
-	for (int slices = 0, blocked = 0; !admit(inode, write, true, 0); slices++) {
+	for (int slices = 0, blocked = 0; !admit(inode, write, MFS_ACCESS_COUNTED, 0); slices++) {
 		blocked = in_call && reader_blocks_writer(inode) ? blocked + 1 : 0;
 		if (blocked > DEADLOCK_SLICES) {
 			pr_warn_ratelimited("mfs: process %d reads a file into its own mapping while another node writes it\n",
@@ -130,7 +148,7 @@ static bool admit_counted(struct inode *inode, bool write, bool in_call)
 		if (fatal_signal_pending(current) || (current->flags & PF_EXITING && slices > EXIT_SLICES))
 			return false;
 		openmosix_end_write(inode);
-		admit(inode, write, true, SLICE_MS);
+		admit(inode, write, MFS_ACCESS_COUNTED, SLICE_MS);
 		atomic_inc_return(&inode->i_openmosix);
 	}
 	return true;
@@ -145,7 +163,7 @@ EXPORT_SYMBOL(__openmosix_begin_write);
 
 bool openmosix_try_write(struct inode *inode)
 {
-	if ((atomic_inc_return(&inode->i_openmosix) >= 0 || admit(inode, true, true, 0)) &&
+	if ((atomic_inc_return(&inode->i_openmosix) >= 0 || admit(inode, true, MFS_ACCESS_COUNTED, 0)) &&
 	    sb_start_write_trylock(inode->i_sb))
 		return true;
 	openmosix_end_write(inode);
@@ -169,7 +187,7 @@ vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
 	     inode->i_sb->s_flags & SB_NOUSER))
 		return 0;
 	*counted = get_file(vma->vm_file);
-	if (atomic_inc_return(&inode->i_openmosix) >= 0 || admit(inode, write, true, 0))
+	if (atomic_inc_return(&inode->i_openmosix) >= 0 || admit(inode, write, MFS_ACCESS_COUNTED, 0))
 		return 0;
 	if (!fault_flag_allow_retry_first(flags))
 		return admit_counted(inode, write, in_call) ? 0 : VM_FAULT_SIGBUS;
@@ -200,7 +218,7 @@ void openmosix_recall_mountpoint(struct vfsmount *mnt)
 		;
 	parent = dget_parent(at.dentry);
 	if (openmosix_is_leased(d_inode(parent)))
-		mfs_admit(d_inode(parent), true, false, 0);
+		mfs_admit(d_inode(parent), true, MFS_ACCESS_METADATA, 0);
 	dput(parent);
 	path_put(&at);
 }

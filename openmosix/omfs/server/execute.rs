@@ -155,6 +155,7 @@ pub(crate) fn run(
     let [a, b, c, d] = request.exempt;
     let exemption = Exemption {
         all: false,
+        is_open: request.is(OpCode::Open) || request.is(OpCode::Create),
         holder: session.holder,
         leases: [a, b, c, d, target.id, found.id],
     };

@@ -213,8 +213,7 @@ impl Execution<'_> {
         }
         let (session, handle) = (self.session, self.request.handle);
         let is_stalled = session.is_hard() && rest.is_err_and(lacks_space);
-        let opens = is_stalled.then(|| session.handles.count_opens(file.path().inode()));
-        leases::set_stall(session.holder, handle, opens);
+        leases::set_stalled(session.holder, handle, is_stalled);
         // A failed write may have changed the time by which the client recognises the file.
         if rest.is_ok() {
             times.mtime = self.request.times.mtime;

@@ -21,7 +21,6 @@ use crate::{
         table::{
             FileAccess,
             HolderId,
-            HolderOpens,
             LeaseClaim, //
         },
         LeaseId,
@@ -37,6 +36,8 @@ use crate::{
                 VfsInode,
                 VfsPath, //
             },
+            ACCESS_COUNTED,
+            ACCESS_METADATA, //
         },
         vfs::LeaseMarks,
         wait::{
@@ -108,46 +109,40 @@ pub(super) fn wait_for_recalls(
     }
 }
 
-/// Returns whether `access` need not wait for writeback that waits for space, so that `du` and `rm`
-/// work on a full disk. An access to the content needs an open file, and the holder orders its own.
-fn passes_stall(state: &LeaseState, inode: &VfsInode, access: &FileAccess<'_>) -> bool {
-    let stall = state.table.stall(access.file).filter(|_| !access.counted);
-    stall.is_some_and(|(holder, (readers, writers))| {
-        holder == access.holder || !vfs::has_other_opens(inode, true, readers, writers)
-    })
-}
-
-/// See [`LeaseTable::set_stall`](crate::lease::table::LeaseTable::set_stall).
-pub(super) fn set_stall(holder: HolderId, id: LeaseId, stall: Option<HolderOpens>) {
-    locked(|state, _| state.table.set_stall(holder, id, stall));
+/// Records whether the disk has refused the latest writeback under a lease.
+pub(super) fn set_stalled(holder: HolderId, id: LeaseId, is_stalled: bool) {
+    locked(|state, _| state.table.set_stalled(holder, id, is_stalled));
 }
 
 /// Returns whether writeback to `inode` waits for space.
 pub(super) fn is_stalled(inode: &VfsInode) -> bool {
-    locked(|state, _| state.table.stall(inode.key()).is_some())
+    locked(|state, _| state.table.stalled_holder(inode.key()).is_some())
 }
 
 /// Recalls the leases that conflict with an access by the current task, and waits up to `ms`.
-pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, counted: bool, ms: u32) -> bool {
+pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, kind: u32, ms: u32) -> bool {
     let Exemption {
         all,
+        is_open,
         holder,
         leases,
     } = Exemption::current();
     let access = FileAccess {
         file: inode.key(),
         mode,
-        counted,
+        counted: kind == ACCESS_COUNTED,
         holder,
         exempt: &leases,
     };
     let waiter = current!().pid() as WaiterId;
     let mut has_waited = false;
     all || wait_for(Wait::Killable, ms, |state, now| {
-        let passes = passes_stall(state, inode, &access);
-        // A change that passes still makes the holder cease to trust its attributes.
-        let admitted =
-            passes && mode == LeaseMode::Read || state.table.admit(&access, now) || passes;
+        // The holder has to open a file to empty it.
+        let is_own_open = is_open && state.table.stalled_holder(access.file) == Some(holder);
+        let admitted = match kind == ACCESS_METADATA || is_own_open {
+            true => state.table.admit_metadata(&access, now),
+            false => state.table.admit(&access, now),
+        };
         let mut contention = Contention(&mut state.backoffs);
         if !admitted {
             let directory = vfs::is_directory(inode).then_some(waiter);
@@ -179,7 +174,6 @@ pub(super) fn under_lease(
 /// Returns whether an optional lease on `path` is worth trying.
 pub(super) fn may_offer(session: &FileSession, path: &VfsPath, mode: LeaseMode) -> bool {
     !locked(|state, now| Contention(&mut state.backoffs).is_paused(path.inode().fingerprint(), now))
-        && !is_stalled(path.inode())
         && !(mode == LeaseMode::Write && shutdown::has_begun())
         && vfs::is_leasable(path, mode == LeaseMode::Write, false)
         && (mode != LeaseMode::Write || !session.is_hard() || vfs::has_headroom(path))

@@ -218,7 +218,7 @@ entry_points! {
     mfs_local_file = local_file(file: &MfsFile) -> Option<Arc<VfsFile>>;
 
     /// Recalls the leases that conflict with an access. Returns whether all ended within `wait_ms`.
-    mfs_admit = admit(inode: &VfsInode, write: bool, counted: bool, wait_ms: u32) -> bool;
+    mfs_admit = admit(inode: &VfsInode, write: bool, kind: u32, wait_ms: u32) -> bool;
     /// Ends all leases below `mount`, or without one, the write leases on `sb`.
     mfs_vacate = vacate(sb: &VfsSuper, mount: Option<&VfsPath>);
     /// Links the inode at address `file`, if it still exists, for the hard clients that have it open.

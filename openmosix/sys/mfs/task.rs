@@ -64,6 +64,8 @@ pub(crate) fn serve_as<T>(cred: &Credential, work: impl FnOnce() -> T) -> T {
 pub(crate) struct Exemption {
     /// Recall nothing. For opens that do not access the file.
     pub(crate) all: bool,
+    /// The task only opens a file, which need not wait for the holder's stalled writeback.
+    pub(crate) is_open: bool,
     pub(crate) holder: HolderId,
     pub(crate) leases: [LeaseId; 6],
 }

@@ -70,17 +70,20 @@ def refused_writeback(cluster):
             client("write", blind, "uncached")
         # A rescued page would show this user the data of others.
         client("close", blind)
+        # These two cause the first refusals of their files.
+        other("size", "logs/unread")
+        cluster[1].must(["chmod", "640", DISK + "/logs/moved"], HEARD)
         for fd in files:
             client("close", fd, gives="ENOSPC")
         client("syncfs", log, gives="ENOSPC")
         client("fsync", log, gives="ENOSPC")
         client("write", log, "refused", gives="ENOSPC")
         client("rename", "logs/unread", "logs/complete", gives="ENOSPC")
-        client("cat", "logs/unread", gives="unread")
 
         other("size", "logs/log", gives=8192)
         client("pread", log, 8190, 5, gives="oonew")
         other.begin("cat", "logs/unread")
+        cluster[1].must(["du", DISK], HEARD)
         cluster[1].must(["chmod", "600", DISK + "/logs/log"], HEARD)
         client("size", "logs/log", gives=8195)
         client("write", log, "refused", gives="ENOSPC")
@@ -139,11 +142,13 @@ def ended_wait(cluster):
             client("close", fd, gives="ENOSPC")
         cluster[1].shell(f"cd {DISK}; chmod 600 removed emptied forced; fsfreeze -f .; fsfreeze -u .", HEARD)
         client("unlink", "removed")
-        emptied = client.open("emptied", os.O_WRONLY | os.O_TRUNC)
+        # The client has not looked this name up.
+        cluster[1].must(["mv", DISK + "/emptied", DISK + "/renamed"], HEARD)
+        emptied = client.open("renamed", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
         client("close", emptied)
         expect("the mount is in use", 32, cluster[2].run(["umount", "-cf", seen_from(2)], HEARD)["status"], 2)
-        for name in ("removed", "emptied"):
-            expect("the rescued file", "0 600\n" + name, take_local_rescue(cluster, name), 2)
+        for name, data in (("removed", "removed"), ("renamed", "emptied")):
+            expect("the rescued file", "0 600\n" + data, take_local_rescue(cluster, name), 2)
         client("cat", "forced", gives="")
         with rescuing(cluster, "forced"):
             fileops.free_disk(cluster[1])

@@ -61,14 +61,31 @@ fn a_lease_that_waits_for_space_is_not_revoked_and_delays_no_shutdown() {
         table.hear(HOLDER, now);
         assert!(table.renew(HOLDER, now));
         assert!(table.begin_use(HOLDER, 1, LeaseMode::Write));
-        table.set_stall(HOLDER, 1, Some((0, 1)));
+        table.set_stalled(HOLDER, 1, true);
         table.end_use(HOLDER, 1, now);
         assert!(!write(&mut table, now));
     }
-    assert_eq!(table.stall(1), Some((HOLDER, (0, 1))));
     assert_eq!(table.awaited_until(HOLDER, 0), OVERDUE_MS);
-    table.set_stall(HOLDER, 1, None);
-    assert_eq!(table.stall(1), None);
+}
+
+#[test]
+fn metadata_passes_a_stalled_lease_and_only_a_change_recalls_it() {
+    let mut table = with_leases(1);
+    let access = |mode| FileAccess {
+        file: 1,
+        mode,
+        counted: false,
+        holder: 0,
+        exempt: &[],
+    };
+    table.set_stalled(HOLDER, 1, true);
+    assert!(table.admit_metadata(&access(LeaseMode::Read), 0));
+    assert_eq!(recalls(&mut table, 0), []);
+    assert!(table.admit_metadata(&access(LeaseMode::Write), 0));
+    assert_eq!(recalls(&mut table, 0), [1]);
+    assert!(!table.admit(&access(LeaseMode::Read), 0));
+    table.set_stalled(HOLDER, 1, false);
+    assert!(!table.admit_metadata(&access(LeaseMode::Read), 0));
 }
 
 #[test]
