@@ -85,7 +85,7 @@ fn keep(server: &FileServer, call: &FileCall<'_>, former: Option<&FilePlace>) ->
     unwritten.keep(change, order, call.request().pos, call.size())
 }
 
-/// Decides what becomes of the data of a writeback that has failed with `error`.
+/// Keeps or gives up the data of a writeback that has failed with `error`.
 #[inline(never)]
 fn settle_failure(inode: &MfsInode, call: &mut FileCall<'_>, error: Error) -> Result {
     let (cache, server) = (inode.state(), inode.state().server);

@@ -20,7 +20,7 @@ use kernel::{
     sync::Arc, //
 };
 
-/// What becomes of data that the server has refused for lack of space.
+/// The fate of data that the server has refused for lack of space.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::omfs::client) enum RefusedData {
     #[default]
