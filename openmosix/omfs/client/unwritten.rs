@@ -118,13 +118,8 @@ fn store(
     prefix: &str,
     writes: &[RefusedWrite],
 ) -> Result {
-    // An attempt in vain would take the rest of the space from other programs. Btrfs reports none
-    // when it is short of metadata space, however much data fits.
-    let (free, needed) = (
-        free_space(requester, dir)?,
-        writes.iter().map(|it| it.len as u64).sum(),
-    );
-    if (1..needed).contains(&free) {
+    // An attempt in vain would take the rest of the space from other programs.
+    if free_space(requester, dir)? < writes.iter().map(|it| it.len as u64).sum() {
         return Err(ENOSPC);
     }
     let first = writes.first().ok_or(EINVAL)?;

@@ -159,6 +159,10 @@ def fill_disk(server):
 def free_disk(server):
     """Undo fill_disk(). ext4 reuses the blocks only after a journal commit."""
     server.shell(f"rm {DISK}/filler.*; sync -f {DISK}")
+    if server.cluster.disk == "btrfs":
+        # It creates no file until its cleaner has freed the empty block groups.
+        script = f"btrfs filesystem sync {DISK}; stat -f -c %a {DISK}"
+        until(lambda: "no free space", lambda: int(server.shell(script).split()[-1]))
 
 
 def stop_disk(cluster):
