@@ -290,6 +290,8 @@ static int start_writeback(struct inode *inode, struct writeback_control *contro
 	int error = iomap_writepages(&context);
 	struct batch *last = context.wb_ctx;
 
+	/* iomap itself ends the writeback of a folio that has no dirty blocks. */
+	mfs_wake_writers(inode);
 	if (last && direct)
 		write_batch(&last->work);
 	else if (last)
