@@ -176,7 +176,7 @@ def ended_wait(cluster):
 
 
 def unwritten_limit(cluster):
-    """A client moves data without a file to its own disk at 64 MiB, and its users' mappings keep working"""
+    """A client moves data without a file to its own disk at 64 MiB"""
     names = [f"large{number}" for number in range(5)]
     with exported(cluster, 2, tmpfs="size=200M", options="hard"), actors(cluster, 2) as (client,):
         with filled_after(cluster):
@@ -188,10 +188,8 @@ def unwritten_limit(cluster):
         cluster[2].shell(f"cd {seen_from(2)}; rm large*")
         sizes = "stat -c %s /var/tmp/large*.mfs-rescued 2>/dev/null || true"
         until(lambda: "no rescue", lambda: str(15 * MIB) in cluster[2].shell(sizes))
-        mapped = client.map("/mfs/1/tmp/mapped", 4096)
-        client("store", mapped, 0, "text")
         cluster[2].run(["umount", "-cf", seen_from(2)], LONG)
-        cluster[2].shell("rm /var/tmp/large*.mfs-rescued /mfs/1/tmp/mapped")
+        cluster[2].shell("rm /var/tmp/large*.mfs-rescued")
 
 
 def write_error(cluster):
