@@ -287,7 +287,7 @@ impl FileSystem for Omfs {
         file.state().local_file()
     }
 
-    fn admit(inode: &VfsInode, write: bool, kind: u32, wait_ms: u32) -> bool {
+    fn admit(inode: &VfsInode, write: bool, kind: u32, wait_ms: u32) -> Result<i64> {
         server::leases::admit(inode, LeaseMode::new(write), kind, wait_ms)
     }
 

@@ -37,7 +37,9 @@ enum mfs_code {
 	MFS_CREATE = 8,		/* at, name, flags: O_*, mode; the result is 1 for a new file */
 	MFS_TMPFILE,		/* at, flags: O_*, mode */
 	MFS_READ = 11,		/* handle, pos */
-	MFS_WRITE,		/* handle, pos, data, flags: RWF_APPEND, RWF_DSYNC, RWF_SYNC */
+	MFS_WRITE,		/* handle, pos, data, flags: RWF_APPEND, RWF_DSYNC, RWF_SYNC;
+				 * pos2: the cached size of a file that waits for space
+				 */
 	MFS_READDIR,		/* handle, pos; returns records of struct mfs_entry */
 	MFS_FSYNC,		/* handle, pos, len: last byte, flags: data only */
 	MFS_SEEK,		/* handle, pos, flags: SEEK_DATA or SEEK_HOLE */
@@ -334,7 +336,7 @@ void mfs_close(void *state);
 bool mfs_is_intact(struct file *file);
 long mfs_acquire_lease(struct file *file, bool write, bool required);
 struct file *mfs_local_file(struct file *file);
-bool mfs_admit(struct inode *inode, bool write, u32 kind, u32 wait_ms);
+long mfs_admit(struct inode *inode, bool write, u32 kind, u32 wait_ms);
 void mfs_vacate(struct super_block *sb, const struct path *mount);
 void mfs_keep_deleted(u64 file);
 void mfs_recall_all(void);
@@ -435,6 +437,7 @@ long mfs_vfs_lock(struct file *file, u16 node, struct mfs_lock *lock, u32 flags)
 bool mfs_vfs_take_lock_conflict(u16 node);
 bool mfs_vfs_has_lock_waiters(struct file *file);
 bool mfs_vfs_has_had_locks(struct inode *inode);
+long mfs_vfs_write_back(struct file *file, s64 pos, struct kvec data, const struct mfs_times *times);
 void mfs_vfs_start_writeback(struct file *file, s64 pos, size_t len);
 void mfs_vfs_delegate_times(struct file *file, bool delegated);
 void mfs_vfs_set_times(struct file *file, const struct mfs_times *times);

@@ -58,7 +58,8 @@ struct super_block;
 struct vfsmount;
 
 int __openmosix_recall_leases(struct inode *inode, bool write);
-int __openmosix_recall_metadata(struct inode *inode, bool write);
+int __openmosix_recall_metadata(struct inode *inode);
+loff_t openmosix_begin_stat(struct inode *inode);
 int __openmosix_try_recall(struct inode *inode, bool will_retry);
 void __openmosix_begin_write(struct inode *inode);
 bool openmosix_try_write(struct inode *inode);
@@ -72,9 +73,28 @@ unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, u
 #define openmosix_recall_leases(inode, write) \
 	({ openmosix_is_leased(inode) ? __openmosix_recall_leases(inode, write) : 0; })
 
-/* The same for attributes and names. Does not wait for a client's data that waits for space. */
-#define openmosix_recall_metadata(inode, write) \
-	({ openmosix_is_leased(inode) ? __openmosix_recall_metadata(inode, write) : 0; })
+/* The same for a change of attributes or names. Does not wait for data that waits for space. */
+#define openmosix_recall_metadata(inode) \
+	({ openmosix_is_leased(inode) ? __openmosix_recall_metadata(inode) : 0; })
+
+struct openmosix_stat_guard {
+	loff_t *size;
+	loff_t cached_size;
+};
+
+static inline void openmosix_end_stat(struct openmosix_stat_guard *guard)
+{
+	if (unlikely(guard->cached_size) && guard->cached_size > *guard->size)
+		*guard->size = guard->cached_size;
+}
+
+/*
+ * Recalls a write lease before the caller fills @stat. If a client's data waits for space instead,
+ * the size in @stat is raised to include that data when the caller returns.
+ */
+#define openmosix_guard_stat(inode, stat)					\
+	struct openmosix_stat_guard __stat_guard __cleanup(openmosix_end_stat) =	\
+		{ &(stat)->size, openmosix_is_leased(inode) ? openmosix_begin_stat(inode) : 0 }
 
 /* The counterpart of try_break_deleg(). The caller holds i_rwsem. */
 #define openmosix_try_recall(inode, will_retry) \
@@ -110,7 +130,8 @@ unsigned int openmosix_sync_range(struct file *file, loff_t start, loff_t end, u
 /* Even an empty "if" in this expression changes the object code of do_dentry_open(). */
 #define openmosix_recall_leases(inode, write)	({ 0; })
 #endif
-#define openmosix_recall_metadata(inode, write)	openmosix_recall_leases(inode, write)
+#define openmosix_recall_metadata(inode)	openmosix_recall_leases(inode, true)
+#define openmosix_guard_stat(inode, stat)	do { } while (0)
 #define openmosix_try_recall(inode, will_retry)	openmosix_recall_leases(inode, true)
 #define openmosix_recall_victim(inode, di)	openmosix_recall_leases(inode, true)
 #define openmosix_inode_lock(inode) do {					\

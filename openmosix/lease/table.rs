@@ -108,8 +108,18 @@ pub(crate) struct GrantedLease {
     users: u32,
     /// A write has waited for it. If its task is killed, that write proceeds without admission.
     has_blocked_write: bool,
-    /// Its writeback waits for space on the disk.
-    is_stalled: bool,
+    stall: Option<WritebackStall>,
+}
+
+/// A writeback that waits for space on the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct WritebackStall {
+    pub(crate) holder: HolderId,
+    pub(crate) lease: LeaseId,
+    /// The size of the file in bytes, including the data that waits.
+    pub(crate) size: i64,
+    /// The time of the latest attempt.
+    pub(crate) refused_at: u64,
 }
 
 /// A recall that the holder has not answered.
@@ -247,7 +257,7 @@ impl<M: MapFamily> LeaseTable<M> {
             stage,
             users: 0,
             has_blocked_write: false,
-            is_stalled: false,
+            stall: None,
         };
         self.leases.insert((file, id), lease).inspect_err(|_| {
             self.held.remove((holder, id));
@@ -458,24 +468,35 @@ impl<M: MapFamily> LeaseTable<M> {
         }
     }
 
-    /// Records whether the disk has refused the latest writeback under a lease.
-    pub(crate) fn set_stalled(&mut self, holder: HolderId, id: LeaseId, is_stalled: bool) {
+    /// Records the outcome of a writeback: the file's `size` on the holder if the data has to wait.
+    pub(crate) fn set_stalled(
+        &mut self,
+        holder: HolderId,
+        id: LeaseId,
+        size: Option<i64>,
+        now: u64,
+    ) {
         if let Some((_, lease)) = self.find(holder, id) {
-            lease.is_stalled = is_stalled;
-            self.has_news |= is_stalled;
+            lease.stall = size.map(|size| WritebackStall {
+                holder,
+                lease: id,
+                size,
+                refused_at: now,
+            });
+            self.has_news |= size.is_some();
         }
     }
 
-    /// Returns the holder whose writeback to `file` waits for space.
-    pub(crate) fn stalled_holder(&self, file: FileKey) -> Option<HolderId> {
-        let mut leases = self.leases.group(file);
-        leases.find_map(|(_, lease)| lease.is_stalled.then_some(lease.holder))
+    /// Returns the writeback to `file` that waits for space.
+    pub(crate) fn stall(&self, file: FileKey) -> Option<WritebackStall> {
+        self.leases.group(file).find_map(|(_, lease)| lease.stall)
     }
 
     /// Like [`Self::admit`], for an access to the attributes or the name of a file. It passes a
-    /// stalled lease, so that `du` and `rm` work on a full disk.
+    /// stalled lease, so that `du` and `rm` work on a full disk, unless the holder is silent.
     pub(crate) fn admit_metadata(&mut self, access: &FileAccess<'_>, now: u64) -> bool {
-        let is_stalled = self.stalled_holder(access.file).is_some();
+        let heard_at = (self.stall(access.file)).and_then(|it| self.heard_at(it.holder));
+        let is_stalled = heard_at.is_some_and(|heard| now < heard + REVOKE_MS);
         // After a change, the holder must cease to trust its attributes.
         is_stalled && access.mode == LeaseMode::Read || self.admit(access, now) || is_stalled
     }
@@ -484,7 +505,7 @@ impl<M: MapFamily> LeaseTable<M> {
     pub(crate) fn end_use(&mut self, holder: HolderId, id: LeaseId, now: u64) {
         let has_written = self.find(holder, id).is_some_and(|(_, lease)| {
             lease.users = lease.users.saturating_sub(1);
-            lease.mode == LeaseMode::Write && !lease.is_stalled
+            lease.mode == LeaseMode::Write && lease.stall.is_none()
         });
         if let (true, Some(record)) = (has_written, self.holders.get_mut((holder, 0))) {
             record.written_at = now;

@@ -92,9 +92,8 @@ const MAX_REFUSALS: u32 = 30;
 /// Executes an operation for C.
 pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<i64> {
     let request = call.request();
-    let discards = request.is(OpCode::Unlink)
-        || request.is(OpCode::Rename)
-        || request.is(OpCode::Truncate) && request.len == 0;
+    let removes = request.is(OpCode::Unlink) || request.is(OpCode::Rename);
+    let empties = request.is(OpCode::Truncate) && request.len == 0;
     match (call.files(), call.inodes()) {
         ([Some(file), _], _) if request.is(OpCode::Lock) => locking::call(file, call)?,
         (_, [Some(inode), ..])
@@ -102,9 +101,10 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
         {
             resume::write_back(inode, call)?
         }
-        _ => match call.surrender().filter(|_| discards) {
-            Some(file) => discard(server, file, call)?,
-            None => drop(execute(server, call)?),
+        _ => match call.surrender() {
+            Some(file) if removes => remove(server, file, call)?,
+            Some(file) if empties => empty(server, file, call)?,
+            _ => drop(execute(server, call)?),
         },
     }
     if call.request().is(OpCode::Syncfs) {
@@ -159,11 +159,29 @@ fn execute(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Optio
     }
 }
 
-/// Executes an operation that deletes or empties `file`, whose data may be waiting for space.
+/// Executes an operation that removes the name of `file`, whose data may be waiting for space.
 #[inline(never)]
-fn discard(server: &'static FileServer, file: &MfsInode, call: &mut FileCall<'_>) -> Result {
+fn remove(server: &'static FileServer, file: &MfsInode, call: &mut FileCall<'_>) -> Result {
+    let cache = file.state();
+    if !cache.waits_for_space() {
+        match execute(server, call) {
+            Err(error) if lacks_space(error) && cache.waits_for_space() => {}
+            result => return result.map(drop),
+        }
+    }
+    // The server may refuse, or the file may have a second name by now.
+    call.keep_lease();
+    execute(server, call)?;
+    cache.note_unlink();
+    // Let the server free the blocks. The next refusal ends the wait if the file is gone.
+    let _ = cache.surrender(file, false);
+    Ok(())
+}
+
+/// Executes an operation that empties `file`, whose data may be waiting for space.
+#[inline(never)]
+fn empty(server: &'static FileServer, file: &MfsInode, call: &mut FileCall<'_>) -> Result {
     let end_wait = || file.state().end_space_wait(RefusedData::Obsolete);
-    server.losses.check(call)?;
     let result = if end_wait() {
         execute(server, call)
     } else {
@@ -172,11 +190,12 @@ fn discard(server: &'static FileServer, file: &MfsInode, call: &mut FileCall<'_>
             result => return result.map(drop),
         }
     };
-    // The file still exists, without that data.
-    result.map(drop).inspect_err(|_| {
+    if result.is_err() && !file.state().resume_space_wait() {
+        // The file keeps its old content, and the data goes to a rescued file.
         file.state().note_loss();
         server.losses.note(&file.object(), ENOSPC);
-    })
+    }
+    result.map(drop)
 }
 
 /// A server that exports folders accepts a file only while it has its name in the cache. Looks the

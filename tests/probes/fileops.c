@@ -230,6 +230,7 @@ static long execute(char **arg)
 	OP("scatter", scatter(a, b));
 	OP("fill_truncate", fill(a, b) ?: ftruncate(a, 0));
 	OP("ftruncate", ftruncate(a, b));
+	OP("truncate", truncate(arg[1], b));
 	OP("fsync", fsync(a));
 	OP("sync_range", sync_file_range(a, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER));
 	OP("syncfs", syncfs(a));

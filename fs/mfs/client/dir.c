@@ -308,7 +308,8 @@ static void set_victim(struct mfs_call *call, struct dentry *victim)
 static void lose_name(struct inode *inode)
 {
 	mfs_changed(inode);
-	if (inode->i_nlink == 1)
+	/* A writeback that waited for space may have fetched the new count already. */
+	if (inode->i_nlink <= 1)
 		mfs_take_loss(inode);
 	guard(spinlock)(&inode->i_lock);
 	if (S_ISDIR(inode->i_mode))

@@ -226,6 +226,8 @@ static void write_batch(struct work_struct *work)
 	scoped_guard(spinlock, &inode->i_lock) {
 		mfs_get_times(inode, &call.request.times);
 		call.cred = get_cred(mfs_inode(inode)->writer);
+		/* The file ceases to grow at the first refusal. */
+		call.request.pos2 = mfs_inode(inode)->refusal ? i_size_read(inode) : 0;
 	}
 	while ((done = mfs_do(inode, &call)) == -ENOMEM)
 		schedule_timeout_killable(HZ / 10);

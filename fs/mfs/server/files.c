@@ -296,3 +296,26 @@ void mfs_vfs_set_times(struct file *file, const struct mfs_times *times)
 	inode_unlock(inode);
 	sb_end_write(inode->i_sb);
 }
+
+/*
+ * Writes cached data completely, so that the client learns the cause of a short write.
+ *
+ * The client recognises the file by its modification time, so a failure keeps the old one. Btrfs
+ * sets a time even then, which a concurrent writeback must not take for the old one.
+ */
+long mfs_vfs_write_back(struct file *file, s64 pos, struct kvec data, const struct mfs_times *times)
+{
+	struct mfs_times after_failure = *times;
+	long done = mutex_lock_killable(&file->f_pos_lock);
+
+	if (done)
+		return done;
+	mfs_vfs_mtime(&file->f_path, &after_failure.mtime);
+	while (data.iov_len && (done = mfs_vfs_write(file, &pos, data, 0)) > 0) {
+		data.iov_base += done;
+		data.iov_len -= done;
+	}
+	mfs_vfs_set_times(file, data.iov_len ? &after_failure : times);
+	mutex_unlock(&file->f_pos_lock);
+	return data.iov_len ? done ?: -EIO : 0;
+}

@@ -37,13 +37,19 @@
 /* How long a fault waits for a recall that its own task may be blocking. */
 #define DEADLOCK_SLICES	20
 
-/* Ends the leases that conflict with an access. Returns whether all ended within @wait_ms. */
-static bool admit(struct inode *inode, bool write, u32 kind, u32 wait_ms)
+/* Ends the leases that conflict with an access. Returns the result of mfs_admit(). */
+static long __admit(struct inode *inode, bool write, u32 kind, u32 wait_ms)
 {
 	if (write)
 		__openmosix_break_leases(inode);
-	return !openmosix_has_mark(inode, OPENMOSIX_MARK_BLOCKING) ||
-	       mfs_admit(inode, write, kind, wait_ms);
+	return openmosix_has_mark(inode, OPENMOSIX_MARK_BLOCKING) ?
+	       mfs_admit(inode, write, kind, wait_ms) : 0;
+}
+
+/* Returns whether the access may proceed after at most @wait_ms. */
+static bool admit(struct inode *inode, bool write, u32 kind, u32 wait_ms)
+{
+	return __admit(inode, write, kind, wait_ms) >= 0;
 }
 
 static bool holds_inode_lock(struct inode *inode)
@@ -67,14 +73,15 @@ static bool prepare_restart(void)
 	return true;
 }
 
-static int recall(struct inode *inode, bool write, u32 kind)
+/* Repeats __admit() until it has a result other than %-EAGAIN. */
+static long recall(struct inode *inode, bool write, u32 kind)
 {
+	long result;
+
 	/* Writeback needs i_rwsem, under which nfsd reads attributes. */
-	if (!write && holds_inode_lock(inode)) {
-		admit(inode, false, kind, 0);
-		return 0;
-	}
-	while (!admit(inode, write, kind, SLICE_MS)) {
+	if (!write && holds_inode_lock(inode))
+		return max(__admit(inode, false, kind, 0), 0);
+	while ((result = __admit(inode, write, kind, SLICE_MS)) == -EAGAIN) {
 		if (fatal_signal_pending(current))
 			return -EINTR;
 		/* A pending freeze blocks the writeback, and waits for the caller's write access. */
@@ -82,34 +89,39 @@ static int recall(struct inode *inode, bool write, u32 kind)
 		    prepare_restart())
 			return -ERESTARTNOINTR;
 	}
-	return 0;
+	return result;
 }
 
 /* nfsd truncates a file by a change of its attributes. */
-static u32 metadata_kind(bool write)
+static u32 metadata_kind(void)
 {
-	return write && current->flags & PF_KTHREAD && !current->openmosix_exemption ?
+	return current->flags & PF_KTHREAD && !current->openmosix_exemption ?
 	       MFS_ACCESS_CONTENT : MFS_ACCESS_METADATA;
 }
 
 int __openmosix_recall_leases(struct inode *inode, bool write)
 {
-	return recall(inode, write, MFS_ACCESS_CONTENT);
+	return min(recall(inode, write, MFS_ACCESS_CONTENT), 0);
 }
 EXPORT_SYMBOL(__openmosix_recall_leases);
 
-int __openmosix_recall_metadata(struct inode *inode, bool write)
+int __openmosix_recall_metadata(struct inode *inode)
 {
-	return recall(inode, write, metadata_kind(write));
+	return min(recall(inode, true, metadata_kind()), 0);
 }
 EXPORT_SYMBOL(__openmosix_recall_metadata);
+
+loff_t openmosix_begin_stat(struct inode *inode)
+{
+	return clamp(recall(inode, false, MFS_ACCESS_METADATA), 0, inode->i_sb->s_maxbytes);
+}
 
 int __openmosix_try_recall(struct inode *inode, bool will_retry)
 {
 	/* bind() and overlayfs do not retry. Returning a directory lease needs no i_rwsem. */
 	if (!will_retry && S_ISDIR(inode->i_mode))
 		return __openmosix_recall_leases(inode, true);
-	return admit(inode, true, metadata_kind(true), 0) ? 0 : -EWOULDBLOCK;
+	return admit(inode, true, metadata_kind(), 0) ? 0 : -EWOULDBLOCK;
 }
 EXPORT_SYMBOL(__openmosix_try_recall);
 

@@ -347,6 +347,7 @@ impl Redo {
                 request.options = lease.map_or(0, |_| option::UNDER_LEASE);
                 if request.is(OpCode::Write) {
                     (request.pos, request.len, request.flags) = (pos, outcome.len as u64, 0);
+                    request.pos2 = 0;
                 }
             });
             // XFS asks for space even if the file has its blocks.

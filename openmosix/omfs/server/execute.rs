@@ -153,9 +153,12 @@ pub(crate) fn run(
     let is_privileged = caller.is_privileged && rights.is_some_and(|rights| !rights.squash);
     let [target, found] = [(); 2].map(|()| DescribedFile::new(is_privileged));
     let [a, b, c, d] = request.exempt;
+    // A waiting change would hold locks on its node, and block the `rm` that makes room.
+    let may_fail = request.needs_write_access() && !request.wants(option::REOPEN);
     let exemption = Exemption {
         all: false,
         is_open: request.is(OpCode::Open) || request.is(OpCode::Create),
+        fails_after: may_fail.then(sys::machine::now_ms),
         holder: session.holder,
         leases: [a, b, c, d, target.id, found.id],
     };
@@ -542,7 +545,10 @@ impl Execution<'_> {
             ObjectOp::Removexattr(name) => vfs::removexattr(path, name),
             ObjectOp::Listxattr => self.response.fill(|buffer| vfs::listxattr(path, buffer)),
             ObjectOp::Getflags => self.response.fill(|buffer| vfs::getflags(path, buffer)),
-            ObjectOp::Setflags(flags) => vfs::setflags(path, flags),
+            ObjectOp::Setflags(flags) => {
+                vfs::recall(path.inode(), false)?;
+                vfs::setflags(path, flags)
+            }
         }
     }
 }

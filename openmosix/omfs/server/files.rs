@@ -99,7 +99,8 @@ impl Execution<'_> {
     /// Returns the file from which the request copies.
     fn source(&self) -> Result<Arc<VfsFile>> {
         self.admit_handle(self.request.handle2, false)?;
-        self.readable(self.request.handle2)
+        let file = self.readable(self.request.handle2)?;
+        vfs::recall(file.path().inode(), false).and(Ok(file))
     }
 
     /// Returns the file of a handle through which the caller may read.
@@ -157,7 +158,10 @@ impl Execution<'_> {
             HandleOp::Seek { .. } if vfs::is_directory(file.path().inode()) => Err(EINVAL),
             HandleOp::Seek { pos, whence } => vfs::seek(&file, pos, whence as i32),
             HandleOp::Truncate { size } => vfs::ftruncate(&file, size),
-            HandleOp::Fallocate { mode, pos, len } => vfs::fallocate(&file, mode, pos, len),
+            HandleOp::Fallocate { mode, pos, len } => {
+                vfs::recall(file.path().inode(), false)?;
+                vfs::fallocate(&file, mode, pos, len)
+            }
             HandleOp::Copy {
                 pos,
                 source_pos,
@@ -202,30 +206,21 @@ impl Execution<'_> {
         }
     }
 
-    /// Writes cached data completely, so that the client learns the cause of a short write.
-    fn write_back(&self, file: &VfsFile, mut pos: i64, data: &[u8]) -> Result<i64> {
+    /// Writes cached data. Its lease is stalled while the client repeats a refused request.
+    fn write_back(&self, file: &VfsFile, pos: i64, data: &[u8]) -> Result<i64> {
         fault_inject::hit(Point::FileWriteback).map_err(|_| ENOMEM)?;
-        let (mut rest, start, mut times) = (Ok(data), pos, self.request.times);
-        vfs::mtime(file.path(), &mut times.mtime);
-        while let Ok(part @ [_, ..]) = rest {
-            rest = vfs::write(file, &mut pos, part, 0)
-                .and_then(|done| part.get(done as usize..).filter(|_| done > 0).ok_or(EIO));
-        }
+        let size = i64::try_from(self.request.pos2).map_err(|_| EINVAL)?;
+        let result = vfs::write_back(file, pos, data, &self.request.times);
         let (session, handle) = (self.session, self.request.handle);
-        let is_stalled = session.is_hard() && rest.is_err_and(lacks_space);
-        leases::set_stalled(session.holder, handle, is_stalled);
-        // A failed write may have changed the time by which the client recognises the file.
-        if rest.is_ok() {
-            times.mtime = self.request.times.mtime;
-        }
-        vfs::set_times(file, &times);
-        rest?;
+        let is_stalled = session.is_hard() && size > 0 && result.is_err_and(lacks_space);
+        leases::set_stalled(session.holder, handle, is_stalled.then_some(size));
+        result?;
         count_writeback(data.len());
         if session.is_hard() && !vfs::has_headroom(file.path()) {
             session.handles.recall_optional(handle);
         }
         if data.len() == BULK {
-            vfs::start_writeback(file, start, data.len());
+            vfs::start_writeback(file, pos, data.len());
         }
         Ok(data.len() as i64)
     }

@@ -21,7 +21,8 @@ use crate::{
         table::{
             FileAccess,
             HolderId,
-            LeaseClaim, //
+            LeaseClaim,
+            WritebackStall, //
         },
         LeaseId,
         LeaseMode, //
@@ -109,24 +110,30 @@ pub(super) fn wait_for_recalls(
     }
 }
 
-/// Records whether the disk has refused the latest writeback under a lease.
-pub(super) fn set_stalled(holder: HolderId, id: LeaseId, is_stalled: bool) {
-    locked(|state, _| state.table.set_stalled(holder, id, is_stalled));
+/// Records the outcome of a writeback: the file's `size` on the holder if the data waits for space.
+pub(super) fn set_stalled(holder: HolderId, id: LeaseId, size: Option<i64>) {
+    locked(|state, now| state.table.set_stalled(holder, id, size, now));
 }
 
 /// Returns whether writeback to `inode` waits for space.
 pub(super) fn is_stalled(inode: &VfsInode) -> bool {
-    locked(|state, _| state.table.stalled_holder(inode.key()).is_some())
+    locked(|state, _| state.table.stall(inode.key()).is_some())
 }
 
 /// Recalls the leases that conflict with an access by the current task, and waits up to `ms`.
-pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, kind: u32, ms: u32) -> bool {
+/// Returns the result of `mfs_admit()`.
+pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, kind: u32, ms: u32) -> Result<i64> {
     let Exemption {
         all,
         is_open,
+        fails_after,
         holder,
         leases,
     } = Exemption::current();
+    if all {
+        return Ok(0);
+    }
+    let fails_after = fails_after.filter(|_| kind != ACCESS_COUNTED);
     let access = FileAccess {
         file: inode.key(),
         mode,
@@ -135,10 +142,11 @@ pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, kind: u32, ms: u32) -> bo
         exempt: &leases,
     };
     let waiter = current!().pid() as WaiterId;
-    let mut has_waited = false;
-    all || wait_for(Wait::Killable, ms, |state, now| {
+    let (mut has_waited, mut result) = (false, Err(EAGAIN));
+    wait_for(Wait::Killable, ms, |state, now| {
+        let is_own = |stall: WritebackStall| stall.holder == holder;
         // The holder has to open a file to empty it.
-        let is_own_open = is_open && state.table.stalled_holder(access.file) == Some(holder);
+        let is_own_open = is_open && state.table.stall(access.file).is_some_and(is_own);
         let admitted = match kind == ACCESS_METADATA || is_own_open {
             true => state.table.admit_metadata(&access, now),
             false => state.table.admit(&access, now),
@@ -152,8 +160,17 @@ pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, kind: u32, ms: u32) -> bo
             contention.extend(waiter, now, now);
         }
         has_waited = true;
-        admitted
-    })
+        // The writeback needs the size on the disk. Another mount of its node has no such data.
+        let stall = (state.table.stall(access.file))
+            .filter(|it| !(is_own(*it) && leases.contains(&it.lease)));
+        result = match (stall, fails_after) {
+            _ if admitted => Ok(stall.map_or(0, |it| it.size)),
+            (Some(stall), Some(time)) if stall.refused_at > time => Err(ENOSPC),
+            _ => return false,
+        };
+        true
+    });
+    result
 }
 
 /// Runs I/O under a lease. Fails with `ENOLINK` if the lease has ended.

@@ -64,6 +64,11 @@ impl<'a> FileCall<'a> {
         }
     }
 
+    /// Sends the operation without returning a lease first.
+    pub(crate) fn keep_lease(&mut self) {
+        self.0.surrender = core::ptr::null_mut();
+    }
+
     /// Sets the open file.
     pub(crate) fn set_file(&mut self, file: &'a MfsFile) {
         self.0.files[0] = file.as_ptr();

@@ -217,8 +217,10 @@ entry_points! {
     /// Returns the underlying file if the server is local.
     mfs_local_file = local_file(file: &MfsFile) -> Option<Arc<VfsFile>>;
 
-    /// Recalls the leases that conflict with an access. Returns whether all ended within `wait_ms`.
-    mfs_admit = admit(inode: &VfsInode, write: bool, kind: u32, wait_ms: u32) -> bool;
+    /// Recalls the leases that conflict with an access. Returns the file's size on a client whose
+    /// data waits for space, or 0. Fails with `EAGAIN` after `wait_ms`, and with `ENOSPC` if the
+    /// access may not wait for that data.
+    mfs_admit = admit(inode: &VfsInode, write: bool, kind: u32, wait_ms: u32) -> Result<i64>;
     /// Ends all leases below `mount`, or without one, the write leases on `sb`.
     mfs_vacate = vacate(sb: &VfsSuper, mount: Option<&VfsPath>);
     /// Links the inode at address `file`, if it still exists, for the hard clients that have it open.

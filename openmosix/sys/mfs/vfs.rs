@@ -305,6 +305,10 @@ vfs_calls! {
     has_lock_waiters = mfs_vfs_has_lock_waiters(file: &VfsFile) -> bool;
     /// Returns whether any program may have locked the file since the boot.
     has_had_locks = mfs_vfs_has_had_locks(inode: &VfsInode) -> bool;
+    /// Writes all of `data`, and stores the client's `times`.
+    write_back = mfs_vfs_write_back(file: &VfsFile, pos: i64, data: &[u8], times: &FileTimes) -> count;
+    /// Recalls the leases that conflict with an access, for a call whose own hook cannot fail.
+    recall = __openmosix_recall_leases(inode: &VfsInode, write: bool) -> count;
     start_writeback = mfs_vfs_start_writeback(file: &VfsFile, pos: i64, len: usize) -> ();
     /// Selects whether writes leave the timestamps to [`set_times`].
     delegate_times = mfs_vfs_delegate_times(file: &VfsFile, delegated: bool) -> ();

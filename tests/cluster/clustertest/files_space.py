@@ -71,7 +71,7 @@ def refused_writeback(cluster):
         # A rescued page would show this user the data of others.
         client("close", blind)
         # These two cause the first refusals of their files.
-        other("size", "logs/unread")
+        other("size", "logs/unread", gives=6)
         cluster[1].must(["chmod", "640", DISK + "/logs/moved"], HEARD)
         for fd in files:
             client("close", fd, gives="ENOSPC")
@@ -80,7 +80,7 @@ def refused_writeback(cluster):
         client("write", log, "refused", gives="ENOSPC")
         client("rename", "logs/unread", "logs/complete", gives="ENOSPC")
 
-        other("size", "logs/log", gives=8192)
+        other("size", "logs/log", gives=8195)
         client("pread", log, 8190, 5, gives="oonew")
         other.begin("cat", "logs/unread")
         cluster[1].must(["du", DISK], HEARD)
@@ -100,6 +100,78 @@ def refused_writeback(cluster):
         expect("the files", "o" * 8192 + "newerunread", cluster[1].shell(f"cd {DISK}/logs; cat log unread"), 1)
         expect("the rescued files", [("logs/moved", "moved")], rescued(cluster), 1)
         expect("the file without a directory", "1000 600\njob", take_local_rescue(cluster, "job"), 2)
+
+
+def second_writer(cluster):
+    """Other nodes see the size of data that waits for space, and their changes fail instead of waiting"""
+    with hard(cluster, 2, 3), actors(cluster, 1, 2, 3) as (server, client, other):
+        local, remote = server.open("table"), other.open("table")
+        # A mapping gets its lease although other programs have the file open.
+        fd = client.map("table", 1)
+        with filled_after(cluster):
+            client("store", fd, 0, "a")
+            client("pwrite", fd, 8192, "row")
+            log = client.dirty("log", "first")
+        server("size", "table", gives=8195)
+        other("size", "table", gives=8195)
+        server.begin("pwrite", local, 8195, "next")
+        other("pwrite", remote, 8195, "next", gives="ENOSPC")
+        other("ftruncate", remote, 0, gives="ENOSPC")
+        other("open", "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, gives="ENOSPC")
+        cluster[3].shell(f"cd {seen_from(3)}; test -s log; ls -l", HEARD)
+        # A mount with other options has its own inodes.
+        second = cluster[2].shell(f"""mkdir -p /run/soft; mount -t mfs mfs /run/soft; trap 'cd /; umount -R /run/soft' EXIT
+            cd /run/soft/1{DISK}; stat -c %s table; ! printf next 2>&1 >>table""", HEARD)
+        expect("the size in a second mount", "8195", second.split()[0], 2)
+        fileops.free_disk(cluster[1])
+        other("close", other.open("log", os.O_WRONLY))
+        server.returns(0)
+        client("close", log)
+        other("pread", remote, 8192, 9, gives="rownext")
+        other("cat", "log", gives="first")
+
+
+def surviving_name(cluster):
+    """Data keeps waiting for space after a failed unlink(), a killed truncate(), or the removal of a second name"""
+    with hard(cluster, 2), actors(cluster, 1, 2, 2) as (server, client, victim):
+        client("mkdir", "fixed")
+        with filled_after(cluster):
+            files = [client.dirty(path, "data") for path in ("fixed/log", "log")]
+        for fd in files:
+            client("fsync", fd, gives="ENOSPC")
+            client("close", fd, gives="ENOSPC")
+        cluster[1].must(["chattr", "+i", DISK + "/fixed"])
+        client("unlink", "fixed/log", gives="EPERM")
+        with fileops.armed(cluster[1], "file-writeback", REFUSALS):
+            victim.begin("truncate", "fixed/log", 0)
+            cluster[2].must(["kill", "-KILL", str(victim.process.pid)])
+            victim.process.finish(HEARD)
+            server("link", "log", "archive")
+            client.begin("unlink", "log")
+        client.returns(0)
+        fileops.free_disk(cluster[1])
+        for path in ("fixed/log", "archive"):
+            server("cat", path, gives="data")
+        expect("the rescued files", [], rescued(cluster), 1)
+
+
+def refused_batches(cluster):
+    """After an outage, a client does not take its concurrent refused writes for another program's change"""
+    with hard(cluster, 2), actors(cluster, 2) as (client,):
+        with filled_after(cluster):
+            files = [client.open(f"file{number}") for number in range(4)]
+            for fd in files:
+                client("scatter", fd, 64)
+        for fd in files:
+            client("fsync", fd, gives="ENOSPC")
+        with disconnected(cluster, 2):
+            cluster[1].shell(f"cat {DISK}/file? >/dev/null", LOST)
+            fileops.free_disk(cluster[1])
+        for fd in files:
+            # The reply to an attempt from before the outage may still arrive.
+            expect("the first fsync()", True, client.attempt("fsync", fd) in (0, "ENOSPC"), 2)
+            client("fsync", fd)
+        expect("the rescued files", [], rescued(cluster), 1)
 
 
 def full_database(cluster):
@@ -141,11 +213,13 @@ def ended_wait(cluster):
         for fd in files:
             client("close", fd, gives="ENOSPC")
         cluster[1].shell(f"cd {DISK}; chmod 600 removed emptied forced; fsfreeze -f .; fsfreeze -u .", HEARD)
+        losses = cluster[2].must(["dmesg"]).count("mfs: lost")
         client("unlink", "removed")
         # The client has not looked this name up.
         cluster[1].must(["mv", DISK + "/emptied", DISK + "/renamed"], HEARD)
         emptied = client.open("renamed", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
         client("close", emptied)
+        expect("the reported losses", losses, cluster[2].must(["dmesg"]).count("mfs: lost"), 2)
         expect("the mount is in use", 32, cluster[2].run(["umount", "-cf", seen_from(2)], HEARD)["status"], 2)
         for name, data in (("removed", "removed"), ("renamed", "emptied")):
             expect("the rescued file", "0 600\n" + data, take_local_rescue(cluster, name), 2)
@@ -262,6 +336,7 @@ def little_space(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (refused_writeback, full_database, ended_wait, unwritten_limit, write_error, failed_disk, little_space):
+    for run in (refused_writeback, second_writer, surviving_name, refused_batches, full_database, ended_wait,
+                unwritten_limit, write_error, failed_disk, little_space):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
-               debug=run in (refused_writeback, ended_wait, failed_disk))
+               debug=run in (refused_writeback, second_writer, ended_wait, failed_disk))

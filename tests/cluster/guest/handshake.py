@@ -8,7 +8,7 @@ import socket
 import struct
 
 MAGIC = b"openMosi"
-VERSION = 27
+VERSION = 28
 CONTROL = 1
 HELLO, PROOF = 64, 32
 

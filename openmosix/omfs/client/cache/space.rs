@@ -25,7 +25,7 @@ use kernel::{
 pub(in crate::omfs::client) enum RefusedData {
     #[default]
     Waits,
-    /// A program on this node is deleting or emptying the file.
+    /// A program on this node has deleted the file, or is emptying it.
     Obsolete,
     Lost,
 }
@@ -38,6 +38,8 @@ pub(super) struct SpaceWait {
     /// Counts those answers.
     pub(super) refusals: u32,
     fate: RefusedData,
+    /// A program on this node has removed a name of the file.
+    is_unlinked: bool,
     /// The file's name at the first refusal.
     place: Option<Arc<FilePlace>>,
 }
@@ -57,12 +59,15 @@ impl InodeCache {
         inode: &MfsInode,
         error: Error,
     ) -> RefusedData {
-        let is_gone = inode.names() == 0 && !self.server.open_files.contains(self);
+        // Only the server knows whether another node has linked the file.
+        let links = self.state.lock().attr.nlink;
+        let is_gone = links == 0 && !self.server.open_files.contains(self);
         let is_hopeless = is_gone || !self.server.is_hard() || shutdown::has_begun();
         let place = inode.place().and_then(|it| Arc::new(it, GFP_KERNEL).ok());
         let (fate, is_first) = self.state.update(|state| {
             let space = &mut state.space;
             let fate = match space.fate {
+                RefusedData::Waits if is_gone && space.is_unlinked => RefusedData::Obsolete,
                 RefusedData::Waits if is_hopeless => RefusedData::Lost,
                 fate => fate,
             };
@@ -97,6 +102,21 @@ impl InodeCache {
     /// Returns the name that the file has had when its data began to wait.
     pub(in crate::omfs::client) fn place_at_refusal(&self) -> Option<Arc<FilePlace>> {
         self.state.lock().space.place.clone()
+    }
+
+    /// Records that this node has removed a name of the file.
+    pub(in crate::omfs::client) fn note_unlink(&self) {
+        self.state.lock().space.is_unlinked = true;
+    }
+
+    /// Undoes [`Self::end_space_wait`]. Returns false if that is too late.
+    pub(in crate::omfs::client) fn resume_space_wait(&self) -> bool {
+        let space = &mut self.state.lock().space;
+        let is_intact = space.refusal.is_some();
+        if is_intact && space.fate == RefusedData::Obsolete {
+            space.fate = RefusedData::Waits;
+        }
+        is_intact
     }
 
     /// Ends the wait for space at the next refusal. Returns false if no data waits.

@@ -61,7 +61,10 @@ fn a_lease_that_waits_for_space_is_not_revoked_and_delays_no_shutdown() {
         table.hear(HOLDER, now);
         assert!(table.renew(HOLDER, now));
         assert!(table.begin_use(HOLDER, 1, LeaseMode::Write));
-        table.set_stalled(HOLDER, 1, true);
+        table.set_stalled(HOLDER, 1, Some(7), now);
+        let stall = table.stall(1).unwrap();
+        assert_eq!((stall.holder, stall.lease), (HOLDER, 1));
+        assert_eq!((stall.size, stall.refused_at), (7, now));
         table.end_use(HOLDER, 1, now);
         assert!(!write(&mut table, now));
     }
@@ -78,14 +81,21 @@ fn metadata_passes_a_stalled_lease_and_only_a_change_recalls_it() {
         holder: 0,
         exempt: &[],
     };
-    table.set_stalled(HOLDER, 1, true);
+    table.set_stalled(HOLDER, 1, Some(7), 0);
     assert!(table.admit_metadata(&access(LeaseMode::Read), 0));
     assert_eq!(recalls(&mut table, 0), []);
     assert!(table.admit_metadata(&access(LeaseMode::Write), 0));
     assert_eq!(recalls(&mut table, 0), [1]);
     assert!(!table.admit(&access(LeaseMode::Read), 0));
-    table.set_stalled(HOLDER, 1, false);
+    table.set_stalled(HOLDER, 1, None, 0);
     assert!(!table.admit_metadata(&access(LeaseMode::Read), 0));
+
+    // The size of a silent holder would not last.
+    table.set_stalled(HOLDER, 1, Some(7), 0);
+    assert!(table.admit_metadata(&access(LeaseMode::Read), REVOKE_MS - 1));
+    assert!(table.stall(1).is_some());
+    assert!(table.admit_metadata(&access(LeaseMode::Read), REVOKE_MS));
+    assert_eq!(table.stall(1), None);
 }
 
 #[test]
