@@ -179,6 +179,8 @@ pub(crate) struct LeaseTable<M: MapFamily> {
     /// By holder and zero.
     holders: M::Map<HolderRecord>,
     has_news: bool,
+    /// No access revokes a stalled lease before this time, since its holder cannot reach this node.
+    pub(crate) keeps_stalled_until: u64,
     /// The leases for which no access waits. The methods below concern only the others.
     pub(crate) nonblocking: NonBlockingLeases<M>,
 }
@@ -413,11 +415,9 @@ impl<M: MapFamily> LeaseTable<M> {
 
     /// A holder's own request must not cost it a lease in an outage that its session survives.
     fn reclaim_for(&mut self, waiter: HolderId, holder: HolderId, id: LeaseId, now: u64) -> bool {
-        if waiter == holder
-            && self
-                .heard_at(holder)
-                .is_some_and(|heard| now < heard + SESSION_MS)
-        {
+        let has_session = (self.heard_at(holder)).is_some_and(|heard| now < heard + SESSION_MS);
+        let is_stalled = (self.find(holder, id)).is_some_and(|(_, it)| it.stall.is_some());
+        if waiter == holder && has_session || is_stalled && now < self.keeps_stalled_until {
             self.recall(holder, id, now);
             return false;
         }
@@ -496,7 +496,7 @@ impl<M: MapFamily> LeaseTable<M> {
     /// stalled lease, so that `du` and `rm` work on a full disk, unless the holder is silent.
     pub(crate) fn admit_metadata(&mut self, access: &FileAccess<'_>, now: u64) -> bool {
         let heard_at = (self.stall(access.file)).and_then(|it| self.heard_at(it.holder));
-        let is_stalled = heard_at.is_some_and(|heard| now < heard + REVOKE_MS);
+        let is_stalled = heard_at.is_some_and(|heard| now < self.keeps_stalled_until.max(heard + REVOKE_MS));
         // After a change, the holder must cease to trust its attributes.
         is_stalled && access.mode == LeaseMode::Read || self.admit(access, now) || is_stalled
     }

@@ -18,6 +18,9 @@
 /* The pause before a refused batch is sent again. */
 #define RETRY_DELAY	HZ
 
+/* Counts the refusals of all files, so that a sync waits for one round of attempts only. */
+atomic64_t mfs_refusals;
+
 /** mfs_submit_batch - have a worker write @batch back */
 void mfs_submit_batch(struct batch *batch)
 {
@@ -79,7 +82,7 @@ void mfs_postpone_batch(struct batch *batch, int refusal, bool was_queued)
 	list_add(&batch->link, &mfs->backlog);
 	WRITE_ONCE(mfs->backlog_size, mfs->backlog_size + batch->size);
 	WRITE_ONCE(mfs->refusal, refusal);
-	WRITE_ONCE(mfs->refusals, mfs->refusals + 1);
+	WRITE_ONCE(mfs->refused_at, atomic64_inc_return(&mfs_refusals));
 	mfs->batches -= was_queued;
 	/* The retry takes the file's only place. */
 	if (!mfs->batches) {
@@ -102,17 +105,17 @@ int mfs_limit_backlog(struct inode *inode)
  * mfs_wait_for_folio - wait killably for the writeback of a folio
  * @folio: the folio of @inode
  * @inode: the file
- * @refusals: the file's count of refusals when the caller began
+ * @since: the value of mfs_refusals when the caller began
  *
  * Return: 0, %-EINTR, or the error with which the server has refused a batch since.
  */
-int mfs_wait_for_folio(struct folio *folio, struct inode *inode, unsigned int refusals)
+int mfs_wait_for_folio(struct folio *folio, struct inode *inode, s64 since)
 {
 	struct mfs_inode *mfs = mfs_inode(inode);
 	int refusal = 0;
 
 	if (wait_var_event_killable(&mfs->backlog, !folio_test_writeback(folio) ||
-				    (READ_ONCE(mfs->refusals) != refusals &&
+				    (READ_ONCE(mfs->refused_at) > since &&
 				     (refusal = READ_ONCE(mfs->refusal)))))
 		return -EINTR;
 	return refusal;

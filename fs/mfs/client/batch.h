@@ -42,6 +42,6 @@ void mfs_submit_batch(struct batch *batch);
 void mfs_submit_next(struct inode *inode);
 void mfs_wake_writers(struct inode *inode);
 void mfs_postpone_batch(struct batch *batch, int refusal, bool was_queued);
-int mfs_wait_for_folio(struct folio *folio, struct inode *inode, unsigned int refusals);
+int mfs_wait_for_folio(struct folio *folio, struct inode *inode, s64 since);
 
 #endif

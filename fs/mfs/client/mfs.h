@@ -78,7 +78,7 @@ struct mfs_super {
  * @backlog_size: its number of bytes
  * @batches: the number of batches in that queue
  * @refusal: the server's error while a batch waits for space, or 0
- * @refusals: counts those errors
+ * @refused_at: the value of mfs_refusals after the last of those errors
  * @retry: sends that batch again
  * @flush: see mfs_write_back_detached()
  * @inode: the VFS inode
@@ -96,7 +96,7 @@ struct mfs_inode {
 	size_t backlog_size;
 	unsigned int batches;
 	int refusal;
-	unsigned int refusals;
+	s64 refused_at;
 	struct delayed_work retry;
 	struct work_struct flush;
 	struct inode inode;
@@ -187,6 +187,7 @@ int mfs_getattr(struct mnt_idmap *idmap, const struct path *path, struct kstat *
 int mfs_setattr(struct mnt_idmap *idmap, struct dentry *dentry, struct iattr *attr);
 
 /* backlog.c */
+extern atomic64_t mfs_refusals;
 int mfs_limit_backlog(struct inode *inode);
 void mfs_retry_work(struct work_struct *work);
 
@@ -257,6 +258,7 @@ dev_t mfs_bound_device(const struct path *at);
 extern const struct address_space_operations mfs_address_space_operations;
 ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease);
 int mfs_write_back(struct inode *inode, loff_t start, loff_t end);
+int mfs_write_back_since(struct inode *inode, loff_t start, loff_t end, s64 since);
 void mfs_write_back_detached(struct inode *inode);
 int mfs_wait_unlocked(struct address_space *mapping);
 void mfs_flush_work(struct work_struct *work);

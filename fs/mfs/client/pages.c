@@ -363,7 +363,7 @@ ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease)
 	return done;
 }
 
-static int wait_written(struct inode *inode, loff_t start, loff_t end, unsigned int refusals)
+static int wait_written(struct inode *inode, loff_t start, loff_t end, s64 since)
 {
 	pgoff_t index = start >> PAGE_SHIFT;
 	struct folio_batch batch;
@@ -373,22 +373,22 @@ static int wait_written(struct inode *inode, loff_t start, loff_t end, unsigned 
 	while (!error && filemap_get_folios_tag(inode->i_mapping, &index, end >> PAGE_SHIFT,
 						PAGECACHE_TAG_WRITEBACK, &batch)) {
 		for (unsigned int i = 0; !error && i < folio_batch_count(&batch); i++)
-			error = mfs_wait_for_folio(batch.folios[i], inode, refusals);
+			error = mfs_wait_for_folio(batch.folios[i], inode, since);
 		folio_batch_release(&batch);
 	}
 	return error;
 }
 
 /**
- * mfs_write_back - a killable filemap_write_and_wait_range()
+ * mfs_write_back_since - a killable filemap_write_and_wait_range()
  *
  * WB_SYNC_NONE skips folios under writeback. After the first wait, any such writeback has started
  * later than this call and includes the caller's data.
  *
- * Return: 0, %-EINTR if the task is dying, or the server's refusal if data of the file waits for
- * space. The errors of lost data are left in the mapping.
+ * Return: 0, %-EINTR if the task is dying, or the server's error if it has refused data of the file
+ * since mfs_refusals had the value @since. The errors of lost data are left in the mapping.
  */
-int mfs_write_back(struct inode *inode, loff_t start, loff_t end)
+int mfs_write_back_since(struct inode *inode, loff_t start, loff_t end, s64 since)
 {
 	struct writeback_control control = {
 		.sync_mode = WB_SYNC_NONE,
@@ -397,14 +397,18 @@ int mfs_write_back(struct inode *inode, loff_t start, loff_t end)
 		.range_start = start,
 		.range_end = end,
 	};
-	unsigned int refusals = READ_ONCE(mfs_inode(inode)->refusals);
 
 	if (!mfs_is_dirty(inode))
 		return 0;
 	if (current->flags & PF_EXITING)
 		return -EINTR;
-	return wait_written(inode, start, end, refusals) ?: start_writeback(inode, &control, true) ?:
-	       wait_written(inode, start, end, refusals);
+	return wait_written(inode, start, end, since) ?: start_writeback(inode, &control, true) ?:
+	       wait_written(inode, start, end, since);
+}
+
+int mfs_write_back(struct inode *inode, loff_t start, loff_t end)
+{
+	return mfs_write_back_since(inode, start, end, atomic64_read(&mfs_refusals));
 }
 
 void mfs_flush_work(struct work_struct *work)

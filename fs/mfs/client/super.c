@@ -154,6 +154,7 @@ long mfs_do_file(struct file *file, struct mfs_call *call)
 
 static int write_back_super(struct super_block *sb)
 {
+	s64 since = atomic64_read(&mfs_refusals);
 	struct inode *inode, *previous = NULL;
 	int error = 0;
 
@@ -164,7 +165,7 @@ static int write_back_super(struct super_block *sb)
 		spin_unlock(&sb->s_inode_list_lock);
 		iput(previous);
 		previous = inode;
-		error = mfs_write_back(inode, 0, LLONG_MAX) ?: error;
+		error = mfs_write_back_since(inode, 0, LLONG_MAX, since) ?: error;
 		spin_lock(&sb->s_inode_list_lock);
 	}
 	spin_unlock(&sb->s_inode_list_lock);

@@ -10,7 +10,8 @@ use super::{
         self,
         LeaseGuard, //
     },
-    shares::ServedShare, //
+    shares::ServedShare,
+    shutdown, //
 };
 use crate::{
     lease::{
@@ -221,7 +222,10 @@ impl ServedHandles {
         let is_obstacle = |file: &VfsFile| {
             (vfs::permits(file, true) || vfs::is_executed(file))
                 && !file.path().is_deleted()
-                && sb.is_none_or(|sb| vfs::pins_mount(file.path(), sb, None))
+                && match sb {
+                    Some(sb) => vfs::pins_mount(file.path(), sb, None),
+                    None => !(shutdown::has_left_data() && leases::is_stalled(file.path().inode())),
+                }
         };
         let mut next = 0;
         let next_file = || {

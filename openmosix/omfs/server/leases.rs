@@ -120,6 +120,11 @@ pub(super) fn is_stalled(inode: &VfsInode) -> bool {
     locked(|state, _| state.table.stall(inode.key()).is_some())
 }
 
+/// Keeps accesses from revoking stalled leases before `time`.
+pub(super) fn keep_stalled_until(time: u64) {
+    locked(|state, _| state.table.keeps_stalled_until = time);
+}
+
 /// Recalls the leases that conflict with an access by the current task, and waits up to `ms`.
 /// Returns the result of `mfs_admit()`.
 pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, kind: u32, ms: u32) -> Result<i64> {

@@ -3,7 +3,8 @@
 //! The time after a reboot, in which clients restore their changes and their locks.
 //!
 //! The server stores nothing about its clients. The first hard client that knew an earlier boot
-//! starts the *grace period*, during which all other changes and locks of clients wait. Local
+//! starts the *grace period*, during which the other accesses of clients wait. Then clients take new
+//! leases for their dirty data, before any other client can read or change a file without it. Local
 //! programs do not wait, so a lock is restored only if no program has locked its file since the boot.
 
 use crate::{
@@ -17,14 +18,14 @@ use crate::{
     },
     wire::{
         file_ops::{
-            OpCode,
+            FileOp,
+            HandleOp,
             F_UNLCK, //
         },
         files::{
             option,
             FileRequest,
-            OperationParts,
-            RangeLock, //
+            OperationParts, //
         },
     },
 };
@@ -45,7 +46,8 @@ use kernel::{
 /// The length of the grace period. A client that can reach the server tries every few seconds.
 const GRACE_MS: u64 = 15_000;
 
-/// The grace period lasts this long after the last restoring request, up to [`RESTART_MS`].
+/// The grace period lasts this long after the last restoring request, up to [`RESTART_MS`]. Late
+/// writeback then has this head start.
 const RESTORING_MS: u64 = 2_000;
 
 /// How long after the start of the grace period a request waits for a disk to be mounted.
@@ -58,6 +60,9 @@ static BOOT: Atomic<u64> = Atomic::new(0);
 /// The start and the end of the grace period, or zero.
 static GRACE_START: Atomic<u64> = Atomic::new(0);
 static GRACE_END: Atomic<u64> = Atomic::new(0);
+
+/// The end of the head start of late writeback.
+static LATE_END: Atomic<u64> = Atomic::new(0);
 
 /// The files whose first lock since the boot was a restored one.
 #[derive(Default)]
@@ -86,8 +91,20 @@ pub(super) fn boot() -> u64 {
 pub(super) fn greet(known_boot: u64) {
     let now = now_ms();
     if ![0, boot()].contains(&known_boot) && GRACE_START.cmpxchg(0, now, Relaxed).is_ok() {
-        GRACE_END.store(now + GRACE_MS, Relaxed);
+        extend_grace(now + GRACE_MS);
     }
+}
+
+fn extend_grace(end: u64) {
+    GRACE_END.store(GRACE_END.load(Relaxed).max(end), Relaxed);
+    LATE_END.store(LATE_END.load(Relaxed).max(end + RESTORING_MS), Relaxed);
+}
+
+/// Serves only late writeback until all clients can have reconnected. Returns that time.
+pub(super) fn prefer_late_writeback() -> u64 {
+    let end = LATE_END.load(Relaxed).max(now_ms() + GRACE_MS);
+    LATE_END.store(end, Relaxed);
+    end
 }
 
 /// Returns whether a disk that is not mounted may still be about to return.
@@ -96,30 +113,36 @@ pub(super) fn awaits_disks() -> bool {
     start != 0 && now_ms() < start + RESTART_MS
 }
 
-/// Delays a request that could overtake a change or a lock that is yet to be restored.
+/// Delays a request that could overtake a change, a lock or dirty data that is yet to be restored.
 pub(super) fn await_grace(
     request: &FileRequest,
     parts: &OperationParts<'_>,
     cancelled: impl Fn() -> bool,
 ) {
-    let is_running = || now_ms() < GRACE_END.load(Relaxed);
+    let is_late = request.wants(option::REOPEN) && request.needs_write_access();
+    let end = match is_late || request.wants(option::RESTORE) {
+        true => &GRACE_END,
+        false => &LATE_END,
+    };
+    let is_running = || now_ms() < end.load(Relaxed);
     if !is_running() {
         return;
     }
     if request.wants(option::RESTORE) {
         if awaits_disks() {
-            GRACE_END.store(
-                GRACE_END.load(Relaxed).max(now_ms() + RESTORING_MS),
-                Relaxed,
-            );
+            extend_grace(now_ms() + RESTORING_MS);
         }
         return;
     }
-    let locks = request.is(OpCode::Lock)
-        && RangeLock::parse(parts.data).is_ok_and(|lock| lock.kind != F_UNLCK);
-    // The return of a lease must not wait.
-    let changes = request.needs_write_access() && !request.wants(option::UNDER_LEASE);
-    while (locks || changes) && is_running() && !cancelled() && sleep_ms(POLL_MS).is_ok() {}
+    // The return of a lease or of a lock must not wait.
+    let waits = match request.parse(parts) {
+        Ok(FileOp::Handle(HandleOp::Lock { lock, .. })) => lock.kind != F_UNLCK,
+        Ok(FileOp::Handle(HandleOp::Revoke { .. })) => false,
+        Ok(FileOp::Handle(_)) => !request.wants(option::UNDER_LEASE),
+        Ok(FileOp::Object(_) | FileOp::Entry(..) | FileOp::Shared(..)) => true,
+        _ => false,
+    };
+    while waits && is_running() && !cancelled() && sleep_ms(POLL_MS).is_ok() {}
 }
 
 /// Fails with `ENOLCK` if another program may have had a lock on `inode` since the boot.

@@ -4,23 +4,32 @@
 //!
 //! The server first refuses new write leases and recalls the others. It then asks its clients to
 //! hold back further changes, and waits until each has had all replies and has committed its log.
+//!
+//! Data that waits for space stays on its client. Its lease outlasts the time for which the server is
+//! off, so that no program sees the file without it.
 
 use super::{
     leases,
     orphans,
+    restart,
     session, //
 };
 use crate::{
+    cluster,
     grants,
     sys::{
         machine::now_ms,
+        mfs::vfs::VfsFile,
         wait::sleep_ms, //
     },
 };
-use kernel::sync::atomic::{
-    Atomic,
-    Full,
-    Relaxed, //
+use kernel::{
+    prelude::*,
+    sync::atomic::{
+        Atomic,
+        Full,
+        Relaxed, //
+    }, //
 };
 
 /// The interval at which the clients are checked.
@@ -29,6 +38,33 @@ const POLL_MS: u32 = 10;
 /// The number of tasks that have begun the first and the second step.
 static RECALLING: Atomic<u32> = Atomic::new(0);
 static CLOSING: Atomic<u32> = Atomic::new(0);
+
+static HAS_LEFT_DATA: Atomic<bool> = Atomic::new(false);
+
+/// Returns whether this node is off, and a client had data for it that waited for space.
+pub(super) fn has_left_data() -> bool {
+    HAS_LEFT_DATA.load(Relaxed)
+}
+
+fn keep_stalled_leases() {
+    let is_stalled = |file: &VfsFile| leases::is_stalled(file.path().inode());
+    for session in session::all().filter(|it| it.handles.any(is_stalled)) {
+        pr_warn!(
+            "node {} has data that waits for space here: its files lack that data until this node \
+             is on again and has room\n",
+            session.node
+        );
+        leases::keep_stalled_until(u64::MAX);
+        HAS_LEFT_DATA.store(true, Relaxed);
+    }
+}
+
+/// Lets waiting data go first if this node is on again. An unmount may have ended its lease.
+pub(crate) fn resume() {
+    if cluster::id_self().is_some() && HAS_LEFT_DATA.xchg(false, Relaxed) {
+        leases::keep_stalled_until(restart::prefer_late_writeback());
+    }
+}
 
 /// Returns whether this node is being switched off, and refuses write leases.
 pub(in crate::omfs) fn has_begun() -> bool {
@@ -55,6 +91,8 @@ pub(crate) fn run<R>(flush: impl FnOnce(), off: impl FnOnce() -> R) -> R {
     {}
     session::all().for_each(|session| drop(orphans::keep_all(&session)));
     let result = off();
+    keep_stalled_leases();
+    resume();
     CLOSING.fetch_sub(1, Full);
     RECALLING.fetch_sub(1, Full);
     result

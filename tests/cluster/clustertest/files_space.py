@@ -118,7 +118,8 @@ def second_writer(cluster):
         other("pwrite", remote, 8195, "next", gives="ENOSPC")
         other("ftruncate", remote, 0, gives="ENOSPC")
         other("open", "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, gives="ENOSPC")
-        cluster[3].shell(f"cd {seen_from(3)}; test -s log; ls -l", HEARD)
+        # The writeback would undo a change of the times.
+        cluster[3].shell(f"cd {seen_from(3)}; test -s log; ls -l; ! touch -c log", HEARD)
         # A mount with other options has its own inodes.
         second = cluster[2].shell(f"""mkdir -p /run/soft; mount -t mfs mfs /run/soft; trap 'cd /; umount -R /run/soft' EXIT
             cd /run/soft/1{DISK}; stat -c %s table; ! printf next 2>&1 >>table""", HEARD)
@@ -129,6 +130,38 @@ def second_writer(cluster):
         client("close", log)
         other("pread", remote, 8192, 9, gives="rownext")
         other("cat", "log", gives="first")
+
+
+def absent_server(cluster):
+    """No reader misses data that waits for space while the server is off, and no client after it has remounted"""
+    def stall(name):
+        with filled_after(cluster):
+            fd = client.dirty(name, name)
+        client("fsync", fd, gives="ENOSPC")
+        client("close", fd, gives="ENOSPC")
+
+    with hard(cluster, 2, 3), actors(cluster, 1, 2, 3) as (server, client, other):
+        server("put", "sentinel", "old")
+        stall("kept")
+        client("load", client.map("sentinel"), 0, 3, gives="old")
+        for reader in (server, other):
+            reader.begin("cat", "kept")
+        with fileops.switched_off(cluster, 1):
+            # This write waits until the server has revoked an ordinary lease.
+            cluster[1].shell(f"printf new 1<>{DISK}/sentinel", HEARD)
+        fileops.free_disk(cluster[1])
+        for reader in (server, other):
+            reader.returns("kept")
+
+        stall("unmounted")
+        server("chdir", "/")
+        with fileops.switched_off(cluster, 1):
+            fileops.unmount_disk(cluster[1])
+            fileops.mount_disk(cluster[1])
+            other.begin("cat", "unmounted")
+        fileops.free_disk(cluster[1])
+        other.returns("unmounted")
+        expect("the rescued files", [], rescued(cluster), 1)
 
 
 def surviving_name(cluster):
@@ -336,7 +369,7 @@ def little_space(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (refused_writeback, second_writer, surviving_name, refused_batches, full_database, ended_wait,
-                unwritten_limit, write_error, failed_disk, little_space):
+    for run in (refused_writeback, second_writer, absent_server, surviving_name, refused_batches, full_database,
+                ended_wait, unwritten_limit, write_error, failed_disk, little_space):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
-               debug=run in (refused_writeback, second_writer, ended_wait, failed_disk))
+               debug=run in (refused_writeback, second_writer, absent_server, ended_wait, failed_disk))
