@@ -137,7 +137,7 @@ pub(crate) fn shut_down<R>(off: impl FnOnce() -> R) -> R {
 
 /// Follows a change of the cluster's configuration, from which the key for object names derives.
 pub(crate) fn refresh() {
-    server::shutdown::resume();
+    server::shutdown::follow_configuration();
     if let Some(key) = cluster::seal_of_names().and_then(|seal| seal.first_chunk().copied()) {
         let key = u128::from_le_bytes(key);
         vfs::set_secret(key as u64, (key >> 64) as u64);

@@ -496,7 +496,8 @@ impl<M: MapFamily> LeaseTable<M> {
     /// stalled lease, so that `du` and `rm` work on a full disk, unless the holder is silent.
     pub(crate) fn admit_metadata(&mut self, access: &FileAccess<'_>, now: u64) -> bool {
         let heard_at = (self.stall(access.file)).and_then(|it| self.heard_at(it.holder));
-        let is_stalled = heard_at.is_some_and(|heard| now < self.keeps_stalled_until.max(heard + REVOKE_MS));
+        let is_stalled =
+            heard_at.is_some_and(|heard| now < self.keeps_stalled_until.max(heard + REVOKE_MS));
         // After a change, the holder must cease to trust its attributes.
         is_stalled && access.mode == LeaseMode::Read || self.admit(access, now) || is_stalled
     }

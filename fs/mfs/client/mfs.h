@@ -78,7 +78,7 @@ struct mfs_super {
  * @backlog_size: its number of bytes
  * @batches: the number of batches in that queue
  * @refusal: the server's error while a batch waits for space, or 0
- * @refused_at: the value of mfs_refusals after the last of those errors
+ * @refused_at: the value of mfs_refusals after that error, or 0 after any other result
  * @retry: sends that batch again
  * @flush: see mfs_write_back_detached()
  * @inode: the VFS inode

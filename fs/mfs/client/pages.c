@@ -243,6 +243,7 @@ static void write_batch(struct work_struct *work)
 	}
 	if (done != batch->size)
 		report_loss(batch, done < 0 ? done : -EIO);
+	WRITE_ONCE(mfs_inode(inode)->refused_at, 0);
 	if (current_work() == work)
 		mfs_submit_next(inode);
 	for (unsigned int i = 0; i < batch->count; i++)

@@ -10,8 +10,7 @@ use super::{
         self,
         LeaseGuard, //
     },
-    shares::ServedShare,
-    shutdown, //
+    shares::ServedShare, //
 };
 use crate::{
     lease::{
@@ -222,10 +221,7 @@ impl ServedHandles {
         let is_obstacle = |file: &VfsFile| {
             (vfs::permits(file, true) || vfs::is_executed(file))
                 && !file.path().is_deleted()
-                && match sb {
-                    Some(sb) => vfs::pins_mount(file.path(), sb, None),
-                    None => !(shutdown::has_left_data() && leases::is_stalled(file.path().inode())),
-                }
+                && sb.is_none_or(|sb| vfs::pins_mount(file.path(), sb, None))
         };
         let mut next = 0;
         let next_file = || {

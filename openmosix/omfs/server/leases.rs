@@ -120,9 +120,14 @@ pub(super) fn is_stalled(inode: &VfsInode) -> bool {
     locked(|state, _| state.table.stall(inode.key()).is_some())
 }
 
-/// Keeps accesses from revoking stalled leases before `time`.
-pub(super) fn keep_stalled_until(time: u64) {
-    locked(|state, _| state.table.keeps_stalled_until = time);
+/// Changes the time before which no stalled lease is revoked.
+pub(super) fn update_stalled_term(update: impl FnOnce(u64) -> u64) {
+    locked(|state, _| state.table.keeps_stalled_until = update(state.table.keeps_stalled_until));
+}
+
+/// Returns whether that time is yet to come.
+pub(super) fn keeps_stalled() -> bool {
+    locked(|state, now| now < state.table.keeps_stalled_until)
 }
 
 /// Recalls the leases that conflict with an access by the current task, and waits up to `ms`.

@@ -20,6 +20,7 @@ use crate::{
         file_ops::{
             FileOp,
             HandleOp,
+            OpCode,
             F_UNLCK, //
         },
         files::{
@@ -44,7 +45,7 @@ use kernel::{
 };
 
 /// The length of the grace period. A client that can reach the server tries every few seconds.
-const GRACE_MS: u64 = 15_000;
+pub(super) const GRACE_MS: u64 = 15_000;
 
 /// The grace period lasts this long after the last restoring request, up to [`RESTART_MS`]. Late
 /// writeback then has this head start.
@@ -60,9 +61,6 @@ static BOOT: Atomic<u64> = Atomic::new(0);
 /// The start and the end of the grace period, or zero.
 static GRACE_START: Atomic<u64> = Atomic::new(0);
 static GRACE_END: Atomic<u64> = Atomic::new(0);
-
-/// The end of the head start of late writeback.
-static LATE_END: Atomic<u64> = Atomic::new(0);
 
 /// The files whose first lock since the boot was a restored one.
 #[derive(Default)]
@@ -91,20 +89,8 @@ pub(super) fn boot() -> u64 {
 pub(super) fn greet(known_boot: u64) {
     let now = now_ms();
     if ![0, boot()].contains(&known_boot) && GRACE_START.cmpxchg(0, now, Relaxed).is_ok() {
-        extend_grace(now + GRACE_MS);
+        GRACE_END.store(now + GRACE_MS, Relaxed);
     }
-}
-
-fn extend_grace(end: u64) {
-    GRACE_END.store(GRACE_END.load(Relaxed).max(end), Relaxed);
-    LATE_END.store(LATE_END.load(Relaxed).max(end + RESTORING_MS), Relaxed);
-}
-
-/// Serves only late writeback until all clients can have reconnected. Returns that time.
-pub(super) fn prefer_late_writeback() -> u64 {
-    let end = LATE_END.load(Relaxed).max(now_ms() + GRACE_MS);
-    LATE_END.store(end, Relaxed);
-    end
 }
 
 /// Returns whether a disk that is not mounted may still be about to return.
@@ -119,30 +105,36 @@ pub(super) fn await_grace(
     parts: &OperationParts<'_>,
     cancelled: impl Fn() -> bool,
 ) {
-    let is_late = request.wants(option::REOPEN) && request.needs_write_access();
-    let end = match is_late || request.wants(option::RESTORE) {
-        true => &GRACE_END,
-        false => &LATE_END,
+    let runs_for = |more_ms| {
+        let end = GRACE_END.load(Relaxed);
+        end != 0 && now_ms() < end + more_ms
     };
-    let is_running = || now_ms() < end.load(Relaxed);
-    if !is_running() {
+    if !runs_for(RESTORING_MS) {
         return;
     }
     if request.wants(option::RESTORE) {
-        if awaits_disks() {
-            extend_grace(now_ms() + RESTORING_MS);
+        if runs_for(0) && awaits_disks() {
+            GRACE_END.store(
+                GRACE_END.load(Relaxed).max(now_ms() + RESTORING_MS),
+                Relaxed,
+            );
         }
         return;
     }
-    // The return of a lease or of a lock must not wait.
-    let waits = match request.parse(parts) {
-        Ok(FileOp::Handle(HandleOp::Lock { lock, .. })) => lock.kind != F_UNLCK,
-        Ok(FileOp::Handle(HandleOp::Revoke { .. })) => false,
-        Ok(FileOp::Handle(_)) => !request.wants(option::UNDER_LEASE),
-        Ok(FileOp::Object(_) | FileOp::Entry(..) | FileOp::Shared(..)) => true,
-        _ => false,
+    let more_ms = match request.parse(parts) {
+        // The return of a lease or of a lock must not wait.
+        Ok(FileOp::Handle(HandleOp::Lock { lock, .. })) if lock.kind == F_UNLCK => return,
+        Ok(FileOp::Handle(HandleOp::Revoke { .. })) => return,
+        _ if request.wants(option::UNDER_LEASE) => return,
+        // The client itself sends these: for late writeback, or to examine a request in doubt.
+        _ if request.wants(option::REOPEN) && request.needs_write_access() => 0,
+        _ if request.wants(option::REOPEN) && !request.is(OpCode::Lock) => return,
+        Ok(FileOp::Object(_) | FileOp::Entry(..) | FileOp::Handle(_) | FileOp::Shared(..)) => {
+            RESTORING_MS
+        }
+        _ => return,
     };
-    while waits && is_running() && !cancelled() && sleep_ms(POLL_MS).is_ok() {}
+    while runs_for(more_ms) && !cancelled() && sleep_ms(POLL_MS).is_ok() {}
 }
 
 /// Fails with `ENOLCK` if another program may have had a lock on `inode` since the boot.

@@ -183,7 +183,10 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
     }
     // No client can close its files while this node is off.
     let is_off = cluster::id_self().is_none();
-    for session in all().filter(|session| session.is_timed_out() || is_off && session.is_quiet()) {
+    let may_end = |it: &Arc<FileSession>| {
+        it.is_timed_out() || is_off && it.is_quiet() && !it.has_kept_lease()
+    };
+    for session in all().filter(may_end) {
         let Some(mount) = mount else {
             session.handles.withdraw(Some(sb));
             continue;
@@ -307,7 +310,13 @@ impl FileSession {
     }
 
     fn is_timed_out(&self) -> bool {
-        now_ms() >= leases::heard_at(self.holder) + session_timeout_ms()
+        now_ms() >= leases::heard_at(self.holder) + session_timeout_ms() && !self.has_kept_lease()
+    }
+
+    /// Returns whether the client has data that waits for space, and for this node to be on again.
+    pub(super) fn has_kept_lease(&self) -> bool {
+        let waits = |path: &VfsPath| !path.is_deleted() && leases::is_stalled(path.inode());
+        leases::keeps_stalled() && self.handles.any(|file| waits(file.path()))
     }
 
     /// Ends the session of a silent client.

@@ -15,11 +15,9 @@ use super::{
     session, //
 };
 use crate::{
-    cluster,
-    grants,
+    cluster, grants,
     sys::{
         machine::now_ms,
-        mfs::vfs::VfsFile,
         wait::sleep_ms, //
     },
 };
@@ -39,31 +37,13 @@ const POLL_MS: u32 = 10;
 static RECALLING: Atomic<u32> = Atomic::new(0);
 static CLOSING: Atomic<u32> = Atomic::new(0);
 
-static HAS_LEFT_DATA: Atomic<bool> = Atomic::new(false);
-
-/// Returns whether this node is off, and a client had data for it that waited for space.
-pub(super) fn has_left_data() -> bool {
-    HAS_LEFT_DATA.load(Relaxed)
-}
-
-fn keep_stalled_leases() {
-    let is_stalled = |file: &VfsFile| leases::is_stalled(file.path().inode());
-    for session in session::all().filter(|it| it.handles.any(is_stalled)) {
-        pr_warn!(
-            "node {} has data that waits for space here: its files lack that data until this node \
-             is on again and has room\n",
-            session.node
-        );
-        leases::keep_stalled_until(u64::MAX);
-        HAS_LEFT_DATA.store(true, Relaxed);
-    }
-}
-
-/// Lets waiting data go first if this node is on again. An unmount may have ended its lease.
-pub(crate) fn resume() {
-    if cluster::id_self().is_some() && HAS_LEFT_DATA.xchg(false, Relaxed) {
-        leases::keep_stalled_until(restart::prefer_late_writeback());
-    }
+/// Keeps the stalled leases for as long as this node is off, and until their holders can be back.
+pub(crate) fn follow_configuration() {
+    let is_off = cluster::id_self().is_none();
+    leases::update_stalled_term(|end| match is_off {
+        true => u64::MAX,
+        false => end.min(now_ms() + restart::GRACE_MS),
+    });
 }
 
 /// Returns whether this node is being switched off, and refuses write leases.
@@ -91,8 +71,13 @@ pub(crate) fn run<R>(flush: impl FnOnce(), off: impl FnOnce() -> R) -> R {
     {}
     session::all().for_each(|session| drop(orphans::keep_all(&session)));
     let result = off();
-    keep_stalled_leases();
-    resume();
+    for session in session::all().filter(|it| it.has_kept_lease()) {
+        pr_warn!(
+            "node {} has data that waits for space here: the disks that it uses stay busy until \
+             this node is on again and has room, or the files are deleted\n",
+            session.node
+        );
+    }
     CLOSING.fetch_sub(1, Full);
     RECALLING.fetch_sub(1, Full);
     result

@@ -133,34 +133,35 @@ def second_writer(cluster):
 
 
 def absent_server(cluster):
-    """No reader misses data that waits for space while the server is off, and no client after it has remounted"""
+    """No reader misses data that waits for space while the server is off, and no client after its reboot"""
     def stall(name):
         with filled_after(cluster):
             fd = client.dirty(name, name)
         client("fsync", fd, gives="ENOSPC")
         client("close", fd, gives="ENOSPC")
 
-    with hard(cluster, 2, 3), actors(cluster, 1, 2, 3) as (server, client, other):
-        server("put", "sentinel", "old")
-        stall("kept")
-        client("load", client.map("sentinel"), 0, 3, gives="old")
-        for reader in (server, other):
-            reader.begin("cat", "kept")
-        with fileops.switched_off(cluster, 1):
-            # This write waits until the server has revoked an ordinary lease.
-            cluster[1].shell(f"printf new 1<>{DISK}/sentinel", HEARD)
-        fileops.free_disk(cluster[1])
-        for reader in (server, other):
-            reader.returns("kept")
+    with hard(cluster, 2, 3), actors(cluster, 2, 3) as (client, other):
+        with actors(cluster, 1) as (server,):
+            server("put", "sentinel", "old")
+            stall("kept")
+            client("load", client.map("sentinel"), 0, 3, gives="old")
+            for reader in (server, other):
+                reader.begin("cat", "kept")
+            with fileops.switched_off(cluster, 1):
+                # The write waits until the server has revoked an ordinary lease.
+                cluster[1].shell(f"printf new 1<>{DISK}/sentinel; fsfreeze -f {DISK}; fsfreeze -u {DISK}", HEARD)
+                expect("the disk is busy", 32, cluster[1].run(["umount", DISK], HEARD)["status"], 1)
+            fileops.free_disk(cluster[1])
+            for reader in (server, other):
+                reader.returns("kept")
 
-        stall("unmounted")
-        server("chdir", "/")
-        with fileops.switched_off(cluster, 1):
-            fileops.unmount_disk(cluster[1])
-            fileops.mount_disk(cluster[1])
-            other.begin("cat", "unmounted")
-        fileops.free_disk(cluster[1])
-        other.returns("unmounted")
+        stall("rebooted")
+        cluster[1].must(["sync"])
+        with disconnected(cluster, 2, 3):
+            fileops.reboot_server(cluster)
+            other.begin("cat", "rebooted")
+            fileops.free_disk(cluster[1])
+        other.returns("rebooted")
         expect("the rescued files", [], rescued(cluster), 1)
 
 
