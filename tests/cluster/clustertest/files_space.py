@@ -150,7 +150,8 @@ def absent_server(cluster):
             with fileops.switched_off(cluster, 1):
                 # The write waits until the server has revoked an ordinary lease.
                 cluster[1].shell(f"printf new 1<>{DISK}/sentinel; fsfreeze -f {DISK}; fsfreeze -u {DISK}", HEARD)
-                expect("the disk is busy", 32, cluster[1].run(["umount", DISK], HEARD)["status"], 1)
+                # The readers make this fail in any case. The attempt must not end the lease.
+                cluster[1].run(["umount", DISK], HEARD)
             fileops.free_disk(cluster[1])
             for reader in (server, other):
                 reader.returns("kept")
