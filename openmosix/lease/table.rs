@@ -414,6 +414,7 @@ impl<M: MapFamily> LeaseTable<M> {
     }
 
     /// A holder's own request must not cost it a lease in an outage that its session survives.
+    /// No request revokes a stalled lease before [`Self::keeps_stalled_until`].
     fn reclaim_for(&mut self, waiter: HolderId, holder: HolderId, id: LeaseId, now: u64) -> bool {
         let has_session = (self.heard_at(holder)).is_some_and(|heard| now < heard + SESSION_MS);
         let is_stalled = (self.find(holder, id)).is_some_and(|(_, it)| it.stall.is_some());

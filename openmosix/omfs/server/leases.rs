@@ -125,7 +125,7 @@ pub(super) fn update_stalled_term(update: impl FnOnce(u64) -> u64) {
     locked(|state, _| state.table.keeps_stalled_until = update(state.table.keeps_stalled_until));
 }
 
-/// Returns whether that time is yet to come.
+/// Returns whether stalled leases are exempt from revocation now.
 pub(super) fn keeps_stalled() -> bool {
     locked(|state, now| now < state.table.keeps_stalled_until)
 }
@@ -170,7 +170,7 @@ pub(crate) fn admit(inode: &VfsInode, mode: LeaseMode, kind: u32, ms: u32) -> Re
             contention.extend(waiter, now, now);
         }
         has_waited = true;
-        // The writeback needs the size on the disk. Another mount of its node has no such data.
+        // The writeback itself needs the size on the disk. Other mounts of its node need the cached one.
         let stall = (state.table.stall(access.file))
             .filter(|it| !(is_own(*it) && leases.contains(&it.lease)));
         result = match (stall, fails_after) {

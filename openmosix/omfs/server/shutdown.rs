@@ -15,11 +15,12 @@ use super::{
     session, //
 };
 use crate::{
-    cluster, grants,
+    cluster,
+    grants,
     sys::{
         machine::now_ms,
         wait::sleep_ms, //
-    },
+    }, //
 };
 use kernel::{
     prelude::*,

@@ -66,7 +66,7 @@ pub(crate) struct Exemption {
     pub(crate) all: bool,
     /// The task only opens a file, which need not wait for the holder's stalled writeback.
     pub(crate) is_open: bool,
-    /// The access fails if the disk refuses another holder's writeback after this time.
+    /// The access fails if the disk refuses the writeback of another lease after this time.
     pub(crate) fails_after: Option<u64>,
     pub(crate) holder: HolderId,
     pub(crate) leases: [LeaseId; 6],
