@@ -17,7 +17,11 @@ class Failed(Exception):
             found.append("node: %s" % self.node)
         if self.command:
             found.append("command: %s" % self.command)
-        return found + self.text.rstrip("\n").split("\n")
+        found += self.text.rstrip("\n").split("\n")
+        # A cleanup often fails because of the error that has started it.
+        if isinstance(self.__context__, Failed) and not self.__suppress_context__:
+            found = [*self.__context__.lines(), "then, during the cleanup:", *found]
+        return found
 
 
 class Skip(Exception):
