@@ -211,15 +211,22 @@ impl ServedLane {
                 sys::task::kick(current!());
             }
         }
-        task::serve_as(&cred, || {
-            execute::run(&session, caller, request, &parts, response)
-        });
+        let mut run = || {
+            task::serve_as(&cred, || {
+                execute::run(&session, caller, request, &parts, response)
+            });
+            if request.needs_slot() {
+                session.complete(operation.slot, &response.reply);
+            }
+        };
+        if request.is(OpCode::Poll) {
+            run();
+        } else {
+            session.while_running(run);
+        }
         if request.waits() {
             self.connection.notify(None);
             task::clear_kick();
-        }
-        if request.needs_slot() {
-            session.complete(operation.slot, &response.reply);
         }
         Ok(())
     }

@@ -128,6 +128,21 @@ pub(crate) fn sleep_ms(ms: u32) -> Result {
     Wait::Killable.check()
 }
 
+/// Calls `done` every `period_ms`, for a condition that has no wake-up. Returns false after the
+/// deadline, or on a fatal signal.
+pub(crate) fn poll_until(
+    deadline: Deadline,
+    period_ms: u32,
+    mut done: impl FnMut() -> bool,
+) -> bool {
+    while !done() {
+        if deadline.is_over() || sleep_ms(period_ms).is_err() {
+            return false;
+        }
+    }
+    true
+}
+
 /// Sleeps on `queue` until `done` returns true. `done` is called at least once and must not sleep.
 ///
 /// # Errors

@@ -339,6 +339,10 @@ impl ServedHandles {
         result
     }
 
+    pub(super) fn is_releasing(&self) -> bool {
+        self.set.lock().releasing > 0
+    }
+
     /// Keeps a file accessible for a while, even if it loses its last name.
     pub(super) fn retain(&self, path: &VfsPath) {
         let entry = (path.clone(), Deadline::ms(RETAIN_MS));

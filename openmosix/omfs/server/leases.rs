@@ -42,7 +42,7 @@ use crate::{
         },
         vfs::LeaseMarks,
         wait::{
-            sleep_ms,
+            poll_until,
             Deadline,
             Wait, //
         },
@@ -291,9 +291,11 @@ impl LeaseGuard {
             let activate = |state: &mut LeaseState, now| {
                 inode.is_idle().then(|| state.table.activate(claim, now))
             };
-            if poll(DRAIN_MS, || locked(activate).is_some()) {
+            if poll_until(Deadline::ms(DRAIN_MS), 1, || locked(activate).is_some()) {
                 wake_waiters();
-                let unmapped = poll(PINNED_MS, || vfs::unmap(file, guard.is_write()));
+                let unmapped = poll_until(Deadline::ms(PINNED_MS), 1, || {
+                    vfs::unmap(file, guard.is_write())
+                });
                 return unmapped.then_some(guard).ok_or(EBUSY);
             }
             locked(|state, _| state.table.requeue(claim));
@@ -338,15 +340,4 @@ impl Drop for LeaseGuard {
             inode.set_marks(state.marks(inode));
         });
     }
-}
-
-/// Checks `done` at every tick for up to `ms`, for conditions that have no wake-up.
-fn poll(ms: u32, mut done: impl FnMut() -> bool) -> bool {
-    let deadline = Deadline::ms(ms);
-    while !done() {
-        if deadline.is_over() || sleep_ms(1).is_err() {
-            return false;
-        }
-    }
-    true
 }

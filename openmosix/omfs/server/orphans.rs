@@ -139,7 +139,7 @@ pub(super) fn is_adopted(inode: &VfsInode) -> bool {
 }
 
 /// Returns whether a file has no name. An adopted one may have links that have no record yet.
-fn is_orphan(inode: &VfsInode) -> bool {
+pub(super) fn is_orphan(inode: &VfsInode) -> bool {
     vfs::links(inode) <= hidden_links(inode) || is_adopted(inode)
 }
 

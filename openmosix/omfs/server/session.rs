@@ -42,10 +42,15 @@ use crate::{
         machine::now_ms,
         mfs::vfs::{
             self,
+            VfsInode,
             VfsPath,
             VfsSuper, //
         },
-        wait::sleep_ms,
+        wait::{
+            poll_until,
+            sleep_ms,
+            Deadline, //
+        },
         workqueue::{
             self,
             BACKGROUND, //
@@ -64,8 +69,10 @@ use kernel::{
     prelude::*,
     sync::{
         atomic::{
+            Acquire,
             Atomic,
-            Relaxed, //
+            Relaxed,
+            Release, //
         },
         Arc,
         Mutex,
@@ -86,6 +93,9 @@ const CONTESTED_MS: u64 = 15_000;
 
 /// The polling interval on rare paths: a duplicate of a running request, and unmounting.
 const POLL_MS: u32 = 10;
+
+/// How long an unmount waits for the server's own work on behalf of clients that are gone.
+const DRAIN_MS: u32 = 10_000;
 
 #[derive(Default)]
 struct SessionSlot {
@@ -113,6 +123,8 @@ pub(crate) struct FileSession {
     contested_at: Atomic<u64>,
     /// The client has polled, so it has restored all that it had in an earlier session.
     is_restored: Atomic<bool>,
+    /// The number of running requests, except polls.
+    running: Atomic<u32>,
     #[pin]
     pub(super) orphans: OrphanSweeper,
     #[pin]
@@ -170,10 +182,9 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
     let is_pending = |session: &Arc<FileSession>| {
         !session.handles.vacate(sb, mount, before) && leases::is_awaited(session.holder, since)
     };
-    while all().filter(is_pending).count() > 0 {
-        if sleep_ms(POLL_MS).is_err() {
-            return;
-        }
+    let is_vacated = || all().filter(is_pending).count() == 0;
+    if !poll_until(Deadline::NEVER, POLL_MS, is_vacated) {
+        return;
     }
     let Some(sb) = sb else {
         return;
@@ -186,11 +197,19 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
     let may_end = |it: &Arc<FileSession>| {
         it.is_timed_out() || is_off && it.is_quiet() && !it.has_kept_lease()
     };
+    let Some(mount) = mount else {
+        return (all().filter(may_end)).for_each(|it| it.handles.withdraw(Some(sb)));
+    };
+    // Work that has waited for the same leases as this task resumes only now, and holds the mount.
+    // A request that waits for a kept lease does not resume.
+    let awaits_requests = !all().any(|it| it.has_kept_lease());
+    let is_busy = |it: Arc<FileSession>| {
+        it.handles.is_releasing() || awaits_requests && it.running.load(Acquire) > 0
+    };
+    poll_until(Deadline::ms(DRAIN_MS), POLL_MS, || {
+        !all().filter(may_end).any(is_busy)
+    });
     for session in all().filter(may_end) {
-        let Some(mount) = mount else {
-            session.handles.withdraw(Some(sb));
-            continue;
-        };
         if session
             .handles
             .any(|it| vfs::blocks_umount(it.path(), mount))
@@ -216,6 +235,7 @@ impl FileSession {
                 is_dormant: Atomic::new(false),
                 contested_at: Atomic::new(0),
                 is_restored: Atomic::new(false),
+                running: Atomic::new(0),
                 orphans <- OrphanSweeper::new(),
                 handles <- ServedHandles::new(*holder),
                 slots <- new_mutex!(KVVec::new(), "FileSession::slots"),
@@ -315,8 +335,8 @@ impl FileSession {
 
     /// Returns whether the client has data that waits for space, and for this node to be on again.
     pub(super) fn has_kept_lease(&self) -> bool {
-        let waits = |path: &VfsPath| !path.is_deleted() && leases::is_stalled(path.inode());
-        leases::keeps_stalled() && self.handles.any(|file| waits(file.path()))
+        let waits = |inode: &VfsInode| leases::is_stalled(inode) && !orphans::is_orphan(inode);
+        leases::keeps_stalled() && self.handles.any(|file| waits(file.path().inode()))
     }
 
     /// Ends the session of a silent client.
@@ -405,6 +425,13 @@ impl FileSession {
 
     pub(super) fn is_closed(&self) -> bool {
         self.closed.load(Relaxed)
+    }
+
+    /// Runs a request that uses files.
+    pub(super) fn while_running(&self, work: impl FnOnce()) {
+        self.running.fetch_add(1, Relaxed);
+        work();
+        self.running.fetch_sub(1, Release);
     }
 
     /// Claims a slot. Returns false, with the earlier `reply`, if the request has been executed.

@@ -175,16 +175,23 @@ def stop_disk(cluster):
 
 
 @contextlib.contextmanager
-def held_write(server, write=lambda: None):
-    """Freeze the disk, call WRITE, and wait until a write is blocked there."""
+def frozen(server):
+    """Freeze the disk."""
     server.must(["fsfreeze", "-f", DISK])
     try:
+        yield
+    finally:
+        server.must(["fsfreeze", "-u", DISK])
+
+
+@contextlib.contextmanager
+def held_write(server, write=lambda: None):
+    """Freeze the disk, call WRITE, and wait until a write is blocked there."""
+    with frozen(server):
         write()
         is_held = ["sh", "-c", "grep -qs percpu_rwsem_wait /proc/[0-9]*/stack"]
         until(lambda: "no write waits", lambda: not server.run(is_held)["status"])
         yield
-    finally:
-        server.must(["fsfreeze", "-u", DISK])
 
 
 @contextlib.contextmanager

@@ -9,7 +9,7 @@ from .fileops import DISK, MIB, actors, disconnected, seen_from
 from .files_hard import hard, uncommitted
 from .members import switched
 from .outages import HEARD, LOST
-from .patience import until
+from .patience import LONG, until
 from .scenario import single
 
 
@@ -122,7 +122,24 @@ def switched_off(cluster):
         expect("the file", "logged", cluster[1].read(DISK + "/file"), 1)
 
 
+def swept_unmount(cluster):
+    """A server that is off unmounts its disk, although the sweep of orphans waits for a lease"""
+    is_waiting = ["sh", "-c", "grep -qs filename_rmdir /proc/[0-9]*/stack"]
+    with hard(cluster, 2), actors(cluster, 2) as (client,), contextlib.ExitStack() as stack:
+        fd = client.open("orphan")
+        client("unlink", "orphan")
+        client("syncfs", fd)
+        # The sweep leaves a frozen disk alone.
+        with fileops.frozen(cluster[1]):
+            client("close", fd)
+            client("size", "absent", gives="ENOENT")
+            stack.enter_context(fileops.switched_off(cluster, 1))
+        until(lambda: "the sweep does not wait", lambda: not cluster[1].run(is_waiting)["status"])
+        cluster[1].must(["umount", DISK], LONG)
+        fileops.mount_disk(cluster[1])
+
+
 def register():
     """Register the scenarios."""
-    for run in (full_disk, second_crash, late_disk, switched_off):
+    for run in (full_disk, second_crash, late_disk, switched_off, swept_unmount):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True)

@@ -166,6 +166,22 @@ def absent_server(cluster):
         expect("the rescued files", [], rescued(cluster), 1)
 
 
+def deleted_while_off(cluster):
+    """Deleting a file whose data waits for space lets a server that is off unmount its disk"""
+    with hard(cluster, 2), actors(cluster, 2) as (client,):
+        with filled_after(cluster):
+            fd = client.dirty("log", "data")
+        client("fsync", fd, gives="ENOSPC")
+        with fileops.switched_off(cluster, 1):
+            expect("the disk is busy", 32, cluster[1].run(["umount", DISK], HEARD)["status"], 1)
+            fileops.free_disk(cluster[1])
+            cluster[1].shell(f"cd {DISK}; rm log; test -e .mfs-orphans/2-*", HEARD)
+            cluster[1].must(["umount", DISK], HEARD)
+            fileops.mount_disk(cluster[1])
+        # The hidden link has kept the file for the client.
+        client("pread", fd, 0, 9, gives="data")
+
+
 def surviving_name(cluster):
     """Data keeps waiting for space after a failed unlink(), a killed truncate(), or the removal of a second name"""
     with hard(cluster, 2), actors(cluster, 1, 2, 2) as (server, client, victim):
@@ -371,7 +387,7 @@ def little_space(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (refused_writeback, second_writer, absent_server, surviving_name, refused_batches, full_database,
-                ended_wait, unwritten_limit, write_error, failed_disk, little_space):
+    for run in (refused_writeback, second_writer, absent_server, deleted_while_off, surviving_name, refused_batches,
+                full_database, ended_wait, unwritten_limit, write_error, failed_disk, little_space):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
                debug=run in (refused_writeback, second_writer, absent_server, ended_wait, failed_disk))
