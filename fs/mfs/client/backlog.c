@@ -114,6 +114,13 @@ int mfs_wait_for_folio(struct folio *folio, struct inode *inode, s64 since)
 	struct mfs_inode *mfs = mfs_inode(inode);
 	int refusal = 0;
 
+	/*
+	 * A program that closes many files must not wait for the pause of each. The workers repeat
+	 * their writeback until it succeeds, and have no other pause.
+	 */
+	if (!(current->flags & PF_KTHREAD) && READ_ONCE(mfs->refused_at) <= since &&
+	    cancel_delayed_work(&mfs->retry))
+		queue_delayed_work(mfs_super(inode->i_sb)->writes, &mfs->retry, 0);
 	if (wait_var_event_killable(&mfs->backlog, !folio_test_writeback(folio) ||
 				    (READ_ONCE(mfs->refused_at) > since &&
 				     (refusal = READ_ONCE(mfs->refusal)))))
