@@ -437,6 +437,11 @@ long mfs_vfs_lock(struct file *file, u16 node, struct mfs_lock *lock, u32 flags)
 bool mfs_vfs_take_lock_conflict(u16 node);
 bool mfs_vfs_has_lock_waiters(struct file *file);
 bool mfs_vfs_has_had_locks(struct inode *inode);
+u64 mfs_vfs_history_key(const struct inode *inode);
+u16 mfs_vfs_last_locked(u64 key);
+void mfs_vfs_note_locked(u64 key, u16 when);
+u16 mfs_vfs_lock_epoch(void);
+u16 mfs_vfs_begin_lock_epoch(void);
 long mfs_vfs_write_back(struct file *file, s64 pos, struct kvec data, const struct mfs_times *times);
 void mfs_vfs_start_writeback(struct file *file, s64 pos, size_t len);
 void mfs_vfs_delegate_times(struct file *file, bool delegated);

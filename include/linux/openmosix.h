@@ -36,8 +36,8 @@ void mfs_note_exec(void);
 u16 mfs_selected(const struct task_struct *task);
 void mfs_select(struct task_struct *task, u16 node);
 
-/* Notes that an inode which has had locks leaves the cache, even before the node is configured. */
-void openmosix_evict_locks(const struct inode *inode);
+/* Records a lock request that has ended with @error, even before the node is configured. */
+void openmosix_note_lock(const struct inode *inode, const struct file_lock_core *request, int error);
 
 /* Is this a mount of the node's own files below /mfs, which a copy of the tree has to leave out? */
 bool openmosix_is_own_node(struct mount *mount);
@@ -51,7 +51,8 @@ extern const struct file_operations openmosix_selected_fops;
 #define openmosix_file_open	do_file_open
 #define OPENMOSIX_PROC_MFS
 static __always_inline void mfs_note_exec(void) { }
-static __always_inline void openmosix_evict_locks(const struct inode *inode) { }
+static __always_inline void openmosix_note_lock(const struct inode *inode,
+						const struct file_lock_core *request, int error) { }
 static __always_inline bool openmosix_is_own_node(struct mount *mount)
 {
 	return false;

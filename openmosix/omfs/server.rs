@@ -14,6 +14,7 @@ mod fresh;
 mod handles;
 pub(super) mod leases;
 pub(super) mod orphans;
+mod reclaim;
 mod restart;
 pub(super) mod session;
 pub(super) mod shares;
@@ -82,7 +83,7 @@ pub(super) fn start() -> Result {
     failed_disks::start()?;
     fresh::start()?;
     orphans::start()?;
-    restart::start()?;
+    reclaim::start()?;
     session::start()
 }
 

@@ -77,9 +77,9 @@ pub(super) fn files(root: &Dir) -> Result<Files<()>> {
 fn reconfigure(change: impl FnOnce() -> Result) -> Result {
     let mut nodes = TREE.as_ref().ok_or(ENODEV)?.nodes.lock();
     change()?;
-    placement::refresh()?;
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     omfs::refresh();
+    placement::refresh()?;
     nodes.refresh()
 }
 

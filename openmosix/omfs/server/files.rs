@@ -9,7 +9,7 @@ use super::{
         self,
         LeaseGuard, //
     },
-    restart,
+    reclaim,
     session::FileSession,
     shares,
     shutdown, //
@@ -36,7 +36,8 @@ use crate::{
         codec::Field,
         file_ops::{
             flag,
-            HandleOp, //
+            HandleOp,
+            F_UNLCK, //
         },
         files::{
             option,
@@ -174,12 +175,16 @@ impl Execution<'_> {
                 may_shorten,
             } => file.clone_range(pos, &*self.source()?, source_pos, len, may_shorten),
             HandleOp::Lock { mut lock, flags } => {
+                let (session, inode) = (self.session, file.path().inode());
                 if request.wants(option::RESTORE) {
-                    restart::admit_lock(file.path().inode())?;
+                    let reclaimer = session.reclaimer.as_ref().ok_or(ENOLCK)?;
+                    reclaimer.admit(inode, || session.is_closed())?;
                 }
-                set_lock(self.session, &file, &mut lock, flags)?;
+                set_lock(session, &file, &mut lock, flags)?;
                 if flags & flag::LOCK_TEST != 0 {
                     lock.put(&mut Growing(&mut response.data))?;
+                } else if lock.kind != F_UNLCK && !request.wants(option::RESTORE) {
+                    reclaim::note_lock(inode);
                 }
                 Ok(response.data.len() as i64)
             }

@@ -5,15 +5,15 @@
 //! The server stores nothing about its clients. The first hard client that knew an earlier boot
 //! starts the *grace period*, during which the other accesses of clients wait. Then clients take new
 //! leases for their dirty data, before any other client can read or change a file without it. Local
-//! programs do not wait, so a lock is restored only if no program has locked its file since the boot.
+//! programs do not wait, so [`reclaim`](super::reclaim) checks each lock.
+//!
+//! An unmount ends sessions too while this node is off. The grace period then starts when it is on.
 
 use crate::{
-    lease::table::FileKey,
+    cluster,
     sys::{
-        self,
         crypto,
         machine::now_ms,
-        mfs::vfs::VfsInode,
         wait::sleep_ms, //
     },
     wire::{
@@ -30,18 +30,10 @@ use crate::{
         },
     },
 };
-use kernel::{
-    new_mutex,
-    prelude::*,
-    rbtree::RBTree,
-    sync::{
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
-        Mutex,
-        SetOnce, //
-    },
+use kernel::sync::atomic::{
+    Atomic,
+    Full,
+    Relaxed, //
 };
 
 /// The length of the grace period. A client that can reach the server tries every few seconds.
@@ -62,21 +54,8 @@ static BOOT: Atomic<u64> = Atomic::new(0);
 static GRACE_START: Atomic<u64> = Atomic::new(0);
 static GRACE_END: Atomic<u64> = Atomic::new(0);
 
-/// The files whose first lock since the boot was a restored one.
-#[derive(Default)]
-struct RestoredFiles {
-    files: RBTree<FileKey, ()>,
-    /// From this time on, other programs may have locked them.
-    until: u64,
-}
-
-static RESTORED: SetOnce<Pin<KBox<Mutex<RestoredFiles>>>> = SetOnce::new();
-
-pub(super) fn start() -> Result {
-    let restored = new_mutex!(RestoredFiles::default(), "RESTORED");
-    RESTORED.populate(KBox::pin_init(restored, GFP_KERNEL)?);
-    Ok(())
-}
+/// The end of a grace period that begins when this node is switched on.
+const PENDING: u64 = u64::MAX / 2;
 
 /// Identifies this boot by a positive number that is valid as an offset.
 pub(super) fn boot() -> u64 {
@@ -90,6 +69,21 @@ pub(super) fn greet(known_boot: u64) {
     let now = now_ms();
     if ![0, boot()].contains(&known_boot) && GRACE_START.cmpxchg(0, now, Relaxed).is_ok() {
         GRACE_END.store(now + GRACE_MS, Relaxed);
+    }
+}
+
+/// Schedules a grace period, for a hard session that has ended while this node is off.
+pub(super) fn schedule_grace() {
+    GRACE_END.xchg(PENDING, Full);
+    // This node may be on by now.
+    follow_configuration();
+}
+
+/// Starts the scheduled grace period if this node is on.
+pub(super) fn follow_configuration() {
+    let now = now_ms();
+    if cluster::id_self().is_some() && GRACE_END.cmpxchg(PENDING, now + GRACE_MS, Full).is_ok() {
+        GRACE_START.store(now, Relaxed);
     }
 }
 
@@ -114,10 +108,9 @@ pub(super) fn await_grace(
     }
     if request.wants(option::RESTORE) {
         if runs_for(0) && awaits_disks() {
-            GRACE_END.store(
-                GRACE_END.load(Relaxed).max(now_ms() + RESTORING_MS),
-                Relaxed,
-            );
+            let end = GRACE_END.load(Relaxed);
+            // Whichever task has changed it meanwhile has set a later time.
+            let _ = GRACE_END.cmpxchg(end, end.max(now_ms() + RESTORING_MS), Relaxed);
         }
         return;
     }
@@ -135,21 +128,4 @@ pub(super) fn await_grace(
         _ => return,
     };
     while runs_for(more_ms) && !cancelled() && sleep_ms(POLL_MS).is_ok() {}
-}
-
-/// Fails with `ENOLCK` if another program may have had a lock on `inode` since the boot.
-pub(super) fn admit_lock(inode: &VfsInode) -> Result {
-    let mut restored = RESTORED.as_ref().ok_or(ENOLCK)?.lock();
-    let (now, key) = (now_ms(), inode.fingerprint());
-    if now >= restored.until {
-        restored.files = RBTree::new();
-    }
-    if restored.files.get(&key).is_none() {
-        if sys::mfs::vfs::has_had_locks(inode) {
-            return Err(ENOLCK);
-        }
-        restored.files.try_create_and_insert(key, (), GFP_KERNEL)?;
-    }
-    restored.until = now + GRACE_MS;
-    Ok(())
 }

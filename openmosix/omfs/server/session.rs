@@ -17,6 +17,8 @@ use super::{
         self,
         OrphanSweeper, //
     },
+    reclaim::Reclaimer,
+    restart, //
 };
 use crate::{
     cluster, grants,
@@ -135,6 +137,8 @@ pub(crate) struct FileSession {
     users: Mutex<ClientUsers>,
     #[pin]
     expiry: DelayedWork<FileSession>,
+    /// `None` for a local client. Must follow `handles`.
+    pub(super) reclaimer: Option<Reclaimer>,
 }
 
 type SessionList = Mutex<KVVec<Arc<FileSession>>>;
@@ -215,6 +219,9 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
             .any(|it| vfs::blocks_umount(it.path(), mount))
         {
             session.expire();
+            if is_off && session.is_hard() {
+                restart::schedule_grace();
+            }
             if session.slots.lock().iter().all(|slot| slot.lane.is_none()) {
                 session.handles.close_all();
             }
@@ -224,6 +231,7 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
 
 impl FileSession {
     fn new(node: NodeId, id: u64, holder: HolderId) -> Result<Arc<Self>> {
+        let reclaimer = (holder != 0).then(|| Reclaimer::new(node)).transpose()?;
         Arc::pin_init(
             pin_init!(Self {
                 node,
@@ -241,6 +249,7 @@ impl FileSession {
                 slots <- new_mutex!(KVVec::new(), "FileSession::slots"),
                 users <- new_mutex!(ClientUsers::default(), "FileSession::users"),
                 expiry <- new_delayed_work!("FileSession::expiry"),
+                reclaimer,
             }),
             GFP_KERNEL,
         )
@@ -347,8 +356,12 @@ impl FileSession {
                 self.node
             );
         }
-        if let Ok(list) = sessions() {
-            list.lock().retain(|other| other.holder != self.holder);
+        if let Ok(mut list) = sessions().map(Mutex::lock) {
+            let is_listed = list.iter().any(|other| other.holder == self.holder);
+            if is_listed && self.is_hard() && self.is_restored() {
+                self.reclaimer.as_ref().inspect(|it| it.note_end());
+            }
+            list.retain(|other| other.holder != self.holder);
         }
         self.close();
     }

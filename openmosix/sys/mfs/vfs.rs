@@ -303,8 +303,16 @@ vfs_calls! {
     /// Returns whether a request has conflicted with a lock of `node` since the last call.
     take_lock_conflict = mfs_vfs_take_lock_conflict(node: u16) -> bool;
     has_lock_waiters = mfs_vfs_has_lock_waiters(file: &VfsFile) -> bool;
-    /// Returns whether any program may have locked the file since the boot.
+    /// Returns whether the file has had a lock since it has entered the inode cache.
     has_had_locks = mfs_vfs_has_had_locks(inode: &VfsInode) -> bool;
+    /// Identifies a file in the history of locks, also across an unmount.
+    history_key = mfs_vfs_history_key(inode: &VfsInode) -> u64;
+    /// Returns the last epoch in which a program may have locked the file, or zero.
+    last_locked = mfs_vfs_last_locked(key: u64) -> u16;
+    note_locked = mfs_vfs_note_locked(key: u64, epoch: u16) -> ();
+    lock_epoch = mfs_vfs_lock_epoch() -> u16;
+    /// Begins an epoch of locks, and returns it. The boot has begun epoch 1.
+    begin_lock_epoch = mfs_vfs_begin_lock_epoch() -> u16;
     /// Writes all of `data`, and stores the client's `times`.
     write_back = mfs_vfs_write_back(file: &VfsFile, pos: i64, data: &[u8], times: &FileTimes) -> count;
     /// Recalls the leases that conflict with an access, for a call whose own hook cannot fail.
