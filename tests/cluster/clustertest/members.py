@@ -380,6 +380,32 @@ def bring(cluster):
             expect("exit status", 0, job.finish()["status"], 1, job.command)
 
 
+def off(cluster):
+    """setpe -off kills no process: it migrates them first, and fails if one cannot migrate."""
+    node = cluster[2]
+    table, state = node.read(ADMIN + "config").splitlines(), "cd %s; cat mospe block lstay" % ADMIN
+    with cluster[1].start([probe("pipe")]) as guest, node.start([probe("pipe")]) as own:
+        for job, target in ((guest, 2), (own, 3)):
+            job.ready()
+            job.move(target)
+        try:
+            with frozen(guest):
+                done = node.run(["setpe", "-off"], 3 * SOON)
+            expect(done["err"], (1, True), (done["status"], "stays on, because 1 guest" in done["err"]), 2)
+            expect("the node after the refusal", ["2", "0", "0"], node.shell(state).split(), 2)
+            guest.alive()
+            for job, target in ((guest, 2), (own, 3)):
+                job.move(target)
+            node.must(["setpe", "-off"], SOON)
+            expect("the node", ["0", "0", "0"], node.shell(state).split(), 2)
+        finally:
+            configure(node, table)
+            cluster.whole()
+        for job in (guest, own):
+            job.alive()
+            expect("exit status", 0, job.finish()["status"], job.node.number, job.command)
+
+
 def switches(cluster):
     """Switches take what they should and nothing else, and only from the administrator."""
     node = cluster[1]
@@ -454,7 +480,7 @@ def register():
     single("member/leave", leave, 3, idle=True, slow=True)
     single("member/twin", twin, 3, idle=True, slow=True)
     for name, run in (("gossip", gossip), ("quiet", quiet), ("join", join), ("init", init), ("conflict", conflict), ("closed", closed),
-                      ("block", block), ("expel", expel), ("bring", bring), ("switches", switches),
+                      ("block", block), ("expel", expel), ("bring", bring), ("off", off), ("switches", switches),
                       ("split", split), ("crash", crash), ("other", other)):
         single("member/" + name, run, 3, alone=run in (gossip, other), idle=True,
-               slow=run in (expel, switches, split), long=run in (crash, other), debug=run is bring)
+               slow=run in (expel, switches, split), long=run in (off, crash, other), debug=run is bring)

@@ -116,6 +116,16 @@ impl System {
         Ok(())
     }
 
+    /// Runs `work`, and then restores the switches that a drain sets. That cancels the drain.
+    pub fn keeping_switches(&self, work: impl FnOnce() -> Result<()>) -> Result<()> {
+        let mut saved = Vec::new();
+        for file in ["admin/block", "admin/lstay"] {
+            saved.push((file, format!("{}\n", self.number_hpc::<u64>(file)?)));
+        }
+        let result = work();
+        result.and(saved.iter().try_for_each(|(file, value)| self.write_hpc(file, value)))
+    }
+
     /// Take guests again, and let own processes go, unless the configuration says otherwise.
     pub fn resume(&self) -> Result<()> {
         self.require_root()?;

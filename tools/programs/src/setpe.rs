@@ -10,6 +10,7 @@ use std::{fs, mem, thread};
 
 use clap::{ArgGroup, Parser, ValueEnum};
 use mosix::key::Key;
+use mosix::leave::Left;
 use mosix::map::Map;
 use mosix::resolver::Lookups;
 use mosix::table::{self, Table};
@@ -17,7 +18,7 @@ use mosix::{Error, Result, System, setup};
 use sd_notify::NotifyState;
 
 use crate::cli::Program;
-use crate::output::{judge, print, report_skipped};
+use crate::output::{judge, print, report_skipped, say};
 
 /// Configure the kernel's table of cluster nodes
 ///
@@ -42,9 +43,14 @@ pub struct Setpe {
     #[arg(short, long, group = "action")]
     read: bool,
 
-    /// Switch openMosix off on this node (also -off)
+    /// Switch openMosix off on this node (also -off), after sending its guests away and bringing
+    /// its processes home
     #[arg(long, group = "action")]
     off: bool,
+
+    /// With --off, kill the guests and the processes that are away instead of migrating them
+    #[arg(long, conflicts_with_all = ["write", "read", "join"])]
+    force: bool,
 
     /// Join the cluster through the node at ADDRESS; can be repeated and combined with -w. Giving
     /// only this node's own address creates a new cluster
@@ -101,13 +107,35 @@ impl Program for Setpe {
     }
 
     fn run(self, system: &System) -> Result<()> {
-        if self.off {
+        if self.off && !self.force && system.me()?.is_some() {
+            system.keeping_switches(|| drain(system).and_then(|()| switch_off(system)))
+        } else if self.off {
             switch_off(system)
         } else if self.read {
             self.show(&system.table()?)
         } else {
             self.configure(system)
         }
+    }
+}
+
+/// How long `--off` waits for migrations. By default, a silent node is given up earlier.
+const DRAIN_LIMIT: Duration = Duration::from_secs(120);
+
+/// Migrates the processes that switching off would kill.
+fn drain(system: &System) -> Result<()> {
+    let report = |left| {
+        if left != Left::default() {
+            say("setpe", left);
+        }
+    };
+    match system.drain(Some(DRAIN_LIMIT), || false, report) {
+        Err(Error::Left(_)) => Err(Error::Left(format!(
+            "openMosix stays on, because {}; run 'openmosix drain' to wait longer, or add --force \
+             to kill these processes",
+            system.left()?
+        ))),
+        result => result,
     }
 }
 

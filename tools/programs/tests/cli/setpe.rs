@@ -186,6 +186,16 @@ fn off() {
 }
 
 #[test]
+fn off_drains_unless_it_is_forced() {
+    for (args, drained) in [(&["-off"][..], "1\n"), (&["-off", "--force"], "0\n")] {
+        let tree = tree();
+        assert_eq!(setpe(&tree, args).data(), "");
+        let read = |name| tree.read(&format!("proc/hpc/admin/{name}"));
+        assert_eq!(["expel", "bring", "mospe"].map(read), [drained, drained, "0\n"]);
+    }
+}
+
+#[test]
 fn command_lines_without_sense() {
     let tree = tree();
     for args in [
@@ -198,6 +208,8 @@ fn command_lines_without_sense() {
         &["-w", "-n", "ipx"],
         &["-r", "--join", "10.0.0.1"],
         &["--closed"],
+        &["--force"],
+        &["-w", "--force"],
     ] {
         assert!(setpe(&tree, args).failure(2).starts_with("error: "), "{args:?}");
     }
