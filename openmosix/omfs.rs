@@ -300,6 +300,10 @@ impl FileSystem for Omfs {
         server::orphans::keep_deleted(file, 0);
     }
 
+    fn note_lock(inode: &VfsInode, is_exclusive: bool) {
+        server::lock_history::LockUse::new(inode, is_exclusive).record();
+    }
+
     fn recall_all() {
         server::session::recall_all();
     }

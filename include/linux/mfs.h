@@ -339,6 +339,7 @@ struct file *mfs_local_file(struct file *file);
 long mfs_admit(struct inode *inode, bool write, u32 kind, u32 wait_ms);
 void mfs_vacate(struct super_block *sb, const struct path *mount);
 void mfs_keep_deleted(u64 file);
+void mfs_note_lock(struct inode *inode, bool is_exclusive);
 void mfs_recall_all(void);
 
 /* fs/mfs/client/, for Rust. */
@@ -377,6 +378,8 @@ void mfs_vfs_set_secret(u64 low, u64 high);
 long mfs_vfs_root(struct path *root);
 long mfs_vfs_decode(const struct mfs_object *object, struct path *path);
 long mfs_vfs_commit(const struct mfs_object *object, bool whole);
+bool mfs_vfs_is_mounted(const struct mfs_object *object);
+u64 mfs_vfs_mounts_version(void);
 bool mfs_vfs_has_failed(const struct mfs_object *object);
 long mfs_vfs_encode(const struct path *path, struct mfs_object *object);
 long mfs_vfs_absolute_name(const struct path *path, struct kvec buffer);
@@ -437,11 +440,7 @@ long mfs_vfs_lock(struct file *file, u16 node, struct mfs_lock *lock, u32 flags)
 bool mfs_vfs_take_lock_conflict(u16 node);
 bool mfs_vfs_has_lock_waiters(struct file *file);
 bool mfs_vfs_has_had_locks(struct inode *inode);
-u64 mfs_vfs_history_key(const struct inode *inode);
-u16 mfs_vfs_last_locked(u64 key);
-void mfs_vfs_note_locked(u64 key, u16 when);
-u16 mfs_vfs_lock_epoch(void);
-u16 mfs_vfs_begin_lock_epoch(void);
+u64 mfs_vfs_history_key(struct inode *inode);
 long mfs_vfs_write_back(struct file *file, s64 pos, struct kvec data, const struct mfs_times *times);
 void mfs_vfs_start_writeback(struct file *file, s64 pos, size_t len);
 void mfs_vfs_delegate_times(struct file *file, bool delegated);

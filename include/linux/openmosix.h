@@ -36,8 +36,21 @@ void mfs_note_exec(void);
 u16 mfs_selected(const struct task_struct *task);
 void mfs_select(struct task_struct *task, u16 node);
 
-/* Records a lock request that has ended with @error, even before the node is configured. */
-void openmosix_note_lock(const struct inode *inode, const struct file_lock_core *request, int error);
+struct openmosix_lock_guard {
+	struct inode *inode;
+	const struct file_lock_core *request;
+	const int *error;
+};
+
+void openmosix_note_lock(const struct openmosix_lock_guard *guard);
+
+/*
+ * Records a lock if @error is zero when the caller returns, even before the node is configured.
+ * @request is evaluated now: posix_lock_inode() later points it at a lock that other tasks may free.
+ */
+#define openmosix_guard_lock(inode, request, error)					\
+	struct openmosix_lock_guard __lock_guard __cleanup(openmosix_note_lock) =	\
+		{ inode, &(request)->c, &(error) }
 
 /* Is this a mount of the node's own files below /mfs, which a copy of the tree has to leave out? */
 bool openmosix_is_own_node(struct mount *mount);
@@ -50,9 +63,8 @@ extern const struct file_operations openmosix_selected_fops;
 #else
 #define openmosix_file_open	do_file_open
 #define OPENMOSIX_PROC_MFS
+#define openmosix_guard_lock(inode, request, error)	do { } while (0)
 static __always_inline void mfs_note_exec(void) { }
-static __always_inline void openmosix_note_lock(const struct inode *inode,
-						const struct file_lock_core *request, int error) { }
 static __always_inline bool openmosix_is_own_node(struct mount *mount)
 {
 	return false;

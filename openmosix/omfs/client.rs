@@ -13,6 +13,7 @@
 //! memory reclaim. All other locks are leaves.
 
 mod aliases;
+mod blocked;
 pub(super) mod cache;
 mod changes;
 mod commit;

@@ -13,6 +13,8 @@ mod files;
 mod fresh;
 mod handles;
 pub(super) mod leases;
+pub(super) mod lock_history;
+mod missing_disks;
 pub(super) mod orphans;
 mod reclaim;
 mod restart;
@@ -82,6 +84,8 @@ const KEPT_BYTES: usize = 64 << 10;
 pub(super) fn start() -> Result {
     failed_disks::start()?;
     fresh::start()?;
+    lock_history::start()?;
+    missing_disks::start()?;
     orphans::start()?;
     reclaim::start()?;
     session::start()
@@ -187,7 +191,13 @@ impl ServedLane {
             return Ok(());
         };
         leases::hear(session.holder, request.is(OpCode::Hello));
-        restart::await_grace(request, &parts, || session.is_closed());
+        if restart::may_delay() {
+            // Other programs may be waiting for this lease. Its second release has no effect.
+            if request.release.handle != 0 {
+                session.release(&request.release);
+            }
+            restart::await_grace(request, &parts, || session.is_closed());
+        }
         let rights = session.rights();
         let rights = rights.as_ref();
         let cred = self.credential(operation, &parts, rights)?;

@@ -5,11 +5,12 @@
  * They are ordinary locks of the file, so that they hold for programs of this node
  * too. The owner of one is a number that no pointer of this kernel can be.
  */
+#include <linux/exportfs.h>
 #include <linux/filelock.h>
 #include <linux/fs.h>
-#include <linux/hash.h>
-#include <linux/jhash.h>
+#include <linux/magic.h>
 #include <linux/openmosix.h>
+#include <linux/siphash.h>
 
 #include "server.h"
 
@@ -17,19 +18,8 @@
 #define NODE_SHIFT	48
 #define KERNEL_SHIFT	(NODE_SHIFT - 1)
 
-#define HISTORY_BITS	17
-#define HISTORY_HASHES	3
-
 /* The nodes with whose locks a request has conflicted. */
 static DECLARE_BITMAP(conflicts, U16_MAX + 1);
-
-/*
- * The epoch in which each file was last locked, or zero. The history outlasts the inode and its mount.
- * A file has HISTORY_HASHES entries, of which the least counts, so an error can only make it too recent.
- */
-static u16 history[1 << HISTORY_BITS];
-static u16 epoch = 1;
-static DEFINE_SPINLOCK(history_lock);
 
 static fl_owner_t owner_of(u16 node, u64 number)
 {
@@ -150,62 +140,35 @@ bool mfs_vfs_has_lock_waiters(struct file *file)
 	return has_waiters(&context->flc_posix, file) || has_waiters(&context->flc_flock, file);
 }
 
-/* Identifies a file in the history. */
-u64 mfs_vfs_history_key(const struct inode *inode)
+/* Identifies a file in the history of locks. A disk may return under another device number. */
+u64 mfs_vfs_history_key(struct inode *inode)
 {
-	return inode->i_ino ^ (u64)(inode->i_generation ^ hash_32(inode->i_sb->s_dev, 32)) << 32;
+	struct super_block *sb = inode->i_sb;
+	siphash_key_t key = { { sb->s_dev } };
+	u64 id[3] = { inode->i_ino, inode->i_generation };
+	int words = sizeof(id) / (sizeof(u32));
+
+	if (!uuid_is_null(&sb->s_uuid))
+		memcpy(&key, &sb->s_uuid, sizeof(key));
+	/* Only the handle tells the files of different subvolumes apart. */
+	if (sb->s_magic == BTRFS_SUPER_MAGIC)
+		exportfs_encode_inode_fh(inode, (struct fid *)id, &words, NULL, 0);
+	return siphash(id, sizeof(id), &key);
 }
 
-static u16 *history_entry(u64 key, u32 index)
+void openmosix_note_lock(const struct openmosix_lock_guard *guard)
 {
-	return &history[jhash_2words(key, key >> 32, index) % ARRAY_SIZE(history)];
-}
+	const struct file_lock_core *request = guard->request;
+	s64 owner;
 
-/* Returns the last epoch in which a program may have locked the file, or zero. */
-u16 mfs_vfs_last_locked(u64 key)
-{
-	u16 last = U16_MAX;
-
-	for (u32 i = 0; i < HISTORY_HASHES; i++)
-		last = min(last, READ_ONCE(*history_entry(key, i)));
-	return last;
-}
-
-/* Records that the file was locked in the epoch @when. */
-void mfs_vfs_note_locked(u64 key, u16 when)
-{
-	if (mfs_vfs_last_locked(key) >= when)
+	if (*guard->error || request->flc_type == F_UNLCK || request->flc_flags & FL_ACCESS)
 		return;
-	guard(spinlock)(&history_lock);
-	for (u32 i = 0; i < HISTORY_HASHES; i++) {
-		u16 *entry = history_entry(key, i);
-
-		WRITE_ONCE(*entry, max(*entry, when));
-	}
-}
-
-u16 mfs_vfs_lock_epoch(void)
-{
-	return READ_ONCE(epoch);
-}
-
-void openmosix_note_lock(const struct inode *inode, const struct file_lock_core *request, int error)
-{
-	s64 owner = (s64)request->flc_owner;
-
 	/* The server records the locks of its clients, since only it knows the restored ones. */
+	owner = (s64)request->flc_owner;
 	if (owner >> KERNEL_SHIFT != -1 && owner >> NODE_SHIFT)
 		return;
-	if (!error && request->flc_type != F_UNLCK && !(request->flc_flags & FL_ACCESS))
-		mfs_vfs_note_locked(mfs_vfs_history_key(inode), mfs_vfs_lock_epoch());
-}
-
-/* Begins an epoch and returns it. The last one never ends, so its locks all count as recent. */
-u16 mfs_vfs_begin_lock_epoch(void)
-{
-	guard(spinlock)(&history_lock);
-	WRITE_ONCE(epoch, epoch + (epoch < U16_MAX));
-	return epoch;
+	if (mfs_is_exported(guard->inode->i_sb))
+		mfs_note_lock(guard->inode, request->flc_type == F_WRLCK);
 }
 
 /* Has the file had a lock since it has entered the inode cache? */

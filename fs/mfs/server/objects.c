@@ -14,6 +14,7 @@
 #include <linux/fs_struct.h>
 #include <linux/hash.h>
 #include <linux/magic.h>
+#include <linux/mnt_namespace.h>
 #include <linux/mount.h>
 #include <linux/namei.h>
 #include <linux/openmosix_names.h>
@@ -319,6 +320,22 @@ long mfs_vfs_commit(const struct mfs_object *object, bool whole)
 		}
 	}
 	return error == -ESTALE || error == -ENODEV ? 0 : error;
+}
+
+bool mfs_vfs_is_mounted(const struct mfs_object *object)
+{
+	struct vfsmount *mnt = decode_mount(object);
+
+	if (IS_ERR(mnt))
+		return false;
+	mntput(mnt);
+	return true;
+}
+
+u64 mfs_vfs_mounts_version(void)
+{
+	guard(mount_locked_reader)();
+	return init_mnt_ns.event;
 }
 
 bool mfs_vfs_has_failed(const struct mfs_object *object)

@@ -39,7 +39,10 @@ use crate::{
             F_RDLCK,
             F_UNLCK, //
         },
-        files::RangeLock, //
+        files::{
+            ObjectName,
+            RangeLock, //
+        },
     },
 };
 use kernel::{
@@ -139,6 +142,7 @@ fn begin_request(server: &FileServer, key: LockKey, via: Arc<LockFile>, flags: u
                 session_id: 0,
                 ranges: KVec::new(),
                 is_incomplete: false,
+                settled_in: 0,
                 is_in_doubt: false,
                 since: 0,
                 started: 0,
@@ -332,60 +336,99 @@ pub(super) fn close(via: Arc<LockFile>) {
     }
 }
 
+/// Iterates over the locks that the recovery of session `generation` has yet to restore.
+fn unsettled(
+    server: &'static FileServer,
+    generation: u32,
+) -> impl Iterator<Item = (LockKey, Arc<LockFile>)> {
+    let via = move |held: &mut HeldLock| {
+        let has_locks = held.is_incomplete || !(held.ranges.is_empty() || held.via.is_lost());
+        (has_locks && held.settled_in != generation).then(|| held.via.clone())
+    };
+    let keys = server.locks.keys_from(LockKey::default());
+    keys.filter_map(move |key| Some((key, server.locks.with_entry(&key, via)??)))
+}
+
 /// Takes all locks again in session `generation`. Fails if it has to be called again.
 pub(super) fn restore(server: &'static FileServer, generation: u32) -> Result {
-    let first = LockKey {
-        file: Default::default(),
-        owner: 0,
-        is_flock: false,
-    };
-    for key in server.locks.keys_from(first) {
-        let state = |held: &mut HeldLock| {
-            let mut ranges = KVec::new();
-            ranges.extend_from_slice(&held.ranges, GFP_KERNEL)?;
-            Ok::<_, Error>((
-                held.via.clone(),
-                ranges,
-                held.flags,
-                held.session_id,
-                held.is_incomplete,
-            ))
-        };
-        let Some((via, ranges, flags, session_id, is_incomplete)) =
-            server.locks.with_entry(&key, state).transpose()?
-        else {
-            continue;
-        };
-        let result = match (is_incomplete, ranges.is_empty() || via.is_lost()) {
-            (true, _) => Err(ENOLCK),
-            (_, true) => Ok(()),
-            _ => restore_ranges(&via, &ranges, flags, generation),
-        };
-        match result {
+    unsettled(server, generation).try_for_each(|(key, via)| settle(key, &via, generation))
+}
+
+/// Like [`restore`], for the files that pass `is_mounted` and can already be opened.
+#[inline(never)]
+pub(super) fn restore_early(
+    server: &'static FileServer,
+    generation: u32,
+    is_mounted: &dyn Fn(&ObjectName) -> bool,
+) -> Result {
+    for (key, via) in unsettled(server, generation).filter(|(_, via)| is_mounted(&via.object)) {
+        match reopen(&via, generation) {
+            Ok(()) => settle(key, &via, generation)?,
             Err(error) if is_transient(error) => return Err(error),
-            Err(error) => {
-                server.locks.lose(&via, session_id, generation);
-                pr_warn_ratelimited!(
-                    "process {} has lost a lock at node {}: another program may have had it ({error:?})\n",
-                    ranges.first().map_or(0, |lock| lock.pid),
-                    server.node
-                );
-            }
-            Ok(()) => {}
+            Err(_) => {}
         }
     }
     Ok(())
 }
 
+/// Restores the locks of `key`, or records their loss.
 #[inline(never)]
-fn restore_ranges(via: &LockFile, ranges: &[RangeLock], flags: u32, generation: u32) -> Result {
-    let requester = Requester::recovering(via.cache.server, &via.cred, generation);
+fn settle(key: LockKey, via: &LockFile, generation: u32) -> Result {
+    let (server, mut ranges) = (via.cache.server, KVec::new());
+    let state = |held: &mut HeldLock| {
+        ranges.extend_from_slice(&held.ranges, GFP_KERNEL)?;
+        Ok::<_, Error>((held.flags, held.session_id, held.is_incomplete))
+    };
+    let Some((flags, session_id, is_incomplete)) =
+        server.locks.with_entry(&key, state).transpose()?
+    else {
+        return Ok(());
+    };
+    let result = match is_incomplete {
+        true => Err(ENOLCK),
+        false => reopen(via, generation).and_then(|()| relock(via, &ranges, flags, generation)),
+    };
+    match result {
+        Err(error) if is_transient(error) => return Err(error),
+        Err(error) => {
+            server.locks.lose(via, session_id, generation);
+            pr_warn_ratelimited!(
+                "process {} has lost a lock at node {}: {} ({error:?})\n",
+                ranges.first().map_or(0, |lock| lock.pid),
+                server.node,
+                cause_of_loss(error)
+            );
+        }
+        Ok(()) => {}
+    }
+    (server.locks).with_entry(&key, |held| held.settled_in = generation);
+    Ok(())
+}
+
+fn cause_of_loss(error: Error) -> &'static str {
+    match error {
+        error if error == ENOLCK || error == EAGAIN => "another program may have had it",
+        error if error == EOVERFLOW => "too many files have been locked there since",
+        error if error == ENODEV => "its disk is not mounted",
+        _ => "its file cannot be opened again",
+    }
+}
+
+#[inline(never)]
+fn reopen(via: &LockFile, generation: u32) -> Result {
     if via.handle().is_stale() {
+        let requester = Requester::recovering(via.cache.server, &via.cred, generation);
         let place = via.cache.grab().and_then(|inode| inode.place());
         let file = requester.open(&via.object, via.open_flags & O_ACCMODE, place.as_ref())?;
         let handle = requester.send_via(&file, &mut FileCall::new(OpCode::Duplicate, 0))?;
         via.renew(handle.ok_or(EIO)?);
     }
+    Ok(())
+}
+
+#[inline(never)]
+fn relock(via: &LockFile, ranges: &[RangeLock], flags: u32, generation: u32) -> Result {
+    let requester = Requester::recovering(via.cache.server, &via.cred, generation);
     for lock in ranges {
         let data = encode(lock)?;
         let mut call = FileCall::new(OpCode::Lock, flags & !flag::LOCK_WAIT);

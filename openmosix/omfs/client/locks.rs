@@ -59,7 +59,7 @@ const MAX_LOSERS: usize = 32;
 pub(super) type LockedFileId = (u32, [u64; 6]);
 
 /// Identifies the locks of one owner on one file.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LockKey {
     pub(super) file: LockedFileId,
     pub(super) owner: u64,
@@ -153,6 +153,8 @@ pub(super) struct HeldLock {
     pub(super) ranges: KVec<RangeLock>,
     /// `ranges` lacks a lock, because memory was short.
     pub(super) is_incomplete: bool,
+    /// The last session in which a recovery has restored or lost the locks.
+    pub(super) settled_in: u32,
     /// The server may have granted the request of a killed task.
     pub(super) is_in_doubt: bool,
     /// The clock of the barriers when the first of the locks was requested.
@@ -243,6 +245,15 @@ impl HeldLocks {
             key = found.next();
             Some(found)
         })
+    }
+
+    /// Iterates over the files that have locks.
+    pub(super) fn objects(&self) -> impl Iterator<Item = ObjectName> + '_ {
+        let object = |held: &mut HeldLock| {
+            (!held.ranges.is_empty() && !held.via.is_lost()).then_some(held.via.object)
+        };
+        self.keys_from(LockKey::default())
+            .filter_map(move |key| self.with_entry(&key, object)?)
     }
 
     /// Iterates over the keys of the file of `key`.

@@ -72,6 +72,8 @@ struct FileHandles {
     /// May be shared with a lease and with other files.
     io: HandleRef,
     locks: Option<Arc<LockFile>>,
+    /// The last session whose recovery has given up the file's disk.
+    given_up_in: u32,
 }
 
 /// The part of an open file that a recovery needs.
@@ -104,6 +106,16 @@ impl FileBinding {
         } else {
             Ok(())
         }
+    }
+
+    /// Returns false if the file has not been opened since its disk was given up.
+    fn is_restorable(&self) -> bool {
+        let handles = self.handles.lock();
+        handles.given_up_in <= handles.io.generation()
+    }
+
+    fn object(&self) -> Option<ObjectName> {
+        Some(self.cache.grab()?.object())
     }
 
     #[inline(never)]
@@ -152,13 +164,29 @@ impl OpenFiles {
     /// Iterates over the objects of the files, with the credentials of their opens.
     pub(super) fn objects(&self) -> impl Iterator<Item = (ObjectName, ARef<Credential>)> + '_ {
         self.iter()
-            .filter_map(|file| Some((file.cache.grab()?.object(), file.cred.clone())))
+            .filter_map(|file| Some((file.object()?, file.cred.clone())))
+    }
+
+    /// Iterates over the objects of the files that [`Self::restore`] reopens.
+    pub(super) fn restorable_objects(&self) -> impl Iterator<Item = ObjectName> + '_ {
+        let files = self.iter().filter(|file| file.is_restorable());
+        files.filter_map(|file| file.object())
+    }
+
+    /// Keeps the recoveries from session `generation` on from reopening the files that pass `test`.
+    pub(super) fn give_up(&self, generation: u32, test: impl Fn(&ObjectName) -> bool) {
+        for file in self.iter() {
+            if file.object().is_some_and(|object| test(&object)) {
+                file.handles.lock().given_up_in = generation;
+            }
+        }
     }
 
     /// Reopens all files in session `generation`. Fails if that session has ended.
     pub(super) fn restore(&self, generation: u32) -> Result {
         // Any other failure is reported when the file is used.
-        self.iter().try_for_each(|file| {
+        let mut files = self.iter().filter(|file| file.is_restorable());
+        files.try_for_each(|file| {
             match retry::on_enomem(Deadline::NEVER, || file.restore(generation)) {
                 Err(error) if error == ECONNRESET => Err(error),
                 _ => Ok(()),
@@ -203,6 +231,7 @@ impl OpenFile {
         let handles = FileHandles {
             io: handle.share(is_writable(flags)),
             locks: None,
+            given_up_in: 0,
         };
         let cache = inode.state();
         let binding = pin_init!(FileBinding {

@@ -6,6 +6,7 @@
 //! all leases and brings the server's recalls.
 
 use super::{
+    blocked,
     lanes::RequestId,
     locking, redo,
     requests::Requester,
@@ -113,6 +114,7 @@ impl FileServer {
             &ObjectName::default(),
             &mut FileCall::new(OpCode::Release, 0),
         )?;
+        blocked::await_disks(self, generation)?;
         if self.has_rebooted() {
             redo::run(self, generation)?;
         }

@@ -155,7 +155,6 @@ struct Redo {
 
 /// Repeats the log in session `generation`. Fails if it has to be called again.
 pub(super) fn run(server: &'static FileServer, generation: u32) -> Result {
-    obstacles::await_disks(server, generation)?;
     let mut redo = Redo {
         server,
         generation,

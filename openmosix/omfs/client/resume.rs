@@ -103,7 +103,9 @@ fn settle_failure(inode: &MfsInode, call: &mut FileCall<'_>, error: Error) -> Re
     }
     let former = cache.place_at_refusal();
     let is_abandoned = server.is_logging() && shutdown::has_begun();
-    if former.is_some() || (server.is_hard() || is_abandoned) && error != ENOLINK {
+    // The wait of a blocked recovery may be the only cause of a conflict.
+    let is_superseded = error == ENOLINK && !server.was_blocked();
+    if former.is_some() || (server.is_hard() || is_abandoned) && !is_superseded {
         keep(server, call, former.as_deref())?;
     }
     call.reply_mut().result = call.size() as i64;

@@ -8,6 +8,7 @@ use super::{
     failed_disks,
     fresh,
     leases,
+    missing_disks,
     orphans,
     restart,
     session::FileSession,
@@ -295,10 +296,11 @@ impl Execution<'_> {
         }
     }
 
-    /// Finds the file of an object. After a reboot, a hard client waits for its disk to be mounted.
-    /// A recovery asks for attributes to learn of that, and gets `ENODEV`.
+    /// Finds the file of an object. After a restart, a hard client waits for its disk to be mounted.
+    /// A recovery asks for attributes to learn of that, and gets `ENODEV` from then on.
     fn resolve(&self, object: &ObjectName) -> Result<VfsPath> {
-        let is_probe = self.wants(option::RESTORE) && self.request.is(OpCode::Getattr);
+        let is_probe = self.wants(option::RESTORE)
+            && (self.request.is(OpCode::Getattr) || missing_disks::contains(object));
         let may_wait = || {
             !is_probe
                 && self.session.is_hard()
@@ -307,8 +309,13 @@ impl Execution<'_> {
         };
         let path = loop {
             match vfs::decode(object) {
-                Err(error) if error == ENODEV && may_wait() => sleep_ms(DISK_MS)?,
-                Err(error) if error == ENODEV && self.wants(option::RESTORE) => return Err(error),
+                Err(error) if error == ENODEV && may_wait() => {
+                    sleep_ms(DISK_MS)?;
+                    restart::order_access(self.request, || self.session.is_closed());
+                }
+                Err(error) if error == ENODEV && self.wants(option::RESTORE) => {
+                    return missing_disks::add(object).and(Err(error));
+                }
                 result => break result.map_err(to_stale)?,
             }
         };

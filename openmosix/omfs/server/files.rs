@@ -9,7 +9,7 @@ use super::{
         self,
         LeaseGuard, //
     },
-    reclaim,
+    lock_history::LockUse,
     session::FileSession,
     shares,
     shutdown, //
@@ -37,6 +37,7 @@ use crate::{
         file_ops::{
             flag,
             HandleOp,
+            F_RDLCK,
             F_UNLCK, //
         },
         files::{
@@ -175,16 +176,17 @@ impl Execution<'_> {
                 may_shorten,
             } => file.clone_range(pos, &*self.source()?, source_pos, len, may_shorten),
             HandleOp::Lock { mut lock, flags } => {
-                let (session, inode) = (self.session, file.path().inode());
+                let session = self.session;
+                let used = LockUse::new(file.path().inode(), lock.kind != F_RDLCK);
                 if request.wants(option::RESTORE) {
                     let reclaimer = session.reclaimer.as_ref().ok_or(ENOLCK)?;
-                    reclaimer.admit(inode, || session.is_closed())?;
+                    reclaimer.admit(used, || session.is_closed())?;
                 }
                 set_lock(session, &file, &mut lock, flags)?;
                 if flags & flag::LOCK_TEST != 0 {
                     lock.put(&mut Growing(&mut response.data))?;
                 } else if lock.kind != F_UNLCK && !request.wants(option::RESTORE) {
-                    reclaim::note_lock(inode);
+                    used.record();
                 }
                 Ok(response.data.len() as i64)
             }

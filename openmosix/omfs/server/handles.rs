@@ -170,6 +170,12 @@ impl ServedHandles {
         self.set.lock().open.values().any(|it| test(&it.file))
     }
 
+    pub(super) fn for_each_inode(&self, work: impl Fn(&VfsInode)) {
+        for handle in self.set.lock().open.values() {
+            work(handle.file.path().inode());
+        }
+    }
+
     /// Returns the files whose inodes satisfy `test`.
     pub(super) fn select(&self, test: impl Fn(&VfsInode) -> bool) -> Result<KVVec<VfsPath>> {
         let mut paths = KVVec::new();

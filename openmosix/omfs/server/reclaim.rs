@@ -2,20 +2,27 @@
 
 //! Decides whether a hard client may take a lock again that it has had in an earlier session.
 //!
-//! It may if no program has locked the file since that session has ended, which is at the boot unless
-//! this node has ended it later. Each such end begins an *epoch*, and the *history* keeps the epoch in
-//! which each file was last locked.
+//! It may if no program has taken a conflicting lock on the file since that session has ended, which
+//! is at the boot unless this node has ended it later. Each such end begins an epoch of the
+//! [history](super::lock_history).
 //!
-//! Restored locks enter the history only once no client is restoring, because one file may have several.
+//! One file may have several locks, and a recovery may start again. Restored locks therefore enter
+//! the history only once their recovery is complete, and no client has restored a lock for a while.
 
-use super::restart::GRACE_MS;
+use super::{
+    handles::ServedHandles,
+    lock_history::{
+        self,
+        LockEpoch,
+        LockUse,
+        BOOT_EPOCH, //
+    },
+    restart::GRACE_MS, //
+};
 use crate::{
     sys::{
         machine::now_ms,
-        mfs::vfs::{
-            self,
-            VfsInode, //
-        },
+        mfs::vfs,
         wait::{
             poll_until,
             Deadline, //
@@ -34,25 +41,33 @@ use kernel::{
     },
 };
 
-const BOOT_EPOCH: u16 = 1;
-
 /// The interval at which a restoring request checks for the release of earlier sessions.
 const POLL_MS: u32 = 10;
 
 struct ClientRecord {
     /// The first epoch in which the client has not held its locks.
-    since: u16,
+    since: LockEpoch,
     /// The number of its sessions that may still hold files.
     sessions: u32,
+    /// The client has restored a lock, and has not completed a recovery since.
+    is_restoring: bool,
+    /// Its restored locks that the history lacks.
+    restored: RBTree<LockUse, LockEpoch>,
+}
+
+impl ClientRecord {
+    fn record_restored(&mut self) {
+        for (lock, epoch) in &core::mem::take(&mut self.restored) {
+            lock.record_in(*epoch);
+        }
+    }
 }
 
 #[derive(Default)]
 struct Reclaims {
     /// By node.
     clients: RBTree<u16, ClientRecord>,
-    /// The epochs of the restored locks that the history lacks, by its keys.
-    restored: RBTree<u64, u16>,
-    /// From this time on, those locks count like any other.
+    /// From this time on, the locks of complete recoveries count like any other.
     until: u64,
 }
 
@@ -68,11 +83,6 @@ fn reclaims() -> Result<MutexGuard<'static, Reclaims>> {
     Ok(RECLAIMS.as_ref().ok_or(ENODEV)?.lock())
 }
 
-/// Records a lock that a client has taken, and not restored.
-pub(super) fn note_lock(inode: &VfsInode) {
-    vfs::note_locked(vfs::history_key(inode), vfs::lock_epoch());
-}
-
 /// One session of a client. It must be dropped after the files of that session.
 pub(super) struct Reclaimer(NodeId);
 
@@ -85,6 +95,8 @@ impl Reclaimer {
                 let client = ClientRecord {
                     since: BOOT_EPOCH,
                     sessions: 1,
+                    is_restoring: false,
+                    restored: RBTree::new(),
                 };
                 clients.try_create_and_insert(node.get(), client, GFP_KERNEL)?;
             }
@@ -96,29 +108,40 @@ impl Reclaimer {
         reclaims().ok()?.clients.get_mut(&self.0.get()).map(work)
     }
 
-    /// Records the end of a session that holds all locks of its client. Must precede their release.
-    pub(super) fn note_end(&self) {
-        self.with_client(|client| client.since = vfs::begin_lock_epoch());
+    /// Records that the client's programs can use the restored locks.
+    pub(super) fn note_recovery(&self) {
+        self.with_client(|client| client.is_restoring = false);
     }
 
-    /// Fails with `ENOLCK` if another program may have locked `inode` since the client has lost its
-    /// locks.
-    pub(super) fn admit(&self, inode: &VfsInode, cancelled: impl Fn() -> bool) -> Result {
+    /// Records the end of a session that holds all locks of its client. Must precede their release.
+    pub(super) fn note_end(&self, handles: &ServedHandles) {
+        handles.for_each_inode(|inode| {
+            if vfs::has_had_locks(inode) {
+                lock_history::watch(inode);
+            }
+        });
+        self.with_client(|client| {
+            client.record_restored();
+            client.since = lock_history::begin_epoch();
+        });
+    }
+
+    /// Fails like [`LockUse::check_uncontested`], for the time since the client has lost its locks.
+    pub(super) fn admit(&self, lock: LockUse, cancelled: impl Fn() -> bool) -> Result {
         // A new lock would merge with one that an earlier session still holds, and end with it.
         let is_alone = || self.with_client(|client| client.sessions) == Some(1);
         poll_until(Deadline::NEVER, POLL_MS, || is_alone() || cancelled());
         let mut reclaims = reclaims()?;
-        let (now, key) = (now_ms(), vfs::history_key(inode));
+        let now = now_ms();
         if now >= reclaims.until {
-            for (key, epoch) in &core::mem::take(&mut reclaims.restored) {
-                vfs::note_locked(*key, *epoch);
-            }
+            let recovered = reclaims.clients.values_mut().filter(|it| !it.is_restoring);
+            recovered.for_each(ClientRecord::record_restored);
         }
-        let client = reclaims.clients.get(&self.0.get());
-        if !client.is_some_and(|it| it.sessions == 1 && vfs::last_locked(key) < it.since) {
-            return Err(ENOLCK);
-        }
-        (reclaims.restored).try_create_and_insert(key, vfs::lock_epoch(), GFP_KERNEL)?;
+        let client = reclaims.clients.get_mut(&self.0.get());
+        let client = client.filter(|it| it.sessions == 1).ok_or(ENOLCK)?;
+        lock.check_uncontested(client.since)?;
+        (client.restored).try_create_and_insert(lock, lock_history::epoch(), GFP_KERNEL)?;
+        client.is_restoring = true;
         reclaims.until = now + GRACE_MS;
         Ok(())
     }

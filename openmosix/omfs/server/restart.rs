@@ -8,7 +8,9 @@
 //! programs do not wait, so [`reclaim`](super::reclaim) checks each lock.
 //!
 //! An unmount ends sessions too while this node is off. The grace period then starts when it is on.
+//! It also starts when a disk is mounted that a recovery waits for.
 
+use super::missing_disks;
 use crate::{
     cluster,
     sys::{
@@ -93,39 +95,70 @@ pub(super) fn awaits_disks() -> bool {
     start != 0 && now_ms() < start + RESTART_MS
 }
 
+/// Returns whether the grace period runs, or has ended less than `more_ms` ago.
+fn runs_for(more_ms: u64) -> bool {
+    let end = GRACE_END.load(Relaxed);
+    end != 0 && now_ms() < end + more_ms
+}
+
+fn extend_grace(until: u64) {
+    let mut end = GRACE_END.load(Relaxed);
+    while let Err(found) = GRACE_END.cmpxchg(end, end.max(until), Relaxed) {
+        end = found;
+    }
+}
+
+/// Starts a grace period if a missing disk is back.
+fn follow_disks() {
+    missing_disks::check(|| {
+        let now = now_ms();
+        GRACE_START.store(now, Relaxed);
+        extend_grace(now + GRACE_MS);
+    });
+}
+
+/// Returns whether requests have to pass [`await_grace`].
+pub(super) fn may_delay() -> bool {
+    !missing_disks::is_empty() || runs_for(RESTORING_MS)
+}
+
 /// Delays a request that could overtake a change, a lock or dirty data that is yet to be restored.
 pub(super) fn await_grace(
     request: &FileRequest,
     parts: &OperationParts<'_>,
     cancelled: impl Fn() -> bool,
 ) {
-    let runs_for = |more_ms| {
-        let end = GRACE_END.load(Relaxed);
-        end != 0 && now_ms() < end + more_ms
+    let is_access = match request.parse(parts) {
+        _ if request.wants(option::RESTORE) => true,
+        // The return of a lease or of a lock must not wait.
+        Ok(FileOp::Handle(HandleOp::Lock { lock, .. })) => lock.kind != F_UNLCK,
+        Ok(FileOp::Handle(HandleOp::Revoke { .. })) => false,
+        _ if request.wants(option::UNDER_LEASE) => false,
+        Ok(FileOp::Object(_) | FileOp::Entry(..) | FileOp::Handle(_) | FileOp::Shared(..)) => true,
+        _ => false,
     };
-    if !runs_for(RESTORING_MS) {
-        return;
+    if is_access {
+        order_access(request, cancelled);
     }
+}
+
+/// Like [`await_grace`], for a request that is known to access a file.
+#[inline(never)]
+pub(super) fn order_access(request: &FileRequest, cancelled: impl Fn() -> bool) {
+    follow_disks();
     if request.wants(option::RESTORE) {
         if runs_for(0) && awaits_disks() {
-            let end = GRACE_END.load(Relaxed);
-            // Whichever task has changed it meanwhile has set a later time.
-            let _ = GRACE_END.cmpxchg(end, end.max(now_ms() + RESTORING_MS), Relaxed);
+            extend_grace(now_ms() + RESTORING_MS);
         }
         return;
     }
-    let more_ms = match request.parse(parts) {
-        // The return of a lease or of a lock must not wait.
-        Ok(FileOp::Handle(HandleOp::Lock { lock, .. })) if lock.kind == F_UNLCK => return,
-        Ok(FileOp::Handle(HandleOp::Revoke { .. })) => return,
-        _ if request.wants(option::UNDER_LEASE) => return,
-        // The client itself sends these: for late writeback, or to examine a request in doubt.
-        _ if request.wants(option::REOPEN) && request.needs_write_access() => 0,
-        _ if request.wants(option::REOPEN) && !request.is(OpCode::Lock) => return,
-        Ok(FileOp::Object(_) | FileOp::Entry(..) | FileOp::Handle(_) | FileOp::Shared(..)) => {
-            RESTORING_MS
-        }
-        _ => return,
+    // The client itself sets `REOPEN`: for late writeback, or to examine a request in doubt.
+    let more_ms = match request.wants(option::REOPEN) {
+        true if request.needs_write_access() => 0,
+        true if !request.is(OpCode::Lock) => return,
+        _ => RESTORING_MS,
     };
-    while runs_for(more_ms) && !cancelled() && sleep_ms(POLL_MS).is_ok() {}
+    while runs_for(more_ms) && !cancelled() && sleep_ms(POLL_MS).is_ok() {
+        follow_disks();
+    }
 }

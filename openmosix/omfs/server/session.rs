@@ -280,6 +280,7 @@ impl FileSession {
         let new = Self::new(node, id, grants::next_id())?;
         leases::add_holder(new.holder)?;
         list.reserve(1, GFP_KERNEL)?;
+        current.as_ref().inspect(|previous| previous.note_end());
         list.retain(|session| session.node != node);
         list.push(new.clone(), GFP_KERNEL)?;
         drop(list);
@@ -308,7 +309,9 @@ impl FileSession {
     }
 
     pub(super) fn note_poll(&self) {
-        self.is_restored.store(true, Relaxed);
+        if !self.is_restored.xchg(true, Relaxed) {
+            self.reclaimer.as_ref().inspect(|it| it.note_recovery());
+        }
     }
 
     pub(super) fn is_restored(&self) -> bool {
@@ -348,6 +351,14 @@ impl FileSession {
         leases::keeps_stalled() && self.handles.any(|file| waits(file.path().inode()))
     }
 
+    /// Lets the client restore its locks. Called once, when the session leaves the list.
+    fn note_end(&self) {
+        let has_all_locks = self.is_hard() && self.is_restored();
+        if let Some(reclaimer) = self.reclaimer.as_ref().filter(|_| has_all_locks) {
+            reclaimer.note_end(&self.handles);
+        }
+    }
+
     /// Ends the session of a silent client.
     fn expire(&self) {
         if !self.handles.is_empty() {
@@ -357,9 +368,8 @@ impl FileSession {
             );
         }
         if let Ok(mut list) = sessions().map(Mutex::lock) {
-            let is_listed = list.iter().any(|other| other.holder == self.holder);
-            if is_listed && self.is_hard() && self.is_restored() {
-                self.reclaimer.as_ref().inspect(|it| it.note_end());
+            if list.iter().any(|other| other.holder == self.holder) {
+                self.note_end();
             }
             list.retain(|other| other.holder != self.holder);
         }

@@ -225,6 +225,8 @@ entry_points! {
     mfs_vacate = vacate(sb: &VfsSuper, mount: Option<&VfsPath>);
     /// Links the inode at address `file`, if it still exists, for the hard clients that have it open.
     mfs_keep_deleted = keep_deleted(file: u64);
+    /// Records a lock that a program of this node has taken. May sleep.
+    mfs_note_lock = note_lock(inode: &VfsInode, is_exclusive: bool);
     /// Starts to recall all leases.
     mfs_recall_all = recall_all();
 }

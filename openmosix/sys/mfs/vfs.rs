@@ -226,6 +226,9 @@ vfs_calls! {
     decode = mfs_vfs_decode(object: &ObjectName) -> path;
     /// Writes a file, or its `whole` file system, to the disk.
     commit = mfs_vfs_commit(object: &ObjectName, whole: bool) -> count;
+    is_mounted = mfs_vfs_is_mounted(object: &ObjectName) -> bool;
+    /// Returns a number that changes with each mount and unmount that clients can see.
+    mounts_version = mfs_vfs_mounts_version() -> u64;
     /// Returns whether the file system of `object` is mounted, and has stopped writing after an error.
     has_failed = mfs_vfs_has_failed(object: &ObjectName) -> bool;
     encode = mfs_vfs_encode(path: &VfsPath, object: &mut ObjectName) -> count;
@@ -307,12 +310,6 @@ vfs_calls! {
     has_had_locks = mfs_vfs_has_had_locks(inode: &VfsInode) -> bool;
     /// Identifies a file in the history of locks, also across an unmount.
     history_key = mfs_vfs_history_key(inode: &VfsInode) -> u64;
-    /// Returns the last epoch in which a program may have locked the file, or zero.
-    last_locked = mfs_vfs_last_locked(key: u64) -> u16;
-    note_locked = mfs_vfs_note_locked(key: u64, epoch: u16) -> ();
-    lock_epoch = mfs_vfs_lock_epoch() -> u16;
-    /// Begins an epoch of locks, and returns it. The boot has begun epoch 1.
-    begin_lock_epoch = mfs_vfs_begin_lock_epoch() -> u16;
     /// Writes all of `data`, and stores the client's `times`.
     write_back = mfs_vfs_write_back(file: &VfsFile, pos: i64, data: &[u8], times: &FileTimes) -> count;
     /// Recalls the leases that conflict with an access, for a call whose own hook cannot fail.

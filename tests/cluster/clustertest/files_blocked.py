@@ -2,14 +2,11 @@
 """Hard mounts: a recovery that is blocked waits."""
 
 import contextlib
-import os
-from fcntl import LOCK_EX, LOCK_NB, LOCK_UN
 
 from . import fileops
 from .failed import expect
 from .fileops import DISK, MIB, actors, disconnected, seen_from
-from .files import DATA
-from .files_hard import hard, short_sessions, uncommitted
+from .files_hard import hard, uncommitted
 from .members import switched
 from .outages import HEARD, LOST
 from .patience import LONG, until
@@ -142,64 +139,7 @@ def swept_unmount(cluster):
         fileops.mount_disk(cluster[1])
 
 
-def remounted(cluster):
-    """Locks outlast an unmount while the server is off, unless another program has taken them since"""
-    with hard(cluster, 2, 3), actors(cluster, 2, 2, 3) as (client, loser, waiter):
-        whole, part, taken = client.open("whole"), client.open("part"), loser.open("taken")
-        elsewhere = client.open(seen_from(2, DATA + "/lock"))
-        for actor, fd in ((client, whole), (client, elsewhere), (loser, taken)):
-            actor("flock", fd, LOCK_EX)
-        client("lockf", part, os.F_LOCK, 0)
-        waiter.begin("flock", waiter.open("whole"), LOCK_EX)
-        for is_late in (False, True):
-            log = client.dirty(f"log-{is_late}", "one")
-            with fileops.switched_off(cluster, 1):
-                cluster[1].must(["umount", DISK], LONG)
-                if not is_late:
-                    fileops.mount_disk(cluster[1])
-                    cluster[1].must(["flock", DISK + "/taken", "true"])
-            if is_late:
-                fileops.mount_disk(cluster[1])
-            client.send("fsync", log)
-            client.returns(0, LOST)
-            client("write", log, "two")
-            with actors(cluster, 1) as (server,):
-                server("cat", f"log-{is_late}", gives="onetwo")
-                for name in ("whole", DATA + "/lock"):
-                    server("flock", server.open(name), LOCK_EX | LOCK_NB, gives="EAGAIN")
-                server("lockf", server.open("part"), os.F_TLOCK, 0, gives="EAGAIN")
-        loser("write", taken, "stale", gives="EIO")
-        client("flock", whole, LOCK_UN)
-        waiter.returns(0, LOST)
-
-
-def lingering_session(cluster):
-    """An uncontested lock is restored, and outlasts the last request of the session that has expired"""
-    def ends():
-        return cluster[2].must(["dmesg"]).count("file session with node 1 ended")
-
-    def is_expired():
-        server.attempt("flock", wanted, LOCK_EX | LOCK_NB)
-        return cluster[1].must(["dmesg"]).count("node 2 is silent") > expiries
-
-    with short_sessions(cluster), hard(cluster, 2), actors(cluster, 2) as (stuck,), \
-            actors(cluster, 1, 2, 2, path=DATA) as (server, client, loser):
-        kept, wanted = client.open("kept"), server.open("wanted")
-        client("lockf", kept, os.F_LOCK, 0)
-        client("flock", client.open("whole"), LOCK_EX)
-        loser("flock", loser.open("wanted"), LOCK_EX)
-        before, expiries = ends(), cluster[1].must(["dmesg"]).count("node 2 is silent")
-        with fileops.held_write(cluster[1], lambda: stuck.send("mkdir", "new")):
-            with disconnected(cluster, 2):
-                until(lambda: "the session goes on", is_expired, LOST)
-            until(lambda: "the client has no new session", lambda: ends() > before)
-        stuck.result(LOST)
-        client("write", kept, "mine")
-        server("lockf", server.open("kept"), os.F_TLOCK, 0, gives="EAGAIN")
-        server("flock", server.open("whole"), LOCK_EX | LOCK_NB, gives="EAGAIN")
-
-
 def register():
     """Register the scenarios."""
-    for run in (full_disk, second_crash, late_disk, switched_off, swept_unmount, remounted, lingering_session):
-        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is remounted)
+    for run in (full_disk, second_crash, late_disk, switched_off, swept_unmount):
+        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True)

@@ -34,7 +34,7 @@ LEASED = ("files/retries", "files/killed", "files/policy", "files/local-calls", 
           "files/hard/refused-writeback", "files/views/retained")
 # oMFS grants no leases on an overlay, and guests open no files there from their cache.
 SCENARIOS = {"xfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED, "files/hard/ended-wait", "files/hard/failed-disk"),
-             "btrfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED, "files/hard/refused-batches"),
+             "btrfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED, "files/hard/refused-batches", "files/hard/remounted"),
              "overlay": ("names/*/ext4", "direct/bypass/*", *UNCACHED)}
 # Those of them that the debug kernel runs.
 DEBUG = ("names/entries/ext4", "files/between", "files/hard/changes", "files/hard/orphans")

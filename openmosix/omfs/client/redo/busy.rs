@@ -9,12 +9,12 @@ use super::{
 };
 use crate::{
     omfs::client::{
+        blocked,
         changes::{
             Change,
             Effect, //
         },
-        handles::HandleRef,
-        resume::BUSY_MS, //
+        handles::HandleRef, //
     },
     wire::{
         file_ops::OpCode,
@@ -54,7 +54,7 @@ impl Redo {
                         self.server.node,
                         change.name()
                     );
-                    self.server.block_recovery(BUSY_MS);
+                    blocked::pause(self.server, self.generation)?;
                 }
                 file => return file.map(Some),
             }

@@ -9,25 +9,11 @@ use super::{
     is_transient,
     Redo, //
 };
-use crate::{
-    omfs::client::{
-        log::LogEntry,
-        requests::Requester,
-        resume::BUSY_MS,
-        session::FileServer, //
-    },
-    wire::files::{
-        object_key,
-        ObjectName, //
-    },
+use crate::omfs::client::{
+    blocked,
+    log::LogEntry, //
 };
-use kernel::{
-    cred::Credential,
-    prelude::*, //
-};
-
-/// The interval at which a recovery asks for a disk. Each request extends the server's grace period.
-const DISK_MS: u32 = 1_000;
+use kernel::prelude::*;
 
 /// Returns what a recovery waits for after `error`, if anything.
 fn remedy(error: Error) -> Option<&'static str> {
@@ -43,41 +29,6 @@ fn remedy(error: Error) -> Option<&'static str> {
 /// Returns whether a step that has failed with `error` may still succeed.
 pub(super) fn may_pass(error: Error) -> bool {
     is_transient(error) || remedy(error).is_some()
-}
-
-/// Waits until the server has mounted the disks of the log and of the open files.
-#[inline(never)]
-pub(super) fn await_disks(server: &'static FileServer, generation: u32) -> Result {
-    let (mut mounts, mut has_warned) = (KVec::new(), false);
-    let mut await_disk = |object: &ObjectName, cred: &Credential| -> Result {
-        // The first word of a key identifies the mount.
-        let (mount, requester) = (
-            object_key(object)[0],
-            Requester::recovering(server, cred, generation),
-        );
-        while !mounts.contains(&mount) {
-            match requester.attributes(object) {
-                Err(error) if is_transient(error) => return Err(error),
-                Err(error) if error == ENODEV && server.may_block_recovery() => {
-                    if !core::mem::replace(&mut has_warned, true) {
-                        pr_warn!(
-                            "hard mounts of node {} wait for a disk that it had mounted before \
-                             its reboot; 'umount -f' gives that disk up\n",
-                            server.node
-                        );
-                    }
-                    server.block_recovery(DISK_MS);
-                }
-                _ => mounts.push(mount, GFP_KERNEL)?,
-            }
-        }
-        Ok(())
-    };
-    for entry in server.log.entries() {
-        await_disk(&entry.change.request.at, &entry.change.cred)?;
-    }
-    let mut files = server.open_files.objects();
-    files.try_for_each(|(object, cred)| await_disk(&object, &cred))
 }
 
 impl Redo {
@@ -101,7 +52,7 @@ impl Redo {
                 entry.change.uid()
             );
             self.close()?;
-            self.server.block_recovery(BUSY_MS);
+            blocked::pause(self.server, self.generation)?;
         }
     }
 }

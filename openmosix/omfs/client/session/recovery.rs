@@ -138,6 +138,11 @@ impl FileServer {
         self.state.lock().blocking != Blocking::Ended
     }
 
+    /// Returns whether the recovery of the current session has called [`Self::block_recovery`].
+    pub(in crate::omfs::client) fn was_blocked(&self) -> bool {
+        self.state.lock().blocking != Blocking::NotYet
+    }
+
     /// Pauses a recovery that cannot proceed for `ms`, without counting towards the load.
     pub(in crate::omfs::client) fn block_recovery(&self, ms: u32) {
         let is_over = |state: &mut SessionState| {

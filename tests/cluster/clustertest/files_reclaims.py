@@ -1,0 +1,256 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Hard mounts: which locks a new session restores."""
+
+import contextlib
+import os
+from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, LOCK_UN
+
+from . import fileops
+from .failed import expect
+from .fileops import DISK, actors, disconnected, seen_from
+from .files import DATA
+from .files_blocked import without_space
+from .files_hard import crashed, hard, short_sessions, uncommitted
+from .outages import HEARD, LOST
+from .patience import LONG, until
+from .scenario import single
+
+HISTORY = 100_000  # files
+AWAITS_DISK = "hard mounts of node 1 wait for a disk"
+
+
+@contextlib.contextmanager
+def logged(node, text):
+    """Wait after the body until the kernel has logged TEXT once more."""
+    before = node.must(["dmesg"]).count(text)
+    yield
+    until(lambda: f"node {node.number} has not logged '{text}'", lambda: node.must(["dmesg"]).count(text) > before, LOST)
+
+
+def unmount_after_timeout(server):
+    """Unmount the disk as soon as that ends the session of a silent client."""
+    until(lambda: "the disk is busy", lambda: not server.run(["umount", DISK], LONG)["status"], LOST)
+
+
+def give_up(client):
+    """End the wait of a recovery."""
+    expect("the mount is in use", 32, client.run(["umount", "-cf", "/mfs/1"], HEARD)["status"], client.number)
+
+
+def lock_new_files(server, count):
+    """Lock so many different files of a tmpfs."""
+    script = "for (1 .. shift) { open my $file, '+>', undef or die $!; flock $file, 2 or die $! }"
+    server.must(["env", "TMPDIR=/dev/shm", "perl", "-e", script, str(count)], 4 * LOST)
+
+
+def remounted(cluster):
+    """Locks outlast an unmount while the server is off, unless another program has taken them since"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 2, 3) as (client, loser, waiter):
+        whole, part, taken = client.open("whole"), client.open("part"), loser.open("taken")
+        elsewhere = client.open(seen_from(2, DATA + "/lock"))
+        for actor, fd in ((client, whole), (client, elsewhere), (loser, taken)):
+            actor("flock", fd, LOCK_EX)
+        client("lockf", part, os.F_LOCK, 0)
+        waiter.begin("flock", waiter.open("whole"), LOCK_EX)
+        for is_late in (False, True):
+            log = client.dirty(f"log-{is_late}", "one")
+            with fileops.switched_off(cluster, 1):
+                cluster[1].must(["umount", DISK], LONG)
+                if not is_late:
+                    fileops.mount_disk(cluster[1])
+                    cluster[1].must(["flock", DISK + "/taken", "true"])
+            if is_late:
+                fileops.mount_disk(cluster[1])
+            client.send("fsync", log)
+            client.returns(0, LOST)
+            client("write", log, "two")
+            with actors(cluster, 1) as (server,):
+                server("cat", f"log-{is_late}", gives="onetwo")
+                for name in ("whole", DATA + "/lock"):
+                    server("flock", server.open(name), LOCK_EX | LOCK_NB, gives="EAGAIN")
+                server("lockf", server.open("part"), os.F_TLOCK, 0, gives="EAGAIN")
+        loser("write", taken, "stale", gives="EIO")
+        client("flock", whole, LOCK_UN)
+        waiter.returns(0, LOST)
+
+
+def lingering_session(cluster):
+    """An uncontested lock is restored, and outlasts the last request of the session that has expired"""
+    def ends():
+        return cluster[2].must(["dmesg"]).count("file session with node 1 ended")
+
+    def is_expired():
+        server.attempt("flock", wanted, LOCK_EX | LOCK_NB)
+        return cluster[1].must(["dmesg"]).count("node 2 is silent") > expiries
+
+    with short_sessions(cluster), hard(cluster, 2), actors(cluster, 2) as (stuck,), \
+            actors(cluster, 1, 2, 2, path=DATA) as (server, client, loser):
+        kept, wanted = client.open("kept"), server.open("wanted")
+        client("lockf", kept, os.F_LOCK, 0)
+        client("flock", client.open("whole"), LOCK_EX)
+        loser("flock", loser.open("wanted"), LOCK_EX)
+        before, expiries = ends(), cluster[1].must(["dmesg"]).count("node 2 is silent")
+        with fileops.held_write(cluster[1], lambda: stuck.send("mkdir", "new")):
+            with disconnected(cluster, 2):
+                until(lambda: "the session goes on", is_expired, LOST)
+            until(lambda: "the client has no new session", lambda: ends() > before)
+        stuck.result(LOST)
+        client("write", kept, "mine")
+        server("lockf", server.open("kept"), os.F_TLOCK, 0, gives="EAGAIN")
+        server("flock", server.open("whole"), LOCK_EX | LOCK_NB, gives="EAGAIN")
+
+
+def late_mount(cluster):
+    """Locks outlast a disk that is mounted after the grace period, without a reboot"""
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,), actors(cluster, 3, path=DATA) as (rival,):
+        whole, elsewhere = client.open("whole"), client.open(seen_from(2, DATA + "/lock"))
+        for fd in (whole, elsewhere):
+            client("flock", fd, LOCK_EX)
+        wanted = rival.open("lock")
+        with logged(cluster[2], AWAITS_DISK), fileops.switched_off(cluster, 1):
+            cluster[1].must(["umount", DISK], LONG)
+        # The answer comes at the end of the grace period.
+        rival.send("flock", wanted, LOCK_EX | LOCK_NB)
+        rival.returns("EAGAIN", LOST)
+        with disconnected(cluster, 2):
+            fileops.mount_disk(cluster[1])
+            rival.begin("open", seen_from(3, DISK + "/whole"), os.O_RDWR)
+            is_delayed = ["sh", "-c", "grep -qs order_access /proc/[0-9]*/stack"]
+            until(lambda: "the rival overtakes the recovery", lambda: not cluster[1].run(is_delayed)["status"])
+        rival("flock", rival.result(LOST), LOCK_EX | LOCK_NB, gives="EAGAIN")
+        client("write", whole, "mine")
+        client("fsync", whole)
+
+
+def unopened_files(cluster):
+    """A recovery waits for the disk of a closed file with cached data, and for that of a locked directory"""
+    @contextlib.contextmanager
+    def mounted_late():
+        with logged(cluster[2], AWAITS_DISK), disconnected(cluster, 2):
+            yield
+            unmount_after_timeout(cluster[1])
+        fileops.mount_disk(cluster[1])
+        cluster[2].must(["sync", "-f", seen_from(2)], LOST)
+
+    with short_sessions(cluster), hard(cluster, 2), actors(cluster, 2, 2) as (client, writer):
+        writer.dirty("closed", "cached")
+        with mounted_late():
+            cluster[2].must(["kill", "-9", str(writer.process.pid)])
+        expect("the file", "cached", cluster[1].read(DISK + "/closed"), 1)
+        client("flock", client.open(".", os.O_RDONLY), LOCK_EX)
+        with mounted_late():
+            pass
+        expect("the directory is locked", 1, cluster[1].run(["flock", "-n", DISK, "true"])["status"], 1)
+
+
+def overtaken_data(cluster):
+    """Cached data is rescued if its file is changed, or its disk given up, while the recovery waits"""
+    with short_sessions(cluster), hard(cluster, 2), actors(cluster, 2, path=DATA) as (client,):
+        fds = [client.dirty(path, "cached") for path in ("changed", seen_from(2, DISK + "/removed"))]
+        with logged(cluster[2], AWAITS_DISK), disconnected(cluster, 2):
+            unmount_after_timeout(cluster[1])
+        cluster[1].shell(f"printf other >>{DATA}/changed")
+        give_up(cluster[2])
+        for fd in fds:
+            client.send("fsync", fd)
+            client.returns("EIO", LOST)
+        for node, path in ((cluster[1], DATA + "/changed"), (cluster[2], "/var/tmp/removed")):
+            argv = ["sh", "-c", f"grep -qx cached {path}.*.mfs-rescued && rm {path}.*.mfs-rescued"]
+            until(lambda: "no rescued file", lambda node=node, argv=argv: not node.run(argv)["status"], LOST)
+        expect("the other program's change", "other", cluster[1].read(DATA + "/changed"), 1)
+        fileops.mount_disk(cluster[1])
+
+
+def removed_disk(cluster):
+    """umount -f gives up a disk that does not return, and the locks on other disks stay"""
+    with hard(cluster, 2), actors(cluster, 2) as (loser,), actors(cluster, 2, path=DATA) as (client,):
+        lost, kept = loser.open("lost"), client.open("kept")
+        loser("flock", lost, LOCK_EX)
+        client("flock", kept, LOCK_EX)
+        with logged(cluster[2], AWAITS_DISK), fileops.switched_off(cluster, 1):
+            cluster[1].must(["umount", DISK], LONG)
+        with logged(cluster[2], "lost a lock at node 1: its disk is not mounted"):
+            give_up(cluster[2])
+        loser("write", lost, "stale", gives="EIO")
+        client("write", kept, "mine")
+        expect("the file is locked", 1, cluster[1].run(["flock", "-n", DATA + "/kept", "true"])["status"], 1)
+        # The next recovery does not wait for that disk, although a file on it is still open.
+        cluster[1].must(["mount", "-t", "tmpfs", "other", DISK])
+        client.send("open", seen_from(2, DISK + "/file"), fileops.CREATE)
+        expect("open() returns a descriptor", True, isinstance(client.result(LOST), int), 2)
+        with logged(cluster[2], "file session with node 1 ended"), fileops.switched_off(cluster, 1):
+            cluster[1].must(["umount", DISK], LONG)
+        client.send("fsync", kept)
+        client.returns(0, LOST)
+        # The lookup detaches the mount of the disk, which would otherwise vanish during the cleanup.
+        expect("the mount point", [], cluster[2].list(seen_from(2)), 2)
+
+
+def blocked_locks(cluster):
+    """A recovery that waits for space holds its locks, also after it has started again"""
+    def is_locked():
+        inode = cluster[1].must(["stat", "-c", "%i", DISK + "/lock"]).strip()
+        return f":{inode} " in cluster[1].read("/proc/locks")
+
+    with hard(cluster, 2, 3), actors(cluster, 2, 3) as (client, rival):
+        held, wanted = client.open("lock"), rival.open("lock")
+        client("flock", held, LOCK_EX)
+        client("syncfs", held)
+        with uncommitted(cluster):
+            cluster[2].shell(f"head -c 1M /dev/urandom >{seen_from(2)}/large")
+            with without_space(cluster, "large"):
+                rival.send("flock", wanted, LOCK_EX | LOCK_NB)
+                rival.returns("EAGAIN", LOST)
+                with fileops.switched_off(cluster, 1):
+                    fileops.unmount_disk(cluster[1])
+                    fileops.mount_disk(cluster[1])
+                until(lambda: "the lock is not restored", is_locked, LOST)
+        fileops.free_disk(cluster[1])
+        client.send("write", held, "mine")
+        client.returns(0, LOST)
+        rival("flock", wanted, LOCK_EX | LOCK_NB, gives="EAGAIN")
+
+
+def busy_server(cluster):
+    """Only a conflicting lock on the same file costs a lock, unless the history has overflowed since a reboot"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 2, 2) as (client, reader, writer):
+        def lock(actor, name, kind):
+            fd = actor.open(name)
+            actor("flock", fd, kind)
+            actor("syncfs", fd)
+            return fd
+
+        held = [lock(client, f"file-{index}", LOCK_EX) for index in range(20)] + [lock(client, "shared", LOCK_SH)]
+        read = lock(reader, "read", LOCK_SH)
+        with crashed(cluster, 2, 3):
+            lock_new_files(cluster[1], HISTORY * 9 // 10)
+            cluster[1].shell(f"cd {DISK}; flock -s shared true; flock read true")
+        reader("write", read, "stale", gives="EIO")
+        for fd in held:
+            client("write", fd, "one")
+
+        # A full history still has the files of a session that this boot has ended.
+        lock_new_files(cluster[1], HISTORY // 5)
+        held.append(lock(client, "late", LOCK_EX))
+        written = lock(writer, "written", LOCK_EX)
+        with fileops.switched_off(cluster, 1):
+            cluster[1].must(["umount", DISK], LONG)
+            fileops.mount_disk(cluster[1])
+            lock_new_files(cluster[1], HISTORY // 50)
+            cluster[1].must(["flock", "-s", DISK + "/written", "true"])
+        cluster[2].must(["stat", "-f", seen_from(2)], LOST)
+        writer("write", written, "stale", gives="EIO")
+        for fd in held:
+            client("write", fd, "two")
+
+        with logged(cluster[2], "too many files have been locked there"), crashed(cluster, 2, 3):
+            lock_new_files(cluster[1], HISTORY * 11 // 10)
+        client("write", held[0], "stale", gives="EIO")
+
+
+def register():
+    """Register the scenarios."""
+    for run in (remounted, lingering_session, late_mount, unopened_files, overtaken_data, removed_disk,
+                blocked_locks, busy_server):
+        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
+               debug=run in (remounted, blocked_locks))
