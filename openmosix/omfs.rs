@@ -280,6 +280,10 @@ impl FileSystem for Omfs {
         file.state().check(false).is_ok()
     }
 
+    fn has_lost_lock(file: &MfsFile) -> bool {
+        file.state().has_lost_lock()
+    }
+
     fn acquire_lease(file: &MfsFile, write: bool, required: bool) -> Result<i64> {
         client::acquire_lease(file, LeaseMode::new(write), required).map(|lease| lease as i64)
     }
@@ -302,6 +306,10 @@ impl FileSystem for Omfs {
 
     fn note_lock(inode: &VfsInode, is_exclusive: bool) {
         server::lock_history::LockUse::new(inode, is_exclusive).record();
+    }
+
+    fn has_hard_clients() -> bool {
+        server::session::has_hard_clients()
     }
 
     fn recall_all() {

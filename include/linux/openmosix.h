@@ -42,15 +42,19 @@ struct openmosix_lock_guard {
 	const int *error;
 };
 
+void openmosix_before_lock(struct inode *inode, const struct file_lock_core *request);
 void openmosix_note_lock(const struct openmosix_lock_guard *guard);
 
 /*
- * Records a lock if @error is zero when the caller returns, even before the node is configured.
+ * Precedes a lock request. Syncs a mapping that clients share before an unlock. Records a lock if
+ * @error is zero when the caller returns, even before the node is configured.
+ *
  * @request is evaluated now: posix_lock_inode() later points it at a lock that other tasks may free.
  */
 #define openmosix_guard_lock(inode, request, error)					\
 	struct openmosix_lock_guard __lock_guard __cleanup(openmosix_note_lock) =	\
-		{ inode, &(request)->c, &(error) }
+		{ inode, &(request)->c, &(error) };					\
+	openmosix_before_lock(inode, &(request)->c)
 
 /* Is this a mount of the node's own files below /mfs, which a copy of the tree has to leave out? */
 bool openmosix_is_own_node(struct mount *mount);

@@ -109,6 +109,8 @@ pub(crate) struct GrantedLease {
     /// A write has waited for it. If its task is killed, that write proceeds without admission.
     has_blocked_write: bool,
     stall: Option<WritebackStall>,
+    /// No access revokes the lease before this time.
+    kept_until: u64,
 }
 
 /// A writeback that waits for space on the disk.
@@ -260,6 +262,7 @@ impl<M: MapFamily> LeaseTable<M> {
             users: 0,
             has_blocked_write: false,
             stall: None,
+            kept_until: 0,
         };
         self.leases.insert((file, id), lease).inspect_err(|_| {
             self.held.remove((holder, id));
@@ -413,12 +416,21 @@ impl<M: MapFamily> LeaseTable<M> {
         }
     }
 
+    /// Keeps accesses from revoking a lease before `until`.
+    pub(crate) fn keep(&mut self, holder: HolderId, id: LeaseId, until: u64) {
+        if let Some((_, lease)) = self.find(holder, id) {
+            lease.kept_until = until;
+        }
+    }
+
     /// A holder's own request must not cost it a lease in an outage that its session survives.
     /// No request revokes a stalled lease before [`Self::keeps_stalled_until`].
     fn reclaim_for(&mut self, waiter: HolderId, holder: HolderId, id: LeaseId, now: u64) -> bool {
         let has_session = (self.heard_at(holder)).is_some_and(|heard| now < heard + SESSION_MS);
-        let is_stalled = (self.find(holder, id)).is_some_and(|(_, it)| it.stall.is_some());
-        if waiter == holder && has_session || is_stalled && now < self.keeps_stalled_until {
+        let keeps_stalled = now < self.keeps_stalled_until;
+        let is_kept = (self.find(holder, id))
+            .is_some_and(|(_, it)| now < it.kept_until || keeps_stalled && it.stall.is_some());
+        if waiter == holder && has_session || is_kept {
             self.recall(holder, id, now);
             return false;
         }

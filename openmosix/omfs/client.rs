@@ -236,14 +236,18 @@ enum Sent {
 fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Sent> {
     let inodes = call.inodes();
     let [target, second, ..] = inodes;
-    // A recovery may find that the file which is to get a new name has lost data.
-    let is_naming = call.request().is(OpCode::Rename) || call.request().is(OpCode::Link);
-    let checked_in = (is_naming && server.is_hard())
+    let is_writeback = call.request().wants(option::UNDER_LEASE);
+    let is_change = call.request().modifies() && !is_writeback;
+    // A recovery may lose the caller's lock, or data of a file that is to get a new name. A change
+    // through a descriptor fails in a new session anyway, and is then checked again.
+    let checked_in = (is_change && call.files()[0].is_none() && server.is_hard())
         .then(|| server.wait_recovered())
         .transpose()?;
+    if is_change {
+        server.check_lock_holder()?;
+    }
     server.losses.check(call)?;
     // A freeze waits for the return of a lease, and the commit that makes room waits for the freeze.
-    let is_writeback = call.request().wants(option::UNDER_LEASE);
     let is_recalled =
         || is_writeback && target.is_some_and(|it| it.state().usable(LeaseMode::Write).is_none());
     let _change = server.begin_change(call.request(), is_recalled)?;

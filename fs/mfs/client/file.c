@@ -301,18 +301,26 @@ void __openmosix_refresh_size(struct file *file)
 		refresh_size(file);
 }
 
-static int fsync(struct file *file, loff_t start, loff_t end, int datasync)
+/** mfs_sync_range - like fsync(), but leaves the errors of the file pending */
+int mfs_sync_range(struct file *file, loff_t start, loff_t end, int datasync)
 {
 	struct mfs_call call = {
 		.request = { .code = MFS_FSYNC, .pos = start, .len = end, .flags = datasync },
 	};
 	long error = mfs_write_back(file_inode(file), start, end) ?: mfs_do_file(file, &call);
 
+	/* The server reports a disk error once per handle, and open files share handles. */
+	if (error && call.reply.result == error && error != -EINVAL && error != -EINTR)
+		mapping_set_error(file->f_mapping, error);
+	return error;
+}
+
+static int fsync(struct file *file, loff_t start, loff_t end, int datasync)
+{
+	int error = mfs_sync_range(file, start, end, datasync);
+
 	if (error == -EINTR)
 		return error;
-	/* The server reports a disk error once per handle, and open files share handles. */
-	if (error && call.reply.result == error && error != -EINVAL)
-		mapping_set_error(file->f_mapping, error);
 	reset_errors(file);
 	error = mfs_take_loss(file_inode(file)) ?: error;
 	return file_check_and_advance_wb_err(file) ?: error;

@@ -3,6 +3,7 @@
  * Locks on files of a node, which has them; this one keeps a copy, by which the kernel
  * knows what to free when a file is closed.
  */
+#include <linux/fdtable.h>
 #include <linux/filelock.h>
 #include <linux/random.h>
 #include <linux/once.h>
@@ -22,6 +23,18 @@ static u64 owner_number(fl_owner_t owner)
 u32 mfs_session_id(void)
 {
 	return task_session_nr_ns(current, &init_pid_ns);
+}
+
+static int match_lost_lock(const void *node, struct file *file, unsigned int fd)
+{
+	return (file->f_op == &mfs_file_operations || file->f_op == &mfs_dir_operations) &&
+	       mfs_super(file_inode(file)->i_sb)->node == *(const u16 *)node && mfs_has_lost_lock(file);
+}
+
+/* Does the current process have a descriptor whose lock at @node could not be restored? */
+bool mfs_holds_lost_lock(u16 node)
+{
+	return iterate_fd(current->files, 0, match_lost_lock, &node);
 }
 
 static long ask(struct file *file, const struct file_lock *lock, u32 flags, struct mfs_lock *told)
@@ -55,6 +68,8 @@ static int set(struct file *file, struct file_lock *lock, u32 flags)
 	unsigned char type = lock->c.flc_type;
 	int error;
 
+	if (type != F_WRLCK)
+		mfs_publish(file);
 	if (type == F_UNLCK) {
 		error = locks_lock_file_wait(file, lock);
 		return error ?: ask(file, lock, flags, NULL);
@@ -117,7 +132,7 @@ int mfs_flock(struct file *file, int cmd, struct file_lock *lock)
 }
 
 /* Fails with -EAGAIN if another node has the file open for writing, or with @write, at all. */
-static noinline int check_exclusive(struct file *file, bool write)
+noinline int mfs_check_exclusive(struct file *file, bool write)
 {
 	return mfs_do_file(file, &(struct mfs_call){ .request = { .code = MFS_EXCLUSIVE, .flags = write } });
 }
@@ -137,7 +152,7 @@ int mfs_setlease(struct file *file, int arg, struct file_lease **lease, void **p
 		if (mfs_super(inode->i_sb)->local)
 			return -EINVAL;
 		error = min(mfs_acquire_lease(file, arg == F_WRLCK, true), 0) ?:
-			check_exclusive(file, arg == F_WRLCK);
+			mfs_check_exclusive(file, arg == F_WRLCK);
 		if (error)
 			return error;
 	}

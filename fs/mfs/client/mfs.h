@@ -79,6 +79,8 @@ struct mfs_super {
  * @batches: the number of batches in that queue
  * @refusal: the server's error while a batch waits for space, or 0
  * @refused_at: the value of mfs_refusals after that error, or 0 after any other result
+ * @stores: counts the shared writable mappings and their write faults
+ * @published: its value when the last complete mfs_publish() began
  * @retry: sends that batch again
  * @flush: see mfs_write_back_detached()
  * @inode: the VFS inode
@@ -97,6 +99,8 @@ struct mfs_inode {
 	unsigned int batches;
 	int refusal;
 	s64 refused_at;
+	atomic_t stores;
+	int published;
 	struct delayed_work retry;
 	struct work_struct flush;
 	struct inode inode;
@@ -234,6 +238,9 @@ loff_t mfs_llseek_dir(struct file *file, loff_t pos, int whence);
 /* lock.c */
 int mfs_lock(struct file *file, int cmd, struct file_lock *lock);
 int mfs_flock(struct file *file, int cmd, struct file_lock *lock);
+int mfs_check_exclusive(struct file *file, bool write);
+void mfs_publish(struct file *file);
+int mfs_sync_range(struct file *file, loff_t start, loff_t end, int datasync);
 int mfs_setlease(struct file *file, int arg, struct file_lease **lease, void **priv);
 
 /* mmap.c */

@@ -168,6 +168,7 @@ static vm_fault_t page_mkwrite(struct vm_fault *fault)
 	if (!error) {
 		mfs_write_for(inode, file);
 		folio_mark_dirty(folio);
+		atomic_inc(&mfs_inode(inode)->stores);
 		mfs_fault_done(inode);
 	} else if (error == -ENOLINK) {
 		mfs_return_lease(inode, lease);
@@ -199,6 +200,9 @@ int mfs_mmap(struct file *file, struct vm_area_struct *vma)
 		log_refusal(file, -ENODEV);
 		return -ENODEV;
 	}
+	/* The stores of earlier users may not be on the disk. */
+	if (vma->vm_flags & VM_SHARED)
+		atomic_inc(&mfs_inode(file_inode(file))->stores);
 	vma->vm_ops = &vm_operations;
 	return 0;
 }

@@ -26,6 +26,11 @@ static fl_owner_t owner_of(u16 node, u64 number)
 	return (fl_owner_t)((u64)node << NODE_SHIFT | (number & MFS_OWNER));
 }
 
+static bool is_client(fl_owner_t owner)
+{
+	return (s64)owner >> KERNEL_SHIFT != -1 && (u64)owner >> NODE_SHIFT;
+}
+
 /* The node of an owner. */
 static u16 node_of(fl_owner_t owner)
 {
@@ -140,6 +145,45 @@ bool mfs_vfs_has_lock_waiters(struct file *file)
 	return has_waiters(&context->flc_posix, file) || has_waiters(&context->flc_flock, file);
 }
 
+static bool has_client(const struct list_head *locks)
+{
+	struct file_lock_core *lock;
+
+	list_for_each_entry(lock, locks, flc_list) {
+		if (is_client(lock->flc_owner))
+			return true;
+	}
+	return false;
+}
+
+/** mfs_has_client_locks - does any client have a lock on @inode? */
+bool mfs_has_client_locks(struct inode *inode)
+{
+	struct file_lock_context *context = locks_inode_context(inode);
+
+	if (!context)
+		return false;
+	guard(spinlock)(&context->flc_lock);
+	return has_client(&context->flc_posix) || has_client(&context->flc_flock);
+}
+
+/* Does @node have an exclusive lock on only a part of the file? */
+bool mfs_vfs_has_range_lock(struct inode *inode, u16 node)
+{
+	struct file_lock_context *context = locks_inode_context(inode);
+	struct file_lock *lock;
+
+	if (!context)
+		return false;
+	guard(spinlock)(&context->flc_lock);
+	list_for_each_entry(lock, &context->flc_posix, c.flc_list) {
+		if (lock_is_write(lock) && node_of(lock->c.flc_owner) == node &&
+		    (lock->fl_start || lock->fl_end != OFFSET_MAX))
+			return true;
+	}
+	return false;
+}
+
 /* Identifies a file in the history of locks. A disk may return under another device number. */
 u64 mfs_vfs_history_key(struct inode *inode)
 {
@@ -159,15 +203,11 @@ u64 mfs_vfs_history_key(struct inode *inode)
 void openmosix_note_lock(const struct openmosix_lock_guard *guard)
 {
 	const struct file_lock_core *request = guard->request;
-	s64 owner;
 
 	if (*guard->error || request->flc_type == F_UNLCK || request->flc_flags & FL_ACCESS)
 		return;
 	/* The server records the locks of its clients, since only it knows the restored ones. */
-	owner = (s64)request->flc_owner;
-	if (owner >> KERNEL_SHIFT != -1 && owner >> NODE_SHIFT)
-		return;
-	if (mfs_is_exported(guard->inode->i_sb))
+	if (!is_client(request->flc_owner) && mfs_is_exported(guard->inode->i_sb))
 		mfs_note_lock(guard->inode, request->flc_type == F_WRLCK);
 }
 

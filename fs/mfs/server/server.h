@@ -17,6 +17,9 @@ bool mfs_has_failed(struct vfsmount *mnt);
 bool mfs_has_pinned_pages(struct address_space *mapping);
 long mfs_return_file(struct file *opened, struct file **file);
 void mfs_drop_locks(struct file *file);
+bool mfs_has_client_locks(struct inode *inode);
+void mfs_for_each_writable(struct inode *locked, bool (*test)(struct file *, struct inode *),
+			   void (*work)(struct file *));
 u64 mfs_device_id(const struct path *path, const struct kstat *stat);
 void mfs_forget_mount(struct vfsmount *mnt);
 void mfs_follow_remount(struct vfsmount *mnt);

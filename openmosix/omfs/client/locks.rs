@@ -5,6 +5,8 @@
 //! A lock on one file often protects another. When a lock is lost, the files that the programs of
 //! the same login session have open for writing therefore fail too. If the session of a soft mount
 //! ends, all locks are lost, and that applies to all programs.
+//!
+//! A process that has the descriptor of a lock which a recovery has lost can change no file at all.
 
 use super::{
     cache::InodeCache,
@@ -137,10 +139,15 @@ impl LockFile {
         }
     }
 
+    /// Returns whether a recovery has failed to restore a lock of the file.
+    pub(super) fn is_refused(&self) -> bool {
+        self.is_lost.load(Relaxed)
+    }
+
     /// Returns whether locks that were taken through the file have been lost. Does not sleep.
     pub(super) fn is_lost(&self) -> bool {
         let generation = self.handle.lock().generation();
-        self.is_lost.load(Relaxed) || generation <= self.cache.server.locks.lost_all.load(Relaxed)
+        self.is_refused() || generation <= self.cache.server.locks.lost_all.load(Relaxed)
     }
 }
 
@@ -320,6 +327,15 @@ impl HeldLocks {
 }
 
 impl FileServer {
+    /// Fails if the current process may still rely on a lock that a recovery has lost.
+    pub(super) fn check_lock_holder(&self) -> Result {
+        let has_lost = self.locks.lost_some.load(Relaxed) != 0;
+        match has_lost && task::holds_lost_lock(self.node.get()) {
+            true => Err(EIO),
+            false => Ok(()),
+        }
+    }
+
     /// Returns whether a barrier protects the locks of `held`.
     pub(super) fn guards(&self, held: &HeldLock) -> bool {
         !held.is_idle() && self.unlocks.guards(held.since)

@@ -228,6 +228,9 @@ fn open_at_server(inode: &MfsInode, flags: u32, cred: Option<&Credential>) -> Re
 impl OpenFile {
     /// Creates the state for a file that is open at the server as `handle`.
     pub(crate) fn new(inode: &MfsInode, flags: u32, handle: &HandleRef) -> Result<Pin<KBox<Self>>> {
+        if is_writable(flags) {
+            inode.state().server.check_lock_holder()?;
+        }
         let handles = FileHandles {
             io: handle.share(is_writable(flags)),
             locks: None,
@@ -284,6 +287,11 @@ impl OpenFile {
     /// Fails if the file must not be used any more. `fsync()` reports losses to readers too.
     pub(crate) fn check(&self, for_fsync: bool) -> Result {
         self.binding.check(for_fsync)
+    }
+
+    pub(crate) fn has_lost_lock(&self) -> bool {
+        let handles = self.binding.handles.lock();
+        handles.locks.as_ref().is_some_and(|it| it.is_refused())
     }
 
     /// Returns the UID of the file's opener.

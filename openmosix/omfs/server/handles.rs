@@ -176,6 +176,16 @@ impl ServedHandles {
         }
     }
 
+    /// Keeps accesses from revoking the write leases of the files that satisfy `test` before `until`.
+    pub(super) fn keep_write_leases(&self, until: u64, test: impl Fn(&VfsInode) -> bool) {
+        for handle in self.set.lock().open.values() {
+            let is_kept = |it: &&LeaseGuard| it.is_write() && test(handle.file.path().inode());
+            if let Some(lease) = handle.lease.as_ref().filter(is_kept) {
+                lease.keep(until);
+            }
+        }
+    }
+
     /// Returns the files whose inodes satisfy `test`.
     pub(super) fn select(&self, test: impl Fn(&VfsInode) -> bool) -> Result<KVVec<VfsPath>> {
         let mut paths = KVVec::new();

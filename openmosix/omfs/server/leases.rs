@@ -317,6 +317,11 @@ impl LeaseGuard {
         locked(|state, now| state.table.reclaim(self.claim.holder, self.claim.id, now))
     }
 
+    /// Keeps accesses from revoking the lease before `until`.
+    pub(super) fn keep(&self, until: u64) {
+        locked(|state, _| state.table.keep(self.claim.holder, self.claim.id, until));
+    }
+
     /// Ends the lease, but notes the next write to the file.
     pub(super) fn watch(&self) {
         locked(|state, _| state.table.watch(self.claim));

@@ -22,7 +22,10 @@ use super::{
 };
 use crate::{
     cluster, grants,
-    lease::table::HolderId,
+    lease::{
+        table::HolderId,
+        REVOKE_MS, //
+    },
     link::Connection,
     omfs::{
         export::{
@@ -170,6 +173,10 @@ pub(super) fn all() -> impl Iterator<Item = Arc<FileSession>> {
         last = next.holder;
         Some(next)
     })
+}
+
+pub(crate) fn has_hard_clients() -> bool {
+    all().any(|session| session.is_hard())
 }
 
 /// Recalls all leases, so that a new export policy applies to cached files too.
@@ -382,8 +389,14 @@ impl FileSession {
         let has_conflict = vfs::take_lock_conflict(self.node.get());
         let is_timed_out = self.is_timed_out();
         let was_dormant = self.is_dormant.xchg(is_timed_out, Relaxed);
+        let heard_at = leases::heard_at(self.holder);
+        if self.is_hard() && !is_timed_out && now_ms() >= heard_at + REVOKE_MS / 2 {
+            // Other programs may write the rest of such a file, which would void the cached data.
+            let is_shared = |inode: &VfsInode| vfs::has_range_lock(inode, self.node.get());
+            (self.handles).keep_write_leases(heard_at + session_timeout_ms(), is_shared);
+        }
         // The wait of a silent client must not cost another silent client its lock.
-        if now_ms() >= leases::heard_at(self.holder) + session_timeout_ms() / 2 {
+        if now_ms() >= heard_at + session_timeout_ms() / 2 {
             self.end_lanes();
         }
         if !is_timed_out || !self.is_hard() {

@@ -212,6 +212,8 @@ entry_points! {
     mfs_close = close(state: AnyFileState);
     /// Returns whether the file has lost neither data nor locks. Does not sleep.
     mfs_is_intact = is_intact(file: &MfsFile) -> bool;
+    /// Returns whether a recovery has failed to restore a lock of the file. Does not sleep.
+    mfs_has_lost_lock = has_lost_lock(file: &MfsFile) -> bool;
     /// Returns a usable lease. Fails with `EAGAIN` if one that is not `required` is unavailable.
     mfs_acquire_lease = acquire_lease(file: &MfsFile, write: bool, required: bool) -> Result<i64>;
     /// Returns the underlying file if the server is local.
@@ -227,6 +229,8 @@ entry_points! {
     mfs_keep_deleted = keep_deleted(file: u64);
     /// Records a lock that a program of this node has taken. May sleep.
     mfs_note_lock = note_lock(inode: &VfsInode, is_exclusive: bool);
+    /// Returns whether any client would outlast a reboot of this node.
+    mfs_has_hard_clients = has_hard_clients() -> bool;
     /// Starts to recall all leases.
     mfs_recall_all = recall_all();
 }

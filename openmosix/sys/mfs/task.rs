@@ -97,6 +97,8 @@ safe_calls! {
     clear_kick = mfs_vfs_clear_kick();
     /// Returns the session ID of the current task.
     session_id = mfs_session_id() -> u32;
+    /// Returns whether the current task has a descriptor whose lock at `node` was not restored.
+    holds_lost_lock = mfs_holds_lost_lock(node: u16) -> bool;
     /// Returns milliseconds since boot, including time in suspend.
     lease_clock = mfs_lease_clock() -> u64;
 }

@@ -306,6 +306,8 @@ vfs_calls! {
     /// Returns whether a request has conflicted with a lock of `node` since the last call.
     take_lock_conflict = mfs_vfs_take_lock_conflict(node: u16) -> bool;
     has_lock_waiters = mfs_vfs_has_lock_waiters(file: &VfsFile) -> bool;
+    /// Returns whether `node` has an exclusive lock on only a part of the file.
+    has_range_lock = mfs_vfs_has_range_lock(inode: &VfsInode, node: u16) -> bool;
     /// Returns whether the file has had a lock since it has entered the inode cache.
     has_had_locks = mfs_vfs_has_had_locks(inode: &VfsInode) -> bool;
     /// Identifies a file in the history of locks, also across an unmount.

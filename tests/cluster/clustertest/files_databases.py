@@ -1,0 +1,116 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Hard mounts: programs on several nodes that share data under locks, while one node fails."""
+
+import contextlib
+import os
+import time
+
+from . import fileops
+from .failed import expect
+from .fileops import DISK, actors, disconnected, seen_from
+from .files_hard import crashed, hard, short_sessions, uncommitted
+from .outages import LOST
+from .patience import until
+from .scenario import single
+
+REVOCATION = 12  # seconds
+
+
+class Connection(fileops.Driven):
+    """An sqlite3 shell."""
+
+    def rows(self, expected, after=""):
+        """Run the statements AFTER, and check the table."""
+        self.send(after, "select '=rows ' || coalesce(group_concat(x), 'none') from t;")
+        self.returns("rows " + expected, LOST)
+
+    def insert(self, value):
+        """Commit a row, and start no further transaction."""
+        self.send(f"insert into t values({value}); select '=' || changes();")
+        self.returns(1, LOST)
+
+
+@contextlib.contextmanager
+def connections(cluster, *numbers):
+    """Open a new database in WAL mode on each listed node."""
+    cluster[1].shell(f"cd {DISK}; rm -f db*; sqlite3 db 'pragma journal_mode = wal; create table t(x)'; sync")
+    with contextlib.ExitStack() as stack:
+        opened = []
+        for number in numbers:
+            argv = ["sqlite3", "-batch", "-bail", seen_from(number, DISK + "/db")]
+            opened.append(Connection(stack.enter_context(cluster[number].start(argv, tty=True))))
+            opened[-1].rows("none", "pragma synchronous = normal;")
+        yield opened
+
+
+def cut_committer(cluster):
+    """A transaction stays although its node is cut off while another node continues"""
+    with hard(cluster, 2, 3):
+        with connections(cluster, 2, 3) as (other, committer):
+            committer.insert(1)
+            with disconnected(cluster, 3):
+                other.insert(2)
+            for connection in (other, committer):
+                connection.rows("1,2")
+        # The only user of a database caches its log too.
+        with connections(cluster, 3) as (committer,):
+            committer.insert(1)
+            with disconnected(cluster, 3):
+                cluster[1].must(["sqlite3", DISK + "/db", "insert into t values(2)"], LOST)
+            committer.rows("1,2")
+
+
+def crashed_index(cluster):
+    """The connections that outlast a crash of the server see the transactions of all nodes"""
+    with hard(cluster, 2, 3), connections(cluster, 2, 3) as (first, second):
+        first.insert(1)
+        cluster[1].shell(f"sync; sqlite3 {DISK}/db 'insert into t values(2)'")
+        with crashed(cluster, 2, 3):
+            pass
+        first.rows("1,2")
+        with uncommitted(cluster):
+            for value, connection in enumerate((first, second, first), 3):
+                connection.insert(value)
+            with crashed(cluster, 2, 3):
+                pass
+        second.insert(6)
+        first.rows("1,2,3,4,5,6")
+
+
+def locked_range(cluster):
+    """A write to another part of a file waits for a client that is cut off inside its locked range"""
+    with hard(cluster, 2), actors(cluster, 1, 2) as (server, client):
+        held = client.open("file")
+        client("lockf", held, os.F_LOCK, 4)
+        client("write", held, "mine")
+        with disconnected(cluster, 2):
+            server.begin("open", "file", os.O_WRONLY | os.O_APPEND)
+            server.send("size", "file")
+            # The length of the outage.
+            time.sleep(REVOCATION + 5)
+        fd = server.result(LOST)
+        server.returns(4)
+        server("write", fd, "other")
+        client("fsync", held)
+        client("cat", "file", gives="mineother")
+
+
+def lost_lock(cluster):
+    """A script under flock(1) changes no file once it has lost the lock"""
+    script = "echo stale >new; echo ready $$; kill -STOP $$; echo stale >>counter; mv new counter; rm counter"
+    with short_sessions(cluster), hard(cluster, 2), \
+            cluster[2].start(["env", "-C", seen_from(2), "flock", "lock", "sh", "-c", script], tty=True) as job:
+        pid = job.expect(r"ready \d+\s").split()[1]
+        until(lambda: "the script runs", lambda: ") T " in cluster[2].read(f"/proc/{pid}/stat"))
+        with disconnected(cluster, 2):
+            cluster[1].shell(f"cd {DISK}; flock lock sh -c 'printf other >counter'", LOST)
+            cluster[2].must(["kill", "-CONT", pid])
+        expect("the script's status", 1, job.finish()["status"], 2)
+        expect("the file", "other", cluster[1].read(DISK + "/counter"), 1)
+        cluster[2].shell(f"cd {seen_from(2)}; flock lock mv new counter")
+
+
+def register():
+    """Register the scenarios."""
+    for run in (cut_committer, crashed_index, locked_range, lost_lock):
+        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is crashed_index)
