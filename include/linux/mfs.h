@@ -66,7 +66,7 @@ enum mfs_code {
 	MFS_SETFLAGS,		/* at, data: struct mfs_flags */
 	MFS_SYNCFS = 42,	/* at */
 	MFS_PARENT,		/* at */
-	MFS_EXCLUSIVE = 49,	/* handle, flags: readers conflict too */
+	MFS_EXCLUSIVE = 49,	/* handle, flags: readers conflict too; pos of the reply: any client is hard */
 	MFS_LOCATE,		/* at; returns its path from the root of its mount */
 };
 
@@ -351,6 +351,7 @@ const struct mfs_object *mfs_inode_object(struct inode *inode);
 long mfs_inode_place(struct inode *inode, struct mfs_object *dir, char *name);
 u32 mfs_inode_device(struct inode *inode);
 u32 mfs_inode_names(struct inode *inode);
+bool mfs_has_unsynced_stores(struct inode *inode);
 u32 mfs_session_id(void);
 bool mfs_holds_lost_lock(u16 node);
 bool mfs_grab_inode(struct inode *inode);

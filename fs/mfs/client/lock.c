@@ -132,7 +132,7 @@ int mfs_flock(struct file *file, int cmd, struct file_lock *lock)
 }
 
 /* Fails with -EAGAIN if another node has the file open for writing, or with @write, at all. */
-noinline int mfs_check_exclusive(struct file *file, bool write)
+static noinline int check_exclusive(struct file *file, bool write)
 {
 	return mfs_do_file(file, &(struct mfs_call){ .request = { .code = MFS_EXCLUSIVE, .flags = write } });
 }
@@ -152,7 +152,7 @@ int mfs_setlease(struct file *file, int arg, struct file_lease **lease, void **p
 		if (mfs_super(inode->i_sb)->local)
 			return -EINVAL;
 		error = min(mfs_acquire_lease(file, arg == F_WRLCK, true), 0) ?:
-			mfs_check_exclusive(file, arg == F_WRLCK);
+			check_exclusive(file, arg == F_WRLCK);
 		if (error)
 			return error;
 	}

@@ -81,6 +81,7 @@ struct mfs_super {
  * @refused_at: the value of mfs_refusals after that error, or 0 after any other result
  * @stores: counts the shared writable mappings and their write faults
  * @published: its value when the last complete mfs_publish() began
+ * @synced: the same for the last one that has synced the file
  * @retry: sends that batch again
  * @flush: see mfs_write_back_detached()
  * @inode: the VFS inode
@@ -101,6 +102,7 @@ struct mfs_inode {
 	s64 refused_at;
 	atomic_t stores;
 	int published;
+	int synced;
 	struct delayed_work retry;
 	struct work_struct flush;
 	struct inode inode;
@@ -238,7 +240,6 @@ loff_t mfs_llseek_dir(struct file *file, loff_t pos, int whence);
 /* lock.c */
 int mfs_lock(struct file *file, int cmd, struct file_lock *lock);
 int mfs_flock(struct file *file, int cmd, struct file_lock *lock);
-int mfs_check_exclusive(struct file *file, bool write);
 void mfs_publish(struct file *file);
 int mfs_sync_range(struct file *file, loff_t start, loff_t end, int datasync);
 int mfs_setlease(struct file *file, int arg, struct file_lease **lease, void **priv);

@@ -8,6 +8,7 @@
  *
  * fs/mfs/server/publish.c does the same for the programs of the server.
  */
+#include <linux/filelock.h>
 #include <linux/pagemap.h>
 #include <linux/sched/signal.h>
 
@@ -35,28 +36,50 @@ static void sync_data(struct file *file)
 	mfs_sync_range(file, 0, LLONG_MAX, true);
 }
 
-/** mfs_publish - precedes an unlock or a downgrade; errors stay pending for write() and fsync() */
+/*
+ * A mapping on a hard mount outlasts a crash of the server. If several nodes write the file, no log
+ * has all its changes, so the disk needs them.
+ */
+static noinline bool needs_sync(struct file *file)
+{
+	struct mfs_call call = { .request.code = MFS_EXCLUSIVE };
+
+	return mfs_do_file(file, &call) == -EAGAIN && call.reply.pos;
+}
+
+/** mfs_publish - precedes an unlock or a shared lock; errors stay pending for write() and fsync() */
 void mfs_publish(struct file *file)
 {
 	struct inode *inode = file_inode(file);
-	struct mfs_super *super = mfs_super(inode->i_sb);
 	struct mfs_inode *mfs = mfs_inode(inode);
 	int stores = atomic_read(&mfs->stores);
 
-	if (current->flags & (PF_EXITING | PF_KTHREAD) || super->local)
+	if (current->flags & (PF_EXITING | PF_KTHREAD) || mfs_super(inode->i_sb)->local)
 		return;
-	/*
-	 * A mapping on a hard mount outlasts a crash of the server. If another node shares it, no log has
-	 * all its changes, so the disk needs them.
-	 */
-	if (super->hard && stores != READ_ONCE(mfs->published) &&
-	    mfs_check_exclusive(file, false) == -EAGAIN) {
+	if (stores != READ_ONCE(mfs->published) && needs_sync(file)) {
 		mfs_for_each_writable(inode, is_sibling, sync_data);
-		sync_data(file);
+		if (mfs_sync_range(file, 0, LLONG_MAX, true))
+			return;
+		WRITE_ONCE(mfs->synced, stores);
 	} else {
 		mfs_for_each_writable(inode, is_dirty_sibling, write_back);
 		write_back(file);
 	}
 	if (!fatal_signal_pending(current))
 		WRITE_ONCE(mfs->published, stores);
+}
+
+/* Is the file shared memory under locks, with stores that mfs_publish() has not synced? */
+bool mfs_has_unsynced_stores(struct inode *inode)
+{
+	struct mfs_inode *mfs = mfs_inode(inode);
+
+	return mapping_writably_mapped(inode->i_mapping) && locks_inode_context(inode) &&
+	       atomic_read(&mfs->stores) != READ_ONCE(mfs->synced);
+}
+
+/** mfs_real_file - get the underlying file if @file is one of this node below /mfs, or else @file */
+struct file *mfs_real_file(struct file *file)
+{
+	return file->f_op == &mfs_file_operations ? mfs_file(file)->local ?: file : file;
 }

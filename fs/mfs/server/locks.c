@@ -150,13 +150,13 @@ static bool has_client(const struct list_head *locks)
 	struct file_lock_core *lock;
 
 	list_for_each_entry(lock, locks, flc_list) {
-		if (is_client(lock->flc_owner))
+		if (is_client(lock->flc_owner) && node_of(lock->flc_owner) != mfs_self())
 			return true;
 	}
 	return false;
 }
 
-/** mfs_has_client_locks - does any client have a lock on @inode? */
+/** mfs_has_client_locks - does another node have a lock on @inode? */
 bool mfs_has_client_locks(struct inode *inode)
 {
 	struct file_lock_context *context = locks_inode_context(inode);

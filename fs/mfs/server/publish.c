@@ -25,6 +25,7 @@ static int match_file(const void *data, struct file *file, unsigned int fd)
 {
 	const struct file_search *search = data;
 
+	file = mfs_real_file(file);
 	if (!(file->f_mode & FMODE_WRITE) || !search->test(file, search->locked))
 		return 0;
 	*search->found = get_file(file);
@@ -56,6 +57,17 @@ static bool is_sibling(struct file *file, struct inode *locked)
 	return S_ISREG(inode->i_mode) && inode->i_sb == locked->i_sb && inode != locked;
 }
 
+static bool is_dirty(struct file *file)
+{
+	return mapping_tagged(file->f_mapping, PAGECACHE_TAG_DIRTY) ||
+	       mapping_tagged(file->f_mapping, PAGECACHE_TAG_WRITEBACK);
+}
+
+static bool is_dirty_sibling(struct file *file, struct inode *locked)
+{
+	return is_sibling(file, locked) && is_dirty(file);
+}
+
 /* An error has to stay pending for the program's own fsync(). */
 static void sync_data(struct file *file)
 {
@@ -64,16 +76,16 @@ static void sync_data(struct file *file)
 
 void openmosix_before_lock(struct inode *inode, const struct file_lock_core *request)
 {
-	struct address_space *mapping = inode->i_mapping;
-
 	if (request->flc_type == F_WRLCK || request->flc_flags & FL_ACCESS ||
-	    current->flags & (PF_EXITING | PF_KTHREAD) || !mapping_writably_mapped(mapping))
-		return;
-	if (!mapping_tagged(mapping, PAGECACHE_TAG_DIRTY) &&
-	    !mapping_tagged(mapping, PAGECACHE_TAG_WRITEBACK))
+	    current->flags & (PF_EXITING | PF_KTHREAD) || !mapping_writably_mapped(inode->i_mapping))
 		return;
 	if (!mfs_is_exported(inode->i_sb) || !mfs_has_client_locks(inode) || !mfs_has_hard_clients())
 		return;
-	mfs_for_each_writable(inode, is_sibling, sync_data);
-	sync_data(request->flc_file);
+	if (is_dirty(request->flc_file)) {
+		mfs_for_each_writable(inode, is_sibling, sync_data);
+		sync_data(request->flc_file);
+	} else {
+		/* The disk may have the stores without the data that they refer to. */
+		mfs_for_each_writable(inode, is_dirty_sibling, sync_data);
+	}
 }

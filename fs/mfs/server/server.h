@@ -17,6 +17,7 @@ bool mfs_has_failed(struct vfsmount *mnt);
 bool mfs_has_pinned_pages(struct address_space *mapping);
 long mfs_return_file(struct file *opened, struct file **file);
 void mfs_drop_locks(struct file *file);
+struct file *mfs_real_file(struct file *file);
 bool mfs_has_client_locks(struct inode *inode);
 void mfs_for_each_writable(struct inode *locked, bool (*test)(struct file *, struct inode *),
 			   void (*work)(struct file *));

@@ -369,7 +369,13 @@ impl InodeCache {
         if may_retain && inode.retain_pages()? && !self.state.lock().is_spoiled {
             return Ok(true);
         }
-        inode.invalidate().and(Ok(false))
+        inode.invalidate()?;
+        // Once the next user has written, a recovery can repeat neither these stores nor the changes
+        // of other files that they refer to.
+        if self.writeback_lease().is_some() && inode.has_unsynced_stores() {
+            self.server.commit_now();
+        }
+        Ok(false)
     }
 
     /// Stops `lease` and [cleans](Self::clean) the cache.

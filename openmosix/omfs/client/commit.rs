@@ -51,6 +51,9 @@ use kernel::{
 /// How long a change stays in a log that is not filling up.
 const DELAY_MS: u32 = 5_000;
 
+/// How long the return of a lease waits for a commit. A freeze may block the commit until that return.
+const RETURN_MS: u32 = 10_000;
+
 /// Up to this many files of a disk are committed singly, which does not wait for the data of other
 /// programs.
 const MAX_FILES: usize = 16;
@@ -308,6 +311,15 @@ impl FileServer {
             self.losses.note(&change.request.at, EIO);
         }
         self.losses.note_unrepeated(&change.request.at);
+    }
+
+    /// Has the log committed, and waits a limited time for that.
+    pub(super) fn commit_now(&self) {
+        if !self.log.is_empty() {
+            let clock = self.log.clock();
+            self.schedule_commit(true);
+            self.log.wait_for_commit(clock, RETURN_MS);
+        }
     }
 
     /// Has the log committed soon, or at once if that `is_urgent`. Does not sleep.

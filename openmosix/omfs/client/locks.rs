@@ -312,21 +312,23 @@ impl HeldLocks {
         }
         self.lost_some.store(generation - 1, Relaxed);
     }
+}
 
+impl FileServer {
     /// Returns whether the current task must not write to a file that was opened in `generation`.
     pub(super) fn fences(&self, generation: u32) -> bool {
+        let locks = &self.locks;
         let is_loser = || {
-            let (session_id, losers) = (task::session_id(), self.losers.lock());
+            let (session_id, losers) = (task::session_id(), locks.losers.lock());
             losers
                 .iter()
                 .any(|it| it.session_id == session_id && generation <= it.generation)
         };
-        generation <= self.lost_all.load(Relaxed)
-            || (generation <= self.lost_some.load(Relaxed) && is_loser())
+        generation <= locks.lost_all.load(Relaxed)
+            || generation <= locks.lost_some.load(Relaxed)
+                && (is_loser() || self.check_lock_holder().is_err())
     }
-}
 
-impl FileServer {
     /// Fails if the current process may still rely on a lock that a recovery has lost.
     pub(super) fn check_lock_holder(&self) -> Result {
         let has_lost = self.locks.lost_some.load(Relaxed) != 0;

@@ -98,9 +98,8 @@ impl FileBinding {
     fn check(&self, for_fsync: bool) -> Result {
         let writable = is_writable(self.flags);
         let lost_data = (writable || for_fsync) && self.cache.losses() != self.losses;
-        let handles = self.handles.lock();
-        let lost_locks = handles.locks.as_ref().is_some_and(|it| it.is_lost())
-            || (writable && self.cache.server.locks.fences(self.opened_in));
+        let lost_own = (self.handles.lock().locks.as_ref()).is_some_and(|it| it.is_lost());
+        let lost_locks = lost_own || (writable && self.cache.server.fences(self.opened_in));
         if lost_data || lost_locks {
             Err(EIO)
         } else {

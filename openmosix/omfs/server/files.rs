@@ -10,7 +10,10 @@ use super::{
         LeaseGuard, //
     },
     lock_history::LockUse,
-    session::FileSession,
+    session::{
+        has_hard_clients,
+        FileSession, //
+    },
     shares,
     shutdown, //
 };
@@ -200,6 +203,7 @@ impl Execution<'_> {
                 let inode = file.path().inode();
                 let (readers, writers) = self.session.handles.count_opens(inode);
                 let is_shared = vfs::has_other_opens(inode, write, readers, writers);
+                response.reply.pos = has_hard_clients().into();
                 (!is_shared).then_some(0).ok_or(EAGAIN)
             }
             HandleOp::Lease { write, required } => self.lease(&file, unchecked, write, required),

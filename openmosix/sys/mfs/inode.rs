@@ -107,6 +107,12 @@ impl MfsInode {
         unsafe { bindings::mfs_inode_names(self.as_ptr()) }
     }
 
+    /// Returns whether the file is shared memory under locks, and the disk may lack its stores.
+    pub(crate) fn has_unsynced_stores(&self) -> bool {
+        // SAFETY: The inode is valid.
+        unsafe { bindings::mfs_has_unsynced_stores(self.as_ptr()) }
+    }
+
     /// Takes a reference, unless the inode or its superblock is being destroyed. Does not sleep.
     pub(crate) fn grab(&self) -> Option<InodeRef> {
         // SAFETY: The inode is valid.

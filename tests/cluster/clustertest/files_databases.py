@@ -77,6 +77,28 @@ def crashed_index(cluster):
         first.rows("1,2,3,4,5,6")
 
 
+def joined_database(cluster):
+    """A connection outlasts a crash that follows the first transaction of a second node"""
+    with hard(cluster, 2, 3), connections(cluster, 2) as (client,):
+        client.insert(1)
+        cluster[1].must(["sqlite3", DISK + "/db", "insert into t values(2)"])
+        with crashed(cluster, 2, 3):
+            pass
+        client.insert(3)
+        client.rows("1,2,3")
+
+
+def soft_committer(cluster):
+    """After a crash, a hard client sees the transaction of a soft one"""
+    with hard(cluster, 2, 3), connections(cluster, 2) as (client,):
+        cluster[3].shell(f"""umount -R /mfs; mount -t mfs mfs /mfs
+            sqlite3 {seen_from(3)}/db 'insert into t values(1)'""")
+        with disconnected(cluster, 2, 3):
+            fileops.reboot_server(cluster)
+        client.rows("1")
+        fileops.await_server(cluster[3])
+
+
 def locked_range(cluster):
     """A write to another part of a file waits for a client that is cut off inside its locked range"""
     with hard(cluster, 2), actors(cluster, 1, 2) as (server, client):
@@ -112,5 +134,5 @@ def lost_lock(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (cut_committer, crashed_index, locked_range, lost_lock):
+    for run in (cut_committer, crashed_index, joined_database, soft_committer, locked_range, lost_lock):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is crashed_index)
