@@ -312,6 +312,10 @@ impl FileSystem for Omfs {
         server::session::has_hard_clients()
     }
 
+    fn boot() -> u64 {
+        server::restart::boot()
+    }
+
     fn recall_all() {
         server::session::recall_all();
     }

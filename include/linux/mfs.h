@@ -342,6 +342,7 @@ void mfs_vacate(struct super_block *sb, const struct path *mount);
 void mfs_keep_deleted(u64 file);
 void mfs_note_lock(struct inode *inode, bool is_exclusive);
 bool mfs_has_hard_clients(void);
+u64 mfs_boot(void);
 void mfs_recall_all(void);
 
 /* fs/mfs/client/, for Rust. */
@@ -444,6 +445,8 @@ long mfs_vfs_lock(struct file *file, u16 node, struct mfs_lock *lock, u32 flags)
 bool mfs_vfs_take_lock_conflict(u16 node);
 bool mfs_vfs_has_lock_waiters(struct file *file);
 bool mfs_vfs_has_range_lock(struct inode *inode, u16 node);
+u64 mfs_vfs_intent(struct file *file);
+void mfs_vfs_set_intent(struct file *file, u16 writer);
 bool mfs_vfs_has_had_locks(struct inode *inode);
 u64 mfs_vfs_history_key(struct inode *inode);
 long mfs_vfs_write_back(struct file *file, s64 pos, struct kvec data, const struct mfs_times *times);

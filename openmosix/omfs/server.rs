@@ -17,7 +17,7 @@ pub(super) mod lock_history;
 mod missing_disks;
 pub(super) mod orphans;
 mod reclaim;
-mod restart;
+pub(super) mod restart;
 pub(super) mod session;
 pub(super) mod shares;
 pub(super) mod shutdown;

@@ -145,30 +145,7 @@ bool mfs_vfs_has_lock_waiters(struct file *file)
 	return has_waiters(&context->flc_posix, file) || has_waiters(&context->flc_flock, file);
 }
 
-static bool has_client(const struct list_head *locks)
-{
-	struct file_lock_core *lock;
-
-	list_for_each_entry(lock, locks, flc_list) {
-		if (is_client(lock->flc_owner) && node_of(lock->flc_owner) != mfs_self())
-			return true;
-	}
-	return false;
-}
-
-/** mfs_has_client_locks - does another node have a lock on @inode? */
-bool mfs_has_client_locks(struct inode *inode)
-{
-	struct file_lock_context *context = locks_inode_context(inode);
-
-	if (!context)
-		return false;
-	guard(spinlock)(&context->flc_lock);
-	return has_client(&context->flc_posix) || has_client(&context->flc_flock);
-}
-
-/* Does @node have an exclusive lock on only a part of the file? */
-bool mfs_vfs_has_range_lock(struct inode *inode, u16 node)
+static bool any_lock(struct inode *inode, bool (*test)(struct file_lock *lock, u16 arg), u16 arg)
 {
 	struct file_lock_context *context = locks_inode_context(inode);
 	struct file_lock *lock;
@@ -177,11 +154,50 @@ bool mfs_vfs_has_range_lock(struct inode *inode, u16 node)
 		return false;
 	guard(spinlock)(&context->flc_lock);
 	list_for_each_entry(lock, &context->flc_posix, c.flc_list) {
-		if (lock_is_write(lock) && node_of(lock->c.flc_owner) == node &&
-		    (lock->fl_start || lock->fl_end != OFFSET_MAX))
+		if (test(lock, arg))
+			return true;
+	}
+	list_for_each_entry(lock, &context->flc_flock, c.flc_list) {
+		if (test(lock, arg))
 			return true;
 	}
 	return false;
+}
+
+static bool is_remote_lock(struct file_lock *lock, u16 except)
+{
+	fl_owner_t owner = lock->c.flc_owner;
+
+	return is_client(owner) && node_of(owner) != mfs_self() && node_of(owner) != except;
+}
+
+/** mfs_has_client_locks - does a node other than this one and @except have a lock on @inode? */
+bool mfs_has_client_locks(struct inode *inode, u16 except)
+{
+	return any_lock(inode, is_remote_lock, except);
+}
+
+static bool is_write_lock(struct file_lock *lock, u16 only_local)
+{
+	return lock_is_write(lock) && !(only_local && is_remote_lock(lock, 0));
+}
+
+/** mfs_has_write_locks - does @inode have an exclusive lock? */
+bool mfs_has_write_locks(struct inode *inode, bool only_local)
+{
+	return any_lock(inode, is_write_lock, only_local);
+}
+
+static bool is_range_lock(struct file_lock *lock, u16 node)
+{
+	return lock_is_write(lock) && node_of(lock->c.flc_owner) == node &&
+	       (lock->fl_start || lock->fl_end != OFFSET_MAX);
+}
+
+/* Does @node have an exclusive lock on only a part of the file? */
+bool mfs_vfs_has_range_lock(struct inode *inode, u16 node)
+{
+	return any_lock(inode, is_range_lock, node);
 }
 
 /* Identifies a file in the history of locks. A disk may return under another device number. */
@@ -204,11 +220,16 @@ void openmosix_note_lock(const struct openmosix_lock_guard *guard)
 {
 	const struct file_lock_core *request = guard->request;
 
-	if (*guard->error || request->flc_type == F_UNLCK || request->flc_flags & FL_ACCESS)
+	if (*guard->error || request->flc_flags & FL_ACCESS || !mfs_is_exported(guard->inode->i_sb))
 		return;
 	/* The server records the locks of its clients, since only it knows the restored ones. */
-	if (!is_client(request->flc_owner) && mfs_is_exported(guard->inode->i_sb))
+	if (!is_client(request->flc_owner) && request->flc_type != F_UNLCK)
 		mfs_note_lock(guard->inode, request->flc_type == F_WRLCK);
+	if (!(request->flc_flags & FL_CLOSE))
+		mfs_update_intent(guard->inode, request);
+	else if (request->flc_flags & FL_POSIX && request->flc_owner != request->flc_file &&
+		 !(current->flags & PF_KTHREAD) && !is_client(request->flc_owner))
+		mfs_end_intent(request->flc_file);
 }
 
 /* Has the file had a lock since it has entered the inode cache? */

@@ -57,7 +57,7 @@ static bool is_sibling(struct file *file, struct inode *locked)
 	return S_ISREG(inode->i_mode) && inode->i_sb == locked->i_sb && inode != locked;
 }
 
-static bool is_dirty(struct file *file)
+bool mfs_has_dirty_pages(struct file *file)
 {
 	return mapping_tagged(file->f_mapping, PAGECACHE_TAG_DIRTY) ||
 	       mapping_tagged(file->f_mapping, PAGECACHE_TAG_WRITEBACK);
@@ -65,13 +65,23 @@ static bool is_dirty(struct file *file)
 
 static bool is_dirty_sibling(struct file *file, struct inode *locked)
 {
-	return is_sibling(file, locked) && is_dirty(file);
+	return is_sibling(file, locked) && mfs_has_dirty_pages(file);
 }
 
-/* An error has to stay pending for the program's own fsync(). */
+/** mfs_sync_quietly - sync @file without a recall, and leave an error pending for its program */
+void mfs_sync_quietly(struct file *file, bool datasync)
+{
+	errseq_t since = READ_ONCE(file->f_wb_err);
+
+	if (file->f_op->fsync && file->f_op->fsync(file, 0, LLONG_MAX, datasync)) {
+		guard(spinlock)(&file->f_lock);
+		file->f_wb_err = since;
+	}
+}
+
 static void sync_data(struct file *file)
 {
-	mapping_set_error(file->f_mapping, vfs_fsync(file, true));
+	mfs_sync_quietly(file, true);
 }
 
 void openmosix_before_lock(struct inode *inode, const struct file_lock_core *request)
@@ -79,9 +89,9 @@ void openmosix_before_lock(struct inode *inode, const struct file_lock_core *req
 	if (request->flc_type == F_WRLCK || request->flc_flags & FL_ACCESS ||
 	    current->flags & (PF_EXITING | PF_KTHREAD) || !mapping_writably_mapped(inode->i_mapping))
 		return;
-	if (!mfs_is_exported(inode->i_sb) || !mfs_has_client_locks(inode) || !mfs_has_hard_clients())
+	if (!mfs_is_exported(inode->i_sb) || !mfs_has_client_locks(inode, 0) || !mfs_has_hard_clients())
 		return;
-	if (is_dirty(request->flc_file)) {
+	if (mfs_has_dirty_pages(request->flc_file)) {
 		mfs_for_each_writable(inode, is_sibling, sync_data);
 		sync_data(request->flc_file);
 	} else {

@@ -6,6 +6,8 @@
 #include <linux/fs.h>
 #include <linux/mfs.h>
 
+struct file_lock_core;
+
 /* The open flags that a client may pass. For O_SYNC the client sends MFS_FSYNC. */
 #define MFS_OPEN_FLAGS	(O_ACCMODE | O_APPEND | O_NOATIME | O_DIRECTORY | O_EXCL)
 
@@ -18,7 +20,12 @@ bool mfs_has_pinned_pages(struct address_space *mapping);
 long mfs_return_file(struct file *opened, struct file **file);
 void mfs_drop_locks(struct file *file);
 struct file *mfs_real_file(struct file *file);
-bool mfs_has_client_locks(struct inode *inode);
+bool mfs_has_client_locks(struct inode *inode, u16 except);
+bool mfs_has_write_locks(struct inode *inode, bool only_local);
+bool mfs_has_dirty_pages(struct file *file);
+void mfs_sync_quietly(struct file *file, bool datasync);
+void mfs_end_intent(struct file *file);
+void mfs_update_intent(struct inode *inode, const struct file_lock_core *request);
 void mfs_for_each_writable(struct inode *locked, bool (*test)(struct file *, struct inode *),
 			   void (*work)(struct file *));
 u64 mfs_device_id(const struct path *path, const struct kstat *stat);

@@ -501,6 +501,7 @@ impl FileServer {
         let sent = lease_clock();
         let mut call = FileCall::new(OpCode::Hello, self.session_flags());
         call.request_mut().pos = self.state.lock().restored_boot;
+        call.request_mut().pos2 = self.state.lock().boot;
         let deadline = Deadline::ms(REPLY_MS).min(limit);
         self.exchange(
             lane,

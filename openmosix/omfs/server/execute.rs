@@ -219,6 +219,7 @@ impl Execution<'_> {
             FileOp::Nothing => Ok(0),
             FileOp::Hello { is_hard, boot } => {
                 self.session.set_state(is_hard, self.session.is_quiet());
+                self.session.set_known_boots([boot, request.pos2]);
                 restart::greet(if is_hard { boot } else { 0 });
                 self.response.reply.pos = restart::boot();
                 vfs::boot_time(&mut self.response.reply.before);

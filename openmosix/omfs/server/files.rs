@@ -182,6 +182,9 @@ impl Execution<'_> {
                 let session = self.session;
                 let used = LockUse::new(file.path().inode(), lock.kind != F_RDLCK);
                 if request.wants(option::RESTORE) {
+                    if session.recovers_from(vfs::intent(&file)) {
+                        return Err(EUCLEAN);
+                    }
                     let reclaimer = session.reclaimer.as_ref().ok_or(ENOLCK)?;
                     reclaimer.admit(used, || session.is_closed())?;
                 }
@@ -221,8 +224,11 @@ impl Execution<'_> {
     fn write_back(&self, file: &VfsFile, pos: i64, data: &[u8]) -> Result<i64> {
         fault_inject::hit(Point::FileWriteback).map_err(|_| ENOMEM)?;
         let size = i64::try_from(self.request.pos2).map_err(|_| EINVAL)?;
-        let result = vfs::write_back(file, pos, data, &self.request.times);
         let (session, handle) = (self.session, self.request.handle);
+        if !session.is_hard() && vfs::has_range_lock(file.path().inode(), session.node.get()) {
+            vfs::set_intent(file, session.node.get());
+        }
+        let result = vfs::write_back(file, pos, data, &self.request.times);
         let is_stalled = session.is_hard() && size > 0 && result.is_err_and(lacks_space);
         leases::set_stalled(session.holder, handle, is_stalled.then_some(size));
         result?;

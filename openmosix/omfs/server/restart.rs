@@ -60,7 +60,7 @@ static GRACE_END: Atomic<u64> = Atomic::new(0);
 const PENDING: u64 = u64::MAX / 2;
 
 /// Identifies this boot by a positive number that is valid as an offset.
-pub(super) fn boot() -> u64 {
+pub(in crate::omfs) fn boot() -> u64 {
     let new = u64::from_le_bytes(crypto::random()) >> 1 | 1;
     BOOT.cmpxchg(0, new, Relaxed)
         .map_or_else(|old| old, |_| new)

@@ -128,6 +128,8 @@ pub(crate) struct FileSession {
     contested_at: Atomic<u64>,
     /// The client has polled, so it has restored all that it had in an earlier session.
     is_restored: Atomic<bool>,
+    /// The last boots of this node in which the client has completed and begun a recovery, or zero.
+    known_boots: [Atomic<u64>; 2],
     /// The number of running requests, except polls.
     running: Atomic<u32>,
     #[pin]
@@ -250,6 +252,7 @@ impl FileSession {
                 is_dormant: Atomic::new(false),
                 contested_at: Atomic::new(0),
                 is_restored: Atomic::new(false),
+                known_boots: [0, 0].map(Atomic::new),
                 running: Atomic::new(0),
                 orphans <- OrphanSweeper::new(),
                 handles <- ServedHandles::new(*holder),
@@ -313,6 +316,18 @@ impl FileSession {
     pub(super) fn set_state(&self, is_hard: bool, is_quiet: bool) {
         self.is_hard.store(is_hard, Relaxed);
         self.is_quiet.store(is_quiet, Relaxed);
+    }
+
+    pub(super) fn set_known_boots(&self, boots: [u64; 2]) {
+        for (known, boot) in self.known_boots.iter().zip(boots) {
+            known.store(boot, Relaxed);
+        }
+    }
+
+    /// Returns whether `boot` is an earlier one of this node, in which the client may have had locks.
+    pub(super) fn recovers_from(&self, boot: u64) -> bool {
+        let is_known = self.known_boots.iter().any(|it| it.load(Relaxed) == boot);
+        is_known && ![0, restart::boot()].contains(&boot)
     }
 
     pub(super) fn note_poll(&self) {

@@ -99,6 +99,7 @@ into_c! {
     bool = |value: bool| value;
     u16 = |value: u16| value;
     i64 = |value: i64| value;
+    u64 = |value: u64| value;
     u64 = |lease: Option<LeaseId>| lease.unwrap_or(0);
     c_long = |result: Result<i64>| result.unwrap_or_else(|error| error.to_errno().into()) as c_long;
     *const c_void = |server: Result<&'static AnyServer>| match server {
@@ -231,6 +232,8 @@ entry_points! {
     mfs_note_lock = note_lock(inode: &VfsInode, is_exclusive: bool);
     /// Returns whether any client would outlast a reboot of this node.
     mfs_has_hard_clients = has_hard_clients() -> bool;
+    /// Identifies this boot to the clients.
+    mfs_boot = boot() -> u64;
     /// Starts to recall all leases.
     mfs_recall_all = recall_all();
 }

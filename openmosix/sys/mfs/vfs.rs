@@ -308,6 +308,10 @@ vfs_calls! {
     has_lock_waiters = mfs_vfs_has_lock_waiters(file: &VfsFile) -> bool;
     /// Returns whether `node` has an exclusive lock on only a part of the file.
     has_range_lock = mfs_vfs_has_range_lock(inode: &VfsInode, node: u16) -> bool;
+    /// Marks a shared mapping on the disk as being updated by node `writer`, which keeps no log.
+    set_intent = mfs_vfs_set_intent(file: &VfsFile, writer: u16) -> ();
+    /// Returns the boot in which an update of the file has begun and not ended, or zero.
+    intent = mfs_vfs_intent(file: &VfsFile) -> u64;
     /// Returns whether the file has had a lock since it has entered the inode cache.
     has_had_locks = mfs_vfs_has_had_locks(inode: &VfsInode) -> bool;
     /// Identifies a file in the history of locks, also across an unmount.

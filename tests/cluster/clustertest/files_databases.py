@@ -9,6 +9,7 @@ from . import fileops
 from .failed import expect
 from .fileops import DISK, actors, disconnected, seen_from
 from .files_hard import crashed, hard, short_sessions, uncommitted
+from .files_reclaims import logged
 from .outages import LOST
 from .patience import until
 from .scenario import single
@@ -29,6 +30,15 @@ class Connection(fileops.Driven):
         self.send(f"insert into t values({value}); select '=' || changes();")
         self.returns(1, LOST)
 
+    def kill(self):
+        self.node.must(["kill", "-9", str(self.process.pid)])
+        self.process.finish()
+
+
+def connect(cluster, number):
+    argv = ["sqlite3", "-batch", "-bail", seen_from(number, DISK + "/db")]
+    return Connection(cluster[number].start(argv, tty=True))
+
 
 @contextlib.contextmanager
 def connections(cluster, *numbers):
@@ -37,8 +47,8 @@ def connections(cluster, *numbers):
     with contextlib.ExitStack() as stack:
         opened = []
         for number in numbers:
-            argv = ["sqlite3", "-batch", "-bail", seen_from(number, DISK + "/db")]
-            opened.append(Connection(stack.enter_context(cluster[number].start(argv, tty=True))))
+            opened.append(connect(cluster, number))
+            stack.enter_context(opened[-1].process)
             opened[-1].rows("none", "pragma synchronous = normal;")
         yield opened
 
@@ -65,6 +75,10 @@ def crashed_index(cluster):
     with hard(cluster, 2, 3), connections(cluster, 2, 3) as (first, second):
         first.insert(1)
         cluster[1].shell(f"sync; sqlite3 {DISK}/db 'insert into t values(2)'")
+        # A transaction that has ended with its program must not count as interrupted by the crash.
+        killed = connect(cluster, 1)
+        killed("begin immediate; select '=0';")
+        killed.kill()
         with crashed(cluster, 2, 3):
             pass
         first.rows("1,2")
@@ -97,6 +111,25 @@ def soft_committer(cluster):
             fileops.reboot_server(cluster)
         client.rows("1")
         fileops.await_server(cluster[3])
+
+
+def torn_index(cluster):
+    """A client loses its locks if a crash interrupts a writer that has no log, and the database recovers"""
+    spill = "pragma cache_size = 1; begin; insert into t select randomblob(4000) from generate_series(1, 50);"
+    with hard(cluster, 2, 3):
+        cluster[3].shell("umount -R /mfs; mount -t mfs mfs /mfs")
+        for number in (1, 3):
+            with connections(cluster, 2) as (client,):
+                client.insert(1)
+                writer = connect(cluster, number)
+                writer(spill, "select '=0';")
+                client.rows("1")
+                with logged(cluster[2], "the crash has interrupted an update"), disconnected(cluster, 2, 3):
+                    fileops.reboot_server(cluster)
+                argv = ["sqlite3", seen_from(2, DISK + "/db"), "pragma integrity_check; select x from t"]
+                expect("the database", "ok\n1\n", cluster[2].must(argv, LOST), 2)
+            fileops.await_server(cluster[3])
+        writer.kill()
 
 
 def locked_range(cluster):
@@ -134,5 +167,5 @@ def lost_lock(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (cut_committer, crashed_index, joined_database, soft_committer, locked_range, lost_lock):
+    for run in (cut_committer, crashed_index, joined_database, soft_committer, torn_index, locked_range, lost_lock):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is crashed_index)

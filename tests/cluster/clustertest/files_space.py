@@ -14,7 +14,7 @@ from .patience import LONG, until
 from .scenario import single
 from .strangers import configure
 
-# Inserts a row for each line of input, and prints the outcome.
+# Executes each line of input, of which "insert" adds a row, and prints the outcome.
 INSERTER = """
 import sqlite3, sys
 database = sqlite3.connect(sys.argv[1], isolation_level=None)
@@ -22,7 +22,7 @@ database.executescript("pragma journal_mode = wal; pragma synchronous = normal; 
 print("=0", flush=True)
 for line in sys.stdin:
     try:
-        database.execute("insert into t values(randomblob(9000))")
+        database.execute("insert into t values(randomblob(9000))" if line == "insert\\n" else line)
         print("=0", flush=True)
     except sqlite3.Error as error:
         print("=" + error.sqlite_errorname, flush=True)
@@ -230,27 +230,36 @@ def full_database(cluster):
     def refusals():
         return cluster[2].must(["dmesg"]).count('no room for data of "db-wal"')
 
+    @contextlib.contextmanager
+    def held_commit():
+        """Commit a row. The body runs while the unlock waits for its writeback."""
+        database("begin")
+        database("insert")
+        with fileops.armed(cluster[1], "file-writeback", REFUSALS):
+            database.send("commit")
+            cluster[2].until(f"/proc/{process.pid}/stack", "mfs_publish", LONG)
+            yield
+
     path = seen_from(2) + "/db"
     with hard(cluster, 2), cluster[2].start(["python3", "-c", INSERTER, path], tty=True) as process:
         database = Driven(process)
         database.returns(0)
-        with filled_after(cluster):
-            database("insert")
+        with held_commit():
+            fileops.fill_disk(cluster[1])
+        database.returns(0)
         cluster[2].run(["sync", path + "-wal"])
         database("insert", gives="SQLITE_FULL")
         fileops.free_disk(cluster[1])
 
-        database("insert")
-        before = refusals()
-        with disconnected(cluster, 2):
-            cluster[1].shell(f"ls -l {DISK}", LOST)
+        with held_commit(), disconnected(cluster, 2):
+            before = refusals()
+            cluster[1].shell(f"ls -l {DISK}/db-wal", LOST)
             fileops.fill_disk(cluster[1])
-        until(lambda: "no refusal", lambda: refusals() > before)
-        # The process waits for its own data, in a page fault or in read().
-        database.send("insert")
-        cluster[2].until(f"/proc/{process.pid}/stat", r"\) D ", LONG)
-        fileops.free_disk(cluster[1])
         database.returns(0)
+        until(lambda: "no refusal", lambda: refusals() > before)
+        database("insert", gives="SQLITE_FULL")
+        fileops.free_disk(cluster[1])
+        database("insert")
         check = ["sqlite3", DISK + "/db", "pragma integrity_check; select count(*) from t"]
         expect("the database", "ok\n3\n", cluster[1].must(check), 1)
         expect("the rescued files", [], rescued(cluster), 1)
