@@ -111,6 +111,8 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
     if call.request().is(OpCode::Syncfs) {
         server.check_failed_disk(&call.request().at, call.reply().pos)?;
         server.losses.check_sync(&call.request().at)?;
+        // A recovery would report these changes as lost if another node has written after them.
+        server.commit_now();
     }
     Ok(call.reply().result)
 }

@@ -75,6 +75,8 @@ pub(crate) enum FileOp<'a> {
         is_hard: bool,
         /// The boot of the server that the client knew last, or zero.
         boot: u64,
+        /// The boot that it has greeted last. It differs after an incomplete recovery.
+        greeted: u64,
     },
     Poll {
         wait: bool,
@@ -415,6 +417,7 @@ impl FileRequest {
                 OpCode::Hello => FileOp::Hello {
                     is_hard: flags & flag::SESSION_HARD != 0,
                     boot: self.pos,
+                    greeted: self.pos2,
                 },
                 OpCode::Poll => FileOp::Poll {
                     wait: flags & flag::POLL_WAIT != 0,

@@ -51,8 +51,8 @@ use kernel::{
 /// How long a change stays in a log that is not filling up.
 const DELAY_MS: u32 = 5_000;
 
-/// How long the return of a lease waits for a commit. A freeze may block the commit until that return.
-const RETURN_MS: u32 = 10_000;
+/// How long [`FileServer::commit_now`] waits. A freeze may block the commit until a lease is returned.
+const WAIT_MS: u32 = 10_000;
 
 /// Up to this many files of a disk are committed singly, which does not wait for the data of other
 /// programs.
@@ -318,7 +318,7 @@ impl FileServer {
         if !self.log.is_empty() {
             let clock = self.log.clock();
             self.schedule_commit(true);
-            self.log.wait_for_commit(clock, RETURN_MS);
+            self.log.wait_for_commit(clock, WAIT_MS);
         }
     }
 

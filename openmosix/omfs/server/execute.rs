@@ -217,9 +217,13 @@ impl Execution<'_> {
         })?;
         match op {
             FileOp::Nothing => Ok(0),
-            FileOp::Hello { is_hard, boot } => {
+            FileOp::Hello {
+                is_hard,
+                boot,
+                greeted,
+            } => {
                 self.session.set_state(is_hard, self.session.is_quiet());
-                self.session.set_known_boots([boot, request.pos2]);
+                self.session.set_known_boots([boot, greeted]);
                 restart::greet(if is_hard { boot } else { 0 });
                 self.response.reply.pos = restart::boot();
                 vfs::boot_time(&mut self.response.reply.before);

@@ -228,8 +228,8 @@ def lone_crash(phase):
     for node in set(NODES) - {phase.victim}:
         phase.running[node]("stop")
         phase.retire(node)
-    phase.cluster[1].must(["sync"])
-    phase.cluster[phase.victim].must(["sync"], LOST)
+    for node in NODES:
+        phase.cluster[node].must(["sync"], LOST)
     phase.progress()
     with disconnected(phase.cluster, 2, 3):
         fileops.reboot_server(phase.cluster)

@@ -257,7 +257,6 @@ def full_database(cluster):
             fileops.fill_disk(cluster[1])
         database.returns(0)
         until(lambda: "no refusal", lambda: refusals() > before)
-        database("insert", gives="SQLITE_FULL")
         fileops.free_disk(cluster[1])
         database("insert")
         check = ["sqlite3", DISK + "/db", "pragma integrity_check; select count(*) from t"]
