@@ -304,8 +304,8 @@ impl FileSystem for Omfs {
         server::orphans::keep_deleted(file, 0);
     }
 
-    fn note_lock(inode: &VfsInode, is_exclusive: bool) {
-        server::lock_history::LockUse::new(inode, is_exclusive).record();
+    fn note_lock(path: &VfsPath, is_exclusive: bool) {
+        server::reclaim::note_lock(path, is_exclusive);
     }
 
     fn has_hard_clients() -> bool {

@@ -56,14 +56,14 @@ void mfs_publish(struct file *file)
 
 	if (current->flags & (PF_EXITING | PF_KTHREAD) || mfs_super(inode->i_sb)->local)
 		return;
+	mfs_for_each_writable(inode, is_dirty_sibling, write_back);
+	/* This write-protects the mapping, so each store that the syncs may miss is counted. */
+	write_back(file);
 	if (stores != READ_ONCE(mfs->published) && needs_sync(file)) {
 		mfs_for_each_writable(inode, is_sibling, sync_data);
 		if (mfs_sync_range(file, 0, LLONG_MAX, true))
 			return;
 		WRITE_ONCE(mfs->synced, stores);
-	} else {
-		mfs_for_each_writable(inode, is_dirty_sibling, write_back);
-		write_back(file);
 	}
 	if (!fatal_signal_pending(current))
 		WRITE_ONCE(mfs->published, stores);

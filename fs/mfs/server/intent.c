@@ -36,20 +36,16 @@ static bool is_marked(struct file *file)
 	return mfs_vfs_intent(file) == mfs_boot();
 }
 
-/* Like mnt_want_write(), but waits for a thaw killably, and only if it @may_wait. */
-static int want_write(struct file *file, bool may_wait)
+/** mfs_try_write - like mnt_want_write(), but fails with -EAGAIN if the file system is frozen */
+int mfs_try_write(struct vfsmount *mnt)
 {
-	struct super_block *sb = file_inode(file)->i_sb;
 	int error;
 
-	while (!sb_start_write_trylock(sb)) {
-		if (!may_wait || fatal_signal_pending(current))
-			return -EINTR;
-		schedule_timeout_killable(HZ / 10);
-	}
-	error = mnt_get_write_access(file->f_path.mnt);
+	if (!sb_start_write_trylock(mnt->mnt_sb))
+		return -EAGAIN;
+	error = mnt_get_write_access(mnt);
 	if (error)
-		sb_end_write(sb);
+		sb_end_write(mnt->mnt_sb);
 	return error;
 }
 
@@ -57,14 +53,32 @@ static int write_mark(struct file *file)
 {
 	struct inode *inode = file_inode(file);
 	__le64 boot = cpu_to_le64(mfs_boot());
-	int error = want_write(file, true);
+	int error;
 
+	while ((error = mfs_try_write(file->f_path.mnt)) == -EAGAIN) {
+		if (fatal_signal_pending(current))
+			return -EINTR;
+		schedule_timeout_killable(HZ / 10);
+	}
 	if (error)
 		return error;
 	scoped_guard(rwsem_write, &inode->i_rwsem)
 		error = __vfs_setxattr(file_mnt_idmap(file), file_dentry(file), inode, INTENT_NAME,
 				       &boot, sizeof(boot), 0);
 	mnt_drop_write(file->f_path.mnt);
+	return error;
+}
+
+/* Syncs the file system of @file. Fails with -EBUSY during a freeze or a remount. */
+long mfs_vfs_sync_disk(struct file *file)
+{
+	struct super_block *sb = file_inode(file)->i_sb;
+	int error;
+
+	if (!down_read_trylock(&sb->s_umount))
+		return -EBUSY;
+	error = sync_filesystem(sb);
+	up_read(&sb->s_umount);
 	return error;
 }
 
@@ -88,7 +102,7 @@ void mfs_vfs_set_intent(struct file *file, u16 writer)
 
 static bool is_settled(struct file *file)
 {
-	return !mfs_has_write_locks(file_inode(file), false) && !mfs_has_dirty_pages(file) &&
+	return !mfs_has_unlogged_writers(file_inode(file)) && !mfs_has_dirty_pages(file) &&
 	       !filemap_check_wb_err(file->f_mapping, 0);
 }
 
@@ -97,7 +111,7 @@ static void clear_intent(struct file *file)
 	struct inode *inode = file_inode(file);
 	bool is_removed = false;
 
-	if (!is_settled(file) || mfs_vfs_intent(file) != mfs_boot() || want_write(file, false))
+	if (!is_settled(file) || mfs_vfs_intent(file) != mfs_boot() || mfs_try_write(file->f_path.mnt))
 		return;
 	scoped_guard(rwsem_write, &inode->i_rwsem)
 		is_removed = is_settled(file) &&
@@ -110,16 +124,11 @@ static void clear_intent(struct file *file)
 /** mfs_end_intent - follows the release of a local program's POSIX locks by close() or exit */
 void mfs_end_intent(struct file *file)
 {
-	struct inode *inode = file_inode(file);
-	int error;
-
-	if (!READ_ONCE(has_marks) || mfs_has_write_locks(inode, false) ||
-	    mfs_vfs_intent(file) != mfs_boot() || !down_read_trylock(&inode->i_sb->s_umount))
+	if (!READ_ONCE(has_marks) || mfs_has_unlogged_writers(file_inode(file)) ||
+	    mfs_vfs_intent(file) != mfs_boot())
 		return;
 	/* The other files of the update may be closed by now. */
-	error = sync_filesystem(inode->i_sb);
-	up_read(&inode->i_sb->s_umount);
-	if (!error)
+	if (!mfs_vfs_sync_disk(file))
 		clear_intent(file);
 }
 
@@ -129,10 +138,8 @@ void mfs_update_intent(struct inode *inode, const struct file_lock_core *request
 	bool is_mapped = mapping_writably_mapped(inode->i_mapping);
 	struct file *file = request->flc_file;
 
-	if (!file)
-		return;
 	if (is_mapped && request->flc_type != F_UNLCK &&
-	    (mfs_has_dirty_pages(file) || mfs_has_write_locks(inode, true)))
+	    (mfs_has_dirty_pages(file) || mfs_has_unlogged_writers(inode)))
 		mfs_vfs_set_intent(file, 0);
 	else if (READ_ONCE(has_marks) && (is_mapped || mfs_has_client_locks(inode, 0)))
 		clear_intent(file);

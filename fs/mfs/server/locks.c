@@ -14,27 +14,33 @@
 
 #include "server.h"
 
-/* An owner: a node, a zero, and a number of its own. Pointers of the kernel begin with 17 ones. */
+/*
+ * The owner of a client's lock: a node, a number of its own, and a one. All other owners are aligned
+ * pointers, whose high bits depend on the number of page table levels.
+ */
 #define NODE_SHIFT	48
-#define KERNEL_SHIFT	(NODE_SHIFT - 1)
+#define CLIENT_BIT	1
 
 /* The nodes with whose locks a request has conflicted. */
 static DECLARE_BITMAP(conflicts, U16_MAX + 1);
 
+/* The nodes whose last session is hard. */
+static DECLARE_BITMAP(hard_nodes, U16_MAX + 1);
+
 static fl_owner_t owner_of(u16 node, u64 number)
 {
-	return (fl_owner_t)((u64)node << NODE_SHIFT | (number & MFS_OWNER));
+	return (fl_owner_t)((u64)node << NODE_SHIFT | (number & MFS_OWNER) << 1 | CLIENT_BIT);
 }
 
 static bool is_client(fl_owner_t owner)
 {
-	return (s64)owner >> KERNEL_SHIFT != -1 && (u64)owner >> NODE_SHIFT;
+	return (u64)owner & CLIENT_BIT;
 }
 
 /* The node of an owner. */
 static u16 node_of(fl_owner_t owner)
 {
-	return (s64)owner >> KERNEL_SHIFT == -1 ? mfs_self() : (u64)owner >> NODE_SHIFT;
+	return is_client(owner) ? (u64)owner >> NODE_SHIFT : mfs_self();
 }
 
 /* The pid of a process of node @of, as node @to shows it: negative if that is another one. */
@@ -177,15 +183,21 @@ bool mfs_has_client_locks(struct inode *inode, u16 except)
 	return any_lock(inode, is_remote_lock, except);
 }
 
-static bool is_write_lock(struct file_lock *lock, u16 only_local)
+void mfs_vfs_set_hard(u16 node, bool is_hard)
 {
-	return lock_is_write(lock) && !(only_local && is_remote_lock(lock, 0));
+	assign_bit(node, hard_nodes, is_hard);
 }
 
-/** mfs_has_write_locks - does @inode have an exclusive lock? */
-bool mfs_has_write_locks(struct inode *inode, bool only_local)
+static bool is_unlogged_writer(struct file_lock *lock, u16 unused)
 {
-	return any_lock(inode, is_write_lock, only_local);
+	return lock_is_write(lock) &&
+	       !(is_remote_lock(lock, 0) && test_bit(node_of(lock->c.flc_owner), hard_nodes));
+}
+
+/** mfs_has_unlogged_writers - has a local program or a soft client locked @inode for writing? */
+bool mfs_has_unlogged_writers(struct inode *inode)
+{
+	return any_lock(inode, is_unlogged_writer, 0);
 }
 
 static bool is_range_lock(struct file_lock *lock, u16 node)
@@ -220,11 +232,12 @@ void openmosix_note_lock(const struct openmosix_lock_guard *guard)
 {
 	const struct file_lock_core *request = guard->request;
 
-	if (*guard->error || request->flc_flags & FL_ACCESS || !mfs_is_exported(guard->inode->i_sb))
+	if (*guard->error || request->flc_flags & FL_ACCESS || !request->flc_file ||
+	    !mfs_is_exported(guard->inode->i_sb))
 		return;
 	/* The server records the locks of its clients, since only it knows the restored ones. */
 	if (!is_client(request->flc_owner) && request->flc_type != F_UNLCK)
-		mfs_note_lock(guard->inode, request->flc_type == F_WRLCK);
+		mfs_note_lock(&request->flc_file->f_path, request->flc_type == F_WRLCK);
 	if (!(request->flc_flags & FL_CLOSE))
 		mfs_update_intent(guard->inode, request);
 	else if (request->flc_flags & FL_POSIX && request->flc_owner != request->flc_file &&

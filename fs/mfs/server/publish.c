@@ -84,6 +84,12 @@ static void sync_data(struct file *file)
 	mfs_sync_quietly(file, true);
 }
 
+/* Do local programs store to a mapping of the file without syncing it at their unlocks? */
+bool mfs_vfs_has_unpublished_mapping(struct inode *inode)
+{
+	return mapping_writably_mapped(inode->i_mapping) && !mfs_has_client_locks(inode, 0);
+}
+
 void openmosix_before_lock(struct inode *inode, const struct file_lock_core *request)
 {
 	if (request->flc_type == F_WRLCK || request->flc_flags & FL_ACCESS ||

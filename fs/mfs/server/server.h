@@ -21,9 +21,10 @@ long mfs_return_file(struct file *opened, struct file **file);
 void mfs_drop_locks(struct file *file);
 struct file *mfs_real_file(struct file *file);
 bool mfs_has_client_locks(struct inode *inode, u16 except);
-bool mfs_has_write_locks(struct inode *inode, bool only_local);
+bool mfs_has_unlogged_writers(struct inode *inode);
 bool mfs_has_dirty_pages(struct file *file);
 void mfs_sync_quietly(struct file *file, bool datasync);
+int mfs_try_write(struct vfsmount *mnt);
 void mfs_end_intent(struct file *file);
 void mfs_update_intent(struct inode *inode, const struct file_lock_core *request);
 void mfs_for_each_writable(struct inode *locked, bool (*test)(struct file *, struct inode *),

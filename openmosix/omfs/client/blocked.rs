@@ -60,7 +60,7 @@ pub(super) fn await_disks(server: &'static FileServer, generation: u32) -> Resul
         locking::restore_early(server, generation, &|object| !is_missing(object))?;
         if !core::mem::replace(&mut has_warned, true) {
             pr_warn!(
-                "hard mounts of node {} wait for a disk that is no longer mounted there; \
+                "hard mounts of node {} wait for a disk that is not mounted there as before; \
                  'umount -f' gives that disk up\n",
                 server.node
             );

@@ -315,10 +315,16 @@ impl FileServer {
 
     /// Has the log committed, and waits a limited time for that.
     pub(super) fn commit_now(&self) {
-        if !self.log.is_empty() {
-            let clock = self.log.clock();
-            self.schedule_commit(true);
-            self.log.wait_for_commit(clock, WAIT_MS);
+        if self.log.is_empty() {
+            return;
+        }
+        let clock = self.log.clock();
+        self.schedule_commit(true);
+        if self.log.wait_for_commit(clock, WAIT_MS) == Err(ETIMEDOUT) && self.recovering().is_none() {
+            pr_warn_ratelimited!(
+                "node {} is slow to sync; if it crashes now, shared files may report a loss\n",
+                self.node
+            );
         }
     }
 

@@ -390,6 +390,8 @@ fn settle(key: LockKey, via: &LockFile, generation: u32) -> Result {
     };
     match result {
         Err(error) if is_transient(error) => return Err(error),
+        // No program relies on the locks of a closed file.
+        Err(_) if via.is_closed.load(Relaxed) => {}
         Err(error) => {
             server.locks.lose(via, session_id, generation);
             pr_warn_ratelimited!(

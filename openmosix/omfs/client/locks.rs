@@ -254,10 +254,11 @@ impl HeldLocks {
         })
     }
 
-    /// Iterates over the files that have locks.
+    /// Iterates over the open files that have locks.
     pub(super) fn objects(&self) -> impl Iterator<Item = ObjectName> + '_ {
         let object = |held: &mut HeldLock| {
-            (!held.ranges.is_empty() && !held.via.is_lost()).then_some(held.via.object)
+            let is_used = !held.via.is_lost() && !held.via.is_closed.load(Relaxed);
+            (is_used && !held.ranges.is_empty()).then_some(held.via.object)
         };
         self.keys_from(LockKey::default())
             .filter_map(move |key| self.with_entry(&key, object)?)

@@ -155,12 +155,12 @@ impl ChangeLog {
 
     /// Waits killably up to `ms` until the changes that had ended at `clock` are committed, or their
     /// commit has failed.
-    pub(super) fn wait_for_commit(&self, clock: u64, ms: u32) {
+    pub(super) fn wait_for_commit(&self, clock: u64, ms: u32) -> Result {
         let is_over = |state: &mut LogState| {
             let mut older = state.entries.values().take_while(|it| it.serial <= clock);
             state.failed_at >= clock || older.all(|it| it.ended.is_none_or(|ended| ended > clock))
         };
-        let _ = (self.state).wait_until(Wait::Killable, Deadline::ms(ms), is_over);
+        (self.state).wait_until(Wait::Killable, Deadline::ms(ms), is_over)
     }
 
     pub(super) fn clock(&self) -> u64 {

@@ -168,7 +168,7 @@ impl OpenFiles {
 
     /// Iterates over the objects of the files that [`Self::restore`] reopens.
     pub(super) fn restorable_objects(&self) -> impl Iterator<Item = ObjectName> + '_ {
-        let files = self.iter().filter(|file| file.is_restorable());
+        let files = (self.iter()).filter(|file| file.is_restorable() && file.check(false).is_ok());
         files.filter_map(|file| file.object())
     }
 

@@ -9,11 +9,8 @@ use super::{
         self,
         LeaseGuard, //
     },
-    lock_history::LockUse,
-    session::{
-        has_hard_clients,
-        FileSession, //
-    },
+    locks,
+    session::has_hard_clients,
     shares,
     shutdown, //
 };
@@ -39,14 +36,9 @@ use crate::{
         codec::Field,
         file_ops::{
             flag,
-            HandleOp,
-            F_RDLCK,
-            F_UNLCK, //
+            HandleOp, //
         },
-        files::{
-            option,
-            RangeLock, //
-        },
+        files::option,
         BULK, //
     },
 };
@@ -56,38 +48,11 @@ use kernel::{
         MAY_WRITE, //
     },
     prelude::*,
-    sync::{
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
-        Arc, //
-    },
+    sync::Arc, //
 };
 
 /// The interval at which a request for a write lease looks for the end of a freeze.
 const THAW_MS: u32 = 20;
-
-/// How many requests may wait for a lock. Each occupies a worker, and unlocking needs one too.
-const MAX_LOCK_WAITERS: u32 = 1024;
-
-static LOCK_WAITERS: Atomic<u32> = Atomic::new(0);
-
-/// Sets or tests a lock. Fails with `ENOLCK` instead of waiting beyond [`MAX_LOCK_WAITERS`].
-fn set_lock(session: &FileSession, file: &VfsFile, lock: &mut RangeLock, flags: u32) -> Result {
-    let mut attempt = |flags| vfs::lock(file, session.node.get(), lock, flags).map(drop);
-    if flags & flag::LOCK_WAIT == 0 || session.holder == 0 {
-        return attempt(flags);
-    }
-    let result = if LOCK_WAITERS.fetch_add(1, Relaxed) < MAX_LOCK_WAITERS {
-        attempt(flags)
-    } else {
-        attempt(flags & !flag::LOCK_WAIT)
-            .map_err(|error| if error == EAGAIN { ENOLCK } else { error })
-    };
-    LOCK_WAITERS.fetch_sub(1, Relaxed);
-    result
-}
 
 impl Execution<'_> {
     /// Applies the current export policy to an open file.
@@ -179,20 +144,10 @@ impl Execution<'_> {
                 may_shorten,
             } => file.clone_range(pos, &*self.source()?, source_pos, len, may_shorten),
             HandleOp::Lock { mut lock, flags } => {
-                let session = self.session;
-                let used = LockUse::new(file.path().inode(), lock.kind != F_RDLCK);
-                if request.wants(option::RESTORE) {
-                    if session.recovers_from(vfs::intent(&file)) {
-                        return Err(EUCLEAN);
-                    }
-                    let reclaimer = session.reclaimer.as_ref().ok_or(ENOLCK)?;
-                    reclaimer.admit(used, || session.is_closed())?;
-                }
-                set_lock(session, &file, &mut lock, flags)?;
+                let is_restored = request.wants(option::RESTORE);
+                locks::apply(self.session, &file, &mut lock, flags, is_restored)?;
                 if flags & flag::LOCK_TEST != 0 {
                     lock.put(&mut Growing(&mut response.data))?;
-                } else if lock.kind != F_UNLCK && !request.wants(option::RESTORE) {
-                    used.record();
                 }
                 Ok(response.data.len() as i64)
             }

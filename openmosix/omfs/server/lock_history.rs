@@ -40,7 +40,7 @@ const SHARDS: usize = 64;
 
 /// A lock, as far as the history tells locks apart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::omfs) struct LockUse {
+pub(super) struct LockUse {
     file: u64,
     is_exclusive: bool,
 }
@@ -49,6 +49,17 @@ pub(in crate::omfs) struct LockUse {
 struct LastLocks {
     any: LockEpoch,
     exclusive: LockEpoch,
+    is_watched: bool,
+}
+
+/// What the history knew of a file before a lock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Novelty {
+    /// The file has already been locked in this epoch.
+    Repeated,
+    First,
+    /// Like `First`, for a file that a session had locked at its end.
+    FirstOfWatched,
 }
 
 #[derive(Default)]
@@ -87,7 +98,9 @@ pub(super) fn begin_epoch() -> LockEpoch {
 pub(super) fn watch(inode: &VfsInode) {
     let file = vfs::history_key(inode);
     if let Some(mut shard) = shard_of(file) {
-        shard.find_or_add(file, MAX_WATCHED);
+        if let Some(last) = shard.find_or_add(file, MAX_WATCHED) {
+            last.is_watched = true;
+        }
     }
 }
 
@@ -97,6 +110,7 @@ impl HistoryShard {
             let last = LastLocks {
                 any: self.missed,
                 exclusive: self.missed,
+                is_watched: false,
             };
             let added = self.files.try_create_and_insert(file, last, GFP_KERNEL);
             FILES.add(usize::from(added.is_ok()), Relaxed);
@@ -106,30 +120,32 @@ impl HistoryShard {
 }
 
 impl LockUse {
-    pub(in crate::omfs) fn new(inode: &VfsInode, is_exclusive: bool) -> Self {
+    pub(super) fn new(inode: &VfsInode, is_exclusive: bool) -> Self {
         Self {
             file: vfs::history_key(inode),
             is_exclusive,
         }
     }
 
-    /// Records that a program has just taken the lock.
-    pub(in crate::omfs) fn record(self) {
-        self.record_in(epoch());
-    }
-
-    pub(super) fn record_in(self, epoch: LockEpoch) {
+    /// Records that a program has taken the lock in `epoch`.
+    pub(super) fn record_in(self, epoch: LockEpoch) -> Novelty {
         let Some(mut shard) = shard_of(self.file) else {
-            return;
+            return Novelty::First;
         };
         let Some(last) = shard.find_or_add(self.file, MAX_LOCKED) else {
             shard.missed = shard.missed.max(epoch);
-            return;
+            return Novelty::First;
+        };
+        let novelty = match (last.any < epoch, last.is_watched) {
+            (false, _) => Novelty::Repeated,
+            (true, false) => Novelty::First,
+            (true, true) => Novelty::FirstOfWatched,
         };
         last.any = last.any.max(epoch);
         if self.is_exclusive {
             last.exclusive = last.exclusive.max(epoch);
         }
+        novelty
     }
 
     /// Fails with `ENOLCK` if the file has had a conflicting lock in epoch `since` or later, and with

@@ -11,18 +11,24 @@
 
 use super::{
     handles::ServedHandles,
+    holders,
     lock_history::{
         self,
         LockEpoch,
         LockUse,
+        Novelty,
         BOOT_EPOCH, //
     },
     restart::GRACE_MS, //
 };
 use crate::{
+    cluster,
     sys::{
         machine::now_ms,
-        mfs::vfs,
+        mfs::vfs::{
+            self,
+            VfsPath, //
+        },
         wait::{
             poll_until,
             Deadline, //
@@ -81,6 +87,17 @@ pub(super) fn start() -> Result {
 
 fn reclaims() -> Result<MutexGuard<'static, Reclaims>> {
     Ok(RECLAIMS.as_ref().ok_or(ENODEV)?.lock())
+}
+
+/// Records a lock that a program has taken, and not restored.
+pub(in crate::omfs) fn note_lock(path: &VfsPath, is_exclusive: bool) {
+    let lock = LockUse::new(path.inode(), is_exclusive);
+    // All clients are absent early in a boot and late in a shutdown, when unrelated files are locked.
+    match lock.record_in(lock_history::epoch()) {
+        Novelty::Repeated => {}
+        Novelty::First if cluster::id_self().is_none() => {}
+        _ => holders::note_absent(path),
+    }
 }
 
 /// One session of a client. It must be dropped after the files of that session.

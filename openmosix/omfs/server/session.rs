@@ -128,6 +128,8 @@ pub(crate) struct FileSession {
     contested_at: Atomic<u64>,
     /// The client has polled, so it has restored all that it had in an earlier session.
     is_restored: Atomic<bool>,
+    /// The client has taken or restored a lock in this session.
+    pub(super) has_locked: Atomic<bool>,
     /// The last boots of this node in which the client has completed and begun a recovery, or zero.
     known_boots: [Atomic<u64>; 2],
     /// The number of running requests, except polls.
@@ -179,6 +181,12 @@ pub(super) fn all() -> impl Iterator<Item = Arc<FileSession>> {
 
 pub(crate) fn has_hard_clients() -> bool {
     all().any(|session| session.is_hard())
+}
+
+/// Returns whether `node` has a session in which it has locked a file.
+pub(super) fn has_lock_holder(node: u16) -> bool {
+    let is_holder = |it: &Arc<FileSession>| it.node.get() == node && it.has_locked.load(Relaxed);
+    sessions().is_ok_and(|list| list.lock().iter().any(is_holder))
 }
 
 /// Recalls all leases, so that a new export policy applies to cached files too.
@@ -252,6 +260,7 @@ impl FileSession {
                 is_dormant: Atomic::new(false),
                 contested_at: Atomic::new(0),
                 is_restored: Atomic::new(false),
+                has_locked: Atomic::new(false),
                 known_boots: [0, 0].map(Atomic::new),
                 running: Atomic::new(0),
                 orphans <- OrphanSweeper::new(),
@@ -315,6 +324,7 @@ impl FileSession {
     /// Records what a greeting or a poll says about the client.
     pub(super) fn set_state(&self, is_hard: bool, is_quiet: bool) {
         self.is_hard.store(is_hard, Relaxed);
+        vfs::set_hard(self.node.get(), is_hard);
         self.is_quiet.store(is_quiet, Relaxed);
     }
 

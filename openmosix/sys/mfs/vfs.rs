@@ -308,6 +308,16 @@ vfs_calls! {
     has_lock_waiters = mfs_vfs_has_lock_waiters(file: &VfsFile) -> bool;
     /// Returns whether `node` has an exclusive lock on only a part of the file.
     has_range_lock = mfs_vfs_has_range_lock(inode: &VfsInode, node: u16) -> bool;
+    /// Records whether `node` logs its changes, for the tests of its locks.
+    set_hard = mfs_vfs_set_hard(node: u16, is_hard: bool) -> ();
+    /// Returns whether local programs store to a mapping of the file, and no client has a lock on it.
+    has_unpublished_mapping = mfs_vfs_has_unpublished_mapping(inode: &VfsInode) -> bool;
+    sync_disk = mfs_vfs_sync_disk(file: &VfsFile) -> count;
+    /// Reads the record of the lock holders on the disk of `path`, like [`getxattr`].
+    read_holders = mfs_vfs_read_holders(path: &VfsPath, buffer: &mut [u8]) -> count;
+    /// Replaces that record. Fails with `EAGAIN` if the disk is frozen.
+    write_holders = mfs_vfs_write_holders(path: &VfsPath, record: &[u8]) -> count;
+    sync_holders = mfs_vfs_sync_holders(path: &VfsPath) -> count;
     /// Marks a shared mapping on the disk as being updated by node `writer`, which keeps no log.
     set_intent = mfs_vfs_set_intent(file: &VfsFile, writer: u16) -> ();
     /// Returns the boot in which an update of the file has begun and not ended, or zero.

@@ -2,6 +2,7 @@
 """Hard mounts: programs on several nodes that share data under locks, while one node fails."""
 
 import contextlib
+import mmap
 import os
 import time
 
@@ -10,6 +11,7 @@ from .failed import expect
 from .fileops import DISK, actors, disconnected, seen_from
 from .files_hard import crashed, hard, short_sessions, uncommitted
 from .files_reclaims import logged
+from .kit import probe
 from .outages import LOST
 from .patience import until
 from .scenario import single
@@ -35,8 +37,8 @@ class Connection(fileops.Driven):
         self.process.finish()
 
 
-def connect(cluster, number):
-    argv = ["sqlite3", "-batch", "-bail", seen_from(number, DISK + "/db")]
+def connect(cluster, number, options=""):
+    argv = ["sqlite3", "-batch", "-bail", f"file:{seen_from(number, DISK)}/db?{options}"]
     return Connection(cluster[number].start(argv, tty=True))
 
 
@@ -132,6 +134,41 @@ def torn_index(cluster):
         writer.kill()
 
 
+def overlapping_writers(cluster):
+    """An update of a mapping that has ended on the server does not cost a hard client its lock at a crash"""
+    with hard(cluster, 2), actors(cluster, 2) as (client,):
+        server = fileops.Actor(cluster[1].start([probe("fileops")], tty=True))
+        cluster[1].shell(f"head -c 64k /dev/zero >{DISK}/index; sync")
+        local, held = server.open(DISK + "/index"), client.open("index")
+        for actor, fd in ((server, local), (client, held)):
+            actor("mmap", fd, mmap.PROT_READ | mmap.PROT_WRITE, 0)
+        client("lockf", held, os.F_LOCK, 1)
+        server("write", local, "x")
+        server("lockf", local, os.F_LOCK, 1)
+        server("store", local, 1, "y")
+        server("lockf", local, os.F_ULOCK, 1)
+        with crashed(cluster, 2):
+            pass
+        client("load", held, 0, 2, gives="xy")
+        client("fsync", held)
+
+
+def read_only_client(cluster):
+    """After a crash, a client that cannot write the index sees the transactions from before its first lock"""
+    with hard(cluster, 2):
+        cluster[1].shell(f"cd {DISK}; sqlite3 db 'pragma journal_mode = wal; create table t(x)'; sync")
+        writer = connect(cluster, 1)
+        writer.rows("none", "pragma synchronous = normal;")
+        writer.insert(1)
+        client = connect(cluster, 2, "mode=ro&readonly_shm=1")
+        with client.process:
+            client.rows("1")
+            with crashed(cluster, 2):
+                pass
+            client.rows("1")
+            expect("the database", "1\n", cluster[1].must(["sqlite3", DISK + "/db", "select x from t"]), 1)
+
+
 def locked_range(cluster):
     """A write to another part of a file waits for a client that is cut off inside its locked range"""
     with hard(cluster, 2), actors(cluster, 1, 2) as (server, client):
@@ -167,5 +204,6 @@ def lost_lock(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (cut_committer, crashed_index, joined_database, soft_committer, torn_index, locked_range, lost_lock):
+    for run in (cut_committer, crashed_index, joined_database, soft_committer, torn_index, overlapping_writers,
+                read_only_client, locked_range, lost_lock):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is crashed_index)

@@ -248,9 +248,51 @@ def busy_server(cluster):
         client("write", held[0], "stale", gives="EIO")
 
 
+def missed_boots(cluster):
+    """A lock that another program has had is not restored after a further reboot"""
+    def lock(actor, name):
+        fd = actor.open(name)
+        actor("flock", fd, LOCK_EX)
+        actor("syncfs", fd)
+        return fd
+
+    with hard(cluster, 2, 3), actors(cluster, 2, 2, 2) as (expired, absent, kept):
+        held = lock(expired, "first")
+        with disconnected(cluster, 2, 3):
+            with short_sessions(cluster):
+                cluster[1].must(["flock", DISK + "/first", "true"], LOST)
+            fileops.reboot_server(cluster)
+        cluster[2].must(["stat", "-f", seen_from(2)], LOST)
+        expired("write", held, "stale", gives="EIO")
+
+        held = lock(absent, "second")
+        with crashed(cluster, 2, 3):
+            cluster[1].must(["flock", DISK + "/second", "true"])
+            fileops.reboot_server(cluster)
+        absent("write", held, "stale", gives="EIO")
+
+        # A client that has returned in between keeps its lock.
+        held = lock(kept, "third")
+        for _ in range(2):
+            with crashed(cluster, 2, 3):
+                cluster[1].must(["flock", DISK + "/other", "true"])
+        kept("write", held, "mine")
+
+
+def killed_holder(cluster):
+    """A recovery stops waiting for a disk when the holder of its only lock is killed"""
+    with hard(cluster, 2), actors(cluster, 2) as (holder,):
+        holder("flock", holder.open("lock"), LOCK_EX)
+        with logged(cluster[2], AWAITS_DISK), fileops.switched_off(cluster, 1):
+            cluster[1].must(["umount", DISK], LONG)
+        cluster[2].must(["kill", "-9", str(holder.process.pid)])
+        cluster[2].must(["touch", seen_from(2, DATA + "/file")], LOST)
+        fileops.mount_disk(cluster[1])
+
+
 def register():
     """Register the scenarios."""
     for run in (remounted, lingering_session, late_mount, unopened_files, overtaken_data, removed_disk,
-                blocked_locks, busy_server):
+                blocked_locks, busy_server, missed_boots, killed_holder):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
-               debug=run in (remounted, blocked_locks))
+               debug=run in (remounted, blocked_locks, missed_boots))
