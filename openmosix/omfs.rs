@@ -304,8 +304,12 @@ impl FileSystem for Omfs {
         server::orphans::keep_deleted(file, 0);
     }
 
-    fn note_lock(path: &VfsPath, is_exclusive: bool) {
-        server::reclaim::note_lock(path, is_exclusive);
+    fn note_lock(inode: &VfsInode, is_exclusive: bool) {
+        server::reclaim::note_lock(inode, is_exclusive);
+    }
+
+    fn visit_disk(sb: &VfsSuper) {
+        server::holders::retry(sb);
     }
 
     fn has_hard_clients() -> bool {

@@ -12,7 +12,7 @@ mod failed_disks;
 mod files;
 mod fresh;
 mod handles;
-mod holders;
+pub(super) mod holders;
 pub(super) mod leases;
 mod lock_history;
 mod locks;

@@ -1,53 +1,59 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /* Stores the record of openmosix/omfs/server/holders.rs, an attribute of a disk's root directory. */
-#include <linux/mount.h>
 #include <linux/xattr.h>
 
 #include "server.h"
 
 #define HOLDERS_NAME	XATTR_TRUSTED_PREFIX "mfs.holders"
 
-/* Reads the record of the disk of @path, like getxattr(). */
-long mfs_vfs_read_holders(const struct path *path, struct kvec buffer)
+/* Reads the record of @sb, like getxattr(). */
+long mfs_vfs_read_holders(struct super_block *sb, struct kvec buffer)
 {
-	struct super_block *sb = path->mnt->mnt_sb;
-
 	if (!(sb->s_type->fs_flags & FS_REQUIRES_DEV))
 		return -EOPNOTSUPP;
 	return __vfs_getxattr(sb->s_root, d_inode(sb->s_root), HOLDERS_NAME, buffer.iov_base,
 			      buffer.iov_len);
 }
 
-/* Replaces the record. Fails with -EAGAIN if the disk is frozen. */
-long mfs_vfs_write_holders(const struct path *path, struct kvec record)
+static int store(struct super_block *sb, struct kvec record)
 {
-	struct dentry *root = path->mnt->mnt_sb->s_root;
-	struct inode *inode = d_inode(root);
-	int error = mfs_try_write(path->mnt);
+	struct inode *root = d_inode(sb->s_root);
+	int error;
 
-	if (error)
-		return error;
-	inode_lock(inode);
-	openmosix_begin_touch(inode);
-	error = __vfs_setxattr(&nop_mnt_idmap, root, inode, HOLDERS_NAME, record.iov_base,
+	if (sb_rdonly(sb) || !sb_start_write_trylock(sb))
+		return -EAGAIN;
+	inode_lock(root);
+	openmosix_begin_touch(root);
+	error = __vfs_setxattr(&nop_mnt_idmap, sb->s_root, root, HOLDERS_NAME, record.iov_base,
 			       record.iov_len, 0);
-	openmosix_end_touch(inode);
-	inode_unlock(inode);
-	mnt_drop_write(path->mnt);
+	openmosix_end_touch(root);
+	inode_unlock(root);
+	sb_end_write(sb);
 	return error;
 }
 
-/* Writes the record to the disk, without the data of other files. */
-long mfs_vfs_sync_holders(const struct path *path)
+/* Replaces the record and syncs it. Fails with -EAGAIN if the disk is frozen or read-only. */
+long mfs_vfs_write_holders(struct super_block *sb, struct kvec record)
 {
-	struct super_block *sb = path->mnt->mnt_sb;
-	int error = down_read_killable(&sb->s_umount);
+	int error;
 
-	if (error)
-		return error;
-	error = sync_inode_metadata(d_inode(sb->s_root), 1);
+	if (!down_read_trylock(&sb->s_umount))
+		return -EAGAIN;
+	error = store(sb, record) ?: sync_inode_metadata(d_inode(sb->s_root), 1);
 	if (!error && sb->s_op->sync_fs)
 		error = sb->s_op->sync_fs(sb, 1);
 	up_read(&sb->s_umount);
 	return error;
+}
+
+static void visit_disk(struct super_block *sb, void *unused)
+{
+	if (sb->s_type->fs_flags & FS_REQUIRES_DEV && sb->s_root)
+		mfs_visit_disk(sb);
+}
+
+/* Calls mfs_visit_disk() for each mounted disk. An unmount waits for that, and does not fail. */
+void mfs_vfs_visit_disks(void)
+{
+	iterate_supers(visit_disk, NULL);
 }

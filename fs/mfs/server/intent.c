@@ -36,16 +36,20 @@ static bool is_marked(struct file *file)
 	return mfs_vfs_intent(file) == mfs_boot();
 }
 
-/** mfs_try_write - like mnt_want_write(), but fails with -EAGAIN if the file system is frozen */
-int mfs_try_write(struct vfsmount *mnt)
+/* Like mnt_want_write(), but waits for a thaw killably, and only if it @may_wait. */
+static int want_write(struct file *file, bool may_wait)
 {
+	struct super_block *sb = file_inode(file)->i_sb;
 	int error;
 
-	if (!sb_start_write_trylock(mnt->mnt_sb))
-		return -EAGAIN;
-	error = mnt_get_write_access(mnt);
+	while (!sb_start_write_trylock(sb)) {
+		if (!may_wait || fatal_signal_pending(current))
+			return -EINTR;
+		schedule_timeout_killable(HZ / 10);
+	}
+	error = mnt_get_write_access(file->f_path.mnt);
 	if (error)
-		sb_end_write(mnt->mnt_sb);
+		sb_end_write(sb);
 	return error;
 }
 
@@ -53,13 +57,8 @@ static int write_mark(struct file *file)
 {
 	struct inode *inode = file_inode(file);
 	__le64 boot = cpu_to_le64(mfs_boot());
-	int error;
+	int error = want_write(file, true);
 
-	while ((error = mfs_try_write(file->f_path.mnt)) == -EAGAIN) {
-		if (fatal_signal_pending(current))
-			return -EINTR;
-		schedule_timeout_killable(HZ / 10);
-	}
 	if (error)
 		return error;
 	scoped_guard(rwsem_write, &inode->i_rwsem)
@@ -111,7 +110,7 @@ static void clear_intent(struct file *file)
 	struct inode *inode = file_inode(file);
 	bool is_removed = false;
 
-	if (!is_settled(file) || mfs_vfs_intent(file) != mfs_boot() || mfs_try_write(file->f_path.mnt))
+	if (!is_settled(file) || mfs_vfs_intent(file) != mfs_boot() || want_write(file, false))
 		return;
 	scoped_guard(rwsem_write, &inode->i_rwsem)
 		is_removed = is_settled(file) &&

@@ -212,16 +212,22 @@ bool mfs_vfs_has_range_lock(struct inode *inode, u16 node)
 	return any_lock(inode, is_range_lock, node);
 }
 
-/* Identifies a file in the history of locks. A disk may return under another device number. */
+/* Identifies a disk, which may return under another device number. */
+u64 mfs_vfs_disk_key(struct super_block *sb)
+{
+	static const siphash_key_t key;
+
+	return uuid_is_null(&sb->s_uuid) ? sb->s_dev : siphash(&sb->s_uuid, sizeof(sb->s_uuid), &key);
+}
+
+/* Identifies a file in the history of locks. */
 u64 mfs_vfs_history_key(struct inode *inode)
 {
 	struct super_block *sb = inode->i_sb;
-	siphash_key_t key = { { sb->s_dev } };
+	siphash_key_t key = { { mfs_vfs_disk_key(sb) } };
 	u64 id[3] = { inode->i_ino, inode->i_generation };
 	int words = sizeof(id) / (sizeof(u32));
 
-	if (!uuid_is_null(&sb->s_uuid))
-		memcpy(&key, &sb->s_uuid, sizeof(key));
 	/* Only the handle tells the files of different subvolumes apart. */
 	if (sb->s_magic == BTRFS_SUPER_MAGIC)
 		exportfs_encode_inode_fh(inode, (struct fid *)id, &words, NULL, 0);
@@ -237,7 +243,7 @@ void openmosix_note_lock(const struct openmosix_lock_guard *guard)
 		return;
 	/* The server records the locks of its clients, since only it knows the restored ones. */
 	if (!is_client(request->flc_owner) && request->flc_type != F_UNLCK)
-		mfs_note_lock(&request->flc_file->f_path, request->flc_type == F_WRLCK);
+		mfs_note_lock(guard->inode, request->flc_type == F_WRLCK);
 	if (!(request->flc_flags & FL_CLOSE))
 		mfs_update_intent(guard->inode, request);
 	else if (request->flc_flags & FL_POSIX && request->flc_owner != request->flc_file &&

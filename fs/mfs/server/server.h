@@ -24,7 +24,6 @@ bool mfs_has_client_locks(struct inode *inode, u16 except);
 bool mfs_has_unlogged_writers(struct inode *inode);
 bool mfs_has_dirty_pages(struct file *file);
 void mfs_sync_quietly(struct file *file, bool datasync);
-int mfs_try_write(struct vfsmount *mnt);
 void mfs_end_intent(struct file *file);
 void mfs_update_intent(struct inode *inode, const struct file_lock_core *request);
 void mfs_for_each_writable(struct inode *locked, bool (*test)(struct file *, struct inode *),

@@ -320,7 +320,8 @@ impl FileServer {
         }
         let clock = self.log.clock();
         self.schedule_commit(true);
-        if self.log.wait_for_commit(clock, WAIT_MS) == Err(ETIMEDOUT) && self.recovering().is_none() {
+        if self.log.wait_for_commit(clock, WAIT_MS) == Err(ETIMEDOUT) && self.recovering().is_none()
+        {
             pr_warn_ratelimited!(
                 "node {} is slow to sync; if it crashes now, shared files may report a loss\n",
                 self.node

@@ -4,32 +4,43 @@
 //!
 //! The [history](super::lock_history) ends with its boot. Without this record, a client that returns
 //! only after the next reboot would restore a lock that another program has had meanwhile.
+//!
+//! No lock waits for a disk that cannot be written. A worker updates its record later.
 
 use super::{
     restart,
     session, //
 };
 use crate::{
+    cluster,
     sys::{
         mfs::vfs::{
             self,
-            VfsPath, //
+            VfsSuper, //
         },
-        wait::sleep_ms, //
+        workqueue::{
+            self,
+            BACKGROUND, //
+        },
     },
-    wire::id::NodeId, //
+    wire::id::NodeId,
 };
 use kernel::{
-    new_mutex,
+    impl_has_delayed_work, new_delayed_work, new_mutex,
     prelude::*,
     sync::{
+        Arc,
         Mutex,
         SetOnce, //
     },
+    workqueue::{
+        DelayedWork,
+        WorkItem, //
+    },
 };
 
-/// The interval at which a lock request checks for the end of a freeze.
-const THAW_MS: u32 = 100;
+/// The interval at which the worker retries the pending updates.
+const RETRY_MS: u32 = 1_000;
 
 /// The entry of one client.
 struct Holder {
@@ -38,8 +49,7 @@ struct Holder {
     absent_in: u64,
 }
 
-const NODE_BYTES: usize = size_of::<u16>();
-const HOLDER_BYTES: usize = NODE_BYTES + size_of::<u64>();
+const HOLDER_BYTES: usize = size_of::<u16>() + size_of::<u64>();
 
 impl Holder {
     fn decode(bytes: &[u8]) -> Option<Self> {
@@ -50,28 +60,71 @@ impl Holder {
         })
     }
 
-    fn is_newly_absent(&self) -> bool {
-        self.absent_in == 0 && !session::has_lock_holder(self.node)
+    fn encode(&self, bytes: &mut KVec<u8>) -> Result {
+        bytes.extend_from_slice(&self.node.to_le_bytes(), GFP_KERNEL)?;
+        Ok(bytes.extend_from_slice(&self.absent_in.to_le_bytes(), GFP_KERNEL)?)
     }
 }
 
-/// Serialises the updates of all records.
-static HOLDERS: SetOnce<Pin<KBox<Mutex<()>>>> = SetOnce::new();
+#[pin_data]
+struct HolderRecords {
+    /// Serialises the updates.
+    #[pin]
+    updating: Mutex<()>,
+    /// The disks whose update is left to the worker.
+    #[pin]
+    pending: Mutex<KVec<u64>>,
+    #[pin]
+    work: DelayedWork<Self>,
+}
+
+static RECORDS: SetOnce<Arc<HolderRecords>> = SetOnce::new();
 
 pub(super) fn start() -> Result {
-    HOLDERS.populate(KBox::pin_init(new_mutex!((), "HOLDERS"), GFP_KERNEL)?);
+    let records = pin_init!(HolderRecords {
+        updating <- new_mutex!((), "HolderRecords::updating"),
+        pending <- new_mutex!(KVec::new(), "HolderRecords::pending"),
+        work <- new_delayed_work!("HolderRecords::work"),
+    });
+    RECORDS.populate(Arc::pin_init(records, GFP_KERNEL)?);
     Ok(())
 }
 
-fn read(disk: &VfsPath) -> Result<KVec<Holder>> {
+impl_has_delayed_work! {
+    impl HasDelayedWork<Self> for HolderRecords { self.work }
+}
+
+impl WorkItem for HolderRecords {
+    type Pointer = Arc<Self>;
+
+    fn run(_: Arc<Self>) {
+        if cluster::id_self().is_some() {
+            vfs::visit_disks();
+            schedule_retry(RETRY_MS);
+        }
+    }
+}
+
+fn records() -> Result<&'static Arc<HolderRecords>> {
+    RECORDS.as_ref().ok_or(ENOMEM)
+}
+
+/// Has the pending updates made in `ms`, provided that this node is on by then.
+pub(super) fn schedule_retry(ms: u32) {
+    if let Some(records) = RECORDS.as_ref().filter(|it| !it.pending.lock().is_empty()) {
+        workqueue::run_after_on(&BACKGROUND, records.clone(), ms);
+    }
+}
+
+fn read(sb: &VfsSuper) -> Result<KVec<Holder>> {
     let mut holders = KVec::new();
     let bytes = loop {
-        let size = match vfs::read_holders(disk, &mut []) {
+        let size = match vfs::read_holders(sb, &mut []) {
             Err(error) if error == ENODATA => return Ok(holders),
             size => size? as usize,
         };
         let mut bytes = KVec::from_elem(0, size, GFP_KERNEL)?;
-        match vfs::read_holders(disk, &mut bytes) {
+        match vfs::read_holders(sb, &mut bytes) {
             // Another client has been added.
             Err(error) if error == ERANGE => {}
             result => break result.and(Ok(bytes))?,
@@ -83,26 +136,58 @@ fn read(disk: &VfsPath) -> Result<KVec<Holder>> {
     Ok(holders)
 }
 
-/// Applies `change` to the record of `disk`, and stores the result if it returns true.
-fn update(disk: &VfsPath, change: impl FnOnce(&mut KVec<Holder>) -> Result<bool>) -> Result {
-    let guard = HOLDERS.as_ref().ok_or(ENOMEM)?.lock();
-    let mut holders = read(disk)?;
-    if !change(&mut holders)? {
-        return Ok(());
+/// Returns the record that `sb` should have, if it differs. Only a new lock `notes_absent` clients.
+fn revised(sb: &VfsSuper, notes_absent: bool) -> Result<Option<KVec<Holder>>> {
+    let (mut holders, mut has_changed) = (read(sb)?, false);
+    let present = session::lock_holders(vfs::disk_key(sb))?;
+    for holder in &mut holders {
+        let absent_in = match present.iter().any(|(node, _)| node.get() == holder.node) {
+            true => 0,
+            false if notes_absent && holder.absent_in == 0 => restart::boot(),
+            false => holder.absent_in,
+        };
+        has_changed |= core::mem::replace(&mut holder.absent_in, absent_in) != absent_in;
     }
-    let mut bytes = KVec::new();
-    for holder in &holders {
-        bytes.extend_from_slice(&holder.node.to_le_bytes(), GFP_KERNEL)?;
-        bytes.extend_from_slice(&holder.absent_in.to_le_bytes(), GFP_KERNEL)?;
+    for (node, is_hard) in present {
+        let node = node.get();
+        if is_hard && holders.iter().all(|it| it.node != node) {
+            holders.push(Holder { node, absent_in: 0 }, GFP_KERNEL)?;
+            has_changed = true;
+        }
     }
-    vfs::write_holders(disk, &bytes)?;
-    drop(guard);
-    vfs::sync_holders(disk).map(drop)
+    Ok(has_changed.then_some(holders))
 }
 
-fn log_failure(result: Result) {
+fn write(sb: &VfsSuper, notes_absent: bool) -> Result {
+    let _guard = records()?.updating.lock();
+    let Some(holders) = revised(sb, notes_absent)? else {
+        return Ok(());
+    };
+    let mut bytes = KVec::new();
+    holders.iter().try_for_each(|it| it.encode(&mut bytes))?;
+    vfs::write_holders(sb, &bytes).map(drop)
+}
+
+fn postpone(sb: &VfsSuper) -> Result {
+    let (disk, mut pending) = (vfs::disk_key(sb), records()?.pending.lock());
+    if !pending.contains(&disk) {
+        pending.push(disk, GFP_KERNEL)?;
+    }
+    drop(pending);
+    if cluster::id_self().is_some() {
+        schedule_retry(RETRY_MS);
+    }
+    Ok(())
+}
+
+/// Completes an update that has ended with `result`.
+fn finish(sb: &VfsSuper, result: Result) {
+    let result = match result {
+        Err(error) if [EAGAIN, ENOSPC, ENOMEM].contains(&error) => postpone(sb),
+        result => result,
+    };
     match result {
-        Err(error) if ![EOPNOTSUPP, EROFS, EAGAIN, EINTR].contains(&error) => pr_warn_ratelimited!(
+        Err(error) if error != EOPNOTSUPP => pr_warn_ratelimited!(
             "cannot record the clients that have locks on a disk ({error:?}); \
              after a reboot, they may restore a lock that another program has had\n"
         ),
@@ -110,43 +195,44 @@ fn log_failure(result: Result) {
     }
 }
 
-/// Records that `node` has been granted a lock on `disk`, or has restored one.
+/// Records the clients that have begun to lock files on `sb`.
 #[inline(never)]
-pub(super) fn note_present(disk: &VfsPath, node: NodeId, is_hard: bool) {
-    let node = node.get();
-    log_failure(update(disk, |holders| {
-        if let Some(holder) = holders.iter_mut().find(|it| it.node == node) {
-            return Ok(core::mem::take(&mut holder.absent_in) != 0);
-        }
-        holders.push(Holder { node, absent_in: 0 }, GFP_KERNEL)?;
-        Ok(is_hard)
-    }));
+pub(super) fn note_present(sb: &VfsSuper) {
+    finish(sb, write(sb, false));
 }
 
-/// Records the clients that are absent while a new lock on `disk` is granted. Waits for a thaw killably.
+/// Records the clients that are absent while a new lock on `sb` is granted. Unless that `is_urgent`, it
+/// is left until this node is on.
 #[inline(never)]
-pub(super) fn note_absent(disk: &VfsPath) {
-    let mark = |holders: &mut KVec<Holder>| {
-        let absent = holders.iter_mut().filter(|it| it.is_newly_absent());
-        Ok(absent.map(|it| it.absent_in = restart::boot()).count() != 0)
-    };
-    log_failure(read(disk).and_then(|holders| {
-        if !holders.iter().any(Holder::is_newly_absent) {
-            return Ok(());
+pub(super) fn note_absent(sb: &VfsSuper, is_urgent: bool) {
+    let result = read(sb).and_then(|holders| {
+        if holders.iter().all(|it| it.absent_in != 0) || revised(sb, true)?.is_none() {
+            Ok(())
+        } else if is_urgent || cluster::id_self().is_some() {
+            write(sb, true)
+        } else {
+            postpone(sb)
         }
-        loop {
-            match update(disk, mark) {
-                Err(error) if error == EAGAIN => sleep_ms(THAW_MS)?,
-                result => return result,
-            }
-        }
-    }));
+    });
+    finish(sb, result);
 }
 
-/// Fails with `ENOLCK` if an earlier boot has granted a lock on `disk` in the absence of `node`.
+/// Updates the record of `sb` if that is pending.
+pub(in crate::omfs) fn retry(sb: &VfsSuper) {
+    let was_pending = records().is_ok_and(|records| {
+        let (disk, mut pending) = (vfs::disk_key(sb), records.pending.lock());
+        let index = pending.iter().position(|it| *it == disk);
+        index.is_some_and(|index| pending.remove(index).is_ok())
+    });
+    if was_pending {
+        finish(sb, write(sb, true));
+    }
+}
+
+/// Fails with `ENOLCK` if an earlier boot has granted a lock on `sb` in the absence of `node`.
 #[inline(never)]
-pub(super) fn check_present(disk: &VfsPath, node: NodeId) -> Result {
-    let holders = match read(disk) {
+pub(super) fn check_present(sb: &VfsSuper, node: NodeId) -> Result {
+    let holders = match read(sb) {
         Err(error) if error == EOPNOTSUPP => return Ok(()),
         holders => holders?,
     };

@@ -57,8 +57,9 @@ fn admit_restored(session: &FileSession, file: &VfsFile, is_exclusive: bool) -> 
     if session.recovers_from(vfs::intent(file)) {
         return Err(EUCLEAN);
     }
-    holders::check_present(file.path(), session.node)?;
-    let lock = LockUse::new(file.path().inode(), is_exclusive);
+    let inode = file.path().inode();
+    holders::check_present(inode.superblock(), session.node)?;
+    let lock = LockUse::new(inode, is_exclusive);
     (session.reclaimer.as_ref().ok_or(ENOLCK)?).admit(lock, || session.is_closed())
 }
 
@@ -74,22 +75,21 @@ pub(super) fn apply(
     if flags & flag::LOCK_TEST != 0 || lock.kind == F_UNLCK {
         return set_lock(session, file, lock, flags);
     }
-    let (path, is_exclusive) = (file.path(), lock.kind != F_RDLCK);
+    let (inode, is_exclusive) = (file.path().inode(), lock.kind != F_RDLCK);
     if is_restored {
         admit_restored(session, file, is_exclusive)?;
     }
-    let joins_mapping = session.is_hard() && vfs::has_unpublished_mapping(path.inode());
+    let joins_mapping = session.is_hard() && vfs::has_unpublished_mapping(inode);
     set_lock(session, file, lock, flags)?;
-    session.has_locked.store(true, Relaxed);
-    if session.holder != 0 {
-        holders::note_present(path, session.node, session.is_hard());
+    if session.note_locked_disk(vfs::disk_key(inode.superblock())) {
+        holders::note_present(inode.superblock());
     }
     if !is_restored {
-        reclaim::note_lock(path, is_exclusive);
+        reclaim::note_lock(inode, is_exclusive);
     }
     // A reader does not sync the files that the earlier stores refer to, and the server cannot know
     // them. A freeze or a remount syncs them too, and their writers get any other error.
-    if joins_mapping && session.handles.count_opens(path.inode()).1 == 0 {
+    if joins_mapping && session.handles.count_opens(inode).1 == 0 {
         let _ = vfs::sync_disk(file);
     }
     Ok(())

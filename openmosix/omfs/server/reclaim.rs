@@ -22,12 +22,11 @@ use super::{
     restart::GRACE_MS, //
 };
 use crate::{
-    cluster,
     sys::{
         machine::now_ms,
         mfs::vfs::{
             self,
-            VfsPath, //
+            VfsInode, //
         },
         wait::{
             poll_until,
@@ -90,13 +89,11 @@ fn reclaims() -> Result<MutexGuard<'static, Reclaims>> {
 }
 
 /// Records a lock that a program has taken, and not restored.
-pub(in crate::omfs) fn note_lock(path: &VfsPath, is_exclusive: bool) {
-    let lock = LockUse::new(path.inode(), is_exclusive);
-    // All clients are absent early in a boot and late in a shutdown, when unrelated files are locked.
-    match lock.record_in(lock_history::epoch()) {
-        Novelty::Repeated => {}
-        Novelty::First if cluster::id_self().is_none() => {}
-        _ => holders::note_absent(path),
+pub(in crate::omfs) fn note_lock(inode: &VfsInode, is_exclusive: bool) {
+    let novelty = LockUse::new(inode, is_exclusive).record_in(lock_history::epoch());
+    if novelty != Novelty::Repeated {
+        // All clients are absent late in a shutdown, when unrelated files are locked.
+        holders::note_absent(inode.superblock(), novelty == Novelty::FirstOfWatched);
     }
 }
 

@@ -10,10 +10,7 @@
 //! An unmount ends sessions too while this node is off. The grace period then starts when it is on.
 //! It also starts when a disk is mounted that a recovery waits for.
 
-use super::{
-    lock_history,
-    missing_disks, //
-};
+use super::missing_disks;
 use crate::{
     cluster,
     sys::{
@@ -86,8 +83,6 @@ pub(super) fn schedule_grace() {
 
 /// Starts the scheduled grace period if this node is on.
 pub(super) fn follow_configuration() {
-    // The locks from the time when this node was off have not been recorded on their disks.
-    lock_history::begin_epoch();
     let now = now_ms();
     if cluster::id_self().is_some() && GRACE_END.cmpxchg(PENDING, now + GRACE_MS, Full).is_ok() {
         GRACE_START.store(now, Relaxed);

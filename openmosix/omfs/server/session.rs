@@ -128,8 +128,6 @@ pub(crate) struct FileSession {
     contested_at: Atomic<u64>,
     /// The client has polled, so it has restored all that it had in an earlier session.
     is_restored: Atomic<bool>,
-    /// The client has taken or restored a lock in this session.
-    pub(super) has_locked: Atomic<bool>,
     /// The last boots of this node in which the client has completed and begun a recovery, or zero.
     known_boots: [Atomic<u64>; 2],
     /// The number of running requests, except polls.
@@ -138,6 +136,9 @@ pub(crate) struct FileSession {
     pub(super) orphans: OrphanSweeper,
     #[pin]
     pub(crate) handles: ServedHandles,
+    /// The disks on which the client has taken or restored a lock in this session.
+    #[pin]
+    locked_disks: Mutex<KVec<u64>>,
     #[pin]
     slots: Mutex<KVVec<SessionSlot>>,
     #[pin]
@@ -183,10 +184,16 @@ pub(crate) fn has_hard_clients() -> bool {
     all().any(|session| session.is_hard())
 }
 
-/// Returns whether `node` has a session in which it has locked a file.
-pub(super) fn has_lock_holder(node: u16) -> bool {
-    let is_holder = |it: &Arc<FileSession>| it.node.get() == node && it.has_locked.load(Relaxed);
-    sessions().is_ok_and(|list| list.lock().iter().any(is_holder))
+/// Returns the clients that have locked a file on `disk` in their current session, and whether each is
+/// hard.
+pub(super) fn lock_holders(disk: u64) -> Result<KVec<(NodeId, bool)>> {
+    let mut holders = KVec::new();
+    for session in sessions()?.lock().iter() {
+        if session.locked_disks.lock().contains(&disk) {
+            holders.push((session.node, session.is_hard()), GFP_KERNEL)?;
+        }
+    }
+    Ok(holders)
 }
 
 /// Recalls all leases, so that a new export policy applies to cached files too.
@@ -260,11 +267,11 @@ impl FileSession {
                 is_dormant: Atomic::new(false),
                 contested_at: Atomic::new(0),
                 is_restored: Atomic::new(false),
-                has_locked: Atomic::new(false),
                 known_boots: [0, 0].map(Atomic::new),
                 running: Atomic::new(0),
                 orphans <- OrphanSweeper::new(),
                 handles <- ServedHandles::new(*holder),
+                locked_disks <- new_mutex!(KVec::new(), "FileSession::locked_disks"),
                 slots <- new_mutex!(KVVec::new(), "FileSession::slots"),
                 users <- new_mutex!(ClientUsers::default(), "FileSession::users"),
                 expiry <- new_delayed_work!("FileSession::expiry"),
@@ -338,6 +345,13 @@ impl FileSession {
     pub(super) fn recovers_from(&self, boot: u64) -> bool {
         let is_known = self.known_boots.iter().any(|it| it.load(Relaxed) == boot);
         is_known && ![0, restart::boot()].contains(&boot)
+    }
+
+    /// Records a lock on `disk`, and returns whether it is the first one there.
+    pub(super) fn note_locked_disk(&self, disk: u64) -> bool {
+        let mut disks = self.locked_disks.lock();
+        // Without memory the client counts as absent, which can only cost it its locks.
+        !disks.contains(&disk) && disks.push(disk, GFP_KERNEL).is_ok()
     }
 
     pub(super) fn note_poll(&self) {

@@ -9,6 +9,7 @@
 //! off, so that no program sees the file without it.
 
 use super::{
+    holders,
     leases,
     orphans,
     restart,
@@ -41,6 +42,7 @@ static CLOSING: Atomic<u32> = Atomic::new(0);
 /// Keeps the stalled leases for as long as this node is off, and until their holders can be back.
 pub(crate) fn follow_configuration() {
     restart::follow_configuration();
+    holders::schedule_retry(0);
     let is_off = cluster::id_self().is_none();
     leases::update_stalled_term(|end| match is_off {
         true => u64::MAX,

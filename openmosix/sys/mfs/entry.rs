@@ -78,7 +78,6 @@ from_c! {
     &MfsFile = |file: *mut bindings::file| &*file.cast();
     &VfsInode = |inode: *mut bindings::inode| &*inode.cast();
     &VfsSuper = |sb: *mut bindings::super_block| &*sb.cast();
-    &VfsPath = |path: *const bindings::path| &*path.cast();
     Option<&VfsPath> = |path: *const bindings::path| path.cast::<VfsPath>().as_ref();
 }
 
@@ -230,7 +229,9 @@ entry_points! {
     /// Links the inode at address `file`, if it still exists, for the hard clients that have it open.
     mfs_keep_deleted = keep_deleted(file: u64);
     /// Records a lock that a program of this node has taken. May sleep.
-    mfs_note_lock = note_lock(path: &VfsPath, is_exclusive: bool);
+    mfs_note_lock = note_lock(inode: &VfsInode, is_exclusive: bool);
+    /// Updates the record of the lock holders on `sb`, if that is pending.
+    mfs_visit_disk = visit_disk(sb: &VfsSuper);
     /// Returns whether any client would outlast a reboot of this node.
     mfs_has_hard_clients = has_hard_clients() -> bool;
     /// Identifies this boot to the clients.

@@ -41,6 +41,11 @@ impl VfsInode {
         let generation = unsafe { (&raw const (*self.0.get()).i_generation).read_volatile() };
         self.key() ^ (u64::from(generation) << 32)
     }
+
+    pub(crate) fn superblock(&self) -> &VfsSuper {
+        // SAFETY: The superblock of an inode never changes and outlives it. `VfsSuper` is transparent.
+        unsafe { &*(*self.0.get()).i_sb.cast() }
+    }
 }
 
 /// A file that is open on behalf of a client. Dropping it releases the locks taken through it.
@@ -313,11 +318,14 @@ vfs_calls! {
     /// Returns whether local programs store to a mapping of the file, and no client has a lock on it.
     has_unpublished_mapping = mfs_vfs_has_unpublished_mapping(inode: &VfsInode) -> bool;
     sync_disk = mfs_vfs_sync_disk(file: &VfsFile) -> count;
-    /// Reads the record of the lock holders on the disk of `path`, like [`getxattr`].
-    read_holders = mfs_vfs_read_holders(path: &VfsPath, buffer: &mut [u8]) -> count;
-    /// Replaces that record. Fails with `EAGAIN` if the disk is frozen.
-    write_holders = mfs_vfs_write_holders(path: &VfsPath, record: &[u8]) -> count;
-    sync_holders = mfs_vfs_sync_holders(path: &VfsPath) -> count;
+    /// Identifies a disk, also across an unmount.
+    disk_key = mfs_vfs_disk_key(sb: &VfsSuper) -> u64;
+    /// Reads the record of the lock holders on a disk, like [`getxattr`].
+    read_holders = mfs_vfs_read_holders(sb: &VfsSuper, buffer: &mut [u8]) -> count;
+    /// Replaces that record and syncs it. Fails with `EAGAIN` if the disk is frozen or read-only.
+    write_holders = mfs_vfs_write_holders(sb: &VfsSuper, record: &[u8]) -> count;
+    /// Calls [`visit_disk`](super::entry::FileSystem::visit_disk) for each mounted disk.
+    visit_disks = mfs_vfs_visit_disks() -> ();
     /// Marks a shared mapping on the disk as being updated by node `writer`, which keeps no log.
     set_intent = mfs_vfs_set_intent(file: &VfsFile, writer: u16) -> ();
     /// Returns the boot in which an update of the file has begun and not ended, or zero.

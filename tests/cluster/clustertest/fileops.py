@@ -237,7 +237,7 @@ def reboot_server(cluster, stop=stop_disk):
 
 
 @contextlib.contextmanager
-def switched_off(cluster, number):
+def switched_off(cluster, number, is_connected=True):
     """Switch openMosix off on a node, and on again afterwards."""
     table = cluster[number].read("/proc/hpc/admin/config").splitlines()
     try:
@@ -245,7 +245,8 @@ def switched_off(cluster, number):
         yield
     finally:
         configure(cluster[number], lambda lines: table + lines)
-        cluster.whole()
+        if is_connected:
+            cluster.whole()
 
 
 def restart_in_order(cluster):

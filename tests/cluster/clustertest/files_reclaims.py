@@ -279,6 +279,49 @@ def missed_boots(cluster):
         kept("write", held, "mine")
 
 
+def postponed_record(cluster):
+    """A lock on a frozen or read-only disk, or before the server is on, does not wait and still counts"""
+    @contextlib.contextmanager
+    def read_only():
+        cluster[1].must(["mount", "-o", "remount,ro", DISK])
+        yield
+        cluster[1].must(["mount", "-o", "remount,rw", DISK])
+
+    def record():
+        return cluster[1].must(["getfattr", "--absolute-names", "-e", "hex", "-n", "trusted.mfs.holders", DISK])
+
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        for obstacle in (fileops.frozen(cluster[1]), read_only(), fileops.switched_off(cluster, 1, is_connected=False)):
+            held = client.open("lock")
+            client("flock", held, LOCK_EX)
+            client("syncfs", held)
+            with crashed(cluster, 2, 3):
+                with obstacle:
+                    cluster[1].shell(f"flock -n 0 <{DISK}/lock")
+                    expect("the client is not recorded as absent", True, "=0x0200" + 16 * "0" in record(), 1)
+                until(lambda: "the record is not updated", lambda: "=0x0200" + 16 * "0" not in record())
+                fileops.reboot_server(cluster)
+            client("write", held, "stale", gives="EIO")
+            client("close", held, gives="EIO")
+
+
+def restored_elsewhere(cluster):
+    """A lock that a client has restored on one disk does not vouch for its locks on another"""
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        held = client.open("lock")
+        for fd in (held, client.open(seen_from(2, DATA + "/lock"))):
+            client("flock", fd, LOCK_EX)
+        with logged(cluster[2], AWAITS_DISK), fileops.switched_off(cluster, 1):
+            cluster[1].must(["umount", DISK], LONG)
+        with disconnected(cluster, 2, 3):
+            fileops.mount_disk(cluster[1])
+            cluster[1].must(["flock", DISK + "/lock", "true"])
+            fileops.reboot_server(cluster)
+        cluster[2].must(["stat", "-f", seen_from(2)], LOST)
+        with actors(cluster, 1) as (server,):
+            server("flock", server.open("lock"), LOCK_EX | LOCK_NB)
+
+
 def killed_holder(cluster):
     """A recovery stops waiting for a disk when the holder of its only lock is killed"""
     with hard(cluster, 2), actors(cluster, 2) as (holder,):
@@ -293,6 +336,6 @@ def killed_holder(cluster):
 def register():
     """Register the scenarios."""
     for run in (remounted, lingering_session, late_mount, unopened_files, overtaken_data, removed_disk,
-                blocked_locks, busy_server, missed_boots, killed_holder):
+                blocked_locks, busy_server, missed_boots, postponed_record, restored_elsewhere, killed_holder):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
-               debug=run in (remounted, blocked_locks, missed_boots))
+               debug=run in (remounted, blocked_locks, postponed_record))

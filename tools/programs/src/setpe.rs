@@ -126,7 +126,7 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(120);
 fn drain(system: &System) -> Result<()> {
     let report = |left| {
         if left != Left::default() {
-            say("setpe", left);
+            say("setpe", format_args!("waiting, because {left}"));
         }
     };
     match system.drain(Some(DRAIN_LIMIT), || false, report) {
