@@ -18,42 +18,58 @@ long mfs_vfs_read_holders(struct super_block *sb, struct kvec buffer)
 static int store(struct super_block *sb, struct kvec record)
 {
 	struct inode *root = d_inode(sb->s_root);
+	struct timespec64 ctime;
 	int error;
 
 	if (sb_rdonly(sb) || !sb_start_write_trylock(sb))
 		return -EAGAIN;
 	inode_lock(root);
 	openmosix_begin_touch(root);
+	ctime = inode_get_ctime(root);
 	error = __vfs_setxattr(&nop_mnt_idmap, sb->s_root, root, HOLDERS_NAME, record.iov_base,
 			       record.iov_len, 0);
+	/* A recovery tells by this time which changes of the directory a crash has undone. */
+	inode_set_ctime_to_ts(root, ctime);
+	mark_inode_dirty_sync(root);
 	openmosix_end_touch(root);
 	inode_unlock(root);
 	sb_end_write(sb);
 	return error;
 }
 
-/* Replaces the record and syncs it. Fails with -EAGAIN if the disk is frozen or read-only. */
+/* Replaces the record. Fails with -EAGAIN if the disk is frozen or read-only. */
 long mfs_vfs_write_holders(struct super_block *sb, struct kvec record)
 {
 	int error;
 
 	if (!down_read_trylock(&sb->s_umount))
 		return -EAGAIN;
-	error = store(sb, record) ?: sync_inode_metadata(d_inode(sb->s_root), 1);
+	error = store(sb, record);
+	up_read(&sb->s_umount);
+	return error;
+}
+
+/* Writes the record to the disk, unless a freeze or a remount is about to do that. */
+long mfs_vfs_sync_holders(struct super_block *sb)
+{
+	int error;
+
+	if (!down_read_trylock(&sb->s_umount))
+		return 0;
+	error = sync_inode_metadata(d_inode(sb->s_root), 1);
 	if (!error && sb->s_op->sync_fs)
 		error = sb->s_op->sync_fs(sb, 1);
 	up_read(&sb->s_umount);
 	return error;
 }
 
-static void visit_disk(struct super_block *sb, void *unused)
+/* Calls mfs_visit_disk() if @disk is mounted. An unmount waits for that, and does not fail. */
+void mfs_vfs_visit_disk(u64 disk)
 {
-	if (sb->s_type->fs_flags & FS_REQUIRES_DEV && sb->s_root)
-		mfs_visit_disk(sb);
-}
+	struct super_block *sb = mfs_trylock_disk(disk);
 
-/* Calls mfs_visit_disk() for each mounted disk. An unmount waits for that, and does not fail. */
-void mfs_vfs_visit_disks(void)
-{
-	iterate_supers(visit_disk, NULL);
+	if (sb) {
+		mfs_visit_disk(sb);
+		up_read(&sb->s_umount);
+	}
 }

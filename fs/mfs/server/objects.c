@@ -213,6 +213,24 @@ static struct vfsmount *get_mount(u64 id)
 	return found;
 }
 
+/** mfs_trylock_disk - find a mounted disk by its key, and take its s_umount for reading */
+struct super_block *mfs_trylock_disk(u64 disk)
+{
+	struct path root __free(path_put) = {};
+	struct mount *top;
+
+	get_fs_root(userspace_init_fs, &root);
+	top = real_mount(root.mnt);
+	guard(mount_locked_reader)();
+	for (struct mount *mount = top; mount; mount = openmosix_next_mount(mount, top)) {
+		struct super_block *sb = mount->mnt.mnt_sb;
+
+		if (mfs_vfs_disk_key(sb) == disk)
+			return down_read_trylock(&sb->s_umount) ? sb : NULL;
+	}
+	return NULL;
+}
+
 /** mfs_any_name - accept any dentry of a decoded file */
 int mfs_any_name(void *context, struct dentry *dentry)
 {

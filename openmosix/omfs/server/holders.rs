@@ -28,6 +28,7 @@ use crate::{
 use kernel::{
     impl_has_delayed_work, new_delayed_work, new_mutex,
     prelude::*,
+    rbtree::RBTree,
     sync::{
         Arc,
         Mutex,
@@ -71,9 +72,9 @@ struct HolderRecords {
     /// Serialises the updates.
     #[pin]
     updating: Mutex<()>,
-    /// The disks whose update is left to the worker.
+    /// The disks whose update is left to the worker, and whether it notes absent clients.
     #[pin]
-    pending: Mutex<KVec<u64>>,
+    pending: Mutex<RBTree<u64, bool>>,
     #[pin]
     work: DelayedWork<Self>,
 }
@@ -83,7 +84,7 @@ static RECORDS: SetOnce<Arc<HolderRecords>> = SetOnce::new();
 pub(super) fn start() -> Result {
     let records = pin_init!(HolderRecords {
         updating <- new_mutex!((), "HolderRecords::updating"),
-        pending <- new_mutex!(KVec::new(), "HolderRecords::pending"),
+        pending <- new_mutex!(RBTree::new(), "HolderRecords::pending"),
         work <- new_delayed_work!("HolderRecords::work"),
     });
     RECORDS.populate(Arc::pin_init(records, GFP_KERNEL)?);
@@ -97,11 +98,17 @@ impl_has_delayed_work! {
 impl WorkItem for HolderRecords {
     type Pointer = Arc<Self>;
 
-    fn run(_: Arc<Self>) {
-        if cluster::id_self().is_some() {
-            vfs::visit_disks();
-            schedule_retry(RETRY_MS);
+    fn run(records: Arc<Self>) {
+        if cluster::id_self().is_none() {
+            return;
         }
+        let next = |last: Option<u64>| {
+            let pending = records.pending.lock();
+            let mut disks = pending.keys().copied();
+            disks.find(|disk| Some(*disk) > last)
+        };
+        core::iter::successors(next(None), |disk| next(Some(*disk))).for_each(vfs::visit_disk);
+        schedule_retry(RETRY_MS);
     }
 }
 
@@ -158,21 +165,32 @@ fn revised(sb: &VfsSuper, notes_absent: bool) -> Result<Option<KVec<Holder>>> {
     Ok(has_changed.then_some(holders))
 }
 
+/// Updates the record of `sb`, or leaves that to the worker if the disk cannot take it now.
 fn write(sb: &VfsSuper, notes_absent: bool) -> Result {
-    let _guard = records()?.updating.lock();
-    let Some(holders) = revised(sb, notes_absent)? else {
-        return Ok(());
+    let guard = records()?.updating.lock();
+    let store = || -> Result<bool> {
+        let Some(holders) = revised(sb, notes_absent)? else {
+            return Ok(false);
+        };
+        let mut bytes = KVec::new();
+        holders.iter().try_for_each(|it| it.encode(&mut bytes))?;
+        vfs::write_holders(sb, &bytes).and(Ok(true))
     };
-    let mut bytes = KVec::new();
-    holders.iter().try_for_each(|it| it.encode(&mut bytes))?;
-    vfs::write_holders(sb, &bytes).map(drop)
+    let result = store();
+    drop(guard);
+    match result {
+        Ok(true) => vfs::sync_holders(sb).map(drop),
+        Err(error) if [EAGAIN, ENOSPC, ENOMEM].contains(&error) => {
+            postpone(vfs::disk_key(sb), notes_absent).and(Err(error))
+        }
+        result => result.map(drop),
+    }
 }
 
-fn postpone(sb: &VfsSuper) -> Result {
-    let (disk, mut pending) = (vfs::disk_key(sb), records()?.pending.lock());
-    if !pending.contains(&disk) {
-        pending.push(disk, GFP_KERNEL)?;
-    }
+fn postpone(disk: u64, notes_absent: bool) -> Result {
+    let mut pending = records()?.pending.lock();
+    let notes_absent = notes_absent || pending.get(&disk) == Some(&true);
+    pending.try_create_and_insert(disk, notes_absent, GFP_KERNEL)?;
     drop(pending);
     if cluster::id_self().is_some() {
         schedule_retry(RETRY_MS);
@@ -180,25 +198,25 @@ fn postpone(sb: &VfsSuper) -> Result {
     Ok(())
 }
 
-/// Completes an update that has ended with `result`.
-fn finish(sb: &VfsSuper, result: Result) {
-    let result = match result {
-        Err(error) if [EAGAIN, ENOSPC, ENOMEM].contains(&error) => postpone(sb),
-        result => result,
-    };
+fn log_failure(result: Result) {
     match result {
-        Err(error) if error != EOPNOTSUPP => pr_warn_ratelimited!(
+        Err(error) if error != EOPNOTSUPP && error != EAGAIN => pr_warn_ratelimited!(
             "cannot record the clients that have locks on a disk ({error:?}); \
-             after a reboot, they may restore a lock that another program has had\n"
+             after a reboot, they may lose a lock, or restore one that another program has had\n"
         ),
         _ => {}
     }
 }
 
+/// Has the record of `disk` updated for a client that has recovered or become hard.
+pub(super) fn note_change(disk: u64) {
+    log_failure(postpone(disk, false));
+}
+
 /// Records the clients that have begun to lock files on `sb`.
 #[inline(never)]
 pub(super) fn note_present(sb: &VfsSuper) {
-    finish(sb, write(sb, false));
+    log_failure(write(sb, false));
 }
 
 /// Records the clients that are absent while a new lock on `sb` is granted. Unless that `is_urgent`, it
@@ -211,21 +229,18 @@ pub(super) fn note_absent(sb: &VfsSuper, is_urgent: bool) {
         } else if is_urgent || cluster::id_self().is_some() {
             write(sb, true)
         } else {
-            postpone(sb)
+            postpone(vfs::disk_key(sb), true)
         }
     });
-    finish(sb, result);
+    log_failure(result);
 }
 
 /// Updates the record of `sb` if that is pending.
 pub(in crate::omfs) fn retry(sb: &VfsSuper) {
-    let was_pending = records().is_ok_and(|records| {
-        let (disk, mut pending) = (vfs::disk_key(sb), records.pending.lock());
-        let index = pending.iter().position(|it| *it == disk);
-        index.is_some_and(|index| pending.remove(index).is_ok())
-    });
-    if was_pending {
-        finish(sb, write(sb, true));
+    let take = |records: &Arc<HolderRecords>| records.pending.lock().remove(&vfs::disk_key(sb));
+    if let Some(notes_absent) = RECORDS.as_ref().and_then(take) {
+        // A lack of space has been logged at the first attempt.
+        log_failure(write(sb, notes_absent).or_else(|it| (it == ENOSPC).then_some(()).ok_or(it)));
     }
 }
 

@@ -12,6 +12,7 @@ use super::{
     execute::Response,
     failed_disks,
     handles::ServedHandles,
+    holders,
     leases,
     orphans::{
         self,
@@ -189,7 +190,10 @@ pub(crate) fn has_hard_clients() -> bool {
 pub(super) fn lock_holders(disk: u64) -> Result<KVec<(NodeId, bool)>> {
     let mut holders = KVec::new();
     for session in sessions()?.lock().iter() {
-        if session.locked_disks.lock().contains(&disk) {
+        // A client that is cut off during its recovery may have restored only some of its locks.
+        let is_present =
+            session.is_restored() || now_ms() < leases::heard_at(session.holder) + REVOKE_MS / 2;
+        if is_present && session.locked_disks.lock().contains(&disk) {
             holders.push((session.node, session.is_hard()), GFP_KERNEL)?;
         }
     }
@@ -330,7 +334,9 @@ impl FileSession {
 
     /// Records what a greeting or a poll says about the client.
     pub(super) fn set_state(&self, is_hard: bool, is_quiet: bool) {
-        self.is_hard.store(is_hard, Relaxed);
+        if self.is_hard.xchg(is_hard, Relaxed) != is_hard && is_hard {
+            self.update_holders();
+        }
         vfs::set_hard(self.node.get(), is_hard);
         self.is_quiet.store(is_quiet, Relaxed);
     }
@@ -354,9 +360,15 @@ impl FileSession {
         !disks.contains(&disk) && disks.push(disk, GFP_KERNEL).is_ok()
     }
 
+    fn update_holders(&self) {
+        let disks = self.locked_disks.lock();
+        disks.iter().copied().for_each(holders::note_change);
+    }
+
     pub(super) fn note_poll(&self) {
         if !self.is_restored.xchg(true, Relaxed) {
             self.reclaimer.as_ref().inspect(|it| it.note_recovery());
+            self.update_holders();
         }
     }
 

@@ -322,10 +322,11 @@ vfs_calls! {
     disk_key = mfs_vfs_disk_key(sb: &VfsSuper) -> u64;
     /// Reads the record of the lock holders on a disk, like [`getxattr`].
     read_holders = mfs_vfs_read_holders(sb: &VfsSuper, buffer: &mut [u8]) -> count;
-    /// Replaces that record and syncs it. Fails with `EAGAIN` if the disk is frozen or read-only.
+    /// Replaces that record. Fails with `EAGAIN` if the disk is frozen or read-only.
     write_holders = mfs_vfs_write_holders(sb: &VfsSuper, record: &[u8]) -> count;
-    /// Calls [`visit_disk`](super::entry::FileSystem::visit_disk) for each mounted disk.
-    visit_disks = mfs_vfs_visit_disks() -> ();
+    sync_holders = mfs_vfs_sync_holders(sb: &VfsSuper) -> count;
+    /// Calls [`visit_disk`](super::entry::FileSystem::visit_disk) if `disk` is mounted.
+    visit_disk = mfs_vfs_visit_disk(disk: u64) -> ();
     /// Marks a shared mapping on the disk as being updated by node `writer`, which keeps no log.
     set_intent = mfs_vfs_set_intent(file: &VfsFile, writer: u16) -> ();
     /// Returns the boot in which an update of the file has begun and not ended, or zero.

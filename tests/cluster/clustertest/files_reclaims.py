@@ -305,6 +305,21 @@ def postponed_record(cluster):
             client("close", held, gives="EIO")
 
 
+def hardened_session(cluster):
+    """A client that has locked a file while it was soft is recorded once it is hard"""
+    def is_recorded():
+        return not cluster[1].run(["getfattr", "-n", "trusted.mfs.holders", DISK])["status"]
+
+    with fileops.exported(cluster, 2):
+        changed = cluster[1].must(["stat", "-c", "%z", DISK])
+        cluster[2].shell(f"flock 0 <{seen_from(2)}")
+        expect("a soft client is recorded", False, is_recorded(), 1)
+        cluster[2].shell("mkdir /tmp/hard; mount -t mfs -o hard mfs /tmp/hard; ls /tmp/hard/1")
+        until(lambda: "the client is not recorded", is_recorded)
+        expect("the root's ctime", changed, cluster[1].must(["stat", "-c", "%z", DISK]), 1)
+        cluster[2].shell("umount -R /tmp/hard; rmdir /tmp/hard")
+
+
 def restored_elsewhere(cluster):
     """A lock that a client has restored on one disk does not vouch for its locks on another"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
@@ -336,6 +351,7 @@ def killed_holder(cluster):
 def register():
     """Register the scenarios."""
     for run in (remounted, lingering_session, late_mount, unopened_files, overtaken_data, removed_disk,
-                blocked_locks, busy_server, missed_boots, postponed_record, restored_elsewhere, killed_holder):
+                blocked_locks, busy_server, missed_boots, postponed_record, hardened_session, restored_elsewhere,
+                killed_holder):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
                debug=run in (remounted, blocked_locks, postponed_record))
