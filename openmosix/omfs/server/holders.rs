@@ -44,7 +44,7 @@ use kernel::{
 const RETRY_MS: u32 = 1_000;
 
 /// The entry of one client.
-struct Holder {
+struct HolderEntry {
     node: u16,
     /// The boot in which a lock was first granted in its absence, or zero.
     absent_in: u64,
@@ -52,7 +52,7 @@ struct Holder {
 
 const HOLDER_BYTES: usize = size_of::<u16>() + size_of::<u64>();
 
-impl Holder {
+impl HolderEntry {
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (node, boot) = bytes.split_first_chunk()?;
         Some(Self {
@@ -123,7 +123,7 @@ pub(super) fn schedule_retry(ms: u32) {
     }
 }
 
-fn read(sb: &VfsSuper) -> Result<KVec<Holder>> {
+fn read(sb: &VfsSuper) -> Result<KVec<HolderEntry>> {
     let mut holders = KVec::new();
     let bytes = loop {
         let size = match vfs::read_holders(sb, &mut []) {
@@ -137,14 +137,14 @@ fn read(sb: &VfsSuper) -> Result<KVec<Holder>> {
             result => break result.and(Ok(bytes))?,
         }
     };
-    for holder in bytes.chunks(HOLDER_BYTES).filter_map(Holder::decode) {
+    for holder in bytes.chunks(HOLDER_BYTES).filter_map(HolderEntry::decode) {
         holders.push(holder, GFP_KERNEL)?;
     }
     Ok(holders)
 }
 
 /// Returns the record that `sb` should have, if it differs. Only a new lock `notes_absent` clients.
-fn revised(sb: &VfsSuper, notes_absent: bool) -> Result<Option<KVec<Holder>>> {
+fn revised(sb: &VfsSuper, notes_absent: bool) -> Result<Option<KVec<HolderEntry>>> {
     let (mut holders, mut has_changed) = (read(sb)?, false);
     let present = session::lock_holders(vfs::disk_key(sb))?;
     for holder in &mut holders {
@@ -158,7 +158,7 @@ fn revised(sb: &VfsSuper, notes_absent: bool) -> Result<Option<KVec<Holder>>> {
     for (node, is_hard) in present {
         let node = node.get();
         if is_hard && holders.iter().all(|it| it.node != node) {
-            holders.push(Holder { node, absent_in: 0 }, GFP_KERNEL)?;
+            holders.push(HolderEntry { node, absent_in: 0 }, GFP_KERNEL)?;
             has_changed = true;
         }
     }

@@ -52,7 +52,7 @@ struct LastLocks {
     is_watched: bool,
 }
 
-/// What the history knew of a file before a lock.
+/// The state of a file in the history before a lock.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Novelty {
     /// The file has already been locked in this epoch.
