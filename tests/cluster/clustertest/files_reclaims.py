@@ -37,6 +37,14 @@ def give_up(client):
     expect("the mount is in use", 32, client.run(["umount", "-cf", "/mfs/1"], HEARD)["status"], client.number)
 
 
+def lock(actor, name, kind=LOCK_EX):
+    """Create and lock a file that survives a crash, and return its descriptor."""
+    fd = actor.open(name)
+    actor("flock", fd, kind)
+    actor("syncfs", fd)
+    return fd
+
+
 def lock_new_files(server, count):
     """Lock so many different files of a tmpfs."""
     script = "for (1 .. shift) { open my $file, '+>', undef or die $!; flock $file, 2 or die $! }"
@@ -214,12 +222,6 @@ def blocked_locks(cluster):
 def busy_server(cluster):
     """Only a conflicting lock on the same file costs a lock, unless the history has overflowed since a reboot"""
     with hard(cluster, 2, 3), actors(cluster, 2, 2, 2) as (client, reader, writer):
-        def lock(actor, name, kind):
-            fd = actor.open(name)
-            actor("flock", fd, kind)
-            actor("syncfs", fd)
-            return fd
-
         held = [lock(client, f"file-{index}", LOCK_EX) for index in range(20)] + [lock(client, "shared", LOCK_SH)]
         read = lock(reader, "read", LOCK_SH)
         with crashed(cluster, 2, 3):
@@ -250,12 +252,6 @@ def busy_server(cluster):
 
 def missed_boots(cluster):
     """A lock that another program has had is not restored after a further reboot"""
-    def lock(actor, name):
-        fd = actor.open(name)
-        actor("flock", fd, LOCK_EX)
-        actor("syncfs", fd)
-        return fd
-
     with hard(cluster, 2, 3), actors(cluster, 2, 2, 2) as (expired, absent, kept):
         held = lock(expired, "first")
         with disconnected(cluster, 2, 3):
@@ -292,9 +288,7 @@ def postponed_record(cluster):
 
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
         for obstacle in (fileops.frozen(cluster[1]), read_only(), fileops.switched_off(cluster, 1, is_connected=False)):
-            held = client.open("lock")
-            client("flock", held, LOCK_EX)
-            client("syncfs", held)
+            held = lock(client, "lock")
             with crashed(cluster, 2, 3):
                 with obstacle:
                     cluster[1].shell(f"flock -n 0 <{DISK}/lock")
