@@ -36,6 +36,16 @@ void mfs_note_exec(void);
 u16 mfs_selected(const struct task_struct *task);
 void mfs_select(struct task_struct *task, u16 node);
 
+/* Decides whether a system call is repeated after ESTALE. @is_first: it has not been yet. */
+bool openmosix_retry_call(bool is_first);
+bool openmosix_retry_walk(bool is_stale, unsigned int retries);
+
+/* An if whose statement repeats a path walk. It runs again if the file vanishes in oMFS again. */
+#define openmosix_retry_if(is_stale)							\
+	for (unsigned int __retries = 0;						\
+	     (__retries || (is_stale)) && openmosix_retry_walk(is_stale, __retries);	\
+	     __retries++)
+
 struct openmosix_lock_guard {
 	struct inode *inode;
 	const struct file_lock_core *request;
@@ -66,6 +76,8 @@ extern const struct file_operations openmosix_selected_fops;
 #define OPENMOSIX_PROC_MFS	REG("selected", S_IRUGO|S_IWUSR, openmosix_selected_fops),
 #else
 #define openmosix_file_open	do_file_open
+#define openmosix_retry_call(is_first)	(is_first)
+#define openmosix_retry_if(is_stale)	if (is_stale)
 #define OPENMOSIX_PROC_MFS
 #define openmosix_guard_lock(inode, request, error)	do { } while (0)
 static __always_inline void mfs_note_exec(void) { }

@@ -15,13 +15,18 @@
 static long look_up(struct inode *dir, const char *name, struct inode *known, unsigned int flags,
 		    struct mfs_call *call)
 {
-	/* The VFS retries only once after ESTALE, so the file must not vanish a second time. */
+	long error;
+
+	/* After ESTALE, the file must not vanish a second time (see retry.c). */
 	*call = (struct mfs_call){
 		.request = { .code = MFS_LOOKUP, .options = flags & LOOKUP_REVAL ? MFS_RETAIN : 0 },
 		.inodes[2] = known,
 		.name = name,
 	};
-	return mfs_do(dir, call);
+	error = mfs_do(dir, call);
+	if (!error && flags & LOOKUP_REVAL)
+		*mfs_path_state() |= MFS_PATH_RETAINED;
+	return error;
 }
 
 static noinline int look_up_again(struct inode *dir, const struct qstr *name, struct dentry *dentry,
@@ -388,10 +393,10 @@ static bool is_none_to_make(int error)
 	return error == -ELOOP || error == -EFTYPE || error == -EISDIR || error == -EROFS;
 }
 
-/* ->atomic_open() is not told about LOOKUP_REVAL. Assume it shortly after any ESTALE. */
-static unsigned int lookup_flags(struct inode *dir)
+/* ->atomic_open() is not told about LOOKUP_REVAL. */
+static unsigned int lookup_flags(void)
 {
-	return READ_ONCE(mfs_super(dir->i_sb)->stale_until) - jiffies <= HZ ? LOOKUP_REVAL : 0;
+	return *mfs_path_state() & MFS_PATH_RETRYING ? LOOKUP_REVAL : 0;
 }
 
 static int atomic_open(struct inode *dir, struct dentry *dentry, struct file *file, unsigned int flags,
@@ -407,7 +412,7 @@ static int atomic_open(struct inode *dir, struct dentry *dentry, struct file *fi
 
 	/* What is there is opened by its dentry, mostly without its node. */
 	if (!(flags & O_CREAT))
-		return finish_no_open(file, d_in_lookup(dentry) ? lookup(dir, dentry, lookup_flags(dir)) : NULL);
+		return finish_no_open(file, d_in_lookup(dentry) ? lookup(dir, dentry, lookup_flags()) : NULL);
 	/* Asking first whether it is there would be one more way to its node. */
 	error = change_entry(dir, dentry, &call);
 	if (!(flags & O_EXCL) && is_none_to_make(error)) {

@@ -10,12 +10,6 @@
 #include "../../internal.h"
 #include "mfs.h"
 
-/* Indices into task_struct.openmosix_links. */
-enum { LINK_MAGIC, LINK_LASTEXEC, LINK_SELECTED, LINK_OPEN_STATE };
-
-/* Values at LINK_OPEN_STATE. */
-enum { NOT_CREATING, CREATING, CREATING_MAGIC };
-
 static void set_link(struct task_struct *task, int link, u16 node)
 {
 	struct task_struct *thread;
@@ -32,49 +26,49 @@ static u16 follow(int link)
 
 u16 mfs_follow_magic(void)
 {
-	if (current->openmosix_links[LINK_OPEN_STATE] == NOT_CREATING)
-		return follow(LINK_MAGIC);
-	current->openmosix_links[LINK_OPEN_STATE] = CREATING_MAGIC;
+	if (!(*mfs_path_state() & MFS_PATH_CREATING))
+		return follow(MFS_LINK_MAGIC);
+	*mfs_path_state() |= MFS_PATH_MAGIC;
 	return mfs_here();
 }
 
 u16 mfs_follow_lastexec(void)
 {
-	return follow(LINK_LASTEXEC);
+	return follow(MFS_LINK_LASTEXEC);
 }
 
 u16 mfs_follow_selected(void)
 {
-	return follow(LINK_SELECTED);
+	return follow(MFS_LINK_SELECTED);
 }
 
 struct file *openmosix_file_open(int dfd, struct filename *name, const struct open_flags *op)
 {
-	u16 *state = &current->openmosix_links[LINK_OPEN_STATE];
+	u16 *state = mfs_path_state();
 	struct file *file;
 
 	if (!(op->open_flag & O_CREAT))
 		return do_file_open(dfd, name, op);
-	*state = CREATING;
+	*state |= MFS_PATH_CREATING;
 	file = do_file_open(dfd, name, op);
 	/* A process does not migrate during a system call. */
-	if (*state == CREATING_MAGIC && !IS_ERR(file))
-		set_link(current, LINK_MAGIC, mfs_here());
-	*state = NOT_CREATING;
+	if (*state & MFS_PATH_MAGIC && !IS_ERR(file))
+		set_link(current, MFS_LINK_MAGIC, mfs_here());
+	*state &= ~(MFS_PATH_CREATING | MFS_PATH_MAGIC);
 	return file;
 }
 
 void mfs_note_exec(void)
 {
-	set_link(current, LINK_LASTEXEC, mfs_here());
+	set_link(current, MFS_LINK_LASTEXEC, mfs_here());
 }
 
 u16 mfs_selected(const struct task_struct *task)
 {
-	return READ_ONCE(task->openmosix_links[LINK_SELECTED]);
+	return READ_ONCE(task->openmosix_links[MFS_LINK_SELECTED]);
 }
 
 void mfs_select(struct task_struct *task, u16 node)
 {
-	set_link(task, LINK_SELECTED, node);
+	set_link(task, MFS_LINK_SELECTED, node);
 }

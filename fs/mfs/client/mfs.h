@@ -34,7 +34,6 @@ DEFINE_LOCK_GUARD_0(mfs_stacked,
  * @release: drops the last active reference on behalf of a worker
  * @reads: runs readahead
  * @writes: runs writeback
- * @stale_until: one second after the last ESTALE, in jiffies
  * @lock: protects the following fields
  * @changes: counts the modifications by this node
  * @synced: the value of @changes that has reached the server's disk
@@ -57,7 +56,6 @@ struct mfs_super {
 	struct work_struct release;
 	struct workqueue_struct *reads;
 	struct workqueue_struct *writes;
-	unsigned long stale_until;
 	spinlock_t lock;
 	u64 changes;
 	u64 synced;
@@ -225,6 +223,21 @@ struct inode *mfs_get_inode(struct super_block *sb, const struct mfs_object *obj
 bool mfs_is_inode(struct inode *inode, const struct mfs_object *object);
 int mfs_fileattr_get(struct dentry *dentry, struct file_kattr *attr);
 int mfs_fileattr_set(struct mnt_idmap *idmap, struct dentry *dentry, struct file_kattr *attr);
+
+/* Indices into task_struct.openmosix_links. */
+enum { MFS_LINK_MAGIC, MFS_LINK_LASTEXEC, MFS_LINK_SELECTED, MFS_PATH_STATE };
+
+/* The state of the current task's path operation, which the VFS does not pass to oMFS. */
+#define MFS_PATH_CREATING	BIT(0)		/* open() with O_CREAT */
+#define MFS_PATH_MAGIC		BIT(1)		/* that open() has followed /mfs/magic */
+#define MFS_PATH_RETRYING	BIT(2)		/* the path walk is repeated after ESTALE */
+#define MFS_PATH_RETAINED	BIT(3)		/* a server has retained a file for this attempt */
+#define MFS_PATH_RETRIES	GENMASK(7, 4)	/* the repetitions of the system call */
+
+static inline u16 *mfs_path_state(void)
+{
+	return &current->openmosix_links[MFS_PATH_STATE];
+}
 
 /* links.c */
 u16 mfs_follow_magic(void);

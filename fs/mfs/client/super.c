@@ -138,8 +138,6 @@ long mfs_do(struct inode *inode, struct mfs_call *call)
 	call->request.umask = current->fs ? current_umask() : 0;
 	scoped_guard(mfs_stacked)
 		result = mfs_call(super->server, call);
-	if (result == -ESTALE)
-		WRITE_ONCE(super->stale_until, jiffies + HZ);
 	if (call->modified)
 		mfs_note_change(super, call->generation);
 	return result;

@@ -324,6 +324,9 @@ impl Execution<'_> {
                 result => break result.map_err(to_stale)?,
             }
         };
+        if !vfs::is_directory(path.inode()) {
+            fault_inject::hit(Point::FileVanish).or(Err(ESTALE))?;
+        }
         if self.wants(option::RESTORE) {
             orphans::adopt(self.session.node, &path);
         }

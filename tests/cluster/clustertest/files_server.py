@@ -108,6 +108,21 @@ def local_calls(cluster):
         client("put", "written", "more", gives="EROFS")
 
 
+def vanishing(cluster):
+    """A call succeeds if its file vanishes after several lookups in a row, and fails if it always does"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
+        cluster[1].shell(f"cd {DATA}; printf data | tee opened changed; ln -s opened walked; ln -s one parent")
+        # The client caches nothing of a file that is open for writing.
+        server.open("opened")
+        for call, result in ((("cat", "opened"), "data"), (("chmod", "changed", 0o600), 0),
+                             (("size", "walked"), 4), (("mkdir", "parent/new"), 0)):
+            with fileops.injected(cluster[1], "file-vanish", 6):
+                client(*call, gives=result)
+        with fileops.armed(cluster[1], "file-vanish", 1000):
+            client("cat", "opened", gives="ESTALE")
+            client("chmod", "changed", 0o644, gives="ESTALE")
+
+
 @contextlib.contextmanager
 def mount_area(cluster):
     """Export a private tmpfs at DISK, and unmount whatever is mounted below it afterwards."""
@@ -204,6 +219,7 @@ def register():
     single("files/frozen-eviction", frozen_eviction, cpus=2, debug=True)
     single("files/frozen-reader", frozen_reader, cpus=2)
     single("files/local-calls", local_calls, cpus=2, debug=True)
+    single("files/vanishing", vanishing, cpus=2, debug=True)
     single("files/mounts", mount_changes, cpus=2, debug=True)
     single("files/unsearchable", unsearchable_parent, cpus=2)
     single("files/many/lock-waiters", lock_waiters, cpus=2, long=True)
