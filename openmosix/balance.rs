@@ -93,6 +93,8 @@ pub(crate) struct Balancer<S> {
     answers: u8,
     /// How it stands with this node itself: it lives, or leaves.
     standing: Standing,
+    /// The status flags that are set only for leaving, and that the farewell therefore omits.
+    pub(crate) transient: Status,
 }
 
 impl<S: DerefMut<Target = [Member]>> Balancer<S> {
@@ -106,6 +108,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             patience: Patience::new(),
             answers: ANSWERS,
             standing: Standing::Alive,
+            transient: Status::default(),
         }
     }
 
@@ -138,7 +141,10 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
 
     /// Appends the payload of a [`Gossip`] with these flags.
     pub(crate) fn write(&mut self, now_ms: u64, flags: u32, to: &mut dyn Put) -> Result<(), Full> {
-        let own = self.own.vector();
+        let mut own = self.own.vector();
+        if self.standing == Standing::Left {
+            own.status = own.status.with(self.transient, false);
+        }
         self.view.write(now_ms, flags, &own, self.standing, to)
     }
 

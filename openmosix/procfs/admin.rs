@@ -9,6 +9,7 @@ use super::{
 #[cfg(CONFIG_OPENMOSIX_MFS)]
 use crate::omfs;
 use crate::{
+    balance::vector::Status,
     cluster::{
         self,
         map::MAX_TEXT,
@@ -46,6 +47,7 @@ const FILES: &[ProcFile<()>] = &[
     ProcFile::new(c"join", Show::Text(|(), to| cluster::show_joins(to))),
     // The id of this node; writing 0 switches openMosix off.
     ProcFile::new(c"mospe", Show::Number(id)).writable(switch_off),
+    ProcFile::new(c"transient", Show::Number(transient)).writable(set_transient),
     ProcFile::new(c"version", Show::Text(show_version)),
     // The instruction set of this node, also while openMosix is off.
     ProcFile::new(
@@ -112,6 +114,21 @@ fn switch_off(_: &(), text: &[u8]) -> Result {
         return omfs::shut_down(off);
     }
     off()
+}
+
+fn transient(_: &()) -> Result<u64> {
+    Ok(cluster::with(|balancer| balancer.transient.bits()).map_or(0, u64::from))
+}
+
+fn set_transient(_: &(), text: &[u8]) -> Result {
+    let flags = Status::from_bits(switches::number(text)?.try_into().or(Err(EINVAL))?);
+    let allowed = (Status::LSTAY.with(Status::BLOCK, true)).with(Status::EXPEL, true);
+    if !allowed.has(flags) {
+        return Err(EINVAL);
+    }
+    // The flags end with the membership, so there are none to set while openMosix is off.
+    cluster::with(|balancer| balancer.transient = flags);
+    Ok(())
 }
 
 fn show_version(_: &(), to: &SeqFile) -> Result {

@@ -18,6 +18,9 @@ const ECANCELED: i32 = 125;
 /// How often it is looked who is left.
 const LOOK: Duration = Duration::from_millis(200);
 
+/// The switches that a drain sets, with their status flags. Clearing `block` also clears `expel`.
+const DRAIN_SWITCHES: [(&str, u16); 2] = [("admin/block", 16 | 128), ("admin/lstay", 8)];
+
 /// Who leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Leave {
@@ -116,13 +119,20 @@ impl System {
         Ok(())
     }
 
-    /// Runs `work`, and then restores the switches that a drain sets. That cancels the drain.
+    /// Runs `work`, and then restores the switches that a drain sets. That cancels the drain. If
+    /// `work` switches the node off, the other nodes remember the restored switches.
     pub fn keeping_switches(&self, work: impl FnOnce() -> Result<()>) -> Result<()> {
-        let mut saved = Vec::new();
-        for file in ["admin/block", "admin/lstay"] {
-            saved.push((file, format!("{}\n", self.number_hpc::<u64>(file)?)));
+        let (mut saved, mut transient) = (Vec::new(), 0);
+        for (file, flags) in DRAIN_SWITCHES {
+            let value = self.number_hpc::<u64>(file)?;
+            transient |= if value == 0 { flags } else { 0 };
+            saved.push((file, format!("{value}\n")));
         }
+        // An older kernel lacks the file, and the flags of a node that is off are only informative.
+        let set_transient = |flags| drop(self.write_hpc("admin/transient", &format!("{flags}\n")));
+        set_transient(transient);
         let result = work();
+        set_transient(0);
         result.and(saved.iter().try_for_each(|(file, value)| self.write_hpc(file, value)))
     }
 
