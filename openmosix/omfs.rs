@@ -308,8 +308,8 @@ impl FileSystem for Omfs {
         server::reclaim::note_lock(inode, is_exclusive);
     }
 
-    fn visit_disk(sb: &VfsSuper) {
-        server::holders::retry(sb);
+    fn visit_disk(sb: &VfsSuper, device: u64) {
+        server::holders::retry(sb, device);
     }
 
     fn has_hard_clients() -> bool {

@@ -63,13 +63,13 @@ long mfs_vfs_sync_holders(struct super_block *sb)
 	return error;
 }
 
-/* Calls mfs_visit_disk() if @disk is mounted. An unmount waits for that, and does not fail. */
-void mfs_vfs_visit_disk(u64 disk)
+/* Calls mfs_visit_disk() if the disk is mounted. An unmount waits for that, and does not fail. */
+void mfs_vfs_visit_disk(u64 device, u64 disk)
 {
-	struct super_block *sb = mfs_trylock_disk(disk);
+	struct super_block *sb = mfs_trylock_disk(device, disk);
 
 	if (sb) {
-		mfs_visit_disk(sb);
+		mfs_visit_disk(sb, device);
 		up_read(&sb->s_umount);
 	}
 }

@@ -220,6 +220,14 @@ u64 mfs_vfs_disk_key(struct super_block *sb)
 	return uuid_is_null(&sb->s_uuid) ? sb->s_dev : siphash(&sb->s_uuid, sizeof(sb->s_uuid), &key);
 }
 
+/* Tells a mounted disk from its block-level clones, which have the same UUID. */
+u64 mfs_vfs_device_key(struct super_block *sb)
+{
+	static const siphash_key_t key;
+
+	return siphash_2u64(mfs_vfs_disk_key(sb), sb->s_dev, &key);
+}
+
 /* Identifies a file in the history of locks. */
 u64 mfs_vfs_history_key(struct inode *inode)
 {

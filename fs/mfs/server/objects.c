@@ -213,22 +213,43 @@ static struct vfsmount *get_mount(u64 id)
 	return found;
 }
 
-/** mfs_trylock_disk - find a mounted disk by its key, and take its s_umount for reading */
-struct super_block *mfs_trylock_disk(u64 disk)
+/* Returns the first mounted file system other than @except for which @key_of gives @key. */
+static struct super_block *find_disk(const struct path *root, u64 (*key_of)(struct super_block *sb),
+				     u64 key, struct super_block *except)
 {
-	struct path root __free(path_put) = {};
-	struct mount *top;
+	struct mount *top = real_mount(root->mnt);
 
-	get_fs_root(userspace_init_fs, &root);
-	top = real_mount(root.mnt);
-	guard(mount_locked_reader)();
 	for (struct mount *mount = top; mount; mount = openmosix_next_mount(mount, top)) {
 		struct super_block *sb = mount->mnt.mnt_sb;
 
-		if (mfs_vfs_disk_key(sb) == disk)
-			return down_read_trylock(&sb->s_umount) ? sb : NULL;
+		if (sb != except && key_of(sb) == key)
+			return sb;
 	}
 	return NULL;
+}
+
+/* Is another disk with the same UUID mounted? */
+bool mfs_vfs_has_clone(struct super_block *sb)
+{
+	struct path root __free(path_put) = {};
+
+	get_fs_root(userspace_init_fs, &root);
+	guard(mount_locked_reader)();
+	return find_disk(&root, mfs_vfs_disk_key, mfs_vfs_disk_key(sb), sb);
+}
+
+/** mfs_trylock_disk - find a disk by its @device key or else its @disk key, and read-lock s_umount */
+struct super_block *mfs_trylock_disk(u64 device, u64 disk)
+{
+	struct path root __free(path_put) = {};
+	struct super_block *sb;
+
+	get_fs_root(userspace_init_fs, &root);
+	guard(mount_locked_reader)();
+	sb = find_disk(&root, mfs_vfs_device_key, device, NULL);
+	if (!sb && disk)
+		sb = find_disk(&root, mfs_vfs_disk_key, disk, NULL);
+	return sb && down_read_trylock(&sb->s_umount) ? sb : NULL;
 }
 
 /** mfs_any_name - accept any dentry of a decoded file */

@@ -29,7 +29,7 @@ void mfs_update_intent(struct inode *inode, const struct file_lock_core *request
 void mfs_for_each_writable(struct inode *locked, bool (*test)(struct file *, struct inode *),
 			   void (*work)(struct file *));
 u64 mfs_device_id(const struct path *path, const struct kstat *stat);
-struct super_block *mfs_trylock_disk(u64 disk);
+struct super_block *mfs_trylock_disk(u64 device, u64 disk);
 void mfs_forget_mount(struct vfsmount *mnt);
 void mfs_follow_remount(struct vfsmount *mnt);
 struct fs_struct *mfs_switch_fs(struct fs_struct *fs);

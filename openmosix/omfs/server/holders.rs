@@ -30,6 +30,10 @@ use kernel::{
     prelude::*,
     rbtree::RBTree,
     sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
         Arc,
         Mutex,
         SetOnce, //
@@ -67,19 +71,35 @@ impl HolderEntry {
     }
 }
 
+/// An update that is left to the worker.
+#[derive(Clone, Copy, Default)]
+struct PendingRecord {
+    notes_absent: bool,
+    /// Finds the disk under another device number. Zero if it could be mistaken for a clone.
+    disk: u64,
+}
+
 #[pin_data]
 struct HolderRecords {
     /// Serialises the updates.
     #[pin]
     updating: Mutex<()>,
-    /// The disks whose update is left to the worker, and whether it notes absent clients.
+    /// By the key of the device.
     #[pin]
-    pending: Mutex<RBTree<u64, bool>>,
+    pending: Mutex<RBTree<u64, PendingRecord>>,
     #[pin]
     work: DelayedWork<Self>,
 }
 
 static RECORDS: SetOnce<Arc<HolderRecords>> = SetOnce::new();
+
+static REVISION: Atomic<u64> = Atomic::new(0);
+
+/// Changes with every record. A client that has been present on a device may have become absent while
+/// its disk had another device number.
+pub(super) fn revision() -> u64 {
+    REVISION.load(Relaxed)
+}
 
 pub(super) fn start() -> Result {
     let records = pin_init!(HolderRecords {
@@ -104,10 +124,11 @@ impl WorkItem for HolderRecords {
         }
         let next = |last: Option<u64>| {
             let pending = records.pending.lock();
-            let mut disks = pending.keys().copied();
-            disks.find(|disk| Some(*disk) > last)
+            let mut disks = pending.iter().map(|(device, it)| (*device, it.disk));
+            disks.find(|(device, _)| Some(*device) > last)
         };
-        core::iter::successors(next(None), |disk| next(Some(*disk))).for_each(vfs::visit_disk);
+        core::iter::successors(next(None), |(device, _)| next(Some(*device)))
+            .for_each(|(device, disk)| vfs::visit_disk(device, disk));
         schedule_retry(RETRY_MS);
     }
 }
@@ -146,7 +167,7 @@ fn read(sb: &VfsSuper) -> Result<KVec<HolderEntry>> {
 /// Returns the record that `sb` should have, if it differs. Only a new lock `notes_absent` clients.
 fn revised(sb: &VfsSuper, notes_absent: bool) -> Result<Option<KVec<HolderEntry>>> {
     let (mut holders, mut has_changed) = (read(sb)?, false);
-    let present = session::lock_holders(vfs::disk_key(sb))?;
+    let present = session::lock_holders(vfs::device_key(sb))?;
     for holder in &mut holders {
         let absent_in = match present.iter().any(|(node, _)| node.get() == holder.node) {
             true => 0,
@@ -174,23 +195,37 @@ fn write(sb: &VfsSuper, notes_absent: bool) -> Result {
         };
         let mut bytes = KVec::new();
         holders.iter().try_for_each(|it| it.encode(&mut bytes))?;
-        vfs::write_holders(sb, &bytes).and(Ok(true))
+        vfs::write_holders(sb, &bytes)?;
+        REVISION.add(1, Relaxed);
+        Ok(true)
     };
     let result = store();
     drop(guard);
     match result {
         Ok(true) => vfs::sync_holders(sb).map(drop),
         Err(error) if [EAGAIN, ENOSPC, ENOMEM].contains(&error) => {
-            postpone(vfs::disk_key(sb), notes_absent).and(Err(error))
+            postpone_on(sb, notes_absent).and(Err(error))
         }
         result => result.map(drop),
     }
 }
 
-fn postpone(disk: u64, notes_absent: bool) -> Result {
+fn postpone_on(sb: &VfsSuper, notes_absent: bool) -> Result {
+    let disk = match vfs::has_clone(sb) {
+        true => 0,
+        false => vfs::disk_key(sb),
+    };
+    postpone(vfs::device_key(sb), |record| {
+        record.notes_absent |= notes_absent;
+        record.disk = disk;
+    })
+}
+
+fn postpone(device: u64, update: impl FnOnce(&mut PendingRecord)) -> Result {
     let mut pending = records()?.pending.lock();
-    let notes_absent = notes_absent || pending.get(&disk) == Some(&true);
-    pending.try_create_and_insert(disk, notes_absent, GFP_KERNEL)?;
+    let mut record = pending.get(&device).copied().unwrap_or_default();
+    update(&mut record);
+    pending.try_create_and_insert(device, record, GFP_KERNEL)?;
     drop(pending);
     if cluster::id_self().is_some() {
         schedule_retry(RETRY_MS);
@@ -208,9 +243,9 @@ fn log_failure(result: Result) {
     }
 }
 
-/// Has the record of `disk` updated for a client that has recovered or become hard.
-pub(super) fn note_change(disk: u64) {
-    log_failure(postpone(disk, false));
+/// Has the record of `device` updated for a client that has recovered or become hard.
+pub(super) fn note_change(device: u64) {
+    log_failure(postpone(device, |_| ()));
 }
 
 /// Records the clients that have begun to lock files on `sb`.
@@ -229,16 +264,16 @@ pub(super) fn note_absent(sb: &VfsSuper, is_urgent: bool) {
         } else if is_urgent || cluster::id_self().is_some() {
             write(sb, true)
         } else {
-            postpone(vfs::disk_key(sb), true)
+            postpone_on(sb, true)
         }
     });
     log_failure(result);
 }
 
-/// Updates the record of `sb` if that is pending.
-pub(in crate::omfs) fn retry(sb: &VfsSuper) {
-    let take = |records: &Arc<HolderRecords>| records.pending.lock().remove(&vfs::disk_key(sb));
-    if let Some(notes_absent) = RECORDS.as_ref().and_then(take) {
+/// Updates the record of `sb` if that is pending for `device`.
+pub(in crate::omfs) fn retry(sb: &VfsSuper, device: u64) {
+    let take = |records: &Arc<HolderRecords>| records.pending.lock().remove(&device);
+    if let Some(PendingRecord { notes_absent, .. }) = RECORDS.as_ref().and_then(take) {
         // A lack of space has been logged at the first attempt.
         log_failure(write(sb, notes_absent).or_else(|it| (it == ENOSPC).then_some(()).ok_or(it)));
     }

@@ -42,6 +42,7 @@ const SHARDS: usize = 64;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LockUse {
     file: u64,
+    device: u64,
     is_exclusive: bool,
 }
 
@@ -49,13 +50,15 @@ pub(super) struct LockUse {
 struct LastLocks {
     any: LockEpoch,
     exclusive: LockEpoch,
+    /// The device of the last lock. The block-level clones of a file share its entry.
+    device: u64,
     is_watched: bool,
 }
 
 /// The state of a file in the history before a lock.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Novelty {
-    /// The file has already been locked in this epoch.
+    /// The file has already been locked in this epoch, on the same device.
     Repeated,
     First,
     /// Like `First`, for a file that a session had locked at its end.
@@ -110,6 +113,7 @@ impl HistoryShard {
             let last = LastLocks {
                 any: self.missed,
                 exclusive: self.missed,
+                device: 0,
                 is_watched: false,
             };
             let added = self.files.try_create_and_insert(file, last, GFP_KERNEL);
@@ -123,6 +127,7 @@ impl LockUse {
     pub(super) fn new(inode: &VfsInode, is_exclusive: bool) -> Self {
         Self {
             file: vfs::history_key(inode),
+            device: vfs::device_key(inode.superblock()),
             is_exclusive,
         }
     }
@@ -136,12 +141,14 @@ impl LockUse {
             shard.missed = shard.missed.max(epoch);
             return Novelty::First;
         };
-        let novelty = match (last.any < epoch, last.is_watched) {
+        let is_new = last.any < epoch || last.device != self.device;
+        let novelty = match (is_new, last.is_watched) {
             (false, _) => Novelty::Repeated,
             (true, false) => Novelty::First,
             (true, true) => Novelty::FirstOfWatched,
         };
         last.any = last.any.max(epoch);
+        last.device = self.device;
         if self.is_exclusive {
             last.exclusive = last.exclusive.max(epoch);
         }

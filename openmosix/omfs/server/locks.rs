@@ -81,7 +81,7 @@ pub(super) fn apply(
     }
     let joins_mapping = session.is_hard() && vfs::has_unpublished_mapping(inode);
     set_lock(session, file, lock, flags)?;
-    if session.note_locked_disk(vfs::disk_key(inode.superblock())) {
+    if session.note_locked_disk(vfs::device_key(inode.superblock())) {
         holders::note_present(inode.superblock());
     }
     if !is_restored {

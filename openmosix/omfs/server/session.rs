@@ -73,6 +73,7 @@ use crate::{
 use kernel::{
     impl_has_delayed_work, new_delayed_work, new_mutex,
     prelude::*,
+    rbtree::RBTree,
     sync::{
         atomic::{
             Acquire,
@@ -137,9 +138,9 @@ pub(crate) struct FileSession {
     pub(super) orphans: OrphanSweeper,
     #[pin]
     pub(crate) handles: ServedHandles,
-    /// The disks on which the client has taken or restored a lock in this session.
+    /// The devices with a lock in this session, and the [`holders::revision`] at the last one.
     #[pin]
-    locked_disks: Mutex<KVec<u64>>,
+    locked_disks: Mutex<RBTree<u64, u64>>,
     #[pin]
     slots: Mutex<KVVec<SessionSlot>>,
     #[pin]
@@ -185,15 +186,15 @@ pub(crate) fn has_hard_clients() -> bool {
     all().any(|session| session.is_hard())
 }
 
-/// Returns the clients that have locked a file on `disk` in their current session, and whether each is
-/// hard.
-pub(super) fn lock_holders(disk: u64) -> Result<KVec<(NodeId, bool)>> {
+/// Returns the clients that have locked a file on `device` in their current session, and whether each
+/// is hard.
+pub(super) fn lock_holders(device: u64) -> Result<KVec<(NodeId, bool)>> {
     let mut holders = KVec::new();
     for session in sessions()?.lock().iter() {
         // A client that is cut off during its recovery may have restored only some of its locks.
         let is_present =
             session.is_restored() || now_ms() < leases::heard_at(session.holder) + REVOKE_MS / 2;
-        if is_present && session.locked_disks.lock().contains(&disk) {
+        if is_present && session.locked_disks.lock().get(&device).is_some() {
             holders.push((session.node, session.is_hard()), GFP_KERNEL)?;
         }
     }
@@ -275,7 +276,7 @@ impl FileSession {
                 running: Atomic::new(0),
                 orphans <- OrphanSweeper::new(),
                 handles <- ServedHandles::new(*holder),
-                locked_disks <- new_mutex!(KVec::new(), "FileSession::locked_disks"),
+                locked_disks <- new_mutex!(RBTree::new(), "FileSession::locked_disks"),
                 slots <- new_mutex!(KVVec::new(), "FileSession::slots"),
                 users <- new_mutex!(ClientUsers::default(), "FileSession::users"),
                 expiry <- new_delayed_work!("FileSession::expiry"),
@@ -353,16 +354,17 @@ impl FileSession {
         is_known && ![0, restart::boot()].contains(&boot)
     }
 
-    /// Records a lock on `disk`, and returns whether it is the first one there.
-    pub(super) fn note_locked_disk(&self, disk: u64) -> bool {
-        let mut disks = self.locked_disks.lock();
+    /// Records a lock on `device`, and returns whether its record may lack the client.
+    pub(super) fn note_locked_disk(&self, device: u64) -> bool {
+        let (mut disks, revision) = (self.locked_disks.lock(), holders::revision());
         // Without memory the client counts as absent, which can only cost it its locks.
-        !disks.contains(&disk) && disks.push(disk, GFP_KERNEL).is_ok()
+        disks.get(&device) != Some(&revision)
+            && (disks.try_create_and_insert(device, revision, GFP_KERNEL)).is_ok()
     }
 
     fn update_holders(&self) {
         let disks = self.locked_disks.lock();
-        disks.iter().copied().for_each(holders::note_change);
+        disks.keys().copied().for_each(holders::note_change);
     }
 
     pub(super) fn note_poll(&self) {

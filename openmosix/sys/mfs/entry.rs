@@ -230,8 +230,8 @@ entry_points! {
     mfs_keep_deleted = keep_deleted(file: u64);
     /// Records a lock that a program of this node has taken. May sleep.
     mfs_note_lock = note_lock(inode: &VfsInode, is_exclusive: bool);
-    /// Updates the record of the lock holders on `sb`, if that is pending.
-    mfs_visit_disk = visit_disk(sb: &VfsSuper);
+    /// Updates the record of the lock holders on `sb`, if that is pending for `device`.
+    mfs_visit_disk = visit_disk(sb: &VfsSuper, device: u64);
     /// Returns whether any client would outlast a reboot of this node.
     mfs_has_hard_clients = has_hard_clients() -> bool;
     /// Identifies this boot to the clients.

@@ -320,13 +320,18 @@ vfs_calls! {
     sync_disk = mfs_vfs_sync_disk(file: &VfsFile) -> count;
     /// Identifies a disk, also across an unmount.
     disk_key = mfs_vfs_disk_key(sb: &VfsSuper) -> u64;
+    /// Tells a mounted disk from its block-level clones.
+    device_key = mfs_vfs_device_key(sb: &VfsSuper) -> u64;
+    /// Returns whether another mounted disk has the same [`disk_key`].
+    has_clone = mfs_vfs_has_clone(sb: &VfsSuper) -> bool;
     /// Reads the record of the lock holders on a disk, like [`getxattr`].
     read_holders = mfs_vfs_read_holders(sb: &VfsSuper, buffer: &mut [u8]) -> count;
     /// Replaces that record. Fails with `EAGAIN` if the disk is frozen or read-only.
     write_holders = mfs_vfs_write_holders(sb: &VfsSuper, record: &[u8]) -> count;
     sync_holders = mfs_vfs_sync_holders(sb: &VfsSuper) -> count;
-    /// Calls [`visit_disk`](super::entry::FileSystem::visit_disk) if `disk` is mounted.
-    visit_disk = mfs_vfs_visit_disk(disk: u64) -> ();
+    /// Calls [`visit_disk`](super::entry::FileSystem::visit_disk) if `device` is mounted, or else
+    /// `disk`, unless that is zero.
+    visit_disk = mfs_vfs_visit_disk(device: u64, disk: u64) -> ();
     /// Marks a shared mapping on the disk as being updated by node `writer`, which keeps no log.
     set_intent = mfs_vfs_set_intent(file: &VfsFile, writer: u16) -> ();
     /// Returns the boot in which an update of the file has begun and not ended, or zero.

@@ -45,6 +45,11 @@ def lock(actor, name, kind=LOCK_EX):
     return fd
 
 
+def is_present(server, path=DISK):
+    """Return whether the record of a disk has node 2 as a lock holder that has not been absent."""
+    return "=0x0200" + 16 * "0" in server.must(["getfattr", "-e", "hex", "-n", "trusted.mfs.holders", path])
+
+
 def lock_new_files(server, count):
     """Lock so many different files of a tmpfs."""
     script = "for (1 .. shift) { open my $file, '+>', undef or die $!; flock $file, 2 or die $! }"
@@ -283,20 +288,56 @@ def postponed_record(cluster):
         yield
         cluster[1].must(["mount", "-o", "remount,rw", DISK])
 
-    def record():
-        return cluster[1].must(["getfattr", "--absolute-names", "-e", "hex", "-n", "trusted.mfs.holders", DISK])
-
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
         for obstacle in (fileops.frozen(cluster[1]), read_only(), fileops.switched_off(cluster, 1, is_connected=False)):
             held = lock(client, "lock")
             with crashed(cluster, 2, 3):
                 with obstacle:
                     cluster[1].shell(f"flock -n 0 <{DISK}/lock")
-                    expect("the client is not recorded as absent", True, "=0x0200" + 16 * "0" in record(), 1)
-                until(lambda: "the record is not updated", lambda: "=0x0200" + 16 * "0" not in record())
+                    expect("the client is recorded as present", True, is_present(cluster[1]), 1)
+                until(lambda: "the record is not updated", lambda: not is_present(cluster[1]))
                 fileops.reboot_server(cluster)
             client("write", held, "stale", gives="EIO")
             client("close", held, gives="EIO")
+
+
+def cloned_disk(cluster):
+    """A lock on a block-level clone updates the record of the clone, and not that of the original"""
+    server, clone = cluster[1], "/tmp/clone"
+    with hard(cluster, 2), actors(cluster, 2) as (client,):
+        lock(client, "lock")
+        with fileops.frozen(server):
+            server.must(["cp", fileops.IMAGE, clone + ".img"])
+        try:
+            server.shell(f"mkdir {clone}; mount -o loop {clone}.img {clone}; mount -o remount,ro {clone}")
+            server.shell(f"flock -n 0 <{clone}/lock; mount -o remount,rw {clone}")
+            until(lambda: "the record of the clone is not updated", lambda: not is_present(server, clone))
+            expect("the client is recorded as present", True, is_present(server), 1)
+        finally:
+            server.shell(f"umount {clone}; rm -r {clone} {clone}.img")
+
+
+def renumbered_disk(cluster):
+    """A client that was absent while its disk had another device number is present after its next lock"""
+    def remount(device):
+        fileops.unmount_disk(server)
+        server.must(["mount", device, DISK])
+
+    server, take_lock = cluster[1], f"flock 0 <{seen_from(2)}/lock"
+    with hard(cluster, 2):
+        server.must(["touch", DISK + "/lock"])
+        first, second = (server.must(["losetup", "--find", "--show", fileops.IMAGE]).strip() for _ in range(2))
+        try:
+            remount(first)
+            cluster[2].shell(take_lock)
+            remount(second)
+            server.must(["flock", DISK + "/other", "true"])
+            expect("the client is recorded as present", False, is_present(server), 1)
+            remount(first)
+            cluster[2].shell(take_lock)
+            expect("the client is recorded as present", True, is_present(server), 1)
+        finally:
+            server.must(["losetup", "--detach", first, second])
 
 
 def hardened_session(cluster):
@@ -317,9 +358,8 @@ def hardened_session(cluster):
 def restored_elsewhere(cluster):
     """A lock that a client has restored on one disk does not vouch for its locks on another"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
-        held = client.open("lock")
-        for fd in (held, client.open(seen_from(2, DATA + "/lock"))):
-            client("flock", fd, LOCK_EX)
+        held = lock(client, "lock")
+        client("flock", client.open(seen_from(2, DATA + "/lock")), LOCK_EX)
         with logged(cluster[2], AWAITS_DISK), fileops.switched_off(cluster, 1):
             cluster[1].must(["umount", DISK], LONG)
         with disconnected(cluster, 2, 3):
@@ -329,6 +369,7 @@ def restored_elsewhere(cluster):
         cluster[2].must(["stat", "-f", seen_from(2)], LOST)
         with actors(cluster, 1) as (server,):
             server("flock", server.open("lock"), LOCK_EX | LOCK_NB)
+        client("write", held, "stale", gives="EIO")
 
 
 def killed_holder(cluster):
@@ -345,7 +386,7 @@ def killed_holder(cluster):
 def register():
     """Register the scenarios."""
     for run in (remounted, lingering_session, late_mount, unopened_files, overtaken_data, removed_disk,
-                blocked_locks, busy_server, missed_boots, postponed_record, hardened_session, restored_elsewhere,
-                killed_holder):
+                blocked_locks, busy_server, missed_boots, postponed_record, cloned_disk, renumbered_disk, hardened_session,
+                restored_elsewhere, killed_holder):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
-               debug=run in (remounted, blocked_locks, postponed_record))
+               debug=run in (remounted, blocked_locks, postponed_record, cloned_disk))
