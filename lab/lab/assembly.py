@@ -4,7 +4,7 @@
 import asyncio
 import time
 
-from lab import network, place
+from lab import monitor, network, place
 
 LIMIT = 180        # seconds, on a busy computer
 LIMIT_DEBUG = 600  # the same with a debug kernel
@@ -42,6 +42,10 @@ done
 """
 
 
+class Late(place.Failure):
+    """A step has exceeded its time limit."""
+
+
 async def wake(node, say):
     """Power NODE on; return once its agent is there, its clock right and openMosix on."""
     start = time.monotonic()
@@ -69,7 +73,7 @@ async def all_of(tasks, what, limit):
     try:
         return await asyncio.wait_for(asyncio.gather(*tasks), limit)
     except asyncio.TimeoutError:
-        raise place.Failure("not within %d s: %s" % (limit, what)) from None
+        raise Late("not within %d s: %s" % (limit, what)) from None
     finally:
         for task in tasks:
             task.cancel()
@@ -80,7 +84,12 @@ async def up(nodes, fresh, debug, say):
     limit = LIMIT_DEBUG if debug else LIMIT
     start = time.monotonic()
     say("powering on %s" % ", ".join("node %d" % node.number for node in fresh))
-    waited_for = await all_of([wake(node, say) for node in fresh], "agents of all nodes", limit)
+    try:
+        waited_for = await all_of([wake(node, say) for node in fresh], "agents of all nodes", limit)
+    except Late as late:
+        hung = [f"processors of node {node.number}:\n{await monitor.processors(node.monitor)}"
+                for node in fresh if node.state == "booting"]
+        raise place.Failure("\n".join([str(late), *hung])) from None
     visible = [node for node in nodes if node.state == "up" and not node.cut and "omlab.off" not in node.append.split()]
     pairs = [(node, [other for other in visible if other is not node and (node in fresh or other in fresh)])
              for node in visible]

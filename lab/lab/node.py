@@ -35,7 +35,7 @@ class Node:
         self.choose(None, None)
         self.quota = Quota(config.get("quotas", {}).get(str(number), 100))
         self.hello = None
-        self.process = self.writer = self.receiver = None
+        self.process = self.writer = self.receiver = self.monitor = None
         self.sessions = {}          # number -> callable(kind, body)
         self.last_session = 0
         self.clock_waiter = None
@@ -46,8 +46,8 @@ class Node:
         self.model = model or self.config.get("models", {}).get(str(self.number))
         self.append = self.config.get("appends", {}).get(str(self.number), "") if append is None else append
 
-    def command(self, channel, cable):
-        """QEMU's command line, with the descriptor of its CHANNEL to the agent, and its end of the network's CABLE."""
+    def command(self, channel, monitor, cable):
+        """QEMU's command line, with the descriptors of its CHANNEL to the agent and its MONITOR, and its CABLE."""
         config = self.config
         append = APPEND % (self.number, config["accel"])
         with open("/proc/cpuinfo", encoding="utf-8") as cpuinfo:
@@ -64,6 +64,7 @@ class Node:
                 "-device", "virtio-rng-pci",
                 "-chardev", "file,id=console,append=on,path=node%d.console" % self.number,
                 "-serial", "chardev:console",
+                "-chardev", "socket,id=monitor,fd=%d" % monitor, "-mon", "monitor",
                 # QEMU's main loop polls two descriptors for every port, and the default is 31 ports.
                 "-device", "virtio-serial-pci,max_ports=2",
                 "-chardev", "socket,id=agent,fd=%d" % channel,
@@ -82,14 +83,16 @@ class Node:
     async def start(self):
         """Power on.  Returns when QEMU runs; `hello` is done when the agent is there."""
         ours, theirs = socket.socketpair()
+        self.monitor, monitor = socket.socketpair()
         self.hello = asyncio.get_running_loop().create_future()
         with open("node%d.console" % self.number, "a") as console:
             console.write("--- omlab: node %d: power on, %s ---\n" % (self.number, time.strftime("%F %T")))
         cable, plug = await self.network.plug(self.number)
-        with open("qemu.log", "a") as log, theirs, plug or contextlib.nullcontext():
+        with open("qemu.log", "a") as log, theirs, monitor, plug or contextlib.nullcontext():
             self.process = await asyncio.create_subprocess_exec(
-                *self.command(theirs.fileno(), cable), stdin=asyncio.subprocess.DEVNULL, stdout=log, stderr=log,
-                pass_fds=[theirs.fileno(), *([plug.fileno()] if plug else []), *self.keep_fds],
+                *self.command(theirs.fileno(), monitor.fileno(), cable),
+                stdin=asyncio.subprocess.DEVNULL, stdout=log, stderr=log,
+                pass_fds=[theirs.fileno(), monitor.fileno(), *([plug.fileno()] if plug else []), *self.keep_fds],
                 env={**os.environ, "TMPDIR": os.getcwd()})
         reader, self.writer = await asyncio.open_connection(sock=ours, limit=1 << 20)
         self.state = "booting"
@@ -112,6 +115,7 @@ class Node:
         await self.quota.end()
         self.state = "off"
         self.writer.close()
+        self.monitor.close()
         if not self.hello.done():
             # The next cluster of this name overwrites the console.
             with open("node%d.console" % self.number, errors="replace") as console:
