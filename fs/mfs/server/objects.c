@@ -238,7 +238,7 @@ bool mfs_vfs_has_clone(struct super_block *sb)
 	return find_disk(&root, mfs_vfs_disk_key, mfs_vfs_disk_key(sb), sb);
 }
 
-/** mfs_trylock_disk - find a disk by its @device key or else its @disk key, and read-lock s_umount */
+/** mfs_trylock_disk - find @device, or else the only one with the key @disk; read-lock s_umount */
 struct super_block *mfs_trylock_disk(u64 device, u64 disk)
 {
 	struct path root __free(path_put) = {};
@@ -247,8 +247,11 @@ struct super_block *mfs_trylock_disk(u64 device, u64 disk)
 	get_fs_root(userspace_init_fs, &root);
 	guard(mount_locked_reader)();
 	sb = find_disk(&root, mfs_vfs_device_key, device, NULL);
-	if (!sb && disk)
+	if (!sb && disk) {
 		sb = find_disk(&root, mfs_vfs_disk_key, disk, NULL);
+		if (find_disk(&root, mfs_vfs_disk_key, disk, sb))
+			return NULL;
+	}
 	return sb && down_read_trylock(&sb->s_umount) ? sb : NULL;
 }
 

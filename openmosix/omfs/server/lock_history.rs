@@ -132,6 +132,11 @@ impl LockUse {
         }
     }
 
+    /// Records that a client has restored the lock in `epoch`. The next lock is no repetition of it.
+    pub(super) fn record_restored(self, epoch: LockEpoch) {
+        Self { device: 0, ..self }.record_in(epoch);
+    }
+
     /// Records that a program has taken the lock in `epoch`.
     pub(super) fn record_in(self, epoch: LockEpoch) -> Novelty {
         let Some(mut shard) = shard_of(self.file) else {

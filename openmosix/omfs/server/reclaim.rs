@@ -63,7 +63,7 @@ struct ClientRecord {
 impl ClientRecord {
     fn record_restored(&mut self) {
         for (lock, epoch) in &core::mem::take(&mut self.restored) {
-            lock.record_in(*epoch);
+            lock.record_restored(*epoch);
         }
     }
 }

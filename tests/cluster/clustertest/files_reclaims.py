@@ -386,7 +386,7 @@ def killed_holder(cluster):
 def register():
     """Register the scenarios."""
     for run in (remounted, lingering_session, late_mount, unopened_files, overtaken_data, removed_disk,
-                blocked_locks, busy_server, missed_boots, postponed_record, cloned_disk, renumbered_disk, hardened_session,
-                restored_elsewhere, killed_holder):
+                blocked_locks, busy_server, missed_boots, postponed_record, cloned_disk, renumbered_disk,
+                hardened_session, restored_elsewhere, killed_holder):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True,
                debug=run in (remounted, blocked_locks, postponed_record, cloned_disk))
