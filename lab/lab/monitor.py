@@ -16,7 +16,7 @@ async def processors(monitor: socket.socket) -> str:
         await asyncio.wait_for(reader.readuntil(PROMPT), SECONDS)
         writer.write(b"info registers -a\n")
         text = (await asyncio.wait_for(reader.readuntil(PROMPT), SECONDS)).decode(errors="replace")
-    except (asyncio.TimeoutError, ConnectionError, asyncio.IncompleteReadError):
+    except (TimeoutError, ConnectionError, asyncio.IncompleteReadError):
         return "QEMU's monitor does not respond"
     finally:
         writer.close()
