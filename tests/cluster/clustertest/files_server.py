@@ -111,16 +111,17 @@ def local_calls(cluster):
 def vanishing(cluster):
     """A call succeeds if its file vanishes after several lookups in a row, and fails if it always does"""
     with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
-        cluster[1].shell(f"cd {DATA}; printf data | tee opened changed; ln -s opened walked; ln -s one parent")
+        cluster[1].shell(f"cd {DATA}; printf data | tee opened changed gone; ln -s opened walked; ln -s one parent")
         # The client caches nothing of a file that is open for writing.
-        server.open("opened")
+        for name in ("opened", "gone"):
+            server.open(name)
         for call, result in ((("cat", "opened"), "data"), (("chmod", "changed", 0o600), 0),
                              (("size", "walked"), 4), (("mkdir", "parent/new"), 0)):
             with fileops.injected(cluster[1], "file-vanish", 6):
                 client(*call, gives=result)
         with fileops.armed(cluster[1], "file-vanish", 1000):
-            client("cat", "opened", gives="ESTALE")
-            client("chmod", "changed", 0o644, gives="ESTALE")
+            client("cat", "gone", gives="ESTALE")
+            client("chmod", "gone", 0o600, gives="ESTALE")
 
 
 @contextlib.contextmanager
