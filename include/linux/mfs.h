@@ -449,6 +449,7 @@ bool mfs_vfs_has_range_lock(struct inode *inode, u16 node);
 void mfs_vfs_set_hard(u16 node, bool is_hard);
 bool mfs_vfs_has_unpublished_mapping(struct inode *inode);
 long mfs_vfs_sync_disk(struct file *file);
+bool mfs_vfs_is_volatile(struct super_block *sb);
 long mfs_vfs_read_holders(struct super_block *sb, struct kvec buffer);
 long mfs_vfs_write_holders(struct super_block *sb, struct kvec record);
 long mfs_vfs_sync_holders(struct super_block *sb);

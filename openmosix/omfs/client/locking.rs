@@ -412,6 +412,7 @@ fn cause_of_loss(error: Error) -> &'static str {
         error if error == ENOLCK || error == EAGAIN => "another program may have had it",
         error if error == EOVERFLOW => "too many files have been locked there since",
         error if error == EUCLEAN => "the crash has interrupted an update of its mapped file",
+        error if error == EOPNOTSUPP => "neither its disk nor the root can record locks",
         error if error == ENODEV => "its disk is not mounted",
         _ => "its file cannot be opened again",
     }

@@ -279,11 +279,14 @@ pub(in crate::omfs) fn retry(sb: &VfsSuper, device: u64) {
     }
 }
 
-/// Fails with `ENOLCK` if an earlier boot has granted a lock on `sb` in the absence of `node`.
+/// Fails with `ENOLCK` if an earlier boot has granted a lock on `sb` in the absence of `node`, and
+/// with `EOPNOTSUPP` if this node `has_rebooted` and no disk could have recorded that.
 #[inline(never)]
-pub(super) fn check_present(sb: &VfsSuper, node: NodeId) -> Result {
+pub(super) fn check_present(sb: &VfsSuper, node: NodeId, has_rebooted: bool) -> Result {
     let holders = match read(sb) {
-        Err(error) if error == EOPNOTSUPP => return Ok(()),
+        Err(error) if error == EOPNOTSUPP && (!has_rebooted || vfs::is_volatile(sb)) => {
+            return Ok(())
+        }
         holders => holders?,
     };
     match holders.iter().find(|it| it.node == node.get()) {

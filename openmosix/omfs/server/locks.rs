@@ -54,11 +54,13 @@ fn set_lock(session: &FileSession, file: &VfsFile, lock: &mut RangeLock, flags: 
 /// Fails if the client must not take a lock of its last session again.
 #[inline(never)]
 fn admit_restored(session: &FileSession, file: &VfsFile, is_exclusive: bool) -> Result {
-    if session.recovers_from(vfs::intent(file)) {
+    let intent = vfs::intent(file);
+    if session.earlier_boots().any(|boot| boot == intent) {
         return Err(EUCLEAN);
     }
     let inode = file.path().inode();
-    holders::check_present(inode.superblock(), session.node)?;
+    let has_rebooted = session.earlier_boots().next().is_some();
+    holders::check_present(inode.superblock(), session.node, has_rebooted)?;
     let lock = LockUse::new(inode, is_exclusive);
     (session.reclaimer.as_ref().ok_or(ENOLCK)?).admit(lock, || session.is_closed())
 }

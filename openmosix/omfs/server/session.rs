@@ -348,10 +348,10 @@ impl FileSession {
         }
     }
 
-    /// Returns whether `boot` is an earlier one of this node, in which the client may have had locks.
-    pub(super) fn recovers_from(&self, boot: u64) -> bool {
-        let is_known = self.known_boots.iter().any(|it| it.load(Relaxed) == boot);
-        is_known && ![0, restart::boot()].contains(&boot)
+    /// Returns the earlier boots of this node in which the client may have had its locks.
+    pub(super) fn earlier_boots(&self) -> impl Iterator<Item = u64> + '_ {
+        let known = self.known_boots.iter().map(|it| it.load(Relaxed));
+        known.filter(|boot| ![0, restart::boot()].contains(boot))
     }
 
     /// Records a lock on `device`, and returns whether its record may lack the client.

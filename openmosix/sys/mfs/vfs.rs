@@ -324,6 +324,8 @@ vfs_calls! {
     device_key = mfs_vfs_device_key(sb: &VfsSuper) -> u64;
     /// Returns whether another mounted disk has the same [`disk_key`].
     has_clone = mfs_vfs_has_clone(sb: &VfsSuper) -> bool;
+    /// Returns whether a reboot destroys the files of a file system.
+    is_volatile = mfs_vfs_is_volatile(sb: &VfsSuper) -> bool;
     /// Reads the record of the lock holders on a disk, like [`getxattr`].
     read_holders = mfs_vfs_read_holders(sb: &VfsSuper, buffer: &mut [u8]) -> count;
     /// Replaces that record. Fails with `EAGAIN` if the disk is frozen or read-only.

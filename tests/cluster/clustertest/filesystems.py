@@ -11,8 +11,11 @@ from functools import partial
 
 from . import fileops
 from .failed import Skip, expect
-from .fileops import DISK, actors, exported, seen_from
+from .fileops import DISK, actors, disconnected, exported, seen_from
+from .files_hard import hard
+from .files_reclaims import lock
 from .files_views import first_access
+from .outages import LOST
 from .patience import until
 from .scenario import ALL, single
 
@@ -96,6 +99,42 @@ def is_gone(client, name):
     return client.attempt("size", name) == "ENOENT"
 
 
+def missed_boot(cluster):
+    """A lock on an overlay outlasts a reboot, but not another program's lock in a boot that the client has missed"""
+    server, merged = cluster[1], DISK + "/merged"
+
+    def mount():
+        server.shell(f"cd {DISK}; mkdir -p lower upper work merged; "
+                     "mount -t overlay -o lowerdir=lower,upperdir=upper,workdir=work,index=on,nfs_export=on overlay merged")
+
+    def reboot():
+        # The lab discards the root file system.
+        records = server.must(["getfattr", "--absolute-names", "-e", "hex", "-dm", "trusted.mfs.holders", "/"])
+        fileops.reboot_server(cluster)
+        server.shell(f"echo '{records}' | setfattr --restore=-")
+        mount()
+
+    require(cluster, "overlay")
+    with hard(cluster, 2, 3):
+        mount()
+        try:
+            with actors(cluster, 2, path=merged) as (client,):
+                held = lock(client, "lock")
+                with disconnected(cluster, 2, 3):
+                    reboot()
+                cluster[2].must(["stat", "-f", seen_from(2, merged)], LOST)
+                client("write", held, "mine")
+                client("fsync", held)
+                with disconnected(cluster, 2, 3):
+                    reboot()
+                    server.must(["flock", merged + "/lock", "true"])
+                    reboot()
+                cluster[2].must(["stat", "-f", seen_from(2, merged)], LOST)
+                client("write", held, "stale", gives="EIO")
+        finally:
+            server.must(["umount", "--lazy", merged])
+
+
 def register():
     """Register the scenarios. This module follows those whose scenarios it repeats."""
     originals = list(ALL.values())
@@ -106,3 +145,4 @@ def register():
                 ALL[name] = dataclasses.replace(one, name=name, run=partial(run_on, kind, one.run), nodes=3, cpus=2,
                                                 long=True, debug=one.name in DEBUG, module="")
     single("on/btrfs/subvolumes", subvolumes, 3, cpus=2, long=True, debug=True)
+    single("on/overlay/missed-boot", missed_boot, 3, cpus=2, long=True)
