@@ -117,6 +117,8 @@ fn is_on(status: Status) -> bool {
 /// Turns a switch on or off.
 fn turn(status: Status, text: &[u8]) -> Result {
     let on = switch(text)?;
+    // The flags may be left from an interrupted `setpe -off`.
+    cluster::with(|balancer| balancer.transient = Status::default());
     cluster::set(|settings| {
         settings.switches = settings.switches.with(status, on);
         // An administrator who takes guests again, or lets processes go, expels and brings them no more.

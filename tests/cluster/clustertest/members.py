@@ -404,6 +404,15 @@ def off(cluster):
         for job in (guest, own):
             job.alive()
             expect("exit status", 0, job.finish()["status"], job.node.number, job.command)
+    for options in ("", "--force"):
+        with switched(node, block="1"):
+            try:
+                # The command itself starts on another node.
+                node.shell(f"mosrun -3 -L setpe -off {options}", SOON)
+            finally:
+                configure(node, table)
+            expect("the flags block and expel", 16, int(node.read("/proc/hpc/nodes/2/status")) & (16 | 128), 2)
+        cluster.whole()
 
 
 def switches(cluster):

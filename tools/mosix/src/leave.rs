@@ -18,8 +18,11 @@ const ECANCELED: i32 = 125;
 /// How often it is looked who is left.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// The switches that a drain sets, with their status flags. Clearing `block` also clears `expel`.
-const DRAIN_SWITCHES: [(&str, u16); 2] = [("admin/block", 16 | 128), ("admin/lstay", 8)];
+/// The switches that a drain sets, with their status flags. Clearing them cancels the drain.
+const DRAIN_SWITCHES: [(&str, u16); 2] = [("admin/block", 16), ("admin/lstay", 8)];
+
+/// The status flag of a node that is sending its guests away.
+const EXPEL: u16 = 128;
 
 /// Who leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,13 +122,18 @@ impl System {
         Ok(())
     }
 
-    /// Runs `work`, and then restores the switches that a drain sets. That cancels the drain. If
-    /// `work` switches the node off, the other nodes remember the restored switches.
+    /// Runs `work`, and then restores the switches that a drain sets. That cancels a drain that
+    /// `work` has begun. If it switches the node off, the other nodes remember the restored switches.
     pub fn keeping_switches(&self, work: impl FnOnce() -> Result<()>) -> Result<()> {
-        let (mut saved, mut transient) = (Vec::new(), 0);
-        for (file, flags) in DRAIN_SWITCHES {
+        let status = format!("nodes/{}/status", self.me()?.ok_or(Error::Off)?);
+        let was_draining = self.number_hpc::<u16>(&status)? & EXPEL != 0;
+        let (mut saved, mut transient) = (Vec::new(), if was_draining { 0 } else { EXPEL });
+        for (file, flag) in DRAIN_SWITCHES {
             let value = self.number_hpc::<u64>(file)?;
-            transient |= if value == 0 { flags } else { 0 };
+            transient |= if value == 0 { flag } else { 0 };
+            if value != 0 && !was_draining {
+                saved.push((file, "0\n".into()));
+            }
             saved.push((file, format!("{value}\n")));
         }
         // An older kernel lacks the file, and the flags of a node that is off are only informative.

@@ -101,6 +101,8 @@ impl System {
 
     /// Switch openMosix off on this node.
     pub fn switch_off(&self) -> Result<()> {
+        // The caller would be killed if it were away. The next write reports a lack of rights.
+        let _ = self.lock_myself_at_home();
         self.write_hpc("admin/mospe", "0\n")
     }
 
