@@ -23,6 +23,7 @@ pub(super) mod restart;
 pub(super) mod session;
 pub(super) mod shares;
 pub(super) mod shutdown;
+mod survivors;
 
 use super::export::{
     ServedRights,
@@ -89,6 +90,7 @@ pub(super) fn start() -> Result {
     holders::start()?;
     lock_history::start()?;
     missing_disks::start()?;
+    survivors::start()?;
     orphans::start()?;
     reclaim::start()?;
     session::start()

@@ -165,7 +165,8 @@ shared_records! {
         /// The server's real time, in nanoseconds.
         time: i64,
         /// With [`option::LOGGED`], the modification time of the target before the operation. For
-        /// a greeting, the earliest time that this boot can have given a file.
+        /// a greeting, the earliest time that this boot can have given a file. For a restoring
+        /// `Getattr`, the first change time of a file that another node's recovery has found.
         before: FileTime,
         /// The name of `found`.
         object: ObjectName,

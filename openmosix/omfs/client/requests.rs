@@ -171,13 +171,26 @@ impl<'a> Requester<'a> {
     }
 
     /// Returns the attributes of a file, unless it is gone.
-    #[inline(never)]
     pub(super) fn attributes(&self, object: &ObjectName) -> Result<Option<FileAttributes>> {
+        Ok(self.inspect(object)?.0)
+    }
+
+    /// Like [`Self::attributes`]. If the recovery of another node has found the file, also returns the
+    /// change time that it had before that recovery.
+    #[inline(never)]
+    pub(super) fn inspect(
+        &self,
+        object: &ObjectName,
+    ) -> Result<(Option<FileAttributes>, Option<i128>)> {
         let mut call = FileCall::new(OpCode::Getattr, 0);
-        match self.send(object, &mut call) {
-            Err(error) if error == ESTALE => Ok(None),
-            result => result.and(Ok(Some(call.reply().target.attr))),
-        }
+        let attr = match self.send(object, &mut call) {
+            Err(error) if error == ESTALE => None,
+            result => result.and(Ok(Some(call.reply().target.attr)))?,
+        };
+        Ok((
+            attr,
+            Some(call.reply().before.to_ns()).filter(|it| *it != 0),
+        ))
     }
 
     /// Opens a file again. A server that exports folders may need its name, which `place` supplies.

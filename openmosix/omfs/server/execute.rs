@@ -13,7 +13,8 @@ use super::{
     restart,
     session::FileSession,
     shares,
-    shutdown, //
+    shutdown,
+    survivors, //
 };
 use crate::{
     error::Growing,
@@ -179,8 +180,11 @@ pub(crate) fn run(
             result => break execution.describe(result),
         }
     });
-    if let (Err(error), true) = (result, request.wants(option::RESTORE)) {
-        orphans::keep_refused(session.node, request, error);
+    if request.wants(option::RESTORE) {
+        if let Err(error) = result {
+            orphans::keep_refused(session.node, request, error);
+        }
+        survivors::exchange(session.node, request, &mut response.reply);
     }
     response.reply.time = (sys::machine::now_ns() + sys::task::realtime_offset_ns()).max(0);
     response.reply.result = result.unwrap_or_else(|error| {
@@ -457,6 +461,7 @@ impl Execution<'_> {
         };
         if vfs::has_other_opens(victim.inode(), true, 0, 0) {
             orphans::keep_deleted(victim.inode().key(), self.session.holder);
+            orphans::commit_foreign_links(self.session, &victim);
         }
         result
     }
@@ -469,8 +474,10 @@ impl Execution<'_> {
             }
             EntryOp::Link => {
                 let file = self.resolve(to)?;
-                return vfs::link(dir, name, &file)
-                    .inspect(|_| orphans::release(self.session, &file));
+                return vfs::link(dir, name, &file).inspect(|_| {
+                    orphans::release(self.session, &file);
+                    fresh::note_named(self.session, dir, name);
+                });
             }
             EntryOp::Remove { directory } => {
                 return self.displace(dir, name, &|| vfs::remove(dir, name, directory));
@@ -478,7 +485,8 @@ impl Execution<'_> {
             EntryOp::Rename { new_name, flags } => {
                 let new_dir = self.resolve(to)?;
                 let rename = || vfs::rename(dir, name, &new_dir, new_name, flags);
-                return self.displace(&new_dir, new_name, &rename);
+                return (self.displace(&new_dir, new_name, &rename))
+                    .inspect(|_| fresh::note_named(self.session, &new_dir, new_name));
             }
             EntryOp::Lookup => 0,
             EntryOp::Mkdir { mode } => vfs::mkdir(dir, name, mode, *umask)?,

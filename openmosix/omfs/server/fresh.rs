@@ -1,15 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The files that hard clients have just created, and that the disk may still lack.
+//! The files that hard clients have just created or named, and that the disk may still lack.
 //!
 //! After a crash, the creator makes such a file again, with another object that only the creator
 //! knows. The server therefore syncs the file before it tells a second hard client its object.
+//! It does so for a new name too, because that client's changes may be repeated first.
 
-use super::handles::without_recalls;
+use super::{
+    handles::without_recalls,
+    session::FileSession, //
+};
 use crate::{
     sys::{
         machine::now_ms,
-        mfs::vfs, //
+        mfs::vfs::{
+            self,
+            VfsPath, //
+        },
     },
     wire::files::{
         object_key,
@@ -64,6 +71,16 @@ pub(super) fn note_created(object: &ObjectName, node: u16) {
     });
     if is_recorded != Some(true) {
         sync(object);
+    }
+}
+
+/// Like [`note_created`], for the file that `session` has just given `name` in `dir`.
+#[inline(never)]
+pub(super) fn note_named(session: &FileSession, dir: &VfsPath, name: &CStr) {
+    let mut object = ObjectName::default();
+    let find = || vfs::encode(&vfs::lookup(dir, name)?, &mut object);
+    if session.is_hard() && without_recalls(find).is_ok() {
+        note_created(&object, session.node.get());
     }
 }
 

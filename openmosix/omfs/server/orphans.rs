@@ -365,6 +365,20 @@ pub(crate) fn keep_deleted(file: FileKey, deleter: HolderId) {
     }
 }
 
+/// Syncs the links that a removal by `deleter` has made for other sessions. Its recovery would repeat
+/// the removal without them.
+#[inline(never)]
+pub(super) fn commit_foreign_links(deleter: &FileSession, file: &VfsPath) {
+    let mut object = ObjectName::default();
+    if deleter.is_hard()
+        && count_links(file.inode(), |owner, _| owner != deleter.node.get()) > 0
+        && vfs::encode(file, &mut object).is_ok()
+    {
+        // The commit of the deleter's log reports a failure of the disk.
+        let _ = without_recalls(|| vfs::commit(&object, false));
+    }
+}
+
 /// Links the open files of `session` that [`keep_deleted`] has missed. Returns all its orphans.
 pub(super) fn keep_all(session: &FileSession) -> Result<RBTree<FileKey, ()>> {
     let mut orphans = RBTree::new();

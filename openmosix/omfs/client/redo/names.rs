@@ -44,8 +44,11 @@ impl Redo {
     pub(super) fn create(&mut self, entry: &LogEntry, outcome: &ChangeOutcome) -> Result {
         let change = &*entry.change;
         let (requester, old) = (self.requester(change), outcome.created().ok_or(EINVAL)?);
-        if requester.attributes(&old)?.is_some() {
-            return Ok(());
+        match requester.inspect(&old)? {
+            (Some(_), _) => return Ok(()),
+            // The disk had the file, and another node has repeated its removal.
+            (None, Some(_)) => return self.survey.file(&old).map(|it| it.is_created = true),
+            (None, None) => {}
         }
         let created = self.resend(change, |request| {
             if request.is(OpCode::Create) {

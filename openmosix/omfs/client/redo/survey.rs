@@ -33,6 +33,7 @@ use crate::{
 };
 use kernel::{
     bindings::{
+        S_IFDIR,
         S_IFMT,
         S_IFREG, //
     },
@@ -43,7 +44,8 @@ use kernel::{
 /// The history of one file. Positions in the log are on the scale of [`LogEntry::serial`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct SurveyedFile {
-    /// Its change time on the disk once that has been read, or `Some(None)` if it is gone.
+    /// Its change time on the disk once that has been read, or `Some(None)` if it is gone. For a
+    /// directory, this ignores the recoveries of other nodes.
     ctime: Option<Option<i128>>,
     /// Its rights when a recovery last read or set them.
     pub(super) rights: Option<KnownRights>,
@@ -64,7 +66,7 @@ pub(super) struct SurveyedFile {
     /// The log deletes it.
     pub(super) is_deleted: bool,
     /// The disk has its creation. If it is gone, a later change has deleted it.
-    is_created: bool,
+    pub(super) is_created: bool,
     /// The log renames it, or changes its attributes other than the times.
     pub(super) is_altered: bool,
     pub(super) is_recreated: bool,
@@ -279,9 +281,10 @@ impl LogSurvey {
     fn examine(&mut self, requester: Requester<'_>, at: &ObjectName) -> Result<SurveyedFile> {
         let file = self.file(at)?;
         if file.ctime.is_none() {
-            let attr = super::unless_refused(requester.attributes(at))?.flatten();
+            let (attr, first) = super::unless_refused(requester.inspect(at))?.unwrap_or_default();
             let found = attr.as_ref().map(KnownRights::of);
-            file.ctime = Some(found.map(|it| it.ctime));
+            let first = first.filter(|_| attr.is_none_or(|it| it.mode & S_IFMT == S_IFDIR));
+            file.ctime = Some(first.or(found.map(|it| it.ctime)));
             // Older rights than an earlier attempt has seen are the work of another crash.
             let is_changed = |known: &KnownRights| {
                 found.is_some_and(|found| found.differ_from(known) && found.ctime > known.ctime)
