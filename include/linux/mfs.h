@@ -384,6 +384,7 @@ void mfs_vfs_set_secret(u64 low, u64 high);
 long mfs_vfs_root(struct path *root);
 long mfs_vfs_decode(const struct mfs_object *object, struct path *path);
 long mfs_vfs_commit(const struct mfs_object *object, bool whole);
+long mfs_vfs_commit_early(const struct mfs_object *object);
 bool mfs_vfs_is_mounted(const struct mfs_object *object);
 u64 mfs_vfs_mounts_version(void);
 bool mfs_vfs_has_failed(const struct mfs_object *object);

@@ -18,6 +18,7 @@
 #include <linux/mount.h>
 #include <linux/namei.h>
 #include <linux/openmosix_names.h>
+#include <linux/pagemap.h>
 #include <linux/sched/mm.h>
 #include <linux/sched/signal.h>
 #include <linux/siphash.h>
@@ -323,7 +324,7 @@ long mfs_vfs_decode(const struct mfs_object *object, struct path *path)
 	return 0;
 }
 
-static long commit_file(const struct path *path)
+static long commit_file(const struct path *path, bool keeps_error)
 {
 	struct file *file;
 	long error;
@@ -333,19 +334,20 @@ static long commit_file(const struct path *path)
 	if (error)
 		return -EAGAIN;
 	error = vfs_fsync(file, false);
+	if (keeps_error && (error == -EIO || error == -ENOSPC || error == -EDQUOT))
+		mapping_set_error(file->f_mapping, error);
 	__fput_sync(file);
 	return error == -EINVAL ? -EAGAIN : error;
 }
 
-/* Writes a file, or its @whole file system, to the disk. One that is gone needs no writing. */
-long mfs_vfs_commit(const struct mfs_object *object, bool whole)
+static long commit(const struct mfs_object *object, bool whole, bool keeps_error)
 {
 	struct vfsmount *mnt;
 	struct path path;
 	long error = whole ? -EAGAIN : mfs_vfs_decode(object, &path);
 
 	if (!error) {
-		error = commit_file(&path);
+		error = commit_file(&path, keeps_error);
 		path_put(&path);
 	}
 	if (error == -EAGAIN) {
@@ -362,6 +364,18 @@ long mfs_vfs_commit(const struct mfs_object *object, bool whole)
 		}
 	}
 	return error == -ESTALE || error == -ENODEV ? 0 : error;
+}
+
+/* Writes a file, or its @whole file system, to the disk. One that is gone needs no writing. */
+long mfs_vfs_commit(const struct mfs_object *object, bool whole)
+{
+	return commit(object, whole, false);
+}
+
+/* Like mfs_vfs_commit(), but leaves a write error of the file for the commit by its writer. */
+long mfs_vfs_commit_early(const struct mfs_object *object)
+{
+	return commit(object, false, true);
 }
 
 bool mfs_vfs_is_mounted(const struct mfs_object *object)

@@ -284,7 +284,8 @@ impl Execution<'_> {
             FileOp::Root => self.find(&vfs::root()?),
             FileOp::Object(op) => {
                 let path = self.resolve(&request.at)?;
-                let result = self.on_object(&path, op);
+                let work = || self.on_object(&path, op);
+                let result = survivors::follow(request, &request.at, &path, work);
                 self.target.path = Some(path);
                 result
             }
@@ -294,7 +295,8 @@ impl Execution<'_> {
                 if self.wants(option::LEASE_TARGET) {
                     self.target.offer(self.session, &dir);
                 }
-                let result = self.on_entry(&dir, name, op);
+                let work = || self.on_entry(&dir, name, op);
+                let result = survivors::follow(request, &request.at, &dir, work);
                 self.target.path = Some(dir);
                 result
             }
@@ -454,6 +456,7 @@ impl Execution<'_> {
         let Some(Ok(victim)) = is_needed.then(|| self.folders.lookup(dir, name)) else {
             return remove();
         };
+        fresh::before_removal(self.session, &victim);
         let result = if is_kept {
             orphans::keep_during(self.session, &victim, remove)
         } else {
@@ -476,7 +479,7 @@ impl Execution<'_> {
                 let file = self.resolve(to)?;
                 return vfs::link(dir, name, &file).inspect(|_| {
                     orphans::release(self.session, &file);
-                    fresh::note_named(self.session, dir, name);
+                    fresh::note_changed(self.session, &file);
                 });
             }
             EntryOp::Remove { directory } => {
@@ -485,8 +488,10 @@ impl Execution<'_> {
             EntryOp::Rename { new_name, flags } => {
                 let new_dir = self.resolve(to)?;
                 let rename = || vfs::rename(dir, name, &new_dir, new_name, flags);
-                return (self.displace(&new_dir, new_name, &rename))
-                    .inspect(|_| fresh::note_named(self.session, &new_dir, new_name));
+                let work = || self.displace(&new_dir, new_name, &rename);
+                return survivors::follow(self.request, to, &new_dir, work).inspect(|_| {
+                    fresh::note_renamed(self.session, [(dir, name), (&new_dir, new_name)], flags)
+                });
             }
             EntryOp::Lookup => 0,
             EntryOp::Mkdir { mode } => vfs::mkdir(dir, name, mode, *umask)?,

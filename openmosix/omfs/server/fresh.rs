@@ -25,6 +25,7 @@ use crate::{
     },
 };
 use kernel::{
+    bindings::RENAME_EXCHANGE,
     new_mutex,
     prelude::*,
     rbtree::RBTree,
@@ -74,13 +75,48 @@ pub(super) fn note_created(object: &ObjectName, node: u16) {
     }
 }
 
-/// Like [`note_created`], for the file that `session` has just given `name` in `dir`.
-#[inline(never)]
-pub(super) fn note_named(session: &FileSession, dir: &VfsPath, name: &CStr) {
+/// Returns the object of `file` if `session` is hard.
+fn object_for(session: &FileSession, file: &VfsPath) -> Option<ObjectName> {
     let mut object = ObjectName::default();
-    let find = || vfs::encode(&vfs::lookup(dir, name)?, &mut object);
-    if session.is_hard() && without_recalls(find).is_ok() {
+    (session.is_hard() && without_recalls(|| vfs::encode(file, &mut object)).is_ok())
+        .then_some(object)
+}
+
+/// Like [`note_created`], for a new name of `file`, or a name that has been moved out of it.
+#[inline(never)]
+pub(super) fn note_changed(session: &FileSession, file: &VfsPath) {
+    if let Some(object) = object_for(session, file) {
+        share(&object, session.node.get());
         note_created(&object, session.node.get());
+    }
+}
+
+/// Records a rename from the first directory and name to the second.
+#[inline(never)]
+pub(super) fn note_renamed(session: &FileSession, names: [(&VfsPath, &CStr); 2], flags: u32) {
+    if !session.is_hard() {
+        return;
+    }
+    for (dir, name) in names
+        .into_iter()
+        .skip(usize::from(flags & RENAME_EXCHANGE == 0))
+    {
+        if let Ok(file) = without_recalls(|| vfs::lookup(dir, name)) {
+            note_changed(session, &file);
+        }
+    }
+    // Another client may now remove the directory, in which a recovery would look for the file.
+    let [(old_dir, _), (new_dir, _)] = names;
+    if old_dir.inode().key() != new_dir.inode().key() {
+        note_changed(session, old_dir);
+    }
+}
+
+/// Like [`share`], for a file whose name the client may have had in its cache.
+#[inline(never)]
+pub(super) fn before_removal(session: &FileSession, file: &VfsPath) {
+    if let Some(object) = object_for(session, file) {
+        share(&object, session.node.get());
     }
 }
 
@@ -95,7 +131,7 @@ pub(super) fn share(object: &ObjectName, node: u16) {
 
 /// Keeps the record after a failure, so that the next lookup tries again.
 fn sync(object: &ObjectName) {
-    if without_recalls(|| vfs::commit(object, false)).is_ok() {
+    if without_recalls(|| vfs::commit_early(object)).is_ok() {
         with_creators(|trees| {
             trees
                 .each_mut()

@@ -374,8 +374,8 @@ pub(super) fn commit_foreign_links(deleter: &FileSession, file: &VfsPath) {
         && count_links(file.inode(), |owner, _| owner != deleter.node.get()) > 0
         && vfs::encode(file, &mut object).is_ok()
     {
-        // The commit of the deleter's log reports a failure of the disk.
-        let _ = without_recalls(|| vfs::commit(&object, false));
+        // The next commit or sync reports a failure.
+        let _ = without_recalls(|| vfs::commit_early(&object));
     }
 }
 

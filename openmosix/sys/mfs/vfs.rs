@@ -231,6 +231,8 @@ vfs_calls! {
     decode = mfs_vfs_decode(object: &ObjectName) -> path;
     /// Writes a file, or its `whole` file system, to the disk.
     commit = mfs_vfs_commit(object: &ObjectName, whole: bool) -> count;
+    /// Like [`commit`], but leaves a write error of the file for the commit by its writer.
+    commit_early = mfs_vfs_commit_early(object: &ObjectName) -> count;
     is_mounted = mfs_vfs_is_mounted(object: &ObjectName) -> bool;
     /// Returns a number that changes with each mount and unmount that clients can see.
     mounts_version = mfs_vfs_mounts_version() -> u64;

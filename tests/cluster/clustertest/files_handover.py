@@ -13,10 +13,13 @@ from .scenario import single
 
 
 @contextlib.contextmanager
-def followed_by_crash(cluster):
-    """Let the server lose power after the body. Node 3 repeats its changes before node 2."""
+def followed_by_crash(cluster, between="true", status=0):
+    """Let the server lose power after the body.
+
+    Node 3 recovers, the server runs the script BETWEEN, and then node 2 recovers and syncs with STATUS.
+    """
     def sync(number):
-        cluster[number].must(["sync", "-f", seen_from(number)], LOST)
+        return cluster[number].run(["sync", "-f", seen_from(number)], LOST)["status"]
 
     with contextlib.ExitStack() as stack:
         with uncommitted(cluster):
@@ -27,8 +30,9 @@ def followed_by_crash(cluster):
                 fileops.reboot_server(cluster)
             finally:
                 cluster.heal(3)
-        sync(3)
-    sync(2)
+        expect("the status of sync", 0, sync(3), 3)
+        cluster[1].shell(f"cd {DISK}; {between}")
+    expect("the status of sync", status, sync(2), 2)
 
 
 def consumed_files(cluster):
@@ -49,6 +53,31 @@ def consumed_files(cluster):
         expect("the renamed file", "", cluster[1].shell(f"ls {DISK}/moved"), 1)
 
 
+def emptied_places(cluster):
+    """A file survives if another client removes the name or the directory that it has just left"""
+    with hard(cluster, 2, 3):
+        cluster[1].shell(f"cd {DISK}; mkdir stage in out; printf linked >in/linked; sync")
+        for script, removal, name in (("printf moved >stage/moved; mv stage/moved out", "rmdir stage", "moved"),
+                                      ("ln in/linked out", "rm in/linked", "linked")):
+            cluster[3].shell(f"ls -lR {seen_from(3)}")
+            with followed_by_crash(cluster):
+                cluster[2].shell(f"cd {seen_from(2)}; {script}")
+                cluster[3].shell(f"cd {seen_from(3)}; {removal}")
+            expect("the file", name, cluster[1].read(f"{DISK}/out/{name}"), 1)
+
+
+def early_consumer(cluster):
+    """The data of a file is not lost if a program removes it between the crash and its writer's recovery"""
+    with hard(cluster, 2, 3):
+        cluster[1].shell(f"cd {DISK}; mkdir spool tmp new; sync")
+        with followed_by_crash(cluster, "rm spool/job new/mail", status=1):
+            cluster[2].shell(f"cd {seen_from(2)}; printf job >spool/job; printf mail >tmp/mail; mv tmp/mail new; touch tmp/next")
+            cluster[3].shell(f"touch {seen_from(3)}/spool/other")
+            cluster[1].must(["sync", DISK + "/spool"])
+        expect("the file", "job", cluster[1].read(DISK + "/spool/job"), 1)
+        expect("the rescued file", "mail", cluster[1].shell(f"cat {DISK}/*/mail.*.mfs-rescued"), 1)
+
+
 def replaced_while_open(cluster):
     """An open file outlasts its replacement by another client, a crash, and that client's recovery"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (reader,):
@@ -63,5 +92,5 @@ def replaced_while_open(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (consumed_files, replaced_while_open):
+    for run in (consumed_files, emptied_places, early_consumer, replaced_while_open):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is consumed_files)

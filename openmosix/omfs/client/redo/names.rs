@@ -47,8 +47,10 @@ impl Redo {
         match requester.inspect(&old)? {
             (Some(_), _) => return Ok(()),
             // The disk had the file, and another node has repeated its removal.
-            (None, Some(_)) => return self.survey.file(&old).map(|it| it.is_created = true),
-            (None, None) => {}
+            (None, Some(_)) if !self.survey.is_changed_since_crash(&change.request.at) => {
+                return self.survey.file(&old).map(|it| it.is_created = true)
+            }
+            (None, _) => {}
         }
         let created = self.resend(change, |request| {
             if request.is(OpCode::Create) {

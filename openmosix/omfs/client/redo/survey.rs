@@ -143,8 +143,30 @@ impl LogSurvey {
             if let Some(created) = created.filter(|_| verdict == RedoDecision::Skip) {
                 survey.file(&created)?.is_created = true;
             }
+            if let Some(moved) = entry.change.source {
+                survey.note_moved(requester, &moved, &entry.change.request.to)?;
+            }
         }
         Ok(survey)
+    }
+
+    /// A program may have taken a file from its new directory since the crash, without its data.
+    fn note_moved(
+        &mut self,
+        requester: Requester<'_>,
+        file: &ObjectName,
+        to: &ObjectName,
+    ) -> Result {
+        self.examine(requester, to)?;
+        let may_be_consumed = self.is_changed_since_crash(to);
+        self.file(file)?.is_created &= !may_be_consumed;
+        Ok(())
+    }
+
+    /// Returns whether a program has changed an examined directory since the crash.
+    pub(super) fn is_changed_since_crash(&self, dir: &ObjectName) -> bool {
+        let ctime = self.files.get(&object_key(dir)).and_then(|it| it.ctime?);
+        ctime.is_some_and(|ctime| ctime >= self.crash_of(dir))
     }
 
     /// The log may need the space of deleted files that were closed just before the crash.
