@@ -324,8 +324,9 @@ long mfs_vfs_decode(const struct mfs_object *object, struct path *path)
 	return 0;
 }
 
-static long commit_file(const struct path *path, bool keeps_error)
+static long commit_file(const struct path *path, bool is_early)
 {
+	struct super_block *sb = d_real_inode(path->dentry)->i_sb;
 	struct file *file;
 	long error;
 
@@ -334,20 +335,23 @@ static long commit_file(const struct path *path, bool keeps_error)
 	if (error)
 		return -EAGAIN;
 	error = vfs_fsync(file, false);
-	if (keeps_error && (error == -EIO || error == -ENOSPC || error == -EDQUOT))
+	if (is_early && (error == -EIO || error == -ENOSPC || error == -EDQUOT))
 		mapping_set_error(file->f_mapping, error);
+	/* An unlink would erase the file from the tree log, as if it had never been created. */
+	if (is_early && !error && sb->s_magic == BTRFS_SUPER_MAGIC)
+		error = sb->s_op->sync_fs(sb, 1);
 	__fput_sync(file);
 	return error == -EINVAL ? -EAGAIN : error;
 }
 
-static long commit(const struct mfs_object *object, bool whole, bool keeps_error)
+static long commit(const struct mfs_object *object, bool whole, bool is_early)
 {
 	struct vfsmount *mnt;
 	struct path path;
 	long error = whole ? -EAGAIN : mfs_vfs_decode(object, &path);
 
 	if (!error) {
-		error = commit_file(&path, keeps_error);
+		error = commit_file(&path, is_early);
 		path_put(&path);
 	}
 	if (error == -EAGAIN) {
