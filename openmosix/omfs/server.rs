@@ -196,6 +196,11 @@ impl ServedLane {
             return Ok(());
         };
         leases::hear(session.holder, request.is(OpCode::Hello));
+        // The first request of a hard mount must not wait for a poll. A late one must not undo it.
+        let is_hard = operation.flags & Operation::HARD != 0;
+        if is_hard && !session.is_hard() || request.is(OpCode::Hello) || request.is(OpCode::Poll) {
+            session.set_hard(is_hard);
+        }
         if restart::may_delay() {
             // Other programs may be waiting for this lease. Its second release has no effect.
             if request.release.handle != 0 {

@@ -12,8 +12,6 @@ pub(crate) mod flag {
     pub(crate) const LEASE_REQUIRED: u32 = 2;
     /// Wait for a recall before replying.
     pub(crate) const POLL_WAIT: u32 = 1;
-    /// In a greeting or a poll: the client waits for this server without a limit.
-    pub(crate) const SESSION_HARD: u32 = 2;
     /// In a poll: the client has no change in flight, and sends none.
     pub(crate) const POLL_QUIET: u32 = 4;
     /// Commit the whole file system of the object.

@@ -72,7 +72,6 @@ pub(crate) enum FileOp<'a> {
     Nothing,
     /// Opens a session.
     Hello {
-        is_hard: bool,
         /// The boot of the server that the client knew last, or zero.
         boot: u64,
         /// The boot that it has greeted last. It differs after an incomplete recovery.
@@ -80,7 +79,6 @@ pub(crate) enum FileOp<'a> {
     },
     Poll {
         wait: bool,
-        is_hard: bool,
         is_quiet: bool,
     },
     /// Writes the object `at`, or its whole file system, to the disk.
@@ -415,13 +413,11 @@ impl FileRequest {
             match OpCode::new(self.code).ok_or(InvalidFileRequest::UnknownCode)? {
                 OpCode::Withdraw => FileOp::Nothing,
                 OpCode::Hello => FileOp::Hello {
-                    is_hard: flags & flag::SESSION_HARD != 0,
                     boot: self.pos,
                     greeted: self.pos2,
                 },
                 OpCode::Poll => FileOp::Poll {
                     wait: flags & flag::POLL_WAIT != 0,
-                    is_hard: flags & flag::SESSION_HARD != 0,
                     is_quiet: flags & flag::POLL_QUIET != 0,
                 },
                 OpCode::Commit => FileOp::Commit {

@@ -273,6 +273,8 @@ pub(crate) struct OperationParts<'a> {
 impl<'a> Operation<'a> {
     /// The reply's data consists of whole pages; the last one is padded with zeros.
     pub(crate) const PAGES: u16 = 1;
+    /// The client waits for this server without a limit.
+    pub(crate) const HARD: u16 = 2;
 
     /// Takes `rest` apart.
     pub(crate) fn parts(&self) -> Result<OperationParts<'a>, Malformed> {

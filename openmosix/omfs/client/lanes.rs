@@ -449,11 +449,8 @@ impl FileServer {
             let to = &mut Growing(&mut head);
             let mut operation = Operation {
                 session: self.session_id(generation),
-                flags: if incoming.count() > 0 {
-                    Operation::PAGES
-                } else {
-                    0
-                },
+                flags: (u16::from(incoming.count() > 0) * Operation::PAGES)
+                    | (u16::from(self.needs_log()) * Operation::HARD),
                 slot: identity.slot.unwrap_or(0),
                 room: call.room() as u32,
                 uid: user.uid,

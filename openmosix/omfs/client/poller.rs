@@ -156,9 +156,8 @@ impl FileServer {
         let may_wait = self
             .term()
             .is_running(sent + u64::from(POLL_WAIT_MS + REPLY_MS));
-        let flags = self.session_flags()
-            | (u32::from(may_wait) * flag::POLL_WAIT)
-            | (u32::from(is_quiet) * flag::POLL_QUIET);
+        let flags =
+            (u32::from(may_wait) * flag::POLL_WAIT) | (u32::from(is_quiet) * flag::POLL_QUIET);
         let mut recalls = [0; RECALL_BATCH * size_of::<u64>()];
         let result = self.send_poll(&lane, generation, flags, &mut recalls)?;
         if result & polled::RENEWED != 0 {

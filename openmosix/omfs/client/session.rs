@@ -50,10 +50,7 @@ use crate::{
         workqueue, //
     },
     wire::{
-        file_ops::{
-            flag,
-            OpCode, //
-        },
+        file_ops::OpCode,
         files::{
             option,
             FileReply,
@@ -315,15 +312,12 @@ impl FileServer {
     ///
     /// While openMosix is off here, no server can answer, and no mount may be left for `umount -f`.
     pub(super) fn is_hard(&self) -> bool {
-        (self.is_logging() || !self.log.is_empty())
-            && crate::cluster::id_self().is_some()
-            && !self.state.lock().is_abandoned
+        self.needs_log() && crate::cluster::id_self().is_some() && !self.state.lock().is_abandoned
     }
 
-    /// Returns the flags of a greeting or a poll.
-    pub(super) fn session_flags(&self) -> u32 {
-        let is_hard = self.is_logging() || !self.log.is_empty();
-        u32::from(is_hard) * flag::SESSION_HARD
+    /// Returns whether a hard mount exists, or has left changes in the log.
+    pub(super) fn needs_log(&self) -> bool {
+        self.is_logging() || !self.log.is_empty()
     }
 
     /// Returns whether a request should wait for a server that it cannot reach. A hard mount makes
@@ -499,7 +493,7 @@ impl FileServer {
     #[inline(never)]
     fn greet(&'static self, lane: &Connection, generation: u32, limit: Deadline) -> Result {
         let sent = lease_clock();
-        let mut call = FileCall::new(OpCode::Hello, self.session_flags());
+        let mut call = FileCall::new(OpCode::Hello, 0);
         call.request_mut().pos = self.state.lock().restored_boot;
         call.request_mut().pos2 = self.state.lock().boot;
         let deadline = Deadline::ms(REPLY_MS).min(limit);

@@ -221,24 +221,15 @@ impl Execution<'_> {
         })?;
         match op {
             FileOp::Nothing => Ok(0),
-            FileOp::Hello {
-                is_hard,
-                boot,
-                greeted,
-            } => {
-                self.session.set_state(is_hard, self.session.is_quiet());
+            FileOp::Hello { boot, greeted } => {
                 self.session.set_known_boots([boot, greeted]);
-                restart::greet(if is_hard { boot } else { 0 });
+                restart::greet(if self.session.is_hard() { boot } else { 0 });
                 self.response.reply.pos = restart::boot();
                 vfs::boot_time(&mut self.response.reply.before);
                 Ok(0)
             }
-            FileOp::Poll {
-                wait,
-                is_hard,
-                is_quiet,
-            } => {
-                self.session.set_state(is_hard, is_quiet);
+            FileOp::Poll { wait, is_quiet } => {
+                self.session.set_quiet(is_quiet);
                 self.session.note_poll();
                 self.poll(wait)
             }

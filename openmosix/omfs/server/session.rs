@@ -333,12 +333,14 @@ impl FileSession {
         Some(rights)
     }
 
-    /// Records what a greeting or a poll says about the client.
-    pub(super) fn set_state(&self, is_hard: bool, is_quiet: bool) {
+    pub(super) fn set_hard(&self, is_hard: bool) {
         if self.is_hard.xchg(is_hard, Relaxed) != is_hard && is_hard {
             self.update_holders();
         }
         vfs::set_hard(self.node.get(), is_hard);
+    }
+
+    pub(super) fn set_quiet(&self, is_quiet: bool) {
         self.is_quiet.store(is_quiet, Relaxed);
     }
 
@@ -362,9 +364,12 @@ impl FileSession {
             && (disks.try_create_and_insert(device, revision, GFP_KERNEL)).is_ok()
     }
 
+    /// Has the client's records updated by the worker, or by its next lock if that comes first.
     fn update_holders(&self) {
-        let disks = self.locked_disks.lock();
-        disks.keys().copied().for_each(holders::note_change);
+        for (device, revision) in self.locked_disks.lock().iter_mut() {
+            *revision = u64::MAX;
+            holders::note_change(*device);
+        }
     }
 
     pub(super) fn note_poll(&self) {

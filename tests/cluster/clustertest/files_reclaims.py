@@ -345,14 +345,23 @@ def hardened_session(cluster):
     def is_recorded():
         return not cluster[1].run(["getfattr", "-n", "trusted.mfs.holders", DISK])["status"]
 
-    with fileops.exported(cluster, 2):
-        changed = cluster[1].must(["stat", "-c", "%z", DISK])
-        cluster[2].shell(f"flock 0 <{seen_from(2)}")
-        expect("a soft client is recorded", False, is_recorded(), 1)
-        cluster[2].shell("mkdir /tmp/hard; mount -t mfs -o hard mfs /tmp/hard; ls /tmp/hard/1")
-        until(lambda: "the client is not recorded", is_recorded)
-        expect("the root's ctime", changed, cluster[1].must(["stat", "-c", "%z", DISK]), 1)
-        cluster[2].shell("umount -R /tmp/hard; rmdir /tmp/hard")
+    for locks_again in (False, True):
+        # After a hard mount, a session stays hard until its next poll.
+        with fileops.switched_off(cluster, 1):
+            pass
+        with fileops.exported(cluster, 2):
+            changed = cluster[1].must(["stat", "-c", "%z", DISK])
+            cluster[2].shell(f"flock 0 <{seen_from(2)}")
+            expect("a soft client is recorded", False, is_recorded(), 1)
+            cluster[2].shell("mkdir /tmp/hard; mount -t mfs -o hard mfs /tmp/hard; ls /tmp/hard/1")
+            try:
+                if locks_again:
+                    cluster[2].shell(f"flock 0 </tmp/hard/1{DISK}")
+                    expect("the first lock of the hard mount is recorded", True, is_recorded(), 1)
+                until(lambda: "the client is not recorded", is_recorded)
+                expect("the root's ctime", changed, cluster[1].must(["stat", "-c", "%z", DISK]), 1)
+            finally:
+                cluster[2].shell("umount -R /tmp/hard; rmdir /tmp/hard")
 
 
 def restored_elsewhere(cluster):
