@@ -92,7 +92,7 @@ int mfs_update_time(struct inode *inode, enum fs_update_time type, unsigned int 
 			mfs_inode(inode)->touched = true;
 		}
 		mfs_unpin_lease(inode);
-	} else if (mfs_lease(inode, false)) {
+	} else if (mfs_lease(inode, false) || S_ISLNK(inode->i_mode)) {
 		mfs_do(inode, &(struct mfs_call){ .request = { .code = MFS_GETATTR, .flags = true } });
 	}
 	return 0;
