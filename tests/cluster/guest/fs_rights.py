@@ -160,7 +160,8 @@ ATTEMPTS = (
     lambda case, flags: case.root.write("g", b"more"),
     lambda case, flags: case.root.setfl("g", 0),
     lambda case, flags: case.root.open("g", "f", os.O_RDONLY | os.O_TRUNC),
-    lambda case, flags: case.root.write("f", b"x"),
+    # Unlike a local file system, oMFS also refuses this write to an append-only file.
+    lambda case, flags: flags == 0x10 and case.root.write("f", b"x"),
     lambda case, flags: case.root.ftruncate("f", 1),
     lambda case, flags: case.root.truncate("f", 1),
     lambda case, flags: case.root.chmod("f", 0o600),
