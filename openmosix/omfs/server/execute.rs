@@ -443,11 +443,13 @@ impl Execution<'_> {
         let is_kept = self.wants(option::ORPHANS)
             && self.session.is_hard()
             && vfs::access(dir, MAY_WRITE | MAY_EXEC, false).is_ok();
-        let is_needed = is_kept || orphans::has_other_keepers(self.session);
+        let is_needed =
+            is_kept || self.wants(option::RESTORE) || orphans::has_other_keepers(self.session);
         let Some(Ok(victim)) = is_needed.then(|| self.folders.lookup(dir, name)) else {
             return remove();
         };
         fresh::before_removal(self.session, &victim);
+        let remove = &|| survivors::follow_removal(self.request, &victim, remove);
         let result = if is_kept {
             orphans::keep_during(self.session, &victim, remove)
         } else {

@@ -6,9 +6,10 @@
 //! this record, a client would create a file again whose removal another client has just repeated.
 //! A recovery looks up all its names before its first change.
 //!
-//! The record of a directory holds only while no program has changed it. A program may have consumed
-//! a file that the crash has left empty, and its creator then has to make it again.
+//! The record of a directory holds only while no program has changed or removed it. A program may have
+//! consumed a file that the crash has left empty, and its creator then has to make it again.
 
+use super::handles::without_recalls;
 use crate::{
     sys::mfs::vfs::{
         self,
@@ -31,6 +32,7 @@ use crate::{
 };
 use kernel::{
     bindings::{
+        RENAME_EXCHANGE,
         S_IFDIR,
         S_IFMT, //
     },
@@ -46,10 +48,20 @@ use kernel::{
 /// The limit for one boot. A further file may be created again after its removal.
 const MAX_FILES: usize = 250_000;
 
+/// The condition under which a record holds.
+#[derive(Clone, Copy, PartialEq)]
+enum Validity {
+    /// The file is no directory, or a recovery has removed it.
+    Always,
+    /// The directory has the modification time that the recoveries have left.
+    Until(i128),
+    /// A program has changed the directory.
+    Never,
+}
+
 struct Survivor {
     ctime: FileTime,
-    /// The modification time after the last change by a recovery, unless a program has made one before.
-    mtime: Option<i128>,
+    validity: Validity,
     /// The only node whose recovery has found the file.
     finder: Option<NodeId>,
 }
@@ -80,7 +92,7 @@ pub(super) fn exchange(node: NodeId, request: &FileRequest, reply: &mut FileRepl
         survivors.note_found(&reply.object, &reply.found.attr, node);
     } else if request.is(OpCode::Getattr) {
         let is_valid = |known: &&Survivor| {
-            target.mode & S_IFMT != S_IFDIR || known.mtime == Some(target.times.mtime.to_ns())
+            [Validity::Always, Validity::of(target)].contains(&known.validity)
         };
         let known = survivors.files.get(&object_key(&request.at));
         if let Some(known) = known.filter(is_valid).filter(|it| it.finder != Some(node)) {
@@ -101,9 +113,29 @@ pub(super) fn follow<T>(
     let before = is_followed.then(|| mtime_of(path));
     let result = work();
     if let Some(before) = before {
-        note_change(object, before, mtime_of(path));
+        note_change(object, before, Validity::Until(mtime_of(path)));
     }
     result
+}
+
+/// Runs `remove`, and keeps the record of `victim` valid if a recovery removes that directory with it.
+#[inline(never)]
+pub(super) fn follow_removal(
+    request: &FileRequest,
+    victim: &VfsPath,
+    remove: &dyn Fn() -> Result<i64>,
+) -> Result<i64> {
+    let mut object = ObjectName::default();
+    let is_followed = request.wants(option::RESTORE)
+        && request.flags & RENAME_EXCHANGE == 0
+        && vfs::is_directory(victim.inode())
+        && without_recalls(|| vfs::encode(victim, &mut object)).is_ok();
+    let before = is_followed.then(|| mtime_of(victim));
+    remove().inspect(|_| {
+        if let Some(before) = before {
+            note_change(&object, before, Validity::Always);
+        }
+    })
 }
 
 #[inline(never)]
@@ -114,13 +146,24 @@ fn mtime_of(path: &VfsPath) -> i128 {
 }
 
 #[inline(never)]
-fn note_change(object: &ObjectName, before: i128, after: i128) {
+fn note_change(object: &ObjectName, before: i128, after: Validity) {
     let Some(mut survivors) = SURVIVORS.as_ref().map(|it| it.lock()) else {
         return;
     };
     if let Some(known) = survivors.files.get_mut(&object_key(object)) {
         // A rename within one directory reports its change twice.
-        known.mtime = (known.mtime.filter(|it| [before, after].contains(it))).map(|_| after);
+        let is_valid = [Validity::Until(before), after].contains(&known.validity);
+        known.validity = if is_valid { after } else { Validity::Never };
+    }
+}
+
+impl Validity {
+    /// Returns the condition for a file with `attr`, which is empty if the file is gone.
+    fn of(attr: &FileAttributes) -> Self {
+        match attr.mode & S_IFMT {
+            S_IFDIR => Self::Until(attr.times.mtime.to_ns()),
+            _ => Self::Always,
+        }
     }
 }
 
@@ -133,7 +176,7 @@ impl Survivors {
         } else if attr.mode != 0 && self.count < MAX_FILES {
             let survivor = Survivor {
                 ctime: attr.times.ctime,
-                mtime: Some(attr.times.mtime.to_ns()),
+                validity: Validity::of(attr),
                 finder: Some(node),
             };
             let added = self.files.try_create_and_insert(key, survivor, GFP_KERNEL);

@@ -78,6 +78,28 @@ def early_consumer(cluster):
         expect("the rescued file", "mail", cluster[1].shell(f"cat {DISK}/*/mail.*.mfs-rescued"), 1)
 
 
+def consumed_directory(cluster):
+    """The writer of a file is told if a program removes its directory between the crash and its recovery"""
+    with hard(cluster, 2, 3):
+        for script, status in (("printf job >spool/job", 1), ("printf job >job; mv job spool; touch next", 1),
+                               ("printf job >spool/job; rm spool/job", 0)):
+            cluster[1].shell(f"mkdir {DISK}/spool; sync")
+            with followed_by_crash(cluster, "rm -r spool", status=status):
+                cluster[2].shell(f"cd {seen_from(2)}; {script}")
+                cluster[3].shell(f"touch {seen_from(3)}/spool/other")
+                cluster[1].must(["sync", DISK + "/spool"])
+
+
+def removed_directory(cluster):
+    """No loss is reported if another client has removed a new file with its directory before the crash"""
+    with hard(cluster, 2, 3):
+        cluster[1].shell(f"mkdir {DISK}/spool; sync")
+        with followed_by_crash(cluster):
+            cluster[2].shell(f"printf job >{seen_from(2)}/spool/job")
+            cluster[3].shell(f"cd {seen_from(3)}; cat spool/job; rm -r spool")
+        expect("the files", "", cluster[1].shell(f"find {DISK} -name 'spool' -o -name 'job*'"), 1)
+
+
 def replaced_while_open(cluster):
     """An open file outlasts its replacement by another client, a crash, and that client's recovery"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (reader,):
@@ -92,5 +114,5 @@ def replaced_while_open(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (consumed_files, emptied_places, early_consumer, replaced_while_open):
+    for run in (consumed_files, emptied_places, early_consumer, consumed_directory, removed_directory, replaced_while_open):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is consumed_files)

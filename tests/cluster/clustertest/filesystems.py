@@ -35,7 +35,8 @@ LEASED = ("files/retries", "files/killed", "files/policy", "files/local-calls", 
           "files/kept/shutdown", "files/kept/freeze", "files/kept/readers", "files/some/exercised",
           "files/hard/changes", "files/hard/descriptors", "files/hard/in-doubt", "files/hard/orphans",
           "files/hard/refused-writeback", "files/hard/torn-index", "files/hard/postponed-record",
-          "files/hard/consumed-files", "files/hard/emptied-places", "files/hard/replaced-while-open", "files/views/retained")
+          "files/hard/consumed-*", "files/hard/emptied-places", "files/hard/removed-directory",
+          "files/hard/replaced-while-open", "files/views/retained")
 # oMFS grants no leases on an overlay, and guests open no files there from their cache.
 SCENARIOS = {"xfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED, "files/hard/ended-wait", "files/hard/failed-disk"),
              "btrfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED, "files/hard/refused-batches", "files/hard/remounted"),

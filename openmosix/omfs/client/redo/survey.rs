@@ -163,10 +163,15 @@ impl LogSurvey {
         Ok(())
     }
 
-    /// Returns whether a program has changed an examined directory since the crash.
+    /// Returns whether a program has changed an examined directory since the crash, or may have removed
+    /// it. One that the log deletes was empty before the crash.
     pub(super) fn is_changed_since_crash(&self, dir: &ObjectName) -> bool {
-        let ctime = self.files.get(&object_key(dir)).and_then(|it| it.ctime?);
-        ctime.is_some_and(|ctime| ctime >= self.crash_of(dir))
+        let file = self.files.get(&object_key(dir));
+        file.is_some_and(|file| match file.ctime {
+            Some(Some(ctime)) => ctime >= self.crash_of(dir),
+            Some(None) => !file.is_deleted,
+            None => false,
+        })
     }
 
     /// The log may need the space of deleted files that were closed just before the crash.
