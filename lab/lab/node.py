@@ -52,6 +52,9 @@ class Node:
         append = APPEND % (self.number, config["accel"])
         with open("/proc/cpuinfo", encoding="utf-8") as cpuinfo:
             append += accel.clock_argument(config["accel"], cpuinfo.read())
+        if config["accel"] == "tcg":
+            # QEMU can abort if a CPU accesses its APIC while another sizes the PCI BARs. init starts the others.
+            append += " maxcpus=1"
         if config.get("debug"):
             # On a busy host, the initcalls outlast the fixed 30 seconds of this self-test.
             append += " initcall_blacklist=rcu_tasks_verify_schedule_work"
