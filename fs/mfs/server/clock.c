@@ -9,6 +9,8 @@
 #include "server.h"
 
 static ktime_t boot_time = KTIME_MAX;
+/* No disk is mounted before this uptime. It offsets the error of a hardware clock that counts seconds. */
+static ktime_t earliest_mount;
 
 /* Runs under the timekeeper's lock: once at its registration, and then after each update. */
 static int note_step(struct notifier_block *block, unsigned long was_set, void *data)
@@ -22,7 +24,7 @@ static int note_step(struct notifier_block *block, unsigned long was_set, void *
 
 void mfs_vfs_boot_time(struct timespec64 *time)
 {
-	*time = ktime_to_timespec64(READ_ONCE(boot_time));
+	*time = ktime_to_timespec64(ktime_add_safe(READ_ONCE(boot_time), earliest_mount));
 }
 
 static int __init start_clock(void)
@@ -32,3 +34,10 @@ static int __init start_clock(void)
 	return pvclock_gtod_register_notifier(&steps);
 }
 fs_initcall(start_clock);
+
+static int __init note_uptime(void)
+{
+	earliest_mount = ktime_get_coarse();
+	return 0;
+}
+late_initcall(note_uptime);
