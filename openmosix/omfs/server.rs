@@ -12,18 +12,21 @@ mod failed_disks;
 mod files;
 mod fresh;
 mod handles;
+mod handover;
 pub(super) mod holders;
 pub(super) mod leases;
 mod lock_history;
 mod locks;
 mod missing_disks;
 pub(super) mod orphans;
+mod recent;
 pub(super) mod reclaim;
 pub(super) mod restart;
 pub(super) mod session;
 pub(super) mod shares;
 pub(super) mod shutdown;
 mod survivors;
+mod vacancies;
 
 use super::export::{
     ServedRights,
@@ -87,10 +90,12 @@ const KEPT_BYTES: usize = 64 << 10;
 pub(super) fn start() -> Result {
     failed_disks::start()?;
     fresh::start()?;
+    handover::start()?;
     holders::start()?;
     lock_history::start()?;
     missing_disks::start()?;
     survivors::start()?;
+    vacancies::start()?;
     orphans::start()?;
     reclaim::start()?;
     session::start()

@@ -16,6 +16,8 @@ pub(crate) mod flag {
     pub(crate) const POLL_QUIET: u32 = 4;
     /// Commit the whole file system of the object.
     pub(crate) const COMMIT_ALL: u32 = 1;
+    /// The commit that the server has demanded has failed.
+    pub(crate) const COMMIT_FAILED: u32 = 2;
     /// The data is the sender's table of users.
     pub(crate) const USERS_TABLE: u32 = 1;
     /// The sender shares files with the receiver only if their users do not conflict.
@@ -116,4 +118,5 @@ op_codes! {
     Exclusive = 49, 0;
     Locate = 50, 0;
     Sweep = 51, 0;
+    Committed = 52, 0;
 }

@@ -85,6 +85,11 @@ pub(crate) enum FileOp<'a> {
     Commit {
         whole: bool,
     },
+    /// Reports the end of the commit that a poll has demanded with the `ticket` in its reply's `pos`.
+    Committed {
+        ticket: u64,
+        has_failed: bool,
+    },
     /// Frees the client's deleted files that it has not mentioned in this session.
     Sweep,
     Release(Records<'a, HandleRelease>),
@@ -345,6 +350,12 @@ impl FileRequest {
         self.has(MODIFIES)
     }
 
+    /// Returns whether the operation writes at the end of its file, wherever that is.
+    pub(crate) fn appends(&self) -> bool {
+        const RWF_APPEND: u32 = 0x10;
+        self.is(OpCode::Write) && self.flags & RWF_APPEND != 0 && !self.wants(option::UNDER_LEASE)
+    }
+
     /// Returns whether a read-only export refuses the operation.
     pub(crate) fn needs_write_access(&self) -> bool {
         self.modifies()
@@ -409,6 +420,11 @@ impl FileRequest {
         if self.wants(option::UNDER_LEASE) {
             ensure(self.touches_content() && self.handle != 0 && self.times.are_valid())?;
         }
+        if self.wants(option::KEEP_TIMES) {
+            ensure(
+                self.is(OpCode::Write) && self.wants(option::RESTORE) && self.times.are_valid(),
+            )?;
+        }
         Ok(
             match OpCode::new(self.code).ok_or(InvalidFileRequest::UnknownCode)? {
                 OpCode::Withdraw => FileOp::Nothing,
@@ -422,6 +438,10 @@ impl FileRequest {
                 },
                 OpCode::Commit => FileOp::Commit {
                     whole: flags & flag::COMMIT_ALL != 0,
+                },
+                OpCode::Committed => FileOp::Committed {
+                    ticket: self.pos,
+                    has_failed: flags & flag::COMMIT_FAILED != 0,
                 },
                 OpCode::Sweep => FileOp::Sweep,
                 OpCode::Release => {

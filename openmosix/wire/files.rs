@@ -166,7 +166,8 @@ shared_records! {
         time: i64,
         /// With [`option::LOGGED`], the modification time of the target before the operation. For
         /// a greeting, the earliest time that this boot can have given a file. For a restoring
-        /// `Getattr`, the first change time of a file that another node's recovery has found.
+        /// `Getattr`, the first change time of a file that another node's recovery has found, or
+        /// the latest possible time if a program has removed it since.
         before: FileTime,
         /// The name of `found`.
         object: ObjectName,
@@ -213,6 +214,8 @@ pub(crate) mod option {
     pub(crate) const LOGGED: u64 = 128;
     /// The removal or rename deletes a file that the client has open.
     pub(crate) const ORPHANS: u64 = 256;
+    /// A restoring write without a lease gives the file the `times` of the request.
+    pub(crate) const KEEP_TIMES: u64 = 512;
 }
 
 message! {

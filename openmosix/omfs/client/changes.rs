@@ -17,7 +17,6 @@ use crate::{
     wire::{
         file_ops::OpCode,
         files::{
-            option,
             FileAttributes,
             FileRequest,
             FileTimes,
@@ -47,16 +46,8 @@ use kernel::{
     },
 };
 
-/// `RWF_APPEND`.
-const APPEND: u32 = 0x10;
-
 /// `FALLOC_FL_COLLAPSE_RANGE` and `FALLOC_FL_INSERT_RANGE`.
 const SHIFTING_MODES: u32 = 0x28;
-
-/// Returns whether `request` writes at the end of its file, wherever that is.
-pub(super) fn appends(request: &FileRequest) -> bool {
-    request.is(OpCode::Write) && request.flags & APPEND != 0 && !request.wants(option::UNDER_LEASE)
-}
 
 /// Returns whether `request` moves the content of its file.
 pub(super) fn shifts(request: &FileRequest) -> bool {
@@ -259,7 +250,7 @@ impl ChangeOutcome {
             time: reply.time.into(),
             before: reply.before.to_ns(),
             times: created.map_or(reply.target.attr.times, |_| reply.found.attr.times),
-            pos: if appends(request) {
+            pos: if request.appends() {
                 reply.pos.saturating_sub(len as u64)
             } else {
                 request.pos

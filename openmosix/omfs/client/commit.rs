@@ -4,7 +4,6 @@
 
 use super::{
     changes::{
-        appends,
         Change,
         Effect, //
     },
@@ -41,7 +40,14 @@ use kernel::{
     impl_has_delayed_work, new_delayed_work,
     prelude::*,
     rbtree::RBTree,
-    sync::Arc,
+    sync::{
+        atomic::{
+            Atomic,
+            Full,
+            Release, //
+        },
+        Arc, //
+    },
     workqueue::{
         DelayedWork,
         WorkItem, //
@@ -76,7 +82,7 @@ fn changed_files(entry: &LogEntry) -> impl Iterator<Item = ObjectName> {
 }
 
 fn note_committed(entry: &LogEntry) {
-    if let Some(outcome) = entry.outcome.filter(|_| appends(&entry.change.request)) {
+    if let Some(outcome) = entry.outcome.filter(|_| entry.change.request.appends()) {
         entry
             .change
             .cache
@@ -105,6 +111,8 @@ enum DiskTrouble {
 #[pin_data]
 pub(super) struct Committer {
     server: &'static FileServer,
+    /// The ticket of the commit that the server waits for, or zero.
+    demand: Atomic<u64>,
     #[pin]
     work: DelayedWork<Committer>,
 }
@@ -115,7 +123,11 @@ impl_has_delayed_work! {
 
 impl Committer {
     pub(super) fn new(server: &'static FileServer) -> Result<Arc<Self>> {
-        let committer = pin_init!(Self { server, work <- new_delayed_work!("Committer::work") });
+        let committer = pin_init!(Self {
+            server,
+            demand: Atomic::new(0),
+            work <- new_delayed_work!("Committer::work"),
+        });
         Arc::pin_init(committer, GFP_KERNEL)
     }
 
@@ -180,6 +192,18 @@ impl Committer {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Ends the server's wait for `ticket`, which has a time limit in case this fails.
+    #[inline(never)]
+    fn answer(&self, ticket: u64, has_failed: bool) {
+        let flags = u32::from(has_failed) * flag::COMMIT_FAILED;
+        let (cred, mut call) = (
+            task::current_cred(),
+            FileCall::new(OpCode::Committed, flags),
+        );
+        call.request_mut().pos = ticket;
+        let _ = Requester::new(self.server, &cred).send(&ObjectName::default(), &mut call);
     }
 
     /// Reports the changes that `is_lost` selects, and keeps the data that still matters.
@@ -255,13 +279,16 @@ impl WorkItem for Committer {
     type Pointer = Arc<Committer>;
 
     fn run(this: Arc<Committer>) {
-        let (server, log) = (this.server, &this.server.log);
+        let (server, log, demand) = (this.server, &this.server.log, this.demand.xchg(0, Full));
         let (generation, clock) = (server.term().generation, log.clock());
         let result = match this.commit(clock) {
             // A recovery has repeated the changes meanwhile.
             _ if generation != server.term().generation => Ok(()),
             troubles => troubles.and_then(|it| this.trim(clock, &it)),
         };
+        if demand != 0 {
+            this.answer(demand, result.is_err());
+        }
         if let Err(error) = result {
             pr_warn_ratelimited!(
                 "node {} cannot write recent changes to its disk: {error:?}\n",
@@ -327,6 +354,14 @@ impl FileServer {
                 self.node
             );
         }
+    }
+
+    /// Has the log committed for another client, which wants to change a file in it.
+    pub(super) fn commit_on_demand(&self, ticket: u64) {
+        if let Some(committer) = self.committer.as_ref() {
+            committer.demand.store(ticket, Release);
+        }
+        self.schedule_commit(true);
     }
 
     /// Has the log committed soon, or at once if that `is_urgent`. Does not sleep.

@@ -7,7 +7,6 @@
 
 use super::{
     changes::{
-        appends,
         shifts, //
     },
     lanes::RequestId,
@@ -89,7 +88,7 @@ impl Doubt {
         }
         *call.reply_mut() = FileReply::default();
         call.set_covering_lease(0);
-        if appends(call.request()) {
+        if call.request().appends() {
             call.reply_mut().result = call.size() as i64;
             call.reply_mut().pos = call.request().pos + call.size() as u64;
         }
@@ -119,7 +118,7 @@ impl Doubt {
             OpCode::Create | OpCode::Mkdir | OpCode::Mknod | OpCode::Symlink => {
                 self.undo_creation(server, requester, call).and(Ok(false))
             }
-            _ if appends(request) => {
+            _ if request.appends() => {
                 has_appended(requester, target.ok_or(EINVAL)?, call, self.sent_at)
             }
             _ if shifts(request) => Err(EIO),

@@ -7,7 +7,6 @@
 
 use super::{
     changes::{
-        appends,
         Change,
         ChangeOutcome,
         Effect,
@@ -299,7 +298,7 @@ impl PendingChange {
         if !self.end(Some(outcome), Some(call.generation())) {
             return false;
         }
-        if let ([Some(file), ..], true) = (call.inodes(), appends(call.request())) {
+        if let ([Some(file), ..], true) = (call.inodes(), call.request().appends()) {
             server.schedule_commit(file.state().note_append(outcome.pos, outcome.len as u64));
         }
         if effect != Effect::Opaque {

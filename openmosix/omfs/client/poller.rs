@@ -146,6 +146,9 @@ impl FileServer {
             &RequestId::unordered(self),
             deadline,
         )?;
+        if call.reply().pos != 0 {
+            self.commit_on_demand(call.reply().pos);
+        }
         Some(call.reply().result).filter(|it| *it >= 0).ok_or(EIO)
     }
 

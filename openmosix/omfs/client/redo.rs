@@ -14,7 +14,6 @@ mod survey;
 
 use super::{
     changes::{
-        appends,
         Change,
         ChangeOutcome,
         Effect,
@@ -111,7 +110,7 @@ impl OpenTarget {
     fn is_destroyed_by(&self, request: &FileRequest) -> bool {
         match OpCode::new(request.code) {
             Some(OpCode::Truncate) => request.len < self.end,
-            Some(OpCode::Write) => request.pos < self.end && !appends(request),
+            Some(OpCode::Write) => request.pos < self.end && !request.appends(),
             _ => request.pos < self.end && request.flags & !KEEP_SIZE != 0,
         }
     }
@@ -250,22 +249,19 @@ impl Redo {
 
     /// Protects the data that later changes would destroy on the strength of `entry`.
     fn note_lost(&mut self, entry: &LogEntry) -> Result {
-        let request = &entry.change.request;
-        match entry.change.effect {
-            Effect::Content => {
-                let file = self.survey.file(&request.at)?;
-                (file.is_damaged, file.is_lost) = (true, true);
-                return self.queue_rescue(entry);
-            }
-            Effect::Link => self.survey.file(&request.to)?.has_lost_link = true,
-            _ => {}
+        if entry.change.effect != Effect::Content {
+            return Ok(());
         }
-        Ok(())
+        let file = self.survey.file(&entry.change.request.at)?;
+        (file.is_damaged, file.is_lost) = (true, true);
+        self.queue_rescue(entry)
     }
 
     /// Reports a change that cannot be repeated, unless its file is meant to be gone.
     fn give_up(&mut self, entry: &LogEntry, error: Error) -> Result {
-        let change = &entry.change;
+        let (change, requester) = (&entry.change, self.requester(&entry.change));
+        let was_deleted =
+            error == ESTALE && self.survey.was_deleted(requester, &entry.subject())?;
         self.server
             .log
             .set_verdict(entry.serial, RedoDecision::Skip);
@@ -276,7 +272,7 @@ impl Redo {
             Effect::Times => true,
             _ => false,
         };
-        if is_reported || (file.may_be_gone() && error == ESTALE) {
+        if is_reported || was_deleted {
             return Ok(());
         }
         self.server.note_lost_change(change);
@@ -343,7 +339,9 @@ impl Redo {
             self.survey.file(&change.request.at)?.is_rewritten = true;
             let result = self.resend(change, |request| {
                 (request.handle, request.times) = (handle, times);
-                request.options = lease.map_or(0, |_| option::UNDER_LEASE);
+                // Another client's recovery would take a new time for the work of a program.
+                let unleased = u64::from(change.request.appends()) * option::KEEP_TIMES;
+                request.options = lease.map_or(unleased, |_| option::UNDER_LEASE);
                 if request.is(OpCode::Write) {
                     (request.pos, request.len, request.flags) = (pos, outcome.len as u64, 0);
                     request.pos2 = 0;

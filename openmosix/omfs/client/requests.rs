@@ -176,7 +176,7 @@ impl<'a> Requester<'a> {
     }
 
     /// Like [`Self::attributes`]. If the recovery of another node has found the file, also returns the
-    /// change time that it had before that recovery.
+    /// change time that it had before that recovery, or a future one if a program has removed it since.
     #[inline(never)]
     pub(super) fn inspect(
         &self,

@@ -5,16 +5,13 @@
 use super::{
     confine::Confinement,
     described::DescribedFile,
-    failed_disks,
-    fresh,
-    leases,
-    missing_disks,
-    orphans,
-    restart,
+    failed_disks, fresh, handover, leases, missing_disks, orphans, restart,
     session::FileSession,
-    shares,
-    shutdown,
-    survivors, //
+    shares, shutdown, survivors,
+    vacancies::{
+        self,
+        ChangedName, //
+    },
 };
 use crate::{
     error::Growing,
@@ -239,6 +236,10 @@ impl Execution<'_> {
                 self.response.reply.pos = failed_at;
                 Ok(0)
             }
+            FileOp::Committed { ticket, has_failed } => {
+                self.session.commits.answer(ticket, !has_failed);
+                Ok(0)
+            }
             FileOp::Sweep => self.session.orphans.sweep(self.session).and(Ok(0)),
             FileOp::Release(releases) => {
                 releases
@@ -257,7 +258,7 @@ impl Execution<'_> {
             FileOp::Handle(op) if request.wants(option::UNDER_LEASE) => {
                 let mode = LeaseMode::new(request.modifies());
                 leases::under_lease(self.session.holder, request.handle, mode, || {
-                    self.on_handle(op)
+                    handover::follow(self.session, request, || self.on_handle(op))
                 })
             }
             FileOp::Shared(owner, op) => {
@@ -275,7 +276,7 @@ impl Execution<'_> {
             FileOp::Root => self.find(&vfs::root()?),
             FileOp::Object(op) => {
                 let path = self.resolve(&request.at)?;
-                let work = || self.on_object(&path, op);
+                let work = || handover::follow(self.session, request, || self.on_object(&path, op));
                 let result = survivors::follow(request, &request.at, &path, work);
                 self.target.path = Some(path);
                 result
@@ -286,14 +287,16 @@ impl Execution<'_> {
                 if self.wants(option::LEASE_TARGET) {
                     self.target.offer(self.session, &dir);
                 }
-                let work = || self.on_entry(&dir, name, op);
-                let result = survivors::follow(request, &request.at, &dir, work);
+                let is_freed = matches!(op, EntryOp::Remove { .. } | EntryOp::Rename { .. });
+                let changed = ChangedName::new(&request.at, &dir, name, is_freed);
+                let result =
+                    changed.follow(self.session, request, || self.on_entry(&dir, name, op));
                 self.target.path = Some(dir);
                 result
             }
             FileOp::Handle(op) => {
                 self.admit_handle(request.handle, request.needs_write_access())?;
-                self.on_handle(op)
+                handover::follow(self.session, request, || self.on_handle(op))
             }
         }
     }
@@ -397,8 +400,11 @@ impl Execution<'_> {
         };
         let mut due = [0; RECALL_BATCH];
         let count = leases::wait_for_recalls(self.session.holder, ms, &mut due, || {
-            self.session.is_closed() || shutdown::is_closing() != was_closing
+            self.session.is_closed()
+                || shutdown::is_closing() != was_closing
+                || self.session.commits.is_due()
         });
+        self.response.reply.pos = self.session.commits.take();
         for lease in due.iter().take(count) {
             lease.put(&mut Growing(&mut self.response.data))?;
         }
@@ -443,12 +449,14 @@ impl Execution<'_> {
         let is_kept = self.wants(option::ORPHANS)
             && self.session.is_hard()
             && vfs::access(dir, MAY_WRITE | MAY_EXEC, false).is_ok();
-        let is_needed =
-            is_kept || self.wants(option::RESTORE) || orphans::has_other_keepers(self.session);
+        let is_needed = is_kept
+            || self.wants(option::RESTORE)
+            || self.session.is_hard() && self.request.is(OpCode::Rmdir)
+            || orphans::has_other_keepers(self.session);
         let Some(Ok(victim)) = is_needed.then(|| self.folders.lookup(dir, name)) else {
             return remove();
         };
-        fresh::before_removal(self.session, &victim);
+        fresh::before_removal(self.session, self.request, &victim);
         let remove = &|| survivors::follow_removal(self.request, &victim, remove);
         let result = if is_kept {
             orphans::keep_during(self.session, &victim, remove)
@@ -472,7 +480,7 @@ impl Execution<'_> {
                 let file = self.resolve(to)?;
                 return vfs::link(dir, name, &file).inspect(|_| {
                     orphans::release(self.session, &file);
-                    fresh::note_changed(self.session, &file);
+                    fresh::note_changed(self.session, self.request, &file);
                 });
             }
             EntryOp::Remove { directory } => {
@@ -482,8 +490,14 @@ impl Execution<'_> {
                 let new_dir = self.resolve(to)?;
                 let rename = || vfs::rename(dir, name, &new_dir, new_name, flags);
                 let work = || self.displace(&new_dir, new_name, &rename);
-                return survivors::follow(self.request, to, &new_dir, work).inspect(|_| {
-                    fresh::note_renamed(self.session, [(dir, name), (&new_dir, new_name)], flags)
+                let changed = ChangedName::new(to, &new_dir, new_name, false);
+                let result = changed.follow(self.session, self.request, work);
+                return result.inspect(|_| {
+                    fresh::note_renamed(
+                        self.session,
+                        self.request,
+                        [(dir, name), (&new_dir, new_name)],
+                    )
                 });
             }
             EntryOp::Lookup => 0,
@@ -502,7 +516,11 @@ impl Execution<'_> {
         if self.wants(option::LEASE_FOUND) {
             self.found.offer(self.session, &path);
         }
-        self.find_new(&path, self.request.modifies())
+        self.find_new(&path, self.request.modifies())?;
+        if self.session.is_hard() && matches!(op, EntryOp::Mkdir { .. }) {
+            vacancies::note_directory(&self.response.reply.object, &path);
+        }
+        Ok(0)
     }
 
     /// A file may have lost its permissions while it was open. Its owner could restore them anyway.

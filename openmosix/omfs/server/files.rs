@@ -109,6 +109,12 @@ impl Execution<'_> {
             HandleOp::Write { pos, data, .. } if request.wants(option::UNDER_LEASE) => {
                 self.write_back(&file, pos, data)
             }
+            HandleOp::Write { pos, data, .. } if request.wants(option::KEEP_TIMES) => {
+                vfs::delegate_times(&file, true);
+                let result = vfs::write_back(&file, pos, data, &request.times);
+                vfs::delegate_times(&file, false);
+                result.and(Ok(data.len() as i64))
+            }
             HandleOp::Write {
                 mut pos,
                 data,

@@ -8,10 +8,13 @@
 //! The session of a silent hard client stays until it is in the way: until another program wants
 //! one of its locks, or unmounts a file system on which it has files.
 
+mod slots;
+
 use super::{
     execute::Response,
     failed_disks,
     handles::ServedHandles,
+    handover::CommitDemands,
     holders,
     leases,
     orphans::{
@@ -27,15 +30,10 @@ use crate::{
         table::HolderId,
         REVOKE_MS, //
     },
-    link::Connection,
     omfs::{
         export::{
             self,
             ServedRights, //
-        },
-        replay::{
-            ReplaySlot,
-            SlotVerdict, //
         },
         session_timeout_ms,
         users::{
@@ -54,7 +52,6 @@ use crate::{
         },
         wait::{
             poll_until,
-            sleep_ms,
             Deadline, //
         },
         workqueue::{
@@ -63,10 +60,7 @@ use crate::{
         },
     },
     wire::{
-        files::{
-            FileReply,
-            HandleRelease, //
-        },
+        files::HandleRelease,
         id::NodeId, //
     },
 };
@@ -90,6 +84,7 @@ use kernel::{
         WorkItem, //
     },
 };
+use slots::SessionSlot;
 
 /// The interval between two checks for expiry.
 const CHECK_MS: u32 = 1_000;
@@ -103,13 +98,6 @@ const POLL_MS: u32 = 10;
 
 /// How long an unmount waits for the server's own work on behalf of clients that are gone.
 const DRAIN_MS: u32 = 10_000;
-
-#[derive(Default)]
-struct SessionSlot {
-    replay: ReplaySlot<FileReply>,
-    /// The lane of the running request.
-    lane: Option<Arc<Connection>>,
-}
 
 /// See the module documentation.
 #[pin_data]
@@ -134,6 +122,8 @@ pub(crate) struct FileSession {
     known_boots: [Atomic<u64>; 2],
     /// The number of running requests, except polls.
     running: Atomic<u32>,
+    #[pin]
+    pub(super) commits: CommitDemands,
     #[pin]
     pub(super) orphans: OrphanSweeper,
     #[pin]
@@ -274,6 +264,7 @@ impl FileSession {
                 is_restored: Atomic::new(false),
                 known_boots: [0, 0].map(Atomic::new),
                 running: Atomic::new(0),
+                commits <- CommitDemands::new(),
                 orphans <- OrphanSweeper::new(),
                 handles <- ServedHandles::new(*holder),
                 locked_disks <- new_mutex!(RBTree::new(), "FileSession::locked_disks"),
@@ -505,18 +496,6 @@ impl FileSession {
         grants::wake_waiters();
     }
 
-    /// Ends the lanes of the running requests. That cancels a wait for a lock.
-    fn end_lanes(&self) {
-        for lane in self
-            .slots
-            .lock()
-            .iter()
-            .filter_map(|slot| slot.lane.as_ref())
-        {
-            lane.shutdown();
-        }
-    }
-
     pub(super) fn is_closed(&self) -> bool {
         self.closed.load(Relaxed)
     }
@@ -526,49 +505,6 @@ impl FileSession {
         self.running.fetch_add(1, Relaxed);
         work();
         self.running.fetch_sub(1, Release);
-    }
-
-    /// Claims a slot. Returns false, with the earlier `reply`, if the request has been executed.
-    pub(super) fn begin(
-        &self,
-        index: u16,
-        sequence: u64,
-        lane: &Arc<Connection>,
-        reply: &mut FileReply,
-    ) -> Result<bool> {
-        loop {
-            let mut slots = self.slots.lock();
-            if self.is_closed() {
-                return Err(ECONNRESET);
-            }
-            while slots.len() <= index.into() {
-                slots.push(SessionSlot::default(), GFP_KERNEL)?;
-            }
-            let slot = slots.get_mut(usize::from(index)).ok_or(EPROTO)?;
-            match slot.replay.begin(sequence) {
-                SlotVerdict::Execute => {
-                    slot.lane = Some(lane.clone());
-                    return Ok(true);
-                }
-                SlotVerdict::Replay(earlier) => {
-                    *reply = *earlier;
-                    return Ok(false);
-                }
-                SlotVerdict::Obsolete => return Err(EPROTO),
-                // The client has given up the other lane. Ending it cancels a wait for a lock.
-                SlotVerdict::Busy => slot.lane.take().inspect(|other| other.shutdown()),
-            };
-            drop(slots);
-            sleep_ms(POLL_MS)?;
-        }
-    }
-
-    /// Stores the reply to the request that has claimed a slot.
-    pub(super) fn complete(&self, index: u16, reply: &FileReply) {
-        if let Some(slot) = self.slots.lock().get_mut(usize::from(index)) {
-            slot.replay.complete(*reply);
-            slot.lane = None;
-        }
     }
 }
 

@@ -6,10 +6,13 @@
 //! this record, a client would create a file again whose removal another client has just repeated.
 //! A recovery looks up all its names before its first change.
 //!
-//! The record of a directory holds only while no program has changed or removed it. A program may have
+//! A record holds only until a program removes the file or changes the directory. That program may have
 //! consumed a file that the crash has left empty, and its creator then has to make it again.
 
-use super::handles::without_recalls;
+use super::{
+    handles::without_recalls,
+    orphans, //
+};
 use crate::{
     sys::mfs::vfs::{
         self,
@@ -48,11 +51,19 @@ use kernel::{
 /// The limit for one boot. A further file may be created again after its removal.
 const MAX_FILES: usize = 250_000;
 
+/// The change time of a file that a program has removed since a recovery has found it.
+const AFTER_CRASH: FileTime = FileTime {
+    seconds: i64::MAX,
+    nanoseconds: 0,
+};
+
 /// The condition under which a record holds.
 #[derive(Clone, Copy, PartialEq)]
 enum Validity {
-    /// The file is no directory, or a recovery has removed it.
+    /// A recovery has removed the file.
     Always,
+    /// The file exists, and is no directory.
+    Existence,
     /// The directory has the modification time that the recoveries have left.
     Until(i128),
     /// A program has changed the directory.
@@ -91,11 +102,13 @@ pub(super) fn exchange(node: NodeId, request: &FileRequest, reply: &mut FileRepl
         survivors.note_found(&request.at, target, node);
         survivors.note_found(&reply.object, &reply.found.attr, node);
     } else if request.is(OpCode::Getattr) {
-        let is_valid = |known: &&Survivor| {
-            [Validity::Always, Validity::of(target)].contains(&known.validity)
+        let Some(known) = survivors.files.get(&object_key(&request.at)) else {
+            return;
         };
-        let known = survivors.files.get(&object_key(&request.at));
-        if let Some(known) = known.filter(is_valid).filter(|it| it.finder != Some(node)) {
+        let is_valid = [Validity::Always, Validity::of(target)].contains(&known.validity);
+        if target.mode == 0 && known.validity != Validity::Always {
+            reply.before = AFTER_CRASH;
+        } else if is_valid && known.finder != Some(node) {
             reply.before = known.ctime;
         }
     }
@@ -110,15 +123,19 @@ pub(super) fn follow<T>(
 ) -> T {
     let is_followed =
         request.wants(option::RESTORE) && request.modifies() && vfs::is_directory(path.inode());
-    let before = is_followed.then(|| mtime_of(path));
+    let before = is_followed.then(|| vfs::mtime_ns(path));
     let result = work();
     if let Some(before) = before {
-        note_change(object, before, Validity::Until(mtime_of(path)));
+        note_change(
+            object,
+            Validity::Until(before),
+            Validity::Until(vfs::mtime_ns(path)),
+        );
     }
     result
 }
 
-/// Runs `remove`, and keeps the record of `victim` valid if a recovery removes that directory with it.
+/// Runs `remove`, and keeps the record of `victim` valid if a recovery deletes that file with it.
 #[inline(never)]
 pub(super) fn follow_removal(
     request: &FileRequest,
@@ -128,41 +145,39 @@ pub(super) fn follow_removal(
     let mut object = ObjectName::default();
     let is_followed = request.wants(option::RESTORE)
         && request.flags & RENAME_EXCHANGE == 0
-        && vfs::is_directory(victim.inode())
         && without_recalls(|| vfs::encode(victim, &mut object)).is_ok();
-    let before = is_followed.then(|| mtime_of(victim));
+    let inode = victim.inode();
+    let before = is_followed.then(|| match vfs::is_directory(inode) {
+        true => Validity::Until(vfs::mtime_ns(victim)),
+        false => Validity::Existence,
+    });
+    // Only the links of regular files are counted.
+    let is_deleted = || vfs::links(inode) == u32::MAX || orphans::is_orphan(inode);
     remove().inspect(|_| {
-        if let Some(before) = before {
+        if let Some(before) = before.filter(|_| is_deleted()) {
             note_change(&object, before, Validity::Always);
         }
     })
 }
 
 #[inline(never)]
-fn mtime_of(path: &VfsPath) -> i128 {
-    let mut mtime = FileTime::default();
-    vfs::mtime(path, &mut mtime);
-    mtime.to_ns()
-}
-
-#[inline(never)]
-fn note_change(object: &ObjectName, before: i128, after: Validity) {
+fn note_change(object: &ObjectName, before: Validity, after: Validity) {
     let Some(mut survivors) = SURVIVORS.as_ref().map(|it| it.lock()) else {
         return;
     };
     if let Some(known) = survivors.files.get_mut(&object_key(object)) {
         // A rename within one directory reports its change twice.
-        let is_valid = [Validity::Until(before), after].contains(&known.validity);
+        let is_valid = [before, after].contains(&known.validity);
         known.validity = if is_valid { after } else { Validity::Never };
     }
 }
 
 impl Validity {
-    /// Returns the condition for a file with `attr`, which is empty if the file is gone.
+    /// Returns the condition for a file with `attr`.
     fn of(attr: &FileAttributes) -> Self {
         match attr.mode & S_IFMT {
             S_IFDIR => Self::Until(attr.times.mtime.to_ns()),
-            _ => Self::Always,
+            _ => Self::Existence,
         }
     }
 }

@@ -375,3 +375,11 @@ vfs_calls! {
     /// Returns whether `path` is on `mount`, or on a copy to which its unmount propagates.
     blocks_umount = mfs_vfs_blocks_umount(path: &VfsPath, mount: &VfsPath) -> bool;
 }
+
+/// Returns the modification time in nanoseconds, or 0 if the file system fails.
+#[inline(never)]
+pub(crate) fn mtime_ns(path: &VfsPath) -> i128 {
+    let mut time = FileTime::default();
+    mtime(path, &mut time);
+    time.to_ns()
+}

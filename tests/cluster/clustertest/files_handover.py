@@ -7,7 +7,7 @@ import os
 from . import fileops
 from .failed import expect
 from .fileops import DISK, actors, disconnected, seen_from
-from .files_hard import hard, uncommitted
+from .files_hard import hard, prepare, tree, uncommitted
 from .outages import LOST
 from .scenario import single
 
@@ -35,10 +35,70 @@ def followed_by_crash(cluster, between="true", status=0):
     expect("the status of sync", status, sync(2), 2)
 
 
+def alternating_writers(cluster):
+    """Two clients change the same files and names in turn, and a crash undoes none of it"""
+    with hard(cluster, 2, 3):
+        prepare(cluster, "mkdir spool work; touch spool/job file log mode; printf data >original; ln original link")
+        cluster[2].shell(f"cd {seen_from(2)}; printf first >file; printf a >>log; mv spool/job work; chmod 444 mode; rm link")
+        cluster[3].shell(f"""cd {seen_from(3)}; printf second >file; printf b >>log; mv work/job spool; chmod 644 mode
+            ln original link; rm original""")
+        with followed_by_crash(cluster, "touch other spool/other work/other"):
+            before = tree(cluster, 1)
+        cluster[1].shell(f"cd {DISK}; rm other spool/other work/other")
+        expect("the files", before, tree(cluster, 1), 1)
+
+
+def dependent_changes(cluster):
+    """A client empties a log that another appends to, and replaces directories that other programs have emptied"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 3) as writers:
+        prepare(cluster, "mkdir remote local; touch log remote/file local/file")
+        files = [(writer, writer.open("log", os.O_WRONLY | os.O_APPEND)) for writer in writers]
+        for writer, fd in files * 3:
+            writer("write", fd, "line")
+        cluster[3].shell(f"printf rotated >{seen_from(3)}/log")
+        with followed_by_crash(cluster):
+            pass
+        for number, name in ((2, "remote"), (1, "local")):
+            cluster[number].shell(f"rm {seen_from(number)}/{name}/file")
+            cluster[3].shell(f"cd {seen_from(3)}; rmdir {name}; printf {name} >{name}")
+            with followed_by_crash(cluster):
+                pass
+        expect("the files", "rotatedremotelocal", cluster[1].shell(f"cd {DISK}; cat log remote local"), 1)
+
+
+def unleased_appends(cluster):
+    """A recovery that gets no lease does not make the appends of another client look like a conflict"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 3) as writers:
+        prepare(cluster, "touch log")
+        with contextlib.ExitStack() as stack:
+            with uncommitted(cluster):
+                files = [(writer, writer.open("log", os.O_WRONLY | os.O_APPEND)) for writer in writers]
+                for line, (writer, fd) in zip("abcdef", files * 3):
+                    writer("write", fd, line)
+                stack.enter_context(disconnected(cluster, 2, 3))
+                fileops.reboot_server(cluster)
+            with actors(cluster, 1) as (server,):
+                server.open("log", os.O_WRONLY)
+                stack.close()
+                for number in (2, 3):
+                    cluster[number].must(["sync", "-f", seen_from(number)], LOST)
+        expect("the log", "abcdef", cluster[1].read(DISK + "/log"), 1)
+
+
+def last_name(cluster):
+    """A recovery does not repeat the removal of a hard link if a program has made that the file's only name"""
+    with hard(cluster, 2, 3):
+        prepare(cluster, "printf data >original; ln original link")
+        with followed_by_crash(cluster, "touch other", status=1):
+            cluster[2].shell(f"rm {seen_from(2)}/link")
+            cluster[1].shell(f"cd {DISK}; mv original link; sync")
+        expect("the file", "data", cluster[1].read(DISK + "/link"), 1)
+
+
 def consumed_files(cluster):
     """A file that one client has created and another has removed or replaced does not return"""
     with hard(cluster, 2, 3):
-        cluster[1].shell(f"cd {DISK}; mkdir spool plain moved; touch moved/old; sync")
+        prepare(cluster, "mkdir spool plain moved; touch moved/old")
         with followed_by_crash(cluster):
             cluster[2].shell(f"cd {seen_from(2)}/spool; for name in 1 2 3; do echo job >tmp; mv tmp $name; done")
             # The lookup of the last file brings the first removal to the disk.
@@ -56,7 +116,7 @@ def consumed_files(cluster):
 def emptied_places(cluster):
     """A file survives if another client removes the name or the directory that it has just left"""
     with hard(cluster, 2, 3):
-        cluster[1].shell(f"cd {DISK}; mkdir stage in out; printf linked >in/linked; sync")
+        prepare(cluster, "mkdir stage in out; printf linked >in/linked")
         for script, removal, name in (("printf moved >stage/moved; mv stage/moved out", "rmdir stage", "moved"),
                                       ("ln in/linked out", "rm in/linked", "linked")):
             cluster[3].shell(f"ls -lR {seen_from(3)}")
@@ -69,13 +129,58 @@ def emptied_places(cluster):
 def early_consumer(cluster):
     """The data of a file is not lost if a program removes it between the crash and its writer's recovery"""
     with hard(cluster, 2, 3):
-        cluster[1].shell(f"cd {DISK}; mkdir spool tmp new; sync")
-        with followed_by_crash(cluster, "rm spool/job new/mail", status=1):
+        prepare(cluster, "mkdir spool tmp new")
+        with followed_by_crash(cluster, "rm spool/job new/mail new/linked", status=1):
+            cluster[2].shell(f"cd {seen_from(2)}; printf linked >tmp/linked; ln tmp/linked new; rm tmp/linked")
             cluster[2].shell(f"cd {seen_from(2)}; printf job >spool/job; printf mail >tmp/mail; mv tmp/mail new; touch tmp/next")
             cluster[3].shell(f"touch {seen_from(3)}/spool/other")
             cluster[1].must(["sync", DISK + "/spool"])
         expect("the file", "job", cluster[1].read(DISK + "/spool/job"), 1)
-        expect("the rescued file", "mail", cluster[1].shell(f"cat {DISK}/*/mail.*.mfs-rescued"), 1)
+        for name in ("mail", "linked"):
+            expect("the rescued file", name, cluster[1].shell(f"cat {DISK}/*/{name}.*.mfs-rescued"), 1)
+
+
+def consumed_elsewhere(cluster):
+    """A file is rescued if a program removes it from the place where another client's recovery has found it"""
+    with hard(cluster, 2, 3), actors(cluster, 2) as (writer,):
+        prepare(cluster, "mkdir in work")
+        with followed_by_crash(cluster, "rm work/job", status=1):
+            fd = writer.dirty("in/job", "head")
+            cluster[3].shell(f"cd {seen_from(3)}; mv in/job work")
+            writer("write", fd, "tail")
+            writer("close", fd)
+            cluster[1].must(["sync", DISK + "/in"])
+        expect("the rescued file", "headtail", cluster[1].shell(f"cat {DISK}/*/job.*.mfs-rescued"), 1)
+
+
+def simultaneous_recoveries(cluster):
+    """No loss is reported if one client repeats the removal of the files that another is restoring"""
+    with hard(cluster, 2, 3):
+        prepare(cluster, "mkdir $(seq 60)")
+        with uncommitted(cluster):
+            cluster[2].shell(f"cd {seen_from(2)}; for word in job more; do for dir in $(seq 60); do echo $word >>$dir/job; done; done", LOST)
+            cluster[3].shell(f"cd {seen_from(3)}; cat */job; rm */job", LOST)
+            fileops.reboot_server(cluster)
+        for number in (2, 3):
+            cluster[number].must(["sync", "-f", seen_from(number)], LOST)
+        expect("the files", "", cluster[1].shell(f"find {DISK} -type f"), 1)
+
+
+def reused_names(cluster):
+    """A new file outlasts a crash if another client or a program on the server has just freed its name"""
+    with hard(cluster, 2, 3), actors(cluster, 3) as (logger,):
+        for number, script in ((2, "mv log log.1"), (2, "rm -r build"), (1, "mv log log.1; rm -r build")):
+            prepare(cluster, "rm -rf log* build; mkdir build; echo old | tee log build/result")
+            with followed_by_crash(cluster):
+                cluster[number].shell(f"cd {DISK if number == 1 else seen_from(number)}; {script}")
+                cluster[3].shell(f"cd {seen_from(3)}; mkdir -p build; printf new >build/result")
+                fd = logger.open("log", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+                logger("write", fd, "first")
+            logger("write", fd, "second")
+            logger("close", fd)
+            cluster[3].must(["sync", "-f", seen_from(3)])
+            expect(f"the files after {script!r} on node {number}", "firstsecondnew",
+                   cluster[1].shell(f"cd {DISK}; cat log build/result"), 1)
 
 
 def consumed_directory(cluster):
@@ -83,7 +188,7 @@ def consumed_directory(cluster):
     with hard(cluster, 2, 3):
         for script, status in (("printf job >spool/job", 1), ("printf job >job; mv job spool; touch next", 1),
                                ("printf job >spool/job; rm spool/job", 0)):
-            cluster[1].shell(f"mkdir {DISK}/spool; sync")
+            prepare(cluster, "mkdir spool")
             with followed_by_crash(cluster, "rm -r spool", status=status):
                 cluster[2].shell(f"cd {seen_from(2)}; {script}")
                 cluster[3].shell(f"touch {seen_from(3)}/spool/other")
@@ -93,7 +198,7 @@ def consumed_directory(cluster):
 def removed_directory(cluster):
     """No loss is reported if another client has removed a new file with its directory before the crash"""
     with hard(cluster, 2, 3):
-        cluster[1].shell(f"mkdir {DISK}/spool; sync")
+        prepare(cluster, "mkdir spool")
         with followed_by_crash(cluster):
             cluster[2].shell(f"printf job >{seen_from(2)}/spool/job")
             cluster[3].shell(f"cd {seen_from(3)}; cat spool/job; rm -r spool")
@@ -103,7 +208,7 @@ def removed_directory(cluster):
 def replaced_while_open(cluster):
     """An open file outlasts its replacement by another client, a crash, and that client's recovery"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (reader,):
-        cluster[1].shell(f"printf old >{DISK}/file; sync")
+        prepare(cluster, "printf old >file")
         fd = reader.open("file", os.O_RDWR)
         with followed_by_crash(cluster):
             cluster[3].shell(f"cd {seen_from(3)}; printf new >tmp; mv tmp file")
@@ -114,5 +219,7 @@ def replaced_while_open(cluster):
 
 def register():
     """Register the scenarios."""
-    for run in (consumed_files, emptied_places, early_consumer, consumed_directory, removed_directory, replaced_while_open):
-        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is consumed_files)
+    for run in (alternating_writers, dependent_changes, unleased_appends, last_name, consumed_files, emptied_places,
+                early_consumer, consumed_elsewhere, simultaneous_recoveries, reused_names, consumed_directory,
+                removed_directory, replaced_while_open):
+        single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run in (alternating_writers, consumed_files, reused_names))

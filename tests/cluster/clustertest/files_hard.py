@@ -86,6 +86,11 @@ def uncommitted(cluster):
     return fileops.armed(cluster[1], "file-commit", REFUSALS)
 
 
+def prepare(cluster, script):
+    """Run SCRIPT on the disk, and sync it. The directories get old times, so that no client's change syncs them again."""
+    cluster[1].shell(f"cd {DISK}; {script}; find . -type d -exec touch -m -d '-1 hour' {{}} +; sync")
+
+
 def changes(cluster):
     """A client repeats all changes that a crash has undone, also in an exported folder"""
     with hard(cluster, 2):
@@ -230,8 +235,8 @@ def rescued(cluster):
 def copies(cluster):
     """A recovery fills a directory that was made again, rescues lost copies, and reports on their disk"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
-        cluster[1].shell(f"""cd {DISK}; mkdir old empty logs; printf data | tee first >old/second
-            printf old >backup; printf lines >logs/log; printf text >logs/text; sync""")
+        prepare(cluster, """mkdir old empty logs; printf data | tee first >old/second
+            printf old >backup; printf lines >logs/log; printf text >logs/text""")
         with uncommitted(cluster):
             cluster[2].shell(f"cd {seen_from(2)}; printf linked >source")
             cluster[1].must(["sync"])

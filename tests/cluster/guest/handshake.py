@@ -8,7 +8,7 @@ import socket
 import struct
 
 MAGIC = b"openMosi"
-VERSION = 29
+VERSION = 30
 CONTROL = 1
 HELLO, PROOF = 64, 32
 

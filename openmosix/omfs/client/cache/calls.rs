@@ -5,7 +5,6 @@
 use super::InodeCache;
 use crate::{
     lease::LeaseMode,
-    omfs::client::changes::appends,
     sys::{
         mfs::{
             call::FileCall,
@@ -167,7 +166,7 @@ impl PendingCall<'_> {
                     .cache
                     .note_change((call.generation(), call.reply().ticket));
             }
-            if is_target && request.modifies() && request.touches_content() && !appends(request) {
+            if is_target && request.modifies() && request.touches_content() && !request.appends() {
                 state.appends = Default::default();
             }
             if request.is(OpCode::Truncate) {

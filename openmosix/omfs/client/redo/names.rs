@@ -47,9 +47,7 @@ impl Redo {
         match requester.inspect(&old)? {
             (Some(_), _) => return Ok(()),
             // The disk had the file, and another node has repeated its removal.
-            (None, Some(_)) if !self.survey.is_changed_since_crash(&change.request.at) => {
-                return self.survey.file(&old).map(|it| it.is_created = true)
-            }
+            (None, Some(ctime)) if self.survey.is_before_boot(ctime) => return Ok(()),
             (None, _) => {}
         }
         let created = self.resend(change, |request| {
@@ -126,13 +124,10 @@ impl Redo {
             _ => Err(CONFLICT),
         };
         result.or_else(|error| {
+            let (requester, target) = (self.requester(change), &change.request.to);
             let is_gone = !may_pass(error)
-                && file.may_be_gone()
-                && (file.is_deleted
-                    || self
-                        .requester(change)
-                        .attributes(&change.request.to)?
-                        .is_none());
+                && self.survey.was_deleted(requester, target)?
+                && (file.is_deleted || requester.attributes(target)?.is_none());
             is_gone.then_some(()).ok_or(error)
         })
     }
@@ -155,16 +150,13 @@ impl Redo {
         if let (Some((victim, is_last)), false) = (&change.victim, is_exchange) {
             let file = *self.survey.file(victim)?;
             options = u64::from(*is_last && file.is_open) * option::ORPHANS;
-            let attr = (*is_last || file.has_lost_link)
-                .then(|| self.requester(change).attributes(victim))
-                .transpose()?;
-            if let Some(attr) = attr.flatten() {
+            if let Some(attr) = self.requester(change).attributes(victim)? {
                 if *is_last && self.survey.is_written_since_crash(victim, &attr)
                     || !file.is_deleted && attr.nlink <= 1
                 {
                     return Err(CONFLICT);
                 }
-                if attr.mode & S_IFMT == S_IFREG && attr.size > 0 {
+                if *is_last && attr.mode & S_IFMT == S_IFREG && attr.size > 0 {
                     self.rescue_before(change, Some(dir))?;
                 }
             }

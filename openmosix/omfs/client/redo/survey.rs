@@ -5,7 +5,6 @@
 use crate::{
     omfs::client::{
         changes::{
-            appends,
             Effect,
             KnownRights, //
         },
@@ -65,8 +64,8 @@ pub(super) struct SurveyedFile {
     pub(super) is_overwritten: bool,
     /// The log deletes it.
     pub(super) is_deleted: bool,
-    /// The disk has its creation. If it is gone, a later change has deleted it.
-    pub(super) is_created: bool,
+    /// The disk has its creation, and no program has changed its directories since the crash.
+    is_created: bool,
     /// The log renames it, or changes its attributes other than the times.
     pub(super) is_altered: bool,
     pub(super) is_recreated: bool,
@@ -80,15 +79,9 @@ pub(super) struct SurveyedFile {
     pub(super) is_damaged: bool,
     /// The recovery has reported the damage, and rescues the file's further changes.
     pub(super) is_lost: bool,
-    /// It lacks a name that the log has given it.
-    pub(super) has_lost_link: bool,
 }
 
 impl SurveyedFile {
-    pub(super) fn may_be_gone(&self) -> bool {
-        self.is_deleted || self.is_created
-    }
-
     pub(super) fn is_synced(&self, entry: &LogEntry) -> bool {
         entry.ended.is_some_and(|ended| ended < self.synced)
     }
@@ -143,8 +136,11 @@ impl LogSurvey {
             if let Some(created) = created.filter(|_| verdict == RedoDecision::Skip) {
                 survey.file(&created)?.is_created = true;
             }
-            if let Some(moved) = entry.change.source {
-                survey.note_moved(requester, &moved, &entry.change.request.to)?;
+            let request = &entry.change.request;
+            match (&entry.change.source, entry.change.effect) {
+                (Some(moved), _) => survey.note_moved(requester, moved, &request.to)?,
+                (_, Effect::Link) => survey.note_moved(requester, &request.to, &request.at)?,
+                _ => {}
             }
         }
         Ok(survey)
@@ -163,9 +159,30 @@ impl LogSurvey {
         Ok(())
     }
 
+    /// Returns whether a file that is gone was deleted before the crash, when it had all its data.
+    #[inline(never)]
+    pub(super) fn was_deleted(
+        &mut self,
+        requester: Requester<'_>,
+        object: &ObjectName,
+    ) -> Result<bool> {
+        let file = *self.file(object)?;
+        if file.is_deleted {
+            return Ok(true);
+        }
+        Ok(match super::unless_refused(requester.inspect(object))? {
+            Some((None, Some(ctime))) => self.is_before_boot(ctime),
+            _ => file.is_created,
+        })
+    }
+
+    pub(super) fn is_before_boot(&self, time: i128) -> bool {
+        time < self.boot
+    }
+
     /// Returns whether a program has changed an examined directory since the crash, or may have removed
     /// it. One that the log deletes was empty before the crash.
-    pub(super) fn is_changed_since_crash(&self, dir: &ObjectName) -> bool {
+    fn is_changed_since_crash(&self, dir: &ObjectName) -> bool {
         let file = self.files.get(&object_key(dir));
         file.is_some_and(|file| match file.ctime {
             Some(Some(ctime)) => ctime >= self.crash_of(dir),
@@ -296,7 +313,7 @@ impl LogSurvey {
                 .into_iter()
                 .flatten()
                 .min();
-            file.is_overwritten |= !appends(&change.request);
+            file.is_overwritten |= !change.request.appends();
         }
         if is_first {
             self.add_time(at, outcome.before)?;
@@ -306,11 +323,13 @@ impl LogSurvey {
 
     /// Reads the state of a file on the disk, once.
     fn examine(&mut self, requester: Requester<'_>, at: &ObjectName) -> Result<SurveyedFile> {
+        let boot = self.boot;
         let file = self.file(at)?;
         if file.ctime.is_none() {
             let (attr, first) = super::unless_refused(requester.inspect(at))?.unwrap_or_default();
             let found = attr.as_ref().map(KnownRights::of);
-            let first = first.filter(|_| attr.is_none_or(|it| it.mode & S_IFMT == S_IFDIR));
+            let first =
+                first.filter(|first| attr.map_or(*first < boot, |it| it.mode & S_IFMT == S_IFDIR));
             file.ctime = Some(first.or(found.map(|it| it.ctime)));
             // Older rights than an earlier attempt has seen are the work of another crash.
             let is_changed = |known: &KnownRights| {

@@ -189,6 +189,24 @@ fn only_content_operations_on_a_handle_run_under_a_lease() {
 }
 
 #[test]
+fn only_a_restoring_write_keeps_valid_times() {
+    for (code, options, nanoseconds, valid) in [
+        (Write, option::RESTORE, 0, true),
+        (Write, option::RESTORE, 1_000_000_000, false),
+        (Write, 0, 0, false),
+        (Chmod, option::RESTORE, 0, false),
+    ] {
+        let mut request = FileRequest {
+            handle: 1,
+            options: options | option::KEEP_TIMES,
+            ..request(code)
+        };
+        request.times.mtime.nanoseconds = nanoseconds;
+        assert_eq!(accepts(request, &[]), valid);
+    }
+}
+
+#[test]
 fn locks_and_releases_are_validated() {
     let lock = RangeLock::default();
     for bad in [
