@@ -172,7 +172,7 @@ def deleted_while_off(cluster):
         with filled_after(cluster):
             fd = client.dirty("log", "data")
         client("fsync", fd, gives="ENOSPC")
-        with fileops.switched_off(cluster, 1):
+        with rescuing(cluster, "log"), fileops.switched_off(cluster, 1):
             expect("the disk is busy", 32, cluster[1].run(["umount", DISK], HEARD)["status"], 1)
             fileops.free_disk(cluster[1])
             cluster[1].shell(f"cd {DISK}; rm log; test -e .mfs-orphans/2-*", HEARD)
@@ -279,12 +279,16 @@ def ended_wait(cluster):
         emptied = client.open("renamed", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
         client("close", emptied)
         expect("the reported losses", losses, cluster[2].must(["dmesg"]).count("mfs: lost"), 2)
-        expect("the mount is in use", 32, cluster[2].run(["umount", "-cf", seen_from(2)], HEARD)["status"], 2)
-        for name, data in (("removed", "removed"), ("renamed", "emptied")):
-            expect("the rescued file", "0 600\n" + data, take_local_rescue(cluster, name), 2)
-        client("cat", "forced", gives="")
         with rescuing(cluster, "forced"):
+            expect("the mount is in use", 32, cluster[2].run(["umount", "-cf", seen_from(2)], HEARD)["status"], 2)
+            for name, data in (("removed", "removed"), ("renamed", "emptied")):
+                expect("the rescued file", "0 600\n" + data, take_local_rescue(cluster, name), 2)
+            client("cat", "forced", gives="")
             fileops.free_disk(cluster[1])
+        # Data that the unmount has ended goes to this node too if its worker has given it up in time.
+        is_local = bool(cluster[2].shell("find /var/tmp -name 'forced.*'"))
+        if is_local:
+            expect("the rescued file", "0 600\nforced", take_local_rescue(cluster, "forced"), 2)
 
         with filled_after(cluster):
             fd = client.dirty("last", "last")
@@ -305,7 +309,7 @@ def ended_wait(cluster):
                 configure(node, lambda lines, table=table: table + lines)
             cluster.whole()
         expect("the file of a server that was off", "0 600\nlater", take_local_rescue(cluster, "later"), 2)
-        expect("the rescued files", [("forced", "forced")], rescued(cluster), 1)
+        expect("the rescued files", [] if is_local else [("forced", "forced")], rescued(cluster), 1)
 
 
 def unwritten_limit(cluster):
