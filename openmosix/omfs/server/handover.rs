@@ -51,7 +51,7 @@ const WAIT_MS: u32 = 5_000;
 /// A client that has not polled for this long would not get the demand.
 const SILENT_MS: u64 = POLL_WAIT_MS as u64 + 1_000;
 
-/// What a client does to a file or a name.
+/// The kind of a change of a file or a name.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum ChangeKind {
     /// Commutes with its like: an append, or for a directory the change of one name.
@@ -90,7 +90,9 @@ impl LastChange {
 }
 
 /// The keys are hashes of a file, or of a directory and a name.
-static CHANGES: SetOnce<Pin<KBox<Mutex<RecentMap<u64, LastChange>>>>> = SetOnce::new();
+type LastChanges = RecentMap<u64, LastChange>;
+
+static CHANGES: SetOnce<Pin<KBox<Mutex<LastChanges>>>> = SetOnce::new();
 
 pub(super) fn start() -> Result {
     let changes = new_mutex!(RecentMap::new(), "CHANGES");
@@ -209,7 +211,7 @@ fn await_commit(session: &FileSession, serial: u64) -> bool {
             session.commits.answer(ticket, false);
         }
     }
-    // A session has no say in the changes of an earlier one.
+    // The commits of a session do not cover the changes of an earlier one.
     serial > session.holder && state.lock().committed > serial
 }
 

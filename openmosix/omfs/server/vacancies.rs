@@ -49,7 +49,9 @@ use kernel::{
 };
 
 /// The modification time of each directory after its last sync or change by a hard client.
-static DIRECTORIES: SetOnce<Pin<KBox<Mutex<RecentMap<ObjectKey, i128>>>>> = SetOnce::new();
+type DirectoryTimes = RecentMap<ObjectKey, i128>;
+
+static DIRECTORIES: SetOnce<Pin<KBox<Mutex<DirectoryTimes>>>> = SetOnce::new();
 
 pub(super) fn start() -> Result {
     let directories = new_mutex!(RecentMap::new(), "DIRECTORIES");

@@ -73,7 +73,7 @@ def unleased_appends(cluster):
         with contextlib.ExitStack() as stack:
             with uncommitted(cluster):
                 files = [(writer, writer.open("log", os.O_WRONLY | os.O_APPEND)) for writer in writers]
-                for line, (writer, fd) in zip("abcdef", files * 3):
+                for line, (writer, fd) in zip("abcdef", files * 3, strict=True):
                     writer("write", fd, line)
                 stack.enter_context(disconnected(cluster, 2, 3))
                 fileops.reboot_server(cluster)
