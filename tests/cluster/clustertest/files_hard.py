@@ -235,6 +235,9 @@ def rescued(cluster):
 def copies(cluster):
     """A recovery fills a directory that was made again, rescues lost copies, and reports on their disk"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
+        # This keeps .mfs-orphans in place. Its creation would make the server sync the top directory.
+        client.open("held")
+        client("unlink", "held")
         prepare(cluster, """mkdir old empty logs; printf data | tee first >old/second
             printf old >backup; printf lines >logs/log; printf text >logs/text""")
         with uncommitted(cluster):
@@ -252,7 +255,7 @@ def copies(cluster):
             client("cat", name, gives=text)
         client("size", "logs/log", gives=0)
         expect("the names", ["backup", "link", "lock", "logs", "lost+found", "old", "out", "source", "taken"],
-               sorted(name for name in cluster[1].list(DISK) if "rescued" not in name), 1)
+               sorted(name for name in cluster[1].list(DISK) if "mfs-" not in name), 1)
         cluster[2].shell("touch /mfs/1/tmp/unrelated; sync -f /mfs/1/tmp; rm /mfs/1/tmp/unrelated")
         client("syncfs", client.open("backup"), gives="EIO")
 
