@@ -260,8 +260,10 @@ impl Redo {
     /// Reports a change that cannot be repeated, unless its file is meant to be gone.
     fn give_up(&mut self, entry: &LogEntry, error: Error) -> Result {
         let (change, requester) = (&entry.change, self.requester(&entry.change));
-        let was_deleted =
-            error == ESTALE && self.survey.was_deleted(requester, &entry.subject())?;
+        let was_deleted = error == ESTALE
+            && self
+                .survey
+                .was_deleted(requester, change, &entry.subject())?;
         self.server
             .log
             .set_verdict(entry.serial, RedoDecision::Skip);

@@ -5,13 +5,21 @@
 use super::{
     confine::Confinement,
     described::DescribedFile,
-    failed_disks, fresh, handover, leases, missing_disks, orphans, restart,
+    failed_disks,
+    fresh,
+    handover,
+    leases,
+    missing_disks,
+    orphans,
+    restart,
     session::FileSession,
-    shares, shutdown, survivors,
+    shares,
+    shutdown,
+    survivors,
     vacancies::{
         self,
         ChangedName, //
-    },
+    }, //
 };
 use crate::{
     error::Growing,
@@ -492,13 +500,8 @@ impl Execution<'_> {
                 let work = || self.displace(&new_dir, new_name, &rename);
                 let changed = ChangedName::new(to, &new_dir, new_name, false);
                 let result = changed.follow(self.session, self.request, work);
-                return result.inspect(|_| {
-                    fresh::note_renamed(
-                        self.session,
-                        self.request,
-                        [(dir, name), (&new_dir, new_name)],
-                    )
-                });
+                let names = [(dir, name), (&new_dir, new_name)];
+                return result.inspect(|_| fresh::note_renamed(self.session, self.request, names));
             }
             EntryOp::Lookup => 0,
             EntryOp::Mkdir { mode } => vfs::mkdir(dir, name, mode, *umask)?,

@@ -101,10 +101,9 @@ def consumed_files(cluster):
         prepare(cluster, "mkdir spool plain moved; touch moved/old")
         with followed_by_crash(cluster):
             cluster[2].shell(f"cd {seen_from(2)}/spool; for name in 1 2 3; do echo job >tmp; mv tmp $name; done")
-            # The lookup of the last file brings the first removal to the disk.
-            cluster[3].shell(f"cd {seen_from(3)}/spool; rm 1")
             cluster[2].shell(f"cd {seen_from(2)}; echo job >plain/job")
-            cluster[3].shell(f"cd {seen_from(3)}; rm plain/job spool/2; echo new >tmp; mv tmp spool/3")
+            # The lookups sync the files. The disk lacks their removals.
+            cluster[3].shell(f"cd {seen_from(3)}; cat plain/job spool/*; rm plain/job spool/[12]; echo new >new; mv new spool/3")
         expect("the files", ["./moved/old", "./spool/3"], sorted(cluster[1].shell(f"cd {DISK}; find . -type f").split()), 1)
         expect("the replaced file", "new\n", cluster[1].read(DISK + "/spool/3"), 1)
         with followed_by_crash(cluster):
@@ -141,7 +140,7 @@ def early_consumer(cluster):
 
 
 def consumed_elsewhere(cluster):
-    """A file is rescued if a program removes it from the place where another client's recovery has found it"""
+    """A file is rescued if a program removes it after the crash from the place to which another has moved it"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (writer,):
         prepare(cluster, "mkdir in work")
         with followed_by_crash(cluster, "rm work/job", status=1):
@@ -151,6 +150,10 @@ def consumed_elsewhere(cluster):
             writer("close", fd)
             cluster[1].must(["sync", DISK + "/in"])
         expect("the rescued file", "headtail", cluster[1].shell(f"cat {DISK}/*/job.*.mfs-rescued"), 1)
+        with followed_by_crash(cluster, "rm work/local", status=1):
+            cluster[2].shell(f"printf data >{seen_from(2)}/in/local")
+            cluster[1].shell(f"cd {DISK}; mv in/local work; sync in")
+        expect("the rescued file", "data", cluster[1].shell(f"cat {DISK}/*/local.*.mfs-rescued"), 1)
 
 
 def simultaneous_recoveries(cluster):

@@ -126,7 +126,7 @@ impl Redo {
         result.or_else(|error| {
             let (requester, target) = (self.requester(change), &change.request.to);
             let is_gone = !may_pass(error)
-                && self.survey.was_deleted(requester, target)?
+                && self.survey.was_deleted(requester, change, target)?
                 && (file.is_deleted || requester.attributes(target)?.is_none());
             is_gone.then_some(()).ok_or(error)
         })

@@ -5,6 +5,7 @@
 use crate::{
     omfs::client::{
         changes::{
+            Change,
             Effect,
             KnownRights, //
         },
@@ -64,7 +65,7 @@ pub(super) struct SurveyedFile {
     pub(super) is_overwritten: bool,
     /// The log deletes it.
     pub(super) is_deleted: bool,
-    /// The disk has its creation, and no program has changed its directories since the crash.
+    /// The disk has its creation. If it is gone, a later change has deleted it.
     is_created: bool,
     /// The log renames it, or changes its attributes other than the times.
     pub(super) is_altered: bool,
@@ -136,59 +137,31 @@ impl LogSurvey {
             if let Some(created) = created.filter(|_| verdict == RedoDecision::Skip) {
                 survey.file(&created)?.is_created = true;
             }
-            let request = &entry.change.request;
-            match (&entry.change.source, entry.change.effect) {
-                (Some(moved), _) => survey.note_moved(requester, moved, &request.to)?,
-                (_, Effect::Link) => survey.note_moved(requester, &request.to, &request.at)?,
-                _ => {}
-            }
         }
         Ok(survey)
     }
 
-    /// A program may have taken a file from its new directory since the crash, without its data.
-    fn note_moved(
-        &mut self,
-        requester: Requester<'_>,
-        file: &ObjectName,
-        to: &ObjectName,
-    ) -> Result {
-        self.examine(requester, to)?;
-        let may_be_consumed = self.is_changed_since_crash(to);
-        self.file(file)?.is_created &= !may_be_consumed;
-        Ok(())
-    }
-
-    /// Returns whether a file that is gone was deleted before the crash, when it had all its data.
+    /// Returns whether `change` does not matter if its file, `object`, is gone.
+    ///
+    /// Data matters unless a log deletes the file: a program may have consumed it after the crash, without
+    /// that data.
     #[inline(never)]
     pub(super) fn was_deleted(
         &mut self,
         requester: Requester<'_>,
+        change: &Change,
         object: &ObjectName,
     ) -> Result<bool> {
         let file = *self.file(object)?;
-        if file.is_deleted {
+        if file.is_deleted || file.is_created && change.effect != Effect::Content {
             return Ok(true);
         }
-        Ok(match super::unless_refused(requester.inspect(object))? {
-            Some((None, Some(ctime))) => self.is_before_boot(ctime),
-            _ => file.is_created,
-        })
+        let found = super::unless_refused(requester.inspect(object))?;
+        Ok(matches!(found, Some((None, Some(ctime))) if self.is_before_boot(ctime)))
     }
 
     pub(super) fn is_before_boot(&self, time: i128) -> bool {
         time < self.boot
-    }
-
-    /// Returns whether a program has changed an examined directory since the crash, or may have removed
-    /// it. One that the log deletes was empty before the crash.
-    fn is_changed_since_crash(&self, dir: &ObjectName) -> bool {
-        let file = self.files.get(&object_key(dir));
-        file.is_some_and(|file| match file.ctime {
-            Some(Some(ctime)) => ctime >= self.crash_of(dir),
-            Some(None) => !file.is_deleted,
-            None => false,
-        })
     }
 
     /// The log may need the space of deleted files that were closed just before the crash.
