@@ -83,6 +83,8 @@ points! {
     FileWriteback = "file-writeback";
     /// The file server cannot write a client's changes to its disk.
     FileCommit = "file-commit";
+    /// The file server's disk takes another second for a client's changes.
+    FileSlowCommit = "file-slow-commit";
     /// The file server no longer has the file that a client has looked up.
     FileVanish = "file-vanish";
     /// A frozen process sends its memory to a checkpoint tool.

@@ -304,6 +304,10 @@ impl FileSystem for Omfs {
         server::orphans::keep_deleted(file, 0);
     }
 
+    fn is_logged() -> bool {
+        server::unlogged::is_logged()
+    }
+
     fn note_lock(inode: &VfsInode, is_exclusive: bool) {
         server::reclaim::note_lock(inode, is_exclusive);
     }

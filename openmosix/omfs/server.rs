@@ -5,8 +5,10 @@
 //! Each lane has its own thread, so an operation that waits for a lease or a lock delays no other.
 //! The lanes of a client share one [`FileSession`].
 
+mod commits;
 mod confine;
 mod described;
+mod entries;
 pub(super) mod execute;
 mod failed_disks;
 mod files;
@@ -18,6 +20,7 @@ pub(super) mod leases;
 mod lock_history;
 mod locks;
 mod missing_disks;
+mod objects;
 pub(super) mod orphans;
 mod recent;
 pub(super) mod reclaim;
@@ -26,7 +29,7 @@ pub(super) mod session;
 pub(super) mod shares;
 pub(super) mod shutdown;
 mod survivors;
-mod vacancies;
+pub(super) mod unlogged;
 
 use super::export::{
     ServedRights,
@@ -95,7 +98,7 @@ pub(super) fn start() -> Result {
     lock_history::start()?;
     missing_disks::start()?;
     survivors::start()?;
-    vacancies::start()?;
+    unlogged::start()?;
     orphans::start()?;
     reclaim::start()?;
     session::start()

@@ -194,7 +194,7 @@ impl Committer {
         }
     }
 
-    /// Ends the server's wait for `ticket`, which has a time limit in case this fails.
+    /// Ends the server's wait for `ticket`. The server repeats its demand if this fails.
     #[inline(never)]
     fn answer(&self, ticket: u64, has_failed: bool) {
         let flags = u32::from(has_failed) * flag::COMMIT_FAILED;

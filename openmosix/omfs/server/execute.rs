@@ -5,6 +5,7 @@
 use super::{
     confine::Confinement,
     described::DescribedFile,
+    entries::ChangedName,
     failed_disks,
     fresh,
     handover,
@@ -16,10 +17,7 @@ use super::{
     shares,
     shutdown,
     survivors,
-    vacancies::{
-        self,
-        ChangedName, //
-    }, //
+    unlogged, //
 };
 use crate::{
     error::Growing,
@@ -34,7 +32,6 @@ use crate::{
             self,
             ServedRights, //
         },
-        folders::Exposure,
         POLL_WAIT_MS,
         RECALL_BATCH, //
     },
@@ -47,7 +44,6 @@ use crate::{
                 VfsFile,
                 VfsPath, //
             },
-            OPEN_EXEC,
             SQUASHED, //
         },
         pages::Held,
@@ -61,7 +57,6 @@ use crate::{
             FileOp,
             HandleOp,
             InvalidFileRequest,
-            ObjectOp,
             OpCode,
             F_UNLCK, //
         },
@@ -78,13 +73,7 @@ use crate::{
 use kernel::{
     bindings::{
         MAY_EXEC,
-        MAY_READ,
         MAY_WRITE, //
-    },
-    fs::file::flags::{
-        O_ACCMODE,
-        O_RDWR,
-        O_WRONLY, //
     },
     prelude::*, //
 };
@@ -94,6 +83,9 @@ const SHORT_POLL_MS: u32 = 100;
 
 /// The interval at which a request looks for its disk after a reboot.
 const DISK_MS: u32 = 200;
+
+/// The delay of a commit by each failure of [`Point::FileSlowCommit`].
+const SLOW_COMMIT_MS: u32 = 1_000;
 
 /// A reply and its data.
 pub(crate) struct Response {
@@ -165,6 +157,7 @@ pub(crate) fn run(
     let exemption = Exemption {
         all: false,
         is_open: request.is(OpCode::Open) || request.is(OpCode::Create),
+        is_logged: session.is_hard(),
         fails_after: may_fail.then(sys::machine::now_ms),
         holder: session.holder,
         leases: [a, b, c, d, target.id, found.id],
@@ -240,8 +233,13 @@ impl Execution<'_> {
             }
             FileOp::Commit { whole } => {
                 fault_inject::hit(Point::FileCommit).or(Err(ENOMEM))?;
-                let failed_at = failed_disks::commit(&request.at, whole).map_err(to_stale)?;
-                self.response.reply.pos = failed_at;
+                let failed_at = self.session.commits.follow(|| {
+                    while fault_inject::hit(Point::FileSlowCommit).is_err() {
+                        sleep_ms(SLOW_COMMIT_MS)?;
+                    }
+                    failed_disks::commit(&request.at, whole)
+                });
+                self.response.reply.pos = failed_at.map_err(to_stale)?;
                 Ok(0)
             }
             FileOp::Committed { ticket, has_failed } => {
@@ -349,12 +347,12 @@ impl Execution<'_> {
         }
     }
 
-    fn is_read_only(&self) -> bool {
+    pub(super) fn is_read_only(&self) -> bool {
         self.rights.is_none_or(|rights| rights.read_only)
     }
 
     /// Returns whether a remote client has asked for a lease or for retention.
-    fn wants(&self, option: u64) -> bool {
+    pub(super) fn wants(&self, option: u64) -> bool {
         self.session.holder != 0 && self.request.wants(option)
     }
 
@@ -421,7 +419,7 @@ impl Execution<'_> {
     }
 
     /// Makes `path` the file that the operation has found.
-    fn find(&mut self, path: &VfsPath) -> Result<i64> {
+    pub(super) fn find(&mut self, path: &VfsPath) -> Result<i64> {
         vfs::encode(path, &mut self.response.reply.object)?;
         self.found.path = Some(path.clone());
         if self.session.is_hard() {
@@ -435,12 +433,16 @@ impl Execution<'_> {
         self.find(path)?;
         if is_new && self.session.is_hard() {
             fresh::note_created(&self.response.reply.object, self.session.node.get());
+            unlogged::note_created(path);
         }
         Ok(0)
     }
 
-    fn created(&mut self, (file, result): (VfsFile, i64), flags: u32) -> Result<i64> {
+    pub(super) fn created(&mut self, (file, result): (VfsFile, i64), flags: u32) -> Result<i64> {
         self.find_new(file.path(), result != 0)?;
+        if result == 0 && vfs::permits(&file, true) {
+            unlogged::sync(self.session, file.path());
+        }
         let wanted = self.wants(option::LEASE_FOUND);
         self.found.open(self.session, file, flags, wanted)?;
         Ok(result)
@@ -471,6 +473,9 @@ impl Execution<'_> {
         } else {
             remove()
         };
+        if result.is_ok() && vfs::is_directory(victim.inode()) {
+            unlogged::sync_through(self.session, &victim, dir);
+        }
         if vfs::has_other_opens(victim.inode(), true, 0, 0) {
             orphans::keep_deleted(victim.inode().key(), self.session.holder);
             orphans::commit_foreign_links(self.session, &victim);
@@ -486,6 +491,7 @@ impl Execution<'_> {
             }
             EntryOp::Link => {
                 let file = self.resolve(to)?;
+                unlogged::sync(self.session, &file);
                 return vfs::link(dir, name, &file).inspect(|_| {
                     orphans::release(self.session, &file);
                     fresh::note_changed(self.session, self.request, &file);
@@ -519,78 +525,6 @@ impl Execution<'_> {
         if self.wants(option::LEASE_FOUND) {
             self.found.offer(self.session, &path);
         }
-        self.find_new(&path, self.request.modifies())?;
-        if self.session.is_hard() && matches!(op, EntryOp::Mkdir { .. }) {
-            vacancies::note_directory(&self.response.reply.object, &path);
-        }
-        Ok(0)
-    }
-
-    /// A file may have lost its permissions while it was open. Its owner could restore them anyway.
-    fn may_reopen(&self, path: &VfsPath, flags: u32) -> bool {
-        self.request.wants(option::REOPEN) && flags & OPEN_EXEC == 0 && vfs::is_owner(path)
-    }
-
-    fn on_object(&mut self, path: &VfsPath, op: ObjectOp<'_>) -> Result<i64> {
-        self.note_mtime(path);
-        match op {
-            ObjectOp::Getattr { accessed } => {
-                if accessed {
-                    vfs::touch_atime(path);
-                }
-                Ok(0)
-            }
-            ObjectOp::Open { mut flags } => {
-                let wanted = self.wants(option::LEASE_TARGET);
-                // Cached writes have to read partial pages.
-                if wanted
-                    && flags & O_ACCMODE == O_WRONLY
-                    && vfs::access(path, MAY_READ, false).is_ok()
-                {
-                    flags = flags & !O_ACCMODE | O_RDWR;
-                }
-                let (file, _) = match vfs::open(path, flags) {
-                    Err(error) if error == EACCES && self.may_reopen(path, flags) => {
-                        vfs::reopen(path, flags & O_ACCMODE != 0, true)?
-                    }
-                    opened => opened?,
-                };
-                self.target.open(self.session, file, flags, wanted)?;
-                Ok(0)
-            }
-            ObjectOp::Tmpfile { flags, mode } => {
-                let created = vfs::tmpfile(path, flags, mode, self.request.umask)?;
-                orphans::keep(self.session, created.0.path());
-                self.created(created, flags)
-            }
-            ObjectOp::Locate => self.response.fill(|buffer| vfs::mount_name(path, buffer)),
-            ObjectOp::Parent => self.find(&vfs::parent(path)?),
-            ObjectOp::Access { mask } => {
-                let is_ancestor = self.folders.locate(path.clone())?.0 != Exposure::Inside;
-                vfs::access(path, mask, self.is_read_only() || is_ancestor)
-            }
-            ObjectOp::Readlink => self.response.fill(|buffer| vfs::readlink(path, buffer)),
-            ObjectOp::Statfs => self.response.fill(|buffer| vfs::statfs(path, buffer)),
-            ObjectOp::Syncfs => {
-                let result = vfs::syncfs(path)?;
-                self.response.reply.pos = failed_disks::check(&self.request.at, false)?;
-                Ok(result)
-            }
-            ObjectOp::Chmod { mode } => vfs::chmod(path, mode),
-            ObjectOp::Chown { uid, gid } => vfs::chown(path, uid, gid),
-            ObjectOp::Utimes(times) => vfs::utimes(path, times),
-            ObjectOp::Truncate { size } => vfs::truncate(path, size),
-            ObjectOp::Getxattr(name) => self
-                .response
-                .fill(|buffer| vfs::getxattr(path, name, buffer)),
-            ObjectOp::Setxattr { name, value, flags } => vfs::setxattr(path, name, value, flags),
-            ObjectOp::Removexattr(name) => vfs::removexattr(path, name),
-            ObjectOp::Listxattr => self.response.fill(|buffer| vfs::listxattr(path, buffer)),
-            ObjectOp::Getflags => self.response.fill(|buffer| vfs::getflags(path, buffer)),
-            ObjectOp::Setflags(flags) => {
-                vfs::recall(path.inode(), false)?;
-                vfs::setflags(path, flags)
-            }
-        }
+        self.find_new(&path, self.request.modifies())
     }
 }

@@ -5,7 +5,10 @@
 //! Such a file system loses its last changes when it is unmounted, as in a crash. A commit succeeds
 //! again from then on, so its reply tells the client up to which time changes are in doubt.
 
-use super::handles::without_recalls;
+use super::{
+    handles::without_recalls,
+    unlogged, //
+};
 use crate::{
     sys::{
         machine::now_ns,
@@ -57,7 +60,11 @@ pub(super) fn check(object: &ObjectName, was_refused: bool) -> Result<u64> {
 
 /// Writes a file, or its `whole` file system, to the disk. The result is that of [`check`].
 pub(super) fn commit(object: &ObjectName, whole: bool) -> Result<u64> {
-    let result = without_recalls(|| vfs::commit(object, whole));
+    let sync = || without_recalls(|| vfs::commit(object, whole));
+    let result = match whole {
+        true => unlogged::follow_syncfs(object, sync),
+        false => sync(),
+    };
     check(object, result == Err(EROFS)).and_then(|failed_at| result.and(Ok(failed_at)))
 }
 

@@ -14,7 +14,7 @@ use super::{
     },
     recent::RecentMap,
     session::FileSession,
-    vacancies, //
+    unlogged, //
 };
 use crate::{
     sys::mfs::vfs::{
@@ -112,7 +112,7 @@ pub(super) fn before_removal(session: &FileSession, request: &FileRequest, file:
         handover::claim(session, request, &object, c"", ChangeKind::Other);
         share(&object, session.node.get());
         if vfs::is_directory(file.inode()) {
-            vacancies::sync_foreign_changes(&object, file);
+            unlogged::sync(session, file);
         }
     }
 }

@@ -308,7 +308,7 @@ impl ServedHandles {
             if release.has_times != 0 {
                 // The times of a revoked lease are obsolete.
                 let _ = leases::under_lease(self.holder, id, LeaseMode::Write, || {
-                    vfs::set_times(&file, &release.times);
+                    without_recalls(|| vfs::set_times(&file, &release.times));
                     Ok(0)
                 });
             }

@@ -6,7 +6,8 @@
 //! client changes what another has just changed, the server therefore has that one commit its log.
 
 use super::{
-    leases,
+    commits,
+    handles::without_recalls,
     recent::RecentMap,
     session::{
         self,
@@ -15,16 +16,8 @@ use super::{
 };
 use crate::{
     grants,
-    link::{
-        Deadline,
-        Wait, //
-    },
     names::KeyedHash,
-    omfs::{
-        monitor::Monitor,
-        POLL_WAIT_MS, //
-    },
-    sys::machine::now_ms,
+    sys::mfs::vfs,
     wire::{
         file_ops::OpCode,
         files::{
@@ -37,19 +30,13 @@ use crate::{
     },
 };
 use kernel::{
-    new_mutex, new_spinlock,
+    new_mutex,
     prelude::*,
     sync::{
         Mutex,
         SetOnce, //
     },
 };
-
-/// The longest wait for another client's commit.
-const WAIT_MS: u32 = 5_000;
-
-/// A client that has not polled for this long would not get the demand.
-const SILENT_MS: u64 = POLL_WAIT_MS as u64 + 1_000;
 
 /// The kind of a change of a file or a name.
 #[derive(Clone, Copy, PartialEq)]
@@ -114,7 +101,9 @@ pub(super) fn follow<T>(
     if request.is(OpCode::Tmpfile) {
         return work();
     }
-    claim(session, request, &request.at, c"", kind);
+    if claim(session, request, &request.at, c"", kind).is_some() {
+        sync(&request.at);
+    }
     let result = work();
     claim(session, request, &request.at, c"", kind);
     result
@@ -178,8 +167,10 @@ pub(super) fn claim(
         true => last.kind == ChangeKind::Shared,
         false => [Writers::Several, Writers::One(other.node)].contains(&writers),
     };
-    let pending = session::all()
-        .filter(|it| is_writer(it) && !await_commit(it, last.serial))
+    let sessions = || session::all().filter(|it| is_writer(it));
+    sessions().for_each(|it| commits::demand(&it, last.serial));
+    let pending = sessions()
+        .filter(|it| !commits::wait(it, last.serial, session))
         .count();
     let mut changes = CHANGES.as_ref()?.lock();
     if changes.get(&key).is_some_and(|it| it.serial == serial) {
@@ -195,70 +186,7 @@ pub(super) fn claim(
     (pending > 0 || FileSession::of(last.node).is_none()).then_some(last.kind)
 }
 
-/// Returns whether the client of `session` has committed its changes up to `serial`.
-fn await_commit(session: &FileSession, serial: u64) -> bool {
-    let state = &session.commits.state;
-    let is_polling = session.is_hard() && now_ms() < leases::heard_at(session.holder) + SILENT_MS;
-    let is_answered = |it: &mut CommitProgress| it.answered > serial;
-    if is_polling && serial > session.holder && !is_answered(&mut state.lock()) {
-        let ticket = grants::next_id();
-        state.update(|it| it.demanded = it.demanded.max(ticket));
-        grants::wake_waiters();
-        if state
-            .wait_until(Wait::Killable, Deadline::ms(WAIT_MS), is_answered)
-            .is_err()
-        {
-            session.commits.answer(ticket, false);
-        }
-    }
-    // The commits of a session do not cover the changes of an earlier one.
-    serial > session.holder && state.lock().committed > serial
-}
-
-/// Tickets on the scale of [`LastChange::serial`].
-#[derive(Default)]
-struct CommitProgress {
-    demanded: u64,
-    sent: u64,
-    /// The last commit that has ended, failed or timed out.
-    answered: u64,
-    committed: u64,
-}
-
-/// The commits that the server demands of one client.
-#[pin_data]
-pub(super) struct CommitDemands {
-    #[pin]
-    state: Monitor<CommitProgress>,
-}
-
-impl CommitDemands {
-    pub(super) fn new() -> impl PinInit<Self> {
-        pin_init!(Self {
-            state <- Monitor::new(new_spinlock!(CommitProgress::default(), "CommitDemands::state")),
-        })
-    }
-
-    /// Returns whether a poll has a demand to bring.
-    pub(super) fn is_due(&self) -> bool {
-        let state = self.state.lock();
-        state.demanded > state.sent
-    }
-
-    /// Returns the ticket of a new demand, or zero.
-    pub(super) fn take(&self) -> u64 {
-        let mut state = self.state.lock();
-        let demanded = state.demanded;
-        demanded * u64::from(core::mem::replace(&mut state.sent, demanded) < demanded)
-    }
-
-    /// Ends the waits for `ticket`. One that this session has not issued is ignored.
-    pub(super) fn answer(&self, ticket: u64, is_committed: bool) {
-        self.state.update(|it| {
-            if ticket <= it.demanded {
-                it.answered = it.answered.max(ticket);
-                it.committed = it.committed.max(ticket * u64::from(is_committed));
-            }
-        });
-    }
+/// Stands in for the commit of a client. Leaves an error for that client's next commit.
+pub(super) fn sync(object: &ObjectName) {
+    let _ = without_recalls(|| vfs::commit_early(object));
 }

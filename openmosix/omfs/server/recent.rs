@@ -9,7 +9,7 @@ use kernel::{
 };
 
 /// An entry lasts at least this long. XFS and Btrfs write their journals every 30 seconds.
-pub(super) const PERIOD_MS: u64 = 40_000;
+const PERIOD_MS: u64 = 40_000;
 
 /// The entries of the current and the previous period.
 pub(super) struct RecentMap<K, V> {

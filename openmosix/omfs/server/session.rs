@@ -11,10 +11,10 @@
 mod slots;
 
 use super::{
+    commits::CommitDemands,
     execute::Response,
     failed_disks,
     handles::ServedHandles,
-    handover::CommitDemands,
     holders,
     leases,
     orphans::{
@@ -145,6 +145,9 @@ type SessionList = Mutex<KVVec<Arc<FileSession>>>;
 
 static SESSIONS: SetOnce<Pin<KBox<SessionList>>> = SetOnce::new();
 
+/// The number of tasks that [vacate] a file system while they hold its `s_umount`.
+static FREEZERS: Atomic<u32> = Atomic::new(0);
+
 pub(super) fn start() -> Result {
     SESSIONS.populate(KBox::pin_init(
         new_mutex!(KVVec::new(), "SESSIONS"),
@@ -196,6 +199,11 @@ pub(crate) fn recall_all() {
     all().for_each(|session| session.handles.recall_all());
 }
 
+/// Returns whether a freeze or a remount waits for write leases.
+pub(super) fn is_freezing() -> bool {
+    FREEZERS.load(Relaxed) > 0
+}
+
 /// Ends all leases below `mount`, or without one, the write leases on `sb` or on all file systems.
 /// Killable.
 pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
@@ -206,10 +214,11 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
         !session.handles.vacate(sb, mount, before) && leases::is_awaited(session.holder, since)
     };
     let is_vacated = || all().filter(is_pending).count() == 0;
-    if !poll_until(Deadline::NEVER, POLL_MS, is_vacated) {
-        return;
-    }
-    let Some(sb) = sb else {
+    let freezers = u32::from(sb.is_some() && mount.is_none());
+    FREEZERS.fetch_add(freezers, Relaxed);
+    let has_ended = poll_until(Deadline::NEVER, POLL_MS, is_vacated);
+    FREEZERS.fetch_sub(freezers, Relaxed);
+    let Some(sb) = sb.filter(|_| has_ended) else {
         return;
     };
     if let Some(mount) = mount.filter(|_| all().any(|it| it.is_hard())) {

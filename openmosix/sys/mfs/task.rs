@@ -66,6 +66,8 @@ pub(crate) struct Exemption {
     pub(crate) all: bool,
     /// The task only opens a file, which need not wait for the holder's stalled writeback.
     pub(crate) is_open: bool,
+    /// The task serves a hard client, which logs its changes.
+    pub(crate) is_logged: bool,
     /// The access fails if the disk refuses the writeback of another lease after this time.
     pub(crate) fails_after: Option<u64>,
     pub(crate) holder: HolderId,

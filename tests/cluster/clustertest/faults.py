@@ -21,7 +21,7 @@ SHORT = 10       # the same, for scenarios that shorten the limit
 MAY_END = {"send", "receive", "fetch", "call", "depart-committed", "arrive-committed"}
 
 # Points that no migration passes. The scenarios in files/ and checkpoint/faults reach them.
-OTHER_POINTS = {"file-reply", "file-writeback", "file-commit", "file-vanish", "checkpoint-copy", "restart-copy"}
+OTHER_POINTS = {"file-reply", "file-writeback", "file-commit", "file-slow-commit", "file-vanish", "checkpoint-copy", "restart-copy"}
 
 # Where the process is before, and where it is asked to go.
 WAYS = {"there": ((), "2"), "back": (("2",), "home"), "third": (("2",), "3")}

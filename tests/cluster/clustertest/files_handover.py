@@ -7,9 +7,11 @@ import os
 from . import fileops
 from .failed import expect
 from .fileops import DISK, actors, disconnected, seen_from
-from .files_hard import hard, prepare, tree, uncommitted
+from .files_hard import REFUSALS, crashed, hard, prepare, tree, uncommitted
 from .outages import LOST
 from .scenario import single
+
+SLOW_COMMIT = 70  # seconds: longer than a client may be idle, and than a lease may be overdue
 
 
 @contextlib.contextmanager
@@ -220,9 +222,48 @@ def replaced_while_open(cluster):
         expect("the new file", "new", cluster[1].read(DISK + "/file"), 1)
 
 
+def slow_handover(cluster):
+    """A client overwrites the data of another only after its commit, however long the disk takes for that"""
+    with hard(cluster, 2, 3):
+        prepare(cluster, "touch file")
+        with fileops.armed(cluster[1], "file-slow-commit", SLOW_COMMIT):
+            cluster[2].shell(f"printf first >{seen_from(2)}/file")
+            cluster[3].shell(f"cd {seen_from(3)}; printf second 1<>file; sync file", LOST)
+            with uncommitted(cluster), crashed(cluster, 2, 3):
+                pass
+        for number in (2, 3):
+            cluster[number].must(["sync", "-f", seen_from(number)], LOST)
+        expect("the file", "second", cluster[1].read(DISK + "/file"), 1)
+
+
+def frozen_handover(cluster):
+    """A freeze does not wait for the commit that the writeback of another client waits for"""
+    with hard(cluster, 2, 3), actors(cluster, 3) as (writer,):
+        prepare(cluster, "touch file")
+        with fileops.armed(cluster[1], "file-slow-commit", REFUSALS):
+            cluster[2].shell(f"printf first >{seen_from(2)}/file")
+            writer("store", writer.map("file"), 0, "F")
+            with fileops.frozen(cluster[1]):
+                expect("the frozen file", "First", cluster[1].read(DISK + "/file"), 1)
+
+
+def absent_writer(cluster):
+    """A client's write outlasts a crash if the previous writer of the file was cut off before its commit"""
+    with hard(cluster, 2, 3):
+        prepare(cluster, "touch file")
+        # Node 2 cannot tell that the disk had its write before another program changed the file.
+        with followed_by_crash(cluster, status=1):
+            cluster[2].shell(f"printf first >{seen_from(2)}/file")
+            expect("the file", "first", cluster[1].read(DISK + "/file"), 1)
+            cluster.cut(2)
+            cluster[3].shell(f"printf F 1<>{seen_from(3)}/file", LOST)
+            expect("the file", "First", cluster[1].read(DISK + "/file"), 1)
+        expect("the file", "First", cluster[1].read(DISK + "/file"), 1)
+
+
 def register():
     """Register the scenarios."""
     for run in (alternating_writers, dependent_changes, unleased_appends, last_name, consumed_files, emptied_places,
                 early_consumer, consumed_elsewhere, simultaneous_recoveries, reused_names, consumed_directory,
-                removed_directory, replaced_while_open):
+                removed_directory, replaced_while_open, slow_handover, frozen_handover, absent_writer):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run in (alternating_writers, consumed_files, reused_names))

@@ -87,8 +87,10 @@ def uncommitted(cluster):
 
 
 def prepare(cluster, script):
-    """Run SCRIPT on the disk, and sync it. The directories get old times, so that no client's change syncs them again."""
-    cluster[1].shell(f"cd {DISK}; {script}; find . -type d -exec touch -m -d '-1 hour' {{}} +; sync")
+    """Run SCRIPT on the disk, and sync it. The server notes the sync by a client, and does not sync those files again."""
+    cluster[1].shell(f"cd {DISK}; {script}")
+    # A client without changes would not ask the server.
+    cluster[2].shell(f"cd {seen_from(2)}; rm $(mktemp -p .); sync -f .", LOST)
 
 
 def changes(cluster):
@@ -235,7 +237,7 @@ def rescued(cluster):
 def copies(cluster):
     """A recovery fills a directory that was made again, rescues lost copies, and reports on their disk"""
     with hard(cluster, 2, 3), actors(cluster, 2) as (client,):
-        # This keeps .mfs-orphans in place. Its creation would make the server sync the top directory.
+        # This keeps .mfs-orphans in place. Its removal would make the server sync the top directory.
         client.open("held")
         client("unlink", "held")
         prepare(cluster, """mkdir old empty logs; printf data | tee first >old/second

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/* Notes when a program without a log changes a file; see openmosix/omfs/server/unlogged.rs. */
+#include <linux/fsnotify_backend.h>
+#include <linux/magic.h>
+#include <linux/slab.h>
+
+#include "server.h"
+
+#define CHANGES	(FS_MODIFY | FS_ATTRIB | FS_CREATE | FS_DELETE | FS_MOVED_FROM | FS_MOVED_TO)
+
+/* The mark of a file that a hard client uses. It does not keep the inode in the cache. */
+struct change_mark {
+	struct fsnotify_mark mark;
+	/* The monotonic time of the last unlogged change that the disk may lack, or zero. */
+	atomic64_t changed_at;
+};
+
+static struct fsnotify_group *changes __ro_after_init;
+
+static struct change_mark *to_change_mark(struct fsnotify_mark *mark)
+{
+	return container_of(mark, struct change_mark, mark);
+}
+
+/* A change of names is reported under the lock of its directory, and so before the next one. */
+static int note_change(struct fsnotify_mark *mark, u32 mask, struct inode *inode, struct inode *dir,
+		       const struct qstr *name, u32 cookie)
+{
+	if (!mfs_is_logged())
+		atomic64_set(&to_change_mark(mark)->changed_at, ktime_get_ns());
+	return 0;
+}
+
+static void free_mark(struct fsnotify_mark *mark)
+{
+	kfree(to_change_mark(mark));
+}
+
+static const struct fsnotify_ops change_operations = {
+	.handle_inode_event = note_change,
+	.free_mark = free_mark,
+};
+
+/* Returns the latest monotonic time that the change time of @inode can stand for. */
+static s64 last_change(struct inode *inode)
+{
+	struct timespec64 age = timespec64_sub(ns_to_timespec64(ktime_get_real_ns()),
+					       inode_get_ctime(inode));
+	s64 now = ktime_get_ns(), lag = inode->i_sb->s_time_gran + 2 * TICK_NSEC;
+
+	return now + lag - clamp(timespec64_to_ns(&age), lag, now + lag);
+}
+
+/* Returns the mark of @inode with a reference. A new one takes any earlier change for unlogged. */
+static struct fsnotify_mark *get_mark(struct inode *inode)
+{
+	struct fsnotify_mark *mark = fsnotify_find_mark(inode, FSNOTIFY_OBJ_TYPE_INODE, changes);
+	struct change_mark *new = mark ? NULL : kmalloc_obj(*new);
+	s64 now = ktime_get_ns();
+
+	if (!new)
+		return mark;
+	fsnotify_init_mark(&new->mark, changes);
+	new->mark.mask = CHANGES;
+	new->mark.flags |= FSNOTIFY_MARK_FLAG_NO_IREF;
+	atomic64_set(&new->changed_at, now);
+	if (fsnotify_add_inode_mark(&new->mark, inode, 0)) {
+		fsnotify_put_mark(&new->mark);
+		return NULL;
+	}
+	/* A concurrent change either finds the mark, or has already set the change time. */
+	smp_mb();
+	atomic64_cmpxchg(&new->changed_at, now, last_change(inode));
+	return &new->mark;
+}
+
+/*
+ * Returns the monotonic time of the last unlogged change of @inode, or zero if the disk has it. The
+ * caller knows that for the changes up to @synced_at.
+ */
+s64 mfs_vfs_unlogged_at(struct inode *inode, s64 synced_at)
+{
+	struct fsnotify_mark *mark;
+	atomic64_t *changed_at;
+	s64 time;
+
+	if (inode->i_sb->s_magic == TMPFS_MAGIC || !(S_ISREG(inode->i_mode) || S_ISDIR(inode->i_mode)))
+		return 0;
+	mark = changes ? get_mark(inode) : NULL;
+	if (!mark)
+		return last_change(inode);
+	changed_at = &to_change_mark(mark)->changed_at;
+	time = atomic64_read(changed_at);
+	if (time && time <= synced_at && atomic64_try_cmpxchg(changed_at, &time, 0))
+		time = 0;
+	fsnotify_put_mark(mark);
+	return time;
+}
+
+static int __init start_changes(void)
+{
+	struct fsnotify_group *group = fsnotify_alloc_group(&change_operations, 0);
+
+	if (IS_ERR(group))
+		return PTR_ERR(group);
+	changes = group;
+	return 0;
+}
+fs_initcall(start_changes);
