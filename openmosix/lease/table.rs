@@ -213,13 +213,6 @@ impl<M: MapFamily> LeaseTable<M> {
         }
     }
 
-    /// Records that the writeback of `holder` advances.
-    pub(crate) fn note_progress(&mut self, holder: HolderId, now: u64) {
-        if let Some(record) = self.holders.get_mut((holder, 0)) {
-            record.written_at = now;
-        }
-    }
-
     /// Returns the time of the last request of `holder`.
     pub(crate) fn heard_at(&mut self, holder: HolderId) -> Option<u64> {
         Some(self.holders.get_mut((holder, 0))?.heard_at)
@@ -528,8 +521,8 @@ impl<M: MapFamily> LeaseTable<M> {
             lease.users = lease.users.saturating_sub(1);
             lease.mode == LeaseMode::Write && lease.stall.is_none()
         });
-        if has_written {
-            self.note_progress(holder, now);
+        if let (true, Some(record)) = (has_written, self.holders.get_mut((holder, 0))) {
+            record.written_at = now;
         }
         if let Some(recall) = self.recalls.get_mut((holder, id)) {
             recall.progress_at = now;

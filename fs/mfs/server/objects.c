@@ -363,7 +363,8 @@ static long commit(const struct mfs_object *object, bool whole, bool is_early)
 
 			scoped_guard(rwsem_read, &sb->s_umount)
 				error = sync_filesystem(sb);
-			error = errseq_check_and_advance(&sb->s_wb_err, &since) ?: error;
+			if (!is_early)
+				error = errseq_check_and_advance(&sb->s_wb_err, &since) ?: error;
 			mntput(mnt);
 		}
 	}
@@ -377,9 +378,9 @@ long mfs_vfs_commit(const struct mfs_object *object, bool whole)
 }
 
 /* Like mfs_vfs_commit(), but leaves a write error of the file for the commit by its writer. */
-long mfs_vfs_commit_early(const struct mfs_object *object)
+long mfs_vfs_commit_early(const struct mfs_object *object, bool whole)
 {
-	return commit(object, false, true);
+	return commit(object, whole, true);
 }
 
 bool mfs_vfs_is_mounted(const struct mfs_object *object)

@@ -6,13 +6,15 @@
 
 #include "server.h"
 
-#define CHANGES	(FS_MODIFY | FS_ATTRIB | FS_CREATE | FS_DELETE | FS_MOVED_FROM | FS_MOVED_TO)
+#define CHANGES	(FS_MODIFY | FS_ATTRIB | FS_MOVE_SELF | FS_CREATE | FS_DELETE | FS_MOVE)
 
 /* The mark of a file that a hard client uses. It does not keep the inode in the cache. */
 struct change_mark {
 	struct fsnotify_mark mark;
 	/* The monotonic time of the last unlogged change that the disk may lack, or zero. */
 	atomic64_t changed_at;
+	/* The same for the creation or renaming of the file itself. */
+	atomic64_t named_at;
 };
 
 static struct fsnotify_group *changes __ro_after_init;
@@ -26,8 +28,14 @@ static struct change_mark *to_change_mark(struct fsnotify_mark *mark)
 static int note_change(struct fsnotify_mark *mark, u32 mask, struct inode *inode, struct inode *dir,
 		       const struct qstr *name, u32 cookie)
 {
-	if (!mfs_is_logged())
-		atomic64_set(&to_change_mark(mark)->changed_at, ktime_get_ns());
+	s64 now;
+
+	if (mfs_is_logged())
+		return 0;
+	now = ktime_get_ns();
+	atomic64_set(&to_change_mark(mark)->changed_at, now);
+	if (mask & FS_MOVE_SELF)
+		atomic64_set(&to_change_mark(mark)->named_at, now);
 	return 0;
 }
 
@@ -52,49 +60,61 @@ static s64 last_change(struct inode *inode)
 }
 
 /* Returns the mark of @inode with a reference. A new one takes any earlier change for unlogged. */
-static struct fsnotify_mark *get_mark(struct inode *inode)
+static struct change_mark *get_mark(struct inode *inode)
 {
-	struct fsnotify_mark *mark = fsnotify_find_mark(inode, FSNOTIFY_OBJ_TYPE_INODE, changes);
-	struct change_mark *new = mark ? NULL : kmalloc_obj(*new);
-	s64 now = ktime_get_ns();
+	struct fsnotify_mark *found = fsnotify_find_mark(inode, FSNOTIFY_OBJ_TYPE_INODE, changes);
+	struct change_mark *new;
+	s64 now, changed_at;
 
+	if (found)
+		return to_change_mark(found);
+	new = kmalloc_obj(*new);
 	if (!new)
-		return mark;
+		return NULL;
 	fsnotify_init_mark(&new->mark, changes);
 	new->mark.mask = CHANGES;
 	new->mark.flags |= FSNOTIFY_MARK_FLAG_NO_IREF;
+	now = ktime_get_ns();
 	atomic64_set(&new->changed_at, now);
+	atomic64_set(&new->named_at, now);
 	if (fsnotify_add_inode_mark(&new->mark, inode, 0)) {
 		fsnotify_put_mark(&new->mark);
 		return NULL;
 	}
 	/* A concurrent change either finds the mark, or has already set the change time. */
 	smp_mb();
-	atomic64_cmpxchg(&new->changed_at, now, last_change(inode));
-	return &new->mark;
+	changed_at = last_change(inode);
+	atomic64_cmpxchg(&new->changed_at, now, changed_at);
+	atomic64_cmpxchg(&new->named_at, now, changed_at);
+	return new;
+}
+
+/* Clears a time that is not after @synced_at, and returns its value. */
+static s64 forget_until(atomic64_t *at, s64 synced_at)
+{
+	s64 time = atomic64_read(at);
+
+	return time && time <= synced_at && atomic64_try_cmpxchg(at, &time, 0) ? 0 : time;
 }
 
 /*
- * Returns the monotonic time of the last unlogged change of @inode, or zero if the disk has it. The
- * caller knows that for the changes up to @synced_at.
+ * Returns the monotonic time of the last unlogged change of @inode, or only @of_name, and zero if
+ * the disk has it. The caller knows that for all changes up to @synced_at.
  */
-s64 mfs_vfs_unlogged_at(struct inode *inode, s64 synced_at)
+s64 mfs_vfs_unlogged_at(struct inode *inode, bool of_name, s64 synced_at)
 {
-	struct fsnotify_mark *mark;
-	atomic64_t *changed_at;
-	s64 time;
+	struct change_mark *mark;
+	s64 changed_at, named_at;
 
-	if (inode->i_sb->s_magic == TMPFS_MAGIC || !(S_ISREG(inode->i_mode) || S_ISDIR(inode->i_mode)))
+	if (inode->i_sb->s_magic == TMPFS_MAGIC)
 		return 0;
 	mark = changes ? get_mark(inode) : NULL;
 	if (!mark)
 		return last_change(inode);
-	changed_at = &to_change_mark(mark)->changed_at;
-	time = atomic64_read(changed_at);
-	if (time && time <= synced_at && atomic64_try_cmpxchg(changed_at, &time, 0))
-		time = 0;
-	fsnotify_put_mark(mark);
-	return time;
+	changed_at = forget_until(&mark->changed_at, synced_at);
+	named_at = forget_until(&mark->named_at, synced_at);
+	fsnotify_put_mark(&mark->mark);
+	return of_name ? named_at : changed_at;
 }
 
 static int __init start_changes(void)

@@ -2,8 +2,7 @@
 
 //! The commits that the server demands of a hard client for a [handover](super::handover).
 //!
-//! The replies to the client's polls carry a demand until the client has answered it. The server waits
-//! for as long as the commit advances, since a slow disk is no reason to risk a client's changes.
+//! The replies to the client's polls carry a demand until the client has answered it.
 
 use super::{
     leases,
@@ -14,7 +13,10 @@ use super::{
 };
 use crate::{
     grants,
-    lease::REVOKE_MS,
+    lease::{
+        table::OVERDUE_MS,
+        REVOKE_MS, //
+    },
     link::{
         Deadline,
         Wait, //
@@ -27,10 +29,11 @@ use kernel::{
     prelude::*, //
 };
 
-/// How long a client may neither commit nor answer despite a demand.
-const IDLE_MS: u64 = 30_000;
+/// How long a demand is awaited. The waiter may be the writeback that a recall has asked for. Its leases
+/// must not become overdue, and the recalling program may hold a lock that the commit needs.
+const WAIT_MS: u64 = OVERDUE_MS * 3 / 4;
 
-/// The interval at which a waiter checks that the commit still advances.
+/// The interval at which a waiter checks that an answer can still come.
 const CHECK_MS: u32 = 250;
 
 /// The state of one client. Tickets come from [`grants::next_id`], like the serials of changes.
@@ -41,10 +44,8 @@ struct CommitProgress {
     /// The last commit that has ended or failed.
     answered: u64,
     committed: u64,
-    /// The number of its `Commit` requests that wait for a disk.
-    running: u32,
-    /// The end of the last of them, or the time of a later demand that has found the client idle.
-    active_at: u64,
+    /// The time of the last answer, or of a later demand that was the only unanswered one.
+    pending_since: u64,
 }
 
 /// See the module documentation.
@@ -74,20 +75,13 @@ impl CommitDemands {
         state.demanded * u64::from(state.answered < state.demanded)
     }
 
-    /// Runs `commit`, which executes a `Commit` request of the client.
-    pub(super) fn follow<T>(&self, commit: impl FnOnce() -> T) -> T {
-        self.state.lock().running += 1;
-        let result = commit();
-        let mut state = self.state.lock();
-        (state.running, state.active_at) = (state.running - 1, now_ms());
-        result
-    }
-
     /// Ends the waits for `ticket`. One that this session has not issued is ignored.
     pub(super) fn answer(&self, ticket: u64, is_committed: bool) {
         self.state.update(|it| {
             if ticket <= it.demanded {
-                it.answered = it.answered.max(ticket);
+                if ticket > it.answered {
+                    (it.answered, it.pending_since) = (ticket, now_ms());
+                }
                 it.committed = it.committed.max(ticket * u64::from(is_committed));
             }
         });
@@ -108,7 +102,7 @@ pub(super) fn demand(session: &FileSession, serial: u64) {
         return;
     }
     if state.answered == state.demanded {
-        state.active_at = now_ms();
+        state.pending_since = now_ms();
     }
     state.demanded = ticket;
     drop(state);
@@ -120,22 +114,24 @@ pub(super) fn wait(session: &FileSession, serial: u64, waiter: &FileSession) -> 
     let state = &session.commits.state;
     let is_over = |it: &mut CommitProgress| it.answered > serial || it.demanded < serial;
     while !waiter.is_closed()
-        && is_advancing(session)
+        && may_answer(session)
         && state.wait_until(Wait::Killable, Deadline::ms(CHECK_MS), is_over) == Err(ETIMEDOUT)
     {
-        // The waiter may be the writeback that a recall has asked for.
-        leases::note_progress(waiter.holder);
+        if now_ms() >= state.lock().pending_since + WAIT_MS {
+            pr_warn_ratelimited!(
+                "the changes of node {} are slow to sync; after a crash it may report a loss of shared files\n",
+                session.node
+            );
+            break;
+        }
     }
     covers(session, serial) && state.lock().committed > serial
 }
 
 /// A freeze blocks the commit of a whole disk, and may be waiting for the writeback of the waiter.
-fn is_advancing(session: &FileSession) -> bool {
-    let is_present = session.is_hard()
+fn may_answer(session: &FileSession) -> bool {
+    session.is_hard()
         && !session.is_closed()
-        && now_ms() < leases::heard_at(session.holder) + REVOKE_MS;
-    let state = session.commits.state.lock();
-    is_present
+        && now_ms() < leases::heard_at(session.holder) + REVOKE_MS
         && !session::is_freezing()
-        && (state.running > 0 || now_ms() < state.active_at + IDLE_MS)
 }

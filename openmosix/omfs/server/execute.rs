@@ -157,7 +157,7 @@ pub(crate) fn run(
     let exemption = Exemption {
         all: false,
         is_open: request.is(OpCode::Open) || request.is(OpCode::Create),
-        is_logged: session.is_hard(),
+        is_logged: session.is_hard() && !request.wants(option::SHARED),
         fails_after: may_fail.then(sys::machine::now_ms),
         holder: session.holder,
         leases: [a, b, c, d, target.id, found.id],
@@ -233,13 +233,11 @@ impl Execution<'_> {
             }
             FileOp::Commit { whole } => {
                 fault_inject::hit(Point::FileCommit).or(Err(ENOMEM))?;
-                let failed_at = self.session.commits.follow(|| {
-                    while fault_inject::hit(Point::FileSlowCommit).is_err() {
-                        sleep_ms(SLOW_COMMIT_MS)?;
-                    }
-                    failed_disks::commit(&request.at, whole)
-                });
-                self.response.reply.pos = failed_at.map_err(to_stale)?;
+                while fault_inject::hit(Point::FileSlowCommit).is_err() {
+                    sleep_ms(SLOW_COMMIT_MS)?;
+                }
+                let failed_at = failed_disks::commit(&request.at, whole).map_err(to_stale)?;
+                self.response.reply.pos = failed_at;
                 Ok(0)
             }
             FileOp::Committed { ticket, has_failed } => {
@@ -282,6 +280,9 @@ impl Execution<'_> {
             FileOp::Root => self.find(&vfs::root()?),
             FileOp::Object(op) => {
                 let path = self.resolve(&request.at)?;
+                if request.needs_write_access() {
+                    unlogged::sync(self.session, &path);
+                }
                 let work = || handover::follow(self.session, request, || self.on_object(&path, op));
                 let result = survivors::follow(request, &request.at, &path, work);
                 self.target.path = Some(path);
@@ -302,6 +303,11 @@ impl Execution<'_> {
             }
             FileOp::Handle(op) => {
                 self.admit_handle(request.handle, request.needs_write_access())?;
+                // A recovery can repeat an append among those of other programs.
+                if request.needs_write_access() && !request.appends() {
+                    let (file, _) = self.session.handles.get(request.handle)?;
+                    unlogged::sync(self.session, file.path());
+                }
                 handover::follow(self.session, request, || self.on_handle(op))
             }
         }
@@ -424,16 +430,20 @@ impl Execution<'_> {
         self.found.path = Some(path.clone());
         if self.session.is_hard() {
             fresh::share(&self.response.reply.object, self.session.node.get());
+            unlogged::sync_name(path);
         }
         Ok(0)
     }
 
     /// Like [`Self::find`], for a file that the operation has created if `is_new`.
     fn find_new(&mut self, path: &VfsPath, is_new: bool) -> Result<i64> {
-        self.find(path)?;
-        if is_new && self.session.is_hard() {
-            fresh::note_created(&self.response.reply.object, self.session.node.get());
+        let is_fresh = is_new && self.session.is_hard();
+        if is_fresh {
             unlogged::note_created(path);
+        }
+        self.find(path)?;
+        if is_fresh {
+            fresh::note_created(&self.response.reply.object, self.session.node.get());
         }
         Ok(0)
     }
@@ -474,7 +484,7 @@ impl Execution<'_> {
             remove()
         };
         if result.is_ok() && vfs::is_directory(victim.inode()) {
-            unlogged::sync_through(self.session, &victim, dir);
+            unlogged::sync_removed(self.session, &victim, dir);
         }
         if vfs::has_other_opens(victim.inode(), true, 0, 0) {
             orphans::keep_deleted(victim.inode().key(), self.session.holder);

@@ -12,8 +12,7 @@ use super::{
     locks,
     session::has_hard_clients,
     shares,
-    shutdown,
-    unlogged, //
+    shutdown, //
 };
 use crate::{
     error::Growing,
@@ -244,10 +243,6 @@ impl Execution<'_> {
         } else {
             LeaseGuard::offer(session.holder, id, &file, Some(via)).ok_or(EAGAIN)?
         };
-        // A mapping shares its file with concurrent writers, which no sync could keep up with.
-        if write && !required {
-            unlogged::sync(session, path);
-        }
         self.target.set_handle(file, Some(lease), false);
         Ok(session
             .handles

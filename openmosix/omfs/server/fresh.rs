@@ -127,7 +127,7 @@ pub(super) fn share(object: &ObjectName, node: u16) {
 
 /// Keeps the record after a failure, so that the next lookup tries again.
 fn sync(object: &ObjectName) {
-    if without_recalls(|| vfs::commit_early(object)).is_ok() {
+    if without_recalls(|| vfs::commit_early(object, false)).is_ok() {
         with_creators(|it| it.remove(&object_key(object)));
     }
 }

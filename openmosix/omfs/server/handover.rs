@@ -186,7 +186,20 @@ pub(super) fn claim(
     (pending > 0 || FileSession::of(last.node).is_none()).then_some(last.kind)
 }
 
+/// Has the client of `session` commit its recent changes of `object`, which a program without a log has
+/// changed since. A recovery cannot repeat changes on both sides of another program's.
+pub(super) fn commit_own(session: &FileSession, object: &ObjectName) {
+    let last = CHANGES
+        .as_ref()
+        .and_then(|it| it.lock().get(&key_of(object, c"")));
+    // A recovery does not poll.
+    if let Some(last) = last.filter(|it| it.node == session.node && session.is_restored()) {
+        commits::demand(session, last.serial);
+        commits::wait(session, last.serial, session);
+    }
+}
+
 /// Stands in for the commit of a client. Leaves an error for that client's next commit.
 pub(super) fn sync(object: &ObjectName) {
-    let _ = without_recalls(|| vfs::commit_early(object));
+    let _ = without_recalls(|| vfs::commit_early(object, false));
 }

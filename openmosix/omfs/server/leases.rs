@@ -80,11 +80,6 @@ pub(super) fn heard_at(holder: HolderId) -> u64 {
     locked(|state, _| state.table.heard_at(holder)).unwrap_or(0)
 }
 
-/// Records that a request of `holder` waits for the disk, which keeps its leases from being overdue.
-pub(super) fn note_progress(holder: HolderId) {
-    locked(|state, now| state.table.note_progress(holder, now));
-}
-
 /// Returns whether it pays to wait for `holder`, which was asked to finish its writes at `since`.
 pub(super) fn is_awaited(holder: HolderId, since: u64) -> bool {
     locked(|state, now| now < state.table.awaited_until(holder, since))

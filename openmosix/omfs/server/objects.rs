@@ -39,9 +39,6 @@ impl Execution<'_> {
     }
 
     pub(super) fn on_object(&mut self, path: &VfsPath, op: ObjectOp<'_>) -> Result<i64> {
-        if self.request.needs_write_access() {
-            unlogged::sync(self.session, path);
-        }
         self.note_mtime(path);
         match op {
             ObjectOp::Getattr { accessed } => {

@@ -375,7 +375,7 @@ pub(super) fn commit_foreign_links(deleter: &FileSession, file: &VfsPath) {
         && vfs::encode(file, &mut object).is_ok()
     {
         // The next commit or sync reports a failure.
-        let _ = without_recalls(|| vfs::commit_early(&object));
+        let _ = without_recalls(|| vfs::commit_early(&object, false));
     }
 }
 

@@ -8,7 +8,12 @@
 
 use super::{
     handles::without_recalls,
-    session::FileSession, //
+    handover,
+    recent::RecentMap,
+    session::{
+        self,
+        FileSession, //
+    },
 };
 use crate::{
     sys::{
@@ -23,6 +28,7 @@ use crate::{
     },
     wire::files::{
         object_key,
+        ObjectKey,
         ObjectName, //
     },
 };
@@ -34,17 +40,55 @@ use kernel::{
         Mutex,
         SetOnce, //
     },
+    time::NSEC_PER_SEC,
 };
 
-/// The start of the last complete sync of each mount, by the first word of its keys.
-type SyncTimes = RBTree<u64, i64>;
+/// How long a file is not synced again after a concurrent writer has made a sync futile.
+const PAUSE_NS: i64 = 5 * NSEC_PER_SEC;
+
+/// After this many syncs of files that one complete sync would have covered, the next is complete.
+const MAX_SERIES: u32 = 8;
+
+/// The syncs of one mount. All times are monotonic.
+#[derive(Clone, Copy, Default)]
+struct MountSyncs {
+    /// The start of the last complete sync.
+    completed_at: i64,
+    /// The start of a series of syncs for changes that are all older, and its length.
+    series: (i64, u32),
+}
+
+struct SyncTimes {
+    /// By the first word of the mount's keys.
+    mounts: RBTree<u64, MountSyncs>,
+    /// The end of the pause of each file with a concurrent writer.
+    pauses: RecentMap<ObjectKey, i64>,
+}
 
 static SYNCS: SetOnce<Pin<KBox<Mutex<SyncTimes>>>> = SetOnce::new();
 
 pub(super) fn start() -> Result {
-    let syncs = new_mutex!(RBTree::new(), "SYNCS");
-    SYNCS.populate(KBox::pin_init(syncs, GFP_KERNEL)?);
+    let times = SyncTimes {
+        mounts: RBTree::new(),
+        pauses: RecentMap::new(),
+    };
+    SYNCS.populate(KBox::pin_init(new_mutex!(times, "SYNCS"), GFP_KERNEL)?);
     Ok(())
+}
+
+fn with_times<T>(work: impl FnOnce(&mut SyncTimes) -> T) -> Option<T> {
+    Some(work(&mut SYNCS.as_ref()?.lock()))
+}
+
+/// Runs `work` on the record of the mount of `object`. Without memory, files are synced again.
+fn with_mount<T>(object: &ObjectName, work: impl FnOnce(&mut MountSyncs) -> T) -> Option<T> {
+    let key = object_key(object)[0];
+    with_times(|SyncTimes { mounts, .. }| {
+        if mounts.get(&key).is_none() {
+            (mounts.try_create_and_insert(key, MountSyncs::default(), GFP_KERNEL)).ok()?;
+        }
+        mounts.get_mut(&key).map(work)
+    })?
 }
 
 /// Returns whether the current task works for a hard client, or on the server's own records.
@@ -60,40 +104,95 @@ pub(super) fn follow_syncfs(
 ) -> Result<i64> {
     let began = now_ns();
     sync().inspect(|_| {
-        if let Some(syncs) = SYNCS.as_ref() {
-            // Without a record, each file is synced again.
-            let _ = (syncs.lock()).try_create_and_insert(object_key(object)[0], began, GFP_KERNEL);
-        }
+        with_mount(object, |it| it.completed_at = it.completed_at.max(began));
     })
 }
 
 /// Records that a hard client has created `file`.
 pub(super) fn note_created(file: &VfsPath) {
-    vfs::unlogged_at(file.inode(), i64::MAX);
+    vfs::unlogged_at(file.inode(), false, i64::MAX);
 }
 
-/// Syncs `file` if `session` is hard and the disk may lack an unlogged change of it.
-pub(super) fn sync(session: &FileSession, file: &VfsPath) {
-    sync_through(session, file, file);
-}
-
-/// Like [`sync`], but syncs `via`. The sync of its parent covers a directory that has been removed.
+/// Syncs the unlogged changes of `file`, which the client of `session` changes or is about to change.
 #[inline(never)]
-pub(super) fn sync_through(session: &FileSession, file: &VfsPath, via: &VfsPath) {
-    if !session.is_hard() || vfs::unlogged_at(file.inode(), 0) == 0 {
+pub(super) fn sync(session: &FileSession, file: &VfsPath) {
+    let Some(object) = session
+        .is_hard()
+        .then(|| pending(file, false, file))
+        .flatten()
+    else {
+        return;
+    };
+    if vfs::is_directory(file.inode()) {
+        return write(file, &object);
+    }
+    let key = object_key(&object);
+    if with_times(|it| it.pauses.get(&key)).flatten() > Some(now_ns()) {
         return;
     }
-    // After a failure the next request tries again, and the client's commit meets the error.
-    let _ = without_recalls(|| {
-        let mut object = ObjectName::default();
-        vfs::encode(via, &mut object)?;
-        let syncs = SYNCS.as_ref().ok_or(ENOMEM)?;
-        let synced_at = syncs.lock().get(&object_key(&object)[0]).copied();
-        if vfs::unlogged_at(file.inode(), synced_at.unwrap_or(0)) != 0 {
-            let began = now_ns();
-            vfs::commit_early(&object)?;
-            vfs::unlogged_at(file.inode(), began);
-        }
-        Ok::<_, Error>(())
+    write(file, &object);
+    if vfs::unlogged_at(file.inode(), false, 0) == 0 {
+        handover::commit_own(session, &object);
+    } else {
+        // Without a record, the next request syncs again.
+        let _ = with_times(|it| it.pauses.insert(key, now_ns() + PAUSE_NS));
+    }
+}
+
+/// Like [`sync`], for a directory that the client has removed from `parent`.
+#[inline(never)]
+pub(super) fn sync_removed(session: &FileSession, dir: &VfsPath, parent: &VfsPath) {
+    if let Some(object) = session
+        .is_hard()
+        .then(|| pending(dir, false, parent))
+        .flatten()
+    {
+        write(dir, &object);
+    }
+}
+
+/// Syncs the creation or renaming of a directory that a hard client has found. All that the client
+/// does below it depends on that.
+#[inline(never)]
+pub(super) fn sync_name(file: &VfsPath) {
+    let is_directory = vfs::is_directory(file.inode());
+    if let Some(object) = is_directory.then(|| pending(file, true, file)).flatten() {
+        write(file, &object);
+    }
+}
+
+/// Returns the object of `via` if the disk may lack a change of `file`, or only `of_name`.
+fn pending(file: &VfsPath, of_name: bool, via: &VfsPath) -> Option<ObjectName> {
+    let mut object = ObjectName::default();
+    (vfs::unlogged_at(file.inode(), of_name, 0) != 0
+        && without_recalls(|| vfs::encode(via, &mut object)).is_ok())
+    .then_some(object)
+}
+
+/// Brings the changes of `file` to the disk by a sync of `object`, unless a complete sync has done so.
+#[inline(never)]
+fn write(file: &VfsPath, object: &ObjectName) {
+    let completed_at = with_mount(object, |it| it.completed_at).unwrap_or(0);
+    let changed_at = vfs::unlogged_at(file.inode(), false, completed_at);
+    if changed_at == 0 {
+        return;
+    }
+    let began = now_ns();
+    let is_long = with_mount(object, |it| {
+        it.series = match it.series {
+            (start, len @ ..MAX_SERIES) if changed_at < start => (start, len + 1),
+            _ => (began, 0),
+        };
+        it.series.1 == MAX_SERIES
     });
+    let whole = is_long == Some(true) && !session::is_freezing();
+    let sync = || without_recalls(|| vfs::commit_early(object, whole));
+    let result = match whole {
+        true => follow_syncfs(object, sync),
+        false => sync(),
+    };
+    // After a failure a later request tries again, and the client's commit meets the error.
+    if result.is_ok() {
+        vfs::unlogged_at(file.inode(), false, began);
+    }
 }

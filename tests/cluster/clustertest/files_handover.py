@@ -11,7 +11,7 @@ from .files_hard import REFUSALS, crashed, hard, prepare, tree, uncommitted
 from .outages import LOST
 from .scenario import single
 
-SLOW_COMMIT = 70  # seconds: longer than a client may be idle, and than a lease may be overdue
+SLOW_COMMIT = 30  # seconds: longer than a client may be silent
 
 
 @contextlib.contextmanager
@@ -223,7 +223,7 @@ def replaced_while_open(cluster):
 
 
 def slow_handover(cluster):
-    """A client overwrites the data of another only after its commit, however long the disk takes for that"""
+    """A client overwrites the data of another only after its commit, also on a slow disk"""
     with hard(cluster, 2, 3):
         prepare(cluster, "touch file")
         with fileops.armed(cluster[1], "file-slow-commit", SLOW_COMMIT):
@@ -236,15 +236,34 @@ def slow_handover(cluster):
         expect("the file", "second", cluster[1].read(DISK + "/file"), 1)
 
 
+def expired_waits(cluster):
+    """Return how often the server has logged that it waits no longer for a commit of node 2."""
+    return cluster[1].shell("dmesg").count("the changes of node 2 are slow to sync")
+
+
+def stuck_handover(cluster):
+    """A client's write does not wait for ever for another client's commit, and the server logs that"""
+    with hard(cluster, 2, 3):
+        prepare(cluster, "touch file")
+        before = expired_waits(cluster)
+        with fileops.armed(cluster[1], "file-slow-commit", REFUSALS):
+            cluster[2].shell(f"printf first >{seen_from(2)}/file")
+            cluster[3].shell(f"cd {seen_from(3)}; printf F 1<>file; sync file", LOST)
+        expect("the server has logged an expired wait", True, expired_waits(cluster) > before, 1)
+        expect("the file", "First", cluster[1].read(DISK + "/file"), 1)
+
+
 def frozen_handover(cluster):
     """A freeze does not wait for the commit that the writeback of another client waits for"""
     with hard(cluster, 2, 3), actors(cluster, 3) as (writer,):
         prepare(cluster, "touch file")
+        before = expired_waits(cluster)
         with fileops.armed(cluster[1], "file-slow-commit", REFUSALS):
             cluster[2].shell(f"printf first >{seen_from(2)}/file")
             writer("store", writer.map("file"), 0, "F")
             with fileops.frozen(cluster[1]):
                 expect("the frozen file", "First", cluster[1].read(DISK + "/file"), 1)
+        expect("the expired waits", before, expired_waits(cluster), 1)
 
 
 def absent_writer(cluster):
@@ -265,5 +284,5 @@ def register():
     """Register the scenarios."""
     for run in (alternating_writers, dependent_changes, unleased_appends, last_name, consumed_files, emptied_places,
                 early_consumer, consumed_elsewhere, simultaneous_recoveries, reused_names, consumed_directory,
-                removed_directory, replaced_while_open, slow_handover, frozen_handover, absent_writer):
+                removed_directory, replaced_while_open, slow_handover, stuck_handover, frozen_handover, absent_writer):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run in (alternating_writers, consumed_files, reused_names))
