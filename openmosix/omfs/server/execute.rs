@@ -430,20 +430,16 @@ impl Execution<'_> {
         self.found.path = Some(path.clone());
         if self.session.is_hard() {
             fresh::share(&self.response.reply.object, self.session.node.get());
-            unlogged::sync_name(path);
         }
         Ok(0)
     }
 
     /// Like [`Self::find`], for a file that the operation has created if `is_new`.
     fn find_new(&mut self, path: &VfsPath, is_new: bool) -> Result<i64> {
-        let is_fresh = is_new && self.session.is_hard();
-        if is_fresh {
-            unlogged::note_created(path);
-        }
         self.find(path)?;
-        if is_fresh {
+        if is_new && self.session.is_hard() {
             fresh::note_created(&self.response.reply.object, self.session.node.get());
+            unlogged::note_created(path);
         }
         Ok(0)
     }
@@ -535,6 +531,8 @@ impl Execution<'_> {
         if self.wants(option::LEASE_FOUND) {
             self.found.offer(self.session, &path);
         }
-        self.find_new(&path, self.request.modifies())
+        self.find_new(&path, self.request.modifies())?;
+        unlogged::sync_name(self.session, &path, dir);
+        Ok(0)
     }
 }

@@ -116,11 +116,7 @@ pub(super) fn note_created(file: &VfsPath) {
 /// Syncs the unlogged changes of `file`, which the client of `session` changes or is about to change.
 #[inline(never)]
 pub(super) fn sync(session: &FileSession, file: &VfsPath) {
-    let Some(object) = session
-        .is_hard()
-        .then(|| pending(file, false, file))
-        .flatten()
-    else {
+    let Some(object) = pending(session, file, false, file) else {
         return;
     };
     if vfs::is_directory(file.inode()) {
@@ -142,29 +138,37 @@ pub(super) fn sync(session: &FileSession, file: &VfsPath) {
 /// Like [`sync`], for a directory that the client has removed from `parent`.
 #[inline(never)]
 pub(super) fn sync_removed(session: &FileSession, dir: &VfsPath, parent: &VfsPath) {
-    if let Some(object) = session
-        .is_hard()
-        .then(|| pending(dir, false, parent))
-        .flatten()
-    {
+    if let Some(object) = pending(session, dir, false, parent) {
         write(dir, &object);
     }
 }
 
-/// Syncs the creation or renaming of a directory that a hard client has found. All that the client
-/// does below it depends on that.
+/// Syncs the creation or renaming of a file that the client has found in `parent`, unless it is a
+/// regular one. All that the client does below a directory or a symbolic link depends on that.
 #[inline(never)]
-pub(super) fn sync_name(file: &VfsPath) {
-    let is_directory = vfs::is_directory(file.inode());
-    if let Some(object) = is_directory.then(|| pending(file, true, file)).flatten() {
+pub(super) fn sync_name(session: &FileSession, file: &VfsPath, parent: &VfsPath) {
+    // A directory may be the root of another mount, and a link cannot be synced by itself.
+    let via = match vfs::is_directory(file.inode()) {
+        true => file,
+        false if vfs::links(file.inode()) == u32::MAX => parent,
+        false => return,
+    };
+    if let Some(object) = pending(session, file, true, via) {
         write(file, &object);
     }
 }
 
-/// Returns the object of `via` if the disk may lack a change of `file`, or only `of_name`.
-fn pending(file: &VfsPath, of_name: bool, via: &VfsPath) -> Option<ObjectName> {
+/// Returns the object of `via` if `session` is hard, and the disk may lack a change of `file`, or only
+/// `of_name`.
+fn pending(
+    session: &FileSession,
+    file: &VfsPath,
+    of_name: bool,
+    via: &VfsPath,
+) -> Option<ObjectName> {
     let mut object = ObjectName::default();
-    (vfs::unlogged_at(file.inode(), of_name, 0) != 0
+    (session.is_hard()
+        && vfs::unlogged_at(file.inode(), of_name, 0) != 0
         && without_recalls(|| vfs::encode(via, &mut object)).is_ok())
     .then_some(object)
 }

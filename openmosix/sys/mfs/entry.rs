@@ -228,7 +228,8 @@ entry_points! {
     mfs_vacate = vacate(sb: &VfsSuper, mount: Option<&VfsPath>);
     /// Links the inode at address `file`, if it still exists, for the hard clients that have it open.
     mfs_keep_deleted = keep_deleted(file: u64);
-    /// Returns whether no crash can lose a change that the current task makes. Does not sleep.
+    /// Returns whether the current task changes files for a hard client, or for the server itself.
+    /// Does not sleep.
     mfs_is_logged = is_logged() -> bool;
     /// Records a lock that a program of this node has taken. May sleep.
     mfs_note_lock = note_lock(inode: &VfsInode, is_exclusive: bool);

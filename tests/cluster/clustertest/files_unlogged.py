@@ -104,7 +104,7 @@ def alternating_programs(cluster):
 
 
 def moved_directories(cluster):
-    """A crash does not undo the renaming of a directory below which a client has written since"""
+    """A crash does not undo the change of a directory or a symbolic link through which a client has written since"""
     with hard(cluster, 2, 3):
         prepare(cluster, "mkdir -p run/out staging/out; printf old | tee run/out/result staging/out/result")
         cluster[3].shell(f"cd {seen_from(3)}; cat */out/result")
@@ -112,6 +112,11 @@ def moved_directories(cluster):
             cluster[1].shell(f"cd {DISK}; mv run run.old; mv staging run")
             cluster[3].shell(f"printf new >{seen_from(3)}/run/out/result")
         expect("the results", "newold", cluster[1].shell(f"cd {DISK}; cat run/out/result run.old/out/result"), 1)
+        prepare(cluster, "ln -s run current")
+        with followed_by_crash(cluster):
+            cluster[1].shell(f"ln -sfn run.old {DISK}/current")
+            cluster[3].shell(f"printf linked >{seen_from(3)}/current/out/result")
+        expect("the result", "linked", cluster[1].read(DISK + "/current/out/result"), 1)
 
 
 def emptied_log(cluster):
