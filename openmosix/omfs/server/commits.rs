@@ -109,15 +109,16 @@ pub(super) fn demand(session: &FileSession, serial: u64) {
     grants::wake_waiters();
 }
 
-/// Waits for the answer to a [`demand`] on behalf of `waiter`. Returns whether the commit has succeeded.
-pub(super) fn wait(session: &FileSession, serial: u64, waiter: &FileSession) -> bool {
+/// Waits for the answer to a [`demand`] on behalf of `waiter`, which `began` to wait then. Returns
+/// whether the commit has succeeded.
+pub(super) fn wait(session: &FileSession, serial: u64, waiter: &FileSession, began: u64) -> bool {
     let state = &session.commits.state;
     let is_over = |it: &mut CommitProgress| it.answered > serial || it.demanded < serial;
     while !waiter.is_closed()
         && may_answer(session)
         && state.wait_until(Wait::Killable, Deadline::ms(CHECK_MS), is_over) == Err(ETIMEDOUT)
     {
-        if now_ms() >= state.lock().pending_since + WAIT_MS {
+        if now_ms() >= state.lock().pending_since.min(began) + WAIT_MS {
             pr_warn_ratelimited!(
                 "the changes of node {} are slow to sync; after a crash it may report a loss of shared files\n",
                 session.node

@@ -12,7 +12,8 @@ use super::{
         self,
         LeaseGuard, //
     },
-    session::FileSession, //
+    session::FileSession,
+    unlogged, //
 };
 use crate::{
     grants,
@@ -115,6 +116,9 @@ impl DescribedFile {
         let lease = leasable
             .then(|| LeaseGuard::offer(session.holder, self.id, &file, None))
             .flatten();
+        if lease.as_ref().is_some_and(LeaseGuard::is_write) {
+            unlogged::sync_leased(session, file.path());
+        }
         self.set_handle(file, lease, false);
         self.opened = true;
         Ok(())

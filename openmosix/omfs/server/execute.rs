@@ -303,8 +303,16 @@ impl Execution<'_> {
             }
             FileOp::Handle(op) => {
                 self.admit_handle(request.handle, request.needs_write_access())?;
-                // A recovery can repeat an append among those of other programs.
-                if request.needs_write_access() && !request.appends() {
+                // A recovery can repeat an append among those of other programs, and an optional
+                // lease may be refused.
+                let is_optional = matches!(
+                    op,
+                    HandleOp::Lease {
+                        required: false,
+                        ..
+                    }
+                );
+                if request.needs_write_access() && !request.appends() && !is_optional {
                     let (file, _) = self.session.handles.get(request.handle)?;
                     unlogged::sync(self.session, file.path());
                 }
@@ -532,7 +540,9 @@ impl Execution<'_> {
             self.found.offer(self.session, &path);
         }
         self.find_new(&path, self.request.modifies())?;
-        unlogged::sync_name(self.session, &path, dir);
+        if !self.is_read_only() {
+            unlogged::sync_name(self.session, &path, dir);
+        }
         Ok(0)
     }
 }

@@ -12,7 +12,8 @@ use super::{
     locks,
     session::has_hard_clients,
     shares,
-    shutdown, //
+    shutdown,
+    unlogged, //
 };
 use crate::{
     error::Growing,
@@ -243,6 +244,9 @@ impl Execution<'_> {
         } else {
             LeaseGuard::offer(session.holder, id, &file, Some(via)).ok_or(EAGAIN)?
         };
+        if write && !required {
+            unlogged::sync_leased(session, path);
+        }
         self.target.set_handle(file, Some(lease), false);
         Ok(session
             .handles

@@ -17,7 +17,10 @@ use super::{
 use crate::{
     grants,
     names::KeyedHash,
-    sys::mfs::vfs,
+    sys::{
+        machine::now_ms,
+        mfs::vfs, //
+    },
     wire::{
         file_ops::OpCode,
         files::{
@@ -169,8 +172,9 @@ pub(super) fn claim(
     };
     let sessions = || session::all().filter(|it| is_writer(it));
     sessions().for_each(|it| commits::demand(&it, last.serial));
+    let began = now_ms();
     let pending = sessions()
-        .filter(|it| !commits::wait(it, last.serial, session))
+        .filter(|it| !commits::wait(it, last.serial, session, began))
         .count();
     let mut changes = CHANGES.as_ref()?.lock();
     if changes.get(&key).is_some_and(|it| it.serial == serial) {
@@ -186,16 +190,17 @@ pub(super) fn claim(
     (pending > 0 || FileSession::of(last.node).is_none()).then_some(last.kind)
 }
 
-/// Has the client of `session` commit its recent changes of `object`, which a program without a log has
-/// changed since. A recovery cannot repeat changes on both sides of another program's.
-pub(super) fn commit_own(session: &FileSession, object: &ObjectName) {
+/// Lets `waiter` wait until the last hard writer of `object` has committed. A program without a log has
+/// changed the file since, and a recovery cannot repeat changes on both sides of that one.
+pub(super) fn commit_last(waiter: &FileSession, object: &ObjectName) {
     let last = CHANGES
         .as_ref()
         .and_then(|it| it.lock().get(&key_of(object, c"")));
-    // A recovery does not poll.
-    if let Some(last) = last.filter(|it| it.node == session.node && session.is_restored()) {
-        commits::demand(session, last.serial);
-        commits::wait(session, last.serial, session);
+    // A recovery neither polls nor waits for other clients.
+    let writer = last.and_then(|it| FileSession::of(it.node));
+    if let Some((last, writer)) = last.zip(writer).filter(|_| waiter.is_restored()) {
+        commits::demand(&writer, last.serial);
+        commits::wait(&writer, last.serial, waiter, now_ms());
     }
 }
 

@@ -128,10 +128,20 @@ pub(super) fn sync(session: &FileSession, file: &VfsPath) {
     }
     write(file, &object);
     if vfs::unlogged_at(file.inode(), false, 0) == 0 {
-        handover::commit_own(session, &object);
+        handover::commit_last(session, &object);
     } else {
         // Without a record, the next request syncs again.
         let _ = with_times(|it| it.pauses.insert(key, now_ns() + PAUSE_NS));
+    }
+}
+
+/// Like [`sync`], once the client has a tentative write lease. No pause applies: a further change would
+/// cancel the lease, and the writeback syncs nothing.
+#[inline(never)]
+pub(super) fn sync_leased(session: &FileSession, file: &VfsPath) {
+    if let Some(object) = pending(session, file, false, file) {
+        write(file, &object);
+        handover::commit_last(session, &object);
     }
 }
 

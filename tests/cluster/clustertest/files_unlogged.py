@@ -96,6 +96,8 @@ def alternating_programs(cluster):
             remote, own = client.open("file"), local.open("file")
             for pos in range(0, 8, 2):
                 local("pwrite", own, pos, "l")
+                # The first hard client that opens the file need not be its writer.
+                cluster[2].shell(f": <>{seen_from(2)}/file")
                 client("pwrite", remote, pos + 1, "c")
         with followed_by_crash(cluster):
             pass
