@@ -101,6 +101,12 @@ enum mfs_code {
 #define MFS_ACCESS_CONTENT	1
 #define MFS_ACCESS_COUNTED	2	/* delays the activation of leases while it runs */
 
+/* The kinds of change by a program without a log, for mfs_vfs_unlogged_at(). */
+#define MFS_UNLOGGED_ANY	0
+#define MFS_UNLOGGED_NAME	1	/* the creation or renaming of the file itself */
+#define MFS_UNLOGGED_NOT_APPEND	2	/* any change but a write that has extended the file */
+#define MFS_UNLOGGED_KINDS	3
+
 /* The device of a node's root directory, in struct mfs_attr. */
 #define MFS_ROOT_DEVICE	0
 
@@ -386,7 +392,7 @@ long mfs_vfs_root(struct path *root);
 long mfs_vfs_decode(const struct mfs_object *object, struct path *path);
 long mfs_vfs_commit(const struct mfs_object *object, bool whole);
 long mfs_vfs_commit_early(const struct mfs_object *object, bool whole);
-s64 mfs_vfs_unlogged_at(struct inode *inode, bool of_name, s64 synced_at);
+s64 mfs_vfs_unlogged_at(struct inode *inode, u32 kind, s64 synced_at);
 bool mfs_vfs_is_mounted(const struct mfs_object *object);
 u64 mfs_vfs_mounts_version(void);
 bool mfs_vfs_has_failed(const struct mfs_object *object);

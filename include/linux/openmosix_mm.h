@@ -15,19 +15,23 @@
 #ifdef CONFIG_OPENMOSIX_MFS
 vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
 				 struct file **counted);
-void openmosix_end_fault(struct file *counted);
+void openmosix_end_fault(struct file *counted, bool is_store);
 
 /* Evaluates @fault after recalling conflicting leases on the mapped file; see openmosix_fs.h. */
 #define openmosix_admit_fault(vma, flags, fault) ({				\
 	struct file *__counted = NULL;						\
+	bool __is_store = false;						\
 	vm_fault_t __ret = 0;							\
 										\
-	if (static_branch_unlikely(&openmosix_active) && (vma)->vm_file)	\
+	if (static_branch_unlikely(&openmosix_active) && (vma)->vm_file) {	\
+		__is_store = (flags) & FAULT_FLAG_WRITE && (vma)->vm_flags & VM_SHARED;	\
 		__ret = openmosix_begin_fault(vma, flags, &__counted);		\
+		__is_store &= !__ret;						\
+	}									\
 	if (!__ret)								\
 		__ret = (fault);						\
 	if (__counted)								\
-		openmosix_end_fault(__counted);					\
+		openmosix_end_fault(__counted, __is_store);			\
 	__ret;									\
 })
 #else

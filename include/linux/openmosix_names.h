@@ -13,7 +13,7 @@ struct mount;
 
 #ifdef CONFIG_OPENMOSIX
 
-/* Marks in inode->i_openmosix, between the count and the sign bit that either of them implies. */
+/* Marks in inode->i_openmosix, below the sign bit that either of them implies. */
 #define OPENMOSIX_MARK_BLOCKING		0x40000000
 #define OPENMOSIX_MARK_NONBLOCKING	0x20000000
 

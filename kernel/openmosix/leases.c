@@ -12,6 +12,7 @@
 
 #define MARK_LEASED	INT_MIN
 #define ALL_MARKS	(MARK_LEASED | OPENMOSIX_MARK_BLOCKING | OPENMOSIX_MARK_NONBLOCKING)
+#define COUNT_MASK	(OPENMOSIX_WRITTEN_ASYNC - 1)
 
 void __openmosix_break_leases(struct inode *inode)
 {
@@ -66,7 +67,7 @@ void openmosix_set_marks(struct inode *inode, u32 marks)
  */
 bool openmosix_inode_is_idle(struct inode *inode)
 {
-	if (atomic_read_acquire(&inode->i_openmosix) & ~ALL_MARKS || !inode_trylock_shared(inode))
+	if (atomic_read_acquire(&inode->i_openmosix) & COUNT_MASK || !inode_trylock_shared(inode))
 		return false;
 	inode_unlock_shared(inode);
 	return true;

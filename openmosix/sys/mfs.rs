@@ -99,6 +99,11 @@ pub(crate) const SQUASHED: u32 = bindings::MFS_SQUASHED;
 pub(crate) const ACCESS_METADATA: u32 = bindings::MFS_ACCESS_METADATA;
 pub(crate) const ACCESS_COUNTED: u32 = bindings::MFS_ACCESS_COUNTED;
 
+/// The kinds of change by a program without a log; see `<linux/mfs.h>`.
+pub(crate) const UNLOGGED_ANY: u32 = bindings::MFS_UNLOGGED_ANY;
+pub(crate) const UNLOGGED_NAME: u32 = bindings::MFS_UNLOGGED_NAME;
+pub(crate) const UNLOGGED_NOT_APPEND: u32 = bindings::MFS_UNLOGGED_NOT_APPEND;
+
 /// In open flags: the file is opened by `execve()`.
 pub(crate) const OPEN_EXEC: u32 = 1 << 5;
 

@@ -10,6 +10,7 @@
 #include <err.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/aio_abi.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdio.h>
@@ -21,6 +22,7 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/un.h>
 #include <sys/wait.h>
@@ -178,6 +180,26 @@ static long fork_and_wait(void)
 	return waitpid(pid, &status, 0) < 0 ? -1 : status;
 }
 
+static long write_async(int fd, long pos, const char *data)
+{
+	struct iocb request = {
+		.aio_lio_opcode = IOCB_CMD_PWRITE,
+		.aio_fildes = fd,
+		.aio_buf = (unsigned long)data,
+		.aio_nbytes = strlen(data),
+		.aio_offset = pos,
+	}, *requests = &request;
+	aio_context_t context = 0;
+	struct io_event event;
+
+	if (syscall(SYS_io_setup, 1, &context) || syscall(SYS_io_submit, context, 1, &requests) < 0 ||
+	    syscall(SYS_io_getevents, context, 1, 1, &event, NULL) < 0 ||
+	    syscall(SYS_io_destroy, context))
+		return -1;
+	errno = -event.res;
+	return event.res == (long)strlen(data) ? 0 : -1;
+}
+
 static long execute(char **arg);
 
 static long repeat(long times, char **arg)
@@ -225,6 +247,7 @@ static long execute(char **arg)
 	OP("close", close(a));
 	OP("write", write(a, arg[2], strlen(arg[2])) == (long)strlen(arg[2]) ? 0 : -1);
 	OP("pwrite", pwrite(a, arg[3], strlen(arg[3]), b) == (long)strlen(arg[3]) ? 0 : -1);
+	OP("aio_write", write_async(a, b, arg[3]));
 	OP("pread", text_len = pread(a, text, len, b));
 	OP("fill", fill(a, b));
 	OP("scatter", scatter(a, b));

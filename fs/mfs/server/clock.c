@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The time of the boot. A recovering client takes a later time of a file for a change since the
- * crash, so the earliest value is the safe one: the clock may have been stepped in both directions.
+ * Relates the times of files to the boot. A recovering client takes a time after the boot for a change
+ * since the crash, so the earliest value is the safe one: the clock may have been stepped in both
+ * directions.
  */
 #include <linux/pvclock_gtod.h>
 #include <linux/timekeeper_internal.h>
@@ -11,6 +12,8 @@
 static ktime_t boot_time = KTIME_MAX;
 /* No disk is mounted before this uptime. It offsets the error of a hardware clock that counts seconds. */
 static ktime_t earliest_mount;
+/* The uptime at which the clock was last set. */
+static ktime_t stepped_at;
 
 /* Runs under the timekeeper's lock: once at its registration, and then after each update. */
 static int note_step(struct notifier_block *block, unsigned long was_set, void *data)
@@ -19,7 +22,19 @@ static int note_step(struct notifier_block *block, unsigned long was_set, void *
 
 	if (keeper->offs_real < boot_time)
 		WRITE_ONCE(boot_time, keeper->offs_real);
+	if (was_set)
+		WRITE_ONCE(stepped_at, ktime_get_mono_fast_ns());
 	return NOTIFY_OK;
+}
+
+/** mfs_latest_uptime - the latest uptime that @time of a file can stand for, if it may @lag behind */
+s64 mfs_latest_uptime(struct timespec64 time, s64 lag)
+{
+	ktime_t real = ktime_add_safe(max(timespec64_to_ktime(time), 0), lag);
+	s64 after_step = real - ktime_mono_to_real(0);
+	s64 before_step = min(real - READ_ONCE(boot_time), READ_ONCE(stepped_at));
+
+	return clamp(max(after_step, before_step), 0, ktime_get());
 }
 
 void mfs_vfs_boot_time(struct timespec64 *time)

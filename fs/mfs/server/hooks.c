@@ -159,7 +159,7 @@ static bool admit_counted(struct inode *inode, bool write, bool in_call)
 		}
 		if (fatal_signal_pending(current) || (current->flags & PF_EXITING && slices > EXIT_SLICES))
 			return false;
-		openmosix_end_write(inode);
+		openmosix_end_touch(inode);
 		admit(inode, write, MFS_ACCESS_COUNTED, SLICE_MS);
 		atomic_inc_return(&inode->i_openmosix);
 	}
@@ -173,12 +173,19 @@ void __openmosix_begin_write(struct inode *inode)
 }
 EXPORT_SYMBOL(__openmosix_begin_write);
 
+void __openmosix_end_write(struct inode *inode)
+{
+	if (!current->openmosix_exemption || !mfs_is_logged())
+		atomic_or(OPENMOSIX_WRITTEN, &inode->i_openmosix);
+}
+EXPORT_SYMBOL(__openmosix_end_write);
+
 bool openmosix_try_write(struct inode *inode)
 {
 	if ((atomic_inc_return(&inode->i_openmosix) >= 0 || admit(inode, true, MFS_ACCESS_COUNTED, 0)) &&
 	    sb_start_write_trylock(inode->i_sb))
 		return true;
-	openmosix_end_write(inode);
+	openmosix_end_touch(inode);
 	return false;
 }
 EXPORT_SYMBOL(openmosix_try_write);
@@ -210,9 +217,17 @@ vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
 	return VM_FAULT_RETRY;
 }
 
-void openmosix_end_fault(struct file *counted)
+void openmosix_end_fault(struct file *counted, bool is_store)
 {
-	openmosix_end_write(file_inode(counted));
+	struct inode *inode = file_inode(counted);
+
+	/* An overlay maps the file of its upper layer, and shows the times of that file. */
+	if (is_store && counted->f_mode & FMODE_BACKING)
+		__openmosix_end_write(d_inode(file_user_path(counted)->dentry));
+	if (is_store)
+		openmosix_end_write(inode);
+	else
+		openmosix_end_touch(inode);
 	fput(counted);
 }
 

@@ -11,6 +11,7 @@ struct file_lock_core;
 /* The open flags that a client may pass. For O_SYNC the client sends MFS_FSYNC. */
 #define MFS_OPEN_FLAGS	(O_ACCMODE | O_APPEND | O_NOATIME | O_DIRECTORY | O_EXCL)
 
+s64 mfs_latest_uptime(struct timespec64 time, s64 lag);
 bool mfs_is_exported(struct super_block *sb);
 int mfs_any_name(void *context, struct dentry *dentry);
 bool mfs_is_coherent(const struct inode *inode);

@@ -7,14 +7,19 @@
 #include "server.h"
 
 #define CHANGES	(FS_MODIFY | FS_ATTRIB | FS_MOVE_SELF | FS_CREATE | FS_DELETE | FS_MOVE)
+#define WRITES	(OPENMOSIX_WRITTEN | OPENMOSIX_WRITTEN_ASYNC)
 
 /* The mark of a file that a hard client uses. It does not keep the inode in the cache. */
 struct change_mark {
 	struct fsnotify_mark mark;
-	/* The monotonic time of the last unlogged change that the disk may lack, or zero. */
-	atomic64_t changed_at;
-	/* The same for the creation or renaming of the file itself. */
-	atomic64_t named_at;
+	/* Protects the fields below. */
+	spinlock_t lock;
+	/* For each kind, the monotonic time of the last change that the disk may lack, or zero. */
+	s64 changed_at[MFS_UNLOGGED_KINDS];
+	/* The size after the last change that the mark has noted. */
+	loff_t size;
+	/* The times do not yet include the changes from before the mark was attached. */
+	bool is_new;
 };
 
 static struct fsnotify_group *changes __ro_after_init;
@@ -25,17 +30,28 @@ static struct change_mark *to_change_mark(struct fsnotify_mark *mark)
 }
 
 /* A change of names is reported under the lock of its directory, and so before the next one. */
-static int note_change(struct fsnotify_mark *mark, u32 mask, struct inode *inode, struct inode *dir,
-		       const struct qstr *name, u32 cookie)
+static int note_change(struct fsnotify_mark *notified, u32 mask, struct inode *inode,
+		       struct inode *dir, const struct qstr *name, u32 cookie)
 {
+	struct change_mark *mark = to_change_mark(notified);
+	bool is_logged = mfs_is_logged(), is_append = false;
 	s64 now;
 
-	if (mfs_is_logged())
+	guard(spinlock)(&mark->lock);
+	if (mask & FS_MODIFY) {
+		loff_t size = i_size_read(inode);
+
+		is_append = (mask & CHANGES) == FS_MODIFY && size > mark->size;
+		mark->size = size;
+	}
+	if (is_logged)
 		return 0;
 	now = ktime_get_ns();
-	atomic64_set(&to_change_mark(mark)->changed_at, now);
+	mark->changed_at[MFS_UNLOGGED_ANY] = now;
 	if (mask & FS_MOVE_SELF)
-		atomic64_set(&to_change_mark(mark)->named_at, now);
+		mark->changed_at[MFS_UNLOGGED_NAME] = now;
+	if (!is_append)
+		mark->changed_at[MFS_UNLOGGED_NOT_APPEND] = now;
 	return 0;
 }
 
@@ -52,69 +68,77 @@ static const struct fsnotify_ops change_operations = {
 /* Returns the latest monotonic time that the change time of @inode can stand for. */
 static s64 last_change(struct inode *inode)
 {
-	struct timespec64 age = timespec64_sub(ns_to_timespec64(ktime_get_real_ns()),
-					       inode_get_ctime(inode));
-	s64 now = ktime_get_ns(), lag = inode->i_sb->s_time_gran + 2 * TICK_NSEC;
-
-	return now + lag - clamp(timespec64_to_ns(&age), lag, now + lag);
+	return mfs_latest_uptime(inode_get_ctime(inode), inode->i_sb->s_time_gran + 2 * TICK_NSEC);
 }
 
-/* Returns the mark of @inode with a reference. A new one takes any earlier change for unlogged. */
+/* Returns the mark of @inode with a reference. */
 static struct change_mark *get_mark(struct inode *inode)
 {
 	struct fsnotify_mark *found = fsnotify_find_mark(inode, FSNOTIFY_OBJ_TYPE_INODE, changes);
 	struct change_mark *new;
-	s64 now, changed_at;
 
 	if (found)
 		return to_change_mark(found);
-	new = kmalloc_obj(*new);
+	new = kzalloc_obj(*new);
 	if (!new)
 		return NULL;
 	fsnotify_init_mark(&new->mark, changes);
 	new->mark.mask = CHANGES;
 	new->mark.flags |= FSNOTIFY_MARK_FLAG_NO_IREF;
-	now = ktime_get_ns();
-	atomic64_set(&new->changed_at, now);
-	atomic64_set(&new->named_at, now);
+	spin_lock_init(&new->lock);
+	new->is_new = true;
 	if (fsnotify_add_inode_mark(&new->mark, inode, 0)) {
 		fsnotify_put_mark(&new->mark);
 		return NULL;
 	}
-	/* A concurrent change either finds the mark, or has already set the change time. */
-	smp_mb();
-	changed_at = last_change(inode);
-	atomic64_cmpxchg(&new->changed_at, now, changed_at);
-	atomic64_cmpxchg(&new->named_at, now, changed_at);
 	return new;
 }
 
-/* Clears a time that is not after @synced_at, and returns its value. */
-static s64 forget_until(atomic64_t *at, s64 synced_at)
+/* Adds the changes that no event has reported: earlier ones, stores, AIO and failed writes. */
+static void note_unreported(struct change_mark *mark, struct inode *inode)
 {
-	s64 time = atomic64_read(at);
+	/* Fully ordered: a concurrent change either finds the mark, or has set the change time. */
+	int writes = atomic_fetch_andnot(WRITES, &inode->i_openmosix) & WRITES;
+	unsigned long kinds = writes ? BIT(MFS_UNLOGGED_ANY) : 0;
+	unsigned int kind;
+	s64 time;
 
-	return time && time <= synced_at && atomic64_try_cmpxchg(at, &time, 0) ? 0 : time;
+	if (writes & OPENMOSIX_WRITTEN_ASYNC)
+		kinds |= BIT(MFS_UNLOGGED_NOT_APPEND);
+	if (mark->is_new)
+		kinds = GENMASK(MFS_UNLOGGED_KINDS - 1, 0);
+	mark->is_new = false;
+	if (kinds & BIT(MFS_UNLOGGED_NOT_APPEND))
+		mark->size = i_size_read(inode);
+	/* An overlay does not copy the times that a store to a mapping has set. */
+	time = writes && inode->i_sb->s_stack_depth ? ktime_get_ns() : last_change(inode);
+	for_each_set_bit(kind, &kinds, MFS_UNLOGGED_KINDS)
+		mark->changed_at[kind] = max(mark->changed_at[kind], time);
 }
 
 /*
- * Returns the monotonic time of the last unlogged change of @inode, or only @of_name, and zero if
- * the disk has it. The caller knows that for all changes up to @synced_at.
+ * Returns the monotonic time of the last unlogged change of @inode that is of @kind, and zero if the
+ * disk has it. The caller knows that for all changes up to @synced_at.
  */
-s64 mfs_vfs_unlogged_at(struct inode *inode, bool of_name, s64 synced_at)
+s64 mfs_vfs_unlogged_at(struct inode *inode, u32 kind, s64 synced_at)
 {
 	struct change_mark *mark;
-	s64 changed_at, named_at;
+	s64 changed_at;
 
-	if (inode->i_sb->s_magic == TMPFS_MAGIC)
+	if (inode->i_sb->s_magic == TMPFS_MAGIC || WARN_ON_ONCE(kind >= MFS_UNLOGGED_KINDS))
 		return 0;
 	mark = changes ? get_mark(inode) : NULL;
 	if (!mark)
 		return last_change(inode);
-	changed_at = forget_until(&mark->changed_at, synced_at);
-	named_at = forget_until(&mark->named_at, synced_at);
+	scoped_guard(spinlock, &mark->lock) {
+		note_unreported(mark, inode);
+		for (int each = 0; each < MFS_UNLOGGED_KINDS; each++)
+			if (mark->changed_at[each] <= synced_at)
+				mark->changed_at[each] = 0;
+		changed_at = mark->changed_at[kind];
+	}
 	fsnotify_put_mark(&mark->mark);
-	return of_name ? named_at : changed_at;
+	return changed_at;
 }
 
 static int __init start_changes(void)

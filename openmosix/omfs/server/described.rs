@@ -116,8 +116,9 @@ impl DescribedFile {
         let lease = leasable
             .then(|| LeaseGuard::offer(session.holder, self.id, &file, None))
             .flatten();
+        // A further change would cancel the lease.
         if lease.as_ref().is_some_and(LeaseGuard::is_write) {
-            unlogged::sync_leased(session, file.path());
+            unlogged::sync(session, file.path());
         }
         self.set_handle(file, lease, false);
         self.opened = true;

@@ -281,7 +281,7 @@ impl Execution<'_> {
             FileOp::Object(op) => {
                 let path = self.resolve(&request.at)?;
                 if request.needs_write_access() {
-                    unlogged::sync(self.session, &path);
+                    self.sync_target(&path);
                 }
                 let work = || handover::follow(self.session, request, || self.on_object(&path, op));
                 let result = survivors::follow(request, &request.at, &path, work);
@@ -303,21 +303,21 @@ impl Execution<'_> {
             }
             FileOp::Handle(op) => {
                 self.admit_handle(request.handle, request.needs_write_access())?;
-                // A recovery can repeat an append among those of other programs, and an optional
-                // lease may be refused.
-                let is_optional = matches!(
-                    op,
-                    HandleOp::Lease {
-                        required: false,
-                        ..
-                    }
-                );
-                if request.needs_write_access() && !request.appends() && !is_optional {
+                if request.needs_write_access() && !request.is(OpCode::Lease) {
                     let (file, _) = self.session.handles.get(request.handle)?;
-                    unlogged::sync(self.session, file.path());
+                    self.sync_target(file.path());
                 }
                 handover::follow(self.session, request, || self.on_handle(op))
             }
+        }
+    }
+
+    /// Syncs the changes of programs without a log on which the request would build.
+    fn sync_target(&self, target: &VfsPath) {
+        if self.request.appends() || self.request.is(OpCode::Open) {
+            unlogged::sync_unless_appended(self.session, target, &self.request.at);
+        } else {
+            unlogged::sync(self.session, target);
         }
     }
 
@@ -455,7 +455,7 @@ impl Execution<'_> {
     pub(super) fn created(&mut self, (file, result): (VfsFile, i64), flags: u32) -> Result<i64> {
         self.find_new(file.path(), result != 0)?;
         if result == 0 && vfs::permits(&file, true) {
-            unlogged::sync(self.session, file.path());
+            unlogged::sync_unless_appended(self.session, file.path(), &self.response.reply.object);
         }
         let wanted = self.wants(option::LEASE_FOUND);
         self.found.open(self.session, file, flags, wanted)?;

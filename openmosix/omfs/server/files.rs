@@ -239,13 +239,17 @@ impl Execution<'_> {
             sleep_ms(THAW_MS)?;
         }
         let file = reopen(path, write, required)?;
+        let was_synced = write && required && unlogged::sync(session, path);
         let lease = if required {
             LeaseGuard::require(session.holder, id, &file, || session.is_closed())?
         } else {
             LeaseGuard::offer(session.holder, id, &file, Some(via)).ok_or(EAGAIN)?
         };
-        if write && !required {
-            unlogged::sync_leased(session, path);
+        if write && required {
+            unlogged::sync_required(session, path, was_synced)?;
+        } else if write {
+            // A further change would cancel the lease.
+            unlogged::sync(session, path);
         }
         self.target.set_handle(file, Some(lease), false);
         Ok(session

@@ -58,6 +58,12 @@ enum Writers {
     Several,
 }
 
+impl Writers {
+    fn contains(self, node: NodeId) -> bool {
+        self == Self::Several || self == Self::One(node)
+    }
+}
+
 #[derive(Clone, Copy)]
 struct LastChange {
     node: NodeId,
@@ -116,13 +122,26 @@ fn key_of(object: &ObjectName, name: &CStr) -> u64 {
     KeyedHash(0, 0).of(&object_key(object), name.to_bytes())
 }
 
+fn last_change(key: u64) -> Option<LastChange> {
+    CHANGES.as_ref()?.lock().get(&key)
+}
+
 /// Returns whether the last change of `name` in `dir` has freed it.
 #[inline(never)]
 pub(super) fn is_freed(dir: &ObjectName, name: &CStr) -> bool {
-    let last = CHANGES
-        .as_ref()
-        .and_then(|it| it.lock().get(&key_of(dir, name)));
-    last.is_some_and(|it| it.kind == ChangeKind::Removal)
+    last_change(key_of(dir, name)).is_some_and(|it| it.kind == ChangeKind::Removal)
+}
+
+/// Returns whether a log may have a change of the file `object` that is not an append.
+#[inline(never)]
+pub(super) fn is_overwritten(object: &ObjectName) -> bool {
+    last_change(key_of(object, c"")).is_some_and(|it| it.kind != ChangeKind::Shared)
+}
+
+/// Returns whether the last recorded change of `object` is one of the client of `session`.
+#[inline(never)]
+pub(super) fn is_last_writer(session: &FileSession, object: &ObjectName) -> bool {
+    last_change(key_of(object, c"")).is_some_and(|it| it.node == session.node)
 }
 
 /// Records that `session` changes `object`, or its entry `name`, and waits for the previous clients.
@@ -168,39 +187,62 @@ pub(super) fn claim(
     // Shared changes may be interleaved with those in the requester's own log.
     let is_writer = |other: &FileSession| match other.node == node {
         true => last.kind == ChangeKind::Shared,
-        false => [Writers::Several, Writers::One(other.node)].contains(&writers),
+        false => writers.contains(other.node),
     };
-    let sessions = || session::all().filter(|it| is_writer(it));
-    sessions().for_each(|it| commits::demand(&it, last.serial));
-    let began = now_ms();
-    let pending = sessions()
-        .filter(|it| !commits::wait(it, last.serial, session, began))
-        .count();
-    let mut changes = CHANGES.as_ref()?.lock();
-    if changes.get(&key).is_some_and(|it| it.serial == serial) {
-        let _ = changes.insert(
-            key,
-            LastChange {
-                earlier: None,
-                ..change
-            },
-        );
-    }
-    drop(changes);
-    (pending > 0 || FileSession::of(last.node).is_none()).then_some(last.kind)
+    let is_committed = await_commits(session, last.serial, is_writer);
+    let settled = LastChange {
+        earlier: None,
+        ..change
+    };
+    replace(key, serial, Some(settled));
+    (!is_committed || FileSession::of(last.node).is_none()).then_some(last.kind)
 }
 
-/// Lets `waiter` wait until the last hard writer of `object` has committed. A program without a log has
+/// Lets `waiter` wait until the hard writers of `object` have committed. A program without a log has
 /// changed the file since, and a recovery cannot repeat changes on both sides of that one.
-pub(super) fn commit_last(waiter: &FileSession, object: &ObjectName) {
-    let last = CHANGES
-        .as_ref()
-        .and_then(|it| it.lock().get(&key_of(object, c"")));
+#[inline(never)]
+pub(super) fn commit_writers(waiter: &FileSession, object: &ObjectName) {
+    let key = key_of(object, c"");
     // A recovery neither polls nor waits for other clients.
-    let writer = last.and_then(|it| FileSession::of(it.node));
-    if let Some((last, writer)) = last.zip(writer).filter(|_| waiter.is_restored()) {
-        commits::demand(&writer, last.serial);
-        commits::wait(&writer, last.serial, waiter, now_ms());
+    let Some(last) = last_change(key).filter(|_| waiter.is_restored()) else {
+        return;
+    };
+    let is_writer = |it: &FileSession| {
+        it.node == last.node
+            || last
+                .earlier
+                .is_some_and(|earlier| earlier.contains(it.node))
+    };
+    if await_commits(waiter, last.serial, is_writer) && FileSession::of(last.node).is_some() {
+        replace(key, last.serial, None);
+    }
+}
+
+/// Returns whether all sessions that `is_writer` selects have committed their changes up to `serial`.
+fn await_commits(
+    waiter: &FileSession,
+    serial: u64,
+    is_writer: impl Fn(&FileSession) -> bool,
+) -> bool {
+    let sessions = || session::all().filter(|it| is_writer(it));
+    sessions().for_each(|it| commits::demand(&it, serial));
+    let began = now_ms();
+    sessions().fold(true, |all, it| {
+        commits::wait(&it, serial, waiter, began) && all
+    })
+}
+
+/// Replaces the record of the change `serial`, unless a later change has done so.
+fn replace(key: u64, serial: u64, change: Option<LastChange>) {
+    let Some(mut changes) = CHANGES.as_ref().map(|it| it.lock()) else {
+        return;
+    };
+    if changes.get(&key).is_some_and(|it| it.serial == serial) {
+        match change {
+            // Without memory the old record stays, and causes a needless wait.
+            Some(change) => changes.insert(key, change).unwrap_or_default(),
+            None => changes.remove(&key),
+        }
     }
 }
 

@@ -9,7 +9,6 @@
 use super::{
     handles::without_recalls,
     handover,
-    recent::RecentMap,
     session::{
         self,
         FileSession, //
@@ -24,11 +23,13 @@ use crate::{
                 self,
                 VfsPath, //
             },
+            UNLOGGED_ANY,
+            UNLOGGED_NAME,
+            UNLOGGED_NOT_APPEND, //
         },
     },
     wire::files::{
         object_key,
-        ObjectKey,
         ObjectName, //
     },
 };
@@ -40,11 +41,7 @@ use kernel::{
         Mutex,
         SetOnce, //
     },
-    time::NSEC_PER_SEC,
 };
-
-/// How long a file is not synced again after a concurrent writer has made a sync futile.
-const PAUSE_NS: i64 = 5 * NSEC_PER_SEC;
 
 /// After this many syncs of files that one complete sync would have covered, the next is complete.
 const MAX_SERIES: u32 = 8;
@@ -58,37 +55,24 @@ struct MountSyncs {
     series: (i64, u32),
 }
 
-struct SyncTimes {
-    /// By the first word of the mount's keys.
-    mounts: RBTree<u64, MountSyncs>,
-    /// The end of the pause of each file with a concurrent writer.
-    pauses: RecentMap<ObjectKey, i64>,
-}
+/// By the first word of the mount's keys.
+type SyncsByMount = RBTree<u64, MountSyncs>;
 
-static SYNCS: SetOnce<Pin<KBox<Mutex<SyncTimes>>>> = SetOnce::new();
+static SYNCS: SetOnce<Pin<KBox<Mutex<SyncsByMount>>>> = SetOnce::new();
 
 pub(super) fn start() -> Result {
-    let times = SyncTimes {
-        mounts: RBTree::new(),
-        pauses: RecentMap::new(),
-    };
-    SYNCS.populate(KBox::pin_init(new_mutex!(times, "SYNCS"), GFP_KERNEL)?);
+    let mounts = new_mutex!(SyncsByMount::new(), "SYNCS");
+    SYNCS.populate(KBox::pin_init(mounts, GFP_KERNEL)?);
     Ok(())
-}
-
-fn with_times<T>(work: impl FnOnce(&mut SyncTimes) -> T) -> Option<T> {
-    Some(work(&mut SYNCS.as_ref()?.lock()))
 }
 
 /// Runs `work` on the record of the mount of `object`. Without memory, files are synced again.
 fn with_mount<T>(object: &ObjectName, work: impl FnOnce(&mut MountSyncs) -> T) -> Option<T> {
-    let key = object_key(object)[0];
-    with_times(|SyncTimes { mounts, .. }| {
-        if mounts.get(&key).is_none() {
-            (mounts.try_create_and_insert(key, MountSyncs::default(), GFP_KERNEL)).ok()?;
-        }
-        mounts.get_mut(&key).map(work)
-    })?
+    let (key, mut mounts) = (object_key(object)[0], SYNCS.as_ref()?.lock());
+    if mounts.get(&key).is_none() {
+        (mounts.try_create_and_insert(key, MountSyncs::default(), GFP_KERNEL)).ok()?;
+    }
+    mounts.get_mut(&key).map(work)
 }
 
 /// Returns whether the current task works for a hard client, or on the server's own records.
@@ -110,46 +94,55 @@ pub(super) fn follow_syncfs(
 
 /// Records that a hard client has created `file`.
 pub(super) fn note_created(file: &VfsPath) {
-    vfs::unlogged_at(file.inode(), false, i64::MAX);
+    forget(file, i64::MAX);
 }
 
 /// Syncs the unlogged changes of `file`, which the client of `session` changes or is about to change.
+/// Returns whether there were any.
 #[inline(never)]
-pub(super) fn sync(session: &FileSession, file: &VfsPath) {
-    let Some(object) = pending(session, file, false, file) else {
-        return;
+pub(super) fn sync(session: &FileSession, file: &VfsPath) -> bool {
+    let Some(object) = pending(session, file, UNLOGGED_ANY, file) else {
+        return false;
     };
-    if vfs::is_directory(file.inode()) {
-        return write(file, &object);
+    let synced_at = write(file, &object);
+    // Until the mark is clean, concurrent requests wait for these commits too.
+    if !vfs::is_directory(file.inode()) {
+        handover::commit_writers(session, &object);
     }
-    let key = object_key(&object);
-    if with_times(|it| it.pauses.get(&key)).flatten() > Some(now_ns()) {
-        return;
-    }
-    write(file, &object);
-    if vfs::unlogged_at(file.inode(), false, 0) == 0 {
-        handover::commit_last(session, &object);
-    } else {
-        // Without a record, the next request syncs again.
-        let _ = with_times(|it| it.pauses.insert(key, now_ns() + PAUSE_NS));
+    forget(file, synced_at);
+    true
+}
+
+/// Like [`sync`], before the client opens `file` or appends to it. A recovery can repeat an append
+/// among those of other programs.
+#[inline(never)]
+pub(super) fn sync_unless_appended(session: &FileSession, file: &VfsPath, object: &ObjectName) {
+    if is_changed(session, file, UNLOGGED_NOT_APPEND) || handover::is_overwritten(object) {
+        sync(session, file);
     }
 }
 
-/// Like [`sync`], once the client has a tentative write lease. No pause applies: a further change would
-/// cancel the lease, and the writeback syncs nothing.
+/// Syncs the changes that have preceded a required write lease, whose writeback syncs nothing.
+///
+/// Programs wait for that lease, so it must not wait for a commit. If the client's own log may have the
+/// file, this fails with `EAGAIN`, unless the file `was_synced` by [`sync`] just before.
 #[inline(never)]
-pub(super) fn sync_leased(session: &FileSession, file: &VfsPath) {
-    if let Some(object) = pending(session, file, false, file) {
-        write(file, &object);
-        handover::commit_last(session, &object);
+pub(super) fn sync_required(session: &FileSession, file: &VfsPath, was_synced: bool) -> Result {
+    match pending(session, file, UNLOGGED_ANY, file) {
+        Some(object) if !was_synced && handover::is_last_writer(session, &object) => {
+            return Err(EAGAIN)
+        }
+        Some(object) => forget(file, write(file, &object)),
+        None => {}
     }
+    Ok(())
 }
 
 /// Like [`sync`], for a directory that the client has removed from `parent`.
 #[inline(never)]
 pub(super) fn sync_removed(session: &FileSession, dir: &VfsPath, parent: &VfsPath) {
-    if let Some(object) = pending(session, dir, false, parent) {
-        write(dir, &object);
+    if let Some(object) = pending(session, dir, UNLOGGED_ANY, parent) {
+        forget(dir, write(dir, &object));
     }
 }
 
@@ -163,33 +156,36 @@ pub(super) fn sync_name(session: &FileSession, file: &VfsPath, parent: &VfsPath)
         false if vfs::links(file.inode()) == u32::MAX => parent,
         false => return,
     };
-    if let Some(object) = pending(session, file, true, via) {
-        write(file, &object);
+    if let Some(object) = pending(session, file, UNLOGGED_NAME, via) {
+        forget(file, write(file, &object));
     }
 }
 
-/// Returns the object of `via` if `session` is hard, and the disk may lack a change of `file`, or only
-/// `of_name`.
-fn pending(
-    session: &FileSession,
-    file: &VfsPath,
-    of_name: bool,
-    via: &VfsPath,
-) -> Option<ObjectName> {
+/// Returns whether `session` is hard, and the disk may lack a change of `kind` of `file`.
+fn is_changed(session: &FileSession, file: &VfsPath, kind: u32) -> bool {
+    session.is_hard() && vfs::unlogged_at(file.inode(), kind, 0) != 0
+}
+
+/// Returns the object of `via` if `file` [`is_changed`].
+fn pending(session: &FileSession, file: &VfsPath, kind: u32, via: &VfsPath) -> Option<ObjectName> {
     let mut object = ObjectName::default();
-    (session.is_hard()
-        && vfs::unlogged_at(file.inode(), of_name, 0) != 0
-        && without_recalls(|| vfs::encode(via, &mut object)).is_ok())
-    .then_some(object)
+    (is_changed(session, file, kind) && without_recalls(|| vfs::encode(via, &mut object)).is_ok())
+        .then_some(object)
+}
+
+/// Records that the disk has the changes of `file` up to `synced_at`.
+fn forget(file: &VfsPath, synced_at: i64) {
+    vfs::unlogged_at(file.inode(), UNLOGGED_ANY, synced_at);
 }
 
 /// Brings the changes of `file` to the disk by a sync of `object`, unless a complete sync has done so.
+/// Returns the time up to which the disk has them.
 #[inline(never)]
-fn write(file: &VfsPath, object: &ObjectName) {
+fn write(file: &VfsPath, object: &ObjectName) -> i64 {
     let completed_at = with_mount(object, |it| it.completed_at).unwrap_or(0);
-    let changed_at = vfs::unlogged_at(file.inode(), false, completed_at);
-    if changed_at == 0 {
-        return;
+    let changed_at = vfs::unlogged_at(file.inode(), UNLOGGED_ANY, 0);
+    if changed_at <= completed_at {
+        return completed_at;
     }
     let began = now_ns();
     let is_long = with_mount(object, |it| {
@@ -206,7 +202,5 @@ fn write(file: &VfsPath, object: &ObjectName) {
         false => sync(),
     };
     // After a failure a later request tries again, and the client's commit meets the error.
-    if result.is_ok() {
-        vfs::unlogged_at(file.inode(), false, began);
-    }
+    result.map_or(completed_at, |_| began)
 }

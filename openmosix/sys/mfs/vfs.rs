@@ -233,9 +233,9 @@ vfs_calls! {
     commit = mfs_vfs_commit(object: &ObjectName, whole: bool) -> count;
     /// Like [`commit`], but leaves a write error of the file for the commit by its writer.
     commit_early = mfs_vfs_commit_early(object: &ObjectName, whole: bool) -> count;
-    /// Returns the monotonic time of the last change of a file by a program without a log, or only
-    /// `of_name`, and zero if the disk has it. The caller knows that for all changes up to `synced_at`.
-    unlogged_at = mfs_vfs_unlogged_at(inode: &VfsInode, of_name: bool, synced_at: i64) -> i64;
+    /// Returns the monotonic time of the last change of `kind` by a program without a log, and zero
+    /// if the disk has it. The caller knows that for all changes up to `synced_at`.
+    unlogged_at = mfs_vfs_unlogged_at(inode: &VfsInode, kind: u32, synced_at: i64) -> i64;
     is_mounted = mfs_vfs_is_mounted(object: &ObjectName) -> bool;
     /// Returns a number that changes with each mount and unmount that clients can see.
     mounts_version = mfs_vfs_mounts_version() -> u64;

@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Hard mounts: a client builds on a change that a program on the server has not synced, and the server crashes."""
 
+import contextlib
 import os
 
 from .failed import expect
-from .fileops import DISK, actors, disconnected, seen_from
+from .fileops import CREATE, DISK, actors, disconnected, seen_from
 from .files_handover import followed_by_crash
 from .files_hard import hard, prepare, uncommitted
 from .outages import LOST
@@ -12,7 +13,17 @@ from .patience import until
 from .scenario import single
 
 NEW_LOG = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
-TREE_FILES = 200
+APPEND = CREATE | os.O_APPEND
+TREE_FILES = LOG_LINES = 200
+
+
+def crash(cluster):
+    with followed_by_crash(cluster):
+        pass
+
+
+def flushes(cluster):
+    return int(cluster[1].shell(f"cat /sys/block/$(basename $(findmnt -no SOURCE {DISK}))/stat").split()[15])
 
 
 def continue_log(cluster, logger, fd, name, text="first"):
@@ -99,8 +110,7 @@ def alternating_programs(cluster):
                 # The first hard client that opens the file need not be its writer.
                 cluster[2].shell(f": <>{seen_from(2)}/file")
                 client("pwrite", remote, pos + 1, "c")
-        with followed_by_crash(cluster):
-            pass
+        crash(cluster)
         client("fsync", remote)
         expect("the file", "lclclclc", cluster[1].read(DISK + "/file"), 1)
 
@@ -128,21 +138,116 @@ def emptied_log(cluster):
         cluster[3].shell(f"echo before >>{seen_from(3)}/log")
         cluster[1].shell(f": >{DISK}/log")
         cluster[3].shell(f"echo after >>{seen_from(3)}/log")
-        with followed_by_crash(cluster):
-            pass
+        crash(cluster)
         expect("the log", "after\n", cluster[1].read(DISK + "/log"), 1)
+
+
+def truncated_logs(cluster):
+    """Appends to open files outlast a crash if a program on the server has just shortened the files"""
+    scripts = {"emptied": ": >emptied", "shortened": "truncate -s 2 shortened", "replaced": "seq 20 >replaced"}
+    expected = {"emptied": "", "shortened": "ol", "replaced": "".join(f"{line}\n" for line in range(1, 21)), "async": "old_a"}
+    with hard(cluster, 2, 3), actors(cluster, 3) as (client,), contextlib.ExitStack() as stack:
+        prepare(cluster, "yes old | head -99 | tee emptied shortened >replaced; printf old >async")
+        # Another writer keeps the client from caching its appends.
+        (local,) = stack.enter_context(actors(cluster, 1))
+        own = {name: local.open(name) for name in expected}
+        logs = {name: client.open(name, APPEND) for name in expected}
+        local("aio_write", own["async"], 3, "_asynchronous")
+        local("fsync", own["async"])
+        with followed_by_crash(cluster):
+            local("ftruncate", own["async"], 5)
+            client("write", logs["async"], "first")
+            for name, script in scripts.items():
+                cluster[1].shell(f"cd {DISK}; {script}")
+                client("write", logs[name], "first")
+            stack.close()
+        for name, fd in logs.items():
+            continue_log(cluster, client, fd, name, expected[name] + "first")
+
+
+def common_log(cluster):
+    """A crash neither loses the appends after the truncation of a log, nor repeats those of two clients before it"""
+    with hard(cluster, 2, 3), actors(cluster, 2, 3) as clients:
+        prepare(cluster, "touch log")
+        with actors(cluster, 1) as (local,):
+            own = local.open("log", APPEND)
+            logs = [(client, client.open("log", APPEND)) for client in clients]
+            for client, fd in logs * 3:
+                client("write", fd, "before")
+            local("ftruncate", own, 0)
+            for client, fd in logs:
+                client("write", fd, "after")
+        crash(cluster)
+        continue_log(cluster, *logs[1], "log", "afterafter")
+
+
+def cached_log(cluster):
+    """A crash loses nothing of a log that a client has first cached, and then shared with a program on the server"""
+    with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
+        with actors(cluster, 1) as (local,):
+            fd = client.open("log", APPEND)
+            client("write", fd, "cached")
+            local("write", local.open("log", APPEND), "local")
+            client("write", fd, "shared")
+        crash(cluster)
+        continue_log(cluster, client, fd, "log", "cachedlocalshared")
+
+
+def unreported_writes(cluster):
+    """A client's write outlasts a crash that follows a store, an AIO write or a failed write on the server"""
+    changes = {"stored": ("store", 0, "l"), "async": ("aio_write", 0, "l"), "failed": ("write_mapped", 0, 1),
+               "mapped": ("store", 0, "l")}
+    with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
+        for name, (operation, *arguments) in changes.items():
+            prepare(cluster, f"printf .... >{name}")
+            with contextlib.ExitStack() as stack:
+                (local,) = stack.enter_context(actors(cluster, 1))
+                own, remote = local.map(name), client.map(name)
+                with followed_by_crash(cluster):
+                    local(operation, own, *arguments, gives="EFAULT" if name == "failed" else 0)
+                    client("store" if name == "mapped" else "pwrite", remote, 1, "c")
+                    stack.close()
+            client("fsync", remote)
+            expect("the file " + name, ".c.." if name == "failed" else "lc..", cluster[1].read(f"{DISK}/{name}"), 1)
+
+
+def busy_writer(cluster):
+    """A client's write outlasts a crash if a program on the server has just stopped writing the file continuously"""
+    with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
+        prepare(cluster, "printf .... >file")
+        with actors(cluster, 1) as (local,):
+            own, remote = local.open("file"), client.open("file")
+            with cluster[1].start(["sh", "-c", f"while :; do printf l 1<>{DISK}/file; done"]):
+                cluster[1].until(DISK + "/file", "^l")
+                for _ in range(20):
+                    client("pwrite", remote, 1, "c")
+            local("pwrite", own, 2, "l")
+            client("pwrite", remote, 3, "c")
+        crash(cluster)
+        client("fsync", remote)
+        expect("the file", "lclc", cluster[1].read(DISK + "/file"), 1)
+
+
+def local_logger(cluster):
+    """The server does not sync a log for each line that a client appends beside one of its programs"""
+    with hard(cluster, 2, 3), actors(cluster, 1, 3) as (local, client):
+        own, before = local.open("log", APPEND), flushes(cluster)
+        for _ in range(LOG_LINES // 2):
+            local("write", own, "l")
+            fd = client.open("log", APPEND)
+            client("write", fd, "c")
+            client("close", fd)
+        expect("far fewer flushes than lines", True, flushes(cluster) - before < LOG_LINES / 4, 1)
+        expect("the log", "lc" * (LOG_LINES // 2), cluster[1].read(DISK + "/log"), 1)
 
 
 def local_tree(cluster):
     """The server does not sync each file of a tree that one of its programs has made"""
-    def flushes():
-        return int(cluster[1].shell(f"cat /sys/block/$(basename $(findmnt -no SOURCE {DISK}))/stat").split()[15])
-
     with hard(cluster, 2), uncommitted(cluster):
         cluster[1].shell(f"cd {DISK}; mkdir tree; cd tree; seq {TREE_FILES} | split -l 1")
-        before = flushes()
+        before = flushes(cluster)
         cluster[2].must(["chmod", "-R", "go-r", seen_from(2) + "/tree"], LOST)
-        expect("far fewer flushes than files", True, flushes() - before < TREE_FILES / 4, 1)
+        expect("far fewer flushes than files", True, flushes(cluster) - before < TREE_FILES / 4, 1)
 
 
 def local_links(cluster):
@@ -170,5 +275,6 @@ def own_files(cluster):
 def register():
     """Register the scenarios."""
     for run in (restored_times, freed_during_request, local_files, open_files, alternating_programs,
-                moved_directories, emptied_log, local_tree, local_links, own_files):
+                moved_directories, emptied_log, truncated_logs, common_log, cached_log, unreported_writes,
+                busy_writer, local_logger, local_tree, local_links, own_files):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is restored_times)
