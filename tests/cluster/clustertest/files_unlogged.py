@@ -5,7 +5,7 @@ import contextlib
 import os
 
 from .failed import expect
-from .fileops import CREATE, DISK, actors, disconnected, seen_from
+from .fileops import CREATE, DISK, actors, armed, disconnected, seen_from
 from .files_handover import followed_by_crash
 from .files_hard import hard, prepare, uncommitted
 from .outages import LOST
@@ -15,6 +15,7 @@ from .scenario import single
 NEW_LOG = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 APPEND = CREATE | os.O_APPEND
 TREE_FILES = LOG_LINES = 200
+SLOW_COMMIT = 15  # seconds
 
 
 def crash(cluster):
@@ -174,23 +175,29 @@ def common_log(cluster):
             logs = [(client, client.open("log", APPEND)) for client in clients]
             for client, fd in logs * 3:
                 client("write", fd, "before")
+            local("write", own, "old" * 40)
+            local("fsync", own)
             local("ftruncate", own, 0)
+            # A client whose append lands before its previous one would commit at once.
+            local("write", own, "new" * 20)
             for client, fd in logs:
                 client("write", fd, "after")
         crash(cluster)
-        continue_log(cluster, *logs[1], "log", "afterafter")
+        continue_log(cluster, *logs[1], "log", "new" * 20 + "afterafter")
 
 
-def cached_log(cluster):
-    """A crash loses nothing of a log that a client has first cached, and then shared with a program on the server"""
+def overwritten_log(cluster):
+    """A crash loses nothing of a common log in which a client has also written a header"""
     with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
-        with actors(cluster, 1) as (local,):
-            fd = client.open("log", APPEND)
-            client("write", fd, "cached")
-            local("write", local.open("log", APPEND), "local")
-            client("write", fd, "shared")
-        crash(cluster)
-        continue_log(cluster, client, fd, "log", "cachedlocalshared")
+        # The client commits such an append in the background. The crash must come before that.
+        with armed(cluster[1], "file-slow-commit", SLOW_COMMIT):
+            with actors(cluster, 1) as (local,):
+                own, fd, header = local.open("log", APPEND), client.open("log", APPEND), client.open("log")
+                client("pwrite", header, 0, "1:")
+                local("write", own, "local")
+                client("write", fd, "first")
+            crash(cluster)
+        continue_log(cluster, client, fd, "log", "1:localfirst")
 
 
 def unreported_writes(cluster):
@@ -275,6 +282,6 @@ def own_files(cluster):
 def register():
     """Register the scenarios."""
     for run in (restored_times, freed_during_request, local_files, open_files, alternating_programs,
-                moved_directories, emptied_log, truncated_logs, common_log, cached_log, unreported_writes,
+                moved_directories, emptied_log, truncated_logs, common_log, overwritten_log, unreported_writes,
                 busy_writer, local_logger, local_tree, local_links, own_files):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is restored_times)
