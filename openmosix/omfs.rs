@@ -308,6 +308,10 @@ impl FileSystem for Omfs {
         server::unlogged::is_logged()
     }
 
+    fn is_appending() -> bool {
+        server::unlogged::is_appending()
+    }
+
     fn note_lock(inode: &VfsInode, is_exclusive: bool) {
         server::reclaim::note_lock(inode, is_exclusive);
     }

@@ -104,7 +104,7 @@ enum mfs_code {
 /* The kinds of change by a program without a log, for mfs_vfs_unlogged_at(). */
 #define MFS_UNLOGGED_ANY	0
 #define MFS_UNLOGGED_NAME	1	/* the creation or renaming of the file itself */
-#define MFS_UNLOGGED_NOT_APPEND	2	/* any change but a write that has extended the file */
+#define MFS_UNLOGGED_NOT_APPEND	2	/* any change but an append */
 #define MFS_UNLOGGED_KINDS	3
 
 /* The device of a node's root directory, in struct mfs_attr. */
@@ -347,6 +347,7 @@ long mfs_admit(struct inode *inode, bool write, u32 kind, u32 wait_ms);
 void mfs_vacate(struct super_block *sb, const struct path *mount);
 void mfs_keep_deleted(u64 file);
 bool mfs_is_logged(void);
+bool mfs_is_appending(void);
 void mfs_note_lock(struct inode *inode, bool is_exclusive);
 void mfs_visit_disk(struct super_block *sb, u64 device);
 bool mfs_has_hard_clients(void);
@@ -361,6 +362,7 @@ long mfs_inode_place(struct inode *inode, struct mfs_object *dir, char *name);
 u32 mfs_inode_device(struct inode *inode);
 u32 mfs_inode_names(struct inode *inode);
 bool mfs_has_unsynced_stores(struct inode *inode);
+bool mfs_take_appends(struct inode *inode);
 u32 mfs_session_id(void);
 bool mfs_holds_lost_lock(u16 node);
 bool mfs_grab_inode(struct inode *inode);

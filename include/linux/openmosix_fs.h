@@ -9,7 +9,7 @@
  * inode->i_openmosix counts the writes and the faults on shared mappings that are in progress. Its
  * sign bit is set while the inode is in the lease table. A lease becomes active only while the
  * count is zero and i_rwsem is held, so an access either precedes the lease or ends it. Two further
- * bits tell fs/mfs/server/unlogged.c of writes that have sent no fsnotify event.
+ * bits tell fs/mfs/server/unlogged.c what fsnotify does not report about writes.
  *
  * The hooks are macros because <linux/fs.h> includes this file before it defines struct inode.
  * Their slow paths, in fs/mfs/server/hooks.c, may sleep and are killable.
@@ -25,10 +25,10 @@ void __openmosix_break_leases(struct inode *inode);
 
 #define OPENMOSIX_INODE_FIELDS	atomic_t i_openmosix;
 
-/* A task that does not work for a hard client has written the file, or has tried to. */
-#define OPENMOSIX_WRITTEN	0x10000000
-/* An asynchronous write has ended. It may have changed the size. */
-#define OPENMOSIX_WRITTEN_ASYNC	0x08000000
+/* A task that does not work for a hard client has appended to the file, or has tried to. */
+#define OPENMOSIX_APPENDED	0x10000000
+/* The same for any other write or store. */
+#define OPENMOSIX_OVERWRITTEN	0x08000000
 
 #define openmosix_is_leased(inode)	unlikely(atomic_read(&(inode)->i_openmosix) < 0)
 
@@ -68,7 +68,7 @@ int __openmosix_recall_metadata(struct inode *inode);
 loff_t openmosix_begin_stat(struct inode *inode);
 int __openmosix_try_recall(struct inode *inode, bool will_retry);
 void __openmosix_begin_write(struct inode *inode);
-void __openmosix_end_write(struct inode *inode);
+void __openmosix_end_write(struct inode *inode, int bit);
 bool openmosix_try_write(struct inode *inode);
 int openmosix_lock_unleased(struct inode *inode);
 void openmosix_recall_mountpoint(struct vfsmount *mnt);
@@ -125,16 +125,23 @@ static inline void openmosix_end_stat(struct openmosix_stat_guard *guard)
 		__openmosix_begin_write(inode);					\
 } while (0)
 
-#define openmosix_end_write(inode) do {						\
-	if (unlikely(!(atomic_read(&(inode)->i_openmosix) & OPENMOSIX_WRITTEN)))	\
-		__openmosix_end_write(inode);					\
+#define openmosix_end_write(inode, appends) do {				\
+	int __bit = (appends) ? OPENMOSIX_APPENDED : OPENMOSIX_OVERWRITTEN;	\
+										\
+	if (unlikely(!(atomic_read(&(inode)->i_openmosix) & __bit)))		\
+		__openmosix_end_write(inode, __bit);				\
 	openmosix_end_touch(inode);						\
 } while (0)
 
-/* May be called in interrupt context. The server never writes asynchronously. */
+/* For kinds of writes that the server never makes. May be called in interrupt context. */
+#define openmosix_note_overwrite(inode) do {					\
+	if (unlikely(!(atomic_read(&(inode)->i_openmosix) & OPENMOSIX_OVERWRITTEN)))	\
+		atomic_or(OPENMOSIX_OVERWRITTEN, &(inode)->i_openmosix);	\
+} while (0)
+
+/* Even an append counts as an overwrite here, because no event may report the new size. */
 #define openmosix_end_async_write(inode) do {					\
-	if (unlikely(!(atomic_read(&(inode)->i_openmosix) & OPENMOSIX_WRITTEN_ASYNC)))	\
-		atomic_or(OPENMOSIX_WRITTEN_ASYNC, &(inode)->i_openmosix);	\
+	openmosix_note_overwrite(inode);					\
 	openmosix_end_touch(inode);						\
 } while (0)
 
@@ -156,7 +163,8 @@ static inline void openmosix_end_stat(struct openmosix_stat_guard *guard)
 	openmosix_break_leases(inode);						\
 } while (0)
 #define openmosix_begin_write(inode)		do { } while (0)
-#define openmosix_end_write(inode)		do { } while (0)
+#define openmosix_end_write(inode, appends)	do { } while (0)
+#define openmosix_note_overwrite(inode)		do { } while (0)
 #define openmosix_end_async_write(inode)	do { } while (0)
 #define openmosix_try_write(inode)		sb_start_write_trylock((inode)->i_sb)
 #define openmosix_lock_unleased(inode)		inode_lock_killable(inode)

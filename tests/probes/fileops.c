@@ -24,6 +24,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
+#include <sys/uio.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -247,6 +248,8 @@ static long execute(char **arg)
 	OP("close", close(a));
 	OP("write", write(a, arg[2], strlen(arg[2])) == (long)strlen(arg[2]) ? 0 : -1);
 	OP("pwrite", pwrite(a, arg[3], strlen(arg[3]), b) == (long)strlen(arg[3]) ? 0 : -1);
+	OP("pwrite_noappend", pwritev2(a, &(struct iovec){ arg[3], strlen(arg[3]) }, 1, b, RWF_NOAPPEND) ==
+	   (long)strlen(arg[3]) ? 0 : -1);
 	OP("aio_write", write_async(a, b, arg[3]));
 	OP("pread", text_len = pread(a, text, len, b));
 	OP("fill", fill(a, b));

@@ -67,6 +67,7 @@ struct mfs_super {
  * @object: the server's name for it
  * @attr: the newest attributes from the server
  * @touched: the server does not have the current timestamps
+ * @appended: the cache has taken an append since the last mfs_take_appends(); not under i_lock
  * @device: supplies st_dev if it differs from s_dev, or NULL
  * @writer: the last user who dirtied the cache; writeback is subject to that user's limits
  * @listing: all entries of a directory, or NULL
@@ -88,6 +89,7 @@ struct mfs_inode {
 	struct mfs_object object;
 	struct mfs_attr attr;
 	bool touched;
+	bool appended;
 	struct mfs_device *device;
 	const struct cred *writer;
 	struct mfs_listing *listing;

@@ -355,6 +355,8 @@ ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease)
 	if (done)
 		return done;
 	mfs_write_for(inode, iocb->ki_filp);
+	if (iocb->ki_flags & IOCB_APPEND)
+		WRITE_ONCE(mfs_inode(inode)->appended, true);
 	pagefault_disable();
 	done = iomap_file_buffered_write(iocb, from, &map_operations, &write_operations, (void *)lease);
 	pagefault_enable();
@@ -362,6 +364,12 @@ ssize_t mfs_write_cached(struct kiocb *iocb, struct iov_iter *from, u64 lease)
 		filemap_flush_range(inode->i_mapping, round_down(pos, BEHIND),
 				    round_down(pos + done, BEHIND) - 1);
 	return done;
+}
+
+/* Returns whether the cache has taken an append since the previous call. */
+bool mfs_take_appends(struct inode *inode)
+{
+	return xchg(&mfs_inode(inode)->appended, false);
 }
 
 static int wait_written(struct inode *inode, loff_t start, loff_t end, s64 since)

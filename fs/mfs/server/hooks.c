@@ -173,10 +173,16 @@ void __openmosix_begin_write(struct inode *inode)
 }
 EXPORT_SYMBOL(__openmosix_begin_write);
 
-void __openmosix_end_write(struct inode *inode)
+void __openmosix_end_write(struct inode *inode, int bit)
 {
-	if (!current->openmosix_exemption || !mfs_is_logged())
-		atomic_or(OPENMOSIX_WRITTEN, &inode->i_openmosix);
+	if (current->openmosix_exemption) {
+		if (mfs_is_logged())
+			return;
+		/* The files that the server opens have no O_APPEND. */
+		if (mfs_is_appending())
+			bit = OPENMOSIX_APPENDED;
+	}
+	atomic_or(bit, &inode->i_openmosix);
 }
 EXPORT_SYMBOL(__openmosix_end_write);
 
@@ -219,15 +225,12 @@ vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
 
 void openmosix_end_fault(struct file *counted, bool is_store)
 {
-	struct inode *inode = file_inode(counted);
-
-	/* An overlay maps the file of its upper layer, and shows the times of that file. */
-	if (is_store && counted->f_mode & FMODE_BACKING)
-		__openmosix_end_write(d_inode(file_user_path(counted)->dentry));
-	if (is_store)
-		openmosix_end_write(inode);
-	else
-		openmosix_end_touch(inode);
+	if (is_store) {
+		openmosix_note_overwrite(file_inode(counted));
+		/* An overlay maps the file of its upper layer, and shows the times of that file. */
+		openmosix_note_overwrite(d_inode(file_user_path(counted)->dentry));
+	}
+	openmosix_end_touch(file_inode(counted));
 	fput(counted);
 }
 

@@ -7,7 +7,7 @@
 #include "server.h"
 
 #define CHANGES	(FS_MODIFY | FS_ATTRIB | FS_MOVE_SELF | FS_CREATE | FS_DELETE | FS_MOVE)
-#define WRITES	(OPENMOSIX_WRITTEN | OPENMOSIX_WRITTEN_ASYNC)
+#define WRITES	(OPENMOSIX_APPENDED | OPENMOSIX_OVERWRITTEN)
 
 /* The mark of a file that a hard client uses. It does not keep the inode in the cache. */
 struct change_mark {
@@ -30,18 +30,24 @@ static struct change_mark *to_change_mark(struct fsnotify_mark *mark)
 }
 
 /* A change of names is reported under the lock of its directory, and so before the next one. */
-static int note_change(struct fsnotify_mark *notified, u32 mask, struct inode *inode,
-		       struct inode *dir, const struct qstr *name, u32 cookie)
+static int note_change(struct fsnotify_group *group, u32 mask, const void *data, int data_type,
+		       struct inode *dir, const struct qstr *name, u32 cookie,
+		       struct fsnotify_iter_info *marks)
 {
-	struct change_mark *mark = to_change_mark(notified);
-	bool is_logged = mfs_is_logged(), is_append = false;
+	struct fsnotify_mark *notified = fsnotify_iter_inode_mark(marks);
+	bool is_logged = mfs_is_logged(), may_append = false;
+	struct change_mark *mark;
 	s64 now;
 
+	if (!notified)
+		return 0;
+	mark = to_change_mark(notified);
 	guard(spinlock)(&mark->lock);
 	if (mask & FS_MODIFY) {
-		loff_t size = i_size_read(inode);
+		loff_t size = i_size_read(fsnotify_data_inode(data, data_type));
 
-		is_append = (mask & CHANGES) == FS_MODIFY && size > mark->size;
+		/* The event of a truncation has no path. That of fallocate() has. */
+		may_append = data_type == FSNOTIFY_EVENT_PATH && size >= mark->size;
 		mark->size = size;
 	}
 	if (is_logged)
@@ -50,7 +56,7 @@ static int note_change(struct fsnotify_mark *notified, u32 mask, struct inode *i
 	mark->changed_at[MFS_UNLOGGED_ANY] = now;
 	if (mask & FS_MOVE_SELF)
 		mark->changed_at[MFS_UNLOGGED_NAME] = now;
-	if (!is_append)
+	if (!may_append)
 		mark->changed_at[MFS_UNLOGGED_NOT_APPEND] = now;
 	return 0;
 }
@@ -61,7 +67,7 @@ static void free_mark(struct fsnotify_mark *mark)
 }
 
 static const struct fsnotify_ops change_operations = {
-	.handle_inode_event = note_change,
+	.handle_event = note_change,
 	.free_mark = free_mark,
 };
 
@@ -94,7 +100,7 @@ static struct change_mark *get_mark(struct inode *inode)
 	return new;
 }
 
-/* Adds the changes that no event has reported: earlier ones, stores, AIO and failed writes. */
+/* Adds what no event reports: earlier changes, stores, AIO, failed writes, and the kind of a write. */
 static void note_unreported(struct change_mark *mark, struct inode *inode)
 {
 	/* Fully ordered: a concurrent change either finds the mark, or has set the change time. */
@@ -103,7 +109,7 @@ static void note_unreported(struct change_mark *mark, struct inode *inode)
 	unsigned int kind;
 	s64 time;
 
-	if (writes & OPENMOSIX_WRITTEN_ASYNC)
+	if (writes & OPENMOSIX_OVERWRITTEN)
 		kinds |= BIT(MFS_UNLOGGED_NOT_APPEND);
 	if (mark->is_new)
 		kinds = GENMASK(MFS_UNLOGGED_KINDS - 1, 0);

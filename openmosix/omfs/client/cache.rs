@@ -90,6 +90,8 @@ struct CachedFile {
     /// The cache may differ from the file, so no page may outlast the lease.
     is_spoiled: bool,
     appends: AppendHistory,
+    /// The clock of the log after the last writeback.
+    written_back_at: u64,
     /// The attributes with the highest version.
     attr: FileAttributes,
     requesting: bool,
@@ -389,6 +391,8 @@ impl InodeCache {
         may_retain: bool,
     ) -> Result<Option<HandleRef>> {
         let (mut claimed, mut seen, mut refusal) = (false, None, None);
+        let held = self.state.lock().cache.lease();
+        let is_recalled = held.is_some_and(|(_, stage)| stage == HoldStage::Recalled);
         let result = self.state.wait(|state| {
             state.cache.stop(lease);
             state.cache.lease().is_none_or(|(held, _)| held.id != lease) || {
@@ -405,6 +409,9 @@ impl InodeCache {
             }
             workqueue::run(self.clone());
         })?;
+        if claimed && is_recalled {
+            self.commit_cached_appends(inode);
+        }
         Ok(claimed
             .then(|| self.end_return(inode, is_retained))
             .flatten())

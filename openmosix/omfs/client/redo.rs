@@ -388,12 +388,8 @@ impl Redo {
             appended: 0,
             end: attr.map_or(0, |attr| attr.size),
         });
-        let mtime = attr.map(|attr| attr.times.mtime.to_ns());
-        if mtime
-            .map(|mtime| self.survey.may_rewrite(at, mtime))
-            .transpose()?
-            != Some(true)
-        {
+        let may_rewrite = attr.map(|attr| self.survey.may_rewrite(at, &attr.times));
+        if may_rewrite.transpose()? != Some(true) {
             return self.close().and(Err(CONFLICT));
         }
         Ok(self.open.as_mut())

@@ -158,6 +158,7 @@ pub(crate) fn run(
         all: false,
         is_open: request.is(OpCode::Open) || request.is(OpCode::Create),
         is_logged: session.is_hard() && !request.wants(option::SHARED),
+        is_append: request.appends(),
         fails_after: may_fail.then(sys::machine::now_ms),
         holder: session.holder,
         leases: [a, b, c, d, target.id, found.id],
@@ -314,6 +315,11 @@ impl Execution<'_> {
 
     /// Syncs the changes of programs without a log on which the request would build.
     fn sync_target(&self, target: &VfsPath) {
+        if !self.session.is_hard() {
+            return;
+        }
+        // Reading the time makes a soft client write back the changes that it has cached.
+        vfs::mtime(target, &mut Default::default());
         if self.request.appends() || self.request.is(OpCode::Open) {
             unlogged::sync_unless_appended(self.session, target, &self.request.at);
         } else {

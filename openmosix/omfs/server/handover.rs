@@ -227,9 +227,8 @@ fn await_commits(
     let sessions = || session::all().filter(|it| is_writer(it));
     sessions().for_each(|it| commits::demand(&it, serial));
     let began = now_ms();
-    sessions().fold(true, |all, it| {
-        commits::wait(&it, serial, waiter, began) && all
-    })
+    let pending = sessions().filter(|it| !commits::wait(it, serial, waiter, began));
+    pending.count() == 0
 }
 
 /// Replaces the record of the change `serial`, unless a later change has done so.

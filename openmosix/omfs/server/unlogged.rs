@@ -81,6 +81,11 @@ pub(crate) fn is_logged() -> bool {
     exemption.is_logged || exemption.all
 }
 
+/// Returns whether the current task appends to a file for a client.
+pub(crate) fn is_appending() -> bool {
+    Exemption::current().is_append
+}
+
 /// Runs `sync`, which writes the whole file system of `object` to the disk.
 pub(super) fn follow_syncfs(
     object: &ObjectName,

@@ -231,6 +231,8 @@ entry_points! {
     /// Returns whether the current task changes files for a hard client, or for the server itself.
     /// Does not sleep.
     mfs_is_logged = is_logged() -> bool;
+    /// Returns whether the current task appends to a file for a client. Does not sleep.
+    mfs_is_appending = is_appending() -> bool;
     /// Records a lock that a program of this node has taken. May sleep.
     mfs_note_lock = note_lock(inode: &VfsInode, is_exclusive: bool);
     /// Updates the record of the lock holders on `sb`, if that is pending for `device`.

@@ -113,6 +113,12 @@ impl MfsInode {
         unsafe { bindings::mfs_has_unsynced_stores(self.as_ptr()) }
     }
 
+    /// Returns whether the cache has taken an append since the previous call.
+    pub(crate) fn take_appends(&self) -> bool {
+        // SAFETY: The inode is valid.
+        unsafe { bindings::mfs_take_appends(self.as_ptr()) }
+    }
+
     /// Takes a reference, unless the inode or its superblock is being destroyed. Does not sleep.
     pub(crate) fn grab(&self) -> Option<InodeRef> {
         // SAFETY: The inode is valid.

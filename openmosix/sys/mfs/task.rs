@@ -68,6 +68,8 @@ pub(crate) struct Exemption {
     pub(crate) is_open: bool,
     /// The task serves a hard client, which logs its changes.
     pub(crate) is_logged: bool,
+    /// The task appends to a file for a client.
+    pub(crate) is_append: bool,
     /// The access fails if the disk refuses the writeback of another lease after this time.
     pub(crate) fails_after: Option<u64>,
     pub(crate) holder: HolderId,

@@ -5,9 +5,9 @@ import contextlib
 import os
 
 from .failed import expect
-from .fileops import CREATE, DISK, actors, armed, disconnected, seen_from
+from .fileops import CREATE, DISK, WRITABLE, actors, armed, disconnected, seen_from
 from .files_handover import followed_by_crash
-from .files_hard import hard, prepare, uncommitted
+from .files_hard import crashed, hard, prepare, uncommitted
 from .outages import LOST
 from .patience import until
 from .scenario import single
@@ -21,6 +21,11 @@ SLOW_COMMIT = 15  # seconds
 def crash(cluster):
     with followed_by_crash(cluster):
         pass
+
+
+def await_commit(cluster):
+    """Return when node 3 has committed its log, as it does for a change that it could not repeat."""
+    cluster[3].must(["chattr", "+d", seen_from(3)])
 
 
 def flushes(cluster):
@@ -200,6 +205,69 @@ def overwritten_log(cluster):
         continue_log(cluster, client, fd, "log", "1:localfirst")
 
 
+def overwritten_appends(cluster):
+    """A client's append outlasts a crash if a program on the server has overwritten its previous one"""
+    changes = {"written": (CREATE, "write", "LLLLL"), "stored": (CREATE, "store", 1, "L"),
+               "positioned": (APPEND, "pwrite_noappend", 0, "LLLLL")}
+    with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
+        for name, (flags, operation, *arguments) in changes.items():
+            with actors(cluster, 1) as (local,):
+                own, fd = local.open(name, flags), client.open(name, APPEND)
+                local("mmap", own, WRITABLE)
+                client("write", fd, "1")
+                await_commit(cluster)
+                client("write", fd, "22")
+                local(operation, own, *arguments)
+                local("fsync", own)
+                client("write", fd, "first")
+            crash(cluster)
+            continue_log(cluster, client, fd, name, "1L2first" if name == "stored" else "LLLLLfirst")
+
+
+def cached_appends(cluster):
+    """A client's cached append outlasts a crash if a program on the server has appended after it"""
+    with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
+        prepare(cluster, "printf old >log")
+        with armed(cluster[1], "file-slow-commit", 3):
+            fd = client.open("log", APPEND)
+            client("write", fd, "first")
+            cluster[1].shell(f"cd {DISK}; printf local >>log; sync log")
+            crash(cluster)
+        continue_log(cluster, client, fd, "log", "oldfirstlocal")
+
+
+def future_logs(cluster):
+    """A client's append outlasts a crash if its log has a later time than the server's next boot"""
+    with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
+        for name, script in (("touched", "touch -d tomorrow touched"), ("stepped", "date -s '+10 min'; touch stepped")):
+            prepare(cluster, script)
+            with contextlib.ExitStack() as stack:
+                (local,) = stack.enter_context(actors(cluster, 1))
+                own, fd = local.open(name, APPEND), client.open(name, APPEND)
+                with followed_by_crash(cluster):
+                    local("write", own, "l")
+                    client("write", fd, "first")
+                    stack.close()
+            continue_log(cluster, client, fd, name, "\0first")
+
+
+def soft_writer(cluster):
+    """A hard client's write outlasts a crash if a soft client has just stored to the file"""
+    with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
+        prepare(cluster, "printf .... >file")
+        cluster[2].shell("umount -R /mfs; mount -t mfs -o soft mfs /mfs")
+        with actors(cluster, 2) as (soft,):
+            mapped, fd = soft.map("file"), client.open("file")
+            # After some refusals, the hard client writes without asking for a lease.
+            for turn in range(10):
+                soft("store", mapped, 0, turn)
+                client("pwrite", fd, 1, turn)
+        with uncommitted(cluster), crashed(cluster, 2, 3):
+            pass
+        client("fsync", fd)
+        expect("the file", "99..", cluster[1].read(DISK + "/file"), 1)
+
+
 def unreported_writes(cluster):
     """A client's write outlasts a crash that follows a store, an AIO write or a failed write on the server"""
     changes = {"stored": ("store", 0, "l"), "async": ("aio_write", 0, "l"), "failed": ("write_mapped", 0, 1),
@@ -246,6 +314,11 @@ def local_logger(cluster):
             client("close", fd)
         expect("far fewer flushes than lines", True, flushes(cluster) - before < LOG_LINES / 4, 1)
         expect("the log", "lc" * (LOG_LINES // 2), cluster[1].read(DISK + "/log"), 1)
+        fd, before = client.open("log", APPEND), flushes(cluster)
+        with cluster[1].start(["sh", "-c", f"while :; do printf b; done >>{DISK}/log"]):
+            cluster[1].until(DISK + "/log", "b")
+            client("repeat", LOG_LINES, "write", fd, "c")
+        expect("far fewer flushes than lines beside a busy program", True, flushes(cluster) - before < LOG_LINES / 4, 1)
 
 
 def local_tree(cluster):
@@ -282,6 +355,7 @@ def own_files(cluster):
 def register():
     """Register the scenarios."""
     for run in (restored_times, freed_during_request, local_files, open_files, alternating_programs,
-                moved_directories, emptied_log, truncated_logs, common_log, overwritten_log, unreported_writes,
-                busy_writer, local_logger, local_tree, local_links, own_files):
+                moved_directories, emptied_log, truncated_logs, common_log, overwritten_log, overwritten_appends,
+                cached_appends, future_logs, soft_writer, unreported_writes, busy_writer, local_logger,
+                local_tree, local_links, own_files):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is restored_times)

@@ -3,6 +3,7 @@
 //! The history of this node's appends to a shared file, from which a recovery infers other writers.
 
 use super::InodeCache;
+use crate::sys::mfs::inode::MfsInode;
 
 #[derive(Default)]
 pub(super) struct AppendHistory {
@@ -26,6 +27,16 @@ impl InodeCache {
             history.committed = 0;
         }
         is_first
+    }
+
+    /// Has the log committed if it may have the writeback of appends. A recovery takes that for an
+    /// overwrite, and could not repeat it once another program has appended too.
+    pub(super) fn commit_cached_appends(&self, inode: &MfsInode) {
+        let written_at = self.state.lock().written_back_at;
+        let oldest = self.server.log.entries().next();
+        if inode.take_appends() && oldest.is_some_and(|entry| entry.serial <= written_at) {
+            self.server.commit_now();
+        }
     }
 
     /// Records that the disk has an append up to `end`.

@@ -141,6 +141,7 @@ impl PendingCall<'_> {
     /// Records the effects of the operation, if it was `answered`.
     pub(crate) fn finish(self, answered: Option<&FileCall<'_>>, is_target: bool) {
         let is_logged = self.cache.server.is_logging();
+        let clock = self.cache.server.log.clock();
         self.cache.state.update(|state| {
             state.calls -= self.weight;
             state.progress_at = lease_clock();
@@ -159,6 +160,7 @@ impl PendingCall<'_> {
             let request = call.request();
             if self.is_writeback {
                 state.space.refusal = None;
+                state.written_back_at = state.written_back_at.max(clock);
             }
             state.check_unsynced(call.generation());
             if request.modifies() {

@@ -26,6 +26,7 @@ use crate::{
             object_key,
             option,
             FileAttributes,
+            FileTimes,
             ObjectKey,
             ObjectName, //
         },
@@ -96,6 +97,8 @@ pub(super) struct LogSurvey {
     crash: i128,
     /// See [`FileServer::doubt_time`].
     doubt: i128,
+    /// See [`FileServer::end_of_earlier_boots`].
+    earlier_boots: i128,
     files: RBTree<ObjectKey, SurveyedFile>,
     /// The modification times that each file has had from this node's changes, or before them.
     own_times: RBTree<(ObjectKey, i128), ()>,
@@ -108,6 +111,7 @@ impl LogSurvey {
             boot: server.boot_time(),
             crash: server.crash_time(),
             doubt: server.doubt_time(),
+            earlier_boots: server.end_of_earlier_boots(),
             files: RBTree::new(),
             own_times: RBTree::new(),
         };
@@ -220,9 +224,12 @@ impl LogSurvey {
         attr.btime.to_ns() >= self.crash
     }
 
-    /// Returns whether repeating the changes of a file with `mtime` overwrites no other program's.
-    pub(super) fn may_rewrite(&mut self, object: &ObjectName, mtime: i128) -> Result<bool> {
-        let (is_own, is_older) = (self.is_own_time(object, mtime), mtime < self.boot);
+    /// Returns whether repeating the changes of a file with `times` overwrites no other program's.
+    pub(super) fn may_rewrite(&mut self, object: &ObjectName, times: &FileTimes) -> Result<bool> {
+        let mtime = times.mtime.to_ns();
+        let is_own = self.is_own_time(object, mtime);
+        // A program may have set a modification time in the future.
+        let is_older = mtime.min(times.ctime.to_ns()) < self.earlier_boots;
         let until = self.doubt;
         let file = self.file(object)?;
         let is_doubted = (file.doubted_since).is_some_and(|since| (since..until).contains(&mtime));

@@ -106,6 +106,16 @@ impl FileServer {
         self.after_last_reply(LATE_REQUEST_MS)
     }
 
+    /// Returns a time before which a change may precede the current boot. That is the time of the boot,
+    /// unless the clock has gone back.
+    pub(in crate::omfs::client) fn end_of_earlier_boots(&self) -> i128 {
+        let state = self.state.lock();
+        match i128::from(state.lost_at) {
+            last if last > state.booted_at => last + i128::from(LATE_REQUEST_MS) * 1_000_000,
+            _ => state.booted_at,
+        }
+    }
+
     fn after_last_reply(&self, ms: u32) -> i128 {
         let state = self.state.lock();
         (i128::from(state.lost_at) + i128::from(ms) * 1_000_000).min(state.booted_at)
