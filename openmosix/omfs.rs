@@ -217,6 +217,7 @@ impl FileSystem for Omfs {
     }
 
     fn evict(inode: &MfsInode) {
+        inode.state().commit_evicted_appends(inode);
         inode.state().end_return(inode, false);
     }
 

@@ -200,6 +200,9 @@ void __openmosix_before_remap(struct file *file, loff_t pos, loff_t len)
 
 void __openmosix_before_fallocate(struct file *file, int mode, loff_t pos, loff_t len)
 {
+	/* openmosix_end_write() takes every change through such a file for an append. */
+	if (file->f_flags & O_APPEND && mode & FALLOC_FL_MODE_MASK)
+		openmosix_note_overwrite(file_inode(file));
 	switch (mode & FALLOC_FL_MODE_MASK) {
 	case FALLOC_FL_ALLOCATE_RANGE:
 	case FALLOC_FL_UNSHARE_RANGE:

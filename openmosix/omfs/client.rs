@@ -95,6 +95,10 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
     let request = call.request();
     let removes = request.is(OpCode::Unlink) || request.is(OpCode::Rename);
     let empties = request.is(OpCode::Truncate) && request.len == 0;
+    // Appends that are about to be discarded need no commit.
+    if let Some(file) = call.surrender().filter(|_| removes || empties) {
+        file.take_appends();
+    }
     match (call.files(), call.inodes()) {
         ([Some(file), _], _) if request.is(OpCode::Lock) => locking::call(file, call)?,
         (_, [Some(inode), ..])

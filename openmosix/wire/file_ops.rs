@@ -81,7 +81,7 @@ pub(crate) enum FileOp<'a> {
         wait: bool,
         is_quiet: bool,
     },
-    /// Writes the object `at`, or its whole file system, to the disk.
+    /// Writes the object `at`, or its whole file system, to the disk. The latter may fail with `EBUSY`.
     Commit {
         whole: bool,
     },

@@ -255,6 +255,7 @@ static long execute(char **arg)
 	OP("fill", fill(a, b));
 	OP("scatter", scatter(a, b));
 	OP("fill_truncate", fill(a, b) ?: ftruncate(a, 0));
+	OP("punch", fallocate(a, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, b, c));
 	OP("ftruncate", ftruncate(a, b));
 	OP("truncate", truncate(arg[1], b));
 	OP("fsync", fsync(a));

@@ -71,14 +71,7 @@ static int write_mark(struct file *file)
 /* Syncs the file system of @file. Fails with -EBUSY during a freeze or a remount. */
 long mfs_vfs_sync_disk(struct file *file)
 {
-	struct super_block *sb = file_inode(file)->i_sb;
-	int error;
-
-	if (!down_read_trylock(&sb->s_umount))
-		return -EBUSY;
-	error = sync_filesystem(sb);
-	up_read(&sb->s_umount);
-	return error;
+	return mfs_sync_super(file_inode(file)->i_sb, false);
 }
 
 /* Marks the file if a hard client may be using it. The mark is on the disk when this returns. */

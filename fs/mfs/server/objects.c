@@ -344,6 +344,20 @@ static long commit_file(const struct path *path, bool is_early)
 	return error == -EINVAL ? -EAGAIN : error;
 }
 
+/* A remount or a freeze holds s_umount while it waits for leases, whose return may need a commit. */
+long mfs_sync_super(struct super_block *sb, bool may_wait)
+{
+	long error;
+
+	if (may_wait)
+		down_read(&sb->s_umount);
+	else if (!down_read_trylock(&sb->s_umount))
+		return -EBUSY;
+	error = sync_filesystem(sb);
+	up_read(&sb->s_umount);
+	return error;
+}
+
 static long commit(const struct mfs_object *object, bool whole, bool is_early)
 {
 	struct vfsmount *mnt;
@@ -361,9 +375,8 @@ static long commit(const struct mfs_object *object, bool whole, bool is_early)
 			struct super_block *sb = mnt->mnt_sb;
 			errseq_t since = errseq_sample(&sb->s_wb_err);
 
-			scoped_guard(rwsem_read, &sb->s_umount)
-				error = sync_filesystem(sb);
-			if (!is_early)
+			error = mfs_sync_super(sb, !whole || is_early);
+			if (!is_early && error != -EBUSY)
 				error = errseq_check_and_advance(&sb->s_wb_err, &since) ?: error;
 			mntput(mnt);
 		}
@@ -371,7 +384,10 @@ static long commit(const struct mfs_object *object, bool whole, bool is_early)
 	return error == -ESTALE || error == -ENODEV ? 0 : error;
 }
 
-/* Writes a file, or its @whole file system, to the disk. One that is gone needs no writing. */
+/*
+ * Writes a file to the disk, unless it is gone, or its @whole file system. The latter fails with
+ * -EBUSY during a remount or a freeze.
+ */
 long mfs_vfs_commit(const struct mfs_object *object, bool whole)
 {
 	return commit(object, whole, false);

@@ -16,6 +16,7 @@ bool mfs_is_exported(struct super_block *sb);
 int mfs_any_name(void *context, struct dentry *dentry);
 bool mfs_is_coherent(const struct inode *inode);
 bool mfs_is_volume(const struct path *dir);
+long mfs_sync_super(struct super_block *sb, bool may_wait);
 bool mfs_has_failed(struct vfsmount *mnt);
 bool mfs_has_pinned_pages(struct address_space *mapping);
 long mfs_return_file(struct file *opened, struct file **file);

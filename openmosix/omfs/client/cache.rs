@@ -391,8 +391,6 @@ impl InodeCache {
         may_retain: bool,
     ) -> Result<Option<HandleRef>> {
         let (mut claimed, mut seen, mut refusal) = (false, None, None);
-        let held = self.state.lock().cache.lease();
-        let is_recalled = held.is_some_and(|(_, stage)| stage == HoldStage::Recalled);
         let result = self.state.wait(|state| {
             state.cache.stop(lease);
             state.cache.lease().is_none_or(|(held, _)| held.id != lease) || {
@@ -409,7 +407,7 @@ impl InodeCache {
             }
             workqueue::run(self.clone());
         })?;
-        if claimed && is_recalled {
+        if claimed {
             self.commit_cached_appends(inode);
         }
         Ok(claimed

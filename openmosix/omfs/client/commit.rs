@@ -57,7 +57,7 @@ use kernel::{
 /// How long a change stays in a log that is not filling up.
 const DELAY_MS: u32 = 5_000;
 
-/// How long [`FileServer::commit_now`] waits. A freeze may block the commit until a lease is returned.
+/// How long [`FileServer::commit_now`] waits. A program that recalls a lease may block the commit.
 const WAIT_MS: u32 = 10_000;
 
 /// Up to this many files of a disk are committed singly, which does not wait for the data of other
@@ -161,10 +161,13 @@ impl Committer {
     /// Commits `files`, which are on one disk. Returns the time of its last failure, or zero.
     fn commit_disk(&self, files: &ChangedFiles) -> Result<u64> {
         if let Some(object) = files.values().nth(MAX_FILES) {
-            if let Some(failed_at) = self.request(object, flag::COMMIT_ALL)? {
-                return Ok(failed_at);
+            match self.request(object, flag::COMMIT_ALL) {
+                Ok(Some(failed_at)) => return Ok(failed_at),
+                Ok(None) => self.server.losses.note_unrepeated(object),
+                // A remount or a freeze does not block the commit of single files.
+                Err(error) if error == EBUSY => {}
+                Err(error) => return Err(error),
             }
-            self.server.losses.note_unrepeated(object);
         }
         let mut failed_at = 0;
         for (key, object) in files {

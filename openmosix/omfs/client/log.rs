@@ -117,6 +117,12 @@ impl ChangeLog {
         self.state.lock().size == 0
     }
 
+    /// Returns whether a change that had started at `clock` is still in the log.
+    pub(super) fn has_entries_until(&self, clock: u64) -> bool {
+        let oldest = self.state.lock().entries.keys().next().copied();
+        oldest.is_some_and(|serial| serial <= clock)
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.state.lock().size >= self.limit
     }

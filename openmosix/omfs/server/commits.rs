@@ -129,7 +129,7 @@ pub(super) fn wait(session: &FileSession, serial: u64, waiter: &FileSession, beg
     covers(session, serial) && state.lock().committed > serial
 }
 
-/// A freeze blocks the commit of a whole disk, and may be waiting for the writeback of the waiter.
+/// A freeze blocks the commit of a file that cannot be opened, and may be waiting for the writeback of the waiter.
 fn may_answer(session: &FileSession) -> bool {
     session.is_hard()
         && !session.is_closed()

@@ -208,7 +208,8 @@ def overwritten_log(cluster):
 def overwritten_appends(cluster):
     """A client's append outlasts a crash if a program on the server has overwritten its previous one"""
     changes = {"written": (CREATE, "write", "LLLLL"), "stored": (CREATE, "store", 1, "L"),
-               "positioned": (APPEND, "pwrite_noappend", 0, "LLLLL")}
+               "positioned": (APPEND, "pwrite_noappend", 0, "LLLLL"), "punched": (APPEND, "punch", 0, 3)}
+    results = {"stored": "1L2", "punched": "\0\0\0"}
     with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
         for name, (flags, operation, *arguments) in changes.items():
             with actors(cluster, 1) as (local,):
@@ -221,19 +222,46 @@ def overwritten_appends(cluster):
                 local("fsync", own)
                 client("write", fd, "first")
             crash(cluster)
-            continue_log(cluster, client, fd, name, "1L2first" if name == "stored" else "LLLLLfirst")
+            continue_log(cluster, client, fd, name, results.get(name, "LLLLL") + "first")
 
 
 def cached_appends(cluster):
     """A client's cached append outlasts a crash if a program on the server has appended after it"""
     with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
-        prepare(cluster, "printf old >log")
-        with armed(cluster[1], "file-slow-commit", 3):
-            fd = client.open("log", APPEND)
-            client("write", fd, "first")
-            cluster[1].shell(f"cd {DISK}; printf local >>log; sync log")
-            crash(cluster)
-        continue_log(cluster, client, fd, "log", "oldfirstlocal")
+        for name, script in (("recalled", "true"), ("returned", "touch returned")):
+            prepare(cluster, f"printf old >{name}")
+            with armed(cluster[1], "file-slow-commit", 3):
+                fd = client.open(name, APPEND)
+                client("write", fd, "first")
+                cluster[3].shell(f"cd {seen_from(3)}; {script}")
+                cluster[1].shell(f"cd {DISK}; printf local >>{name}; sync {name}")
+                crash(cluster)
+            continue_log(cluster, client, fd, name, "oldfirstlocal")
+
+
+def remounted_logs(cluster):
+    """A remount does not block the commit of the appends that it recalls"""
+    def warnings():
+        return cluster[3].must(["dmesg"]).count("slow to sync")
+
+    with hard(cluster, 3):
+        before = warnings()
+        cluster[3].shell(f"cd {seen_from(3)}; for name in $(seq 40); do echo line >>$name; done")
+        cluster[1].must(["mount", "-o", "remount,ro", DISK])
+        expect("the commits that have timed out", before, warnings(), 3)
+        expect("the lines", "line\n" * 40, cluster[1].shell(f"cd {DISK}; cat [1-9]*"), 1)
+
+
+def rewritten_log(cluster):
+    """No append goes to a log that has been rewritten since a boot with an earlier clock"""
+    with hard(cluster, 2, 3), actors(cluster, 2) as (client,), contextlib.ExitStack() as stack:
+        prepare(cluster, "date -s '+10 min'; printf oldoldold >log")
+        (local,) = stack.enter_context(actors(cluster, 1))
+        local.open("log", APPEND)
+        with followed_by_crash(cluster, "printf new >log", 1):
+            client("write", client.open("log", APPEND), "first")
+            stack.close()
+        expect("the log", "new", cluster[1].read(DISK + "/log"), 1)
 
 
 def future_logs(cluster):
@@ -356,6 +384,6 @@ def register():
     """Register the scenarios."""
     for run in (restored_times, freed_during_request, local_files, open_files, alternating_programs,
                 moved_directories, emptied_log, truncated_logs, common_log, overwritten_log, overwritten_appends,
-                cached_appends, future_logs, soft_writer, unreported_writes, busy_writer, local_logger,
-                local_tree, local_links, own_files):
+                cached_appends, remounted_logs, rewritten_log, future_logs, soft_writer, unreported_writes,
+                busy_writer, local_logger, local_tree, local_links, own_files):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is restored_times)

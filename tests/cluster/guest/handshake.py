@@ -8,7 +8,7 @@ import socket
 import struct
 
 MAGIC = b"openMosi"
-VERSION = 30
+VERSION = 31
 CONTROL = 1
 HELLO, PROOF = 64, 32
 

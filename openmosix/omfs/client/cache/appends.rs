@@ -3,7 +3,10 @@
 //! The history of this node's appends to a shared file, from which a recovery infers other writers.
 
 use super::InodeCache;
-use crate::sys::mfs::inode::MfsInode;
+use crate::sys::mfs::{
+    inode::MfsInode,
+    task::lease_clock, //
+};
 
 #[derive(Default)]
 pub(super) struct AppendHistory {
@@ -32,11 +35,24 @@ impl InodeCache {
     /// Has the log committed if it may have the writeback of appends. A recovery takes that for an
     /// overwrite, and could not repeat it once another program has appended too.
     pub(super) fn commit_cached_appends(&self, inode: &MfsInode) {
-        let written_at = self.state.lock().written_back_at;
-        let oldest = self.server.log.entries().next();
-        if inode.take_appends() && oldest.is_some_and(|entry| entry.serial <= written_at) {
-            self.server.commit_now();
+        let server = self.server;
+        // No commit can succeed during an outage, and a recovery commits at its end.
+        let is_served = || server.term().is_running(lease_clock()) && server.recovering().is_none();
+        if inode.take_appends() && self.is_writeback_logged() && is_served() {
+            server.commit_now();
         }
+    }
+
+    /// Like [`Self::commit_cached_appends`], for an eviction, which must not wait.
+    pub(crate) fn commit_evicted_appends(&self, inode: &MfsInode) {
+        if inode.take_appends() && self.is_writeback_logged() {
+            self.server.schedule_commit(true);
+        }
+    }
+
+    fn is_writeback_logged(&self) -> bool {
+        let written_at = self.state.lock().written_back_at;
+        self.server.log.has_entries_until(written_at)
     }
 
     /// Records that the disk has an append up to `end`.

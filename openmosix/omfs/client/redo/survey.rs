@@ -91,14 +91,13 @@ impl SurveyedFile {
 
 /// The files of the log.
 pub(super) struct LogSurvey {
+    server: &'static FileServer,
     /// See [`FileServer::boot_time`].
     boot: i128,
     /// See [`FileServer::crash_time`].
     crash: i128,
     /// See [`FileServer::doubt_time`].
     doubt: i128,
-    /// See [`FileServer::end_of_earlier_boots`].
-    earlier_boots: i128,
     files: RBTree<ObjectKey, SurveyedFile>,
     /// The modification times that each file has had from this node's changes, or before them.
     own_times: RBTree<(ObjectKey, i128), ()>,
@@ -111,7 +110,7 @@ impl LogSurvey {
             boot: server.boot_time(),
             crash: server.crash_time(),
             doubt: server.doubt_time(),
-            earlier_boots: server.end_of_earlier_boots(),
+            server,
             files: RBTree::new(),
             own_times: RBTree::new(),
         };
@@ -228,8 +227,9 @@ impl LogSurvey {
     pub(super) fn may_rewrite(&mut self, object: &ObjectName, times: &FileTimes) -> Result<bool> {
         let mtime = times.mtime.to_ns();
         let is_own = self.is_own_time(object, mtime);
-        // A program may have set a modification time in the future.
-        let is_older = mtime.min(times.ctime.to_ns()) < self.earlier_boots;
+        // A program may have set a modification time in the future, or the clock may have gone back.
+        let ctime = times.ctime.to_ns();
+        let is_older = mtime.min(ctime) < self.boot || self.server.is_ahead_of_clock(ctime);
         let until = self.doubt;
         let file = self.file(object)?;
         let is_doubted = (file.doubted_since).is_some_and(|since| (since..until).contains(&mtime));

@@ -106,14 +106,11 @@ impl FileServer {
         self.after_last_reply(LATE_REQUEST_MS)
     }
 
-    /// Returns a time before which a change may precede the current boot. That is the time of the boot,
-    /// unless the clock has gone back.
-    pub(in crate::omfs::client) fn end_of_earlier_boots(&self) -> i128 {
-        let state = self.state.lock();
-        match i128::from(state.lost_at) {
-            last if last > state.booted_at => last + i128::from(LATE_REQUEST_MS) * 1_000_000,
-            _ => state.booted_at,
-        }
+    /// Returns whether the server's clock had reached `time` before the reboot, and has not done so since.
+    pub(in crate::omfs::client) fn is_ahead_of_clock(&self, time: i128) -> bool {
+        let after = |time: i64, ms: u32| i128::from(time) + i128::from(ms) * 1_000_000;
+        let lost_at = self.state.lock().lost_at;
+        (after(self.real_time(), CRASH_MARGIN_MS)..after(lost_at, LATE_REQUEST_MS)).contains(&time)
     }
 
     fn after_last_reply(&self, ms: u32) -> i128 {

@@ -19,7 +19,7 @@ const HELLO: Hello = Hello {
 
 #[test]
 fn golden_hello() {
-    let golden = hex("6f70656e4d6f7369 1e00 0302 02000000 0807060504030201
+    let golden = hex("6f70656e4d6f7369 1f00 0302 02000000 0807060504030201
          eeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee 0d0c0b0a 00000000");
     assert_eq!(HELLO.encode().to_vec(), golden);
 }
