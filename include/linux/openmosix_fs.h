@@ -8,7 +8,7 @@
  *
  * inode->i_openmosix counts the writes and the faults on shared mappings that are in progress. Its
  * sign bit is set while the inode is in the lease table. A lease becomes active only while the
- * count is zero and i_rwsem is held, so an access either precedes the lease or ends it. Two further
+ * count is zero and i_rwsem is held, so an access either precedes the lease or ends it. Three further
  * bits tell fs/mfs/server/unlogged.c what fsnotify does not report about writes.
  *
  * The hooks are macros because <linux/fs.h> includes this file before it defines struct inode.
@@ -29,6 +29,8 @@ void __openmosix_break_leases(struct inode *inode);
 #define OPENMOSIX_APPENDED	0x10000000
 /* The same for any other write or store. */
 #define OPENMOSIX_OVERWRITTEN	0x08000000
+/* Such a write has left no dirty page, so it may have failed after it had set the times. */
+#define OPENMOSIX_UNBUFFERED	0x04000000
 
 #define openmosix_is_leased(inode)	unlikely(atomic_read(&(inode)->i_openmosix) < 0)
 
@@ -68,7 +70,7 @@ int __openmosix_recall_metadata(struct inode *inode);
 loff_t openmosix_begin_stat(struct inode *inode);
 int __openmosix_try_recall(struct inode *inode, bool will_retry);
 void __openmosix_begin_write(struct inode *inode);
-void __openmosix_end_write(struct inode *inode, int bit);
+void __openmosix_end_write(struct inode *inode, int bits);
 bool openmosix_try_write(struct inode *inode);
 int openmosix_lock_unleased(struct inode *inode);
 void openmosix_recall_mountpoint(struct vfsmount *mnt);
@@ -125,11 +127,16 @@ static inline void openmosix_end_stat(struct openmosix_stat_guard *guard)
 		__openmosix_begin_write(inode);					\
 } while (0)
 
+/* The bits of i_openmosix that describe a write at its end. */
+#define openmosix_write_bits(inode, appends)					\
+	(((appends) ? OPENMOSIX_APPENDED : OPENMOSIX_OVERWRITTEN) |		\
+	 (mapping_tagged((inode)->i_mapping, PAGECACHE_TAG_DIRTY) ? 0 : OPENMOSIX_UNBUFFERED))
+
 #define openmosix_end_write(inode, appends) do {				\
-	int __bit = (appends) ? OPENMOSIX_APPENDED : OPENMOSIX_OVERWRITTEN;	\
+	int __bits = openmosix_write_bits(inode, appends);			\
 										\
-	if (unlikely(!(atomic_read(&(inode)->i_openmosix) & __bit)))		\
-		__openmosix_end_write(inode, __bit);				\
+	if (unlikely(~atomic_read(&(inode)->i_openmosix) & __bits))		\
+		__openmosix_end_write(inode, __bits);				\
 	openmosix_end_touch(inode);						\
 } while (0)
 
@@ -141,7 +148,7 @@ static inline void openmosix_end_stat(struct openmosix_stat_guard *guard)
 
 /* Even an append counts as an overwrite here, because no event may report the new size. */
 #define openmosix_end_async_write(inode) do {					\
-	openmosix_note_overwrite(inode);					\
+	atomic_or(openmosix_write_bits(inode, false), &(inode)->i_openmosix);	\
 	openmosix_end_touch(inode);						\
 } while (0)
 

@@ -12,7 +12,7 @@
 
 #define MARK_LEASED	INT_MIN
 #define ALL_MARKS	(MARK_LEASED | OPENMOSIX_MARK_BLOCKING | OPENMOSIX_MARK_NONBLOCKING)
-#define COUNT_MASK	(OPENMOSIX_OVERWRITTEN - 1)
+#define COUNT_MASK	(OPENMOSIX_UNBUFFERED - 1)
 
 void __openmosix_break_leases(struct inode *inode)
 {

@@ -173,16 +173,16 @@ void __openmosix_begin_write(struct inode *inode)
 }
 EXPORT_SYMBOL(__openmosix_begin_write);
 
-void __openmosix_end_write(struct inode *inode, int bit)
+void __openmosix_end_write(struct inode *inode, int bits)
 {
 	if (current->openmosix_exemption) {
 		if (mfs_is_logged())
 			return;
 		/* The files that the server opens have no O_APPEND. */
 		if (mfs_is_appending())
-			bit = OPENMOSIX_APPENDED;
+			bits = (bits & OPENMOSIX_UNBUFFERED) | OPENMOSIX_APPENDED;
 	}
-	atomic_or(bit, &inode->i_openmosix);
+	atomic_or(bits, &inode->i_openmosix);
 }
 EXPORT_SYMBOL(__openmosix_end_write);
 

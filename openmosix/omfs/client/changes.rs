@@ -17,6 +17,7 @@ use crate::{
     wire::{
         file_ops::OpCode,
         files::{
+            option,
             FileAttributes,
             FileRequest,
             FileTimes,
@@ -65,6 +66,8 @@ pub(super) enum Effect {
     Content,
     /// Sets the times of a regular file.
     Times,
+    /// Has failed after it had set the times of a regular file.
+    Failed,
     Attributes,
     /// Has brought all earlier content of the file to the disk.
     Sync,
@@ -97,9 +100,21 @@ impl Effect {
         })
     }
 
+    /// Returns whether the answered `call` has the effect [`Self::Failed`]. A full disk does that.
+    pub(super) fn has_failed(call: &FileCall<'_>) -> bool {
+        let (request, reply) = (call.request(), call.reply());
+        let (before, after) = (reply.before.to_ns(), reply.target.attr.times.mtime.to_ns());
+        // The server itself restores the time after a failed writeback.
+        reply.result < 0
+            && request.wants(option::LOGGED)
+            && !request.wants(option::UNDER_LEASE)
+            && reply.target.attr.mode & S_IFMT == S_IFREG
+            && before != after
+    }
+
     /// Returns whether the change concerns the content or the modification time of its target.
     pub(super) fn is_versioned(self) -> bool {
-        matches!(self, Self::Content | Self::Times)
+        matches!(self, Self::Content | Self::Times | Self::Failed)
     }
 }
 
@@ -137,6 +152,7 @@ impl Change {
         let (target, [name, name2]) = (target.ok_or(EINVAL)?, call.names());
         let copy = |name: Option<&CStr>| name.map(CString::try_from).transpose();
         let data = match call.pages()? {
+            _ if effect == Effect::Failed => ChangeData::Bytes(KVVec::new()),
             pages if pages.count() > 0 => ChangeData::Pages(pages),
             _ => {
                 let mut bytes = KVVec::with_capacity(call.size(), GFP_KERNEL)?;
@@ -238,7 +254,10 @@ impl ChangeOutcome {
     /// Returns `None` if the answered `call` has left nothing to repeat.
     pub(super) fn new(effect: Effect, call: &FileCall<'_>) -> Option<Self> {
         let (request, reply) = (call.request(), call.reply());
-        let len = usize::try_from(reply.result).ok()?;
+        let len = match effect {
+            Effect::Failed => 0,
+            _ => usize::try_from(reply.result).ok()?,
+        };
         let (created, mode) = (
             (effect == Effect::Create).then_some(reply.object),
             reply.found.attr.mode,

@@ -82,11 +82,10 @@ fn changed_files(entry: &LogEntry) -> impl Iterator<Item = ObjectName> {
 }
 
 fn note_committed(entry: &LogEntry) {
-    if let Some(outcome) = entry.outcome.filter(|_| entry.change.request.appends()) {
-        entry
-            .change
-            .cache
-            .commit_append(outcome.pos + outcome.len as u64);
+    let change = &entry.change;
+    let has_appended = change.request.appends() && change.effect != Effect::Failed;
+    if let Some(outcome) = entry.outcome.filter(|_| has_appended) {
+        change.cache.commit_append(outcome.pos + outcome.len as u64);
     }
 }
 
@@ -220,6 +219,7 @@ impl Committer {
             let file = match (entry.change.effect, entry.change.victim) {
                 (_, Some((victim, true))) => victim,
                 (Effect::Sync, _) => request.at,
+                (Effect::Failed, _) => continue,
                 _ if request.is(OpCode::Truncate) && request.len == 0 => request.at,
                 _ => continue,
             };
@@ -227,7 +227,7 @@ impl Committer {
         }
         for entry in lost() {
             let change = &entry.change;
-            let is_settled = change.effect == Effect::Sync
+            let is_settled = matches!(change.effect, Effect::Sync | Effect::Failed)
                 || change.effect == Effect::Content
                     && settled.get(&object_key(&change.request.at)) > entry.ended.as_ref();
             if let Some(outcome) = entry.outcome.filter(|_| !is_settled) {
@@ -336,6 +336,9 @@ impl FileServer {
 
     /// Makes `syncfs()` fail, and for a change of content also the users of its file.
     pub(super) fn note_lost_change(&self, change: &Change) {
+        if change.effect == Effect::Failed {
+            return;
+        }
         if matches!(change.effect, Effect::Content | Effect::Opaque) && change.cache.is_regular() {
             change.cache.note_loss();
             self.losses.note(&change.request.at, EIO);

@@ -196,6 +196,13 @@ impl ChangeLog {
         }
     }
 
+    fn set_change(&self, serial: u64, mut change: Arc<Change>) {
+        // The old change is freed without the lock.
+        if let Some(entry) = self.state.lock().entries.get_mut(&serial) {
+            core::mem::swap(&mut entry.change, &mut change);
+        }
+    }
+
     fn append(&self, change: Arc<Change>) -> Result<u64> {
         let node = RBTreeNodeReservation::new(GFP_KERNEL)?;
         let mut state = self.state.lock();
@@ -256,7 +263,7 @@ impl FileServer {
         let Some(effect) = effect.filter(|it| *it != Effect::Sync || !self.log.is_empty()) else {
             return Ok(None);
         };
-        if effect.is_versioned() {
+        if effect.is_versioned() || call.request().touches_content() {
             call.request_mut().options |= option::LOGGED;
         }
         Ok(Some(PendingChange {
@@ -295,8 +302,22 @@ impl PendingChange {
         self.end(None, None);
     }
 
+    /// Keeps the times of the failed `call`, which a recovery would take for another program's.
+    #[inline(never)]
+    fn keep_failure(self, call: &FileCall<'_>) {
+        if let Ok(change) = Change::new(Effect::Failed, call) {
+            self.server.log.set_change(self.serial, change.into());
+            let outcome = ChangeOutcome::new(Effect::Failed, call);
+            self.end(outcome, Some(call.generation()));
+        }
+    }
+
     /// Records the reply in `call`. Returns false if a crash may have undone the change for good.
     pub(super) fn finish(self, call: &FileCall<'_>) -> bool {
+        if Effect::has_failed(call) {
+            self.keep_failure(call);
+            return true;
+        }
         let (server, serial, effect) = (self.server, self.serial, self.effect);
         let Some(outcome) = ChangeOutcome::new(effect, call) else {
             return true;

@@ -271,7 +271,7 @@ impl Redo {
         let is_reported = match change.effect {
             Effect::Content if file.is_synced(entry) => return Ok(()),
             Effect::Content => core::mem::replace(&mut file.is_damaged, true),
-            Effect::Times => true,
+            Effect::Times | Effect::Failed => true,
             _ => false,
         };
         if is_reported || was_deleted {

@@ -378,6 +378,9 @@ impl Execution<'_> {
 
     /// Adds attributes, handles and leases to the reply. Nothing blocks after a lease is final.
     fn describe(&mut self, result: Result<i64>) -> Result<i64> {
+        if result.is_err() && self.request.wants(option::LOGGED) {
+            self.target.path.as_ref().map(vfs::dirty_times);
+        }
         let reply = &mut self.response.reply;
         reply.ticket = grants::next_id();
         let squash = self.rights.is_some_and(|rights| rights.squash);

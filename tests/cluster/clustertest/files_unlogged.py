@@ -5,7 +5,7 @@ import contextlib
 import os
 
 from .failed import expect
-from .fileops import CREATE, DISK, WRITABLE, actors, armed, disconnected, seen_from
+from .fileops import CREATE, DISK, MIB, WRITABLE, actors, armed, disconnected, fill_disk, free_disk, seen_from
 from .files_handover import followed_by_crash
 from .files_hard import crashed, hard, prepare, uncommitted
 from .outages import LOST
@@ -299,19 +299,52 @@ def soft_writer(cluster):
 def unreported_writes(cluster):
     """A client's write outlasts a crash that follows a store, an AIO write or a failed write on the server"""
     changes = {"stored": ("store", 0, "l"), "async": ("aio_write", 0, "l"), "failed": ("write_mapped", 0, 1),
-               "mapped": ("store", 0, "l")}
+               "failed-earlier": ("write_mapped", 0, 1), "mapped": ("store", 0, "l")}
     with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
         for name, (operation, *arguments) in changes.items():
+            fails = name.startswith("failed")
             prepare(cluster, f"printf .... >{name}")
             with contextlib.ExitStack() as stack:
                 (local,) = stack.enter_context(actors(cluster, 1))
                 own, remote = local.map(name), client.map(name)
+                local(operation, own, *arguments, gives="EFAULT" if fails else 0)
+                if name == "failed-earlier":
+                    # On Btrfs, no sync covers the times of a failed write.
+                    prepare(cluster, "true")
                 with followed_by_crash(cluster):
-                    local(operation, own, *arguments, gives="EFAULT" if name == "failed" else 0)
                     client("store" if name == "mapped" else "pwrite", remote, 1, "c")
                     stack.close()
             client("fsync", remote)
-            expect("the file " + name, ".c.." if name == "failed" else "lc..", cluster[1].read(f"{DISK}/{name}"), 1)
+            expect("the file " + name, ".c.." if fails else "lc..", cluster[1].read(f"{DISK}/{name}"), 1)
+
+
+def failed_writes(cluster):
+    """A crash loses none of a client's writes around one that a full disk has refused"""
+    with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
+        for name in ("logged", "committed"):
+            prepare(cluster, f"printf .... >{name}")
+            with contextlib.ExitStack() as stack:
+                # Another writer keeps the client from caching.
+                (local,) = stack.enter_context(actors(cluster, 1))
+                local.open(name)
+                fd = client.open(name)
+                with uncommitted(cluster):
+                    client("pwrite", fd, 0, "a")
+                    fill_disk(cluster[1])
+                    client("pwrite", fd, MIB, "refused", gives="ENOSPC")
+                    free_disk(cluster[1])
+                    if name == "logged":
+                        client("pwrite", fd, 1, "b")
+                        stack.close()
+                        with crashed(cluster, 2, 3):
+                            pass
+                if name == "committed":
+                    await_commit(cluster)
+                    with followed_by_crash(cluster):
+                        client("pwrite", fd, 1, "b")
+                        stack.close()
+            client("fsync", fd)
+            expect("the file " + name, "ab..", cluster[1].read(f"{DISK}/{name}"), 1)
 
 
 def busy_writer(cluster):
@@ -385,5 +418,5 @@ def register():
     for run in (restored_times, freed_during_request, local_files, open_files, alternating_programs,
                 moved_directories, emptied_log, truncated_logs, common_log, overwritten_log, overwritten_appends,
                 cached_appends, remounted_logs, rewritten_log, future_logs, soft_writer, unreported_writes,
-                busy_writer, local_logger, local_tree, local_links, own_files):
+                failed_writes, busy_writer, local_logger, local_tree, local_links, own_files):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is restored_times)

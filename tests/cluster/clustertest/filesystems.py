@@ -38,7 +38,7 @@ LEASED = ("files/retries", "files/killed", "files/policy", "files/local-calls", 
           "files/hard/consumed-*", "files/hard/emptied-places", "files/hard/removed-directory",
           "files/hard/alternating-writers", "files/hard/unleased-appends",
           "files/hard/restored-times", "files/hard/open-files", "files/hard/moved-directories", "files/hard/own-files",
-          "files/hard/truncated-logs", "files/hard/unreported-writes",
+          "files/hard/truncated-logs", "files/hard/unreported-writes", "files/hard/failed-writes",
           "files/hard/replaced-while-open", "files/hard/reused-names", "files/views/retained")
 # oMFS grants no leases on an overlay, and guests open no files there from their cache.
 SCENARIOS = {"xfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED, "files/hard/ended-wait", "files/hard/failed-disk"),

@@ -325,7 +325,9 @@ impl LogSurvey {
         let at = &entry.change.request.at;
         let crash = self.crash_of(at);
         let time = match (entry.change.effect, entry.outcome) {
-            (Effect::Content | Effect::Times, _) => return Ok(RedoDecision::Repeat),
+            (Effect::Content | Effect::Times | Effect::Failed, _) => {
+                return Ok(RedoDecision::Repeat)
+            }
             (Effect::Sync | Effect::Opaque, _) | (_, None) => return Ok(RedoDecision::Skip),
             // The directory does not show this change.
             (_, Some(outcome)) if entry.change.request.is(OpCode::Tmpfile) => {
