@@ -169,6 +169,11 @@ static void report_file(u32 kind, struct file *file, u64 start, u64 length)
 
 void __openmosix_before_truncate(const struct path *path, loff_t length)
 {
+#ifdef CONFIG_OPENMOSIX_MFS
+	/* Like a write, an extension may fail after it has set the times. */
+	if (length > i_size_read(d_inode(path->dentry)))
+		__openmosix_end_write(d_inode(d_real(path->dentry, D_REAL_METADATA)), OPENMOSIX_UNBUFFERED);
+#endif
 	report_data(OPENMOSIX_CHANGE_REWRITE, path, length, S64_MAX, NULL);
 }
 

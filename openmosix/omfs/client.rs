@@ -95,10 +95,14 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
     let request = call.request();
     let removes = request.is(OpCode::Unlink) || request.is(OpCode::Rename);
     let empties = request.is(OpCode::Truncate) && request.len == 0;
-    // Appends that are about to be discarded need no commit.
-    if let Some(file) = call.surrender().filter(|_| removes || empties) {
-        file.take_appends();
-    }
+    // Appends that are about to be discarded need no commit, unless the server refuses that.
+    let discarded = call.surrender().filter(|_| removes || empties);
+    let had_appends = discarded.is_some_and(MfsInode::take_appends);
+    let commit_kept = |_: &Error| {
+        if had_appends {
+            server.commit_now();
+        }
+    };
     match (call.files(), call.inodes()) {
         ([Some(file), _], _) if request.is(OpCode::Lock) => locking::call(file, call)?,
         (_, [Some(inode), ..])
@@ -107,8 +111,8 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
             resume::write_back(inode, call)?
         }
         _ => match call.surrender() {
-            Some(file) if removes => remove(server, file, call)?,
-            Some(file) if empties => empty(server, file, call)?,
+            Some(file) if removes => remove(server, file, call).inspect_err(commit_kept)?,
+            Some(file) if empties => empty(server, file, call).inspect_err(commit_kept)?,
             _ => drop(execute(server, call)?),
         },
     }

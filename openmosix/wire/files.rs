@@ -164,10 +164,11 @@ shared_records! {
         ticket: u64,
         /// The server's real time, in nanoseconds.
         time: i64,
-        /// With [`option::LOGGED`], the modification time of the target before the operation. For
-        /// a greeting, the earliest time that this boot can have given a file. For a restoring
-        /// `Getattr`, the first change time of a file that another node's recovery has found, or
-        /// the latest possible time if a program has removed it since.
+        /// With [`option::LOGGED`], the modification time of the target before the operation, or
+        /// zero if another program has changed it meanwhile. For a greeting, the earliest time that
+        /// this boot can have given a file. For a restoring `Getattr`, the first change time of a
+        /// file that another node's recovery has found, or the latest possible time if a program
+        /// has removed it since.
         before: FileTime,
         /// The name of `found`.
         object: ObjectName,

@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/aio_abi.h>
+#include <linux/fs.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdio.h>
@@ -256,6 +257,7 @@ static long execute(char **arg)
 	OP("scatter", scatter(a, b));
 	OP("fill_truncate", fill(a, b) ?: ftruncate(a, 0));
 	OP("punch", fallocate(a, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, b, c));
+	OP("clone", ioctl(a, FICLONERANGE, &(struct file_clone_range){ .src_fd = b, .src_length = c, .dest_offset = c }));
 	OP("ftruncate", ftruncate(a, b));
 	OP("truncate", truncate(arg[1], b));
 	OP("fsync", fsync(a));

@@ -105,23 +105,46 @@ static struct change_mark *get_mark(struct inode *inode)
  * Btrfs writes the times of a write only with its data. After a failed write no sync would bring them
  * to the disk, where the recovery of the next writer expects them.
  */
-bool mfs_vfs_dirty_times(const struct path *path)
+long mfs_vfs_dirty_times(const struct path *path)
 {
 	struct dentry *dentry = d_real(path->dentry, D_REAL_METADATA);
 	struct iattr no_change = { .ia_valid = ATTR_FORCE };
 	struct super_block *sb = dentry->d_sb;
 	int error;
 
-	if (sb->s_magic != BTRFS_SUPER_MAGIC || !d_is_reg(dentry) || sb_rdonly(sb) ||
-	    !sb_start_write_trylock(sb))
-		return false;
+	if (sb->s_magic != BTRFS_SUPER_MAGIC || !d_is_reg(dentry) || sb_rdonly(sb))
+		return -EOPNOTSUPP;
+	if (!sb_start_write_trylock(sb))
+		return -EBUSY;
 	error = mnt_get_write_access(path->mnt);
 	if (!error) {
 		error = d_inode(dentry)->i_op->setattr(&nop_mnt_idmap, dentry, &no_change);
 		mnt_put_write_access(path->mnt);
 	}
 	sb_end_write(sb);
-	return !error;
+	return error;
+}
+
+/* If a write may have left its times in memory only, makes them count as a new change. */
+long mfs_vfs_note_unbuffered(const struct path *path)
+{
+	struct inode *real = d_inode(d_real(path->dentry, D_REAL_METADATA));
+	struct change_mark *mark;
+	long error;
+
+	if (!(atomic_read(&real->i_openmosix) & OPENMOSIX_UNBUFFERED))
+		return 0;
+	error = mfs_vfs_dirty_times(path);
+	if (error)
+		return error;
+	mark = changes ? get_mark(d_inode(path->dentry)) : NULL;
+	if (!mark)
+		return -ENOMEM;
+	scoped_guard(spinlock, &mark->lock)
+		mark->changed_at[MFS_UNLOGGED_ANY] = ktime_get_ns();
+	atomic_andnot(OPENMOSIX_UNBUFFERED, &real->i_openmosix);
+	fsnotify_put_mark(&mark->mark);
+	return 0;
 }
 
 /* Adds what no event reports: earlier changes, stores, AIO, failed writes, and the kind of a write. */
@@ -147,15 +170,12 @@ static void note_unreported(struct change_mark *mark, struct inode *inode)
 }
 
 /*
- * Returns the monotonic time of the last unlogged change of @path that is of @kind, and zero if the
+ * Returns the monotonic time of the last unlogged change of @inode that is of @kind, and zero if the
  * disk has it. The caller knows that for all changes up to @synced_at.
  */
-s64 mfs_vfs_unlogged_at(const struct path *path, u32 kind, s64 synced_at)
+s64 mfs_vfs_unlogged_at(struct inode *inode, u32 kind, s64 synced_at)
 {
-	struct inode *inode = d_inode(path->dentry);
-	struct inode *real = d_inode(d_real(path->dentry, D_REAL_METADATA));
 	struct change_mark *mark;
-	bool is_dirtied;
 	s64 changed_at;
 
 	if (inode->i_sb->s_magic == TMPFS_MAGIC || WARN_ON_ONCE(kind >= MFS_UNLOGGED_KINDS))
@@ -163,13 +183,8 @@ s64 mfs_vfs_unlogged_at(const struct path *path, u32 kind, s64 synced_at)
 	mark = changes ? get_mark(inode) : NULL;
 	if (!mark)
 		return last_change(inode);
-	is_dirtied = (atomic_read(&real->i_openmosix) & OPENMOSIX_UNBUFFERED) && mfs_vfs_dirty_times(path);
 	scoped_guard(spinlock, &mark->lock) {
 		note_unreported(mark, inode);
-		if (is_dirtied) {
-			atomic_andnot(OPENMOSIX_UNBUFFERED, &real->i_openmosix);
-			mark->changed_at[MFS_UNLOGGED_ANY] = ktime_get_ns();
-		}
 		for (int each = 0; each < MFS_UNLOGGED_KINDS; each++)
 			if (mark->changed_at[each] <= synced_at)
 				mark->changed_at[each] = 0;

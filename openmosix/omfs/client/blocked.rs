@@ -6,6 +6,7 @@
 //! all files that it can open.
 
 use super::{
+    changes::Effect,
     locking,
     redo::is_transient,
     requests::Requester,
@@ -90,7 +91,7 @@ fn missing_mounts(server: &'static FileServer, generation: u32) -> Result<KVec<u
         }
     };
     if server.has_rebooted() {
-        for entry in server.log.entries() {
+        for entry in (server.log.entries()).filter(|it| it.change.effect != Effect::Failed) {
             ask(&entry.change.request.at)?;
         }
     }

@@ -106,7 +106,7 @@ impl Effect {
         let (before, after) = (reply.before.to_ns(), reply.target.attr.times.mtime.to_ns());
         // The server itself restores the time after a failed writeback.
         reply.result < 0
-            && request.wants(option::LOGGED)
+            && request.touches_content()
             && !request.wants(option::UNDER_LEASE)
             && reply.target.attr.mode & S_IFMT == S_IFREG
             && before != after

@@ -328,6 +328,9 @@ impl Redo {
                 target.check_vacant(requester, change, outcome)?;
             }
             times = core::cmp::max_by_key(times, found, |it| it.mtime.to_ns());
+        } else if has_data && file.is_shared {
+            // The time of a later append hides that of the other program.
+            target.check_vacant(requester, change, outcome)?;
         }
         let lease = target.lease.as_ref().map(HandleRef::id);
         let handle = lease.unwrap_or(target.file.id());

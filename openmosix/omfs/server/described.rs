@@ -118,7 +118,7 @@ impl DescribedFile {
             .flatten();
         // A further change would cancel the lease.
         if lease.as_ref().is_some_and(LeaseGuard::is_write) {
-            unlogged::sync(session, file.path());
+            unlogged::sync_content(session, file.path());
         }
         self.set_handle(file, lease, false);
         self.opened = true;

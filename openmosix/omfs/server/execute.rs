@@ -7,6 +7,7 @@ use super::{
     described::DescribedFile,
     entries::ChangedName,
     failed_disks,
+    files::THAW_MS,
     fresh,
     handover,
     leases,
@@ -314,6 +315,7 @@ impl Execution<'_> {
     }
 
     /// Syncs the changes of programs without a log on which the request would build.
+    #[inline(never)]
     fn sync_target(&self, target: &VfsPath) {
         if !self.session.is_hard() {
             return;
@@ -321,10 +323,15 @@ impl Execution<'_> {
         // Reading the time makes a soft client write back the changes that it has cached.
         vfs::mtime(target, &mut Default::default());
         if self.request.appends() || self.request.is(OpCode::Open) {
-            unlogged::sync_unless_appended(self.session, target, &self.request.at);
-        } else {
-            unlogged::sync(self.session, target);
+            return unlogged::sync_unless_appended(self.session, target, &self.request.at);
         }
+        // A change of content has to wait for a thaw in any case.
+        while self.request.touches_content() && vfs::note_unbuffered(target) == Err(EBUSY) {
+            if self.session.is_closed() || sleep_ms(THAW_MS).is_err() {
+                break;
+            }
+        }
+        unlogged::sync(self.session, target);
     }
 
     /// Finds the file of an object. After a restart, a hard client waits for its disk to be mounted.
@@ -378,9 +385,6 @@ impl Execution<'_> {
 
     /// Adds attributes, handles and leases to the reply. Nothing blocks after a lease is final.
     fn describe(&mut self, result: Result<i64>) -> Result<i64> {
-        if result.is_err() && self.request.wants(option::LOGGED) {
-            self.target.path.as_ref().map(vfs::dirty_times);
-        }
         let reply = &mut self.response.reply;
         reply.ticket = grants::next_id();
         let squash = self.rights.is_some_and(|rights| rights.squash);
@@ -399,6 +403,16 @@ impl Execution<'_> {
         };
         // The client treats missing attributes of the target as unknown.
         let _ = read(&self.target, &mut reply.target);
+        let is_logged = self.request.wants(option::LOGGED);
+        if let Some(path) = self.target.path.as_ref().filter(|_| is_logged) {
+            if result.is_err() {
+                let _ = vfs::dirty_times(path);
+            }
+            // The new times may be those of another program, so they must not continue the client's.
+            if unlogged::has_intervened(self.session, self.request, path) {
+                reply.before = Default::default();
+            }
+        }
         let result = result.and_then(|result| read(&self.found, &mut reply.found).and(Ok(result)));
         // A recall for a new policy, a freeze or a shutdown may have begun since the grant.
         let may_lease = |file: &VfsFile| {

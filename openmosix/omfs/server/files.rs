@@ -52,8 +52,8 @@ use kernel::{
     sync::Arc, //
 };
 
-/// The interval at which a request for a write lease looks for the end of a freeze.
-const THAW_MS: u32 = 20;
+/// The interval at which a request looks for the end of a freeze.
+pub(super) const THAW_MS: u32 = 20;
 
 impl Execution<'_> {
     /// Applies the current export policy to an open file.
@@ -239,7 +239,7 @@ impl Execution<'_> {
             sleep_ms(THAW_MS)?;
         }
         let file = reopen(path, write, required)?;
-        let was_synced = write && required && unlogged::sync(session, path);
+        let was_synced = write && required && unlogged::sync_content(session, path);
         let lease = if required {
             LeaseGuard::require(session.holder, id, &file, || session.is_closed())?
         } else {
@@ -249,7 +249,7 @@ impl Execution<'_> {
             unlogged::sync_required(session, path, was_synced)?;
         } else if write {
             // A further change would cancel the lease.
-            unlogged::sync(session, path);
+            unlogged::sync_content(session, path);
         }
         self.target.set_handle(file, Some(lease), false);
         Ok(session

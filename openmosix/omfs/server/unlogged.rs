@@ -30,6 +30,8 @@ use crate::{
     },
     wire::files::{
         object_key,
+        option,
+        FileRequest,
         ObjectName, //
     },
 };
@@ -118,6 +120,26 @@ pub(super) fn sync(session: &FileSession, file: &VfsPath) -> bool {
     true
 }
 
+/// Like [`sync`], before the client gets a write lease. Its log then relies on the modification time.
+#[inline(never)]
+pub(super) fn sync_content(session: &FileSession, file: &VfsPath) -> bool {
+    if session.is_hard() {
+        // Without those times on the disk, a recovery reports the file.
+        let _ = vfs::note_unbuffered(file);
+    }
+    sync(session, file)
+}
+
+/// Returns whether a program without a log has changed `file` since the sync for `request`.
+#[inline(never)]
+pub(super) fn has_intervened(session: &FileSession, request: &FileRequest, file: &VfsPath) -> bool {
+    let kind = match request.appends() {
+        true => UNLOGGED_NOT_APPEND,
+        false => UNLOGGED_ANY,
+    };
+    !request.wants(option::UNDER_LEASE) && is_changed(session, file, kind)
+}
+
 /// Like [`sync`], before the client opens `file` or appends to it. A recovery can repeat an append
 /// among those of other programs.
 #[inline(never)]
@@ -168,7 +190,7 @@ pub(super) fn sync_name(session: &FileSession, file: &VfsPath, parent: &VfsPath)
 
 /// Returns whether `session` is hard, and the disk may lack a change of `kind` of `file`.
 fn is_changed(session: &FileSession, file: &VfsPath, kind: u32) -> bool {
-    session.is_hard() && vfs::unlogged_at(file, kind, 0) != 0
+    session.is_hard() && vfs::unlogged_at(file.inode(), kind, 0) != 0
 }
 
 /// Returns the object of `via` if `file` [`is_changed`].
@@ -180,7 +202,7 @@ fn pending(session: &FileSession, file: &VfsPath, kind: u32, via: &VfsPath) -> O
 
 /// Records that the disk has the changes of `file` up to `synced_at`.
 fn forget(file: &VfsPath, synced_at: i64) {
-    vfs::unlogged_at(file, UNLOGGED_ANY, synced_at);
+    vfs::unlogged_at(file.inode(), UNLOGGED_ANY, synced_at);
 }
 
 /// Brings the changes of `file` to the disk by a sync of `object`, unless a complete sync has done so.
@@ -188,7 +210,7 @@ fn forget(file: &VfsPath, synced_at: i64) {
 #[inline(never)]
 fn write(file: &VfsPath, object: &ObjectName) -> i64 {
     let completed_at = with_mount(object, |it| it.completed_at).unwrap_or(0);
-    let changed_at = vfs::unlogged_at(file, UNLOGGED_ANY, 0);
+    let changed_at = vfs::unlogged_at(file.inode(), UNLOGGED_ANY, 0);
     if changed_at <= completed_at {
         return completed_at;
     }

@@ -235,10 +235,12 @@ vfs_calls! {
     commit_early = mfs_vfs_commit_early(object: &ObjectName, whole: bool) -> count;
     /// Returns the monotonic time of the last change of `kind` by a program without a log, and zero
     /// if the disk has it. The caller knows that for all changes up to `synced_at`.
-    unlogged_at = mfs_vfs_unlogged_at(path: &VfsPath, kind: u32, synced_at: i64) -> i64;
-    /// Makes the next sync write the times that a failed write has set. Returns false if the file
-    /// system does that anyway, or cannot be written.
-    dirty_times = mfs_vfs_dirty_times(path: &VfsPath) -> bool;
+    unlogged_at = mfs_vfs_unlogged_at(inode: &VfsInode, kind: u32, synced_at: i64) -> i64;
+    /// Makes the next sync write the times that a failed write has set. Fails with `EOPNOTSUPP` if
+    /// the file system needs no such help, and with `EBUSY` if it is frozen.
+    dirty_times = mfs_vfs_dirty_times(path: &VfsPath) -> count;
+    /// Calls [`dirty_times`] if an unlogged write may have failed, and counts that as a new change.
+    note_unbuffered = mfs_vfs_note_unbuffered(path: &VfsPath) -> count;
     is_mounted = mfs_vfs_is_mounted(object: &ObjectName) -> bool;
     /// Returns a number that changes with each mount and unmount that clients can see.
     mounts_version = mfs_vfs_mounts_version() -> u64;

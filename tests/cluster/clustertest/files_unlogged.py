@@ -5,7 +5,7 @@ import contextlib
 import os
 
 from .failed import expect
-from .fileops import CREATE, DISK, MIB, WRITABLE, actors, armed, disconnected, fill_disk, free_disk, seen_from
+from .fileops import CREATE, DISK, WRITABLE, actors, armed, disconnected, seen_from
 from .files_handover import followed_by_crash
 from .files_hard import crashed, hard, prepare, uncommitted
 from .outages import LOST
@@ -26,6 +26,12 @@ def crash(cluster):
 def await_commit(cluster):
     """Return when node 3 has committed its log, as it does for a change that it could not repeat."""
     cluster[3].must(["chattr", "+d", seen_from(3)])
+
+
+def await_stack(node, *functions):
+    """Return when a task of NODE waits in one of the kernel's FUNCTIONS."""
+    is_waiting = ["sh", "-c", f"grep -qsE '{'|'.join(functions)}' /proc/[0-9]*/stack"]
+    until(lambda: f"no task waits in {functions}", lambda: not node.run(is_waiting)["status"])
 
 
 def flushes(cluster):
@@ -63,8 +69,7 @@ def freed_during_request(cluster):
             with disconnected(cluster, 2):
                 # The link waits for the lease of node 2.
                 logger.begin("link", "cached/file", "logs/link")
-                is_waiting = ["sh", "-c", "grep -qs mfs_vfs_link /proc/[0-9]*/stack"]
-                until(lambda: "no link waits", lambda: not cluster[1].run(is_waiting)["status"])
+                await_stack(cluster[1], "mfs_vfs_link")
                 cluster[1].shell(f"cd {DISK}/logs; mv log log.1")
                 logger.returns(0, LOST)
             fd = logger.open("logs/log", NEW_LOG)
@@ -318,35 +323,6 @@ def unreported_writes(cluster):
             expect("the file " + name, ".c.." if fails else "lc..", cluster[1].read(f"{DISK}/{name}"), 1)
 
 
-def failed_writes(cluster):
-    """A crash loses none of a client's writes around one that a full disk has refused"""
-    with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
-        for name in ("logged", "committed"):
-            prepare(cluster, f"printf .... >{name}")
-            with contextlib.ExitStack() as stack:
-                # Another writer keeps the client from caching.
-                (local,) = stack.enter_context(actors(cluster, 1))
-                local.open(name)
-                fd = client.open(name)
-                with uncommitted(cluster):
-                    client("pwrite", fd, 0, "a")
-                    fill_disk(cluster[1])
-                    client("pwrite", fd, MIB, "refused", gives="ENOSPC")
-                    free_disk(cluster[1])
-                    if name == "logged":
-                        client("pwrite", fd, 1, "b")
-                        stack.close()
-                        with crashed(cluster, 2, 3):
-                            pass
-                if name == "committed":
-                    await_commit(cluster)
-                    with followed_by_crash(cluster):
-                        client("pwrite", fd, 1, "b")
-                        stack.close()
-            client("fsync", fd)
-            expect("the file " + name, "ab..", cluster[1].read(f"{DISK}/{name}"), 1)
-
-
 def busy_writer(cluster):
     """A client's write outlasts a crash if a program on the server has just stopped writing the file continuously"""
     with hard(cluster, 2, 3), actors(cluster, 3) as (client,):
@@ -385,7 +361,8 @@ def local_logger(cluster):
 def local_tree(cluster):
     """The server does not sync each file of a tree that one of its programs has made"""
     with hard(cluster, 2), uncommitted(cluster):
-        cluster[1].shell(f"cd {DISK}; mkdir tree; cd tree; seq {TREE_FILES} | split -l 1")
+        # On Btrfs, cp clones files that are too large for their inodes.
+        cluster[1].shell(f"cd {DISK}; mkdir original; seq {TREE_FILES}000 | split -n r/{TREE_FILES} - original/; cp -r original tree")
         before = flushes(cluster)
         cluster[2].must(["chmod", "-R", "go-r", seen_from(2) + "/tree"], LOST)
         expect("far fewer flushes than files", True, flushes(cluster) - before < TREE_FILES / 4, 1)
@@ -418,5 +395,5 @@ def register():
     for run in (restored_times, freed_during_request, local_files, open_files, alternating_programs,
                 moved_directories, emptied_log, truncated_logs, common_log, overwritten_log, overwritten_appends,
                 cached_appends, remounted_logs, rewritten_log, future_logs, soft_writer, unreported_writes,
-                failed_writes, busy_writer, local_logger, local_tree, local_links, own_files):
+                busy_writer, local_logger, local_tree, local_links, own_files):
         single("files/hard/" + run.__name__.replace("_", "-"), run, 3, cpus=2, long=True, debug=run is restored_times)

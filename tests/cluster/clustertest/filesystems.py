@@ -42,7 +42,8 @@ LEASED = ("files/retries", "files/killed", "files/policy", "files/local-calls", 
           "files/hard/replaced-while-open", "files/hard/reused-names", "files/views/retained")
 # oMFS grants no leases on an overlay, and guests open no files there from their cache.
 SCENARIOS = {"xfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED, "files/hard/ended-wait", "files/hard/failed-disk"),
-             "btrfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED, "files/hard/refused-batches", "files/hard/remounted"),
+             "btrfs": (*NAMES, *DIRECT, *UNCACHED, *LEASED, "files/hard/refused-batches", "files/hard/remounted",
+                       "files/hard/failed-truncation", "files/hard/failed-before-freeze", "files/hard/local-tree"),
              "overlay": ("names/*/ext4", "direct/bypass/*", *UNCACHED)}
 # Those of them that the debug kernel runs.
 DEBUG = ("names/entries/ext4", "files/between", "files/hard/changes", "files/hard/orphans")

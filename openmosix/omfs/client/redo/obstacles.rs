@@ -11,6 +11,7 @@ use super::{
 };
 use crate::omfs::client::{
     blocked,
+    changes::Effect,
     log::LogEntry, //
 };
 use kernel::prelude::*;
@@ -41,7 +42,9 @@ impl Redo {
         loop {
             let result = step(self, entry);
             let awaited = result.err().and_then(remedy);
-            let Some(awaited) = awaited.filter(|_| self.server.may_block_recovery()) else {
+            let may_wait =
+                entry.change.effect != Effect::Failed && self.server.may_block_recovery();
+            let Some(awaited) = awaited.filter(|_| may_wait) else {
                 return result;
             };
             pr_warn_ratelimited!(

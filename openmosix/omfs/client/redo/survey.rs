@@ -61,7 +61,7 @@ pub(super) struct SurveyedFile {
     /// A change without a reply has set an unknown modification time after this.
     doubted_since: Option<i128>,
     /// Another program has changed it between two of this node's changes.
-    is_shared: bool,
+    pub(super) is_shared: bool,
     /// This node has done more than to append.
     pub(super) is_overwritten: bool,
     /// The log deletes it.
