@@ -115,6 +115,7 @@ int __openmosix_share_file(struct pid *pid, struct file *file);
 void __openmosix_note_marks(u32 mask);
 void __openmosix_unpin_files(const struct path *mount, bool is_lazy);
 void __openmosix_unpin_namespace(struct vfsmount *root);
+void __openmosix_before_ioctl(struct file *file, unsigned int cmd);
 void __openmosix_after_ioctl(struct file *file, unsigned int cmd);
 
 /**
@@ -422,20 +423,27 @@ static __always_inline void openmosix_unpin_namespace(struct vfsmount *root)
 		__openmosix_unpin_namespace(root);
 }
 
-/**
- * openmosix_after_ioctl - end the leases on a file that its file system may have changed
- * @file: the file
- * @cmd: the command
- * @result: its result
- *
- * Context: process context, may sleep, no locks held.
- */
-static __always_inline void openmosix_after_ioctl(struct file *file, unsigned int cmd, int result)
+struct openmosix_ioctl {
+	struct file *file;
+	unsigned int cmd;
+	const int *result;
+};
+
+static __always_inline void openmosix_end_ioctl(const struct openmosix_ioctl *call)
 {
-	if (static_branch_unlikely(&openmosix_active) && result >= 0 &&
-	    (S_ISDIR(file_inode(file)->i_mode) || openmosix_is_leased(file_inode(file))))
-		__openmosix_after_ioctl(file, cmd);
+	if (static_branch_unlikely(&openmosix_active) && *call->result >= 0 &&
+	    (S_ISDIR(file_inode(call->file)->i_mode) || openmosix_is_leased(file_inode(call->file))))
+		__openmosix_after_ioctl(call->file, call->cmd);
 }
+
+/*
+ * Recalls the cached data that the ioctl @cmd needs. When the caller returns with @result, ends the
+ * leases on @file, which its file system may have changed. May sleep; no locks are held.
+ */
+#define openmosix_guard_ioctl(file, cmd, result)						\
+	struct openmosix_ioctl __ioctl __cleanup(openmosix_end_ioctl) = { file, cmd, &(result) };	\
+	if (static_branch_unlikely(&openmosix_active) && S_ISDIR(file_inode(file)->i_mode))	\
+		__openmosix_before_ioctl(file, cmd)
 
 /**
  * openmosix_refresh_size - make i_size of a regular file current before the VFS reads it
@@ -558,7 +566,7 @@ static __always_inline int openmosix_share_file(struct pid *pid, struct file *fi
 static __always_inline void openmosix_note_marks(u32 mask) { }
 static __always_inline void openmosix_before_umount(const struct path *mount, bool is_lazy) { }
 static __always_inline void openmosix_unpin_namespace(struct vfsmount *root) { }
-static __always_inline void openmosix_after_ioctl(struct file *file, unsigned int cmd, int result) { }
+#define openmosix_guard_ioctl(file, cmd, result)	do { } while (0)
 static __always_inline void openmosix_refresh_size(struct file *file) { }
 static __always_inline void openmosix_note_overlap(const struct file_lock_core *wanted,
 						   const struct file_lock_core *held) { }

@@ -30,6 +30,17 @@ static bool changes_subvolume(unsigned int cmd)
 	       cmd == BTRFS_IOC_SUBVOL_SETFLAGS;
 }
 
+/* A snapshot has to include what clients have cached, and a read-only subvolume would refuse it. */
+void __openmosix_before_ioctl(struct file *file, unsigned int cmd)
+{
+	struct super_block *sb = file_inode(file)->i_sb;
+
+	if (sb->s_magic == BTRFS_SUPER_MAGIC &&
+	    (cmd == BTRFS_IOC_SNAP_CREATE || cmd == BTRFS_IOC_SNAP_CREATE_V2 ||
+	     cmd == BTRFS_IOC_SUBVOL_SETFLAGS))
+		openmosix_recall_mount(sb, NULL);
+}
+
 void __openmosix_after_ioctl(struct file *file, unsigned int cmd)
 {
 	struct inode *inode = file_inode(file);

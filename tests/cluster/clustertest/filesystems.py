@@ -100,6 +100,19 @@ def subvolumes(cluster):
             until(lambda: "the subvolume is still there", partial(is_gone, client, name))
 
 
+def snapshots(cluster):
+    """A Btrfs snapshot and a subvolume that becomes read-only have the data that a client has cached"""
+    with disks(cluster, "btrfs"), hard(cluster, 2), actors(cluster, 2) as (client,):
+        cluster[1].must(["btrfs", "subvolume", "create", DISK + "/home"])
+        client.dirty("home/file", "first")
+        cluster[1].shell(f"cd {DISK}; btrfs subvolume snapshot -r home snapshot")
+        expect("the snapshot", "first", cluster[1].read(DISK + "/snapshot/file"), 1)
+        fd = client.dirty("home/later", "second")
+        cluster[1].shell(f"btrfs property set {DISK}/home ro true")
+        client("fsync", fd)
+        expect("the file", "second", cluster[1].read(DISK + "/home/later"), 1)
+
+
 def is_gone(client, name):
     return client.attempt("size", name) == "ENOENT"
 
@@ -152,4 +165,5 @@ def register():
                 ALL[name] = dataclasses.replace(one, name=name, run=partial(run_on, kind, one.run), nodes=3, cpus=2,
                                                 long=True, debug=one.name in DEBUG, module="")
     single("on/btrfs/subvolumes", subvolumes, 3, cpus=2, long=True, debug=True)
+    single("on/btrfs/snapshots", snapshots, 3, cpus=2, long=True)
     single("on/overlay/missed-boot", missed_boot, 3, cpus=2, long=True)
