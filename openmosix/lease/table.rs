@@ -225,6 +225,11 @@ impl<M: MapFamily> LeaseTable<M> {
         })
     }
 
+    /// Returns whether `holder` has an overdue or revoked lease.
+    pub(crate) fn is_blocked(&mut self, holder: HolderId) -> bool {
+        (self.holders.get_mut((holder, 0))).is_some_and(|record| record.blockers > 0)
+    }
+
     /// Renews the term of `holder`. Returns false while it has an overdue or revoked lease.
     pub(crate) fn renew(&mut self, holder: HolderId, now: u64) -> bool {
         match self.holders.get_mut((holder, 0)) {

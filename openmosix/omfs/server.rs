@@ -22,6 +22,7 @@ mod locks;
 mod missing_disks;
 mod objects;
 pub(super) mod orphans;
+mod outage;
 mod recent;
 pub(super) mod reclaim;
 pub(super) mod restart;
@@ -203,6 +204,7 @@ impl ServedLane {
             response.reply.result = FileReply::NO_SESSION;
             return Ok(());
         };
+        outage::hear(&session);
         leases::hear(session.holder, request.is(OpCode::Hello));
         // The first request of a hard mount must not wait for a poll. A late one must not undo it.
         let is_hard = operation.flags & Operation::HARD != 0;

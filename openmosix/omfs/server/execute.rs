@@ -13,6 +13,7 @@ use super::{
     leases,
     missing_disks,
     orphans,
+    outage,
     restart,
     session::FileSession,
     shares,
@@ -219,6 +220,7 @@ impl Execution<'_> {
             InvalidFileRequest::InvalidArgument => EINVAL,
             InvalidFileRequest::NameTooLong => ENAMETOOLONG,
         })?;
+        outage::await_holders(self.session, request);
         match op {
             FileOp::Nothing => Ok(0),
             FileOp::Hello { boot, greeted } => {
@@ -322,6 +324,8 @@ impl Execution<'_> {
         }
         // Reading the time makes a soft client write back the changes that it has cached.
         vfs::mtime(target, &mut Default::default());
+        // That recall may have ended in an outage.
+        outage::await_holders(self.session, self.request);
         if self.request.appends() || self.request.is(OpCode::Open) {
             return unlogged::sync_unless_appended(self.session, target, &self.request.at);
         }
@@ -414,10 +418,12 @@ impl Execution<'_> {
             }
         }
         let result = result.and_then(|result| read(&self.found, &mut reply.found).and(Ok(result)));
-        // A recall for a new policy, a freeze or a shutdown may have begun since the grant.
+        // A recall for a new policy, a freeze, a shutdown or an outage may have begun since the grant.
+        let must_yield = outage::must_yield(self.session, self.request);
         let may_lease = |file: &VfsFile| {
             let is_current = |rights: &ServedRights| rights.version == export::version();
-            let is_late = shutdown::has_begun() || vfs::is_frozen(file.path().inode(), true);
+            let is_late =
+                must_yield || shutdown::has_begun() || vfs::is_frozen(file.path().inode(), true);
             self.rights.is_some_and(is_current)
                 && !(is_late && vfs::permits(file, true) && !self.request.wants(option::REOPEN))
         };

@@ -170,6 +170,12 @@ impl ServedHandles {
         self.set.lock().open.values().any(|it| test(&it.file))
     }
 
+    /// Returns whether any handle has a write lease, which may have been revoked.
+    pub(super) fn has_write_lease(&self) -> bool {
+        let is_write = |it: &ServedHandle| it.lease.as_ref().is_some_and(LeaseGuard::is_write);
+        self.set.lock().open.values().any(is_write)
+    }
+
     pub(super) fn for_each_inode(&self, work: impl Fn(&VfsInode)) {
         for handle in self.set.lock().open.values() {
             work(handle.file.path().inode());

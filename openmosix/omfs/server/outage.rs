@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Orders the return of clients after an outage of this node's network.
+//!
+//! Such an outage silences the holder of a write lease and the other writers of its file alike. If one
+//! of those returned first and changed the file, the holder would have to drop its dirty data. Their
+//! changes therefore wait for the holder. Local programs do not wait.
+
+use super::{
+    leases,
+    restart::GRACE_MS,
+    session::{
+        self,
+        FileSession, //
+    },
+};
+use crate::{
+    cluster,
+    lease::REVOKE_MS,
+    sys::{
+        machine::now_ms,
+        wait::sleep_ms, //
+    },
+    wire::files::{
+        option,
+        FileRequest, //
+    },
+};
+use kernel::sync::atomic::{
+    Acquire,
+    Atomic,
+    Relaxed,
+    Release, //
+};
+
+/// A silence of all clients counts as an outage after this time, well before it can end a lease.
+const SILENCE_MS: u64 = REVOKE_MS / 2;
+
+const POLL_MS: u32 = 100;
+
+/// The time of the last request from another node.
+static HEARD_AT: Atomic<u64> = Atomic::new(0);
+
+/// The times of the last request before the latest outage, and of the first after it.
+static BEGAN_AT: Atomic<u64> = Atomic::new(0);
+static ENDED_AT: Atomic<u64> = Atomic::new(0);
+
+/// Records a request of the client of `session`.
+pub(super) fn hear(session: &FileSession) {
+    let (last, now) = (HEARD_AT.load(Relaxed), now_ms());
+    if session.holder == 0 || now <= last {
+        return;
+    }
+    if now >= last + SILENCE_MS {
+        BEGAN_AT.store(last, Relaxed);
+        ENDED_AT.store(now, Relaxed);
+    }
+    HEARD_AT.store(now, Release);
+}
+
+/// Returns whether `request` could overtake the dirty data of a hard client that an outage has silenced.
+#[inline(never)]
+pub(super) fn must_yield(session: &FileSession, request: &FileRequest) -> bool {
+    let (last, now) = (HEARD_AT.load(Acquire), now_ms());
+    let (began, ended) = match now >= last + SILENCE_MS {
+        true => (last, now),
+        false => (BEGAN_AT.load(Relaxed), ENDED_AT.load(Relaxed)),
+    };
+    let is_writeback = request.wants(option::UNDER_LEASE | option::REOPEN | option::RESTORE);
+    let is_awaited = |other: &FileSession| match leases::heard_at(other.holder) {
+        heard if heard >= ended => leases::is_blocked(other.holder),
+        heard => heard + REVOKE_MS >= began && other.handles.has_write_lease(),
+    };
+    let is_other = |it: &FileSession| ![0, session.holder].contains(&it.holder) && it.is_hard();
+    now < ended + GRACE_MS
+        && session.holder != 0
+        && !is_writeback
+        && cluster::id_self().is_some()
+        && session::all().any(|it| is_other(&it) && is_awaited(&it))
+}
+
+/// Delays `request` while it [`must_yield`], if it changes a file.
+#[inline(never)]
+pub(super) fn await_holders(session: &FileSession, request: &FileRequest) {
+    while request.needs_write_access() && must_yield(session, request) {
+        if session.is_closed() || sleep_ms(POLL_MS).is_err() {
+            return;
+        }
+    }
+}
