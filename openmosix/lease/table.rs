@@ -225,9 +225,9 @@ impl<M: MapFamily> LeaseTable<M> {
         })
     }
 
-    /// Returns whether `holder` has an overdue or revoked lease.
-    pub(crate) fn is_blocked(&mut self, holder: HolderId) -> bool {
-        (self.holders.get_mut((holder, 0))).is_some_and(|record| record.blockers > 0)
+    /// Returns the time at which the term of `holder` was last renewed.
+    pub(crate) fn renewed_at(&mut self, holder: HolderId) -> Option<u64> {
+        Some(self.holders.get_mut((holder, 0))?.renewed_at)
     }
 
     /// Renews the term of `holder`. Returns false while it has an overdue or revoked lease.

@@ -176,7 +176,7 @@ pub(crate) fn run(
     };
     let result = exemption.scope(|| loop {
         match execution.dispatch(parts) {
-            // The operation has backed off from a freeze. A local task restarts its system call.
+            // The operation has backed off from a freeze or an outage. A local task restarts its call.
             Err(error) if error == ERESTARTNOINTR && session.holder != 0 => {}
             result => break execution.describe(result),
         }
@@ -220,7 +220,8 @@ impl Execution<'_> {
             InvalidFileRequest::InvalidArgument => EINVAL,
             InvalidFileRequest::NameTooLong => ENAMETOOLONG,
         })?;
-        outage::await_holders(self.session, request);
+        self.target.path = None;
+        outage::await_holders(self.session, request)?;
         match op {
             FileOp::Nothing => Ok(0),
             FileOp::Hello { boot, greeted } => {
@@ -324,8 +325,6 @@ impl Execution<'_> {
         }
         // Reading the time makes a soft client write back the changes that it has cached.
         vfs::mtime(target, &mut Default::default());
-        // That recall may have ended in an outage.
-        outage::await_holders(self.session, self.request);
         if self.request.appends() || self.request.is(OpCode::Open) {
             return unlogged::sync_unless_appended(self.session, target, &self.request.at);
         }
@@ -372,9 +371,19 @@ impl Execution<'_> {
     }
 
     /// Tells a client that logs its changes which version of the file this one is based on.
-    pub(super) fn note_mtime(&mut self, path: &VfsPath) {
-        if self.request.wants(option::LOGGED) {
+    ///
+    /// That recalls a write lease. If an outage has ended it instead, the request starts again.
+    pub(super) fn note_mtime(&mut self, path: &VfsPath) -> Result {
+        let request = self.request;
+        let is_change = request.modifies() && !request.wants(option::UNDER_LEASE);
+        if request.wants(option::LOGGED) {
             vfs::mtime(path, &mut self.response.reply.before);
+        } else if is_change && request.touches_content() && self.session.holder != 0 {
+            vfs::mtime(path, &mut Default::default());
+        }
+        match is_change && outage::must_yield(self.session, request) {
+            true => Err(ERESTARTNOINTR),
+            false => Ok(()),
         }
     }
 

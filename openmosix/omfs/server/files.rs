@@ -98,7 +98,7 @@ impl Execution<'_> {
         if !matches!(op, HandleOp::Lock { .. } | HandleOp::Duplicate) {
             self.target.path = Some(file.path().clone());
         }
-        self.note_mtime(file.path());
+        self.note_mtime(file.path())?;
         let (folders, response) = (self.folders, &mut *self.response);
         match op {
             HandleOp::Read { pos } if response.in_pages => {

@@ -80,9 +80,8 @@ pub(super) fn heard_at(holder: HolderId) -> u64 {
     locked(|state, _| state.table.heard_at(holder)).unwrap_or(0)
 }
 
-/// Returns whether `holder` has yet to release an overdue or revoked lease.
-pub(super) fn is_blocked(holder: HolderId) -> bool {
-    locked(|state, _| state.table.is_blocked(holder))
+pub(super) fn renewed_at(holder: HolderId) -> u64 {
+    locked(|state, _| state.table.renewed_at(holder)).unwrap_or(0)
 }
 
 /// Returns whether it pays to wait for `holder`, which was asked to finish its writes at `since`.

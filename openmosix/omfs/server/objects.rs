@@ -39,7 +39,7 @@ impl Execution<'_> {
     }
 
     pub(super) fn on_object(&mut self, path: &VfsPath, op: ObjectOp<'_>) -> Result<i64> {
-        self.note_mtime(path);
+        self.note_mtime(path)?;
         match op {
             ObjectOp::Getattr { accessed } => {
                 if accessed {

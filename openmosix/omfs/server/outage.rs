@@ -26,11 +26,14 @@ use crate::{
         FileRequest, //
     },
 };
-use kernel::sync::atomic::{
-    Acquire,
-    Atomic,
-    Relaxed,
-    Release, //
+use kernel::{
+    prelude::*,
+    sync::atomic::{
+        Acquire,
+        Atomic,
+        Relaxed,
+        Release, //
+    },
 };
 
 /// A silence of all clients counts as an outage after this time, well before it can end a lease.
@@ -45,6 +48,14 @@ static HEARD_AT: Atomic<u64> = Atomic::new(0);
 static BEGAN_AT: Atomic<u64> = Atomic::new(0);
 static ENDED_AT: Atomic<u64> = Atomic::new(0);
 
+/// Returns the start of an outage that follows the request at `last`. A flapping link prolongs one.
+fn start_of_outage(last: u64) -> u64 {
+    match last < ENDED_AT.load(Relaxed) + GRACE_MS {
+        true => BEGAN_AT.load(Relaxed),
+        false => last,
+    }
+}
+
 /// Records a request of the client of `session`.
 pub(super) fn hear(session: &FileSession) {
     let (last, now) = (HEARD_AT.load(Relaxed), now_ms());
@@ -52,7 +63,7 @@ pub(super) fn hear(session: &FileSession) {
         return;
     }
     if now >= last + SILENCE_MS {
-        BEGAN_AT.store(last, Relaxed);
+        BEGAN_AT.store(start_of_outage(last), Relaxed);
         ENDED_AT.store(now, Relaxed);
     }
     HEARD_AT.store(now, Release);
@@ -63,13 +74,14 @@ pub(super) fn hear(session: &FileSession) {
 pub(super) fn must_yield(session: &FileSession, request: &FileRequest) -> bool {
     let (last, now) = (HEARD_AT.load(Acquire), now_ms());
     let (began, ended) = match now >= last + SILENCE_MS {
-        true => (last, now),
+        true => (start_of_outage(last), now),
         false => (BEGAN_AT.load(Relaxed), ENDED_AT.load(Relaxed)),
     };
     let is_writeback = request.wants(option::UNDER_LEASE | option::REOPEN | option::RESTORE);
-    let is_awaited = |other: &FileSession| match leases::heard_at(other.holder) {
-        heard if heard >= ended => leases::is_blocked(other.holder),
-        heard => heard + REVOKE_MS >= began && other.handles.has_write_lease(),
+    // No term is renewed before its holder has released its revoked leases.
+    let is_awaited = |other: &FileSession| {
+        let renewed = leases::renewed_at(other.holder);
+        renewed + REVOKE_MS >= began && renewed < ended && other.handles.has_write_lease()
     };
     let is_other = |it: &FileSession| ![0, session.holder].contains(&it.holder) && it.is_hard();
     now < ended + GRACE_MS
@@ -79,12 +91,14 @@ pub(super) fn must_yield(session: &FileSession, request: &FileRequest) -> bool {
         && session::all().any(|it| is_other(&it) && is_awaited(&it))
 }
 
-/// Delays `request` while it [`must_yield`], if it changes a file.
+/// Delays `request` while it [`must_yield`], if it changes a file. The caller holds no file.
 #[inline(never)]
-pub(super) fn await_holders(session: &FileSession, request: &FileRequest) {
+pub(super) fn await_holders(session: &FileSession, request: &FileRequest) -> Result {
     while request.needs_write_access() && must_yield(session, request) {
-        if session.is_closed() || sleep_ms(POLL_MS).is_err() {
-            return;
+        sleep_ms(POLL_MS)?;
+        if session.is_closed() {
+            return Err(ECONNRESET);
         }
     }
+    Ok(())
 }

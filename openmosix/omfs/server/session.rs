@@ -99,6 +99,9 @@ const POLL_MS: u32 = 10;
 /// How long an unmount waits for the server's own work on behalf of clients that are gone.
 const DRAIN_MS: u32 = 10_000;
 
+/// How long it waits for the requests of a session that it has ended.
+const CANCEL_MS: u32 = 1_000;
+
 /// See the module documentation.
 #[pin_data]
 pub(crate) struct FileSession {
@@ -250,6 +253,9 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
             if is_off && session.is_hard() {
                 restart::schedule_grace();
             }
+            // A request that waits for the end of an outage fails now.
+            let has_ended = || session.running.load(Acquire) == 0;
+            poll_until(Deadline::ms(CANCEL_MS), POLL_MS, has_ended);
             if session.slots.lock().iter().all(|slot| slot.lane.is_none()) {
                 session.handles.close_all();
             }

@@ -2,31 +2,32 @@
 """Hard mounts: two clients that write one file return from a common outage."""
 
 from .failed import expect
-from .fileops import DISK, actors, disconnected, seen_from
-from .files_hard import hard, prepare
+from .fileops import DISK, actors, disconnected, mount_disk, seen_from
+from .files_hard import hard, prepare, short_sessions
 from .files_unlogged import await_stack
 from .outages import LOST
+from .patience import until
 from .scenario import single
 
 
 def common_outage(cluster):
     """The client that returns first from an outage does not overtake the dirty data of another"""
+    # The first two are in flight when the outage begins: a request for a lease, and a change without one.
+    changes = {"stored": ("hw..", "store", 1, "w"), "punched": ("h\0..", "punch", 1, 1), "later": ("hw..", "pwrite", 1, "w")}
     with hard(cluster, 2, 3), actors(cluster, 1, 2, 3) as (local, holder, writer):
-        for name, operation, is_in_flight in (("stored", "store", True), ("written", "pwrite", True),
-                                              ("later", "pwrite", False)):
+        for name, (expected, operation, *arguments) in changes.items():
+            is_in_flight = name != "later"
             prepare(cluster, f"printf .... >{name}")
             own, other = holder.map(name), writer.map(name)
-            # After some refusals, the writer does not ask for a lease before a write.
-            writer("repeat", 12, "pwrite", other, 1, ".")
             holder("store", own, 0, "h")
             with disconnected(cluster, 2):
                 if is_in_flight:
-                    writer.begin(operation, other, 1, "w")
+                    writer.begin(operation, other, *arguments)
                     await_stack(cluster[1], "mfs_admit", "LeaseGuard")
                 cluster.cut(3)
                 try:
                     if not is_in_flight:
-                        writer.begin(operation, other, 1, "w")
+                        writer.begin(operation, other, *arguments)
                     # This reader ends the holder's lease.
                     local("size", name, gives=4)
                 finally:
@@ -35,9 +36,32 @@ def common_outage(cluster):
                 await_stack(cluster[1], "await_holders")
             writer.returns(0, LOST)
             holder("fsync", own)
-            expect("the file " + name, "hw..", cluster[1].read(f"{DISK}/{name}"), 1)
+            expect("the file " + name, expected, cluster[1].read(f"{DISK}/{name}"), 1)
+
+
+def abandoned_change(cluster):
+    """A change that waits for the end of an outage neither blocks an unmount, nor is executed after it"""
+    with short_sessions(cluster), hard(cluster, 2, 3), actors(cluster, 2, 3) as (holder, writer):
+        prepare(cluster, "printf .... >file")
+        own, other = holder.map("file"), writer.open("file")
+        holder("store", own, 0, "h")
+        with disconnected(cluster, 2):
+            writer.begin("punch", other, 1, 1)
+            await_stack(cluster[1], "sync_target")
+            cluster.cut(3)
+            try:
+                await_stack(cluster[1], "await_holders")
+                # This succeeds once both sessions have timed out.
+                remount = ["mount", "-o", "remount,ro", DISK]
+                until(lambda: "the disk is busy", lambda: not cluster[1].run(remount, LOST)["status"], LOST)
+                cluster[1].must(["umount", DISK], LOST)
+                mount_disk(cluster[1])
+                expect("the file", "....", cluster[1].read(DISK + "/file"), 1)
+            finally:
+                cluster.heal(3)
 
 
 def register():
     """Register the scenarios."""
     single("files/hard/common-outage", common_outage, 3, cpus=2, long=True)
+    single("files/hard/abandoned-change", abandoned_change, 3, cpus=2, long=True)
