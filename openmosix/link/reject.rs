@@ -19,7 +19,7 @@ use crate::{
     },
 };
 
-/// The least time between two lines in the log.
+/// The least time between two lines in the log for one kind of refusal.
 const LOG_EVERY_NS: i64 = 2 * NSEC_PER_SEC;
 
 /// Why a connection was refused, or not made.
@@ -82,27 +82,28 @@ impl Refusal {
     /// Counts a stranger, and says so in the log unless it said much a moment ago.
     pub(crate) fn note(self, from: Ip) {
         self.counter().add(1, Relaxed);
-        if has_room() {
+        if self.may_log() {
             pr_warn!("refused a connection from {from}: {}\n", self.name());
         }
+    }
+
+    /// Applies the rate limit of the log. Each kind has its own, so that a port scan hides no other.
+    fn may_log(self) -> bool {
+        static LOGGED_NS: [Atomic<i64>; Refusal::ALL.len()] =
+            [const { Atomic::new(-LOG_EVERY_NS) }; Refusal::ALL.len()];
+
+        let (logged, now) = (&LOGGED_NS[self as usize], machine::now_ns());
+        let last = logged.load(Relaxed);
+        now - last >= LOG_EVERY_NS && logged.cmpxchg(last, now, Relaxed).is_ok()
     }
 }
 
 /// Says which of two nodes with different protocols needs the release of the other one.
 pub(super) fn tell_version(from: Ip, theirs: u16) {
     let older = if theirs < VERSION { "there" } else { "here" };
-    if has_room() {
+    if Refusal::Version.may_log() {
         pr_warn!("{from} speaks protocol {theirs}, this node {VERSION}: install the newer release {older}\n");
     }
-}
-
-/// Returns whether the log takes another line about strangers.
-fn has_room() -> bool {
-    static LOGGED_NS: Atomic<i64> = Atomic::new(-LOG_EVERY_NS);
-
-    let now = machine::now_ns();
-    let last = LOGGED_NS.load(Relaxed);
-    now - last >= LOG_EVERY_NS && LOGGED_NS.cmpxchg(last, now, Relaxed).is_ok()
 }
 
 impl From<Refusal> for Error {

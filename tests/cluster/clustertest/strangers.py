@@ -54,6 +54,9 @@ def calls(manner, cluster):
     with home.start([probe("tcp")]) as process:
         process.ready()
         process.move(2)
+        if manner == "version":
+            # The rate limit of another kind of refusal must not suppress the advice.
+            visitor.must(["python3", THERE + "/stranger.py", address, "noise", "1"], seconds=200)
         visitor.must(["python3", THERE + "/stranger.py", address, manner, str(times)], seconds=200)
         process.alive()
         expect("exit status", 0, process.finish()["status"], 1, process.command)
