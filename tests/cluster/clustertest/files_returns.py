@@ -3,6 +3,7 @@
 
 from .failed import expect
 from .fileops import DISK, actors, disconnected, mount_disk, seen_from
+from .files import mounted
 from .files_hard import hard, prepare, short_sessions
 from .files_unlogged import await_stack
 from .outages import LOST
@@ -39,6 +40,60 @@ def common_outage(cluster):
             expect("the file " + name, expected, cluster[1].read(f"{DISK}/{name}"), 1)
 
 
+def outages_seen(client):
+    """Return how often CLIENT has found its server unreachable."""
+    return client.must(["dmesg"]).count("node 1 does not answer; hard mounts wait for it")
+
+
+def flapping_link(cluster):
+    """A change still waits for the dirty data of another client after its own link has failed again"""
+    with hard(cluster, 2, 3), actors(cluster, 1, 2, 3) as (local, holder, writer):
+        prepare(cluster, "printf .... >file")
+        own, other = holder.map("file"), writer.open("file")
+        holder("store", own, 0, "h")
+        with disconnected(cluster, 2):
+            cluster.cut(3)
+            try:
+                writer.begin("pwrite", other, 1, "w")
+                # This reader ends the holder's lease.
+                local("size", "file", gives=4)
+                cluster.heal(3)
+                await_stack(cluster[1], "await_holders")
+                before = outages_seen(cluster[3])
+                cluster.cut(3)
+                until(lambda: "node 3 has seen no second outage", lambda: outages_seen(cluster[3]) > before, LOST)
+            finally:
+                cluster.heal(3)
+            cluster[3].must(["stat", "-f", seen_from(3)], LOST)
+            await_stack(cluster[1], "await_holders")
+        writer.returns(0, LOST)
+        holder("fsync", own)
+        expect("the file", "hw..", cluster[1].read(DISK + "/file"), 1)
+
+
+def soft_change(cluster):
+    """The change of a soft client that was in flight in an outage does not overtake the dirty data of a hard one"""
+    with hard(cluster, 2), mounted(cluster, 3), actors(cluster, 1, 2, 3) as (local, holder, writer):
+        prepare(cluster, "printf .... >file")
+        own, other = holder.map("file"), writer.open("file")
+        holder("store", own, 0, "h")
+        with disconnected(cluster, 2):
+            writer.begin("punch", other, 1, 1)
+            await_stack(cluster[1], "mfs_admit")
+            cluster.cut(3)
+            try:
+                local("size", "file", gives=4)
+                await_stack(cluster[1], "await_holders")
+            finally:
+                cluster.heal(3)
+        result = writer.result(LOST)
+        holder("fsync", own)
+        content = cluster[1].read(DISK + "/file")
+        # A request that has timed out may have been executed or not.
+        outcomes = [(0, "h\0.."), ("EIO", "h\0.."), ("EIO", "h...")]
+        expect(f"{result, content} is one of {outcomes}", True, (result, content) in outcomes, 3)
+
+
 def abandoned_change(cluster):
     """A change that waits for the end of an outage neither blocks an unmount, nor is executed after it"""
     with short_sessions(cluster), hard(cluster, 2, 3), actors(cluster, 2, 3) as (holder, writer):
@@ -64,4 +119,6 @@ def abandoned_change(cluster):
 def register():
     """Register the scenarios."""
     single("files/hard/common-outage", common_outage, 3, cpus=2, long=True)
+    single("files/hard/flapping-link", flapping_link, 3, cpus=2, long=True)
+    single("files/hard/soft-change", soft_change, 3, cpus=2, long=True)
     single("files/hard/abandoned-change", abandoned_change, 3, cpus=2, long=True)

@@ -113,6 +113,21 @@ def snapshots(cluster):
         expect("the file", "second", cluster[1].read(DISK + "/home/later"), 1)
 
 
+def protected_subvolume(cluster):
+    """Open files and mappings keep their writes after a subvolume has become read-only, as local ones do"""
+    with disks(cluster, "btrfs"), hard(cluster, 2), actors(cluster, 2) as (client,):
+        cluster[1].must(["btrfs", "subvolume", "create", DISK + "/home"])
+        log, mapped = client.dirty("home/log", "first"), client.map("home/mapped", 4)
+        client("store", mapped, 0, "ab")
+        cluster[1].shell(f"btrfs property set {DISK}/home ro true")
+        client("write", log, "second")
+        client("store", mapped, 2, "cd")
+        client("open", "home/new", fileops.CREATE, gives="EROFS")
+        for fd, name, expected in ((log, "log", "firstsecond"), (mapped, "mapped", "abcd")):
+            expect("the file " + name, expected, cluster[1].read(f"{DISK}/home/{name}"), 1)
+            client("fsync", fd)
+
+
 def is_gone(client, name):
     return client.attempt("size", name) == "ENOENT"
 
@@ -166,4 +181,5 @@ def register():
                                                 long=True, debug=one.name in DEBUG, module="")
     single("on/btrfs/subvolumes", subvolumes, 3, cpus=2, long=True, debug=True)
     single("on/btrfs/snapshots", snapshots, 3, cpus=2, long=True)
+    single("on/btrfs/protected-subvolume", protected_subvolume, 3, cpus=2, long=True)
     single("on/overlay/missed-boot", missed_boot, 3, cpus=2, long=True)
