@@ -30,7 +30,7 @@ static bool changes_subvolume(unsigned int cmd)
 	       cmd == BTRFS_IOC_SUBVOL_SETFLAGS;
 }
 
-/* A snapshot has to include what clients have cached, and a read-only subvolume would refuse it. */
+/* A snapshot, or a subvolume that becomes read-only, has to include what clients have cached. */
 void __openmosix_before_ioctl(struct file *file, unsigned int cmd)
 {
 	struct super_block *sb = file_inode(file)->i_sb;
