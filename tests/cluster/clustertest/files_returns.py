@@ -40,6 +40,14 @@ def common_outage(cluster):
             expect("the file " + name, expected, cluster[1].read(f"{DISK}/{name}"), 1)
 
 
+def share_dirty_file(cluster, holder, writer):
+    """Open a file in both clients, let HOLDER store to its mapping, and return both descriptors."""
+    prepare(cluster, "printf .... >file")
+    own, other = holder.map("file"), writer.open("file")
+    holder("store", own, 0, "h")
+    return own, other
+
+
 def outages_seen(client):
     """Return how often CLIENT has found its server unreachable."""
     return client.must(["dmesg"]).count("node 1 does not answer; hard mounts wait for it")
@@ -48,9 +56,7 @@ def outages_seen(client):
 def flapping_link(cluster):
     """A change still waits for the dirty data of another client after its own link has failed again"""
     with hard(cluster, 2, 3), actors(cluster, 1, 2, 3) as (local, holder, writer):
-        prepare(cluster, "printf .... >file")
-        own, other = holder.map("file"), writer.open("file")
-        holder("store", own, 0, "h")
+        own, other = share_dirty_file(cluster, holder, writer)
         with disconnected(cluster, 2):
             cluster.cut(3)
             try:
@@ -74,9 +80,7 @@ def flapping_link(cluster):
 def soft_change(cluster):
     """The change of a soft client that was in flight in an outage does not overtake the dirty data of a hard one"""
     with hard(cluster, 2), mounted(cluster, 3), actors(cluster, 1, 2, 3) as (local, holder, writer):
-        prepare(cluster, "printf .... >file")
-        own, other = holder.map("file"), writer.open("file")
-        holder("store", own, 0, "h")
+        own, other = share_dirty_file(cluster, holder, writer)
         with disconnected(cluster, 2):
             writer.begin("punch", other, 1, 1)
             await_stack(cluster[1], "mfs_admit")
@@ -97,9 +101,7 @@ def soft_change(cluster):
 def abandoned_change(cluster):
     """A change that waits for the end of an outage neither blocks an unmount, nor is executed after it"""
     with short_sessions(cluster), hard(cluster, 2, 3), actors(cluster, 2, 3) as (holder, writer):
-        prepare(cluster, "printf .... >file")
-        own, other = holder.map("file"), writer.open("file")
-        holder("store", own, 0, "h")
+        _, other = share_dirty_file(cluster, holder, writer)
         with disconnected(cluster, 2):
             writer.begin("punch", other, 1, 1)
             await_stack(cluster[1], "sync_target")
