@@ -22,7 +22,6 @@ mod calls;
 pub(crate) mod file;
 mod identity;
 pub(crate) mod load;
-mod queries;
 mod sandbox;
 mod serve;
 

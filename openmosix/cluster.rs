@@ -17,7 +17,6 @@ pub(crate) mod gossip;
 mod instance;
 pub(crate) mod isa;
 mod join;
-pub(crate) mod map;
 pub(crate) mod node_info;
 mod parsed;
 mod peer;

@@ -6,18 +6,15 @@
 //! take it. `EventReader::line` is held while a read copies to user memory, but not while it waits
 //! for an event.
 
-pub(crate) mod line;
-mod ring;
-
-use self::{
-    line::{
-        EventKind,
-        EventLine,
-        LoggedEvent, //
-    },
-    ring::Ring, //
-};
 use crate::{
+    events::{
+        line::{
+            EventKind,
+            EventLine,
+            LoggedEvent, //
+        },
+        ring::Ring, //
+    },
     sys::{
         killable_mutex::{
             new_killable_mutex,
@@ -29,7 +26,7 @@ use crate::{
             Deadline,
             Wait,
             WaitQueue, //
-        }, //
+        },
     },
     wire::id::NodeId, //
 };

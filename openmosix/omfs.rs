@@ -14,16 +14,12 @@ mod warnings;
 mod client;
 pub(crate) mod direct;
 pub(crate) mod export;
-mod folders;
 mod monitor;
-mod ranges;
-mod replay;
 mod server;
-mod user_table;
 pub(crate) mod users;
 
+pub(crate) use crate::files::user_table::MAX_USER_TABLE;
 pub(crate) use client::users::show_comparison;
-pub(crate) use user_table::MAX_USER_TABLE;
 
 use crate::{
     cluster,

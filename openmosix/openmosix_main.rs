@@ -11,33 +11,39 @@
 //! quiesce_test quiesces processes repeatedly, for tests
 //! migrate      the transaction that migrates a process
 //! checkpoint   /proc/PID/image, through which tools save and restart processes
-//! recorder     /proc/PID/changes, through which tools record the changes of saved jobs to files
 //! guest        the remote side of a migrated process
 //! deputy       the home side of a migrated process
+//! recorder     /proc/PID/changes, through which tools record the changes of saved jobs to files
 //! omfs         the client and server of the cluster file system
 //! image        the state that a migration transfers
 //! process      per-process state: migration requests, rules, history
 //! cluster      membership, load information and settings
-//! balance      [pure] gossip, load metrics and placement decisions
 //! link         connections between nodes
 //! grants       the leases that this node has granted
 //! event_log    migrations and membership changes, for /proc/hpc/events
 //! retry        retries of operations while memory is short
 //! fault_inject fault injection for tests
-//! limits       timeouts that depend on each other
 //! error        kernel adapters for the errors and buffers of pure code
 //! sys          safe wrappers for C
-//! names        [pure] the cache of path lookups, and local descriptors
-//! lease        [pure] the right of a node to cache a file
-//! syscall      [pure] the system call table and argument marshalling
-//! wire         [pure] messages
+//!
+//! balance      gossip, load metrics and placement decisions
+//! node_map     the addresses of nodes, as the administrator writes them
+//! barrier      the agreement of threads and processes that migrate together
+//! events       the lines of /proc/hpc/events
+//! queries      the calls that a frozen process makes for a tool
+//! files        the rules of oMFS for exports, users, locks and retransmissions
+//! names        the cache of path lookups, and local descriptors
+//! lease        the right of a node to cache a file
+//! syscall      the system call table and argument marshalling
+//! wire         messages
+//! limits       timeouts that depend on each other
 //! ```
 //!
-//! A module uses only the modules below it in this list. `make check` enforces this.
+//! A module uses only the modules below it in this list, which `make check` reads. Those below the
+//! empty line are in [`pure`]: they use only `core`, and the host builds them as a library.
 //!
 //! See Documentation/openmosix/internals/architecture.rst.
 
-mod balance;
 mod checkpoint;
 mod cluster;
 mod deputy;
@@ -49,25 +55,22 @@ mod grants;
 mod guest;
 mod hooks;
 mod image;
-#[cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code))]
-mod lease;
-mod limits;
 mod link;
 mod migrate;
-#[cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code))]
-mod names;
 #[cfg_attr(not(CONFIG_OPENMOSIX_MFS), path = "no_omfs.rs")]
 mod omfs;
 mod placement;
 mod process;
 mod procfs;
+#[allow(unreachable_pub, reason = "the host builds this module as a library")]
+#[cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code))]
+#[path = "pure/lib.rs"]
+mod pure;
 #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
 mod quiesce_test;
 mod recorder;
 mod retry;
 mod sys;
-mod syscall;
-mod wire;
 
 use kernel::{
     prelude::*,
@@ -77,6 +80,7 @@ use link::{
     Connection,
     Purpose, //
 };
+use pure::*;
 use wire::id::NodeId;
 
 module! {

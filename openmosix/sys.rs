@@ -52,7 +52,6 @@ pub(crate) mod replay;
 pub(crate) mod seccomp;
 pub(crate) mod shrinker;
 pub(crate) mod signal;
-mod silence;
 pub(crate) mod socket;
 pub(crate) mod task;
 pub(crate) mod trace;

@@ -18,13 +18,6 @@ import tree  # pylint: disable=wrong-import-position
 BUDGET = 220  # added lines in files of stock
 LONGEST = 600  # lines of a source file; a longer one says "LONG FILE: why" near its top
 
-# Modules of openmosix/ from the bottom up: each may use only those above it here.
-LAYERS = (
-    "wire syscall lease names sys error limits fault_inject retry event_log grants link balance cluster process"
-    " image no_omfs omfs recorder deputy guest checkpoint migrate quiesce_test placement procfs hooks openmosix_main"
-).split()
-LEVEL = {module: level for level, module in enumerate(LAYERS)}
-
 # Hosts that things are downloaded from: which one is the business of the computer, not of the repository.
 REGISTRY = re.compile(
     r"(https?|ftp|sparse\+https?)://[^/\s\"']*"
@@ -176,23 +169,32 @@ def has_safety(source, index):
 
 def module_of(name):
     """The module of openmosix/ that a file belongs to."""
-    return Path(name).parts[1].removesuffix(".rs")
+    return Path(name.replace("openmosix/pure/", "openmosix/")).parts[1].removesuffix(".rs")
+
+
+def layers(top):
+    """Map each module of openmosix/ to its height in the list at the top of openmosix_main.rs."""
+    text = (top / "openmosix/openmosix_main.rs").read_text(encoding="utf-8")
+    listed = re.findall(r"^//! (\w+) ", text.partition("```text")[2].partition("```")[0], re.M)
+    level = {module: height for height, module in enumerate(reversed(["openmosix_main", *listed]))}
+    return level | {"lib": 0, "no_omfs": level.get("omfs", 0)}
 
 
 def rule_layers(top):
     """Dependencies point one way."""
+    level = layers(top)
     for name in files(top, ".rs"):
         if not name.startswith("openmosix/"):
             continue
         module = module_of(name)
-        if module not in LEVEL:
-            yield f"{name}:1: the module {module} has no place in LAYERS of scripts/house.py"
+        if module not in level:
+            yield f"{name}:1: the module {module} has no place in the list of openmosix_main.rs"
             continue
         text = code((top / name).read_text(encoding="utf-8"))
         for found in re.finditer(r"\bcrate::(\{[^;]*?\}\s*;|\w+)", text):
             number = text.count("\n", 0, found.start()) + 1
             for used in top_names(found.group(1)):
-                if used in LEVEL and LEVEL[used] > LEVEL[module]:
+                if used in level and level[used] > level[module]:
                     yield f"{name}:{number}: {module} must not use {used}, which is above it"
 
 

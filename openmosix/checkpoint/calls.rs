@@ -6,19 +6,17 @@
 //! itself. The kernel checks each of these calls as usual, so a restart grants no new right. The
 //! seccomp filters that apply are those of the tool: see [`super::sandbox`].
 
-use super::{
-    queries::is_query,
-    sandbox::FileConfinement, //
-};
+use super::sandbox::FileConfinement;
 use crate::{
     link::{
         channel::Channel,
         stream::{
             Frame,
             ImageSink, //
-        }, //
+        },
     },
     process::freeze::FreezeRequest,
+    queries::is_query,
     sys::{
         cpu,
         guest::Window,
@@ -35,7 +33,7 @@ use crate::{
         CallResult,
         RemoteCall,
         MAX_BUFFER, //
-    }, //
+    },
 };
 use kernel::{
     alloc::KVVec,
@@ -46,7 +44,7 @@ use kernel::{
         EINVAL,
         EPERM,
         GFP_KERNEL, //
-    }, //
+    },
 };
 
 /// The calls that a process at home makes besides [queries](super::queries). Each of them returns,

@@ -2,6 +2,52 @@
 
 //! The configuration of this node: its id, the key, and the map.
 
+use super::{
+    admit,
+    join,
+    parsed::{
+        wrong,
+        Parsed, //
+    },
+    peer::Peer, //
+};
+use crate::{
+    event_log,
+    link::{
+        listener::Acceptor,
+        reject::Refusal,
+        ClusterKey,
+        Connection,
+        Directory,
+        Kind,
+        Purpose, //
+    },
+    node_map::{
+        Alias,
+        Map,
+        Range,
+        Wrong,
+        MAX_NODES, //
+    },
+    sys::{
+        self,
+        address::{
+            is_local,
+            Address, //
+        },
+        crypto::{
+            self,
+            Secret, //
+        },
+    },
+    wire::{
+        id::{
+            Ip,
+            NodeId, //
+        },
+        PORT, //
+    },
+};
 use kernel::{
     new_mutex,
     prelude::*,
@@ -16,51 +62,6 @@ use kernel::{
         Mutex,
         SetOnce, //
     },
-};
-
-use super::{
-    admit,
-    join,
-    map::{
-        Alias,
-        Map,
-        Range,
-        Wrong,
-        MAX_NODES, //
-    },
-    parsed::{
-        wrong,
-        Parsed, //
-    },
-    peer::Peer, //
-};
-use crate::wire::id::{
-    Ip,
-    NodeId, //
-};
-use crate::{
-    event_log,
-    link::{
-        listener::Acceptor,
-        reject::Refusal,
-        ClusterKey,
-        Connection,
-        Directory,
-        Kind,
-        Purpose, //
-    },
-    sys::{
-        self,
-        address::{
-            is_local,
-            Address, //
-        },
-        crypto::{
-            self,
-            Secret, //
-        },
-    },
-    wire::PORT, //
 };
 
 /// The map, the key, and the links that follow from them.

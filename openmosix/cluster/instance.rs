@@ -7,7 +7,6 @@
 use super::{
     config,
     isa,
-    map::MAX_NODES,
     settings::Settings,
     speed, //
 };
@@ -30,12 +29,13 @@ use crate::{
         },
         view::Member, //
     },
+    node_map::MAX_NODES,
     sys::{
         crypto,
         machine::{
             self,
             now_ms, //
-        }, //
+        },
     },
     wire::id::{
         Ip,

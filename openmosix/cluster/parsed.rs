@@ -7,7 +7,10 @@ use super::{
         peer,
         Peers, //
     },
-    map::{
+    peer::Peer, //
+};
+use crate::{
+    node_map::{
         lines,
         Alias,
         Map,
@@ -16,9 +19,6 @@ use super::{
         Wrong,
         MAX_LINES, //
     },
-    peer::Peer,
-};
-use crate::{
     sys::crypto::Secret,
     wire::id::{
         Ip,

@@ -9,6 +9,7 @@ use super::{
     Deputy, //
 };
 use crate::{
+    barrier::Vote,
     fault_inject::{
         self,
         Point, //
@@ -24,10 +25,7 @@ use crate::{
     },
     process::{
         error::MigrationError,
-        group::{
-            barrier::Vote,
-            threads::ThreadPart, //
-        },
+        group::threads::ThreadPart,
         thread::ThreadState,
         Process, //
     },
@@ -50,7 +48,7 @@ use crate::{
             Reason, //
         },
         Kind, //
-    }, //
+    },
 };
 use kernel::{
     prelude::*,
@@ -58,7 +56,7 @@ use kernel::{
     time::{
         Instant,
         Monotonic, //
-    }, //
+    },
 };
 
 /// The most signals that a guest may have left undelivered.

@@ -24,6 +24,7 @@ use super::{
     DeputyEnd, //
 };
 use crate::{
+    barrier::Vote,
     checkpoint,
     deputy::{
         self,
@@ -37,7 +38,6 @@ use crate::{
     process::{
         error::MigrationError,
         group::{
-            barrier::Vote,
             MigrationGroup,
             RecallRole, //
         },
@@ -61,8 +61,8 @@ use crate::{
             Abort,
             Commit,
             Reason, //
-        }, //
-    }, //
+        },
+    },
 };
 use kernel::{
     prelude::*,

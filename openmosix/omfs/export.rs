@@ -11,10 +11,8 @@ use crate::{
         },
         rules::Mask, //
     },
-    omfs::{
-        folders::is_folder,
-        server::session::recall_all, //
-    },
+    files::folders::is_folder,
+    omfs::server::session::recall_all,
     wire::id::NodeId, //
 };
 use kernel::{

@@ -6,13 +6,7 @@
 //! A session without an announcement has no access. Unless each of the two nodes trusts the UIDs of
 //! the other, the server grants access only if it has both tables and they do not conflict.
 
-use super::{
-    server::session::recall_all,
-    user_table::{
-        UserConflict,
-        UserTable, //
-    },
-};
+use super::server::session::recall_all;
 use crate::{
     balance::{
         mask::{
@@ -21,6 +15,10 @@ use crate::{
             WORDS, //
         },
         rules::Mask, //
+    },
+    files::user_table::{
+        UserConflict,
+        UserTable, //
     },
     wire::{
         file_ops::flag,

@@ -13,7 +13,6 @@
 //!
 //! A barrier with one member passes at once, so a single thread needs no path of its own.
 
-pub(crate) mod barrier;
 pub(crate) mod family;
 pub(crate) mod rendezvous;
 pub(crate) mod sharing;
@@ -25,22 +24,21 @@ use super::{
     Process, //
 };
 use crate::{
+    barrier::{
+        Barrier,
+        Round,
+        RoundKind,
+        Vote, //
+    },
     link::stream::Stream,
     sys::{
-        checkpoint,
-        task,
+        checkpoint, task,
         wait::{
             sleep_ms,
             Deadline,
             Wait, //
-        }, //
-    }, //
-};
-use barrier::{
-    Barrier,
-    Round,
-    RoundKind,
-    Vote, //
+        },
+    },
 };
 use family::{
     Family,

@@ -10,13 +10,11 @@ use super::{
     record::Record, //
 };
 use crate::{
-    event_log::{
-        self,
-        line::{
-            EventKind,
-            LoggedProcess,
-            MigrationEvent, //
-        }, //
+    event_log,
+    events::line::{
+        EventKind,
+        LoggedProcess,
+        MigrationEvent, //
     },
     sys::{
         self,

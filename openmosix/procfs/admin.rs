@@ -12,12 +12,12 @@ use crate::{
     balance::vector::Status,
     cluster::{
         self,
-        map::MAX_TEXT,
         stats, //
     },
     grants,
     guest,
     link::reject::Refusal,
+    node_map::MAX_TEXT,
     placement,
     process::policy::calls::NODE_CALLS,
     sys::{

@@ -8,9 +8,34 @@
 //!
 //! C header: [`include/linux/net.h`](srctree/include/linux/net.h)
 
-use crate::wire::{
-    cipher::Cipher,
-    id::Ip, //
+use super::{
+    address::{
+        Address,
+        RawAddress, //
+    },
+    crypto::Secret,
+    pages::{
+        Held,
+        NewPages, //
+    },
+    wait::{
+        wait_on,
+        wake_all,
+        Deadline,
+        Wait, //
+    },
+    watcher::Watcher, //
+};
+use crate::{
+    limits::{
+        REPROBE_MS,
+        SOCKET_IDLE_MS,
+        SOCKET_SILENCE_MS, //
+    },
+    wire::{
+        cipher::Cipher,
+        id::Ip, //
+    },
 };
 use core::{
     cell::UnsafeCell,
@@ -24,30 +49,6 @@ use kernel::{
     error::to_result,
     ffi::c_int,
     prelude::*, //
-};
-
-use super::{
-    address::{
-        Address,
-        RawAddress, //
-    },
-    crypto::Secret,
-    pages::{
-        Held,
-        NewPages, //
-    },
-    silence::{
-        probed_after_s,
-        PROBED_AGAIN_S,
-        SILENCE_MS, //
-    },
-    wait::{
-        wait_on,
-        wake_all,
-        Deadline,
-        Wait, //
-    },
-    watcher::Watcher, //
 };
 
 /// Milliseconds to wait when memory for sending is short.
@@ -150,7 +151,7 @@ impl Socket {
         unsafe {
             bindings::tcp_sock_set_nodelay(sk);
             // It only fails for values out of range.
-            let _ = bindings::tcp_sock_set_keepintvl(sk, PROBED_AGAIN_S as c_int);
+            let _ = bindings::tcp_sock_set_keepintvl(sk, (REPROBE_MS / 1_000) as c_int);
             bindings::sock_set_keepalive(sk);
             bindings::openmosix_sk_watch(
                 sk,
@@ -160,7 +161,7 @@ impl Socket {
             );
         }
         let socket = Self { raw, watch };
-        socket.set_timeout(SILENCE_MS, probed_after_s(SILENCE_MS));
+        socket.set_timeout(SOCKET_SILENCE_MS, SOCKET_IDLE_MS / 1_000);
         Ok(socket)
     }
 

@@ -30,10 +30,14 @@ HOOKS = """.. SPDX-License-Identifier: GPL-2.0-only
 The patches add 1 of at most
 220 lines. ``010-fork`` adds ``openmosix_fork()``.
 """
+LAYERS = "hooks migrate deputy process link sys wire".split()
 GOOD = {
     "Documentation/openmosix/internals/hooks.rst": HOOKS,
     "patches/series": "# SPDX-License-Identifier: GPL-2.0-only\n010-fork.patch\n",
     "patches/010-fork.patch": PATCH,
+    "openmosix/openmosix_main.rs": SPDX + "".join(
+        f"//! {line}\n" for line in ["```text", *(f"{name} a module" for name in LAYERS), "```"]
+    ),
     "openmosix/hooks.rs": SPDX + "// SAFETY: By contract.\n#[allow(x)]\nlet a =\n    unsafe { b() };\n",
     "openmosix/link/mod.rs": SPDX + "//! An unsafe network.\nuse crate::{wire, sys::{net, time}};\nlet a = \"unsafe {\";\n",
 }
@@ -103,6 +107,7 @@ class Rules(unittest.TestCase):
         self.fails("layers", "must not use hooks", {"openmosix/sys/a.rs": "use crate::hooks::x;\n"})
         self.fails("layers", "must not use process", {"openmosix/link.rs": "use crate::{\n    sys,\n    process::Process, //\n};\n"})
         self.fails("layers", "must not use migrate", {"openmosix/deputy/a.rs": "fn a() { crate::migrate::go() }\n"})
+        self.fails("layers", "must not use sys", {"openmosix/pure/wire/a.rs": "use crate::sys;\n"})
         self.fails("layers", "no place", {"openmosix/util.rs": "\n"})
 
     def test_types(self):

@@ -18,6 +18,10 @@ use crate::{
         },
         load::metric::PROCESS, //
     },
+    barrier::{
+        Barrier,
+        RoundKind, //
+    },
     cluster,
     fault_inject::{
         self,
@@ -57,13 +61,7 @@ use crate::{
     },
     process::{
         clock,
-        group::{
-            barrier::{
-                Barrier,
-                RoundKind, //
-            },
-            rendezvous::Rendezvous, //
-        },
+        group::rendezvous::Rendezvous,
         target::Token, //
     },
     sys::{
@@ -83,11 +81,10 @@ use crate::{
         life::Resume,
         prepare,
         Kind, //
-    }, //
+    },
 };
 use kernel::{
-    bindings,
-    new_mutex,
+    bindings, new_mutex,
     prelude::*,
     sync::{
         atomic::{
@@ -97,7 +94,7 @@ use kernel::{
         Arc,
         Mutex,
         SetOnce, //
-    }, //
+    },
 };
 
 const FAMILY: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_FAMILY;

@@ -4,6 +4,10 @@
 
 use super::COMMIT_MS;
 use crate::{
+    barrier::{
+        Round,
+        Vote, //
+    },
     guest::{
         rpc::HomeRpc,
         thread::GuestThread,
@@ -19,20 +23,14 @@ use crate::{
         TaskState, //
     },
     process::{
-        group::{
-            barrier::{
-                Round,
-                Vote, //
-            },
-            rendezvous::Rendezvous, //
-        },
+        group::rendezvous::Rendezvous,
         Process, //
     },
     sys::{
         self,
         signal,
         task::PriorityBoost, //
-    }, //
+    },
 };
 use kernel::{
     prelude::*,

@@ -16,15 +16,13 @@ use super::{
 };
 use crate::{
     error::Growing,
-    link::Wait,
-    omfs::{
-        monitor::is_dying,
-        ranges::{
-            first_gap,
-            overlaps,
-            OFFSET_MAX, //
-        },
+    files::ranges::{
+        first_gap,
+        overlaps,
+        OFFSET_MAX, //
     },
+    link::Wait,
+    omfs::monitor::is_dying,
     sys::mfs::{
         call::FileCall,
         checked,

@@ -14,14 +14,12 @@ use super::{
     session::FileServer, //
 };
 use crate::{
+    files::ranges::remainder,
     link::{
         Deadline,
         Wait, //
     },
-    omfs::{
-        monitor::Monitor,
-        ranges::remainder, //
-    },
+    omfs::monitor::Monitor,
     sys::mfs::{
         inode::MfsFile,
         task, //

@@ -8,21 +8,19 @@ use super::{
 };
 use crate::{
     cluster,
+    files::user_table::{
+        UserConflict,
+        MAX_USER_TABLE, //
+    },
     link::{
         fatal_signal_pending,
         Connection,
         Deadline, //
     },
-    omfs::{
-        user_table::{
-            UserConflict,
-            MAX_USER_TABLE, //
-        },
-        users::{
-            self,
-            UserClaim,
-            UserVerdict, //
-        },
+    omfs::users::{
+        self,
+        UserClaim,
+        UserVerdict, //
     },
     sys::mfs::call::FileCall,
     wire::{

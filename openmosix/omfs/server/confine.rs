@@ -7,14 +7,12 @@
 
 use super::orphans;
 use crate::{
-    omfs::{
-        export,
-        folders::{
-            exposure,
-            visible_entries,
-            Exposure, //
-        },
+    files::folders::{
+        exposure,
+        visible_entries,
+        Exposure, //
     },
+    omfs::export,
     sys::mfs::vfs::{
         self,
         VfsFile,

@@ -9,7 +9,7 @@ use super::{
     unlogged, //
 };
 use crate::{
-    omfs::folders::Exposure,
+    files::folders::Exposure,
     sys::mfs::{
         vfs::{
             self,

@@ -16,11 +16,11 @@ use super::{
     },
 };
 use crate::{
+    files::folders::entries,
     lease::table::{
         FileKey,
         HolderId, //
     },
-    omfs::folders::entries,
     sys::{
         machine::now_ms,
         mfs::{

@@ -10,19 +10,19 @@
 //! `Family::plan` is a leaf mutex.
 
 use super::{
+    choose,
+    rendezvous::{
+        Rendezvous,
+        Verdict, //
+    },
+};
+use crate::{
     barrier::{
         Barrier,
         Round,
         RoundKind,
         Vote, //
     },
-    choose,
-    rendezvous::{
-        Rendezvous,
-        Verdict, //
-    }, //
-};
-use crate::{
     process::{
         error::MigrationError,
         policy::cooldown::Cooldown,
@@ -35,8 +35,7 @@ use crate::{
         Process, //
     },
     sys::{
-        self,
-        crypto,
+        self, crypto,
         killable_mutex::{
             new_killable_mutex,
             KillableMutex, //
@@ -48,7 +47,7 @@ use crate::{
             fatal_signal_pending,
             Deadline,
             Wait, //
-        }, //
+        },
     },
     wire::id::NodeId, //
 };

@@ -4,16 +4,18 @@
 //!
 //! Locks: `Rendezvous::barrier` is a leaf spinlock.
 
-use super::barrier::{
-    Barrier,
-    Round,
-    RoundKind,
-    Vote, //
-};
-use crate::sys::wait::{
-    Deadline,
-    Wait,
-    WaitQueue, //
+use crate::{
+    barrier::{
+        Barrier,
+        Round,
+        RoundKind,
+        Vote, //
+    },
+    sys::wait::{
+        Deadline,
+        Wait,
+        WaitQueue, //
+    },
 };
 use kernel::{
     new_spinlock,

@@ -10,16 +10,14 @@
 //!
 //! Locks: `ThreadGroup::handoff` is a leaf mutex.
 
-use super::{
+use super::rendezvous::Rendezvous;
+use crate::{
     barrier::{
         Barrier,
         Round,
         RoundKind,
         Vote, //
     },
-    rendezvous::Rendezvous, //
-};
-use crate::{
     limits::PEER_TIMEOUT_MS,
     link::stream::Stream,
     process::thread::ThreadState,
@@ -28,8 +26,8 @@ use crate::{
         wait::{
             sleep_ms,
             Deadline, //
-        }, //
-    }, //
+        },
+    },
 };
 use kernel::{
     new_mutex,

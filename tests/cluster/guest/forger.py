@@ -186,7 +186,7 @@ class Forger:
                 time.sleep(0.2)
 
     def gossip(self, address):
-        """What an idle node says of itself: see openmosix/wire/gossip.rs."""
+        """What an idle node says of itself: see openmosix/pure/wire/gossip.rs."""
         self.version += 1
         return bytes(8) + self.vector(self.me, address, ALIVE, self.life, self.version)
 

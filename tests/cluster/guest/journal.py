@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""The encoding of journals and of open files: see openmosix/wire/{journal,call}.rs."""
+"""The encoding of journals and of open files: see openmosix/pure/wire/{journal,call}.rs."""
 
 import collections
 import struct

@@ -16,7 +16,7 @@ PRIVATE, SHARED, ANONYMOUS, LOCKED = 0x2, 0x1, 0x20, 0x2000
 PERMITS = journal.MAY_DEFER | journal.MAY_DEFER_LAYOUT
 
 PATH = b"/etc/passwd\0"
-# The path as input of the first argument, and one byte of output of the second: see openmosix/syscall/request.rs.
+# The path as input of the first argument, and one byte of output of the second: see openmosix/pure/syscall/request.rs.
 OPEN_REQUEST = struct.pack("<HBBHIQ", 1, 0, 1, 0, len(PATH), DATA) + PATH
 READ_REQUEST = struct.pack("<HBBHIQ", 1, 1, 2, 0, 1, DATA)
 UNUSED = 1 << 40  # an address at which the process has no mapping

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Tests of `openmosix/balance`.
+//! Tests of `openmosix/pure/balance`.
 
 #![allow(
     clippy::expect_used,

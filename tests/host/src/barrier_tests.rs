@@ -14,7 +14,7 @@ mod family;
 mod quiesce;
 mod recall;
 
-use crate::group::barrier::{Barrier, Round, RoundKind, Vote};
+use crate::barrier::{Barrier, Round, RoundKind, Vote};
 
 fn barrier(members: usize) -> Barrier {
     let mut barrier = Barrier::default();

@@ -2,7 +2,7 @@
 
 //! The ring and the lines of `/proc/hpc/events`.
 
-use crate::event_log::{
+use crate::events::{
     line::{EventKind, EventLine, LoggedEvent, LoggedProcess, MigrationEvent},
     ring::{Fetched, Ring},
 };

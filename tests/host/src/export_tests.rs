@@ -4,7 +4,7 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use crate::omfs::{
+use crate::files::{
     folders::{exposure, is_folder, visible_entries, Exposure},
     user_table::{UserConflict, UserTable, MAX_USER_TABLE},
 };

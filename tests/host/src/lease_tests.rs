@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Tests of `openmosix/lease/` and `openmosix/omfs/replay.rs`.
+//! Tests of `openmosix/pure/lease/` and `openmosix/pure/files/replay.rs`.
 //!
 //! The search runs the kernel's `LeaseTable`, `CacheState`, `Term` and `ReplaySlot`. [`world`]
 //! simulates the network, the clock and the files. [`client`] and [`server`] stand in for the

@@ -11,7 +11,7 @@
 )]
 
 use crate::{
-    cluster::map::{lines, Alias, Map, MapLine, Range, Wrong, MAX_NODES},
+    node_map::{lines, Alias, Map, MapLine, Range, Wrong, MAX_NODES},
     wire::id::{Ip, NodeId},
 };
 use proptest::prelude::*;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Tests of `openmosix/names/` and `openmosix/lease/nonblocking.rs`.
+//! Tests of `openmosix/pure/names/` and `openmosix/pure/lease/nonblocking.rs`.
 //!
 //! The tests run the kernel's parser, walk, lease log, wire encoding and cache. [`tree`] simulates
 //! the VFS. [`home`] and [`node`] stand in for `deputy/{names,reply,descriptors}.rs` and

@@ -2,7 +2,7 @@
 
 //! The calls that any frozen process makes.
 
-use crate::{checkpoint::queries::is_query, wire::checkpoint::RemoteCall};
+use crate::{queries::is_query, wire::checkpoint::RemoteCall};
 
 const NOWAIT: u16 = 0o4000;
 

@@ -3,7 +3,7 @@
 //! Byte ranges of locks, against a model with one bit for each byte.
 
 use crate::{
-    omfs::ranges::{first_gap, overlaps, remainder, OFFSET_MAX},
+    files::ranges::{first_gap, overlaps, remainder, OFFSET_MAX},
     wire::files::RangeLock,
 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Tests of `openmosix/syscall`.
+//! Tests of `openmosix/pure/syscall`.
 
 #![allow(
     clippy::expect_used,

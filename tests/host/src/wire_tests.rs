@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Tests of `openmosix/wire`.
+//! Tests of `openmosix/pure/wire`.
 
 #![allow(
     clippy::expect_used,

@@ -12,10 +12,10 @@ use std::io::{ErrorKind, IoSlice, IoSliceMut, Read, Write};
 use std::sync::Arc;
 
 use crate::error::{Context, Error, Result, refuse};
-use crate::wire::checkpoint::{Failure, Freeze, Frozen, INTERFACE, Subscribe};
-use crate::wire::life::Resume;
-use crate::wire::pages::{HEAD, Pages};
-use crate::wire::{Full, Header, Kind, Message, Put};
+use pure::wire::checkpoint::{Failure, Freeze, Frozen, INTERFACE, Subscribe};
+use pure::wire::life::Resume;
+use pure::wire::pages::{HEAD, Pages};
+use pure::wire::{Header, Kind, Message};
 
 pub(crate) use call::{Arg, Reply, c_string, call, countdown, setting, word_at, words};
 pub(crate) use idle_child::with_idle_child;
@@ -25,13 +25,6 @@ pub(crate) use keep_alive::KeepAlive;
 const HAS_STAY_REASON: i32 = 524;
 /// The error number for a kernel whose interface is older than that of this program.
 pub(crate) const OLDER_KERNEL: i32 = libc::EPROTONOSUPPORT;
-
-impl Put for Vec<u8> {
-    fn put(&mut self, bytes: &[u8]) -> std::result::Result<(), Full> {
-        self.extend_from_slice(bytes);
-        Ok(())
-    }
-}
 
 /// Returns the payload of a message.
 pub(crate) fn encode<'a>(message: &impl Message<'a>) -> Vec<u8> {
@@ -127,9 +120,9 @@ impl Image {
         self.send_parts(M::KIND, &encode(message), &[])
     }
 
-    /// Sends whole pages, at most [`crate::wire::BULK`] bytes.
+    /// Sends whole pages, at most [`pure::wire::BULK`] bytes.
     pub(crate) fn send_pages(&self, addr: u64, data: &[u8]) -> Result<()> {
-        let count = (data.len() / crate::wire::PAGE) as u32;
+        let count = (data.len() / pure::wire::PAGE) as u32;
         self.send_parts(Kind::Pages, &Pages::head(addr, count), data)
     }
 
@@ -183,7 +176,7 @@ impl Image {
                 Some((Kind::ImageEnd | Kind::Done, _)) => return Ok(None),
                 Some((Kind::Pages, len)) => {
                     let len = len.saturating_sub(HEAD);
-                    let addr = Pages::place(&head, len / crate::wire::PAGE);
+                    let addr = Pages::place(&head, len / pure::wire::PAGE);
                     return Ok(Some((addr.map_err(|_| unexpected())?, len)));
                 }
                 Some(_) => return Err(unexpected()),

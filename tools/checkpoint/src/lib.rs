@@ -26,20 +26,12 @@ pub mod supervisor;
 mod upgrade;
 pub mod watcher;
 
-#[rustfmt::skip]
-#[path = "../../../openmosix"]
-#[allow(dead_code, unused_imports, missing_docs, clippy::all, reason = "code of the kernel, checked there")]
-mod pure {
-    pub(crate) mod wire;
-}
-
 pub use error::{Error, Result};
-pub(crate) use pure::wire;
 pub use signals::exit_like;
 pub use upgrade::defer_to_previous;
 
 /// The size of a page in bytes.
-const PAGE: u64 = wire::PAGE as u64;
+const PAGE: u64 = pure::wire::PAGE as u64;
 
 /// Does the work of a helper and exits, if this library has started the program as one. Every
 /// program that saves or restarts jobs calls this first.

@@ -31,9 +31,9 @@ pub const FORMAT: u32 = 2;
 const MAX_MANIFEST: u64 = 64 << 20;
 
 const INTERPRETER: &str = "#!/usr/bin/env mosrestore\n";
-const PAGE: usize = crate::wire::PAGE;
+const PAGE: usize = pure::wire::PAGE;
 /// The maximum size of an extent, and of a segment with its index.
-const MAX_EXTENT: usize = crate::wire::BULK;
+const MAX_EXTENT: usize = pure::wire::BULK;
 const MAX_SEGMENT: usize = PAGE + 4 * MAX_EXTENT;
 /// The maximum number of extents in a segment.
 const MAX_EXTENTS: usize = PAGE / 16 - 1;

@@ -3,9 +3,9 @@
 
 use crate::error::{Error, Result};
 use crate::overview::Warning;
-use crate::pure::isa::features::FeatureSet;
-use crate::pure::isa::{Isa, IsaConflict};
 use crate::system::System;
+use pure::balance::isa::features::FeatureSet;
+use pure::balance::isa::{Isa, IsaConflict};
 
 /// Parses the content of a `processor` file. Skips features that only a newer kernel knows.
 fn parse(text: &str) -> Option<Isa> {

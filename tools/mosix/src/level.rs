@@ -10,10 +10,10 @@ use serde::Serialize;
 use crate::error::{Error, Result};
 use crate::isa::{describe, names};
 use crate::nodes::Nodes;
-use crate::pure::isa::Isa;
-use crate::pure::isa::features::FeatureSet;
-use crate::pure::isa::level::IsaLevel;
 use crate::system::{System, replace};
+use pure::balance::isa::Isa;
+use pure::balance::isa::features::FeatureSet;
+use pure::balance::isa::level::IsaLevel;
 
 /// The file that adds the kernel parameter to GRUB's configuration.
 pub const GRUB_FILE: &str = "etc/default/grub.d/openmosix-cpu.cfg";

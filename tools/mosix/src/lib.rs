@@ -50,13 +50,6 @@ pub mod user;
 pub mod why;
 pub mod yard;
 
-#[rustfmt::skip]
-#[path = "../../../openmosix/balance"]
-#[allow(dead_code, clippy::all, reason = "code of the kernel, checked there")]
-mod pure {
-    pub(crate) mod isa;
-}
-
 pub use error::{Error, Exit, Result};
 pub use place::Place;
 pub use system::System;

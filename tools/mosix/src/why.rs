@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_cost_beyond_measure() {
-        let kernel = include_str!("../../../openmosix/balance/cost.rs");
+        let kernel = include_str!("../../../openmosix/pure/balance/cost.rs");
         assert!(kernel.contains(&format!("\"{BEYOND}\"")));
         let account = Account::parse("cost: 1.50\nbest: 2\nbest_cost: beyond measure\n");
         assert_eq!((account.cost, account.best_cost), (Some(1.5), Some(f64::INFINITY)));
@@ -223,7 +223,7 @@ mod tests {
 
     /// What a function of the kernel's decisions says of each reason.
     fn said(function: &str) -> Vec<&'static str> {
-        let kernel = include_str!("../../../openmosix/balance/decision.rs");
+        let kernel = include_str!("../../../openmosix/pure/balance/decision.rs");
         let (_, body) = kernel.split_once(function).unwrap();
         let (body, _) = body.split_once("\n    }\n").unwrap();
         body.lines().filter_map(|line| line.split('"').nth(1)).collect()

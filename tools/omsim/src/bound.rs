@@ -60,8 +60,8 @@ pub(crate) fn bound(jobs: &[Job], power: f64, fastest: f64) -> Bound {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::balance::random::Random;
     use crate::setup::{Churn, Setup, Strategy, Workload};
+    use pure::balance::random::Random;
 
     fn jobs(count: usize) -> Vec<Job> {
         let setup = Setup {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Jobs: what they need, and how far they are.
 
-use crate::balance::admission::Offer;
-use crate::balance::decision::Why;
-use crate::balance::random::Random;
 use crate::setup::{Setup, Workload};
-use crate::wire::id::NodeId;
+use pure::balance::admission::Offer;
+use pure::balance::decision::Why;
+use pure::balance::random::Random;
+use pure::wire::id::NodeId;
 
 /// Microseconds, the unit of time.
 pub(crate) type Time = u64;

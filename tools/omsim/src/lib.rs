@@ -17,31 +17,6 @@ mod svg;
 mod turnover;
 mod world;
 
-#[rustfmt::skip]
-#[path = "../../../openmosix"]
-#[allow(dead_code, unused_imports, missing_docs, clippy::all, reason = "code of the kernel, checked there")]
-mod pure {
-    pub(crate) mod balance;
-    pub(crate) mod limits;
-    pub(crate) mod wire;
-}
-
-#[rustfmt::skip]
-#[path = "../../../openmosix/cluster"]
-#[allow(dead_code, reason = "code of the kernel, checked there")]
-mod cluster {
-    pub(crate) mod map;
-}
-
-#[rustfmt::skip]
-#[path = "../../../openmosix/sys"]
-#[allow(dead_code, reason = "code of the kernel, checked there")]
-mod sys {
-    pub(crate) mod silence;
-}
-
-pub(crate) use pure::{balance, limits, wire};
-
 pub use curve::draw_curves;
 pub use links::{Flow, Links};
 pub use report::{Ages, Report};

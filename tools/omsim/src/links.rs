@@ -8,10 +8,9 @@ use std::ops::{Add, AddAssign, Mul};
 
 use serde::Serialize;
 
-use crate::cluster::map::MAX_NODES;
-use crate::limits::{BEAT_MS, PING_BEATS};
-use crate::sys::silence::{SILENCE_MS, probed_after_s};
-use crate::wire::Header;
+use pure::limits::{BEAT_MS, PING_BEATS};
+use pure::node_map::MAX_NODES;
+use pure::wire::Header;
 
 /// Headers of a packet: Ethernet, IPv4, TCP with its time stamps.
 const HEADERS: usize = 14 + 20 + 32;
@@ -124,7 +123,7 @@ impl Links {
 /// Seconds between two looks at a link, between two pings on it, and until it is probed.
 const BEAT: f64 = BEAT_MS as f64 / 1e3;
 const PING: f64 = BEAT * PING_BEATS as f64;
-const PROBE: f64 = probed_after_s(SILENCE_MS) as f64;
+const PROBE: f64 = pure::limits::SOCKET_IDLE_MS as f64 / 1e3;
 
 /// Probes that one end of a link sends in a second: one whenever silence has lasted for `PROBE` seconds more.
 ///

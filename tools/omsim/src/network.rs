@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Messages between nodes, and what they cost.
 
-use crate::balance::random::Random;
 use crate::job::{Time, unit};
 use crate::links::Flow;
-use crate::wire::{Full, Header, Put};
+use pure::balance::random::Random;
+use pure::wire::{Full, Header, Put};
 
 /// A payload in the making.
 #[derive(Default)]

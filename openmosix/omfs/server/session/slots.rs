@@ -7,11 +7,11 @@ use super::{
     POLL_MS, //
 };
 use crate::{
-    link::Connection,
-    omfs::replay::{
+    files::replay::{
         ReplaySlot,
         SlotVerdict, //
     },
+    link::Connection,
     sys::wait::sleep_ms,
     wire::files::FileReply, //
 };

@@ -4,33 +4,17 @@
 //! reply, and as lines of a configuration.
 
 #![no_main]
-#![allow(
-    dead_code,
-    unused_imports,
-    reason = "the kernel is what uses these modules"
-)]
 
 use libfuzzer_sys::fuzz_target;
 
-#[path = "../../../../openmosix"]
-mod pure {
-    pub(crate) mod syscall;
-    pub(crate) mod wire;
-}
-
-#[path = "../../../../openmosix/cluster"]
-mod cluster {
-    pub(crate) mod map;
-}
-
+#[allow(dead_code, reason = "the host tests use the rest")]
 #[path = "../../src/wire_tests/every.rs"]
 mod every;
 
 #[path = "../../src/wire_tests/file_input.rs"]
 mod file_input;
 
-use cluster::map::lines;
-use pure::{syscall, wire};
+use pure::{node_map::lines, syscall, wire};
 use wire::{hello::Hello, Header};
 
 /// Number and arguments of a call, and then the request that is to fit them.

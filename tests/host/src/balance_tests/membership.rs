@@ -10,7 +10,7 @@ use crate::{
         view::Member,
         Balancer,
     },
-    wire::{codec::Field, Put},
+    wire::codec::Field,
     wire_tests::every::Grow,
 };
 

@@ -19,27 +19,39 @@ pub(super) type Table = LeaseTable<BTrees>;
 pub(crate) struct BTrees;
 
 impl MapFamily for BTrees {
-    type Map<V: Copy + Eq + Hash> = BTreeMap<MapKey, V>;
+    type Map<V: Copy + Eq + Hash> = BTree<V>;
 }
 
-impl<V: Copy> OrderedMap<V> for BTreeMap<MapKey, V> {
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct BTree<V>(BTreeMap<MapKey, V>);
+
+impl<V> Default for BTree<V> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<V: Copy> OrderedMap<V> for BTree<V> {
     fn insert(&mut self, key: MapKey, value: V) -> Result<(), Full> {
         if FAIL_AFTER.replace(FAIL_AFTER.get().and_then(|left| left.checked_sub(1))) == Some(0) {
             return Err(Full);
         }
-        BTreeMap::insert(self, key, value);
+        self.0.insert(key, value);
         Ok(())
     }
 
     fn remove(&mut self, key: MapKey) -> Option<V> {
-        BTreeMap::remove(self, &key)
+        self.0.remove(&key)
     }
 
     fn get_mut(&mut self, key: MapKey) -> Option<&mut V> {
-        BTreeMap::get_mut(self, &key)
+        self.0.get_mut(&key)
     }
 
     fn lower_bound(&self, key: MapKey) -> Option<(MapKey, V)> {
-        self.range(key..).next().map(|(key, value)| (*key, *value))
+        self.0
+            .range(key..)
+            .next()
+            .map(|(key, value)| (*key, *value))
     }
 }

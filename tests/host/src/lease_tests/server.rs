@@ -10,11 +10,11 @@ use super::{
     },
 };
 use crate::{
+    files::replay::{ReplaySlot, SlotVerdict},
     lease::{
         table::{FileAccess, LeaseClaim},
         LeaseId, LeaseMode,
     },
-    omfs::replay::{ReplaySlot, SlotVerdict},
 };
 use std::mem::take;
 

@@ -7,7 +7,7 @@ use super::{
     forward::{request, same, Native},
     space::Space,
 };
-use crate::syscall::{marshal::Fallback, segments::MAX_SEGMENTS, BadAddress, Memory, UserMemory};
+use crate::syscall::{marshal::Fallback, segments::MAX_SEGMENTS, BadAddress, UserMemory};
 
 const PATH: u64 = 0x1000_0000;
 const TEXT: u64 = 0x2000_0000;

@@ -4,7 +4,7 @@
 use super::Image;
 use crate::error::{Error, Result};
 use crate::manifest::Countdown;
-use crate::wire::checkpoint::{CallResult, ForkRequest, RemoteCall};
+use pure::wire::checkpoint::{CallResult, ForkRequest, RemoteCall};
 
 const SECOND: u64 = 1_000_000_000;
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use super::Image;
 use crate::error::Result;
-use crate::wire::{Header, Kind};
+use pure::wire::{Header, Kind};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Bytes, Manifest, Name};
 use crate::error::{Error, Result};
-use crate::wire::checkpoint::MAX_LAYERS;
+use pure::wire::checkpoint::MAX_LAYERS;
 
 /// The size of a `struct sock_filter`, and the maximum number of them in a filter.
 const INSTRUCTION: usize = 8;

@@ -8,8 +8,8 @@ use std::collections::{HashMap, HashSet};
 
 use super::{Identity, IpcKind, Manifest, OpenKind, Parent, Process, Role};
 use crate::error::{Error, Result, refuse};
-use crate::wire::checkpoint::{MAX_QUEUED, QUEUED_INFO};
-use crate::wire::image::{SIGNALS, THREADS};
+use pure::wire::checkpoint::{MAX_QUEUED, QUEUED_INFO};
+use pure::wire::image::{SIGNALS, THREADS};
 
 /// The maximum number of processes in a job, including zombies.
 pub const MAX_PROCESSES: usize = 4096;

@@ -18,7 +18,7 @@ use super::kernel::{Events, Kernel, Watches};
 use super::usage::{DiskUsage, shares_disk};
 use crate::error::Result;
 use crate::signals;
-use crate::wire::recorder::RecorderEvent;
+use pure::wire::recorder::RecorderEvent;
 
 /// The time after which a task that has not asked again no longer counts as waiting.
 const WAIT_TIME: Duration = Duration::from_secs(10);

@@ -17,7 +17,7 @@ use xxhash_rust::xxh64::Xxh64;
 use super::entry::{Attributes, Stamp};
 use crate::error::{Context, Result};
 use crate::manifest::{Bytes, Name};
-use crate::wire::BULK;
+use pure::wire::BULK;
 
 const SECOND: i64 = 1_000_000_000;
 /// The maximum size of a list of extended attributes, and of a value.

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use super::DiskUsage;
 use crate::error::{Context, Error, Result, refuse};
-use crate::wire::codec::{Field, Reader};
-use crate::wire::recorder::{MAX_DATA, NO_DESCRIPTOR, RecorderCommand, RecorderEvent};
+use pure::wire::codec::{Field, Reader};
+use pure::wire::recorder::{MAX_DATA, NO_DESCRIPTOR, RecorderCommand, RecorderEvent};
 
 /// An open `/proc/PID/changes`.
 pub(super) struct Kernel(pub(super) File);

@@ -27,7 +27,7 @@ use crate::error::{Error, Result};
 use crate::manifest::RecordName;
 use crate::proc;
 use crate::signals::{self, Signals};
-use crate::wire::recorder::RecorderEvent;
+use pure::wire::recorder::RecorderEvent;
 
 /// The signal with which a restart asks whether the job is running.
 pub(super) const QUERY: Signal = Signal::SIGUSR1;

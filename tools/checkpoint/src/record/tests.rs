@@ -21,7 +21,7 @@ use super::tracker::Tracker;
 use super::{Conflict, RecordDirectory, Review};
 use crate::error::Result;
 use crate::manifest::{Manifest, Name, RecordName, Relocations};
-use crate::wire::recorder::{APPEND, RecorderCommand};
+use pure::wire::recorder::{APPEND, RecorderCommand};
 
 const ID: &str = "1234abcd";
 

@@ -28,9 +28,9 @@ use super::replay::Replay;
 use super::{OpenFile, Owed};
 use crate::error::{Context, Result, refuse};
 use crate::proc::FileId;
-use crate::wire::recorder::{APPEND, RecorderCommand};
 use directories::Directories;
 use names::Names;
+use pure::wire::recorder::{APPEND, RecorderCommand};
 use space::{MAX_LOG, Space};
 
 /// The size up to which a file is preserved at once, and is hashed for the seal.

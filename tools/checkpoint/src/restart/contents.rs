@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::manifest::File;
 use crate::record::{read_up_to, writeback};
 use crate::store::{Checkpoint, is_zero};
-use crate::wire::BULK;
+use pure::wire::BULK;
 
 /// The cause of a restart's failure if a file does not keep what the restart writes.
 pub(super) const CHANGED: &str = "another program has changed the file during the restart";

@@ -16,7 +16,7 @@ use crate::image::{Arg, Image, c_string, call, setting, words};
 use crate::manifest::{Mapping, Name, Placement, Process, Settings};
 use crate::proc::{self, Fields};
 use crate::store::Checkpoint;
-use crate::wire::image::{ImageEnd, ImageStart, Mm};
+use pure::wire::image::{ImageEnd, ImageStart, Mm};
 
 const MAP_DROPPABLE: i32 = 8;
 const MADV_GUARD_INSTALL: i32 = 102;

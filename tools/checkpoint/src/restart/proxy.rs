@@ -4,7 +4,7 @@
 use super::tree::set_next_id;
 use crate::error::Result;
 use crate::image::{Image, call};
-use crate::wire::checkpoint::ForkRequest;
+use pure::wire::checkpoint::ForkRequest;
 
 /// Calls `work` with a frozen child of `parent`, which has the first free id from `id` on. That id
 /// is free again afterwards.

@@ -19,7 +19,7 @@ use crate::manifest::{
 };
 use crate::proc;
 use crate::save::sandbox::{Collector, examine, identify};
-use crate::wire::checkpoint::{ConfineFiles, ConfineThread, ForkRequest};
+use pure::wire::checkpoint::{ConfineFiles, ConfineThread, ForkRequest};
 
 const RULE_PATH_BENEATH: u32 = 1;
 const RULE_NET_PORT: u32 = 2;

@@ -21,7 +21,7 @@ use crate::manifest::{
 };
 use crate::save::sockets::{PIECE, Remote, int_at};
 use crate::store::Checkpoint;
-use crate::wire::checkpoint::BecomePeer;
+use pure::wire::checkpoint::BecomePeer;
 
 /// The time for which closed connections can keep a port: `FIN_WAIT2` and then `TIME_WAIT`.
 const LINGER_TIME: Duration = Duration::from_secs(130);

@@ -6,9 +6,9 @@ use super::tree::set_next_id;
 use crate::error::{Context, Result};
 use crate::image::{Arg, Image, call, unexpected, words};
 use crate::manifest::{Bytes, Done, Process, Progress, Restart, Scheduling, Thread};
-use crate::wire::checkpoint::{CallProgress, HeadRequest, HomeState, RestartRecord, SharedSignals};
-use crate::wire::image::{self, SIGNALS, Signals, TaskRecord};
-use crate::wire::{Kind, Records, Table};
+use pure::wire::checkpoint::{CallProgress, HeadRequest, HomeState, RestartRecord, SharedSignals};
+use pure::wire::image::{self, SIGNALS, Signals, TaskRecord};
+use pure::wire::{Kind, Records, Table};
 
 const IOPRIO_WHO_PROCESS: i32 = 1;
 

@@ -10,7 +10,7 @@ use super::sockets;
 use crate::error::{Context, Result, refuse};
 use crate::image::{Arg, Image, call, words};
 use crate::manifest::{Identity, Parent, Process};
-use crate::wire::checkpoint::{ForkLeader, ForkRequest};
+use pure::wire::checkpoint::{ForkLeader, ForkRequest};
 
 /// The size of a `siginfo_t`.
 const INFO_SIZE: usize = 128;

@@ -24,9 +24,9 @@ use crate::manifest::{Content, File, Name, Role};
 use crate::proc::{self, FileId, MapsEntry};
 use crate::record::{is_silly_renamed, read_up_to, writeback};
 use crate::store::{ContentWriter, Writer};
-use crate::wire::checkpoint::{BackingData, BackingRequest};
-use crate::wire::pages::FetchShared;
-use crate::wire::{BULK, Kind};
+use pure::wire::checkpoint::{BackingData, BackingRequest};
+use pure::wire::pages::FetchShared;
+use pure::wire::{BULK, Kind};
 
 /// The size up to which an input or output file is copied, so that a restart can compare all of it,
 /// and can create it again.

@@ -15,8 +15,8 @@ use crate::image::Image;
 use crate::manifest::{Inheritance, Parent, Process};
 use crate::proc;
 use crate::store::{ContentWriter, Writer};
-use crate::wire::life::MemoryRequest;
-use crate::wire::{self, BULK};
+use pure::wire::life::MemoryRequest;
+use pure::wire::{self, BULK};
 
 /// The number of pages from which the shared part of two processes is estimated.
 const SAMPLES: u64 = 64;

@@ -10,9 +10,9 @@ use crate::error::{Result, refuse};
 use crate::image::{Arg, Image, call, countdown, unexpected, word_at};
 use crate::manifest::{Action, Bytes, Layout, Placement, Process, Settings, Timer};
 use crate::proc::{self, Fields, Stat};
-use crate::wire::Kind;
-use crate::wire::checkpoint::{HeadRequest, SharedSignals};
-use crate::wire::image::{ActionRecord, Guards, Mm, Signals};
+use pure::wire::Kind;
+use pure::wire::checkpoint::{HeadRequest, SharedSignals};
+use pure::wire::image::{ActionRecord, Guards, Mm, Signals};
 
 /// The mappings that each kernel provides.
 const SPECIAL: [&str; 6] =

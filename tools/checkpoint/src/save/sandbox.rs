@@ -17,8 +17,8 @@ use crate::manifest::{
     Target, ThreadSandbox,
 };
 use crate::proc::{self, Mount};
-use crate::wire::Kind;
-use crate::wire::checkpoint::{
+use pure::wire::Kind;
+use pure::wire::checkpoint::{
     FilterProgram, LayerEnd, LayerRequest, LayerRule, ProgramRequest, SandboxOwner, SandboxRequest,
     SandboxState,
 };

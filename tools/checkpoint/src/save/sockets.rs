@@ -19,7 +19,7 @@ use crate::error::{Context, Error, Result, refuse};
 use crate::image::words;
 use crate::manifest::{Binding, Manifest, OpenKind, PairEnd, Socket, ip_address};
 use crate::store::Writer;
-use crate::wire::checkpoint::HiddenState;
+use pure::wire::checkpoint::HiddenState;
 
 pub(crate) use inet::open_tcp_sockets;
 pub(crate) use remote::{PIECE, Remote, int_at};

@@ -4,8 +4,8 @@
 use crate::error::{Result, refuse};
 use crate::image::{Arg, Image, call, word_at};
 use crate::manifest::{Bytes, Done, ExtendedState, Progress, Restart, Scheduling, Thread};
-use crate::wire::checkpoint::{CallProgress, HomeState, QueuedSignals, RestartRecord};
-use crate::wire::image;
+use pure::wire::checkpoint::{CallProgress, HomeState, QueuedSignals, RestartRecord};
+use pure::wire::image;
 
 /// The kernel's codes for a call that must be restarted, and the one for `restart_syscall()`.
 const RESTART_CODES: std::ops::RangeInclusive<i64> = -516..=-512;

@@ -18,7 +18,7 @@ use crate::image::{Image, KeepAlive};
 use crate::manifest::{Identity, MAX_PROCESSES, Parent, Zombie};
 use crate::proc::{self, Fields, Stat};
 use crate::restart::{INIT_NAME, PARENT_NAME};
-use crate::wire::checkpoint::Frozen;
+use pure::wire::checkpoint::Frozen;
 
 /// The time that a process may take to freeze, unless it is migrating.
 const FREEZE_TIME: Duration = Duration::from_secs(20);

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use super::{CRASH, Event, SAMPLE, World, id, index};
-use crate::balance::random::Random;
-use crate::balance::vector::Status;
 use crate::job::{SECOND, Time, speed, unit};
 use crate::machine::{Machine, Presence};
 use crate::network::Payload;
 use crate::setup::{Setup, Strategy};
 use crate::turnover::{Times, Turnover};
+use pure::balance::random::Random;
+use pure::balance::vector::Status;
 
 /// Microseconds for which it is watched who knows, when all jobs have ended.
 const WATCHED: Time = 60 * SECOND;

@@ -12,7 +12,7 @@ use crate::proc::{self, MapsEntry};
 use crate::save::tree::Job;
 use crate::save::{Attempt, files};
 use crate::store::Writer;
-use crate::wire::checkpoint::BackingData;
+use pure::wire::checkpoint::BackingData;
 
 /// Returns the id of the segment that a mapping attaches.
 pub(in crate::save) fn segment_id(entry: &MapsEntry) -> Option<u32> {

@@ -7,7 +7,7 @@ use super::Seen;
 use crate::error::{Result, refuse};
 use crate::manifest::{Bytes, SocketOption};
 use crate::store::is_zero;
-use crate::wire::checkpoint::HiddenState;
+use pure::wire::checkpoint::HiddenState;
 
 const SO_RCVMARK: i32 = 75;
 const SO_PASSPIDFD: i32 = 76;

@@ -7,8 +7,8 @@ use libc::{IPPROTO_TCP, SO_BUF_LOCK, SO_PEEK_OFF, SO_RCVBUF, SO_RCVLOWAT, SOL_SO
 
 use crate::error::{Error, Result, refuse};
 use crate::image::{Arg, Image, call, word_at};
-use crate::wire::Kind;
-use crate::wire::checkpoint::{HiddenState, MAX_BUFFER, SocketRequest};
+use pure::wire::Kind;
+use pure::wire::checkpoint::{HiddenState, MAX_BUFFER, SocketRequest};
 
 /// The size of the largest address and option.
 const ROOM: usize = 160;

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The placement of a program when it starts, and has next to no memory to move.
+//!
+//! Such programs may end within a second, before any load average reflects them. So the home node
+//! counts them itself: each takes a *slot* on its node at `execve()`, and frees it when it exits or
+//! stops computing.
+
+use core::ops::DerefMut;
+
+use super::{
+    admission::Offer,
+    decision::{
+        Decision,
+        ProcessView,
+        Why, //
+    },
+    load::metric::PROCESS,
+    view::Member,
+    Balancer, //
+};
+use crate::wire::id::NodeId;
+
+/// The slots that this node's programs have on another node.
+#[derive(Clone, Copy, Debug)]
+pub struct ExecSlots {
+    taken: u16,
+    /// The highest number that was taken in this period, and in the one before.
+    peaks: [u16; 2],
+}
+
+impl ExecSlots {
+    /// No slot is taken.
+    pub const NONE: Self = Self {
+        taken: 0,
+        peaks: [0; 2],
+    };
+
+    fn take(&mut self) {
+        self.taken = self.taken.saturating_add(1);
+        self.peaks[0] = self.peaks[0].max(self.taken);
+    }
+
+    /// Begins a period.
+    pub(super) fn tick(&mut self) {
+        self.peaks = [self.taken, self.peaks[0]];
+    }
+
+    /// Corrects the load that a node has reported, of which `guests` is that of its guests: the
+    /// programs that had a slot at that time are replaced by those that have one now.
+    pub(super) fn correct(&self, running: u32, guests: u32) -> u32 {
+        let reported = guests.min(u32::from(self.peaks[0].max(self.peaks[1])) * PROCESS);
+        running
+            .saturating_sub(reported)
+            .saturating_add(u32::from(self.taken) * PROCESS)
+    }
+}
+
+impl<S: DerefMut<Target = [Member]>> Balancer<S> {
+    /// Decides for a process at its `execve()`, while `runnable` tasks other than its parent want
+    /// this node's processors. The process takes a slot on the node of the decision, or else here.
+    ///
+    /// The caller moves the process with the returned offer, and later calls [`Self::free_slot`].
+    pub fn choose_at_exec(
+        &mut self,
+        now_ms: u64,
+        process: &ProcessView<'_>,
+        runnable: u32,
+    ) -> (Decision, Option<Offer>) {
+        self.own.slots = self.own.slots.saturating_add(1);
+        if runnable <= self.own.processors.count().into() {
+            return (Decision::stay(Why::Best), None);
+        }
+        let slots = self.own.slots;
+        // Short programs take no slot, and the average is behind. But a task may be runnable only
+        // for a moment, as is likely for all of them on an idle node.
+        if self.own.has_been_busy() {
+            let own = (runnable - 1).saturating_sub(self.own.present().into());
+            self.own.slots = slots.max(u16::try_from(own).unwrap_or(u16::MAX));
+        }
+        let decision = if self.own.is_crowded() {
+            let survey = self.survey(now_ms).without_margin();
+            self.decide(now_ms, &survey, process)
+        } else {
+            Decision::stay(Why::Best)
+        };
+        self.own.slots = slots;
+        let Some(slot) = decision.to.and_then(|to| self.view.get_mut(to)) else {
+            return (
+                Decision {
+                    to: None,
+                    ..decision
+                },
+                None,
+            );
+        };
+        let offer = Offer {
+            // A guest whose slot is free again may not have left that node yet.
+            believed: slot.place(now_ms, 0).running.saturating_add(PROCESS),
+            share: PROCESS,
+            resident: 0,
+            ordered: false,
+        };
+        // The slot stands for the load.
+        slot.promise(now_ms, 0, 0);
+        slot.exec_slots.take();
+        self.own.slots = self.own.slots.saturating_sub(1);
+        self.own
+            .begin(&offer.as_move(super::local_node::MoveKind::Out));
+        (decision, Some(offer))
+    }
+
+    /// Frees a slot on `node`, and with it the room for one more guest in this period.
+    pub fn free_slot(&mut self, node: NodeId) {
+        if node == self.own.node {
+            self.own.slots = self.own.slots.saturating_sub(1);
+        } else if let Some(slot) = self.view.get_mut(node) {
+            slot.exec_slots.taken = slot.exec_slots.taken.saturating_sub(1);
+            slot.sent = slot.sent.saturating_sub(1);
+        }
+    }
+}

@@ -1,0 +1,574 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Where processes should run.
+
+use core::{
+    cmp::Reverse,
+    ops::DerefMut, //
+};
+
+use super::{
+    admission, //
+    cost::{
+        travel,
+        Cost,
+        Demand,
+        NodeLoad,
+        Scale,
+        MAX_DELAY, //
+    },
+    decision::{
+        Candidate,
+        Decision,
+        ProcessView,
+        Why, //
+    },
+    in_flight::Promise,
+    rules::{
+        JobKind,
+        Running,
+        Scope, //
+    },
+    top_n::Best,
+    vector::{
+        Fit,
+        Platform,
+        Standing,
+        Status,
+        Vector, //
+    },
+    view::Member,
+    Balancer,
+    PERIOD_MS, //
+};
+use crate::wire::id::NodeId;
+
+/// Milliseconds of CPU time that a process has used before it moves by itself. Among sixteen processes that takes
+/// sixteen times as long, so it must not be much.
+pub const YOUNG_MS: u64 = 100;
+
+/// The least and the most milliseconds that a process stays where it is; in between, a quarter of its life. So the
+/// moves of a process grow only with the logarithm of its age.
+const SETTLED_MS: (u64, u64) = (1_000, 30_000);
+
+/// Milliseconds after which what is known of a node is too old to send a process there.
+const FRESH_MS: u64 = 10_000;
+
+/// Milliseconds for which a node that refused a process is left alone; from the fifth time in a row on it is twice as
+/// long each time, so often at most. The process is left alone for as long, and would ask the same node for ever.
+const SPARED_MS: u64 = 2_000;
+const PATIENT: u8 = 4;
+const DOUBLED: u8 = 3;
+
+/// Milliseconds after which another refusal has nothing to do with the one before.
+const AGAIN_MS: u64 = 10_000;
+
+/// Hundredths of processes that another node may have more than it says; and more of them for each second since it
+/// said so.
+const DOUBT: u64 = 30;
+const DOUBT_PER_SECOND: u64 = 10;
+
+/// How many nodes are looked at closely.
+const SHORT: usize = 16;
+
+/// The most processes that are sent away in one period for balance, even if all of them are small.
+pub const MOVES: usize = 16;
+
+impl Member {
+    /// The node as a place to run: what it said, what it was sent since then, and some doubt.
+    pub(super) fn place(&self, now_ms: u64, doubt: u64) -> NodeLoad {
+        let promised = self.promised();
+        let mut memory = self.vector.memory;
+        memory.free = memory.free.saturating_sub(promised.bytes);
+        let doubt = match doubt {
+            0 => 0,
+            doubt => doubt + DOUBT_PER_SECOND * self.age_ms(now_ms) / 1_000,
+        };
+        let running = self
+            .exec_slots
+            .correct(self.vector.running, self.vector.running_guests);
+        let running = u64::from(running)
+            .saturating_add(promised.running.into())
+            .saturating_add(doubt);
+        NodeLoad {
+            processors: self.vector.processors,
+            running: u32::try_from(running).unwrap_or(u32::MAX),
+            memory,
+        }
+    }
+
+    /// Returns the processes that were sent to the node and that it has not told of yet.
+    fn promised(&self) -> Promise {
+        self.promises.open(self.born_ms)
+    }
+
+    /// Remembers that a process was sent to this node.
+    pub(super) fn promise(&mut self, now_ms: u64, running: u32, bytes: u64) {
+        self.promises.add(self.born_ms, now_ms, running, bytes);
+        self.sent = self.sent.saturating_add(1);
+    }
+
+    /// Whether its limits keep a process out, by what it said and was sent since then. It looks at them again itself.
+    fn keeps_out(&self, share: u32) -> bool {
+        let Vector {
+            processors,
+            running,
+            running_guests,
+            guests,
+            limits,
+            ..
+        } = self.vector;
+        let promised = self.promised();
+        let with = Running {
+            local: running.saturating_sub(running_guests),
+            guests: running_guests
+                .saturating_add(promised.running)
+                .saturating_add(share),
+        };
+        limits.keep_out(processors, guests.saturating_add(promised.guests), with)
+    }
+
+    /// It has refused a process, and is left alone.
+    pub(super) fn spare(&mut self, now_ms: u64) {
+        // Several that were sent at once are refused once.
+        if now_ms >= self.spared_ms {
+            let again = now_ms - self.spared_ms < AGAIN_MS;
+            self.refusals = if again {
+                self.refusals.saturating_add(1)
+            } else {
+                1
+            };
+        }
+        let doubled = self.refusals.saturating_sub(PATIENT).min(DOUBLED);
+        self.spared_ms = now_ms.saturating_add(SPARED_MS << doubled);
+    }
+
+    /// Whether processes may be sent there from such a node.
+    fn is_open(&self, now_ms: u64, from: Platform) -> bool {
+        self.standing == Standing::Alive
+            && from.fit(self.vector.platform) == Fit::Yes
+            && self.missed == 0
+            && self.age_ms(now_ms) <= FRESH_MS
+            && now_ms >= self.spared_ms
+            && admission::takes(self.vector.processors, self.sent)
+            && !self.vector.status.has(Status::BLOCK)
+            && !self.vector.status.has(Status::QUIET)
+    }
+}
+
+/// How its owner keeps a process where it is, if so.
+fn held(process: &ProcessView<'_>) -> Option<Why> {
+    if process.rules.locked {
+        Some(Why::Locked)
+    } else if process.rules.ordered {
+        Some(Why::Ordered)
+    } else {
+        None
+    }
+}
+
+/// The knowledge with which all decisions of one period are made.
+pub(super) struct Survey {
+    /// How many nodes there are.
+    nodes: usize,
+    /// The nodes where one more process costs least.
+    short: Best<Reverse<(Cost, u64)>, NodeId, SHORT>,
+    /// Another node must be clearly better, so that a process does not move back and forth.
+    has_margin: bool,
+}
+
+impl Survey {
+    /// Adapts the survey to a program that starts, and is placed only once.
+    pub(super) fn without_margin(self) -> Self {
+        Self {
+            has_margin: false,
+            ..self
+        }
+    }
+
+    fn doubt(&self) -> u64 {
+        if self.has_margin {
+            DOUBT
+        } else {
+            0
+        }
+    }
+
+    fn is_better(&self, other: Cost, here: Cost) -> bool {
+        other.and_an_eighth() < here || !self.has_margin && other < here
+    }
+}
+
+/// The cost of a process on a node to which it may go.
+#[derive(Clone, Copy)]
+struct Bid {
+    node: NodeId,
+    cost: Cost,
+    /// The process would lose more than [`MAX_DELAY`] there.
+    is_costly: bool,
+}
+
+impl<S: DerefMut<Target = [Member]>> Balancer<S> {
+    /// Looks at all nodes.
+    pub(super) fn survey(&mut self, now_ms: u64) -> Survey {
+        let others = self.view.slots().iter();
+        let nodes = 1 + others.filter(|slot| !slot.standing.is_down()).count();
+        let scale = Scale::new(nodes, self.own.place().load(&Demand::PLAIN));
+        let mut short = Best::new();
+        for slot in self.view.slots() {
+            if slot.is_open(now_ms, self.own.platform) {
+                let cost = scale.cost(&slot.place(now_ms, DOUBT), &Demand::PLAIN);
+                short.offer(Reverse((cost, self.random.next())), slot.vector.node);
+            }
+        }
+        Survey {
+            nodes,
+            short,
+            has_margin: true,
+        }
+    }
+
+    /// Decides for processes whose home is this node, and says how many shall move.
+    ///
+    /// The caller moves those whose decision names a node, with an [offer](Self::offer) to it, and tells by
+    /// [`Self::moved`] or [`Self::refused`] how it went. Each move counts at once for those that are decided later.
+    pub fn choose(&mut self, now_ms: u64, candidates: &mut [Candidate<'_>]) -> usize {
+        let here = candidates.iter().map(|candidate| &candidate.process);
+        let here = here.filter(|process| process.at == self.own.node);
+        let wanted = here.fold(0_u32, |sum, it| sum.saturating_add(it.usage.share / 10));
+        self.own.know(wanted);
+        let survey = self.survey(now_ms);
+        for candidate in candidates.iter_mut() {
+            candidate.sent = false;
+            candidate.decision = self.decide(now_ms, &survey, &candidate.process);
+            if candidate.decision.why != Why::Balance {
+                self.send(now_ms, candidate);
+            }
+        }
+        self.usher(now_ms, &survey, candidates);
+
+        // The one that gains most goes first; what it changes is seen by the next one. No more go than the link
+        // carries in a period.
+        let mut travelling_ms = 0;
+        for _ in 0..MOVES {
+            if travelling_ms >= PERIOD_MS {
+                break;
+            }
+            let first = candidates
+                .iter_mut()
+                .filter(|candidate| candidate.is_waiting())
+                .max_by_key(|candidate| candidate.decision.gain());
+            let Some(first) = first else {
+                break;
+            };
+            first.decision = self.decide(now_ms, &survey, &first.process);
+            if first.decision.why == Why::Nowhere {
+                // There was a node for it, which takes no more in this period.
+                first.decision.why = Why::Later;
+            }
+            self.send(now_ms, first);
+            if let Some(to) = first.decision.to {
+                travelling_ms = self
+                    .travelling_ms(&first.process, to)
+                    .saturating_add(travelling_ms);
+            }
+        }
+        for candidate in candidates.iter_mut().filter(|it| it.is_waiting()) {
+            candidate.decision.to = None;
+            candidate.decision.why = Why::Later;
+        }
+        candidates.iter().filter(|candidate| candidate.sent).count()
+    }
+
+    /// Counts a process where it goes, if it goes.
+    pub(super) fn send(&mut self, now_ms: u64, candidate: &mut Candidate<'_>) {
+        if let Some(to) = candidate.decision.to {
+            self.commit(now_ms, &candidate.process, to);
+            candidate.sent = true;
+        }
+    }
+
+    /// Decides for one process alone, as `migrate PID balance` asks.
+    pub fn choose_one(&mut self, now_ms: u64, process: &ProcessView<'_>) -> Decision {
+        let survey = self.survey(now_ms);
+        let decision = self.decide(now_ms, &survey, process);
+        if let Some(to) = decision.to {
+            self.commit(now_ms, process, to);
+        }
+        decision
+    }
+
+    /// Returns the decision for a process that does not depend on costs, if there is one.
+    fn without_cost(&self, process: &ProcessView<'_>) -> Option<Decision> {
+        let away = process.at != self.own.node;
+        let comes_home = |why| Decision {
+            to: Some(self.own.node),
+            ..Decision::stay(why)
+        };
+        if away && self.own.bring {
+            return Some(comes_home(Why::Bring));
+        }
+        // A stopped process does not hear that the node where it is wants it to leave.
+        let expelled = process.rules.stays
+            && self
+                .view
+                .get(process.at)
+                .is_some_and(|slot| slot.vector.status.has(Status::EXPEL));
+        let urgent = process.pushed.or(expelled.then_some(Why::Expel));
+        if process.rules.stays && !(away && urgent.is_some()) {
+            return Some(Decision::stay(Why::Cannot));
+        }
+        let kept = match urgent {
+            None => self.forbidden(process).or(self.unripe(process)),
+            Some(Why::Expel) => None,
+            Some(_) => held(process),
+        };
+        if let Some(why) = kept {
+            return Some(Decision::stay(why));
+        }
+        // If it got a stay reason where it is, home takes it back all the same.
+        urgent.filter(|_| process.rules.stays).map(comes_home)
+    }
+
+    /// Returns the best decision for one process.
+    pub(super) fn decide(
+        &mut self,
+        now_ms: u64,
+        survey: &Survey,
+        process: &ProcessView<'_>,
+    ) -> Decision {
+        if let Some(decision) = self.without_cost(process) {
+            return decision;
+        }
+        let away = process.at != self.own.node;
+        let urgent = process.pushed;
+        let there = self.here(now_ms, process);
+        let load = match &there {
+            Some((place, demand)) => place.load(demand),
+            None => self.own.place().load(&Demand::PLAIN),
+        };
+        let scale = Scale::new(survey.nodes, load);
+        let here = there.map(|(place, demand)| scale.cost(&place, &demand));
+        // Next to its data, a process may gain although its deputy is busy.
+        let has_data = |node| self.saves(process, node) > MAX_DELAY;
+        let (is_with_data, data_node) = (
+            has_data(process.at),
+            process.usage.data_node.filter(|it| has_data(*it)),
+        );
+        if process.loses && !is_with_data && urgent.is_none() && process.rules.kind != JobKind::Cpu
+        {
+            let to = self
+                .bid_home(scale, process)
+                .filter(|_| away)
+                .map(|bid| bid.node);
+            return Decision {
+                to,
+                ..Decision::stay(Why::Loss)
+            };
+        }
+        let best = self.best_other(now_ms, survey, scale, process);
+        let mut decision = Decision {
+            to: None,
+            why: Why::Best,
+            here,
+            best: best.as_ref().map(|bid| (bid.node, bid.cost)),
+        };
+        match (urgent, best, here) {
+            (Some(why), Some(best), _) => {
+                decision.to = Some(best.node);
+                decision.why = why;
+            }
+            (Some(why), None, _) if away => {
+                decision.to = Some(self.own.node);
+                decision.why = why;
+            }
+            (None, _, None) => decision.why = Why::Unknown,
+            (_, None, _) => decision.why = Why::Nowhere,
+            (None, Some(best), Some(here)) if best.is_costly && best.cost < here => {
+                decision.why = Why::Costly;
+            }
+            (None, Some(best), Some(here)) if survey.is_better(best.cost, here) => {
+                decision.to = Some(best.node);
+                decision.why = if decision.to == data_node {
+                    Why::Data
+                } else {
+                    Why::Balance
+                };
+            }
+            (None, Some(best), Some(here)) if best.cost < here => decision.why = Why::Little,
+            _ => (),
+        }
+        decision
+    }
+
+    /// Returns by whose will a process does not move by itself.
+    pub(super) fn forbidden(&self, process: &ProcessView<'_>) -> Option<Why> {
+        let own = self.own.status;
+        let at_home = process.at == self.own.node;
+        let there = self
+            .view
+            .get(process.at)
+            .map_or(own, |slot| slot.vector.status);
+        let stay = at_home && own.has(Status::LSTAY) || there.has(Status::STAY);
+        held(process).or(stay.then_some(Why::Stay))
+    }
+
+    /// Why it is too early to move a process for balance.
+    fn unripe(&self, process: &ProcessView<'_>) -> Option<Why> {
+        let settled = (process.age_ms / 4).clamp(SETTLED_MS.0, SETTLED_MS.1);
+        if process.cpu_ms < YOUNG_MS {
+            Some(Why::Young)
+        } else if process.settled_ms < settled {
+            Some(Why::Settling)
+        } else {
+            None
+        }
+    }
+
+    /// Where a process runs, and what it uses and loses there; if that is known.
+    fn here(&self, now_ms: u64, process: &ProcessView<'_>) -> Option<(NodeLoad, Demand)> {
+        let mut demand = Demand {
+            share: process.usage.share / 10,
+            resident: process.resident,
+            delay: self.fetches(process, process.at),
+        };
+        let mut place = self.own.place();
+        if process.at != self.own.node {
+            let slot = self.view.get(process.at)?;
+            if slot.age_ms(now_ms) > FRESH_MS {
+                return None;
+            }
+            place = slot.place(now_ms, 0);
+            demand.delay = demand.delay.saturating_add(self.talks(process, slot.path));
+        }
+        // It is part of what was measured there.
+        place.running = place.running.saturating_sub(demand.share);
+        place.memory.free = place
+            .memory
+            .free
+            .saturating_add(demand.resident)
+            .min(place.memory.total);
+        Some((place, demand))
+    }
+
+    /// The best node of all but the one where a process runs; of several that are nearly as good any one, so that not
+    /// all nodes choose the same.
+    fn best_other(
+        &mut self,
+        now_ms: u64,
+        survey: &Survey,
+        scale: Scale,
+        process: &ProcessView<'_>,
+    ) -> Option<Bid> {
+        let mut bids = Best::<Reverse<(bool, Cost)>, Bid, SHORT>::new();
+        let mut take = |bid: Option<Bid>| {
+            if let Some(bid) = bid {
+                bids.offer(Reverse((bid.is_costly, bid.cost)), bid);
+            }
+            bid.is_some()
+        };
+        if process.at != self.own.node {
+            take(self.bid_home(scale, process));
+        }
+        if process.rules.kind != JobKind::Io {
+            let short = survey.short.iter().filter_map(|node| self.view.get(node));
+            let mut found = false;
+            for slot in short {
+                found |= take(self.bid(now_ms, survey, scale, process, slot));
+            }
+            let data = process.usage.data_node.filter(|node| {
+                process.usage.data_bytes > 0 && survey.short.iter().all(|other| other != *node)
+            });
+            let data = data.and_then(|node| self.view.get(node));
+            if let Some(slot) = data.filter(|slot| slot.is_open(now_ms, self.own.platform)) {
+                take(self.bid(now_ms, survey, scale, process, slot));
+            }
+            // Those that it may go to, or that have room for it, need not be the best ones for others.
+            if !found {
+                for slot in self.view.slots() {
+                    if slot.is_open(now_ms, self.own.platform) {
+                        take(self.bid(now_ms, survey, scale, process, slot));
+                    }
+                }
+            }
+        }
+        let least = bids.iter().next()?;
+        let good =
+            |bid: &Bid| bid.is_costly == least.is_costly && bid.cost <= least.cost.and_an_eighth();
+        self.random.pick(bids.iter().filter(good))
+    }
+
+    /// Returns the cost of a process on another node, if it may go there.
+    fn bid(
+        &self,
+        now_ms: u64,
+        survey: &Survey,
+        scale: Scale,
+        process: &ProcessView<'_>,
+        slot: &Member,
+    ) -> Option<Bid> {
+        let node = slot.vector.node;
+        let place = slot.place(now_ms, survey.doubt());
+        let (home, target) = (&self.own.platform.isa, &slot.vector.platform.isa);
+        let allowed = process.rules.mask.is_none_or(|mask| mask.allows(node))
+            && process.rules.needs.allows(home, node.get(), target);
+        let share = process.usage.share / 10;
+        let full = !admission::takes(slot.vector.processors, slot.sent) || slot.keeps_out(share);
+        if node == process.at || !allowed || full || !place.memory.has_room(process.resident) {
+            return None;
+        }
+        let travelling = travel(self.travelling_ms(process, node), process.expected_ms);
+        let talking = self.talks(process, slot.path);
+        let delay = travelling.saturating_add(talking);
+        // A guess from the age is only the median, and the long runs repay the moves of many others.
+        let at_stake = if process.has_history {
+            delay
+        } else {
+            talking.saturating_add(travelling / 4)
+        };
+        let demand = Demand {
+            share,
+            resident: process.resident,
+            delay: delay.saturating_add(self.fetches(process, node)),
+        };
+        let cost = scale.cost(&place, &demand);
+        Some(Bid {
+            node,
+            cost,
+            is_costly: at_stake.saturating_sub(self.saves(process, node)) > MAX_DELAY
+                && process.pushed.is_none(),
+        })
+    }
+
+    /// Returns the cost at home of a process that is away.
+    fn bid_home(&self, scale: Scale, process: &ProcessView<'_>) -> Option<Bid> {
+        let mut place = self.own.place();
+        let share = process.usage.share / 10;
+        let expected = self.own.expected();
+        let with = Running {
+            local: expected.local.saturating_add(share),
+            ..expected
+        };
+        let limits = self.own.limits;
+        let full = limits.exceeded(self.own.processors, with, Scope::Local);
+        if full || !place.memory.has_room(process.resident) {
+            return None;
+        }
+        place.running = place.running.saturating_add(DOUBT as u32);
+        let demand = Demand {
+            share,
+            resident: process.resident,
+            delay: travel(
+                self.travelling_ms(process, self.own.node),
+                process.expected_ms,
+            )
+            .saturating_add(self.fetches(process, self.own.node)),
+        };
+        let cost = scale.cost(&place, &demand);
+        Some(Bid {
+            node: self.own.node,
+            cost,
+            is_costly: false,
+        })
+    }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The moves that were decided, from the offer to the target until they are over.
+
+use core::ops::DerefMut;
+
+use super::{
+    admission::Offer,
+    decision::ProcessView,
+    local_node::{
+        Move,
+        MoveKind, //
+    },
+    view::Member,
+    Balancer, //
+};
+use crate::wire::id::NodeId;
+
+impl<S: DerefMut<Target = [Member]>> Balancer<S> {
+    /// Counts a move that was decided.
+    pub(super) fn commit(&mut self, now_ms: u64, process: &ProcessView<'_>, to: NodeId) {
+        let share = process.usage.share / 10;
+        if let Some(slot) = self.view.get_mut(to) {
+            slot.promise(now_ms, share, process.resident);
+        } else {
+            self.own.begin(&Move {
+                way: MoveKind::Back,
+                share,
+                resident: process.resident,
+            });
+        }
+        if process.at == self.own.node {
+            self.own.begin(&Move {
+                way: MoveKind::Out,
+                share,
+                resident: process.resident,
+            });
+        }
+    }
+
+    /// The offer to a node of a process that was sent there by [`Self::choose`].
+    pub fn offer(&self, now_ms: u64, process: &ProcessView<'_>, to: NodeId) -> Offer {
+        let share = process.usage.share / 10;
+        let running = self
+            .view
+            .get(to)
+            .map_or(0, |slot| slot.place(now_ms, 0).running);
+        Offer {
+            believed: running.saturating_sub(share),
+            share,
+            resident: process.resident,
+            ordered: false,
+        }
+    }
+
+    /// A process that was offered has moved.
+    pub fn moved(&mut self, from: NodeId, to: NodeId, offer: &Offer) {
+        if let Some(slot) = self.view.get_mut(to) {
+            slot.refusals = 0;
+        }
+        if from == self.own.node {
+            self.own.finish(&offer.as_move(MoveKind::Out));
+        }
+        if to == self.own.node {
+            self.own.finish(&offer.as_move(MoveKind::Back));
+        }
+    }
+
+    /// A process that was offered could not move, because of where it should go.
+    pub fn refused(&mut self, now_ms: u64, from: NodeId, to: NodeId, offer: &Offer) {
+        if let Some(slot) = self.view.get_mut(to) {
+            slot.spare(now_ms);
+        }
+        self.withdrawn(from, to, offer);
+    }
+
+    /// A process that was offered does not move after all.
+    pub fn withdrawn(&mut self, from: NodeId, to: NodeId, offer: &Offer) {
+        if let Some(slot) = self.view.get_mut(to) {
+            slot.promises.take_back(offer.share, offer.resident);
+        }
+        if from == self.own.node {
+            self.own.cancel(&offer.as_move(MoveKind::Out));
+        }
+        if to == self.own.node {
+            self.own.cancel(&offer.as_move(MoveKind::Back));
+        }
+    }
+}

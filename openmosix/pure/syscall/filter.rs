@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The relation between the calls of a program, which its seccomp filters see, and the calls that
+//! its guest forwards.
+//!
+//! Most forwarded calls are the program's own. The others are [auxiliary](is_auxiliary), or they
+//! [implement](implements) or [undo](undo_of) a call that the filters have allowed.
+
+use super::{
+    clone::CloneArgs,
+    route::{
+        REALTIME_COARSE,
+        SECOND, //
+    },
+    Args,
+    COUNT, //
+};
+use crate::wire::seccomp::CALL_WORDS;
+
+const READ: u32 = 0;
+const WRITE: u32 = 1;
+const CLOSE: u32 = 3;
+const LSEEK: u32 = 8;
+const MMAP: u32 = 9;
+const MPROTECT: u32 = 10;
+const MUNMAP: u32 = 11;
+const BRK: u32 = 12;
+const PREAD64: u32 = 17;
+const PWRITE64: u32 = 18;
+const MREMAP: u32 = 25;
+const MSYNC: u32 = 26;
+const CLONE: u32 = super::CLONE as u32;
+const FORK: u32 = 57;
+const VFORK: u32 = 58;
+const GETTIMEOFDAY: u32 = 96;
+const GETTID: u32 = 186;
+const CLOCK_GETTIME: u32 = 228;
+const CLOCK_GETRES: u32 = 229;
+const OPENAT: u32 = 257;
+const CLONE3: u32 = 435;
+
+const MS_ASYNC: u64 = 1;
+const MAP_POPULATE: u64 = 0x8000;
+const MREMAP_MAYMOVE: u64 = 1;
+const MREMAP_FIXED: u64 = 2;
+
+const _: () = assert!(COUNT <= CALL_WORDS * 64);
+
+/// A set of system call numbers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CallSet(pub [u64; CALL_WORDS]);
+
+impl CallSet {
+    /// Returns whether `nr` is in the set.
+    pub fn contains(&self, nr: u32) -> bool {
+        let word = self.0.get(nr as usize / 64);
+        word.is_some_and(|word| word >> (nr % 64) & 1 != 0)
+    }
+
+    fn remove(&mut self, nr: u32) {
+        if let Some(word) = self.0.get_mut(nr as usize / 64) {
+            *word &= !(1 << (nr % 64));
+        }
+    }
+
+    fn contains_all(&self, calls: &[u32]) -> bool {
+        calls.iter().all(|nr| self.contains(*nr))
+    }
+
+    /// Returns the always allowed calls that a guest may make without a query. A call that is
+    /// forwarded as `clone()` needs a query unless `clone()` itself is always allowed.
+    pub fn without_query(mut self) -> Self {
+        if !self.contains(CLONE) {
+            for nr in [FORK, VFORK, CLONE3] {
+                self.remove(nr);
+            }
+        }
+        self
+    }
+
+    /// Returns whether the set covers the file access that a journal, a local descriptor or a direct
+    /// descriptor gives to a guest.
+    pub fn covers_files(&self) -> bool {
+        self.contains_all(&[OPENAT, READ, PREAD64, WRITE, PWRITE64, LSEEK, CLOSE])
+    }
+
+    /// Returns whether the set covers the layout changes of a journal.
+    pub fn covers_layout(&self) -> bool {
+        self.contains_all(&[MMAP, MUNMAP, MPROTECT, BRK])
+    }
+}
+
+/// Returns whether the vDSO can answer this call at home, where no filter then sees it. The vDSO of
+/// a guest makes a system call for some of these clocks.
+pub fn is_vdso_clock(nr: u32, args: &Args) -> bool {
+    /// `CLOCK_REALTIME`, `CLOCK_MONOTONIC`, `CLOCK_MONOTONIC_RAW`, the two coarse clocks,
+    /// `CLOCK_BOOTTIME`, `CLOCK_TAI`, and the clock of `time()`.
+    const CLOCKS: [u32; 8] = [0, 1, 4, REALTIME_COARSE as u32, 6, 7, 11, SECOND];
+
+    let [clock, ..] = *args;
+    match nr {
+        GETTIMEOFDAY => true,
+        CLOCK_GETTIME | CLOCK_GETRES => CLOCKS.contains(&(clock as u32)),
+        _ => false,
+    }
+}
+
+/// Returns whether a guest may forward this call whatever the filters say. Such a call reads a clock
+/// or the thread id, or keeps the two halves of the address space consistent.
+pub fn is_auxiliary(nr: u32, args: &Args) -> bool {
+    let [_, _, flags, ..] = *args;
+    match nr {
+        GETTID | MUNMAP | BRK => true,
+        MSYNC => flags == MS_ASYNC,
+        _ => is_vdso_clock(nr, args),
+    }
+}
+
+/// Returns whether a guest forwards `call` to implement the program's call `allowed`.
+pub fn implements(allowed: (u32, &Args), call: (u32, &Args)) -> bool {
+    let ((allowed_nr, allowed_args), (nr, args)) = (allowed, call);
+    match (allowed_nr, nr) {
+        (MMAP, MMAP) => {
+            let [addr, len, prot, flags, fd, offset] = *allowed_args;
+            *args == [addr, len, prot, flags & !MAP_POPULATE, fd, offset]
+        }
+        // A filter cannot read the flags of `clone3()`.
+        (CLONE3, CLONE) => true,
+        (CLONE | FORK | VFORK, CLONE) => {
+            CloneArgs::from_registers(allowed_nr, allowed_args).map(CloneArgs::at_home)
+                == Some(*args)
+        }
+        _ => false,
+    }
+}
+
+/// Returns the arguments with which a guest repeats a call to undo it, after the call has returned
+/// `result` at home and has failed on the guest's node. Only a plain `mremap()` has such arguments.
+pub fn undo_of(nr: u32, args: &Args, result: i64) -> Option<Args> {
+    const MOVE: u64 = MREMAP_MAYMOVE | MREMAP_FIXED;
+
+    let [old, old_len, new_len, flags, ..] = *args;
+    if nr != MREMAP || old_len == 0 || flags & !MOVE != 0 {
+        return None;
+    }
+    Some(match u64::try_from(result).ok()? {
+        new if new == old => [old, new_len, old_len, 0, 0, 0],
+        new => [new, new_len, old_len, MOVE, old, 0],
+    })
+}

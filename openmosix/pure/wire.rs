@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The messages between two nodes: the hello, frames, and the messages in them.
+//!
+//! A connection begins with a 64-byte [`Hello`](hello::Hello) and a proof of the cluster key in
+//! each direction, followed by [frames](frame). It has one [`Purpose`]: `Control` joins two nodes,
+//! `Process` and `Pages` carry the streams of a migrated process, `Files` carries oMFS, and
+//! `Resume` [continues](resume) a broken connection. Nodes with different protocol versions refuse
+//! each other, and say so.
+//!
+//! # Rules
+//!
+//! * Integers are little endian, without padding. There are no pointers on the wire.
+//! * What a peer sent is hostile: it is parsed here and nowhere else, every length is bounded before
+//!   anything is allocated, and nothing here can panic.
+//! * A frame must be exactly right. Anything unknown, oversized, short, or with something left over is
+//!   [`Malformed`], and the connection it came on is closed.
+//! * A change of any layout changes [`VERSION`] and the golden bytes: see "Versions" in
+//!   Documentation/openmosix/internals/wire.rst.
+//!
+//! Everything in this module uses `core` only and does not allocate: decoded messages borrow from the
+//! frame they came in, and encoders append to a [`Put`].
+
+pub mod call;
+pub mod changes;
+pub mod checkpoint;
+pub mod cipher;
+pub mod codec;
+pub mod control;
+pub mod direct;
+mod file_codes;
+pub mod file_ops;
+mod file_replies;
+pub mod files;
+pub mod frame;
+pub mod gossip;
+pub mod hello;
+pub mod id;
+pub mod image;
+pub mod journal;
+pub mod life;
+pub mod pages;
+pub mod prepare;
+pub mod recorder;
+pub mod resume;
+pub mod seccomp;
+
+pub use codec::{
+    Fixed,
+    Full,
+    List,
+    Malformed,
+    Message,
+    Put,
+    Records,
+    Table, //
+};
+pub use frame::{
+    Header,
+    Kind, //
+};
+pub use hello::Purpose;
+
+/// The protocol that this file and its modules describe.
+pub const VERSION: u16 = 31;
+
+/// Where nodes listen, as openMosix always did.
+pub const PORT: u16 = 4660;
+
+/// The size of the pages that travel.
+pub const PAGE: usize = 4096;
+
+/// The most bytes of memory in one frame.
+pub const BULK: usize = 1 << 20;
