@@ -13,8 +13,8 @@ mod warnings;
 
 mod client;
 pub(crate) mod direct;
+mod dying;
 pub(crate) mod export;
-mod monitor;
 mod server;
 pub(crate) mod users;
 

@@ -42,6 +42,7 @@ pub(crate) mod machine;
 #[cfg(CONFIG_OPENMOSIX_MFS)]
 pub(crate) mod mfs;
 pub(crate) mod mm;
+pub(crate) mod monitor;
 pub(crate) mod names;
 pub(crate) mod pages;
 pub(crate) mod proc;

@@ -4,7 +4,7 @@
 //!
 //! Each direction holds one frame, so the sender prepares the next one while the receiver works.
 //!
-//! Locks: `Channel::state` is a leaf spinlock. Frames are dropped outside it.
+//! Locks: `Channel::state` is a leaf monitor. Frames are dropped outside it.
 
 use super::{
     stream::{
@@ -18,25 +18,21 @@ use crate::{
     error::Growing,
     limits,
     sys::{
-        pages::Held,
-        wait::WaitQueue, //
+        monitor::Monitor,
+        pages::Held, //
     },
     wire::{
         checkpoint::Failure,
         pages::Pages,
         Kind,
         Message, //
-    }, //
+    },
 };
 use kernel::{
     alloc::KVVec,
     new_spinlock,
     prelude::*,
-    static_lock_class,
-    sync::{
-        Arc,
-        SpinLock, //
-    }, //
+    sync::Arc, //
 };
 
 /// Milliseconds between checks of the conditions that do not wake the process.
@@ -83,9 +79,7 @@ fn fill<T>(slot: &mut Option<T>, frame: &mut Option<T>) -> Option<Result> {
 #[pin_data]
 pub(crate) struct Channel {
     #[pin]
-    state: SpinLock<ChannelState>,
-    #[pin]
-    changed: WaitQueue,
+    state: Monitor<ChannelState>,
 }
 
 impl Channel {
@@ -98,16 +92,14 @@ impl Channel {
             patience: Deadline::ms(limits::TOOL_SILENCE_MS),
         };
         let channel = pin_init!(Self {
-            state <- new_spinlock!(state, "Channel::state"),
-            changed <- WaitQueue::new(c"Channel::changed", static_lock_class!()),
+            state <- Monitor::new(new_spinlock!(state, "Channel::state")),
         });
         Arc::pin_init(channel, GFP_KERNEL)
     }
 
     /// Ends the channel for both sides, unless it has ended.
     pub(crate) fn end(&self, error: Error, reason: &'static str) {
-        self.state.lock().end.get_or_insert((error, reason));
-        self.changed.wake_all();
+        self.state.update(|state| state.end = state.end.or(Some((error, reason))));
     }
 
     /// Frees the frames of a channel that has ended.
@@ -125,31 +117,15 @@ impl Channel {
         state.end.map_or(Ok(()), |_| Err(EPIPE))
     }
 
-    /// Waits until `take` yields a value, and wakes the other side.
-    fn exchange<T>(
-        &self,
-        wait: Wait,
-        deadline: Deadline,
-        mut take: impl FnMut(&mut ChannelState) -> Option<T>,
-    ) -> Result<T> {
-        let mut taken = None;
-        self.changed.wait(wait, deadline, || {
-            taken = take(&mut self.state.lock());
-            taken.is_some()
-        })?;
-        self.changed.wake_all();
-        taken.ok_or(EINVAL)
-    }
-
-    /// Like [`Self::exchange`], in the process. `check` is called periodically, and may end the
-    /// wait.
+    /// Waits in the process until `take` yields a value. `check` is called periodically, and may end
+    /// the wait.
     fn exchange_while<T>(
         &self,
         check: impl Fn() -> Result,
         mut take: impl FnMut(&mut ChannelState) -> Option<Result<T>>,
     ) -> Result<T> {
         loop {
-            match self.exchange(Wait::Freezable, Deadline::ms(POLL_MS), &mut take) {
+            match self.state.wait_for(Wait::Freezable, Deadline::ms(POLL_MS), &mut take) {
                 Err(error) if error == ETIMEDOUT => check()?,
                 taken => return taken?,
             }
@@ -159,7 +135,7 @@ impl Channel {
     /// Passes a frame from the tool to the process. Fails with `EPIPE` if the channel has ended.
     pub(crate) fn write(&self, wait: Wait, frame: Frame) -> Result {
         let mut frame = Some(frame);
-        self.exchange(wait, Deadline::NEVER, |state| match state.end {
+        self.state.wait_for(wait, Deadline::NEVER, |state| match state.end {
             Some(_) => Some(Err(EPIPE)),
             None => fill(&mut state.to_process, &mut frame),
         })?
@@ -167,7 +143,7 @@ impl Channel {
 
     /// Takes the next frame for the tool. After the end of the channel that is a `Failure`.
     pub(crate) fn read(&self, wait: Wait, deadline: Deadline) -> Result<OutgoingFrame> {
-        let next = self.exchange(wait, deadline, |state| {
+        let next = self.state.wait_for(wait, deadline, |state| {
             state.to_tool.take().map(Ok).or(state.end.map(Err))
         })?;
         next.or_else(|(error, reason)| {
@@ -189,7 +165,7 @@ impl Channel {
 
     /// Lets the process sleep for one poll interval. Fails if the channel ends.
     pub(crate) fn pause(&self) -> Result {
-        match self.exchange(Wait::Freezable, Deadline::ms(POLL_MS), |state| state.end) {
+        match self.state.wait_for(Wait::Freezable, Deadline::ms(POLL_MS), |state| state.end) {
             Err(error) if error == ETIMEDOUT => Ok(()),
             Ok((error, _)) | Err(error) => Err(error),
         }

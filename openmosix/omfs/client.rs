@@ -37,15 +37,13 @@ mod unlocks;
 mod unwritten;
 pub(super) mod users;
 
-use super::{
-    lacks_space,
-    monitor::is_dying, //
-};
+use super::lacks_space;
 use crate::{
     lease::{
         LeaseId,
         LeaseMode, //
     },
+    omfs::dying::is_dying,
     sys::{
         mfs::{
             call::FileCall,

@@ -20,21 +20,17 @@ use super::{
     Process, //
 };
 use crate::sys::{
+    monitor::Monitor,
     task,
     wait::{
         Deadline,
-        Wait,
-        WaitQueue, //
-    }, //
+        Wait, //
+    },
 };
 use kernel::{
     new_spinlock,
     prelude::*,
-    static_lock_class,
-    sync::{
-        Arc,
-        SpinLock, //
-    }, //
+    sync::Arc, //
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,37 +49,29 @@ enum VforkPhase {
 #[pin_data]
 pub(crate) struct Vfork {
     #[pin]
-    phase: SpinLock<VforkPhase>,
-    #[pin]
-    changes: WaitQueue,
+    phase: Monitor<VforkPhase>,
 }
 
 impl Vfork {
     pub(super) fn new() -> impl PinInit<Self> {
         pin_init!(Self {
-            phase <- new_spinlock!(VforkPhase::Independent, "Vfork::phase"),
-            changes <- WaitQueue::new(c"Vfork::changes", static_lock_class!()),
+            phase <- Monitor::new(new_spinlock!(VforkPhase::Independent, "Vfork::phase")),
         })
     }
 
     /// Enters phase `to` if the current phase is one of `from`.
     fn change(&self, from: &[VforkPhase], to: VforkPhase) {
-        let mut phase = self.phase.lock();
-        if from.contains(&phase) {
-            *phase = to;
-            drop(phase);
-            self.changes.wake_all();
-        }
+        self.phase.update(|phase| {
+            if from.contains(phase) {
+                *phase = to;
+            }
+        });
     }
 
     /// Waits until the phase is no longer `phase`, and returns the new one.
     fn wait_while(&self, phase: VforkPhase) -> Result<VforkPhase> {
-        let mut now = phase;
-        self.changes.wait(Wait::Freezable, Deadline::NEVER, || {
-            now = *self.phase.lock();
-            now != phase
-        })?;
-        Ok(now)
+        let changed = |now: &mut VforkPhase| (*now != phase).then_some(*now);
+        self.phase.wait_for(Wait::Freezable, Deadline::NEVER, changed)
     }
 
     /// Returns whether the process still uses its parent's memory.

@@ -32,7 +32,6 @@ use crate::{
         Deadline,
         Wait, //
     },
-    omfs::monitor::Monitor,
     sys::{
         mfs::{
             call::FileCall,
@@ -43,6 +42,7 @@ use crate::{
             },
             task::lease_clock, //
         },
+        monitor::Monitor,
         workqueue, //
     },
     wire::{
@@ -62,7 +62,9 @@ use kernel::{
         S_IFMT,
         S_IFREG, //
     },
-    impl_has_work, new_spinlock, new_work,
+    impl_has_work,
+    new_spinlock,
+    new_work,
     prelude::*,
     sync::Arc,
     workqueue::{

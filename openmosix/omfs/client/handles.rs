@@ -19,13 +19,11 @@ use crate::{
         Deadline,
         Wait, //
     },
-    omfs::monitor::{
-        is_dying,
-        Monitor, //
-    },
+    omfs::dying::is_dying,
     retry,
     sys::{
         mfs::call::FileCall,
+        monitor::Monitor,
         workqueue, //
     },
     wire::{
@@ -40,7 +38,9 @@ use crate::{
     },
 };
 use kernel::{
-    impl_has_work, new_spinlock, new_work,
+    impl_has_work,
+    new_spinlock,
+    new_work,
     prelude::*,
     rbtree::{
         RBTree,

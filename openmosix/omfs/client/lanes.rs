@@ -19,12 +19,11 @@ use crate::{
         Wait, //
     },
     omfs::{
-        export,
-        monitor::{
+        dying::{
             exit_deadline,
-            is_dying,
-            Monitor, //
+            is_dying, //
         },
+        export,
         server::{
             execute::{
                 self,
@@ -36,6 +35,7 @@ use crate::{
     },
     sys::{
         mfs::call::FileCall,
+        monitor::Monitor,
         pages::{
             Held,
             NewPages, //

@@ -22,7 +22,7 @@ use crate::{
         OFFSET_MAX, //
     },
     link::Wait,
-    omfs::monitor::is_dying,
+    omfs::dying::is_dying,
     sys::mfs::{
         call::FileCall,
         checked,

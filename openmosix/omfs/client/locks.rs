@@ -19,10 +19,12 @@ use crate::{
         Deadline,
         Wait, //
     },
-    omfs::monitor::Monitor,
-    sys::mfs::{
-        inode::MfsFile,
-        task, //
+    sys::{
+        mfs::{
+            inode::MfsFile,
+            task, //
+        },
+        monitor::Monitor, //
     },
     wire::{
         file_ops::{
@@ -37,7 +39,8 @@ use crate::{
 };
 use kernel::{
     cred::Credential,
-    new_mutex, new_spinlock,
+    new_mutex,
+    new_spinlock,
     prelude::*,
     rbtree::RBTree,
     sync::{

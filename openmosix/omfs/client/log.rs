@@ -19,10 +19,10 @@ use crate::{
         Deadline,
         Wait, //
     },
-    omfs::monitor::Monitor,
     sys::{
         machine,
-        mfs::call::FileCall, //
+        mfs::call::FileCall,
+        monitor::Monitor, //
     },
     wire::files::{
         option,

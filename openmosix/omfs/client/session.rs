@@ -12,8 +12,8 @@ use super::{
     commit::Committer,
     handles::RemoteHandles,
     lanes::{
-        LanePool, //
-        RequestId,
+        LanePool,
+        RequestId, //
     },
     locks::HeldLocks,
     log::ChangeLog,
@@ -21,7 +21,7 @@ use super::{
     open::OpenFiles,
     poller::Watchdog,
     unlocks::DelayedUnlocks,
-    unwritten::UnwrittenData,
+    unwritten::UnwrittenData, //
 };
 use crate::{
     lease::Term,
@@ -31,7 +31,6 @@ use crate::{
         Wait, //
     },
     omfs::{
-        monitor::Monitor,
         server::session::FileSession,
         session_timeout_ms,
         users, //
@@ -46,6 +45,7 @@ use crate::{
             call::FileCall,
             task::lease_clock, //
         },
+        monitor::Monitor,
         wait::sleep_ms,
         workqueue, //
     },
@@ -60,7 +60,8 @@ use crate::{
     },
 };
 use kernel::{
-    new_mutex, new_spinlock,
+    new_mutex,
+    new_spinlock,
     prelude::*,
     sync::{
         atomic::{

@@ -22,27 +22,27 @@ use crate::{
         Deadline,
         Wait, //
     },
-    omfs::monitor::{
-        is_dying,
-        Monitor, //
-    },
+    omfs::dying::is_dying,
     sys::{
         mfs::{
             call::FileCall,
             inode::MfsFile,
             task, //
         },
+        monitor::Monitor,
         workqueue, //
     },
     wire::{
         direct::DirectFile,
         file_ops::OpCode,
         id::NodeId, //
-    }, //
+    },
 };
 use kernel::{
     cred::Credential,
-    impl_has_work, new_spinlock, new_work,
+    impl_has_work,
+    new_spinlock,
+    new_work,
     prelude::*,
     sync::{
         aref::ARef,

@@ -12,8 +12,10 @@ use crate::{
         Deadline,
         Wait, //
     },
-    omfs::monitor::Monitor,
-    sys::workqueue, //
+    sys::{
+        monitor::Monitor,
+        workqueue, //
+    },
 };
 use kernel::{
     new_mutex,

@@ -21,8 +21,10 @@ use crate::{
         Deadline,
         Wait, //
     },
-    omfs::monitor::Monitor,
-    sys::machine::now_ms, //
+    sys::{
+        machine::now_ms,
+        monitor::Monitor, //
+    },
 };
 use kernel::{
     new_spinlock,

@@ -11,16 +11,16 @@ use super::{
     session::FileSession, //
 };
 use crate::{
-    omfs::{
-        export::ServedRights,
+    omfs::export::ServedRights,
+    sys::{
+        mfs::{
+            task,
+            vfs::{
+                self,
+                VfsFile, //
+            },
+        },
         monitor::Monitor, //
-    },
-    sys::mfs::{
-        task,
-        vfs::{
-            self,
-            VfsFile, //
-        }, //
     },
     wire::{
         file_ops::{
@@ -29,7 +29,7 @@ use crate::{
         },
         files::FileRequest,
         id::NodeId, //
-    }, //
+    },
 };
 use kernel::{
     cred::Credential,

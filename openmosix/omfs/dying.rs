@@ -1,27 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! State under a spinlock, with killable waits for conditions on it.
+//! The limits on the waits of a task that has been killed or is exiting.
 
 use crate::sys::{
     machine::now_ms,
+    monitor::Monitor,
     task,
     wait::{
         fatal_signal_pending,
         Deadline,
-        Wait,
-        WaitQueue, //
+        Wait, //
     },
 };
 use kernel::{
     prelude::*,
-    static_lock_class,
-    sync::{
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
-        SpinLock,
-        SpinLockGuard, //
+    sync::atomic::{
+        Atomic,
+        Relaxed, //
     },
 };
 
@@ -47,47 +42,7 @@ pub(super) fn exit_deadline() -> Deadline {
     }
 }
 
-/// See the module documentation. Closures run under the lock and must not sleep.
-#[pin_data]
-pub(super) struct Monitor<T> {
-    #[pin]
-    state: SpinLock<T>,
-    #[pin]
-    changed: WaitQueue,
-}
-
-impl<T> Monitor<T> {
-    pub(super) fn new(state: impl PinInit<SpinLock<T>>) -> impl PinInit<Self> {
-        pin_init!(Self {
-            state <- state,
-            changed <- WaitQueue::new(c"Monitor::changed", static_lock_class!()),
-        })
-    }
-
-    /// Locks the state for a change that no task waits for.
-    pub(super) fn lock(&self) -> SpinLockGuard<'_, T> {
-        self.state.lock()
-    }
-}
-
 impl<T: Unpin> Monitor<T> {
-    /// Changes the state and wakes all waiters.
-    pub(super) fn update<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
-        let result = change(&mut self.lock());
-        self.changed.wake_all();
-        result
-    }
-
-    /// Waits until `done` is true.
-    pub(super) fn wait_until(
-        &self,
-        wait: Wait,
-        deadline: Deadline,
-        mut done: impl FnMut(&mut T) -> bool,
-    ) -> Result {
-        self.changed.wait(wait, deadline, || done(&mut self.lock()))
-    }
-
     /// Waits until `done` is true. Fails with `EINTR` if the task is dying.
     pub(super) fn wait(&self, done: impl FnMut(&mut T) -> bool) -> Result {
         self.wait_until(Wait::Killable, exit_deadline(), done)
