@@ -43,7 +43,8 @@ use crate::{
         family,
         killable_mutex::{
             new_killable_mutex,
-            KillableMutex, //
+            KillableMutex,
+            KillableMutexGuard, //
         },
         machine,
         mm::{
@@ -51,13 +52,17 @@ use crate::{
             Claim,
             Statm,
             WeakAddressSpace, //
-        }, //
+        },
+        wait::{
+            Deadline,
+            Wait, //
+        },
     },
     wire::{
         call::CallTotals,
         id::NodeId,
         Message, //
-    }, //
+    },
 };
 use clocks::HomeCpuClock;
 use core::ops::Range;
@@ -200,6 +205,12 @@ pub(crate) struct Guest {
 }
 
 impl Guest {
+    /// Takes `layout`. The holder may be frozen while it waits for home, so this wait must be
+    /// freezable too. The caller holds no locks.
+    fn lock_layout(&self) -> Result<KillableMutexGuard<'_, ()>> {
+        self.layout.enter(Wait::Freezable, Deadline::NEVER)
+    }
+
     /// Creates a guest for the current task, whose address space must be complete.
     pub(crate) fn new(
         origin: Origin,

@@ -21,10 +21,6 @@ use crate::{
         self,
         Point, //
     },
-    link::{
-        Deadline,
-        Wait, //
-    },
     process::target::Token,
     sys::{
         self,
@@ -43,7 +39,7 @@ use crate::{
     wire::{
         call::Reply,
         prepare::Reason, //
-    }, //
+    },
 };
 use kernel::{
     bindings,
@@ -51,7 +47,7 @@ use kernel::{
     sync::{
         atomic::Relaxed,
         Arc, //
-    }, //
+    },
 };
 
 impl GuestThread {
@@ -70,7 +66,7 @@ impl GuestThread {
         // Both halves of a child must copy the same layout. A `vfork()` child may change the
         // layout, so the lock is not held for it.
         let _guard = (!clone_args.shares_memory())
-            .then(|| self.guest.layout.enter(Wait::Killable, Deadline::NEVER))
+            .then(|| self.guest.lock_layout())
             .transpose()?;
         let finish = |reply: &Reply<'_>, descriptor| match u32::try_from(reply.result) {
             Ok(id) if id > 0 => self.clone_locally(id, clone_args, descriptor),

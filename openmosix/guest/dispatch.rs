@@ -10,10 +10,6 @@ use super::{
     thread::GuestThread, //
 };
 use crate::{
-    link::{
-        Deadline,
-        Wait, //
-    },
     sys::{
         self,
         cpu::{
@@ -36,7 +32,7 @@ use crate::{
         call::Reply,
         journal::Deferred,
         prepare::Reason, //
-    }, //
+    },
 };
 use core::{
     mem::take,
@@ -265,7 +261,7 @@ impl GuestThread {
             Special::Madvise => self.madvise(nr, args, regs),
             Special::Mincore => self.mincore(nr, args, regs),
             Special::SigAction => {
-                let _guard = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
+                let _guard = self.guest.lock_layout()?;
                 self.sigaction(nr, args, regs)
             }
             Special::SetLimit => self.set_limit(nr, args, regs),
@@ -298,7 +294,7 @@ impl GuestThread {
     /// Sets a limit at home, and applies home's limits here.
     fn set_limit(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         // Otherwise two threads could apply their replies in the opposite order.
-        let _guard = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
+        let _guard = self.guest.lock_layout()?;
         let apply = |reply: &Reply<'_>, _| {
             let limits = &reply.limits;
             sys::task::set_stack_limit(limits.stack_soft, limits.stack_hard);

@@ -12,10 +12,7 @@ use super::{
     thread::GuestThread, //
 };
 use crate::{
-    link::{
-        Deadline,
-        Wait, //
-    },
+    link::Deadline,
     retry,
     sys::{
         self,
@@ -27,7 +24,7 @@ use crate::{
             AddressSpace,
             Vma,
             PAGE, //
-        }, //
+        },
     },
     syscall::{
         filter,
@@ -37,7 +34,7 @@ use crate::{
         call::Reply,
         journal::Deferred,
         life::Stale, //
-    }, //
+    },
 };
 use kernel::{
     alloc::KVec,
@@ -165,7 +162,7 @@ impl GuestThread {
         forward: impl FnOnce() -> Result<CallOutcome>,
     ) -> Result<CallOutcome> {
         // Otherwise home could give another thread an address that is still mapped here.
-        let _guard = self.guest.layout.enter(Wait::Killable, Deadline::NEVER)?;
+        let _guard = self.guest.lock_layout()?;
         let mm = AddressSpace::current()?;
         if mm.near_map_limit() {
             // Home may have fewer mappings, because it merges some that are separate here. The

@@ -152,7 +152,8 @@ impl HomeRpc {
     }
 
     /// Sends a request, with `more` appended to its last field, and waits for the reply. There is
-    /// no timeout, because a system call may block indefinitely. The caller must hold no locks.
+    /// no timeout, because a system call may block indefinitely. The caller must hold no locks
+    /// other than `Guest::layout`.
     pub(crate) fn call<'a, M: Message<'a>>(&self, message: &M, more: &[u8]) -> Result<Frame> {
         self.call_with(Wait::Freezable, message, more)
     }

@@ -383,6 +383,8 @@ impl Connection {
             return Err(EINTR);
         }
         let mut incoming = self.receiving.enter(wait, deadline)?;
+        // Only a guest waits freezably, and no other task receives on its call stream.
+        let wait = wait.under_lock();
         let mut place = place;
         loop {
             let (socket, turn) = self.carrier.socket(wait, deadline)?;

@@ -39,14 +39,22 @@ pub(crate) enum Wait {
     /// freezer) and does not count toward the load average. For long waits. The task must hold no
     /// locks, because a task blocked on such a lock could not be frozen.
     Freezable,
-    /// Like `Freezable`, for a task that holds a lock of the VFS and waits for a program, which the
-    /// freezer may have stopped already. A suspend fails if another task is blocked on that lock.
+    /// Like `Freezable`, for a task that holds a lock. A suspend fails if another task is blocked on
+    /// that lock, unless that task's wait is freezable too.
     FreezableLocked,
     /// Uninterruptible. For short waits with a deadline.
     Uninterruptible,
 }
 
 impl Wait {
+    /// Returns the same kind of wait for a task that holds a lock whose waiters are freezable.
+    pub(crate) fn under_lock(self) -> Self {
+        match self {
+            Wait::Freezable => Wait::FreezableLocked,
+            other => other,
+        }
+    }
+
     fn state(self) -> c_uint {
         match self {
             Wait::Poll => bindings::TASK_RUNNING,
