@@ -99,7 +99,8 @@ impl Channel {
 
     /// Ends the channel for both sides, unless it has ended.
     pub(crate) fn end(&self, error: Error, reason: &'static str) {
-        self.state.update(|state| state.end = state.end.or(Some((error, reason))));
+        self.state
+            .update(|state| state.end = state.end.or(Some((error, reason))));
     }
 
     /// Frees the frames of a channel that has ended.
@@ -125,7 +126,10 @@ impl Channel {
         mut take: impl FnMut(&mut ChannelState) -> Option<Result<T>>,
     ) -> Result<T> {
         loop {
-            match self.state.wait_for(Wait::Freezable, Deadline::ms(POLL_MS), &mut take) {
+            match self
+                .state
+                .wait_for(Wait::Freezable, Deadline::ms(POLL_MS), &mut take)
+            {
                 Err(error) if error == ETIMEDOUT => check()?,
                 taken => return taken?,
             }
@@ -135,10 +139,11 @@ impl Channel {
     /// Passes a frame from the tool to the process. Fails with `EPIPE` if the channel has ended.
     pub(crate) fn write(&self, wait: Wait, frame: Frame) -> Result {
         let mut frame = Some(frame);
-        self.state.wait_for(wait, Deadline::NEVER, |state| match state.end {
-            Some(_) => Some(Err(EPIPE)),
-            None => fill(&mut state.to_process, &mut frame),
-        })?
+        self.state
+            .wait_for(wait, Deadline::NEVER, |state| match state.end {
+                Some(_) => Some(Err(EPIPE)),
+                None => fill(&mut state.to_process, &mut frame),
+            })?
     }
 
     /// Takes the next frame for the tool. After the end of the channel that is a `Failure`.
@@ -165,7 +170,10 @@ impl Channel {
 
     /// Lets the process sleep for one poll interval. Fails if the channel ends.
     pub(crate) fn pause(&self) -> Result {
-        match self.state.wait_for(Wait::Freezable, Deadline::ms(POLL_MS), |state| state.end) {
+        match self
+            .state
+            .wait_for(Wait::Freezable, Deadline::ms(POLL_MS), |state| state.end)
+        {
             Err(error) if error == ETIMEDOUT => Ok(()),
             Ok((error, _)) | Err(error) => Err(error),
         }

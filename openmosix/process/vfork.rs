@@ -71,7 +71,8 @@ impl Vfork {
     /// Waits until the phase is no longer `phase`, and returns the new one.
     fn wait_while(&self, phase: VforkPhase) -> Result<VforkPhase> {
         let changed = |now: &mut VforkPhase| (*now != phase).then_some(*now);
-        self.phase.wait_for(Wait::Freezable, Deadline::NEVER, changed)
+        self.phase
+            .wait_for(Wait::Freezable, Deadline::NEVER, changed)
     }
 
     /// Returns whether the process still uses its parent's memory.

@@ -3,11 +3,22 @@
 //! A mutex with killable waits and timeouts.
 //!
 //! This lock may be held across network I/O, unlike [`kernel::sync::Mutex`], whose waiters can be
-//! neither killed nor timed out. Documentation/openmosix/internals/locking.rst lists the users.
+//! neither killed nor timed out. Lockdep checks it like any mutex.
+//! Documentation/openmosix/internals/locking.rst lists the users.
 
+use super::{
+    lockdep::{
+        LockdepGuard,
+        LockdepMap, //
+    },
+    wait::{
+        Deadline,
+        Wait,
+        WaitQueue, //
+    },
+};
 use core::{
     cell::UnsafeCell,
-    marker::PhantomData,
     ops::{
         Deref,
         DerefMut, //
@@ -15,20 +26,13 @@ use core::{
 };
 use kernel::{
     prelude::*,
-    sync::{
-        atomic::{
-            Acquire,
-            Atomic,
-            Release, //
-        },
-        LockClassKey, //
+    static_lock_class,
+    sync::atomic::{
+        Acquire,
+        Atomic,
+        Release, //
     },
-};
-
-use super::wait::{
-    Deadline,
-    Wait,
-    WaitQueue, //
+    task::might_sleep, //
 };
 
 /// A mutex whose waiters can be killed or time out.
@@ -41,6 +45,8 @@ pub(crate) struct KillableMutex<T> {
     held: Atomic<bool>,
     #[pin]
     queue: WaitQueue,
+    #[pin]
+    lockdep: LockdepMap,
     content: UnsafeCell<T>,
 }
 
@@ -51,31 +57,35 @@ unsafe impl<T: Send> Sync for KillableMutex<T> {}
 
 impl<T> KillableMutex<T> {
     /// Creates an unlocked mutex that protects `content`.
-    pub(crate) fn new(
-        content: T,
-        name: &'static CStr,
-        key: Pin<&'static LockClassKey>,
-    ) -> impl PinInit<Self> {
+    pub(crate) fn new(content: T, lockdep: impl PinInit<LockdepMap>) -> impl PinInit<Self> {
         pin_init!(Self {
             held: Atomic::new(false),
-            queue <- WaitQueue::new(name, key),
+            queue <- WaitQueue::new(c"KillableMutex::queue", static_lock_class!()),
+            lockdep <- lockdep,
             content: UnsafeCell::new(content),
         })
     }
 
-    /// Acquires the mutex, waiting as `wait` and `deadline` allow.
+    /// Acquires the mutex, waiting as `wait` and `deadline` allow. [`Wait::Poll`] is a trylock.
+    #[inline]
+    #[track_caller]
     pub(crate) fn enter(
         &self,
         wait: Wait,
         deadline: Deadline,
     ) -> Result<KillableMutexGuard<'_, T>> {
+        let is_trylock = wait == Wait::Poll;
+        if !is_trylock {
+            might_sleep();
+        }
+        let lockdep = self.lockdep.acquire(is_trylock);
         self.queue.wait_exclusive(wait, deadline, || {
             self.held.cmpxchg(false, true, Acquire).is_ok()
         })?;
         // INVARIANT: We set `held`, which was clear.
         Ok(KillableMutexGuard {
             mutex: self,
-            _content: PhantomData,
+            lockdep: Some(lockdep),
         })
     }
 }
@@ -85,8 +95,7 @@ macro_rules! new_killable_mutex {
     ($content:expr, $name:literal) => {
         $crate::sys::killable_mutex::KillableMutex::new(
             $content,
-            ::kernel::c_str!($name),
-            ::kernel::static_lock_class!(),
+            $crate::sys::lockdep::new_lockdep_map!($name),
         )
     };
 }
@@ -96,8 +105,8 @@ pub(crate) use new_killable_mutex;
 #[must_use = "the mutex unlocks immediately when the guard is unused"]
 pub(crate) struct KillableMutexGuard<'a, T> {
     mutex: &'a KillableMutex<T>,
-    /// Makes the guard `Sync` only if a mutable reference to the content is.
-    _content: PhantomData<&'a mut T>,
+    /// Also makes the guard neither `Send` nor `Sync`. `None` only during the drop.
+    lockdep: Option<LockdepGuard<'a>>,
 }
 
 impl<T> Deref for KillableMutexGuard<'_, T> {
@@ -118,6 +127,7 @@ impl<T> DerefMut for KillableMutexGuard<'_, T> {
 
 impl<T> Drop for KillableMutexGuard<'_, T> {
     fn drop(&mut self) {
+        drop(self.lockdep.take());
         self.mutex.held.store(false, Release);
         self.mutex.queue.wake_one();
     }
@@ -127,18 +137,79 @@ impl<T> Drop for KillableMutexGuard<'_, T> {
 #[kunit_tests(openmosix_killable_mutex)]
 mod tests {
     use super::*;
+    use crate::sys::{
+        monitor::Monitor,
+        workqueue, //
+    };
+    use kernel::{
+        new_spinlock,
+        sync::Arc, //
+    };
 
     #[test]
     fn excludes_second_locker() -> Result {
-        let mutex = KBox::pin_init(new_killable_mutex!(1, "test"), GFP_KERNEL)?;
+        let mutex = Arc::pin_init(new_killable_mutex!(1, "test"), GFP_KERNEL)?;
         let mut guard = mutex.enter(Wait::Killable, Deadline::NEVER)?;
         *guard += 1;
-        let second = |wait, ms| mutex.enter(wait, Deadline::ms(ms)).map(|_| ());
-        assert_eq!(second(Wait::Poll, 600_000), Err(EAGAIN));
-        assert_eq!(second(Wait::Killable, 20), Err(ETIMEDOUT));
+        assert_eq!(enter_in_worker(&mutex, Wait::Poll, 600_000), Err(EAGAIN));
+        assert_eq!(enter_in_worker(&mutex, Wait::Killable, 20), Err(ETIMEDOUT));
         drop(guard);
-        assert_eq!(second(Wait::Poll, 0), Ok(()));
+        assert_eq!(enter_in_worker(&mutex, Wait::Poll, 0), Ok(()));
         assert_eq!(*mutex.enter(Wait::Poll, Deadline::NEVER)?, 2);
+        Ok(())
+    }
+
+    /// Locks and unlocks the mutex in another task.
+    fn enter_in_worker(mutex: &Arc<KillableMutex<u32>>, wait: Wait, ms: u32) -> Result {
+        let result = Monitor::new(new_spinlock!(None, "test result"));
+        let result = Arc::pin_init(result, GFP_KERNEL)?;
+        let (mutex, slot) = (mutex.clone(), result.clone());
+        workqueue::spawn(move || {
+            let entered = mutex.enter(wait, Deadline::ms(ms)).map(drop);
+            slot.update(|slot| *slot = Some(entered));
+        })?;
+        result.wait_for(Wait::Killable, Deadline::ms(60_000), Option::take)?
+    }
+}
+
+#[cfg(all(CONFIG_OPENMOSIX_KUNIT_TEST, CONFIG_LOCKDEP))]
+#[kunit_tests(openmosix_lockdep)]
+mod lockdep_tests {
+    use super::*;
+
+    #[test]
+    fn lock_is_held_while_guard_lives() -> Result {
+        let mutex = KBox::pin_init(new_killable_mutex!((), "test"), GFP_KERNEL)?;
+        for wait in [Wait::Killable, Wait::Poll] {
+            assert_eq!(mutex.lockdep.is_held(), Some(false));
+            let guard = mutex.enter(wait, Deadline::NEVER)?;
+            assert_eq!(mutex.lockdep.is_held(), Some(true));
+            drop(guard);
+        }
+        assert_eq!(mutex.lockdep.is_held(), Some(false));
+        Ok(())
+    }
+
+    #[test]
+    fn failed_wait_leaves_lock_unheld() -> Result {
+        let mutex = KBox::pin_init(new_killable_mutex!((), "test"), GFP_KERNEL)?;
+        // Stand in for a holder in another task.
+        mutex.held.store(true, Release);
+        for (wait, error) in [(Wait::Poll, EAGAIN), (Wait::Killable, ETIMEDOUT)] {
+            assert_eq!(mutex.enter(wait, Deadline::ms(1)).err(), Some(error));
+            assert_eq!(mutex.lockdep.is_held(), Some(false));
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn each_declaration_has_its_own_class() -> Result {
+        let outer = KBox::pin_init(new_killable_mutex!((), "outer"), GFP_KERNEL)?;
+        let inner = KBox::pin_init(new_killable_mutex!((), "inner"), GFP_KERNEL)?;
+        let _outer = outer.enter(Wait::Killable, Deadline::NEVER)?;
+        let _inner = inner.enter(Wait::Killable, Deadline::NEVER)?;
+        // With one class lockdep would report recursive locking, and switch itself off.
+        assert_eq!(inner.lockdep.is_held(), Some(true));
         Ok(())
     }
 }

@@ -33,6 +33,10 @@ use crate::{
         Wait, //
     },
     sys::{
+        lockdep::{
+            new_lockdep_map,
+            LockdepMap, //
+        },
         mfs::{
             call::FileCall,
             inode::{
@@ -62,9 +66,7 @@ use kernel::{
         S_IFMT,
         S_IFREG, //
     },
-    impl_has_work,
-    new_spinlock,
-    new_work,
+    impl_has_work, new_spinlock, new_work,
     prelude::*,
     sync::Arc,
     workqueue::{
@@ -150,6 +152,12 @@ pub(crate) struct InodeCache {
     inode: WeakInode,
     #[pin]
     state: Monitor<CachedFile>,
+    /// The two flags in `state` that exclude other tasks: `requesting` and `late.is_resuming`. They
+    /// are not mutexes, because their waiters also watch the lease.
+    #[pin]
+    requesting: LockdepMap,
+    #[pin]
+    resuming: LockdepMap,
     /// Returns the lease.
     #[pin]
     work: Work<InodeCache>,
@@ -162,6 +170,8 @@ impl InodeCache {
                 server,
                 inode,
                 state <- Monitor::new(new_spinlock!(CachedFile::default(), "InodeCache::state")),
+                requesting <- new_lockdep_map!("InodeCache::requesting"),
+                resuming <- new_lockdep_map!("InodeCache::resuming"),
                 work <- new_work!("InodeCache::work"),
             }),
             GFP_KERNEL,

@@ -38,9 +38,7 @@ use crate::{
     },
 };
 use kernel::{
-    impl_has_work,
-    new_spinlock,
-    new_work,
+    impl_has_work, new_spinlock, new_work,
     prelude::*,
     rbtree::{
         RBTree,

@@ -39,8 +39,7 @@ use crate::{
 };
 use kernel::{
     cred::Credential,
-    new_mutex,
-    new_spinlock,
+    new_mutex, new_spinlock,
     prelude::*,
     rbtree::RBTree,
     sync::{

@@ -115,11 +115,9 @@ fn settle_failure(inode: &MfsInode, call: &mut FileCall<'_>, error: Error) -> Re
 /// Replaces the lease `lost`, unless another batch of the writeback has done that.
 #[inline(never)]
 fn resume(inode: &MfsInode, lost: LeaseId, cred: &Credential) -> Result {
-    let cache = inode.state();
-    let Some(via) = cache.begin_resume(lost)? else {
-        return Ok(());
-    };
-    cache.end_resume(take_lease(inode, via, cred))
+    inode
+        .state()
+        .resume(lost, |via| take_lease(inode, via, cred))
 }
 
 fn take_lease(inode: &MfsInode, mut via: HandleRef, cred: &Credential) -> Result<BareLease> {

@@ -40,9 +40,7 @@ use crate::{
 };
 use kernel::{
     cred::Credential,
-    impl_has_work,
-    new_spinlock,
-    new_work,
+    impl_has_work, new_spinlock, new_work,
     prelude::*,
     sync::{
         aref::ARef,

@@ -6,6 +6,7 @@ use super::InodeCache;
 use crate::{
     lease::LeaseMode,
     sys::{
+        lockdep::LockdepGuard,
         mfs::{
             call::FileCall,
             inode::InodeRef,
@@ -107,6 +108,7 @@ impl InodeCache {
         mode: LeaseMode,
         required: bool,
     ) -> Result<Option<LeaseRequest<'_>>> {
+        let lockdep = self.requesting.acquire(!required);
         let mut outcome = Ok(false);
         self.state.wait(|state| {
             let now = lease_clock();
@@ -125,7 +127,10 @@ impl InodeCache {
             }
             outcome != Ok(false)
         })?;
-        Ok(outcome?.then(|| LeaseRequest(self)))
+        Ok(outcome?.then(|| LeaseRequest {
+            cache: self,
+            _lockdep: lockdep,
+        }))
     }
 }
 
@@ -190,11 +195,14 @@ impl PendingCall<'_> {
 }
 
 /// The right to request a lease on one inode.
-pub(crate) struct LeaseRequest<'a>(&'a InodeCache);
+pub(crate) struct LeaseRequest<'a> {
+    cache: &'a InodeCache,
+    _lockdep: LockdepGuard<'a>,
+}
 
 impl Drop for LeaseRequest<'_> {
     fn drop(&mut self) {
-        self.0.state.update(|state| {
+        self.cache.state.update(|state| {
             state.requesting = false;
             if state.cache.lease().is_none() {
                 state.refused_until = lease_clock() + REFUSED_MS;

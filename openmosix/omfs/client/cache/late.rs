@@ -35,12 +35,23 @@ impl InodeCache {
         self.state.lock().writeback_handle().map(HandleRef::id)
     }
 
-    /// Claims the replacement of the lease `lost`, and returns its handle. Returns `None` if it has
-    /// been replaced. The caller passes the new lease to [`Self::end_resume`].
-    pub(in crate::omfs::client) fn begin_resume(
+    /// Replaces the lease `lost` with the one that `take` obtains through its handle, unless another
+    /// task has replaced it.
+    pub(in crate::omfs::client) fn resume(
         self: &Arc<Self>,
         lost: LeaseId,
-    ) -> Result<Option<HandleRef>> {
+        take: impl FnOnce(HandleRef) -> Result<BareLease>,
+    ) -> Result {
+        let _lockdep = self.resuming.acquire(false);
+        match self.begin_resume(lost)? {
+            Some(via) => self.end_resume(take(via)),
+            None => Ok(()),
+        }
+    }
+
+    /// Claims the replacement of the lease `lost`, and returns its handle. Returns `None` if it has
+    /// been replaced. The caller passes the new lease to [`Self::end_resume`].
+    fn begin_resume(self: &Arc<Self>, lost: LeaseId) -> Result<Option<HandleRef>> {
         let mut outcome = Err(ENOLINK);
         self.state.wait(|state| {
             let lease = state.cache.write_lease();
@@ -61,10 +72,7 @@ impl InodeCache {
     }
 
     /// Continues the writeback under `lease`. Fails with `ENOLINK` if the file has changed.
-    pub(in crate::omfs::client) fn end_resume(
-        self: &Arc<Self>,
-        lease: Result<BareLease>,
-    ) -> Result {
+    fn end_resume(self: &Arc<Self>, lease: Result<BareLease>) -> Result {
         self.state.update(|state| {
             let late = &mut state.late;
             late.is_resuming = false;
