@@ -10,7 +10,7 @@ pub(crate) mod pins;
 
 use crate::{
     lease::{
-        contention::Backoff,
+        contention::RecentConflict,
         table::{
             LeaseTable,
             MapFamily,
@@ -94,7 +94,7 @@ impl MapFamily for KernelMaps {
 pub(crate) struct LeaseState {
     pub(crate) table: LeaseTable<KernelMaps>,
     /// The files for which blocking leases are not offered at present.
-    pub(crate) backoffs: KVVec<Backoff>,
+    pub(crate) backoffs: KVVec<RecentConflict>,
     pins: pins::PinTable,
 }
 
@@ -146,7 +146,7 @@ pub(crate) fn start() -> Result {
     LATEST_NOTICE.store(origin, Relaxed);
     let mut state = LeaseState {
         table: LeaseTable::default(),
-        backoffs: KVVec::from_elem(Backoff::default(), CONTENTION_ENTRIES, GFP_KERNEL)?,
+        backoffs: KVVec::from_elem(RecentConflict::default(), CONTENTION_ENTRIES, GFP_KERNEL)?,
         pins: pins::PinTable::default(),
     };
     state.table.nonblocking.start_at(origin);

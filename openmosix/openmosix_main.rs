@@ -36,6 +36,7 @@
 //! lease        the right of a node to cache a file
 //! syscall      the system call table and argument marshalling
 //! wire         messages
+//! backoff      exponential backoff
 //! limits       timeouts that depend on each other
 //! ```
 //!

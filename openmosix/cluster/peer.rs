@@ -7,46 +7,14 @@
 //! and is reconnected. Gossip reports that a node is [gone](Peer::gone), which ends no process. A
 //! `Leave` frame from the node itself ends every connection to it at once.
 
-use kernel::{
-    impl_has_delayed_work, new_delayed_work, new_mutex, new_spinlock,
-    prelude::*,
-    sync::{
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
-        Arc,
-        Mutex,
-        SpinLock, //
-    },
-    time::{
-        Instant,
-        Monotonic, //
-    },
-    workqueue::{
-        DelayedWork,
-        WorkItem, //
-    },
-};
-
 use super::{
     config,
     gossip,
     id_self,
     route::PeerRoute, //
 };
-use crate::wire::{
-    control::HostName,
-    hello::{
-        NAMES,
-        PLAIN, //
-    },
-    id::{
-        Ip,
-        NodeId, //
-    },
-};
 use crate::{
+    backoff::Backoff,
     event_log,
     limits::{
         BEAT_MS,
@@ -73,6 +41,38 @@ use crate::{
         machine,
         workqueue, //
     },
+    wire::{
+        control::HostName,
+        hello::{
+            NAMES,
+            PLAIN, //
+        },
+        id::{
+            Ip,
+            NodeId, //
+        },
+    },
+};
+use kernel::{
+    impl_has_delayed_work, new_delayed_work, new_mutex, new_spinlock,
+    prelude::*,
+    sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
+        Arc,
+        Mutex,
+        SpinLock, //
+    },
+    time::{
+        Instant,
+        Monotonic, //
+    },
+    workqueue::{
+        DelayedWork,
+        WorkItem, //
+    },
 };
 
 /// Milliseconds that a call may take.
@@ -84,7 +84,7 @@ const CALL_BACK_MS: i64 = 15_000;
 
 /// Calls without an answer after which the node seems to be off: the pause is doubled with each one more, up to a minute.
 const PATIENT: u32 = 20;
-const DOUBLED: u32 = 6;
+const PAUSE_BEATS: Backoff = Backoff::new(1, 64);
 
 /// Milliseconds that a short message may take to be sent. There is room for many, so nobody waits that long unless the
 /// link is broken, or this machine does not get round to it.
@@ -149,7 +149,7 @@ struct Contact {
     told: Option<HostName>,
     /// Calls without an answer, and looks at the link until the next one.
     unanswered: u32,
-    pause: u32,
+    pause: u64,
     /// When it spoke last.
     heard: Instant<Monotonic>,
     /// Looks at the link since it was made.
@@ -369,9 +369,9 @@ impl Peer {
         }
         let due = contact.pause == 0;
         if due {
-            let doubled = contact.unanswered.saturating_sub(PATIENT).min(DOUBLED);
+            let doubled = contact.unanswered.saturating_sub(PATIENT);
             contact.unanswered = contact.unanswered.saturating_add(1);
-            contact.pause = 1 << doubled;
+            contact.pause = PAUSE_BEATS.delay(doubled);
         }
         contact.pause -= 1;
         due

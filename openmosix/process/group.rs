@@ -24,6 +24,7 @@ use super::{
     Process, //
 };
 use crate::{
+    backoff::Backoff,
     barrier::{
         Barrier,
         Round,
@@ -54,8 +55,9 @@ use threads::{
 /// Milliseconds that the other threads may take to stop.
 const QUIESCE_MS: u32 = 100;
 
-/// How often quiescing is retried, each time with twice the timeout.
+/// How often quiescing at home is retried, and the timeouts of the attempts.
 const QUIESCE_RETRIES: u32 = 3;
+const ATTEMPT_MS: Backoff = Backoff::new(QUIESCE_MS as u64, 800);
 
 /// Milliseconds that the other processes of a family may take to stop at home.
 const FAMILY_QUIESCE_MS: u32 = 2_000;
@@ -97,7 +99,7 @@ impl<'a> MigrationGroup<'a> {
             if !timed_out || sleep_ms(QUIESCE_MS).is_err() {
                 break;
             }
-            stopped = Self::stop_threads(process, QUIESCE_MS << retry);
+            stopped = Self::stop_threads(process, ATTEMPT_MS.delay(retry) as u32);
         }
         let mut group = stopped?;
         group.family = family;

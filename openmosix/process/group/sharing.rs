@@ -11,6 +11,7 @@
 
 use super::family;
 use crate::{
+    backoff::Backoff,
     process::stay::Stay,
     sys::{
         machine::now_ms,
@@ -19,7 +20,7 @@ use crate::{
             SharedUse, //
         },
         wait::sleep_ms, //
-    }, //
+    },
 };
 use kernel::{
     new_mutex,
@@ -31,8 +32,8 @@ use kernel::{
 /// Milliseconds of a sampling period.
 const PERIOD_MS: u64 = 2_000;
 
-/// How often the period doubles while every sample finds accesses.
-const MAX_DOUBLINGS: u32 = 3;
+/// The period doubles while every sample finds accesses.
+const BUSY_PERIOD_MS: Backoff = Backoff::new(PERIOD_MS, 8 * PERIOD_MS);
 
 /// Milliseconds between checks for the end of the first period.
 const POLL_MS: u32 = 100;
@@ -86,7 +87,7 @@ impl SharingState {
             streak,
             family_id: None,
         };
-        self.until_ms = now_ms() + (PERIOD_MS << streak.min(MAX_DOUBLINGS));
+        self.until_ms = BUSY_PERIOD_MS.until(now_ms(), streak);
     }
 
     /// Returns which memory the process uses. Takes a new sample if the period has ended.

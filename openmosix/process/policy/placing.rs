@@ -14,9 +14,10 @@ use super::{
         ThreadWidth,
         UsageWatch,
         MS, //
-    }, //
+    },
 };
 use crate::{
+    backoff::Backoff,
     balance::{
         admission::Offer,
         decision::{
@@ -56,10 +57,8 @@ use kernel::sync::{
 };
 
 /// Milliseconds for which the balancer leaves a process alone after a failed migration.
-const BACKOFF_MS: u64 = 2_000;
-
-/// How often the backoff doubles while the process itself causes the failures.
-const MAX_DOUBLINGS: u32 = 7;
+/// They double while the process itself causes the failures.
+const BACKOFF_MS: Backoff = Backoff::new(2_000, 256_000);
 
 /// Milliseconds after which a request of the balancer expires if it has not begun.
 const EXPIRY_MS: u64 = 12_000;
@@ -142,7 +141,7 @@ pub(in crate::process) struct Placing {
 
 impl Placing {
     fn back_off(&mut self, doublings: u32) {
-        self.backoff_until_ms = now_ms().saturating_add(BACKOFF_MS << doublings.min(MAX_DOUBLINGS));
+        self.backoff_until_ms = BACKOFF_MS.until(now_ms(), doublings);
     }
 
     fn count_failure(&mut self) {
@@ -370,7 +369,7 @@ impl Process {
         placing.eviction = Some((why, now_ms));
         if why == Why::Expel {
             // The obstacle may be gone by now, and the administrator is waiting.
-            let soon = now_ms.saturating_add(BACKOFF_MS);
+            let soon = BACKOFF_MS.until(now_ms, 0);
             placing.backoff_until_ms = placing.backoff_until_ms.min(soon);
         }
     }

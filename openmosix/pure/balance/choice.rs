@@ -2,13 +2,8 @@
 
 //! Where processes should run.
 
-use core::{
-    cmp::Reverse,
-    ops::DerefMut, //
-};
-
 use super::{
-    admission, //
+    admission,
     cost::{
         travel,
         Cost,
@@ -41,7 +36,14 @@ use super::{
     Balancer,
     PERIOD_MS, //
 };
-use crate::wire::id::NodeId;
+use crate::{
+    backoff::Backoff,
+    wire::id::NodeId, //
+};
+use core::{
+    cmp::Reverse,
+    ops::DerefMut, //
+};
 
 /// Milliseconds of CPU time that a process has used before it moves by itself. Among sixteen processes that takes
 /// sixteen times as long, so it must not be much.
@@ -55,10 +57,9 @@ const SETTLED_MS: (u64, u64) = (1_000, 30_000);
 const FRESH_MS: u64 = 10_000;
 
 /// Milliseconds for which a node that refused a process is left alone; from the fifth time in a row on it is twice as
-/// long each time, so often at most. The process is left alone for as long, and would ask the same node for ever.
-const SPARED_MS: u64 = 2_000;
+/// long each time, up to a limit. The process is left alone for as long, and would ask the same node for ever.
+const SPARED_MS: Backoff = Backoff::new(2_000, 16_000);
 const PATIENT: u8 = 4;
-const DOUBLED: u8 = 3;
 
 /// Milliseconds after which another refusal has nothing to do with the one before.
 const AGAIN_MS: u64 = 10_000;
@@ -139,8 +140,7 @@ impl Member {
                 1
             };
         }
-        let doubled = self.refusals.saturating_sub(PATIENT).min(DOUBLED);
-        self.spared_ms = now_ms.saturating_add(SPARED_MS << doubled);
+        self.spared_ms = SPARED_MS.until(now_ms, self.refusals.saturating_sub(PATIENT).into());
     }
 
     /// Whether processes may be sent there from such a node.

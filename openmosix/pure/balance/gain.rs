@@ -6,6 +6,8 @@
 //! therefore spent once more by its guest, and only the rest of the guest's time is work that the
 //! home node has been relieved of. A migration loses if the deputy uses more than that rest.
 
+use crate::backoff::Backoff;
+
 /// One measurement covers this much CPU time of deputy and guest together, or this much time in
 /// round trips. On a loaded home node, a process that loses gets little CPU time.
 const WINDOW_MS: u64 = 500;
@@ -24,9 +26,8 @@ const UNDO_WEIGHT: u8 = 2 * LOSS;
 /// a series: the guest's time is reported later than the deputy's, and may arrive all at once.
 const MAX_WEIGHT: u8 = UNDO_WEIGHT + 2 * LOSS;
 
-/// The time for which a process stays home after its first loss, and how often that time doubles.
-const BACKOFF_MS: u64 = 60_000;
-const MAX_DOUBLINGS: u32 = 6;
+/// The time for which a process stays home after a loss: 1 to 64 minutes.
+const BACKOFF_MS: Backoff = Backoff::new(60_000, 64 * 60_000);
 
 /// CPU time that a process has used while it was away.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -100,8 +101,7 @@ impl GainMeter {
     /// whatever is measured until it arrives.
     pub fn undo(&mut self, now_ms: u64) {
         if self.losing_weight >= UNDO_WEIGHT && now_ms >= self.stays_until_ms {
-            self.stays_until_ms =
-                now_ms.saturating_add(BACKOFF_MS << self.losses.min(MAX_DOUBLINGS));
+            self.stays_until_ms = BACKOFF_MS.until(now_ms, self.losses);
             self.losses = self.losses.saturating_add(1);
         }
     }

@@ -6,10 +6,13 @@
 //! recalled the previous one.
 
 use super::table::FileKey;
+use crate::backoff::Backoff;
 
-/// The first pause for a regular file. Each further conflict doubles it.
-const FILE_PAUSE_MS: u64 = 250;
+/// The longest pause. A conflict that comes this long after a pause starts a new series.
 const MAX_PAUSE_MS: u64 = 60_000;
+
+/// The pause for a regular file. Each further conflict doubles it.
+const FILE_PAUSE_MS: Backoff = Backoff::new(250, MAX_PAUSE_MS);
 
 /// The constant pause for a directory. Lookups outnumber changes even in a busy directory.
 const DIRECTORY_PAUSE_MS: u64 = 12;
@@ -20,20 +23,22 @@ const OPERATION_MS: u64 = 10;
 /// Identifies a task that waits for a recall. Never zero.
 pub type WaiterId = u32;
 
+/// An entry of [`Contention`].
 #[derive(Clone, Copy, Default)]
-pub struct Backoff {
+pub struct RecentConflict {
     file: FileKey,
     /// For a directory, the task that has waited for it last.
     waiter: WaiterId,
-    pause: u64,
+    /// For a regular file, the number of pauses that have preceded the latest one.
+    doublings: u32,
     until: u64,
 }
 
 /// A hash table of recent conflicts. A collision only ends a pause early.
-pub struct Contention<'a>(pub &'a mut [Backoff]);
+pub struct Contention<'a>(pub &'a mut [RecentConflict]);
 
 impl Contention<'_> {
-    fn entry(&mut self, file: FileKey) -> Option<&mut Backoff> {
+    fn entry(&mut self, file: FileKey) -> Option<&mut RecentConflict> {
         let hash = (file.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as usize;
         self.0.get_mut(hash.checked_rem(self.0.len())?)
     }
@@ -53,20 +58,22 @@ impl Contention<'_> {
         let Some(entry) = self.entry(file) else {
             return;
         };
-        let pause = if waiter.is_some() {
-            DIRECTORY_PAUSE_MS
-        } else if entry.file != file || now > entry.until + MAX_PAUSE_MS {
-            FILE_PAUSE_MS
+        let is_new = entry.file != file || now > entry.until + MAX_PAUSE_MS;
+        let doublings = if waiter.is_some() || is_new {
+            0
         } else if now < entry.until {
-            entry.pause
+            entry.doublings
         } else {
-            (2 * entry.pause).min(MAX_PAUSE_MS)
+            entry.doublings.saturating_add(1)
         };
-        *entry = Backoff {
+        *entry = RecentConflict {
             file,
             waiter: waiter.unwrap_or(0),
-            pause,
-            until: now + pause,
+            doublings,
+            until: match waiter {
+                Some(_) => now + DIRECTORY_PAUSE_MS,
+                None => FILE_PAUSE_MS.until(now, doublings),
+            },
         };
     }
 

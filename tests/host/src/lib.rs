@@ -4,6 +4,7 @@
 
 #![cfg(test)]
 
+mod backoff_tests;
 mod balance_tests;
 mod barrier_tests;
 mod event_log_tests;
