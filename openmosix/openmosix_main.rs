@@ -21,7 +21,7 @@
 //! link         connections between nodes
 //! grants       the leases that this node has granted
 //! event_log    migrations and membership changes, for /proc/hpc/events
-//! retry        retries of operations while memory is short
+//! retry        retries of operations that fail for a while
 //! fault_inject fault injection for tests
 //! error        kernel adapters for the errors and buffers of pure code
 //! sys          safe wrappers for C

@@ -34,8 +34,9 @@ use crate::{
         task::{
             self,
             KickTime, //
-        }, //
-    }, //
+        },
+        wait::WaitQueue, //
+    },
 };
 use freeze::FreezeState;
 use group::{
@@ -46,6 +47,7 @@ use group::{
 use kernel::{
     new_spinlock,
     prelude::*,
+    static_lock_class,
     sync::{
         aref::ARef,
         atomic::{
@@ -114,6 +116,9 @@ pub(crate) struct Process {
     calls: CallCounters,
     #[pin]
     inner: SpinLock<Inner>,
+    /// Woken when a worker has finished contacting a target.
+    #[pin]
+    reserved: WaitQueue,
 }
 
 impl Process {
@@ -131,6 +136,7 @@ impl Process {
             kick_due: Atomic::new(KickTime::PAST.0),
             calls: CallCounters::new(),
             inner <- new_spinlock!(Inner::default(), "Process::inner"),
+            reserved <- WaitQueue::new(c"Process::reserved", static_lock_class!()),
         });
         Arc::pin_init(process, GFP_KERNEL)
     }

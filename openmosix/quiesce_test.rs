@@ -11,9 +11,12 @@ use crate::{
     process::Process,
     sys::{
         task,
-        wait,
+        wait::{
+            poll_until,
+            Deadline, //
+        },
         workqueue, //
-    }, //
+    },
 };
 use kernel::{
     prelude::*,
@@ -62,9 +65,8 @@ pub(crate) fn command(text: &[u8]) -> Result {
         return Ok(());
     }
     workqueue::spawn_link(move || {
-        while COMMANDS.load(Relaxed) == number && quiesce_session(session) {
-            let _ = wait::sleep_ms(ms);
-        }
+        let is_over = || COMMANDS.load(Relaxed) != number || !quiesce_session(session);
+        let _ = poll_until(Deadline::NEVER, ms, is_over);
     })
 }
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Memory that is short for a while.
+//! Retries of operations that fail for a while.
 //!
-//! Any operation may fail for want of memory. But once the halves of a process are on two nodes, a frame that cannot be
-//! received, or a page that finds no room, would be the end of the process. Such things are tried again instead.
+//! Any operation may fail because memory is short. Once a process is split between two nodes, a
+//! frame that cannot be received or a page that cannot be stored would kill it, so such operations
+//! are retried.
 
 use crate::{
     fault_inject::{
@@ -11,14 +12,36 @@ use crate::{
         Point, //
     },
     sys::wait::{
-        sleep_ms,
+        poll,
         Deadline, //
     },
 };
 use kernel::prelude::*;
 
-/// Milliseconds until it is tried again.
+/// Milliseconds between two attempts while memory is short.
 const AGAIN_MS: u32 = 10;
+
+/// Milliseconds for which an operation that no peer times out is retried while memory is short.
+const SHORTAGE_MS: u32 = 20_000;
+
+/// Repeats `attempt` every `period_ms` while it fails with an error that `is_transient`. Returns
+/// its last result after the deadline, and `EINTR` if the task is killed between two attempts.
+pub(crate) fn on_error<T>(
+    deadline: Deadline,
+    period_ms: u32,
+    is_transient: impl Fn(Error) -> bool,
+    mut attempt: impl FnMut() -> Result<T>,
+) -> Result<T> {
+    poll(Deadline::NEVER, period_ms, |_| match attempt() {
+        Err(error) if is_transient(error) && !deadline.is_over() => Ok(None),
+        result => result.map(Some),
+    })
+}
+
+/// Like [`on_enomem`], for [`SHORTAGE_MS`].
+pub(crate) fn during_shortage<T>(attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    on_enomem(Deadline::ms(SHORTAGE_MS), attempt)
+}
 
 /// Tries until it is not memory that lacks. A failed try must have changed nothing that the next one would miss.
 ///
@@ -30,13 +53,11 @@ pub(crate) fn on_enomem<T>(
     deadline: Deadline,
     mut attempt: impl FnMut() -> Result<T>,
 ) -> Result<T> {
-    loop {
-        let injected = fault_inject::hit(Point::Memory).map_err(|_| ENOMEM);
-        match injected.and_then(|()| attempt()) {
-            Err(error) if error == ENOMEM && !deadline.is_over() => sleep_ms(AGAIN_MS)?,
-            result => return result,
-        }
-    }
+    let is_transient = |error| error == ENOMEM;
+    on_error(deadline, AGAIN_MS, is_transient, || {
+        fault_inject::hit(Point::Memory).map_err(|_| ENOMEM)?;
+        attempt()
+    })
 }
 
 #[cfg(CONFIG_OPENMOSIX_KUNIT_TEST)]

@@ -12,8 +12,11 @@ use crate::{
     sys::{
         machine::now_ns,
         task,
-        wait::sleep_ms, //
-    }, //
+        wait::{
+            poll_paced,
+            Deadline, //
+        },
+    },
 };
 use kernel::{
     sync::atomic::Relaxed,
@@ -92,15 +95,20 @@ impl Deputy {
             return;
         }
         let signals_ns = now_ns() + MAX_SIGNAL_DELAY_MS * NSEC_PER_MSEC;
-        while self.debt_ns() > 0 && self.requested_recall(process).is_none() {
-            let is_signalled = kernel::current!().signal_pending() && now_ns() >= signals_ns;
-            // Each wakeup is charged to the group too, and could use up a small quota.
+        // Each wakeup is charged to the group too, and could use up a small quota.
+        let period_ms = || {
             let refill_ms = task::runtime_refill_ns().div_ceil(NSEC_PER_MSEC as u64) as u32;
-            if is_signalled || sleep_ms(refill_ms.max(REPAY_MS)).is_err() {
-                break;
+            refill_ms.max(REPAY_MS)
+        };
+        let _ = poll_paced(Deadline::NEVER, period_ms, |retries| {
+            if retries > 0 {
+                self.charge_bandwidth(0);
             }
-            self.charge_bandwidth(0);
-        }
+            let is_over = self.debt_ns() == 0
+                || self.requested_recall(process).is_some()
+                || kernel::current!().signal_pending() && now_ns() >= signals_ns;
+            Ok(is_over.then_some(()))
+        });
         self.state.lock().bandwidth.is_idle = false;
     }
 }

@@ -22,15 +22,12 @@ use crate::{
         mm::AddressSpace,
         task,
         wait::{
-            sleep_ms,
+            ignore_timeout,
+            poll_until,
             WaitQueue, //
-        }, //
+        },
     },
     wire::id::NodeId, //
-};
-use kernel::sync::atomic::{
-    Atomic,
-    Relaxed, //
 };
 use kernel::{
     alloc::KVec,
@@ -39,6 +36,10 @@ use kernel::{
     static_lock_class,
     sync::{
         aref::ARef,
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
         Arc,
         Mutex,
         SetOnce, //
@@ -376,14 +377,11 @@ pub(crate) fn recall_object_users() -> Result {
 pub(crate) fn recall(mm: usize, wait: Wait) -> Result {
     let Some(entry) = find(mm) else {
         // The process is being created, or has just returned.
-        return sleep_ms(1);
+        return ignore_timeout(poll_until(Deadline::ms(1), 1, || is_away(mm)));
     };
     // A process that is exiting cannot be recalled, but its writeback ends the wait too.
     let _ = (TABLE.as_ref().ok_or(ENODEV)?.recall)(&entry.task);
-    match await_return_by(mm, wait, Deadline::ms(RECALL_MS)) {
-        Err(error) if error == ETIMEDOUT => Ok(()),
-        result => result,
-    }
+    ignore_timeout(await_return_by(mm, wait, Deadline::ms(RECALL_MS)))
 }
 
 /// Waits until no departed process has the address space `mm`.

@@ -12,7 +12,6 @@ use super::{
     thread::GuestThread, //
 };
 use crate::{
-    link::Deadline,
     retry,
     sys::{
         self,
@@ -76,9 +75,6 @@ mod map {
         (bindings::MAP_LOCKED | bindings::MAP_HUGETLB | bindings::MAP_SYNC) as u64;
 }
 
-/// Milliseconds for which a change that home has already made is retried after `ENOMEM`.
-const ENOMEM_RETRY_MS: u32 = 20_000;
-
 /// `-ENOMEM`.
 const NO_MEMORY: i64 = -12;
 
@@ -125,9 +121,7 @@ pub(super) fn advice_of(flags: u64) -> u32 {
 
 /// Unmaps a range that home has unmapped.
 fn unmap(start: u64, len: u64) -> Result {
-    retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || {
-        sys::guest::unmap(start, len)
-    })
+    retry::during_shortage(|| sys::guest::unmap(start, len))
 }
 
 /// Returns whether a range consists of private anonymous memory, without a hole.
@@ -147,7 +141,7 @@ fn is_anonymous(mm: &AddressSpace, start: u64, len: u64) -> bool {
 
 /// Installs or removes the guard regions that home has installed or removed.
 fn mirror_guards(nr: u32, args: &Args) -> Result {
-    retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || {
+    retry::during_shortage(|| {
         // The arguments are valid, so only a lack of memory or a race with faults is left.
         (cpu::call(nr, args) == 0).then_some(()).ok_or(ENOMEM)
     })

@@ -43,7 +43,7 @@ use crate::{
             PAGE,
             RUN, //
         },
-        wait::sleep_ms,
+        wait::poll_until,
         workqueue, //
     },
     wire::{
@@ -54,7 +54,7 @@ use crate::{
         },
         prepare::Join,
         Kind, //
-    }, //
+    },
 };
 use kernel::{
     alloc::KVVec,
@@ -65,7 +65,7 @@ use kernel::{
             Relaxed, //
         },
         Arc, //
-    }, //
+    },
 };
 
 /// Milliseconds between checks of an idle stream after the guest has exited. Also the timeout once
@@ -242,12 +242,7 @@ fn fetch(
 fn terminate(guest: &Guest, stream: &Stream, frame: &Frame) -> Result {
     sys::signal::kill(guest.task());
     let deadline = Deadline::ms(IMAGE_STALLS_MS);
-    while sys::task::memory_users(guest.task()) > 0 {
-        if deadline.is_over() {
-            return Err(ETIMEDOUT);
-        }
-        sleep_ms(1)?;
-    }
+    poll_until(deadline, 1, || sys::task::memory_users(guest.task()) == 0)?;
     stream.send(frame.seq(), &pages::Done { len: 0 })
 }
 

@@ -4,13 +4,10 @@
 
 use crate::{
     error::Growing,
-    link::{
-        stream::{
-            Frame,
-            ImageSink,
-            Stream, //
-        },
-        Deadline, //
+    link::stream::{
+        Frame,
+        ImageSink,
+        Stream, //
     },
     retry,
     sys::signal,
@@ -52,13 +49,10 @@ impl From<ActionRecord> for signal::Action {
     }
 }
 
-/// Milliseconds for which the allocation of a signal is retried.
-const ENOMEM_RETRY_MS: u32 = 20_000;
-
 /// Queues a signal for native delivery to the current task. Allocation failures are retried,
 /// because the sender has already dequeued the signal.
 pub(crate) fn deliver(delivery: &signal::Delivery) -> Result {
-    retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || signal::deliver(delivery))
+    retry::during_shortage(|| signal::deliver(delivery))
 }
 
 /// Sends a signal that is to be delivered to its handler.

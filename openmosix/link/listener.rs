@@ -5,22 +5,6 @@
 //! One work item accepts; each connection has a work item of its own from then on, so that a caller who says
 //! nothing holds up nobody. Callers who have not proved themselves are few and have little time.
 
-use kernel::{
-    prelude::*,
-    sync::{
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
-        Arc,
-        SetOnce, //
-    },
-    time::{
-        delay::fsleep,
-        Delta, //
-    },
-};
-
 use super::{
     directory::directory,
     handshake,
@@ -29,6 +13,7 @@ use super::{
     Connection, //
 };
 use crate::{
+    retry,
     sys::{
         listener::Listener,
         socket::Socket,
@@ -42,6 +27,17 @@ use crate::{
         },
         Purpose,
         PORT, //
+    },
+};
+use kernel::{
+    prelude::*,
+    sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
+        Arc,
+        SetOnce, //
     },
 };
 
@@ -60,7 +56,7 @@ const NEIGHBOURS: i32 = 256;
 const BACKLOG: u32 = 128;
 
 /// Milliseconds to wait after an unexpected failure to accept.
-const ACCEPT_RETRY_MS: i64 = 100;
+const ACCEPT_RETRY_MS: u32 = 100;
 
 /// Takes a proved connection that does not join nodes. Called in a work item, may sleep for some time.
 pub(crate) type Handler = fn(Arc<Connection>, Purpose, NodeId);
@@ -97,12 +93,13 @@ impl Drop for Acceptor {
 
 /// Accepts callers until the door is closed.
 fn accept(listener: &Listener) {
+    // The client may have gone again, or memory may be short.
+    let is_transient = |_| listener.is_open();
     while listener.is_open() {
-        match listener.accept() {
-            Ok(socket) => greet(socket),
-            Err(_) if !listener.is_open() => (),
-            // A caller that was gone again, or too little memory.
-            Err(_) => fsleep(Delta::from_millis(ACCEPT_RETRY_MS)),
+        let accept = || listener.accept();
+        if let Ok(socket) = retry::on_error(Deadline::NEVER, ACCEPT_RETRY_MS, is_transient, accept)
+        {
+            greet(socket);
         }
     }
 }

@@ -9,14 +9,14 @@ use super::{
     registry, //
 };
 use crate::{
+    retry,
     sys::{
         socket::Socket,
         wait::{
-            sleep_ms,
             Deadline,
             Wait, //
         },
-        workqueue,
+        workqueue, //
     },
     wire::{
         resume::{
@@ -37,16 +37,12 @@ const AGAIN_MS: u32 = 250;
 
 /// Has a worker call the other side, and if the connection has broken, until that answers or it is too late.
 pub(super) fn spawn(carrier: Arc<Carrier>) -> Result {
-    workqueue::spawn(move || loop {
-        match call(&carrier) {
-            Ok(()) => return,
-            Err(error) if error == ENOENT || error == ENODATA || error == EPROTO => {
-                return carrier.cut();
-            }
-            Err(_) if !carrier.awaits_socket() => return,
-            Err(_) => {
-                let _ = sleep_ms(AGAIN_MS);
-            }
+    workqueue::spawn(move || {
+        let is_final = |error| error == ENOENT || error == ENODATA || error == EPROTO;
+        let is_transient = |error| !is_final(error) && carrier.awaits_socket();
+        let called = retry::on_error(Deadline::NEVER, AGAIN_MS, is_transient, || call(&carrier));
+        if called.is_err_and(is_final) {
+            carrier.cut();
         }
     })
 }

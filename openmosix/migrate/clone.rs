@@ -43,12 +43,12 @@ use crate::{
         Wait, //
     },
     process::target::Token,
+    retry,
     sys::{
         self,
         fsnotify::FileWatch,
         machine::now_ms,
         mm::AddressSpace,
-        wait::sleep_ms,
         workqueue, //
     },
     wire::{
@@ -64,7 +64,7 @@ use crate::{
             Ready, //
         },
         Kind, //
-    }, //
+    },
 };
 use core::cell::Cell;
 use kernel::{
@@ -89,12 +89,8 @@ impl Dialled {
     }
 
     fn to(node: NodeId, epoch: u32, deadline: Deadline) -> Result<Self> {
-        let connection = loop {
-            match Connection::dial(node, Purpose::Pages, limits::DIAL_MS) {
-                Err(error) if error != EINTR && !deadline.is_over() => sleep_ms(REDIAL_MS)?,
-                dialled => break dialled?,
-            }
-        };
+        let dial = || Connection::dial(node, Purpose::Pages, limits::DIAL_MS);
+        let connection = retry::on_error(deadline, REDIAL_MS, |error| error != EINTR, dial)?;
         Ok(Self {
             stream: Stream::new(connection, epoch),
             since_ms: now_ms(),

@@ -48,13 +48,7 @@ use crate::{
         Destination,
         Process, //
     },
-    sys::{
-        self,
-        family::KINDS,
-        signal,
-        task::PriorityBoost,
-        wait::sleep_ms, //
-    },
+    sys::{self, family::KINDS, signal, task::PriorityBoost, wait::poll},
     wire::{
         life::Pause,
         prepare::{
@@ -257,22 +251,24 @@ fn follow_vfork_parent(
     stopped: &mut QuiescedThread,
 ) -> Result<NewPlace> {
     let (process, mm) = (state.process(), deputy.mm());
-    let deadline = Deadline::ms(ORPHAN_MS);
-    while deputy::table::is_away(mm.id()) {
-        if deputy::table::has_one_user(mm) && !mm.range_has(0, u64::MAX, KINDS) {
-            return migrate(state, deputy, stopped);
+    let is_orphaned = poll(Deadline::ms(ORPHAN_MS), 10, |_| {
+        if !deputy::table::is_away(mm.id()) {
+            return Ok(Some(false));
         }
-        if deadline.is_over() {
-            fail_return(
-                process,
-                deputy,
-                start_return(process, stopped),
-                MigrationError::MemberFailed,
-            );
-            return Ok(NewPlace::Unchanged);
+        let is_alone = deputy::table::has_one_user(mm) && !mm.range_has(0, u64::MAX, KINDS);
+        Ok(is_alone.then_some(true))
+    });
+    match is_orphaned {
+        Ok(true) => migrate(state, deputy, stopped),
+        Ok(false) => {
+            process.migrated(start_return(process, stopped).done());
+            Ok(NewPlace::Home)
         }
-        sleep_ms(10)?;
+        Err(error) if error == ETIMEDOUT => {
+            let timer = start_return(process, stopped);
+            fail_return(process, deputy, timer, MigrationError::MemberFailed);
+            Ok(NewPlace::Unchanged)
+        }
+        Err(error) => Err(error),
     }
-    process.migrated(start_return(process, stopped).done());
-    Ok(NewPlace::Home)
 }

@@ -10,7 +10,7 @@ use super::{
     task_state::{
         Role,
         TaskState, //
-    }, //
+    },
 };
 use crate::{
     process::{
@@ -25,7 +25,10 @@ use crate::{
     sys::{
         mm::AddressSpace,
         task,
-        wait::sleep_ms,
+        wait::{
+            poll_until,
+            Deadline, //
+        },
         workqueue, //
     },
     wire::id::NodeId, //
@@ -96,7 +99,9 @@ fn try_reserve(
     };
     match state.role() {
         Role::Local => {
-            let _ = sleep_ms(process.cooldown().remaining_ms());
+            let cooldown_ms = || process.cooldown().remaining_ms();
+            let ms = cooldown_ms();
+            let _ = poll_until(Deadline::ms(ms), ms, || cooldown_ms() == 0);
             process.sharing().await_first_period(&process.leader());
             let mm = AddressSpace::of(&process.leader()).ok_or(MigrationError::Exited)?;
             let (stay, needs_family) = process.assess(&mm);

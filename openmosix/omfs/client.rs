@@ -53,7 +53,10 @@ use crate::{
                 MfsInode, //
             },
         },
-        wait::sleep_ms,
+        wait::{
+            poll,
+            Deadline, //
+        },
         workqueue, //
     },
     wire::{
@@ -408,24 +411,25 @@ fn abandon(server: &'static FileServer, call: &FileCall<'_>, mut identity: Reque
 ///
 /// A `required` lease takes the file away from its other users. Mappings need one.
 pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> Result<LeaseId> {
-    let (inode, mut asked, mut refusals) = (file.inode(), false, 0);
+    let (inode, mut refusals) = (file.inode(), 0);
     let cache = inode.state();
     let unwritten = cache.server.unwritten();
     let is_full = unwritten.is_some_and(|it| it.is_full_for(file.state().uid()));
     if is_full && mode == LeaseMode::Write && !required {
         return Err(EAGAIN);
     }
-    loop {
+    let usable = || {
         let lease = cache.usable(mode);
-        file.state().check(false)?;
-        match lease {
-            Some(lease) => return Ok(lease),
-            None if asked && !required => return Err(EAGAIN),
-            None if asked => sleep_ms(RETRY_MS)?,
-            None => {}
-        }
-        let Some(_request) = cache.begin_request(mode, required)? else {
-            continue;
+        file.state().check(false).and(Ok(lease))
+    };
+    poll(Deadline::NEVER, RETRY_MS, |_| {
+        let request = loop {
+            if let lease @ Some(_) = usable()? {
+                return Ok(lease);
+            }
+            if let Some(request) = cache.begin_request(mode, required)? {
+                break request;
+            }
         };
         let write = if mode == LeaseMode::Write {
             flag::LEASE_WRITE
@@ -438,7 +442,6 @@ pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> 
         );
         call.set_inode(inode, true);
         call.set_file(file);
-        asked = true;
         match execute(cache.server, &mut call) {
             // The server is being switched off. It is about to be unreachable.
             Err(error) if error == ESHUTDOWN => {}
@@ -449,5 +452,10 @@ pub(super) fn acquire_lease(file: &MfsFile, mode: LeaseMode, required: bool) -> 
             Err(_) => refusals += 1,
             Ok(_) => {}
         }
-    }
+        drop((call, request));
+        match usable()? {
+            None if !required => Err(EAGAIN),
+            lease => Ok(lease),
+        }
+    })
 }

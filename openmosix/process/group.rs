@@ -35,7 +35,7 @@ use crate::{
     sys::{
         checkpoint, task,
         wait::{
-            sleep_ms,
+            poll,
             Deadline,
             Wait, //
         },
@@ -92,16 +92,13 @@ impl<'a> MigrationGroup<'a> {
         process: &'a Process,
         family: Option<FamilyMove>,
     ) -> Result<Self, MigrationError> {
-        let mut stopped = Self::stop_threads(process, QUIESCE_MS);
-        for retry in 1..=QUIESCE_RETRIES {
-            // The missing thread may be waiting for one that was stopped: let all run for a while.
+        // The missing thread may be waiting for one that was stopped: let all run for a while.
+        let stopped = poll(Deadline::NEVER, QUIESCE_MS, |retries| {
+            let stopped = Self::stop_threads(process, ATTEMPT_MS.delay(retries) as u32);
             let timed_out = matches!(stopped, Err(MigrationError::QuiesceTimeout));
-            if !timed_out || sleep_ms(QUIESCE_MS).is_err() {
-                break;
-            }
-            stopped = Self::stop_threads(process, ATTEMPT_MS.delay(retry) as u32);
-        }
-        let mut group = stopped?;
+            Ok((!timed_out || retries == QUIESCE_RETRIES).then_some(stopped))
+        });
+        let mut group = stopped.unwrap_or(Err(MigrationError::QuiesceTimeout))?;
         group.family = family;
         let threads = process.threads();
         threads.await_exits(&process.leader(), || threads.count())?;

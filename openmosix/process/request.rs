@@ -24,12 +24,12 @@ use super::{
 use crate::{
     limits,
     sys::{
-        task,
-        trace,
+        task, trace,
         wait::{
-            sleep_ms,
-            Deadline, //
-        }, //
+            ignore_timeout,
+            Deadline,
+            Wait, //
+        },
     },
     wire::id::NodeId, //
 };
@@ -160,6 +160,7 @@ impl Process {
             inner.conclude_if_exited(&leader);
         }
         drop(inner);
+        self.reserved.wake_all();
         self.cancel(unused);
         self.promote_recall();
         self.kick();
@@ -179,6 +180,7 @@ impl Process {
         let finished = inner.placing.finish(None, decision, node, Err(error));
         let has_next = inner.requests.next().is_some();
         drop(inner);
+        self.reserved.wake_all();
         report(finished);
         if has_next {
             self.kick();
@@ -189,10 +191,8 @@ impl Process {
     /// reservation for a process as the end of the first.
     pub(crate) fn await_reservation(&self) -> Result {
         let deadline = Deadline::ms(limits::ANSWER_MS);
-        while self.inner.lock().requests.is_reserving() && !deadline.is_over() {
-            sleep_ms(1)?;
-        }
-        Ok(())
+        let is_over = || !self.inner.lock().requests.is_reserving();
+        ignore_timeout(self.reserved.wait(Wait::Killable, deadline, is_over))
     }
 
     /// Releases the reservation of a dropped request, and the family that was gathered for it.

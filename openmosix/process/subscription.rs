@@ -16,12 +16,11 @@ use crate::{
             is_same_process,
             notify, //
         },
-        signal,
-        task,
+        signal, task,
         wait::{
-            sleep_ms,
+            poll_until,
             Deadline, //
-        }, //
+        },
     },
     wire::checkpoint::Subscribe, //
 };
@@ -140,9 +139,7 @@ pub(crate) fn report_loss() {
     };
     notify(&entry.subscriber, entry.event.notice);
     let deadline = Deadline::ms(limits::SUPERVISOR_MS);
-    while find(|it| core::ptr::eq(it, &*entry)).is_some() && !deadline.is_over() {
-        if sleep_ms(POLL_MS).is_err() {
-            return;
-        }
-    }
+    // The subscription also ends when the supervisor calls `execve()`, which has no wake-up.
+    let has_ended = || find(|it| core::ptr::eq(it, &*entry)).is_none();
+    let _ = poll_until(deadline, POLL_MS, has_ended);
 }

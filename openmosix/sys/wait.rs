@@ -2,6 +2,9 @@
 
 //! Killable waits with deadlines.
 //!
+//! A task waits on a [`WaitQueue`] or a [monitor](super::monitor) for a condition that openMosix
+//! changes itself, and [polls](poll) any other. There is no plain sleep.
+//!
 //! C header: [`include/linux/wait.h`](srctree/include/linux/wait.h)
 
 use kernel::{
@@ -136,19 +139,49 @@ pub(crate) fn sleep_ms(ms: u32) -> Result {
     Wait::Killable.check()
 }
 
-/// Calls `done` every `period_ms`, for a condition that has no wake-up. Returns false after the
-/// deadline, or on a fatal signal.
+/// Calls `attempt` every `period_ms` until it returns a value, for a condition that has no wake-up.
+/// `attempt` receives the number of earlier attempts. It is called at least once, and may sleep.
+///
+/// # Errors
+///
+/// `ETIMEDOUT` after the deadline, `EINTR` on a fatal signal, and the first error of `attempt`.
+pub(crate) fn poll<T>(
+    deadline: Deadline,
+    period_ms: u32,
+    attempt: impl FnMut(u32) -> Result<Option<T>>,
+) -> Result<T> {
+    poll_paced(deadline, || period_ms, attempt)
+}
+
+/// Like [`poll`], with a period that is determined before each sleep.
+pub(crate) fn poll_paced<T>(
+    deadline: Deadline,
+    period_ms: impl Fn() -> u32,
+    mut attempt: impl FnMut(u32) -> Result<Option<T>>,
+) -> Result<T> {
+    let mut retries = 0u32;
+    loop {
+        if let Some(value) = attempt(retries)? {
+            return Ok(value);
+        }
+        deadline.left()?;
+        sleep_ms(period_ms())?;
+        retries = retries.saturating_add(1);
+    }
+}
+
+/// Like [`poll`], until `done` returns true.
 pub(crate) fn poll_until(
     deadline: Deadline,
     period_ms: u32,
     mut done: impl FnMut() -> bool,
-) -> bool {
-    while !done() {
-        if deadline.is_over() || sleep_ms(period_ms).is_err() {
-            return false;
-        }
-    }
-    true
+) -> Result {
+    poll(deadline, period_ms, |_| Ok(done().then_some(())))
+}
+
+/// Turns the timeout of a wait into success.
+pub(crate) fn ignore_timeout(waited: Result) -> Result {
+    waited.or_else(|error| (error == ETIMEDOUT).then_some(()).ok_or(error))
 }
 
 /// Sleeps on `queue` until `done` returns true. `done` is called at least once and must not sleep.
@@ -332,6 +365,16 @@ mod tests {
         assert_eq!(queue.wait(Wait::Poll, Deadline::NEVER, || true), Ok(()));
         assert_eq!(queue.wait(Wait::Killable, Deadline::ms(0), || true), Ok(()));
         Ok(())
+    }
+
+    #[test]
+    fn poll_ends_with_value_error_or_timeout() {
+        let third = |retries| Ok((retries == 2).then_some(7));
+        assert_eq!(poll(Deadline::NEVER, 1, third), Ok(7));
+        assert_eq!(poll(Deadline::ms(0), 1, third), Err(ETIMEDOUT));
+        assert_eq!(poll::<()>(Deadline::NEVER, 1, |_| Err(EIO)), Err(EIO));
+        assert_eq!(poll_until(Deadline::ms(0), 1, || true), Ok(()));
+        assert_eq!(poll_until(Deadline::ms(20), 1, || false), Err(ETIMEDOUT));
     }
 
     #[test]

@@ -158,7 +158,10 @@ where
 #[kunit_tests(openmosix_queue)]
 mod tests {
     use super::*;
-    use crate::sys::wait::sleep_ms;
+    use crate::sys::wait::{
+        poll_until,
+        Deadline, //
+    };
     use kernel::{
         impl_has_delayed_work, new_delayed_work,
         sync::{
@@ -206,12 +209,9 @@ mod tests {
         run_after(counter.clone(), 600_000);
         for runs in 1..=2 {
             run_now(counter.clone());
-            for _ in 0..500 {
-                if counter.runs.load(Relaxed) == runs {
-                    break;
-                }
-                sleep_ms(10)?;
-            }
+            poll_until(Deadline::ms(5_000), 10, || {
+                counter.runs.load(Relaxed) >= runs
+            })?;
             assert_eq!(counter.runs.load(Relaxed), runs);
         }
         Ok(())

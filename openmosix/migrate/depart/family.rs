@@ -32,7 +32,7 @@ use crate::{
             KillableMutex, //
         },
         mm::AddressSpace,
-        wait::sleep_ms, //
+        wait::poll_until,
     },
     wire::id::NodeId, //
 };
@@ -119,13 +119,12 @@ pub(in crate::migrate) fn gather(
 fn settled_relatives(
     mm: &AddressSpace,
 ) -> Result<KVec<(ARef<Task>, AddressSpace)>, MigrationError> {
-    let deadline = Deadline::ms(SETTLE_MS);
-    loop {
-        let found = relatives(mm);
-        if found.is_ok() || deadline.is_over() || sleep_ms(SETTLE_POLL_MS).is_err() {
-            return found;
-        }
-    }
+    let mut found = Err(MigrationError::SHARED);
+    let _ = poll_until(Deadline::ms(SETTLE_MS), SETTLE_POLL_MS, || {
+        found = relatives(mm);
+        found.is_ok()
+    });
+    found
 }
 
 fn add_members(family: &Arc<Family>, mm: &AddressSpace) -> Result<(), MigrationError> {
@@ -168,10 +167,10 @@ fn reserve(family: &Arc<Family>, requester: &Process, to: NodeId) -> Result<(), 
 /// left the family by exiting may still have its mappings.
 pub(super) fn await_exits(family: &Family) -> Result<(), MigrationError> {
     let (deadline, tasks) = (Deadline::ms(SETTLE_MS), family.tasks()?);
-    while !sys::family::is_complete(&tasks)? {
-        if deadline.is_over() || sleep_ms(SETTLE_POLL_MS).is_err() {
-            return Err(MigrationError::SHARED);
-        }
-    }
-    Ok(())
+    let mut is_complete = Ok(false);
+    let _ = poll_until(deadline, SETTLE_POLL_MS, || {
+        is_complete = sys::family::is_complete(&tasks);
+        is_complete != Ok(false)
+    });
+    is_complete?.then_some(()).ok_or(MigrationError::SHARED)
 }

@@ -40,7 +40,7 @@ use crate::{
             Held,
             NewPages, //
         },
-        wait::sleep_ms, //
+        wait::poll,
     },
     wire::{
         codec::Field,
@@ -301,7 +301,7 @@ impl FileServer {
         // A request under a lease fails in another session, and so has no effect there.
         let is_repeatable = (!request.modifies() || request.wants(option::UNDER_LEASE))
             && !request.is(OpCode::Withdraw);
-        loop {
+        poll(Deadline::NEVER, RETRY_MS, |_| {
             if fatal_signal_pending() || limit.is_over() {
                 return Err(EINTR);
             }
@@ -324,7 +324,7 @@ impl FileServer {
                         Ok(()) if call.reply().result == FileReply::NO_SESSION => {}
                         Ok(()) => {
                             self.lanes.keep(&lane);
-                            return Ok(());
+                            return Ok(Some(()));
                         }
                         Err(error) if error == EPROTO || error == EMSGSIZE => {
                             self.end_session(generation, "protocol error");
@@ -344,8 +344,8 @@ impl FileServer {
                     })
                 }
             }
-            sleep_ms(RETRY_MS)?;
-        }
+            Ok(None)
+        })
     }
 
     #[inline(never)]

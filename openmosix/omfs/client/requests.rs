@@ -20,7 +20,10 @@ use crate::{
             checked,
             inode::FilePlace, //
         },
-        wait::sleep_ms, //
+        wait::{
+            poll,
+            Deadline, //
+        },
     },
     wire::{
         file_ops::{
@@ -256,22 +259,24 @@ impl<'a> Requester<'a> {
     /// Takes a file away from all its other users.
     #[inline(never)]
     pub(super) fn lease(&self, via: &HandleRef) -> Result<BareLease> {
-        for _ in 0..MAX_REFUSALS {
+        poll(Deadline::NEVER, RETRY_MS, |refusals| {
+            if refusals == MAX_REFUSALS {
+                return Err(EBUSY);
+            }
             let mut call = FileCall::new(OpCode::Lease, flag::LEASE_WRITE | flag::LEASE_REQUIRED);
             match self.send_via(via, &mut call) {
                 Ok(Some(handle)) => {
                     let (ticket, attr) = (call.reply().ticket, call.reply().target.attr);
-                    return Ok(BareLease {
+                    Ok(Some(BareLease {
                         handle,
                         ticket,
                         attr,
-                    });
+                    }))
                 }
-                Err(error) if error != EAGAIN && error != EBUSY => return Err(error),
-                _ => sleep_ms(RETRY_MS)?,
+                Err(error) if error != EAGAIN && error != EBUSY => Err(error),
+                _ => Ok(None),
             }
-        }
-        Err(EBUSY)
+        })
     }
 
     /// Releases a handle at once, and sets the `times` of its file if it has a write lease.

@@ -11,7 +11,7 @@ use super::{
         BareLease,
         Requester, //
     },
-    session::FileServer,
+    session::FileServer, //
 };
 use crate::{
     lease::LeaseId,
@@ -28,7 +28,10 @@ use crate::{
                 MfsInode, //
             },
         },
-        wait::sleep_ms, //
+        wait::{
+            poll,
+            Deadline, //
+        },
     },
 };
 use kernel::{
@@ -44,27 +47,24 @@ pub(super) const BUSY_MS: u32 = 5_000;
 /// and with `EINPROGRESS` if the data has to wait for space.
 pub(super) fn write_back(inode: &MfsInode, call: &mut FileCall<'_>) -> Result {
     let (cache, lease) = (inode.state(), call.request().handle);
-    let result = loop {
+    let result = poll(Deadline::NEVER, BUSY_MS, |_| loop {
         let used = cache.writeback_handle().unwrap_or(lease);
         call.request_mut().handle = used;
         match execute(cache.server, call) {
             Err(error) if error == ENOLINK => {}
-            result => break result.map(drop),
+            result => return result.and(Ok(Some(()))),
         }
-        let resumed = match resume(inode, used, &call.cred()) {
+        match resume(inode, used, &call.cred()) {
             Err(error) if (error == ETXTBSY || error == EBUSY) && cache.server.is_hard() => {
                 pr_warn_ratelimited!(
                     "writeback to node {} waits for a program there that uses the file ({error:?})\n",
                     cache.server.node
                 );
-                sleep_ms(BUSY_MS)
+                return Ok(None);
             }
-            resumed => resumed,
-        };
-        if resumed.is_err() {
-            break resumed;
+            resumed => resumed?,
         }
-    };
+    });
     let is_late = core::mem::replace(&mut call.request_mut().handle, lease) != lease;
     if let Err(error) = result {
         return settle_failure(inode, call, error);

@@ -46,7 +46,7 @@ use crate::{
             task::lease_clock, //
         },
         monitor::Monitor,
-        wait::sleep_ms,
+        wait::poll,
         workqueue, //
     },
     wire::{
@@ -185,11 +185,12 @@ pub(crate) fn was_reached(node: NodeId) -> bool {
 pub(crate) fn end_space_waits() {
     for server in servers() {
         let has_waiters = || server.handles.lessees().any(|it| it.waits_for_space());
-        while has_waiters() && sleep_ms(COMMIT_CHECK_MS).is_ok() {
-            if !server.is_reachable() && !server.is_being_restored() {
+        let _ = poll(Deadline::NEVER, COMMIT_CHECK_MS, |retries| {
+            if retries > 0 && !server.is_reachable() && !server.is_being_restored() {
                 server.abandon();
             }
-        }
+            Ok((!has_waiters()).then_some(()))
+        });
         server.unwritten().inspect(|it| it.evacuate());
     }
 }

@@ -49,7 +49,11 @@ use crate::{
             SQUASHED, //
         },
         pages::Held,
-        wait::sleep_ms, //
+        wait::{
+            poll,
+            poll_until,
+            Deadline, //
+        },
     },
     wire::{
         codec::Field,
@@ -238,9 +242,8 @@ impl Execution<'_> {
             }
             FileOp::Commit { whole } => {
                 fault_inject::hit(Point::FileCommit).or(Err(ENOMEM))?;
-                while fault_inject::hit(Point::FileSlowCommit).is_err() {
-                    sleep_ms(SLOW_COMMIT_MS)?;
-                }
+                let may_commit = || fault_inject::hit(Point::FileSlowCommit).is_ok();
+                poll_until(Deadline::NEVER, SLOW_COMMIT_MS, may_commit)?;
                 let failed_at = failed_disks::commit(&request.at, whole).map_err(to_stale)?;
                 self.response.reply.pos = failed_at;
                 Ok(0)
@@ -329,11 +332,11 @@ impl Execution<'_> {
             return unlogged::sync_unless_appended(self.session, target, &self.request.at);
         }
         // A change of content has to wait for a thaw in any case.
-        while self.request.touches_content() && vfs::note_unbuffered(target) == Err(EBUSY) {
-            if self.session.is_closed() || sleep_ms(THAW_MS).is_err() {
-                break;
-            }
-        }
+        let _ = poll_until(Deadline::NEVER, THAW_MS, || {
+            !self.request.touches_content()
+                || vfs::note_unbuffered(target) != Err(EBUSY)
+                || self.session.is_closed()
+        });
         unlogged::sync(self.session, target);
     }
 
@@ -348,18 +351,18 @@ impl Execution<'_> {
                 && !self.session.is_closed()
                 && restart::awaits_disks()
         };
-        let path = loop {
-            match vfs::decode(object) {
-                Err(error) if error == ENODEV && may_wait() => {
-                    sleep_ms(DISK_MS)?;
-                    restart::order_access(self.request, || self.session.is_closed());
-                }
-                Err(error) if error == ENODEV && self.wants(option::RESTORE) => {
-                    return missing_disks::add(object).and(Err(error));
-                }
-                result => break result.map_err(to_stale)?,
+        let path = poll(Deadline::NEVER, DISK_MS, |retries| {
+            if retries > 0 {
+                restart::order_access(self.request, || self.session.is_closed());
             }
-        };
+            match vfs::decode(object) {
+                Err(error) if error == ENODEV && may_wait() => Ok(None),
+                Err(error) if error == ENODEV && self.wants(option::RESTORE) => {
+                    missing_disks::add(object).and(Err(error))
+                }
+                result => result.map(Some).map_err(to_stale),
+            }
+        })?;
         if !vfs::is_directory(path.inode()) {
             fault_inject::hit(Point::FileVanish).or(Err(ESTALE))?;
         }

@@ -31,7 +31,10 @@ use crate::{
             self,
             VfsFile, //
         },
-        wait::sleep_ms, //
+        wait::{
+            poll,
+            Deadline, //
+        },
     },
     wire::{
         codec::Field,
@@ -232,12 +235,12 @@ impl Execution<'_> {
         if is_new && shutdown::has_begun() {
             return Err(ESHUTDOWN);
         }
-        while write && vfs::is_frozen(path.inode(), is_new) {
-            if session.is_closed() {
-                return Err(EAGAIN);
+        poll(Deadline::NEVER, THAW_MS, |_| {
+            match write && vfs::is_frozen(path.inode(), is_new) {
+                true if session.is_closed() => Err(EAGAIN),
+                is_frozen => Ok((!is_frozen).then_some(())),
             }
-            sleep_ms(THAW_MS)?;
-        }
+        })?;
         let file = reopen(path, write, required)?;
         let was_synced = write && required && unlogged::sync_content(session, path);
         let lease = if required {

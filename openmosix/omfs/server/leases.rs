@@ -296,12 +296,12 @@ impl LeaseGuard {
             let activate = |state: &mut LeaseState, now| {
                 inode.is_idle().then(|| state.table.activate(claim, now))
             };
-            if poll_until(Deadline::ms(DRAIN_MS), 1, || locked(activate).is_some()) {
+            if poll_until(Deadline::ms(DRAIN_MS), 1, || locked(activate).is_some()).is_ok() {
                 wake_waiters();
                 let unmapped = poll_until(Deadline::ms(PINNED_MS), 1, || {
                     vfs::unmap(file, guard.is_write())
                 });
-                return unmapped.then_some(guard).ok_or(EBUSY);
+                return unmapped.and(Ok(guard)).or(Err(EBUSY));
             }
             locked(|state, _| state.table.requeue(claim));
         }

@@ -19,7 +19,10 @@ use crate::{
     lease::REVOKE_MS,
     sys::{
         machine::now_ms,
-        wait::sleep_ms, //
+        wait::{
+            poll,
+            Deadline, //
+        },
     },
     wire::files::{
         option,
@@ -94,11 +97,11 @@ pub(super) fn must_yield(session: &FileSession, request: &FileRequest) -> bool {
 /// Delays `request` while it [`must_yield`], if it changes a file. The caller holds no file.
 #[inline(never)]
 pub(super) fn await_holders(session: &FileSession, request: &FileRequest) -> Result {
-    while request.needs_write_access() && must_yield(session, request) {
-        sleep_ms(POLL_MS)?;
-        if session.is_closed() {
+    poll(Deadline::NEVER, POLL_MS, |retries| {
+        if retries > 0 && session.is_closed() {
             return Err(ECONNRESET);
         }
-    }
-    Ok(())
+        let must_wait = request.needs_write_access() && must_yield(session, request);
+        Ok((!must_wait).then_some(()))
+    })
 }

@@ -144,7 +144,7 @@ impl Reclaimer {
     pub(super) fn admit(&self, lock: LockUse, cancelled: impl Fn() -> bool) -> Result {
         // A new lock would merge with one that an earlier session still holds, and end with it.
         let is_alone = || self.with_client(|client| client.sessions) == Some(1);
-        poll_until(Deadline::NEVER, POLL_MS, || is_alone() || cancelled());
+        let _ = poll_until(Deadline::NEVER, POLL_MS, || is_alone() || cancelled());
         let mut reclaims = reclaims()?;
         let now = now_ms();
         if now >= reclaims.until {

@@ -16,7 +16,10 @@ use crate::{
     sys::{
         crypto,
         machine::now_ms,
-        wait::sleep_ms, //
+        wait::{
+            poll,
+            Deadline, //
+        },
     },
     wire::{
         file_ops::{
@@ -158,7 +161,10 @@ pub(super) fn order_access(request: &FileRequest, cancelled: impl Fn() -> bool) 
         true if !request.is(OpCode::Lock) => return,
         _ => RESTORING_MS,
     };
-    while runs_for(more_ms) && !cancelled() && sleep_ms(POLL_MS).is_ok() {
-        follow_disks();
-    }
+    let _ = poll(Deadline::NEVER, POLL_MS, |retries| {
+        if retries > 0 {
+            follow_disks();
+        }
+        Ok((!runs_for(more_ms) || cancelled()).then_some(()))
+    });
 }

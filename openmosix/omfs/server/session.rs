@@ -50,6 +50,7 @@ use crate::{
             VfsPath,
             VfsSuper, //
         },
+        monitor::Monitor,
         wait::{
             poll_until,
             Deadline, //
@@ -65,7 +66,7 @@ use crate::{
     },
 };
 use kernel::{
-    impl_has_delayed_work, new_delayed_work, new_mutex,
+    impl_has_delayed_work, new_delayed_work, new_mutex, new_spinlock,
     prelude::*,
     rbtree::RBTree,
     sync::{
@@ -136,6 +137,9 @@ pub(crate) struct FileSession {
     locked_disks: Mutex<RBTree<u64, u64>>,
     #[pin]
     slots: Mutex<KVVec<SessionSlot>>,
+    /// Counts the completed requests and the close of the session.
+    #[pin]
+    slot_changes: Monitor<u64>,
     #[pin]
     users: Mutex<ClientUsers>,
     #[pin]
@@ -219,7 +223,7 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
     let is_vacated = || all().filter(is_pending).count() == 0;
     let freezers = u32::from(sb.is_some() && mount.is_none());
     FREEZERS.fetch_add(freezers, Relaxed);
-    let has_ended = poll_until(Deadline::NEVER, POLL_MS, is_vacated);
+    let has_ended = poll_until(Deadline::NEVER, POLL_MS, is_vacated).is_ok();
     FREEZERS.fetch_sub(freezers, Relaxed);
     let Some(sb) = sb.filter(|_| has_ended) else {
         return;
@@ -241,7 +245,7 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
     let is_busy = |it: Arc<FileSession>| {
         it.handles.is_releasing() || awaits_requests && it.running.load(Acquire) > 0
     };
-    poll_until(Deadline::ms(DRAIN_MS), POLL_MS, || {
+    let _ = poll_until(Deadline::ms(DRAIN_MS), POLL_MS, || {
         !all().filter(may_end).any(is_busy)
     });
     for session in all().filter(may_end) {
@@ -255,7 +259,7 @@ pub(crate) fn vacate(sb: Option<&VfsSuper>, mount: Option<&VfsPath>) {
             }
             // A request that waits for the end of an outage fails now.
             let has_ended = || session.running.load(Acquire) == 0;
-            poll_until(Deadline::ms(CANCEL_MS), POLL_MS, has_ended);
+            let _ = poll_until(Deadline::ms(CANCEL_MS), POLL_MS, has_ended);
             if session.slots.lock().iter().all(|slot| slot.lane.is_none()) {
                 session.handles.close_all();
             }
@@ -284,6 +288,7 @@ impl FileSession {
                 handles <- ServedHandles::new(*holder),
                 locked_disks <- new_mutex!(RBTree::new(), "FileSession::locked_disks"),
                 slots <- new_mutex!(KVVec::new(), "FileSession::slots"),
+                slot_changes <- Monitor::new(new_spinlock!(0, "FileSession::slot_changes")),
                 users <- new_mutex!(ClientUsers::default(), "FileSession::users"),
                 expiry <- new_delayed_work!("FileSession::expiry"),
                 reclaimer,
@@ -508,6 +513,7 @@ impl FileSession {
     fn close(&self) {
         self.closed.store(true, Relaxed);
         self.end_lanes();
+        self.wake_slot_waiters();
         grants::wake_waiters();
     }
 

@@ -16,12 +16,14 @@ use super::{
     session, //
 };
 use crate::{
-    cluster,
-    grants,
+    cluster, grants,
     sys::{
         machine::now_ms,
-        wait::sleep_ms, //
-    }, //
+        wait::{
+            poll_until,
+            Deadline, //
+        },
+    },
 };
 use kernel::{
     prelude::*,
@@ -29,7 +31,7 @@ use kernel::{
         Atomic,
         Full,
         Relaxed, //
-    }, //
+    },
 };
 
 /// The interval at which the clients are checked.
@@ -70,9 +72,9 @@ pub(crate) fn run<R>(flush: impl FnOnce(), off: impl FnOnce() -> R) -> R {
     CLOSING.fetch_add(1, Full);
     grants::wake_waiters();
     let since = now_ms();
-    while session::all().any(|it| !it.is_quiet() && leases::is_awaited(it.holder, since))
-        && sleep_ms(POLL_MS).is_ok()
-    {}
+    let _ = poll_until(Deadline::NEVER, POLL_MS, || {
+        session::all().all(|it| it.is_quiet() || !leases::is_awaited(it.holder, since))
+    });
     session::all().for_each(|session| drop(orphans::keep_all(&session)));
     let result = off();
     for session in session::all().filter(|it| it.has_kept_lease()) {

@@ -19,7 +19,10 @@ use crate::{
             AddressSpace,
             SharedUse, //
         },
-        wait::sleep_ms, //
+        wait::{
+            poll_until,
+            Deadline, //
+        },
     },
 };
 use kernel::{
@@ -194,7 +197,9 @@ impl Sharing {
 
     /// Waits for the end of the first period.
     pub(crate) fn await_first_period(&self, task: &Task) {
-        while self.first_sample(task).is_some() && sleep_ms(POLL_MS).is_ok() {}
+        let _ = poll_until(Deadline::NEVER, POLL_MS, || {
+            self.first_sample(task).is_none()
+        });
     }
 
     /// Like [`Self::await_first_period`], for the current process. It accesses nothing while it

@@ -24,7 +24,7 @@ use crate::{
     sys::{
         task,
         wait::{
-            sleep_ms,
+            poll_until,
             Deadline, //
         },
     },
@@ -234,13 +234,7 @@ impl ThreadGroup {
     /// to memory, for `pthread_join()` and robust futexes.
     pub(crate) fn await_exits(&self, leader: &Task, stopped: impl Fn() -> u32) -> Result {
         let deadline = Deadline::ms(PEER_TIMEOUT_MS);
-        while task::memory_users(leader) > stopped() {
-            if deadline.is_over() {
-                return Err(ETIMEDOUT);
-            }
-            sleep_ms(1)?;
-        }
-        Ok(())
+        poll_until(deadline, 1, || task::memory_users(leader) <= stopped())
     }
 
     /// Records that the next system call of the current thread restarts a futex wait.

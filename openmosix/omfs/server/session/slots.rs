@@ -2,17 +2,17 @@
 
 //! The slots of a session, which let each request be executed at most once.
 
-use super::{
-    FileSession,
-    POLL_MS, //
-};
+use super::FileSession;
 use crate::{
     files::replay::{
         ReplaySlot,
         SlotVerdict, //
     },
     link::Connection,
-    sys::wait::sleep_ms,
+    sys::wait::{
+        Deadline,
+        Wait, //
+    },
     wire::files::FileReply, //
 };
 use kernel::{
@@ -38,6 +38,11 @@ impl FileSession {
         {
             lane.shutdown();
         }
+    }
+
+    /// Wakes the requests that wait for a busy slot. The caller has released `slots` since its change.
+    pub(super) fn wake_slot_waiters(&self) {
+        self.slot_changes.update(|count| *count += 1);
     }
 
     /// Claims a slot. Returns false, with the earlier `reply`, if the request has been executed.
@@ -70,8 +75,11 @@ impl FileSession {
                 // The client has given up the other lane. Ending it cancels a wait for a lock.
                 SlotVerdict::Busy => slot.lane.take().inspect(|other| other.shutdown()),
             };
+            // Read under `slots`, so the count changes for any later completion or close.
+            let seen = *self.slot_changes.lock();
             drop(slots);
-            sleep_ms(POLL_MS)?;
+            let has_changed = |count: &mut u64| *count != seen;
+            (self.slot_changes).wait_until(Wait::Killable, Deadline::NEVER, has_changed)?;
         }
     }
 
@@ -81,5 +89,6 @@ impl FileSession {
             slot.replay.complete(*reply);
             slot.lane = None;
         }
+        self.wake_slot_waiters();
     }
 }
