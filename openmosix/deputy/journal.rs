@@ -17,7 +17,7 @@ use crate::{
         pins::{
             self,
             JournalHolder, //
-        }, //
+        },
     },
     link::Deadline,
     names::lookup::READ_FLAGS,
@@ -35,7 +35,8 @@ use crate::{
             self,
             SPECIAL_KINDS, //
         },
-        signal, //
+        signal,
+        wait::poll, //
     },
     syscall::{
         layout,
@@ -47,16 +48,13 @@ use crate::{
             Deferred,
             JournalEntries,
             NewMapping, //
-        }, //
-    }, //
+        },
+    },
 };
 use kernel::{
     bindings,
     prelude::*, //
 };
-
-/// Milliseconds for which a replay is retried while memory is short. Then the process is killed.
-pub(super) const ENOMEM_RETRY_MS: u32 = 20_000;
 
 /// Milliseconds for which a program that is behind a fast timer runs before the next signal.
 const TURN_MS: u64 = 10;
@@ -169,7 +167,7 @@ impl Deputy {
     pub(super) fn apply_all(&self, entries: JournalEntries<'_>) -> Result {
         for entry in entries.iter() {
             let deferred = Deferred::try_from(entry)?;
-            let replayed = retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || self.apply(deferred));
+            let replayed = retry::during_shortage(|| self.apply(deferred));
             if let Err(error) = replayed {
                 let pid = kernel::current!().pid();
                 pr_warn!(
@@ -294,18 +292,16 @@ fn replay_open(path: sys::vfs::VfsPath, fd: u32, flags: u32) -> Result {
     if flags & !READ_FLAGS != 0 {
         return Err(EPROTO);
     }
-    loop {
+    poll(Deadline::NEVER, 1, |_| {
         match descriptors::reopen(&path, fd, flags) {
             // A lease or a delegation on the file is being broken, and a signal is pending.
-            Err(error) if error == EINTR || is_restart(error.to_errno().into()) => {
-                sys::wait::sleep_ms(1)?;
-            }
+            Err(error) if error == EINTR || is_restart(error.to_errno().into()) => Ok(None),
             // A policy that was set after the open denies the access: the next read fails.
             Err(error) if error != ENOMEM && error != EPROTO => {
                 let flags = bindings::O_PATH | flags & bindings::O_CLOEXEC;
-                return descriptors::reopen(&path, fd, flags);
+                descriptors::reopen(&path, fd, flags).map(Some)
             }
-            result => return result,
+            result => result.map(Some),
         }
-    }
+    })
 }

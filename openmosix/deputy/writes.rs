@@ -5,10 +5,7 @@
 //! A task with a fatal signal cannot write to a file. The data then waits for the exit of the task,
 //! which also fetches what the guest still has.
 
-use super::{
-    journal::ENOMEM_RETRY_MS,
-    Deputy, //
-};
+use super::Deputy;
 use crate::{
     cluster::caching::{
         self,
@@ -80,7 +77,7 @@ impl Deputy {
         let PendingWrites(frame, done) = &mut pending;
         let writes: Writes<'_> = frame.read()?;
         while let Some(rest @ [_, ..]) = writes.data.get(*done..) {
-            let written = retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || {
+            let written = retry::during_shortage(|| {
                 fault_inject::hit(Point::Replay).map_err(|_| ENOMEM)?;
                 descriptors::replay_write(
                     writes.fd,

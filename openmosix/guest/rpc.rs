@@ -54,17 +54,12 @@ use kernel::{
 /// The maximum length of a queue of events or signals.
 const MAX_QUEUED: usize = 4096;
 
-/// Milliseconds for which queueing is retried after `ENOMEM`. Home does not resend an entry.
-const ENOMEM_RETRY_MS: u32 = 20_000;
-
-/// Appends to a queue that only the current task accesses.
+/// Appends to a queue that only the current task accesses. Home does not resend an entry.
 pub(super) fn queue<T>(entries: &mut KVVec<T>, entry: T) -> Result {
     if entries.len() >= MAX_QUEUED {
         return Err(EPROTO);
     }
-    retry::on_enomem(Deadline::ms(ENOMEM_RETRY_MS), || {
-        Ok(entries.reserve(1, GFP_KERNEL)?)
-    })?;
+    retry::during_shortage(|| Ok(entries.reserve(1, GFP_KERNEL)?))?;
     entries.push_within_capacity(entry).map_err(|_| ENOMEM)
 }
 

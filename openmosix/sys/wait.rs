@@ -132,7 +132,7 @@ impl Deadline {
 }
 
 /// Sleeps for `ms` milliseconds. Fails with `EINTR` on a fatal signal.
-pub(crate) fn sleep_ms(ms: u32) -> Result {
+fn sleep_ms(ms: u32) -> Result {
     let jiffies = c_long::try_from(msecs_to_jiffies(ms)).unwrap_or(1);
     // SAFETY: Called in process context; the timeout is not negative.
     unsafe { bindings::schedule_timeout_killable(jiffies) };
