@@ -29,15 +29,16 @@ use kernel::prelude::*;
 
 pub(crate) use config::{
     configure,
+    dial,
     each,
     id_self,
     ip,
     is_up,
     off,
     seal_of_names,
-    show,
-    DIRECTORY, //
+    show, //
 };
+pub(crate) use events::await_nodes_changed;
 pub(crate) use instance::{
     memory,
     refresh,
@@ -51,11 +52,10 @@ pub(crate) use peer::{
     name, //
 };
 
-/// Makes ready to be configured; openMosix is off until then. `nodes_changed` is called whenever a node becomes known or
-/// is forgotten; it must not wait.
-pub(crate) fn start(nodes_changed: fn()) -> Result {
+/// Makes ready to be configured; openMosix is off until then.
+pub(crate) fn start() -> Result {
     instance::start()?;
-    events::start(nodes_changed);
+    events::start()?;
     join::start()?;
     config::start()
 }

@@ -110,6 +110,8 @@ pub(crate) struct Deputy {
     mirror: Arc<GuestMirror>,
     /// See [`Deputy::is_vfork_child`].
     is_vfork_child: bool,
+    /// Creates the tasks that the guest clones.
+    clone_fn: clone::CloneFn,
     /// The creation time on the monotonic clock.
     since_ns: i64,
     #[pin]
@@ -130,16 +132,26 @@ pub(crate) struct Deputy {
     shares: DirectShares,
 }
 
+/// The arguments of [`Deputy::new`] that the deputies of an address space share.
+pub(crate) struct DeputyMemory {
+    pub(crate) pages: Arc<PageStream>,
+    pub(crate) claim: Arc<Claim>,
+    pub(crate) files: Arc<FileWatch>,
+}
+
 impl Deputy {
     /// Creates the deputy for the guest at the other end of `stream`.
     pub(crate) fn new(
         thread: Arc<ThreadState>,
         stream: Stream,
-        pages: Arc<PageStream>,
-        claim: Arc<Claim>,
-        files: Arc<FileWatch>,
+        DeputyMemory {
+            pages,
+            claim,
+            files,
+        }: DeputyMemory,
         mirror: Arc<GuestMirror>,
         is_vfork_child: bool,
+        clone_fn: clone::CloneFn,
     ) -> Result<Arc<Self>> {
         let node = stream.connection().peer();
         let mut state = DeputyState::default();
@@ -154,6 +166,7 @@ impl Deputy {
                 files,
                 mirror,
                 is_vfork_child,
+                clone_fn,
                 since_ns: machine::now_ns(),
                 state <- new_spinlock!(state, "Deputy::state"),
                 outbox <- new_mutex!(KVVec::new(), "Deputy::outbox"),

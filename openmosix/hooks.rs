@@ -8,16 +8,9 @@
 //! [`include/linux/openmosix_mm.h`](srctree/include/linux/openmosix_mm.h) and
 //! [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h). The headers and
 //! Documentation/openmosix/internals/hooks.rst describe the context of each hook.
-//!
-//! A task's `openmosix` pointer owns one reference to its [`TaskState`]. The pointer is set and
-//! cleared under the task's `alloc_lock`. The task itself may read it without the lock, because
-//! only its own exit clears it. `PF_EXITING` is set before that, and `attach()` does not set the
-//! pointer if it finds that flag under the lock.
 
 mod clone;
 mod isa;
-mod processes;
-pub(crate) mod task_entry;
 
 use crate::{
     checkpoint::file::ImageFile,
@@ -29,24 +22,29 @@ use crate::{
     guest,
     migrate::{
         self,
-        task_state::{
-            Role,
-            TaskState, //
-        },
         NextStep, //
     },
     placement,
-    procfs::pid,
-    recorder::{
-        self,
-        file::RecorderFile, //
+    procfs::{
+        changes::ChangesFile,
+        pid, //
     },
+    recorder,
     sys::{
         self,
         cpu::Regs,
         mm::AddressSpace,
+        task_slot::{
+            current_state,
+            state_of, //
+        },
         vfs::VfsPath, //
-    }, //
+    },
+    task_state::{
+        join,
+        Role,
+        TaskState, //
+    },
 };
 use core::ptr::NonNull;
 use kernel::{
@@ -64,86 +62,16 @@ use kernel::{
     sync::Arc,
     task::Task, //
 };
-use processes::{
-    join,
-    return_and_wait, //
-};
 
-pub(crate) use processes::{
-    attach_process,
-    find_or_make,
-    request_return, //
-};
-
-/// Returns the state of the current task, if it has one.
-///
-/// # Safety
-///
-/// The result must not be used after the exit hook of the task.
-unsafe fn current_state<'a>() -> Option<&'a TaskState> {
-    // SAFETY: Only the exit hook clears the pointer, and by the safety requirements the result is
-    // not used after that.
-    unsafe {
-        (*Task::current_raw())
-            .openmosix
-            .cast::<TaskState>()
-            .as_ref()
-    }
-}
-
-/// Returns a reference to the state of any task.
-fn state_of(task: &Task) -> Option<Arc<TaskState>> {
-    // SAFETY: The task is alive. Under its lock, a non-null pointer owns a reference.
-    unsafe {
-        bindings::task_lock(task.as_ptr());
-        let raw = (*task.as_ptr()).openmosix.cast::<TaskState>().cast_const();
-        let state = raw.as_ref().map(|_| {
-            let owned = core::mem::ManuallyDrop::new(Arc::from_raw(raw));
-            Arc::clone(&owned)
-        });
-        bindings::task_unlock(task.as_ptr());
-        state
-    }
-}
-
-/// Attaches `state` to a task, unless the task has a state or is exiting. Returns the task's state.
-fn attach(task: &Task, state: Arc<TaskState>) -> Result<Arc<TaskState>> {
-    let raw = Arc::into_raw(state.clone());
-    // SAFETY: The task is alive; the pointer is changed under its lock.
-    let attached = unsafe {
-        bindings::task_lock(task.as_ptr());
-        let slot = &raw mut (*task.as_ptr()).openmosix;
-        let free = (*slot).is_null() && (*task.as_ptr()).flags & bindings::PF_EXITING == 0;
-        if free {
-            slot.write(raw.cast_mut().cast());
-        }
-        bindings::task_unlock(task.as_ptr());
-        free
-    };
-    if attached {
-        return Ok(state);
-    }
-    // SAFETY: The reference was not transferred to the task.
-    drop(unsafe { Arc::from_raw(raw) });
-    state_of(task).ok_or(ESRCH)
-}
-
-kernel::sync::global_lock! {
-    // SAFETY: `start()` initializes it before the first hook.
-    unsafe(uninit) static ATTACH_LOCK: Mutex<()> = ();
-}
-
-/// Initializes the hooks. Called only as the first step of openMosix's initialization.
-pub(crate) fn start() {
-    // SAFETY: This runs once, and the hooks are disabled until the last step of initialization.
-    unsafe { ATTACH_LOCK.init() };
-}
-
-/// Returns the node on which the current process runs, or 0 at home.
+/// C: `mfs_here()`. Returns the node on which the current process runs; does not sleep.
 #[cfg(CONFIG_OPENMOSIX_MFS)]
-pub(crate) fn current_node() -> u16 {
+#[export]
+pub(crate) extern "C" fn mfs_here() -> u16 {
     // SAFETY: The exit hook cannot run before this returns.
-    unsafe { current_state() }.map_or(0, |state| state.process().node())
+    match unsafe { current_state() }.map_or(0, |state| state.process().node()) {
+        0 => crate::cluster::id_self().map_or(0, |id| id.get()),
+        node => node,
+    }
 }
 
 /// C: `__openmosix_syscall()`. Entry of a system call of a guest; may sleep; no locks held.
@@ -269,16 +197,8 @@ pub(crate) extern "C" fn __openmosix_exec(secure: bool) {
 /// `task` is current, and has `PF_EXITING`.
 #[export]
 pub(crate) unsafe extern "C" fn __openmosix_exit(task: *mut bindings::task_struct) {
-    // SAFETY: By the safety requirements. An `attach()` that held the lock earlier has stored its
-    // pointer; a later one finds `PF_EXITING`.
-    let raw = unsafe {
-        bindings::task_lock(task);
-        let raw = core::mem::replace(&mut (*task).openmosix, core::ptr::null_mut());
-        bindings::task_unlock(task);
-        raw.cast::<TaskState>().cast_const()
-    };
-    // SAFETY: This takes over the reference that the pointer owned.
-    let state = (!raw.is_null()).then(|| unsafe { Arc::from_raw(raw) });
+    // SAFETY: By the safety requirements. No hook that borrows the state returns after this one.
+    let state = unsafe { sys::task_slot::take(&*task.cast()) };
     if sys::task::is_process(&sys::task::current()) {
         placement::programs::add_run(state.as_ref().map(|it| &**it.process()));
     }
@@ -363,7 +283,7 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
             let mm = fault.mm();
             fault.unlock().map_or(sys::fault::REFUSED, |retry| {
                 // If this fails, the retried fault reports the error.
-                let _ = return_and_wait(mm);
+                let _ = deputy::table::return_and_wait(mm);
                 retry.result()
             })
         }
@@ -423,7 +343,7 @@ pub(crate) unsafe extern "C" fn __openmosix_access(
         return NATIVE;
     };
     if gup_flags & bindings::FOLL_WRITE != 0 {
-        return match return_and_wait(mm as usize) {
+        return match deputy::table::return_and_wait(mm as usize) {
             Ok(()) => NATIVE,
             Err(_) => 0,
         };
@@ -543,7 +463,7 @@ pub(crate) unsafe extern "C" fn openmosix_write(
             core::slice::from_raw_parts(text.cast::<u8>(), len),
         )
     };
-    match pid::write(task, what, text, find_or_make) {
+    match pid::write(task, what, text) {
         Ok(()) => 0,
         Err(error) => error.to_errno(),
     }
@@ -563,7 +483,7 @@ pub(crate) unsafe extern "C" fn openmosix_show(
     // SAFETY: By the safety requirements.
     let (task, to) = unsafe { (&*task.cast::<Task>(), SeqFile::from_raw(m)) };
     let state = state_of(task);
-    match pid::show(task, state.as_deref(), what, to, find_or_make) {
+    match pid::show(task, state.as_deref(), what, to) {
         Ok(()) => 0,
         Err(error) => error.to_errno(),
     }
@@ -595,7 +515,7 @@ pub(crate) unsafe extern "C" fn openmosix_changes_open(
     task: *mut bindings::task_struct,
 ) -> *mut c_void {
     // SAFETY: By the safety requirements.
-    sys::image_file::into_private_data(RecorderFile::open(unsafe { &*task.cast() }))
+    sys::image_file::into_private_data(ChangesFile::open(unsafe { &*task.cast() }))
 }
 
 /// C: `openmosix_report_change()`. In the hooks of `<linux/openmosix_changes.h>`; may sleep.

@@ -6,8 +6,8 @@
 //! two more for each migrated process: its call stream and its page stream ([`stream`]). No thread takes frames apart: the
 //! task that waits for a frame reads it. Their connections are [used again](pool).
 //!
-//! The [`listener`] takes incoming connections, proves them by a [`handshake`], and hands them on by their purpose. The
-//! [`Directory`] answers what that needs to know about the cluster.
+//! The [`listener`] takes incoming connections, proves them by a [`handshake`], and queues them for
+//! [`listener::next`]. The [`Directory`] answers what that needs to know about the cluster.
 
 mod carrier;
 pub(crate) mod channel;
@@ -57,10 +57,9 @@ pub(crate) use registry::{
     reroute_stranded, //
 };
 
-/// Makes ready for connections; none is made or taken yet. `handler` gets those that are for a process.
-pub(crate) fn start(directory: &'static dyn Directory, handler: listener::Handler) -> Result {
-    directory::start(directory);
-    listener::start(handler);
+/// Makes ready for connections; none is made or taken yet.
+pub(crate) fn start() -> Result {
+    listener::start()?;
     pool::start()?;
     registry::start()
 }

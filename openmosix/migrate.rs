@@ -26,8 +26,11 @@ pub(crate) mod clone;
 pub(crate) mod depart;
 pub(crate) mod recall;
 pub(crate) mod request;
-pub(crate) mod task_state;
 
+use crate::task_state::{
+    Role,
+    TaskState, //
+};
 use crate::{
     checkpoint,
     cluster,
@@ -72,15 +75,11 @@ use kernel::{
     sync::Arc,
     time::Delta, //
 };
-use task_state::{
-    Role,
-    TaskState, //
-};
 
 /// Milliseconds after which a thread at home checks again whether it has left the vDSO.
 const VDSO_MS: i64 = 4;
 
-/// Handles a connection that a peer has opened for a process. Runs in a worker and may sleep.
+/// Handles a connection that a peer has opened for a process. Does not wait for the peer.
 pub(crate) fn incoming(connection: Arc<Connection>, purpose: Purpose, from: NodeId) {
     let note = move |result: Result| {
         if let Err(error) = result {
@@ -88,7 +87,9 @@ pub(crate) fn incoming(connection: Arc<Connection>, purpose: Purpose, from: Node
         }
     };
     note(match purpose {
-        Purpose::Process => arrive::leader::incoming(connection, from),
+        Purpose::Process => {
+            workqueue::spawn(move || note(arrive::leader::incoming(connection, from)))
+        }
         Purpose::Pages => workqueue::spawn_stream(move || note(guest::pages::accept(connection))),
         _ => Err(EPROTO),
     });

@@ -67,8 +67,7 @@ use kernel::{
             Atomic,
             Relaxed, //
         },
-        Arc,
-        SetOnce, //
+        Arc, //
     },
 };
 
@@ -83,11 +82,6 @@ const RECALL_BATCH: usize = 16;
 fn session_timeout_ms() -> u64 {
     u64::from(silence::limit_ms()) + (SESSION_MS - u64::from(SILENCE_MS))
 }
-
-/// Returns the node on which the current process runs, or 0 at home.
-pub(crate) type Whereabouts = fn() -> u16;
-
-static WHEREABOUTS: SetOnce<Whereabouts> = SetOnce::new();
 
 static WRITTEN_BACK: Atomic<u64> = Atomic::new(0);
 
@@ -106,8 +100,7 @@ fn lacks_space(error: Error) -> bool {
 }
 
 /// Initialises oMFS.
-pub(crate) fn start(whereabouts: Whereabouts) -> Result {
-    WHEREABOUTS.populate(whereabouts);
+pub(crate) fn start() -> Result {
     client::session::start()?;
     server::start()?;
     users::start()?;
@@ -147,13 +140,6 @@ impl FileSystem for Omfs {
 
     fn own_node() -> u16 {
         cluster::id_self().map_or(0, NodeId::get)
-    }
-
-    fn current_node() -> u16 {
-        match WHEREABOUTS.copy().map_or(0, |whereabouts| whereabouts()) {
-            0 => Self::own_node(),
-            node => node,
-        }
     }
 
     fn next_node(after: u16) -> u16 {

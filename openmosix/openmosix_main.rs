@@ -11,6 +11,7 @@
 //! quiesce_test quiesces processes repeatedly, for tests
 //! migrate      the transaction that migrates a process
 //! checkpoint   /proc/PID/image, through which tools save and restart processes
+//! task_state   the state and the role of each task
 //! guest        the remote side of a migrated process
 //! deputy       the home side of a migrated process
 //! recorder     /proc/PID/changes, through which tools record the changes of saved jobs to files
@@ -72,17 +73,11 @@ mod quiesce_test;
 mod recorder;
 mod retry;
 mod sys;
+mod task_state;
 
-use kernel::{
-    prelude::*,
-    sync::Arc, //
-};
-use link::{
-    Connection,
-    Purpose, //
-};
+use kernel::prelude::*;
+use link::Purpose;
 use pure::*;
-use wire::id::NodeId;
 
 module! {
     type: OpenMosix,
@@ -110,37 +105,39 @@ impl kernel::Module for OpenMosix {
 /// Initializes the modules in dependency order. Until the last step has succeeded, openMosix cannot
 /// be enabled and all hooks stay off.
 fn start() -> Result {
-    hooks::start();
+    task_state::start()?;
     cluster::isa::start();
     sys::guest::start()?;
     sys::fsnotify::start()?;
     sys::workqueue::start()?;
     event_log::start()?;
     grants::start()?;
-    cluster::start(procfs::nodes_changed)?;
-    link::start(cluster::DIRECTORY, incoming)?;
+    cluster::start()?;
+    link::start()?;
     process::clock::start()?;
-    migrate::arrive::leader::start(hooks::task_entry::start_guest)?;
-    migrate::depart::family::start(hooks::attach_process, hooks::find_or_make)?;
-    deputy::table::start(hooks::request_return)?;
-    deputy::clone::start(hooks::task_entry::clone_deputy);
+    migrate::arrive::leader::start()?;
+    migrate::depart::family::start()?;
+    deputy::table::start()?;
     deputy::names::start();
     guest::table::start()?;
     guest::names::start()?;
-    placement::start(hooks::find_or_make)?;
-    #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
-    quiesce_test::start(hooks::attach_process);
+    placement::start()?;
     #[cfg(CONFIG_OPENMOSIX_MFS)]
-    omfs::start(hooks::current_node)?;
+    omfs::start()?;
     process::subscription::start()?;
-    recorder::start(deputy::mappers::recall)?;
+    recorder::start()?;
+    sys::workqueue::spawn_service(dispatch_connection)?;
     procfs::start()?;
-    checkpoint::load::start(hooks::attach_process);
+    checkpoint::load::start();
     Ok(())
 }
 
-/// Dispatches a connection from another node.
-fn incoming(connection: Arc<Connection>, purpose: Purpose, from: NodeId) {
+/// Waits for a connection from another node, and passes it to the module that serves its purpose.
+fn dispatch_connection() {
+    let Ok(connection) = link::listener::next() else {
+        return;
+    };
+    let (purpose, from) = (connection.purpose(), connection.peer());
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     if purpose == Purpose::Files {
         return omfs::incoming(connection, from);

@@ -12,18 +12,13 @@ pub(crate) mod programs;
 mod run;
 mod sample;
 
-use crate::{
-    cluster,
-    migrate::task_state::TaskState,
-    process::policy::placing, //
-};
+use crate::cluster;
 use kernel::{
     prelude::*,
     sync::{
         Arc,
         SetOnce, //
     },
-    task::Task, //
 };
 use run::Loop;
 
@@ -32,16 +27,12 @@ pub(crate) use decide::{
     decide_now, //
 };
 
-/// Finds what is known of a task, or begins to know it.
-pub(crate) type Finder = fn(&Task) -> Result<Arc<TaskState>>;
-
 static LOOP: SetOnce<Arc<Loop>> = SetOnce::new();
 
 /// Makes ready; nothing runs before the first configuration.
-pub(crate) fn start(find: Finder) -> Result {
+pub(crate) fn start() -> Result {
     programs::start()?;
-    LOOP.populate(Loop::new(find)?);
-    placing::start(decide::over);
+    LOOP.populate(Loop::new()?);
     Ok(())
 }
 
@@ -50,9 +41,4 @@ pub(crate) fn refresh() -> Result {
     cluster::refresh(sample::take)?;
     Loop::run(LOOP.as_ref().ok_or(ENODEV)?.clone());
     Ok(())
-}
-
-/// Returns what is known of a task, which begins to be known if it was not.
-pub(crate) fn find(task: &Task) -> Result<Arc<TaskState>> {
-    (LOOP.as_ref().ok_or(ENODEV)?.find)(task)
 }

@@ -12,6 +12,7 @@
 //! ```
 
 mod admin;
+pub(crate) mod changes;
 mod decay;
 mod nodes;
 pub(crate) mod pid;
@@ -19,20 +20,8 @@ mod rules;
 mod switches;
 mod why;
 
-use kernel::{
-    new_mutex,
-    prelude::*,
-    sync::{
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
-        Mutex,
-        SetOnce, //
-    },
-};
-
 use crate::{
+    cluster,
     event_log::EventReader,
     guest,
     sys::{
@@ -42,6 +31,14 @@ use crate::{
         },
         proc_stream,
         workqueue, //
+    },
+};
+use kernel::{
+    new_mutex,
+    prelude::*,
+    sync::{
+        Mutex,
+        SetOnce, //
     },
 };
 
@@ -80,26 +77,16 @@ pub(crate) fn start() -> Result {
         }),
         GFP_KERNEL,
     )?;
+    workqueue::spawn_service(follow_nodes)?;
     TREE.populate(tree);
     Ok(())
 }
 
-/// Makes the directories those of the nodes that are known now. Does not wait: a file is removed only when its readers are
-/// done, and the caller has a connection to listen to.
-pub(crate) fn nodes_changed() {
-    static FOLLOW: Atomic<bool> = Atomic::new(false);
-
-    let work = || {
-        let Some(tree) = TREE.as_ref() else {
-            return;
-        };
-        let mut nodes = tree.nodes.lock();
-        // The next call sees the changes that come from here on.
-        FOLLOW.store(false, Relaxed);
+/// Waits for a change of the known nodes, and updates their directories. This has a worker of its
+/// own, because removing a file waits for its readers.
+fn follow_nodes() {
+    if let (Ok(()), Some(tree)) = (cluster::await_nodes_changed(), TREE.as_ref()) {
         // A directory that there is no memory for is made the next time.
-        let _ = nodes.refresh();
-    };
-    if FOLLOW.cmpxchg(false, true, Relaxed).is_ok() && workqueue::spawn(work).is_err() {
-        FOLLOW.store(false, Relaxed);
+        let _ = tree.nodes.lock().refresh();
     }
 }

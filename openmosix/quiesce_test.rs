@@ -8,7 +8,6 @@
 //! file exists only with `CONFIG_OPENMOSIX_FAULT_INJECTION`.
 
 use crate::{
-    process::Process,
     sys::{
         task,
         wait::{
@@ -17,18 +16,15 @@ use crate::{
         },
         workqueue, //
     },
+    task_state::attach_process, //
 };
 use kernel::{
     prelude::*,
     seq_file::SeqFile,
     seq_print,
-    sync::{
-        atomic::{
-            Atomic,
-            Relaxed, //
-        },
-        Arc,
-        SetOnce, //
+    sync::atomic::{
+        Atomic,
+        Relaxed, //
     },
     task::Task, //
 };
@@ -36,22 +32,12 @@ use kernel::{
 /// Milliseconds that the threads of a process may take to stop.
 const TIMEOUT_MS: u32 = 100;
 
-type Find = fn(&Task) -> Result<Arc<Process>>;
-
-/// Returns the process of a task, with all its threads registered.
-static FIND: SetOnce<Find> = SetOnce::new();
-
 /// The sequence number of the last command.
 static COMMANDS: Atomic<u32> = Atomic::new(0);
 
 /// The numbers of attempts that succeeded and that timed out.
 static QUIESCED: Atomic<u64> = Atomic::new(0);
 static LATE: Atomic<u64> = Atomic::new(0);
-
-/// Registers the lookup function.
-pub(crate) fn start(find: Find) {
-    FIND.populate(find);
-}
 
 /// Executes a command that the administrator has written.
 pub(crate) fn command(text: &[u8]) -> Result {
@@ -94,8 +80,7 @@ fn quiesce_session(session: i32) -> bool {
 }
 
 fn quiesce(task: &Task) -> Result {
-    let find = FIND.copy().ok_or(ENODEV)?;
-    let process = find(task)?;
+    let process = attach_process(task)?;
     let result = process.stop_briefly(TIMEOUT_MS);
     let count = match &result {
         Ok(()) => &QUIESCED,

@@ -78,15 +78,8 @@ type RecorderList = KVec<Arc<Recorder>>;
 
 static RECORDERS: SetOnce<Pin<KBox<SpinLock<RecorderList>>>> = SetOnce::new();
 
-/// Recalls a user's processes that have left with a mapping of a disk with copies. Succeeds if none
-/// is away.
-pub(crate) type RecallMappersFn = fn(user: bindings::uid_t, device: u32) -> Result;
-
-static RECALL: SetOnce<RecallMappersFn> = SetOnce::new();
-
 /// Creates the empty list of recorders.
-pub(crate) fn start(recall: RecallMappersFn) -> Result {
-    RECALL.populate(recall);
+pub(crate) fn start() -> Result {
     index::start()?;
     let list = KVec::with_capacity(MAX_RECORDERS, GFP_KERNEL)?;
     let list = new_spinlock!(list, "recorder::RECORDERS");

@@ -56,6 +56,7 @@ pub(crate) mod shrinker;
 pub(crate) mod signal;
 pub(crate) mod socket;
 pub(crate) mod task;
+pub(crate) mod task_slot;
 pub(crate) mod trace;
 pub(crate) mod uaccess;
 pub(crate) mod vfs;

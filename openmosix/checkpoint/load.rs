@@ -8,12 +8,11 @@
 //! set. A child that is created during a load shares the pages that have arrived so far.
 
 use super::{
-    calls,
-    identity,
+    calls, identity,
     sandbox::{
         self,
         FileConfinement, //
-    }, //
+    },
 };
 use crate::{
     fault_inject::{
@@ -29,7 +28,7 @@ use crate::{
         stream::{
             Frame,
             ImageSink, //
-        }, //
+        },
     },
     process::{
         freeze::{
@@ -56,8 +55,9 @@ use crate::{
         task::{
             self,
             Registrations, //
-        }, //
+        },
     },
+    task_state::attach_process,
     wire::{
         checkpoint::{
             CallResult,
@@ -69,33 +69,37 @@ use crate::{
         },
         image::THREADS,
         Kind, //
-    }, //
+    },
 };
 use kernel::{
     bindings,
     prelude::*,
     sync::{
-        Arc,
-        SetOnce, //
+        atomic::{
+            Acquire,
+            Atomic,
+            Release, //
+        },
+        Arc, //
     },
     task::Task, //
 };
 
-/// Returns the process of a task, with all its threads attached.
-pub(crate) type Attach = fn(&Task) -> Result<Arc<Process>>;
-
-static ATTACH: SetOnce<Attach> = SetOnce::new();
+/// The initialization of openMosix has succeeded.
+static IS_STARTED: Atomic<bool> = Atomic::new(false);
 
 /// Initializes this module. Until then, no tool can open a process.
-pub(crate) fn start(attach: Attach) {
-    ATTACH.populate(attach);
+pub(crate) fn start() {
+    IS_STARTED.store(true, Release);
 }
 
 /// Returns the process of a task, and enables the hooks if the node has never been configured.
 pub(super) fn attach(task: &Task) -> Result<Arc<Process>> {
-    let attach = ATTACH.copy().ok_or(ENODEV)?;
+    if !IS_STARTED.load(Acquire) {
+        return Err(ENODEV);
+    }
     sys::activate();
-    attach(task)
+    attach_process(task)
 }
 
 /// A child that is held until a tool has loaded an image into it, or that exits at once.

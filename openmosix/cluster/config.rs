@@ -76,7 +76,7 @@ struct Cluster {
 }
 
 /// The configuration, for connections.
-pub(crate) const DIRECTORY: &dyn Directory = &Configured;
+pub(super) const DIRECTORY: &dyn Directory = &Configured;
 
 struct Configured;
 
@@ -329,6 +329,11 @@ pub(crate) fn each(mut each: impl FnMut(NodeId, Ip) -> Result) -> Result {
     Ok(())
 }
 
+/// Connects to a node within `deadline_ms`. See [`Connection::dial`].
+pub(crate) fn dial(to: NodeId, purpose: Purpose, deadline_ms: u32) -> Result<Arc<Connection>> {
+    Connection::dial(DIRECTORY, to, purpose, deadline_ms)
+}
+
 /// Sends a short message to a node on its control link.
 pub(super) fn send(to: NodeId, kind: Kind, payload: &[u8]) -> Result {
     peer(to).ok_or(EHOSTUNREACH)?.send(kind, payload)
@@ -456,7 +461,7 @@ pub(crate) fn configure(text: &[u8]) -> Result {
     crate::link::measure_ciphers();
     let door = match with_config(|config| config.door.clone()) {
         Some(door) => door,
-        None => Arc::new(Acceptor::open()?, GFP_KERNEL)?,
+        None => Arc::new(Acceptor::open(DIRECTORY)?, GFP_KERNEL)?,
     };
 
     if id_self().is_none() {

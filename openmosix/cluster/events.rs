@@ -12,36 +12,54 @@ use crate::{
     link::reject::Refusal,
     sys::{
         machine,
+        monitor::Monitor,
         trace::{
             self,
             MemberEvent, //
-        }, //
+        },
+        wait::{
+            Deadline,
+            Wait, //
+        },
     },
     wire::id::{
         Ip,
         NodeId, //
     },
 };
-use kernel::sync::{
-    atomic::{
-        Atomic,
-        Relaxed, //
+use kernel::{
+    new_spinlock,
+    prelude::*,
+    sync::{
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
+        SetOnce, //
     },
-    SetOnce, //
 };
 
-static NODES_CHANGED: SetOnce<fn()> = SetOnce::new();
+/// Whether the set of known nodes has changed since [`await_nodes_changed`] last returned.
+static NODES_CHANGED: SetOnce<Pin<KBox<Monitor<bool>>>> = SetOnce::new();
 
-/// Sets what is called whenever a node becomes known or is forgotten.
-pub(super) fn start(nodes_changed: fn()) {
-    NODES_CHANGED.populate(nodes_changed);
+/// Initializes this module.
+pub(super) fn start() -> Result {
+    let changed = Monitor::new(new_spinlock!(false, "cluster::NODES_CHANGED"));
+    NODES_CHANGED.populate(KBox::pin_init(changed, GFP_KERNEL)?);
+    Ok(())
 }
 
 /// A node has become known, or was forgotten.
 pub(super) fn nodes_changed() {
-    if let Some(nodes_changed) = NODES_CHANGED.as_ref() {
-        nodes_changed();
+    if let Some(changed) = NODES_CHANGED.as_ref() {
+        changed.update(|changed| *changed = true);
     }
+}
+
+/// Waits until a node has become known or was forgotten. Only one task may call this.
+pub(crate) fn await_nodes_changed() -> Result {
+    let changed = NODES_CHANGED.as_ref().ok_or(ENODEV)?;
+    changed.wait_until(Wait::Freezable, Deadline::NEVER, core::mem::take)
 }
 
 /// An address that a node has told, if it is one of a machine.

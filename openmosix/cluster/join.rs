@@ -173,7 +173,7 @@ impl Joiner {
             ip: ip.to_bits(),
             port: PORT,
         };
-        let called = Connection::dial_address(to, Purpose::Control, CALL_MS);
+        let called = Connection::dial_address(config::DIRECTORY, to, Purpose::Control, CALL_MS);
         let (node, result) = match called {
             Err(error) => (None, Err(error)),
             Ok(connection) => (Some(connection.peer()), config::joined(connection)),

@@ -395,8 +395,9 @@ impl Peer {
         };
         // A failed attempt is repeated at a later beat.
         if ip != route.current {
-            let _ = Connection::dial_at(peer.id, ip, CALL_MS).and_then(config::joined);
-        } else if let Ok(connection) = Connection::dial(peer.id, Purpose::Control, CALL_MS) {
+            let _ = Connection::dial_at(config::DIRECTORY, peer.id, ip, CALL_MS)
+                .and_then(config::joined);
+        } else if let Ok(connection) = config::dial(peer.id, Purpose::Control, CALL_MS) {
             Self::joined(peer, connection);
         }
     }

@@ -4,7 +4,8 @@
 
 use super::{
     memory::PageStream,
-    Deputy, //
+    Deputy,
+    DeputyMemory, //
 };
 use crate::{
     link::stream::Stream,
@@ -20,15 +21,12 @@ use crate::{
         clone::CloneArgs,
         Args,
         Memory, //
-    }, //
+    },
 };
 use kernel::{
     bindings,
     prelude::*,
-    sync::{
-        Arc,
-        SetOnce, //
-    }, //
+    sync::Arc, //
 };
 
 /// Clones the current task and returns the new id. The new task [connects to its
@@ -37,13 +35,6 @@ pub(crate) type CloneFn = fn(CloneArgs, u64) -> Result<u32>;
 
 /// The size of a pidfd in bytes.
 const PIDFD_SIZE: usize = size_of::<u32>();
-
-static CLONE_FN: SetOnce<CloneFn> = SetOnce::new();
-
-/// Registers the function that clones a deputy.
-pub(crate) fn start(clone_fn: CloneFn) {
-    CLONE_FN.populate(clone_fn);
-}
 
 impl Deputy {
     /// Returns whether the new task can start on the guest's node. Otherwise the process must
@@ -67,7 +58,7 @@ impl Deputy {
             // The return home for this call has failed.
             return Ok(i64::from(ENOMEM.to_errno()));
         }
-        let clone_fn = CLONE_FN.copy().ok_or(ENODEV)?;
+        let clone_fn = self.clone_fn;
         let cloned = if clone_args.wants_descriptor() {
             self.window_for(PIDFD_SIZE)
                 .and_then(|place| clone_fn(clone_args, place))
@@ -94,14 +85,17 @@ impl Deputy {
         stream: Stream,
         is_child: bool,
     ) -> Result<Arc<Self>> {
-        let (pages, claim) = (self.pages.clone(), self.claim.clone());
-        let files = self.files.clone();
+        let memory = DeputyMemory {
+            pages: self.pages.clone(),
+            claim: self.claim.clone(),
+            files: self.files.clone(),
+        };
         let mirror = if is_child {
             self.mirror.fork()?
         } else {
             self.mirror.clone()
         };
-        Self::new(thread, stream, pages, claim, files, mirror, is_child)
+        Self::new(thread, stream, memory, mirror, is_child, self.clone_fn)
     }
 
     /// Creates the deputy of the current process, a child with its own address space.
@@ -114,7 +108,12 @@ impl Deputy {
     ) -> Result<Arc<Self>> {
         let claim = Arc::new(AddressSpace::current()?.claim_like(&self.claim), GFP_KERNEL)?;
         let mirror = self.mirror.fork()?;
-        Self::new(thread, stream, pages, claim, files, mirror, false)
+        let memory = DeputyMemory {
+            pages,
+            claim,
+            files,
+        };
+        Self::new(thread, stream, memory, mirror, false, self.clone_fn)
     }
 
     /// Returns whether this is the deputy of a child that uses its parent's memory. Such a child

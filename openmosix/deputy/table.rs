@@ -17,6 +17,7 @@ use crate::{
         Deadline,
         Wait, //
     },
+    process::Process,
     sys::{
         self,
         mm::AddressSpace,
@@ -63,6 +64,8 @@ pub(crate) struct AwayProcess {
     deputy: Option<Arc<Deputy>>,
     /// The task at home.
     pub(crate) task: ARef<Task>,
+    /// The process of that task.
+    process: Arc<Process>,
     /// The destination node.
     node: NodeId,
     /// The sequence number of the departure.
@@ -72,6 +75,14 @@ pub(crate) struct AwayProcess {
 }
 
 impl AwayProcess {
+    /// Requests the return of the process. Fails with `ESRCH` if it is exiting.
+    fn request_return(&self) -> Result {
+        // The thread that departed may have exited.
+        task::live_thread(&self.task).ok_or(ESRCH)?;
+        self.process.request_return();
+        Ok(())
+    }
+
     /// Reads memory on behalf of another process, and returns the number of bytes read. The data is
     /// valid only if [`Self::has_same_location`] holds afterwards.
     pub(crate) fn read(&self, home: &AddressSpace, addr: u64, to: &mut [u8]) -> usize {
@@ -115,9 +126,6 @@ impl AwayProcess {
     }
 }
 
-/// Asks a process of this node to return home.
-pub(crate) type RecallFn = fn(&Task) -> Result;
-
 #[pin_data]
 struct AwayTable {
     #[pin]
@@ -131,13 +139,12 @@ struct AwayTable {
     returned: Atomic<u64>,
     /// The number of entries.
     away: Atomic<usize>,
-    recall: RecallFn,
 }
 
 static TABLE: SetOnce<Pin<KBox<AwayTable>>> = SetOnce::new();
 
 /// Creates the empty table.
-pub(crate) fn start(recall: RecallFn) -> Result {
+pub(crate) fn start() -> Result {
     let table = KBox::pin_init(
         pin_init!(AwayTable {
             entries <- new_mutex!(KVec::new(), "deputy::AwayTable::entries"),
@@ -145,7 +152,6 @@ pub(crate) fn start(recall: RecallFn) -> Result {
             departures: Atomic::new(0),
             returned: Atomic::new(0),
             away: Atomic::new(0),
-            recall,
         }),
         GFP_KERNEL,
     )?;
@@ -164,7 +170,7 @@ impl AwayTable {
 
 /// Adds a child that was forked while its parent is away, and does not run yet. Until the child has
 /// a deputy, its entry refers to the parent's memory.
-pub(crate) fn add_child(mm: &AddressSpace, task: &Task) -> Result {
+pub(crate) fn add_child(mm: &AddressSpace, task: &Task, process: &Arc<Process>) -> Result {
     let table = TABLE.as_ref().ok_or(ENODEV)?;
     let parent = find(AddressSpace::current()?.id()).ok_or(ESRCH)?;
     if parent.mm == mm.id() {
@@ -176,6 +182,7 @@ pub(crate) fn add_child(mm: &AddressSpace, task: &Task) -> Result {
     table.add(AwayProcess {
         mm: mm.id(),
         task: task.into(),
+        process: process.clone(),
         departure: table.departures.fetch_add(1, Relaxed),
         users: 1,
         ..parent
@@ -190,15 +197,16 @@ pub(crate) struct Departing {
 }
 
 impl Departing {
-    /// Adds the process of `task`, which migrates to `node`.
-    pub(crate) fn begin(mm: &AddressSpace, task: &Task, node: NodeId) -> Result<Self> {
+    /// Adds `process`, which migrates to `node`.
+    pub(crate) fn begin(mm: &AddressSpace, process: &Arc<Process>, node: NodeId) -> Result<Self> {
         let table = TABLE.as_ref().ok_or(ENODEV)?;
         let mm = mm.id();
         table.add(AwayProcess {
             mm,
             pages: None,
             deputy: None,
-            task: task.into(),
+            task: process.leader(),
+            process: process.clone(),
             node,
             departure: table.departures.fetch_add(1, Relaxed),
             users: 1,
@@ -333,12 +341,9 @@ pub(crate) fn entries() -> impl Iterator<Item = AwayProcess> {
 
 /// Asks the departed processes that `is_due` selects to return home.
 pub(crate) fn recall_if(is_due: impl Fn(&AwayProcess) -> bool) {
-    let Some(table) = TABLE.as_ref() else {
-        return;
-    };
     for entry in entries().filter(is_due) {
         // A process that is exiting need not return.
-        let _ = (table.recall)(&entry.task);
+        let _ = entry.request_return();
     }
 }
 
@@ -348,14 +353,6 @@ pub(crate) fn await_none(deadline: Deadline) -> Result {
     table
         .returns
         .wait(Wait::Interruptible, deadline, || count() == 0)
-}
-
-/// Recalls the process of `task` if it is away, and waits for its return.
-pub(crate) fn recall_one(mm: &AddressSpace, task: &Task, deadline: Deadline) -> Result {
-    if is_away(mm.id()) {
-        (TABLE.as_ref().ok_or(ENODEV)?.recall)(task)?;
-    }
-    await_return_by(mm.id(), Wait::Killable, deadline)
 }
 
 /// Recalls the families whose objects the current process has open after `execve()`.
@@ -380,16 +377,22 @@ pub(crate) fn recall(mm: usize, wait: Wait) -> Result {
         return ignore_timeout(poll_until(Deadline::ms(1), 1, || is_away(mm)));
     };
     // A process that is exiting cannot be recalled, but its writeback ends the wait too.
-    let _ = (TABLE.as_ref().ok_or(ENODEV)?.recall)(&entry.task);
-    ignore_timeout(await_return_by(mm, wait, Deadline::ms(RECALL_MS)))
+    let _ = entry.request_return();
+    ignore_timeout(await_return(mm, wait, Deadline::ms(RECALL_MS)))
+}
+
+/// Recalls the process that owns `mm`, and waits until its memory is at home.
+pub(crate) fn return_and_wait(mm: usize) -> Result {
+    let Some(entry) = find(mm) else {
+        // The process has just returned. If it exited instead, the mark left on `mm` shows that.
+        return Ok(());
+    };
+    entry.request_return()?;
+    await_return(mm, Wait::Killable, Deadline::ms(RETURN_MS))
 }
 
 /// Waits until no departed process has the address space `mm`.
-pub(crate) fn await_return(mm: usize) -> Result {
-    await_return_by(mm, Wait::Killable, Deadline::ms(RETURN_MS))
-}
-
-fn await_return_by(mm: usize, wait: Wait, deadline: Deadline) -> Result {
+pub(crate) fn await_return(mm: usize, wait: Wait, deadline: Deadline) -> Result {
     let table = TABLE.as_ref().ok_or(ENODEV)?;
     loop {
         let returned = table.returned.load(Relaxed);

@@ -2,24 +2,22 @@
 
 //! Sets up the state of a newly cloned task, before the task runs.
 
-use super::{
-    find_or_make,
-    join, //
-};
 use crate::{
     balance::isa::IsaNeeds,
     deputy,
     guest::thread::GuestThread,
-    migrate::task_state::{
-        Role,
-        TaskState, //
-    },
     process::Process,
     sys::{
         self,
         mm::AddressSpace,
         signal, //
-    }, //
+    },
+    task_state::{
+        find_or_make,
+        join,
+        Role,
+        TaskState, //
+    },
 };
 use kernel::{
     prelude::*,
@@ -74,7 +72,7 @@ pub(super) fn inherit(child: &Task, creator: &TaskState, is_away: bool) -> Resul
     state.process().set_needs(needs);
     let mm = AddressSpace::of(child).ok_or(ESRCH)?;
     if is_away {
-        deputy::table::add_child(&mm, child)?;
+        deputy::table::add_child(&mm, child, state.process())?;
         state.process().inherit_node(parent);
         link_vfork_child(child, &state, creator);
     }

@@ -12,6 +12,7 @@
 //! The same way a connection that lives long gets new keys.
 
 use super::{
+    directory::Directory,
     handshake::Proved,
     resume,
     sent_frames::{
@@ -43,7 +44,7 @@ use crate::{
             Deadline,
             Wait, //
         },
-        watcher::Watcher,
+        watcher::Watcher, //
     },
     wire::{
         hello::KEY,
@@ -72,7 +73,7 @@ use kernel::{
         Delta,
         Instant,
         Monotonic, //
-    }, //
+    },
 };
 
 /// After so many bytes, or seconds, a connection has to have other keys.
@@ -110,6 +111,8 @@ struct CarrierState {
 /// `sending` may be held while waiting for the peer or for memory, and only for that. `state` is a leaf.
 #[pin_data]
 pub(super) struct Carrier {
+    /// Supplies the address and the key for the next socket.
+    pub(super) directory: &'static dyn Directory,
     peer: NodeId,
     life: u32,
     /// The name by which the other side finds it; `None` if the connection ends when its socket breaks.
@@ -148,6 +151,7 @@ impl Carrier {
         };
         Arc::pin_init(
             pin_init!(Self {
+                directory: proved.directory,
                 peer: proved.node,
                 life: proved.life,
                 token: proved.token,

@@ -10,8 +10,8 @@ use kernel::{
 use super::{
     carrier::Carrier,
     directory::{
-        directory,
         ClusterKey, //
+        Directory,
     },
     handshake::{
         self,
@@ -119,19 +119,24 @@ pub(crate) struct Connection {
 }
 
 /// Calls a node for a purpose, and proves both sides.
-pub(super) fn call(to: NodeId, purpose: Purpose, deadline: Deadline) -> Result<(Socket, Proved)> {
-    with_either_key(|key| {
-        let socket = reach(to, deadline)?;
-        let proved = handshake::call(&socket, Some(to), purpose, key, deadline)?;
+pub(super) fn call(
+    directory: &'static dyn Directory,
+    to: NodeId,
+    purpose: Purpose,
+    deadline: Deadline,
+) -> Result<(Socket, Proved)> {
+    with_either_key(directory, |key| {
+        let socket = reach(directory, to, deadline)?;
+        let proved = handshake::call(directory, &socket, Some(to), purpose, key, deadline)?;
         Ok((socket, proved))
     })
 }
 
 /// Connects to a node at the first of its addresses that is of a kind which this one has, too.
-fn reach(to: NodeId, deadline: Deadline) -> Result<Socket> {
+fn reach(directory: &dyn Directory, to: NodeId, deadline: Deadline) -> Result<Socket> {
     let mut number = 0;
     let mut result = Err(EHOSTUNREACH);
-    while let Some(address) = directory()?.address(to, number) {
+    while let Some(address) = directory.address(to, number) {
         result = Socket::connect(address, Wait::Killable, deadline);
         match &result {
             Err(error) if *error == ENETUNREACH || *error == EAFNOSUPPORT => number += 1,
@@ -142,9 +147,12 @@ fn reach(to: NodeId, deadline: Deadline) -> Result<Socket> {
 }
 
 /// Calls with the cluster key, or else with the one before it, if there is one.
-fn with_either_key<T>(call: impl Fn(ClusterKey) -> Result<T>) -> Result<T> {
+fn with_either_key<T>(
+    directory: &dyn Directory,
+    call: impl Fn(ClusterKey) -> Result<T>,
+) -> Result<T> {
     match call(ClusterKey::Current) {
-        Err(error) if error == EKEYREJECTED && directory()?.has_old_key() => call(ClusterKey::Old),
+        Err(error) if error == EKEYREJECTED && directory.has_old_key() => call(ClusterKey::Old),
         called => called,
     }
 }
@@ -152,26 +160,43 @@ fn with_either_key<T>(call: impl Fn(ClusterKey) -> Result<T>) -> Result<T> {
 impl Connection {
     /// Connects to a node and proves both sides, in at most `deadline_ms`, unless there is a connection that can be used
     /// again. Only a fatal signal ends it early.
-    pub(crate) fn dial(to: NodeId, purpose: Purpose, deadline_ms: u32) -> Result<Arc<Connection>> {
+    pub(crate) fn dial(
+        directory: &'static dyn Directory,
+        to: NodeId,
+        purpose: Purpose,
+        deadline_ms: u32,
+    ) -> Result<Arc<Connection>> {
         fault_inject::hit(Point::Dial)?;
         if let Some(idle) = pool::take(to, purpose) {
             return Ok(idle);
         }
-        let (socket, proved) = call(to, purpose, Deadline::ms(deadline_ms))?;
+        let (socket, proved) = call(directory, to, purpose, Deadline::ms(deadline_ms))?;
         Self::admit(socket, &proved)
     }
 
     /// Opens a control connection to node `to` at the address `ip`, at which it may or may not be.
-    pub(crate) fn dial_at(to: NodeId, ip: Ip, deadline_ms: u32) -> Result<Arc<Connection>> {
+    pub(crate) fn dial_at(
+        directory: &'static dyn Directory,
+        to: NodeId,
+        ip: Ip,
+        deadline_ms: u32,
+    ) -> Result<Arc<Connection>> {
         fault_inject::hit(Point::Dial)?;
         let deadline = Deadline::ms(deadline_ms);
         let address = Address {
             ip: ip.to_bits(),
             port: PORT,
         };
-        let (socket, proved) = with_either_key(|key| {
+        let (socket, proved) = with_either_key(directory, |key| {
             let socket = Socket::connect(address, Wait::Killable, deadline)?;
-            let proved = handshake::call(&socket, Some(to), Purpose::Control, key, deadline)?;
+            let proved = handshake::call(
+                directory,
+                &socket,
+                Some(to),
+                Purpose::Control,
+                key,
+                deadline,
+            )?;
             Ok((socket, proved))
         })?;
         Self::admit(socket, &proved)
@@ -183,17 +208,18 @@ impl Connection {
     ///
     /// `ELOOP`: that is this node itself. `EACCES`: the node there does not let this one in.
     pub(crate) fn dial_address(
+        directory: &'static dyn Directory,
         to: Address,
         purpose: Purpose,
         deadline_ms: u32,
     ) -> Result<Arc<Connection>> {
         let deadline = Deadline::ms(deadline_ms);
-        let (socket, proved) = with_either_key(|key| {
+        let (socket, proved) = with_either_key(directory, |key| {
             let socket = Socket::connect(to, Wait::Killable, deadline)?;
             if socket.local()?.ip == to.ip {
                 return Err(ELOOP);
             }
-            let called = handshake::call(&socket, None, purpose, key, deadline);
+            let called = handshake::call(directory, &socket, None, purpose, key, deadline);
             let proved = called.map_err(|error| match error {
                 error if error == EHOSTUNREACH => EACCES,
                 error => error,
@@ -208,7 +234,8 @@ impl Connection {
     /// The check must come first, because registration ends the connections of other incarnations.
     fn admit(socket: Socket, proved: &Proved) -> Result<Arc<Connection>> {
         let from = Ip::from_bits(socket.peer()?.ip);
-        directory()?
+        proved
+            .directory
             .admits(proved.node, proved.life, from, proved.purpose)
             .inspect_err(|refusal| refusal.note(from))?;
         Self::new(socket, proved, true)

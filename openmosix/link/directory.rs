@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     sys::{
-        address::Address, //
-        crypto,
+        address::Address,
+        crypto, //
     },
     wire::id::{
         Ip,
@@ -19,10 +19,7 @@ use crate::{
 };
 use kernel::{
     prelude::*,
-    sync::{
-        Arc,
-        SetOnce, //
-    },
+    sync::Arc, //
 };
 
 /// One of the keys that nodes prove to each other.
@@ -34,7 +31,7 @@ pub(crate) enum ClusterKey {
     Old,
 }
 
-/// The nodes of the cluster and its key. Implemented by [`crate::cluster`], which is above this module.
+/// The nodes of the cluster and its key. Each operation that makes connections receives one.
 pub(crate) trait Directory: Sync {
     /// Returns the id of this node, or nothing while openMosix is off.
     fn id(&self) -> Option<NodeId>;
@@ -62,16 +59,4 @@ pub(crate) trait Directory: Sync {
 
     /// Takes the control connection that another node has made.
     fn joined(&self, connection: Arc<Connection>) -> Result;
-}
-
-static DIRECTORY: SetOnce<&'static dyn Directory> = SetOnce::new();
-
-/// Sets the directory; to be called once, before any connection.
-pub(super) fn start(directory: &'static dyn Directory) {
-    DIRECTORY.populate(directory);
-}
-
-/// Returns the directory.
-pub(super) fn directory() -> Result<&'static dyn Directory> {
-    DIRECTORY.copy().ok_or(ENODEV)
 }

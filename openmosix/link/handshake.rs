@@ -10,8 +10,8 @@ use kernel::sync::atomic::{
 
 use super::{
     directory::{
-        directory,
         ClusterKey, //
+        Directory,
     },
     reject::{
         self,
@@ -87,8 +87,8 @@ fn features() -> u64 {
 }
 
 /// Returns [`MOVED`] if that applies to `node` at the other end of `socket`, and otherwise 0.
-fn moved_flag(socket: &Socket, node: Option<NodeId>) -> u64 {
-    let (Some(node), Ok(peer), Ok(directory)) = (node, socket.peer(), directory()) else {
+fn moved_flag(directory: &dyn Directory, socket: &Socket, node: Option<NodeId>) -> u64 {
+    let (Some(node), Ok(peer)) = (node, socket.peer()) else {
         return 0;
     };
     match directory.is_mapped_elsewhere(node, Ip::from_bits(peer.ip)) {
@@ -99,6 +99,8 @@ fn moved_flag(socket: &Socket, node: Option<NodeId>) -> u64 {
 
 /// The other side of a connection, which has proved that it holds the cluster key.
 pub(super) struct Proved {
+    /// The directory that has supplied the key.
+    pub(super) directory: &'static dyn Directory,
     pub(super) node: NodeId,
     pub(super) purpose: Purpose,
     pub(super) life: u32,
@@ -114,21 +116,26 @@ pub(super) struct Proved {
 
 /// The hello of this node, and the secret half of the key in it.
 struct Mine {
+    directory: &'static dyn Directory,
     hello: Hello,
     exchange: KeyExchange,
 }
 
 impl Mine {
-    fn new(purpose: Purpose, flags: u64) -> Result<Self> {
+    fn new(directory: &'static dyn Directory, purpose: Purpose, flags: u64) -> Result<Self> {
         let exchange = KeyExchange::new()?;
         let hello = Hello {
-            node: directory()?.id().ok_or(ESHUTDOWN)?.get(),
+            node: directory.id().ok_or(ESHUTDOWN)?.get(),
             purpose,
             features: features() | flags,
-            life: directory()?.life(),
+            life: directory.life(),
             public: exchange.public(),
         };
-        Ok(Self { hello, exchange })
+        Ok(Self {
+            directory,
+            hello,
+            exchange,
+        })
     }
 
     /// Returns what follows from the hello of the other side.
@@ -139,6 +146,7 @@ impl Mine {
         let is_of_process = matches!(theirs.purpose, Purpose::Process | Purpose::Pages);
         let goes_on = is_of_process && features & RESUMES != 0;
         Proved {
+            directory: self.directory,
             node,
             purpose: theirs.purpose,
             life: theirs.life,
@@ -159,12 +167,13 @@ struct Shared {
 
 impl Shared {
     fn new(
+        directory: &dyn Directory,
         agreed: &Secret,
         key: ClusterKey,
         client: [u8; Hello::SIZE],
         server: [u8; Hello::SIZE],
     ) -> Result<Self> {
-        let mut signed = directory()?.sign(key, &transcript(Use::Shared, &client, &server))?;
+        let mut signed = directory.sign(key, &transcript(Use::Shared, &client, &server))?;
         let secret = agreed.derive(&signed);
         crypto::wipe(&mut signed);
         Ok(Self {
@@ -200,13 +209,14 @@ impl Shared {
 /// `EADDRINUSE`: the other side says that another node has this node's id. `EHOSTUNREACH`: it is another node, or does
 /// not let this one in. `EKEYREJECTED`: it has another key.
 pub(super) fn call(
+    directory: &'static dyn Directory,
     socket: &Socket,
     to: Option<NodeId>,
     purpose: Purpose,
     key: ClusterKey,
     deadline: Deadline,
 ) -> Result<Proved> {
-    let mine = Mine::new(purpose, moved_flag(socket, to))?;
+    let mine = Mine::new(directory, purpose, moved_flag(directory, socket, to))?;
     let client = mine.hello.encode();
     socket.send(&[&client], Wait::Killable, deadline)?;
 
@@ -221,7 +231,13 @@ pub(super) fn call(
         return Err(Refusal::UnknownNode.into());
     }
 
-    let shared = Shared::new(&mine.exchange.agree(&hello.public)?, key, client, server)?;
+    let shared = Shared::new(
+        directory,
+        &mine.exchange.agree(&hello.public)?,
+        key,
+        client,
+        server,
+    )?;
     socket.send(&[&shared.proof(Use::Client)], Wait::Killable, deadline)?;
 
     let mut proof = [0; KEY];
@@ -251,7 +267,11 @@ pub(super) fn call(
 }
 
 /// The side that is called: finds out who it is, and proves this node to it.
-pub(super) fn answer(socket: &Socket, deadline: Deadline) -> core::result::Result<Proved, Refusal> {
+pub(super) fn answer(
+    directory: &'static dyn Directory,
+    socket: &Socket,
+    deadline: Deadline,
+) -> core::result::Result<Proved, Refusal> {
     let lost = |error| {
         if error == ETIMEDOUT {
             Refusal::Timeout
@@ -280,14 +300,14 @@ pub(super) fn answer(socket: &Socket, deadline: Deadline) -> core::result::Resul
                 reject::tell_version(Ip::from_bits(peer.ip), theirs);
             }
             // It should learn why.
-            if let Ok(mine) = Mine::new(Purpose::Control, 0) {
+            if let Ok(mine) = Mine::new(directory, Purpose::Control, 0) {
                 let _ = send(&mine.hello.encode());
             }
             return Err(Refusal::Version);
         }
     };
-    let flags = moved_flag(socket, NodeId::new(hello.node));
-    let mine = Mine::new(hello.purpose, flags).map_err(|_| Refusal::UnknownNode)?;
+    let flags = moved_flag(directory, socket, NodeId::new(hello.node));
+    let mine = Mine::new(directory, hello.purpose, flags).map_err(|_| Refusal::UnknownNode)?;
     let server = mine.hello.encode();
     send(&server)?;
 
@@ -297,18 +317,13 @@ pub(super) fn answer(socket: &Socket, deadline: Deadline) -> core::result::Resul
     let agreed = agreed.map_err(|_| Refusal::NoKey)?;
     let shared = [ClusterKey::Current, ClusterKey::Old]
         .into_iter()
-        .filter_map(|key| Shared::new(&agreed, key, client, server).ok())
+        .filter_map(|key| Shared::new(directory, &agreed, key, client, server).ok())
         .find(|shared| crypto::same(&proof, &shared.proof(Use::Client)))
         .ok_or(Refusal::NoKey)?;
 
     let peer = socket.peer().map_err(lost)?;
     let node = NodeId::new(hello.node).ok_or(Refusal::Malformed)?;
-    let verdict = directory().map_err(|_| Refusal::UnknownNode)?.admits(
-        node,
-        hello.life,
-        Ip::from_bits(peer.ip),
-        hello.purpose,
-    );
+    let verdict = directory.admits(node, hello.life, Ip::from_bits(peer.ip), hello.purpose);
     let role = match verdict {
         Ok(()) => Use::Server,
         Err(Refusal::Conflict) => Use::Taken,

@@ -6,7 +6,7 @@
 //! nothing holds up nobody. Callers who have not proved themselves are few and have little time.
 
 use super::{
-    directory::directory,
+    directory::Directory,
     handshake,
     reject::Refusal,
     resume,
@@ -16,20 +16,22 @@ use crate::{
     retry,
     sys::{
         listener::Listener,
+        monitor::Monitor,
         socket::Socket,
-        wait::Deadline,
+        wait::{
+            Deadline,
+            Wait, //
+        },
         workqueue, //
     },
     wire::{
-        id::{
-            Ip,
-            NodeId, //
-        },
+        id::Ip,
         Purpose,
         PORT, //
     },
 };
 use kernel::{
+    new_spinlock,
     prelude::*,
     sync::{
         atomic::{
@@ -58,14 +60,25 @@ const BACKLOG: u32 = 128;
 /// Milliseconds to wait after an unexpected failure to accept.
 const ACCEPT_RETRY_MS: u32 = 100;
 
-/// Takes a proved connection that does not join nodes. Called in a work item, may sleep for some time.
-pub(crate) type Handler = fn(Arc<Connection>, Purpose, NodeId);
+type ConnectionQueue = Monitor<KVec<Arc<Connection>>>;
 
-static HANDLER: SetOnce<Handler> = SetOnce::new();
+/// The connections for processes and files that wait for [`next`]. The lock is a leaf.
+static ADMITTED: SetOnce<Pin<KBox<ConnectionQueue>>> = SetOnce::new();
 
 /// Makes ready; the door is closed.
-pub(super) fn start(handler: Handler) {
-    HANDLER.populate(handler);
+pub(super) fn start() -> Result {
+    let queue = KVec::with_capacity(BACKLOG as usize, GFP_KERNEL)?;
+    let queue = Monitor::new(new_spinlock!(queue, "link::ADMITTED"));
+    ADMITTED.populate(KBox::pin_init(queue, GFP_KERNEL)?);
+    Ok(())
+}
+
+/// Waits for a connection on which another node begins to use this one for a process or for files.
+pub(crate) fn next() -> Result<Arc<Connection>> {
+    let queue = ADMITTED.as_ref().ok_or(ENODEV)?;
+    queue.wait_for(Wait::Freezable, Deadline::NEVER, |queue| {
+        queue.remove(0).ok()
+    })
 }
 
 /// An open door. It is closed when dropped.
@@ -75,12 +88,12 @@ pub(crate) struct Acceptor {
 
 impl Acceptor {
     /// Opens the door at [`PORT`].
-    pub(crate) fn open() -> Result<Self> {
+    pub(crate) fn open(directory: &'static dyn Directory) -> Result<Self> {
         let listener = Arc::new(Listener::new(PORT, BACKLOG)?, GFP_KERNEL)?;
         let door = Self {
             listener: listener.clone(),
         };
-        workqueue::spawn(move || accept(&listener))?;
+        workqueue::spawn(move || accept(directory, &listener))?;
         Ok(door)
     }
 }
@@ -92,14 +105,14 @@ impl Drop for Acceptor {
 }
 
 /// Accepts callers until the door is closed.
-fn accept(listener: &Listener) {
+fn accept(directory: &'static dyn Directory, listener: &Listener) {
     // The client may have gone again, or memory may be short.
     let is_transient = |_| listener.is_open();
     while listener.is_open() {
         let accept = || listener.accept();
         if let Ok(socket) = retry::on_error(Deadline::NEVER, ACCEPT_RETRY_MS, is_transient, accept)
         {
-            greet(socket);
+            greet(directory, socket);
         }
     }
 }
@@ -126,8 +139,8 @@ enum HandshakeSlot {
 }
 
 impl HandshakeSlot {
-    fn take(from: Ip) -> Option<Self> {
-        if directory().is_ok_and(|directory| directory.is_known(from)) {
+    fn take(directory: &dyn Directory, from: Ip) -> Option<Self> {
+        if directory.is_known(from) {
             let place = Self::Neighbour;
             return (NEAR.fetch_add(1, Relaxed) < NEIGHBOURS).then_some(place);
         }
@@ -154,23 +167,28 @@ impl Drop for HandshakeSlot {
 }
 
 /// Begins to handle a caller.
-fn greet(socket: Socket) {
+fn greet(directory: &'static dyn Directory, socket: Socket) {
     let Ok(peer) = socket.peer() else {
         return;
     };
     let from = Ip::from_bits(peer.ip);
-    let Some(place) = HandshakeSlot::take(from) else {
+    let Some(place) = HandshakeSlot::take(directory, from) else {
         Refusal::Busy.note(from);
         return;
     };
-    let work = move || match handshake::answer(&socket, Deadline::ms(HANDSHAKE_MS)) {
+    let work = move || match handshake::answer(directory, &socket, Deadline::ms(HANDSHAKE_MS)) {
         Ok(proved) => {
             drop(place);
             if proved.purpose == Purpose::Resume {
                 // The caller hears of a failure, and calls again.
                 let _ = resume::answer(socket, &proved);
             } else if let Ok(connection) = Connection::new(socket, &proved, false) {
-                admit(connection);
+                if proved.purpose == Purpose::Control {
+                    // It hears of a failure by the end of the link.
+                    let _ = directory.joined(connection);
+                } else {
+                    admit(connection);
+                }
             }
         }
         Err(refusal) => refusal.note(from),
@@ -179,20 +197,12 @@ fn greet(socket: Socket) {
     let _ = workqueue::spawn(work);
 }
 
-/// Hands a proved connection to whom it is for.
+/// Queues an authenticated connection for [`next`], and waits for room if necessary.
 pub(super) fn admit(connection: Arc<Connection>) {
-    let (purpose, from) = (connection.purpose(), connection.peer());
-    match purpose {
-        Purpose::Control => {
-            // It hears of a failure by the end of the link.
-            let _ = directory().and_then(|directory| directory.joined(connection));
-        }
-        Purpose::Process | Purpose::Pages | Purpose::Files => {
-            if let Some(handler) = HANDLER.as_ref() {
-                handler(connection, purpose, from);
-            }
-        }
-        // Not a connection of its own.
-        Purpose::Resume => {}
-    }
+    let Some(queue) = ADMITTED.as_ref() else {
+        return;
+    };
+    // A clone that finds no room is not the last reference, so dropping it does not sleep.
+    let push = |queue: &mut KVec<_>| queue.push_within_capacity(connection.clone()).ok();
+    let _ = queue.wait_for(Wait::Killable, Deadline::NEVER, push);
 }

@@ -53,7 +53,8 @@ fn call(carrier: &Arc<Carrier>) -> Result {
     let deadline = Deadline::ms(ATTEMPT_MS);
     // A failed handshake says nothing about the peer, whose address another machine may have now.
     let (socket, proved) =
-        connection::call(carrier.peer(), Purpose::Resume, deadline).map_err(|_| EHOSTUNREACH)?;
+        connection::call(carrier.directory, carrier.peer(), Purpose::Resume, deadline)
+            .map_err(|_| EHOSTUNREACH)?;
     if proved.life != carrier.life() {
         return Err(ENOENT);
     }

@@ -14,10 +14,8 @@
 //!
 //! If the half at home is killed meanwhile, it sends `Kill` in place of its next message.
 
-use super::task_state::{
-    Role,
-    TaskState, //
-};
+pub(super) mod home;
+
 use crate::{
     balance::{
         admission::Offer,
@@ -37,7 +35,6 @@ use crate::{
     limits,
     link::{
         stream::Stream,
-        Connection,
         Deadline,
         Purpose,
         Wait, //
@@ -50,6 +47,10 @@ use crate::{
         machine::now_ms,
         mm::AddressSpace,
         workqueue, //
+    },
+    task_state::{
+        Role,
+        TaskState, //
     },
     wire::{
         id::NodeId,
@@ -89,7 +90,7 @@ impl Dialled {
     }
 
     fn to(node: NodeId, epoch: u32, deadline: Deadline) -> Result<Self> {
-        let dial = || Connection::dial(node, Purpose::Pages, limits::DIAL_MS);
+        let dial = || cluster::dial(node, Purpose::Pages, limits::DIAL_MS);
         let connection = retry::on_error(deadline, REDIAL_MS, |error| error != EINTR, dial)?;
         Ok(Self {
             stream: Stream::new(connection, epoch),
@@ -125,7 +126,7 @@ impl Dialled {
 /// # Errors
 ///
 /// `ECANCELED` if the guest could not be created.
-pub(crate) fn connect_to_guest(state: &TaskState, files: Option<Arc<FileWatch>>) -> Result {
+fn connect_to_guest(state: &TaskState, files: Option<Arc<FileWatch>>) -> Result {
     let mm = AddressSpace::current()?;
     let parent = deputy::table::first_deputy(&mm).ok_or(ESRCH)?;
     let joined = Cell::new(None);

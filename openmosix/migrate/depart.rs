@@ -9,13 +9,14 @@ pub(super) mod leader;
 pub(super) mod relay;
 pub(super) mod thread;
 
-use super::task_state::TaskState;
+use super::clone::home::clone_deputy;
 use crate::{
     deputy::{
         self,
         memory::PageStream,
         mirror::GuestMirror,
-        Deputy, //
+        Deputy,
+        DeputyMemory, //
     },
     fault_inject::{
         self,
@@ -45,10 +46,11 @@ use crate::{
         fsnotify::FileWatch,
         mm::Claim, //
     },
+    task_state::TaskState,
     wire::{
         call::ResourceLimits,
         id::NodeId, //
-    }, //
+    },
 };
 use kernel::{
     prelude::*,
@@ -124,7 +126,12 @@ impl Transfer {
             .ok_or(ESRCH)?;
         let mirror = GuestMirror::new(self.limits, target.realtime_offset_ns)?;
         let thread = state.thread().clone();
-        let deputy = Deputy::new(thread, stream, pages, claim, files, mirror, false)?;
+        let memory = DeputyMemory {
+            pages,
+            claim,
+            files,
+        };
+        let deputy = Deputy::new(thread, stream, memory, mirror, false, clone_deputy)?;
         timer.enter(Stage::Commit);
         state.process().show_progress(timer);
         let committed = group

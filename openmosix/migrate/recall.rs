@@ -20,7 +20,6 @@ use super::{
         relay,
         thread, //
     },
-    task_state::TaskState,
     DeputyEnd, //
 };
 use crate::{
@@ -48,7 +47,14 @@ use crate::{
         Destination,
         Process, //
     },
-    sys::{self, family::KINDS, signal, task::PriorityBoost, wait::poll},
+    sys::{
+        self,
+        family::KINDS,
+        signal,
+        task::PriorityBoost,
+        wait::poll, //
+    },
+    task_state::TaskState,
     wire::{
         life::Pause,
         prepare::{

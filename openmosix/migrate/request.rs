@@ -5,13 +5,7 @@
 //! A worker contacts the target first, so a process notices nothing if the target refuses or cannot
 //! be reached.
 
-use super::{
-    depart::family,
-    task_state::{
-        Role,
-        TaskState, //
-    },
-};
+use super::depart::family;
 use crate::{
     process::{
         error::MigrationError,
@@ -30,6 +24,10 @@ use crate::{
             Deadline, //
         },
         workqueue, //
+    },
+    task_state::{
+        Role,
+        TaskState, //
     },
     wire::id::NodeId, //
 };

@@ -6,8 +6,7 @@
 
 use super::{
     programs,
-    sample,
-    Finder, //
+    sample, //
 };
 use crate::{
     balance::{
@@ -32,16 +31,9 @@ use crate::{
             Settings, //
         },
     },
-    migrate::{
-        request,
-        task_state::{
-            Role,
-            TaskState, //
-        },
-    },
+    migrate::request,
     process::{
         policy::placing::{
-            MoveEnd,
             PlannedMove,
             Snapshot, //
         },
@@ -55,9 +47,14 @@ use crate::{
             Seen,
             Uses, //
         },
-        task,
+        task, //
     },
-    wire::id::NodeId,
+    task_state::{
+        find_or_make,
+        Role,
+        TaskState, //
+    },
+    wire::id::NodeId, //
 };
 use kernel::{
     prelude::*,
@@ -142,7 +139,7 @@ impl Moment {
 }
 
 /// Decides for all processes of this node.
-pub(super) fn decide_all(find: Finder) -> Result {
+pub(super) fn decide_all() -> Result {
     let moment = Moment::now().ok_or(ENODEV)?;
     let seen = if moment.settings.policy == BalancePolicy::Off {
         process_scan::walk(u64::MAX, 0)?
@@ -151,7 +148,7 @@ pub(super) fn decide_all(find: Finder) -> Result {
     };
     let mut looked: KVVec<Looked> = KVVec::with_capacity(seen.len(), GFP_KERNEL)?;
     for seen in &seen {
-        let Some(one) = look(find, seen, &moment) else {
+        let Some(one) = look(seen, &moment) else {
             continue;
         };
         // Processes that go together are one: the first of them gets the order.
@@ -166,9 +163,9 @@ pub(super) fn decide_all(find: Finder) -> Result {
 }
 
 /// Looks at a process; none if nothing is to be decided for it.
-fn look(find: Finder, seen: &Seen, moment: &Moment) -> Option<Looked> {
+fn look(seen: &Seen, moment: &Moment) -> Option<Looked> {
     // It may end meanwhile.
-    let state = find(&seen.task).ok()?;
+    let state = find_or_make(&seen.task).ok()?;
     if !matches!(state.role(), Role::Local | Role::Deputy(_)) {
         return None;
     }
@@ -264,7 +261,7 @@ pub(crate) fn at_exec(state: Option<&TaskState>) {
     ) {
         (Some(deputy), None) => deputy.process().set_short(),
         (None, Some(history)) if !Stay::of(&task, None).is_any() => {
-            if let Ok(state) = super::find(&task) {
+            if let Ok(state) = find_or_make(&task) {
                 place_program(&state, &uses, &history);
             }
         }
@@ -296,14 +293,4 @@ fn place_program(state: &Arc<TaskState>, uses: &Uses, history: &ProgramHistory) 
         process.take_slot(decided.0.to.unwrap_or(moment.home));
         order(state, view.at, decided);
     }
-}
-
-/// A move that was ordered here is over.
-pub(super) fn over(sent: &PlannedMove, end: MoveEnd) {
-    let PlannedMove { from, to, offer } = sent;
-    cluster::with(|balancer| match end {
-        MoveEnd::Moved => balancer.moved(*from, *to, offer),
-        MoveEnd::Refused => balancer.refused(now_ms(), *from, *to, offer),
-        MoveEnd::Withdrawn => balancer.withdrawn(*from, *to, offer),
-    });
 }

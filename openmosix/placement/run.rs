@@ -6,12 +6,7 @@
 //! that cannot stay, and has another worker [decide] for the processes of this node: to look at them may
 //! take longer than the loop has time.
 
-use super::{
-    decide,
-    evict,
-    sample,
-    Finder, //
-};
+use super::{decide, evict, sample};
 use crate::{
     balance::PERIOD_MS,
     cluster::{
@@ -47,7 +42,6 @@ const SAMPLE_MS: u32 = 250;
 /// The work items of the loop.
 #[pin_data]
 pub(super) struct Loop {
-    pub(super) find: Finder,
     /// When the last period began.
     period_ms: Atomic<u64>,
     #[pin]
@@ -70,10 +64,9 @@ impl_has_work! {
 
 impl Loop {
     /// Returns a loop that does not run yet.
-    pub(super) fn new(find: Finder) -> Result<Arc<Self>> {
+    pub(super) fn new() -> Result<Arc<Self>> {
         Arc::pin_init(
             pin_init!(Self {
-                find,
                 period_ms: Atomic::new(0),
                 sample <- new_delayed_work!("placement::Loop::sample"),
                 decide <- new_work!("placement::Loop::decide"),
@@ -112,10 +105,10 @@ impl WorkItem<SAMPLE> for Loop {
 impl WorkItem<DECIDE> for Loop {
     type Pointer = Arc<Loop>;
 
-    fn run(this: Arc<Loop>) {
+    fn run(_: Arc<Loop>) {
         let _working = Working::begin();
         // Without memory nothing moves in this period.
-        let _ = decide::decide_all(this.find);
+        let _ = decide::decide_all();
     }
 }
 

@@ -100,6 +100,13 @@ impl Process {
         self.kick();
     }
 
+    /// Requests the return of a process whose home is this node, unless it is already returning.
+    pub(crate) fn request_return(&self) {
+        if self.destination() != Some(Destination::Home) {
+            self.request(MigrationRequest::HOME);
+        }
+    }
+
     /// Makes a request without disturbing the process. If this returns true, the caller must
     /// contact the target and then call [`Self::target_accepted`] or [`Self::target_refused`].
     pub(crate) fn request_with_reservation(&self, request: MigrationRequest) -> bool {

@@ -100,7 +100,7 @@ impl Target {
             return Err(MigrationError::InvalidOpcode);
         }
         fault_inject::hit(Point::DepartPrepare)?;
-        let connection = Connection::dial(to, Purpose::Process, limits::DIAL_MS)?;
+        let connection = cluster::dial(to, Purpose::Process, limits::DIAL_MS)?;
         let stream = Stream::new(connection, timer.record().epoch);
         let clocks = clock::of(&stream)?;
         let (prepare::Ready { token, isa }, leader) = prepare(process, &stream, resident)?;
@@ -222,7 +222,7 @@ fn join_threads(
 }
 
 fn dial(to: NodeId) -> Result<Arc<Connection>> {
-    Connection::dial(to, Purpose::Pages, limits::DIAL_MS)
+    cluster::dial(to, Purpose::Pages, limits::DIAL_MS)
 }
 
 /// Sends `Prepare`. Returns the target's reply, and the id of the thread that it expects first.

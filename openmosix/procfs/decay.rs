@@ -19,12 +19,10 @@ use crate::{
         load::process,
         rules::JobKind, //
     },
-    migrate::task_state::TaskState,
-    placement,
     process::policy::rules::{
-        DecayRate, //
+        DecayRate,
         ExecPolicy,
-        Profile,
+        Profile, //
     },
     sys::{
         proc::{
@@ -34,6 +32,10 @@ use crate::{
             Show, //
         },
         task, //
+    },
+    task_state::{
+        find_or_make,
+        TaskState, //
     },
 };
 use kernel::{
@@ -129,7 +131,7 @@ impl DecayFile {
 /// Returns the state of the process that reads or writes, whichever of its threads does.
 fn mine() -> Result<Arc<TaskState>> {
     let standing = task::live_thread(&task::current()).ok_or(ESRCH)?;
-    placement::find(&standing)
+    find_or_make(&standing)
 }
 
 impl DecayFile {

@@ -23,17 +23,8 @@ use super::{
 };
 use crate::{
     cluster,
-    migrate::{
-        request,
-        task_state::{
-            Role,
-            TaskState, //
-        },
-    },
-    placement::{
-        self,
-        Finder, //
-    },
+    migrate::request,
+    placement::{self},
     process::{
         stay::Stay,
         Destination,
@@ -41,6 +32,11 @@ use crate::{
         Process, //
     },
     sys::mm::AddressSpace,
+    task_state::{
+        find_or_make,
+        Role,
+        TaskState, //
+    },
     wire::id::NodeId, //
 };
 use kernel::{
@@ -51,14 +47,14 @@ use kernel::{
     task::Task, //
 };
 
-/// Takes what was written to one of the files; `find` finds or makes what is known of the task.
-pub(crate) fn write(task: &Task, what: u32, text: &[u8], find: Finder) -> Result {
+/// Takes what was written to one of the files.
+pub(crate) fn write(task: &Task, what: u32, text: &[u8]) -> Result {
     let text = core::str::from_utf8(text).map_err(|_| EINVAL)?.trim();
     if Stay::of(task, None).is_system() {
         return Err(EPERM);
     }
     let find = || {
-        let state = find(task)?;
+        let state = find_or_make(task)?;
         match state.role() {
             // A guest is steered at its home.
             Role::Guest(_) | Role::NewGuest(_) | Role::Arriving => Err(EPERM),
@@ -112,7 +108,7 @@ fn parse(text: &str) -> Result<MigrationRequest> {
 }
 
 /// Why a process that is at home cannot move. One that shares memory is observed from then on.
-fn stay_at_home(task: &Task, process: Option<&Process>, find: Finder) -> Stay {
+fn stay_at_home(task: &Task, process: Option<&Process>) -> Stay {
     let mm = AddressSpace::of(task);
     let stay = Stay::of(task, mm.as_ref());
     let Some(mm) = mm.filter(|_| stay.shares()) else {
@@ -120,18 +116,12 @@ fn stay_at_home(task: &Task, process: Option<&Process>, find: Finder) -> Stay {
     };
     match process {
         Some(process) => process.assess(&mm).0,
-        None => find(task).map_or(stay, |state| state.process().assess(&mm).0),
+        None => find_or_make(task).map_or(stay, |state| state.process().assess(&mm).0),
     }
 }
 
 /// Shows one of the files.
-pub(crate) fn show(
-    task: &Task,
-    state: Option<&TaskState>,
-    what: u32,
-    to: &SeqFile,
-    find: Finder,
-) -> Result {
+pub(crate) fn show(task: &Task, state: Option<&TaskState>, what: u32, to: &SeqFile) -> Result {
     let process = state.map(|state| &**state.process());
     match what {
         bindings::openmosix_file_OPENMOSIX_FILE_WHERE => {
@@ -148,7 +138,7 @@ pub(crate) fn show(
             let stay = match state.map(TaskState::role) {
                 Some(Role::Guest(_) | Role::NewGuest(_) | Role::Arriving) => Stay::GUEST,
                 Some(Role::Deputy(_) | Role::NewDeputy(_)) => Stay::of(task, None),
-                _ => stay_at_home(task, process, find),
+                _ => stay_at_home(task, process),
             };
             for name in stay.names() {
                 seq_print!(to, "{}\n", name);

@@ -12,13 +12,11 @@ use super::{
     RequestStage,
     WatchedFile,
     MAX_NOTICES,
-    RECALL,
     RECORDERS, //
 };
 use crate::{
     sys::{
         self,
-        image_file::FrameIo,
         recorder::{
             self as raw,
             DiskSpace,
@@ -28,7 +26,7 @@ use crate::{
             Deadline,
             Wait,
             WaitQueue, //
-        }, //
+        },
     },
     wire::{
         codec::{
@@ -40,11 +38,12 @@ use crate::{
             RecorderEvent,
             MAX_DATA,
             NO_DESCRIPTOR, //
-        }, //
-    }, //
+        },
+    },
 };
 use kernel::{
     alloc::KVVec,
+    bindings::uid_t,
     iov::{
         IovIterDest,
         IovIterSource, //
@@ -188,10 +187,10 @@ impl RecorderFile {
         Ok(())
     }
 
-    fn guard_copies(&self, fd: u32) -> Result {
+    fn guard_copies(&self, fd: u32, recall: impl FnOnce(uid_t, u32) -> Result) -> Result {
         let device = InodeKey::of_descriptor(fd)?.device;
         self.0.state.lock().guarded_device = Some(device);
-        RECALL.copy().ok_or(ENODEV)?(self.0.user, device)
+        recall(self.0.user, device)
     }
 
     fn reply(&self, repeated_end: u64) -> Result {
@@ -205,11 +204,9 @@ impl RecorderFile {
         self.0.tasks.wake_all();
         Ok(())
     }
-}
 
-impl FrameIo for RecorderFile {
     /// Returns 0 once the job has ended and all events have been read.
-    fn read(&self, to: &mut IovIterDest<'_>, wait: Wait) -> Result<usize> {
+    pub(crate) fn read(&self, to: &mut IovIterDest<'_>, wait: Wait) -> Result<usize> {
         if to.len() < RecorderEvent::SIZE + MAX_DATA {
             return Err(EINVAL);
         }
@@ -235,7 +232,13 @@ impl FrameIo for RecorderFile {
         }
     }
 
-    fn write(&self, from: &mut IovIterSource<'_>, _: Wait) -> Result<usize> {
+    /// Executes one command. `recall` recalls a user's processes that have left with a mapping of a
+    /// device, and succeeds if none is away.
+    pub(crate) fn write(
+        &self,
+        from: &mut IovIterSource<'_>,
+        recall: impl FnOnce(uid_t, u32) -> Result,
+    ) -> Result<usize> {
         let mut bytes = [0; RecorderCommand::SIZE];
         if from.len() != bytes.len() || from.copy_from_iter(&mut bytes) != bytes.len() {
             return Err(EINVAL);
@@ -262,18 +265,19 @@ impl FrameIo for RecorderFile {
                 self.0.state.lock().offers_space = true;
                 Ok(())
             }
-            RecorderCommand::GUARD_COPIES => self.guard_copies(command.value),
+            RecorderCommand::GUARD_COPIES => self.guard_copies(command.value, recall),
             _ => Err(EINVAL),
         }
         .map(|()| bytes.len())
     }
 
-    fn readers(&self) -> Option<&WaitQueue> {
-        Some(&self.0.reader)
+    /// Returns the queue on which `poll()` waits.
+    pub(crate) fn readers(&self) -> &WaitQueue {
+        &self.0.reader
     }
 
     /// Ignores the end of the job, because a program may answer requests for space without one.
-    fn has_input(&self) -> bool {
+    pub(crate) fn has_input(&self) -> bool {
         self.0.state.lock().has_event()
     }
 }

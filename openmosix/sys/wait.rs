@@ -42,8 +42,8 @@ pub(crate) enum Wait {
     /// freezer) and does not count toward the load average. For long waits. The task must hold no
     /// locks, because a task blocked on such a lock could not be frozen.
     Freezable,
-    /// Like `Freezable`, for a task that holds a lock. A suspend fails if another task is blocked on
-    /// that lock, unless that task's wait is freezable too.
+    /// Like `Freezable`, for a task that holds a lock. A suspend fails if another task is blocked
+    /// on that lock, unless that task's wait is freezable too.
     FreezableLocked,
     /// Uninterruptible. For short waits with a deadline.
     Uninterruptible,

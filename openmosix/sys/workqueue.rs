@@ -13,6 +13,7 @@ use kernel::{
     bindings, container_of,
     prelude::*,
     sync::SetOnce,
+    task::might_sleep,
     time::msecs_to_jiffies,
     workqueue::{
         Queue,
@@ -31,6 +32,8 @@ pub(crate) static LINKS: WorkQueue = SetOnce::new();
 pub(crate) static STREAMS: WorkQueue = SetOnce::new();
 /// For the lanes of oMFS. A file system may flush any queue, so this one cannot serve reclaim.
 static FILES: WorkQueue = SetOnce::new();
+/// For loops that never end. It has no rescuer, which such a loop could occupy for good.
+static SERVICES: WorkQueue = SetOnce::new();
 /// For work that may wait for reclaim or for a file system: the kernel's default queue.
 pub(crate) static BACKGROUND: WorkQueue = SetOnce::new();
 
@@ -43,6 +46,7 @@ pub(crate) fn start() -> Result {
     LINKS.populate(make(c"openmosix_links", RECLAIMS)?);
     STREAMS.populate(make(c"openmosix_streams", RECLAIMS)?);
     FILES.populate(make(c"openmosix_files", 0)?);
+    SERVICES.populate(make(c"openmosix_services", 0)?);
     BACKGROUND.populate(kernel::workqueue::system_dfl());
     Ok(())
 }
@@ -82,6 +86,14 @@ pub(crate) fn spawn_stream(work: impl FnOnce() + Send + 'static) -> Result {
 /// The same for work that lasts as long as another node uses a file lane.
 pub(crate) fn spawn_lane(work: impl FnOnce() + Send + 'static) -> Result {
     spawn_on(&FILES, work)
+}
+
+/// Runs `step` again and again in a worker of its own. `step` waits for its next event.
+pub(crate) fn spawn_service(step: impl Fn() + Send + 'static) -> Result {
+    spawn_on(&SERVICES, move || loop {
+        step();
+        might_sleep();
+    })
 }
 
 /// Like [`spawn`], on [`BACKGROUND`].

@@ -55,21 +55,24 @@ use crate::{
         Deadline,
         Wait, //
     },
-    migrate::task_state::{
-        Role,
-        TaskState, //
-    },
     process::{
         clock,
         group::rendezvous::Rendezvous,
-        target::Token, //
+        target::Token,
+        Process, //
     },
     sys::{
         self,
+        guest::FirstStep,
         machine,
         mm::AddressSpace,
         task::PriorityBoost,
         trace, //
+    },
+    task_state::{
+        join,
+        Role,
+        TaskState, //
     },
     wire::{
         id::NodeId,
@@ -108,7 +111,7 @@ const PREPARE_MS: u32 = 10_000;
 const RESUME_MS: u32 = 600_000;
 
 /// The arguments of the first task of a new guest.
-pub(crate) struct Arrival {
+struct Arrival {
     stream: Stream,
     origin: Origin,
     token: Token,
@@ -116,8 +119,8 @@ pub(crate) struct Arrival {
     reservation: ReservedSlot,
     arriving: Arriving,
     /// The task's id in its pid namespace at home.
-    pub(crate) id: u32,
-    pub(crate) holder: Arc<IdHolder>,
+    id: u32,
+    holder: Arc<IdHolder>,
 }
 
 /// The capacity reserved for an admitted guest. Released on drop, unless the guest has arrived.
@@ -175,16 +178,19 @@ impl Drop for ReservedSlot {
     }
 }
 
-/// Creates the task of a guest, which starts in [`become_guest`].
-pub(crate) type Starter = fn(Arrival) -> Result;
-
-static STARTER: SetOnce<Starter> = SetOnce::new();
+impl FirstStep for Arrival {
+    fn take(&self) -> Result {
+        let task = sys::task::current();
+        let process = Process::new(task.clone())?;
+        let state = join(&task, &process, Role::Arriving)?;
+        become_guest(&state, self)
+    }
+}
 
 /// Initializes this module.
-pub(crate) fn start(starter: Starter) -> Result {
+pub(crate) fn start() -> Result {
     let arrivals = new_mutex!(KVec::new(), "migrate::ARRIVALS");
     ARRIVALS.populate(KBox::pin_init(arrivals, GFP_KERNEL)?);
-    STARTER.populate(starter);
     Ok(())
 }
 
@@ -279,8 +285,7 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
     let arriving = Arriving::begin(&holder, prepare.id, &stream)?;
     let isa = (*cluster::isa::own()).into();
     stream.send(first.seq(), &prepare::Ready { token, isa })?;
-    let starter = STARTER.as_ref().ok_or(ENODEV)?;
-    starter(Arrival {
+    let arrival = Arrival {
         stream,
         origin: Origin {
             node: from,
@@ -292,8 +297,9 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
         reservation,
         arriving,
         id: prepare.id,
-        holder,
-    })
+        holder: holder.clone(),
+    };
+    holder.ids().start_guest(prepare.id, arrival).map(drop)
 }
 
 fn check(prepare: &prepare::Prepare, from: NodeId) -> Result<(), prepare::Reason> {
@@ -309,7 +315,7 @@ fn check(prepare: &prepare::Prepare, from: NodeId) -> Result<(), prepare::Reason
 }
 
 /// Turns the current task, which is new, into a guest. On success it enters user mode next.
-pub(crate) fn become_guest(state: &TaskState, arrival: &Arrival) -> Result {
+fn become_guest(state: &TaskState, arrival: &Arrival) -> Result {
     let result = receive_image(state, arrival);
     if let Err(error) = result {
         if error == ECANCELED {

@@ -18,18 +18,20 @@ use crate::{
         stream::Frame,
         Deadline, //
     },
-    migrate::task_state::{
-        Role,
-        TaskState, //
-    },
     process::{
         group::rendezvous::Rendezvous,
         Process, //
     },
     sys::{
         self,
+        guest::FirstStep,
         signal,
         task::PriorityBoost, //
+    },
+    task_state::{
+        join,
+        Role,
+        TaskState, //
     },
 };
 use kernel::{
@@ -51,7 +53,7 @@ pub(crate) struct Follower {
 }
 
 /// Turns the current task, which is new, into a thread of a guest. It then enters user mode.
-pub(crate) fn become_thread(state: &TaskState, follower: &Follower) -> Result {
+fn become_thread(state: &TaskState, follower: &Follower) -> Result {
     sys::guest::sandbox()?;
     let _boost = PriorityBoost::begin();
     let guest = &follower.guest;
@@ -85,4 +87,11 @@ pub(crate) fn become_thread(state: &TaskState, follower: &Follower) -> Result {
         .notify(Some(sys::task::current().into()));
     sys::task::raise_resume();
     Ok(())
+}
+
+impl FirstStep for Follower {
+    fn take(&self) -> Result {
+        let state = join(&sys::task::current(), &self.process, Role::Arriving)?;
+        become_thread(&state, self)
+    }
 }

@@ -11,10 +11,7 @@ use crate::{
         Deadline,
         Wait, //
     },
-    migrate::{
-        request,
-        task_state::TaskState, //
-    },
+    migrate::request,
     process::{
         error::MigrationError,
         group::family::{
@@ -32,7 +29,12 @@ use crate::{
             KillableMutex, //
         },
         mm::AddressSpace,
-        wait::poll_until,
+        task_slot::state_of,
+        wait::poll_until, //
+    },
+    task_state::{
+        attach_process,
+        find_or_make, //
     },
     wire::id::NodeId, //
 };
@@ -57,31 +59,13 @@ const LOCK_MS: u32 = 10_000;
 const SETTLE_MS: u32 = 1_000;
 const SETTLE_POLL_MS: u32 = 5;
 
-/// Returns the process of a task, and creates the state of all its threads.
-pub(crate) type ProcessFinder = fn(&Task) -> Result<Arc<Process>>;
-
-/// Returns the state of a task, and creates it if necessary.
-pub(crate) type StateFinder = fn(&Task) -> Result<Arc<TaskState>>;
-
-#[pin_data]
-struct Gathering {
-    find_process: ProcessFinder,
-    find_state: StateFinder,
-    /// Keeps two members that gather at the same time from splitting their family.
-    #[pin]
-    lock: KillableMutex<()>,
-}
-
-static GATHERING: SetOnce<Pin<KBox<Gathering>>> = SetOnce::new();
+/// Keeps two members that gather at the same time from splitting their family.
+static GATHERING: SetOnce<Pin<KBox<KillableMutex<()>>>> = SetOnce::new();
 
 /// Initializes the module.
-pub(crate) fn start(find_process: ProcessFinder, find_state: StateFinder) -> Result {
-    let gathering = pin_init!(Gathering {
-        find_process,
-        find_state,
-        lock <- new_killable_mutex!((), "migrate::Gathering::lock"),
-    });
-    GATHERING.populate(KBox::pin_init(gathering, GFP_KERNEL)?);
+pub(crate) fn start() -> Result {
+    let lock = new_killable_mutex!((), "migrate::GATHERING");
+    GATHERING.populate(KBox::pin_init(lock, GFP_KERNEL)?);
     Ok(())
 }
 
@@ -91,13 +75,10 @@ pub(in crate::migrate) fn defer_request(process: &Process) {
     let Some(to) = process.defer_for_family() else {
         return;
     };
-    match GATHERING
-        .as_ref()
-        .map(|it| (it.find_state)(&process.leader()))
-    {
-        Some(Ok(state)) => request::reserve(&state, to),
+    match find_or_make(&process.leader()) {
+        Ok(state) => request::reserve(&state, to),
         // The process gathers its family itself.
-        _ => process.target_accepted(None),
+        Err(_) => process.target_accepted(None),
     }
 }
 
@@ -127,16 +108,23 @@ fn settled_relatives(
     found
 }
 
+/// Recalls the process of `task` if it is away, and waits for its return.
+fn recall(mm: &AddressSpace, task: &Task) -> Result {
+    if deputy::table::is_away(mm.id()) {
+        let state = sys::task::live_thread(task).and_then(|live| state_of(&live));
+        state.ok_or(ESRCH)?.process().request_return();
+    }
+    deputy::table::await_return(mm.id(), Wait::Killable, Deadline::ms(RETURN_MS))
+}
+
 fn add_members(family: &Arc<Family>, mm: &AddressSpace) -> Result<(), MigrationError> {
     let gathering = GATHERING.as_ref().ok_or(MigrationError::Disabled)?;
-    let _guard = gathering
-        .lock
-        .enter(Wait::Killable, Deadline::ms(LOCK_MS))?;
+    let _guard = gathering.enter(Wait::Killable, Deadline::ms(LOCK_MS))?;
     // The second pass finds children that were forked before their parents became members.
     for _ in 0..2 {
         for (task, its) in settled_relatives(mm)? {
-            let added = deputy::table::recall_one(&its, &task, Deadline::ms(RETURN_MS))
-                .and_then(|()| (gathering.find_process)(&task))
+            let added = recall(&its, &task)
+                .and_then(|()| attach_process(&task))
                 .and_then(|member| family.add(&member, false));
             match added {
                 // The process is exiting.

@@ -14,10 +14,6 @@ use crate::{
         Deputy, //
     },
     image,
-    migrate::task_state::{
-        Role,
-        TaskState, //
-    },
     process::{
         error::MigrationError,
         group::{
@@ -44,6 +40,10 @@ use crate::{
             PageScope, //
         },
         task::PriorityBoost, //
+    },
+    task_state::{
+        Role,
+        TaskState, //
     },
     wire::id::NodeId, //
 };
@@ -106,7 +106,7 @@ fn attempt(
     process.show_progress(timer);
     // A task that sees `MMF_OPENMOSIX` must find the table entry, so the entry is made before the
     // claim and dropped after it. A write to this memory by another task now recalls the process.
-    let departing = Departing::begin(&mm, &process.leader(), to)?;
+    let departing = Departing::begin(&mm, process, to)?;
     check_switches(process)?;
     let claim = Arc::new(mm.claim(), GFP_KERNEL)?;
     if !sys::guest::mark_shared(has_family) {

@@ -19,7 +19,6 @@
 use super::Transfer;
 use crate::{
     deputy::Deputy,
-    migrate::task_state::TaskState,
     process::{
         error::MigrationError,
         group::MigrationGroup,
@@ -31,11 +30,12 @@ use crate::{
         target::Target,
         Destination, //
     },
+    task_state::TaskState,
     wire::{
         id::NodeId,
         image::ImageEnd,
         Kind, //
-    }, //
+    },
 };
 use kernel::{
     prelude::*,

@@ -15,10 +15,6 @@ use crate::{
         stream::Stream,
         Deadline, //
     },
-    migrate::task_state::{
-        Role,
-        TaskState, //
-    },
     process::{
         group::threads::ThreadPart,
         log, //
@@ -28,7 +24,11 @@ use crate::{
         self,
         cpu::Regs,
         mm::AddressSpace, //
-    }, //
+    },
+    task_state::{
+        Role,
+        TaskState, //
+    },
 };
 use kernel::{
     prelude::*,

@@ -263,7 +263,7 @@ impl Drop for RequestId {
 
 impl FileServer {
     pub(super) fn dial(&self) -> Result<Arc<Connection>> {
-        Connection::dial(
+        cluster::dial(
             self.node,
             Purpose::Files,
             if is_dying() { EXIT_DIAL_MS } else { DIAL_MS },

@@ -51,10 +51,7 @@ use crate::{
     },
     wire::id::NodeId, //
 };
-use kernel::sync::{
-    Arc,
-    SetOnce, //
-};
+use kernel::sync::Arc;
 
 /// Milliseconds for which the balancer leaves a process alone after a failed migration.
 /// They double while the process itself causes the failures.
@@ -94,21 +91,16 @@ pub(in crate::process) type MigrationResult = Result<u64, MigrationError>;
 /// The argument of [`report`].
 pub(in crate::process) type Report = Option<(PlannedMove, MoveEnd)>;
 
-/// Receives the ends of planned moves. Called without locks, and may sleep.
-pub(crate) type MoveObserver = fn(&PlannedMove, MoveEnd);
-
-static OBSERVER: SetOnce<MoveObserver> = SetOnce::new();
-
-/// Registers the observer.
-pub(crate) fn start(observer: MoveObserver) {
-    OBSERVER.populate(observer);
-}
-
-/// Reports the end of a planned move, if there was one. The caller holds no locks.
+/// Reports the end of a planned move to the balancer, if there was one. The caller holds no locks.
 pub(in crate::process) fn report(report: Report) {
-    if let (Some(observer), Some((planned, end))) = (OBSERVER.as_ref(), report) {
-        observer(&planned, end);
-    }
+    let Some((PlannedMove { from, to, offer }, end)) = report else {
+        return;
+    };
+    cluster::with(|balancer| match end {
+        MoveEnd::Moved => balancer.moved(from, to, &offer),
+        MoveEnd::Refused => balancer.refused(now_ms(), from, to, &offer),
+        MoveEnd::Withdrawn => balancer.withdrawn(from, to, &offer),
+    });
 }
 
 /// See the module documentation.

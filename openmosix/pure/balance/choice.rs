@@ -56,8 +56,9 @@ const SETTLED_MS: (u64, u64) = (1_000, 30_000);
 /// Milliseconds after which what is known of a node is too old to send a process there.
 const FRESH_MS: u64 = 10_000;
 
-/// Milliseconds for which a node that refused a process is left alone; from the fifth time in a row on it is twice as
-/// long each time, up to a limit. The process is left alone for as long, and would ask the same node for ever.
+/// Milliseconds for which a node that refused a process is left alone; from the fifth time in a row
+/// on it is twice as long each time. The process is left alone for as long, and would ask the same
+/// node for ever.
 const SPARED_MS: Backoff = Backoff::new(2_000, 16_000);
 const PATIENT: u8 = 4;
 

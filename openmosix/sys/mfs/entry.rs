@@ -157,8 +157,6 @@ macro_rules! entry_points {
 entry_points! {
     /// Returns this node's number, or 0 while openMosix is off. Does not sleep.
     mfs_self = own_node() -> u16;
-    /// Returns the node on which the current process runs. Does not sleep.
-    mfs_here = current_node() -> u16;
     /// Returns the lowest node number above `after`, or 0.
     mfs_next_node = next_node(after: u16) -> u16;
     /// Returns whether root of `node` is root here.

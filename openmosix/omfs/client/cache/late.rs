@@ -35,8 +35,8 @@ impl InodeCache {
         self.state.lock().writeback_handle().map(HandleRef::id)
     }
 
-    /// Replaces the lease `lost` with the one that `take` obtains through its handle, unless another
-    /// task has replaced it.
+    /// Replaces the lease `lost` with the one that `take` obtains through its handle, unless
+    /// another task has replaced it.
     pub(in crate::omfs::client) fn resume(
         self: &Arc<Self>,
         lost: LeaseId,

@@ -40,7 +40,7 @@ impl FileSession {
         }
     }
 
-    /// Wakes the requests that wait for a busy slot. The caller has released `slots` since its change.
+    /// Wakes the requests that wait for a busy slot. Follows the change and an unlock of `slots`.
     pub(super) fn wake_slot_waiters(&self) {
         self.slot_changes.update(|count| *count += 1);
     }

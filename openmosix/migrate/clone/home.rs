@@ -1,30 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The tasks that openMosix creates, and their entry points.
+//! Creates the half at home of a task that a guest clones.
 
-use super::{
-    join,
-    state_of, //
-};
+use super::connect_to_guest;
 use crate::{
-    migrate::{
-        arrive::{
-            leader::{
-                self,
-                Arrival, //
-            },
-            thread::{
-                self,
-                Follower, //
-            }, //
-        },
-        clone,
-        task_state::Role, //
-    },
     process::{
         group::family::Family,
-        log,
-        Process, //
+        log, //
     },
     sys::{
         self,
@@ -35,29 +17,16 @@ use crate::{
             FirstStep, //
         },
         mm::AddressSpace,
+        task_slot::state_of,
         wait::fatal_signal_pending, //
     },
-    syscall::clone::CloneArgs, //
+    syscall::clone::CloneArgs,
+    task_state::Role, //
 };
 use kernel::{
     prelude::*,
     sync::Arc, //
 };
-
-/// Creates the first task of a guest.
-pub(crate) fn start_guest(arrival: Arrival) -> Result {
-    let (id, holder) = (arrival.id, arrival.holder.clone());
-    holder.ids().start_guest(id, arrival).map(drop)
-}
-
-impl FirstStep for Arrival {
-    fn take(&self) -> Result {
-        let task = sys::task::current();
-        let process = Process::new(task.clone())?;
-        let state = join(&task, &process, Role::Arriving)?;
-        leader::become_guest(&state, self)
-    }
-}
 
 /// Creates the home half of a thread or child of the current process, which is away. Returns its
 /// id. A requested pidfd is written to `pidfd`.
@@ -93,7 +62,7 @@ impl FirstStep for NewThread {
 
     fn take(&self) -> Result {
         let state = state_of(&sys::task::current()).ok_or(ENOMEM)?;
-        clone::connect_to_guest(&state, None)
+        connect_to_guest(&state, None)
     }
 }
 
@@ -108,7 +77,7 @@ impl FirstStep for NewChild {
             AddressSpace::current()?.release();
         }
         let state = state_of(&sys::task::current()).ok_or(ENOMEM);
-        let connected = state.and_then(|state| clone::connect_to_guest(&state, self.0.clone()));
+        let connected = state.and_then(|state| connect_to_guest(&state, self.0.clone()));
         if connected == Err(ECANCELED) {
             // The `clone()` has failed on the guest's node.
             sys::guest::abort_child();
@@ -118,12 +87,5 @@ impl FirstStep for NewChild {
             log::kill_current(fmt!("cannot connect to its new guest: {error:?}"));
         }
         Ok(())
-    }
-}
-
-impl FirstStep for Follower {
-    fn take(&self) -> Result {
-        let state = join(&sys::task::current(), &self.process, Role::Arriving)?;
-        thread::become_thread(&state, self)
     }
 }
