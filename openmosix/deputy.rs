@@ -16,15 +16,12 @@
 mod bandwidth;
 pub(crate) mod clone;
 mod copies;
-mod descriptors;
-mod direct;
 pub(crate) mod execute;
-mod journal;
+pub(crate) mod local;
 mod mapped_files;
 pub(crate) mod mappers;
 pub(crate) mod memory;
 pub(crate) mod mirror;
-pub(crate) mod names;
 mod needs_home;
 mod recall;
 pub(crate) mod receive;
@@ -34,11 +31,12 @@ pub(crate) mod serve;
 pub(crate) mod shmem;
 mod state;
 pub(crate) mod table;
+pub(crate) mod usage;
+mod window;
 mod writeback;
-mod writes;
 
 use crate::{
-    grants::pins::JournalHolder,
+    dialogue::deputy::DeputyDialogue,
     limits::PEER_TIMEOUT_MS,
     link::{
         fatal_signal_pending,
@@ -46,7 +44,6 @@ use crate::{
         stream::Stream,
         Deadline, //
     },
-    omfs::direct::DirectShares,
     process::{
         log::{
             self,
@@ -70,25 +67,26 @@ use crate::{
         call::CallTotals,
         id::NodeId,
         life::Kill, //
-    }, //
+    },
 };
 use kernel::{
     alloc::KVVec,
-    new_mutex,
-    new_spinlock,
+    new_mutex, new_spinlock,
     prelude::*,
     sync::{
         Arc,
         Mutex,
-        SetOnce,
         SpinLock, //
-    }, //
+    },
+};
+use local::{
+    HomeSide,
+    LocalPermit, //
 };
 use memory::PageStream;
 use mirror::GuestMirror;
-use names::FinishedWalk;
 use state::DeputyState;
-use writes::PendingWrites;
+use window::ArgumentWindow;
 
 /// The minimum duration of a page fault in nanoseconds.
 const MIN_FAULT_NS: u64 = 100;
@@ -119,17 +117,10 @@ pub(crate) struct Deputy {
     /// The reply data of the current call. It is kept off the stack while signals are handled.
     #[pin]
     outbox: Mutex<KVVec<u8>>,
-    /// The walk for the current call, if that is a cacheable lookup. Also kept off the stack.
     #[pin]
-    walk: Mutex<Option<FinishedWalk>>,
-    /// Set when the guest is first allowed to keep a journal.
-    holder: SetOnce<JournalHolder>,
-    /// The deferred writes that a fatal signal has interrupted.
+    window: ArgumentWindow,
     #[pin]
-    pending_writes: Mutex<Option<PendingWrites>>,
-    /// The files that the guest accesses directly.
-    #[pin]
-    shares: DirectShares,
+    local: LocalPermit,
 }
 
 /// The arguments of [`Deputy::new`] that the deputies of an address space share.
@@ -170,10 +161,8 @@ impl Deputy {
                 since_ns: machine::now_ns(),
                 state <- new_spinlock!(state, "Deputy::state"),
                 outbox <- new_mutex!(KVVec::new(), "Deputy::outbox"),
-                walk <- new_mutex!(None, "Deputy::walk"),
-                holder: SetOnce::new(),
-                pending_writes <- new_mutex!(None, "Deputy::pending_writes"),
-                shares <- DirectShares::new(*node),
+                window <- ArgumentWindow::new(),
+                local <- LocalPermit::new(*node, *is_vfork_child),
             }),
             GFP_KERNEL,
         )
@@ -194,17 +183,29 @@ impl Deputy {
         &self.claim
     }
 
-    /// Defers signals and recalls until the guest has restarted its interrupted call.
-    ///
-    /// A pending signal must interrupt that call. If the handler ran first, a program that waits
-    /// for the signal in the call would wait forever.
-    pub(crate) fn hold(&self) {
-        self.state.lock().recall.is_held = true;
+    /// Consults the state machine.
+    fn dialogue<T>(&self, step: impl FnOnce(&mut DeputyDialogue) -> T) -> T {
+        step(&mut self.state.lock().dialogue)
     }
 
-    /// Cancels [`Self::hold`].
-    fn end_hold(&self) {
-        self.state.lock().recall.is_held = false;
+    /// See [`DeputyDialogue::await_restart`].
+    pub(crate) fn await_restart(&self) {
+        self.dialogue(DeputyDialogue::await_restart);
+    }
+
+    /// Returns the parts of the process on which local calls act.
+    fn home_side<'a>(&'a self, process: &'a Process) -> HomeSide<'a> {
+        HomeSide {
+            process,
+            mm: self.mm(),
+            files: &self.files,
+            window: &self.window,
+        }
+    }
+
+    /// Unmaps the window for the arguments of calls, if there is one.
+    pub(crate) fn close_window(&self) {
+        self.window.close();
     }
 
     /// Returns the home address space.
@@ -321,13 +322,13 @@ impl Deputy {
 
     /// Ends this thread of the guest.
     pub(crate) fn dismiss_thread(&self) {
-        self.end_journal();
+        self.local.end();
         match self.stream.send(0, &Kill {}) {
             Ok(()) => pool::keep(&self.stream),
             // The guest treats the end of the stream like `Kill`.
             Err(_) => self.stream.close(),
         }
-        self.shares.revoke_all();
-        self.close_window();
+        self.local.revoke_shares();
+        self.window.close();
     }
 }

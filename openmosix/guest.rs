@@ -12,16 +12,13 @@
 
 mod clocks;
 pub(crate) mod clone;
-mod descriptors;
-pub(crate) mod direct;
 mod dispatch;
 mod forward;
 mod futex;
 pub(crate) mod ids;
-mod journal;
-mod layout;
+mod leave;
+pub(crate) mod local;
 pub(crate) mod mmap;
-pub(crate) mod names;
 pub(crate) mod pages;
 pub(crate) mod proc;
 pub(crate) mod resume;
@@ -32,13 +29,15 @@ mod state;
 pub(crate) mod table;
 pub(crate) mod thread;
 pub(crate) mod thread_table;
-mod writes;
 
 use crate::{
     balance::decision::Why,
     cluster,
     link::receiver::Receiver,
-    process::target::Token,
+    process::{
+        target::Token,
+        Process, //
+    },
     sys::{
         family,
         killable_mutex::{
@@ -167,8 +166,7 @@ pub(crate) struct Guest {
     /// The CPU time of the process.
     cpu_clock: HomeCpuClock,
     home: HomeTraits,
-    /// The highest [`fs_version`](crate::wire::call::LookupScope) that any thread has received.
-    fs_version: Atomic<u64>,
+    fs_version: local::FsVersion,
     /// The fields of [`CallTotals`].
     local_calls: Atomic<u64>,
     overhead_ns: Atomic<u64>,
@@ -236,7 +234,7 @@ impl Guest {
                 layout <- new_killable_mutex!((), "Guest::layout"),
                 cpu_clock: HomeCpuClock::new(),
                 home,
-                fs_version: Atomic::new(0),
+                fs_version: local::FsVersion::new(),
                 local_calls: Atomic::new(0),
                 overhead_ns: Atomic::new(0),
                 cpu_set: Atomic::new(0),
@@ -313,6 +311,12 @@ impl Guest {
     /// Returns whether the process shares memory with other guests.
     fn has_family_shmem(&self) -> bool {
         self.has_family_shmem.load(Relaxed)
+    }
+
+    /// Returns whether other tasks can observe `process`, which uses this guest, only through the
+    /// home node.
+    fn is_isolated(&self, process: &Process) -> bool {
+        process.threads().count() < 2 && !self.has_family_shmem()
     }
 
     /// Returns the resident size in bytes. Memory shared with other guests is excluded, because

@@ -391,7 +391,7 @@ pub(crate) fn ended(state: &TaskState) {
         Role::Guest(guest) => guest.ended(is_last),
         Role::Deputy(deputy) | Role::NewDeputy(deputy) => {
             if sys::task::is_killed() {
-                serve::last_poll(&deputy);
+                deputy::usage::last_poll(&deputy, state.process());
             }
             // The robust futexes are in the guest's memory, so home must not walk the list.
             sys::task::clear_robust_list();

@@ -33,7 +33,9 @@
 //! events       the lines of /proc/hpc/events
 //! queries      the calls that a frozen process makes for a tool
 //! files        the rules of oMFS for exports, users, locks and retransmissions
-//! names        the cache of path lookups, and local descriptors
+//! dialogue     the order of calls, signals, pauses and recalls between a deputy and its guest
+//! local        the descriptors that a guest uses without a round trip
+//! names        the cache of path lookups
 //! lease        the right of a node to cache a file
 //! syscall      the system call table and argument marshalling
 //! wire         messages
@@ -118,9 +120,9 @@ fn start() -> Result {
     migrate::arrive::leader::start()?;
     migrate::depart::family::start()?;
     deputy::table::start()?;
-    deputy::names::start();
+    deputy::local::start();
     guest::table::start()?;
-    guest::names::start()?;
+    guest::local::start()?;
     placement::start()?;
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     omfs::start()?;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
  * The operations behind the calls that a guest completes without a round trip, for
- * openmosix/sys/descriptors.rs. See Documentation/openmosix/internals/journal.rst.
+ * openmosix/sys/descriptors.rs. See Documentation/openmosix/internals/local.rst.
  */
 #ifndef _LINUX_OPENMOSIX_FILES_H
 #define _LINUX_OPENMOSIX_FILES_H

@@ -22,16 +22,14 @@ use crate::{
         },
         signal, //
     },
+    syscall::nr,
     wire::checkpoint::{
         BecomePeer,
         CallResult,
         ForkLeader, //
-    }, //
+    },
 };
-use kernel::{
-    bindings,
-    prelude::*, //
-};
+use kernel::prelude::*;
 
 /// A child that begins a session, and exits.
 struct ExitingLeader {
@@ -41,7 +39,7 @@ struct ExitingLeader {
 impl FirstStep for ExitingLeader {
     fn take(&self) -> Result {
         // A new process leads no group, so the call succeeds.
-        cpu::call(bindings::__NR_setsid, &[0; 6]);
+        cpu::call(nr!(setsid), &[0; 6]);
         Err(ECANCELED)
     }
 
@@ -67,7 +65,7 @@ pub(super) fn fork_leader(request: &FreezeRequest, frame: &Frame) -> Result {
     }
     let status = u16::try_from(status)?;
     sandbox::check_clone(&request.tool, exit_signal.into())?;
-    sandbox::check_call(&request.tool, bindings::__NR_setsid, 0)?;
+    sandbox::check_call(&request.tool, nr!(setsid), 0)?;
     let start = || {
         let id = start_child(0, exit_signal, 0, ExitingLeader { status });
         id.map_or_else(|error| error.to_errno().into(), i64::from)

@@ -18,13 +18,14 @@ use crate::{
         uaccess::User, //
     },
     syscall::{
+        self,
         clone::CloneArgs,
         Args,
-        Memory, //
+        Memory,
+        Operation, //
     },
 };
 use kernel::{
-    bindings,
     prelude::*,
     sync::Arc, //
 };
@@ -60,7 +61,8 @@ impl Deputy {
         }
         let clone_fn = self.clone_fn;
         let cloned = if clone_args.wants_descriptor() {
-            self.window_for(PIDFD_SIZE)
+            self.window
+                .reserve(PIDFD_SIZE)
                 .and_then(|place| clone_fn(clone_args, place))
         } else {
             clone_fn(clone_args, 0)
@@ -70,10 +72,10 @@ impl Deputy {
 
     /// Returns the pidfd of the child that a call has just created, if the call requested one.
     pub(super) fn pidfd(&self, nr: u32, args: &Args, result: i64) -> Option<u32> {
-        let cloned = nr == bindings::__NR_clone && result > 0;
+        let cloned = matches!(syscall::operation(nr), Operation::Clone(_)) && result > 0;
         CloneArgs::asked(args).filter(|clone_args| cloned && clone_args.wants_descriptor())?;
         let mut pidfd = [0; PIDFD_SIZE];
-        User.read(self.window_for(PIDFD_SIZE).ok()?, &mut pidfd)
+        User.read(self.window.reserve(PIDFD_SIZE).ok()?, &mut pidfd)
             .ok()?;
         Some(u32::from_ne_bytes(pidfd))
     }

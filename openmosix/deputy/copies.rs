@@ -183,8 +183,7 @@ impl Deputy {
 
     /// Returns whether `addr` is in the window or in a copy, where faults are handled natively.
     fn is_present(&self, addr: u64) -> bool {
-        let (start, len) = self.state.lock().window.extent();
-        addr.wrapping_sub(start) < len
+        self.window.contains(addr)
             || self
                 .pages
                 .copies

@@ -7,25 +7,30 @@
 //! with the program's own pointers, and faults in [copies](super::copies) of the guest's pages.
 
 use super::{
-    direct::DirectOutcome,
-    recall::RecallReason,
+    local::DirectOutcome,
     reply::CallHeader,
-    serve,
+    serve::{
+        self,
+        ServeEnd, //
+    },
+    usage,
     Deputy, //
 };
 use crate::{
+    dialogue::deputy::{
+        Attention,
+        CallEnd,
+        DeputyDialogue,
+        DeputyWait, //
+    },
     fault_inject::{
         self,
         Point, //
     },
-    image,
     link::stream::Frame,
-    names::descriptors::clear_padding,
+    local::cached::clear_padding,
     process::{
-        restart::{
-            is_exec,
-            RESTART, //
-        },
+        restart::RESTART,
         Process, //
     },
     sys::{
@@ -33,8 +38,8 @@ use crate::{
         cpu::{
             is_restart,
             CodePlace,
-            RESTART_BLOCK, //
-            RESTART_NOINTR,
+            RESTART_BLOCK,
+            RESTART_NOINTR, //
         },
         guest::Window,
         mm::Vma,
@@ -48,43 +53,52 @@ use crate::{
             LEN_LEN, //
         },
         Args,
+        Operation,
         Placed,
         Request,
         Route,
         Special, //
     },
-    wire::call::{
-        Call,
-        Reply, //
-    }, //
+    wire::{
+        call::Call,
+        direct::{
+            Declined,
+            Redirect, //
+        },
+        journal::{
+            Deferred,
+            JournalEntries, //
+        },
+    },
 };
 use kernel::{
     alloc::KVVec,
-    bindings,
     prelude::*, //
 };
 
-/// The minimum size of a window in bytes.
-const MIN_WINDOW: usize = 128 << 10;
+/// Milliseconds for which a program that is behind a fast timer runs before the next signal.
+const TURN_MS: u64 = 10;
 
-/// The maximum number of signals in one batch. The rest follow after the guest has delivered these,
-/// because the guest queues only a few batches.
-const MAX_SIGNALS: usize = 1024;
+fn is_exit(nr: u32) -> bool {
+    syscall::special(nr) == Some(Special::Exit)
+}
 
-/// The next step of the guest after the reply to its call.
-pub(super) enum AfterCall {
-    /// The guest continues to run.
-    Runs,
-    /// The guest leaves its node.
-    Leaves,
-    /// `execve()` has started another program at home.
-    Replaced,
+/// The way in which a call has got its result.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CallExecution {
+    /// The call has run in the window, and the outbox holds its output.
+    Placed,
+    /// The call has no output, or has written it to the program's memory.
+    InPlace,
+    /// The call has not run. It is restarted after a return home.
+    Deferred,
 }
 
 impl Deputy {
-    /// Executes a call and sends the reply.
+    /// Executes a call and sends the reply. Returns the end of the deputy if `execve()` has started
+    /// another program.
     #[inline(never)]
-    pub(super) fn call(&self, process: &Process, frame: Frame) -> Result<AfterCall> {
+    pub(super) fn call(&self, process: &Process, frame: Frame) -> Result<Option<ServeEnd>> {
         fault_inject::hit(Point::Call)?;
         let call: Call<'_> = frame.read()?;
         let (nr, args) = (call.nr, call.args);
@@ -93,103 +107,150 @@ impl Deputy {
         }
         let is_allowed = self.enforce_filters(&call)?;
         let mut header = CallHeader::new(frame.seq(), &call);
+        self.catch_up(process, &call)?;
+        let transferred = match self.try_direct(process, &call, &mut header.seq)? {
+            DirectOutcome::AtHome => None,
+            DirectOutcome::Done(result) => Some(result),
+            DirectOutcome::Declined => {
+                self.dialogue(DeputyDialogue::decline_call);
+                return self.stream.send(header.seq, &Declined {}).map(|()| None);
+            }
+        };
+        let (result, execution) = self.execute(process, frame, transferred)?;
+        if result == 0 && syscall::operation(nr) == Operation::Exec {
+            // The window of a `vfork()` child stays in the parent's address space, where the parent
+            // unmaps it.
+            let left = self.window.take().map(Window::leave);
+            if let Some(left) = left.filter(|_| self.is_vfork_child()) {
+                self.pages.keep_left(left);
+            }
+            return Ok(Some(ServeEnd::Replaced));
+        }
+        if is_allowed {
+            self.permit_undo(nr, &args, result);
+        }
+        header.was_signalled = kernel::current!().signal_pending();
+        let end = self.conclude(process, nr, result, execution)?;
+        self.reply(process, &header, &args, end, execution)?;
+        Ok(None)
+    }
+
+    /// Brings home up to date with what the guest has done before `call`.
+    #[inline(never)]
+    fn catch_up(&self, process: &Process, call: &Call<'_>) -> Result {
         self.report(process, call.totals);
-        self.replay(call.journal)?;
-        self.end_journal();
+        self.replay(process, call.journal)?;
+        self.local.end();
         self.pages.close_left();
         // Copies made for another thread's call may be out of date.
         self.flush_copies()?;
         self.charge(call.cpu_ns);
+        let (operation, exits) = (syscall::operation(call.nr), is_exit(call.nr));
         // Short programs would otherwise run entirely on credit.
-        let is_last = is_exec(nr) || matches!(nr, bindings::__NR_exit | bindings::__NR_exit_group);
-        if is_last || self.is_over_quota() {
+        if exits || operation == Operation::Exec || self.is_over_quota() {
             self.repay_debt(process);
         }
         if process.is_leader() && !self.is_vfork_child() {
-            serve::account_memory(self, call.resident);
+            usage::account_memory(self, call.resident);
         }
         if call.flags & Call::HAS_SIGNALS == 0 {
             signal::set_blocked(call.blocked);
         }
         let (ip, sp) = (call.ip, call.sp);
         CodePlace { ip, sp }.show();
-        if matches!(
-            nr,
-            bindings::__NR_getrusage | bindings::__NR_exit | bindings::__NR_exit_group
-        ) {
+        if exits || operation == Operation::Usage {
             // This is the last chance to record the peak memory use. The call does not depend on
             // it.
-            let _ = serve::poll(self, process);
+            let _ = usage::poll(self, process);
         }
-        let direct = match self.try_direct(process, &call, &mut header.seq)? {
-            DirectOutcome::AtHome => None,
-            DirectOutcome::Done(result) => Some(result),
-            DirectOutcome::Declined => return Ok(AfterCall::Runs),
-        };
+        Ok(())
+    }
+
+    /// Makes the changes in a journal, and runs the work that follows a system call.
+    #[inline(never)]
+    pub(super) fn replay(&self, process: &Process, entries: JournalEntries<'_>) -> Result {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        self.pages.close_left();
+        self.local.replay(&self.home_side(process), entries)?;
+        let is_mask = |it| matches!(Deferred::try_from(it), Ok(Deferred::Mask { .. }));
+        if signal::pending() && entries.iter().any(is_mask) {
+            self.defer_pause_for(TURN_MS);
+        }
+        sys::task::after_call();
+        Ok(())
+    }
+
+    /// Has the guest execute a read or a write, if it offers to. `seq` follows the guest's requests.
+    #[inline(never)]
+    fn try_direct(
+        &self,
+        process: &Process,
+        call: &Call<'_>,
+        seq: &mut u64,
+    ) -> Result<DirectOutcome> {
+        self.local
+            .try_direct(&self.home_side(process), call, |file| {
+                self.stream.send(*seq, &Redirect { file })?;
+                let frame = serve::await_frame(self, process, DeputyWait::Transfer)?;
+                *seq = frame.seq();
+                frame.read()
+            })
+    }
+
+    /// Gets the result of a call, unless the guest has `transferred` its data.
+    fn execute(
+        &self,
+        process: &Process,
+        frame: Frame,
+        transferred: Option<i64>,
+    ) -> Result<(i64, CallExecution)> {
+        let call: Call<'_> = frame.read()?;
+        let failure = |error: Error| Ok((error.to_errno().into(), CallExecution::InPlace));
         // If the return for this call has failed, the call runs here, or fails if that is unsafe.
-        let is_retry = self.state.lock().recall.begin_call();
-        let awaits = !is_retry && direct.is_none() && self.call_needs_home(process, &call);
-        let (mut result, answered) = if let Some(result) = direct {
-            drop(frame);
-            (result, false)
-        } else if awaits {
-            self.state.lock().recall.defer_call();
-            (RESTART_NOINTR, false)
+        let is_retry = self.dialogue(DeputyDialogue::begin_call);
+        if let Some(result) = transferred {
+            Ok((result, CallExecution::InPlace))
+        } else if !is_retry && self.call_needs_home(process, &call) {
+            self.dialogue(DeputyDialogue::defer_call);
+            Ok((RESTART_NOINTR, CallExecution::Deferred))
         } else if is_retry && self.is_unsafe_remotely(process, &call) {
-            (i64::from(ENOMEM.to_errno()), false)
-        } else if let Err(error) = self.sync_for(process, nr, &args) {
-            (
-                i64::from(if error == ENOSPC { error } else { EIO }.to_errno()),
-                false,
-            )
-        } else if syscall::route(nr.into(), &args) == Route::Special(Special::SetLimit) {
-            self.mirror.change_limits(|| self.run(process, frame))?
+            failure(ENOMEM)
+        } else if let Err(error) = self.sync_for(process, call.nr, &call.args) {
+            failure(if error == ENOSPC { error } else { EIO })
+        } else if syscall::route(call.nr.into(), &call.args) == Route::Special(Special::SetLimit) {
+            self.mirror.change_limits(|| self.run(process, frame))
         } else {
-            self.run(process, frame)?
-        };
-        if result == 0 && is_exec(nr) {
-            self.leave_window();
-            return Ok(AfterCall::Replaced);
+            self.run(process, frame)
         }
-        if is_allowed {
-            self.permit_undo(nr, &args, result);
-        }
-        header.was_signalled = kernel::current!().signal_pending();
+    }
+
+    /// Does all that the kernel leaves to the return from a call: task work, signals and restarts.
+    /// The process may stop or die in here.
+    fn conclude(
+        &self,
+        process: &Process,
+        nr: u32,
+        result: i64,
+        execution: CallExecution,
+    ) -> Result<CallEnd> {
+        let is_interrupted = || kernel::current!().signal_pending();
+        let is_deferred = execution == CallExecution::Deferred;
         // The result alone does not imply a restart: `F_GETOWN` returns a process group as a
         // negative number.
         let ended_early =
             is_restart(result) && (result != RESTART_BLOCK || signal::restarts_here());
-        let mut restarts = awaits || (ended_early && kernel::current!().signal_pending());
+        let restarts = is_deferred || (ended_early && is_interrupted());
         sys::task::after_call();
         self.flush_copies()?;
-        let (handles, recall) = if awaits || self.must_stay(nr, result) {
-            // Signals and restarts are handled at home.
-            self.send_invalidations(process)?;
-            (false, Some(RecallReason::Syscall))
+        let guest = &mut self.stopped_guest(process);
+        let attention = if is_deferred || self.must_stay(nr, result) {
+            Attention::recall_for_call(guest)?
         } else {
-            self.signals_or_recall(process, restarts || kernel::current!().signal_pending())?
+            Attention::give(guest, restarts || is_interrupted())?
         };
-        if handles {
-            if let Some(done) = self.thread.end_unfinished() {
-                (result, restarts) = (done, false);
-            }
-        } else if restarts && !recall.is_some_and(RecallReason::defers_signals) {
-            self.hold();
-        }
-        let leaves = recall.inspect(|reason| self.note_recall(*reason)).is_some();
-        let mut flags = if answered { Reply::ANSWERED } else { 0 };
-        if leaves {
-            flags |= Reply::RECALL;
-        }
-        if restarts {
-            flags |= Reply::RESTARTS;
-        }
-        self.reply(process, &header, &args, result, flags)?;
-        Ok(if leaves {
-            AfterCall::Leaves
-        } else {
-            AfterCall::Runs
-        })
+        Ok(self.dialogue(|it| it.end_call(result, restarts, &attention)))
     }
 
     /// Returns whether a call has created a mapping that cannot migrate.
@@ -211,31 +272,35 @@ impl Deputy {
 
     /// Returns the mapping that a call has created.
     pub(super) fn new_mapping(&self, nr: u32, result: i64) -> Option<Vma> {
-        if nr != bindings::__NR_mmap || result <= 0 {
+        if syscall::operation(nr) != Operation::Map || result <= 0 {
             return None;
         }
         self.mm().next_vma(result as u64)
     }
 
-    /// Runs a call. Returns its result, and whether the outbox holds its output data.
-    fn run(&self, process: &Process, frame: Frame) -> Result<(i64, bool)> {
+    /// Runs a call at home.
+    fn run(&self, process: &Process, frame: Frame) -> Result<(i64, CallExecution)> {
         let call: Call<'_> = frame.read()?;
         let (nr, args) = (call.nr, call.args);
-        if matches!(nr, bindings::__NR_exit | bindings::__NR_exit_group) && sys::task::traced() {
+        if is_exit(nr) && sys::task::traced() {
             // A tracer reads the registers at `PTRACE_EVENT_EXIT`, so the thread exits at home.
             signal::raise_restart();
-            return Ok((RESTART, false));
+            return Ok((RESTART, CallExecution::InPlace));
         }
-        if nr == bindings::__NR_clone {
+        if matches!(syscall::operation(nr), Operation::Clone(_)) {
             let _ = self.thread.end_unfinished();
-            return Ok((self.clone_task(&args)?, false));
+            return Ok((self.clone_task(&args)?, CallExecution::InPlace));
         }
         if call.flags & Call::CARRIED != 0 {
             let request = Request::parse(u64::from(nr), &args, call.data).map_err(|_| EPROTO)?;
             match self.place(nr, request) {
                 Ok(placed) => {
-                    self.walk(process, &request, call.flags & Call::WANTS_VIEW != 0);
-                    return Ok((self.run_placed(process, nr, &args, &placed)?, true));
+                    self.local
+                        .walk(process, &request, call.flags & Call::WANTS_VIEW != 0);
+                    return Ok((
+                        self.run_placed(process, nr, &args, &placed)?,
+                        CallExecution::Placed,
+                    ));
                 }
                 // Without memory for the window, the call uses the program's own pointers.
                 Err(error) if error == ENOMEM => {}
@@ -244,8 +309,11 @@ impl Deputy {
         }
         // Some calls never return.
         drop(frame);
-        self.close_window_for(nr, &args);
-        Ok((self.native(process, nr, &args, &args), false))
+        self.window.close_for(nr, &args);
+        Ok((
+            self.native(process, nr, &args, &args),
+            CallExecution::InPlace,
+        ))
     }
 
     /// Copies the arguments of a call into the window, and allocates the reply. An allocation
@@ -255,7 +323,7 @@ impl Deputy {
         let args = *request.args();
         let len = request.window_len().map_err(|_| EPROTO)?;
         // Treat any limit that prevents the mapping as a lack of memory.
-        let base = self.window_for(len).map_err(|_| ENOMEM)?;
+        let base = self.window.reserve(len).map_err(|_| ENOMEM)?;
         let placed = request.place(base, &mut User).map_err(|_| ENOMEM)?;
         let placed = placed.within(sys::task::fd_room());
         if let Some(done) = self.thread.done_of(nr, &args) {
@@ -285,7 +353,7 @@ impl Deputy {
         let mut reply = core::mem::take(&mut *self.outbox.lock());
         reply.resize(len, 0, GFP_KERNEL)?;
         placed.reply(done, &User, &mut reply).map_err(|_| EFAULT)?;
-        if nr == bindings::__NR_getdents64 {
+        if syscall::operation(nr) == Operation::List {
             clear_padding(reply.get_mut(COUNT_LEN + LEN_LEN..).unwrap_or_default());
         }
         *self.outbox.lock() = reply;
@@ -321,47 +389,6 @@ impl Deputy {
         result
     }
 
-    /// Unmaps the window if a call would change or inspect its address range, or may touch unmapped
-    /// memory and must fail with `EFAULT` there.
-    pub(super) fn close_window_for(&self, nr: u32, args: &Args) {
-        let (start, len) = self.state.lock().window.extent();
-        if len == 0 {
-            return;
-        }
-        let overlaps = |at: u64, size: u64| at < start + len && start < at.saturating_add(size);
-        let [addr, size, new_size, _, new_addr, _] = *args;
-        let conflicts = match nr {
-            bindings::__NR_mmap
-            | bindings::__NR_munmap
-            | bindings::__NR_mprotect
-            | bindings::__NR_msync
-            | bindings::__NR_madvise => overlaps(addr, size),
-            bindings::__NR_mremap => {
-                overlaps(addr, size.max(new_size)) || overlaps(new_addr, new_size)
-            }
-            bindings::__NR_brk => overlaps(addr, 1),
-            _ => syscall::may_touch(u64::from(nr), args),
-        };
-        if conflicts {
-            self.close_window();
-        }
-    }
-
-    /// Unmaps the window, if there is one.
-    pub(crate) fn close_window(&self) {
-        let old = self.state.lock().window.take();
-        drop(old);
-    }
-
-    /// Detaches the window after `execve()`. The window of a `vfork()` child stays in the parent's
-    /// address space, where the parent unmaps it.
-    fn leave_window(&self) {
-        let left = self.state.lock().window.take().map(Window::leave);
-        if let Some(left) = left.filter(|_| self.is_vfork_child()) {
-            self.pages.keep_left(left);
-        }
-    }
-
     /// Points the restart block at the program's memory, because the window is reused before the
     /// interrupted call restarts.
     #[inline(never)]
@@ -370,35 +397,5 @@ impl Deputy {
         if let Some(addr) = placed.user_address(pointer) {
             signal::set_restart_pointer(nr, addr);
         }
-    }
-
-    /// Returns the address of a window of at least `len` bytes.
-    pub(super) fn window_for(&self, len: usize) -> Result<u64> {
-        let (start, mapped) = self.state.lock().window.extent();
-        if len as u64 <= mapped {
-            return Ok(start);
-        }
-        self.close_window();
-        let window = Window::new(len.next_multiple_of(MIN_WINDOW))?;
-        let start = window.addr();
-        let old = self.state.lock().window.replace(window);
-        drop(old);
-        Ok(start)
-    }
-
-    /// Dequeues signals while the guest is stopped. Default actions are taken here, so the process
-    /// may stop or die. Signals with a handler go to the guest.
-    ///
-    /// Returns whether any signal was sent.
-    pub(super) fn signals(&self) -> Result<bool> {
-        for sent in 0..MAX_SIGNALS {
-            let Some(delivery) = signal::next() else {
-                return Ok(sent > 0);
-            };
-            image::signals::send(&self.stream, &delivery)?;
-            // The return from the handler cancels a pending `restart_syscall()`.
-            signal::end_restart();
-        }
-        Ok(true)
     }
 }

@@ -69,7 +69,7 @@ impl Deputy {
         } else {
             timeout_ms
         });
-        let has_new_event = || (!had_events && self.files.has_events()) || self.is_journal_due();
+        let has_new_event = || (!had_events && self.files.has_events()) || self.local.is_due();
         let woken = self.files.during(|| {
             let connection = self.stream.connection();
             connection.wait(Wait::Interruptible, deadline, has_new_event)

@@ -11,7 +11,10 @@ use crate::{
     },
     syscall::{
         self,
-        Args, //
+        Args,
+        Operation,
+        SocketData,
+        Special, //
     },
     wire::call::Call, //
 };
@@ -22,14 +25,15 @@ impl Deputy {
     pub(super) fn call_needs_home(&self, process: &Process, call: &Call<'_>) -> bool {
         inspects_pages(call.nr, &call.args)
             || self.is_unsafe_remotely(process, call)
-            || (call.nr == bindings::__NR_clone && !self.can_clone(&call.args))
+            || (matches!(syscall::operation(call.nr), Operation::Clone(_))
+                && !self.can_clone(&call.args))
     }
 
     /// Returns whether a call could use stale pages, or lose stores, unless the process is at home.
     pub(super) fn is_unsafe_remotely(&self, process: &Process, call: &Call<'_>) -> bool {
         // Home's pages of a delegated mapping belong to the file, and cannot serve as copies.
         let is_delegated = |start, len| self.mm().range_has(start, len, sys::family::DELEGATED);
-        if call.nr == bindings::__NR_restart_syscall {
+        if syscall::special(call.nr) == Some(Special::Restart) {
             // The array of `poll()`, or the remaining time of a sleep.
             let [first, second, _, fourth, ..] = call.args;
             if [first, second, fourth]
@@ -50,34 +54,15 @@ impl Deputy {
     /// Returns whether a call accesses a migrated shared object through a descriptor, or unmaps one
     /// that is needed later. A message can pass such a descriptor to another process.
     fn needs_object(&self, call: &Call<'_>) -> bool {
-        const SENDS: [u32; 2] = [bindings::__NR_sendmsg, bindings::__NR_sendmmsg];
-
-        let [first, second, third, _, fifth, _] = call.args;
+        let Some(entry) = syscall::entry(call.nr.into()) else {
+            return false;
+        };
         let is_object = |fd: u64| sys::family::object_user(fd as u32) != 0;
-        match call.nr {
-            bindings::__NR_read
-            | bindings::__NR_pread64
-            | bindings::__NR_readv
-            | bindings::__NR_preadv
-            | bindings::__NR_preadv2
-            | bindings::__NR_write
-            | bindings::__NR_pwrite64
-            | bindings::__NR_writev
-            | bindings::__NR_pwritev
-            | bindings::__NR_pwritev2
-            | bindings::__NR_lseek
-            | bindings::__NR_ftruncate
-            | bindings::__NR_fallocate => is_object(first),
-            bindings::__NR_sendfile => is_object(first) || is_object(second),
-            bindings::__NR_splice | bindings::__NR_copy_file_range => {
-                is_object(first) || is_object(third)
-            }
-            bindings::__NR_mmap if is_object(fifth) => true,
-            nr if SENDS.contains(&nr) => sys::family::next_object_user() != 0,
-            _ => {
-                unmapped_range(call).is_some_and(|(start, len)| sys::family::is_needed(start, len))
-            }
-        }
+        let passes_descriptors =
+            matches!(entry.operation, Operation::Send(data) if data != SocketData::Buffer);
+        entry.accesses.values(&call.args).any(is_object)
+            || (passes_descriptors && sys::family::next_object_user() != 0)
+            || unmapped_range(call).is_some_and(|(start, len)| sys::family::is_needed(start, len))
     }
 
     /// Returns whether a call would unmap a window, which another deputy may be using.
@@ -90,7 +75,7 @@ impl Deputy {
 /// Returns whether a call accesses memory that is not part of its message. Such a call works on
 /// copies at home, which the other threads do not see.
 fn needs_memory(call: &Call<'_>) -> bool {
-    if call.nr == bindings::__NR_restart_syscall {
+    if syscall::special(call.nr) == Some(Special::Restart) {
         return signal::restarts_futex(call.args[0]);
     }
     call.flags & Call::CARRIED == 0 && syscall::may_touch(u64::from(call.nr), &call.args)
@@ -100,10 +85,10 @@ fn needs_memory(call: &Call<'_>) -> bool {
 fn unmapped_range(call: &Call<'_>) -> Option<(u64, u64)> {
     let [addr, len, new_len, flags, new_addr, _] = call.args;
     let has = |flag: u32| flags & u64::from(flag) != 0;
-    match call.nr {
-        bindings::__NR_munmap => Some((addr, len)),
-        bindings::__NR_mmap if has(bindings::MAP_FIXED) => Some((addr, len)),
-        bindings::__NR_mremap if has(bindings::MREMAP_FIXED) => Some((new_addr, new_len)),
+    match syscall::special(call.nr)? {
+        Special::Munmap => Some((addr, len)),
+        Special::Mmap if has(bindings::MAP_FIXED) => Some((addr, len)),
+        Special::Mremap if has(bindings::MREMAP_FIXED) => Some((new_addr, new_len)),
         _ => None,
     }
 }
@@ -112,17 +97,7 @@ fn unmapped_range(call: &Call<'_>) -> Option<(u64, u64)> {
 /// pages. Home does not have these pages.
 fn inspects_pages(nr: u32, args: &Args) -> bool {
     matches!(
-        nr,
-        bindings::__NR_read
-            | bindings::__NR_readv
-            | bindings::__NR_pread64
-            | bindings::__NR_preadv
-            | bindings::__NR_preadv2
-            | bindings::__NR_write
-            | bindings::__NR_writev
-            | bindings::__NR_pwrite64
-            | bindings::__NR_pwritev
-            | bindings::__NR_pwritev2
-            | bindings::__NR_ioctl
+        syscall::operation(nr),
+        Operation::Transfer(_) | Operation::Ioctl
     ) && sys::task::shows_pages(args[0])
 }

@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Decides whether a deputy recalls its guest.
+//! The signals and the reasons for a recall that the [state machine](crate::dialogue::deputy) weighs.
 
 use super::Deputy;
 use crate::{
+    dialogue::deputy::{
+        RecallReason,
+        StoppedGuest, //
+    },
+    image,
     process::{
         Destination,
         Process, //
@@ -11,42 +16,13 @@ use crate::{
     sys::{
         self,
         signal, //
-    }, //
+    },
 };
 use kernel::prelude::*;
 
-/// The reason for which a guest must leave its node, in descending order of precedence.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum RecallReason {
-    /// A tracer or a core dump needs the registers.
-    Inspection,
-    /// A system call, or the mapping that it has made, needs the memory at home.
-    Syscall,
-    /// A mapped file can change unnoticed, or has changed under several threads. These cannot be
-    /// told one by one: the others would continue with stale pages.
-    MappedFile,
-    /// The resource limits or the clock have been changed at home.
-    Settings,
-    /// Another thread, or a member of the family, is leaving.
-    Group,
-    /// A tool has asked the process to freeze, after which the guest continues on its node.
-    Freeze,
-    /// A migration request is due.
-    Request,
-}
-
-impl RecallReason {
-    /// Returns whether only a return home satisfies the reason.
-    fn needs_home(self) -> bool {
-        !matches!(self, Self::Group | Self::Freeze | Self::Request)
-    }
-
-    /// Returns whether pending signals wait until the process has migrated. A request yields to
-    /// their handlers.
-    pub(super) fn defers_signals(self) -> bool {
-        self != Self::Request
-    }
-}
+/// The maximum number of signals in one batch. The rest follow after the guest has delivered these,
+/// because the guest queues only a few batches.
+const MAX_SIGNALS: usize = 1024;
 
 impl Deputy {
     /// Returns the reason to recall the guest now. Has no side effects.
@@ -83,53 +59,76 @@ impl Deputy {
         (is_possible && process.deferral_ms() == 0).then_some(RecallReason::Request)
     }
 
-    /// Handles pending signals, unless a recall defers them, and decides on the recall. The guest
-    /// is waiting for home. The process may stop or die in here.
+    /// Returns whether the thread, which has just stopped, can only return home.
+    pub(super) fn needs_home(&self, process: &Process) -> bool {
+        self.recall_reason(process)
+            .is_some_and(RecallReason::needs_home)
+            || self.is_vfork_child()
+            || self.thread.vfork_child().is_some()
+    }
+
+    /// Dequeues signals while the guest is stopped. Default actions are taken here, so the process
+    /// may stop or die. Signals with a handler go to the guest.
     ///
-    /// Returns whether signals have been sent to the guest, and the reason to recall it.
-    pub(super) fn signals_or_recall(
-        &self,
-        process: &Process,
-        checks_signals: bool,
-    ) -> Result<(bool, Option<RecallReason>)> {
-        let is_deferred = || {
-            self.recall_reason(process)
-                .is_some_and(RecallReason::defers_signals)
-        };
-        self.send_invalidations(process)?;
-        let handles = checks_signals && !is_deferred() && self.signals()?;
-        if self.files.has_events() {
-            // Job control may have stopped the process for a long time.
-            self.send_invalidations(process)?;
+    /// Returns whether any signal was sent.
+    pub(super) fn signals(&self) -> Result<bool> {
+        for sent in 0..MAX_SIGNALS {
+            let Some(delivery) = signal::next() else {
+                return Ok(sent > 0);
+            };
+            image::signals::send(&self.stream, &delivery)?;
+            // The return from the handler cancels a pending `restart_syscall()`.
+            signal::end_restart();
         }
-        let is_here = |to| to == Destination::Node(self.node);
-        if process.is_leader() && !self.is_vfork_child() && process.begin_request(is_here).is_some()
+        Ok(true)
+    }
+
+    /// Returns the guest, which must be waiting for home.
+    pub(super) fn stopped_guest<'a>(&'a self, process: &'a Process) -> WaitingGuest<'a> {
+        WaitingGuest {
+            deputy: self,
+            process,
+        }
+    }
+}
+
+/// See [`Deputy::stopped_guest`].
+pub(super) struct WaitingGuest<'a> {
+    deputy: &'a Deputy,
+    process: &'a Process,
+}
+
+impl StoppedGuest for WaitingGuest<'_> {
+    type Error = Error;
+
+    fn recall_reason(&mut self) -> Option<RecallReason> {
+        self.deputy.recall_reason(self.process)
+    }
+
+    fn has_file_events(&mut self) -> bool {
+        self.deputy.files.has_events()
+    }
+
+    fn send_invalidations(&mut self) -> Result {
+        self.deputy.send_invalidations(self.process)
+    }
+
+    fn send_signals(&mut self) -> Result<bool> {
+        self.deputy.signals()
+    }
+
+    fn abandon_call(&mut self) -> Option<i64> {
+        self.deputy.thread.end_unfinished()
+    }
+
+    fn drop_needless_request(&mut self) {
+        let Self { deputy, process } = *self;
+        let is_here = |to| to == Destination::Node(deputy.node);
+        if process.is_leader()
+            && !deputy.is_vfork_child()
+            && process.begin_request(is_here).is_some()
         {
             process.already_there();
         }
-        // The handlers run first, but a debugger finds the registers at the start of the first one.
-        let reason = self.recall_reason(process);
-        Ok((
-            handles,
-            reason.filter(|it| !handles || *it == RecallReason::Inspection),
-        ))
-    }
-
-    /// Records that the guest is being recalled for `reason`.
-    pub(super) fn note_recall(&self, reason: RecallReason) {
-        if reason.needs_home() {
-            self.state.lock().recall.needs_home = true;
-        }
-    }
-
-    /// Returns whether the thread, which has just stopped, can only return home.
-    pub(super) fn take_needs_home(&self, process: &Process) -> bool {
-        let was_recalled_home = core::mem::take(&mut self.state.lock().recall.needs_home);
-        was_recalled_home
-            || self
-                .recall_reason(process)
-                .is_some_and(RecallReason::needs_home)
-            || self.is_vfork_child()
-            || self.thread.vfork_child().is_some()
     }
 }

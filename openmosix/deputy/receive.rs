@@ -5,7 +5,7 @@
 //! A guest that cannot send a part sends `Abort` in its place. See [`crate::migrate::recall`].
 
 use super::{
-    serve,
+    usage,
     Deputy, //
 };
 use crate::{
@@ -51,6 +51,7 @@ use crate::{
     },
 };
 use kernel::{
+    alloc::KVVec,
     prelude::*,
     sync::Arc,
     time::{
@@ -68,7 +69,7 @@ pub(crate) struct QuiescedThread {
     pub(crate) image: Result<KBox<ReturnedThread>, MigrationError>,
     /// The destinations that the thread accepts.
     pub(crate) vote: Vote,
-    /// The thread restarts a forwarded call first: see [`Deputy::hold`].
+    /// The thread restarts a forwarded call first: see [`Deputy::await_restart`].
     pub(crate) restarts_at_home: bool,
     /// The time at which the thread stopped.
     pub(crate) since: Instant<Monotonic>,
@@ -88,12 +89,10 @@ impl QuiescedThread {
     pub(super) fn receive(deputy: &Deputy, process: &Process, quiesced: Quiesced) -> Result<Self> {
         let since = Instant::now();
         // This only records the peak memory use, so the migration does not depend on it.
-        let _ = serve::poll(deputy, process);
+        let _ = usage::poll(deputy, process);
         deputy.charge(quiesced.cpu_ns);
-        if quiesced.why == Reason::Stay as u64 {
-            // If the return fails, so does the call that the guest was about to make.
-            deputy.end_hold();
-        }
+        let for_call = quiesced.why == Reason::Stay as u64;
+        let was_recalled_home = deputy.dialogue(|it| it.quiesce(for_call));
         if quiesced.why == Reason::Processor as u64 {
             process.bar(deputy.node());
         }
@@ -103,7 +102,8 @@ impl QuiescedThread {
             restarts_at_home = image::thread::restarts_at_home(frame, is_alone)?;
             Ok(())
         })?;
-        let needs_home = deputy.take_needs_home(process) || quiesced.why != Reason::Asked as u64;
+        let needs_home =
+            was_recalled_home || deputy.needs_home(process) || quiesced.why != Reason::Asked as u64;
         let vote = match &image {
             Err(_) => Vote::Stay,
             Ok(it) if needs_home || it.needs_home() => Vote::Home,

@@ -2,19 +2,15 @@
 
 //! Builds the reply to a call: its result, and the state of the home node that follows the call.
 
-use super::Deputy;
+use super::{
+    execute::CallExecution,
+    Deputy, //
+};
 use crate::{
+    dialogue::deputy::CallEnd,
     grants,
-    names::{
-        descriptors,
-        direct::{
-            self,
-            DataCall, //
-        }, //
-    },
     process::Process,
     sys::{
-        self,
         machine,
         signal,
         task, //
@@ -29,12 +25,9 @@ use crate::{
         codec::Field,
         direct::DirectFile,
         List, //
-    }, //
+    },
 };
-use kernel::{
-    bindings,
-    prelude::*, //
-};
+use kernel::prelude::*;
 
 const FILE_LEN: usize = <Handover as Field<'_>>::MIN;
 const DIRECT_LEN: usize = <DirectFile as Field<'_>>::MIN;
@@ -43,8 +36,8 @@ const DIRECT_LEN: usize = <DirectFile as Field<'_>>::MIN;
 pub(super) struct CallHeader {
     /// The request that the reply answers.
     pub(super) seq: u64,
-    nr: u32,
-    wants_view: bool,
+    pub(super) nr: u32,
+    pub(super) wants_view: bool,
     notices_seen: u64,
     data_len: usize,
     received_ns: i64,
@@ -74,71 +67,56 @@ impl Deputy {
         process: &Process,
         call: &CallHeader,
         args: &Args,
-        result: i64,
-        mut flags: u64,
+        end: CallEnd,
+        execution: CallExecution,
     ) -> Result {
         let home_ns = u64::try_from(machine::now_ns() - call.received_ns).unwrap_or(0);
-        if signal::is_quiet() {
-            flags |= Reply::QUIET;
-        }
-        let vma = self.new_mapping(call.nr, result).unwrap_or_default();
+        let flag = |is_set, flag| if is_set { flag } else { 0 };
+        let mut flags = flag(execution == CallExecution::Placed, Reply::ANSWERED)
+            | flag(end.leaves, Reply::RECALL)
+            | flag(end.restarts, Reply::RESTARTS)
+            | flag(signal::is_quiet(), Reply::QUIET);
+        let vma = self.new_mapping(call.nr, end.result).unwrap_or_default();
         flags |= u64::from(vma.kind) << Reply::MADE_SHIFT;
-        if let Some(pidfd) = self.pidfd(call.nr, args, result) {
+        if let Some(pidfd) = self.pidfd(call.nr, args, end.result) {
             flags |= u64::from(pidfd) << Reply::MADE_SHIFT;
         }
-        let (scope, steps) = self.finish_walk(process, call.wants_view, result);
-        // The guest's next step must be the restarted call, the migration, or a new task.
-        let runs_on =
-            flags & (Reply::RESTARTS | Reply::RECALL) == 0 && call.nr != bindings::__NR_clone;
-        flags |= self.permit_journal(process, if runs_on { scope.view } else { 0 });
-        let (mut free_descriptors, mut encoded, mut file_len) = (0, [0; FILE_LEN], 0);
-        if flags & Reply::MAY_DEFER != 0 {
-            free_descriptors = sys::descriptors::free_numbers();
-            let is_cached_open = !steps.is_empty() && free_descriptors != 0;
-            let fd =
-                descriptors::handed_over(call.nr, args, result).filter(|_| !call.was_signalled);
-            if let Some(file) =
-                fd.and_then(|fd| self.hand_over(fd, is_cached_open.then_some(scope.view)))
-            {
-                file.put(&mut encoded.as_mut_slice())?;
-                file_len = FILE_LEN;
-            }
-        }
-        if flags & Reply::MAY_DEFER != 0 && call.nr == bindings::__NR_write && result > 0 {
-            flags |= self.permit_writes(args[0] as u32);
+        let grant = self.local.grant(&self.home_side(process), call, args, end);
+        flags |= grant.permit.flags() | flag(grant.is_direct, Reply::IS_DIRECT);
+        let (mut encoded, mut file_len) = ([0; FILE_LEN], 0);
+        if let Some(file) = grant.cached {
+            file.put(&mut encoded.as_mut_slice())?;
+            file_len = FILE_LEN;
         }
         let (mut encoded_direct, mut direct_len) = ([0; DIRECT_LEN], 0);
-        if direct::described(call.nr, args, result).is_some_and(|fd| self.shares.is_direct(fd)) {
-            flags |= Reply::IS_DIRECT;
-            let used = DataCall::parse(call.nr, args).filter(|_| flags & Reply::MAY_DEFER != 0);
-            if let Some(file) = used.and_then(|it| self.hand_over_direct(&it)) {
-                file.put(&mut encoded_direct.as_mut_slice())?;
-                direct_len = DIRECT_LEN;
-            }
+        if let Some(file) = grant.direct {
+            self.state.lock().files.is_urgent = true;
+            file.put(&mut encoded_direct.as_mut_slice())?;
+            direct_len = DIRECT_LEN;
         }
         // Last, so that the notices cover every change of which the reply can tell the guest.
         let (latest_notice, notices) = grants::notices_after(call.notices_seen);
         if notices.is_none() {
             flags |= Reply::NOTICES_LOST;
         }
-        if !steps.is_empty() || file_len > 0 {
+        if !grant.steps.is_empty() || grant.cached.is_some() {
             process.calls().add_fill();
         }
         let data = core::mem::take(&mut *self.outbox.lock());
         process.calls().add_forwarded(call.data_len + data.len());
         let reply = Reply {
-            result,
+            result: end.result,
             blocked: signal::blocked(),
             cpu_ns: task::process_cpu_ns(),
             flags,
             file_ref: vma.file_ref.into(),
             home_ns,
             limits: self.mirror.limits(),
-            scope,
+            scope: grant.scope,
             latest_notice,
             notices: List::new(notices.as_deref().unwrap_or_default())?,
-            steps: List::new(&steps)?,
-            free_descriptors,
+            steps: List::new(&grant.steps)?,
+            free_descriptors: grant.free_descriptors,
             file: List::new(encoded.get(..file_len).unwrap_or_default())?,
             direct: List::new(encoded_direct.get(..direct_len).unwrap_or_default())?,
             data: &[],

@@ -5,12 +5,9 @@
 //! Locks: `Deputy::state` is a leaf spinlock that page faults take too. Its guard must not be alive
 //! across code that sleeps, accesses user memory or may end the task.
 
-use super::{
-    bandwidth::BandwidthState,
-    journal::JournalPermit, //
-};
+use super::bandwidth::BandwidthState;
 use crate::{
-    sys::guest::Window,
+    dialogue::deputy::DeputyDialogue,
     syscall::Args, //
 };
 
@@ -18,11 +15,9 @@ use crate::{
 #[derive(Default)]
 pub(super) struct DeputyState {
     pub(super) charged: ChargedUsage,
-    pub(super) recall: RecallState,
+    pub(super) dialogue: DeputyDialogue,
     pub(super) timers: Timers,
     pub(super) files: FileState,
-    pub(super) window: WindowSlot,
-    pub(super) permit: JournalPermit,
     pub(super) bandwidth: BandwidthState,
     /// The call of the latest seccomp query, if the filters have allowed it.
     pub(super) allowed_call: Option<(u32, Args)>,
@@ -51,31 +46,6 @@ impl Charged {
     }
 }
 
-/// The progress of recalls and restarted calls.
-#[derive(Default)]
-pub(super) struct RecallState {
-    /// Signals and recalls wait for the guest's next call: see [`super::Deputy::hold`].
-    pub(super) is_held: bool,
-    /// The process has been recalled for the call that the guest makes next.
-    for_next_call: bool,
-    /// The guest has been recalled for a reason that only a return home satisfies.
-    pub(super) needs_home: bool,
-}
-
-impl RecallState {
-    /// Ends the hold when a call arrives. Returns whether a recall for this call has failed.
-    pub(super) fn begin_call(&mut self) -> bool {
-        self.is_held = false;
-        core::mem::take(&mut self.for_next_call)
-    }
-
-    /// Records that the current call is restarted after a recall.
-    pub(super) fn defer_call(&mut self) {
-        self.for_next_call = true;
-        self.is_held = true;
-    }
-}
-
 /// The times that pace the main loop, in milliseconds since boot.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Timers {
@@ -101,35 +71,4 @@ pub(super) struct FileState {
     pub(super) is_urgent: bool,
     /// A mapped file requires a return home.
     pub(super) needs_home: bool,
-}
-
-/// The user memory for the arguments of calls.
-///
-/// Dropping a [`Window`] sleeps, so a window that is taken out must outlive the guard.
-#[derive(Default)]
-pub(super) struct WindowSlot {
-    /// The address of the current or last window.
-    start: u64,
-    window: Option<Window>,
-}
-
-impl WindowSlot {
-    /// Returns the address and the length of the window. The length is 0 if there is none.
-    pub(super) fn extent(&self) -> (u64, u64) {
-        (
-            self.start,
-            self.window.as_ref().map_or(0, Window::len) as u64,
-        )
-    }
-
-    /// Stores `window`, and returns the previous one.
-    pub(super) fn replace(&mut self, window: Window) -> Option<Window> {
-        self.start = window.addr();
-        self.window.replace(window)
-    }
-
-    /// Takes the window out.
-    pub(super) fn take(&mut self) -> Option<Window> {
-        self.window.take()
-    }
 }

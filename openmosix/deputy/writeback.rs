@@ -41,7 +41,13 @@ use crate::{
         mm::PAGE,
         signal, //
     },
-    syscall::Args,
+    syscall::{
+        self,
+        Args,
+        Operation,
+        Special,
+        SyncScope, //
+    },
     wire::pages::Pages, //
 };
 use core::ops::Range;
@@ -84,17 +90,6 @@ impl FailedReturns {
         let last_ms = self.last_ms.load(Relaxed);
         last_ms != 0 && now_ms().saturating_sub(last_ms) < SERIES_GAP_MS
     }
-}
-
-/// Returns whether a call sets the times of a file, which a later writeback would overwrite.
-fn sets_times(nr: u32) -> bool {
-    matches!(
-        nr,
-        bindings::__NR_utime
-            | bindings::__NR_utimes
-            | bindings::__NR_futimesat
-            | bindings::__NR_utimensat
-    )
 }
 
 impl Deputy {
@@ -145,20 +140,19 @@ impl Deputy {
     #[inline(never)]
     pub(super) fn sync_for(&self, process: &Process, nr: u32, args: &Args) -> Result {
         let [first, len, flags, ..] = *args;
-        let range = match nr {
-            bindings::__NR_msync if flags & u64::from(bindings::MS_SYNC) != 0 => {
+        let operation = syscall::operation(nr);
+        let is_msync = syscall::special(nr) == Some(Special::Msync);
+        let range = match operation {
+            _ if is_msync && flags & u64::from(bindings::MS_SYNC) != 0 => {
                 let end = first
                     .saturating_add(len)
                     .checked_next_multiple_of(PAGE as u64);
                 first - first % PAGE as u64..end.unwrap_or(u64::MAX)
             }
-            bindings::__NR_fsync | bindings::__NR_fdatasync
-                if family::object_user(first as u32) != 0 =>
-            {
-                EVERYTHING
+            Operation::Sync(SyncScope::File) if family::object_user(first as u32) == 0 => {
+                return Ok(())
             }
-            bindings::__NR_sync | bindings::__NR_syncfs => EVERYTHING,
-            _ if sets_times(nr) => EVERYTHING,
+            Operation::Sync(_) | Operation::SetTimes => EVERYTHING,
             _ => return Ok(()),
         };
         let family = process.family();
@@ -168,7 +162,12 @@ impl Deputy {
             .reduce(Result::and);
         // `sync()` cannot fail, and the calls that set times do not report failed stores.
         written
-            .filter(|_| nr != bindings::__NR_sync && !sets_times(nr))
+            .filter(|_| {
+                !matches!(
+                    operation,
+                    Operation::Sync(SyncScope::Everything) | Operation::SetTimes
+                )
+            })
             .unwrap_or(Ok(()))
     }
 

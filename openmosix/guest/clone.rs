@@ -32,6 +32,7 @@ use crate::{
     },
     syscall::{
         clone::CloneArgs,
+        nr,
         Args,
         Memory,
         UserMemory, //
@@ -42,7 +43,6 @@ use crate::{
     },
 };
 use kernel::{
-    bindings,
     prelude::*,
     sync::{
         atomic::Relaxed,
@@ -72,8 +72,7 @@ impl GuestThread {
             Ok(id) if id > 0 => self.clone_locally(id, clone_args, descriptor),
             _ => reply.result,
         };
-        let (result, _) =
-            self.forward_with(bindings::__NR_clone, &clone_args.at_home(), regs, finish)?;
+        let result = self.forward_with(nr!(clone), &clone_args.at_home(), regs, finish)?;
         Ok(CallOutcome::Result(result))
     }
 
@@ -94,11 +93,8 @@ impl GuestThread {
         };
         while child.vfork().await_child()? {
             regs.set_result(result);
-            while let Some(event) = self.rpc.pop_event() {
-                self.handle_event(event)?;
-            }
-            self.leave(Reason::Stay, None)?;
-            if self.state().exiting {
+            self.handle_queued()?;
+            if self.leave(Reason::Stay, None)? {
                 return Err(EINTR);
             }
             child.vfork().unpark();

@@ -10,6 +10,7 @@ use super::{
     thread::GuestThread, //
 };
 use crate::{
+    dialogue::guest::Duty,
     sys::{
         self,
         cpu::{
@@ -22,9 +23,12 @@ use crate::{
     },
     syscall::{
         self,
+        nr,
         route::REALTIME_COARSE,
         Args,
+        ClockRead,
         Memory,
+        Operation,
         Route,
         Special, //
     },
@@ -34,10 +38,7 @@ use crate::{
         prepare::Reason, //
     },
 };
-use core::{
-    mem::take,
-    num::NonZeroI64, //
-};
+use core::num::NonZeroI64;
 use kernel::{
     bindings,
     prelude::*,
@@ -96,7 +97,7 @@ impl GuestThread {
         if entry.exiting {
             return true;
         }
-        if (entry.pending.recall || entry.pending.signals) && !regs.calls_from_vdso() {
+        if entry.dialogue.is_overdue() && !regs.calls_from_vdso() {
             // The recall or signal was deferred in a vDSO function, and precedes this call. A call of
             // the vDSO itself completes first, because it may be valid only in a guest.
             regs.rewind();
@@ -109,74 +110,37 @@ impl GuestThread {
         if self.rpc.round_trips() == round_trips && !matches!(outcome, Ok(CallOutcome::HomeFirst)) {
             self.guest.local_calls.add(1, Relaxed);
         }
-        match outcome {
-            Ok(CallOutcome::Native) => {
-                let pending = self.state().pending;
-                if pending.recall || pending.signals {
-                    sys::task::raise_resume();
-                }
-                false
-            }
-            Ok(CallOutcome::Result(result)) => {
-                regs.set_result(result);
-                self.finish();
-                true
-            }
-            Ok(CallOutcome::HomeFirst) if !signal::pending() => {
-                self.call_at_home(&mut regs);
-                true
-            }
-            Ok(CallOutcome::HomeFirst | CallOutcome::Repeat) => {
-                regs.rewind();
-                true
-            }
-            Err(error) => {
-                self.lost(error);
-                true
-            }
+        let is_native = matches!(outcome, Ok(CallOutcome::Native));
+        if let Err(error) = outcome.and_then(|outcome| self.finish(outcome, &mut regs)) {
+            self.lost(error);
         }
+        !is_native
     }
 
-    /// Completes a call. A recalled process leaves with the raw result, because home holds the
-    /// signal that may have interrupted the call.
-    fn finish(&self) {
-        let (restarts, state) = self.update(|state| (take(&mut state.restarts), *state));
-        if signal::pending() {
-            // A signal arrived with the reply. Set up its frame here before leaving.
-            sys::task::raise_resume();
-            return;
-        }
-        if state.pending.signals {
-            // These signals also arrived with the reply.
-            if let Err(error) = self.deliver() {
-                self.lost(error);
+    fn finish(&self, outcome: CallOutcome, regs: &mut Regs<'_>) -> Result {
+        match outcome {
+            CallOutcome::Native if self.state().dialogue.is_overdue() => sys::task::raise_resume(),
+            CallOutcome::Native => {}
+            CallOutcome::Result(result) => {
+                regs.set_result(result);
+                let awaits_frame = signal::pending();
+                self.take_step(self.dialogue(|it| it.after_call(awaits_frame)), regs)?;
             }
-            return;
+            CallOutcome::HomeFirst if !signal::pending() => self.call_at_home(regs)?,
+            CallOutcome::HomeFirst | CallOutcome::Repeat => drop(regs.rewind()),
         }
-        if !state.pending.recall {
-            return;
-        }
-        self.update(|state| state.pending.recall = false);
-        match self.leave(Reason::Asked, None) {
-            Ok(()) if self.state().exiting => {}
-            Ok(()) if restarts => signal::raise_restart(),
-            Ok(()) => {}
-            Err(error) => self.lost(error),
-        }
+        Ok(())
     }
 
     /// Returns the process home to repeat the call there. If home lacks the memory, the call fails
     /// with `ENOMEM`, as any call may.
-    fn call_at_home(&self, regs: &mut Regs<'_>) {
+    fn call_at_home(&self, regs: &mut Regs<'_>) -> Result {
         let before = regs.rewind();
-        match self.leave(Reason::Stay, None) {
-            Ok(()) if self.state().exiting => {}
-            Ok(()) => {
-                regs.restore(before);
-                regs.set_result(i64::from(ENOMEM.to_errno()));
-            }
-            Err(error) => self.lost(error),
+        if !self.leave(Reason::Stay, None)? {
+            regs.restore(before);
+            regs.set_result(i64::from(ENOMEM.to_errno()));
         }
+        Ok(())
     }
 
     fn resolve(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
@@ -200,11 +164,7 @@ impl GuestThread {
         }
         match route {
             Route::Guest => Ok(CallOutcome::Native),
-            Route::Home => match self.local_call(nr, args, regs)? {
-                Some(result) => Ok(CallOutcome::Result(result)),
-                None if signal::pending() => Ok(CallOutcome::Repeat),
-                None => self.forward(nr, args, regs).map(CallOutcome::Result),
-            },
+            Route::Home => self.call_home(nr, args, regs),
             Route::Both => self.both(nr, args, regs),
             Route::HomeFirst => {
                 pr_debug!(
@@ -217,23 +177,10 @@ impl GuestThread {
         }
     }
 
-    /// Completes a call on a direct or a local descriptor, or defers a write, if possible.
-    fn local_call(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<Option<i64>> {
-        match self
-            .direct_call(nr, args)
-            .or_else(|| self.defer_write(nr, args))
-        {
-            None => self.descriptor_call(nr, args, regs),
-            result => Ok(result),
-        }
-    }
-
     /// Runs a call at home and, if it succeeds there, also locally.
     fn both(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
-        if nr == bindings::__NR_set_robust_list && self.may_defer(Reply::MAY_DEFER) {
-            // Both nodes accept the same arguments.
-            let [head, len, ..] = *args;
-            self.record(Deferred::RobustList { head, len })?;
+        // Both nodes accept the same arguments.
+        if syscall::operation(nr) == Operation::RobustList && self.local.try_robust_list(args)? {
             return Ok(CallOutcome::Native);
         }
         let result = self.forward(nr, args, regs)?;
@@ -274,13 +221,12 @@ impl GuestThread {
                 exited => exited.map(CallOutcome::Result),
             },
             Special::SigReturn => {
-                self.update(|state| state.pending.report_mask = true);
-                sys::task::raise_resume();
+                self.add_duty(Duty::Mask);
                 Ok(CallOutcome::Native)
             }
             Special::SetTidAddress => {
                 cpu::call(nr, args);
-                self.own_id(bindings::__NR_gettid, &[0; 6], regs)
+                self.own_id(nr!(gettid), &[0; 6], regs)
             }
             Special::Restart if signal::restarts_here() => Ok(CallOutcome::Native),
             Special::Restart => self.forward(nr, args, regs).map(CallOutcome::Result),
@@ -301,13 +247,13 @@ impl GuestThread {
             sys::task::set_space_limit(limits.space, self.guest.home.extra_pages);
             reply.result
         };
-        let (result, _) = self.forward_with(nr, args, regs, apply)?;
-        Ok(CallOutcome::Result(result))
+        self.forward_with(nr, args, regs, apply)
+            .map(CallOutcome::Result)
     }
 
     /// Handles `getpid()` and `gettid()`. The ids cannot change while the process is away.
     fn own_id(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
-        let is_tid = nr == bindings::__NR_gettid;
+        let is_tid = syscall::operation(nr) == Operation::ThreadId;
         let state = self.state();
         if let Some(id) = if is_tid { state.tid } else { state.pid } {
             return Ok(CallOutcome::Result(id.get()));
@@ -327,7 +273,9 @@ impl GuestThread {
     /// Reads the process CPU clock: home's last report plus the time used here since.
     fn cpu_clock(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         match self.guest.cpu_clock.cpu(sys::task::process_cpu_ns()) {
-            Some(ns) if nr == bindings::__NR_clock_gettime => Ok(put_timespec(args[1], ns)),
+            Some(ns) if syscall::operation(nr) == Operation::Clock(ClockRead::Time) => {
+                Ok(put_timespec(args[1], ns))
+            }
             _ => self.forward(nr, args, regs).map(CallOutcome::Result),
         }
     }
@@ -362,7 +310,7 @@ impl GuestThread {
             return self.forward(nr, args, regs).map(CallOutcome::Result);
         };
         if blocked != now {
-            self.send_signal_state(Deferred::Mask { blocked })?;
+            self.local.send_signal_state(Deferred::Mask { blocked })?;
         }
         Ok(CallOutcome::Native)
     }
@@ -381,7 +329,7 @@ impl GuestThread {
             // The action is set even if the old one cannot be written.
             if action != 0 && (result == 0 || result == FAULT) {
                 let action = signal::action(signal as usize).into();
-                self.send_signal_state(Deferred::Action {
+                self.local.send_signal_state(Deferred::Action {
                     signal: signal as u32,
                     action,
                 })?;

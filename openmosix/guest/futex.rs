@@ -8,6 +8,10 @@ use super::{
     thread::GuestThread, //
 };
 use crate::{
+    dialogue::guest::{
+        FutexStep,
+        GuestDialogue, //
+    },
     sys::{
         cpu::{
             self,
@@ -17,7 +21,11 @@ use crate::{
         signal,
         task, //
     },
-    syscall::Args, //
+    syscall::{
+        self,
+        Args,
+        Operation, //
+    },
 };
 use kernel::{
     bindings,
@@ -35,24 +43,19 @@ impl GuestThread {
         args: &Args,
         regs: &mut Regs<'_>,
     ) -> Result<Option<CallOutcome>> {
-        match nr {
-            bindings::__NR_futex
+        match syscall::operation(nr) {
+            Operation::Futex
                 if self.may_need_home_shmem(args)? || self.is_futex_of_file(args)? =>
             {
                 Ok(None)
             }
-            bindings::__NR_futex => self.futex(args, regs).map(Some),
+            Operation::Futex => self.futex(args, regs).map(Some),
             // `execve()` kills the other threads, both here and at home.
-            bindings::__NR_execve | bindings::__NR_execveat
-                if !self.is_vfork_child && !self.is_single_threaded() =>
-            {
+            Operation::Exec if !self.is_vfork_child && !self.is_single_threaded() => {
                 Ok(Some(CallOutcome::HomeFirst))
             }
-            bindings::__NR_futex_wake
-            | bindings::__NR_futex_wait
-            | bindings::__NR_futex_waitv
-            | bindings::__NR_futex_requeue => Ok(Some(CallOutcome::HomeFirst)),
-            bindings::__NR_membarrier => self.membarrier(nr, args, regs).map(Some),
+            Operation::Futex2 { .. } => Ok(Some(CallOutcome::HomeFirst)),
+            Operation::Membarrier => self.membarrier(nr, args, regs).map(Some),
             _ => Ok(None),
         }
     }
@@ -81,16 +84,16 @@ impl GuestThread {
                 let _ = self.thread.end_unfinished();
                 return Ok(CallOutcome::Result(result));
             }
-            self.poll_home(regs)?;
-            if self.has_signals() {
-                let _ = self.thread.end_unfinished();
-            } else if self.state().pending.recall {
-                // If the return fails, this thread waits again before the others resume.
-                self.process.threads().begin_requeue(&self.thread);
-            } else {
-                continue;
+            self.poll_home()?;
+            if self.dialogue(GuestDialogue::take_pause) {
+                self.pause(regs)?;
             }
-            self.update(|state| state.restarts = true);
+            match self.dialogue(GuestDialogue::next_in_futex) {
+                FutexStep::Interrupt => drop(self.thread.end_unfinished()),
+                // If the return fails, this thread waits again before the others resume.
+                FutexStep::Leave => self.process.threads().begin_requeue(&self.thread),
+                FutexStep::Wait => continue,
+            }
             return Ok(CallOutcome::Result(result));
         }
     }

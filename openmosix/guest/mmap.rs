@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
 //! System calls that change the address space. Unless the guest can [make the change
-//! first](super::layout), home decides, and this node mirrors the change.
+//! first](super::local), home decides, and this node mirrors the change.
 
 use super::{
     dispatch::CallOutcome,
@@ -27,12 +27,14 @@ use crate::{
     },
     syscall::{
         filter,
+        nr,
         Args, //
     },
     wire::{
         call::Reply,
         journal::Deferred,
-        life::Stale, //
+        life::Stale,
+        pages::FileRef, //
     },
 };
 use kernel::{
@@ -164,8 +166,8 @@ impl GuestThread {
             return Ok(CallOutcome::HomeFirst);
         }
         self.sync_stacks()?;
-        let outcome = match self.change_layout_locally(&mm, nr, args)? {
-            Some(outcome) => outcome,
+        let outcome = match self.local.try_layout(&mm, nr, args)? {
+            Some(result) => CallOutcome::Result(result),
             None => forward()?,
         };
         self.guest.stack_pages.store(mm.stack_pages(), Relaxed);
@@ -196,7 +198,7 @@ impl GuestThread {
             let place = (vma.end, vma.start);
             if !self.guest.grown.lock().contains(&place) {
                 let start = vma.start as u64;
-                self.record(Deferred::Grown { start })?;
+                self.local.record(Deferred::Grown { start })?;
             }
             now.push(place, GFP_KERNEL)?;
         }
@@ -211,7 +213,7 @@ impl GuestThread {
         if gone > 0 {
             let from = stale.start.saturating_add(stale.kept);
             let advice = u64::from(bindings::MADV_DONTNEED);
-            cpu::call(bindings::__NR_madvise, &[from, gone, advice, 0, 0, 0]);
+            cpu::call(nr!(madvise), &[from, gone, advice, 0, 0, 0]);
         }
     }
 
@@ -227,7 +229,11 @@ impl GuestThread {
         }
         let mut home_args = *args;
         home_args[3] = flags & !map::POPULATE;
-        let (addr, (kind, file_ref)) = self.forward_for_created(nr, &home_args, regs)?;
+        let (mut kind, mut file_ref) = (0, FileRef::NONE);
+        let addr = self.forward_with(nr, &home_args, regs, |reply, created| {
+            (kind, file_ref) = (created, reply.file_ref);
+            reply.result
+        })?;
         if failed(addr) {
             if flags & map::FIXED != 0 && !anonymous && !cpu::is_restart(addr) {
                 self.sync_unmapped(args[0], pages(len), regs)?;
@@ -249,7 +255,7 @@ impl GuestThread {
         };
         if sys::guest::map(self.guest.origin().node, &vma, true).is_err() {
             // The mapping may succeed at home even though it fails on this node.
-            self.forward(bindings::__NR_munmap, &[addr, len, 0, 0, 0, 0], regs)?;
+            self.forward(nr!(munmap), &[addr, len, 0, 0, 0, 0], regs)?;
             unmap(addr, len)?;
             return Ok(CallOutcome::HomeFirst);
         }
@@ -264,7 +270,7 @@ impl GuestThread {
                 bindings::MADV_POPULATE_READ
             };
             let advice = u64::from(advice);
-            cpu::call(bindings::__NR_madvise, &[addr, len, advice, 0, 0, 0]);
+            cpu::call(nr!(madvise), &[addr, len, advice, 0, 0, 0]);
         }
         Ok(CallOutcome::Result(addr as i64))
     }
@@ -281,7 +287,7 @@ impl GuestThread {
             let from = next.max(vma.start as u64);
             next = end.min(vma.end as u64);
             let home_args = [from, next - from, u64::from(bindings::MS_ASYNC), 0, 0, 0];
-            if self.forward(bindings::__NR_msync, &home_args, regs)? == NO_MEMORY {
+            if self.forward(nr!(msync), &home_args, regs)? == NO_MEMORY {
                 unmap(from, next - from)?;
             }
         }
@@ -438,7 +444,7 @@ impl GuestThread {
             0 | NO_MEMORY => mirror_guards(nr, args).map_or(NO_MEMORY, |()| reply.result),
             result => result,
         };
-        let (result, _) = self.forward_with(nr, args, regs, finish)?;
-        Ok(CallOutcome::Result(result))
+        self.forward_with(nr, args, regs, finish)
+            .map(CallOutcome::Result)
     }
 }

@@ -6,7 +6,7 @@
 //! that needs the page. An idle stream occupies no thread.
 
 use super::{
-    names,
+    local,
     table,
     Guest, //
 };
@@ -161,7 +161,7 @@ fn serve(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -
         return report_usage(guest, memory, stream, frame);
     }
     if matches!(frame.kind(), Kind::Poke | Kind::Terminate) {
-        names::suspend(guest.origin.node);
+        local::suspend(guest.origin.node);
     }
     let deadline = Deadline::ms(PAGES_ENOMEM_MS);
     let mut buffer = retry_on_enomem(stream, deadline, || {

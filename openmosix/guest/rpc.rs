@@ -5,8 +5,12 @@
 //! Events may arrive at any time. Those that arrive while the task waits for a reply are queued
 //! until the task returns to user mode.
 
-use super::names;
+use super::local;
 use crate::{
+    dialogue::{
+        guest::GuestWait,
+        FrameUse, //
+    },
     image,
     link::{
         pool,
@@ -32,7 +36,7 @@ use crate::{
         },
         Kind,
         Message, //
-    }, //
+    },
 };
 use kernel::{
     alloc::{
@@ -48,7 +52,7 @@ use kernel::{
         },
         Arc,
         Mutex, //
-    }, //
+    },
 };
 
 /// The maximum length of a queue of events or signals.
@@ -69,8 +73,6 @@ pub(crate) enum HomeEvent {
     Signal(signal::Delivery),
     /// Stop, and report the thread's state.
     Pause,
-    /// Continue after a pause.
-    Resume,
     /// Quiesce for a migration.
     Recall,
     /// A mapped file has changed.
@@ -120,12 +122,6 @@ impl HomeRpc {
         self.ended.store(true, Relaxed);
     }
 
-    /// Waits for the next frame.
-    fn recv(&self, wait: Wait, deadline: Deadline) -> Result<Frame> {
-        self.check()?;
-        self.stream.recv(wait, deadline)
-    }
-
     /// Fails once home has ended the guest, and so no longer replies. An exiting task may still
     /// fault on its memory.
     fn check(&self) -> Result {
@@ -160,19 +156,39 @@ impl HomeRpc {
         self.check()?;
         let seq = self.seq.fetch_add(1, Relaxed) + 1;
         self.stream.send_with(seq, message, more)?;
+        let defer = |event| queue(&mut self.events.lock(), event);
+        self.receive(GuestWait::Reply(seq), wait, defer)
+    }
+
+    /// The guest's receive loop. Passes events to `handle`, and returns the frame that ends the wait.
+    pub(super) fn receive(
+        &self,
+        awaited: GuestWait,
+        wait: Wait,
+        mut handle: impl FnMut(HomeEvent) -> Result,
+    ) -> Result<Frame> {
         loop {
-            let frame = self.recv(wait, Deadline::NEVER)?;
-            if frame.seq() == seq {
-                return Ok(frame);
+            self.check()?;
+            let frame = self.stream.recv(wait, Deadline::NEVER)?;
+            let usage = awaited.use_of(frame.kind(), frame.seq());
+            if usage != FrameUse::End || !matches!(awaited, GuestWait::Reply(_)) {
+                local::suspend(self.stream.connection().peer());
             }
-            self.queue_event(&frame)?;
+            match usage {
+                FrameUse::Handle => handle(self.decode(&frame)?)?,
+                FrameUse::Ignore => {}
+                FrameUse::End => return Ok(frame),
+                FrameUse::Refuse => return Err(EPROTO),
+            }
         }
     }
 
-    /// Queues an event for later.
-    fn queue_event(&self, frame: &Frame) -> Result {
-        let event = self.read(frame)?;
-        queue(&mut self.events.lock(), event)
+    /// Passes the events that have arrived, but are not queued, to `handle`. Does not block.
+    pub(super) fn poll(&self, handle: impl FnMut(HomeEvent) -> Result) -> Result {
+        match self.receive(GuestWait::Nothing, Wait::Poll, handle) {
+            Err(error) if error != EAGAIN => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Whether a message from home is waiting.
@@ -208,39 +224,21 @@ impl HomeRpc {
         }
     }
 
-    /// Returns the next event that is queued or has arrived, without blocking.
-    pub(crate) fn poll_event(&self) -> Result<Option<HomeEvent>> {
-        let queued = self.pop_event();
-        if queued.is_some() {
-            return Ok(queued);
-        }
-        match self.recv(Wait::Poll, Deadline::NEVER) {
-            Ok(frame) => self.read(&frame).map(Some),
-            Err(error) if error == EAGAIN => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
     /// Returns whether home has ended the guest. If the connection is closed, first reads the
     /// remaining frames.
     pub(super) fn has_ended(&self) -> bool {
-        while !self.ended.load(Relaxed) && !self.stream.connection().is_open() {
-            match self.stream.recv(Wait::Poll, Deadline::NEVER) {
-                // Only `Kill` still matters.
-                Ok(frame) => drop(self.read(&frame)),
-                Err(_) => break,
-            }
+        if !self.stream.connection().is_open() {
+            // This ends with an error in any case.
+            let _ = self.receive(GuestWait::Kill, Wait::Poll, |_| Ok(()));
         }
         self.ended.load(Relaxed)
     }
 
     /// Decodes an event.
-    fn read(&self, frame: &Frame) -> Result<HomeEvent> {
-        names::suspend(self.stream.connection().peer());
+    fn decode(&self, frame: &Frame) -> Result<HomeEvent> {
         Ok(match frame.kind() {
             Kind::Signal => HomeEvent::Signal(image::signals::read(frame)?),
             Kind::Pause => HomeEvent::Pause,
-            Kind::Resume => HomeEvent::Resume,
             Kind::Recall => HomeEvent::Recall,
             Kind::Stale => HomeEvent::Stale(frame.read()?),
             // The process has exited at home, which is equivalent to a fatal signal here.
@@ -250,12 +248,6 @@ impl HomeRpc {
             }
             _ => return Err(EPROTO),
         })
-    }
-
-    /// Waits for the next event. There is no timeout, because the process may be stopped
-    /// indefinitely. The caller must hold no locks.
-    pub(crate) fn wait_event(&self) -> Result<HomeEvent> {
-        self.read(&self.recv(Wait::Freezable, Deadline::NEVER)?)
     }
 }
 
@@ -315,7 +307,7 @@ impl HomeRpc {
         };
         // The address space may be locked.
         let frame = self.call_with(Wait::Killable, &request, &[])?;
-        names::suspend(self.stream.connection().peer());
+        local::suspend(self.stream.connection().peer());
         if frame.kind() == Kind::NoPage {
             let none: NoPage = frame.read()?;
             return match none.why {

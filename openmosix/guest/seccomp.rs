@@ -19,20 +19,21 @@ use crate::{
         task, //
     },
     syscall::{
+        self,
         filter::{
             self,
             CallSet, //
         },
-        Args, //
+        Args,
+        Special, //
     },
     wire::seccomp::{
         FilterAction,
         FilterQuery,
         FilterReply, //
-    }, //
+    },
 };
 use kernel::{
-    bindings,
     prelude::*,
     sync::atomic::Relaxed, //
 };
@@ -61,13 +62,12 @@ impl GuestThread {
             .as_ref()
             .is_some_and(|it| it.contains(nr))
             || (filter::is_vdso_clock(nr, args) && regs.calls_from_vdso())
-            || (nr == bindings::__NR_restart_syscall && signal::restarts_here())
+            || (syscall::special(nr) == Some(Special::Restart) && signal::restarts_here())
     }
 
     #[inline(never)]
     fn query_filters(&self, nr: u32, args: &Args, place: CodePlace) -> Result<FilterAction> {
-        // Home expects all deferred writes before a request that blocks the guest.
-        self.send_writes()?;
+        self.local.send_appends()?;
         let (args, CodePlace { ip, sp }) = (*args, place);
         let sent_ns = machine::now_ns();
         let frame = self.rpc.call(&FilterQuery { nr, args, ip, sp }, &[])?;

@@ -13,6 +13,7 @@
 
 use super::thread::GuestThread;
 use crate::{
+    dialogue::guest::Duty,
     process::target::Token,
     sys::{
         family::SharedObject,
@@ -25,20 +26,19 @@ use crate::{
             AddressSpace,
             Vma, //
         },
-        task, //
     },
     syscall::Args,
     wire::id::NodeId, //
 };
 use kernel::{
-    bindings,
-    new_mutex,
+    alloc::KVec,
+    bindings, new_mutex,
     prelude::*,
     sync::{
         atomic::Relaxed,
         Mutex,
         SetOnce, //
-    }, //
+    },
 };
 
 /// The objects of an arriving family.
@@ -161,8 +161,7 @@ impl GuestThread {
         if !fault.is_by_program() {
             return REFUSED;
         }
-        self.update(|state| state.pending.home_shmem_fault = true);
-        task::raise_resume();
+        self.add_duty(Duty::HomeMemory);
         LATER
     }
 

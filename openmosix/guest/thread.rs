@@ -3,16 +3,17 @@
 //! One task of a guest: its RPC channel, and the work pending for its return to user mode.
 
 use super::{
-    journal::JournalState,
+    local::LocalCalls,
     rpc::HomeRpc,
     state::PrivateState,
-    writes::DeferredWrites,
     Guest, //
 };
 use crate::{
+    dialogue::guest::{
+        Duty,
+        GuestDialogue, //
+    },
     image::cpu::Registers,
-    names::cache::ThreadView,
-    omfs::direct::DirectClient,
     process::{
         thread::ThreadState,
         Process, //
@@ -60,20 +61,10 @@ pub(crate) struct GuestThread {
     /// set in any context of the task.
     #[pin]
     pub(super) fault: SpinLock<Option<[u8; signal::INFO]>>,
-    /// The right to use the [name cache](super::names). Not part of `state`, which every system
-    /// call copies.
     #[pin]
-    pub(super) view: SpinLock<Option<ThreadView>>,
-    /// The [journal](super::journal), once the thread has been allowed to keep one.
-    #[pin]
-    pub(super) journal: SpinLock<Option<KBox<JournalState>>>,
-    #[pin]
-    pub(super) writes: Mutex<DeferredWrites>,
+    pub(super) local: LocalCalls,
     /// The calls that need no [seccomp query](super::seccomp), once home has reported them.
     pub(super) allowed_calls: SetOnce<CallSet>,
-    /// Reads and writes oMFS files at their servers.
-    #[pin]
-    pub(super) direct: DirectClient,
     /// Accessed only through [`Self::state`] and [`Self::update`], so that no guard escapes.
     #[pin]
     state: SpinLock<PrivateState>,
@@ -92,6 +83,7 @@ impl GuestThread {
         cpu: Option<Registers>,
         is_vfork_child: bool,
     ) -> Result<Arc<Self>> {
+        let local = LocalCalls::new(guest.clone(), process.clone(), rpc.clone(), is_vfork_child);
         Arc::pin_init(
             pin_init!(Self {
                 guest,
@@ -102,11 +94,8 @@ impl GuestThread {
                 cpu <- new_mutex!(cpu),
                 signals <- new_mutex!(KVVec::new()),
                 fault <- new_spinlock!(None),
-                view <- new_spinlock!(None, "GuestThread::view"),
-                journal <- new_spinlock!(None, "GuestThread::journal"),
-                writes <- new_mutex!(DeferredWrites::default(), "GuestThread::writes"),
+                local <- local,
                 allowed_calls: SetOnce::new(),
-                direct <- DirectClient::new(),
                 state <- new_spinlock!(PrivateState::default(), "GuestThread::state"),
                 is_vfork_child,
             }),
@@ -124,12 +113,23 @@ impl GuestThread {
         change(&mut self.state.lock())
     }
 
+    /// Consults the state machine.
+    pub(super) fn dialogue<T>(&self, step: impl FnOnce(&mut GuestDialogue) -> T) -> T {
+        self.update(|state| step(&mut state.dialogue))
+    }
+
+    /// Makes the thread do `duty` before it enters user mode. Does not sleep.
+    pub(super) fn add_duty(&self, duty: Duty) {
+        self.dialogue(|it| it.add(duty));
+        crate::sys::task::raise_resume();
+    }
+
     /// Takes over a signal that is being forced on the task, and returns true, if home must act on
     /// it. With `fatal`, handlers are bypassed. Does not sleep.
     pub(crate) fn intercept_fault(&self, info: &bindings::kernel_siginfo, fatal: bool) -> bool {
         if cpu::is_missing_opcode(info) {
             // The handler must not run either: at home the program would not have faulted.
-            self.update(|state| state.pending.invalid_opcode = true);
+            self.dialogue(|it| it.add(Duty::InvalidOpcode));
         } else if let Some(info) = signal::unhandled(info, fatal) {
             *self.fault.lock() = Some(info);
         } else {
@@ -154,7 +154,7 @@ impl GuestThread {
 
     /// Returns whether other tasks can observe the program only through the home node.
     pub(super) fn is_isolated(&self) -> bool {
-        self.is_single_threaded() && !self.guest.has_family_shmem()
+        self.guest.is_isolated(&self.process)
     }
 
     /// Returns whether this is the only thread of its process.
@@ -170,7 +170,7 @@ impl GuestThread {
         pages: &mut [&mut [u8]],
     ) -> Result<usize> {
         // Home must have the mapping.
-        self.send_journal()?;
+        self.local.flush()?;
         self.rpc.read_files(addr, file_ref, pages)
     }
 

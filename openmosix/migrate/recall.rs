@@ -114,7 +114,7 @@ pub(super) fn run(
         NewPlace::Home => DeputyEnd::Returned(stopped.image.map_err(|_| ENOMEM)?),
         NewPlace::Node(next) => {
             if stopped.restarts_at_home {
-                next.hold();
+                next.await_restart();
             }
             sys::task::set_asleep(awaits_futex);
             DeputyEnd::Relayed(next)
@@ -129,7 +129,7 @@ pub(super) fn run(
 /// Lets the guest continue as if it had never been stopped.
 fn resume_guest(process: &Process, deputy: &Deputy, stopped: &QuiescedThread) -> Result {
     if stopped.restarts_at_home {
-        deputy.hold();
+        deputy.await_restart();
     }
     let is_signalled = || stopped.image.as_ref().is_ok_and(|it| it.is_signalled());
     if process.is_held() || (stopped.vote == Vote::Anywhere && is_signalled()) {

@@ -9,7 +9,7 @@
 pub(crate) use super::client::direct::DirectClient;
 use super::client::shares::FileShare;
 use crate::{
-    names::direct::{
+    local::direct::{
         DataCall,
         MIN_TRANSFER, //
     },
@@ -25,7 +25,7 @@ use crate::{
         },
         id::NodeId,
         journal::DirectProgress, //
-    }, //
+    },
 };
 use kernel::{
     new_mutex,

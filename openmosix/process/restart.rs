@@ -24,6 +24,9 @@ use crate::{
         uaccess::User, //
     },
     syscall::{
+        self,
+        nr,
+        operation,
         partial::{
             left_error,
             progress,
@@ -37,12 +40,12 @@ use crate::{
             Progress, //
         },
         Args,
-        Memory, //
+        Memory,
+        Operation, //
     },
     wire::checkpoint::CallProgress, //
 };
 use kernel::{
-    bindings,
     prelude::*,
     time::Delta, //
 };
@@ -59,8 +62,6 @@ const INVALID: i64 = -22;
 
 /// `-EIDRM`.
 const REMOVED: i64 = -43;
-
-const WAITID: u32 = bindings::__NR_waitid;
 
 /// `-ERESTARTNOHAND`: fails with `EINTR` if a handler runs, and is restarted otherwise.
 pub(crate) const RESTART: i64 = -514;
@@ -236,7 +237,7 @@ impl ThreadState {
             }
             // Repeat `execve()` from user mode. If the kernel repeated it, the new program would
             // start with the registers of the old one.
-            _ if result == INTERRUPTED && is_exec(nr) => true,
+            _ if result == INTERRUPTED && operation(nr) == Operation::Exec => true,
             _ if result == INTERRUPTED && is_repeatable(nr) => {
                 self.leave_unfinished(nr, args, PartDone::Since(WaitStart::ago(slept)));
                 true
@@ -304,7 +305,7 @@ impl ThreadState {
     /// Like [`Self::run_call`], for `futex()` on the guest's node, whose real-time clock is
     /// `realtime_ahead` nanoseconds behind home's.
     pub(crate) fn run_futex(&self, args: &Args, realtime_ahead: i64) -> i64 {
-        let nr = bindings::__NR_futex;
+        let nr = nr!(futex);
         let before = self.take_unfinished(nr, args).begin();
         let begin = before.unwrap_or_else(WaitStart::now);
         let result = cpu::futex(args, realtime_ahead, before.map_or(0, nanoseconds_since));
@@ -457,33 +458,21 @@ impl ThreadState {
 /// Returns whether a call that fails with `EINTR` has had no effect. `close()` always releases the
 /// descriptor, which may have been reused since.
 fn is_repeatable(nr: u32) -> bool {
-    nr != bindings::__NR_close
+    operation(nr) != Operation::Close
 }
 
 /// Returns whether a call waits on a System V semaphore set or message queue. Removing the object
 /// ends a wait with [`REMOVED`], whereas a call that starts later fails with [`INVALID`].
 fn waits_in_queue(nr: u32) -> bool {
-    matches!(
-        nr,
-        bindings::__NR_semop
-            | bindings::__NR_semtimedop
-            | bindings::__NR_msgsnd
-            | bindings::__NR_msgrcv
-    )
-}
-
-/// Returns whether a call executes another program.
-pub(crate) fn is_exec(nr: u32) -> bool {
-    matches!(nr, bindings::__NR_execve | bindings::__NR_execveat)
+    syscall::entry(nr.into()).is_some_and(|entry| entry.is_queued)
 }
 
 /// Returns the argument index and the size of the buffer that a call writes when it is interrupted.
 /// The call fails if that write faults.
 fn interrupt_buffer(nr: u32) -> Option<(usize, usize)> {
-    match nr {
-        WAITID => Some((2, 28)),
-        bindings::__NR_nanosleep => Some((1, 16)),
-        bindings::__NR_clock_nanosleep => Some((3, 16)),
+    match operation(nr) {
+        Operation::WaitId => Some((2, 28)),
+        Operation::Sleep { left } => Some((left.into(), 16)),
         _ => None,
     }
 }
@@ -508,7 +497,7 @@ fn run_without_buffer(nr: u32, args: &Args) -> i64 {
     match cpu::call(nr, args) {
         result if is_restart(result) && only_kicked() => result,
         // `waitid()` writes the buffer whatever its result.
-        _ if nr == WAITID => FAULT,
+        _ if operation(nr) == Operation::WaitId => FAULT,
         RESTART_BLOCK => FAULT,
         result => result,
     }

@@ -160,7 +160,7 @@ fn show_calls(_: &(), to: &SeqFile) -> Result {
         ("leases", grants::count_nonblocking()),
         ("pins", grants::pins::count() as u64),
     ];
-    for (name, number) in [&as_home[..], &guest::names::counters()]
+    for (name, number) in [&as_home[..], &guest::local::counters()]
         .into_iter()
         .flatten()
     {

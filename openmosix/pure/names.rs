@@ -17,10 +17,7 @@
 //! See Documentation/openmosix/internals/names.rst.
 
 pub mod cache;
-pub mod descriptors;
-pub mod direct;
 pub mod lookup;
-mod nr;
 pub mod slots;
 pub mod walk;
 

@@ -5,32 +5,36 @@
 //! A *query* creates nothing, consumes nothing, and changes neither the layout nor the signal
 //! state, of which a guest has a copy. The only changes are those to [`SAVE_OPTIONS`].
 //!
-//! This module is pure. Its numbers are those of the x86-64 ABI.
+//! This allow-list is a security boundary, so it names each call. Its constants are those of the
+//! x86-64 ABI.
 
-use crate::wire::checkpoint::RemoteCall;
+use crate::{
+    syscall::nr,
+    wire::checkpoint::RemoteCall, //
+};
 
-const IOCTL: u32 = 16;
-const SHMCTL: u32 = 31;
-const GETITIMER: u32 = 36;
-const RECVFROM: u32 = 45;
-const GETSOCKNAME: u32 = 51;
-const GETPEERNAME: u32 = 52;
-const SETSOCKOPT: u32 = 54;
-const GETSOCKOPT: u32 = 55;
-const SEMOP: u32 = 65;
-const SEMCTL: u32 = 66;
-const MSGRCV: u32 = 70;
-const MSGCTL: u32 = 71;
-const FCNTL: u32 = 72;
-const GETPRIORITY: u32 = 140;
-const SCHED_GETSCHEDULER: u32 = 145;
-const PRCTL: u32 = 157;
-const SCHED_GETAFFINITY: u32 = 204;
-const TIMER_GETTIME: u32 = 224;
-const CLOCK_GETTIME: u32 = 228;
-const IOPRIO_GET: u32 = 252;
-const KCMP: u32 = 312;
-const MEMBARRIER: u32 = 324;
+const IOCTL: u32 = nr!(ioctl);
+const SHMCTL: u32 = nr!(shmctl);
+const GETITIMER: u32 = nr!(getitimer);
+const RECVFROM: u32 = nr!(recvfrom);
+const GETSOCKNAME: u32 = nr!(getsockname);
+const GETPEERNAME: u32 = nr!(getpeername);
+const SETSOCKOPT: u32 = nr!(setsockopt);
+const GETSOCKOPT: u32 = nr!(getsockopt);
+const SEMOP: u32 = nr!(semop);
+const SEMCTL: u32 = nr!(semctl);
+const MSGRCV: u32 = nr!(msgrcv);
+const MSGCTL: u32 = nr!(msgctl);
+const FCNTL: u32 = nr!(fcntl);
+const GETPRIORITY: u32 = nr!(getpriority);
+const SCHED_GETSCHEDULER: u32 = nr!(sched_getscheduler);
+const PRCTL: u32 = nr!(prctl);
+const SCHED_GETAFFINITY: u32 = nr!(sched_getaffinity);
+const TIMER_GETTIME: u32 = nr!(timer_gettime);
+const CLOCK_GETTIME: u32 = nr!(clock_gettime);
+const IOPRIO_GET: u32 = nr!(ioprio_get);
+const KCMP: u32 = nr!(kcmp);
+const MEMBARRIER: u32 = nr!(membarrier);
 
 const F_GET_SEALS: u32 = 1034;
 const MEMBARRIER_CMD_GET_REGISTRATIONS: u32 = 1 << 9;

@@ -27,6 +27,7 @@ pub mod filter;
 pub mod layout;
 pub mod marshal;
 pub mod memory;
+mod operation;
 pub mod param;
 pub mod partial;
 pub mod request;
@@ -45,23 +46,26 @@ pub use memory::{
     Memory,
     UserMemory, //
 };
+pub use operation::*;
 pub use request::Request;
 pub use table::{
     Entry,
     COUNT, //
 };
 
+use class::Class;
 use param::Param;
-use partial::{
-    RECVFROM,
-    RECVMSG, //
-};
 
 /// The six arguments of a system call, as the registers held them.
 pub type Args = [u64; 6];
 
-/// The number of `clone`.
-pub const CLONE: u64 = 56;
+/// Expands to the number of a call that openMosix itself makes. An unknown name fails the build.
+macro_rules! nr {
+    ($name:ident) => {
+        const { $crate::syscall::table::number(stringify!($name)) }
+    };
+}
+pub(crate) use nr;
 
 /// The most bytes of arguments that one request or reply carries.
 pub const MAX_DATA: usize = 1 << 20;
@@ -69,6 +73,19 @@ pub const MAX_DATA: usize = 1 << 20;
 /// The entry of a number; none outside the table.
 pub fn entry(nr: u64) -> Option<&'static Entry> {
     table::TABLE.get(usize::try_from(nr).ok()?)
+}
+
+/// Returns what a call does.
+pub fn operation(nr: u32) -> Operation {
+    entry(nr.into()).map_or(Operation::Other, |entry| entry.operation)
+}
+
+/// Returns the guest's own code for a call, if that does not depend on the arguments.
+pub fn special(nr: u32) -> Option<Special> {
+    match entry(nr.into())?.class {
+        Class::Always(Route::Special(special)) => Some(special),
+        _ => None,
+    }
 }
 
 /// Where this call runs.
@@ -83,7 +100,9 @@ pub fn is_forwarded(nr: u64, args: &Args) -> bool {
     match route(nr, args) {
         Route::Home | Route::Both => true,
         Route::Guest | Route::HomeFirst => false,
-        Route::Special(Special::Clone) => nr == CLONE,
+        Route::Special(Special::Clone) => {
+            operation(nr as u32) == Operation::Clone(CloneForm::Registers)
+        }
         Route::Special(special) => !matches!(
             special,
             Special::SigReturn | Special::SetTidAddress | Special::Clock | Special::Second
@@ -114,12 +133,8 @@ pub fn may_touch(nr: u64, args: &Args) -> bool {
 fn discards(nr: u32, args: &Args) -> bool {
     const MSG_TRUNC: u64 = 0x20;
 
-    let flags = match nr {
-        RECVFROM => param::register(args, 3),
-        RECVMSG => param::register(args, 2),
-        _ => 0,
-    };
-    flags & MSG_TRUNC != 0
+    matches!(operation(nr), Operation::Receive(data)
+        if param::register(args, data.flags_arg()) & MSG_TRUNC != 0)
 }
 
 /// The name of a call, for messages and traces.

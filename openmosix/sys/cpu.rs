@@ -4,6 +4,10 @@
 //!
 //! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
 
+use crate::syscall::{
+    self,
+    Operation, //
+};
 use kernel::{
     bindings,
     error::to_result,
@@ -43,8 +47,8 @@ pub(crate) fn is_interrupted(general: &[u8; GENERAL]) -> bool {
 /// on the node where the threads run.
 pub(crate) fn is_futex_call(nr: u32) -> bool {
     matches!(
-        nr,
-        bindings::__NR_futex | bindings::__NR_futex_wait | bindings::__NR_futex_waitv
+        syscall::operation(nr),
+        Operation::Futex | Operation::Futex2 { waits: true }
     )
 }
 

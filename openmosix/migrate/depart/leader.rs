@@ -67,7 +67,7 @@ pub(in crate::migrate) fn depart(
     match attempt(state, to, target, &mut timer) {
         Ok(deputy) => {
             if calls_home || (calls_if_alone && process.is_alone()) {
-                deputy.hold();
+                deputy.await_restart();
             }
             Some(deputy)
         }

@@ -59,7 +59,7 @@ pub(in crate::migrate) fn follow(state: &TaskState, regs: &mut Regs<'_>) -> Opti
         .inspect_err(|error| log::kill_current(fmt!("cannot create a deputy: {error:?}")))
         .ok()?;
     if calls_home {
-        deputy.hold();
+        deputy.await_restart();
     }
     sys::task::set_asleep(awaits_futex);
     threads.end_requeue(state.thread());

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     cluster,
-    names::direct::DataCall,
+    local::direct::DataCall,
     omfs::server::shares::with_shared,
     sys::mfs::{
         call::FileCall,
@@ -27,7 +27,7 @@ use crate::{
         files::option,
         id::NodeId,
         BULK, //
-    }, //
+    },
 };
 use kernel::{
     new_mutex,

@@ -14,11 +14,14 @@ use crate::{
         uaccess::User, //
     },
     syscall::{
+        self,
+        nr,
         Args,
-        Memory, //
+        Memory,
+        Operation,
+        TransferStart, //
     },
 };
-use kernel::bindings;
 
 /// `SOL_SOCKET`, `SO_RCVLOWAT`, `SO_RCVTIMEO`, `SO_SNDTIMEO`, `SO_PEEK_OFF`.
 const SOCKET: u64 = 1;
@@ -69,7 +72,7 @@ pub(super) fn min_read(fd: u64) -> u64 {
 /// Returns the number of bytes that can be read without blocking, or 0 if that is unknown.
 pub(super) fn ready(fd: u64) -> u64 {
     let ready = query(&[0; 4], |at| {
-        cpu::call(bindings::__NR_ioctl, &[fd, FIONREAD, at, 0, 0, 0])
+        cpu::call(nr!(ioctl), &[fd, FIONREAD, at, 0, 0, 0])
     });
     ready.map_or(0, count)
 }
@@ -96,14 +99,10 @@ impl FileTimeout {
     /// or if polling the file does not show when the call can proceed.
     pub(super) fn of(nr: u32, args: &Args) -> Option<Self> {
         let fd = args[0];
-        match nr {
-            bindings::__NR_connect => Self::of_socket(fd, SEND_TIME, OUTPUT, IN_PROGRESS),
-            bindings::__NR_accept
-            | bindings::__NR_accept4
-            | bindings::__NR_recvfrom
-            | bindings::__NR_recvmsg
-            | bindings::__NR_recvmmsg => Self::of_input(fd),
-            bindings::__NR_read | bindings::__NR_readv | bindings::__NR_preadv2 => {
+        match syscall::operation(nr) {
+            Operation::Connect => Self::of_socket(fd, SEND_TIME, OUTPUT, IN_PROGRESS),
+            Operation::Accept | Operation::Receive(_) => Self::of_input(fd),
+            Operation::Transfer(it) if !it.is_write && it.start != TransferStart::Offset => {
                 Self::of_input(fd).or_else(|| Self::of_terminal(fd))
             }
             _ => None,
@@ -164,7 +163,7 @@ impl FileTimeout {
         let mut result = None;
         let _ = query(&room, |at| {
             let args = [at, 1, at + 8, 0, 0, 0];
-            *result.insert(cpu::call(bindings::__NR_ppoll, &args))
+            *result.insert(cpu::call(nr!(ppoll), &args))
         });
         result
     }
@@ -187,7 +186,7 @@ fn option<const N: usize>(fd: u64, name: u64) -> Option<[u8; N]> {
     *room.last_chunk_mut()? = len.to_le_bytes();
     query(&room, |at| {
         let args = [fd, SOCKET, name, at, at + u64::from(len), 0];
-        cpu::call(bindings::__NR_getsockopt, &args)
+        cpu::call(nr!(getsockopt), &args)
     })
 }
 
@@ -200,7 +199,7 @@ fn minimum(fd: u64) -> Option<u64> {
 /// Returns `VMIN` and `VTIME` of a terminal in noncanonical mode.
 fn minimum_and_time(fd: u64) -> Option<(u64, u64)> {
     let termios = query(&[0; TERMIOS], |at| {
-        cpu::call(bindings::__NR_ioctl, &[fd, TCGETS, at, 0, 0, 0])
+        cpu::call(nr!(ioctl), &[fd, TCGETS, at, 0, 0, 0])
     })?;
     let flags = termios.get(LOCAL_FLAGS..)?.first_chunk()?;
     let raw = u32::from_le_bytes(*flags) & CANONICAL == 0;

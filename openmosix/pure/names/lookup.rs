@@ -5,10 +5,14 @@
 use super::walk::WalkEnd;
 use crate::{
     syscall::{
+        self,
         request::{
             COUNT_LEN,
             LEN_LEN, //
         },
+        Operation,
+        PathCall,
+        PathQuery,
         Request, //
     },
     wire::call::LookupScope, //
@@ -42,7 +46,7 @@ pub enum LookupKind {
     Access,
     /// The target of a symbolic link.
     Target,
-    /// An `open()` for reading, whose answer is a [local descriptor](super::descriptors).
+    /// An `open()` for reading, whose answer is a [cached descriptor](crate::local::cached).
     OpenRead,
     /// Any other `open()`, which is cached only if the file does not exist.
     Open,
@@ -117,22 +121,12 @@ pub struct PathLookup<'a> {
 impl<'a> PathLookup<'a> {
     /// Recognises a lookup.
     pub fn parse(request: &Request<'a>) -> Option<Self> {
-        const OPEN: u32 = 2;
-        const STAT: u32 = 4;
-        const LSTAT: u32 = 6;
-        const ACCESS: u32 = 21;
-        const GETCWD: u32 = 79;
-        const READLINK: u32 = 89;
-        const OPENAT: u32 = 257;
-        const NEWFSTATAT: u32 = 262;
-        const READLINKAT: u32 = 267;
-        const FACCESSAT: u32 = 269;
-        const STATX: u32 = 332;
-        const FACCESSAT2: u32 = 439;
-
         let nr = u32::try_from(request.nr()).ok()?;
         let [first, second, third, fourth, fifth, _] = *request.args();
-        if nr == GETCWD {
+        let Operation::Lookup(PathCall { has_dir, query }) = syscall::operation(nr) else {
+            return None;
+        };
+        if query == PathQuery::WorkingDirectory {
             let size = u32::try_from(second).ok().filter(|_| first != 0)?;
             return Some(Self {
                 path: b".",
@@ -142,22 +136,22 @@ impl<'a> PathLookup<'a> {
             });
         }
         // The arguments after the path. All that are not pointers have 32 bits.
-        let (dir, path_arg, rest) = match nr {
-            OPEN | STAT | LSTAT | ACCESS | READLINK => (AT_FDCWD, 0, [second, third, 0]),
-            _ => (first as u32, 1, [third, fourth, fifth]),
+        let (dir, path_arg, rest) = match has_dir {
+            true => (first as u32, 1, [third, fourth, fifth]),
+            false => (AT_FDCWD, 0, [second, third, 0]),
         };
         let [a, b, _] = rest.map(|arg| arg as u32);
-        let (kind, output, flags, extra) = match nr {
-            OPEN | OPENAT if a & !READ_FLAGS == 0 => (LookupKind::OpenRead, None, a, 0),
-            OPEN | OPENAT if a & (O_CREAT | O_TMPFILE) == 0 => (LookupKind::Open, None, a, 0),
-            STAT => (LookupKind::STAT, rest.first(), 0, 0),
-            LSTAT => (LookupKind::STAT, rest.first(), AT_SYMLINK_NOFOLLOW, 0),
-            NEWFSTATAT => (LookupKind::STAT, rest.first(), b, 0),
-            STATX => (LookupKind::Attributes(48), rest.last(), a, b),
+        let (kind, output, flags, extra) = match query {
+            PathQuery::Open if a & !READ_FLAGS == 0 => (LookupKind::OpenRead, None, a, 0),
+            PathQuery::Open if a & (O_CREAT | O_TMPFILE) == 0 => (LookupKind::Open, None, a, 0),
+            PathQuery::Stat => (LookupKind::STAT, rest.first(), 0, 0),
+            PathQuery::StatLink => (LookupKind::STAT, rest.first(), AT_SYMLINK_NOFOLLOW, 0),
+            PathQuery::StatWithFlags => (LookupKind::STAT, rest.first(), b, 0),
+            PathQuery::Statx => (LookupKind::Attributes(48), rest.last(), a, b),
             // Write access also depends on whether the file system has become read-only.
-            ACCESS | FACCESSAT if a & W_OK == 0 => (LookupKind::Access, None, 0, a),
-            FACCESSAT2 if a & W_OK == 0 => (LookupKind::Access, None, b, a),
-            READLINK | READLINKAT if b as i32 > 0 => {
+            PathQuery::Access if a & W_OK == 0 => (LookupKind::Access, None, 0, a),
+            PathQuery::AccessWithFlags if a & W_OK == 0 => (LookupKind::Access, None, b, a),
+            PathQuery::Target if b as i32 > 0 => {
                 (LookupKind::Target, rest.first(), AT_SYMLINK_NOFOLLOW, b)
             }
             _ => return None,

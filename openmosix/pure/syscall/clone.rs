@@ -5,16 +5,14 @@
 //! At home are ids, parents, files and signals; where the program runs are its memory and its registers.
 
 use super::{
+    operation,
     param::register,
     request::long_at,
     Args,
-    Memory, //
+    CloneForm,
+    Memory,
+    Operation, //
 };
-
-const CLONE: u32 = super::CLONE as u32;
-const FORK: u32 = 57;
-const VFORK: u32 = 58;
-const CLONE3: u32 = 435;
 
 /// Flags of `clone()`.
 mod flag {
@@ -63,8 +61,8 @@ pub struct CloneArgs {
 impl CloneArgs {
     /// The one that a call asks for; none if it cannot be read, or has to be made by a process that is at home.
     pub fn read<M: Memory>(nr: u32, args: &Args, memory: &M) -> Option<Self> {
-        match nr {
-            CLONE3 => Self::read_struct(args, memory)?.if_supported(),
+        match operation(nr) {
+            Operation::Clone(CloneForm::Struct) => Self::read_struct(args, memory)?.if_supported(),
             _ => Self::from_registers(nr, args),
         }
     }
@@ -78,8 +76,8 @@ impl CloneArgs {
             places,
             descriptor: 0,
         };
-        let birth = match nr {
-            CLONE => {
+        let birth = match operation(nr) {
+            Operation::Clone(CloneForm::Registers) => {
                 let [flags, stack, parent, child, own, _] = *args;
                 Self {
                     // It has no place of its own in this call.
@@ -87,8 +85,8 @@ impl CloneArgs {
                     ..new(flags & u64::from(u32::MAX), [stack, parent, child, own])
                 }
             }
-            FORK => new(CHILD, [0; 4]),
-            VFORK => new(CHILD | flag::VM | flag::VFORK, [0; 4]),
+            Operation::Clone(CloneForm::Fork) => new(CHILD, [0; 4]),
+            Operation::Clone(CloneForm::Vfork) => new(CHILD | flag::VM | flag::VFORK, [0; 4]),
             _ => return None,
         };
         birth.if_supported()

@@ -8,36 +8,24 @@
 
 use super::{
     clone::CloneArgs,
+    nr,
+    operation,
     route::{
         REALTIME_COARSE,
         SECOND, //
     },
+    special,
+    table::TABLE,
     Args,
+    ClockRead,
+    CloneForm,
+    Entry,
+    Operation,
+    Replayed,
+    Special,
     COUNT, //
 };
 use crate::wire::seccomp::CALL_WORDS;
-
-const READ: u32 = 0;
-const WRITE: u32 = 1;
-const CLOSE: u32 = 3;
-const LSEEK: u32 = 8;
-const MMAP: u32 = 9;
-const MPROTECT: u32 = 10;
-const MUNMAP: u32 = 11;
-const BRK: u32 = 12;
-const PREAD64: u32 = 17;
-const PWRITE64: u32 = 18;
-const MREMAP: u32 = 25;
-const MSYNC: u32 = 26;
-const CLONE: u32 = super::CLONE as u32;
-const FORK: u32 = 57;
-const VFORK: u32 = 58;
-const GETTIMEOFDAY: u32 = 96;
-const GETTID: u32 = 186;
-const CLOCK_GETTIME: u32 = 228;
-const CLOCK_GETRES: u32 = 229;
-const OPENAT: u32 = 257;
-const CLONE3: u32 = 435;
 
 const MS_ASYNC: u64 = 1;
 const MAP_POPULATE: u64 = 0x8000;
@@ -63,16 +51,31 @@ impl CallSet {
         }
     }
 
-    fn contains_all(&self, calls: &[u32]) -> bool {
-        calls.iter().all(|nr| self.contains(*nr))
+    /// Returns the calls that are replayed for `part` of a permit.
+    #[allow(clippy::indexing_slicing, reason = "only the compiler runs this")]
+    const fn replayed_for(part: Replayed) -> Self {
+        let (mut words, mut nr) = ([0; CALL_WORDS], 0);
+        while nr < COUNT {
+            if matches!(TABLE[nr].replayed_for, Some(it) if it as u8 == part as u8) {
+                words[nr / 64] |= 1 << (nr % 64);
+            }
+            nr += 1;
+        }
+        Self(words)
+    }
+
+    fn contains_all(&self, other: &Self) -> bool {
+        let mut words = self.0.iter().zip(other.0);
+        words.all(|(own, other)| other & !own == 0)
     }
 
     /// Returns the always allowed calls that a guest may make without a query. A call that is
     /// forwarded as `clone()` needs a query unless `clone()` itself is always allowed.
     pub fn without_query(mut self) -> Self {
-        if !self.contains(CLONE) {
-            for nr in [FORK, VFORK, CLONE3] {
-                self.remove(nr);
+        if !self.contains(nr!(clone)) {
+            let is_clone = |entry: &&Entry| matches!(entry.operation, Operation::Clone(_));
+            for entry in TABLE.iter().filter(is_clone) {
+                self.remove(entry.nr.into());
             }
         }
         self
@@ -81,12 +84,12 @@ impl CallSet {
     /// Returns whether the set covers the file access that a journal, a local descriptor or a direct
     /// descriptor gives to a guest.
     pub fn covers_files(&self) -> bool {
-        self.contains_all(&[OPENAT, READ, PREAD64, WRITE, PWRITE64, LSEEK, CLOSE])
+        self.contains_all(&const { Self::replayed_for(Replayed::Files) })
     }
 
     /// Returns whether the set covers the layout changes of a journal.
     pub fn covers_layout(&self) -> bool {
-        self.contains_all(&[MMAP, MUNMAP, MPROTECT, BRK])
+        self.contains_all(&const { Self::replayed_for(Replayed::Layout) })
     }
 }
 
@@ -98,9 +101,9 @@ pub fn is_vdso_clock(nr: u32, args: &Args) -> bool {
     const CLOCKS: [u32; 8] = [0, 1, 4, REALTIME_COARSE as u32, 6, 7, 11, SECOND];
 
     let [clock, ..] = *args;
-    match nr {
-        GETTIMEOFDAY => true,
-        CLOCK_GETTIME | CLOCK_GETRES => CLOCKS.contains(&(clock as u32)),
+    match operation(nr) {
+        Operation::Clock(ClockRead::TimeOfDay) => true,
+        Operation::Clock(_) => CLOCKS.contains(&(clock as u32)),
         _ => false,
     }
 }
@@ -109,24 +112,24 @@ pub fn is_vdso_clock(nr: u32, args: &Args) -> bool {
 /// or the thread id, or keeps the two halves of the address space consistent.
 pub fn is_auxiliary(nr: u32, args: &Args) -> bool {
     let [_, _, flags, ..] = *args;
-    match nr {
-        GETTID | MUNMAP | BRK => true,
-        MSYNC => flags == MS_ASYNC,
-        _ => is_vdso_clock(nr, args),
+    match special(nr) {
+        Some(Special::Munmap | Special::Brk) => true,
+        Some(Special::Msync) => flags == MS_ASYNC,
+        _ => operation(nr) == Operation::ThreadId || is_vdso_clock(nr, args),
     }
 }
 
 /// Returns whether a guest forwards `call` to implement the program's call `allowed`.
 pub fn implements(allowed: (u32, &Args), call: (u32, &Args)) -> bool {
     let ((allowed_nr, allowed_args), (nr, args)) = (allowed, call);
-    match (allowed_nr, nr) {
-        (MMAP, MMAP) => {
+    match (operation(allowed_nr), operation(nr)) {
+        (Operation::Map, Operation::Map) => {
             let [addr, len, prot, flags, fd, offset] = *allowed_args;
             *args == [addr, len, prot, flags & !MAP_POPULATE, fd, offset]
         }
         // A filter cannot read the flags of `clone3()`.
-        (CLONE3, CLONE) => true,
-        (CLONE | FORK | VFORK, CLONE) => {
+        (Operation::Clone(CloneForm::Struct), Operation::Clone(CloneForm::Registers)) => true,
+        (Operation::Clone(_), Operation::Clone(CloneForm::Registers)) => {
             CloneArgs::from_registers(allowed_nr, allowed_args).map(CloneArgs::at_home)
                 == Some(*args)
         }
@@ -140,7 +143,7 @@ pub fn undo_of(nr: u32, args: &Args, result: i64) -> Option<Args> {
     const MOVE: u64 = MREMAP_MAYMOVE | MREMAP_FIXED;
 
     let [old, old_len, new_len, flags, ..] = *args;
-    if nr != MREMAP || old_len == 0 || flags & !MOVE != 0 {
+    if special(nr) != Some(Special::Mremap) || old_len == 0 || flags & !MOVE != 0 {
         return None;
     }
     Some(match u64::try_from(result).ok()? {

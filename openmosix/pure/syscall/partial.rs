@@ -9,34 +9,20 @@
 
 use super::{
     memory::Memory,
+    nr,
+    operation,
     param::register,
     segments::MAX_IOV,
-    Args, //
+    Args,
+    Operation,
+    ReadWrite,
+    SocketData::{
+        self,
+        *, //
+    },
+    TimeUnit,
+    TransferStart, //
 };
-
-const READ: u32 = 0;
-const WRITE: u32 = 1;
-const READV: u32 = 19;
-const WRITEV: u32 = 20;
-const SELECT: u32 = 23;
-const SENDFILE: u32 = 40;
-const SENDTO: u32 = 44;
-pub(super) const RECVFROM: u32 = 45;
-const SENDMSG: u32 = 46;
-pub(super) const RECVMSG: u32 = 47;
-const RT_SIGTIMEDWAIT: u32 = 128;
-const SEMTIMEDOP: u32 = 220;
-const FUTEX: u32 = 202;
-const EPOLL_WAIT: u32 = 232;
-const PSELECT6: u32 = 270;
-const PPOLL: u32 = 271;
-const SPLICE: u32 = 275;
-const EPOLL_PWAIT: u32 = 281;
-const RECVMMSG: u32 = 299;
-const SENDMMSG: u32 = 307;
-const PREADV2: u32 = 327;
-const PWRITEV2: u32 = 328;
-const EPOLL_PWAIT2: u32 = 441;
 
 /// `MSG_NOSIGNAL`.
 const NO_SIGNAL: u64 = 0x4000;
@@ -108,9 +94,13 @@ fn waits_for_least(flags: u64) -> bool {
     flags & u64::from(u32::MAX) & !RECEIVE_FLAGS == 0
 }
 
-/// Does `preadv2()`, or `pwritev2()`, go on where the file is, and wait for that?
-fn waits_in_place(args: &Args) -> bool {
-    args[3] == u64::MAX && args[5] & READ_NO_WAIT == 0
+/// Returns whether a read or a write uses the file position, and may block.
+fn waits_in_place(transfer: ReadWrite, args: &Args) -> bool {
+    match transfer.start {
+        TransferStart::Position => true,
+        TransferStart::Offset => false,
+        TransferStart::Either => args[3] == u64::MAX && args[5] & READ_NO_WAIT == 0,
+    }
 }
 
 /// Does a call wait for a futex for so long? Others wait until then, or for ever.
@@ -118,49 +108,45 @@ pub fn waits_for_futex(nr: u32, args: &Args) -> bool {
     /// `FUTEX_PRIVATE_FLAG`; and `FUTEX_WAIT`, which is 0.
     const PRIVATE: u32 = 128;
 
-    nr == FUTEX && register(args, 1) as u32 & !PRIVATE == 0 && args[3] != 0
+    operation(nr) == Operation::Futex && register(args, 1) as u32 & !PRIVATE == 0 && args[3] != 0
 }
 
 /// How the progress of this call is counted, if it can be continued at all.
 pub fn progress(nr: u32, args: &Args) -> Option<Progress> {
-    match nr {
-        WRITE | WRITEV | SENDTO | SENDMSG => Some(Progress::Written),
-        PWRITEV2 if waits_in_place(args) => Some(Progress::Written),
-        READ | READV => Some(Progress::Received),
-        PREADV2 if waits_in_place(args) => Some(Progress::Received),
+    let flags = |data: SocketData| register(args, data.flags_arg());
+    Some(match operation(nr) {
+        Operation::Transfer(it) if !waits_in_place(it, args) => return None,
+        Operation::Transfer(it) if it.is_write => Progress::Written,
+        Operation::Transfer(_) => Progress::Received,
         // To a stream or a terminal; to a pipe they return what went at once.
-        SENDFILE | SPLICE => Some(Progress::Streamed),
-        RECVFROM if looks_at_all(args[3]) => Some(Progress::Peeked),
-        RECVFROM if waits_for_all(args[3]) => Some(Progress::Streamed),
-        RECVMSG if waits_for_all(args[2]) => Some(Progress::Streamed),
-        RECVFROM if waits_for_least(args[3]) => Some(Progress::Received),
-        RECVMSG if waits_for_least(args[2]) => Some(Progress::Received),
-        RECVMMSG if args[3] & NO_WAIT == 0 => Some(Progress::Messages),
-        SENDMMSG if args[3] & DONT_WAIT == 0 => Some(Progress::Messages),
-        // These keep their time themselves where they can write to their timeout. They are interrupted as the
-        // others are where not.
-        SELECT | PSELECT6 | PPOLL => Some(Progress::Time),
-        RT_SIGTIMEDWAIT | SEMTIMEDOP | EPOLL_WAIT | EPOLL_PWAIT | EPOLL_PWAIT2 => {
-            Some(Progress::Time)
-        }
-        _ if waits_for_futex(nr, args) => Some(Progress::Time),
-        _ => None,
-    }
+        Operation::Splice { .. } => Progress::Streamed,
+        Operation::Send(Messages) if flags(Messages) & DONT_WAIT == 0 => Progress::Messages,
+        Operation::Receive(Messages) if flags(Messages) & NO_WAIT == 0 => Progress::Messages,
+        Operation::Send(Messages) | Operation::Receive(Messages) => return None,
+        Operation::Send(_) => Progress::Written,
+        Operation::Receive(Buffer) if looks_at_all(flags(Buffer)) => Progress::Peeked,
+        Operation::Receive(data) if waits_for_all(flags(data)) => Progress::Streamed,
+        Operation::Receive(data) if waits_for_least(flags(data)) => Progress::Received,
+        // `select()` and `ppoll()` keep their time themselves where they can write to their timeout.
+        // They are interrupted as the others are where not.
+        Operation::Wait { .. } => Progress::Time,
+        Operation::Futex if waits_for_futex(nr, args) => Progress::Time,
+        _ => return None,
+    })
 }
 
 /// How many bytes, or messages, a part was asked for.
 pub fn wanted(part: u32, args: &Args) -> u64 {
-    match part {
-        SENDFILE => args[3],
-        SPLICE => args[4],
+    match operation(part) {
+        Operation::Splice { count, .. } => register(args, count),
         _ => args[2],
     }
 }
 
 /// The file that the bytes of a call go to, or come from.
 pub fn stream(nr: u32, args: &Args) -> u64 {
-    match nr {
-        SPLICE => args[2],
+    match operation(nr) {
+        Operation::Splice { to, .. } => register(args, to),
         _ => args[0],
     }
 }
@@ -168,8 +154,8 @@ pub fn stream(nr: u32, args: &Args) -> u64 {
 /// Which error, if any, does a call that has done a part leave to the next one to tell, when a failure with this result
 /// ends it? A receive of messages leaves all, a stream that which has ended its connection; who splices forgets it.
 pub fn left_error(counted: Progress, nr: u32, result: i64) -> Option<i32> {
-    let left = match (counted, nr) {
-        (_, SENDFILE | SPLICE | SENDMMSG) => false,
+    let left = match (counted, operation(nr)) {
+        (_, Operation::Splice { .. } | Operation::Send(Messages)) => false,
         (Progress::Messages, _) => result < 0 && result != AGAIN,
         _ => CONNECTION_ENDS.contains(&result),
     };
@@ -186,19 +172,23 @@ pub fn shorten(
     memory: &mut impl Memory,
 ) -> Option<Args> {
     let mut next = *args;
-    let (argument, unit) = match nr {
-        EPOLL_WAIT | EPOLL_PWAIT => {
-            let timeout = u64::try_from(register(args, 3) as u32 as i32).ok()?;
+    let (arg, unit) = match operation(nr) {
+        Operation::Wait { arg, unit } => (arg, unit),
+        Operation::Futex => (3, TimeUnit::Timespec),
+        _ => return None,
+    };
+    let argument = next.get_mut(usize::from(arg))?;
+    let unit = match unit {
+        TimeUnit::Milliseconds => {
+            let timeout = u64::try_from(*argument as u32 as i32).ok()?;
             let left = (timeout * NANOSECONDS_PER_MS).saturating_sub(waited);
-            next[3] = left.div_ceil(NANOSECONDS_PER_MS);
+            *argument = left.div_ceil(NANOSECONDS_PER_MS);
             return Some(next);
         }
-        SELECT => (4, NANOSECONDS_PER_US),
-        PSELECT6 => (4, 1),
-        PPOLL | RT_SIGTIMEDWAIT => (2, 1),
-        _ => (3, 1),
+        TimeUnit::Timeval => NANOSECONDS_PER_US,
+        TimeUnit::Timespec => 1,
     };
-    let addr = core::mem::replace(next.get_mut(argument)?, place);
+    let addr = core::mem::replace(argument, place);
     if addr == 0 {
         return None;
     }
@@ -221,82 +211,98 @@ pub fn shorten(
 /// The rest of a call with several buffers is one call for each of them.
 pub fn rest(nr: u32, args: &Args, done: u64, memory: &impl Memory) -> Option<(u32, Args)> {
     let mut next = *args;
-    match nr {
-        WRITE => {
-            (next[1], next[2]) = behind(args[1], args[2], done)?;
-            Some((WRITE, next))
-        }
-        SENDTO if args[3] & !PLAIN_FLAGS == 0 => {
-            (next[1], next[2]) = behind(args[1], args[2], done)?;
-            Some((SENDTO, next))
-        }
-        READ => {
-            (next[1], next[2]) = behind(args[1], args[2], done)?;
-            Some((READ, next))
-        }
-        // To a pipe nothing else writes without `SIGPIPE`, so that this fails there, and the part is returned.
-        PWRITEV2 if args[5] & WRITE_NO_SIGNAL != 0 => {
-            let (addr, len) = buffer_at(args[1], args[2], done, memory)?;
-            Some((SENDTO, [args[0], addr, len, NO_SIGNAL, 0, 0]))
-        }
-        WRITEV | PWRITEV2 => {
-            let (addr, len) = buffer_at(args[1], args[2], done, memory)?;
-            Some((WRITE, [args[0], addr, len, 0, 0, 0]))
-        }
-        READV | PREADV2 => {
-            let (addr, len) = buffer_at(args[1], args[2], done, memory)?;
-            Some((READ, [args[0], addr, len, 0, 0, 0]))
-        }
-        SENDMSG if args[2] & !PLAIN_FLAGS == 0 => {
-            // Control messages were sent with the first of the bytes.
-            let array = long_at(memory, args[1].checked_add(16)?)?;
-            let count = long_at(memory, args[1].checked_add(24)?)?;
-            let (addr, len) = buffer_at(array, count, done, memory)?;
-            Some((SENDTO, [args[0], addr, len, args[2], 0, 0]))
-        }
+    match operation(nr) {
+        Operation::Transfer(it) if it.start == TransferStart::Offset => return None,
+        Operation::Transfer(it) if it.is_vector => return rest_of_vector(it, args, done, memory),
+        Operation::Transfer(_) => (next[1], next[2]) = behind(args[1], args[2], done)?,
+        Operation::Send(data) => return rest_to_send(nr, data, args, done, memory),
+        Operation::Receive(data) => return rest_to_receive(nr, data, args, done, memory),
         // The file's own offset, or that in memory, is behind the part.
-        SENDFILE => {
-            next[3] = args[3].checked_sub(done).filter(|left| *left > 0)?;
-            Some((SENDFILE, next))
+        Operation::Splice { count, flags, .. } => {
+            let count = next.get_mut(usize::from(count))?;
+            *count = count.checked_sub(done).filter(|left| *left > 0)?;
+            if let Some(flags) = flags {
+                // It ends when the pipe is empty, if it has taken something.
+                *next.get_mut(usize::from(flags))? |= SPLICE_NO_WAIT;
+            }
         }
-        // It ends when the pipe is empty, if it has taken something.
-        SPLICE => {
-            next[4] = args[4].checked_sub(done).filter(|left| *left > 0)?;
-            next[5] |= SPLICE_NO_WAIT;
-            Some((SPLICE, next))
+        _ => return None,
+    }
+    Some((nr, next))
+}
+
+fn rest_of_vector(
+    transfer: ReadWrite,
+    args: &Args,
+    done: u64,
+    memory: &impl Memory,
+) -> Option<(u32, Args)> {
+    let (addr, len) = buffer_at(args[1], args[2], done, memory)?;
+    let is_silent = transfer.start == TransferStart::Either && args[5] & WRITE_NO_SIGNAL != 0;
+    let (part, flags) = match transfer.is_write {
+        // To a pipe nothing else writes without `SIGPIPE`, so that this fails there, and the part is returned.
+        true if is_silent => (nr!(sendto), NO_SIGNAL),
+        true => (nr!(write), 0),
+        false => (nr!(read), 0),
+    };
+    Some((part, [args[0], addr, len, flags, 0, 0]))
+}
+
+fn rest_to_send(
+    nr: u32,
+    data: SocketData,
+    args: &Args,
+    done: u64,
+    memory: &impl Memory,
+) -> Option<(u32, Args)> {
+    let (mut next, flags) = (*args, register(args, data.flags_arg()));
+    match data {
+        Buffer if flags & !PLAIN_FLAGS == 0 => {
+            (next[1], next[2]) = behind(args[1], args[2], done)?;
+            Some((nr, next))
         }
-        RECVFROM if looks_at_all(args[3]) => {
-            behind(args[1], args[2], done)?;
-            Some((RECVFROM, next))
+        // Control messages were sent with the first of the bytes.
+        Message if flags & !PLAIN_FLAGS == 0 => {
+            let (addr, len) = message_at(args[1], done, memory)?;
+            Some((nr!(sendto), [args[0], addr, len, flags, 0, 0]))
         }
-        RECVFROM if waits_for_least(args[3] & !WAIT_ALL) => {
-            let (addr, len) = behind(args[1], args[2], done)?;
-            Some((RECVFROM, [args[0], addr, len, args[3], 0, 0]))
+        Messages if flags & DONT_WAIT == 0 => {
+            let count = u64::from(args[2] as u32).min(MOST_SENT);
+            (next[1], next[2]) = messages_behind(args[1], count, done)?;
+            // One that was sent in part counts, and is the last.
+            is_whole(args[1], done, memory)?.then_some((nr, next))
         }
-        RECVMSG if waits_for_least(args[2] & !WAIT_ALL) => {
+        _ => None,
+    }
+}
+
+fn rest_to_receive(
+    nr: u32,
+    data: SocketData,
+    args: &Args,
+    done: u64,
+    memory: &impl Memory,
+) -> Option<(u32, Args)> {
+    let (mut next, flags) = (*args, register(args, data.flags_arg()));
+    let (addr, len) = match data {
+        Buffer if looks_at_all(flags) => return behind(args[1], args[2], done).map(|_| (nr, next)),
+        Buffer if waits_for_least(flags & !WAIT_ALL) => behind(args[1], args[2], done)?,
+        Message if waits_for_least(flags & !WAIT_ALL) => {
             // Data that comes beside the bytes marks their end. Later data would be lost: how much room there was for
             // it is not known any more.
             if long_at(memory, args[1].checked_add(32)?)? != 0 {
                 return None;
             }
-            let array = long_at(memory, args[1].checked_add(16)?)?;
-            let count = long_at(memory, args[1].checked_add(24)?)?;
-            let (addr, len) = buffer_at(array, count, done, memory)?;
-            Some((RECVFROM, [args[0], addr, len, args[2], 0, 0]))
+            message_at(args[1], done, memory)?
         }
         // It looks at its time only when a message has come, and would wait for one more.
-        RECVMMSG if args[3] & NO_WAIT == 0 && !is_over(args[4], memory) => {
+        Messages if flags & NO_WAIT == 0 && !is_over(args[4], memory) => {
             (next[1], next[2]) = messages_behind(args[1], u64::from(args[2] as u32), done)?;
-            Some((RECVMMSG, next))
+            return Some((nr, next));
         }
-        SENDMMSG if args[3] & DONT_WAIT == 0 => {
-            let count = u64::from(args[2] as u32).min(MOST_SENT);
-            (next[1], next[2]) = messages_behind(args[1], count, done)?;
-            // One that was sent in part counts, and is the last.
-            is_whole(args[1], done, memory)?.then_some((SENDMMSG, next))
-        }
-        _ => None,
-    }
+        _ => return None,
+    };
+    Some((nr!(recvfrom), [args[0], addr, len, flags, 0, 0]))
 }
 
 /// As [`rest`], of a call that has received `done` bytes of a file which waits for `least`: what is missing of
@@ -322,9 +328,9 @@ pub fn rest_of_least(
 /// is closed.
 pub fn to_stream((part, args): (u32, Args)) -> (u32, Args) {
     let [fd, addr, len, flags, ..] = args;
-    match part {
-        WRITE => (SENDTO, [fd, addr, len, NO_SIGNAL, 0, 0]),
-        SENDTO => (SENDTO, [fd, addr, len, flags | NO_SIGNAL, 0, 0]),
+    match operation(part) {
+        Operation::Transfer(ReadWrite::WRITE) => (nr!(sendto), [fd, addr, len, NO_SIGNAL, 0, 0]),
+        Operation::Send(Buffer) => (part, [fd, addr, len, flags | NO_SIGNAL, 0, 0]),
         _ => (part, args),
     }
 }
@@ -354,6 +360,13 @@ fn is_whole(array: u64, done: u64, memory: &impl Memory) -> Option<bool> {
     let count = long_at(memory, last.checked_add(24)?)?;
     let sent = long_at(memory, last.checked_add(LENGTH)?)? as u32;
     Some(buffer_at(buffers, count, u64::from(sent), memory).is_none())
+}
+
+/// Like [`buffer_at`], for the buffers of the `struct msghdr` at `header`.
+fn message_at(header: u64, done: u64, memory: &impl Memory) -> Option<(u64, u64)> {
+    let array = long_at(memory, header.checked_add(16)?)?;
+    let count = long_at(memory, header.checked_add(24)?)?;
+    buffer_at(array, count, done, memory)
 }
 
 /// Returns the part from byte `done` on of the buffer that holds it, in an array of `struct iovec`.

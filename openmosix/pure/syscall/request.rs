@@ -22,6 +22,7 @@
 
 use super::{
     describe,
+    entry,
     memory::BadAddress,
     param::{
         Direction,
@@ -221,23 +222,10 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Whether a successful call sets byte `at` of an in/out argument, even to its old value. These are
-/// the calls that block with a structure of which other threads may use the remaining fields.
+/// Whether a successful call sets byte `at` of an in/out argument, even to its old value.
 fn is_output(nr: u64, arg: u8, at: usize) -> bool {
-    const POLL: u64 = 7;
-    const RECVMSG: u64 = 47;
-    const WAITID: u64 = 247;
-    const PPOLL: u64 = 271;
-
-    match (nr, arg) {
-        // `revents`.
-        (POLL | PPOLL, 0) => at % 8 >= 6,
-        // `msg_controllen` and `msg_flags`.
-        (RECVMSG, 1) => (40..52).contains(&at),
-        // All but the padding after `si_code`.
-        (WAITID, 2) => !(12..16).contains(&at),
-        _ => false,
-    }
+    let sets = entry(nr).and_then(|entry| entry.sets);
+    sets.is_some_and(|(output, fields)| output == arg && fields.contains(at))
 }
 
 /// Writes those runs of `bytes` to the buffer at `addr` whose offsets are `wanted`.

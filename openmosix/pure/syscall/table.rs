@@ -4,6 +4,8 @@
 //!
 //! The entries are written down by family, in the files below. [`TABLE`] is assembled from them when
 //! the kernel is compiled: a number that is missing, written twice or out of range fails the build.
+//!
+//! No other file tells calls apart by their numbers, except the allow-lists of checkpoints.
 
 mod admin;
 mod file;
@@ -24,7 +26,25 @@ use super::{
     command::Commands,
     param::Param,
     route::Choice,
-    Args, //
+    Args, ClockRead, CloneForm,
+    Operation::{
+        self,
+        *, //
+    },
+    OutputFields, PathCall, PathQuery, ReadWrite,
+    Replayed::{
+        self,
+        *, //
+    },
+    SocketData, SyncScope,
+    TimeUnit::{
+        self,
+        *, //
+    },
+    TransferStart::{
+        Either,
+        Offset, //
+    },
 };
 
 /// The number of system calls of Linux 7.3 on x86-64 (`__NR_syscalls`).
@@ -33,7 +53,7 @@ pub const COUNT: usize = 473;
 /// The numbers that 7.3 does not use.
 const HOLES: core::ops::RangeInclusive<usize> = 337..=423;
 
-/// The properties of one number.
+/// Everything that openMosix knows about one system call.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry {
     /// The number.
@@ -44,6 +64,40 @@ pub struct Entry {
     pub class: Class,
     /// Its arguments.
     pub shape: Shape,
+    /// Its operation.
+    pub operation: Operation,
+    /// The descriptors whose files it holds while it blocks. If another thread closes one of them,
+    /// the call cannot be restarted by its number.
+    pub blocks_on: ArgSet,
+    /// The descriptors whose contents or size it reads or changes.
+    pub accesses: ArgSet,
+    /// An in/out argument, and the fields of it that the call sets.
+    pub sets: Option<(u8, OutputFields)>,
+    /// The call waits on a System V semaphore set or message queue. Removing that object ends a
+    /// wait with `EIDRM`, whereas a call that starts later fails with `EINVAL`.
+    pub is_queued: bool,
+    /// The part of a permit that requires the seccomp filters to allow the call.
+    pub replayed_for: Option<Replayed>,
+}
+
+/// A set of arguments, with one bit for each.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ArgSet(pub u8);
+
+impl ArgSet {
+    const fn of(mut args: &[u8]) -> Self {
+        let mut bits = 0;
+        while let [arg, rest @ ..] = args {
+            (bits, args) = (bits | 1 << *arg, rest);
+        }
+        Self(bits)
+    }
+
+    /// Returns the values of these arguments.
+    pub fn values(self, args: &Args) -> impl Iterator<Item = u64> + '_ {
+        let is_member = move |(at, arg): (usize, &u64)| (self.0 >> at & 1 != 0).then_some(*arg);
+        args.iter().enumerate().filter_map(is_member)
+    }
 }
 
 /// Returns the arguments of a number.
@@ -69,19 +123,37 @@ impl Shape {
 }
 
 /// The table, indexed by number.
-pub static TABLE: [Entry; COUNT] = const {
-    assemble(&[
-        admin::CALLS,
-        file::CALLS,
-        io::CALLS,
-        memory::CALLS,
-        net::CALLS,
-        path::CALLS,
-        process::CALLS,
-        signal::CALLS,
-        time::CALLS,
-    ])
-};
+pub static TABLE: [Entry; COUNT] = assemble(&[
+    admin::CALLS,
+    file::CALLS,
+    io::CALLS,
+    memory::CALLS,
+    net::CALLS,
+    path::CALLS,
+    process::CALLS,
+    signal::CALLS,
+    time::CALLS,
+]);
+
+/// Returns the number of the call `name`. Use [`nr!`](super::nr), which evaluates this at build time.
+#[allow(
+    clippy::indexing_slicing,
+    reason = "an unknown name runs past the table, which fails the build"
+)]
+pub const fn number(name: &str) -> u32 {
+    let mut nr = 0;
+    while !is_equal(TABLE[nr].name.as_bytes(), name.as_bytes()) {
+        nr += 1;
+    }
+    nr as u32
+}
+
+const fn is_equal(one: &[u8], other: &[u8]) -> bool {
+    match (one, other) {
+        ([a, one @ ..], [b, other @ ..]) => *a == *b && is_equal(one, other),
+        _ => one.is_empty() && other.is_empty(),
+    }
+}
 
 /// Puts the families together. Panics, which fails the build, unless every number appears once.
 #[allow(
@@ -89,13 +161,7 @@ pub static TABLE: [Entry; COUNT] = const {
     reason = "only the compiler runs this, and a panic there is a failed build"
 )]
 const fn assemble(families: &[&[Entry]]) -> [Entry; COUNT] {
-    const HOLE: Entry = Entry {
-        nr: 0,
-        name: "",
-        class: Class::Hole,
-        shape: Shape::Opaque,
-    };
-    let mut table = [HOLE; COUNT];
+    let mut table = [bare(0, "", Class::Hole); COUNT];
     let mut family = 0;
     while family < families.len() {
         let mut i = 0;
@@ -138,10 +204,8 @@ const fn is_hole(nr: usize) -> bool {
 /// An entry with a description.
 const fn call(nr: u16, name: &'static str, class: Class, params: &'static [Param]) -> Entry {
     Entry {
-        nr,
-        name,
-        class,
         shape: Shape::Fixed(params),
+        ..bare(nr, name, class)
     }
 }
 
@@ -152,6 +216,12 @@ const fn bare(nr: u16, name: &'static str, class: Class) -> Entry {
         name,
         class,
         shape: Shape::Opaque,
+        operation: Other,
+        blocks_on: ArgSet(0),
+        accesses: ArgSet(0),
+        sets: None,
+        is_queued: false,
+        replayed_for: None,
     }
 }
 
@@ -168,10 +238,8 @@ const fn opaque(nr: u16, name: &'static str) -> Entry {
 /// A home call whose arguments depend on a command.
 const fn command(nr: u16, name: &'static str, class: Class, commands: &'static Commands) -> Entry {
     Entry {
-        nr,
-        name,
-        class,
         shape: Shape::Command(commands),
+        ..bare(nr, name, class)
     }
 }
 
@@ -192,4 +260,64 @@ const fn special(special: Special) -> Class {
 /// The arguments decide.
 const fn depends(choice: Choice) -> Class {
     Class::Depends(choice)
+}
+
+const READ: ReadWrite = ReadWrite::READ;
+const WRITE: ReadWrite = ReadWrite::WRITE;
+
+/// The words for the columns that most calls leave at their defaults.
+impl Entry {
+    /// Sets the operation, and the columns that follow from it.
+    const fn does(mut self, operation: Operation) -> Self {
+        self.operation = operation;
+        match operation {
+            Operation::Send(_) | Receive(_) | Connect | Accept => self.blocks_on(&[0]),
+            Operation::Transfer(ReadWrite { start: Offset, .. }) => self.accesses(&[0]),
+            Operation::Transfer(_) => self.accesses(&[0]).blocks_on(&[0]),
+            _ => self,
+        }
+    }
+
+    const fn transfers(self, transfer: ReadWrite) -> Self {
+        self.does(Operation::Transfer(transfer))
+    }
+
+    const fn looks_up(self, query: PathQuery) -> Self {
+        let has_dir = false;
+        self.does(Lookup(PathCall { has_dir, query }))
+    }
+
+    const fn looks_up_at(self, query: PathQuery) -> Self {
+        let has_dir = true;
+        self.does(Lookup(PathCall { has_dir, query }))
+    }
+
+    const fn times_out(self, arg: u8, unit: TimeUnit) -> Self {
+        self.does(Wait { arg, unit })
+    }
+
+    const fn blocks_on(mut self, args: &[u8]) -> Self {
+        self.blocks_on = ArgSet::of(args);
+        self
+    }
+
+    const fn accesses(mut self, args: &[u8]) -> Self {
+        self.accesses = ArgSet::of(args);
+        self
+    }
+
+    const fn sets(mut self, arg: u8, fields: OutputFields) -> Self {
+        self.sets = Some((arg, fields));
+        self
+    }
+
+    const fn queues(mut self) -> Self {
+        self.is_queued = true;
+        self
+    }
+
+    const fn replayed_for(mut self, part: Replayed) -> Self {
+        self.replayed_for = Some(part);
+        self
+    }
 }

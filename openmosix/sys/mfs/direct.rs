@@ -7,7 +7,7 @@ use super::{
     inode::MfsFile,
     vfs::VfsFile, //
 };
-use crate::names::direct::DataCall;
+use crate::local::direct::DataCall;
 use kernel::{
     bindings,
     prelude::*,

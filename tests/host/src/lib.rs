@@ -7,11 +7,13 @@
 mod backoff_tests;
 mod balance_tests;
 mod barrier_tests;
+mod dialogue_tests;
 mod event_log_tests;
 mod export_tests;
 mod golden;
 mod lease_tests;
 mod load_tests;
+mod local_tests;
 mod map_tests;
 mod name_tests;
 mod query_tests;

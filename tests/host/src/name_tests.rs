@@ -3,8 +3,8 @@
 //! Tests of `openmosix/pure/names/` and `openmosix/pure/lease/nonblocking.rs`.
 //!
 //! The tests run the kernel's parser, walk, lease log, wire encoding and cache. [`tree`] simulates
-//! the VFS. [`home`] and [`node`] stand in for `deputy/{names,reply,descriptors}.rs` and
-//! `guest/names.rs`, which need the kernel, and must make the same calls in the same order.
+//! the VFS. [`home`] and [`node`] stand in for `deputy/local/` and `guest/local/names.rs`,
+//! which need the kernel, and must make the same calls in the same order.
 
 #![allow(
     clippy::expect_used,
@@ -15,10 +15,8 @@
 )]
 
 mod cache;
-mod descriptors;
-mod direct;
 mod home;
-mod node;
+pub(crate) mod node;
 mod parse;
-mod random;
+pub(crate) mod random;
 mod tree;

@@ -12,18 +12,25 @@ use crate::syscall::{
 };
 
 pub(super) const CALLS: &[Entry] = &[
-    home(3, "close", &[]),
-    home(5, "fstat", &[V, put(size(144))]),
-    home(8, "lseek", &[]),
-    command(16, "ioctl", depends(Choice::Ioctl), &IOCTL),
+    home(3, "close", &[]).does(Close).replayed_for(Files),
+    home(5, "fstat", &[V, put(size(144))]).does(Stat),
+    home(8, "lseek", &[])
+        .does(Seek)
+        .accesses(&[0])
+        .replayed_for(Files),
+    command(16, "ioctl", depends(Choice::Ioctl), &IOCTL)
+        .does(Ioctl)
+        .blocks_on(&[0]),
     home(22, "pipe", &[put(size(8))]),
     home(32, "dup", &[]),
-    home(33, "dup2", &[]),
-    command(72, "fcntl", HOME, &FCNTL),
-    home(73, "flock", &[]),
-    home(74, "fsync", &[]),
-    home(75, "fdatasync", &[]),
-    home(77, "ftruncate", &[]),
+    home(33, "dup2", &[]).does(Duplicate),
+    command(72, "fcntl", HOME, &FCNTL)
+        .does(Fcntl)
+        .blocks_on(&[0]),
+    home(73, "flock", &[]).blocks_on(&[0]),
+    home(74, "fsync", &[]).does(Operation::Sync(SyncScope::File)),
+    home(75, "fdatasync", &[]).does(Operation::Sync(SyncScope::File)),
+    home(77, "ftruncate", &[]).accesses(&[0]),
     home(81, "fchdir", &[]),
     home(91, "fchmod", &[]),
     home(93, "fchown", &[]),
@@ -33,12 +40,12 @@ pub(super) const CALLS: &[Entry] = &[
     home(193, "fgetxattr", &[V, text(256), returned(long(3)), V]),
     home(196, "flistxattr", &[V, returned(long(2)), V]),
     home(199, "fremovexattr", &[V, text(256)]),
-    home(221, "fadvise64", &[]),
+    home(221, "fadvise64", &[]).does(Inert),
     home(277, "sync_file_range", &[]),
     home(284, "eventfd", &[]),
-    home(285, "fallocate", &[]),
+    home(285, "fallocate", &[]).accesses(&[0]),
     home(290, "eventfd2", &[]),
-    home(292, "dup3", &[]),
+    home(292, "dup3", &[]).does(Duplicate),
     home(293, "pipe2", &[put(size(8))]),
     home(253, "inotify_init", &[]),
     home(254, "inotify_add_watch", &[V, PATH, V]),
@@ -46,7 +53,7 @@ pub(super) const CALLS: &[Entry] = &[
     home(294, "inotify_init1", &[]),
     home(300, "fanotify_init", &[]),
     home(301, "fanotify_mark", &[V, V, V, V, PATH]),
-    home(306, "syncfs", &[]),
+    home(306, "syncfs", &[]).does(Operation::Sync(SyncScope::FileSystem)),
     home(319, "memfd_create", &[text(256), V]),
     home(436, "close_range", &[]),
     // Its mappings are refused by mmap, or stay; the file itself is like any other.

@@ -32,17 +32,34 @@ const OFFSET: Param = update(size(8));
 const TIMEOUT: Param = update(size(16));
 
 pub(super) const CALLS: &[Entry] = &[
-    home(0, "read", &[V, returned(long(2)), V]),
-    home(1, "write", &[V, get(long(2)), V]),
-    home(7, "poll", &[POLLFDS, V, V]),
-    home(17, "pread64", &[V, returned(long(2)), V, V]),
-    home(18, "pwrite64", &[V, get(long(2)), V, V]),
-    home(19, "readv", &[V, IOV_OUT, V]),
-    home(20, "writev", &[V, IOV_IN, V]),
-    home(23, "select", &[V, FDS, FDS, FDS, TIMEOUT]),
-    home(40, "sendfile", &[V, V, OFFSET, V]),
+    home(0, "read", &[V, returned(long(2)), V])
+        .transfers(READ)
+        .replayed_for(Files),
+    home(1, "write", &[V, get(long(2)), V])
+        .transfers(WRITE)
+        .replayed_for(Files),
+    home(7, "poll", &[POLLFDS, V, V])
+        .does(Poll)
+        .sets(0, OutputFields::PollEvents),
+    home(17, "pread64", &[V, returned(long(2)), V, V])
+        .transfers(READ.at(Offset))
+        .replayed_for(Files),
+    home(18, "pwrite64", &[V, get(long(2)), V, V])
+        .transfers(WRITE.at(Offset))
+        .replayed_for(Files),
+    home(19, "readv", &[V, IOV_OUT, V]).transfers(READ.vector()),
+    home(20, "writev", &[V, IOV_IN, V]).transfers(WRITE.vector()),
+    home(23, "select", &[V, FDS, FDS, FDS, TIMEOUT]).times_out(4, Timeval),
+    home(40, "sendfile", &[V, V, OFFSET, V])
+        .does(Splice {
+            to: 0,
+            count: 3,
+            flags: None,
+        })
+        .blocks_on(&[0, 1])
+        .accesses(&[0, 1]),
     home(78, "getdents", &[V, returned(uint(2)), V]),
-    home(217, "getdents64", &[V, returned(uint(2)), V]),
+    home(217, "getdents64", &[V, returned(uint(2)), V]).does(List),
     // Asynchronous I/O keeps its pages: a stay reason while it lasts.
     bare(206, "io_setup", HOME_FIRST),
     bare(207, "io_destroy", HOME_FIRST),
@@ -53,25 +70,39 @@ pub(super) const CALLS: &[Entry] = &[
     home(213, "epoll_create", &[]),
     opaque(214, "epoll_ctl_old"),
     opaque(215, "epoll_wait_old"),
-    home(232, "epoll_wait", &[V, EVENTS, V, V]),
+    home(232, "epoll_wait", &[V, EVENTS, V, V])
+        .times_out(3, Milliseconds)
+        .blocks_on(&[0]),
     home(233, "epoll_ctl", &[V, V, V, get(size(12))]),
     home(
         270,
         "pselect6",
         &[V, FDS, FDS, FDS, TIMEOUT, Param::MaskPair],
-    ),
-    home(271, "ppoll", &[POLLFDS, V, TIMEOUT, get(long(4)), V]),
-    home(275, "splice", &[V, OFFSET, V, OFFSET, V, V]),
-    home(276, "tee", &[]),
+    )
+    .times_out(4, Timespec),
+    home(271, "ppoll", &[POLLFDS, V, TIMEOUT, get(long(4)), V])
+        .times_out(2, Timespec)
+        .sets(0, OutputFields::PollEvents),
+    home(275, "splice", &[V, OFFSET, V, OFFSET, V, V])
+        .does(Splice {
+            to: 2,
+            count: 4,
+            flags: Some(5),
+        })
+        .blocks_on(&[0, 2])
+        .accesses(&[0, 2]),
+    home(276, "tee", &[]).blocks_on(&[0, 1]),
     // The pipe keeps the pages themselves.
-    bare(278, "vmsplice", HOME_FIRST),
-    home(281, "epoll_pwait", &[V, EVENTS, V, V, get(long(5)), V]),
+    bare(278, "vmsplice", HOME_FIRST).blocks_on(&[0]),
+    home(281, "epoll_pwait", &[V, EVENTS, V, V, get(long(5)), V])
+        .times_out(3, Milliseconds)
+        .blocks_on(&[0]),
     home(291, "epoll_create1", &[]),
-    home(295, "preadv", &[V, IOV_OUT, V, V, V]),
-    home(296, "pwritev", &[V, IOV_IN, V, V, V]),
-    home(326, "copy_file_range", &[V, OFFSET, V, OFFSET, V, V]),
-    home(327, "preadv2", &[V, IOV_OUT, V, V, V, V]),
-    home(328, "pwritev2", &[V, IOV_IN, V, V, V, V]),
+    home(295, "preadv", &[V, IOV_OUT, V, V, V]).transfers(READ.vector().at(Offset)),
+    home(296, "pwritev", &[V, IOV_IN, V, V, V]).transfers(WRITE.vector().at(Offset)),
+    home(326, "copy_file_range", &[V, OFFSET, V, OFFSET, V, V]).accesses(&[0, 2]),
+    home(327, "preadv2", &[V, IOV_OUT, V, V, V, V]).transfers(READ.vector().at(Either)),
+    home(328, "pwritev2", &[V, IOV_IN, V, V, V, V]).transfers(WRITE.vector().at(Either)),
     // The rings are memory shared with the kernel.
     bare(425, "io_uring_setup", HOME_FIRST),
     bare(426, "io_uring_enter", HOME_FIRST),
@@ -80,5 +111,7 @@ pub(super) const CALLS: &[Entry] = &[
         441,
         "epoll_pwait2",
         &[V, EVENTS, V, get(size(16)), get(long(5)), V],
-    ),
+    )
+    .times_out(3, Timespec)
+    .blocks_on(&[0]),
 ];

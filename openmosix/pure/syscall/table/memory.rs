@@ -8,11 +8,20 @@
 use super::*;
 
 pub(super) const CALLS: &[Entry] = &[
-    call(9, "mmap", special(Special::Mmap), &[]),
-    call(10, "mprotect", special(Special::Mprotect), &[]),
-    call(11, "munmap", special(Special::Munmap), &[]),
-    call(12, "brk", special(Special::Brk), &[]),
-    call(25, "mremap", special(Special::Mremap), &[]),
+    call(9, "mmap", special(Special::Mmap), &[])
+        .does(Map)
+        .accesses(&[4])
+        .replayed_for(Layout),
+    call(10, "mprotect", special(Special::Mprotect), &[])
+        .does(Inert)
+        .replayed_for(Layout),
+    call(11, "munmap", special(Special::Munmap), &[])
+        .does(Inert)
+        .replayed_for(Layout),
+    call(12, "brk", special(Special::Brk), &[])
+        .does(Inert)
+        .replayed_for(Layout),
+    call(25, "mremap", special(Special::Mremap), &[]).does(Inert),
     call(26, "msync", special(Special::Msync), &[]),
     // Which pages are resident is a fact of the node that has them.
     bare(27, "mincore", special(Special::Mincore)),
@@ -45,7 +54,7 @@ pub(super) const CALLS: &[Entry] = &[
     bare(448, "process_mrelease", HOME_FIRST),
     bare(323, "userfaultfd", HOME_FIRST),
     // Home keeps the registrations. There are no threads on the guest's node to make a barrier for.
-    home(324, "membarrier", &[]),
+    home(324, "membarrier", &[]).does(Membarrier),
     // Protection keys live in a register and in the page tables.
     bare(329, "pkey_mprotect", HOME_FIRST),
     bare(330, "pkey_alloc", HOME_FIRST),

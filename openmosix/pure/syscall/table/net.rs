@@ -13,25 +13,28 @@ const SOCKLEN: Param = update(size(4));
 
 pub(super) const CALLS: &[Entry] = &[
     home(41, "socket", &[]),
-    home(42, "connect", &[V, get(int(2)), V]),
-    home(43, "accept", &[V, address(2), SOCKLEN]),
+    home(42, "connect", &[V, get(int(2)), V]).does(Connect),
+    home(43, "accept", &[V, address(2), SOCKLEN]).does(Accept),
     call(
         44,
         "sendto",
         depends(Choice::Send(3)),
         &[V, get(long(2)), V, V, get(int(5)), V],
-    ),
+    )
+    .does(Operation::Send(SocketData::Buffer)),
     home(
         45,
         "recvfrom",
         &[V, returned(long(2)), V, V, address(5), SOCKLEN],
-    ),
+    )
+    .does(Receive(SocketData::Buffer)),
     call(
         46,
         "sendmsg",
         depends(Choice::Send(2)),
         &[V, Param::Msg { dir: Direction::In }, V],
-    ),
+    )
+    .does(Operation::Send(SocketData::Message)),
     home(
         47,
         "recvmsg",
@@ -42,7 +45,9 @@ pub(super) const CALLS: &[Entry] = &[
             },
             V,
         ],
-    ),
+    )
+    .does(Receive(SocketData::Message))
+    .sets(1, OutputFields::MessageStatus),
     home(48, "shutdown", &[]),
     home(49, "bind", &[V, get(int(2)), V]),
     home(50, "listen", &[]),
@@ -57,12 +62,13 @@ pub(super) const CALLS: &[Entry] = &[
         &[V, V, V, get(int(4)), V],
     ),
     command(55, "getsockopt", HOME, &GETSOCKOPT),
-    home(288, "accept4", &[V, address(2), SOCKLEN, V]),
-    opaque(299, "recvmmsg"),
+    home(288, "accept4", &[V, address(2), SOCKLEN, V]).does(Accept),
+    opaque(299, "recvmmsg").does(Receive(SocketData::Messages)),
     call(
         307,
         "sendmmsg",
         depends(Choice::Send(3)),
         &[V, Param::Messages { count: 2 }, V, V],
-    ),
+    )
+    .does(Operation::Send(SocketData::Messages)),
 ];

@@ -15,13 +15,13 @@ const RUSAGE: Param = put(size(144));
 pub(super) const CALLS: &[Entry] = &[
     bare(24, "sched_yield", GUEST),
     call(39, "getpid", special(Special::OwnId), &[]),
-    call(56, "clone", special(Special::Clone), &[]),
-    call(57, "fork", special(Special::Clone), &[]),
-    call(58, "vfork", special(Special::Clone), &[]),
-    call(435, "clone3", special(Special::Clone), &[]),
+    call(56, "clone", special(Special::Clone), &[]).does(Operation::Clone(CloneForm::Registers)),
+    call(57, "fork", special(Special::Clone), &[]).does(Operation::Clone(CloneForm::Fork)),
+    call(58, "vfork", special(Special::Clone), &[]).does(Operation::Clone(CloneForm::Vfork)),
+    call(435, "clone3", special(Special::Clone), &[]).does(Operation::Clone(CloneForm::Struct)),
     // The new program begins at home, and goes on to where the old one was.
-    home(59, "execve", &[PATH, STRINGS, STRINGS]),
-    home(322, "execveat", &[V, PATH, STRINGS, STRINGS, V]),
+    home(59, "execve", &[PATH, STRINGS, STRINGS]).does(Exec),
+    home(322, "execveat", &[V, PATH, STRINGS, STRINGS, V]).does(Exec),
     call(60, "exit", special(Special::Exit), &[]),
     call(231, "exit_group", special(Special::Exit), &[]),
     // Nothing is written unless a child was found.
@@ -40,10 +40,12 @@ pub(super) const CALLS: &[Entry] = &[
         247,
         "waitid",
         &[V, V, update(size(28)), V, update(size(144))],
-    ),
+    )
+    .does(WaitId)
+    .sets(2, OutputFields::ChildStatus),
     home(63, "uname", &[put(size(390))]),
     home(97, "getrlimit", &[V, RLIMIT]),
-    home(98, "getrusage", &[V, RUSAGE]),
+    home(98, "getrusage", &[V, RUSAGE]).does(Usage),
     call(
         160,
         "setrlimit",
@@ -112,14 +114,14 @@ pub(super) const CALLS: &[Entry] = &[
     opaque(211, "get_thread_area"),
     command(157, "prctl", depends(Choice::Prctl), &PRCTL),
     bare(158, "arch_prctl", depends(Choice::ArchPrctl)),
-    call(186, "gettid", special(Special::OwnId), &[]),
+    call(186, "gettid", special(Special::OwnId), &[]).does(ThreadId),
     // A call that waits does so at home.
-    bare(202, "futex", depends(Choice::Futex)),
-    bare(449, "futex_waitv", HOME),
-    bare(454, "futex_wake", depends(Choice::FutexWake)),
-    bare(455, "futex_wait", HOME),
+    bare(202, "futex", depends(Choice::Futex)).does(Futex),
+    bare(449, "futex_waitv", HOME).does(Futex2 { waits: true }),
+    bare(454, "futex_wake", depends(Choice::FutexWake)).does(Futex2 { waits: false }),
+    bare(455, "futex_wait", HOME).does(Futex2 { waits: true }),
     // The owner of the memory is named in memory.
-    bare(456, "futex_requeue", HOME),
+    bare(456, "futex_requeue", HOME).does(Futex2 { waits: false }),
     call(218, "set_tid_address", special(Special::SetTidAddress), &[]),
     call(219, "restart_syscall", special(Special::Restart), &[]),
     home(251, "ioprio_set", &[]),
@@ -128,7 +130,7 @@ pub(super) const CALLS: &[Entry] = &[
     bare(272, "unshare", HOME_FIRST),
     bare(308, "setns", HOME_FIRST),
     // Others may ask home for it.
-    call(273, "set_robust_list", BOTH, &[]),
+    call(273, "set_robust_list", BOTH, &[]).does(RobustList),
     bare(274, "get_robust_list", depends(Choice::RobustList)),
     home(309, "getcpu", &[put(size(4)), put(size(4)), V]),
     home(312, "kcmp", &[]),

@@ -35,7 +35,8 @@ pub(super) const CALLS: &[Entry] = &[
         128,
         "rt_sigtimedwait",
         &[get(long(3)), put(size(128)), TIMESPEC, V],
-    ),
+    )
+    .times_out(2, Timespec),
     home(129, "rt_sigqueueinfo", &[V, V, SIGINFO_IN]),
     home(130, "rt_sigsuspend", &[get(long(1)), V]),
     // The frames are built on the guest's node, which therefore owns the stack for them.
@@ -46,30 +47,34 @@ pub(super) const CALLS: &[Entry] = &[
     home(289, "signalfd4", &[V, get(long(2)), V, V]),
     home(297, "rt_tgsigqueueinfo", &[V, V, V, SIGINFO_IN]),
     home(64, "semget", &[]),
-    home(65, "semop", &[V, get(times(2, Width::Uint, 6)), V]),
+    home(65, "semop", &[V, get(times(2, Width::Uint, 6)), V]).queues(),
     command(66, "semctl", HOME, &SEMCTL),
     home(
         220,
         "semtimedop",
         &[V, get(times(2, Width::Uint, 6)), V, TIMESPEC],
-    ),
+    )
+    .times_out(3, Timespec)
+    .queues(),
     home(68, "msgget", &[]),
     // The type of a message is a long before its text.
-    home(69, "msgsnd", &[V, get(TEXT), V, V]),
+    home(69, "msgsnd", &[V, get(TEXT), V, V]).queues(),
     home(
         70,
         "msgrcv",
         &[V, put_when(TEXT, Back::Returned { unit: 1, plus: 8 })],
-    ),
+    )
+    .queues(),
     command(71, "msgctl", HOME, &MSGCTL),
     home(240, "mq_open", &[text(4096), V, V, get(size(64))]),
     home(241, "mq_unlink", &[text(4096)]),
-    home(242, "mq_timedsend", &[V, get(long(2)), V, V, TIMESPEC]),
+    home(242, "mq_timedsend", &[V, get(long(2)), V, V, TIMESPEC]).blocks_on(&[0]),
     home(
         243,
         "mq_timedreceive",
         &[V, returned(long(2)), V, put(size(4)), TIMESPEC],
-    ),
+    )
+    .blocks_on(&[0]),
     home(244, "mq_notify", &[V, get(size(64))]),
     home(245, "mq_getsetattr", &[V, get(size(64)), put(size(64))]),
 ];

@@ -13,11 +13,11 @@ const TIMER_IN: Param = get(size(32));
 const TIMER_OUT: Param = put(size(32));
 
 pub(super) const CALLS: &[Entry] = &[
-    home(35, "nanosleep", &[TIMESPEC_IN, REMAINING]),
+    home(35, "nanosleep", &[TIMESPEC_IN, REMAINING]).does(Sleep { left: 1 }),
     home(36, "getitimer", &[V, TIMER_OUT]),
     home(37, "alarm", &[]),
     home(38, "setitimer", &[V, TIMER_IN, TIMER_OUT]),
-    home(96, "gettimeofday", &[TIMESPEC_OUT, put(size(8))]),
+    home(96, "gettimeofday", &[TIMESPEC_OUT, put(size(8))]).does(Clock(ClockRead::TimeOfDay)),
     home(100, "times", &[put(size(32))]),
     // A program that steers the clocks reads them, too, and the vDSO of a guest does not know of a step of home's.
     bare(159, "adjtimex", HOME_FIRST),
@@ -35,14 +35,16 @@ pub(super) const CALLS: &[Entry] = &[
         "clock_gettime",
         depends(Choice::Clock),
         &[V, TIMESPEC_OUT],
-    ),
+    )
+    .does(Clock(ClockRead::Time)),
     call(
         229,
         "clock_getres",
         depends(Choice::Clock),
         &[V, TIMESPEC_OUT],
-    ),
-    home(230, "clock_nanosleep", &[V, V, TIMESPEC_IN, REMAINING]),
+    )
+    .does(Clock(ClockRead::Resolution)),
+    home(230, "clock_nanosleep", &[V, V, TIMESPEC_IN, REMAINING]).does(Sleep { left: 3 }),
     home(283, "timerfd_create", &[]),
     home(286, "timerfd_settime", &[V, V, TIMER_IN, TIMER_OUT]),
     home(287, "timerfd_gettime", &[V, TIMER_OUT]),

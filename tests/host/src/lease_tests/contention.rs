@@ -2,7 +2,7 @@
 
 //! The backoff for contended files.
 
-use crate::lease::contention::{RecentConflict, Contention};
+use crate::lease::contention::{Contention, RecentConflict};
 
 /// Records a conflict on file 1 and returns the length of the pause.
 fn conflict(table: &mut Contention<'_>, is_directory: bool, now: u64) -> u64 {

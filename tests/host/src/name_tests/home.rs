@@ -311,7 +311,7 @@ impl Walker<'_> {
         self.with(|home| work(&home.tree).inspect(|place| home.held.push(place.file)))
     }
 
-    /// Describes an open file, as `deputy/descriptors.rs` does.
+    /// Describes an open file, as `deputy/local/cached.rs` does.
     fn hand_over(&self, place: Place, pins: bool) -> Option<Handover> {
         let file_type = self.identify(&place)?.file_type;
         if file_type == FileType::Special {

@@ -22,13 +22,13 @@ use crate::{
     wire_tests::every::{encode, Grow},
 };
 
-pub(super) const HOME: NodeId = NodeId::new(1).unwrap();
+pub(crate) const HOME: NodeId = NodeId::new(1).unwrap();
 
 /// The addresses of the path and of the output buffer in the guest's memory.
 pub(super) const PATH: u64 = 0x10_0000;
 pub(super) const OUT: u64 = 0x20_0000;
 
-pub(super) struct Vectors;
+pub(crate) struct Vectors;
 
 impl SlotStorage for Vectors {
     type Slice<T> = Vec<T>;
@@ -80,7 +80,7 @@ impl Asked {
 }
 
 /// The fields of a reply that concern the cache.
-pub(super) struct Outgoing {
+pub(crate) struct Outgoing {
     pub(super) scope: LookupScope,
     pub(super) answer: Answer,
     pub(super) flags: u64,
@@ -91,7 +91,7 @@ pub(super) struct Outgoing {
 }
 
 impl Outgoing {
-    pub(super) fn new(scope: LookupScope) -> Self {
+    pub(crate) fn new(scope: LookupScope) -> Self {
         Self {
             scope,
             answer: (0, vec![]),
@@ -103,7 +103,7 @@ impl Outgoing {
         }
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut file = Grow(vec![]);
         self.file.iter().for_each(|it| it.put(&mut file).unwrap());
         encode(&Reply {
@@ -130,13 +130,13 @@ impl Outgoing {
     }
 }
 
-pub(super) struct Node {
-    pub(super) cache: NameCache<Vectors>,
+pub(crate) struct Node {
+    pub(crate) cache: NameCache<Vectors>,
     pub(super) now_ms: u64,
 }
 
 impl Node {
-    pub(super) fn new(table_bytes: usize) -> Self {
+    pub(crate) fn new(table_bytes: usize) -> Self {
         let mut cache = NameCache::new(KeyedHash(3, 4)).unwrap();
         cache.tables = NameTables::new(table_bytes);
         Self { cache, now_ms: 0 }
@@ -157,7 +157,7 @@ impl Node {
         Some((answer.result, answer.data().into()))
     }
 
-    pub(super) fn receive(
+    pub(crate) fn receive(
         &mut self,
         ticket: &CacheTicket,
         reply: &[u8],

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     golden::{check, checksum, format_version},
-    syscall::{describe, is_forwarded, route, table::TABLE, Args, Request},
+    syscall::{describe, is_forwarded, route, table::TABLE, Args, Entry, Operation, Request},
 };
 
 /// Returns arguments in which one register holds a command, an ioctl type or a flag.
@@ -84,4 +84,29 @@ fn golden_calls() {
     }
     let versions = [("format", format_version())];
     check("syscall_tests/golden.txt", &versions, &lines);
+}
+
+/// Records the columns that local calls, restarts and seccomp depend on, in `columns.txt`.
+#[test]
+fn golden_columns() {
+    let describe = |entry: &Entry| {
+        let mut words = vec![];
+        if entry.operation != Operation::Other {
+            words.push(format!("{:?}", entry.operation));
+        }
+        for (name, set) in [("blocks on", entry.blocks_on), ("accesses", entry.accesses)] {
+            let args: Vec<u64> = set.values(&[0, 1, 2, 3, 4, 5]).collect();
+            words.extend((!args.is_empty()).then(|| format!("{name} {args:?}")));
+        }
+        words.extend(entry.sets.map(|it| format!("sets {it:?}")));
+        words.extend(entry.is_queued.then(|| "queued".into()));
+        words.extend(entry.replayed_for.map(|it| format!("replayed for {it:?}")));
+        (!words.is_empty()).then(|| format!("{} {}: {}", entry.nr, entry.name, words.join("; ")))
+    };
+    let lines: Vec<String> = TABLE.iter().filter_map(describe).collect();
+    check(
+        "syscall_tests/columns.txt",
+        &[("format", format_version())],
+        &lines,
+    );
 }

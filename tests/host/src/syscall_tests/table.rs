@@ -138,3 +138,47 @@ fn descriptions_are_consistent() {
         }
     }
 }
+
+#[test]
+fn a_name_yields_its_number() {
+    for (nr, name) in kernel() {
+        assert_eq!(crate::syscall::table::number(&name) as usize, nr);
+    }
+}
+
+/// An operation reads the arguments that the entry describes.
+#[test]
+fn operations_agree_with_descriptions() {
+    use crate::syscall::{param::Param, Operation, PathQuery, TimeUnit};
+
+    for entry in &TABLE {
+        let Shape::Fixed(params) = entry.shape else {
+            continue;
+        };
+        let param = |arg: u8| *params.get(usize::from(arg)).unwrap_or(&Param::Value);
+        let agrees = match entry.operation {
+            Operation::Transfer(it) => match param(1) {
+                Param::Buffer { dir, .. } => !it.is_vector && dir.reads() == it.is_write,
+                Param::Iov { dir, .. } => it.is_vector && dir.reads() == it.is_write,
+                _ => false,
+            },
+            Operation::Lookup(it) if it.query != PathQuery::WorkingDirectory => {
+                matches!(param(it.has_dir.into()), Param::Str { .. })
+            }
+            Operation::Wait { arg, unit } => {
+                (param(arg) == Param::Value) == (unit == TimeUnit::Milliseconds)
+            }
+            Operation::Sleep { left } => param(left) != Param::Value,
+            _ => true,
+        };
+        assert!(agrees, "{}", entry.name);
+        for set in [entry.blocks_on, entry.accesses] {
+            let mut args = set.values(&[0, 1, 2, 3, 4, 5]);
+            assert!(
+                args.all(|arg| param(arg as u8) == Param::Value),
+                "{}",
+                entry.name
+            );
+        }
+    }
+}

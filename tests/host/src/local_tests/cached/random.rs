@@ -2,16 +2,17 @@
 
 //! Random calls, made both by a process at home and by a guest with local descriptors.
 //!
-//! [`Migrated`] stands in for `descriptors.rs` and `journal.rs` in `guest/` and `deputy/`, which
+//! [`Migrated`] stands in for `guest/local/` and `deputy/local/`, which
 //! need the kernel, and must make the same calls in the same order.
 
-use super::{file, process::Process, view_of, PAGE};
+use super::{file, flush, process::Process, renew, view_of, PAGE};
 use crate::{
-    name_tests::random::Dice,
-    names::{
-        cache::ThreadView,
-        descriptors::{handed_over, DescriptorCall, DescriptorTable, LocalDescriptor},
+    local::{
+        cached::{handed_over, DescriptorCall},
+        table::{DescriptorTable, HandedOver, LocalRoute, ReleaseScope},
     },
+    name_tests::random::Dice,
+    names::cache::ThreadView,
     syscall::Args,
     wire::journal::Deferred,
 };
@@ -37,8 +38,8 @@ struct Migrated {
 
 impl Migrated {
     /// Sends the journal, and replays it. The pin of a file is its size.
-    fn send_journal(&mut self) {
-        self.journal.extend(self.table.take_changes());
+    fn send_journal(&mut self, scope: ReleaseScope<'_>) {
+        self.journal.extend(flush(&mut self.table, scope));
         for entry in self.journal.drain(..) {
             let (nr, [a, b], expected) = match entry {
                 Deferred::Open { fd, pin, .. } => (SYS_open, [pin, 0], fd.into()),
@@ -57,26 +58,27 @@ impl Migrated {
     }
 
     fn forward(&mut self, nr: i64, args: &Args) -> i64 {
-        self.send_journal();
-        self.table.forget_before(nr as u32, args);
+        self.send_journal(ReleaseScope::Before(nr as u32, args));
         let result = self.home.call(nr, args);
         let free = self.home.free().take_while(|fd| *fd < 64);
         let mask = free.map(|fd| 1 << fd).sum();
         // Home may withhold the numbers and the file.
-        self.table.set_free(self.dice.pick(&[0, mask, mask, mask]));
-        if let Some(fd) = handed_over(nr as u32, args, result).filter(|_| self.dice.below(4) != 0) {
+        let fd = handed_over(nr as u32, args, result).filter(|_| self.dice.below(4) != 0);
+        let cached = fd.and_then(|fd| {
             let open = &self.home.files[&fd];
-            if Rc::strong_count(open) == 1 {
-                let file = file(open.size, open.position.get());
-                self.table
-                    .insert(LocalDescriptor::new(fd, file, self.view, 0));
-            }
-        }
+            (Rc::strong_count(open) == 1).then(|| (fd, file(open.size, open.position.get())))
+        });
+        let new = HandedOver {
+            free: self.dice.pick(&[0, mask, mask, mask]),
+            cached,
+            ..HandedOver::default()
+        };
+        renew(&mut self.table, self.view, new);
         result
     }
 
     fn set_position(&mut self, fd: u32, position: u64) {
-        if !self.table.seek(fd, position) {
+        if !self.table.set_position(fd, position) {
             self.journal.push(Deferred::Seek { fd, position });
         }
     }
@@ -93,8 +95,9 @@ impl Migrated {
             });
             return Some(fd.into());
         }
+        assert_eq!(self.table.dispatch(nr as u32, args, 0)?, LocalRoute::Cached);
         let (fd, call) = DescriptorCall::parse(nr as u32, args, |_| false)?;
-        let descriptor = self.table.get(fd, &self.view)?;
+        let descriptor = self.table.cached(fd, &self.view)?;
         match call {
             DescriptorCall::Close => {
                 self.table.close(fd);
@@ -182,12 +185,10 @@ fn a_guest_has_the_descriptors_of_a_native_process() {
         for _ in 0..EVENTS {
             match dice.below(40) {
                 0 => {
-                    guest.send_journal();
+                    // A pause ends the permit.
+                    let (kept, ended) = (ReleaseScope::Nothing, ReleaseScope::Everything);
+                    guest.send_journal(dice.pick(&[kept, kept, kept, ended]));
                     assert_eq!(guest.home, native, "seed {seed}");
-                    // A pause ends the journal.
-                    if dice.below(4) == 0 {
-                        guest.table.forget_all();
-                    }
                 }
                 // The child reads without waiting for the journal.
                 1 | 2 => {

@@ -2,17 +2,13 @@
 
 //! Changes of the address space that the guest makes first, and that home replays from the journal.
 //!
-//! Each function returns `None`, with nothing changed, if the call must be [forwarded](super::mmap).
+//! Each function returns `None`, with nothing changed, if the call must be [forwarded](crate::guest::mmap).
 
-use super::{
-    dispatch::CallOutcome,
-    mmap::advice_of,
-    thread::GuestThread, //
-};
+use super::LocalCalls;
 use crate::{
+    guest::mmap::advice_of,
     sys::{
-        self,
-        cpu,
+        self, cpu,
         mm::{
             AddressSpace,
             Vma,
@@ -21,26 +17,25 @@ use crate::{
         replay::{
             self,
             SPECIAL_KINDS, //
-        }, //
+        },
     },
     syscall::{
+        self,
         layout::{
             self,
             MAX_COMMIT, //
         },
-        Args, //
+        Args,
+        Special, //
     },
     wire::{
-        call::{
-            Handover,
-            Reply, //
-        },
+        call::Handover,
         journal::{
             Deferred,
             NewMapping, //
         },
         pages::FileRef, //
-    }, //
+    },
 };
 use kernel::{
     bindings,
@@ -51,15 +46,15 @@ const ANON: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_ANON;
 const FILE: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_FILE;
 const SHARED: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHARED;
 
-impl GuestThread {
+impl LocalCalls {
     /// Completes `mmap()`, `munmap()`, `mprotect()` or `brk()` without a round trip, if possible.
-    pub(super) fn change_layout_locally(
+    pub(in crate::guest) fn try_layout(
         &self,
         mm: &AddressSpace,
         nr: u32,
         args: &Args,
-    ) -> Result<Option<CallOutcome>> {
-        if !self.may_defer(Reply::MAY_DEFER_LAYOUT) {
+    ) -> Result<Option<i64>> {
+        if !self.permit().layout {
             return Ok(None);
         }
         let [addr, len, prot, ..] = *args;
@@ -67,28 +62,28 @@ impl GuestThread {
             layout::page_len(addr, len).is_some_and(|len| !mm.range_has(addr, len, others))
         };
         // If a native call fails after a partial change, the forwarded one has the same effect.
-        let (entry, result) = match nr {
-            bindings::__NR_mmap => match self.map_locally(mm, args) {
+        let (entry, result) = match syscall::special(nr) {
+            Some(Special::Mmap) => match self.map_locally(mm, args) {
                 Some(mapping) => (Deferred::Map(mapping), mapping.addr),
                 None => return Ok(None),
             },
-            bindings::__NR_munmap if has_only_plain(SPECIAL_KINDS) && cpu::call(nr, args) == 0 => {
+            Some(Special::Munmap) if has_only_plain(SPECIAL_KINDS) && cpu::call(nr, args) == 0 => {
                 (Deferred::Unmap { addr, len }, 0)
             }
-            bindings::__NR_mprotect
+            Some(Special::Mprotect)
                 if layout::is_plain_protection(len, prot)
                     && has_only_plain(SPECIAL_KINDS | 1 << SHARED)
                     && cpu::call(nr, args) == 0 =>
             {
                 (Deferred::Protect { addr, len, prot }, 0)
             }
-            bindings::__NR_brk if is_plain_brk(mm, addr) && cpu::call(nr, args) as u64 == addr => {
+            Some(Special::Brk) if is_plain_brk(mm, addr) && cpu::call(nr, args) as u64 == addr => {
                 (Deferred::Brk { end: addr }, addr)
             }
             _ => return Ok(None),
         };
-        self.record_layout(entry)?;
-        Ok(Some(CallOutcome::Result(result as i64)))
+        self.record(entry)?;
+        Ok(Some(result as i64))
     }
 
     fn map_locally(&self, mm: &AddressSpace, args: &Args) -> Option<NewMapping> {
@@ -115,7 +110,7 @@ impl GuestThread {
             file_ref: file_ref.into(),
             ..Vma::default()
         };
-        sys::guest::map(self.guest.origin.node, &vma, true).ok()?;
+        sys::guest::map(self.home(), &vma, true).ok()?;
         Some(mapping)
     }
 

@@ -1,26 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Single properties of local descriptors.
+//! Single properties of cached descriptors.
 
 mod process;
 mod random;
 
-use super::node::{Node, Outgoing, HOME};
+use super::{flush, renew, view_of};
 use crate::{
-    names::{
-        cache::ThreadView,
-        descriptors::{
-            handed_over, may_hand_over, DescriptorCall, DescriptorTable, LocalDescriptor,
-            MAX_CHANGES,
-        },
+    local::{
+        cached::{handed_over, may_hand_over, CachedDescriptor, DescriptorCall},
+        table::{DescriptorTable, HandedOver, ReleaseScope, MAX_OF_KIND},
     },
-    wire::call::{Handover, LookupScope, STAT_LEN},
+    names::cache::ThreadView,
+    wire::call::{Handover, STAT_LEN},
 };
 use libc::{
-    SYS_access, SYS_brk, SYS_close, SYS_fadvise64, SYS_fcntl, SYS_fstat, SYS_getcwd,
-    SYS_getdents64, SYS_ioctl, SYS_lseek, SYS_lstat, SYS_mmap, SYS_mprotect, SYS_mremap,
-    SYS_munmap, SYS_newfstatat, SYS_open, SYS_openat, SYS_pread64, SYS_pwrite64, SYS_read,
-    SYS_readlink, SYS_readv, SYS_stat, SYS_statx, SYS_write, SYS_writev,
+    SYS_access, SYS_brk, SYS_close, SYS_faccessat, SYS_faccessat2, SYS_fadvise64, SYS_fcntl,
+    SYS_fstat, SYS_getcwd, SYS_getdents64, SYS_ioctl, SYS_lseek, SYS_lstat, SYS_mmap, SYS_mprotect,
+    SYS_mremap, SYS_munmap, SYS_newfstatat, SYS_open, SYS_openat, SYS_pread64, SYS_preadv,
+    SYS_preadv2, SYS_pwrite64, SYS_pwritev, SYS_pwritev2, SYS_read, SYS_readlink, SYS_readlinkat,
+    SYS_readv, SYS_stat, SYS_statx, SYS_write, SYS_writev,
 };
 
 const PAGE: u64 = 4096;
@@ -42,18 +41,7 @@ const EXTREMES: [u64; 12] = [
     u64::MAX,
 ];
 
-pub(super) fn view_of(view: u64, cwd: u64) -> ThreadView {
-    let mut node = Node::new(0);
-    let reply = Outgoing::new(LookupScope {
-        view,
-        cwd,
-        fs_version: 0,
-    });
-    let ticket = node.cache.ticket(HOME, 0);
-    node.receive(&ticket, &reply.encode(), None).unwrap()
-}
-
-fn file(size: u64, position: u64) -> Handover {
+pub(super) fn file(size: u64, position: u64) -> Handover {
     let mut stat = [0; STAT_LEN];
     stat[std::mem::offset_of!(libc::stat, st_size)..][..8].copy_from_slice(&size.to_le_bytes());
     Handover {
@@ -74,7 +62,14 @@ fn table_of(
 ) -> DescriptorTable {
     let mut table = DescriptorTable::default();
     for fd in fds {
-        table.insert(LocalDescriptor::new(fd, file, view, 0));
+        renew(
+            &mut table,
+            view,
+            HandedOver {
+                cached: Some((fd, file)),
+                ..HandedOver::default()
+            },
+        );
     }
     table
 }
@@ -82,22 +77,27 @@ fn table_of(
 #[test]
 fn a_descriptor_outlives_only_calls_that_cannot_share_move_or_close_it() {
     let on_one = [
-        SYS_read,
-        SYS_readv,
-        SYS_getdents64,
-        SYS_lseek,
-        SYS_close,
-        SYS_fcntl,
-    ];
+        &[SYS_read, SYS_readv, SYS_preadv2, SYS_getdents64][..],
+        &[SYS_write, SYS_writev, SYS_pwritev2],
+        &[SYS_lseek, SYS_close, SYS_fcntl],
+    ]
+    .concat();
     let harmless = [
         &[
-            SYS_write,
-            SYS_writev,
             SYS_pread64,
+            SYS_preadv,
             SYS_pwrite64,
+            SYS_pwritev,
             SYS_fadvise64,
         ][..],
-        &[SYS_open, SYS_openat, SYS_access, SYS_readlink, SYS_getcwd],
+        &[
+            SYS_open,
+            SYS_openat,
+            SYS_readlink,
+            SYS_readlinkat,
+            SYS_getcwd,
+        ],
+        &[SYS_access, SYS_faccessat, SYS_faccessat2],
         &[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat, SYS_statx],
         &[SYS_mmap, SYS_mprotect, SYS_munmap, SYS_brk, SYS_mremap],
     ]
@@ -106,10 +106,13 @@ fn a_descriptor_outlives_only_calls_that_cannot_share_move_or_close_it() {
     for nr in 0..1024 {
         let mut table = table_of([3, 4], file(0, 0), view);
         // The kernel ignores the upper half of a descriptor.
-        table.forget_before(nr as u32, &[1 << 32 | 3, 0, 0, 0, 0, 0]);
+        flush(
+            &mut table,
+            ReleaseScope::Before(nr as u32, &[1 << 32 | 3, 0, 0, 0, 0, 0]),
+        );
         let is_harmless = harmless.contains(&nr);
         assert_eq!(
-            [3, 4].map(|fd| table.get(fd, &view).is_some()),
+            [3, 4].map(|fd| table.cached(fd, &view).is_some()),
             [is_harmless, is_harmless || on_one.contains(&nr)],
             "{nr}"
         );
@@ -118,9 +121,9 @@ fn a_descriptor_outlives_only_calls_that_cannot_share_move_or_close_it() {
 
 #[test]
 fn a_descriptor_outlives_a_change_of_directory_but_not_of_view() {
-    let table = table_of([3], file(0, 0), view_of(1, 2));
-    assert!(table.get(3, &view_of(1, 5)).is_some());
-    assert!(table.get(3, &view_of(5, 2)).is_none());
+    let mut table = table_of([3], file(0, 0), view_of(1, 2));
+    assert!(table.cached(3, &view_of(1, 5)).is_some());
+    assert!(table.cached(3, &view_of(5, 2)).is_none());
 }
 
 #[test]
@@ -173,7 +176,7 @@ fn a_directory_is_neither_read_nor_positioned_locally() {
         flags: Handover::DIRECTORY,
         ..file(PAGE, 0)
     };
-    let descriptor = LocalDescriptor::new(3, directory, view_of(1, 2), 0);
+    let descriptor = CachedDescriptor::new(directory, view_of(1, 2), 0);
     assert_eq!(descriptor.read_range(1, None), None);
     assert_eq!(descriptor.seek_target(0, 0), None);
 }
@@ -184,7 +187,7 @@ fn readahead_grows_only_in_sequence() {
     let mut table = table_of([3], file(1 << 30, 0), view);
     let mut fetched_kib = |start: u64, len: u64| {
         let read = start..start + len;
-        let pages = table.get(3, &view).unwrap().fetch_range(&read);
+        let pages = table.cached(3, &view).unwrap().fetch_range(&read);
         table.count_read(3, &read, None);
         (pages.end - pages.start) >> 10
     };
@@ -201,18 +204,21 @@ fn readahead_grows_only_in_sequence() {
         sequence.map(|(start, len)| fetched_kib(start << 10, len << 10)),
         [16, 16, 40, 120, 256, 4, 16]
     );
-    let small = LocalDescriptor::new(3, file(60_000, 0), view, 0);
+    let small = CachedDescriptor::new(file(60_000, 0), view, 0);
     assert_eq!(small.fetch_range(&(5..6)), 0..15 * PAGE);
 }
 
 #[test]
 fn the_changes_of_a_full_table_fit_in_a_journal() {
     let mut table = table_of(0..100, file(PAGE, 0), view_of(1, 2));
-    let local: Vec<u32> = (0..100).filter(|fd| table.seek(*fd, 1)).collect();
+    let local: Vec<u32> = (0..100).filter(|fd| table.set_position(*fd, 1)).collect();
     assert!(local.into_iter().eq(92..100));
     table.count_read(99, &(0..1), None);
-    assert_eq!(table.take_changes().count(), MAX_CHANGES);
-    assert_eq!(table.take_changes().count(), 0);
+    assert_eq!(
+        flush(&mut table, ReleaseScope::Nothing).len(),
+        MAX_OF_KIND + 1
+    );
+    assert_eq!(flush(&mut table, ReleaseScope::Nothing).len(), 0);
 }
 
 /// The kernel is built with overflow checks, like this test.
@@ -224,7 +230,7 @@ fn no_size_or_position_from_home_causes_an_overflow() {
         let mut table = table_of([3], file(size, position), view);
         for (count, offset) in pairs() {
             for offset in [None, Some(offset)] {
-                let descriptor = table.get(3, &view).unwrap();
+                let descriptor = table.cached(3, &view).unwrap();
                 let Some(read) = descriptor.read_range(count, offset) else {
                     continue;
                 };
@@ -233,10 +239,10 @@ fn no_size_or_position_from_home_causes_an_overflow() {
                 assert!(pages.start <= read.start && read.end <= pages.end);
                 assert!(pages.start % PAGE == 0 && pages.end - pages.start <= 1 << 20);
                 table.count_read(3, &read, Some(count));
-                table.seek(3, offset.map_or(read.end, |_| descriptor.position));
+                table.set_position(3, offset.map_or(read.end, |_| descriptor.position));
             }
         }
-        let descriptor = LocalDescriptor::new(3, file(size, position), view, 0);
+        let descriptor = CachedDescriptor::new(file(size, position), view, 0);
         for (offset, whence) in EXTREMES
             .iter()
             .flat_map(|it| (0..6).map(|whence| (*it, whence)))
@@ -244,7 +250,7 @@ fn no_size_or_position_from_home_causes_an_overflow() {
             let target = descriptor.seek_target(offset as i64, whence);
             assert!(target.is_none_or(|target| target as i64 >= 0 && whence < 3));
         }
-        assert!(table.take_changes().count() <= 2);
+        assert!(flush(&mut table, ReleaseScope::Nothing).len() <= 2);
     }
 }
 
@@ -254,7 +260,14 @@ fn no_mask_from_home_yields_a_descriptor_twice() {
     for free in EXTREMES.into_iter().chain([3, 3 << 62]) {
         for closed in [0, 62, 63, 64, u32::MAX] {
             let mut table = table_of([closed], file(0, 0), view);
-            table.set_free(free);
+            renew(
+                &mut table,
+                view,
+                HandedOver {
+                    free,
+                    ..HandedOver::default()
+                },
+            );
             table.close(closed);
             let opened: Vec<u32> = (0..100)
                 .map_while(|_| table.open(file(0, 0), view, 0))

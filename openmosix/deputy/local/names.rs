@@ -3,7 +3,7 @@
 //! The home node's part of the [name cache](crate::names): walks the path before a lookup, and
 //! gives each reply the thread's scope and the steps of that walk.
 
-use super::Deputy;
+use super::LocalPermit;
 use crate::{
     cluster::caching::{
         self,
@@ -36,6 +36,7 @@ use crate::{
     wire::call::LookupScope, //
 };
 use kernel::{
+    alloc::KVVec,
     bindings,
     prelude::*,
     sync::SetOnce, //
@@ -63,13 +64,13 @@ pub(super) fn is_off() -> bool {
     caching::mode() == CacheMode::Off
 }
 
-impl Deputy {
+impl LocalPermit {
     /// Returns the scope of the current thread.
     pub(super) fn scope(&self, process: &Process) -> LookupScope {
         if is_off() {
             process.calls().set_obstacle(CacheObstacle::SETTING);
         }
-        if is_off() || self.is_vfork_child() {
+        if is_off() || self.is_vfork_child {
             return CurrentNamespace.scope_without_view();
         }
         // A call of another thread can overwrite this thread's window, and so forge an answer. No
@@ -83,7 +84,12 @@ impl Deputy {
 
     /// Leases what the answer to `request` will depend on, if the request is a cacheable lookup.
     #[inline(never)]
-    pub(super) fn walk(&self, process: &Process, request: &Request<'_>, wants_view: bool) {
+    pub(in crate::deputy) fn walk(
+        &self,
+        process: &Process,
+        request: &Request<'_>,
+        wants_view: bool,
+    ) {
         // The guest wants a view for each lookup, unless its node has switched caching off.
         if !wants_view {
             if PathLookup::parse(request).is_some() {

@@ -4,7 +4,15 @@
 //!
 //! Locks: `SharedNames::cache` is a leaf spinlock, which page faults and reclaim take too.
 
-use super::thread::GuestThread;
+use super::{
+    outgoing::{
+        copy_out,
+        CallPurpose,
+        OutgoingCall, //
+    },
+    LocalAttempt,
+    LocalCalls, //
+};
 use crate::{
     cluster::caching::{
         self,
@@ -19,12 +27,10 @@ use crate::{
             NameTables,
             ThreadView, //
         },
-        descriptors,
-        direct::DataCall,
         lookup::{
             LookupKind,
             PathLookup, //
-        }, //
+        },
     },
     sys::{
         atomic::fetch_max,
@@ -37,20 +43,19 @@ use crate::{
         shrinker::{
             self,
             Reclaimable, //
-        }, //
+        },
+        uaccess::User, //
     },
     syscall::{
         self,
-        Args,
         Request, //
     },
     wire::{
         call::Reply,
         id::NodeId, //
-    }, //
+    },
 };
 use kernel::{
-    bindings,
     new_spinlock,
     prelude::*,
     sync::{
@@ -150,11 +155,21 @@ pub(crate) fn counters() -> [(&'static str, u64); 3] {
 
 /// Must precede the effects of every message from `home` that is not the reply to a call. Such a
 /// message may tell a guest of a change, but carries no notices.
-pub(super) fn suspend(home: NodeId) {
+pub(in crate::guest) fn suspend(home: NodeId) {
     with_cache(|cache| {
         cache.suspend(home);
         Some(())
     });
+}
+
+/// The highest [`fs_version`](crate::wire::call::LookupScope) that any thread of a process has
+/// received.
+pub(in crate::guest) struct FsVersion(Atomic<u64>);
+
+impl FsVersion {
+    pub(in crate::guest) fn new() -> Self {
+        Self(Atomic::new(0))
+    }
 }
 
 /// A lookup by a thread, and the answer that the cache has for it.
@@ -169,13 +184,13 @@ pub(super) struct PendingLookup<'a> {
 
 impl PendingLookup<'_> {
     /// Returns the cached answer, unless it is to be verified.
-    pub(super) fn answer(&self) -> Option<&CachedAnswer> {
+    fn answer(&self) -> Option<&CachedAnswer> {
         let (_, answer) = self.cached.as_ref().filter(|_| self.verify_at.is_none())?;
         Some(answer)
     }
 
     /// Returns the flags of the call, if it is an `open()`.
-    pub(super) fn open_flags(&self) -> Option<u32> {
+    fn open_flags(&self) -> Option<u32> {
         self.lookup.kind.opens().then_some(self.lookup.variant[1])
     }
 
@@ -246,22 +261,43 @@ pub(super) fn report_difference(
     }
 }
 
-impl GuestThread {
+impl LocalCalls {
     /// Returns the thread's view, unless another thread has since changed the working directory.
     pub(super) fn view(&self) -> Option<ThreadView> {
-        let fs_version = self.guest.fs_version.load(Relaxed);
-        self.view
-            .lock()
-            .filter(|view| view.scope.fs_version >= fs_version)
+        let fs_version = self.guest.fs_version.0.load(Relaxed);
+        let view = self.state.lock().view;
+        view.filter(|view| view.scope.fs_version >= fs_version)
+    }
+
+    /// Stops the thread's use of the name cache and of cached descriptors until the next reply.
+    pub(super) fn drop_view(&self) {
+        self.state.lock().view = None;
+    }
+
+    /// Completes `call` from the cache, if it is a lookup that the cache can answer.
+    pub(super) fn try_lookup<'a>(&self, call: OutgoingCall<'a>) -> Result<LocalAttempt<'a>> {
+        let lookup = call.request.and_then(|it| self.begin_lookup(&it));
+        let Some((request, lookup)) = call.request.zip(lookup) else {
+            return Ok(LocalAttempt::Forward(call));
+        };
+        let result = match (lookup.answer(), lookup.open_flags()) {
+            (Some(it), Some(flags)) if it.result >= 0 => self.open(it, flags)?.map(i64::from),
+            (Some(it), _) => Some(copy_out(&mut User, &request, it.result, it.data())?),
+            (None, _) => None,
+        };
+        Ok(match result.inspect(|_| count_hit()) {
+            Some(result) => LocalAttempt::Done(result),
+            None => LocalAttempt::Forward(call.for_purpose(CallPurpose::Lookup(lookup))),
+        })
     }
 
     /// Consults the cache if `request` is a cacheable lookup.
-    pub(super) fn begin_lookup<'a>(&self, request: &Request<'a>) -> Option<PendingLookup<'a>> {
+    fn begin_lookup<'a>(&self, request: &Request<'a>) -> Option<PendingLookup<'a>> {
         let mode = caching::mode();
         let lookup = PathLookup::parse(request).filter(|_| mode != CacheMode::Off)?;
-        let (home, view, now_ms) = (self.guest.origin.node, self.view(), now_ms());
+        let (home, view, now_ms) = (self.home(), self.view(), now_ms());
         let verifies = mode == CacheMode::Verify;
-        let next_descriptor = verifies.then(|| self.with_descriptors(|table| table.next_free()));
+        let next_descriptor = verifies.then(|| self.with_table(|table| table.next_free()));
         with_cache(|cache| {
             Some(PendingLookup {
                 lookup,
@@ -272,29 +308,13 @@ impl GuestThread {
         })
     }
 
-    /// Returns whether the thread may answer later calls on its own after call `nr`.
-    pub(super) fn wants_view(&self, nr: u32, args: &Args, is_lookup: bool) -> bool {
-        let starts_journal = || {
-            (descriptors::may_hand_over(nr)
-                || DataCall::parse(nr, args).is_some()
-                || (bindings::__NR_mmap..=bindings::__NR_brk).contains(&nr))
-                && self.is_isolated()
-        };
-        caching::mode() != CacheMode::Off
-            && (is_lookup
-                || self.view().is_some()
-                || self.may_defer(Reply::MAY_DEFER)
-                || starts_journal())
-    }
-
     /// Records that the thread is about to send a call.
     pub(super) fn cache_ticket(&self) -> Result<CacheTicket> {
-        let (home, now_ms) = (self.guest.origin.node, now_ms());
+        let (home, now_ms) = (self.home(), now_ms());
         with_cache(|cache| Some(cache.ticket(home, now_ms))).ok_or(ENODEV)
     }
 
-    /// Applies the notices in a reply, caches its answer, and replaces the thread's view. Must
-    /// precede every other effect of the reply.
+    /// Applies the notices in a reply, caches its answer, and replaces the thread's view.
     pub(super) fn update_cache(
         &self,
         ticket: &CacheTicket,
@@ -310,9 +330,9 @@ impl GuestThread {
             .filter(|_| reply.flags & Reply::RESTARTS == 0);
         // A `vfork()` child has its own working directory, and gets no view.
         if !self.is_vfork_child {
-            fetch_max(&self.guest.fs_version, reply.scope.fs_version);
+            fetch_max(&self.guest.fs_version.0, reply.scope.fs_version);
         }
-        *self.view.lock() = view;
+        self.state.lock().view = view;
         if let Some(pending) = pending {
             pending.verify(reply, view);
         }

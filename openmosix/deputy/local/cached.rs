@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Hands open files over to the guest, as [local descriptors](crate::names::descriptors).
+//! Hands open files over to the guest, as [cached descriptors](crate::local::cached).
 
-use super::Deputy;
+use super::HomeSide;
 use crate::{
     grants::{
         self,
@@ -20,19 +20,21 @@ use crate::{
         uaccess::User,
         vfs::VfsPath, //
     },
-    syscall::Memory,
+    syscall::{
+        nr,
+        Memory, //
+    },
     wire::call::{
         Handover,
         STAT_LEN, //
-    }, //
+    },
 };
-use kernel::bindings;
 
 /// The size of the largest file that is pinned. A deleted file keeps its blocks for a grace period,
 /// and for a larger file the round trip of an open matters little.
 const MAX_PINNED_SIZE: u64 = 16 << 20;
 
-impl Deputy {
+impl HomeSide<'_> {
     /// Describes `fd` if the guest may read it on its own. With `pin_view`, later opens under that
     /// view may be answered from the cache.
     #[inline(never)]
@@ -66,8 +68,8 @@ impl Deputy {
 
     /// Runs `fstat()`. The output of the guest's call has left the window by now.
     fn fstat(&self, fd: u32) -> Option<[u8; STAT_LEN]> {
-        let (window, mut stat) = (self.window_for(STAT_LEN).ok()?, [0; STAT_LEN]);
-        let result = cpu::call(bindings::__NR_fstat, &[fd.into(), window, 0, 0, 0, 0]);
+        let (window, mut stat) = (self.window.reserve(STAT_LEN).ok()?, [0; STAT_LEN]);
+        let result = cpu::call(nr!(fstat), &[fd.into(), window, 0, 0, 0, 0]);
         (result == 0 && User.read(window, &mut stat).is_ok()).then_some(stat)
     }
 }

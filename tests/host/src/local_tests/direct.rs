@@ -2,9 +2,13 @@
 
 //! Direct descriptors, and the hints for them.
 
-use super::descriptors::view_of;
+use super::{flush, ticket, view_of};
 use crate::{
-    names::direct::{DataCall, DirectHints, DirectTable, MAX_DIRECT},
+    local::{
+        direct::{DataCall, DirectHints},
+        table::{DescriptorTable, HandedOver, LocalRoute, ReleaseScope, MAX_OF_KIND},
+    },
+    names::cache::ThreadView,
     wire::{
         direct::{DirectFile, Transferred},
         journal::{Deferred, JournalEntry},
@@ -16,7 +20,7 @@ use libc::{
 };
 
 const FD: u32 = 3;
-const FILE: DirectFile = DirectFile {
+pub(super) const FILE: DirectFile = DirectFile {
     server: 2,
     access: DirectFile::READ | DirectFile::WRITE,
     write_flags: 0,
@@ -25,18 +29,41 @@ const FILE: DirectFile = DirectFile {
     position: 100,
 };
 
-fn call(nr: i64, fd: u32, offset: u64) -> DataCall {
-    DataCall::parse(nr as u32, &[fd.into(), 0x1000, 10, offset, 0, 0]).unwrap()
+fn args(offset: u64) -> [u64; 6] {
+    [FD.into(), 0x1000, 10, offset, 0, 0]
 }
 
-fn table() -> DirectTable {
-    let mut table = DirectTable::default();
-    table.renew(&view_of(1, 1), 0, Some((FD, FILE)));
+fn renew(table: &mut DescriptorTable, view: ThreadView, sent_ms: u64, fd: Option<u32>) {
+    let new = HandedOver {
+        direct: fd.map(|fd| (fd, FILE)),
+        ..HandedOver::default()
+    };
+    table.renew(&ticket(sent_ms), Some(view), &new);
+}
+
+fn table() -> DescriptorTable {
+    let mut table = DescriptorTable::default();
+    renew(&mut table, view_of(1, 1), 0, Some(FD));
     table
 }
 
-fn is_usable(table: &mut DirectTable, nr: i64) -> bool {
-    table.begin(&call(nr, FD, 0), 0).is_some()
+fn begin(table: &mut DescriptorTable, nr: i64, offset: u64) -> Option<(DataCall, DirectFile)> {
+    match table.dispatch(nr as u32, &args(offset), 0)? {
+        LocalRoute::Direct(call, file) => Some((call, file)),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn is_usable(table: &mut DescriptorTable, nr: i64) -> bool {
+    begin(table, nr, 0).is_some()
+}
+
+fn seek(table: &mut DescriptorTable, offset: i64, whence: u64) -> Option<LocalRoute> {
+    table.dispatch(
+        SYS_lseek as u32,
+        &[FD.into(), offset as u64, whence, 0, 0, 0],
+        0,
+    )
 }
 
 #[test]
@@ -64,12 +91,12 @@ fn home_learns_the_position_and_the_counts_once() {
         (SYS_write, 110, -28),
         (SYS_writev, 110, 4),
     ] {
-        let call = call(nr, FD, 5);
-        assert_eq!(table.begin(&call, 0).unwrap().position, start);
+        let (call, file) = begin(&mut table, nr, 5).unwrap();
+        assert_eq!(file.position, start);
         let position = start.wrapping_add_signed(result);
-        table.complete(&call, &Transferred { result, position });
+        table.add_transfer(&call, &Transferred { result, position });
     }
-    let [Deferred::Direct(progress)] = table.take_changes().collect::<Vec<_>>()[..] else {
+    let [Deferred::Direct(progress)] = flush(&mut table, ReleaseScope::Nothing)[..] else {
         panic!("not one entry");
     };
     assert_eq!(
@@ -77,39 +104,47 @@ fn home_learns_the_position_and_the_counts_once() {
         (114, [2, 2], [20, 4])
     );
     assert_eq!(progress.end, 114);
-    assert_eq!(table.take_changes().count(), 0);
+    assert_eq!(flush(&mut table, ReleaseScope::Nothing).len(), 0);
 }
 
 #[test]
 fn home_learns_of_a_write_in_doubt_before_the_next_access() {
     let mut table = table();
-    table.complete(
-        &call(SYS_write, FD, 0),
-        &Transferred::failed(Transferred::IN_DOUBT),
-    );
+    let (call, _) = begin(&mut table, SYS_write, 0).unwrap();
+    table.add_transfer(&call, &Transferred::failed(Transferred::IN_DOUBT));
     assert!(!is_usable(&mut table, SYS_write) && !is_usable(&mut table, SYS_read));
-    let sent = JournalEntry::from(table.take_changes().next().unwrap());
+    let sent = JournalEntry::from(flush(&mut table, ReleaseScope::Nothing)[0]);
     assert!(matches!(Deferred::try_from(sent), Ok(Deferred::Direct(it)) if it.is_in_doubt));
 }
 
 #[test]
 fn only_seeks_that_cannot_fail_are_local() {
     let mut table = table();
-    assert_eq!(table.seek(FD, -100, 1), Some(0));
+    assert_eq!(seek(&mut table, -100, 1), Some(LocalRoute::Moved(0)));
     for (offset, whence) in [(-1, 0), (-1, 1), (1 << 31, 0), (0, 2), (0, 3)] {
-        assert_eq!(table.seek(FD, offset, whence), None);
+        assert_eq!(seek(&mut table, offset, whence), None);
     }
-    assert_eq!(table.take_changes().count(), 1);
+    assert_eq!(flush(&mut table, ReleaseScope::Nothing).len(), 1);
 }
 
 #[test]
 fn calls_that_could_use_the_file_end_the_descriptor() {
     let survives = |nr: i64, fd: u32, flags: i32| {
         let mut table = table();
-        table.forget_before(nr as u32, &[fd.into(), 0, 0, flags as u64, 0, 0]);
+        flush(
+            &mut table,
+            ReleaseScope::Before(nr as u32, &[fd.into(), 0, 0, flags as u64, 0, 0]),
+        );
         is_usable(&mut table, SYS_read)
     };
-    for nr in [SYS_read, SYS_write, SYS_lseek, SYS_close, SYS_fcntl] {
+    for nr in [
+        SYS_read,
+        SYS_pread64,
+        SYS_write,
+        SYS_lseek,
+        SYS_close,
+        SYS_fcntl,
+    ] {
         assert!(!survives(nr, FD, 0) && survives(nr, FD + 1, 0), "{nr}");
     }
     for nr in [SYS_dup, SYS_fork, SYS_fsync, SYS_sendfile, SYS_mmap] {
@@ -120,10 +155,10 @@ fn calls_that_could_use_the_file_end_the_descriptor() {
 
 #[test]
 fn a_descriptor_ends_with_its_term_and_its_view() {
-    assert_eq!(table().begin(&call(SYS_read, FD, 0), 1_000), None);
+    assert_eq!(table().dispatch(SYS_read as u32, &args(0), 1_000), None);
     for (view, is_kept) in [(view_of(1, 2), true), (view_of(2, 1), false)] {
         let mut table = table();
-        table.renew(&view, 0, None);
+        renew(&mut table, view, 0, None);
         assert_eq!(is_usable(&mut table, SYS_read), is_kept);
     }
 }
@@ -133,16 +168,16 @@ fn a_write_does_not_overtake_the_journal() {
     let mut table = table();
     table.note(&Deferred::Close { fd: 4 });
     assert!(is_usable(&mut table, SYS_read) && !is_usable(&mut table, SYS_write));
-    table.forget_before(SYS_openat as u32, &[0; 6]);
+    flush(&mut table, ReleaseScope::Before(SYS_openat as u32, &[0; 6]));
     assert!(is_usable(&mut table, SYS_write));
 }
 
 #[test]
 fn a_full_table_drops_the_oldest_descriptor() {
     let mut table = table();
-    for more in 1..=MAX_DIRECT as u32 {
+    for more in 1..=MAX_OF_KIND as u32 {
         assert!(is_usable(&mut table, SYS_read));
-        table.renew(&view_of(1, 1), more.into(), Some((FD + more, FILE)));
+        renew(&mut table, view_of(1, 1), more.into(), Some(FD + more));
     }
     assert!(!is_usable(&mut table, SYS_read));
 }

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Polls the resource usage of a guest, and charges it at home.
+
+use super::{
+    serve,
+    Deputy, //
+};
+use crate::{
+    limits,
+    link::Deadline,
+    process::{
+        log,
+        stay::Stay,
+        Destination,
+        MigrationRequest,
+        Process, //
+    },
+    sys::{
+        self,
+        machine::now_ms, //
+    },
+    wire::life, //
+};
+use kernel::prelude::*;
+
+/// The maximum and minimum milliseconds between polls of a guest that makes no calls.
+const MAX_POLL_MS: u32 = 500;
+const MIN_POLL_MS: u32 = 10;
+
+/// Milliseconds per thread between polls of a sleeping thread. This bounds the polls of a process,
+/// which share one page stream.
+const SLEEPER_MS: u32 = 20;
+
+/// Milliseconds after which the guest's usage is polled even if the call stream is never idle.
+const BUSY_POLL_MS: u32 = 1_000;
+
+/// Milliseconds for which a killed process waits for the final usage of its guest.
+const LAST_POLL_MS: u32 = 250;
+
+/// Returns the milliseconds until the next poll of the guest's CPU time. No CPU timer can expire
+/// earlier.
+pub(super) fn poll_interval_ms(process: &Process) -> u32 {
+    let period_ms = process.threads().count().saturating_mul(SLEEPER_MS);
+    if period_ms > MAX_POLL_MS && sys::task::is_asleep() && !process.is_leader() {
+        // Threads that migrated together must not poll together.
+        return MAX_POLL_MS + u32::from_ne_bytes(sys::crypto::random()) % period_ms;
+    }
+    let due_ms = u32::try_from(sys::task::cpu_time_left() / 1_000_000);
+    due_ms.map_or(MAX_POLL_MS, |ms| ms.clamp(MIN_POLL_MS, MAX_POLL_MS))
+}
+
+/// Polls a guest that makes calls so often that no wait for a frame times out. Returns whether a
+/// poll was due.
+pub(super) fn poll_if_overdue(deputy: &Deputy, process: &Process) -> Result<bool> {
+    let period_ms = BUSY_POLL_MS.min(deputy.bandwidth_poll_ms().unwrap_or(u32::MAX));
+    let polled_ms = deputy.state.lock().timers.polled_ms;
+    let is_due = now_ms().saturating_sub(polled_ms) >= u64::from(period_ms);
+    if is_due {
+        review(deputy, process)?;
+    }
+    Ok(is_due)
+}
+
+/// Polls the guest, and checks whether it may stay where it is.
+pub(super) fn review(deputy: &Deputy, process: &Process) -> Result {
+    poll(deputy, process)?;
+    check_stay_reasons(deputy, process);
+    Ok(())
+}
+
+/// Polls and charges the guest's resource usage, then checks the mapped files.
+pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
+    deputy.state.lock().timers.polled_ms = now_ms();
+    let deadline = Deadline::ms(limits::USAGE_POLL_MS);
+    let usage = match deputy.pages.usage_by(deadline) {
+        // A busy guest or node is not a lost one.
+        Err(error) if error == ETIMEDOUT => return Ok(()),
+        // The parent of this `vfork()` child has returned, and the child follows.
+        Err(_) if deputy.is_vfork_child() && deputy.pages.is_over() => return Ok(()),
+        usage => usage?,
+    };
+    sys::task::set_asleep(usage.asleep != 0);
+    charge(deputy, &usage);
+    deputy.report(process, usage.totals);
+    if process.is_leader() && !deputy.is_vfork_child() {
+        process.set_guest_usage(usage.resident, u32::try_from(usage.running).unwrap_or(0));
+        account_memory(deputy, usage.resident);
+    }
+    deputy.poll_files()
+}
+
+/// Accounts the guest's memory at home. Kills a process that exceeds the limit of its control
+/// group, as would happen without migration.
+pub(super) fn account_memory(deputy: &Deputy, resident: u64) {
+    if deputy.claim().show_or_oom(resident).is_err() {
+        log::kill_current(fmt!(
+            "{} MiB on node {} exceed its cgroup memory limit",
+            resident >> 20,
+            deputy.node()
+        ));
+    }
+}
+
+/// Requests a return home if the process has acquired a stay reason. Other processes can trace it,
+/// attach performance counters, give it a real-time policy, change its limits or set the clock
+/// while it is away.
+fn check_stay_reasons(deputy: &Deputy, process: &Process) {
+    if deputy.is_vfork_child() {
+        return;
+    }
+    deputy.local.check(process);
+    let stays = Stay::of(&process.leader(), None).needs_home() || deputy.mirror.is_outdated();
+    if stays && process.destination() != Some(Destination::Home) {
+        process.request(MigrationRequest::HOME);
+    }
+}
+
+/// Fetches the guest's deferred writes and its usage, before a fatal signal ends the process.
+pub(crate) fn last_poll(deputy: &Deputy, process: &Process) {
+    if let Err(error) = serve::drain_writes(deputy, process) {
+        let pid = kernel::current!().pid();
+        pr_warn!("process {pid}: may have lost deferred writes: {error:?}\n");
+    }
+    let deadline = Deadline::ms(LAST_POLL_MS);
+    if let Ok(usage) = deputy.pages.usage_by(deadline) {
+        charge(deputy, &usage);
+    }
+}
+
+/// Charges the guest's accumulated usage to the current task.
+fn charge(deputy: &Deputy, usage: &life::Usage) {
+    deputy.charge(usage.cpu_ns);
+    deputy.charge_faults(usage.minor_faults, usage.major_faults);
+    sys::task::update_max_rss(usage.peak);
+}
