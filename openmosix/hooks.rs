@@ -4,9 +4,7 @@
 //!
 //! LONG FILE: no other file above `sys` may contain the unsafe code of an entry point.
 //!
-//! C headers: [`include/linux/openmosix.h`](srctree/include/linux/openmosix.h),
-//! [`include/linux/openmosix_mm.h`](srctree/include/linux/openmosix_mm.h) and
-//! [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h). The headers and
+//! C headers: [`include/linux/openmosix/`](srctree/include/linux/openmosix/). The headers and
 //! Documentation/openmosix/internals/hooks.rst describe the context of each hook.
 
 mod clone;
@@ -518,7 +516,7 @@ pub(crate) unsafe extern "C" fn openmosix_changes_open(
     sys::image_file::into_private_data(ChangesFile::open(unsafe { &*task.cast() }))
 }
 
-/// C: `openmosix_report_change()`. In the hooks of `<linux/openmosix_changes.h>`; may sleep.
+/// C: `openmosix_report_change()`. In the hooks of `<linux/openmosix/hooks/changes.h>`; may sleep.
 ///
 /// # Safety
 ///

@@ -4,7 +4,7 @@
  * and system calls, and the same vDSO function offsets.
  */
 #include <linux/elf.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/cpu.h>
 #include <linux/version.h>
 
 #include <asm/vdso.h>

@@ -8,8 +8,13 @@
 #include <linux/file.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/checkpoint.h>
+#include <linux/openmosix/hooks/proc.h>
+#include <linux/openmosix/proc.h>
+#include <linux/openmosix/recorder.h>
+#include <linux/openmosix/usage.h>
 #include <linux/poll.h>
+#include <linux/ptrace.h>
 #include <linux/sched/signal.h>
 #include <linux/seq_file.h>
 #include <linux/slab.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The slow paths of <linux/openmosix_changes.h>: translate the arguments of the VFS into struct
- * openmosix_change. The policy is in openmosix/recorder.rs.
+ * The slow paths of <linux/openmosix/hooks/changes.h>: translate the arguments of the VFS into
+ * struct openmosix_change. The policy is in openmosix/recorder.rs.
  */
 #include <linux/cred.h>
 #include <linux/exportfs.h>
@@ -12,8 +12,7 @@
 #include <linux/magic.h>
 #include <linux/mman.h>
 #include <linux/mount.h>
-#include <linux/openmosix_changes.h>
-#include <linux/openmosix_recorder.h>
+#include <linux/openmosix/recorder.h>
 #include <linux/ptrace.h>
 #include <linux/uio.h>
 

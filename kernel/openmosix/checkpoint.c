@@ -8,9 +8,13 @@
  */
 #include <linux/cred.h>
 #include <linux/hrtimer.h>
-#include <linux/openmosix.h>
-#include <linux/openmosix_edge.h>
+#include <linux/once.h>
+#include <linux/openmosix/checkpoint.h>
+#include <linux/openmosix/cpu.h>
+#include <linux/openmosix/kick.h>
+#include <linux/openmosix/usage.h>
 #include <linux/ptrace.h>
+#include <linux/sched/cputime.h>
 #include <linux/security.h>
 #include <linux/siphash.h>
 #include <linux/time_namespace.h>

@@ -8,11 +8,17 @@
 #include <linux/filelock.h>
 #include <linux/fsnotify_backend.h>
 #include <linux/magic.h>
-#include <linux/openmosix.h>
-#include <linux/openmosix_edge.h>
+#include <linux/once.h>
+#include <linux/openmosix/descriptors.h>
+#include <linux/openmosix/home_file.h>
+#include <linux/openmosix/landlock.h>
+#include <linux/openmosix/names.h>
+#include <linux/openmosix/recorder.h>
 #include <linux/pid.h>
 #include <linux/quotaops.h>
+#include <linux/siphash.h>
 #include <linux/statfs.h>
+#include <linux/task_work.h>
 
 #include "../../fs/internal.h"
 #include "../../fs/pnode.h"

@@ -3,7 +3,9 @@
  * futex() across a migration: timeouts on another node's clock, and restarts.
  */
 #include <linux/futex.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/cpu.h>
+#include <linux/openmosix/kick.h>
+#include <linux/openmosix/task.h>
 #include <linux/time_namespace.h>
 
 #include "../futex/futex.h"

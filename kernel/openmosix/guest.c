@@ -12,9 +12,12 @@
 #include <linux/fs_struct.h>
 #include <linux/mman.h>
 #include <linux/nsproxy.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/guest.h>
+#include <linux/openmosix/home_file.h>
+#include <linux/openmosix/vma.h>
 #include <linux/sched/user.h>
 #include <linux/shmem_fs.h>
+#include <linux/syscalls.h>
 #include <linux/time_namespace.h>
 #include <vdso/datapage.h>
 

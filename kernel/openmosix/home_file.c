@@ -16,8 +16,11 @@
 #include <linux/magic.h>
 #include <linux/mm.h>
 #include <linux/mount.h>
-#include <linux/openmosix_edge.h>
-#include <linux/openmosix_mm.h>
+#include <linux/once.h>
+#include <linux/openmosix/descriptors.h>
+#include <linux/openmosix/home_file.h>
+#include <linux/openmosix/names.h>
+#include <linux/openmosix/pages.h>
 #include <linux/pagemap.h>
 #include <linux/pseudo_fs.h>
 #include <linux/siphash.h>

@@ -9,7 +9,8 @@
 #include <linux/delay.h>
 #include <linux/nsfs.h>
 #include <linux/nsproxy.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/guest.h>
+#include <linux/openmosix/vma.h>
 #include <linux/pid_namespace.h>
 #include <linux/sched/task.h>
 #include <linux/time_namespace.h>

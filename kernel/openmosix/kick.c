@@ -4,7 +4,8 @@
  */
 #include <linux/hashtable.h>
 #include <linux/hrtimer.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/kick.h>
+#include <linux/openmosix/signal.h>
 #include <linux/resume_user_mode.h>
 #include <linux/sched/clock.h>
 #include <linux/sched/signal.h>

@@ -8,7 +8,9 @@
 #include <linux/cred.h>
 #include <linux/fdtable.h>
 #include <linux/file.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/checkpoint.h>
+#include <linux/openmosix/hooks/landlock.h>
+#include <linux/openmosix/landlock.h>
 
 #ifdef CONFIG_SECURITY_LANDLOCK
 

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The marks that make the hooks of <linux/openmosix_fs.h> consult the lease table, and the checks
- * that precede a grant. The lease table's lock serialises all changes of the marks.
+ * The marks that make the hooks of <linux/openmosix/hooks/leases.h> consult the lease table, and
+ * the checks that precede a grant. The lease table's lock serialises all changes of the marks.
  */
 #include <linux/btrfs.h>
 #include <linux/export.h>
 #include <linux/magic.h>
 #include <linux/mfs.h>
-#include <linux/openmosix.h>
-#include <linux/openmosix_names.h>
+#include <linux/openmosix/names.h>
 
 #define MARK_LEASED	INT_MIN
 #define ALL_MARKS	(MARK_LEASED | OPENMOSIX_MARK_BLOCKING | OPENMOSIX_MARK_NONBLOCKING)

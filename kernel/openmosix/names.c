@@ -10,7 +10,7 @@
 #include <linux/magic.h>
 #include <linux/namei.h>
 #include <linux/once.h>
-#include <linux/openmosix_names.h>
+#include <linux/openmosix/names.h>
 #include <linux/sched/signal.h>
 #include <linux/security.h>
 #include <linux/siphash.h>

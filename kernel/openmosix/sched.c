@@ -5,7 +5,7 @@
  */
 #include <linux/cgroup.h>
 #include <linux/cpuidle.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/usage.h>
 #include <linux/posix-timers.h>
 #include <linux/psi.h>
 #include <linux/sched/clock.h>

@@ -7,7 +7,9 @@
  */
 #ifdef CONFIG_OPENMOSIX
 
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/checkpoint.h>
+#include <linux/openmosix/seccomp.h>
+#include <linux/openmosix/task.h>
 
 static bool openmosix_is_filtered(struct task_struct *task)
 {

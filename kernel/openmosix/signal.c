@@ -3,8 +3,8 @@
  * Signals of migrated tasks. Signals are queued on the home node, and handlers run on the guest's
  * node. The policy is in openmosix/.
  */
-#include <linux/openmosix.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/kick.h>
+#include <linux/openmosix/signal.h>
 #include <linux/resume_user_mode.h>
 #include <linux/sched/signal.h>
 

@@ -9,9 +9,9 @@
 #include <linux/fs.h>
 #include <linux/jhash.h>
 #include <linux/mount.h>
-#include <linux/openmosix_edge.h>
-#include <linux/openmosix_mm.h>
-#include <linux/openmosix_recorder.h>
+#include <linux/openmosix/hooks/mm.h>
+#include <linux/openmosix/recorder.h>
+#include <linux/openmosix/signal.h>
 #include <linux/quota.h>
 #include <linux/shmem_fs.h>
 #include <linux/statfs.h>

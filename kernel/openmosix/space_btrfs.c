@@ -4,7 +4,7 @@
  * module, so this file reads its structures.
  */
 #include <linux/fs.h>
-#include <linux/openmosix_recorder.h>
+#include <linux/openmosix/recorder.h>
 #include <linux/sort.h>
 
 #include "../../fs/btrfs/fs.h"

@@ -12,8 +12,10 @@
 #include <linux/mmu_notifier.h>
 #include <linux/nbd.h>
 #include <linux/net.h>
-#include <linux/openmosix.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/cpu.h>
+#include <linux/openmosix/seccomp.h>
+#include <linux/openmosix/stay.h>
+#include <linux/openmosix/task.h>
 #include <linux/perf_event.h>
 #include <linux/resume_user_mode.h>
 #include <linux/rseq.h>

@@ -3,7 +3,9 @@
  * Process scanning, and resource usage of local processes and guests. The policy is in openmosix/.
  */
 #include <linux/cred.h>
-#include <linux/openmosix_edge.h>
+#include <linux/mm.h>
+#include <linux/once.h>
+#include <linux/openmosix/usage.h>
 #include <linux/posix-timers.h>
 #include <linux/sched/cputime.h>
 #include <linux/sched/mm.h>

@@ -14,7 +14,10 @@
 #include <linux/fsnotify.h>
 #include <linux/fsnotify_backend.h>
 #include <linux/mm.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/shared.h>
+#include <linux/openmosix/stay.h>
+#include <linux/openmosix/vma.h>
+#include <linux/openmosix/watch.h>
 #include <linux/pagemap.h>
 #include <linux/rbtree.h>
 #include <linux/refcount.h>

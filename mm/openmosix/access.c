@@ -8,8 +8,11 @@
  */
 #include <linux/leafops.h>
 #include <linux/mm.h>
-#include <linux/openmosix_edge.h>
-#include <linux/openmosix_mm.h>
+#include <linux/openmosix/home_file.h>
+#include <linux/openmosix/hooks/mm.h>
+#include <linux/openmosix/pages.h>
+#include <linux/openmosix/shared.h>
+#include <linux/openmosix/vma.h>
 #include <linux/pagemap.h>
 #include <linux/pagewalk.h>
 #include <linux/sched/signal.h>

@@ -15,10 +15,10 @@
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <linux/mm.h>
-#include <linux/openmosix.h>
-#include <linux/openmosix_edge.h>
-#include <linux/openmosix_mm.h>
-#include <linux/openmosix_recorder.h>
+#include <linux/openmosix/hooks/mm.h>
+#include <linux/openmosix/recorder.h>
+#include <linux/openmosix/shared.h>
+#include <linux/openmosix/vma.h>
 #include <linux/pagemap.h>
 #include <linux/shmem_fs.h>
 

@@ -11,7 +11,10 @@
 #include <linux/file.h>
 #include <linux/fs.h>
 #include <linux/mm.h>
-#include <linux/openmosix_edge.h>
+#include <linux/mman.h>
+#include <linux/openmosix/home_file.h>
+#include <linux/openmosix/shared.h>
+#include <linux/openmosix/vma.h>
 #include <linux/pagemap.h>
 #include <linux/sched/mm.h>
 #include <linux/sched/signal.h>

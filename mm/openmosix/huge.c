@@ -8,7 +8,7 @@
  */
 #include <linux/mm.h>
 #include <linux/mman.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/pages.h>
 
 #include "../internal.h"
 

@@ -5,7 +5,7 @@
  */
 #include <linux/mm.h>
 #include <linux/mman.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/vma.h>
 #include <linux/personality.h>
 #include <linux/sched/mm.h>
 

@@ -8,7 +8,7 @@
 #include <linux/highmem.h>
 #include <linux/kdev_t.h>
 #include <linux/mm.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/checkpoint.h>
 #include <linux/pagemap.h>
 #include <linux/shmem_fs.h>
 #include <linux/uio.h>

@@ -16,7 +16,9 @@
 #include <linux/futex.h>
 #include <linux/hugetlb.h>
 #include <linux/mm.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/shared.h>
+#include <linux/openmosix/stay.h>
+#include <linux/openmosix/vma.h>
 #include <linux/pagewalk.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>

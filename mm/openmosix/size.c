@@ -5,7 +5,8 @@
 #include <linux/memcontrol.h>
 #include <linux/mm.h>
 #include <linux/oom.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/shared.h>
+#include <linux/openmosix/vma.h>
 #include <linux/page_counter.h>
 #include <linux/shmem_fs.h>
 #include <linux/swap.h>

@@ -11,8 +11,11 @@
 #include <linux/hugetlb.h>
 #include <linux/mm.h>
 #include <linux/mman.h>
-#include <linux/openmosix_edge.h>
-#include <linux/openmosix_mm.h>
+#include <linux/openmosix/home_file.h>
+#include <linux/openmosix/hooks/mm.h>
+#include <linux/openmosix/shared.h>
+#include <linux/openmosix/stay.h>
+#include <linux/openmosix/vma.h>
 #include <linux/pagemap.h>
 #include <linux/pkeys.h>
 #include <linux/shmem_fs.h>
@@ -468,7 +471,10 @@ void openmosix_mm_free(struct mm_struct *mm, bool no_huge)
 		mm_flags_clear(MMF_DISABLE_THP_COMPLETELY, mm);
 }
 
-/* Slow path of openmosix_access(). */
+/*
+ * Slow path of openmosix_access(). Return -EAGAIN with mmap_lock held, or the number of bytes copied
+ * with the lock released.
+ */
 int openmosix_access_unlocked(struct mm_struct *mm, unsigned long addr, void *buf, int len,
 			      unsigned int gup_flags)
 {

@@ -4,7 +4,7 @@
  */
 #include <linux/file.h>
 #include <linux/ipv6.h>
-#include <linux/openmosix_checkpoint.h>
+#include <linux/openmosix/checkpoint.h>
 #include <linux/pid_namespace.h>
 #include <linux/pidfs.h>
 #include <linux/udp.h>

@@ -12,7 +12,7 @@
 #include <linux/bvec.h>
 #include <linux/mm.h>
 #include <linux/net.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/net.h>
 #include <linux/uio.h>
 
 /* Pages that one call of TCP gets: their vectors lie on the stack. */

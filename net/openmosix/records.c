@@ -4,7 +4,7 @@
  * keys that the two nodes have agreed on by themselves.
  */
 #include <crypto/aead.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/net.h>
 #include <linux/socket.h>
 #include <linux/string.h>
 #include <net/sock.h>

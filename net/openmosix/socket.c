@@ -6,7 +6,7 @@
  * socket_lock_t, so that what it says about the fields behind is right only by
  * luck. openmosix/sys/socket.rs is built on these functions.
  */
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/net.h>
 #include <net/addrconf.h>
 #include <net/inet_connection_sock.h>
 #include <net/inet_sock.h>

@@ -3,7 +3,7 @@
 //! The state that a checkpoint needs in addition to the image of a migration.
 //!
 //! C header:
-//! [`include/linux/openmosix_checkpoint.h`](srctree/include/linux/openmosix_checkpoint.h)
+//! [`include/linux/openmosix/checkpoint.h`](srctree/include/linux/openmosix/checkpoint.h)
 
 use crate::wire::checkpoint::{
     RestartRecord,

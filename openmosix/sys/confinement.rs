@@ -2,8 +2,8 @@
 
 //! References to the Landlock domains and seccomp filters of tasks, for checkpoints.
 //!
-//! C headers: [`include/linux/openmosix_landlock.h`](srctree/include/linux/openmosix_landlock.h),
-//! [`include/linux/openmosix_seccomp.h`](srctree/include/linux/openmosix_seccomp.h)
+//! C headers: [`include/linux/openmosix/landlock.h`](srctree/include/linux/openmosix/landlock.h),
+//! [`include/linux/openmosix/seccomp.h`](srctree/include/linux/openmosix/seccomp.h)
 
 use core::ptr::{
     self,

@@ -2,7 +2,7 @@
 
 //! Registers and system calls of the current task.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C header: [`include/linux/openmosix/cpu.h`](srctree/include/linux/openmosix/cpu.h)
 
 use crate::syscall::{
     self,

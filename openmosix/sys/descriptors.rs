@@ -2,7 +2,8 @@
 
 //! The descriptors of a deputy, and the file contents that a guest's node has cached.
 //!
-//! C header: [`include/linux/openmosix_files.h`](srctree/include/linux/openmosix_files.h)
+//! C header:
+//! [`include/linux/openmosix/descriptors.h`](srctree/include/linux/openmosix/descriptors.h)
 
 use super::vfs::VfsPath;
 use crate::wire::{

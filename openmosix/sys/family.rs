@@ -2,7 +2,7 @@
 
 //! Shared memory objects that migrate with a family.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C header: [`include/linux/openmosix/shared.h`](srctree/include/linux/openmosix/shared.h)
 
 use super::{
     guest::OwnedFile,

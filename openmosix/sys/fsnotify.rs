@@ -2,7 +2,7 @@
 
 //! Watching the files that an address space maps.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C header: [`include/linux/openmosix/watch.h`](srctree/include/linux/openmosix/watch.h)
 
 use super::{
     mm::AddressSpace,

@@ -2,7 +2,7 @@
 
 //! Guard regions in anonymous memory.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C header: [`include/linux/openmosix/pages.h`](srctree/include/linux/openmosix/pages.h)
 
 use super::mm::AddressSpace;
 use core::ops::Range;

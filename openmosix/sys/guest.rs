@@ -2,7 +2,7 @@
 
 //! Guest creation.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C header: [`include/linux/openmosix/guest.h`](srctree/include/linux/openmosix/guest.h)
 
 use super::mm::{
     Vma,

@@ -2,7 +2,7 @@
 
 //! Transparent huge pages of migrating processes.
 //!
-//! C header: [`include/linux/openmosix_huge.h`](srctree/include/linux/openmosix_huge.h)
+//! C header: [`include/linux/openmosix/pages.h`](srctree/include/linux/openmosix/pages.h)
 
 use super::{
     mm::{

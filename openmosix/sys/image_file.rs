@@ -3,7 +3,7 @@
 //! The file operations of `/proc/PID/image` and `/proc/PID/changes`.
 //!
 //! C header:
-//! [`include/linux/openmosix_checkpoint.h`](srctree/include/linux/openmosix_checkpoint.h)
+//! [`include/linux/openmosix/checkpoint.h`](srctree/include/linux/openmosix/checkpoint.h)
 
 use super::wait::{
     Wait,

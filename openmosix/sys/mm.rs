@@ -2,7 +2,8 @@
 
 //! Address spaces: the pages and mappings of migrated processes.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C headers: [`include/linux/openmosix/vma.h`](srctree/include/linux/openmosix/vma.h),
+//! [`include/linux/openmosix/pages.h`](srctree/include/linux/openmosix/pages.h)
 
 use core::{
     ptr::NonNull,

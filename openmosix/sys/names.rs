@@ -2,7 +2,7 @@
 
 //! The files of this node as the current task sees them, for the [name cache](crate::names).
 //!
-//! C header: [`include/linux/openmosix_names.h`](srctree/include/linux/openmosix_names.h)
+//! C header: [`include/linux/openmosix/names.h`](srctree/include/linux/openmosix/names.h)
 
 use super::vfs::VfsPath;
 use crate::{

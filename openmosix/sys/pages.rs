@@ -2,7 +2,8 @@
 
 //! Page references: pages of a process, and new pages that receive data from a socket.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C headers: [`include/linux/openmosix/pages.h`](srctree/include/linux/openmosix/pages.h),
+//! [`include/linux/openmosix/net.h`](srctree/include/linux/openmosix/net.h)
 
 use super::mm::{
     AddressSpace,

@@ -2,7 +2,7 @@
 
 //! Sampling the resource usage of this node's processes.
 //!
-//! C header: [`include/linux/openmosix_usage.h`](srctree/include/linux/openmosix_usage.h)
+//! C header: [`include/linux/openmosix/usage.h`](srctree/include/linux/openmosix/usage.h)
 
 use core::ptr::NonNull;
 use kernel::{

@@ -2,7 +2,7 @@
 
 //! Changes of files as the VFS hooks describe them, and the recorders of a task.
 //!
-//! C header: [`include/linux/openmosix_recorder.h`](srctree/include/linux/openmosix_recorder.h)
+//! C header: [`include/linux/openmosix/recorder.h`](srctree/include/linux/openmosix/recorder.h)
 
 use super::vfs::VfsPath;
 use crate::wire::recorder::RecorderEvent;

@@ -2,7 +2,8 @@
 
 //! Layout changes that a guest makes first and its deputy replays.
 //!
-//! C header: [`include/linux/openmosix_files.h`](srctree/include/linux/openmosix_files.h)
+//! C header:
+//! [`include/linux/openmosix/descriptors.h`](srctree/include/linux/openmosix/descriptors.h)
 
 use kernel::bindings;
 

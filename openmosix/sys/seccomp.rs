@@ -2,7 +2,7 @@
 
 //! The seccomp filters of the current task.
 //!
-//! C header: [`include/linux/openmosix_seccomp.h`](srctree/include/linux/openmosix_seccomp.h)
+//! C header: [`include/linux/openmosix/seccomp.h`](srctree/include/linux/openmosix/seccomp.h)
 
 use crate::{
     syscall::{

@@ -2,7 +2,9 @@
 
 //! Signals of the current task.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C headers: [`include/linux/openmosix/signal.h`](srctree/include/linux/openmosix/signal.h),
+//! [`include/linux/openmosix/task.h`](srctree/include/linux/openmosix/task.h),
+//! [`include/linux/openmosix/kick.h`](srctree/include/linux/openmosix/kick.h)
 
 use kernel::{
     bindings,

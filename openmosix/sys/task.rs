@@ -2,7 +2,9 @@
 
 //! The properties of a task that openMosix reads and sets.
 //!
-//! C header: [`include/linux/openmosix_edge.h`](srctree/include/linux/openmosix_edge.h)
+//! C headers: [`include/linux/openmosix/task.h`](srctree/include/linux/openmosix/task.h),
+//! [`include/linux/openmosix/usage.h`](srctree/include/linux/openmosix/usage.h),
+//! [`include/linux/openmosix/kick.h`](srctree/include/linux/openmosix/kick.h)
 
 use super::machine::now_ns;
 use crate::wire::call::ResourceLimits;

@@ -2,7 +2,7 @@
 
 //! Paths and inodes of this node, and the marks that leases leave on inodes.
 //!
-//! C header: [`include/linux/openmosix_names.h`](srctree/include/linux/openmosix_names.h)
+//! C header: [`include/linux/openmosix/names.h`](srctree/include/linux/openmosix/names.h)
 
 use crate::lease::table::FileKey;
 use kernel::{

@@ -9,7 +9,11 @@
 #include <linux/completion.h>
 #include <linux/entry-common.h>
 #include <linux/nospec.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/cpu.h>
+#include <linux/openmosix/kick.h>
+#include <linux/openmosix/names.h>
+#include <linux/openmosix/seccomp.h>
+#include <linux/openmosix/stay.h>
 #include <linux/regset.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>

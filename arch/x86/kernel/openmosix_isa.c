@@ -5,7 +5,7 @@
  */
 #include <linux/cpuhotplug.h>
 #include <linux/init.h>
-#include <linux/openmosix_cpu.h>
+#include <linux/openmosix/cpu.h>
 #include <linux/reboot.h>
 #include <linux/sched/signal.h>
 #include <linux/string.h>

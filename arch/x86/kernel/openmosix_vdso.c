@@ -2,9 +2,11 @@
 /*
  * The vDSO of a migrating process on x86-64: its address, and whether the program is executing it.
  */
+#include <linux/elf.h>
 #include <linux/init.h>
 #include <linux/mm.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/cpu.h>
+#include <linux/openmosix/vma.h>
 #include <linux/string.h>
 
 #include <asm/elf.h>

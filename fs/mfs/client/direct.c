@@ -5,7 +5,9 @@
  */
 #include <linux/file.h>
 #include <linux/fsnotify.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/descriptors.h>
+#include <linux/openmosix/usage.h>
+#include <linux/openmosix/vma.h>
 
 #include "mfs.h"
 

@@ -4,7 +4,6 @@
 #include <linux/falloc.h>
 #include <linux/file.h>
 #include <linux/fsnotify.h>
-#include <linux/openmosix.h>
 #include <linux/pagemap.h>
 #include <linux/splice.h>
 #include <linux/uio.h>

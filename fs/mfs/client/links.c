@@ -4,7 +4,8 @@
  *
  * Each thread has a copy, which fork() inherits. Zero stands for the home node.
  */
-#include <linux/openmosix.h>
+#include <linux/fs.h>
+#include <linux/openmosix/proc.h>
 #include <linux/sched/signal.h>
 
 #include "../../internal.h"

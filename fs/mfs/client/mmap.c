@@ -9,7 +9,7 @@
 #include <linux/falloc.h>
 #include <linux/file.h>
 #include <linux/mm.h>
-#include <linux/openmosix_edge.h>
+#include <linux/openmosix/watch.h>
 #include <linux/pagemap.h>
 
 #include "mfs.h"

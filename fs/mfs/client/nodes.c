@@ -10,7 +10,6 @@
 #include <linux/fs_struct.h>
 #include <linux/kstrtox.h>
 #include <linux/namei.h>
-#include <linux/openmosix.h>
 
 #include "../../mount.h"
 #include "mfs.h"

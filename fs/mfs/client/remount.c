@@ -4,7 +4,7 @@
  *
  * Mount propagation does not cover flags, so the bind would allow what its original now denies.
  */
-#include <linux/openmosix_names.h>
+#include <linux/openmosix/names.h>
 #include <linux/slab.h>
 #include <linux/task_work.h>
 

@@ -3,7 +3,7 @@
 #include <linux/fs.h>
 #include <linux/fileattr.h>
 #include <linux/mount.h>
-#include <linux/openmosix_recorder.h>
+#include <linux/openmosix/recorder.h>
 #include <linux/posix_acl_xattr.h>
 #include <linux/statfs.h>
 #include <linux/syscalls.h>

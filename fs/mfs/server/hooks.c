@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Synchronisation between local accesses and leases: the slow paths of <linux/openmosix_fs.h>, and
- * the checks that precede a grant. The lease table makes all decisions, through mfs_admit().
+ * Synchronisation between local accesses and leases: the slow paths of
+ * <linux/openmosix/hooks/leases.h>, and the checks that precede a grant. The lease table makes all
+ * decisions, through mfs_admit().
  */
 #include <linux/file.h>
 #include <linux/filelock.h>
@@ -9,9 +10,11 @@
 #include <linux/mnt_namespace.h>
 #include <linux/namei.h>
 #include <linux/nsproxy.h>
-#include <linux/openmosix_edge.h>
-#include <linux/openmosix_mm.h>
-#include <linux/openmosix_recorder.h>
+#include <linux/openmosix/hooks/mm.h>
+#include <linux/openmosix/names.h>
+#include <linux/openmosix/recorder.h>
+#include <linux/openmosix/shared.h>
+#include <linux/openmosix/watch.h>
 #include <linux/pagemap.h>
 #include <linux/security.h>
 #include <linux/statfs.h>
@@ -272,10 +275,10 @@ void openmosix_recall_mount(struct super_block *sb, const struct path *mount)
 		mfs_forget_mount(mount->mnt);
 }
 
-/* Precedes a change of the flags of @mount, if any. Write leases would keep it from getting MNT_READONLY. */
+/* Precedes a change of the flags of @mount. Write leases would keep it from getting MNT_READONLY. */
 void openmosix_recall_writers(const struct path *mount, unsigned int mnt_flags)
 {
-	if (!mount || current->nsproxy->mnt_ns != &init_mnt_ns ||
+	if (current->nsproxy->mnt_ns != &init_mnt_ns ||
 	    READ_ONCE(real_mount(mount->mnt)->mnt_ns) != &init_mnt_ns)
 		return;
 	if (mnt_flags & MNT_READONLY)

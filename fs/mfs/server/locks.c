@@ -9,7 +9,6 @@
 #include <linux/filelock.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
-#include <linux/openmosix.h>
 #include <linux/siphash.h>
 
 #include "server.h"

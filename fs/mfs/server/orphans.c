@@ -6,7 +6,7 @@
 #include <linux/fsnotify_backend.h>
 #include <linux/magic.h>
 #include <linux/mount.h>
-#include <linux/openmosix_names.h>
+#include <linux/openmosix/names.h>
 #include <linux/slab.h>
 #include <linux/task_work.h>
 

@@ -9,7 +9,6 @@
 #include <linux/fdtable.h>
 #include <linux/file.h>
 #include <linux/filelock.h>
-#include <linux/openmosix.h>
 #include <linux/pagemap.h>
 
 #include "server.h"

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * Landlock domains in checkpoints: the hook in security/landlock/, and the functions for
- * openmosix/sys/confinement.rs.
+ * Landlock domains in checkpoints, for openmosix/sys/confinement.rs.
  */
 #ifndef _LINUX_OPENMOSIX_LANDLOCK_H
 #define _LINUX_OPENMOSIX_LANDLOCK_H
@@ -9,11 +8,7 @@
 #include <linux/types.h>
 
 struct cred;
-struct dentry;
-struct landlock_object;
 struct rb_node;
-
-#ifdef CONFIG_OPENMOSIX
 
 /**
  * struct openmosix_domain - the Landlock state of credentials
@@ -56,7 +51,6 @@ struct openmosix_rule {
 };
 
 /* kernel/openmosix/landlock.c */
-void openmosix_name_rule(struct landlock_object *object, struct dentry *dentry);
 void openmosix_domain_get(const struct cred *cred, struct openmosix_domain *out);
 void openmosix_layer_get(const struct cred *cred, u32 level, struct openmosix_layer *out);
 int openmosix_rule_next(const struct cred *cred, u32 level, bool ports, struct rb_node **cursor,
@@ -66,13 +60,5 @@ const struct cred *openmosix_cred_within(const struct cred *source);
 int openmosix_domain_enter(const struct cred *source, u32 own_layers, bool mutes_subdomains);
 const struct cred *openmosix_socket_cred(u32 fd);
 u64 openmosix_file_deny(u32 fd, u64 access);
-
-#else
-
-static inline void openmosix_name_rule(struct landlock_object *object, struct dentry *dentry)
-{
-}
-
-#endif /* CONFIG_OPENMOSIX */
 
 #endif /* _LINUX_OPENMOSIX_LANDLOCK_H */

@@ -14,8 +14,8 @@
  * The hooks are macros because <linux/fs.h> includes this file before it defines struct inode.
  * Their slow paths, in fs/mfs/server/hooks.c, may sleep and are killable.
  */
-#ifndef _LINUX_OPENMOSIX_FS_H
-#define _LINUX_OPENMOSIX_FS_H
+#ifndef _LINUX_OPENMOSIX_HOOKS_LEASES_H
+#define _LINUX_OPENMOSIX_HOOKS_LEASES_H
 
 #ifdef CONFIG_OPENMOSIX
 
@@ -109,9 +109,13 @@ static inline void openmosix_end_stat(struct openmosix_stat_guard *guard)
 #define openmosix_try_recall(inode, will_retry) \
 	(openmosix_is_leased(inode) ? __openmosix_try_recall(inode, will_retry) : 0)
 
-/* Recalls the leases on a directory that is about to be removed. They would delay its eviction. */
-#define openmosix_recall_victim(inode, di) \
-	(openmosix_is_leased(inode) ? try_break_deleg(inode, 0, di) : 0)
+/*
+ * Recalls the leases on @dentry if it is a directory, before rmdir() or rename() removes it. They
+ * would delay its eviction.
+ */
+#define openmosix_recall_victim(dentry, di)					\
+	(d_is_dir(dentry) && openmosix_is_leased(d_inode(dentry)) ?		\
+	 try_break_deleg(d_inode(dentry), 0, di) : 0)
 
 /* openmosix_lock_unleased() for callers that cannot fail. A killed task only starts the recall. */
 #define openmosix_inode_lock(inode) do {					\
@@ -164,7 +168,8 @@ static inline void openmosix_end_stat(struct openmosix_stat_guard *guard)
 #define openmosix_recall_metadata(inode)	openmosix_recall_leases(inode, true)
 #define openmosix_guard_stat(inode, stat)	do { } while (0)
 #define openmosix_try_recall(inode, will_retry)	openmosix_recall_leases(inode, true)
-#define openmosix_recall_victim(inode, di)	openmosix_recall_leases(inode, true)
+#define openmosix_recall_victim(dentry, di) \
+	openmosix_recall_leases(d_inode(dentry), d_is_dir(dentry))
 #define openmosix_inode_lock(inode) do {					\
 	inode_lock(inode);							\
 	openmosix_break_leases(inode);						\
@@ -181,4 +186,4 @@ static inline void openmosix_end_stat(struct openmosix_stat_guard *guard)
 #define openmosix_recall_mount(sb, mount)	do { } while (0)
 
 #endif /* CONFIG_OPENMOSIX_MFS */
-#endif /* _LINUX_OPENMOSIX_FS_H */
+#endif /* _LINUX_OPENMOSIX_HOOKS_LEASES_H */

@@ -7,16 +7,13 @@
  * They never fail, and precede every lock that a recorder could need, including freeze protection.
  *
  * Context: process context, may sleep. The slow paths are in kernel/openmosix/changes.c.
+ *
+ * Include <linux/fs.h> instead of this file.
  */
-#ifndef _LINUX_OPENMOSIX_CHANGES_H
-#define _LINUX_OPENMOSIX_CHANGES_H
-
-#include <linux/openmosix.h>
+#ifndef _LINUX_OPENMOSIX_HOOKS_CHANGES_H
+#define _LINUX_OPENMOSIX_HOOKS_CHANGES_H
 
 #ifdef CONFIG_OPENMOSIX
-
-struct filename;
-struct kiocb;
 
 void __openmosix_before_create(const struct path *dir, const struct qstr *name);
 void __openmosix_before_open(const struct path *dir, const struct qstr *name, int flags);
@@ -111,4 +108,4 @@ bool __openmosix_repeats_writev(struct file *file, const struct iov_iter *iter, 
 #define openmosix_repeats_writev(file, iter, pos, flags) \
 	OPENMOSIX_REPEATS(writev, file, iter, pos, flags)
 
-#endif /* _LINUX_OPENMOSIX_CHANGES_H */
+#endif /* _LINUX_OPENMOSIX_HOOKS_CHANGES_H */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
  * The part of openMosix's C interface that serves /proc/PID/changes. The hooks are in
- * <linux/openmosix_changes.h>.
+ * <linux/openmosix/hooks/changes.h>.
  */
 #ifndef _LINUX_OPENMOSIX_RECORDER_H
 #define _LINUX_OPENMOSIX_RECORDER_H
@@ -103,9 +103,5 @@ s64 openmosix_charge_store(const struct openmosix_change *store, bool allocates_
 int openmosix_reclaim_for_store(const struct openmosix_change *store, s64 generation);
 bool openmosix_is_answering(void);
 bool openmosix_has_copies(u32 device, u32 user);
-
-/* openmosix/sys/recorder.rs */
-void openmosix_inherit_recorders(struct task_struct *child);
-void openmosix_leave_recorders(void);
 
 #endif /* _LINUX_OPENMOSIX_RECORDER_H */

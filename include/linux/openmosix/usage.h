@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
-/* Samples of the resource usage of processes, for openmosix/sys/process_scan.rs. */
+/*
+ * The resource usage of processes: samples of it, and the accounting of CPU time on another node.
+ */
 #ifndef _LINUX_OPENMOSIX_USAGE_H
 #define _LINUX_OPENMOSIX_USAGE_H
 
@@ -52,7 +54,23 @@ struct openmosix_usage {
 	bool bound;
 };
 
-/* kernel/openmosix/{sched,usage}.c */
+/**
+ * struct openmosix_used - a sample of the CPU time of a task
+ * @runtime: total runtime in nanoseconds
+ * @stime: tick-based system time
+ */
+struct openmosix_used {
+	u64 runtime;
+	u64 stime;
+};
+
+/* kernel/openmosix/usage.c */
+u64 openmosix_process_cpu_ns(void);
+struct task_struct *openmosix_live_thread(struct task_struct *task);
+struct task_struct *openmosix_unknown_thread(struct task_struct *task);
+struct task_struct *openmosix_next_process(pid_t session, pid_t pid);
+u64 openmosix_cpu_time_left(void);
+void openmosix_update_max_rss(u64 bytes);
 u32 openmosix_running(void);
 bool openmosix_parent_is_running(void);
 void openmosix_sample(struct task_struct *task, struct openmosix_usage *out);
@@ -60,5 +78,15 @@ u32 openmosix_running_threads(struct task_struct *task);
 u32 openmosix_memory_users(struct task_struct *task);
 unsigned long openmosix_walk(struct openmosix_usage *out, unsigned long capacity, u64 cpu_ns,
 			     u64 resident);
+
+/* kernel/openmosix/sched.c */
+void openmosix_account(u64 utime_ns);
+u64 openmosix_cpu_quota(void);
+u64 openmosix_take_runtime(u64 ns);
+u64 openmosix_runtime_refill(void);
+void openmosix_priority_boost(bool boost);
+void openmosix_used(struct openmosix_used *out);
+void openmosix_discount_time(const struct openmosix_used *since);
+void openmosix_inherit_cpu_time(u64 ns);
 
 #endif /* _LINUX_OPENMOSIX_USAGE_H */

@@ -6,18 +6,18 @@
  * and the guest's. The home node keeps the layout and the guest keeps the pages, so an empty page
  * table entry on the home node means that the guest may hold the content.
  */
-#ifndef _LINUX_OPENMOSIX_MM_H
-#define _LINUX_OPENMOSIX_MM_H
+#ifndef _LINUX_OPENMOSIX_HOOKS_MM_H
+#define _LINUX_OPENMOSIX_HOOKS_MM_H
 
 #include <linux/mm.h>
-#include <linux/openmosix.h>
+#include <linux/sched.h>
 
 #ifdef CONFIG_OPENMOSIX_MFS
 vm_fault_t openmosix_begin_fault(struct vm_area_struct *vma, unsigned int flags,
 				 struct file **counted);
 void openmosix_end_fault(struct file *counted, bool is_store);
 
-/* Evaluates @fault after recalling conflicting leases on the mapped file; see openmosix_fs.h. */
+/* Evaluates @fault after recalling conflicting leases on the mapped file; see leases.h. */
 #define openmosix_admit_fault(vma, flags, fault) ({				\
 	struct file *__counted = NULL;						\
 	bool __is_store = false;						\
@@ -76,6 +76,10 @@ bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags,
 #define openmosix_guard_fault(vma, flags, fault)	(fault)
 #endif
 
+/* Replaces the call of __handle_mm_fault(), which is private to mm/memory.c. */
+#define openmosix_handle_mm_fault(vma, address, flags) \
+	openmosix_guard_fault(vma, flags, __handle_mm_fault(vma, address, flags))
+
 #ifdef CONFIG_OPENMOSIX
 
 vm_fault_t __openmosix_fault(struct vm_fault *vmf);
@@ -106,23 +110,47 @@ static __always_inline vm_fault_t openmosix_fault(struct vm_fault *vmf)
  * @mm: home address space
  * @addr: user address
  * @buf: kernel buffer
- * @len: number of bytes
+ * @len: number of bytes; set to the number that was copied if the result is true
  * @gup_flags: %FOLL_WRITE to write
  *
  * A caller that continues with the normal access holds mmap_lock, which keeps the process from
  * starting a migration.
  *
- * Context: ptrace, /proc/PID/mem, /proc/PID/cmdline, and process_vm_writev(), which only probes
- * with a @len of 0. May sleep. mmap_lock is held for reading, and is dropped before network I/O.
- * Return: -EAGAIN, with the lock held, to continue with the normal access. Otherwise the number of
- * bytes copied, with the lock released.
+ * Context: ptrace, /proc/PID/mem, /proc/PID/cmdline. May sleep. mmap_lock is held for reading, and
+ * is dropped before network I/O.
+ * Return: false, with the lock held, to continue with the normal access. True if the access has
+ * ended, with the lock released.
  */
-static __always_inline int openmosix_access(struct mm_struct *mm, unsigned long addr, void *buf,
-					    int len, unsigned int gup_flags)
+static __always_inline bool openmosix_access(struct mm_struct *mm, unsigned long addr, void *buf,
+					     int *len, unsigned int gup_flags)
 {
-	if (static_branch_unlikely(&openmosix_active) && mm_flags_test(MMF_OPENMOSIX, mm))
-		return openmosix_access_unlocked(mm, addr, buf, len, gup_flags);
-	return -EAGAIN;
+	int copied;
+
+	if (!static_branch_unlikely(&openmosix_active) || !mm_flags_test(MMF_OPENMOSIX, mm))
+		return false;
+	copied = openmosix_access_unlocked(mm, addr, buf, *len, gup_flags);
+	if (copied == -EAGAIN)
+		return false;
+	*len = copied;
+	return true;
+}
+
+/**
+ * openmosix_refuses_write - migrate a process home before process_vm_writev() pins its pages
+ * @mm: home address space
+ * @addr: user address
+ * @gup_flags: the flags of the write
+ *
+ * Context: as openmosix_access().
+ * Return: false, with the lock held, if the pages may be pinned. Otherwise true, with the lock
+ * released.
+ */
+static __always_inline bool openmosix_refuses_write(struct mm_struct *mm, unsigned long addr,
+						    unsigned int gup_flags)
+{
+	int len = 0;
+
+	return openmosix_access(mm, addr, NULL, &len, gup_flags);
 }
 
 /**
@@ -173,14 +201,17 @@ static inline unsigned long openmosix_remote_bytes(struct mm_struct *mm, unsigne
 
 #define openmosix_add_remote(mm, mss)	do { } while (0)
 
+/* A macro, because taking the address of @len changes the object code of the caller. */
+#define openmosix_access(mm, addr, buf, len, gup_flags)	false
+
 static __always_inline vm_fault_t openmosix_fault(struct vm_fault *vmf)
 {
 	return 0;
 }
-static __always_inline int openmosix_access(struct mm_struct *mm, unsigned long addr, void *buf,
-					    int len, unsigned int gup_flags)
+static __always_inline bool openmosix_refuses_write(struct mm_struct *mm, unsigned long addr,
+						    unsigned int gup_flags)
 {
-	return -EAGAIN;
+	return false;
 }
 static __always_inline bool openmosix_is_cleared_copy(struct vm_area_struct *vma, pte_t pte)
 {
@@ -188,4 +219,4 @@ static __always_inline bool openmosix_is_cleared_copy(struct vm_area_struct *vma
 }
 
 #endif /* CONFIG_OPENMOSIX */
-#endif /* _LINUX_OPENMOSIX_MM_H */
+#endif /* _LINUX_OPENMOSIX_HOOKS_MM_H */

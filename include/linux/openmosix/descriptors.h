@@ -3,15 +3,14 @@
  * The operations behind the calls that a guest completes without a round trip, for
  * openmosix/sys/descriptors.rs. See Documentation/openmosix/internals/local.rst.
  */
-#ifndef _LINUX_OPENMOSIX_FILES_H
-#define _LINUX_OPENMOSIX_FILES_H
+#ifndef _LINUX_OPENMOSIX_DESCRIPTORS_H
+#define _LINUX_OPENMOSIX_DESCRIPTORS_H
 
-#include <linux/fs.h>
-#include <linux/path.h>
+#include <linux/types.h>
 
-#ifdef CONFIG_OPENMOSIX
-
-struct openmosix_file_ref;
+struct inode;
+struct path;
+struct task_struct;
 
 /**
  * struct openmosix_open_file - an open file that a guest may read on its own node
@@ -27,16 +26,6 @@ struct openmosix_open_file {
 	bool may_exec;
 	bool may_share;
 	bool may_pin;
-};
-
-/**
- * struct openmosix_lifted - the soft limits that openmosix_lift_limits() has replaced
- * @space: RLIMIT_AS
- * @data: RLIMIT_DATA
- */
-struct openmosix_lifted {
-	unsigned long space;
-	unsigned long data;
 };
 
 /* kernel/openmosix/descriptors.c */
@@ -55,24 +44,9 @@ bool openmosix_path_space_matters(const struct path *path);
 bool openmosix_path_is_deleted(const struct path *path);
 void openmosix_unpin_on_return(u64 lease);
 
-/* kernel/openmosix/home_file.c */
-int openmosix_read_cached(u16 node, const struct openmosix_file_ref *file_ref, size_t offset,
-			  void *data, size_t len);
-int openmosix_write_cached(u16 node, const struct openmosix_file_ref *file_ref, const void *data,
-			   size_t len);
-
-/* mm/openmosix/layout.c */
-bool openmosix_may_defer_layout(void);
-unsigned long openmosix_mmap_base(void);
-void openmosix_set_mmap_base(unsigned long base);
-unsigned long openmosix_find_room(unsigned long hint, unsigned long len);
-struct openmosix_lifted openmosix_lift_limits(void);
-void openmosix_restore_limits(struct openmosix_lifted lifted);
-
 /* openmosix/hooks.rs */
 u64 openmosix_grant_nonblocking(struct inode *inode);
 void openmosix_unpin_deleted(u64 lease);
 void openmosix_await_descriptors(struct task_struct *task);
 
-#endif /* CONFIG_OPENMOSIX */
-#endif /* _LINUX_OPENMOSIX_FILES_H */
+#endif /* _LINUX_OPENMOSIX_DESCRIPTORS_H */

@@ -11,8 +11,6 @@
 
 struct mount;
 
-#ifdef CONFIG_OPENMOSIX
-
 /* Marks in inode->i_openmosix, below the sign bit that either of them implies. */
 #define OPENMOSIX_MARK_BLOCKING		0x40000000
 #define OPENMOSIX_MARK_NONBLOCKING	0x20000000
@@ -91,5 +89,4 @@ void openmosix_walk_mounts(struct path *path);
 ssize_t openmosix_read_link(const struct path *dir, const struct path *link, char *buf,
 			    size_t size);
 
-#endif /* CONFIG_OPENMOSIX */
 #endif /* _LINUX_OPENMOSIX_NAMES_H */

@@ -99,11 +99,6 @@ bool openmosix_may_restrict(const struct cred *tool);
 bool openmosix_huge_is_disabled(void);
 void openmosix_time_offsets(s64 *monotonic, s64 *boottime);
 
-/* kernel/openmosix/{sched,signal}.c */
-void openmosix_inherit_cpu_time(u64 ns);
-void openmosix_unstop_threads(struct task_struct *task);
-bool openmosix_end_unstop(void);
-
 /* mm/openmosix/mapped_file.c */
 long openmosix_read_mapped_file(unsigned long addr, u64 *offset, u64 end, void *data, size_t len,
 				struct openmosix_mapped_file *out);
