@@ -10,13 +10,16 @@ import os
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 import tree  # pylint: disable=wrong-import-position
 
 BUDGET = 220  # added lines in files of stock
-LONGEST = 600  # lines of a source file; a longer one says "LONG FILE: why" near its top
+LONGEST_FILE = 1000  # lines of a source file
+LONGEST_FUNCTION = 80  # lines of a Rust or C function, from its name to its closing brace
+LONG_FUNCTIONS = "scripts/functions.exempt"  # the longer ones, each with its length
 
 # Hosts that things are downloaded from: which one is the business of the computer, not of the repository.
 REGISTRY = re.compile(
@@ -44,7 +47,7 @@ def lines(top, name):
 
 
 def code(text):
-    """Rust text with comments, strings and character literals blanked out, line for line."""
+    """Rust or C text with comments, strings and character literals blanked out, line for line."""
     blank = re.compile(
         r'//[^\n]*|/\*.*?\*/|b?r(#*)".*?"\1|b?"(?:\\.|[^"\\])*"|b?\'(?:\\[^\n]+?|[^\\\'\n])\'', re.S
     )
@@ -84,6 +87,38 @@ def rule_conditionals(top):
         for target, number, text in added(top, name):
             if target.endswith(".c") and re.match(r"\s*#\s*(if|ifdef|ifndef|elif|else|endif)\b", text):
                 yield f"patches/{name}:{number}: preprocessor condition in {target}"
+
+
+def comma_operators(source: str) -> Iterator[int]:
+    """Yields the offsets of the commas in C text that separate no arguments, initialisers or enumerators."""
+    enumerators = {found.end() for found in re.finditer(r"^\s*\w+,(?=\s*$)", source, re.M)}
+    allows_comma: list[bool] = []  # for each open bracket
+    for found in re.finditer(r"(\w*)\s*\(|(=\s*)?\{|[)},]", source):
+        token = found.group(0)[-1]
+        if token == "(":
+            allows_comma.append(found.group(1) not in ("", "if", "while", "switch", "return"))
+        elif token == "{":
+            allows_comma.append(bool(found.group(2)))
+        elif token != ",":
+            del allows_comma[-1:]
+        elif not (allows_comma[-1] if allows_comma else found.end() in enumerators):
+            yield found.start()
+
+
+def rule_statements(top: Path) -> Iterator[str]:
+    """Each hook is one plain statement: added C code has no conditional or comma operator, and one hook a line."""
+    for name in patch_names(top):
+        rows = {number: text for target, number, text in added(top, name) if target.endswith((".c", ".h"))}
+        source = code("\n".join(rows.get(number, "") for number in range(1, max(rows, default=0) + 1)))
+        faults = {
+            "a conditional operator": (found.start() for found in re.finditer(r"\?", source)),
+            "a comma operator": comma_operators(source),
+            "two statements": (found.start() for found in re.finditer(r"^(?!.*\bfor\b).*;.*;", source, re.M)),
+            "two hooks": (found.start() for found in re.finditer(r"\bopenmosix_\w+\([^;\n]*\bopenmosix_\w+\(", source)),
+        }
+        for fault, offsets in faults.items():
+            for number in sorted({source.count("\n", 0, offset) + 1 for offset in offsets}):
+                yield f"patches/{name}:{number}: {fault} in an added line"
 
 
 def rule_series(top):
@@ -282,13 +317,45 @@ def rule_licence(top):
 
 
 def rule_length(top):
-    """A source file is one noun and fits into a head."""
+    """A source file has at most LONGEST_FILE lines."""
     for name in files(top, ".rs", ".c", ".h", ".py", ".sh", ""):
         if Path(name).suffix not in (".rs", ".c", ".h", ".py", ".sh", ""):
             continue
-        text = lines(top, name)
-        if len(text) > LONGEST and not any("LONG FILE: " in line for line in text[:40]):
-            yield f"{name}:{len(text)}: more than {LONGEST} lines"
+        length = len(lines(top, name))
+        if length > LONGEST_FILE:
+            yield f"{name}:{length}: more than {LONGEST_FILE} lines"
+
+
+def functions(top: Path, name: str) -> Iterator[tuple[str, int, int]]:
+    """Yields the name, the first line and the length of each function of a Rust or C file."""
+    source = code((top / name).read_text(encoding="utf-8"))
+    rust = r"\bfn (\w+)(?:[^;{\[]|\[[^{]*?\])*\{"
+    c = r"^(?=\w)[^\n;{}=]*?\b(\w+)\((?:[^;{}\n]|\n[ \t])*\)\s*\{"
+    for head in re.finditer(rust if name.endswith(".rs") else c, source, re.M):
+        depth = 0
+        for brace in re.compile("[{}]").finditer(source, head.end() - 1):
+            depth += 1 if brace.group() == "{" else -1
+            if not depth:
+                first = source.count("\n", 0, head.start()) + 1
+                yield head.group(1), first, source.count("\n", head.start(), brace.end()) + 1
+                break
+
+
+def rule_functions(top: Path) -> Iterator[str]:
+    """A function has at most LONGEST_FUNCTION lines, or at most the length with which it is listed."""
+    rows = lines(top, LONG_FUNCTIONS) if (top / LONG_FUNCTIONS).exists() else []
+    entries = (row.split() for row in rows if row and not row.startswith("#"))
+    listed = {(name, function): int(length) for name, function, length in entries}
+    stale = set(listed)
+    for name in files(top, ".rs", ".c", ".h"):
+        for function, number, length in functions(top, name):
+            limit = listed.get((name, function), LONGEST_FUNCTION)
+            if length > LONGEST_FUNCTION:
+                stale.discard((name, function))
+            if length > limit:
+                yield f"{name}:{number}: {function} has {length} lines, more than {limit}"
+    for name, function in sorted(stale):
+        yield f"{LONG_FUNCTIONS}:1: {name} has no long function {function}: remove the entry"
 
 
 def rule_registries(top):

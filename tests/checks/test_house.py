@@ -78,6 +78,35 @@ class Rules(unittest.TestCase):
         header = PATCH.replace("fork.c", "fork.h") + "+#ifdef CONFIG_OPENMOSIX\n"
         self.assertEqual(self.complaints("conditionals", files={"patches/010-fork.patch": header}), [])
 
+    def test_statements(self):
+        bad = {
+            "error = openmosix_a(x) ?: b(x);": "conditional",
+            "openmosix_a(x ? y : NULL);": "conditional",
+            "error = (openmosix_a(x), b(x));": "comma",
+            "openmosix_a(x), b(x);": "comma",
+            "openmosix_a(x),\n+\tb(x);": "comma",
+            "if (openmosix_a(x), b(x))": "comma",
+            "b((openmosix_a(x), y));": "comma",
+            "openmosix_a(x); b(x);": "two statements",
+            "if (openmosix_a(x) || openmosix_b(x))": "two hooks",
+        }
+        for line, fault in bad.items():
+            with self.subTest(line):
+                found = self.complaints("statements", files={"patches/010-fork.patch": f"{PATCH}+\t{line}\n"})
+                self.assertEqual(len(found), 1, found)
+                self.assertRegex(found[0], f"^patches/010-fork.patch:16: .*{fault}")
+        good = (
+            "if (openmosix_a(x, b(y, z),\n+\t\t&w))",
+            "BIT_OPENMOSIX,",
+            "int a[] = { 1, 2 };",
+            "for (i = 0; i < 2; i++)",
+            'openmosix_a("?, ;;"); /* Why, or why not? */',
+            "openmosix_a(x);\n b = c ?: d;\n-\te = f ?: g;",
+        )
+        for line in good:
+            with self.subTest(line):
+                self.assertEqual(self.complaints("statements", files={"patches/010-fork.patch": f"{PATCH}+\t{line}\n"}), [])
+
     def test_series(self):
         self.fails("series", "not in patches/series", {"patches/020-more.patch": PATCH})
         self.fails("series", "not in the folder", {"patches/010-fork.patch": None})
@@ -123,7 +152,25 @@ class Rules(unittest.TestCase):
         self.fails("licence", "no SPDX", {"openmosix/task.rs": "//! A task.\n"})
 
     def test_length(self):
-        self.fails("length", "more than", {"openmosix/task.rs": "\n" * 601})
+        self.fails("length", "more than 1000", {"openmosix/task.rs": "\n" * 1001})
+        self.assertEqual(self.complaints("length", files={"openmosix/task.rs": "\n" * 1000}), [])
+
+    def test_functions(self):
+        def rust(length):
+            head = "trait A {\n    fn short();\n    fn long(a: [u8; 4]) -> [u8; 2] {\n        if b('}') {}\n"
+            return head + "\n" * (length - 3) + "    }\n}\n"
+
+        def c(length):
+            head = "MACRO(a)\nstatic int long_one(int (*a)(void),\n\t\tint b)\n{\n\t/* } */\n"
+            return head + "\n" * (length - 5) + "}\n"
+
+        self.assertEqual(self.complaints("functions", files={"a.rs": rust(80), "a.c": c(80)}), [])
+        self.fails("functions", "a.rs:3: long has 81 lines", {"a.rs": rust(81)})
+        self.fails("functions", "a.c:2: long_one has 81 lines", {"a.c": c(81)})
+        listed = {house.LONG_FUNCTIONS: "# A comment.\na.rs long 90\n"}
+        self.assertEqual(self.complaints("functions", files={"a.rs": rust(90), **listed}), [])
+        self.fails("functions", "91 lines, more than 90", {"a.rs": rust(91), **listed})
+        self.fails("functions", "remove the entry", {"a.rs": rust(80), **listed})
 
     def test_registries(self):
         self.fails("registries", "package host", {"config/apt": "deb http://" + "mirror.example/x y main\n"})
