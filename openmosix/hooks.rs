@@ -38,6 +38,10 @@ use crate::{
         },
         vfs::VfsPath, //
     },
+    syscall::{
+        self,
+        Operation, //
+    },
     task_state::{
         join,
         Role,
@@ -286,6 +290,23 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
             })
         }
         _ => sys::fault::REFUSED,
+    }
+}
+
+/// C: `openmosix_call_traits()`. Reads the table of system calls; any context.
+#[export]
+pub(crate) extern "C" fn openmosix_call_traits(nr: u32) -> bindings::openmosix_call_traits {
+    let operation = syscall::operation(nr);
+    bindings::openmosix_call_traits {
+        blocks_on: syscall::entry(nr.into()).map_or(0, |entry| entry.blocks_on.0),
+        awaits_futex: matches!(
+            operation,
+            Operation::Futex | Operation::Futex2 { waits: true }
+        ),
+        is_sleep: matches!(operation, Operation::Sleep { .. }),
+        is_poll: operation == Operation::Poll,
+        is_exec: operation == Operation::Exec,
+        is_nestable: syscall::is_nestable(nr),
     }
 }
 

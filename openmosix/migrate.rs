@@ -65,6 +65,7 @@ use crate::{
         signal,
         workqueue, //
     },
+    syscall,
     wire::{
         id::NodeId,
         life::Kill, //
@@ -272,7 +273,7 @@ fn restart(state: &TaskState, regs: &mut Regs<'_>) -> bool {
     }
     let (nr, args) = regs.call();
     let ip = regs.place().ip.wrapping_add(cpu::SYSCALL_LEN);
-    if !cpu::is_nestable(nr) {
+    if !syscall::is_nestable(nr) {
         // Only a forged image has progress for such a call. User mode repeats it.
         let _ = thread.end_unfinished();
         return true;

@@ -202,6 +202,23 @@ def has_safety(source, index):
     return False
 
 
+# The allow-lists of checkpoints are a security boundary, which must not grow with the table.
+ALLOW_LISTS = ("openmosix/checkpoint/calls.rs", "openmosix/checkpoint/sandbox.rs", "openmosix/pure/queries.rs")
+
+
+def rule_calls(top: Path) -> Iterator[str]:
+    """Only the table of system calls lists call numbers."""
+    rust = r"\b__NR_\w+|[=!]=\s*nr!|\bnr!\(\w+\)\s*(?:[=!]=|[,|]\s*nr!)|\bconst \w+: \w+ = nr!"
+    c = r"\bcase __NR_\w+|\b__NR_\w+[^;{]*\b__NR_\w+"
+    for name in files(top, ".rs", ".c", ".h"):
+        if name in ALLOW_LISTS or name.startswith(("tests/", "tools/", "lab/")):
+            continue
+        source = code((top / name).read_text(encoding="utf-8"))
+        for found in re.finditer(rust if name.endswith(".rs") else c, source):
+            number = source.count("\n", 0, found.start()) + 1
+            yield f"{name}:{number}: selects system calls by number: add a column to the table instead"
+
+
 def module_of(name):
     """The module of openmosix/ that a file belongs to."""
     return Path(name.replace("openmosix/pure/", "openmosix/")).parts[1].removesuffix(".rs")

@@ -6,8 +6,8 @@
  * which owns leases, open files and retries. On the file's node openmosix/omfs/server/ validates
  * and dispatches the request, and calls the VFS through fs/mfs/server/.
  *
- * The structures from mfs_times to mfs_lock mirror the records of openmosix/wire/files.rs. A
- * change to any structure that travels requires a new protocol version.
+ * The structures from mfs_times to mfs_lock mirror the records of openmosix/pure/wire/files.rs.
+ * A change to any structure that travels requires a new protocol version.
  */
 #ifndef _LINUX_MFS_H
 #define _LINUX_MFS_H
@@ -79,7 +79,7 @@ enum mfs_code {
 /* The significant bits of a lock owner. */
 #define MFS_OWNER	0x7fffffffffffULL
 
-/* Request options; see openmosix/wire/files.rs. */
+/* Request options; see openmosix/pure/wire/files.rs. */
 #define MFS_UNDER_LEASE	0x4
 #define MFS_RETAIN	0x8
 #define MFS_ORPHANS	0x100

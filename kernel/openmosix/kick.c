@@ -6,6 +6,7 @@
 #include <linux/hrtimer.h>
 #include <linux/openmosix/kick.h>
 #include <linux/openmosix/signal.h>
+#include <linux/openmosix/syscall.h>
 #include <linux/resume_user_mode.h>
 #include <linux/sched/clock.h>
 #include <linux/sched/signal.h>
@@ -37,7 +38,7 @@ static bool in_futex_call(struct task_struct *task)
 		return false;
 	nr = syscall_get_nr(task, task_pt_regs(task));
 	put_task_stack(task);
-	return nr == __NR_futex || nr == __NR_futex_wait || nr == __NR_futex_waitv;
+	return openmosix_call_traits(nr).awaits_futex;
 }
 
 /*

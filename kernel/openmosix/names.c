@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
  * The home node's side of the name cache: the state of a task on which its path lookups depend, and
- * the single steps of the walk in openmosix/names/walk.rs.
+ * the single steps of the walk in openmosix/pure/names/walk.rs.
  */
 #include <linux/audit.h>
 #include <linux/cred.h>

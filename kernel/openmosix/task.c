@@ -15,6 +15,7 @@
 #include <linux/openmosix/cpu.h>
 #include <linux/openmosix/seccomp.h>
 #include <linux/openmosix/stay.h>
+#include <linux/openmosix/syscall.h>
 #include <linux/openmosix/task.h>
 #include <linux/perf_event.h>
 #include <linux/resume_user_mode.h>
@@ -145,40 +146,14 @@ static u32 call_stay(struct task_struct *task)
 static bool call_uses_fd(struct task_struct *task, unsigned int fd)
 {
 	struct pt_regs *regs = task_pt_regs(task);
+	unsigned long held = openmosix_call_traits(syscall_get_nr(task, regs)).blocks_on;
 	unsigned long args[6];
+	unsigned int arg;
 
 	syscall_get_arguments(task, regs, args);
-	switch (syscall_get_nr(task, regs)) {
-	case __NR_splice:
-		return fd == (u32)args[0] || fd == (u32)args[2];
-	case __NR_sendfile:
-	case __NR_tee:
-		return fd == (u32)args[0] || fd == (u32)args[1];
-	case __NR_read:
-	case __NR_readv:
-	case __NR_preadv2:
-	case __NR_write:
-	case __NR_writev:
-	case __NR_pwritev2:
-	case __NR_vmsplice:
-	case __NR_accept:
-	case __NR_accept4:
-	case __NR_connect:
-	case __NR_recvfrom:
-	case __NR_recvmsg:
-	case __NR_recvmmsg:
-	case __NR_sendto:
-	case __NR_sendmsg:
-	case __NR_sendmmsg:
-	case __NR_epoll_wait:
-	case __NR_epoll_pwait:
-	case __NR_epoll_pwait2:
-	case __NR_mq_timedsend:
-	case __NR_mq_timedreceive:
-	case __NR_fcntl:
-	case __NR_flock:
-	case __NR_ioctl:
-		return fd == (u32)args[0];
+	for_each_set_bit(arg, &held, ARRAY_SIZE(args)) {
+		if (fd == (u32)args[arg])
+			return true;
 	}
 	return false;
 }
@@ -447,16 +422,13 @@ void openmosix_end_restart(void)
 static void __user **restart_pointer(u32 nr)
 {
 	struct restart_block *block = &current->restart_block;
+	struct openmosix_call_traits call = openmosix_call_traits(nr);
 
-	switch (nr) {
-	case __NR_nanosleep:
-	case __NR_clock_nanosleep:
+	if (call.is_sleep)
 		return (void __user **)&block->nanosleep.rmtp;
-	case __NR_poll:
+	if (call.is_poll)
 		return (void __user **)&block->poll.ufds;
-	default:
-		return NULL;
-	}
+	return NULL;
 }
 
 /**

@@ -88,6 +88,14 @@ pub fn special(nr: u32) -> Option<Special> {
     }
 }
 
+/// Returns whether a call leaves the registers that it returns to alone, so that a task can make it
+/// from its resume hook.
+pub fn is_nestable(nr: u32) -> bool {
+    entry(nr.into()).is_some()
+        && !matches!(operation(nr), Operation::Clone(_) | Operation::Exec)
+        && special(nr) != Some(Special::SigReturn)
+}
+
 /// Where this call runs.
 ///
 /// A number outside the table goes home, which answers `-ENOSYS` as it always does.

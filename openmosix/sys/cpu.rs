@@ -94,9 +94,6 @@ safe_calls! {
 
     /// Sets the last trap state of the current task.
     set_trap = openmosix_trap_set(trap: &Trap);
-
-    /// Returns whether the current task can make this call from its resume hook.
-    is_nestable = openmosix_is_nestable(nr: u32) -> bool;
 }
 
 /// Returns whether a signal that is being forced on the current task reports an instruction that

@@ -132,6 +132,18 @@ class Rules(unittest.TestCase):
         self.fails("unsafe", "without", {"openmosix/sys/a.rs": "// SAFETY: A.\nunsafe { a() };\nunsafe { b() };\n"})
         self.fails("unsafe", "without", {"rust/kernel/a.rs": "/// Docs.\nunsafe impl Send for A {}\n"})
 
+    def test_calls(self):
+        for line in ("if nr == nr!(read) {}", "[nr!(read), nr!(readv)]", "const READ: u32 = nr!(read);", "bindings::__NR_read"):
+            self.fails("calls", "by number", {"openmosix/guest/a.rs": f"{line}\n"})
+        for line in ("case __NR_read:", "if (nr == __NR_read ||\n\tnr == __NR_readv)"):
+            self.fails("calls", "by number", {"kernel/openmosix/a.c": f"{line}\n"})
+        good = {
+            "openmosix/guest/a.rs": "cpu::call(nr!(close), &args);\n",
+            "openmosix/checkpoint/calls.rs": "[__NR_read, __NR_readv]\n",
+            "kernel/openmosix/a.c": "if (nr == __NR_restart_syscall)\n\treturn;\ncall(__NR_futex);\n",
+        }
+        self.assertEqual(self.complaints("calls", files=good), [])
+
     def test_layers(self):
         self.fails("layers", "must not use hooks", {"openmosix/sys/a.rs": "use crate::hooks::x;\n"})
         self.fails("layers", "must not use process", {"openmosix/link.rs": "use crate::{\n    sys,\n    process::Process, //\n};\n"})

@@ -14,6 +14,7 @@
 #include <linux/openmosix/names.h>
 #include <linux/openmosix/seccomp.h>
 #include <linux/openmosix/stay.h>
+#include <linux/openmosix/syscall.h>
 #include <linux/regset.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
@@ -261,7 +262,7 @@ long openmosix_call_native(u32 nr, const u64 *args)
 	audit_syscall_exit(regs);
 	if (work & SYSCALL_WORK_SYSCALL_TRACEPOINT)
 		trace_syscall_exit(regs, ret);
-	if (ret || (nr != __NR_execve && nr != __NR_execveat))
+	if (ret || !openmosix_call_traits(nr).is_exec)
 		*regs = own;
 	return ret;
 }
@@ -388,23 +389,6 @@ bool openmosix_is_rewound(struct pt_regs *regs)
 	       !memcmp(next, instruction, sizeof(next));
 }
 
-/** openmosix_is_nestable - check that a call leaves the registers that it returns to alone */
-bool openmosix_is_nestable(u32 nr)
-{
-	switch (nr) {
-	case __NR_clone:
-	case __NR_clone3:
-	case __NR_fork:
-	case __NR_vfork:
-	case __NR_execve:
-	case __NR_execveat:
-	case __NR_rt_sigreturn:
-		return false;
-	default:
-		return nr < NR_syscalls;
-	}
-}
-
 /**
  * openmosix_make_rewound_call - run a rewound system call immediately
  * @regs: as for openmosix_is_rewound()
@@ -423,7 +407,8 @@ void openmosix_make_rewound_call(struct pt_regs *regs)
 
 	if (nr == __NR_restart_syscall && work & SYSCALL_WORK_SECCOMP)
 		work &= ~(SYSCALL_WORK_SYSCALL_TRACEPOINT | SYSCALL_WORK_SYSCALL_AUDIT);
-	if (work & SYSCALL_WORK_ENTER & ~SYSCALL_WORK_SECCOMP || !openmosix_is_nestable(nr) ||
+	if (work & SYSCALL_WORK_ENTER & ~SYSCALL_WORK_SECCOMP ||
+	    !openmosix_call_traits(nr).is_nestable ||
 	    !openmosix_seccomp_permits(nr, args, regs->ip + 2))
 		return;
 	regs->orig_ax = nr;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
  * The instruction set that programs see on this node. The parameter openmosix.cpu= turns off
- * register sets and hides other features from CPUID; openmosix/balance/isa/ parses it.
+ * register sets and hides other features from CPUID; openmosix/pure/balance/isa/ parses it.
  */
 #include <linux/cpuhotplug.h>
 #include <linux/init.h>

@@ -63,6 +63,7 @@
 #include <linux/openmosix/shared.h>
 #include <linux/openmosix/signal.h>
 #include <linux/openmosix/stay.h>
+#include <linux/openmosix/syscall.h>
 #include <linux/openmosix/task.h>
 #include <linux/openmosix/usage.h>
 #include <linux/openmosix/vma.h>

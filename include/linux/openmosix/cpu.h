@@ -48,7 +48,6 @@ void openmosix_end_call(struct pt_regs *regs);
 bool openmosix_repeat_futex_call(struct pt_regs *regs);
 void openmosix_end_rewound_call(struct pt_regs *regs, long result);
 bool openmosix_is_rewound(struct pt_regs *regs);
-bool openmosix_is_nestable(u32 nr);
 void openmosix_make_rewound_call(struct pt_regs *regs);
 void openmosix_place(const struct pt_regs *regs, u64 *ip, u64 *sp);
 void openmosix_show_place(u64 ip, u64 sp);

@@ -16,7 +16,7 @@ struct openmosix_fault_space;
 struct path;
 struct task_struct;
 
-/** enum openmosix_change_kind - the kinds of RecorderEvent in openmosix/wire/recorder.rs */
+/** enum openmosix_change_kind - the kinds of RecorderEvent in openmosix/pure/wire/recorder.rs */
 enum openmosix_change_kind {
 	OPENMOSIX_CHANGE_CREATE = 1,
 	OPENMOSIX_CHANGE_REPLACE,

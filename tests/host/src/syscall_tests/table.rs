@@ -11,6 +11,7 @@ use std::{
 
 use crate::syscall::{
     class::Class,
+    is_nestable,
     name,
     table::{
         Shape,
@@ -181,4 +182,15 @@ fn operations_agree_with_descriptions() {
             );
         }
     }
+}
+
+#[test]
+fn calls_that_replace_the_registers_are_not_nestable() {
+    let others = TABLE.iter().filter(|it| !is_nestable(it.nr.into()));
+    let names: Vec<&str> = others.map(|it| it.name).collect();
+    assert_eq!(
+        names.join(" "),
+        "rt_sigreturn clone fork vfork execve execveat clone3"
+    );
+    assert!(!is_nestable(COUNT as u32));
 }
