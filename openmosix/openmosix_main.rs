@@ -45,6 +45,7 @@
 //!
 //! A module uses only the modules below it in this list, which `make check` reads. Those below the
 //! empty line are in [`pure`]: they use only `core`, and the host builds them as a library.
+//! `macros/` is a separate crate, which provides `#[derive(Wire)]`.
 //!
 //! See Documentation/openmosix/internals/architecture.rst.
 

@@ -236,7 +236,8 @@ def rule_layers(top):
     """Dependencies point one way."""
     level = layers(top)
     for name in files(top, ".rs"):
-        if not name.startswith("openmosix/"):
+        # The macros are a crate of their own, which cannot use any module.
+        if not name.startswith("openmosix/") or name.startswith("openmosix/macros/"):
             continue
         module = module_of(name)
         if module not in level:

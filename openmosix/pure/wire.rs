@@ -8,9 +8,12 @@
 //! `Resume` [continues](resume) a broken connection. Nodes with different protocol versions refuse
 //! each other, and say so.
 //!
+//! Each format is a struct or an enum that derives [`Wire`]. Its doc comments become the tables of
+//! Documentation/openmosix/internals/messages.rst.
+//!
 //! # Rules
 //!
-//! * Integers are little endian, without padding. There are no pointers on the wire.
+//! * Integers are little endian, without implicit padding. There are no pointers on the wire.
 //! * What a peer sent is hostile: it is parsed here and nowhere else, every length is bounded before
 //!   anything is allocated, and nothing here can panic.
 //! * A frame must be exactly right. Anything unknown, oversized, short, or with something left over is
@@ -38,28 +41,33 @@ pub mod hello;
 pub mod id;
 pub mod image;
 pub mod journal;
+mod kind;
 pub mod life;
+mod lists;
 pub mod pages;
 pub mod prepare;
 pub mod recorder;
 pub mod resume;
+#[cfg(not(CONFIG_OPENMOSIX))]
+pub mod schema;
 pub mod seccomp;
 
 pub use codec::{
     Fixed,
     Full,
-    List,
     Malformed,
     Message,
-    Put,
+    Put, //
+};
+pub use frame::Header;
+pub use hello::Purpose;
+pub use kind::Kind;
+pub use lists::{
+    List,
     Records,
     Table, //
 };
-pub use frame::{
-    Header,
-    Kind, //
-};
-pub use hello::Purpose;
+use openmosix_macros::Wire;
 
 /// The protocol that this file and its modules describe.
 pub const VERSION: u16 = 31;
@@ -72,3 +80,6 @@ pub const PAGE: usize = 4096;
 
 /// The most bytes of memory in one frame.
 pub const BULK: usize = 1 << 20;
+
+/// The most bytes of other fields beside [`BULK`] data.
+const MAX_FIELDS: usize = 64 << 10;

@@ -8,19 +8,33 @@
 use super::{
     codec::{
         Field,
-        Full,
-        Malformed,
-        Put,
         Reader, //
     },
+    Full,
+    Malformed,
+    Put,
+    Wire,
     PAGE, //
 };
 
-/// Bytes of a change before its content.
-const HEAD: usize = 12;
+/// The position of a change, which its contents follow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(check = Self::is_within_page)]
+pub struct ChangeHead {
+    /// The user address.
+    addr: u64,
+    /// The number of bytes; not 0. They all lie within one page.
+    len: u32,
+}
+
+impl ChangeHead {
+    fn is_within_page(&self) -> bool {
+        (1..=PAGE - self.addr as usize % PAGE).contains(&(self.len as usize))
+    }
+}
 
 /// The most bytes that the changes of one page take: every other byte differs.
-pub const MOST: usize = PAGE / 2 * (HEAD + 1);
+pub const MOST: usize = PAGE / 2 * (ChangeHead::MIN + 1);
 
 /// Changes, one after the other, up to the end of the message; only the last field can be this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,17 +61,15 @@ impl<'a> Changes<'a> {
 
 /// Takes the next change.
 fn take<'a>(from: &mut Reader<'a>) -> Result<(u64, &'a [u8]), Malformed> {
-    let addr: u64 = from.get()?;
-    let len: u32 = from.get()?;
-    let room = PAGE - addr as usize % PAGE;
-    if len == 0 || len as usize > room {
-        return Err(Malformed);
-    }
+    let ChangeHead { addr, len } = from.get()?;
     Ok((addr, from.take(len as usize)?))
 }
 
 impl<'a> Field<'a> for Changes<'a> {
     const MIN: usize = 0;
+    const TAKES_REST: bool = true;
+    #[cfg(not(CONFIG_OPENMOSIX))]
+    const SCHEMA: &'static super::schema::Schema = <&[u8]>::SCHEMA;
 
     fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
         Self::new(from.rest())
@@ -70,8 +82,8 @@ impl<'a> Field<'a> for Changes<'a> {
 
 /// Appends a change: `data` is what is at `addr` then.
 pub fn put(addr: u64, data: &[u8], to: &mut dyn Put) -> Result<(), Full> {
-    addr.put(to)?;
-    u32::try_from(data.len()).map_err(|_| Full)?.put(to)?;
+    let len = u32::try_from(data.len()).map_err(|_| Full)?;
+    ChangeHead { addr, len }.put(to)?;
     to.put(data)
 }
 

@@ -2,9 +2,11 @@
 
 //! How values become bytes and bytes become values.
 //!
-//! A [`Message`] is a list of fields, declared with [`message!`]; the order of its fields is the order
-//! of its bytes.
+//! [`Wire`](super::Wire) derives the traits of this module for structs and enums. This module
+//! implements them for integers, arrays and byte slices.
 
+#[cfg(not(CONFIG_OPENMOSIX))]
+use super::schema::Schema;
 use super::Kind;
 
 /// The bytes are not what the protocol allows.
@@ -65,6 +67,12 @@ impl<'a> Reader<'a> {
         core::mem::take(&mut self.rest)
     }
 
+    /// Takes `len` bytes of padding, which must be zeros.
+    pub fn zeros(&mut self, len: usize) -> Result<(), Malformed> {
+        let is_zero = self.take(len)?.iter().all(|byte| *byte == 0);
+        is_zero.then_some(()).ok_or(Malformed)
+    }
+
     /// Takes one value.
     pub fn get<F: Field<'a>>(&mut self) -> Result<F, Malformed> {
         F::get(self)
@@ -80,10 +88,28 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// Appends `len` bytes of padding.
+pub fn put_zeros(to: &mut dyn Put, len: usize) -> Result<(), Full> {
+    const ZEROS: [u8; 64] = [0; 64];
+    (0..len / ZEROS.len()).try_for_each(|_| to.put(&ZEROS))?;
+    to.put(ZEROS.split_at(len % ZEROS.len()).0)
+}
+
 /// A part of a message.
+#[diagnostic::on_unimplemented(message = "`{Self}` has no wire format", note = "derive `Wire`")]
 pub trait Field<'a>: Sized {
-    /// How many bytes it has at least.
+    /// The minimum size in bytes.
     const MIN: usize;
+
+    /// Whether the field extends to the end of the message.
+    const TAKES_REST: bool = false;
+
+    /// Whether any [`Self::MIN`] bytes are a valid value.
+    const IS_ALWAYS_VALID: bool = false;
+
+    /// The description from which the manual and the tests' Python codec are generated.
+    #[cfg(not(CONFIG_OPENMOSIX))]
+    const SCHEMA: &'static Schema;
 
     /// Takes it from a reader.
     fn get(from: &mut Reader<'a>) -> Result<Self, Malformed>;
@@ -93,12 +119,52 @@ pub trait Field<'a>: Sized {
 }
 
 /// A field that always has [`Field::MIN`] bytes.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` has no fixed size on the wire",
+    note = "a message of variable size needs `#[wire(max = …)]`"
+)]
 pub trait Fixed<'a>: Field<'a> {}
+
+/// Compiles only if `T` has a fixed size.
+pub const fn assert_fixed<T: Fixed<'static>>() {}
+
+/// An enum without fields.
+#[cfg_attr(CONFIG_OPENMOSIX, expect(dead_code))]
+pub trait Numbered: Copy {
+    /// The integer type on the wire.
+    type Number: Copy + for<'a> Fixed<'a>;
+
+    /// Returns the variant with this number, if there is one.
+    fn from_number(number: Self::Number) -> Option<Self>;
+
+    /// Returns the number of the variant.
+    fn number(self) -> Self::Number;
+}
+
+/// Decodes a value that occupies all of `bytes`.
+pub fn decode<'a, T: Field<'a>>(bytes: &'a [u8]) -> Result<T, Malformed> {
+    let mut from = Reader::new(bytes);
+    let value = from.get()?;
+    from.end()?;
+    Ok(value)
+}
+
+/// Encodes a value whose size is `N`.
+pub fn to_array<'a, T: Fixed<'a>, const N: usize>(value: &T) -> [u8; N] {
+    const { assert!(T::MIN == N, "the array has the wrong size") };
+    let mut bytes = [0; N];
+    // This cannot fail, because the value has exactly `N` bytes.
+    let _ = value.put(&mut bytes.as_mut_slice());
+    bytes
+}
 
 macro_rules! integers {
     ($($int:ty),*) => { $(
         impl<'a> Field<'a> for $int {
-            const MIN: usize = core::mem::size_of::<$int>();
+            const MIN: usize = size_of::<$int>();
+            const IS_ALWAYS_VALID: bool = true;
+            #[cfg(not(CONFIG_OPENMOSIX))]
+            const SCHEMA: &'static Schema = &Schema::Integer(stringify!($int), size_of::<$int>());
 
             fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
                 Ok(<$int>::from_le_bytes(from.get()?))
@@ -109,7 +175,7 @@ macro_rules! integers {
             }
         }
 
-        impl<'a> Fixed<'a> for $int {}
+        impl Fixed<'_> for $int {}
     )* };
 }
 
@@ -117,6 +183,9 @@ integers!(u8, u16, u32, u64, i32, i64);
 
 impl<'a, const N: usize> Field<'a> for [u8; N] {
     const MIN: usize = N;
+    const IS_ALWAYS_VALID: bool = true;
+    #[cfg(not(CONFIG_OPENMOSIX))]
+    const SCHEMA: &'static Schema = &Schema::Array(u8::SCHEMA, N);
 
     fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
         from.take(N)?.try_into().map_err(|_| Malformed)
@@ -127,29 +196,41 @@ impl<'a, const N: usize> Field<'a> for [u8; N] {
     }
 }
 
-impl<'a, const N: usize> Fixed<'a> for [u8; N] {}
+impl<const N: usize> Fixed<'_> for [u8; N] {}
 
-impl<'a, const N: usize> Field<'a> for [u64; N] {
-    const MIN: usize = 8 * N;
+macro_rules! arrays {
+    ($($int:ty),*) => { $(
+        impl<'a, const N: usize> Field<'a> for [$int; N] {
+            const MIN: usize = size_of::<Self>();
+            const IS_ALWAYS_VALID: bool = true;
+            #[cfg(not(CONFIG_OPENMOSIX))]
+            const SCHEMA: &'static Schema = &Schema::Array(<$int>::SCHEMA, N);
 
-    fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
-        let mut values = [0; N];
-        for value in &mut values {
-            *value = from.get()?;
+            fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
+                let mut values = [0; N];
+                for value in &mut values {
+                    *value = from.get()?;
+                }
+                Ok(values)
+            }
+
+            fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+                self.iter().try_for_each(|value| value.put(to))
+            }
         }
-        Ok(values)
-    }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
-        self.iter().try_for_each(|value| value.put(to))
-    }
+        impl<const N: usize> Fixed<'_> for [$int; N] {}
+    )* };
 }
 
-impl<'a, const N: usize> Fixed<'a> for [u64; N] {}
+arrays!(u32, u64);
 
-/// All bytes up to the end of the message; only the last field can be this.
+/// All bytes up to the end of the message.
 impl<'a> Field<'a> for &'a [u8] {
     const MIN: usize = 0;
+    const TAKES_REST: bool = true;
+    #[cfg(not(CONFIG_OPENMOSIX))]
+    const SCHEMA: &'static Schema = &Schema::Rest(u8::SCHEMA);
 
     fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
         Ok(from.rest())
@@ -160,144 +241,24 @@ impl<'a> Field<'a> for &'a [u8] {
     }
 }
 
-/// Records of one type up to the end of the message; only the last field can be this.
-///
-/// They are decoded one by one as they are iterated over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Records<'a, T> {
-    bytes: &'a [u8],
-    records: core::marker::PhantomData<T>,
-}
-
-impl<'a, T: Fixed<'a>> Records<'a, T> {
-    /// The records whose encoded bytes these are.
-    pub fn new(bytes: &'a [u8]) -> Result<Self, Malformed> {
-        if T::MIN == 0 || !bytes.chunks_exact(T::MIN).remainder().is_empty() {
-            return Err(Malformed);
-        }
-        Ok(Self {
-            bytes,
-            records: core::marker::PhantomData,
-        })
-    }
-
-    /// How many there are.
-    pub fn len(&self) -> usize {
-        self.bytes.len() / T::MIN
-    }
-
-    /// One after the other.
-    pub fn iter(&self) -> impl Iterator<Item = Result<T, Malformed>> + 'a {
-        self.bytes
-            .chunks_exact(T::MIN)
-            .map(|bytes| Reader::new(bytes).get())
-    }
-}
-
-impl<'a, T: Fixed<'a>> Field<'a> for Records<'a, T> {
-    const MIN: usize = 0;
-
-    fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
-        Self::new(from.rest())
-    }
-
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
-        to.put(self.bytes)
-    }
-}
-
-/// Exactly `N` records of one type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Table<'a, T, const N: usize> {
-    records: Records<'a, T>,
-}
-
-impl<'a, T: Fixed<'a>, const N: usize> Table<'a, T, N> {
-    /// The records whose encoded bytes these are.
-    pub fn new(bytes: &'a [u8]) -> Result<Self, Malformed> {
-        let records = Records::new(bytes)?;
-        if records.len() != N {
-            return Err(Malformed);
-        }
-        Ok(Self { records })
-    }
-
-    /// One after the other.
-    pub fn iter(&self) -> impl Iterator<Item = Result<T, Malformed>> + 'a {
-        self.records.iter()
-    }
-}
-
-impl<'a, T: Fixed<'a>, const N: usize> Field<'a> for Table<'a, T, N> {
-    const MIN: usize = N * T::MIN;
-
-    fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
-        Self::new(from.take(Self::MIN)?)
-    }
-
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
-        self.records.put(to)
-    }
-}
-
-/// At most `MAX` records of one type, preceded by their number as a `u16`. Every bit pattern of a
-/// record must be valid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct List<'a, T, const MAX: usize> {
-    records: Records<'a, T>,
-}
-
-impl<'a, T: Fixed<'a>, const MAX: usize> List<'a, T, MAX> {
-    /// Returns the list whose encoded records are `bytes`.
-    pub fn new(bytes: &'a [u8]) -> Result<Self, Malformed> {
-        let records = Records::new(bytes)?;
-        if records.len() > MAX {
-            return Err(Malformed);
-        }
-        Ok(Self { records })
-    }
-
-    /// Returns whether the list has no records.
-    pub fn is_empty(&self) -> bool {
-        self.records.len() == 0
-    }
-
-    /// Iterates over the records.
-    pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T, MAX> {
-        let records = self.records.bytes.chunks_exact(T::MIN);
-        records.flat_map(|bytes| Reader::new(bytes).get())
-    }
-}
-
-impl<'a, T: Fixed<'a>, const MAX: usize> Field<'a> for List<'a, T, MAX> {
-    const MIN: usize = size_of::<u16>();
-
-    fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
-        let count = usize::from(from.get::<u16>()?);
-        Self::new(from.take(count * T::MIN)?)
-    }
-
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
-        let count = u16::try_from(self.records.len()).map_err(|_| Full)?;
-        count.put(to)?;
-        self.records.put(to)
-    }
-}
-
 /// The payload of one kind of frame.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is no message",
+    note = "add `#[wire(kind = …)]`"
+)]
 pub trait Message<'a>: Field<'a> {
     /// The kind of frame that carries it.
     const KIND: Kind;
+
+    /// The same message, borrowed from another payload.
+    type Borrowed<'payload>: Message<'payload>;
 
     /// Reads a whole payload.
     fn decode(payload: &'a [u8]) -> Result<Self, Malformed> {
         if payload.len() > Self::KIND.max_len() {
             return Err(Malformed);
         }
-        let mut from = Reader::new(payload);
-        let message = Self::get(&mut from)?;
-        from.end()?;
-        Ok(message)
+        decode(payload)
     }
 
     /// Appends the payload to `to`.
@@ -306,121 +267,13 @@ pub trait Message<'a>: Field<'a> {
     }
 }
 
-/// Declares a plain record: a struct whose fields lie one after the other.
-macro_rules! record {
-    (
-        $(#[$meta:meta])*
-        pub struct $name:ident {
-            $( $(#[$field_meta:meta])* $field:ident: $type:ty, )*
-        }
-    ) => {
-        $(#[$meta])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub struct $name {
-            $( $(#[$field_meta])* pub $field: $type, )*
-        }
-
-        impl<'a> $crate::wire::codec::Field<'a> for $name {
-            const MIN: usize = 0 $( + <$type as $crate::wire::codec::Field<'a>>::MIN )*;
-
-            fn get(
-                _from: &mut $crate::wire::codec::Reader<'a>,
-            ) -> Result<Self, $crate::wire::codec::Malformed> {
-                Ok(Self { $( $field: _from.get()?, )* })
-            }
-
-            fn put(
-                &self,
-                _to: &mut dyn $crate::wire::codec::Put,
-            ) -> Result<(), $crate::wire::codec::Full> {
-                $( $crate::wire::codec::Field::put(&self.$field, _to)?; )*
-                Ok(())
-            }
-        }
-
-        impl<'a> $crate::wire::codec::Fixed<'a> for $name {}
-    };
+/// A message that the receiver answers.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` has no reply",
+    note = "add `#[wire(reply = …)]`"
+)]
+#[cfg_attr(CONFIG_OPENMOSIX, expect(dead_code))]
+pub trait RequestMessage<'a>: Message<'a> {
+    /// The reply if the request succeeds. A payload decodes to its [`Message::Borrowed`].
+    type Reply: Message<'static>;
 }
-
-/// Declares messages: structs whose fields lie one after the other, each with the [`Kind`] of the same
-/// name.
-///
-/// A message without a lifetime has a fixed size. One with a lifetime ends with a field of variable
-/// length.
-macro_rules! message {
-    () => {};
-
-    (
-        $(#[$meta:meta])*
-        pub struct $name:ident {
-            $( $(#[$field_meta:meta])* $field:ident: $type:ty, )*
-        }
-        $($more:tt)*
-    ) => {
-        $crate::wire::codec::record! {
-            $(#[$meta])*
-            pub struct $name {
-                $( $(#[$field_meta])* $field: $type, )*
-            }
-        }
-
-        impl<'a> $crate::wire::codec::Message<'a> for $name {
-            const KIND: $crate::wire::Kind = $crate::wire::Kind::$name;
-        }
-
-        const _: () = assert!(
-            <$name as $crate::wire::codec::Field<'static>>::MIN
-                <= $crate::wire::Kind::$name.max_len()
-        );
-
-        $crate::wire::codec::message! { $($more)* }
-    };
-
-    (
-        $(#[$meta:meta])*
-        pub struct $name:ident<$life:lifetime> {
-            $( $(#[$field_meta:meta])* $field:ident: $type:ty, )*
-        }
-        $($more:tt)*
-    ) => {
-        $(#[$meta])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub struct $name<$life> {
-            $( $(#[$field_meta])* pub $field: $type, )*
-        }
-
-        impl<$life> $crate::wire::codec::Field<$life> for $name<$life> {
-            const MIN: usize = 0 $( + <$type as $crate::wire::codec::Field<$life>>::MIN )*;
-
-            fn get(
-                from: &mut $crate::wire::codec::Reader<$life>,
-            ) -> Result<Self, $crate::wire::codec::Malformed> {
-                Ok(Self { $( $field: from.get()?, )* })
-            }
-
-            fn put(
-                &self,
-                to: &mut dyn $crate::wire::codec::Put,
-            ) -> Result<(), $crate::wire::codec::Full> {
-                $( $crate::wire::codec::Field::put(&self.$field, to)?; )*
-                Ok(())
-            }
-        }
-
-        impl<$life> $crate::wire::codec::Message<$life> for $name<$life> {
-            const KIND: $crate::wire::Kind = $crate::wire::Kind::$name;
-        }
-
-        const _: () = assert!(
-            <$name<'static> as $crate::wire::codec::Field<'static>>::MIN
-                < $crate::wire::Kind::$name.max_len()
-        );
-
-        $crate::wire::codec::message! { $($more)* }
-    };
-}
-
-pub(crate) use {
-    message,
-    record, //
-};

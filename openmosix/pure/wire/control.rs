@@ -2,42 +2,44 @@
 
 //! Messages of the control link that joins two nodes.
 
-use super::codec::{
-    message,
-    Field,
+use super::{
+    codec::{
+        Field,
+        Reader, //
+    },
     Full,
     Malformed,
-    Message,
     Put,
-    Reader, //
+    Wire, //
 };
-use super::Kind;
 
-message! {
-    /// Answer at once: the sender measures how long that takes.
-    pub struct Ping {
-    }
+/// Requests an immediate [`Pong`], with which the sender measures the round trip.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x01, sender = any, reply = Pong)]
+pub struct Ping {}
 
-    /// The answer.
-    pub struct Pong {
-    }
+/// The reply to [`Ping`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x04, sender = any)]
+pub struct Pong {}
 
-    /// The use of this connection is over. The answer is the same: it can be used again.
-    pub struct Free {
-    }
+/// The connection is idle, and can be reused after the reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x05, sender = any, reply = Free)]
+pub struct Free {}
 
-    /// The sender leaves the cluster now.
-    pub struct Leave {
-    }
-}
+/// The sender leaves the cluster now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x02, sender = any)]
+pub struct Leave {}
 
-/// The name of the sender's host: at most 64 letters, digits, dots, hyphens and underscores, of which the first is a letter or a
-/// digit. So it can be shown as it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The sender's host name, at connection setup and after a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x06, sender = any, max = HostName::LONGEST)]
 pub struct HostName {
-    /// The name, and zeros behind it.
-    bytes: [u8; Self::LONGEST],
-    len: usize,
+    /// Letters, digits, dots, hyphens and underscores, starting with a letter or a digit, so that
+    /// the name can be shown as it is.
+    name: HostText,
 }
 
 impl HostName {
@@ -46,21 +48,12 @@ impl HostName {
 
     /// The name that these bytes are, if they are one.
     pub fn new(name: &[u8]) -> Option<Self> {
-        let is_right = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._".contains(byte);
-        if !name.first()?.is_ascii_alphanumeric() || !name.iter().all(is_right) {
-            return None;
-        }
-        let mut bytes = [0; Self::LONGEST];
-        bytes.get_mut(..name.len())?.copy_from_slice(name);
-        Some(Self {
-            bytes,
-            len: name.len(),
-        })
+        HostText::new(name).map(|name| Self { name })
     }
 
     /// Its bytes.
     pub fn as_bytes(&self) -> &[u8] {
-        self.bytes.get(..self.len).unwrap_or(&[])
+        self.name.as_bytes()
     }
 
     /// The name as text.
@@ -69,12 +62,38 @@ impl HostName {
     }
 }
 
-impl<'a> Message<'a> for HostName {
-    const KIND: Kind = Kind::HostName;
+/// A copy of a valid host name, which outlives its frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct HostText {
+    /// The name, and zeros behind it.
+    bytes: [u8; HostName::LONGEST],
+    len: usize,
 }
 
-impl<'a> Field<'a> for HostName {
+impl HostText {
+    fn new(name: &[u8]) -> Option<Self> {
+        let is_right = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._".contains(byte);
+        if !name.first()?.is_ascii_alphanumeric() || !name.iter().all(is_right) {
+            return None;
+        }
+        let mut bytes = [0; HostName::LONGEST];
+        bytes.get_mut(..name.len())?.copy_from_slice(name);
+        Some(Self {
+            bytes,
+            len: name.len(),
+        })
+    }
+
+    fn as_bytes(&self) -> &[u8] {
+        self.bytes.get(..self.len).unwrap_or(&[])
+    }
+}
+
+impl<'a> Field<'a> for HostText {
     const MIN: usize = 1;
+    const TAKES_REST: bool = true;
+    #[cfg(not(CONFIG_OPENMOSIX))]
+    const SCHEMA: &'static super::schema::Schema = <&[u8]>::SCHEMA;
 
     fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
         Self::new(from.rest()).ok_or(Malformed)

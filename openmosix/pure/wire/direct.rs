@@ -12,28 +12,24 @@
 //! ```
 
 use super::{
-    codec::{
-        message,
-        record, //
-    },
-    Malformed, //
+    Malformed,
+    Wire, //
 };
 
-record! {
-    /// An open file that the home node has shared with the guest's node.
-    pub struct DirectFile {
-        /// The node that stores the file.
-        server: u16,
-        /// A set of `DirectFile::…` bits.
-        access: u16,
-        /// The `RWF_*` flags of each write.
-        write_flags: u32,
-        /// The home node's handle at the server, and the number of the share.
-        handle: u64,
-        share: u64,
-        /// The file position.
-        position: u64,
-    }
+/// An open file that the home node has shared with the guest's node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct DirectFile {
+    /// The node that stores the file.
+    pub server: u16,
+    /// A set of `DirectFile::…` bits.
+    pub access: u16,
+    /// The `RWF_*` flags of each write.
+    pub write_flags: u32,
+    /// The home node's handle at the server, and the number of the share.
+    pub handle: u64,
+    pub share: u64,
+    /// The file position.
+    pub position: u64,
 }
 
 impl DirectFile {
@@ -60,25 +56,29 @@ impl DirectFile {
     }
 }
 
-message! {
-    /// Has the guest execute its current call at the file's server. Home to guest.
-    pub struct Redirect {
-        /// The file, with the position at which the call starts.
-        file: DirectFile,
-    }
-
-    /// The result of a [`Redirect`]. Guest to home; the reply to the call follows.
-    pub struct Transferred {
-        /// The number of bytes, a negative error number, or a `Transferred::…` value.
-        result: i64,
-        /// The position after the last byte.
-        position: u64,
-    }
-
-    /// Home has not executed a write, and needs it again with its data. Home to guest.
-    pub struct Declined {
-    }
+/// Has the guest execute its current call at the file's server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x54, sender = home)]
+pub struct Redirect {
+    /// The file, with the position at which the call starts.
+    pub file: DirectFile,
 }
+
+/// The result of a [`Redirect`]. The reply to the call follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x55, sender = guest, reply = super::call::Reply<'_>)]
+pub struct Transferred {
+    /// The number of bytes, or a negative error number. With -4096 (no share) or -4097 (bad
+    /// buffer), home executes the call. -4098 is a write in doubt.
+    pub result: i64,
+    /// The position after the last byte.
+    pub position: u64,
+}
+
+/// Home has not executed a write, and needs it again with its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x56, sender = home)]
+pub struct Declined {}
 
 impl Transferred {
     /// Home has to repeat the call: the server is unreachable, or the share has ended.

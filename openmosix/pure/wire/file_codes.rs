@@ -2,6 +2,8 @@
 
 //! The codes, properties and flags of file operations.
 
+use super::Wire;
+
 /// Values of `FileRequest::flags`.
 pub mod flag {
     pub const LOCK_TEST: u32 = 1;
@@ -39,84 +41,131 @@ pub(super) const STATEFUL: u8 = 2;
 /// The operation reads or writes file content, which the client's own cache must not bypass.
 pub(super) const CONTENT: u8 = 4;
 
-macro_rules! op_codes {
-    ( $( $name:ident = $number:literal, $properties:expr; )* ) => {
-        /// `FileRequest::code`; `enum mfs_code` in C.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum OpCode {
-            $( $name = $number, )*
-        }
-
-        impl OpCode {
-            /// Decodes an operation code.
-            pub fn new(code: u16) -> Option<Self> {
-                match code {
-                    $( $number => Some(Self::$name), )*
-                    _ => None,
-                }
-            }
-
-            pub(super) fn has(self, properties: u8) -> bool {
-                let own: u8 = match self {
-                    $( Self::$name => $properties, )*
-                };
-                own & properties != 0
-            }
-        }
-    };
+/// `FileRequest::code`; `enum mfs_code` in C.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[repr(u16)]
+pub enum OpCode {
+    Root = 1,
+    Lookup = 2,
+    Getattr = 3,
+    Access = 4,
+    Readlink = 5,
+    Statfs = 6,
+    Open = 7,
+    Create = 8,
+    Tmpfile = 9,
+    /// Releases handles and their leases. Any other request can carry one release.
+    Release = 10,
+    Read = 11,
+    Write = 12,
+    Readdir = 13,
+    Fsync = 14,
+    Seek = 15,
+    Fallocate = 16,
+    Copy = 17,
+    Clone = 18,
+    Lock = 19,
+    Mkdir = 20,
+    Mknod = 21,
+    Symlink = 22,
+    Link = 23,
+    Unlink = 24,
+    Rmdir = 25,
+    Rename = 26,
+    Chmod = 27,
+    Chown = 28,
+    Utimes = 29,
+    Truncate = 30,
+    Getxattr = 31,
+    Setxattr = 32,
+    Removexattr = 33,
+    Listxattr = 34,
+    Getflags = 35,
+    Setflags = 36,
+    /// Requests a lease on an open file. Other requests can ask for one in `options`.
+    Lease = 37,
+    /// Renews the lease term, and may wait for recalls. The result has 1 if the term was renewed.
+    /// The data lists the recalled leases, 8 bytes each.
+    Poll = 38,
+    /// Opens a session, whose number the client chooses. The reply identifies the server's boot,
+    /// and gives its time.
+    Hello = 39,
+    /// Does nothing, with the slot and `seq` of an abandoned request. The server executes whichever
+    /// of the two arrives first, and sends its reply to both.
+    Withdraw = 40,
+    Duplicate = 41,
+    Syncfs = 42,
+    Parent = 43,
+    Share = 44,
+    Revoke = 45,
+    SetUsers = 46,
+    GetUsers = 47,
+    Commit = 48,
+    Exclusive = 49,
+    Locate = 50,
+    Sweep = 51,
+    Committed = 52,
 }
 
-op_codes! {
-    Root = 1, 0;
-    Lookup = 2, STATEFUL;
-    Getattr = 3, 0;
-    Access = 4, 0;
-    Readlink = 5, 0;
-    Statfs = 6, 0;
-    Open = 7, STATEFUL;
-    Create = 8, MODIFIES;
-    Tmpfile = 9, MODIFIES;
-    Release = 10, 0;
-    Read = 11, CONTENT;
-    Write = 12, MODIFIES | CONTENT;
-    Readdir = 13, 0;
-    Fsync = 14, STATEFUL;
-    Seek = 15, CONTENT;
-    Fallocate = 16, MODIFIES | CONTENT;
-    Copy = 17, MODIFIES | CONTENT;
-    Clone = 18, MODIFIES | CONTENT;
-    Lock = 19, STATEFUL;
-    Mkdir = 20, MODIFIES;
-    Mknod = 21, MODIFIES;
-    Symlink = 22, MODIFIES;
-    Link = 23, MODIFIES;
-    Unlink = 24, MODIFIES;
-    Rmdir = 25, MODIFIES;
-    Rename = 26, MODIFIES;
-    Chmod = 27, MODIFIES;
-    Chown = 28, MODIFIES;
-    Utimes = 29, MODIFIES;
-    Truncate = 30, MODIFIES | CONTENT;
-    Getxattr = 31, 0;
-    Setxattr = 32, MODIFIES;
-    Removexattr = 33, MODIFIES;
-    Listxattr = 34, 0;
-    Getflags = 35, 0;
-    Setflags = 36, MODIFIES;
-    Lease = 37, STATEFUL;
-    Poll = 38, 0;
-    Hello = 39, 0;
-    Withdraw = 40, STATEFUL;
-    Duplicate = 41, STATEFUL;
-    Syncfs = 42, STATEFUL;
-    Parent = 43, 0;
-    Share = 44, STATEFUL;
-    Revoke = 45, 0;
-    SetUsers = 46, 0;
-    GetUsers = 47, 0;
-    Commit = 48, 0;
-    Exclusive = 49, 0;
-    Locate = 50, 0;
-    Sweep = 51, 0;
-    Committed = 52, 0;
+impl OpCode {
+    /// Decodes an operation code.
+    pub fn new(code: u16) -> Option<Self> {
+        Self::from_number(code)
+    }
+
+    /// Returns whether the operation has one of `properties`.
+    pub(super) fn has(self, properties: u8) -> bool {
+        let own = match self {
+            Self::Lookup
+            | Self::Open
+            | Self::Fsync
+            | Self::Lock
+            | Self::Lease
+            | Self::Withdraw
+            | Self::Duplicate
+            | Self::Syncfs
+            | Self::Share => STATEFUL,
+            Self::Write | Self::Fallocate | Self::Copy | Self::Clone | Self::Truncate => {
+                MODIFIES | CONTENT
+            }
+            Self::Create
+            | Self::Tmpfile
+            | Self::Mkdir
+            | Self::Mknod
+            | Self::Symlink
+            | Self::Link
+            | Self::Unlink
+            | Self::Rmdir
+            | Self::Rename
+            | Self::Chmod
+            | Self::Chown
+            | Self::Utimes
+            | Self::Setxattr
+            | Self::Removexattr
+            | Self::Setflags => MODIFIES,
+            Self::Read | Self::Seek => CONTENT,
+            Self::Root
+            | Self::Getattr
+            | Self::Access
+            | Self::Readlink
+            | Self::Statfs
+            | Self::Release
+            | Self::Readdir
+            | Self::Getxattr
+            | Self::Listxattr
+            | Self::Getflags
+            | Self::Poll
+            | Self::Hello
+            | Self::Parent
+            | Self::Revoke
+            | Self::SetUsers
+            | Self::GetUsers
+            | Self::Commit
+            | Self::Exclusive
+            | Self::Locate
+            | Self::Sweep
+            | Self::Committed => 0,
+        };
+        own & properties != 0
+    }
 }

@@ -3,10 +3,7 @@
 //! Validation of file requests. The server executes only a [`FileOp`].
 
 use super::{
-    codec::{
-        Reader,
-        Records, //
-    },
+    codec,
     direct::DirectFile,
     file_codes::{
         CONTENT,
@@ -24,7 +21,8 @@ use super::{
         RangeLock, //
     },
     id::NodeId,
-    Malformed, //
+    Malformed,
+    Records, //
 };
 use core::ffi::CStr;
 
@@ -326,9 +324,7 @@ impl HandleRelease {
 impl RangeLock {
     /// Decodes and validates a lock.
     pub fn parse(data: &[u8]) -> Result<Self, Malformed> {
-        let mut from = Reader::new(data);
-        let lock: Self = from.get()?;
-        from.end()?;
+        let lock: Self = codec::decode(data)?;
         ensure(lock.kind <= F_UNLCK && lock.pid != i32::MIN)?;
         ensure(offset(lock.start)? <= offset(lock.end)?)?;
         Ok(lock)

@@ -13,13 +13,16 @@
 //! have the layout of their counterparts in `include/linux/mfs.h`, which lists the fields that each
 //! operation uses. [`super::file_ops`] validates them.
 
-use super::codec::{
-    message,
-    record,
-    Field,
+use super::{
+    codec::{
+        Field,
+        Reader, //
+    },
     Malformed,
-    Reader,
-    Records, //
+    Records,
+    Wire,
+    BULK,
+    MAX_FIELDS, //
 };
 use core::ffi::CStr;
 
@@ -47,145 +50,147 @@ pub fn object_key(object: &ObjectName) -> ObjectKey {
     key
 }
 
-/// Declares records that C shares.
-macro_rules! shared_records {
-    ( $( $(#[$meta:meta])* pub struct $name:ident { $($fields:tt)* } )* ) => { $(
-        record! {
-            $(#[$meta])*
-            #[derive(Default)]
-            #[repr(C)]
-            pub struct $name { $($fields)* }
-        }
-
-        const _: () = assert!(size_of::<$name>() == <$name as Field<'static>>::MIN, "padding");
-    )* };
+/// A timestamp, as `struct timespec64`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Wire)]
+#[repr(C)]
+pub struct FileTime {
+    pub seconds: i64,
+    pub nanoseconds: i64,
 }
 
-shared_records! {
-    /// A timestamp, as `struct timespec64`.
-    pub struct FileTime {
-        seconds: i64,
-        nanoseconds: i64,
-    }
+/// The timestamps that a write lease delegates to its holder.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Wire)]
+#[repr(C)]
+pub struct FileTimes {
+    pub atime: FileTime,
+    pub mtime: FileTime,
+    pub ctime: FileTime,
+}
 
-    /// The timestamps that a write lease delegates to its holder.
-    pub struct FileTimes {
-        atime: FileTime,
-        mtime: FileTime,
-        ctime: FileTime,
-    }
+/// The result of `statfs()`. `bavail` and `ffree` include the caller's quotas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Wire)]
+#[repr(C)]
+pub struct FileSystemStatus {
+    pub blocks: u64,
+    pub bfree: u64,
+    pub bavail: u64,
+    pub files: u64,
+    pub ffree: u64,
+    pub bsize: u32,
+    pub frsize: u32,
+    pub namelen: u32,
+    pub flags: u32,
+    pub maxbytes: u64,
+}
 
-    /// The result of `statfs()`. `bavail` and `ffree` include the caller's quotas.
-    pub struct FileSystemStatus {
-        blocks: u64,
-        bfree: u64,
-        bavail: u64,
-        files: u64,
-        ffree: u64,
-        bsize: u32,
-        frsize: u32,
-        namelen: u32,
-        flags: u32,
-        maxbytes: u64,
-    }
+/// The result of `statx()`. Absent if `mode` is zero.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Wire)]
+#[repr(C)]
+pub struct FileAttributes {
+    /// Equal for two files of the server if and only if their `st_dev` is.
+    pub device: u64,
+    pub ino: u64,
+    pub size: u64,
+    pub blocks: u64,
+    pub times: FileTimes,
+    pub btime: FileTime,
+    pub mode: u32,
+    pub nlink: u32,
+    pub uid: u32,
+    pub gid: u32,
+    pub rdev: u32,
+    pub blksize: u32,
+    pub attributes: u32,
+    pub flags: u32,
+}
 
-    /// The result of `statx()`. Absent if `mode` is zero.
-    pub struct FileAttributes {
-        /// Equal for two files of the server if and only if their `st_dev` is.
-        device: u64,
-        ino: u64,
-        size: u64,
-        blocks: u64,
-        times: FileTimes,
-        btime: FileTime,
-        mode: u32,
-        nlink: u32,
-        uid: u32,
-        gid: u32,
-        rdev: u32,
-        blksize: u32,
-        attributes: u32,
-        flags: u32,
-    }
+/// Ends the lease on a handle and reduces the handle's access. Idempotent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Wire)]
+#[repr(C)]
+pub struct HandleRelease {
+    /// Zero if there is nothing to release.
+    pub handle: u64,
+    /// The access that remains, a [`level`].
+    pub keep: u32,
+    /// Non-zero if the server has to store `times`.
+    pub has_times: u16,
+    /// Non-zero if the client keeps its pages, and will ask whether the file has changed.
+    pub watches: u16,
+    pub times: FileTimes,
+}
 
-    /// Ends the lease on a handle and reduces the handle's access. Idempotent.
-    pub struct HandleRelease {
-        /// Zero if there is nothing to release.
-        handle: u64,
-        /// The access that remains, a [`level`].
-        keep: u32,
-        /// Non-zero if the server has to store `times`.
-        has_times: u16,
-        /// Non-zero if the client keeps its pages, and will ask whether the file has changed.
-        watches: u16,
-        times: FileTimes,
-    }
+/// The parameters of an operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Wire)]
+#[repr(C)]
+pub struct FileRequest {
+    pub code: u16,
+    pub umask: u16,
+    pub flags: u32,
+    pub at: ObjectName,
+    pub to: ObjectName,
+    pub handle: u64,
+    pub handle2: u64,
+    pub pos: u64,
+    pub pos2: u64,
+    pub len: u64,
+    pub mode: u32,
+    pub rdev: u32,
+    pub uid: u32,
+    pub gid: u32,
+    pub times: FileTimes,
+    /// A set of [`option`] bits.
+    pub options: u64,
+    /// Leases of the client that the operation does not recall.
+    pub exempt: [u64; 4],
+    /// Processed before the operation, whatever its result.
+    pub release: HandleRelease,
+}
 
-    /// The parameters of an operation.
-    pub struct FileRequest {
-        code: u16,
-        umask: u16,
-        flags: u32,
-        at: ObjectName,
-        to: ObjectName,
-        handle: u64,
-        handle2: u64,
-        pos: u64,
-        pos2: u64,
-        len: u64,
-        mode: u32,
-        rdev: u32,
-        uid: u32,
-        gid: u32,
-        times: FileTimes,
-        /// A set of [`option`] bits.
-        options: u64,
-        /// Leases of the client that the operation does not recall.
-        exempt: [u64; 4],
-        /// Processed before the operation, whatever its result.
-        release: HandleRelease,
-    }
+/// The state of one file after an operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Wire)]
+#[repr(C)]
+pub struct FileDescription {
+    pub attr: FileAttributes,
+    /// A new handle that the client has to release, or zero.
+    pub handle: u64,
+    /// The lease on that handle, a [`level`]. It has the handle's number.
+    pub lease: u64,
+}
 
-    /// The state of one file after an operation.
-    pub struct FileDescription {
-        attr: FileAttributes,
-        /// A new handle that the client has to release, or zero.
-        handle: u64,
-        /// The lease on that handle, a [`level`]. It has the handle's number.
-        lease: u64,
-    }
+/// The result of an operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Wire)]
+#[repr(C)]
+pub struct FileReply {
+    /// A non-negative result or a negative error number.
+    pub result: i64,
+    pub pos: u64,
+    /// Increases with each reply of the server.
+    pub ticket: u64,
+    /// The server's real time, in nanoseconds.
+    pub time: i64,
+    /// With [`option::LOGGED`], the modification time of the target before the operation, or
+    /// zero if another program has changed it meanwhile. For a greeting, the earliest time that
+    /// this boot can have given a file. For a restoring `Getattr`, the first change time of a
+    /// file that another node's recovery has found, or the latest possible time if a program
+    /// has removed it since.
+    pub before: FileTime,
+    /// The name of `found`.
+    pub object: ObjectName,
+    /// The file that `at` or `handle` refers to.
+    pub target: FileDescription,
+    /// The file that the operation found or created.
+    pub found: FileDescription,
+}
 
-    /// The result of an operation.
-    pub struct FileReply {
-        /// A non-negative result or a negative error number.
-        result: i64,
-        pos: u64,
-        /// Increases with each reply of the server.
-        ticket: u64,
-        /// The server's real time, in nanoseconds.
-        time: i64,
-        /// With [`option::LOGGED`], the modification time of the target before the operation, or
-        /// zero if another program has changed it meanwhile. For a greeting, the earliest time that
-        /// this boot can have given a file. For a restoring `Getattr`, the first change time of a
-        /// file that another node's recovery has found, or the latest possible time if a program
-        /// has removed it since.
-        before: FileTime,
-        /// The name of `found`.
-        object: ObjectName,
-        /// The file that `at` or `handle` refers to.
-        target: FileDescription,
-        /// The file that the operation found or created.
-        found: FileDescription,
-    }
-
-    /// A byte-range lock.
-    pub struct RangeLock {
-        owner: u64,
-        start: u64,
-        end: u64,
-        pid: i32,
-        kind: u32,
-    }
+/// A byte-range lock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Wire)]
+#[repr(C)]
+pub struct RangeLock {
+    pub owner: u64,
+    pub start: u64,
+    pub end: u64,
+    pub pid: i32,
+    pub kind: u32,
 }
 
 /// Levels of access.
@@ -219,46 +224,49 @@ pub mod option {
     pub const KEEP_TIMES: u64 = 512;
 }
 
-message! {
-    /// Ends the wait for a lock.
-    pub struct Cancel {
-    }
+/// Ends the wait for a lock. An [`Outcome`] still follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x82, sender = client)]
+pub struct Cancel {}
 
-    /// A request. The frame's sequence number identifies it within its slot.
-    pub struct Operation<'a> {
-        /// Chosen by the client. Each new session has the next number.
-        session: u64,
-        /// A set of `Operation::…` bits.
-        flags: u16,
-        /// The replay slot, if the operation needs one.
-        slot: u16,
-        /// The maximum size of the reply's data; at most [`BULK`](super::BULK).
-        room: u32,
-        /// The caller's user.
-        uid: u32,
-        /// The caller's group.
-        gid: u32,
-        /// The caller's capabilities.
-        caps: u64,
-        /// The number of supplementary groups in `rest`, four bytes each.
-        groups: u32,
-        /// The size of the first name, including its terminator; zero if there is none.
-        name: u16,
-        /// The size of the second name.
-        name2: u16,
-        /// The parameters.
-        request: FileRequest,
-        /// Groups, names and data.
-        rest: &'a [u8],
-    }
+/// A request. The frame's sequence number identifies it within its slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x80, sender = client, max = BULK + 4 * GROUPS + MAX_FIELDS, reply = Outcome<'_>)]
+pub struct Operation<'a> {
+    /// Chosen by the client. Each new session has the next number.
+    pub session: u64,
+    /// A set of `Operation::…` bits.
+    pub flags: u16,
+    /// The replay slot, if the operation needs one.
+    pub slot: u16,
+    /// The maximum size of the reply's data; at most [`BULK`].
+    pub room: u32,
+    /// The caller's user.
+    pub uid: u32,
+    /// The caller's group.
+    pub gid: u32,
+    /// The caller's capabilities.
+    pub caps: u64,
+    /// The number of supplementary groups in `rest`, four bytes each.
+    pub groups: u32,
+    /// The size of the first name, including its terminator; zero if there is none.
+    pub name: u16,
+    /// The size of the second name.
+    pub name2: u16,
+    /// The parameters.
+    pub request: FileRequest,
+    /// Groups, names and data.
+    pub rest: &'a [u8],
+}
 
-    /// The reply to an [`Operation`].
-    pub struct Outcome<'a> {
-        /// The result.
-        reply: FileReply,
-        /// Data.
-        data: &'a [u8],
-    }
+/// The reply to an [`Operation`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x81, sender = server, max = BULK + MAX_FIELDS)]
+pub struct Outcome<'a> {
+    /// The result.
+    pub reply: FileReply,
+    /// Data.
+    pub data: &'a [u8],
 }
 
 /// The parts of variable length of an [`Operation`].
@@ -283,7 +291,7 @@ impl<'a> Operation<'a> {
     /// Takes `rest` apart.
     pub fn parts(&self) -> Result<OperationParts<'a>, Malformed> {
         let groups = self.groups as usize;
-        if groups > GROUPS || self.room as usize > super::BULK || usize::from(self.slot) >= SLOTS {
+        if groups > GROUPS || self.room as usize > BULK || usize::from(self.slot) >= SLOTS {
             return Err(Malformed);
         }
         let mut from = Reader::new(self.rest);

@@ -2,77 +2,75 @@
 
 //! The knowledge of nodes about nodes.
 
-use super::codec::{
-    message,
-    record,
-    Records, //
+use super::{
+    Records,
+    Wire, //
 };
 
 /// The most nodes that one message tells of.
 pub const VECTORS: usize = 16;
 
-record! {
-    /// The instruction set of a node: see `balance/isa.rs`.
-    pub struct IsaRecord {
-        /// The features that programs can execute, one bit each.
-        has: [u8; 12],
-        /// The features that `CPUID` does not report to programs.
-        hidden: [u8; 12],
-        /// The offset of the AVX-512 state in the XSAVE area, or 0.
-        avx512_offset: u16,
-        /// The offset of the protection key register, or 0.
-        pkru_offset: u16,
-    }
+/// The instruction set of a node: see `balance/isa.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct IsaRecord {
+    /// The features that programs can execute, by their index in `balance/isa/features.rs`.
+    pub has: [u8; 12],
+    /// The features that `CPUID` does not report to programs.
+    pub hidden: [u8; 12],
+    /// The offset of the AVX-512 state in the XSAVE area, or 0.
+    pub avx512_offset: u16,
+    /// The offset of the protection key register, or 0.
+    pub pkru_offset: u16,
 }
 
-record! {
-    /// A node, as somebody knows it.
-    pub struct VectorRecord {
-        /// Its id.
-        node: u16,
-        /// Bits of its `status`, as in `/proc/hpc/nodes/N/status`.
-        status: u16,
-        /// How it stands with it: one of `Vector::…`.
-        standing: u16,
-        /// How many processors it has.
-        cpus: u16,
-        /// Its address: IPv6, or IPv4 mapped into IPv6.
-        address: [u8; 16],
-        /// Which of its lives this is; a later one has a greater number.
-        life: u32,
-        /// Counts what it says about itself in this life.
-        version: u32,
-        /// Milliseconds since it said this.
-        age: u32,
-        /// Hundredths of processes that run or wait for a processor, averaged.
-        running: u32,
-        /// The speed of one processor; 10000 is the standard.
-        speed: u32,
-        /// Guests there.
-        guests: u16,
-        /// Per mille of time that somebody there waits for memory.
-        pressure: u16,
-        /// Bytes of memory that programs could still get.
-        free: u64,
-        /// Bytes of memory.
-        total: u64,
-        /// The greatest load that it may have; 0 is no limit.
-        load_limit: u32,
-        /// The most hundredths of processes on each processor; 0 is no limit.
-        cpu_limit: u32,
-        /// The processes that count for the first of these, as in `/proc/hpc/admin/llimitmode`.
-        load_mode: u8,
-        /// The processes that count for the second one.
-        cpu_mode: u8,
-        /// The most guests; 0 leaves it to the kernel.
-        most_guests: u16,
-        /// Hundredths of guests that run or wait for a processor: a part of `running`.
-        running_guests: u32,
-        /// Nodes exchange processes if this is the same: a hash of what their kernels have to share.
-        kernel: u32,
-        /// The instruction set of its processors.
-        isa: IsaRecord,
-    }
+/// The sender's information about one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct VectorRecord {
+    /// The node id; not 0.
+    pub node: u16,
+    /// Bits of its `status`, as in `/proc/hpc/nodes/N/status`.
+    pub status: u16,
+    /// The member state: 0 alive, 1 suspect, 2 gone, 3 left.
+    pub standing: u16,
+    /// The number of CPUs; not 0.
+    pub cpus: u16,
+    /// Its address: IPv6, or IPv4 mapped into IPv6.
+    pub address: [u8; 16],
+    /// The incarnation; a later one has a greater number.
+    pub life: u32,
+    /// The version of the vector within this incarnation.
+    pub version: u32,
+    /// The age of the vector in milliseconds.
+    pub age: u32,
+    /// Hundredths of processes that run or wait for a processor, averaged.
+    pub running: u32,
+    /// The speed of one processor; not 0. 10000 is the standard.
+    pub speed: u32,
+    /// The number of guests.
+    pub guests: u16,
+    /// The per mille of time in which tasks stall on memory.
+    pub pressure: u16,
+    /// Bytes of memory that programs could still get.
+    pub free: u64,
+    /// Bytes of memory.
+    pub total: u64,
+    /// `loadlimit`, the greatest load that it may have; 0 is no limit.
+    pub load_limit: u32,
+    /// `cpulimit`, the most hundredths of processes on each processor; 0 is no limit.
+    pub cpu_limit: u32,
+    /// `llimitmode`: the processes that count for `load_limit`.
+    pub load_mode: u8,
+    /// `climitmode`: the processes that count for `cpu_limit`.
+    pub cpu_mode: u8,
+    /// `maxguests`; 0 leaves it to the kernel.
+    pub most_guests: u16,
+    /// Hundredths of guests that run or wait for a processor: a part of `running`.
+    pub running_guests: u32,
+    /// A hash of the format version, the Linux version and the vDSO. Nodes exchange processes if
+    /// it is the same.
+    pub kernel: u32,
+    /// The instruction set of its processors.
+    pub isa: IsaRecord,
 }
 
 impl VectorRecord {
@@ -89,20 +87,20 @@ impl VectorRecord {
     pub const LEFT: u16 = 3;
 }
 
-message! {
-    /// Vectors of nodes: first myself, then what is news, then what is freshest.
-    pub struct Gossip<'a> {
-        /// A set of `Gossip::…` bits.
-        flags: u32,
-        /// Zero.
-        zero: u32,
-        /// At most [`VECTORS`] of them.
-        vectors: Records<'a, VectorRecord>,
-    }
+/// Vectors of nodes: first the sender's own, then news, then the freshest ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x03, sender = any, max = 8 + VECTORS * VectorRecord::SIZE)]
+pub struct Gossip<'a> {
+    /// A set of `Gossip::…` bits.
+    pub flags: u32,
+    /// Zero.
+    pub zero: u32,
+    /// At most 16 vectors ([`VECTORS`]).
+    pub vectors: Records<'a, VectorRecord>,
 }
 
 impl Gossip<'_> {
-    /// Answer with what you know.
+    /// The receiver must reply.
     pub const ASK: u32 = 1;
 }
 

@@ -21,7 +21,12 @@
 //! one more use of the shared secret.
 
 use super::{
-    codec::Reader,
+    codec::{
+        self,
+        Reader, //
+    },
+    Malformed,
+    Wire,
     VERSION, //
 };
 
@@ -45,8 +50,8 @@ pub const MOVED: u64 = 8;
 pub const KEY: usize = 32;
 
 /// The purpose of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u16)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[repr(u32)]
 pub enum Purpose {
     /// Joins two nodes.
     Control = 1,
@@ -60,19 +65,6 @@ pub enum Purpose {
     Resume = 6,
 }
 
-impl Purpose {
-    fn from_number(number: u16) -> Option<Self> {
-        match number {
-            1 => Some(Self::Control),
-            2 => Some(Self::Process),
-            3 => Some(Self::Pages),
-            4 => Some(Self::Files),
-            6 => Some(Self::Resume),
-            _ => None,
-        }
-    }
-}
-
 /// Why a hello is not accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unfit {
@@ -82,80 +74,66 @@ pub enum Unfit {
     Version(u16),
 }
 
-/// The node that calls, and its purpose.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+impl From<Malformed> for Unfit {
+    fn from(_: Malformed) -> Self {
+        Self::Malformed
+    }
+}
+
+/// The first bytes of a connection in each direction. Its size and its first two fields are the
+/// same in every version of the protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(size = Hello::SIZE)]
+pub struct Greeting {
+    /// `openMosi`.
+    magic: [u8; 8],
+    /// The protocol version.
+    version: u16,
+    hello: Hello,
+}
+
+/// The identity of a node, and the purpose of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct Hello {
-    /// The node that the sender says it is.
+    /// The node id that the sender claims; not 0.
     pub node: u16,
     /// The purpose of the connection; the server repeats the client's.
     pub purpose: Purpose,
     /// Abilities of the sender beyond the protocol's version; both sides use those that both have.
-    /// The upper half has its [costs of the ciphers](super::cipher).
+    /// 1 accepts `HostName`, 2 waives encryption, 4 resumes connections, and 8 is [`MOVED`]. The upper
+    /// half has its [costs of the ciphers](super::cipher).
     pub features: u64,
-    /// The life of the sender: another number after each start of openMosix there. 0 is not told.
-    pub life: u32,
-    /// The sender's half of an exchange by X25519, made for this connection.
+    /// The sender's X25519 public key, made for this connection.
     pub public: [u8; KEY],
+    /// The sender's incarnation, or 0 if it is not given. It is drawn at random when openMosix is
+    /// switched on, and is independent of the incarnation in vectors.
+    pub life: u32,
 }
 
 impl Hello {
-    /// Bytes on the wire, in every version of the protocol.
+    /// The size of a [`Greeting`].
     pub const SIZE: usize = 64;
 
-    /// The bytes to send.
+    /// Returns the encoded [`Greeting`].
     pub fn encode(&self) -> [u8; Self::SIZE] {
-        let mut bytes = [0; Self::SIZE];
-        let parts: [&[u8]; 7] = [
-            &MAGIC,
-            &VERSION.to_le_bytes(),
-            &self.node.to_le_bytes(),
-            &(self.purpose as u32).to_le_bytes(),
-            &self.features.to_le_bytes(),
-            &self.public,
-            &self.life.to_le_bytes(),
-        ];
-        for (byte, value) in bytes.iter_mut().zip(parts.into_iter().flatten()) {
-            *byte = *value;
-        }
-        bytes
+        codec::to_array(&Greeting {
+            magic: MAGIC,
+            version: VERSION,
+            hello: *self,
+        })
     }
 
-    /// Reads and checks a stranger's hello.
+    /// Reads and checks the [`Greeting`] of an unauthenticated peer.
     pub fn decode(bytes: &[u8; Self::SIZE]) -> Result<Self, Unfit> {
+        // The version determines the layout of the rest.
         let mut from = Reader::new(bytes);
-        let mut read = || {
-            let magic: [u8; 8] = from.get()?;
-            let version: u16 = from.get()?;
-            let node: u16 = from.get()?;
-            let purpose: u32 = from.get()?;
-            let features: u64 = from.get()?;
-            let public: [u8; KEY] = from.get()?;
-            let life: u32 = from.get()?;
-            let zero: u32 = from.get()?;
-            Ok((magic, version, node, purpose, features, public, life, zero))
-        };
-        let (magic, version, node, purpose, features, public, life, zero) =
-            read().map_err(|_: super::Malformed| Unfit::Malformed)?;
-        if magic != MAGIC {
-            return Err(Unfit::Malformed);
+        match (from.get()?, from.get()?) {
+            (MAGIC, VERSION) => (),
+            (MAGIC, version) => return Err(Unfit::Version(version)),
+            _ => return Err(Unfit::Malformed),
         }
-        if version != VERSION {
-            return Err(Unfit::Version(version));
-        }
-        let purpose = u16::try_from(purpose)
-            .ok()
-            .and_then(Purpose::from_number)
-            .ok_or(Unfit::Malformed)?;
-        if node == 0 || zero != 0 {
-            return Err(Unfit::Malformed);
-        }
-        Ok(Self {
-            node,
-            purpose,
-            features,
-            life,
-            public,
-        })
+        let Greeting { hello, .. } = codec::decode(bytes)?;
+        (hello.node != 0).then_some(hello).ok_or(Unfit::Malformed)
     }
 }
 

@@ -3,14 +3,12 @@
 //! The journal: changes that a guest has made without a round trip, and that its deputy replays.
 
 use super::{
-    codec::{
-        message,
-        record,
-        Malformed, //
-    },
     direct::Transferred,
     image::ActionRecord,
-    List, //
+    List,
+    Malformed,
+    Wire,
+    MAX_FIELDS, //
 };
 
 /// The maximum number of entries in a message.
@@ -19,37 +17,38 @@ pub const MAX_ENTRIES: usize = 256;
 /// The most bytes that a guest appends to a file between two round trips.
 pub const MAX_DEFERRED_BYTES: usize = 256 << 10;
 
-record! {
-    /// An encoded [`Deferred`].
-    pub struct JournalEntry {
-        /// The number of the variant.
-        kind: u32,
-        /// A descriptor or a signal.
-        number: u32,
-        /// The other fields.
-        args: [u64; 5],
-    }
+/// An encoded [`Deferred`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct JournalEntry {
+    /// The number of the variant.
+    pub kind: u32,
+    /// A descriptor or a signal.
+    pub number: u32,
+    /// The other fields.
+    pub args: [u64; 5],
 }
 
 /// Entries in the order of the calls.
 pub type JournalEntries<'a> = List<'a, JournalEntry, MAX_ENTRIES>;
 
-message! {
-    /// Entries that cannot wait for the next [`Call`](super::call::Call). Guest to home, without a
-    /// reply.
-    pub struct Journal<'a> {
-        /// The entries.
-        entries: JournalEntries<'a>,
-    }
+/// Entries that cannot wait for the next [`Call`](super::call::Call). There is no reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x53, sender = guest, max = MAX_FIELDS)]
+pub struct Journal<'a> {
+    /// The entries.
+    pub entries: JournalEntries<'a>,
+}
 
-    /// Deferred writes. Guest to home, without a reply.
-    pub struct Writes<'a> {
-        /// The descriptor of the latest call.
-        fd: u32,
-        /// The number of calls, and all their data.
-        calls: u32,
-        data: &'a [u8],
-    }
+/// Deferred writes. There is no reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x57, sender = guest, max = 8 + MAX_DEFERRED_BYTES)]
+pub struct Writes<'a> {
+    /// The descriptor of the latest call.
+    pub fd: u32,
+    /// The number of calls.
+    pub calls: u32,
+    /// The data of all of them.
+    pub data: &'a [u8],
 }
 
 /// The arguments of a successful `mmap()`.
@@ -145,7 +144,8 @@ pub enum Deferred {
     Seek { fd: u32, position: u64 },
     /// `close()`.
     Close { fd: u32 },
-    /// The difference between the reads of the program and those that home has seen. Both wrap.
+    /// The calls and the bytes to add to `/proc/PID/io`. Both wrap, which subtracts the reads that
+    /// have filled the cache.
     Reads { calls: u64, bytes: u64 },
     /// Reads, writes and seeks on a direct descriptor.
     Direct(DirectProgress),

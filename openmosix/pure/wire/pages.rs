@@ -4,18 +4,11 @@
 
 use super::{
     changes::Changes,
-    codec::{
-        message,
-        record,
-        Field,
-        Full,
-        Malformed,
-        Message,
-        Put,
-        Reader, //
-    },
-    Kind,
+    codec,
+    Malformed,
+    Wire,
     BULK,
+    MAX_FIELDS,
     PAGE, //
 };
 
@@ -33,39 +26,61 @@ fn is_run(addr: u64, len: usize) -> bool {
     whole && (1..=BULK).contains(&len) && addr.checked_add(len as u64).is_some()
 }
 
-/// A run of pages with their content.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pages<'a> {
+/// The position of a run of pages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(size = HEAD)]
+pub struct PagesHead {
+    /// The user address of the first page.
     addr: u64,
+    /// The number of pages; not 0.
+    count: u32,
+}
+
+impl PagesHead {
+    /// Returns whether this is the head of a valid run of `len` bytes.
+    fn describes(&self, len: usize) -> bool {
+        self.count as usize == len / PAGE && is_run(self.addr, len)
+    }
+}
+
+/// A run of pages with their contents, in an image or as the reply to a fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x24, sender = both, max = BULK + MAX_FIELDS, check = Self::is_valid)]
+pub struct Pages<'a> {
+    head: PagesHead,
+    /// The contents, at most 1 MiB.
     data: &'a [u8],
 }
 
 impl<'a> Pages<'a> {
     /// Creates the run of pages at `addr` with the contents `data`.
+    #[cfg(not(CONFIG_OPENMOSIX))]
     pub fn new(addr: u64, data: &'a [u8]) -> Result<Self, Malformed> {
-        is_run(addr, data.len())
-            .then_some(Self { addr, data })
-            .ok_or(Malformed)
+        let count = u32::try_from(data.len() / PAGE).map_err(|_| Malformed)?;
+        let head = PagesHead { addr, count };
+        let pages = Self { head, data };
+        pages.is_valid().then_some(pages).ok_or(Malformed)
+    }
+
+    fn is_valid(&self) -> bool {
+        self.head.describes(self.data.len())
     }
 
     /// Returns the header for `count` pages at `addr`.
     pub fn head(addr: u64, count: u32) -> [u8; HEAD] {
-        let head = u128::from(addr) | u128::from(count) << 64;
-        head.to_le_bytes()
+        codec::to_array(&PagesHead { addr, count })
     }
 
     /// Validates the header for `count` pages, and returns the address of the first page.
     pub fn place(head: &[u8], count: usize) -> Result<u64, Malformed> {
-        let mut from = Reader::new(head);
-        let (addr, said, zero): (u64, u32, u32) = (from.get()?, from.get()?, from.get()?);
-        from.end()?;
-        let right = said as usize == count && zero == 0 && is_run(addr, count * PAGE);
-        right.then_some(addr).ok_or(Malformed)
+        let head: PagesHead = codec::decode(head)?;
+        let is_valid = head.describes(count * PAGE);
+        is_valid.then_some(head.addr).ok_or(Malformed)
     }
 
     /// Returns the address of the first page.
     pub fn addr(&self) -> u64 {
-        self.addr
+        self.head.addr
     }
 
     /// Returns the contents of all pages.
@@ -80,40 +95,20 @@ impl<'a> Pages<'a> {
 
     /// Returns the address and contents of each page.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &'a [u8])> {
-        addresses(self.addr, self.count()).zip(self.data.chunks_exact(PAGE))
+        addresses(self.addr(), self.count()).zip(self.data.chunks_exact(PAGE))
     }
 }
 
-impl<'a> Field<'a> for Pages<'a> {
-    const MIN: usize = HEAD + PAGE;
-
-    fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
-        let head = from.take(HEAD)?;
-        let data = from.rest();
-        Self::new(Self::place(head, data.len() / PAGE)?, data)
-    }
-
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
-        // At most `BULK` bytes, by `new()`.
-        to.put(&Self::head(self.addr, self.count() as u32))?;
-        to.put(self.data)
-    }
-}
-
-impl<'a> Message<'a> for Pages<'a> {
-    const KIND: Kind = Kind::Pages;
-}
-
-record! {
-    /// A reference to the part of a file at home that is mapped: `struct openmosix_file_ref` in C.
-    pub struct FileRef {
-        /// Identifies the file while the process maps it.
-        file: u64,
-        /// Identifies the contents for all guests of the same home, or 0 if pages are not shared.
-        version: u64,
-        /// The index of the first page in the file.
-        page: u64,
-    }
+/// A reference to the part of a file at home that is mapped: `struct openmosix_file_ref` in C.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct FileRef {
+    /// Identifies the file while the process maps it.
+    pub file: u64,
+    /// A lease that identifies the contents for all guests of the same home, or 0 if pages are not
+    /// shared.
+    pub version: u64,
+    /// The index of the first page in the file.
+    pub page: u64,
 }
 
 impl FileRef {
@@ -125,92 +120,114 @@ impl FileRef {
     };
 }
 
-message! {
-    /// These pages are all zeros.
-    pub struct Zeros {
-        /// User address of the first page.
-        addr: u64,
-        /// The number of pages.
-        count: u64,
-    }
+/// These pages are all zeros.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x2a, sender = both)]
+pub struct Zeros {
+    /// User address of the first page.
+    pub addr: u64,
+    /// The number of pages.
+    pub count: u64,
+}
 
-    /// Requests copies of the guest's pages.
-    pub struct Fetch {
-        /// User address of the first page.
-        addr: u64,
-        /// The maximum number of pages.
-        count: u64,
-    }
+/// Requests copies of the guest's pages. The reply covers a run of pages in the same state: it is
+/// [`Pages`], or [`NoPage`] for a run without contents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x60, sender = home, reply = Pages<'_>)]
+pub struct Fetch {
+    /// User address of the first page.
+    pub addr: u64,
+    /// The maximum number of pages.
+    pub count: u64,
+}
 
-    /// Requests pages of a file that the process maps.
-    pub struct FetchFile {
-        /// User address of the first page.
-        addr: u64,
-        /// The maximum number of pages.
-        count: u64,
-        /// The file and the index of the first page.
-        file_ref: FileRef,
-    }
+/// Requests pages of a file that the process maps, on the call stream. The reply is [`Pages`] or
+/// [`NoPage`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x67, sender = guest, reply = Pages<'_>)]
+pub struct FetchFile {
+    /// User address of the first page.
+    pub addr: u64,
+    /// The maximum number of pages.
+    pub count: u64,
+    /// The file and the index of the first page.
+    pub file_ref: FileRef,
+}
 
-    /// Asks for the first run of shared memory with content in a range. The answer is [`Pages`],
-    /// [`Done`] if there is none, or [`NoPage`] if the node has lost it.
-    pub struct FetchShared {
-        /// First user address.
-        start: u64,
-        /// First user address after the range.
-        end: u64,
-        /// 1 if pages that this process has never accessed may be left out, otherwise 0.
-        touched: u64,
-    }
+/// Asks for the first run of shared memory with content in a range. The answer is [`Pages`],
+/// [`Done`] if there is none, or [`NoPage`] if the node has lost it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x68, sender = home, reply = Pages<'_>)]
+pub struct FetchShared {
+    /// First user address.
+    pub start: u64,
+    /// First user address after the range.
+    pub end: u64,
+    /// 1 if pages that this process has never accessed may be left out, otherwise 0.
+    pub touched: u64,
+}
 
-    /// Ends all threads of the guest. The answer is [`Done`] once they have released their robust
-    /// futexes. Shared memory stays readable until home ends the page stream.
-    pub struct Terminate {
-    }
+/// Ends all threads of the guest. The answer is [`Done`] once they have released their robust
+/// futexes. Shared memory stays readable until home ends the page stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x69, sender = home, reply = Done)]
+pub struct Terminate {}
 
-    /// The requested pages are unavailable.
-    pub struct NoPage {
-        /// User address of the first page.
-        addr: u64,
-        /// The number of pages to which the reason applies.
-        count: u32,
-        /// One of `NoPage::…`.
-        why: u32,
-    }
+/// The requested pages are unavailable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x61, sender = both)]
+pub struct NoPage {
+    /// User address of the first page.
+    pub addr: u64,
+    /// The number of pages to which the reason applies.
+    pub count: u32,
+    /// One of `NoPage::…`.
+    pub why: u32,
+}
 
-    /// Reads bytes of user memory.
-    pub struct Peek {
-        /// User address.
-        addr: u64,
-        /// The number of bytes, at most [`BULK`].
-        len: u64,
-    }
+/// Reads bytes of user memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x62, sender = home, reply = Bytes<'_>)]
+pub struct Peek {
+    /// User address.
+    pub addr: u64,
+    /// The number of bytes, at most [`BULK`].
+    pub len: u64,
+}
 
-    /// The reply to [`Peek`]. It is short if the rest cannot be read.
-    pub struct Bytes<'a> {
-        /// The bytes.
-        data: &'a [u8],
-    }
+/// The reply to [`Peek`]. It is short if the rest cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x63, sender = guest, max = BULK + MAX_FIELDS)]
+pub struct Bytes<'a> {
+    /// The bytes.
+    pub data: &'a [u8],
+}
 
-    /// Applies the changes that a system call has made to user memory.
-    pub struct Poke<'a> {
-        /// At most [`BULK`] bytes.
-        changes: Changes<'a>,
-    }
+/// Applies the changes that a system call has made to user memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x64, sender = home, max = BULK + MAX_FIELDS, reply = Done)]
+pub struct Poke<'a> {
+    /// At most [`BULK`] bytes of changes, each a [`ChangeHead`](super::changes::ChangeHead) and its
+    /// contents. Unchanged bytes are not sent, so concurrent stores to adjacent bytes survive.
+    pub changes: Changes<'a>,
+}
 
-    /// Requests the guest's resource usage. The reply is `Usage`.
-    pub struct UsageRequest {
-        /// The thread's nice value at home.
-        nice: i32,
-        /// The id of the thread, as in [`Join`](super::prepare::Join).
-        id: u32,
-    }
+/// Requests the guest's resource usage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x66, sender = home, reply = super::life::Usage)]
+pub struct UsageRequest {
+    /// The thread's nice value at home.
+    pub nice: i32,
+    /// The id of the thread, as in [`Join`](super::prepare::Join).
+    pub id: u32,
+}
 
-    /// Acknowledges a request.
-    pub struct Done {
-        /// The number of bytes written.
-        len: u64,
-    }
+/// Acknowledges a request, including [`Join`](super::prepare::Join).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x65, sender = guest, max = 16)]
+pub struct Done {
+    /// The number of bytes written.
+    pub len: u64,
 }
 
 impl Zeros {

@@ -20,169 +20,174 @@
 //! sends `Abort` in place of the rest of its image.
 
 use super::{
-    codec::message,
-    gossip::IsaRecord, //
+    gossip::IsaRecord,
+    Wire, //
 };
 
 /// The maximum length of a reason's text in bytes.
 pub const TEXT: usize = 64;
 
-/// Declares the reasons, each with its name, number and text.
-macro_rules! reasons {
-    ( $( $(#[$meta:meta])* $name:ident = $number:literal, $words:literal; )* ) => {
-        /// The reason for a refusal, an abort or a recall.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[repr(u16)]
-        pub enum Reason {
-            $( $(#[$meta])* $name = $number, )*
-        }
-
-        impl Reason {
-            /// Returns the reason with this number, if there is one.
-            pub const fn from_number(number: u16) -> Option<Self> {
-                match number {
-                    $( $number => Some(Reason::$name), )*
-                    _ => None,
-                }
-            }
-
-            /// Returns the text that users see.
-            pub const fn words(self) -> &'static str {
-                match self {
-                    $( Reason::$name => $words, )*
-                }
-            }
-        }
-    };
-}
-
-reasons! {
+/// The reason for a refusal, an abort or a recall. Users see its text in `/proc/PID/migration`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[repr(u16)]
+pub enum Reason {
     /// An unspecified failure.
-    Failed = 1, "failed";
+    #[wire(text = "failed")]
+    Failed = 1,
     /// The nodes run different kernels.
-    Kernel = 2, "different kernel";
+    #[wire(text = "different kernel")]
+    Kernel = 2,
     /// The target's CPU lacks a feature that the process may use.
-    Processor = 3, "processor lacks a feature";
+    #[wire(text = "processor lacks a feature")]
+    Processor = 3,
     /// The target has too little memory.
-    Memory = 4, "not enough memory";
+    #[wire(text = "not enough memory")]
+    Memory = 4,
     /// The target accepts no guests.
-    Blocked = 5, "takes no guests";
+    #[wire(text = "takes no guests")]
+    Blocked = 5,
     /// The peer has violated the protocol.
-    Protocol = 6, "protocol error";
+    #[wire(text = "protocol error")]
+    Protocol = 6,
     /// The link to the peer was lost.
-    Link = 7, "link lost";
+    #[wire(text = "link lost")]
+    Link = 7,
     /// The peer did not reply in time.
-    Timeout = 8, "no answer in time";
+    #[wire(text = "no answer in time")]
+    Timeout = 8,
     /// The process has acquired a stay reason meanwhile.
-    Stay = 9, "cannot move now";
+    #[wire(text = "cannot move now")]
+    Stay = 9,
     /// The process has exited meanwhile.
-    Ended = 10, "process ended";
+    #[wire(text = "process ended")]
+    Ended = 10,
     /// The image cannot be installed on the target.
-    Image = 11, "image does not fit";
+    #[wire(text = "image does not fit")]
+    Image = 11,
     /// The migration was requested.
-    Asked = 12, "asked for";
+    #[wire(text = "asked for")]
+    Asked = 12,
     /// The target would exceed a limit that its administrator has set.
-    Limit = 13, "a limit is reached";
+    #[wire(text = "a limit is reached")]
+    Limit = 13,
     /// Too many processes are migrating to the target.
-    Busy = 14, "takes others at the moment";
+    #[wire(text = "takes others at the moment")]
+    Busy = 14,
     /// The target's load is higher than the source assumed.
-    Crowded = 15, "more to do than was believed";
+    #[wire(text = "more to do than was believed")]
+    Crowded = 15,
     /// All guests have to leave the node.
-    Expel = 16, "guests are expelled";
+    #[wire(text = "guests are expelled")]
+    Expel = 16,
     /// The target would report a feature that home lacks, so the process could not return.
-    HomeProcessor = 17, "home's processor lacks a feature";
+    #[wire(text = "home's processor lacks a feature")]
+    HomeProcessor = 17,
     /// The nodes store the extended registers at different offsets.
-    Layout = 18, "different register layout";
+    #[wire(text = "different register layout")]
+    Layout = 18,
 }
 
-message! {
-    /// Asks the target to admit a process.
-    pub struct Prepare {
-        /// A hash that is equal for all kernels that can exchange processes.
-        kernel: [u8; 32],
-        /// The instruction set of the home node.
-        isa: IsaRecord,
-        /// The features that the process requires of the target.
-        required: [u8; 12],
-        /// The home node of the process.
-        home: u16,
-        /// A set of `Prepare::…` bits.
-        flags: u16,
-        /// The pid at home.
-        pid: u32,
-        /// The sequence number of this migration.
-        epoch: u32,
-        /// The bytes of memory to be transferred.
-        resident: u64,
-        /// Home's estimate of the target's runnable processes, in hundredths.
-        believed: u32,
-        /// The fraction of time for which the process is runnable, in hundredths.
-        share: u32,
-        /// The nice value on the target.
-        nice: i32,
-        /// The name of the process.
-        comm: [u8; 16],
-        /// The number of the process's pid namespace at home.
-        namespace: u64,
-        /// The id in that namespace, or 0 if any id is acceptable.
-        id: u32,
-    }
+/// Asks the target to admit a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x10, sender = home, max = 256, reply = Ready)]
+pub struct Prepare {
+    /// A hash that is equal for all kernels that can exchange processes.
+    pub kernel: [u8; 32],
+    /// The instruction set of the home node.
+    pub isa: IsaRecord,
+    /// The features that the process requires of the target.
+    pub required: [u8; 12],
+    /// The home node of the process.
+    pub home: u16,
+    /// A set of `Prepare::…` bits.
+    pub flags: u16,
+    /// The pid at home.
+    pub pid: u32,
+    /// The sequence number of this migration.
+    pub epoch: u32,
+    /// The bytes of memory to be transferred.
+    pub resident: u64,
+    /// Home's estimate of the target's runnable processes, in hundredths.
+    pub believed: u32,
+    /// The fraction of time for which the process is runnable, in hundredths.
+    pub share: u32,
+    /// The nice value on the target.
+    pub nice: i32,
+    /// The name of the process.
+    pub comm: [u8; 16],
+    /// The number of the process's pid namespace at home.
+    pub namespace: u64,
+    /// The id in that namespace, or 0 if any id is acceptable.
+    pub id: u32,
+}
 
-    /// Requests the peer's clocks.
-    pub struct ClockRequest {
-    }
+/// Requests the peer's clocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x14, sender = home, reply = Clock)]
+pub struct ClockRequest {}
 
-    /// The clocks of a node, in nanoseconds.
-    pub struct Clock {
-        /// `CLOCK_MONOTONIC`.
-        monotonic: i64,
-        /// `CLOCK_BOOTTIME`.
-        boottime: i64,
-        /// `CLOCK_REALTIME`.
-        realtime: i64,
-    }
+/// The clocks of a node, in nanoseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x15, sender = guest)]
+pub struct Clock {
+    /// `CLOCK_MONOTONIC`.
+    pub monotonic: i64,
+    /// `CLOCK_BOOTTIME`.
+    pub boottime: i64,
+    /// `CLOCK_REALTIME`.
+    pub realtime: i64,
+}
 
-    /// The target admits the process.
-    pub struct Ready {
-        /// The secret with which home opens the page stream of this process.
-        token: [u8; 16],
-        /// The instruction set of the target.
-        isa: IsaRecord,
-    }
+/// The target admits the process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x11, sender = guest)]
+pub struct Ready {
+    /// The secret with which home opens the page stream of this process.
+    pub token: [u8; 16],
+    /// The instruction set of the target.
+    pub isa: IsaRecord,
+}
 
-    /// The target refuses the process.
-    pub struct Refused<'a> {
-        /// A [`Reason`].
-        reason: u16,
-        /// Details for users, at most [`TEXT`] bytes.
-        text: &'a [u8],
-    }
+/// The target refuses the process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x12, sender = guest, max = 2 + TEXT)]
+pub struct Refused<'a> {
+    /// A [`Reason`].
+    pub reason: u16,
+    /// Details for users, at most 64 bytes ([`TEXT`]).
+    pub text: &'a [u8],
+}
 
-    /// Identifies the process. The first message on a page stream or on a thread's call stream.
-    pub struct Join {
-        /// From [`Ready`].
-        token: [u8; 16],
-        /// The id of the thread, 0 for the page stream.
-        id: u32,
-    }
+/// Identifies the process. The first message on a page stream or on a thread's call stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x13, sender = home, reply = super::pages::Done)]
+pub struct Join {
+    /// From [`Ready`].
+    pub token: [u8; 16],
+    /// The id of the thread, 0 for the page stream.
+    pub id: u32,
+}
 
-    /// Accepts the image. A target owns the process once home has read `Committed`, and keeps it
-    /// stopped until `Resume`. Sent to a guest that leaves its node, this means that home has the
-    /// process.
-    pub struct Commit {
-    }
+/// Accepts the image. A target owns the process once home has read `Committed`, and keeps it
+/// stopped until `Resume`. Sent to a guest that leaves its node, this means that home has the
+/// process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x30, sender = home, max = 16, reply = Committed)]
+pub struct Commit {}
 
-    /// The target owns the process.
-    pub struct Committed {
-    }
+/// The target owns the process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x31, sender = guest, max = 16)]
+pub struct Committed {}
 
-    /// Cancels the migration.
-    pub struct Abort<'a> {
-        /// A [`Reason`].
-        reason: u16,
-        /// Details for users, at most [`TEXT`] bytes.
-        text: &'a [u8],
-    }
+/// Cancels the migration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x32, sender = both, max = 2 + TEXT)]
+pub struct Abort<'a> {
+    /// A [`Reason`].
+    pub reason: u16,
+    /// Details for users, at most 64 bytes ([`TEXT`]).
+    pub text: &'a [u8],
 }
 
 impl Prepare {

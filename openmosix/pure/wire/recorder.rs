@@ -6,7 +6,7 @@
 //! transfers one [`RecorderCommand`]. A read returns either notices, or one request followed by its
 //! data. See Documentation/openmosix/internals/changes.rst.
 
-use super::codec::record;
+use super::Wire;
 
 /// The maximum size of the data of a request.
 pub const MAX_DATA: usize = 64 << 10;
@@ -15,26 +15,25 @@ pub const APPEND: u64 = i64::MAX as u64;
 /// The `descriptors` of an event that has none.
 pub const NO_DESCRIPTOR: i32 = -1;
 
-record! {
-    /// A request for which a task waits, or a notice.
-    pub struct RecorderEvent {
-        /// One of `RecorderEvent::…`.
-        kind: u32,
-        /// The recorder's number for a watched file, or 0.
-        object: u32,
-        /// The id of the thread that makes a request.
-        thread: u32,
-        /// A new `O_PATH` descriptor of the file or of the directory.
-        descriptor: i32,
-        /// That of the new directory of a rename.
-        other_descriptor: i32,
-        /// The length of the first name in the data.
-        name_len: u32,
-        /// The first byte of a range, [`APPEND`], or the flags of a rename or an open.
-        start: u64,
-        /// The size of that range in bytes, or 1 if a core dump creates a name.
-        length: u64,
-    }
+/// A request for which a task waits, or a notice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct RecorderEvent {
+    /// One of `RecorderEvent::…`.
+    pub kind: u32,
+    /// The recorder's number for a watched file, or 0.
+    pub object: u32,
+    /// The id of the thread that makes a request.
+    pub thread: u32,
+    /// A new `O_PATH` descriptor of the file or of the directory.
+    pub descriptor: i32,
+    /// That of the new directory of a rename.
+    pub other_descriptor: i32,
+    /// The length of the first name in the data.
+    pub name_len: u32,
+    /// The first byte of a range, [`APPEND`], or the flags of a rename or an open.
+    pub start: u64,
+    /// The size of that range in bytes, or 1 if a core dump creates a name.
+    pub length: u64,
 }
 
 impl RecorderEvent {
@@ -86,20 +85,19 @@ impl RecorderEvent {
     }
 }
 
-record! {
-    /// A command to the kernel.
-    pub struct RecorderCommand {
-        /// One of `RecorderCommand::…`.
-        kind: u32,
-        /// A thread id or a descriptor, depending on `kind`.
-        value: u32,
-        /// The recorder's number for the file, or 0 to end the watch.
-        object: u32,
-        /// `RecorderCommand::TRACK`, `RecorderCommand::REPLAY` and `RecorderCommand::OLD`.
-        flags: u32,
-        /// The offset from which on a write needs no request, a size, or a reply.
-        limit: u64,
-    }
+/// A command to the kernel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct RecorderCommand {
+    /// One of `RecorderCommand::…`.
+    pub kind: u32,
+    /// A thread id or a descriptor, depending on `kind`.
+    pub value: u32,
+    /// The recorder's number for the file, or 0 to end the watch.
+    pub object: u32,
+    /// `RecorderCommand::TRACK`, `RecorderCommand::REPLAY` and `RecorderCommand::OLD`.
+    pub flags: u32,
+    /// The offset from which on a write needs no request, a size, or a reply.
+    pub limit: u64,
 }
 
 impl RecorderCommand {

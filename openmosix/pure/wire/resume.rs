@@ -13,11 +13,10 @@
 //! Each frame says how many frames its sender has got ([`Header::received`](super::Header)): the others are kept to be sent once more.
 
 use super::{
-    codec::{
-        Malformed,
-        Reader, //
-    },
-    hello::KEY, //
+    codec,
+    hello::KEY,
+    Malformed,
+    Wire, //
 };
 
 /// How many frames went each way over a connection. The numbers begin anew after 2³².
@@ -64,12 +63,12 @@ impl FrameCounts {
     }
 }
 
-/// Which connection is to go on, and what its caller has got of it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Asks to resume a connection. The client sends it without a frame header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct ResumeQuestion {
     /// A secret that follows from the handshake of that connection.
     pub token: [u8; KEY],
-    /// Frames that have come.
+    /// The number of frames that the client has received.
     pub received: u32,
 }
 
@@ -79,30 +78,24 @@ impl ResumeQuestion {
 
     /// The bytes to send.
     pub fn encode(&self) -> [u8; Self::SIZE] {
-        let mut bytes = [0; Self::SIZE];
-        let (token, received) = bytes.split_at_mut(KEY);
-        token.copy_from_slice(&self.token);
-        received.copy_from_slice(&self.received.to_le_bytes());
-        bytes
+        codec::to_array(self)
     }
 
     /// Reads what a peer has sent.
     pub fn decode(bytes: &[u8; Self::SIZE]) -> Result<Self, Malformed> {
-        let mut from = Reader::new(bytes);
-        Ok(Self {
-            token: from.get()?,
-            received: from.get()?,
-        })
+        codec::decode(bytes)
     }
 }
 
-/// Whether it goes on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The reply to a [`ResumeQuestion`], also without a frame header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(size = ResumeAnswer::SIZE)]
+#[repr(u32)]
 pub enum ResumeAnswer {
     /// There is no such connection any more.
-    Gone,
-    /// So many frames have come.
-    GoesOn(u32),
+    Gone = 0,
+    /// The connection continues, and the server has received this number of frames.
+    GoesOn(u32) = 1,
 }
 
 impl ResumeAnswer {
@@ -111,20 +104,11 @@ impl ResumeAnswer {
 
     /// The bytes to send.
     pub fn encode(self) -> [u8; Self::SIZE] {
-        match self {
-            Self::Gone => 0,
-            Self::GoesOn(received) => 1 | u64::from(received) << 32,
-        }
-        .to_le_bytes()
+        codec::to_array(&self)
     }
 
     /// Reads what a peer has sent.
     pub fn decode(bytes: [u8; Self::SIZE]) -> Result<Self, Malformed> {
-        let value = u64::from_le_bytes(bytes);
-        match (value as u32, (value >> 32) as u32) {
-            (0, 0) => Ok(Self::Gone),
-            (1, received) => Ok(Self::GoesOn(received)),
-            _ => Err(Malformed),
-        }
+        codec::decode(&bytes)
     }
 }

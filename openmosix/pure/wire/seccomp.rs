@@ -2,9 +2,9 @@
 
 //! The messages by which a guest consults the seccomp filters of its deputy.
 
-use super::codec::{
-    message,
-    Malformed, //
+use super::{
+    Malformed,
+    Wire, //
 };
 
 /// The length of a bitmap of system call numbers, in 64-bit words.
@@ -13,26 +13,28 @@ pub const CALL_WORDS: usize = 8;
 /// The highest error number of a system call.
 const MAX_ERRNO: u32 = 4095;
 
-message! {
-    /// Asks home to evaluate the thread's filters for a call, without executing the call.
-    pub struct FilterQuery {
-        /// The system call number.
-        nr: u32,
-        /// The program's arguments.
-        args: [u64; 6],
-        /// The user instruction pointer.
-        ip: u64,
-        /// The user stack pointer.
-        sp: u64,
-    }
+/// Asks home to evaluate the thread's filters for a call, without executing the call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x58, sender = guest, reply = FilterReply)]
+pub struct FilterQuery {
+    /// The system call number.
+    pub nr: u32,
+    /// The program's arguments.
+    pub args: [u64; 6],
+    /// The user instruction pointer.
+    pub ip: u64,
+    /// The user stack pointer.
+    pub sp: u64,
+}
 
-    /// The reply to a [`FilterQuery`].
-    pub struct FilterReply {
-        /// An encoded [`FilterAction`].
-        action: u32,
-        /// The calls that need no query, as a bitmap.
-        allowed: [u64; CALL_WORDS],
-    }
+/// The reply to a [`FilterQuery`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x59, sender = home)]
+pub struct FilterReply {
+    /// An encoded [`FilterAction`]: an error number, 4096 to allow the call, or 4097 to return home.
+    pub action: u32,
+    /// The calls that need no query, as a bitmap.
+    pub allowed: [u64; CALL_WORDS],
 }
 
 /// The effect of the filters on a call.

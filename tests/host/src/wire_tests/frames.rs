@@ -21,10 +21,10 @@ fn golden_header() {
 
 #[test]
 fn every_kind_survives_up_to_its_limit() {
-    for kind in Kind::ALL {
+    for kind in Kind::all() {
         let len = u32::try_from(kind.max_len()).unwrap();
         let header = Header {
-            kind: *kind,
+            kind,
             len,
             epoch: 1,
             received: 2,
@@ -51,18 +51,6 @@ fn every_kind_survives_up_to_its_limit() {
 }
 
 #[test]
-fn numbers_are_unique_and_ascend() {
-    for pair in Kind::ALL.windows(2) {
-        assert!(
-            (pair[0] as u16) < pair[1] as u16,
-            "{} {}",
-            pair[0].name(),
-            pair[1].name()
-        );
-    }
-}
-
-#[test]
 fn only_known_kinds_are_accepted() {
     let mut known = 0;
     for number in 0..=u16::MAX {
@@ -77,13 +65,13 @@ fn only_known_kinds_are_accepted() {
         bytes[4..6].copy_from_slice(&number.to_le_bytes());
         match Header::decode(&bytes) {
             Ok(header) => {
-                assert_eq!(header.kind as u16, number);
+                assert_eq!(header.kind.number(), number);
                 known += 1;
             }
             Err(Malformed) => assert_eq!(Kind::from_number(number), None),
         }
     }
-    assert_eq!(known, Kind::ALL.len());
+    assert_eq!(known, Kind::all().count());
 }
 
 #[test]

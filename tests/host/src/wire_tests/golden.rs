@@ -20,7 +20,7 @@ fn line(kind: Kind) -> String {
         .collect();
     format!(
         "{:04x} {} {} {:016x} [{digits}] {}",
-        kind as u16,
+        kind.number(),
         kind.name(),
         payload.len(),
         checksum(&payload),
@@ -30,7 +30,7 @@ fn line(kind: Kind) -> String {
 
 #[test]
 fn golden_messages() {
-    let lines: Vec<String> = Kind::ALL.iter().copied().map(line).collect();
+    let lines: Vec<String> = Kind::all().map(line).collect();
     let versions = [("format", format_version()), ("protocol", VERSION.into())];
     check("wire_tests/golden.txt", &versions, &lines);
 }

@@ -26,30 +26,27 @@ fn unit_of_rest(kind: Kind) -> Option<usize> {
 
 #[test]
 fn samples_come_back() {
-    for kind in Kind::ALL {
-        let payload = payload(*kind);
+    for kind in Kind::all() {
+        let payload = payload(kind);
         assert!(payload.len() <= kind.max_len(), "{}", kind.name());
-        assert_eq!(decode(*kind, &payload), Ok(payload), "{}", kind.name());
+        assert_eq!(decode(kind, &payload), Ok(payload), "{}", kind.name());
     }
 }
 
 #[test]
 fn messages_of_fixed_size_have_that_size_only() {
-    for kind in Kind::ALL
-        .iter()
-        .filter(|kind| **kind != Kind::Poke && unit_of_rest(**kind).is_none())
-    {
-        let payload = payload(*kind);
+    for kind in Kind::all().filter(|kind| *kind != Kind::Poke && unit_of_rest(*kind).is_none()) {
+        let payload = payload(kind);
         for len in 0..payload.len() {
             assert_eq!(
-                decode(*kind, &payload[..len]),
+                decode(kind, &payload[..len]),
                 Err(Malformed),
                 "{} {len}",
                 kind.name()
             );
         }
         let longer = [&payload[..], &[0]].concat();
-        assert_eq!(decode(*kind, &longer), Err(Malformed), "{}", kind.name());
+        assert_eq!(decode(kind, &longer), Err(Malformed), "{}", kind.name());
     }
 }
 
@@ -78,13 +75,13 @@ fn names_of_hosts_can_be_shown_as_they_are() {
 
 #[test]
 fn a_rest_is_cut_at_whole_units_only() {
-    for kind in Kind::ALL {
-        let Some(unit) = unit_of_rest(*kind) else {
+    for kind in Kind::all() {
+        let Some(unit) = unit_of_rest(kind) else {
             continue;
         };
-        let payload = payload(*kind);
+        let payload = payload(kind);
         let accepted: Vec<usize> = (0..=payload.len())
-            .filter(|len| decode(*kind, &payload[..*len]).is_ok())
+            .filter(|len| decode(kind, &payload[..*len]).is_ok())
             .collect();
         assert!(!accepted.is_empty(), "{}", kind.name());
         for len in &accepted {
@@ -159,7 +156,7 @@ fn records_are_whole() {
 }
 
 fn any_kind() -> impl Strategy<Value = Kind> {
-    prop::sample::select(Kind::ALL)
+    prop::sample::select(Kind::all().collect::<Vec<_>>())
 }
 
 proptest! {

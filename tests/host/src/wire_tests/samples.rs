@@ -517,5 +517,6 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             exit_signal: 1,
             status: 2,
         }),
+        _ => panic!("{kind:?} needs a sample"),
     }
 }
