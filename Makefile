@@ -22,7 +22,8 @@ help:
 	@echo '                 D=DIR for another output directory'
 	@echo
 	@echo '  check          check formatting, clippy, shellcheck and the project rules'
-	@echo '  format         reformat the Rust sources and the cluster page'
+	@echo '  format         reformat the Rust sources and the cluster page, and regenerate the'
+	@echo '                 message tables and the Python codec'
 	@echo '  test           run host tests, fuzzing, KUnit, lab tests and cluster scenarios'
 	@echo '  test-debug     run KUnit and scenarios of every group with KASAN and lockdep'
 	@echo '  test-suites    run test suites shipped by Debian while migrating them at random'

@@ -23,6 +23,7 @@ mod hello;
 mod hostile;
 mod journal;
 mod lists;
+mod python;
 mod resume;
 mod samples;
 

@@ -14,7 +14,7 @@ use proptest::prelude::*;
 
 const ENTRY_LEN: usize = 48;
 
-/// The size of the fields before the journal, which `tests/cluster/guest/journal.py` also assumes.
+/// The size of the fields before the journal.
 const CALL_FIXED: usize = 128;
 
 /// Returns one change of each kind, in the order of their numbers, with the given field values.

@@ -7,7 +7,7 @@ use crate::wire::{
     List, Malformed, Message,
 };
 
-/// The size of the fields before the lists, which `tests/cluster/guest/journal.py` also assumes.
+/// The size of the fields before the lists.
 const FIXED: usize = 120;
 
 const FILE_LEN: usize = 192;
