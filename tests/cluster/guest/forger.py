@@ -11,18 +11,17 @@ import os
 import queue
 import random
 import socket
-import struct
 import sys
 import threading
 import time
 
 import images
-import journal
 import liar_files
 import liar_guest
 import liar_home
 import liar_journal
 import liar_seccomp
+import messages as m
 from wire import CONTROL, PAGE, PAGES, PORT, PROCESS, Over, answer, dial
 
 ASK = 1             # a bit of Gossip's flags
@@ -36,7 +35,7 @@ class Arrival:
     def __init__(self, forger, lane, lie):
         self.forger, self.lane, self.stage, self.lie = forger, lane, lie[0], lie[2]
         self.rng = forger.rng
-        self.prepare, self.frames, self.memory, self.areas = b"", [], {}, []
+        self.prepare, self.frames, self.memory, self.areas = None, [], {}, []
         self.token, self.seq = os.urandom(16), 0
         self.pages, self.page_answer = None, self.serve_page
 
@@ -56,30 +55,30 @@ class Arrival:
         """What a target says."""
         if kind == "ClockRequest":
             now = (time.monotonic_ns(), time.clock_gettime_ns(time.CLOCK_BOOTTIME), time.time_ns())
-            self.lane.send("Clock", struct.pack("<qqq", *now), seq)
+            self.lane.tell(m.Clock(*now), seq)
         elif kind == "Prepare":
-            self.prepare = payload
+            self.prepare = m.Prepare.decode(payload)
             self.forger.waiting[self.token] = self
-            self.lane.send("Ready", self.token + payload[32:60], seq)
+            self.lane.tell(m.Ready(self.token, self.prepare.isa), seq)
         elif kind == "Commit":
             self.lane.send("Committed")
         elif kind == "Pause":
-            self.lane.send("Paused", bytes(32))
+            self.lane.tell(m.Paused())
         elif kind.startswith("Image") or kind in ("Task", "Mm", "Vmas", "Pages", "Zeros", "Cpu", "Signals"):
             self.frames.append((kind, payload))
             if kind == "Vmas":
-                self.areas += struct.iter_unpack(images.AREA, payload)
+                self.areas += m.Vmas.decode(payload).areas
             elif kind == "Pages":
-                addr = struct.unpack_from("<Q", payload)[0]
-                for at in range(16, len(payload), PAGE):
-                    self.memory[addr + at - 16] = payload[at:at + PAGE]
+                head, data = m.Pages.decode(payload)
+                for at in range(0, len(data), PAGE):
+                    self.memory[head.addr + at] = data[at:at + PAGE]
             elif kind == "ImageEnd":
-                self.lane.send("Installed", struct.pack("<Q", len(self.memory)))
+                self.lane.tell(m.Installed(len(self.memory)))
 
     def serve_pages(self, lane, seq):
         """The page lane, which has said whose it is."""
         self.pages = lane
-        lane.send("Done", struct.pack("<Q", 0), seq)
+        lane.tell(m.Done(), seq)
         try:
             while True:
                 self.page_answer(*lane.hear(600))
@@ -89,37 +88,36 @@ class Arrival:
     def serve_page(self, kind, payload, seq):
         """What a guest's worker says."""
         if kind == "Fetch":
-            addr, _ = struct.unpack("<QQ", payload)
+            addr = m.Fetch.decode(payload).addr
             page = self.memory.get(addr)
             if page:
-                self.pages.send("Pages", struct.pack("<QII", addr, 1, 0) + page, seq)
+                self.pages.tell(m.Pages(m.PagesHead(addr, 1), page), seq)
             else:
-                self.pages.send("NoPage", struct.pack("<QII", addr, 1, 2), seq)
+                self.pages.tell(m.NoPage(addr, 1, why=2), seq)
         elif kind == "Poke":
             at, count = 0, 0
             while at < len(payload):
-                addr, size = struct.unpack_from("<QI", payload, at)
+                (addr, size), at = m.ChangeHead.take(payload, at)
                 page = bytearray(self.memory.get(addr & -PAGE, bytes(PAGE)))
-                page[addr % PAGE:addr % PAGE + size] = payload[at + 12:at + 12 + size]
+                page[addr % PAGE:addr % PAGE + size] = payload[at:at + size]
                 self.memory[addr & -PAGE] = bytes(page)
-                at, count = at + 12 + size, count + size
-            self.pages.send("Done", struct.pack("<Q", count), seq)
+                at, count = at + size, count + size
+            self.pages.tell(m.Done(count), seq)
         elif kind == "Peek":
-            addr, size = struct.unpack("<QQ", payload)
+            addr, size = m.Peek.decode(payload)
             page, start = self.memory.get(addr & -PAGE), addr % PAGE
             if page:
                 self.pages.send("Bytes", page[start:start + size], seq)
             else:
-                self.pages.send("NoPage", struct.pack("<QII", addr, 1, 2), seq)
+                self.pages.tell(m.NoPage(addr, 1, why=2), seq)
         elif kind == "UsageRequest":
-            self.pages.send("Usage", struct.pack("<9Q", 0, 1 << 20, 1 << 20, *[0] * 6), seq)
+            self.pages.tell(m.Usage(resident=1 << 20, peak=1 << 20), seq)
 
     def call(self, number, *args, data=b"", flags=0, cpu_ns=0, entries=(), direct_len=0, seconds=2):
-        """A system call at home: its reply's payload, None if none comes in time."""
+        """A system call at home: its reply, None if none comes in time."""
         self.seq += 1
-        words = [arg & (1 << 64) - 1 for arg in (args + (0,) * 6)[:6]]
-        head = struct.pack("<II6Q9Q", number & 0xffffffff, flags, *words, 0, cpu_ns, *[0] * 6, direct_len)
-        self.lane.send("Call", head + journal.counted(entries) + data, self.seq)
+        self.lane.tell(m.Call(number, flags, args, cpu_ns=cpu_ns, direct_len=direct_len, journal=entries, data=data),
+                       self.seq)
         while True:
             try:
                 kind, payload, seq = self.lane.hear(seconds)
@@ -128,11 +126,11 @@ class Arrival:
                     raise
                 return None
             if kind == "Reply" and seq == self.seq:
-                return payload
+                return m.Reply.decode(payload)
 
     def area(self, kind, flags=0):
         """The first mapping of a kind."""
-        return next(area for area in self.areas if area[3] == kind and area[2] & flags == flags)
+        return next(area for area in self.areas if area.kind == kind and area.flags & flags == flags)
 
     def close(self):
         """Hang up."""
@@ -147,7 +145,7 @@ class Forger:
     def __init__(self, me, seed, others):
         self.me, self.rng, self.others = me, random.Random(seed), others
         self.lies, self.arrivals, self.waiting = [], queue.Queue(), {}
-        self.life, self.version, self.platform = int(time.time()), 0, bytes(32)
+        self.life, self.version, self.platform = int(time.time()), 0, {}
         self.greeted = {node: threading.Event() for node in others}
         self.links = {}
         self.faults, self.seen, self.refused, self.model = [], {}, set(), None
@@ -171,16 +169,17 @@ class Forger:
                 lane = dial(address, self.me, CONTROL)
                 own = lane.call.getsockname()[0]
                 self.links[node] = lane
-                lane.send("Gossip", self.gossip(own))
+                lane.tell(self.gossip(own))
                 while True:
                     kind, payload, seq = lane.hear()
                     if kind == "Ping":
                         lane.send("Pong", b"", seq)
                     elif kind == "Gossip":
                         # Processes come if kernel and processor are like theirs.
-                        self.platform = payload[88:120]
-                        if payload[0] & ASK:
-                            lane.send("Gossip", self.gossip(own))
+                        gossip = m.Gossip.decode(payload)
+                        self.platform = {"kernel": gossip.vectors[0].kernel, "isa": gossip.vectors[0].isa}
+                        if gossip.flags & ASK:
+                            lane.tell(self.gossip(own))
                     self.greeted[node].set()
             except (OSError, Over):
                 time.sleep(0.2)
@@ -188,13 +187,13 @@ class Forger:
     def gossip(self, address):
         """What an idle node says of itself: see openmosix/pure/wire/gossip.rs."""
         self.version += 1
-        return bytes(8) + self.vector(self.me, address, ALIVE, self.life, self.version)
+        return m.Gossip(vectors=[self.vector(self.me, address, ALIVE, self.life, self.version)])
 
     def vector(self, node, address, standing, life, version):
         """The vector of a node that has nothing to do."""
         mapped = bytes(10) + b"\xff\xff" + socket.inet_aton(address)
-        return struct.pack("<HHHH16sIIIIIHHQQIIBBHI", node, CONF | UP, standing, 1, mapped, life, version, 0, 0,
-                           10000, 0, 0, 1 << 29, 1 << 30, 0, 0, 0, 0, 0, 0) + self.platform
+        return m.VectorRecord(node, CONF | UP, standing, cpus=1, address=mapped, life=life, version=version,
+                              speed=10000, free=1 << 29, total=1 << 30, **self.platform)
 
     def listen(self, door):
         """Take calls."""
@@ -206,8 +205,8 @@ class Forger:
         try:
             purpose, lane = answer(call, self.me)
             if purpose == PAGES:
-                _, token, seq = lane.until("Join")
-                self.waiting.pop(token[:16]).serve_pages(lane, seq)
+                _, payload, seq = lane.until("Join")
+                self.waiting.pop(m.Join.decode(payload).token).serve_pages(lane, seq)
             elif purpose == PROCESS:
                 arrival = Arrival(self, lane, self.lies.pop(0) if self.lies else ("Resume", "", keep))
                 arrival.run()

@@ -7,10 +7,10 @@ import os
 import socket
 import struct
 
+from messages import VERSION, Greeting, Hello, Purpose
+
 MAGIC = b"openMosi"
-VERSION = 31
-CONTROL = 1
-HELLO, PROOF = 64, 32
+HELLO, PROOF = Greeting.size, 32
 
 P = 2 ** 255 - 19
 BASE = (9).to_bytes(32, "little")
@@ -51,16 +51,17 @@ def mac(secret, use, first, second):
 class Side:
     """One side of a handshake."""
 
-    def __init__(self, node, purpose=CONTROL, version=VERSION):
+    def __init__(self, node, purpose=Purpose.CONTROL, version=VERSION):
         self.secret = os.urandom(32)
-        self.hello = struct.pack("<8sHHIQ32s8x", MAGIC, version, node, purpose, 0, x25519(self.secret, BASE))
+        self.hello = bytes(Greeting(MAGIC, version, Hello(node, purpose, public=x25519(self.secret, BASE))))
         self.shared, self.hellos = b"", ()
 
     def agree(self, theirs, client, cluster_key=None):
         """Take the other hello; CLIENT says whether this side has called."""
         self.hellos = (self.hello, theirs) if client else (theirs, self.hello)
         signed = mac(cluster_key or key(), b"shared", *self.hellos)
-        self.shared = hmac.new(x25519(self.secret, theirs[24:56]), signed, hashlib.sha256).digest()
+        public = Greeting.decode(theirs).hello.public
+        self.shared = hmac.new(x25519(self.secret, public), signed, hashlib.sha256).digest()
 
     def proof(self, role):
         """The bytes that show that this side has the key."""

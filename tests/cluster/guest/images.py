@@ -3,15 +3,12 @@
 
 import struct
 
-from wire import KINDS, PAGE
+import messages as m
+from wire import KINDS, PAGE, frame
 
-TASK = "<16sQIIIIIQQQQQqqqQQQQIIQI"
-CLOCKS, STACK = 12, 15                        # places in it
-REGISTERS = "<27Q"
-AREA = "<10Q"
-MM = "<QQQQI16x"
+REGISTERS = struct.Struct("<27Q")  # user_regs_struct
 AX, ORIG_AX, IP, CS, FLAGS, SP, SS, FS_BASE, DS = 10, 15, 16, 17, 18, 19, 20, 21, 23
-XSTATE_HEADER = 27 * 8 + 512
+XSTATE_HEADER = 512
 ANON, FILE, SHARED, SHMEM = 1, 2, 3, 4
 READ, WRITE, EXEC, GROWS = 1, 2, 4, 1 << 8
 
@@ -23,22 +20,27 @@ ODD = (0, 1, 0xfff, PAGE, CODE, DATA, HOLE - PAGE, HOLE, 1 << 63, 0xffff80000000
 
 def pages(addr, data, count=None):
     """A run of pages."""
-    return "Pages", struct.pack("<QII", addr, len(data) // PAGE if count is None else count, 0) + data
+    return frame(m.Pages(m.PagesHead(addr, len(data) // PAGE if count is None else count), data))
 
 
 def zeros(addr, count):
     """A run of pages of zeros."""
-    return "Zeros", struct.pack("<QQ", addr, count)
+    return frame(m.Zeros(addr, count))
 
 
 def vmas(*areas):
-    """Mappings: (start, end, flags, kind), what they show of a file (file, version, page), and of an object (number, offset, size)."""
-    return "Vmas", b"".join(struct.pack(AREA, *area, *bytes(10 - len(area))) for area in areas)
+    """Mappings: (start, end, flags, kind)."""
+    return frame(m.Vmas(areas))
 
 
 def guards(start, end):
     """A guard region."""
-    return "Guards", struct.pack("<QQ", start, end)
+    return frame(m.Guards([m.GuardRecord(start, end)]))
+
+
+def siginfo(number, code, filler=b"\0"):
+    """A siginfo_t."""
+    return struct.pack("<iii", number, 0, code).ljust(128, filler)
 
 
 def call(number, *args):
@@ -57,35 +59,45 @@ def program(code):
 def own(recorded, code):
     """The image of a program of our own, with what was recorded where it does not matter."""
     parts = dict(recorded)
-    task = list(struct.unpack(TASK, parts["Task"]))
-    task[1:12] = [0] * 11
-    task[CLOCKS:CLOCKS + 3] = [0] * 3
+    task = m.Task.decode(parts["Task"]).state._replace(
+        rseq=0, rseq_len=0, rseq_sig=0, rseq_cpu=0, rseq_cid=0, rseq_node=0, robust=0, clear_child_tid=0,
+        altstack=0, altstack_size=0, altstack_flags=0, monotonic_ahead=0, boottime_ahead=0, realtime_ahead=0)
     registers = [0] * 27
     registers[IP], registers[SP], registers[ORIG_AX] = CODE, STACK_END - PAGE, (1 << 64) - 1
     registers[CS], registers[SS], registers[FLAGS] = 0x33, 0x2b, 0x202
     return [
-        ("ImageStart", b""), ("Task", struct.pack(TASK, *task)),
-        ("Mm", struct.pack(MM, DATA, DATA + PAGE, 0, MMAP_BASE, 0)),
+        frame(m.ImageStart()), frame(m.Task(task)), frame(m.Mm(DATA, DATA + PAGE, mmap_base=MMAP_BASE)),
         vmas((CODE, CODE + PAGE, READ | EXEC, ANON), (DATA, DATA + 16 * PAGE, READ | WRITE, ANON),
              (MAPPED, MAPPED + 16 * PAGE, READ | WRITE, FILE), (SHARE, SHARE + 16 * PAGE, READ | WRITE, SHMEM),
              (STACK_END - 16 * PAGE, STACK_END, READ | WRITE | GROWS, ANON)),
         pages(CODE, program(code)), pages(DATA, bytes(PAGE)), pages(SHARE, bytes(2 * PAGE)),
-        ("Cpu", struct.pack(REGISTERS, *registers) + parts["Cpu"][27 * 8:]),
-        ("Signals", bytes(8 + 64 * 32)), ("ImageEnd", struct.pack("<Q", 4))]
+        frame(m.Cpu(REGISTERS.pack(*registers), m.Cpu.decode(parts["Cpu"]).xstate)),
+        frame(m.Signals()), frame(m.ImageEnd(pages=4))]
 
 
 def changed(frames, kind, change):
-    """The image with the payload of one kind of frame changed."""
-    return [(name, change(payload) if name == kind else payload) for name, payload in frames]
+    """The image with one kind of message replaced by CHANGE(message)."""
+    return [frame(change(m.MESSAGES[kind].decode(payload))) if name == kind else (name, payload)
+            for name, payload in frames]
 
 
-def field(layout, place, value):
-    """A change of one field."""
-    def change(payload):
-        fields = list(struct.unpack_from(layout, payload))
-        fields[place] = value
-        return struct.pack(layout, *fields) + payload[struct.calcsize(layout):]
-    return change
+def with_fields(frames, kind, **fields):
+    """The image with other fields in one kind of message."""
+    return changed(frames, kind, lambda message: message._replace(**fields))
+
+
+def with_task(frames, **fields):
+    """The image with other fields in the state of its task."""
+    return changed(frames, "Task", lambda task: m.Task(task.state._replace(**fields)))
+
+
+def with_register(frames, place, value):
+    """The image with another value in one register."""
+    def change(cpu):
+        registers = list(REGISTERS.unpack(cpu.registers))
+        registers[place] = value
+        return cpu._replace(registers=REGISTERS.pack(*registers))
+    return changed(frames, "Cpu", change)
 
 
 def with_parts(frames, *more):
@@ -95,49 +107,48 @@ def with_parts(frames, *more):
 
 def without(frames, kind):
     """The image without one kind of frame."""
-    return [frame for frame in frames if frame[0] != kind]
+    return [part for part in frames if part[0] != kind]
 
 
 def forged(frames):
     """Well-formed images that lie: name, frames. Those with mappings are from home."""
-    word = struct.Struct("<Q")
     for addr in ODD:
         yield "page at %#x" % addr, with_parts(frames, pages(addr & -PAGE, bytes(PAGE)))
         yield "zeros at %#x" % addr, with_parts(frames, zeros(addr, 1))
-        yield "rip %#x" % addr, changed(frames, "Cpu", field(REGISTERS, IP, addr))
-        yield "fs %#x" % addr, changed(frames, "Cpu", field(REGISTERS, FS_BASE, addr))
-        for place, what in ((1, "rseq"), (7, "robust"), (8, "tid"), (9, "altstack")):
-            yield "%s %#x" % (what, addr), changed(frames, "Task", field(TASK, place, addr))
+        yield "rip %#x" % addr, with_register(frames, IP, addr)
+        yield "fs %#x" % addr, with_register(frames, FS_BASE, addr)
+        for what in ("rseq", "robust", "clear_child_tid", "altstack"):
+            yield "%s %#x" % (what, addr), with_task(frames, **{what: addr})
     yield "pages in reverse", with_parts(frames, pages(DATA + PAGE, bytes(PAGE)), pages(DATA, bytes(PAGE)))
     yield "64 pages too many", with_parts(frames, pages(STACK_END - PAGE, bytes(64 * PAGE)))
     yield "count of pages", with_parts(frames, pages(DATA, bytes(PAGE), 0xffffffff))
     for count in (0, 64, 257, 1 << 52, (1 << 64) - 1):
         yield "%d pages of zeros" % count, with_parts(frames, zeros(DATA, count))
-    yield "kernel's registers", changed(frames, "Cpu", lambda data: struct.pack(
-        REGISTERS, *[0x10 if at in (CS, SS, DS) else KERNEL for at in range(27)]) + data[27 * 8:])
+    yield "kernel's registers", with_fields(frames, "Cpu", registers=REGISTERS.pack(
+        *[0x10 if at in (CS, SS, DS) else KERNEL for at in range(27)]))
     for value in (0, 0x10, 0x1b, 0x23, 0x2b, 0xffff, 1 << 63):
         for place in (CS, SS, DS, FLAGS):
-            yield "register %d %#x" % (place, value), changed(frames, "Cpu", field(REGISTERS, place, value))
+            yield "register %d %#x" % (place, value), with_register(frames, place, value)
     for code in range(-517, -510):
-        restarts = changed(frames, "Cpu", field(REGISTERS, AX, code & (1 << 64) - 1))
-        yield "restart %d" % code, changed(restarts, "Cpu", field(REGISTERS, ORIG_AX, 0))
-    for place in (24, XSTATE_HEADER - 27 * 8, XSTATE_HEADER - 27 * 8 + 8, XSTATE_HEADER - 27 * 8 + 16):
-        yield "xstate at %d" % place, changed(frames, "Cpu", lambda data, at=place: data[:216 + at] + b"\xff" * 8 +
-                                               data[224 + at:])
-    yield "short xstate", changed(frames, "Cpu", lambda data: data[:-8])
-    yield "no xstate", changed(frames, "Cpu", lambda data: data[:216])
-    yield "mask", changed(frames, "Signals", lambda data: b"\xff" * 8 + data[8:])
-    yield "handlers", changed(frames, "Signals", lambda data: b"\xff" * len(data))
-    yield "all ignored", changed(frames, "Signals", lambda data: bytes(8) + word.pack(1).ljust(32, b"\0") * 64)
-    yield "rseq length", changed(changed(frames, "Task", field(TASK, 1, DATA)), "Task", field(TASK, 2, 0xffffffff))
-    yield "altstack size", changed(frames, "Task", field(TASK, 10, (1 << 64) - 1))
-    yield "altstack flags", changed(frames, "Task", field(TASK, 11, (1 << 64) - 1))
-    yield "personality", changed(frames, "Task", field(TASK, 19, 0xffffffff))
-    yield "processors", changed(frames, "Task", field(TASK, 20, 0xffffffff))
+        restarts = with_register(frames, AX, code & (1 << 64) - 1)
+        yield "restart %d" % code, with_register(restarts, ORIG_AX, 0)
+    for place in (24, XSTATE_HEADER, XSTATE_HEADER + 8, XSTATE_HEADER + 16):
+        yield "xstate at %d" % place, changed(frames, "Cpu", lambda cpu, at=place: cpu._replace(
+            xstate=cpu.xstate[:at] + b"\xff" * 8 + cpu.xstate[at + 8:]))
+    yield "short xstate", changed(frames, "Cpu", lambda cpu: cpu._replace(xstate=cpu.xstate[:-8]))
+    yield "no xstate", with_fields(frames, "Cpu", xstate=b"")
+    yield "mask", with_fields(frames, "Signals", blocked=-1)
+    yield "handlers", with_fields(frames, "Signals", blocked=-1, actions=[m.ActionRecord(-1, -1, -1, -1)] * 64)
+    yield "all ignored", with_fields(frames, "Signals", blocked=0, actions=[m.ActionRecord(handler=1)] * 64)
+    yield "rseq length", with_task(frames, rseq=DATA, rseq_len=-1)
+    yield "altstack size", with_task(frames, altstack_size=-1)
+    yield "altstack flags", with_task(frames, altstack_flags=-1)
+    yield "personality", with_task(frames, personality=-1)
+    yield "processors", with_task(frames, cpus=-1)
     for kind, _ in frames:
         yield "no %s" % kind, without(frames, kind)
-    for frame in frames:
-        yield "%s twice" % frame[0], with_parts(frames, frame)
+    for part in frames:
+        yield "%s twice" % part[0], with_parts(frames, part)
     yield "the wrong way round", frames[:1] + frames[-2:0:-1] + frames[-1:]
     yield "nothing but the end", frames[-1:]
     yield "a strange part", with_parts(frames, ("Reply", bytes(32)))
@@ -152,12 +163,12 @@ def forged_layouts(frames):
         for end in (addr, addr + PAGE, addr + 1, HOLE, (1 << 64) - 1):
             yield "mapping %#x-%#x" % (addr, end), with_parts(
                 frames, vmas((addr, end & (1 << 64) - 1, READ, ANON)))
-        yield "vdso %#x" % addr, changed(frames, "Mm", field(MM, 2, addr))
-        yield "heap from %#x" % addr, changed(frames, "Mm", field(MM, 0, addr))
-        yield "heap to %#x" % addr, changed(frames, "Mm", field(MM, 1, addr))
-        yield "mappings below %#x" % addr, changed(frames, "Mm", field(MM, 3, addr))
+        yield "vdso %#x" % addr, with_fields(frames, "Mm", vdso=addr)
+        yield "heap from %#x" % addr, with_fields(frames, "Mm", start_brk=addr)
+        yield "heap to %#x" % addr, with_fields(frames, "Mm", brk=addr)
+        yield "mappings below %#x" % addr, with_fields(frames, "Mm", mmap_base=addr)
     for policy in (1, 2, 3, 0xffffffff):
-        yield "huge pages %d" % policy, changed(frames, "Mm", field(MM, 4, policy))
+        yield "huge pages %d" % policy, with_fields(frames, "Mm", huge=policy)
     for kind in (0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 0xffffffff, 1 << 32, (1 << 64) - 1):
         for flags in (0, 7, 0x107, 0x203, 0x603, (1 << 64) - 1):
             area = (good[0], good[1], flags, kind)
@@ -171,12 +182,12 @@ def forged_layouts(frames):
     yield "too many", with_parts(frames, *[vmas(*[(1 << 40 | at << 14, (1 << 40 | at << 14) + PAGE, at % 8, ANON)
                                                   for at in range(part, part + 12000)])
                                            for part in (0, 12000, 24000, 36000, 48000, 60000)])
-    for clock in range(3):
+    for clock in ("monotonic_ahead", "boottime_ahead", "realtime_ahead"):
         for value in (-1 << 63, (1 << 63) - 1, -10 ** 18, 10 ** 18):
-            yield "clock %d %d" % (clock, value), changed(frames, "Task", field(TASK, CLOCKS + clock, value))
-    for place in range(STACK, STACK + 4):
+            yield "%s %d" % (clock, value), with_task(frames, **{clock: value})
+    for limit in ("stack_soft", "stack_hard", "space", "space_pages"):
         for value in (0, 1, 1 << 63, (1 << 64) - 1):
-            yield "limit %d %#x" % (place, value), changed(frames, "Task", field(TASK, place, value))
+            yield "%s %#x" % (limit, value), with_task(frames, **{limit: value})
 
 
 def mutated(frames, rng):

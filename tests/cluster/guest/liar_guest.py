@@ -7,8 +7,9 @@ import time
 
 import images
 import journal
+import messages as m
 from images import DATA, ODD, PAGE
-from wire import Over
+from wire import Over, frame
 
 EXTREMES = (0, 1, -1, (1 << 63) - 1, -(1 << 63))
 NR_WRITE, NR_MMAP, NR_GETPID = 1, 9, 39
@@ -16,7 +17,7 @@ NR_WRITE, NR_MMAP, NR_GETPID = 1, 9, 39
 
 def clocks(guest, _payload, seq):
     """Clocks that no node has."""
-    guest.lane.send("Clock", struct.pack("<qqq", *(guest.rng.choice(EXTREMES) for _ in range(3))), seq)
+    guest.lane.tell(m.Clock(*(guest.rng.choice(EXTREMES) for _ in range(3))), seq)
     return True
 
 
@@ -43,7 +44,7 @@ def calls(guest, _payload, _seq):
     """System calls of all numbers, with arguments that make no sense."""
     forger, rng = guest.forger, guest.rng
     stack = guest.area(images.ANON, images.GROWS)
-    values = ODD + EXTREMES + (2, 3, 64, 4095, 1 << 31, stack[1] - 64, stack[1] - PAGE, stack[0])
+    values = ODD + EXTREMES + (2, 3, 64, 4095, 1 << 31, stack.end - 64, stack.end - PAGE, stack.start)
     numbers = [number for number in list(range(480)) + [1 << 31, 0xffffffff, 0x40000001] if number not in forger.refused]
     for number in rng.sample(numbers, len(numbers)):
         try:
@@ -88,56 +89,57 @@ def stays(guest, _payload, _seq):
 def huge(guest, _payload, _seq):
     """A page of its own where home has a mapping of huge pages, and of a device."""
     reply = guest.call(NR_MMAP, 0, 1 << 21, 3, 0x44022, -1, 0)  # MAP_HUGETLB | MAP_NORESERVE
-    addr = struct.unpack_from("<q", reply or bytes(8))[0]
+    addr = reply.result if reply else 0
     if addr > 0:
         come(guest, images.with_parts(back(guest), images.pages(addr, bytes(2 * PAGE))))
 
 
 def fetches(guest, _payload, _seq):
     """Pages that home has no reason to give away."""
-    excerpts = {area[4:7] for area in guest.areas} | {(0, 0, 0), ODD[-3:]}
-    for addr in [area[0] for area in guest.areas] + list(ODD):
-        area = next((area for area in guest.areas if area[0] <= addr < area[1]), (0,) * 10)
+    excerpts = {area.file_ref for area in guest.areas} | {m.FileRef(), m.FileRef(*ODD[-3:])}
+    for addr in [area.start for area in guest.areas] + list(ODD):
+        area = next((area for area in guest.areas if area.start <= addr < area.end), m.VmaRecord())
         for excerpt in excerpts:
             guest.seq += 1
             count = guest.rng.choice((0, 1, 64, 0xffffffff))
-            guest.lane.send("FetchFile", struct.pack("<QQQQQ", addr, count, *excerpt), guest.seq)
+            guest.lane.tell(m.FetchFile(addr, count, excerpt), guest.seq)
             kind, payload, _ = guest.lane.until("Pages", "NoPage")
-            if kind == "Pages" and (area[3] not in (images.FILE, images.SHARED) or area[4] != excerpt[0]):
+            if kind == "Pages" and (area.kind not in (images.FILE, images.SHARED) or area.file_ref.file != excerpt.file):
                 guest.forger.fault("home gave away %d bytes at %#x" % (len(payload), addr))
 
 
 def notes(guest, _payload, _seq):
     """Stacks, masks and other journal entries that need no permit, with impossible values."""
     for value in ODD:
-        guest.lane.send("Journal", journal.counted([
+        guest.lane.tell(m.Journal([
             journal.entry(journal.GROWN, 0, value), journal.entry(journal.MASK, 0, value),
             journal.entry(journal.ACTION, value & 0xffffffff, *[value] * 4),
             journal.entry(journal.ROBUST_LIST, 0, value, value), journal.entry(journal.READS, 0, value, value),
             journal.entry(journal.SEEK, value & 0xffffffff, value), journal.entry(journal.CLOSE, value & 0xffffffff)]))
-        guest.lane.send("Paused", struct.pack("<QQQQ", value, value, value, value))
+        guest.lane.tell(m.Paused(value, value, value, value))
     guest.call(NR_GETPID)
 
 
 def flood(guest, _payload, _seq):
     """Talks without a stop, while somebody kills the process."""
-    frame = guest.rng.choice((("Journal", journal.counted([journal.entry(journal.GROWN)]), None),
-                              ("Paused", bytes(32), None), ("Call", bytes(journal.CALL_LEN + 2), 99)))
+    message, epoch = guest.rng.choice((
+        (m.Journal([journal.entry(journal.GROWN)]), None), (m.Paused(), None), (m.Call(), 99)))
+    kind, payload = frame(message)
     end = time.monotonic() + 4
     while time.monotonic() < end:
         for _ in range(64):
-            guest.lane.send(frame[0], frame[1], epoch=frame[2])
+            guest.lane.send(kind, payload, epoch=epoch)
 
 
 def back(guest):
     """The recorded image as it goes home."""
-    return [frame for frame in guest.frames if frame[0] not in ("Mm", "Vmas")]
+    return [part for part in guest.frames if part[0] not in ("Mm", "Vmas")]
 
 
 def come(guest, frames):
     """Return home with an image: its thread first, and its other frames when home asks for memory."""
     parts = dict(frames)
-    guest.lane.send("Quiesced", struct.pack("<QQ", 9, 0))
+    guest.lane.tell(m.Quiesced(why=m.Reason.STAY))
     for kind, payload in frames:
         if kind in ("Fault", "Signal"):
             guest.lane.send(kind, payload)
@@ -158,16 +160,16 @@ def comes_with(name, frames):
 
 def faults(guest, _payload, _seq):
     """A fault that was none."""
-    info = struct.pack("<iii", guest.rng.choice((0, 9, 19, 65, -1, 17, 11, 64)), 0, guest.rng.choice((0, -2, 128, 1)))
-    come(guest, [("Fault", info.ljust(128, b"\xff") + bytes(32))] + back(guest))
+    info = images.siginfo(guest.rng.choice((0, 9, 19, 65, -1, 17, 11, 64)), guest.rng.choice((0, -2, 128, 1)), b"\xff")
+    come(guest, [frame(m.Fault(info))] + back(guest))
 
 
 def waiting(guest, _payload, _seq):
     """Signals that home has never sent."""
     rng, everything = guest.rng, (1 << 64) - 1
-    signals = [("Signal", struct.pack("<iii116x4QQQQ", rng.choice((0, -1, 9, 11, 18, 19, 32, 64, 65)), 0, rng.choice((0, -2, 128)),
-                                      rng.choice((0, 1, 0x1000, everything)), rng.choice((0, everything)), 0x1000, everything,
-                                      rng.choice((0, everything)), everything, rng.choice((0, 1, 2))))
+    signals = [frame(m.Signal(images.siginfo(rng.choice((0, -1, 9, 11, 18, 19, 32, 64, 65)), rng.choice((0, -2, 128))),
+                              m.ActionRecord(rng.choice((0, 1, 0x1000, everything)), rng.choice((0, everything)), 0x1000, everything),
+                              rng.choice((0, everything)), everything, rng.choice((0, 1, 2))))
                for _ in range(rng.choice((1, 2, 5000)))]
     come(guest, signals + back(guest))
 
@@ -184,15 +186,15 @@ def pages_lie(guest, _payload, _seq):
     def lie(kind, payload, seq):
         if kind != "Fetch":
             return guest.serve_page(kind, payload, seq)
-        addr = struct.unpack_from("<Q", payload)[0]
+        addr = m.Fetch.decode(payload).addr
         say = guest.pages.send
         rng.choice((
-            lambda: say("Pages", struct.pack("<QII", addr + PAGE, 1, 0) + bytes(PAGE), seq),
-            lambda: say("Pages", struct.pack("<QII", rng.choice(ODD) & -PAGE, 1, 0) + bytes(PAGE), seq),
-            lambda: say("Pages", struct.pack("<QII", addr, 64, 0) + bytes(64 * PAGE), seq),
-            lambda: say("Pages", struct.pack("<QII", addr, 0, 0), seq),
-            lambda: say("NoPage", struct.pack("<QII", addr, rng.choice((0, 2, 0xffffffff)), 2), seq),
-            lambda: say("NoPage", struct.pack("<QII", addr, 1, 99), seq),
+            lambda: say(*images.pages(addr + PAGE, bytes(PAGE)), seq),
+            lambda: say(*images.pages(rng.choice(ODD) & -PAGE, bytes(PAGE)), seq),
+            lambda: say(*images.pages(addr, bytes(64 * PAGE)), seq),
+            lambda: say(*images.pages(addr, b""), seq),
+            lambda: guest.pages.tell(m.NoPage(addr, rng.choice((0, 2, 0xffffffff)), 2), seq),
+            lambda: guest.pages.tell(m.NoPage(addr, 1, 99), seq),
             lambda: say("Bytes", bytes(PAGE), seq),
             lambda: say("Done", bytes(8), seq),
             lambda: say(0xffff, b"", seq),
@@ -201,7 +203,7 @@ def pages_lie(guest, _payload, _seq):
         return None
     guest.page_answer = lie
     stack = guest.area(images.ANON, images.GROWS)
-    guest.call(NR_WRITE, 1, stack[1] - 4 * PAGE, 3 * PAGE, seconds=12)
+    guest.call(NR_WRITE, 1, stack.end - 4 * PAGE, 3 * PAGE, seconds=12)
 
 
 def peeks_lie(guest, _payload, _seq):

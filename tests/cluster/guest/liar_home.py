@@ -7,11 +7,11 @@ import time
 
 import images
 import journal
+import messages as m
 from images import CODE, DATA, HOLE, KERNEL, MAPPED, ODD, PAGE, SHARE, STACK_END, TOP
 from wire import PAGES, PROCESS, Over, dial
 
 NODE = 2
-PREPARE = "<32s28s12sHHIIQIIi16sQI"
 NR_READ, NR_MMAP, NR_MPROTECT, NR_MUNMAP, NR_BRK, NR_SIGACTION, NR_SIGMASK = 0, 9, 10, 11, 12, 13, 14
 NR_MREMAP, NR_NANOSLEEP, NR_GETPID, NR_CHDIR = 25, 35, 39, 80
 NR_OPEN, NR_CLOSE, NR_STAT, NR_FSTAT, NR_LSEEK, NR_PREAD, NR_ACCESS, NR_GETDENTS = 2, 3, 4, 5, 8, 17, 21, 217
@@ -42,16 +42,9 @@ IDLE = b"\x90" * 64
 SLOW = 30
 
 
-def cache_fields(scope=(0, 0, 0), latest=0, notices=(), steps=(), free=0, files=()):
-    """Returns the fields of a reply that concern names and descriptors. A step is (identifier, lease)."""
-    return b"".join((
-        struct.pack("<4QH", *scope, latest, len(notices)),
-        *(struct.pack("<Q", lease) for lease in notices),
-        struct.pack("<H", len(steps)),
-        *(struct.pack("<QQ", *step) for step in steps),
-        struct.pack("<Q", free),
-        journal.counted([journal.OPEN_FILE.pack(*file) for file in files]),
-        journal.counted([])))
+def open_file(size, **fields):
+    """Returns a Handover whose struct stat has the given st_size."""
+    return m.Handover(stat=struct.pack("<48xQ", size), **fields)
 
 
 class Refused(Exception):
@@ -65,14 +58,12 @@ class Guest:
         self.forger, self.rng, self.address = forger, forger.rng, forger.others[NODE]
         epoch = forger.rng.randrange(1 << 32) if epoch is None else epoch
         self.lane, self.pages = dial(self.address, forger.me, PROCESS, epoch), None
-        prepare = list(struct.unpack(PREPARE, model.prepare))
-        prepare[3], prepare[6], prepare[7] = forger.me, epoch, 0
         try:
-            self.lane.send("Prepare", struct.pack(PREPARE, *prepare), 1)
+            self.lane.tell(model.prepare._replace(home=forger.me, epoch=epoch, resident=0), 1)
             kind, reply, _ = self.lane.until("Ready", "Refused")
-            self.token = reply[:16]
             if kind == "Refused":
                 raise Refused("refused: %r" % reply)
+            self.token = m.Ready.decode(reply).token
             for kind, payload in frames:
                 self.lane.send(kind, payload)
             if self.lane.until("Installed", "Abort", seconds=seconds)[0] == "Abort":
@@ -91,7 +82,7 @@ class Guest:
         """Another page lane; whether it was taken."""
         lane = dial(self.address, self.forger.me, purpose, self.lane.epoch)
         try:
-            lane.send("Join", (token or self.token) + bytes(4))
+            lane.tell(m.Join(token or self.token))
             lane.until("Done", seconds=seconds)
             return lane
         except Over:
@@ -108,10 +99,10 @@ class Guest:
         self.lane.send("Resume")
         return self
 
-    def reply(self, seq, result=ENOSYS, flags=0, data=b"", blocked=0, cache=None):
+    def reply(self, seq, result=ENOSYS, flags=0, data=b"", **fields):
         """Answer its call."""
-        head = struct.pack("<qQQQ24x4Q", result, blocked, 0, flags, 0, 8 << 20, *[UNLIMITED] * 2)
-        self.lane.send("Reply", head + (cache or cache_fields()) + data, seq)
+        limits = m.ResourceLimits(8 << 20, UNLIMITED, UNLIMITED)
+        self.lane.tell(m.Reply(result, flags=flags, limits=limits, data=data, **fields), seq)
 
     def live(self, seconds, answer=None, silence=None):
         """Answer it for a while; how many calls it made. It may be silent for as many seconds, or for `silence`."""
@@ -125,7 +116,7 @@ class Guest:
                 else:
                     self.reply(seq)
             elif kind == "FetchFile":
-                self.lane.send("NoPage", payload[:12] + struct.pack("<I", 1), seq)
+                self.lane.tell(m.NoPage(*m.FetchFile.decode(payload)[:2], why=1), seq)
             elif kind == "Paused":
                 self.lane.send("Resume")
             elif kind == "Quiesced":
@@ -198,24 +189,24 @@ def nonsense_for_cache(guest, payload, seq):
 
     notices = [word() for _ in range(rng.choice((0, 0, 0, 1, MAX_NOTICES)))]
     steps = [(word(), word()) for _ in range(rng.choice((0, 1, 1, 2, 3, MAX_STEPS)))]
-    cache = cache_fields((word(), word(), rng.choice((0, 0, 0, word()))), word(), notices, steps)
+    scope = m.LookupScope(word(), word(), rng.choice((0, 0, 0, word())))
+    cache = {"scope": scope, "latest_notice": word(), "notices": notices, "steps": steps}
     flags = ANSWERED | rng.choice((0,) * 7 + (NOTICES_LOST,))
     # stat() has one output buffer, of which a failed call returns no bytes.
-    is_stat = struct.unpack_from("<I", payload)[0] == NR_STAT
+    is_stat = m.Call.decode(payload).nr == NR_STAT
     data = struct.pack("<HI", 1, 0) if is_stat else bytes(2)
-    guest.reply(seq, ENOENT, flags, data, cache=cache)
+    guest.reply(seq, ENOENT, flags, data, **cache)
 
 
 def cache_replies(forger, model):
     """A guest survives nonsense for the name cache, but a list that is too long ends it."""
-    for cache in (cache_fields(notices=[1] * (MAX_NOTICES + 1)),
-                  cache_fields(steps=[(1, 1)] * (MAX_STEPS + 1)),
-                  cache_fields(files=[(0,) * 7] * 2)):
+    for cache in ({"notices": [1] * (MAX_NOTICES + 1)}, {"steps": [(1, 1)] * (MAX_STEPS + 1)},
+                  {"file": [m.Handover()] * 2}):
         with begin(forger, model, LOOKS_UP) as guest:
             try:
                 for _ in range(200):
                     nonsense_for_cache(guest, *guest.lane.until("Call", seconds=SLOW)[1:])
-                guest.reply(guest.lane.until("Call", seconds=SLOW)[2], cache=cache)
+                guest.reply(guest.lane.until("Call", seconds=SLOW)[2], **cache)
             except Over:
                 forger.fault("a well-formed reply ends a guest")
                 continue
@@ -244,21 +235,22 @@ def uses_file():
 
 def nonsense_file(guest, payload, seq):
     """Sends a well-formed reply that hands over an impossible file, with arbitrary free descriptors."""
-    rng, number = guest.rng, struct.unpack_from("<I", payload)[0]
+    rng, number = guest.rng, m.Call.decode(payload).nr
     sizes = ODD + (64, (1 << 62) - 1, 1 << 62, (1 << 63) - 1)
     lease = rng.choice((1, 2, UNLIMITED))
-    file = journal.Handover(rng.choice((0, 0, 1, 6, UNLIMITED)), lease, lease, rng.choice(ODD),
-                            rng.choice((1, UNLIMITED)), rng.choice(sizes), rng.choice(sizes))
+    file = open_file(flags=rng.choice((0, 0, 1, 6, UNLIMITED)), leases=(lease, lease), file=rng.choice(ODD),
+                     pin=rng.choice((1, UNLIMITED)), position=rng.choice(sizes), size=rng.choice(sizes))
     free = rng.choice((0, 1, 3, 1 << 63, 3 << 62, UNLIMITED, rng.getrandbits(64)))
-    cache = cache_fields((1, 2, 0), 0, [lease] * (rng.randrange(8) == 0), [(1, lease)], free, [file])
+    cache = {"scope": m.LookupScope(view=1, cwd=2), "notices": [lease] * (rng.randrange(8) == 0),
+             "steps": [(1, lease)], "free_descriptors": free, "file": [file]}
     permits = journal.MAY_DEFER | journal.MAY_DEFER_LAYOUT
     if number == NR_OPEN:
-        guest.reply(seq, rng.choice((0, 3, 63, 64, (1 << 32) - 1)), ANSWERED | permits, bytes(2), cache=cache)
+        guest.reply(seq, rng.choice((0, 3, 63, 64, (1 << 32) - 1)), ANSWERED | permits, bytes(2), **cache)
     elif number in (NR_PREAD, NR_READ, NR_GETDENTS):
         data = bytes(rng.choice((0, 1, 64)))
-        guest.reply(seq, len(data), ANSWERED | permits, struct.pack("<HI", 1, len(data)) + data, cache=cache)
+        guest.reply(seq, len(data), ANSWERED | permits, struct.pack("<HI", 1, len(data)) + data, **cache)
     else:
-        guest.reply(seq, EIO if number == NR_MMAP else 0, permits, cache=cache)
+        guest.reply(seq, EIO if number == NR_MMAP else 0, permits, **cache)
 
 
 def descriptors(forger, model, rounds):
@@ -271,7 +263,8 @@ def descriptors(forger, model, rounds):
             guest.reply(guest.lane.until("Call", seconds=SLOW)[2], flags=NOTICES_LOST)
             while calls < 200 * rounds or unseen and calls < 2000 * rounds:
                 kind, payload, seq = guest.lane.until("Call", "Journal", seconds=SLOW)
-                unseen.difference_update(journal.kinds(payload, journal.CALL_LEN if kind == "Call" else 0))
+                entries = m.Call.decode(payload).journal if kind == "Call" else m.Journal.decode(payload).entries
+                unseen.difference_update(entry.kind for entry in entries)
                 forger.note(kind)
                 if kind == "Call":
                     calls += 1
@@ -289,7 +282,7 @@ def replies(forger, model, rounds):
     rng = forger.rng
 
     def answer(guest, payload, seq):
-        number = struct.unpack_from("<I", payload)[0]
+        number = m.Call.decode(payload).nr
         ways = (
             lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((0, 0, 1, *(kind << 16 for kind in range(1, 6))))),
             lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((2, 3, 1 << 40, (1 << 64) - 1)), rng.randbytes(rng.choice(
@@ -297,7 +290,7 @@ def replies(forger, model, rounds):
             lambda: guest.reply(seq, 64, 2, struct.pack("<HI", 1, rng.choice((64, 65, 0xffffffff))) + bytes(64)),
             lambda: guest.reply(seq, 0, blocked=(1 << 64) - 1),
             lambda: guest.lane.send("Reply", bytes(rng.randrange(32)), seq),
-            lambda: guest.lane.send("Pages", struct.pack("<QII", DATA, 1, 0) + bytes(PAGE), seq),
+            lambda: guest.lane.send(*images.pages(DATA, bytes(PAGE)), seq),
             lambda: guest.lane.send("NoPage", b"\xff" * 16, seq),
             lambda: guest.lane.send(rng.randrange(1 << 16), bytes(8), seq))
         # Mostly what keeps it alive.
@@ -305,10 +298,10 @@ def replies(forger, model, rounds):
         rng.choice(ways[:1] * 12 + ways)()
 
     def fetched(guest, payload, seq):
-        addr = struct.unpack_from("<Q", payload)[0]
+        addr = m.FetchFile.decode(payload).addr
         rng.choice((
-            lambda: guest.lane.send("Pages", struct.pack("<QII", addr, 64, 0) + bytes(64 * PAGE), seq),
-            lambda: guest.lane.send("Pages", struct.pack("<QII", TOP - PAGE, 1, 0) + bytes(PAGE), seq),
+            lambda: guest.lane.send(*images.pages(addr, bytes(64 * PAGE)), seq),
+            lambda: guest.lane.send(*images.pages(TOP - PAGE, bytes(PAGE)), seq),
             lambda: guest.lane.send("NoPage", b"\xff" * 16, seq),
             lambda: guest.reply(seq)))()
 
@@ -332,7 +325,7 @@ def replies(forger, model, rounds):
 
 def signal(number, handler=CODE, flags=0x04000000, blocked=0, saved=0, has_saved=0, code=0):
     """A signal for the guest."""
-    return struct.pack("<iii116x4QQQQ", number, 0, code, handler, flags, CODE, (1 << 64) - 1, blocked, saved, has_saved)
+    return bytes(m.Signal(images.siginfo(number, code), m.ActionRecord(handler, flags, CODE, -1), blocked, saved, has_saved))
 
 
 def notes(forger, model, rounds):
@@ -348,9 +341,9 @@ def notes(forger, model, rounds):
 
     ways = (
         send_signal, send_signal, send_signal,
-        lambda guest: guest.lane.send("Stale", struct.pack("<QQQ", *(rng.choice(ODD) for _ in range(3)))),
+        lambda guest: guest.lane.tell(m.Stale(*(rng.choice(ODD) for _ in range(3)))),
         lambda guest: guest.lane.send("Pause"),
-        lambda guest: guest.lane.send("Recall", struct.pack("<Q", rng.choice(ODD))),
+        lambda guest: guest.lane.tell(m.Recall(rng.choice(ODD))),
         lambda guest: guest.lane.send("Resume"),
         lambda guest: guest.lane.send("Kill"),
         lambda guest: guest.lane.send(rng.choice(("Commit", "Abort", "Call", "Prepare", "ImageStart"))))
@@ -369,11 +362,11 @@ def notes(forger, model, rounds):
 def survivors(forger, model, _rounds):
     """A guest that should not be able to outlive its link."""
     everything = (1 << 64) - 1
-    ignored = struct.pack("<QQQQ", 1, 0, 0, 0)
-    handled = struct.pack("<QQQQ", CODE, everything, CODE, everything)
+    ignored = m.ActionRecord(handler=1)
+    handled = m.ActionRecord(CODE, everything, CODE, everything)
     image = images.own(model.frames, IDLE)
     for action in (ignored, handled):
-        unkillable = images.changed(image, "Signals", lambda _, one=action: b"\xff" * 8 + one * 64)
+        unkillable = images.with_fields(image, "Signals", blocked=everything, actions=[action] * 64)
         with Guest(forger, model, unkillable).begin() as guest:
             guest.lane.send("Pause")
             guest.lane.until("Paused")
@@ -426,17 +419,17 @@ def lanes(forger, model, rounds):
                 for addr, count in rng.sample(ranges, len(ranges)):
                     way, page = rng.randrange(8), addr & -PAGE
                     if way < 2:
-                        guest.pages.send("Fetch", struct.pack("<QQ", addr, rng.choice((count, (1 << 64) - 1))), 1)
+                        guest.pages.tell(m.Fetch(addr, rng.choice((count, (1 << 64) - 1))), 1)
                     elif way == 2:
-                        guest.pages.send("Poke", struct.pack("<QI", addr, count) + bytes(min(count, PAGE)), 1)
+                        guest.pages.send("Poke", bytes(m.ChangeHead(addr, count)) + bytes(min(count, PAGE)), 1)
                     elif way == 3:
                         size = rng.choice((1, 100, PAGE, PAGE, 2 * PAGE))
-                        guest.pages.send("Poke", struct.pack("<QI", page, size) + rng.randbytes(size), 1)
+                        guest.pages.send("Poke", bytes(m.ChangeHead(page, size)) + rng.randbytes(size), 1)
                     elif way < 6:
                         size = rng.choice((0, 1, count, PAGE, (1 << 64) - 1))
-                        guest.pages.send("Peek", struct.pack("<QQ", addr, size), 1)
+                        guest.pages.tell(m.Peek(addr, size), 1)
                     elif way == 6:
-                        guest.pages.send("UsageRequest", struct.pack("<iI", rng.choice((0, 19, 20, -20, 1 << 30, -(1 << 31))), rng.choice((0, 1, 77))), 1)
+                        guest.pages.tell(m.UsageRequest(rng.choice((0, 19, 20, -20, 1 << 30, -(1 << 31))), rng.choice((0, 1, 77))), 1)
                     elif rng.randrange(20) == 0:
                         guest.pages.send(rng.randrange(1 << 16), bytes(8), 1)
                     else:
@@ -483,7 +476,7 @@ def gossip(forger, model, rounds):
             for lane in list(forger.links.values()):
                 vectors = [forger.vector(node, address, rng.choice((0, 1, 2, 2, 3, 3)), rng.choice(numbers), rng.choice(numbers))
                            for node, address in forger.others.items()]
-                lane.send("Gossip", bytes(8) + b"".join(vectors))
+                lane.tell(m.Gossip(vectors=vectors))
             forger.note("lies")
             if not guest.live(1, silence=SLOW):
                 forger.fault("a guest has ended by gossip")

@@ -4,10 +4,10 @@
 import os
 import struct
 
-import images
 import journal
 from images import DATA, KERNEL, PAGE, READ, WRITE
 from journal import BRK, CLOSE, MAP, MAX_ENTRIES, OPEN, PROTECT, SEEK, UNMAP, entry
+from messages import Journal, Mm
 from wire import Over
 
 NR_READ, NR_OPEN, NR_CLOSE, NR_LSEEK, NR_MPROTECT = 0, 2, 3, 8, 10
@@ -33,13 +33,14 @@ class Keeper:
 
     def __init__(self, guest):
         self.guest = guest
-        self.brk, self.vdso = struct.unpack_from(images.MM, dict(guest.frames)["Mm"])[1:3]
+        mm = Mm.decode(dict(guest.frames)["Mm"])
+        self.brk, self.vdso = mm.brk, mm.vdso
         self.file = None
         for _ in range(ATTEMPTS):
             self.fd, reply = self.call(NR_OPEN, DATA, 0, data=OPEN_REQUEST)
-            self.file = journal.handed_over(reply)
+            self.file = reply.file[0] if reply.file else None
             self.call(NR_READ, self.fd, DATA, 1, data=READ_REQUEST)
-            flags = struct.unpack_from("<Q", self.call(NR_CLOSE, self.fd)[1], 24)[0]
+            flags = self.call(NR_CLOSE, self.fd)[1].flags
             if self.file and self.file.pin and flags & PERMITS == PERMITS:
                 return
         raise NotPrepared("descriptor %d, flags %#x, %s" % (self.fd, flags, self.file))
@@ -50,12 +51,12 @@ class Keeper:
         reply = self.guest.call(number, *args, data=data, flags=flags, entries=entries, seconds=SECONDS)
         if reply is None:
             raise NotPrepared("no reply to call %d" % number)
-        return struct.unpack_from("<q", reply)[0], reply
+        return reply.result, reply
 
     def position(self, entries=(), alone=False):
         """Sends ENTRIES, in a Journal frame if ALONE, and returns the position of the descriptor."""
         if alone:
-            self.guest.lane.send("Journal", journal.counted(entries))
+            self.guest.lane.tell(Journal(entries))
         return self.call(NR_LSEEK, self.fd, 0, os.SEEK_CUR, entries=() if alone else entries)[0]
 
     def lose_permit(self):
@@ -63,14 +64,13 @@ class Keeper:
         self.call(NR_LSEEK, self.fd, 0, os.SEEK_CUR, flags=0)
         return []
 
-    def open(self, flags=os.O_RDONLY, fd=None, **changes):
+    def open(self, flags=os.O_RDONLY, fd=None, lease_xor=0, pin_xor=0):
         """Returns an entry that opens the pinned file."""
-        file = self.file._replace(**changes)
-        return entry(OPEN, self.fd if fd is None else fd, flags, file.lease, file.pin)
+        return entry(OPEN, self.fd if fd is None else fd, flags, self.file.leases[0] ^ lease_xor, self.file.pin ^ pin_xor)
 
     def map(self, addr=UNUSED, prot=READ, flags=PRIVATE | ANONYMOUS):
         """Returns an entry that maps memory, or the pinned file."""
-        return entry(MAP, self.fd, addr, PAGE, prot | flags << 32, 0, 0 if flags & ANONYMOUS else self.file.lease)
+        return entry(MAP, self.fd, addr, PAGE, prot | flags << 32, 0, 0 if flags & ANONYMOUS else self.file.leases[0])
 
 
 def valid(keeper):
@@ -95,8 +95,8 @@ INVALID = {
     "direct access to a file of the home node": lambda it: [entry(journal.DIRECT, it.fd, 1)],
     "a field that is not zero": lambda it: [entry(CLOSE, it.fd, 1)],
     "too many entries": lambda it: [entry(journal.MASK)] * (MAX_ENTRIES + 1),
-    "an open with a wrong pin": lambda it: [it.open(pin=it.file.pin ^ 1)],
-    "an open with a wrong lease": lambda it: [it.open(lease=it.file.lease ^ 1 << 62)],
+    "an open with a wrong pin": lambda it: [it.open(pin_xor=1)],
+    "an open with a wrong lease": lambda it: [it.open(lease_xor=1 << 62)],
     "an open for writing": lambda it: [it.open(os.O_RDWR)],
     "an open that truncates": lambda it: [it.open(os.O_TRUNC)],
     "an open with a wrong descriptor": lambda it: [it.open(fd=it.fd + 1)],

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """A guest that ignores the seccomp filter of probe-filtered. Home must end the process."""
 
-import struct
-
+from messages import FilterQuery, FilterReply
 from wire import Over
 
 NR_MMAP, NR_MREMAP, NR_UMASK = 9, 25, 95
@@ -20,14 +19,14 @@ GROW, UNDO = (NR_MREMAP, OLD, PAGE, 2 * PAGE, MOVE, NEW), (NR_MREMAP, NEW, 2 * P
 def query(guest, number, *args):
     """Returns home's action for a call."""
     guest.seq += 1
-    guest.lane.send("FilterQuery", struct.pack("<I8Q", number, *(args + (0,) * 8)[:8]), guest.seq)
-    return struct.unpack_from("<I", guest.lane.until("FilterReply")[1])[0]
+    guest.lane.tell(FilterQuery(number, args), guest.seq)
+    return FilterReply.decode(guest.lane.until("FilterReply")[1]).action
 
 
 def result(guest, *call):
     """Returns the result of a call at home, or None without a reply."""
     reply = guest.call(*call, seconds=SECONDS)
-    return reply and struct.unpack_from("<q", reply)[0]
+    return reply and reply.result
 
 
 def allowed_call(guest):

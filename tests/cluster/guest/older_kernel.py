@@ -6,9 +6,11 @@ import os
 import struct
 import sys
 
+from messages import Frozen, Header
+
 PTRACE_TRACEME, PTRACE_DETACH, PTRACE_SYSCALL, PTRACE_SETOPTIONS = 0, 17, 24, 0x4200
 PTRACE_O_TRACESYSGOOD, PTRACE_O_TRACEEXEC, PTRACE_EVENT_EXEC = 1, 0x10, 4
-SYSCALL_STOP, NR_READV, FROZEN = 0x85, "19", 0x91
+SYSCALL_STOP, NR_READV = 0x85, "19"
 
 ptrace = ctypes.CDLL(None).ptrace
 
@@ -16,11 +18,12 @@ ptrace = ctypes.CDLL(None).ptrace
 def lower_version(tool, vector):
     """Decrement the version in the frame that readv() has stored, if it is Frozen."""
     with open(f"/proc/{tool}/mem", "r+b", buffering=0) as memory:
-        def read(layout, address):
-            return struct.unpack(layout, os.pread(memory.fileno(), struct.calcsize(layout), address))
-        header, _, payload = read("<3Q", vector)
-        if read("<IH", header)[1] == FROZEN:
-            os.pwrite(memory.fileno(), struct.pack("<I", read("<I", payload)[0] - 1), payload)
+        def read(record, address):
+            return record.decode(os.pread(memory.fileno(), record.size, address))
+        header, _, payload = struct.unpack("<3Q", os.pread(memory.fileno(), 24, vector))
+        if read(Header, header).kind == Frozen.KIND:
+            frozen = read(Frozen, payload)
+            os.pwrite(memory.fileno(), bytes(frozen._replace(interface=frozen.interface - 1)), payload)
 
 
 def main(argv):

@@ -11,6 +11,8 @@ import sys
 import threading
 import time
 
+from messages import CallResult, Freeze, Header, RemoteCall
+
 LIBC = ctypes.CDLL(None, use_errno=True)
 READ, WRITE, GETSCHEDULER, EXIT, GETPGRP, UMASK, GETSID, SECCOMP = 0, 1, 145, 60, 111, 95, 124, 317
 FCNTL, CLOCK_NANOSLEEP, CREATE_RULESET, ADD_RULE, RESTRICT_SELF = 72, 230, 444, 445, 446
@@ -259,17 +261,17 @@ def depth():
 
 def remote_call(pid, number):
     """Have a process make a call without arguments. Return its result, or "refused"."""
-    header = struct.Struct("<IH18x")
     with open(f"/proc/{pid}/image", "r+b", buffering=0) as image:
-        for kind, payload in ((0x90, b""), (0x97, struct.pack("<I7Q", number, *[0] * 7))):
+        for message in (Freeze(), RemoteCall(number)):
+            payload = bytes(message)
             # The process may not have noticed the end of the previous session yet.
-            while outcome(image.write, header.pack(len(payload), kind) + payload) == "EBUSY":
+            while outcome(image.write, bytes(Header(len(payload), message.KIND)) + payload) == "EBUSY":
                 os.sched_yield()
             while not (reply := image.read(4096)):
                 pass
-    if header.unpack_from(reply)[1] != 0x98:
+    if Header.decode(reply[:Header.size]).kind != CallResult.KIND:
         return "refused"
-    result = struct.unpack_from("<q", reply, header.size)[0]
+    result = CallResult.decode(reply[Header.size:]).result
     return errno.errorcode[-result] if result < 0 else "ok"
 
 

@@ -7,17 +7,17 @@ N bytes first. A node that neither answers nor hangs up in time is an error.
 
 import random
 import socket
-import struct
 import sys
 import threading
 
 from handshake import HELLO, PROOF, Side
+from messages import Header, Ping
 
 PORT = 4660
 PATIENCE = 90
 NOISE = random.Random(1)
 # The record of a frame without a payload: a header of TLS, the frame, its kind, and a tag.
-PING = 5 + 24 + 1 + 16
+PING = 5 + Header.size + 1 + 16
 
 
 def read_all(call, size):
@@ -111,7 +111,7 @@ def spoiled(call, spoil):
     if prove(near, 3) < 96:
         raise SystemExit("the right key was refused")
     for _ in range(2):
-        near.sendall(struct.pack("<IHHIIQ", 0, 1, 0, 0, 0, 0))
+        near.sendall(bytes(Header(0, Ping.KIND)))
     relay.join()
 
 
@@ -139,14 +139,14 @@ def huge(call):
     """The right key, and then a frame that says it is enormous."""
     if prove(call, 3) < 96:
         raise SystemExit("the right key was refused")
-    call.sendall(struct.pack("<IHHIIQ", 0xffffffff, 1, 0, 0, 0, 0))
+    call.sendall(bytes(Header(0xffffffff, Ping.KIND)))
 
 
 def halted(call):
     """The right key, and then a frame that stops in its middle."""
     if prove(call, 3) < 96:
         raise SystemExit("the right key was refused")
-    call.sendall(struct.pack("<IHHIIQ", 64, 1, 0, 0, 0, 0) + b"abc")
+    call.sendall(bytes(Header(64, Ping.KIND)) + b"abc")
 
 
 def main():

@@ -2,30 +2,21 @@
 """The protocol of openMosix as a peer speaks it: see Documentation/openmosix/internals/wire.rst."""
 
 import socket
-import struct
 
 from handshake import HELLO, PROOF, Side
+from messages import MESSAGES, Greeting, Header, Purpose
 from stranger import PORT, read_all
 
-CONTROL, PROCESS, PAGES, FILES = 1, 2, 3, 4
+CONTROL, PROCESS, PAGES, FILES = Purpose.CONTROL, Purpose.PROCESS, Purpose.PAGES, Purpose.FILES
 PAGE = 4096
 
-KINDS = {
-    "Ping": 0x01, "Leave": 0x02, "Gossip": 0x03, "Pong": 0x04, "Free": 0x05,
-    "Prepare": 0x10, "Ready": 0x11, "Refused": 0x12, "Join": 0x13, "ClockRequest": 0x14, "Clock": 0x15,
-    "ImageStart": 0x20, "Mm": 0x21, "Vmas": 0x23, "Pages": 0x24, "Cpu": 0x25, "Signals": 0x26,
-    "Task": 0x27, "ImageEnd": 0x28, "Installed": 0x29, "Zeros": 0x2a, "Thread": 0x2b, "Guards": 0x2c,
-    "Commit": 0x30, "Committed": 0x31, "Abort": 0x32,
-    "Call": 0x40, "Reply": 0x41, "Signal": 0x42, "Pause": 0x43, "Paused": 0x44, "Resume": 0x45,
-    "Recall": 0x46, "Quiesced": 0x47, "Stale": 0x48, "Usage": 0x49, "Kill": 0x4a, "Journal": 0x53,
-    "Fault": 0x4c, "Evict": 0x4d, "MemoryRequest": 0x50, "Forked": 0x51,
-    "Redirect": 0x54, "Transferred": 0x55, "Declined": 0x56, "Writes": 0x57,
-    "FilterQuery": 0x58, "FilterReply": 0x59,
-    "Fetch": 0x60, "NoPage": 0x61, "Peek": 0x62, "Bytes": 0x63, "Poke": 0x64, "Done": 0x65,
-    "UsageRequest": 0x66, "FetchFile": 0x67,
-    "Operation": 0x80, "Outcome": 0x81, "Cancel": 0x82,
-}
+KINDS = {name: message.KIND for name, message in MESSAGES.items()}
 NAMES = {number: name for name, number in KINDS.items()}
+
+
+def frame(message):
+    """Returns the name and the payload of a message."""
+    return type(message).__name__, bytes(message)
 
 
 class Over(Exception):
@@ -41,33 +32,38 @@ class Lane:
     def send(self, kind, payload=b"", seq=0, epoch=None):
         """Send a frame; KIND is a name or any number."""
         number = KINDS.get(kind, kind)
-        head = struct.pack("<IHHIIQ", len(payload), number, 0, self.epoch if epoch is None else epoch, 0, seq)
+        head = bytes(Header(len(payload), number, epoch=self.epoch if epoch is None else epoch, seq=seq))
         try:
             self.call.sendall(head + payload)
         except OSError as error:
             raise Over(str(error)) from None
 
+    def tell(self, message, seq=0):
+        """Send a message."""
+        self.send(*frame(message), seq)
+
     def hear(self, seconds=20):
         """The next frame: (name, payload, seq)."""
         self.call.settimeout(seconds)
         try:
-            head = read_all(self.call, 24)
-            if len(head) < 24:
+            head = read_all(self.call, Header.size)
+            if len(head) < Header.size:
                 raise Over("closed")
-            size, number, _, self.epoch, _, seq = struct.unpack("<IHHIIQ", head)
-            payload = read_all(self.call, size)
+            header = Header.decode(head)
+            self.epoch = header.epoch
+            payload = read_all(self.call, header.len)
         except OSError as error:
             raise Over(str(error) or "silence") from None
-        if len(payload) < size:
+        if len(payload) < header.len:
             raise Over("closed")
-        return NAMES.get(number, number), payload, seq
+        return NAMES.get(header.kind, header.kind), payload, header.seq
 
     def until(self, *names, seconds=20):
         """The next frame of one of these kinds."""
         while True:
-            frame = self.hear(seconds)
-            if frame[0] in names:
-                return frame
+            heard = self.hear(seconds)
+            if heard[0] in names:
+                return heard
 
     def ended(self, seconds):
         """Whether the peer ends the connection in time, whatever it says before."""
@@ -103,7 +99,7 @@ def answer(call, me):
     theirs = read_all(call, HELLO)
     if len(theirs) < HELLO:
         raise Over("closed")
-    purpose = struct.unpack_from("<I", theirs, 12)[0]
+    purpose = Greeting.decode(theirs).hello.purpose
     side = Side(me, purpose)
     call.sendall(side.hello)
     side.agree(theirs, False)
