@@ -68,7 +68,7 @@ pub(crate) mod direct {
             None
         }
 
-        pub(crate) fn replay(&self, _: &DirectProgress) -> Result {
+        pub(crate) fn replay(&self, _: &DirectProgress, _: bool) -> Result {
             Err(EPROTO)
         }
 

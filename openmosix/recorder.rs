@@ -35,10 +35,14 @@ use crate::{
             WaitQueue, //
         }, //
     },
-    wire::recorder::{
-        RecorderCommand,
-        RecorderEvent,
-        MAX_DATA, //
+    wire::{
+        recorder::{
+            RecorderEvent,
+            RecorderEventKind,
+            WatchFlag,
+            MAX_DATA, //
+        },
+        Flags, //
     }, //
 };
 use kernel::{
@@ -87,17 +91,17 @@ pub(crate) fn start() -> Result {
     Ok(())
 }
 
-/// A watched file: the fields of the last [`RecorderCommand::WATCH`].
+/// A watched file: the fields of the last [`Watch`](crate::wire::recorder::CommandKind::Watch).
 #[derive(Clone, Copy)]
 struct WatchedFile {
     object: u32,
-    flags: u32,
+    flags: Flags<WatchFlag>,
     limit: u64,
-    /// The recorder has got [`RecorderEvent::FOREIGN`].
+    /// The recorder has got [`RecorderEventKind::Foreign`].
     is_foreign: bool,
     /// The job has read the file.
     is_read: bool,
-    /// The recorder has got [`RecorderEvent::LOOKUP`].
+    /// The recorder has got [`RecorderEventKind::Lookup`].
     is_looked_up: bool,
 }
 
@@ -141,9 +145,9 @@ struct RecorderState {
     watch_count: usize,
     reads: reads::ReadFiles,
     space: space::SpaceAccounts,
-    /// The recorder has sent [`RecorderCommand::OFFER_SPACE`].
+    /// The recorder has sent [`OfferSpace`](crate::wire::recorder::CommandKind::OfferSpace).
     offers_space: bool,
-    /// The file system of [`RecorderCommand::GUARD_COPIES`].
+    /// The file system of [`GuardCopies`](crate::wire::recorder::CommandKind::GuardCopies).
     guarded_device: Option<u32>,
     /// A request for space has timed out since the recorder's last read.
     is_unresponsive: bool,
@@ -277,7 +281,7 @@ impl Recorder {
             ..event
         };
         let mut data = KVVec::new();
-        if event.kind == RecorderEvent::REPEAT {
+        if event.kind == RecorderEventKind::Repeat {
             data.resize(MAX_DATA.min(event.length as usize), 0, GFP_KERNEL)?;
             if change.peek(&mut data).is_err() {
                 // The write itself reports the fault.
@@ -316,13 +320,13 @@ impl Recorder {
         let watch = state.watches.get(&change.key()).copied();
         drop(state);
 
-        let (object, flags) = watch.map_or((0, 0), |it| (it.object, it.flags));
+        let (object, flags) = watch.map_or((0, Flags::none()), |it| (it.object, it.flags));
         let event = change.event(object);
-        let needs_request = match event.kind {
-            RecorderEvent::WRITE => watch.is_none_or(|it| event.start < it.limit),
-            RecorderEvent::REPEAT => may_report && flags & RecorderCommand::REPLAY != 0,
-            RecorderEvent::WROTE if flags & RecorderCommand::TRACK == 0 => false,
-            RecorderEvent::WROTE => {
+        let needs_request = match event.kind.variant() {
+            Some(RecorderEventKind::Write) => watch.is_none_or(|it| event.start < it.limit),
+            Some(RecorderEventKind::Repeat) => may_report && flags.contains(WatchFlag::Replay),
+            Some(RecorderEventKind::Wrote) if !flags.contains(WatchFlag::Track) => false,
+            Some(RecorderEventKind::Wrote) => {
                 let add = |state: &mut RecorderState| state.add_range(event, MAX_NOTICES / 2);
                 // A program with further rights never waits for the recorder.
                 let added = match may_report {
@@ -351,13 +355,15 @@ impl Recorder {
         };
         let event = change.event(watch.object);
         let is_stand_in = is_same_process(&self.stand_in, current!());
-        let is_queued = match event.kind {
-            RecorderEvent::WROTE if is_stand_in && watch.flags & RecorderCommand::TRACK != 0 => {
+        let is_queued = match event.kind.variant() {
+            Some(RecorderEventKind::Wrote)
+                if is_stand_in && watch.flags.contains(WatchFlag::Track) =>
+            {
                 state.add_range(event, MAX_NOTICES).is_some()
             }
             // The end of a write counts too, because it may have begun before the watch.
             _ if !is_stand_in && !watch.is_foreign => {
-                let notice = RecorderEvent::new(RecorderEvent::FOREIGN, watch.object, 0, 0);
+                let notice = RecorderEvent::new(RecorderEventKind::Foreign, watch.object, 0, 0);
                 (watch.is_foreign, state.is_urgent) = (true, true);
                 state.notices.push_within_capacity(notice).is_ok()
             }
@@ -459,15 +465,15 @@ pub(crate) fn report(change: &FileChange) -> u64 {
     let is_own = raw::is_recorded() && !raw::is_stacked();
     let own = is_own.then(|| TaskRecorders::of(current!())).flatten();
     let own = enrolments(&own);
-    if change.event(0).kind == RecorderEvent::READ {
+    if change.event(0).kind == RecorderEventKind::Read {
         own.iter().for_each(|it| it.0.note_read(change.key()));
         return 0;
     }
-    if change.event(0).kind == RecorderEvent::LOOKUP {
+    if change.event(0).kind == RecorderEventKind::Lookup {
         own.iter().for_each(|it| it.0.note_lookup(change.key()));
         return 0;
     }
-    if change.event(0).kind == RecorderEvent::SPACE {
+    if change.event(0).kind == RecorderEventKind::Space {
         space::provide(own, change);
         return 0;
     }
@@ -477,7 +483,7 @@ pub(crate) fn report(change: &FileChange) -> u64 {
     }
     space::provide(own, change);
     let is_watched =
-        index::is_watched(change.key()) && change.event(0).kind != RecorderEvent::REPEAT;
+        index::is_watched(change.key()) && change.event(0).kind != RecorderEventKind::Repeat;
     if let Some(list) = RECORDERS.as_ref().filter(|_| is_watched) {
         let is_other = |it: &&Arc<Recorder>| !own.iter().any(|own| Arc::ptr_eq(&own.0, it));
         for recorder in list.lock().iter().filter(is_other) {

@@ -27,14 +27,18 @@ use crate::{
         trace, //
     },
     wire::{
-        gossip::Gossip,
+        gossip::{
+            Gossip,
+            GossipFlag, //
+        },
         id::{
             Ip,
             NodeId, //
         },
+        Flags,
         Full,
         Message, //
-    },
+    }, //
 };
 use kernel::prelude::*;
 
@@ -49,7 +53,7 @@ pub(crate) fn tick(now_ms: u64, hosts: &[NodeId]) {
         })
     });
     for node in asked.into_iter().flatten().flatten() {
-        send(node, Gossip::ASK);
+        send(node, GossipFlag::Ask.into());
     }
     events::happened(&events);
 }
@@ -60,7 +64,7 @@ pub(super) fn up(node: NodeId) {
     instance::update_address();
     events::nodes_changed();
     // So both nodes know at once how the other one is.
-    send(node, Gossip::ASK);
+    send(node, GossipFlag::Ask.into());
 }
 
 /// The control connection to this node broke.
@@ -97,7 +101,7 @@ pub(super) fn heard(node: NodeId, payload: &[u8]) -> Result {
     let answer = answer?;
     trace::gossip(node.get(), payload.len(), false);
     if answer {
-        send(node, 0);
+        send(node, Flags::none());
     }
     events::happened(&events);
     Ok(())
@@ -149,7 +153,7 @@ pub(crate) fn transferred(node: NodeId, bytes: u64, us: u64) {
 }
 
 /// Sends what this node knows.
-fn send(to: NodeId, flags: u32) {
+fn send(to: NodeId, flags: Flags<GossipFlag>) {
     send_written(to, |balancer, now_ms, payload| {
         balancer.write(now_ms, flags, payload)
     });

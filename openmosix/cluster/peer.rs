@@ -43,15 +43,12 @@ use crate::{
     },
     wire::{
         control::HostName,
-        hello::{
-            NAMES,
-            PLAIN, //
-        },
+        hello::LinkFeature,
         id::{
             Ip,
             NodeId, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     impl_has_delayed_work, new_delayed_work, new_mutex, new_spinlock,
@@ -113,7 +110,7 @@ pub(crate) fn name(id: NodeId) -> Option<HostName> {
 /// Whether what travels between this node and another one is not encrypted, because both trust the network.
 pub(crate) fn is_plain(id: NodeId) -> bool {
     let connection = config::peer(id).and_then(|peer| peer.connection());
-    connection.is_some_and(|connection| connection.can(PLAIN))
+    connection.is_some_and(|connection| connection.can(LinkFeature::Plain))
 }
 
 /// Returns whether the local address of `connection` has been removed. TCP would only time out.
@@ -416,7 +413,7 @@ impl Peer {
 
     /// Tells the name of this host to a node that understands it, unless it knows.
     fn tell_name(&self, connection: &Connection) {
-        let Some(name) = host_name().filter(|_| connection.can(NAMES)) else {
+        let Some(name) = host_name().filter(|_| connection.can(LinkFeature::Names)) else {
             return;
         };
         if self.contact.lock().told.replace(name) != Some(name) {

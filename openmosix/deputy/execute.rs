@@ -60,7 +60,10 @@ use crate::{
         Special, //
     },
     wire::{
-        call::Call,
+        call::{
+            Call,
+            CallFlag, //
+        },
         direct::{
             Declined,
             Redirect, //
@@ -68,8 +71,8 @@ use crate::{
         journal::{
             Deferred,
             JournalEntries, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     alloc::KVVec,
@@ -153,7 +156,7 @@ impl Deputy {
         if process.is_leader() && !self.is_vfork_child() {
             usage::account_memory(self, call.resident);
         }
-        if call.flags & Call::HAS_SIGNALS == 0 {
+        if !call.flags.contains(CallFlag::HasSignals) {
             signal::set_blocked(call.blocked);
         }
         let (ip, sp) = (call.ip, call.sp);
@@ -174,8 +177,8 @@ impl Deputy {
         }
         self.pages.close_left();
         self.local.replay(&self.home_side(process), entries)?;
-        let is_mask = |it| matches!(Deferred::try_from(it), Ok(Deferred::Mask { .. }));
-        if signal::pending() && entries.iter().any(is_mask) {
+        let is_mask = |it| matches!(it, Ok(Deferred::Mask { .. }));
+        if signal::pending() && entries.try_iter().any(is_mask) {
             self.defer_pause_for(TURN_MS);
         }
         sys::task::after_call();
@@ -291,12 +294,12 @@ impl Deputy {
             let _ = self.thread.end_unfinished();
             return Ok((self.clone_task(&args)?, CallExecution::InPlace));
         }
-        if call.flags & Call::CARRIED != 0 {
+        if call.flags.contains(CallFlag::Carried) {
             let request = Request::parse(u64::from(nr), &args, call.data).map_err(|_| EPROTO)?;
             match self.place(nr, request) {
                 Ok(placed) => {
                     self.local
-                        .walk(process, &request, call.flags & Call::WANTS_VIEW != 0);
+                        .walk(process, &request, call.flags.contains(CallFlag::WantsView));
                     return Ok((
                         self.run_placed(process, nr, &args, &placed)?,
                         CallExecution::Placed,

@@ -26,6 +26,7 @@ use crate::{
         pool,
         stream::{
             Frame,
+            ReplyFrame,
             Stream, //
         },
         Deadline,
@@ -55,7 +56,7 @@ use crate::{
         },
         pages,
         Kind,
-        Message, //
+        RequestMessage, //
     }, //
 };
 use core::{
@@ -182,7 +183,11 @@ impl PageStream {
     }
 
     /// Sends a request and waits for the reply.
-    fn request<'a, M: Message<'a>>(&self, deadline: Deadline, message: &M) -> Result<Frame> {
+    fn request<'a, M: RequestMessage<'a>>(
+        &self,
+        deadline: Deadline,
+        message: &M,
+    ) -> Result<ReplyFrame<M::Reply>> {
         let mut last = self.last.enter(Wait::Killable, deadline)?;
         if self.is_over() {
             return Err(ECONNRESET);
@@ -193,7 +198,7 @@ impl PageStream {
             let frame = self.stream.recv(Wait::Killable, deadline)?;
             // Skip late replies to abandoned requests.
             if frame.seq() == *last {
-                return Ok(frame);
+                return Ok(ReplyFrame::new(frame));
             }
             if deadline.is_over() {
                 return Err(ETIMEDOUT);
@@ -210,22 +215,22 @@ impl PageStream {
         let frame = self.request(deadline, &fetch)?;
         let valid = 1..=count;
         if frame.kind() == Kind::Pages {
-            let got = frame.read::<pages::Pages<'_>>()?.count();
+            let got = frame.read()?.count();
             return valid
                 .contains(&got)
-                .then_some(FetchReply::Content(frame))
+                .then_some(FetchReply::Content(frame.into_frame()))
                 .ok_or(EPROTO);
         }
-        let none: pages::NoPage = frame.read()?;
-        match none.why {
-            pages::NoPage::EMPTY | pages::NoPage::FAULT => {
+        let none: pages::NoPage = frame.alternative()?.ok_or(EPROTO)?;
+        match none.why.variant() {
+            Some(pages::NoPageCause::Empty | pages::NoPageCause::Fault) => {
                 let got = none.count as usize;
                 valid
                     .contains(&got)
                     .then_some(FetchReply::Nothing(got))
                     .ok_or(EPROTO)
             }
-            pages::NoPage::LOST => Err(EFAULT),
+            Some(pages::NoPageCause::Lost) => Err(EFAULT),
             _ => Err(EPROTO),
         }
     }
@@ -239,7 +244,7 @@ impl PageStream {
         };
         let frame = self.request(Deadline::ms(IMAGE_STALLS_MS), &fetch)?;
         match frame.kind() {
-            Kind::Pages => Ok(Some(frame)),
+            Kind::Pages => Ok(Some(frame.into_frame())),
             Kind::Done => Ok(None),
             Kind::NoPage => Err(EFAULT),
             _ => Err(EPROTO),
@@ -249,7 +254,7 @@ impl PageStream {
     /// Ends the guest, and waits until none of its threads can change memory.
     pub(super) fn terminate(&self) -> Result {
         let done = self.request(Deadline::ms(IMAGE_STALLS_MS), &pages::Terminate {})?;
-        done.read::<pages::Done>().map(drop)
+        done.read().map(drop)
     }
 
     /// Applies encoded [`Changes`] to the guest's memory.
@@ -261,7 +266,7 @@ impl PageStream {
             changes: Changes::new(changes)?,
         };
         let done = self.request(Deadline::ms(PEER_TIMEOUT_MS), &poke)?;
-        done.read::<pages::Done>().map(|_| ())
+        done.read().map(|_| ())
     }
 
     /// Reads from the guest's private pages. Returns `None` if home's contents are valid.
@@ -271,13 +276,13 @@ impl PageStream {
             len: to.len() as u64,
         };
         let frame = self.request(Deadline::ms(REMOTE_ACCESS_MS), &peek)?;
-        if frame.kind() == Kind::NoPage {
-            return match frame.read::<pages::NoPage>()?.why {
-                pages::NoPage::EMPTY => Ok(None),
+        if let Some(pages::NoPage { why, .. }) = frame.alternative()? {
+            return match why.variant() {
+                Some(pages::NoPageCause::Empty) => Ok(None),
                 _ => Err(EFAULT),
             };
         }
-        let bytes: pages::Bytes<'_> = frame.read()?;
+        let bytes = frame.read()?;
         for (to, from) in to.iter_mut().zip(bytes.data) {
             *to = *from;
         }
@@ -363,9 +368,9 @@ impl Deputy {
                     addr: fetch.addr,
                     count: 1,
                     why: if error == ESTALE {
-                        pages::NoPage::CHANGED
+                        pages::NoPageCause::Changed.into()
                     } else {
-                        pages::NoPage::FAULT
+                        pages::NoPageCause::Fault.into()
                     },
                 };
                 return self.stream.send(frame.seq(), &none);

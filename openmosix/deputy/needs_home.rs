@@ -16,7 +16,10 @@ use crate::{
         SocketData,
         Special, //
     },
-    wire::call::Call, //
+    wire::call::{
+        Call,
+        CallFlag, //
+    }, //
 };
 use kernel::bindings;
 
@@ -78,7 +81,7 @@ fn needs_memory(call: &Call<'_>) -> bool {
     if syscall::special(call.nr) == Some(Special::Restart) {
         return signal::restarts_futex(call.args[0]);
     }
-    call.flags & Call::CARRIED == 0 && syscall::may_touch(u64::from(call.nr), &call.args)
+    !call.flags.contains(CallFlag::Carried) && syscall::may_touch(u64::from(call.nr), &call.args)
 }
 
 /// Returns the start and length of the range that a call unmaps or replaces.

@@ -91,9 +91,9 @@ impl QuiescedThread {
         // This only records the peak memory use, so the migration does not depend on it.
         let _ = usage::poll(deputy, process);
         deputy.charge(quiesced.cpu_ns);
-        let for_call = quiesced.why == Reason::Stay as u64;
+        let for_call = quiesced.why == Reason::Stay;
         let was_recalled_home = deputy.dialogue(|it| it.quiesce(for_call));
-        if quiesced.why == Reason::Processor as u64 {
+        if quiesced.why == Reason::Processor {
             process.bar(deputy.node());
         }
         let mut restarts_at_home = false;
@@ -103,7 +103,7 @@ impl QuiescedThread {
             Ok(())
         })?;
         let needs_home =
-            was_recalled_home || deputy.needs_home(process) || quiesced.why != Reason::Asked as u64;
+            was_recalled_home || deputy.needs_home(process) || quiesced.why != Reason::Asked;
         let vote = match &image {
             Err(_) => Vote::Stay,
             Ok(it) if needs_home || it.needs_home() => Vote::Home,

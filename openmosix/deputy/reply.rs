@@ -19,18 +19,14 @@ use crate::{
     wire::{
         call::{
             Call,
-            Handover,
-            Reply, //
+            CallFlag,
+            Reply,
+            ReplyFlag, //
         },
-        codec::Field,
-        direct::DirectFile,
         List, //
-    },
+    }, //
 };
 use kernel::prelude::*;
-
-const FILE_LEN: usize = <Handover as Field<'_>>::MIN;
-const DIRECT_LEN: usize = <DirectFile as Field<'_>>::MIN;
 
 /// The parts of a call that its reply needs, which outlive the frame.
 pub(super) struct CallHeader {
@@ -50,7 +46,7 @@ impl CallHeader {
         Self {
             seq,
             nr: call.nr,
-            wants_view: call.flags & Call::WANTS_VIEW != 0,
+            wants_view: call.flags.contains(CallFlag::WantsView),
             notices_seen: call.notices_seen,
             data_len: call.data.len(),
             received_ns: machine::now_ns(),
@@ -71,33 +67,21 @@ impl Deputy {
         execution: CallExecution,
     ) -> Result {
         let home_ns = u64::try_from(machine::now_ns() - call.received_ns).unwrap_or(0);
-        let flag = |is_set, flag| if is_set { flag } else { 0 };
-        let mut flags = flag(execution == CallExecution::Placed, Reply::ANSWERED)
-            | flag(end.leaves, Reply::RECALL)
-            | flag(end.restarts, Reply::RESTARTS)
-            | flag(signal::is_quiet(), Reply::QUIET);
+        let mut flags = ReplyFlag::Answered.only_if(execution == CallExecution::Placed)
+            | ReplyFlag::Recall.only_if(end.leaves)
+            | ReplyFlag::Restarts.only_if(end.restarts)
+            | ReplyFlag::Quiet.only_if(signal::is_quiet());
         let vma = self.new_mapping(call.nr, end.result).unwrap_or_default();
-        flags |= u64::from(vma.kind) << Reply::MADE_SHIFT;
-        if let Some(pidfd) = self.pidfd(call.nr, args, end.result) {
-            flags |= u64::from(pidfd) << Reply::MADE_SHIFT;
-        }
+        let pidfd = self.pidfd(call.nr, args, end.result);
         let grant = self.local.grant(&self.home_side(process), call, args, end);
-        flags |= grant.permit.flags() | flag(grant.is_direct, Reply::IS_DIRECT);
-        let (mut encoded, mut file_len) = ([0; FILE_LEN], 0);
-        if let Some(file) = grant.cached {
-            file.put(&mut encoded.as_mut_slice())?;
-            file_len = FILE_LEN;
-        }
-        let (mut encoded_direct, mut direct_len) = ([0; DIRECT_LEN], 0);
-        if let Some(file) = grant.direct {
+        flags |= grant.permit.flags() | ReplyFlag::IsDirect.only_if(grant.is_direct);
+        if grant.direct.is_some() {
             self.state.lock().files.is_urgent = true;
-            file.put(&mut encoded_direct.as_mut_slice())?;
-            direct_len = DIRECT_LEN;
         }
         // Last, so that the notices cover every change of which the reply can tell the guest.
         let (latest_notice, notices) = grants::notices_after(call.notices_seen);
         if notices.is_none() {
-            flags |= Reply::NOTICES_LOST;
+            flags |= ReplyFlag::NoticesLost;
         }
         if !grant.steps.is_empty() || grant.cached.is_some() {
             process.calls().add_fill();
@@ -109,6 +93,7 @@ impl Deputy {
             blocked: signal::blocked(),
             cpu_ns: task::process_cpu_ns(),
             flags,
+            created: pidfd.unwrap_or(vma.kind),
             file_ref: vma.file_ref.into(),
             home_ns,
             limits: self.mirror.limits(),
@@ -117,8 +102,8 @@ impl Deputy {
             notices: List::new(notices.as_deref().unwrap_or_default())?,
             steps: List::new(&grant.steps)?,
             free_descriptors: grant.free_descriptors,
-            file: List::new(encoded.get(..file_len).unwrap_or_default())?,
-            direct: List::new(encoded_direct.get(..direct_len).unwrap_or_default())?,
+            file: grant.cached,
+            direct: grant.direct,
             data: &[],
         };
         self.stream.send_with(call.seq, &reply, &data)

@@ -381,7 +381,7 @@ impl<'a> ReceiveLoop<'a> {
         } else {
             Attention::invalidate(guest)?
         };
-        let why = Reason::Asked as u64;
+        let why = Reason::Asked.into();
         match deputy.dialogue(|it| it.end_pause(&attention)) {
             PauseEnd::Resume => deputy.stream.send(0, &life::Resume {}),
             PauseEnd::Recall => deputy.stream.send(0, &life::Recall { why }),
@@ -392,7 +392,7 @@ impl<'a> ReceiveLoop<'a> {
 /// Handles an eviction by the guest's node. The balancer picks another node or the home node.
 fn handle_evict(process: &Process, frame: &Frame) -> Result {
     let evict: life::Evict = frame.read()?;
-    let reason = u16::try_from(evict.why).ok().and_then(Reason::from_number);
+    let reason = evict.why.variant();
     process.evict(match reason {
         Some(Reason::Memory) => Why::Memory,
         Some(Reason::Limit) => Why::Limit,

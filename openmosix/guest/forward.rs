@@ -11,7 +11,7 @@ use super::{
     thread::GuestThread, //
 };
 use crate::{
-    link::stream::Frame,
+    link::stream::ReplyFrame,
     sys::{
         self,
         cpu::{
@@ -28,8 +28,10 @@ use crate::{
     },
     wire::call::{
         Call,
-        Reply, //
-    },
+        CallFlag,
+        Reply,
+        ReplyFlag, //
+    }, //
 };
 use kernel::{
     alloc::KVVec,
@@ -90,14 +92,13 @@ impl GuestThread {
         let Some(frame) = self.exchange(call, regs.place())? else {
             return self.forward_with(call.nr, &call.args, regs, finish);
         };
-        let mut reply: Reply<'_> = frame.read()?;
+        let mut reply = frame.read()?;
         // Invalidate before writing to user memory, or copy-on-write could preserve stale data.
         while let Some(stale) = self.rpc.pop_invalidation() {
             self.invalidate(&stale);
         }
         reply.result = call.copy_out(&reply)?;
-        let created = u32::try_from(reply.flags >> Reply::MADE_SHIFT).map_err(|_| EPROTO)?;
-        reply.result = finish(&reply, created);
+        reply.result = finish(&reply, reply.created);
         if matches!(syscall::operation(call.nr), Operation::Clone(_)) {
             // Before signals: a `vfork()` child is using the stack.
             self.await_vfork_child(reply.result, regs)?;
@@ -108,19 +109,22 @@ impl GuestThread {
 
     /// Sends a call, and returns its reply. Returns `None` if home needs the call again with its
     /// data.
-    fn exchange(&self, call: &OutgoingCall<'_>, place: CodePlace) -> Result<Option<Frame>> {
+    fn exchange(
+        &self,
+        call: &OutgoingCall<'_>,
+        place: CodePlace,
+    ) -> Result<Option<ReplyFrame<Reply<'static>>>> {
         // Home now handles the next `restart_syscall()`, and any wait that the migration
         // interrupted.
         signal::end_restart();
         let _ = self.thread.end_unfinished();
         self.sync_stacks()?;
         let mut preamble = self.local.before_send(call)?;
-        let flag = |is_set, flag| if is_set { flag } else { 0 };
         let message = Call {
             nr: call.nr,
-            flags: flag(call.data().is_some(), Call::CARRIED)
-                | flag(preamble.wants_view, Call::WANTS_VIEW)
-                | flag(self.has_signals(), Call::HAS_SIGNALS),
+            flags: CallFlag::Carried.only_if(call.data().is_some())
+                | CallFlag::WantsView.only_if(preamble.wants_view)
+                | CallFlag::HasSignals.only_if(self.has_signals()),
             args: call.args,
             blocked: signal::blocked(),
             cpu_ns: sys::task::cpu_time(&self.task),
@@ -142,7 +146,7 @@ impl GuestThread {
         // The reply satisfies earlier pause requests. A request that arrives from now on, while the
         // reply is copied out, remains pending.
         self.rpc.discard_pauses();
-        let reply: Reply<'_> = frame.read()?;
+        let reply = frame.read()?;
         self.local.after_reply(call, &preamble, &reply);
         let overhead_ns = waited_ns.saturating_sub(reply.home_ns);
         self.guest.overhead_ns.add(overhead_ns, Relaxed);
@@ -153,8 +157,8 @@ impl GuestThread {
     /// Handles the signals, restart and recall that accompany a reply.
     fn conclude(&self, reply: &Reply<'_>, regs: &mut Regs<'_>) -> Result {
         regs.set_result(reply.result);
-        self.update(|state| state.quiet = reply.flags & Reply::QUIET != 0);
-        let restarts = reply.flags & Reply::RESTARTS != 0;
+        self.update(|state| state.quiet = reply.flags.contains(ReplyFlag::Quiet));
+        let restarts = reply.flags.contains(ReplyFlag::Restarts);
         if !restarts {
             regs.keep_result();
         }
@@ -162,7 +166,7 @@ impl GuestThread {
         if !self.has_signals() {
             signal::set_blocked(reply.blocked);
         }
-        let recalls = reply.flags & Reply::RECALL != 0;
+        let recalls = reply.flags.contains(ReplyFlag::Recall);
         self.take_step(self.dialogue(|it| it.after_reply(restarts, recalls)), regs)
     }
 }

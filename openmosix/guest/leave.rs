@@ -87,7 +87,7 @@ impl GuestThread {
         stream.send(
             0,
             &life::Quiesced {
-                why: why as u64,
+                why: why.into(),
                 cpu_ns,
             },
         )?;
@@ -169,7 +169,7 @@ fn abort_image(stream: &Stream, error: Error) -> Result {
     stream.send(
         0,
         &Abort {
-            reason: reason as u16,
+            reason: reason.into(),
             text: &[],
         },
     )

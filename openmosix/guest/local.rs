@@ -40,7 +40,7 @@ use crate::{
         self,
         CacheMode, //
     },
-    link::stream::Frame,
+    link::stream::ReplyFrame,
     local::{
         cached::{
             handed_over,
@@ -70,11 +70,14 @@ use crate::{
         Replayed, //
     },
     wire::{
-        call::Reply,
+        call::{
+            Reply,
+            ReplyFlag, //
+        },
         id::NodeId,
         journal::JournalEntries,
         List, //
-    },
+    }, //
 };
 use appends::DeferredAppends;
 use cached::CachedAttempt;
@@ -241,8 +244,8 @@ impl LocalCalls {
         &self,
         call: &OutgoingCall<'_>,
         preamble: &mut CallPreamble,
-        answer: Frame,
-    ) -> Result<Option<Frame>> {
+        answer: ReplyFrame<Reply<'static>>,
+    ) -> Result<Option<ReplyFrame<Reply<'static>>>> {
         self.reuse(take(&mut preamble.entries));
         match &call.purpose {
             CallPurpose::Offer(offer) => self.accept(offer, answer),
@@ -268,12 +271,12 @@ impl LocalCalls {
         let used = DataCall::parse(nr, args).map(|call| call.fd);
         let new = HandedOver {
             free: reply.free_descriptors,
-            cached: handed_over(nr, args, reply.result).zip(reply.file.iter().next()),
-            direct: used.zip(reply.direct.iter().next()),
+            cached: handed_over(nr, args, reply.result).zip(reply.file),
+            direct: used.zip(reply.direct),
             append: used.filter(|_| permit.appends),
         };
         let view = self.view().filter(|_| permit.journal);
-        let is_direct = reply.flags & Reply::IS_DIRECT != 0;
+        let is_direct = reply.flags.contains(ReplyFlag::IsDirect);
         let mut state = self.state.lock();
         state.hints.learn(nr, args, reply.result, is_direct);
         if let Some(journal) = &mut state.journal {

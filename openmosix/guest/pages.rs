@@ -173,7 +173,7 @@ fn serve(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -
         Kind::FetchShared => fetch_shared(guest, memory, stream, frame, deadline, page),
         // The OOM reaper may have emptied the private memory of a guest that has ended.
         Kind::Fetch | Kind::Peek if guest.has_ended() => {
-            no_pages(stream, frame.seq(), 0, 1, pages::NoPage::LOST)
+            no_pages(stream, frame.seq(), 0, 1, pages::NoPageCause::Lost)
         }
         Kind::Fetch => fetch(memory, stream, frame, deadline, page),
         Kind::Poke => poke(memory, stream, frame, deadline, page),
@@ -227,14 +227,14 @@ fn fetch(
             stream.send_parts(Kind::Pages, seq, &[&head, &bytes])
         }
         Ok((count, PageContent::None, _)) => {
-            no_pages(stream, seq, fetch.addr, count, pages::NoPage::EMPTY)
+            no_pages(stream, seq, fetch.addr, count, pages::NoPageCause::Empty)
         }
         Ok((_, PageContent::Unmapped, _)) => {
-            no_pages(stream, seq, fetch.addr, 1, pages::NoPage::FAULT)
+            no_pages(stream, seq, fetch.addr, 1, pages::NoPageCause::Fault)
         }
         Err(error) if error == ENOMEM || !stream.connection().is_open() => Err(error),
         // Only the system call fails; the guest survives.
-        Err(_) => no_pages(stream, seq, fetch.addr, 1, pages::NoPage::LOST),
+        Err(_) => no_pages(stream, seq, fetch.addr, 1, pages::NoPageCause::Lost),
     }
 }
 
@@ -280,7 +280,7 @@ fn fetch_shared(
             let head = pages::Pages::head(addr, count);
             stream.send_parts(Kind::Pages, frame.seq(), &[&head, &bytes])
         }
-        _ => no_pages(stream, frame.seq(), addr, 1, pages::NoPage::LOST),
+        _ => no_pages(stream, frame.seq(), addr, 1, pages::NoPageCause::Lost),
     }
 }
 
@@ -342,10 +342,10 @@ fn peek(memory: &AddressSpace, stream: &Stream, frame: &Frame, page: &mut [u8; P
             let data = page.get(start..end).ok_or(EPROTO)?;
             stream.send(seq, &pages::Bytes { data })
         }
-        Ok(PageContent::None) => no_pages(stream, seq, peek.addr, 1, pages::NoPage::EMPTY),
+        Ok(PageContent::None) => no_pages(stream, seq, peek.addr, 1, pages::NoPageCause::Empty),
         // Only the reader sees the error; the process itself did not access the page.
         Ok(PageContent::Unmapped) | Err(_) => {
-            no_pages(stream, seq, peek.addr, 1, pages::NoPage::FAULT)
+            no_pages(stream, seq, peek.addr, 1, pages::NoPageCause::Fault)
         }
     }
 }
@@ -394,6 +394,7 @@ fn copy(
 }
 
 /// Replies that `count` pages have no content to send.
-fn no_pages(stream: &Stream, seq: u64, addr: u64, count: u32, why: u32) -> Result {
+fn no_pages(stream: &Stream, seq: u64, addr: u64, count: u32, why: pages::NoPageCause) -> Result {
+    let why = why.into();
     stream.send(seq, &pages::NoPage { addr, count, why })
 }

@@ -16,6 +16,7 @@ use crate::{
         pool,
         stream::{
             Frame,
+            ReplyFrame,
             Stream, //
         },
         Deadline,
@@ -32,11 +33,11 @@ use crate::{
             FetchFile,
             FileRef,
             NoPage,
-            Pages, //
+            NoPageCause, //
         },
         Kind,
-        Message, //
-    },
+        RequestMessage, //
+    }, //
 };
 use kernel::{
     alloc::{
@@ -145,11 +146,20 @@ impl HomeRpc {
     /// Sends a request, with `more` appended to its last field, and waits for the reply. There is
     /// no timeout, because a system call may block indefinitely. The caller must hold no locks
     /// other than `Guest::layout`.
-    pub(crate) fn call<'a, M: Message<'a>>(&self, message: &M, more: &[u8]) -> Result<Frame> {
+    pub(crate) fn call<'a, M: RequestMessage<'a>>(
+        &self,
+        message: &M,
+        more: &[u8],
+    ) -> Result<ReplyFrame<M::Reply>> {
         self.call_with(Wait::Freezable, message, more)
     }
 
-    fn call_with<'a, M: Message<'a>>(&self, wait: Wait, message: &M, more: &[u8]) -> Result<Frame> {
+    fn call_with<'a, M: RequestMessage<'a>>(
+        &self,
+        wait: Wait,
+        message: &M,
+        more: &[u8],
+    ) -> Result<ReplyFrame<M::Reply>> {
         if current_address() != self.owner {
             return Err(EPERM);
         }
@@ -158,6 +168,7 @@ impl HomeRpc {
         self.stream.send_with(seq, message, more)?;
         let defer = |event| queue(&mut self.events.lock(), event);
         self.receive(GuestWait::Reply(seq), wait, defer)
+            .map(ReplyFrame::new)
     }
 
     /// The guest's receive loop. Passes events to `handle`, and returns the frame that ends the wait.
@@ -308,14 +319,13 @@ impl HomeRpc {
         // The address space may be locked.
         let frame = self.call_with(Wait::Killable, &request, &[])?;
         local::suspend(self.stream.connection().peer());
-        if frame.kind() == Kind::NoPage {
-            let none: NoPage = frame.read()?;
-            return match none.why {
-                NoPage::CHANGED => Err(ESTALE),
+        if let Some(NoPage { why, .. }) = frame.alternative()? {
+            return match why.variant() {
+                Some(NoPageCause::Changed) => Err(ESTALE),
                 _ => Ok(0),
             };
         }
-        let got: Pages<'_> = frame.read()?;
+        let got = frame.read()?;
         if got.addr() != addr {
             return Err(EPROTO);
         }

@@ -29,9 +29,8 @@ use crate::{
     },
     wire::seccomp::{
         FilterAction,
-        FilterQuery,
-        FilterReply, //
-    },
+        FilterQuery, //
+    }, //
 };
 use kernel::{
     prelude::*,
@@ -73,7 +72,7 @@ impl GuestThread {
         let frame = self.rpc.call(&FilterQuery { nr, args, ip, sp }, &[])?;
         let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
         self.guest.overhead_ns.add(waited_ns, Relaxed);
-        let reply: FilterReply = frame.read()?;
+        let reply = frame.read()?;
         self.allowed_calls.populate(CallSet(reply.allowed));
         if self.rpc.has_event() {
             // The call may complete on this node, without another look at home's messages.

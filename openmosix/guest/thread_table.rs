@@ -128,7 +128,7 @@ impl GuestThreads {
     /// Reports to home that the thread does not exist.
     fn send_refusal(&self, id: u32, stream: &Stream) {
         let _ = self.remove_first(|task| task.id == id);
-        let reason = Reason::Failed as u16;
+        let reason = Reason::Failed.into();
         // If this fails, home sees the end of the stream instead.
         let _ = stream.send(0, &Refused { reason, text: &[] });
         // Closing a socket with unread frames resets it, and home would lose the refusal.

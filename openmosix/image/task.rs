@@ -16,9 +16,13 @@ use crate::{
         self,
         task::Registrations, //
     },
-    wire::image::{
-        Task as Message,
-        TaskRecord, //
+    wire::{
+        image::{
+            Task as Message,
+            TaskFlag,
+            TaskRecord, //
+        },
+        Flags, //
     }, //
 };
 use kernel::prelude::*;
@@ -52,7 +56,7 @@ fn record(thread: &ThreadState) -> TaskRecord {
         personality: sys::task::personality(),
         cpus: sys::task::cpus(),
         waited_ns: thread.waited_ns(),
-        flags: 0,
+        flags: Flags::none(),
     }
 }
 
@@ -64,21 +68,17 @@ impl TaskImage {
 
     /// Records whether a signal is pending at home.
     pub(crate) fn set_signalled(&mut self, is_signalled: bool) {
-        self.set_flag(TaskRecord::SIGNALLED, is_signalled);
+        self.0.flags.set(TaskFlag::Signalled, is_signalled);
     }
 
     /// Returns whether the thread must ask home for signals before it enters user mode.
     pub(crate) fn is_signalled(&self) -> bool {
-        self.0.flags & TaskRecord::SIGNALLED != 0
+        self.0.flags.contains(TaskFlag::Signalled)
     }
 
     /// Returns whether a thread of the process has seccomp filters at home.
     pub(crate) fn has_seccomp(&self) -> bool {
-        self.0.flags & TaskRecord::SECCOMP != 0
-    }
-
-    fn set_flag(&mut self, flag: u32, is_set: bool) {
-        self.0.flags = self.0.flags & !flag | if is_set { flag } else { 0 };
+        self.0.flags.contains(TaskFlag::Seccomp)
     }
 
     /// Decodes the state from a frame.
@@ -98,7 +98,7 @@ impl TaskImage {
         self.0.stack_hard = stack_hard;
         (self.0.space, self.0.space_pages) = (sys::task::space_limit(), sys::task::space_pages());
         self.0.cpus = sys::task::cpus();
-        self.set_flag(TaskRecord::SECCOMP, sys::seccomp::is_used());
+        self.0.flags.set(TaskFlag::Seccomp, sys::seccomp::is_used());
         stream.send(0, &Message { state: self.0 })
     }
 

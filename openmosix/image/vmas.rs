@@ -10,23 +10,26 @@ use crate::{
     },
     process::target::Token,
     sys::{
-        guest, huge,
+        guest,
+        huge,
         mm::{
             AddressSpace,
             Claim,
             Vma, //
         },
-        replay,
+        replay, //
     },
     wire::{
         image::{
             self,
             Mm,
+            VmaFlag,
             Vmas, //
         },
         Fixed,
+        Flags,
         Records, //
-    },
+    }, //
 };
 use kernel::{
     alloc::KVVec,
@@ -38,20 +41,14 @@ use kernel::{
 const BATCH: usize = 512;
 
 fn to_wire(vma: &Vma) -> image::VmaRecord {
-    let stack = if vma.growsdown != 0 {
-        image::VmaRecord::GROWS_DOWN
-    } else {
-        0
-    };
-    let advice = match vma.advice {
-        bindings::MADV_HUGEPAGE => image::VmaRecord::HUGE,
-        bindings::MADV_NOHUGEPAGE => image::VmaRecord::NO_HUGE,
-        _ => 0,
-    };
+    let flags = Flags::from_bits(vma.prot.into())
+        | VmaFlag::GrowsDown.only_if(vma.growsdown != 0)
+        | VmaFlag::Huge.only_if(vma.advice == bindings::MADV_HUGEPAGE)
+        | VmaFlag::NoHuge.only_if(vma.advice == bindings::MADV_NOHUGEPAGE);
     image::VmaRecord {
         start: vma.start as u64,
         end: vma.end as u64,
-        flags: u64::from(vma.prot) | stack | advice,
+        flags,
         kind: u64::from(vma.kind),
         file_ref: vma.file_ref.into(),
         object: vma.object,
@@ -67,11 +64,11 @@ fn from_wire(vma: &image::VmaRecord) -> Result<Vma> {
     }
     out.start = vma.start as usize;
     out.end = vma.end as usize;
-    out.prot = (vma.flags & 7) as u32;
-    out.growsdown = u32::from(vma.flags & image::VmaRecord::GROWS_DOWN != 0);
-    if vma.flags & image::VmaRecord::NO_HUGE != 0 {
+    out.prot = (vma.flags & (VmaFlag::Read | VmaFlag::Write | VmaFlag::Exec)).bits() as u32;
+    out.growsdown = u32::from(vma.flags.contains(VmaFlag::GrowsDown));
+    if vma.flags.contains(VmaFlag::NoHuge) {
         out.advice = bindings::MADV_NOHUGEPAGE;
-    } else if vma.flags & image::VmaRecord::HUGE != 0 {
+    } else if vma.flags.contains(VmaFlag::Huge) {
         out.advice = bindings::MADV_HUGEPAGE;
     }
     out.kind = u32::try_from(vma.kind).map_err(|_| EPROTO)?;

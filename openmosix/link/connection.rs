@@ -47,6 +47,7 @@ use crate::{
     },
     wire::{
         files::ANSWER,
+        hello::LinkFeature,
         id::{
             Ip,
             NodeId, //
@@ -58,7 +59,7 @@ use crate::{
         Purpose,
         PAGE,
         PORT, //
-    },
+    }, //
 };
 
 /// Memory is used again for a frame of which it is no more than so many times the size.
@@ -112,7 +113,7 @@ enum Place<'a> {
 pub(crate) struct Connection {
     carrier: Arc<Carrier>,
     purpose: Purpose,
-    features: u64,
+    features: crate::wire::Flags<LinkFeature>,
     reports_move: bool,
     #[pin]
     receiving: KillableMutex<Incoming>,
@@ -293,8 +294,8 @@ impl Connection {
     }
 
     /// Whether both ends have an ability of [`crate::wire::hello`].
-    pub(crate) fn can(&self, feature: u64) -> bool {
-        self.features & feature != 0
+    pub(crate) fn can(&self, feature: LinkFeature) -> bool {
+        self.features.contains(feature)
     }
 
     /// Sends a frame whose payload is `parts`, one after the other. Only a fatal signal ends it early.

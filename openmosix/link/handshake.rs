@@ -29,7 +29,7 @@ use crate::{
         wait::{
             Deadline,
             Wait, //
-        },
+        }, //
     },
     wire::{
         cipher::{
@@ -39,20 +39,18 @@ use crate::{
         hello::{
             transcript,
             Hello,
+            LinkFeature,
             Purpose,
             Unfit,
             Use,
-            KEY,
-            MOVED,
-            NAMES,
-            PLAIN,
-            RESUMES, //
+            KEY, //
         },
         id::{
             Ip,
             NodeId, //
         },
-    },
+        Flags, //
+    }, //
 };
 
 /// This node trusts its network.
@@ -68,33 +66,36 @@ pub(crate) fn set_plain(on: bool) {
     TRUSTS_NETWORK.store(on, Relaxed);
 }
 
-/// The costs of the ciphers on this node, as bits of the features.
-static CIPHER_COSTS: Atomic<u64> = Atomic::new(0);
+/// The nanoseconds that each cipher takes on this node, or 0 before the measurement.
+static AES_NS: Atomic<u64> = Atomic::new(0);
+static CHACHA_NS: Atomic<u64> = Atomic::new(0);
 
 /// Measures the ciphers once. Their drivers may not be registered yet when openMosix is initialized.
 pub(crate) fn measure_ciphers() {
-    if CIPHER_COSTS.load(Relaxed) != 0 {
+    if AES_NS.load(Relaxed) != 0 || CHACHA_NS.load(Relaxed) != 0 {
         return;
     }
     let [aes_ns, chacha_ns] = [false, true].map(crypto::time_cipher);
     pr_info!("16 KiB take {aes_ns} ns with AES-GCM, {chacha_ns} ns with ChaCha20-Poly1305\n");
-    CIPHER_COSTS.store(CipherCosts::new(aes_ns, chacha_ns).to_features(), Relaxed);
+    AES_NS.store(aes_ns, Relaxed);
+    CHACHA_NS.store(chacha_ns, Relaxed);
 }
 
 /// Returns the abilities of this node beyond the protocol's version.
-fn features() -> u64 {
-    NAMES | RESUMES | CIPHER_COSTS.load(Relaxed) | if is_plain() { PLAIN } else { 0 }
+fn features() -> Flags<LinkFeature> {
+    LinkFeature::Names | LinkFeature::Resumes | LinkFeature::Plain.only_if(is_plain())
 }
 
-/// Returns [`MOVED`] if that applies to `node` at the other end of `socket`, and otherwise 0.
-fn moved_flag(directory: &dyn Directory, socket: &Socket, node: Option<NodeId>) -> u64 {
+/// Returns [`LinkFeature::Moved`] if that applies to `node` at the other end of `socket`.
+fn moved_flag(
+    directory: &dyn Directory,
+    socket: &Socket,
+    node: Option<NodeId>,
+) -> Flags<LinkFeature> {
     let (Some(node), Ok(peer)) = (node, socket.peer()) else {
-        return 0;
+        return Flags::none();
     };
-    match directory.is_mapped_elsewhere(node, Ip::from_bits(peer.ip)) {
-        true => MOVED,
-        false => 0,
-    }
+    LinkFeature::Moved.only_if(directory.is_mapped_elsewhere(node, Ip::from_bits(peer.ip)))
 }
 
 /// The other side of a connection, which has proved that it holds the cluster key.
@@ -105,8 +106,8 @@ pub(super) struct Proved {
     pub(super) purpose: Purpose,
     pub(super) life: u32,
     /// The abilities that both sides have.
-    pub(super) features: u64,
-    /// The other side has set [`MOVED`].
+    pub(super) features: Flags<LinkFeature>,
+    /// The other side has set [`LinkFeature::Moved`].
     pub(super) reports_move: bool,
     /// `None` if both sides trust the network.
     cipher: Option<Cipher>,
@@ -122,12 +123,17 @@ struct Mine {
 }
 
 impl Mine {
-    fn new(directory: &'static dyn Directory, purpose: Purpose, flags: u64) -> Result<Self> {
+    fn new(
+        directory: &'static dyn Directory,
+        purpose: Purpose,
+        flags: Flags<LinkFeature>,
+    ) -> Result<Self> {
         let exchange = KeyExchange::new()?;
         let hello = Hello {
             node: directory.id().ok_or(ESHUTDOWN)?.get(),
             purpose,
             features: features() | flags,
+            costs: CipherCosts::new(AES_NS.load(Relaxed), CHACHA_NS.load(Relaxed)),
             life: directory.life(),
             public: exchange.public(),
         };
@@ -140,19 +146,18 @@ impl Mine {
 
     /// Returns what follows from the hello of the other side.
     fn proved(&self, theirs: &Hello, node: NodeId, shared: &Shared) -> Proved {
-        let features = self.hello.features & theirs.features & u64::from(u32::MAX);
-        let [ours, others] =
-            [self.hello, *theirs].map(|it| CipherCosts::from_features(it.features));
+        let features = self.hello.features & theirs.features;
         let is_of_process = matches!(theirs.purpose, Purpose::Process | Purpose::Pages);
-        let goes_on = is_of_process && features & RESUMES != 0;
+        let goes_on = is_of_process && features.contains(LinkFeature::Resumes);
         Proved {
             directory: self.directory,
             node,
             purpose: theirs.purpose,
             life: theirs.life,
             features,
-            reports_move: theirs.features & MOVED != 0,
-            cipher: (features & PLAIN == 0).then(|| ours.choose(others)),
+            reports_move: theirs.features.contains(LinkFeature::Moved),
+            cipher: (!features.contains(LinkFeature::Plain))
+                .then(|| self.hello.costs.choose(theirs.costs)),
             token: goes_on.then(|| shared.proof(Use::Token)),
         }
     }
@@ -300,7 +305,7 @@ pub(super) fn answer(
                 reject::tell_version(Ip::from_bits(peer.ip), theirs);
             }
             // It should learn why.
-            if let Ok(mine) = Mine::new(directory, Purpose::Control, 0) {
+            if let Ok(mine) = Mine::new(directory, Purpose::Control, Flags::none()) {
                 let _ = send(&mine.hello.encode());
             }
             return Err(Refusal::Version);

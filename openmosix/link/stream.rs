@@ -20,8 +20,10 @@ use crate::wire::{
     pages::Pages,
     Header,
     Kind,
-    Message, //
+    Message,
+    RequestMessage, //
 };
+use core::marker::PhantomData;
 use kernel::{
     alloc::KVVec,
     prelude::*,
@@ -87,6 +89,36 @@ impl Frame {
     /// Returns the encoded message and the image pages that follow it.
     pub(super) fn into_parts(self) -> Result<(KVVec<u8>, Held)> {
         Ok((self.payload, self.pages.into_full()?))
+    }
+}
+
+/// The frame that answers a request whose [reply](RequestMessage::Reply) is `R`.
+pub(crate) struct ReplyFrame<R>(Frame, PhantomData<R>);
+
+impl<R: Message<'static>> ReplyFrame<R> {
+    /// Marks `frame` as the answer to such a request.
+    pub(crate) fn new(frame: Frame) -> Self {
+        Self(frame, PhantomData)
+    }
+
+    /// Returns the kind of the message, which need not be that of `R`.
+    pub(crate) fn kind(&self) -> Kind {
+        self.0.kind()
+    }
+
+    /// Decodes the reply. Fails with `EPROTO` if the peer has sent another message.
+    pub(crate) fn read(&self) -> Result<R::Borrowed<'_>> {
+        self.0.read()
+    }
+
+    /// Decodes the message `M`, if the peer has sent it in place of the reply.
+    pub(crate) fn alternative<'a, M: Message<'a>>(&'a self) -> Result<Option<M>> {
+        (self.kind() == M::KIND).then(|| self.0.read()).transpose()
+    }
+
+    /// Returns the frame, to keep or to forward it.
+    pub(crate) fn into_frame(self) -> Frame {
+        self.0
     }
 }
 
@@ -206,6 +238,18 @@ impl Stream {
                 return Err(ETIMEDOUT);
             }
         }
+    }
+
+    /// Sends a request, and waits at most `timeout_ms` for the next frame, which must answer it.
+    pub(crate) fn request<'a, M: RequestMessage<'a>>(
+        &self,
+        seq: u64,
+        request: &M,
+        timeout_ms: u32,
+    ) -> Result<ReplyFrame<M::Reply>> {
+        self.send(seq, request)?;
+        let frame = self.recv(Wait::Killable, Deadline::ms(timeout_ms))?;
+        Ok(ReplyFrame::new(frame))
     }
 
     /// Waits for one frame, which must carry `M`, and passes the message to `then`.

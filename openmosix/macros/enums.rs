@@ -225,6 +225,13 @@ fn numbered(ident: &Ident, repr: &Ident, variants: &[ParsedVariant]) -> TokenStr
 fn flag(ident: &Ident, repr: &Ident, variants: &[ParsedVariant]) -> TokenStream {
     let numbers = variants.iter().map(|variant| &variant.number);
     quote! {
+        impl #ident {
+            /// Returns the set of this flag if `condition` holds, and otherwise the empty set.
+            pub fn only_if(self, condition: bool) -> crate::wire::Flags<Self> {
+                crate::wire::Flags::from_bits(if condition { self as #repr } else { 0 })
+            }
+        }
+
         #[automatically_derived]
         impl crate::wire::flags::Flag for #ident {
             const ALL: #repr = 0 #(| #numbers)*;

@@ -63,7 +63,8 @@ use syn::{
 /// the decoder rejects any other. The fields of the variant follow.
 ///
 /// * `#[wire(size = N)]` pads each variant with zeros to `N` bytes. An enum with fields needs it.
-/// * `#[wire(flags)]` declares that the variants are the bits of a `Flags` set.
+/// * `#[wire(flags)]` declares that the variants are the bits of a `Flags` set. It defines `|`
+///   and the method `only_if()`.
 /// * `#[wire(text = "…")]` on each variant defines the method `words()`.
 #[proc_macro_derive(Wire, attributes(wire))]
 pub fn derive_wire(input: proc_macro::TokenStream) -> proc_macro::TokenStream {

@@ -139,7 +139,7 @@ fn resume_guest(process: &Process, deputy: &Deputy, stopped: &QuiescedThread) ->
     deputy.stream().send(
         0,
         &Abort {
-            reason: Reason::Failed as u16,
+            reason: Reason::Failed.into(),
             text: &[],
         },
     )

@@ -51,7 +51,7 @@ use crate::{
             inode::{
                 MfsFile,
                 MfsInode, //
-            },
+            }, //
         },
         wait::{
             poll,
@@ -67,12 +67,12 @@ use crate::{
         files::{
             level,
             object_key,
-            option,
             FileDescription,
+            FileOption,
             FileReply,
             HandleRelease, //
-        },
-    },
+        }, //
+    }, //
 };
 use cache::space::RefusedData;
 use doubts::Doubt;
@@ -107,7 +107,7 @@ pub(super) fn call(server: &'static FileServer, call: &mut FileCall<'_>) -> Resu
     match (call.files(), call.inodes()) {
         ([Some(file), _], _) if request.is(OpCode::Lock) => locking::call(file, call)?,
         (_, [Some(inode), ..])
-            if request.is(OpCode::Write) && request.wants(option::UNDER_LEASE) =>
+            if request.is(OpCode::Write) && request.wants(FileOption::UnderLease) =>
         {
             resume::write_back(inode, call)?
         }
@@ -247,7 +247,7 @@ enum Sent {
 fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Sent> {
     let inodes = call.inodes();
     let [target, second, ..] = inodes;
-    let is_writeback = call.request().wants(option::UNDER_LEASE);
+    let is_writeback = call.request().wants(FileOption::UnderLease);
     let is_change = call.request().modifies() && !is_writeback;
     // A recovery may lose the caller's lock, or data of a file that is to get a new name. A change
     // through a descriptor fails in a new session anyway, and is then checked again.
@@ -295,17 +295,17 @@ fn send(server: &'static FileServer, call: &mut FileCall<'_>) -> Result<Sent> {
             .and_then(|inode| inode.state().usable(LeaseMode::Read))
             .unwrap_or(0)
     });
-    if request.wants(option::UNDER_LEASE) {
+    if request.wants(FileOption::UnderLease) {
         request.exempt[0] = request.handle;
     }
-    request.options &= !option::LEASE_TARGET;
+    request.options.set(FileOption::LeaseTarget, false);
     if [OpCode::Lookup, OpCode::Create, OpCode::Mkdir, OpCode::Open]
         .iter()
         .any(|code| request.is(*code))
     {
-        request.options |= option::LEASE_FOUND;
+        request.options |= FileOption::LeaseFound;
         if target.is_some_and(|inode| !inode.state().has_lease()) {
-            request.options |= option::LEASE_TARGET;
+            request.options |= FileOption::LeaseTarget;
         }
     }
 
@@ -384,7 +384,7 @@ pub(super) fn adopt_found(
 /// Has a worker withdraw the request of a killed task, which the server may still execute.
 fn abandon(server: &'static FileServer, call: &FileCall<'_>, mut identity: RequestId) {
     let request = call.request();
-    let under_lease = request.wants(option::UNDER_LEASE);
+    let under_lease = request.wants(FileOption::UnderLease);
     let barrier =
         (request.modifies() || request.is(OpCode::Lock)).then(|| server.unlocks.barrier());
     let changes = call.inodes().map(|inode| {

@@ -20,12 +20,13 @@ use crate::{
     },
     wire::{
         direct::{
+            DirectAccess,
             DirectFile,
             Transferred, //
         },
         id::NodeId,
         journal::DirectProgress, //
-    },
+    }, //
 };
 use kernel::{
     new_mutex,
@@ -95,8 +96,8 @@ impl DirectShares {
             None => {}
         }
         let (file, info) = (descriptor.file(), descriptor.info());
-        let access = (u16::from(info.may_read) * DirectFile::READ)
-            | (u16::from(info.may_write) * DirectFile::WRITE);
+        let access =
+            DirectAccess::Read.only_if(info.may_read) | DirectAccess::Write.only_if(info.may_write);
         let share = FileShare::new(file, self.node, access)?;
         let mut shares = self.shares.lock();
         shares.retain(|share| !share.has_ended());
@@ -133,7 +134,7 @@ impl DirectShares {
             share.set_writing(true);
             descriptor.expect_writes(share.generation);
         } else {
-            file.access &= !DirectFile::WRITE;
+            file.access.set(DirectAccess::Write, false);
         }
         Some((share, file))
     }
@@ -215,9 +216,9 @@ impl DirectShares {
     }
 
     /// Replays the calls that the guest has made on a descriptor that was handed over.
-    pub(crate) fn replay(&self, progress: &DirectProgress) -> Result {
+    pub(crate) fn replay(&self, progress: &DirectProgress, is_in_doubt: bool) -> Result {
         RemoteDescriptor::with(progress.fd, true, |descriptor| {
-            if let Some(share) = self.find(descriptor).filter(|_| progress.is_in_doubt) {
+            if let Some(share) = self.find(descriptor).filter(|_| is_in_doubt) {
                 share.abandon();
             }
             let generation = descriptor.file().state().generation();

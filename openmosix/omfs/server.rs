@@ -62,13 +62,14 @@ use crate::{
         files::{
             FileReply,
             Operation,
+            OperationFlag,
             OperationParts,
             Outcome,
             ANSWER, //
         },
         id::NodeId,
         Message, //
-    },
+    }, //
 };
 use execute::{
     Caller,
@@ -164,7 +165,7 @@ impl ServedLane {
             let operation = Operation::decode(&payload)?;
             let mut response = Response::new(
                 operation.room as usize,
-                operation.flags & Operation::PAGES != 0,
+                operation.flags.contains(OperationFlag::Pages),
             );
             self.serve(header.seq, &operation, &mut response)?;
             if operation.request.modifies() {
@@ -207,7 +208,7 @@ impl ServedLane {
         outage::hear(&session);
         leases::hear(session.holder, request.is(OpCode::Hello));
         // The first request of a hard mount must not wait for a poll. A late one must not undo it.
-        let is_hard = operation.flags & Operation::HARD != 0;
+        let is_hard = operation.flags.contains(OperationFlag::Hard);
         if is_hard && !session.is_hard() || request.is(OpCode::Hello) || request.is(OpCode::Poll) {
             session.set_hard(is_hard);
         }

@@ -81,7 +81,7 @@ fn tell(guest: Arc<Guest>, why: Why) {
     };
     let work = move || {
         // If it cannot be said, the guest will soon be gone anyway.
-        let _ = guest.send_home(&Evict { why: reason as u64 });
+        let _ = guest.send_home(&Evict { why: reason.into() });
     };
     // Without memory for the work it is said the next time.
     let _ = workqueue::spawn(work);

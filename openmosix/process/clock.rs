@@ -9,12 +9,9 @@
 //! period in which the drift stays below that error.
 
 use crate::{
-    link::{
-        stream::{
-            Frame,
-            Stream, //
-        },
-        Deadline, //
+    link::stream::{
+        Frame,
+        Stream, //
     },
     sys,
     wire::{
@@ -22,8 +19,8 @@ use crate::{
         prepare::{
             Clock,
             ClockRequest, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     new_mutex,
@@ -129,9 +126,9 @@ fn measure(stream: &Stream, enough: i64) -> Result<(i64, ClockOffsets)> {
     let mut best = (i64::MAX, ClockOffsets::default());
     for seq in 1..=MAX_SAMPLES {
         let asked = sys::task::clocks();
-        stream.send(seq, &ClockRequest {})?;
-        let clock =
-            stream.recv_message(Deadline::ms(SAMPLE_TIMEOUT_MS), |clock: Clock| Ok(clock))?;
+        let clock = stream
+            .request(seq, &ClockRequest {}, SAMPLE_TIMEOUT_MS)?
+            .read()?;
         let now = sys::task::clocks();
         let round_trip_ns = now.monotonic.wrapping_sub(asked.monotonic);
         let between = |before: i64, after: i64| before.wrapping_add(after.wrapping_sub(before) / 2);

@@ -3,7 +3,10 @@
 //! The reasons for which a migration fails.
 
 use super::stay::StayReason;
-use crate::wire::prepare::Reason;
+use crate::wire::{
+    prepare::Reason,
+    Code, //
+};
 use kernel::{
     alloc::AllocError,
     prelude::*, //
@@ -61,8 +64,8 @@ impl MigrationError {
     pub(crate) const SHARED: Self = Self::Stay(StayReason::SHM);
 
     /// Converts the reason code in a peer's message.
-    pub(crate) fn from_peer(code: u16) -> Self {
-        Reason::from_number(code).map_or(Self::UnknownRefusal, Self::Refused)
+    pub(crate) fn from_peer(code: Code<Reason>) -> Self {
+        code.variant().map_or(Self::UnknownRefusal, Self::Refused)
     }
 
     /// Returns the text for `/proc/PID/migration` and `/proc/PID/why`. These strings are a released

@@ -43,7 +43,10 @@ use crate::{
         Memory,
         Operation, //
     },
-    wire::checkpoint::CallProgress, //
+    wire::checkpoint::{
+        CallProgress,
+        ProgressKind, //
+    }, //
 };
 use kernel::{
     prelude::*,
@@ -164,16 +167,16 @@ impl ThreadState {
         let call = *self.unfinished.lock();
         let waited = |begin| nanoseconds_since(begin) as i64;
         let (kind, value) = match call.map(|call| call.done) {
-            None => (CallProgress::NONE, 0),
-            Some(PartDone::Nothing) => (CallProgress::NOTHING, 0),
-            Some(PartDone::Part(count)) => (CallProgress::PART, count as i64),
-            Some(PartDone::Since(begin)) => (CallProgress::WAITED, waited(begin)),
-            Some(PartDone::Restarts(begin)) => (CallProgress::RESTARTS, waited(begin)),
-            Some(PartDone::Ended(result)) => (CallProgress::ENDED, result),
+            None => (ProgressKind::None, 0),
+            Some(PartDone::Nothing) => (ProgressKind::Nothing, 0),
+            Some(PartDone::Part(count)) => (ProgressKind::Part, count as i64),
+            Some(PartDone::Since(begin)) => (ProgressKind::Waited, waited(begin)),
+            Some(PartDone::Restarts(begin)) => (ProgressKind::Restarts, waited(begin)),
+            Some(PartDone::Ended(result)) => (ProgressKind::Ended, result),
         };
         let (nr, args) = call.map_or((0, [0; 6]), |call| (call.nr, call.args));
         CallProgress {
-            kind,
+            kind: kind.into(),
             nr,
             args,
             value,
@@ -186,14 +189,13 @@ impl ThreadState {
             nr, args, value, ..
         } = *progress;
         let begin = WaitStart::ago(Delta::from_nanos(value.max(0)));
-        let done = match progress.kind {
-            CallProgress::NONE => None,
-            CallProgress::NOTHING => Some(PartDone::Nothing),
-            CallProgress::PART => Some(PartDone::Part(u32::try_from(value)?.into())),
-            CallProgress::WAITED => Some(PartDone::Since(begin)),
-            CallProgress::RESTARTS => Some(PartDone::Restarts(begin)),
-            CallProgress::ENDED => Some(PartDone::Ended(value)),
-            _ => return Err(EINVAL),
+        let done = match progress.kind.variant().ok_or(EINVAL)? {
+            ProgressKind::None => None,
+            ProgressKind::Nothing => Some(PartDone::Nothing),
+            ProgressKind::Part => Some(PartDone::Part(u32::try_from(value)?.into())),
+            ProgressKind::Waited => Some(PartDone::Since(begin)),
+            ProgressKind::Restarts => Some(PartDone::Restarts(begin)),
+            ProgressKind::Ended => Some(PartDone::Ended(value)),
         };
         *self.unfinished.lock() = done.map(|done| Unfinished { nr, args, done });
         Ok(())

@@ -46,7 +46,6 @@ use crate::{
             THREADS, //
         },
         life::Resume,
-        pages::Done,
         prepare,
         Kind, //
     }, //
@@ -165,14 +164,10 @@ impl Target {
     /// Makes `connection` the call stream of thread `id`, or the page stream if `id` is 0.
     fn join(&self, connection: Arc<Connection>, id: u32) -> Result<Stream> {
         let stream = Stream::new(connection, self.stream.epoch());
-        stream.send(
-            1,
-            &prepare::Join {
-                token: self.token,
-                id,
-            },
-        )?;
-        stream.recv_message(Deadline::ms(limits::ANSWER_MS), |_: Done| Ok(()))?;
+        let token = self.token;
+        stream
+            .request(1, &prepare::Join { token, id }, limits::ANSWER_MS)?
+            .read()?;
         Ok(stream)
     }
 
@@ -246,7 +241,7 @@ fn prepare(
         isa: (*cluster::isa::own()).into(),
         required: process.needs().required(cluster::isa::own()).0,
         home: cluster::id_self().ok_or(MigrationError::Disabled)?.get(),
-        flags: offer.map_or(prepare::Prepare::ORDERED, |_| 0),
+        flags: prepare::PrepareFlag::Ordered.only_if(offer.is_none()),
         pid: u32::try_from(leader.tgid()).unwrap_or(0),
         epoch: stream.epoch(),
         resident,

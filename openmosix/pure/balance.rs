@@ -36,8 +36,12 @@ pub mod view;
 use core::ops::DerefMut;
 
 use crate::wire::{
-    gossip::Gossip,
+    gossip::{
+        Gossip,
+        GossipFlag, //
+    },
     id::NodeId,
+    Flags,
     Full,
     Malformed,
     Put, //
@@ -115,7 +119,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     /// Once in each period: who did not answer is judged, and others are chosen to be asked.
     ///
     /// `friends` are the nodes where processes of this node run. To each node of the answer the caller sends what
-    /// [`Self::write`] writes with [`Gossip::ASK`].
+    /// [`Self::write`] writes with [`GossipFlag::Ask`].
     pub fn tick(
         &mut self,
         now_ms: u64,
@@ -140,7 +144,12 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     }
 
     /// Appends the payload of a [`Gossip`] with these flags.
-    pub fn write(&mut self, now_ms: u64, flags: u32, to: &mut dyn Put) -> Result<(), Full> {
+    pub fn write(
+        &mut self,
+        now_ms: u64,
+        flags: Flags<GossipFlag>,
+        to: &mut dyn Put,
+    ) -> Result<(), Full> {
         let mut own = self.own.vector();
         if self.standing == Standing::Left {
             own.status = own.status.with(self.transient, false);
@@ -153,7 +162,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     pub fn write_farewell(&mut self, now_ms: u64, to: &mut dyn Put) -> Result<(), Full> {
         self.own.edition = self.own.edition.next();
         self.standing = Standing::Left;
-        self.write(now_ms, 0, to)
+        self.write(now_ms, Flags::none(), to)
     }
 
     /// Takes in what another node sent; whether it has to be answered by what [`Self::write`] writes without flags.

@@ -19,8 +19,12 @@ pub mod direct;
 pub mod table;
 
 use crate::wire::{
-    call::Reply,
-    journal::Deferred, //
+    call::{
+        Reply,
+        ReplyFlag, //
+    },
+    journal::Deferred,
+    Flags, //
 };
 
 /// The rights of a guest to act on its own, from a reply until its next call or pause.
@@ -37,26 +41,27 @@ pub struct Permit {
 impl Permit {
     /// Returns the permit in a reply.
     pub fn of(reply: &Reply<'_>) -> Self {
-        let has = |flag| reply.flags & Reply::MAY_DEFER != 0 && reply.flags & flag != 0;
+        let has = |flag| reply.flags.contains(ReplyFlag::MayDefer) && reply.flags.contains(flag);
         Self {
-            journal: has(Reply::MAY_DEFER),
-            layout: has(Reply::MAY_DEFER_LAYOUT),
-            appends: has(Reply::MAY_DEFER_WRITES),
+            journal: has(ReplyFlag::MayDefer),
+            layout: has(ReplyFlag::MayDeferLayout),
+            appends: has(ReplyFlag::MayDeferWrites),
         }
     }
 
     /// Returns the flags of a reply that gives this permit.
-    pub fn flags(self) -> u64 {
-        let flag = |is_set, flag| if is_set { flag } else { 0 };
-        flag(self.journal, Reply::MAY_DEFER)
-            | flag(self.layout, Reply::MAY_DEFER_LAYOUT)
-            | flag(self.appends, Reply::MAY_DEFER_WRITES)
+    pub fn flags(self) -> Flags<ReplyFlag> {
+        ReplyFlag::MayDefer.only_if(self.journal)
+            | ReplyFlag::MayDeferLayout.only_if(self.layout)
+            | ReplyFlag::MayDeferWrites.only_if(self.appends)
     }
 
     /// Returns whether a guest with this permit may have made the change `entry`.
     pub fn allows(self, entry: &Deferred) -> bool {
         match entry {
-            Deferred::Open { .. } | Deferred::Direct(_) => self.journal,
+            Deferred::Open { .. } | Deferred::Direct(_) | Deferred::DirectInDoubt(_) => {
+                self.journal
+            }
             _ => self.layout || !entry.changes_layout(),
         }
     }

@@ -28,6 +28,7 @@ pub mod call;
 pub mod changes;
 pub mod checkpoint;
 pub mod cipher;
+mod code;
 pub mod codec;
 pub mod control;
 pub mod direct;
@@ -35,6 +36,7 @@ mod file_codes;
 pub mod file_ops;
 mod file_replies;
 pub mod files;
+mod flags;
 pub mod frame;
 pub mod gossip;
 pub mod hello;
@@ -52,13 +54,16 @@ pub mod resume;
 pub mod schema;
 pub mod seccomp;
 
+pub use code::Code;
 pub use codec::{
     Fixed,
     Full,
     Malformed,
     Message,
-    Put, //
+    Put,
+    RequestMessage, //
 };
+pub use flags::Flags;
 pub use frame::Header;
 pub use hello::Purpose;
 pub use kind::Kind;

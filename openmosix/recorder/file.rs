@@ -26,7 +26,7 @@ use crate::{
             Deadline,
             Wait,
             WaitQueue, //
-        },
+        }, //
     },
     wire::{
         codec::{
@@ -34,12 +34,14 @@ use crate::{
             Reader, //
         },
         recorder::{
+            CommandKind,
             RecorderCommand,
             RecorderEvent,
+            WatchFlag,
             MAX_DATA,
             NO_DESCRIPTOR, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     alloc::KVVec,
@@ -141,7 +143,7 @@ impl RecorderFile {
 
     fn watch(&self, command: &RecorderCommand) -> Result {
         let key = InodeKey::of_descriptor(command.value)?;
-        let may_be_new = command.flags & RecorderCommand::OLD == 0;
+        let may_be_new = !command.flags.contains(WatchFlag::Old);
         let name = may_be_new.then(|| InodeKey::of_name(command.value));
         let node = RBTreeNodeReservation::new(GFP_KERNEL_ACCOUNT)?;
         let index_node = RBTreeNodeReservation::new(GFP_KERNEL_ACCOUNT)?;
@@ -250,23 +252,22 @@ impl RecorderFile {
             !space::fits(command.limit, free)
         };
         match command.kind {
-            RecorderCommand::ENROL => enrol(&self.0, &*raw::traceable(command.value)?),
-            RecorderCommand::START => self.start(),
-            RecorderCommand::WATCH => self.watch(&command),
-            RecorderCommand::REPLY => self.reply(command.limit),
-            RecorderCommand::CHECK_UNMAPPED => check_not(raw::is_mapped, command.value),
-            RecorderCommand::CHECK_UNLEASED => check_not(raw::is_leased, command.value),
-            RecorderCommand::CHECK_CLOSED => check_not(raw::has_writer, command.value),
-            RecorderCommand::CHECK_SPACE => check_not(is_full, command.value),
-            RecorderCommand::CHECK_UNLOCKED => check_not(raw::is_locked, command.value),
-            RecorderCommand::CHECK_IDLE => check_not(raw::is_in_call, command.value),
-            RecorderCommand::CHECK_WRITEBACK => raw::check_writeback(command.value),
-            RecorderCommand::OFFER_SPACE => {
+            CommandKind::Enrol => enrol(&self.0, &*raw::traceable(command.value)?),
+            CommandKind::Start => self.start(),
+            CommandKind::Watch => self.watch(&command),
+            CommandKind::Reply => self.reply(command.limit),
+            CommandKind::CheckUnmapped => check_not(raw::is_mapped, command.value),
+            CommandKind::CheckUnleased => check_not(raw::is_leased, command.value),
+            CommandKind::CheckClosed => check_not(raw::has_writer, command.value),
+            CommandKind::CheckSpace => check_not(is_full, command.value),
+            CommandKind::CheckUnlocked => check_not(raw::is_locked, command.value),
+            CommandKind::CheckIdle => check_not(raw::is_in_call, command.value),
+            CommandKind::CheckWriteback => raw::check_writeback(command.value),
+            CommandKind::OfferSpace => {
                 self.0.state.lock().offers_space = true;
                 Ok(())
             }
-            RecorderCommand::GUARD_COPIES => self.guard_copies(command.value, recall),
-            _ => Err(EINVAL),
+            CommandKind::GuardCopies => self.guard_copies(command.value, recall),
         }
         .map(|()| bytes.len())
     }

@@ -14,8 +14,9 @@ use super::{
 use crate::{
     sys::recorder::InodeKey,
     wire::recorder::{
-        RecorderCommand,
-        RecorderEvent, //
+        RecorderEvent,
+        RecorderEventKind,
+        WatchFlag, //
     }, //
 };
 use kernel::{
@@ -45,13 +46,13 @@ impl ReadFiles {
 impl RecorderState {
     /// Queues a notice if the change of a watch from `old` to `new` makes it a log that is read.
     pub(super) fn announce_read(&mut self, old: Option<WatchedFile>, new: WatchedFile) {
-        let is_due = |it: WatchedFile| it.is_read && it.flags & RecorderCommand::TRACK != 0;
+        let is_due = |it: WatchedFile| it.is_read && it.flags.contains(WatchFlag::Track);
         if is_due(new) && !old.is_some_and(|it| it.object == new.object && is_due(it)) {
-            self.announce(RecorderEvent::READ, new.object);
+            self.announce(RecorderEventKind::Read, new.object);
         }
     }
 
-    fn announce(&mut self, kind: u32, object: u32) {
+    fn announce(&mut self, kind: RecorderEventKind, object: u32) {
         let notice = RecorderEvent::new(kind, object, 0, 0);
         self.is_urgent = true;
         if self.notices.push_within_capacity(notice).is_err() {
@@ -80,13 +81,13 @@ impl Recorder {
     pub(super) fn note_lookup(&self, key: InodeKey) {
         let mut state = self.state.lock();
         let is_due =
-            |it: &&mut WatchedFile| !it.is_looked_up && it.flags & RecorderCommand::REPLAY != 0;
+            |it: &&mut WatchedFile| !it.is_looked_up && it.flags.contains(WatchFlag::Replay);
         let Some(watch) = state.watches.get_mut(&key).filter(is_due) else {
             return;
         };
         watch.is_looked_up = true;
         let object = watch.object;
-        state.announce(RecorderEvent::LOOKUP, object);
+        state.announce(RecorderEventKind::Lookup, object);
         drop(state);
         self.reader.wake_all();
     }

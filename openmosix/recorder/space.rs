@@ -29,6 +29,7 @@ use crate::{
     },
     wire::recorder::{
         RecorderEvent,
+        RecorderEventKind,
         APPEND, //
     }, //
 };
@@ -142,7 +143,7 @@ impl SpaceAccounts {
     /// Accounts for a change. Returns the pending bytes if it needs a measurement.
     fn charge(&mut self, target: SpaceTarget, event: &RecorderEvent) -> Option<u64> {
         let (DiskSpace { bytes, inodes }, account) = (cost(event)?, self.of(target.device));
-        if event.kind == RecorderEvent::WROTE {
+        if event.kind == RecorderEventKind::Wrote {
             account.pending = account.pending.saturating_sub(bytes);
             return None;
         }
@@ -157,12 +158,14 @@ impl SpaceAccounts {
 
 /// Returns the space that a change may take.
 fn cost(event: &RecorderEvent) -> Option<DiskSpace> {
-    let (data, inodes) = match event.kind {
-        RecorderEvent::CREATE | RecorderEvent::REPLACE => (0, 1),
-        RecorderEvent::RENAME | RecorderEvent::ATTRIBUTES => (0, 0),
+    let (data, inodes) = match event.kind.variant() {
+        Some(RecorderEventKind::Create | RecorderEventKind::Replace) => (0, 1),
+        Some(RecorderEventKind::Rename | RecorderEventKind::Attributes) => (0, 0),
         // A write without an end is a clone.
-        RecorderEvent::WRITE if event.length == APPEND => (0, 0),
-        RecorderEvent::WRITE | RecorderEvent::WROTE | RecorderEvent::SPACE => (event.length, 0),
+        Some(RecorderEventKind::Write) if event.length == APPEND => (0, 0),
+        Some(RecorderEventKind::Write | RecorderEventKind::Wrote | RecorderEventKind::Space) => {
+            (event.length, 0)
+        }
         _ => return None,
     };
     let bytes = data.saturating_add(OVERHEAD);
@@ -240,7 +243,7 @@ impl<'a> SpaceDemand<'a> {
             .unwrap_or_default()
     }
 
-    fn ask(&self, recorder: &Recorder, kind: u32) -> Result<u64> {
+    fn ask(&self, recorder: &Recorder, kind: RecorderEventKind) -> Result<u64> {
         let event = RecorderEvent::new(kind, 0, 0, self.bytes);
         let urgency = Urgency::Optional(Deadline::ms(REPLY_MS));
         recorder
@@ -256,7 +259,7 @@ impl<'a> SpaceDemand<'a> {
     fn ask_in_turn<'r>(&self, recorders: impl Iterator<Item = &'r Arc<Recorder>>) -> Result<bool> {
         let mut awaited = None;
         for recorder in recorders.filter(|it| it.offers_space()) {
-            if self.ask(recorder, RecorderEvent::SPACE)? != 0 {
+            if self.ask(recorder, RecorderEventKind::Space)? != 0 {
                 awaited = Some(recorder);
             }
             // Only a recorder that has ended has finished freeing its record.
@@ -289,7 +292,7 @@ impl<'a> SpaceDemand<'a> {
         let (mut others, mut kept) = (other_recorders(self.own)?, 0u64);
         others.retain(|it| is_selected(it));
         for recorder in &others {
-            kept = kept.saturating_add(self.ask(recorder, RecorderEvent::KEPT)?);
+            kept = kept.saturating_add(self.ask(recorder, RecorderEventKind::Kept)?);
         }
         // Other jobs keep their records if the change would fail anyway.
         let may_fit = kept > 0 && self.min_bytes <= self.measure().bytes.saturating_add(kept);

@@ -5,10 +5,14 @@
 //! C header:
 //! [`include/linux/openmosix/checkpoint.h`](srctree/include/linux/openmosix/checkpoint.h)
 
-use crate::wire::checkpoint::{
-    RestartRecord,
-    MAX_QUEUED,
-    QUEUED_INFO, //
+use crate::wire::{
+    checkpoint::{
+        RestartKind,
+        RestartRecord,
+        MAX_QUEUED,
+        QUEUED_INFO, //
+    },
+    Code, //
 };
 use kernel::{
     alloc::KVVec,
@@ -25,16 +29,16 @@ pub(crate) type MappedFileStat = bindings::openmosix_mapped_file;
 
 const _: () = {
     assert!(size_of::<bindings::kernel_siginfo>() == QUEUED_INFO);
-    assert!(RestartRecord::NONE == bindings::openmosix_restart_kind_OPENMOSIX_RESTART_NONE);
-    assert!(RestartRecord::SLEEP == bindings::openmosix_restart_kind_OPENMOSIX_RESTART_SLEEP);
-    assert!(RestartRecord::POLL == bindings::openmosix_restart_kind_OPENMOSIX_RESTART_POLL);
-    assert!(RestartRecord::OTHER == bindings::openmosix_restart_kind_OPENMOSIX_RESTART_OTHER);
+    assert!(RestartKind::None as u32 == bindings::openmosix_restart_kind_OPENMOSIX_RESTART_NONE);
+    assert!(RestartKind::Sleep as u32 == bindings::openmosix_restart_kind_OPENMOSIX_RESTART_SLEEP);
+    assert!(RestartKind::Poll as u32 == bindings::openmosix_restart_kind_OPENMOSIX_RESTART_POLL);
+    assert!(RestartKind::Other as u32 == bindings::openmosix_restart_kind_OPENMOSIX_RESTART_OTHER);
 };
 
 impl From<bindings::openmosix_restart> for RestartRecord {
     fn from(from: bindings::openmosix_restart) -> Self {
         Self {
-            kind: from.kind,
+            kind: Code::from_number(from.kind),
             number: from.number,
             addr: from.addr,
             left_ns: from.left_ns,
@@ -45,7 +49,7 @@ impl From<bindings::openmosix_restart> for RestartRecord {
 impl From<RestartRecord> for bindings::openmosix_restart {
     fn from(from: RestartRecord) -> Self {
         Self {
-            kind: from.kind,
+            kind: from.kind.number(),
             number: from.number,
             addr: from.addr,
             left_ns: from.left_ns,

@@ -18,9 +18,9 @@ use crate::wire::{
         FILE_FLAGS, //
     },
     files::{
-        option,
         FileAttributes,
         FileDescription,
+        FileOption,
         FileReply,
         FileRequest,
         FileSystemStatus,
@@ -79,8 +79,8 @@ mirrors! {
 const _: () = {
     assert!(bindings::MFS_DATA as usize == BULK);
     assert!(size_of::<bindings::mfs_flags>() == FILE_FLAGS);
-    assert!(bindings::MFS_UNDER_LEASE as u64 == option::UNDER_LEASE);
-    assert!(bindings::MFS_RETAIN as u64 == option::RETAIN);
+    assert!(bindings::MFS_UNDER_LEASE as u64 == FileOption::UnderLease as u64);
+    assert!(bindings::MFS_RETAIN as u64 == FileOption::Retain as u64);
     assert!(bindings::MFS_LOCK_TEST == flag::LOCK_TEST);
     assert!(bindings::MFS_LOCK_WAIT == flag::LOCK_WAIT);
     assert!(bindings::MFS_LOCK_FLOCK == flag::LOCK_FLOCK);

@@ -5,7 +5,13 @@
 //! C header: [`include/linux/openmosix/recorder.h`](srctree/include/linux/openmosix/recorder.h)
 
 use super::vfs::VfsPath;
-use crate::wire::recorder::RecorderEvent;
+use crate::wire::{
+    recorder::{
+        RecorderEvent,
+        RecorderEventKind, //
+    },
+    Code, //
+};
 use core::ptr::NonNull;
 use kernel::{
     bindings,
@@ -25,19 +31,20 @@ use kernel::{
 
 const _: () = {
     use bindings::*;
-    use RecorderEvent as Event;
-    assert!(Event::CREATE == openmosix_change_kind_OPENMOSIX_CHANGE_CREATE);
-    assert!(Event::REPLACE == openmosix_change_kind_OPENMOSIX_CHANGE_REPLACE);
-    assert!(Event::REMOVE == openmosix_change_kind_OPENMOSIX_CHANGE_REMOVE);
-    assert!(Event::RENAME == openmosix_change_kind_OPENMOSIX_CHANGE_RENAME);
-    assert!(Event::ATTRIBUTES == openmosix_change_kind_OPENMOSIX_CHANGE_ATTRIBUTES);
-    assert!(Event::WRITE == openmosix_change_kind_OPENMOSIX_CHANGE_WRITE);
-    assert!(Event::REWRITE == openmosix_change_kind_OPENMOSIX_CHANGE_REWRITE);
-    assert!(Event::REPEAT == openmosix_change_kind_OPENMOSIX_CHANGE_REPEAT);
-    assert!(Event::WROTE == openmosix_change_kind_OPENMOSIX_CHANGE_WROTE);
-    assert!(Event::READ == openmosix_change_kind_OPENMOSIX_CHANGE_READ);
-    assert!(Event::SPACE == openmosix_change_kind_OPENMOSIX_CHANGE_SPACE);
-    assert!(Event::LOOKUP == openmosix_change_kind_OPENMOSIX_CHANGE_LOOKUP);
+    assert!(RecorderEventKind::Create as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_CREATE);
+    assert!(RecorderEventKind::Replace as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_REPLACE);
+    assert!(RecorderEventKind::Remove as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_REMOVE);
+    assert!(RecorderEventKind::Rename as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_RENAME);
+    assert!(
+        RecorderEventKind::Attributes as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_ATTRIBUTES
+    );
+    assert!(RecorderEventKind::Write as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_WRITE);
+    assert!(RecorderEventKind::Rewrite as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_REWRITE);
+    assert!(RecorderEventKind::Repeat as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_REPEAT);
+    assert!(RecorderEventKind::Wrote as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_WROTE);
+    assert!(RecorderEventKind::Read as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_READ);
+    assert!(RecorderEventKind::Space as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_SPACE);
+    assert!(RecorderEventKind::Lookup as u32 == openmosix_change_kind_OPENMOSIX_CHANGE_LOOKUP);
 };
 
 /// Identifies a file, also while its inode is not in memory.
@@ -157,7 +164,12 @@ pub(crate) struct FileChange(bindings::openmosix_change);
 impl FileChange {
     /// Returns the change as an event without descriptors and names.
     pub(crate) fn event(&self, object: u32) -> RecorderEvent {
-        RecorderEvent::new(self.0.kind, object, self.0.start, self.0.length)
+        RecorderEvent::new(
+            Code::from_number(self.0.kind),
+            object,
+            self.0.start,
+            self.0.length,
+        )
     }
 
     /// Returns the file whose contents change.

@@ -26,8 +26,9 @@ use crate::{
     },
     wire::call::{
         Handover,
+        HandoverFlag,
         STAT_LEN, //
-    },
+    }, //
 };
 
 /// The size of the largest file that is pinned. A deleted file keeps its blocks for a grace period,
@@ -50,9 +51,9 @@ impl HomeSide<'_> {
         };
         let info = descriptors::describe(fd)?;
         let mut file = Handover {
-            flags: (u64::from(is_directory) * Handover::DIRECTORY)
-                | (u64::from(info.may_exec) * Handover::MAY_EXEC)
-                | (u64::from(info.may_share) * Handover::MAY_SHARE),
+            flags: HandoverFlag::Directory.only_if(is_directory)
+                | HandoverFlag::MayExec.only_if(info.may_exec)
+                | HandoverFlag::MayShare.only_if(info.may_share),
             leases: [own, parent],
             file: info.id,
             pin: 0,

@@ -16,12 +16,15 @@ use crate::{
         SyncScope, //
     },
     wire::{
-        call::Call,
+        call::{
+            Call,
+            CallFlag, //
+        },
         direct::{
             DirectFile,
             Transferred, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::prelude::*;
 
@@ -59,7 +62,7 @@ impl LocalPermit {
         }
         let data_call = DataCall::parse(call.nr, &call.args).ok_or(EPROTO)?;
         let may_hand_over = || {
-            call.flags & Call::WANTS_VIEW != 0
+            call.flags.contains(CallFlag::WantsView)
                 && permissible(home.process).journal
                 && self.scope(home.process).view != 0
                 && home.has_quiet_mappings()

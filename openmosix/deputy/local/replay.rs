@@ -62,14 +62,14 @@ impl LocalPermit {
         home: &HomeSide<'_>,
         entries: JournalEntries<'_>,
     ) -> Result {
-        for entry in entries.iter() {
-            let deferred = Deferred::try_from(entry)?;
+        for entry in entries.try_iter() {
+            let deferred = entry?;
             let replayed = retry::during_shortage(|| self.apply(home, deferred));
             if let Err(error) = replayed {
                 let pid = kernel::current!().pid();
                 pr_warn!(
-                    "process {pid}: cannot replay journal entry {}: {error:?}\n",
-                    entry.kind
+                    "process {pid}: cannot replay journal entry {:?}: {error:?}\n",
+                    core::mem::discriminant(&deferred)
                 );
                 return Err(error);
             }
@@ -84,8 +84,8 @@ impl LocalPermit {
         home: &HomeSide<'_>,
         entries: JournalEntries<'_>,
     ) -> Result {
-        let is_growth = |it| matches!(Deferred::try_from(it), Ok(Deferred::Grown { .. }));
-        if !entries.iter().all(is_growth) {
+        let is_growth = |it| matches!(it, Ok(Deferred::Grown { .. }));
+        if !entries.try_iter().all(is_growth) {
             return Err(EPROTO);
         }
         self.replay(home, entries)
@@ -137,7 +137,8 @@ impl LocalPermit {
                 cpu::call(nr!(close), &[fd.into(), 0, 0, 0, 0, 0]);
             }
             Deferred::Reads { calls, bytes } => descriptors::count_reads(calls, bytes),
-            Deferred::Direct(progress) => self.shares.replay(&progress)?,
+            Deferred::Direct(progress) => self.shares.replay(&progress, false)?,
+            Deferred::DirectInDoubt(progress) => self.shares.replay(&progress, true)?,
         }
         Ok(())
     }

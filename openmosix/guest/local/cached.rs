@@ -54,11 +54,12 @@ use crate::{
     wire::{
         call::{
             Handover,
-            Reply, //
+            Reply,
+            ReplyFlag, //
         },
         codec::Reader,
         journal::Deferred, //
-    },
+    }, //
 };
 use core::ops::Range;
 use kernel::{
@@ -74,7 +75,7 @@ const LISTING_HEADER: usize = 2 * size_of::<u64>();
 
 /// Returns the output of a successful call that has one buffer.
 fn output<'a>(reply: &Reply<'a>) -> Option<&'a [u8]> {
-    let is_valid = reply.flags & Reply::ANSWERED != 0 && reply.result >= 0;
+    let is_valid = reply.flags.contains(ReplyFlag::Answered) && reply.result >= 0;
     reply.data.get(COUNT_LEN + LEN_LEN..).filter(|_| is_valid)
 }
 
@@ -217,8 +218,7 @@ impl LocalCalls {
         let is_same_view = self.view().is_some_and(|view| view.continues(&before.view));
         reply
             .file
-            .iter()
-            .find(is_same)
+            .filter(is_same)
             .filter(|_| is_same_view && self.is_leased(before))
     }
 
@@ -448,7 +448,7 @@ impl LocalCalls {
                 .iter()
                 .any(|it| reply.result == it.to_errno().into());
         // A signal may cut a listing short, and home then does not hand the file over.
-        let is_cut = operation == Operation::List && reply.file.is_empty();
+        let is_cut = operation == Operation::List && reply.file.is_none();
         if !is_same_view || !self.is_leased(before) || is_transient || is_cut {
             return;
         }
@@ -459,7 +459,7 @@ impl LocalCalls {
         let native = output(reply).filter(|_| !local.is_empty());
         let is_same = reply.result == result
             && native.is_none_or(|native| kind.is_same_output(native, local))
-            && reply.file.iter().all(|file| file.position == position);
+            && reply.file.is_none_or(|file| file.position == position);
         report_difference(is_same, nr, b"", (result, local), reply);
     }
 }

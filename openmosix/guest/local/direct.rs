@@ -4,19 +4,20 @@
 
 use super::LocalCalls;
 use crate::{
-    link::stream::Frame,
+    link::stream::ReplyFrame,
     local::direct::{
         DataCall,
         MIN_TRANSFER, //
     },
     syscall::Args,
     wire::{
+        call::Reply,
         direct::{
             DirectFile,
             Redirect, //
         },
         Kind, //
-    },
+    }, //
 };
 use kernel::prelude::*;
 
@@ -58,9 +59,12 @@ impl LocalCalls {
 
     /// Acts on home's `answer` to an offer. See [`Self::await_reply`].
     #[inline(never)]
-    pub(super) fn accept(&self, offer: &DirectOffer, mut answer: Frame) -> Result<Option<Frame>> {
-        if answer.kind() == Kind::Redirect {
-            let Redirect { file } = answer.read()?;
+    pub(super) fn accept(
+        &self,
+        offer: &DirectOffer,
+        mut answer: ReplyFrame<Reply<'static>>,
+    ) -> Result<Option<ReplyFrame<Reply<'static>>>> {
+        if let Some(Redirect { file }) = answer.alternative()? {
             let done = (self.direct).transfer(self.home(), &file, &offer.call, offer.len);
             answer = self.rpc.call(&done, &[])?;
         }

@@ -30,13 +30,12 @@ use crate::{
         journal::{
             Deferred,
             Journal,
-            JournalEntry,
             MAX_ENTRIES, //
         },
         Full,
         List,
         Put, //
-    },
+    }, //
 };
 use core::mem::{
     replace,
@@ -48,7 +47,7 @@ use kernel::{
     time::Delta, //
 };
 
-const ENTRY_LEN: usize = <JournalEntry as Field<'_>>::MIN;
+const ENTRY_LEN: usize = <Deferred as Field<'_>>::MIN;
 
 /// The milliseconds for which home may lack an entry. Until then, the entry is missing only in
 /// `/proc/PID`, in fsnotify events and in file locks.
@@ -68,7 +67,7 @@ impl EntryBuffer {
     }
 
     fn push(&mut self, entry: Deferred) -> Result {
-        Ok(JournalEntry::from(entry).put(self)?)
+        Ok(entry.put(self)?)
     }
 
     /// Returns the entries.
@@ -194,7 +193,7 @@ impl LocalCalls {
             Some(true) => self.flush()?,
             None => {
                 let mut bytes = [0; ENTRY_LEN];
-                JournalEntry::from(entry).put(&mut bytes.as_mut_slice())?;
+                entry.put(&mut bytes.as_mut_slice())?;
                 self.send_entries(&bytes)?;
             }
         }

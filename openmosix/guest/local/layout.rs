@@ -8,7 +8,8 @@ use super::LocalCalls;
 use crate::{
     guest::mmap::advice_of,
     sys::{
-        self, cpu,
+        self,
+        cpu,
         mm::{
             AddressSpace,
             Vma,
@@ -17,7 +18,7 @@ use crate::{
         replay::{
             self,
             SPECIAL_KINDS, //
-        },
+        }, //
     },
     syscall::{
         self,
@@ -29,13 +30,13 @@ use crate::{
         Special, //
     },
     wire::{
-        call::Handover,
+        call::HandoverFlag,
         journal::{
             Deferred,
             NewMapping, //
         },
         pages::FileRef, //
-    },
+    }, //
 };
 use kernel::{
     bindings,
@@ -117,9 +118,9 @@ impl LocalCalls {
     /// Returns the kind and the content of a mapping of a local descriptor.
     fn mapped_file(&self, mapping: &NewMapping) -> Option<(u32, FileRef)> {
         let file = self.current_descriptor(mapping.fd)?.file;
-        let is_allowed = !file.has(Handover::DIRECTORY)
-            && (!mapping.is_executable() || file.has(Handover::MAY_EXEC))
-            && (!mapping.is_shared() || file.has(Handover::MAY_SHARE));
+        let is_allowed = !file.has(HandoverFlag::Directory)
+            && (!mapping.is_executable() || file.has(HandoverFlag::MayExec))
+            && (!mapping.is_shared() || file.has(HandoverFlag::MayShare));
         let file_ref = FileRef {
             file: file.file,
             version: file.leases[0],

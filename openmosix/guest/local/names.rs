@@ -30,7 +30,7 @@ use crate::{
         lookup::{
             LookupKind,
             PathLookup, //
-        },
+        }, //
     },
     sys::{
         atomic::fetch_max,
@@ -51,9 +51,12 @@ use crate::{
         Request, //
     },
     wire::{
-        call::Reply,
+        call::{
+            Reply,
+            ReplyFlag, //
+        },
         id::NodeId, //
-    },
+    }, //
 };
 use kernel::{
     new_spinlock,
@@ -204,7 +207,7 @@ impl PendingLookup<'_> {
             .any(|error| reply.result == error.to_errno().into());
         if view != Some(*cached_view)
             || self.verify_at != Some(reply.latest_notice)
-            || reply.flags & Reply::ANSWERED == 0
+            || !reply.flags.contains(ReplyFlag::Answered)
             || is_transient
         {
             return;
@@ -321,13 +324,13 @@ impl LocalCalls {
         reply: &Reply<'_>,
         pending: Option<&PendingLookup<'_>>,
     ) {
-        if !reply.steps.is_empty() || !reply.file.is_empty() {
+        if !reply.steps.is_empty() || reply.file.is_some() {
             allocate_tables();
         }
         let lookup = pending.map(|pending| &pending.lookup);
         // A restarted call must reach the deputy, which defers signals until then.
         let view = with_cache(|cache| cache.update(ticket, reply, lookup))
-            .filter(|_| reply.flags & Reply::RESTARTS == 0);
+            .filter(|_| !reply.flags.contains(ReplyFlag::Restarts));
         // A `vfork()` child has its own working directory, and gets no view.
         if !self.is_vfork_child {
             fetch_max(&self.guest.fs_version.0, reply.scope.fs_version);

@@ -19,7 +19,10 @@ use crate::{
         Request,
         UserMemory, //
     },
-    wire::call::Reply, //
+    wire::call::{
+        Reply,
+        ReplyFlag, //
+    }, //
 };
 use kernel::{
     alloc::KVVec,
@@ -166,7 +169,7 @@ impl<'a> OutgoingCall<'a> {
 
     /// Writes the output in `reply` to the call's buffers, and returns the result of the call.
     pub(in crate::guest) fn copy_out(&self, reply: &Reply<'_>) -> Result<i64> {
-        let is_answered = reply.flags & Reply::ANSWERED != 0;
+        let is_answered = reply.flags.contains(ReplyFlag::Answered);
         match self.request.as_ref().filter(|_| is_answered) {
             Some(it) if self.is_in_program => copy_out(&mut User, it, reply.result, reply.data),
             Some(it) => copy_out(&mut NoMemory, it, reply.result, reply.data),

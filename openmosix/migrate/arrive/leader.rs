@@ -140,7 +140,7 @@ impl ReservedSlot {
             believed: prepare.believed,
             share: prepare.share.min(PROCESS * THREADS as u32),
             resident: prepare.resident,
-            ordered: prepare.flags & prepare::Prepare::ORDERED != 0,
+            ordered: prepare.flags.contains(prepare::PrepareFlag::Ordered),
         };
         let expected =
             table::ExpectedGuest::new(home, token).map_err(|_| prepare::Reason::Memory)?;
@@ -269,13 +269,13 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
                 return stream.send(
                     first.seq(),
                     &prepare::Refused {
-                        reason: reason as u16,
+                        reason: reason.into(),
                         text: &[],
                     },
                 );
             }
         };
-    let why = if prepare.flags & prepare::Prepare::ORDERED != 0 {
+    let why = if prepare.flags.contains(prepare::PrepareFlag::Ordered) {
         "ordered"
     } else {
         "balance"
@@ -304,7 +304,7 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
 
 fn check(prepare: &prepare::Prepare, from: NodeId) -> Result<(), prepare::Reason> {
     fault_inject::hit(Point::ArrivePrepare).map_err(|_| prepare::Reason::Failed)?;
-    if prepare.home != from.get() || prepare.flags & !prepare::Prepare::ORDERED != 0 {
+    if prepare.home != from.get() || !prepare.flags.are_known() {
         return Err(prepare::Reason::Protocol);
     }
     if prepare.kernel != machine::kind() {
@@ -335,7 +335,7 @@ fn become_guest(state: &TaskState, arrival: &Arrival) -> Result {
         let _ = arrival.stream.send(
             0,
             &prepare::Abort {
-                reason: reason as u16,
+                reason: reason.into(),
                 text: &[],
             },
         );

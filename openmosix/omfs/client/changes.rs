@@ -10,20 +10,20 @@ use crate::{
             inode::{
                 FilePlace,
                 MfsInode, //
-            },
+            }, //
         },
         pages::Held, //
     },
     wire::{
         file_ops::OpCode,
         files::{
-            option,
             FileAttributes,
+            FileOption,
             FileRequest,
             FileTimes,
             ObjectName, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     bindings::{
@@ -80,7 +80,7 @@ impl Effect {
     pub(super) fn of(call: &FileCall<'_>) -> Option<Self> {
         let (request, [target, second, ..]) = (call.request(), call.inodes());
         let cache = target?.state();
-        Some(match OpCode::new(request.code)? {
+        Some(match OpCode::from_number(request.code)? {
             OpCode::Create | OpCode::Mkdir | OpCode::Mknod | OpCode::Symlink => Self::Create,
             OpCode::Tmpfile => Self::Create,
             OpCode::Link if second?.names() == 0 => Self::Opaque,
@@ -107,7 +107,7 @@ impl Effect {
         // The server itself restores the time after a failed writeback.
         reply.result < 0
             && request.touches_content()
-            && !request.wants(option::UNDER_LEASE)
+            && !request.wants(FileOption::UnderLease)
             && reply.target.attr.mode & S_IFMT == S_IFREG
             && before != after
     }

@@ -30,11 +30,11 @@ use crate::{
         },
         files::{
             object_key,
-            option,
+            FileOption,
             ObjectKey,
             ObjectName, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     impl_has_delayed_work, new_delayed_work,
@@ -75,7 +75,7 @@ fn changed_files(entry: &LogEntry) -> impl Iterator<Item = ObjectName> {
     let orphan = entry
         .change
         .victim
-        .filter(|_| request.wants(option::ORPHANS));
+        .filter(|_| request.wants(FileOption::Orphans));
     [orphan.map(|it| it.0), target, second, created]
         .into_iter()
         .flatten()

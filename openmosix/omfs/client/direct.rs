@@ -24,10 +24,10 @@ use crate::{
             Transferred, //
         },
         file_ops::OpCode,
-        files::option,
+        files::FileOption,
         id::NodeId,
         BULK, //
-    },
+    }, //
 };
 use kernel::{
     new_mutex,
@@ -176,7 +176,7 @@ impl PendingTransfer<'_> {
             call.set_buffer(chunk);
         }
         let request = call.request_mut();
-        request.options = option::SHARED;
+        request.options = FileOption::Shared.into();
         (request.handle, request.handle2) = (self.file.handle, self.file.share);
         (request.pos, request.pos2) = (*position, self.home.get().into());
         let _change = server.try_begin_change(call.request()).ok()?;

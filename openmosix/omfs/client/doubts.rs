@@ -26,8 +26,9 @@ use crate::{
             FileReply,
             ObjectName, //
         },
+        Flags,
         BULK, //
-    },
+    }, //
 };
 use kernel::{
     bindings::{
@@ -109,7 +110,7 @@ impl Doubt {
                 found.map(|it| object_key(&it)) == file.map(|it| object_key(&it.object())),
             )
         };
-        match OpCode::new(request.code).ok_or(EINVAL)? {
+        match OpCode::from_number(request.code).ok_or(EINVAL)? {
             OpCode::Unlink | OpCode::Rmdir => Ok(!names(&request.at, name, victim)?),
             OpCode::Link => names(&request.at, name, second),
             OpCode::Rename => {
@@ -180,7 +181,7 @@ fn has_appended(
         return Ok(false);
     }
     let handle = requester.open(&object, O_RDONLY, inode.place().as_ref())?;
-    let read = |pos, len| match requester.read(&handle, pos, len, 0) {
+    let read = |pos, len| match requester.read(&handle, pos, len, Flags::none()) {
         Err(error) if error == EBADF => Err(ECONNRESET),
         result => result,
     };

@@ -31,7 +31,7 @@ use crate::{
                 Response, //
             },
             session::FileSession, //
-        },
+        }, //
     },
     sys::{
         mfs::call::FileCall,
@@ -40,16 +40,17 @@ use crate::{
             Held,
             NewPages, //
         },
-        wait::poll,
+        wait::poll, //
     },
     wire::{
         codec::Field,
         file_ops::OpCode,
         files::{
-            option,
+            FileOption,
             FileReply,
             FileRequest,
             Operation,
+            OperationFlag,
             OperationParts,
             Outcome,
             SLOTS, //
@@ -57,7 +58,7 @@ use crate::{
         Message,
         Records,
         PAGE, //
-    },
+    }, //
 };
 use kernel::{
     new_spinlock,
@@ -299,7 +300,7 @@ impl FileServer {
         let limit = exit_deadline();
         let request = call.request();
         // A request under a lease fails in another session, and so has no effect there.
-        let is_repeatable = (!request.modifies() || request.wants(option::UNDER_LEASE))
+        let is_repeatable = (!request.modifies() || request.wants(FileOption::UnderLease))
             && !request.is(OpCode::Withdraw);
         poll(Deadline::NEVER, RETRY_MS, |_| {
             if fatal_signal_pending() || limit.is_over() {
@@ -449,8 +450,8 @@ impl FileServer {
             let to = &mut Growing(&mut head);
             let mut operation = Operation {
                 session: self.session_id(generation),
-                flags: (u16::from(incoming.count() > 0) * Operation::PAGES)
-                    | (u16::from(self.needs_log()) * Operation::HARD),
+                flags: OperationFlag::Pages.only_if(incoming.count() > 0)
+                    | OperationFlag::Hard.only_if(self.needs_log()),
                 slot: identity.slot.unwrap_or(0),
                 room: call.room() as u32,
                 uid: user.uid,

@@ -25,9 +25,9 @@ use crate::{
         monitor::Monitor, //
     },
     wire::files::{
-        option,
+        FileOption,
         ObjectName, //
-    },
+    }, //
 };
 use kernel::{
     new_spinlock,
@@ -264,7 +264,7 @@ impl FileServer {
             return Ok(None);
         };
         if effect.is_versioned() || call.request().touches_content() {
-            call.request_mut().options |= option::LOGGED;
+            call.request_mut().options |= FileOption::Logged;
         }
         Ok(Some(PendingChange {
             server: self,

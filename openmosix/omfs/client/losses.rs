@@ -102,7 +102,7 @@ impl Losses {
     /// Fails if `call` would hide a loss.
     pub(super) fn check(&self, call: &FileCall<'_>) -> Result {
         let request = call.request();
-        match (OpCode::new(request.code), call.inodes()) {
+        match (OpCode::from_number(request.code), call.inodes()) {
             (Some(OpCode::Fsync), [Some(file), ..]) => self.collect(file),
             (Some(OpCode::Link), [_, Some(file), ..]) => self.check_name(file)?,
             (Some(OpCode::Rename), [_, _, Some(file), other]) => {

@@ -41,11 +41,11 @@ use crate::{
             OpCode, //
         },
         files::{
-            option,
+            FileOption,
             FileRequest,
             ObjectName, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     cred::Credential,
@@ -219,7 +219,7 @@ fn open_at_server(inode: &MfsInode, flags: u32, cred: Option<&Credential>) -> Re
     call.set_inode(inode, surrender);
     if let Some(cred) = cred {
         call.set_cred(cred);
-        call.request_mut().options = option::REOPEN;
+        call.request_mut().options = FileOption::Reopen.into();
     }
     execute(cache.server, &mut call)?.ok_or(EIO)
 }

@@ -31,11 +31,11 @@ use crate::wire::{
     file_ops::OpCode,
     files::{
         object_key,
-        option,
+        FileOption,
         FileRequest,
         FileTimes,
         ObjectName, //
-    },
+    }, //
 };
 use kernel::{
     bindings::{
@@ -108,7 +108,7 @@ struct OpenTarget {
 impl OpenTarget {
     /// Returns whether `request` may overwrite or remove data of the file.
     fn is_destroyed_by(&self, request: &FileRequest) -> bool {
-        match OpCode::new(request.code) {
+        match OpCode::from_number(request.code) {
             Some(OpCode::Truncate) => request.len < self.end,
             Some(OpCode::Write) => request.pos < self.end && !request.appends(),
             _ => request.pos < self.end && request.flags & !KEEP_SIZE != 0,
@@ -128,7 +128,7 @@ impl OpenTarget {
         change: &Change,
         outcome: &ChangeOutcome,
     ) -> Result {
-        let options = self.lease.as_ref().map_or(0, |_| option::UNDER_LEASE);
+        let options = FileOption::UnderLease.only_if(self.lease.is_some());
         let via = self.lease.as_ref().unwrap_or(&self.file);
         let found = unless_refused(requester.read(via, outcome.pos, outcome.len, options))?;
         let found = found.unwrap_or_default();
@@ -345,8 +345,8 @@ impl Redo {
             let result = self.resend(change, |request| {
                 (request.handle, request.times) = (handle, times);
                 // Another client's recovery would take a new time for the work of a program.
-                let unleased = u64::from(change.request.appends()) * option::KEEP_TIMES;
-                request.options = lease.map_or(unleased, |_| option::UNDER_LEASE);
+                let unleased = FileOption::KeepTimes.only_if(change.request.appends());
+                request.options = lease.map_or(unleased, |_| FileOption::UnderLease.into());
                 if request.is(OpCode::Write) {
                     (request.pos, request.len, request.flags) = (pos, outcome.len as u64, 0);
                     request.pos2 = 0;

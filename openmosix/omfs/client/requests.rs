@@ -23,7 +23,7 @@ use crate::{
         wait::{
             poll,
             Deadline, //
-        },
+        }, //
     },
     wire::{
         file_ops::{
@@ -31,14 +31,15 @@ use crate::{
             OpCode, //
         },
         files::{
-            option,
             FileAttributes,
+            FileOption,
             FileRequest,
             FileTimes,
             HandleRelease,
             ObjectName, //
         },
-    },
+        Flags, //
+    }, //
 };
 use kernel::{
     cred::Credential,
@@ -96,8 +97,9 @@ impl<'a> Requester<'a> {
         call.set_cred(self.cred);
         let request = call.request_mut();
         request.at = *at;
-        request.options |= option::REOPEN | self.recovery.map_or(0, |_| option::RESTORE);
-        if request.wants(option::UNDER_LEASE) {
+        request.options |=
+            FileOption::Restore.only_if(self.recovery.is_some()) | FileOption::Reopen;
+        if request.wants(FileOption::UnderLease) {
             request.exempt[0] = request.handle;
         }
         let mut identity = match self.recovery {
@@ -126,7 +128,7 @@ impl<'a> Requester<'a> {
         change.with_data(|data| {
             let mut call = FileCall::new(OpCode::Withdraw, 0);
             *call.request_mut() = FileRequest {
-                options: 0,
+                options: Flags::none(),
                 exempt: [0; 4],
                 release: HandleRelease::default(),
                 ..change.request
@@ -238,7 +240,7 @@ impl<'a> Requester<'a> {
         via: &HandleRef,
         pos: u64,
         len: usize,
-        options: u64,
+        options: Flags<FileOption>,
     ) -> Result<KVVec<u8>> {
         let mut data = KVVec::zeroed(len, GFP_KERNEL)?;
         let mut call = FileCall::new(OpCode::Read, 0);

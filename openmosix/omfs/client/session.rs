@@ -52,12 +52,12 @@ use crate::{
     wire::{
         file_ops::OpCode,
         files::{
-            option,
+            FileOption,
             FileReply,
             FileRequest, //
         },
         id::NodeId, //
-    },
+    }, //
 };
 use kernel::{
     new_mutex, new_spinlock,
@@ -370,7 +370,7 @@ impl FileServer {
         request: &FileRequest,
     ) -> Result<Option<ChangeGuard>> {
         // The server waits for the return of a lease in any case.
-        if !request.modifies() || request.wants(option::UNDER_LEASE) {
+        if !request.modifies() || request.wants(FileOption::UnderLease) {
             return Ok(None);
         }
         let mut state = self.state.lock();

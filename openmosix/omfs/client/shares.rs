@@ -33,10 +33,14 @@ use crate::{
         workqueue, //
     },
     wire::{
-        direct::DirectFile,
+        direct::{
+            DirectAccess,
+            DirectFile, //
+        },
         file_ops::OpCode,
-        id::NodeId, //
-    },
+        id::NodeId,
+        Flags, //
+    }, //
 };
 use kernel::{
     cred::Credential,
@@ -83,9 +87,13 @@ pub(crate) struct FileShare {
 }
 
 impl FileShare {
-    /// Lets `node` use `file` with the `access` bits of [`DirectFile`], as the current task.
+    /// Lets `node` use `file` with the given `access`, as the current task.
     #[inline(never)]
-    pub(crate) fn new(file: &MfsFile, node: NodeId, access: u16) -> Result<Arc<Self>> {
+    pub(crate) fn new(
+        file: &MfsFile,
+        node: NodeId,
+        access: Flags<DirectAccess>,
+    ) -> Result<Arc<Self>> {
         let (cache, handle) = (file.inode().state(), file.state().handle(file)?);
         let described = DirectFile {
             server: cache.server.node.get(),
@@ -111,7 +119,7 @@ impl FileShare {
             }),
             GFP_KERNEL,
         )?;
-        let mut call = FileCall::new(OpCode::Share, access.into());
+        let mut call = FileCall::new(OpCode::Share, access.bits().into());
         let surrender = described.permits(true) || cache.usable(LeaseMode::Write).is_some();
         call.set_inode(file.inode(), surrender);
         let request = call.request_mut();

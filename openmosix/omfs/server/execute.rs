@@ -53,7 +53,7 @@ use crate::{
             poll,
             poll_until,
             Deadline, //
-        },
+        }, //
     },
     wire::{
         codec::Field,
@@ -67,14 +67,14 @@ use crate::{
             F_UNLCK, //
         },
         files::{
-            option,
             FileDescription,
+            FileOption,
             FileReply,
             FileRequest,
             ObjectName,
             OperationParts, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     bindings::{
@@ -159,11 +159,11 @@ pub(crate) fn run(
     let [target, found] = [(); 2].map(|()| DescribedFile::new(is_privileged));
     let [a, b, c, d] = request.exempt;
     // A waiting change would hold locks on its node, and block the `rm` that makes room.
-    let may_fail = request.needs_write_access() && !request.wants(option::REOPEN);
+    let may_fail = request.needs_write_access() && !request.wants(FileOption::Reopen);
     let exemption = Exemption {
         all: false,
         is_open: request.is(OpCode::Open) || request.is(OpCode::Create),
-        is_logged: session.is_hard() && !request.wants(option::SHARED),
+        is_logged: session.is_hard() && !request.wants(FileOption::Shared),
         is_append: request.appends(),
         fails_after: may_fail.then(sys::machine::now_ms),
         holder: session.holder,
@@ -185,7 +185,7 @@ pub(crate) fn run(
             result => break execution.describe(result),
         }
     });
-    if request.wants(option::RESTORE) {
+    if request.wants(FileOption::Restore) {
         if let Err(error) = result {
             orphans::keep_refused(session.node, request, error);
         }
@@ -267,7 +267,7 @@ impl Execution<'_> {
             } => self.session.set_users(version, flags, table),
             FileOp::GetUsers => self.session.report_users(self.response),
             // A new policy recalls all leases. Their writeback and unlocking must still succeed.
-            FileOp::Handle(op) if request.wants(option::UNDER_LEASE) => {
+            FileOp::Handle(op) if request.wants(FileOption::UnderLease) => {
                 let mode = LeaseMode::new(request.modifies());
                 leases::under_lease(self.session.holder, request.handle, mode, || {
                     handover::follow(self.session, request, || self.on_handle(op))
@@ -299,7 +299,7 @@ impl Execution<'_> {
             FileOp::Entry(name, op) => {
                 let dir = self.resolve(&request.at)?;
                 // The lease precedes the operation, so that it covers the result.
-                if self.wants(option::LEASE_TARGET) {
+                if self.wants(FileOption::LeaseTarget) {
                     self.target.offer(self.session, &dir);
                 }
                 let is_freed = matches!(op, EntryOp::Remove { .. } | EntryOp::Rename { .. });
@@ -343,7 +343,7 @@ impl Execution<'_> {
     /// Finds the file of an object. After a restart, a hard client waits for its disk to be mounted.
     /// A recovery asks for attributes to learn of that, and gets `ENODEV` from then on.
     fn resolve(&self, object: &ObjectName) -> Result<VfsPath> {
-        let is_probe = self.wants(option::RESTORE)
+        let is_probe = self.wants(FileOption::Restore)
             && (self.request.is(OpCode::Getattr) || missing_disks::contains(object));
         let may_wait = || {
             !is_probe
@@ -357,7 +357,7 @@ impl Execution<'_> {
             }
             match vfs::decode(object) {
                 Err(error) if error == ENODEV && may_wait() => Ok(None),
-                Err(error) if error == ENODEV && self.wants(option::RESTORE) => {
+                Err(error) if error == ENODEV && self.wants(FileOption::Restore) => {
                     missing_disks::add(object).and(Err(error))
                 }
                 result => result.map(Some).map_err(to_stale),
@@ -366,7 +366,7 @@ impl Execution<'_> {
         if !vfs::is_directory(path.inode()) {
             fault_inject::hit(Point::FileVanish).or(Err(ESTALE))?;
         }
-        if self.wants(option::RESTORE) {
+        if self.wants(FileOption::Restore) {
             orphans::adopt(self.session.node, &path);
         }
         self.folders
@@ -378,8 +378,8 @@ impl Execution<'_> {
     /// That recalls a write lease. If an outage has ended it instead, the request starts again.
     pub(super) fn note_mtime(&mut self, path: &VfsPath) -> Result {
         let request = self.request;
-        let is_change = request.modifies() && !request.wants(option::UNDER_LEASE);
-        if request.wants(option::LOGGED) {
+        let is_change = request.modifies() && !request.wants(FileOption::UnderLease);
+        if request.wants(FileOption::Logged) {
             vfs::mtime(path, &mut self.response.reply.before);
         } else if is_change && request.touches_content() && self.session.holder != 0 {
             vfs::mtime(path, &mut Default::default());
@@ -395,7 +395,7 @@ impl Execution<'_> {
     }
 
     /// Returns whether a remote client has asked for a lease or for retention.
-    pub(super) fn wants(&self, option: u64) -> bool {
+    pub(super) fn wants(&self, option: FileOption) -> bool {
         self.session.holder != 0 && self.request.wants(option)
     }
 
@@ -419,7 +419,7 @@ impl Execution<'_> {
         };
         // The client treats missing attributes of the target as unknown.
         let _ = read(&self.target, &mut reply.target);
-        let is_logged = self.request.wants(option::LOGGED);
+        let is_logged = self.request.wants(FileOption::Logged);
         if let Some(path) = self.target.path.as_ref().filter(|_| is_logged) {
             if result.is_err() {
                 let _ = vfs::dirty_times(path);
@@ -437,7 +437,7 @@ impl Execution<'_> {
             let is_late =
                 must_yield || shutdown::has_begun() || vfs::is_frozen(file.path().inode(), true);
             self.rights.is_some_and(is_current)
-                && !(is_late && vfs::permits(file, true) && !self.request.wants(option::REOPEN))
+                && !(is_late && vfs::permits(file, true) && !self.request.wants(FileOption::Reopen))
         };
         self.target
             .publish(self.session, &mut reply.target, may_lease)?;
@@ -498,7 +498,7 @@ impl Execution<'_> {
         if result == 0 && vfs::permits(&file, true) {
             unlogged::sync_unless_appended(self.session, file.path(), &self.response.reply.object);
         }
-        let wanted = self.wants(option::LEASE_FOUND);
+        let wanted = self.wants(FileOption::LeaseFound);
         self.found.open(self.session, file, flags, wanted)?;
         Ok(result)
     }
@@ -511,11 +511,11 @@ impl Execution<'_> {
         name: &CStr,
         remove: &dyn Fn() -> Result<i64>,
     ) -> Result<i64> {
-        let is_kept = self.wants(option::ORPHANS)
+        let is_kept = self.wants(FileOption::Orphans)
             && self.session.is_hard()
             && vfs::access(dir, MAY_WRITE | MAY_EXEC, false).is_ok();
         let is_needed = is_kept
-            || self.wants(option::RESTORE)
+            || self.wants(FileOption::Restore)
             || self.session.is_hard() && self.request.is(OpCode::Rmdir)
             || orphans::has_other_keepers(self.session);
         let Some(Ok(victim)) = is_needed.then(|| self.folders.lookup(dir, name)) else {
@@ -574,10 +574,10 @@ impl Execution<'_> {
             Err(_) if self.request.modifies() => return Ok(0),
             found => found?,
         };
-        if self.wants(option::RETAIN) {
+        if self.wants(FileOption::Retain) {
             self.session.handles.retain(&path);
         }
-        if self.wants(option::LEASE_FOUND) {
+        if self.wants(FileOption::LeaseFound) {
             self.found.offer(self.session, &path);
         }
         self.find_new(&path, self.request.modifies())?;

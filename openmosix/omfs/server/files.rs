@@ -34,7 +34,7 @@ use crate::{
         wait::{
             poll,
             Deadline, //
-        },
+        }, //
     },
     wire::{
         codec::Field,
@@ -42,9 +42,9 @@ use crate::{
             flag,
             HandleOp, //
         },
-        files::option,
+        files::FileOption,
         BULK, //
-    },
+    }, //
 };
 use kernel::{
     bindings::{
@@ -110,10 +110,10 @@ impl Execution<'_> {
                 Ok(len)
             }
             HandleOp::Read { pos } => response.fill(|buffer| vfs::read(&file, pos, buffer)),
-            HandleOp::Write { pos, data, .. } if request.wants(option::UNDER_LEASE) => {
+            HandleOp::Write { pos, data, .. } if request.wants(FileOption::UnderLease) => {
                 self.write_back(&file, pos, data)
             }
-            HandleOp::Write { pos, data, .. } if request.wants(option::KEEP_TIMES) => {
+            HandleOp::Write { pos, data, .. } if request.wants(FileOption::KeepTimes) => {
                 vfs::delegate_times(&file, true);
                 let result = vfs::write_back(&file, pos, data, &request.times);
                 vfs::delegate_times(&file, false);
@@ -154,7 +154,7 @@ impl Execution<'_> {
                 may_shorten,
             } => file.clone_range(pos, &*self.source()?, source_pos, len, may_shorten),
             HandleOp::Lock { mut lock, flags } => {
-                let is_restored = request.wants(option::RESTORE);
+                let is_restored = request.wants(FileOption::Restore);
                 locks::apply(self.session, &file, &mut lock, flags, is_restored)?;
                 if flags & flag::LOCK_TEST != 0 {
                     lock.put(&mut Growing(&mut response.data))?;
@@ -231,7 +231,7 @@ impl Execution<'_> {
             return Err(EAGAIN);
         }
         // A late writeback takes a new lease, and a shutdown or a freeze may be waiting for it.
-        let is_new = write && !self.request.wants(option::REOPEN);
+        let is_new = write && !self.request.wants(FileOption::Reopen);
         if is_new && shutdown::has_begun() {
             return Err(ESHUTDOWN);
         }

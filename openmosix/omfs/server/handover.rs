@@ -25,12 +25,12 @@ use crate::{
         file_ops::OpCode,
         files::{
             object_key,
-            option,
+            FileOption,
             FileRequest,
             ObjectName, //
         },
-        id::NodeId,
-    },
+        id::NodeId, //
+    }, //
 };
 use kernel::{
     new_mutex,
@@ -157,7 +157,7 @@ pub(super) fn claim(
     kind: ChangeKind,
 ) -> Option<ChangeKind> {
     // A recovery commits at its end, and cannot do so before.
-    if !session.is_hard() || !request.modifies() || request.wants(option::RESTORE) {
+    if !session.is_hard() || !request.modifies() || request.wants(FileOption::Restore) {
         return None;
     }
     let (key, node, serial) = (key_of(object, name), session.node, grants::next_id());

@@ -19,8 +19,8 @@ use crate::{
     },
     wire::{
         file_ops::ObjectOp,
-        files::option, //
-    },
+        files::FileOption, //
+    }, //
 };
 use kernel::{
     bindings::MAY_READ,
@@ -35,7 +35,7 @@ use kernel::{
 impl Execution<'_> {
     /// A file may have lost its permissions while it was open. Its owner could restore them anyway.
     fn may_reopen(&self, path: &VfsPath, flags: u32) -> bool {
-        self.request.wants(option::REOPEN) && flags & OPEN_EXEC == 0 && vfs::is_owner(path)
+        self.request.wants(FileOption::Reopen) && flags & OPEN_EXEC == 0 && vfs::is_owner(path)
     }
 
     pub(super) fn on_object(&mut self, path: &VfsPath, op: ObjectOp<'_>) -> Result<i64> {
@@ -48,7 +48,7 @@ impl Execution<'_> {
                 Ok(0)
             }
             ObjectOp::Open { mut flags } => {
-                let wanted = self.wants(option::LEASE_TARGET);
+                let wanted = self.wants(FileOption::LeaseTarget);
                 // Cached writes have to read partial pages.
                 if wanted
                     && flags & O_ACCMODE == O_WRONLY

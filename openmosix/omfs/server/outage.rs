@@ -22,12 +22,12 @@ use crate::{
         wait::{
             poll,
             Deadline, //
-        },
+        }, //
     },
     wire::files::{
-        option,
+        FileOption,
         FileRequest, //
-    },
+    }, //
 };
 use kernel::{
     prelude::*,
@@ -80,7 +80,8 @@ pub(super) fn must_yield(session: &FileSession, request: &FileRequest) -> bool {
         true => (start_of_outage(last), now),
         false => (BEGAN_AT.load(Relaxed), ENDED_AT.load(Relaxed)),
     };
-    let is_writeback = request.wants(option::UNDER_LEASE | option::REOPEN | option::RESTORE);
+    let is_writeback =
+        request.wants(FileOption::UnderLease | FileOption::Reopen | FileOption::Restore);
     // No term is renewed before its holder has released its revoked leases.
     let is_awaited = |other: &FileSession| {
         let renewed = leases::renewed_at(other.holder);

@@ -19,7 +19,7 @@ use crate::{
         wait::{
             poll,
             Deadline, //
-        },
+        }, //
     },
     wire::{
         file_ops::{
@@ -29,11 +29,11 @@ use crate::{
             F_UNLCK, //
         },
         files::{
-            option,
+            FileOption,
             FileRequest,
             OperationParts, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::sync::atomic::{
     Atomic,
@@ -132,11 +132,11 @@ pub(super) fn await_grace(
     cancelled: impl Fn() -> bool,
 ) {
     let is_access = match request.parse(parts) {
-        _ if request.wants(option::RESTORE) => true,
+        _ if request.wants(FileOption::Restore) => true,
         // The return of a lease or of a lock must not wait.
         Ok(FileOp::Handle(HandleOp::Lock { lock, .. })) => lock.kind != F_UNLCK,
         Ok(FileOp::Handle(HandleOp::Revoke { .. })) => false,
-        _ if request.wants(option::UNDER_LEASE) => false,
+        _ if request.wants(FileOption::UnderLease) => false,
         Ok(FileOp::Object(_) | FileOp::Entry(..) | FileOp::Handle(_) | FileOp::Shared(..)) => true,
         _ => false,
     };
@@ -149,14 +149,14 @@ pub(super) fn await_grace(
 #[inline(never)]
 pub(super) fn order_access(request: &FileRequest, cancelled: impl Fn() -> bool) {
     follow_disks();
-    if request.wants(option::RESTORE) {
+    if request.wants(FileOption::Restore) {
         if runs_for(0) && awaits_disks() {
             extend_grace(now_ms() + RESTORING_MS);
         }
         return;
     }
     // The client itself sets `REOPEN`: for late writeback, or to examine a request in doubt.
-    let more_ms = match request.wants(option::REOPEN) {
+    let more_ms = match request.wants(FileOption::Reopen) {
         true if request.needs_write_access() => 0,
         true if !request.is(OpCode::Lock) => return,
         _ => RESTORING_MS,

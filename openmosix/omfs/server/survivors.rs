@@ -22,16 +22,16 @@ use crate::{
         file_ops::OpCode,
         files::{
             object_key,
-            option,
             FileAttributes,
+            FileOption,
             FileReply,
             FileRequest,
             FileTime,
             ObjectKey,
             ObjectName, //
         },
-        id::NodeId,
-    },
+        id::NodeId, //
+    }, //
 };
 use kernel::{
     bindings::{
@@ -122,7 +122,7 @@ pub(super) fn follow<T>(
     work: impl FnOnce() -> T,
 ) -> T {
     let is_followed =
-        request.wants(option::RESTORE) && request.modifies() && vfs::is_directory(path.inode());
+        request.wants(FileOption::Restore) && request.modifies() && vfs::is_directory(path.inode());
     let before = is_followed.then(|| vfs::mtime_ns(path));
     let result = work();
     if let Some(before) = before {
@@ -143,7 +143,7 @@ pub(super) fn follow_removal(
     remove: &dyn Fn() -> Result<i64>,
 ) -> Result<i64> {
     let mut object = ObjectName::default();
-    let is_followed = request.wants(option::RESTORE)
+    let is_followed = request.wants(FileOption::Restore)
         && request.flags & RENAME_EXCHANGE == 0
         && without_recalls(|| vfs::encode(victim, &mut object)).is_ok();
     let inode = victim.inode();

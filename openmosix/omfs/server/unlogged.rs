@@ -26,14 +26,14 @@ use crate::{
             UNLOGGED_ANY,
             UNLOGGED_NAME,
             UNLOGGED_NOT_APPEND, //
-        },
+        }, //
     },
     wire::files::{
         object_key,
-        option,
+        FileOption,
         FileRequest,
         ObjectName, //
-    },
+    }, //
 };
 use kernel::{
     new_mutex,
@@ -137,7 +137,7 @@ pub(super) fn has_intervened(session: &FileSession, request: &FileRequest, file:
         true => UNLOGGED_NOT_APPEND,
         false => UNLOGGED_ANY,
     };
-    !request.wants(option::UNDER_LEASE) && is_changed(session, file, kind)
+    !request.wants(FileOption::UnderLease) && is_changed(session, file, kind)
 }
 
 /// Like [`sync`], before the client opens `file` or appends to it. A recovery can repeat an append

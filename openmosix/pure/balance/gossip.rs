@@ -23,11 +23,14 @@ use crate::wire::{
     codec::Field,
     gossip::{
         Gossip,
+        GossipFlag,
         VECTORS, //
     },
     id::NodeId,
+    Flags,
     Full,
-    Put, //
+    Put,
+    Records, //
 };
 
 /// The most news in one message.
@@ -111,13 +114,14 @@ impl<S: DerefMut<Target = [Member]>> View<S> {
     pub fn write(
         &mut self,
         now_ms: u64,
-        flags: u32,
+        flags: Flags<GossipFlag>,
         own: &super::vector::Vector,
         standing: Standing,
         to: &mut dyn Put,
     ) -> Result<(), Full> {
-        flags.put(to)?;
-        0_u32.put(to)?;
+        // The vectors follow one by one.
+        let vectors = Records::EMPTY;
+        Gossip { flags, vectors }.put(to)?;
         own.tell(standing, 0).put(to)?;
 
         let mut news = Best::<u8, usize, NEWS>::new();
@@ -158,7 +162,6 @@ impl<S: DerefMut<Target = [Member]>> View<S> {
 
 /// Whether a message wants an answer; none if it says what it cannot.
 pub fn asks(message: &Gossip<'_>) -> Option<bool> {
-    let sane =
-        message.zero == 0 && message.flags & !Gossip::ASK == 0 && message.vectors.len() <= VECTORS;
-    sane.then_some(message.flags & Gossip::ASK != 0)
+    let sane = message.flags.are_known() && message.vectors.len() <= VECTORS;
+    sane.then_some(message.flags.contains(GossipFlag::Ask))
 }

@@ -22,6 +22,8 @@ use crate::wire::{
     Malformed, //
 };
 
+pub use crate::wire::gossip::Standing;
+
 /// Bits of a node's status, up to 64 with openMosix's numbers. 64, `nomfs`, is kept for nodes whose files are not for
 /// others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,42 +70,10 @@ impl Status {
     }
 }
 
-/// How it stands with a node. The later ones are worse, and win if all else is the same.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
-    /// It lives.
-    Alive,
-    /// Somebody had no answer from it.
-    Suspect,
-    /// It crashed, or cannot be reached.
-    Gone,
-    /// It left in order.
-    Left,
-}
-
 impl Standing {
     /// Whether it is no longer there.
     pub fn is_down(self) -> bool {
         self >= Self::Gone
-    }
-
-    const fn number(self) -> u16 {
-        match self {
-            Self::Alive => gossip::VectorRecord::ALIVE,
-            Self::Suspect => gossip::VectorRecord::SUSPECT,
-            Self::Gone => gossip::VectorRecord::GONE,
-            Self::Left => gossip::VectorRecord::LEFT,
-        }
-    }
-
-    const fn from_number(number: u16) -> Result<Self, Malformed> {
-        match number {
-            gossip::VectorRecord::ALIVE => Ok(Self::Alive),
-            gossip::VectorRecord::SUSPECT => Ok(Self::Suspect),
-            gossip::VectorRecord::GONE => Ok(Self::Gone),
-            gossip::VectorRecord::LEFT => Ok(Self::Left),
-            _ => Err(Malformed),
-        }
     }
 }
 
@@ -268,7 +238,7 @@ impl Vector {
         gossip::VectorRecord {
             node: self.node.get(),
             status: self.status.bits(),
-            standing: standing.number(),
+            standing: standing.into(),
             cpus: self.processors.count(),
             address: self.address,
             life: self.edition.life,
@@ -296,7 +266,7 @@ impl Told {
     /// Reads a vector that a peer has told, if that makes sense.
     pub fn read(wire: &gossip::VectorRecord) -> Result<Self, Malformed> {
         let node = NodeId::new(wire.node).ok_or(Malformed)?;
-        let standing = Standing::from_number(wire.standing)?;
+        let standing = wire.standing.variant().ok_or(Malformed)?;
         if wire.cpus == 0
             || wire.speed == 0
             || wire.free > wire.total

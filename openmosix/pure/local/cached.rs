@@ -17,10 +17,13 @@ use crate::{
         TransferStart, //
     },
     wire::{
-        call::Handover,
+        call::{
+            Handover,
+            HandoverFlag, //
+        },
         journal::Deferred,
         PAGE, //
-    },
+    }, //
 };
 use core::ops::Range;
 
@@ -188,7 +191,8 @@ impl CachedDescriptor {
     pub fn read_range(&self, count: u64, offset: Option<u64>) -> Option<Range<u64>> {
         let start = offset.unwrap_or(self.position);
         let len = count.min(self.file.size().saturating_sub(start));
-        let is_possible = len <= MAX_READ && start < 1 << 62 && !self.file.has(Handover::DIRECTORY);
+        let is_possible =
+            len <= MAX_READ && start < 1 << 62 && !self.file.has(HandoverFlag::Directory);
         is_possible.then_some(start..start + len)
     }
 
@@ -233,7 +237,7 @@ impl CachedDescriptor {
         let size = self.file.size();
         let base = *[0, self.position, size].get(whence as usize)?;
         let is_possible = |to: &u64| *to <= size.max(MAX_SEEK) && i64::try_from(*to).is_ok();
-        let is_regular = !self.file.has(Handover::DIRECTORY);
+        let is_regular = !self.file.has(HandoverFlag::Directory);
         base.checked_add_signed(offset)
             .filter(|to| is_regular && is_possible(to))
     }

@@ -70,7 +70,7 @@ impl DataCall {
     }
 }
 
-/// Returns the descriptor that the reply to a call describes with `Reply::IS_DIRECT`.
+/// Returns the descriptor that the reply to a call describes with `ReplyFlag::IsDirect`.
 pub fn described(nr: u32, args: &Args, result: i64) -> Option<u32> {
     match syscall::operation(nr) {
         Operation::Lookup(call) if call.query == PathQuery::Open => u32::try_from(result).ok(),
@@ -117,6 +117,8 @@ pub(super) struct DirectDescriptor {
     expires_ms: u64,
     /// The position, and the calls that home does not know of.
     progress: DirectProgress,
+    /// The last of those calls is a write in doubt.
+    is_in_doubt: bool,
 }
 
 impl DirectDescriptor {
@@ -127,6 +129,7 @@ impl DirectDescriptor {
             view,
             expires_ms: sent_ms + TERM_MS,
             progress: DirectProgress::new(fd, file.position),
+            is_in_doubt: false,
         }
     }
 
@@ -148,7 +151,8 @@ impl DirectDescriptor {
     pub(super) fn complete(&mut self, call: &DataCall, done: &Transferred) {
         self.progress
             .add(call.is_write, call.offset.is_none(), done);
-        if self.progress.is_in_doubt {
+        if done.result == Transferred::IN_DOUBT {
+            self.is_in_doubt = true;
             // Home orders the next access after the write.
             self.expires_ms = 0;
         }
@@ -169,6 +173,9 @@ impl DirectDescriptor {
         let known = DirectProgress::new(fd, self.file.position);
         let progress = core::mem::replace(&mut self.progress, DirectProgress::new(fd, position));
         self.file.position = position;
+        if core::mem::take(&mut self.is_in_doubt) {
+            return Some(Deferred::DirectInDoubt(progress));
+        }
         (progress != known).then_some(Deferred::Direct(progress))
     }
 }

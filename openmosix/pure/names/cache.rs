@@ -30,6 +30,7 @@ use crate::wire::{
         Handover,
         LookupScope,
         Reply,
+        ReplyFlag,
         MAX_STEPS, //
     },
     codec::{
@@ -347,7 +348,7 @@ impl<S: SlotStorage> NameCache<S> {
     /// it, or `None` if its notices do not continue those that have been applied.
     fn advance(&mut self, ticket: &CacheTicket, reply: &Reply<'_>) -> Option<bool> {
         let (then, now) = (&ticket.progress, self.progress(ticket.home)?);
-        let is_lost = reply.flags & Reply::NOTICES_LOST != 0;
+        let is_lost = reply.flags.contains(ReplyFlag::NoticesLost);
         if now.generation != then.generation || is_lost && now.notices_seen != then.notices_seen {
             // The call is old. The next one shows whether the cache is really behind.
             now.suspend();
@@ -387,10 +388,10 @@ fn answer_of(
     };
     if lookup.kind.opens() && reply.result >= 0 {
         let is_pinned = |file: &Handover| file.pin != 0 && lookup.kind == LookupKind::OpenRead;
-        let file = reply.file.iter().find(is_pinned)?;
+        let file = reply.file.filter(is_pinned)?;
         file.put(&mut answer).ok()?;
     } else {
         answer.put(reply.data).ok()?;
     }
-    (reply.flags & Reply::ANSWERED != 0).then_some(answer)
+    reply.flags.contains(ReplyFlag::Answered).then_some(answer)
 }

@@ -6,6 +6,7 @@ use super::{
     direct::DirectFile,
     journal::JournalEntries,
     pages::FileRef,
+    Flags,
     List,
     Wire,
     BULK,
@@ -65,8 +66,8 @@ pub struct WalkStep {
 /// guest's node accepts any values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct Handover {
-    /// A set of `Handover::…` bits.
-    pub flags: u64,
+    /// The properties of the file.
+    pub flags: Flags<HandoverFlag>,
     /// The non-blocking lease on the file, and that on the parent of a directory. A regular
     /// file repeats its own.
     pub leases: [u64; 2],
@@ -82,18 +83,9 @@ pub struct Handover {
 }
 
 impl Handover {
-    /// The file is a directory.
-    pub const DIRECTORY: u64 = 1;
-
-    /// The guest may map the file with `PROT_EXEC`.
-    pub const MAY_EXEC: u64 = 2;
-
-    /// The guest may map the file with `MAP_SHARED`.
-    pub const MAY_SHARE: u64 = 4;
-
-    /// Returns whether the file has one of the `Handover::…` bits.
-    pub fn has(&self, flag: u64) -> bool {
-        self.flags & flag != 0
+    /// Returns whether the file has `flag`.
+    pub fn has(&self, flag: HandoverFlag) -> bool {
+        self.flags.contains(flag)
     }
 
     /// Returns `st_size`.
@@ -103,14 +95,27 @@ impl Handover {
     }
 }
 
+/// The properties of a [`Handover`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u64)]
+pub enum HandoverFlag {
+    /// The file is a directory.
+    Directory = 1,
+    /// The guest may map the file with `PROT_EXEC`.
+    MayExec = 2,
+    /// The guest may map the file with `MAP_SHARED`.
+    MayShare = 4,
+}
+
 /// Asks home to execute a system call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x40, sender = guest, max = BULK + MAX_FIELDS, reply = Reply<'_>)]
 pub struct Call<'a> {
     /// The system call number.
     pub nr: u32,
-    /// A set of `Call::…` bits.
-    pub flags: u32,
+    /// The properties of the call.
+    pub flags: Flags<CallFlag>,
     /// The program's original arguments.
     pub args: [u64; 6],
     /// Signals blocked on the guest.
@@ -139,21 +144,24 @@ pub struct Call<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x41, sender = home, max = BULK + MAX_FIELDS)]
 pub struct Reply<'a> {
-    /// The raw result. It is a restart code only if [`Reply::RESTARTS`] is set.
+    /// The raw result. It is a restart code only if [`ReplyFlag::Restarts`] is set.
     pub result: i64,
     /// The signal mask after the call.
     pub blocked: u64,
     /// The total CPU time of the process.
     pub cpu_ns: u64,
-    /// A set of `Reply::…` bits, and the value at [`Reply::MADE_SHIFT`].
-    pub flags: u64,
+    /// The properties of the reply.
+    pub flags: Flags<ReplyFlag>,
+    /// The kind of a new mapping, or the pidfd of a new child.
+    pub created: u32,
     /// The part of a file that a new mapping covers.
+    #[wire(pad = 2)]
     pub file_ref: FileRef,
     /// The time that the call has spent at home, in nanoseconds.
     pub home_ns: u64,
     /// The limits after the call.
     pub limits: ResourceLimits,
-    /// The scope after the call. It has a view only if the call has [`Call::WANTS_VIEW`].
+    /// The scope after the call. It has a view only if the call has [`CallFlag::WantsView`].
     pub scope: LookupScope,
     /// The number of home's latest notice.
     pub latest_notice: u64,
@@ -164,53 +172,48 @@ pub struct Reply<'a> {
     /// The numbers below 64 that a cached open may use, as a mask.
     pub free_descriptors: u64,
     /// The file that the call has opened or used, if it becomes a local descriptor.
-    pub file: List<'a, Handover, 1>,
+    pub file: Option<Handover>,
     /// The file that the call has read or written, if it becomes a direct descriptor.
-    pub direct: List<'a, DirectFile, 1>,
+    pub direct: Option<DirectFile>,
     /// Bytes that the call wrote to user memory, laid out by the system-call table.
     pub data: &'a [u8],
 }
 
-impl Call<'_> {
+/// The properties of a [`Call`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u32)]
+pub enum CallFlag {
     /// `data` holds the memory that the arguments point to.
-    pub const CARRIED: u32 = 1;
-
+    Carried = 1,
     /// The thread answers calls on its own node, and needs its view and the steps of a lookup.
-    pub const WANTS_VIEW: u32 = 2;
-
+    WantsView = 2,
     /// The thread has yet to deliver signals, so home's signal mask is newer than `blocked`.
-    pub const HAS_SIGNALS: u32 = 4;
+    HasSignals = 4,
 }
 
-impl Reply<'_> {
+/// The properties of a [`Reply`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u16)]
+pub enum ReplyFlag {
     /// The guest must leave its node after this call.
-    pub const RECALL: u64 = 1;
-
+    Recall = 1,
     /// `data` holds output for the program.
-    pub const ANSWERED: u64 = 2;
-
+    Answered = 2,
     /// The call was interrupted, and `result` is a restart code.
-    pub const RESTARTS: u64 = 4;
-
+    Restarts = 4,
     /// No blocked signal is pending, and no timer of the process can send one.
-    pub const QUIET: u64 = 8;
-
+    Quiet = 8,
     /// Home no longer has all notices after [`Call::notices_seen`], and `notices` is empty. The
     /// guest's node discards its cached answers.
-    pub const NOTICES_LOST: u64 = 16;
-
+    NoticesLost = 16,
     /// Until its next call or pause, the guest may keep a journal and use local descriptors.
-    pub const MAY_DEFER: u64 = 32;
-
+    MayDefer = 32,
     /// The journal may also change the layout of the address space.
-    pub const MAY_DEFER_LAYOUT: u64 = 64;
-
+    MayDeferLayout = 64,
     /// The descriptor that the call has opened or used is a file for direct access.
-    pub const IS_DIRECT: u64 = 128;
-
+    IsDirect = 128,
     /// The guest may defer further appends to the descriptor that it has written to.
-    pub const MAY_DEFER_WRITES: u64 = 256;
-
-    /// The position in `flags` of the kind of a new mapping, or of the pidfd of a new child.
-    pub const MADE_SHIFT: u32 = 16;
+    MayDeferWrites = 256,
 }

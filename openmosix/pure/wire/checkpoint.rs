@@ -6,6 +6,7 @@
 //! Documentation/openmosix/internals/checkpoints.rst.
 
 use super::{
+    Code,
     List,
     Records,
     Wire,
@@ -28,8 +29,8 @@ pub const MAX_LAYERS: usize = 16;
 /// The progress of a call that the thread restarts: see `process/restart.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct CallProgress {
-    /// One of `CallProgress::…`.
-    pub kind: u32,
+    /// The state of the call.
+    pub kind: Code<ProgressKind>,
     /// The number of the call.
     pub nr: u32,
     /// The program's arguments.
@@ -38,26 +39,29 @@ pub struct CallProgress {
     pub value: i64,
 }
 
-impl CallProgress {
+/// The state of the call in a [`CallProgress`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[repr(u32)]
+pub enum ProgressKind {
     /// There is no such call.
-    pub const NONE: u32 = 0;
+    None = 0,
     /// The call has done nothing.
-    pub const NOTHING: u32 = 1;
+    Nothing = 1,
     /// The call has transferred `value` bytes or messages.
-    pub const PART: u32 = 2;
+    Part = 2,
     /// The call has waited for `value` nanoseconds.
-    pub const WAITED: u32 = 3;
-    /// Like `WAITED`, for a call that starts over after a job control stop.
-    pub const RESTARTS: u32 = 4;
+    Waited = 3,
+    /// Like `Waited`, for a call that starts over after a job control stop.
+    Restarts = 4,
     /// A job control stop has ended the call with the result `value`.
-    pub const ENDED: u32 = 5;
+    Ended = 5,
 }
 
 /// The state with which `restart_syscall()` continues: `struct openmosix_restart` of C.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct RestartRecord {
-    /// One of `RestartRecord::…`.
-    pub kind: u32,
+    /// The call.
+    pub kind: Code<RestartKind>,
     /// The clock of a sleep, or the number of descriptors of a poll.
     pub number: u32,
     /// User address of the remaining time or of the descriptors, or 0.
@@ -66,15 +70,18 @@ pub struct RestartRecord {
     pub left_ns: i64,
 }
 
-impl RestartRecord {
+/// The call in a [`RestartRecord`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[repr(u32)]
+pub enum RestartKind {
     /// No call can be continued.
-    pub const NONE: u32 = 0;
+    None = 0,
     /// A relative sleep.
-    pub const SLEEP: u32 = 1;
+    Sleep = 1,
     /// `poll()`.
-    pub const POLL: u32 = 2;
+    Poll = 2,
     /// A call that cannot be continued in another task.
-    pub const OTHER: u32 = 3;
+    Other = 3,
 }
 
 /// The owner of a sandbox: a thread, or an open file.

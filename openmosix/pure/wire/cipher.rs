@@ -2,9 +2,11 @@
 
 //! The choice of the cipher for a connection.
 //!
-//! Each node measures both ciphers, and announces their costs in the upper half of
-//! [`Hello::features`](super::hello::Hello::features). Both sides derive the same choice from the
+//! Each node measures both ciphers, and announces their costs in
+//! [`Hello::costs`](super::hello::Hello::costs). Both sides derive the same choice from the
 //! two hellos, which the handshake authenticates.
+
+use super::Wire;
 
 /// The unit of a cost, in nanoseconds.
 const UNIT_NS: u64 = 250;
@@ -16,10 +18,12 @@ pub enum Cipher {
     ChaCha20Poly1305,
 }
 
-/// The time that a node needs for a full record, with each cipher. 0 if it is unknown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The time that a node needs to encrypt 16 KiB, in units of 250 ns, or 0 if it is unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct CipherCosts {
+    /// With AES-128-GCM.
     aes: u16,
+    /// With ChaCha20-Poly1305.
     chacha: u16,
 }
 
@@ -31,19 +35,6 @@ impl CipherCosts {
             aes: cost(aes_ns),
             chacha: cost(chacha_ns),
         }
-    }
-
-    /// Extracts the costs from the features of a hello.
-    pub fn from_features(features: u64) -> Self {
-        Self {
-            aes: (features >> 32) as u16,
-            chacha: (features >> 48) as u16,
-        }
-    }
-
-    /// Returns the bits for the features of a hello.
-    pub fn to_features(self) -> u64 {
-        u64::from(self.aes) << 32 | u64::from(self.chacha) << 48
     }
 
     /// Returns the cipher for two nodes. The slower node limits a stream, and ChaCha20 must save it

@@ -129,7 +129,6 @@ pub trait Fixed<'a>: Field<'a> {}
 pub const fn assert_fixed<T: Fixed<'static>>() {}
 
 /// An enum without fields.
-#[cfg_attr(CONFIG_OPENMOSIX, expect(dead_code))]
 pub trait Numbered: Copy {
     /// The integer type on the wire.
     type Number: Copy + for<'a> Fixed<'a>;
@@ -241,6 +240,26 @@ impl<'a> Field<'a> for &'a [u8] {
     }
 }
 
+/// A `u16` that is 0 or 1, and the value if there is one.
+impl<'a, T: Fixed<'a>> Field<'a> for Option<T> {
+    const MIN: usize = size_of::<u16>();
+    #[cfg(not(CONFIG_OPENMOSIX))]
+    const SCHEMA: &'static Schema = &Schema::Optional(T::SCHEMA);
+
+    fn get(from: &mut Reader<'a>) -> Result<Self, Malformed> {
+        match from.get::<u16>()? {
+            0 => Ok(None),
+            1 => from.get().map(Some),
+            _ => Err(Malformed),
+        }
+    }
+
+    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+        u16::from(self.is_some()).put(to)?;
+        self.as_ref().map_or(Ok(()), |value| value.put(to))
+    }
+}
+
 /// The payload of one kind of frame.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is no message",
@@ -272,7 +291,6 @@ pub trait Message<'a>: Field<'a> {
     message = "`{Self}` has no reply",
     note = "add `#[wire(reply = …)]`"
 )]
-#[cfg_attr(CONFIG_OPENMOSIX, expect(dead_code))]
 pub trait RequestMessage<'a>: Message<'a> {
     /// The reply if the request succeeds. A payload decodes to its [`Message::Borrowed`].
     type Reply: Message<'static>;

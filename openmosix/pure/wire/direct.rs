@@ -12,6 +12,7 @@
 //! ```
 
 use super::{
+    Flags,
     Malformed,
     Wire, //
 };
@@ -21,8 +22,8 @@ use super::{
 pub struct DirectFile {
     /// The node that stores the file.
     pub server: u16,
-    /// A set of `DirectFile::…` bits.
-    pub access: u16,
+    /// The permitted access.
+    pub access: Flags<DirectAccess>,
     /// The `RWF_*` flags of each write.
     pub write_flags: u32,
     /// The home node's handle at the server, and the number of the share.
@@ -33,12 +34,6 @@ pub struct DirectFile {
 }
 
 impl DirectFile {
-    /// The file is open for reading.
-    pub const READ: u16 = 1;
-
-    /// The file is open for writing.
-    pub const WRITE: u16 = 2;
-
     /// Returns whether the file is in append mode.
     pub fn appends(&self) -> bool {
         const RWF_APPEND: u32 = 0x10;
@@ -52,7 +47,29 @@ impl DirectFile {
 
     /// Returns whether the file is open for writing, or for reading if `write` is false.
     pub fn permits(&self, write: bool) -> bool {
-        self.access & if write { Self::WRITE } else { Self::READ } != 0
+        self.access.contains(DirectAccess::needed(write))
+    }
+}
+
+/// The access to a [`DirectFile`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u16)]
+pub enum DirectAccess {
+    /// The file is open for reading.
+    Read = 1,
+    /// The file is open for writing.
+    Write = 2,
+}
+
+impl DirectAccess {
+    /// Returns the access that a write needs, or a read if `write` is false.
+    pub fn needed(write: bool) -> Self {
+        if write {
+            Self::Write
+        } else {
+            Self::Read
+        }
     }
 }
 

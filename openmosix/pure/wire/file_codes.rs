@@ -108,11 +108,6 @@ pub enum OpCode {
 }
 
 impl OpCode {
-    /// Decodes an operation code.
-    pub fn new(code: u16) -> Option<Self> {
-        Self::from_number(code)
-    }
-
     /// Returns whether the operation has one of `properties`.
     pub(super) fn has(self, properties: u8) -> bool {
         let own = match self {

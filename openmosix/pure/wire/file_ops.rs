@@ -4,7 +4,7 @@
 
 use super::{
     codec,
-    direct::DirectFile,
+    direct::DirectAccess,
     file_codes::{
         CONTENT,
         MODIFIES,
@@ -12,7 +12,7 @@ use super::{
     },
     files::{
         level,
-        option,
+        FileOption,
         FileRequest,
         FileTime,
         FileTimes,
@@ -21,6 +21,7 @@ use super::{
         RangeLock, //
     },
     id::NodeId,
+    Flags,
     Malformed,
     Records, //
 };
@@ -115,20 +116,13 @@ pub struct ShareTerms {
     /// Chosen by the client.
     pub id: u64,
     pub node: NodeId,
-    /// The bits [`DirectFile::READ`] and [`DirectFile::WRITE`].
-    access: u32,
+    access: Flags<DirectAccess>,
 }
 
 impl ShareTerms {
     /// Returns whether the node may write, or read if `write` is false.
     pub fn permits(&self, write: bool) -> bool {
-        self.access
-            & u32::from(if write {
-                DirectFile::WRITE
-            } else {
-                DirectFile::READ
-            })
-            != 0
+        self.access.contains(DirectAccess::needed(write))
     }
 }
 
@@ -338,7 +332,7 @@ impl FileRequest {
     }
 
     fn has(&self, properties: u8) -> bool {
-        OpCode::new(self.code).is_some_and(|code| code.has(properties))
+        OpCode::from_number(self.code).is_some_and(|code| code.has(properties))
     }
 
     /// Returns whether the operation modifies the file system.
@@ -349,7 +343,9 @@ impl FileRequest {
     /// Returns whether the operation writes at the end of its file, wherever that is.
     pub fn appends(&self) -> bool {
         const RWF_APPEND: u32 = 0x10;
-        self.is(OpCode::Write) && self.flags & RWF_APPEND != 0 && !self.wants(option::UNDER_LEASE)
+        self.is(OpCode::Write)
+            && self.flags & RWF_APPEND != 0
+            && !self.wants(FileOption::UnderLease)
     }
 
     /// Returns whether a read-only export refuses the operation.
@@ -357,7 +353,7 @@ impl FileRequest {
         self.modifies()
             || (self.is(OpCode::Open) && self.flags & O_ACCMODE != 0)
             || (self.is(OpCode::Lease) && self.flags & flag::LEASE_WRITE != 0)
-            || (self.is(OpCode::Share) && self.flags & u32::from(DirectFile::WRITE) != 0)
+            || (self.is(OpCode::Share) && self.flags & DirectAccess::Write as u32 != 0)
     }
 
     /// Returns whether the operation reads or writes file content.
@@ -376,9 +372,9 @@ impl FileRequest {
         self.is(OpCode::Lock) && self.flags & flag::LOCK_WAIT != 0
     }
 
-    /// Returns whether one of the [`option`] bits is set.
-    pub fn wants(&self, option: u64) -> bool {
-        self.options & option != 0
+    /// Returns whether one of `options` is set.
+    pub fn wants(&self, options: impl Into<Flags<FileOption>>) -> bool {
+        self.options.intersects(options.into())
     }
 
     /// Validates the request together with its names and data.
@@ -387,9 +383,9 @@ impl FileRequest {
         parts: &OperationParts<'a>,
     ) -> Result<FileOp<'a>, InvalidFileRequest> {
         match self.parse_operation(parts)? {
-            op if !self.wants(option::SHARED) => Ok(op),
+            op if !self.wants(FileOption::Shared) => Ok(op),
             FileOp::Handle(op @ (HandleOp::Read { .. } | HandleOp::Write { .. }))
-                if self.options == option::SHARED =>
+                if self.options == FileOption::Shared.into() =>
             {
                 Ok(FileOp::Shared(node(self.pos2)?, op))
             }
@@ -413,16 +409,16 @@ impl FileRequest {
         let mode = self.mode & 0o177_777;
         let (pos, source_pos, len) = (offset(self.pos), offset(self.pos2), offset(self.len));
         let entry = |op| Ok::<_, InvalidFileRequest>(FileOp::Entry(entry_name(parts.name)?, op));
-        if self.wants(option::UNDER_LEASE) {
+        if self.wants(FileOption::UnderLease) {
             ensure(self.touches_content() && self.handle != 0 && self.times.are_valid())?;
         }
-        if self.wants(option::KEEP_TIMES) {
+        if self.wants(FileOption::KeepTimes) {
             ensure(
-                self.is(OpCode::Write) && self.wants(option::RESTORE) && self.times.are_valid(),
+                self.is(OpCode::Write) && self.wants(FileOption::Restore) && self.times.are_valid(),
             )?;
         }
         Ok(
-            match OpCode::new(self.code).ok_or(InvalidFileRequest::UnknownCode)? {
+            match OpCode::from_number(self.code).ok_or(InvalidFileRequest::UnknownCode)? {
                 OpCode::Withdraw => FileOp::Nothing,
                 OpCode::Hello => FileOp::Hello {
                     boot: self.pos,
@@ -563,7 +559,8 @@ impl FileRequest {
                 OpCode::Share => Handle(HandleOp::Share(ShareTerms {
                     id: self.pos,
                     node: node(self.len)?,
-                    access: flags,
+                    // The upper half of `flags` is ignored.
+                    access: Flags::from_bits(flags as u16),
                 })),
                 OpCode::Revoke => Handle(HandleOp::Revoke { id: self.pos }),
             },

@@ -54,7 +54,7 @@ impl FileReply {
         self.found.check()?;
         offset(self.pos)?;
         ensure(received <= room && self.time >= 0 && self.before.is_valid())?;
-        let code = OpCode::new(request.code).ok_or(Malformed)?;
+        let code = OpCode::from_number(request.code).ok_or(Malformed)?;
         let Ok(result) = usize::try_from(self.result) else {
             return ensure(match self.result {
                 Self::CANCELLED => request.waits() || code == OpCode::Withdraw,

@@ -18,6 +18,7 @@ use super::{
         Field,
         Reader, //
     },
+    Flags,
     Malformed,
     Records,
     Wire,
@@ -138,8 +139,8 @@ pub struct FileRequest {
     pub uid: u32,
     pub gid: u32,
     pub times: FileTimes,
-    /// A set of [`option`] bits.
-    pub options: u64,
+    /// The options that any operation may have.
+    pub options: Flags<FileOption>,
     /// Leases of the client that the operation does not recall.
     pub exempt: [u64; 4],
     /// Processed before the operation, whatever its result.
@@ -168,7 +169,7 @@ pub struct FileReply {
     pub ticket: u64,
     /// The server's real time, in nanoseconds.
     pub time: i64,
-    /// With [`option::LOGGED`], the modification time of the target before the operation, or
+    /// With [`FileOption::Logged`], the modification time of the target before the operation, or
     /// zero if another program has changed it meanwhile. For a greeting, the earliest time that
     /// this boot can have given a file. For a restoring `Getattr`, the first change time of a
     /// file that another node's recovery has found, or the latest possible time if a program
@@ -200,28 +201,31 @@ pub mod level {
     pub const WRITE: u32 = 2;
 }
 
-/// Bits of [`FileRequest::options`].
-pub mod option {
+/// The bits of [`FileRequest::options`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u64)]
+pub enum FileOption {
     /// The client would like a lease on the target.
-    pub const LEASE_TARGET: u64 = 1;
+    LeaseTarget = 1,
     /// The client would like a lease on the file that is found or created.
-    pub const LEASE_FOUND: u64 = 2;
+    LeaseFound = 2,
     /// The operation fills or writes back the cache, and fails unless `handle` still has its lease.
-    pub const UNDER_LEASE: u64 = 4;
+    UnderLease = 4,
     /// The server keeps the file that is found accessible for some seconds, even without a name.
-    pub const RETAIN: u64 = 8;
+    Retain = 8,
     /// A read or write uses the `handle` of node `pos2`, through its share `handle2`.
-    pub const SHARED: u64 = 16;
+    Shared = 16,
     /// The client regains a file that it had open. The owner may, whatever the file's mode is now.
-    pub const REOPEN: u64 = 32;
+    Reopen = 32,
     /// The client restores a change or a lock that a restart of the server has lost.
-    pub const RESTORE: u64 = 64;
+    Restore = 64,
     /// The client keeps this change of a file's content until it is on the disk.
-    pub const LOGGED: u64 = 128;
+    Logged = 128,
     /// The removal or rename deletes a file that the client has open.
-    pub const ORPHANS: u64 = 256;
+    Orphans = 256,
     /// A restoring write without a lease gives the file the `times` of the request.
-    pub const KEEP_TIMES: u64 = 512;
+    KeepTimes = 512,
 }
 
 /// Ends the wait for a lock. An [`Outcome`] still follows.
@@ -235,8 +239,8 @@ pub struct Cancel {}
 pub struct Operation<'a> {
     /// Chosen by the client. Each new session has the next number.
     pub session: u64,
-    /// A set of `Operation::…` bits.
-    pub flags: u16,
+    /// The properties of the request.
+    pub flags: Flags<OperationFlag>,
     /// The replay slot, if the operation needs one.
     pub slot: u16,
     /// The maximum size of the reply's data; at most [`BULK`].
@@ -283,11 +287,6 @@ pub struct OperationParts<'a> {
 }
 
 impl<'a> Operation<'a> {
-    /// The reply's data consists of whole pages; the last one is padded with zeros.
-    pub const PAGES: u16 = 1;
-    /// The client waits for this server without a limit.
-    pub const HARD: u16 = 2;
-
     /// Takes `rest` apart.
     pub fn parts(&self) -> Result<OperationParts<'a>, Malformed> {
         let groups = self.groups as usize;
@@ -310,4 +309,15 @@ impl<'a> Operation<'a> {
             data: from.rest(),
         })
     }
+}
+
+/// The properties of an [`Operation`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u16)]
+pub enum OperationFlag {
+    /// The reply's data consists of whole pages; the last one is padded with zeros.
+    Pages = 1,
+    /// The client waits for this server without a limit.
+    Hard = 2,
 }

@@ -3,6 +3,8 @@
 //! The knowledge of nodes about nodes.
 
 use super::{
+    Code,
+    Flags,
     Records,
     Wire, //
 };
@@ -23,6 +25,20 @@ pub struct IsaRecord {
     pub pkru_offset: u16,
 }
 
+/// The member state of a node. A later variant is worse, and wins if all else is the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Wire)]
+#[repr(u16)]
+pub enum Standing {
+    /// The node is running.
+    Alive = 0,
+    /// The node has failed to answer another node.
+    Suspect = 1,
+    /// The node has crashed, or cannot be reached.
+    Gone = 2,
+    /// The node has left the cluster in an orderly way.
+    Left = 3,
+}
+
 /// The sender's information about one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct VectorRecord {
@@ -30,8 +46,8 @@ pub struct VectorRecord {
     pub node: u16,
     /// Bits of its `status`, as in `/proc/hpc/nodes/N/status`.
     pub status: u16,
-    /// The member state: 0 alive, 1 suspect, 2 gone, 3 left.
-    pub standing: u16,
+    /// The member state.
+    pub standing: Code<Standing>,
     /// The number of CPUs; not 0.
     pub cpus: u16,
     /// Its address: IPv6, or IPv4 mapped into IPv6.
@@ -76,32 +92,26 @@ pub struct VectorRecord {
 impl VectorRecord {
     /// Its bytes.
     pub const SIZE: usize = 112;
-
-    /// It lives.
-    pub const ALIVE: u16 = 0;
-    /// It did not answer somebody.
-    pub const SUSPECT: u16 = 1;
-    /// It crashed, or cannot be reached.
-    pub const GONE: u16 = 2;
-    /// It left in order.
-    pub const LEFT: u16 = 3;
 }
 
 /// Vectors of nodes: first the sender's own, then news, then the freshest ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x03, sender = any, max = 8 + VECTORS * VectorRecord::SIZE)]
 pub struct Gossip<'a> {
-    /// A set of `Gossip::…` bits.
-    pub flags: u32,
-    /// Zero.
-    pub zero: u32,
+    /// The properties of the message.
+    pub flags: Flags<GossipFlag>,
     /// At most 16 vectors ([`VECTORS`]).
+    #[wire(pad = 4)]
     pub vectors: Records<'a, VectorRecord>,
 }
 
-impl Gossip<'_> {
+/// The properties of a [`Gossip`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u32)]
+pub enum GossipFlag {
     /// The receiver must reply.
-    pub const ASK: u32 = 1;
+    Ask = 1,
 }
 
 const _: () = assert!(<VectorRecord as super::codec::Field<'static>>::MIN == VectorRecord::SIZE);

@@ -17,14 +17,16 @@
 //! that is ever parsed from a stranger.
 //!
 //! Both public keys are made for the connection. A relay knows none of their secrets, and so neither do those who get to know
-//! the cluster key later. Unless both sides want it [`PLAIN`], records of TLS 1.3 follow, with a key for each direction that is
+//! the cluster key later. Unless both sides want it [plain](LinkFeature::Plain), records of TLS 1.3 follow, with a key for each direction that is
 //! one more use of the shared secret.
 
 use super::{
+    cipher::CipherCosts,
     codec::{
         self,
         Reader, //
     },
+    Flags,
     Malformed,
     Wire,
     VERSION, //
@@ -33,18 +35,21 @@ use super::{
 /// First bytes of every connection.
 const MAGIC: [u8; 8] = *b"openMosi";
 
-/// An ability of the sender: it takes [`HostName`](super::control::HostName).
-pub const NAMES: u64 = 1;
-
-/// The sender trusts the network, and does without encryption if the other side does, too.
-pub const PLAIN: u64 = 2;
-
-/// An ability of the sender: its connections of processes [go on](super::resume) after they broke.
-pub const RESUMES: u64 = 4;
-
-/// The sender's map has the receiver, but not at the address that the sender sees on this connection.
-/// This is no ability: it applies even if only one side sets it.
-pub const MOVED: u64 = 8;
+/// An ability beyond the protocol's version. A connection uses those that both sides have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u32)]
+pub enum LinkFeature {
+    /// The sender accepts [`HostName`](super::control::HostName).
+    Names = 1,
+    /// The sender trusts the network, and waives encryption.
+    Plain = 2,
+    /// The sender [resumes](super::resume) broken connections of processes.
+    Resumes = 4,
+    /// The sender's map has the receiver, but not at the address that the sender sees on this
+    /// connection. This is no ability: it applies even if only one side sets it.
+    Moved = 8,
+}
 
 /// Bytes of a key, and of a proof.
 pub const KEY: usize = 32;
@@ -99,10 +104,10 @@ pub struct Hello {
     pub node: u16,
     /// The purpose of the connection; the server repeats the client's.
     pub purpose: Purpose,
-    /// Abilities of the sender beyond the protocol's version; both sides use those that both have.
-    /// 1 accepts `HostName`, 2 waives encryption, 4 resumes connections, and 8 is [`MOVED`]. The upper
-    /// half has its [costs of the ciphers](super::cipher).
-    pub features: u64,
+    /// The abilities of the sender.
+    pub features: Flags<LinkFeature>,
+    /// The sender's measurement of the ciphers.
+    pub costs: CipherCosts,
     /// The sender's X25519 public key, made for this connection.
     pub public: [u8; KEY],
     /// The sender's incarnation, or 0 if it is not given. It is drawn at random when openMosix is

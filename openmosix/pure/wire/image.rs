@@ -6,6 +6,7 @@
 
 use super::{
     pages::FileRef,
+    Flags,
     Records,
     Table,
     Wire,
@@ -68,16 +69,19 @@ pub struct TaskRecord {
     pub cpus: u32,
     /// The nanoseconds already spent in a timed futex wait that will be restarted, or 0.
     pub waited_ns: u64,
-    /// A set of `TaskRecord::…` bits.
-    pub flags: u32,
+    /// Further properties of the task.
+    pub flags: Flags<TaskFlag>,
 }
 
-impl TaskRecord {
+/// The properties of a [`TaskRecord`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u32)]
+pub enum TaskFlag {
     /// A signal is pending at home, which the guest must ask for before user mode.
-    pub const SIGNALLED: u32 = 1;
-
+    Signalled = 1,
     /// A thread of the process has seccomp filters at home.
-    pub const SECCOMP: u32 = 2;
+    Seccomp = 2,
 }
 
 /// A mapping of the address space.
@@ -87,8 +91,8 @@ pub struct VmaRecord {
     pub start: u64,
     /// The end address, exclusive.
     pub end: u64,
-    /// `PROT_…`, and a set of `VmaRecord::…` bits.
-    pub flags: u64,
+    /// The protection and the other properties of the mapping.
+    pub flags: Flags<VmaFlag>,
     /// The content of a mapping: `enum openmosix_vma_kind` of C.
     pub kind: u64,
     /// The part of a file that is mapped.
@@ -101,13 +105,23 @@ pub struct VmaRecord {
     pub size: u64,
 }
 
-impl VmaRecord {
+/// The properties of a [`VmaRecord`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u64)]
+pub enum VmaFlag {
+    /// `PROT_READ`.
+    Read = 1,
+    /// `PROT_WRITE`.
+    Write = 2,
+    /// `PROT_EXEC`.
+    Exec = 4,
     /// A stack that grows down.
-    pub const GROWS_DOWN: u64 = 1 << 8;
-
-    /// The effects of `MADV_HUGEPAGE` and `MADV_NOHUGEPAGE`.
-    pub const HUGE: u64 = 1 << 9;
-    pub const NO_HUGE: u64 = 1 << 10;
+    GrowsDown = 256,
+    /// The mapping has `MADV_HUGEPAGE`.
+    Huge = 512,
+    /// The mapping has `MADV_NOHUGEPAGE`.
+    NoHuge = 1024,
 }
 
 /// The maximum number of guard regions in a frame.

@@ -6,7 +6,6 @@ use super::{
     direct::Transferred,
     image::ActionRecord,
     List,
-    Malformed,
     Wire,
     MAX_FIELDS, //
 };
@@ -17,19 +16,8 @@ pub const MAX_ENTRIES: usize = 256;
 /// The most bytes that a guest appends to a file between two round trips.
 pub const MAX_DEFERRED_BYTES: usize = 256 << 10;
 
-/// An encoded [`Deferred`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
-pub struct JournalEntry {
-    /// The number of the variant.
-    pub kind: u32,
-    /// A descriptor or a signal.
-    pub number: u32,
-    /// The other fields.
-    pub args: [u64; 5],
-}
-
 /// Entries in the order of the calls.
-pub type JournalEntries<'a> = List<'a, JournalEntry, MAX_ENTRIES>;
+pub type JournalEntries<'a> = List<'a, Deferred, MAX_ENTRIES>;
 
 /// Entries that cannot wait for the next [`Call`](super::call::Call). There is no reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
@@ -52,33 +40,33 @@ pub struct Writes<'a> {
 }
 
 /// The arguments of a successful `mmap()`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct NewMapping {
+    /// The descriptor of a file mapping.
+    pub fd: u32,
     /// The address that the guest has chosen.
     pub addr: u64,
     pub len: u64,
     pub prot: u32,
     pub flags: u32,
-    /// The descriptor and the offset of a file mapping.
-    pub fd: u32,
+    /// The offset of a file mapping.
     pub offset: u64,
     /// The lease under which the guest's node has cached the file.
     pub lease: u64,
 }
 
 /// The calls that a guest has made on a direct descriptor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct DirectProgress {
     pub fd: u32,
-    /// The file position after them.
+    /// The file position after the calls.
     pub position: u64,
-    /// The reads and the writes, and their bytes.
+    /// The number of reads, and that of writes.
     pub calls: [u32; 2],
+    /// The bytes of the reads, and those of the writes.
     pub bytes: [u64; 2],
     /// The highest position that a write has reached.
     pub end: u64,
-    /// The last call is a write that is [in doubt](Transferred::IN_DOUBT).
-    pub is_in_doubt: bool,
 }
 
 impl DirectProgress {
@@ -90,7 +78,6 @@ impl DirectProgress {
             calls: [0; 2],
             bytes: [0; 2],
             end: 0,
-            is_in_doubt: false,
         }
     }
 
@@ -104,7 +91,6 @@ impl DirectProgress {
         };
         let len = u64::try_from(done.result).unwrap_or(0);
         (*calls, *bytes) = (calls.wrapping_add(1), bytes.wrapping_add(len));
-        self.is_in_doubt |= done.result == Transferred::IN_DOUBT;
         if is_write && len > 0 {
             self.end = self.end.max(done.position);
         }
@@ -114,135 +100,70 @@ impl DirectProgress {
     }
 }
 
-/// A change that the home node has yet to make.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// An entry of a journal: a change that the home node has yet to make.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(size = 48)]
+#[repr(u32)]
 pub enum Deferred {
     /// A mapping that grows down has a new start address.
-    Grown { start: u64 },
+    Grown {
+        #[wire(pad = 4)]
+        start: u64,
+    } = 1,
     /// The signal mask has changed.
-    Mask { blocked: u64 },
+    Mask {
+        #[wire(pad = 4)]
+        blocked: u64,
+    } = 2,
     /// The action of a signal has changed.
-    Action { signal: u32, action: ActionRecord },
+    Action { signal: u32, action: ActionRecord } = 3,
     /// `set_robust_list()`.
-    RobustList { head: u64, len: u64 },
+    RobustList {
+        #[wire(pad = 4)]
+        head: u64,
+        len: u64,
+    } = 4,
     /// `mmap()`.
-    Map(NewMapping),
+    Map(NewMapping) = 5,
     /// `munmap()`.
-    Unmap { addr: u64, len: u64 },
+    Unmap {
+        #[wire(pad = 4)]
+        addr: u64,
+        len: u64,
+    } = 6,
     /// `mprotect()`.
-    Protect { addr: u64, len: u64, prot: u64 },
+    Protect {
+        #[wire(pad = 4)]
+        addr: u64,
+        len: u64,
+        prot: u64,
+    } = 7,
     /// `brk()`.
-    Brk { end: u64 },
+    Brk {
+        #[wire(pad = 4)]
+        end: u64,
+    } = 8,
     /// `open()` of the file that home has pinned under `lease` and `pin`.
     Open {
         fd: u32,
         flags: u32,
+        #[wire(pad = 4)]
         lease: u64,
         pin: u64,
-    },
+    } = 9,
     /// The position of a file has changed.
-    Seek { fd: u32, position: u64 },
+    Seek { fd: u32, position: u64 } = 10,
     /// `close()`.
-    Close { fd: u32 },
+    Close { fd: u32 } = 11,
     /// The calls and the bytes to add to `/proc/PID/io`. Both wrap, which subtracts the reads that
     /// have filled the cache.
-    Reads { calls: u64, bytes: u64 },
+    Reads {
+        #[wire(pad = 4)]
+        calls: u64,
+        bytes: u64,
+    } = 12,
     /// Reads, writes and seeks on a direct descriptor.
-    Direct(DirectProgress),
-}
-
-impl From<Deferred> for JournalEntry {
-    fn from(deferred: Deferred) -> Self {
-        let (kind, number, args) = match deferred {
-            Deferred::Grown { start } => (1, 0, [start, 0, 0, 0, 0]),
-            Deferred::Mask { blocked } => (2, 0, [blocked, 0, 0, 0, 0]),
-            Deferred::Action { signal, action: it } => {
-                (3, signal, [it.handler, it.flags, it.restorer, it.mask, 0])
-            }
-            Deferred::RobustList { head, len } => (4, 0, [head, len, 0, 0, 0]),
-            Deferred::Map(it) => {
-                let mode = u64::from(it.prot) | u64::from(it.flags) << 32;
-                (5, it.fd, [it.addr, it.len, mode, it.offset, it.lease])
-            }
-            Deferred::Unmap { addr, len } => (6, 0, [addr, len, 0, 0, 0]),
-            Deferred::Protect { addr, len, prot } => (7, 0, [addr, len, prot, 0, 0]),
-            Deferred::Brk { end } => (8, 0, [end, 0, 0, 0, 0]),
-            Deferred::Open {
-                fd,
-                flags,
-                lease,
-                pin,
-            } => (9, fd, [flags.into(), lease, pin, 0, 0]),
-            Deferred::Seek { fd, position } => (10, fd, [position, 0, 0, 0, 0]),
-            Deferred::Close { fd } => (11, fd, [0; 5]),
-            Deferred::Reads { calls, bytes } => (12, 0, [calls, bytes, 0, 0, 0]),
-            Deferred::Direct(it) => {
-                let ([reads, writes], [read, written]) = (it.calls, it.bytes);
-                let calls = u64::from(reads) | u64::from(writes) << 32;
-                let kind = if it.is_in_doubt { 14 } else { 13 };
-                (kind, it.fd, [it.position, calls, read, written, it.end])
-            }
-        };
-        Self { kind, number, args }
-    }
-}
-
-impl TryFrom<JournalEntry> for Deferred {
-    type Error = Malformed;
-
-    fn try_from(entry: JournalEntry) -> Result<Self, Malformed> {
-        let (fd, [a, b, c, d, e]) = (entry.number, entry.args);
-        let deferred = match entry.kind {
-            1 => Self::Grown { start: a },
-            2 => Self::Mask { blocked: a },
-            3 => Self::Action {
-                signal: entry.number,
-                action: ActionRecord {
-                    handler: a,
-                    flags: b,
-                    restorer: c,
-                    mask: d,
-                },
-            },
-            4 => Self::RobustList { head: a, len: b },
-            5 => Self::Map(NewMapping {
-                addr: a,
-                len: b,
-                prot: c as u32,
-                flags: (c >> 32) as u32,
-                fd,
-                offset: d,
-                lease: e,
-            }),
-            6 => Self::Unmap { addr: a, len: b },
-            7 => Self::Protect {
-                addr: a,
-                len: b,
-                prot: c,
-            },
-            8 => Self::Brk { end: a },
-            9 => Self::Open {
-                fd,
-                flags: a as u32,
-                lease: b,
-                pin: c,
-            },
-            10 => Self::Seek { fd, position: a },
-            11 => Self::Close { fd },
-            12 => Self::Reads { calls: a, bytes: b },
-            13 | 14 => Self::Direct(DirectProgress {
-                fd,
-                position: a,
-                calls: [b as u32, (b >> 32) as u32],
-                bytes: [c, d],
-                end: e,
-                is_in_doubt: entry.kind == 14,
-            }),
-            _ => return Err(Malformed),
-        };
-        // Unused fields must be zero.
-        (JournalEntry::from(deferred) == entry)
-            .then_some(deferred)
-            .ok_or(Malformed)
-    }
+    Direct(DirectProgress) = 13,
+    /// Like `Direct`, if the last call is a write that is [in doubt](Transferred::IN_DOUBT).
+    DirectInDoubt(DirectProgress) = 14,
 }

@@ -5,6 +5,8 @@
 use super::{
     call::CallTotals,
     image::ActionRecord,
+    prepare::Reason,
+    Code,
     Wire, //
 };
 
@@ -52,17 +54,17 @@ pub struct Resume {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x46, sender = home, max = 16, reply = Quiesced)]
 pub struct Recall {
-    /// A [`Reason`](super::prepare::Reason).
-    pub why: u64,
+    /// The reason.
+    pub why: Code<Reason, u64>,
 }
 
 /// The thread has stopped to leave its node, and its image follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x47, sender = guest, max = 64)]
 pub struct Quiesced {
-    /// A [`Reason`](super::prepare::Reason). Only `Asked` allows a relay to another node.
+    /// The reason. Only `Asked` allows a relay to another node.
     /// `Processor` reports an invalid opcode, which the thread repeats at home.
-    pub why: u64,
+    pub why: Code<Reason, u64>,
     /// The guest's total CPU time.
     pub cpu_ns: u64,
 }
@@ -126,8 +128,8 @@ pub struct Kill {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x4d, sender = guest, max = 16)]
 pub struct Evict {
-    /// A [`Reason`](super::prepare::Reason): `Memory`, `Limit` or `Expel`.
-    pub why: u64,
+    /// The reason: `Memory`, `Limit` or `Expel`.
+    pub why: Code<Reason, u64>,
 }
 
 /// The program has caused a synchronous signal for which it has no handler. Follows [`Quiesced`].

@@ -23,6 +23,12 @@ pub struct Records<'a, T> {
 }
 
 impl<'a, T: Fixed<'a>> Records<'a, T> {
+    /// No records.
+    pub const EMPTY: Self = Self {
+        bytes: &[],
+        records: core::marker::PhantomData,
+    };
+
     /// The records whose encoded bytes these are.
     pub fn new(bytes: &'a [u8]) -> Result<Self, Malformed> {
         if T::MIN == 0 || !bytes.chunks_exact(T::MIN).remainder().is_empty() {
@@ -121,9 +127,14 @@ impl<'a, T: Fixed<'a>, const MAX: usize> List<'a, T, MAX> {
 
     /// Iterates over records of which every bit pattern is valid.
     pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T, MAX> {
-        const { assert!(T::IS_ALWAYS_VALID, "a record may be malformed") };
+        const { assert!(T::IS_ALWAYS_VALID, "use `try_iter()`") };
+        self.try_iter().flatten()
+    }
+
+    /// Iterates over the records, each of which may be malformed.
+    pub fn try_iter(&self) -> impl Iterator<Item = Result<T, Malformed>> + use<'a, T, MAX> {
         let records = self.records.bytes.chunks_exact(T::MIN);
-        records.flat_map(|bytes| Reader::new(bytes).get())
+        records.map(|bytes| Reader::new(bytes).get())
     }
 }
 

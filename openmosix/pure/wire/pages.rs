@@ -5,6 +5,7 @@
 use super::{
     changes::Changes,
     codec,
+    Code,
     Malformed,
     Wire,
     BULK,
@@ -181,8 +182,8 @@ pub struct NoPage {
     pub addr: u64,
     /// The number of pages to which the reason applies.
     pub count: u32,
-    /// One of `NoPage::…`.
-    pub why: u32,
+    /// The reason.
+    pub why: Code<NoPageCause>,
 }
 
 /// Reads bytes of user memory.
@@ -247,13 +248,16 @@ impl Zeros {
     }
 }
 
-impl NoPage {
+/// The reason why pages are unavailable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[repr(u32)]
+pub enum NoPageCause {
     /// The page is unmapped, lacks the required permissions, or cannot be read.
-    pub const FAULT: u32 = 1;
+    Fault = 1,
     /// The process has not written to the page, so home's contents are valid.
-    pub const EMPTY: u32 = 2;
+    Empty = 2,
     /// The node has lost the contents of the page.
-    pub const LOST: u32 = 3;
+    Lost = 3,
     /// The mapping has been replaced meanwhile.
-    pub const CHANGED: u32 = 4;
+    Changed = 4,
 }

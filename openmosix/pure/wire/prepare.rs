@@ -21,6 +21,8 @@
 
 use super::{
     gossip::IsaRecord,
+    Code,
+    Flags,
     Wire, //
 };
 
@@ -99,8 +101,8 @@ pub struct Prepare {
     pub required: [u8; 12],
     /// The home node of the process.
     pub home: u16,
-    /// A set of `Prepare::…` bits.
-    pub flags: u16,
+    /// The properties of the request.
+    pub flags: Flags<PrepareFlag>,
     /// The pid at home.
     pub pid: u32,
     /// The sequence number of this migration.
@@ -152,8 +154,8 @@ pub struct Ready {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x12, sender = guest, max = 2 + TEXT)]
 pub struct Refused<'a> {
-    /// A [`Reason`].
-    pub reason: u16,
+    /// The reason.
+    pub reason: Code<Reason>,
     /// Details for users, at most 64 bytes ([`TEXT`]).
     pub text: &'a [u8],
 }
@@ -184,13 +186,17 @@ pub struct Committed {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x32, sender = both, max = 2 + TEXT)]
 pub struct Abort<'a> {
-    /// A [`Reason`].
-    pub reason: u16,
+    /// The reason.
+    pub reason: Code<Reason>,
     /// Details for users, at most 64 bytes ([`TEXT`]).
     pub text: &'a [u8],
 }
 
-impl Prepare {
+/// The properties of a [`Prepare`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(flags)]
+#[repr(u16)]
+pub enum PrepareFlag {
     /// The target was requested explicitly, so only hard limits can cause a refusal.
-    pub const ORDERED: u16 = 1;
+    Ordered = 1,
 }

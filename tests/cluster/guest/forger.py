@@ -15,7 +15,6 @@ import sys
 import threading
 import time
 
-import images
 import liar_files
 import liar_guest
 import liar_home
@@ -24,9 +23,7 @@ import liar_seccomp
 import messages as m
 from wire import CONTROL, PAGE, PAGES, PORT, PROCESS, Over, answer, dial
 
-ASK = 1             # a bit of Gossip's flags
 CONF, UP = 1, 2     # bits of a node's status
-ALIVE = 0           # how it stands with a node
 
 
 class Arrival:
@@ -93,7 +90,7 @@ class Arrival:
             if page:
                 self.pages.tell(m.Pages(m.PagesHead(addr, 1), page), seq)
             else:
-                self.pages.tell(m.NoPage(addr, 1, why=2), seq)
+                self.pages.tell(m.NoPage(addr, 1, m.NoPageCause.EMPTY), seq)
         elif kind == "Poke":
             at, count = 0, 0
             while at < len(payload):
@@ -109,7 +106,7 @@ class Arrival:
             if page:
                 self.pages.send("Bytes", page[start:start + size], seq)
             else:
-                self.pages.tell(m.NoPage(addr, 1, why=2), seq)
+                self.pages.tell(m.NoPage(addr, 1, m.NoPageCause.EMPTY), seq)
         elif kind == "UsageRequest":
             self.pages.tell(m.Usage(resident=1 << 20, peak=1 << 20), seq)
 
@@ -178,7 +175,7 @@ class Forger:
                         # Processes come if kernel and processor are like theirs.
                         gossip = m.Gossip.decode(payload)
                         self.platform = {"kernel": gossip.vectors[0].kernel, "isa": gossip.vectors[0].isa}
-                        if gossip.flags & ASK:
+                        if gossip.flags & m.GossipFlag.ASK:
                             lane.tell(self.gossip(own))
                     self.greeted[node].set()
             except (OSError, Over):
@@ -187,7 +184,7 @@ class Forger:
     def gossip(self, address):
         """What an idle node says of itself: see openmosix/pure/wire/gossip.rs."""
         self.version += 1
-        return m.Gossip(vectors=[self.vector(self.me, address, ALIVE, self.life, self.version)])
+        return m.Gossip(vectors=[self.vector(self.me, address, m.Standing.ALIVE, self.life, self.version)])
 
     def vector(self, node, address, standing, life, version):
         """The vector of a node that has nothing to do."""

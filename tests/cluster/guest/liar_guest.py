@@ -6,9 +6,9 @@ import struct
 import time
 
 import images
-import journal
 import messages as m
 from images import DATA, ODD, PAGE
+from messages import Deferred
 from wire import Over, frame
 
 EXTREMES = (0, 1, -1, (1 << 63) - 1, -(1 << 63))
@@ -69,7 +69,7 @@ def carried(guest, _payload, _seq):
             data += struct.pack("<BBHIQ", rng.choice((0, 1, 1, 6)), rng.choice((1, 2, 3, 9)), at,
                                 rng.choice((0, 1, 8, 16, 64, 1 << 20, 0xffffffff)), rng.choice(ODD))
         data += bytes(rng.choice((0, 8, 16, 64)))
-        guest.call(number, 1, DATA, 8, 0, 0, 0, data=data, flags=1)
+        guest.call(number, 1, DATA, 8, 0, 0, 0, data=data, flags=m.CallFlag.CARRIED)
 
 
 def cpu_time(guest, _payload, _seq):
@@ -112,10 +112,10 @@ def notes(guest, _payload, _seq):
     """Stacks, masks and other journal entries that need no permit, with impossible values."""
     for value in ODD:
         guest.lane.tell(m.Journal([
-            journal.entry(journal.GROWN, 0, value), journal.entry(journal.MASK, 0, value),
-            journal.entry(journal.ACTION, value & 0xffffffff, *[value] * 4),
-            journal.entry(journal.ROBUST_LIST, 0, value, value), journal.entry(journal.READS, 0, value, value),
-            journal.entry(journal.SEEK, value & 0xffffffff, value), journal.entry(journal.CLOSE, value & 0xffffffff)]))
+            Deferred.Grown(start=value), Deferred.Mask(blocked=value),
+            Deferred.Action(signal=value, action=[value] * 4),
+            Deferred.RobustList(head=value, len=value), Deferred.Reads(calls=value, bytes=value),
+            Deferred.Seek(fd=value, position=value), Deferred.Close(fd=value)]))
         guest.lane.tell(m.Paused(value, value, value, value))
     guest.call(NR_GETPID)
 
@@ -123,7 +123,7 @@ def notes(guest, _payload, _seq):
 def flood(guest, _payload, _seq):
     """Talks without a stop, while somebody kills the process."""
     message, epoch = guest.rng.choice((
-        (m.Journal([journal.entry(journal.GROWN)]), None), (m.Paused(), None), (m.Call(), 99)))
+        (m.Journal([Deferred.Grown()]), None), (m.Paused(), None), (m.Call(), 99)))
     kind, payload = frame(message)
     end = time.monotonic() + 4
     while time.monotonic() < end:

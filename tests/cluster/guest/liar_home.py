@@ -6,7 +6,6 @@ import struct
 import time
 
 import images
-import journal
 import messages as m
 from images import CODE, DATA, HOLE, KERNEL, MAPPED, ODD, PAGE, SHARE, STACK_END, TOP
 from wire import PAGES, PROCESS, Over, dial
@@ -16,7 +15,7 @@ NR_READ, NR_MMAP, NR_MPROTECT, NR_MUNMAP, NR_BRK, NR_SIGACTION, NR_SIGMASK = 0, 
 NR_MREMAP, NR_NANOSLEEP, NR_GETPID, NR_CHDIR = 25, 35, 39, 80
 NR_OPEN, NR_CLOSE, NR_STAT, NR_FSTAT, NR_LSEEK, NR_PREAD, NR_ACCESS, NR_GETDENTS = 2, 3, 4, 5, 8, 17, 21, 217
 ENOENT, EIO, ENOSYS = -2, -5, -38
-ANSWERED, NOTICES_LOST = 2, 16  # bits of a reply's flags
+ANSWERED, NOTICES_LOST = m.ReplyFlag.ANSWERED, m.ReplyFlag.NOTICES_LOST
 MAX_NOTICES, MAX_STEPS = 512, 64
 UNLIMITED = (1 << 64) - 1
 
@@ -116,7 +115,7 @@ class Guest:
                 else:
                     self.reply(seq)
             elif kind == "FetchFile":
-                self.lane.tell(m.NoPage(*m.FetchFile.decode(payload)[:2], why=1), seq)
+                self.lane.tell(m.NoPage(*m.FetchFile.decode(payload)[:2], m.NoPageCause.FAULT), seq)
             elif kind == "Paused":
                 self.lane.send("Resume")
             elif kind == "Quiesced":
@@ -243,7 +242,7 @@ def nonsense_file(guest, payload, seq):
     free = rng.choice((0, 1, 3, 1 << 63, 3 << 62, UNLIMITED, rng.getrandbits(64)))
     cache = {"scope": m.LookupScope(view=1, cwd=2), "notices": [lease] * (rng.randrange(8) == 0),
              "steps": [(1, lease)], "free_descriptors": free, "file": [file]}
-    permits = journal.MAY_DEFER | journal.MAY_DEFER_LAYOUT
+    permits = m.ReplyFlag.MAY_DEFER | m.ReplyFlag.MAY_DEFER_LAYOUT
     if number == NR_OPEN:
         guest.reply(seq, rng.choice((0, 3, 63, 64, (1 << 32) - 1)), ANSWERED | permits, bytes(2), **cache)
     elif number in (NR_PREAD, NR_READ, NR_GETDENTS):
@@ -255,7 +254,7 @@ def nonsense_file(guest, payload, seq):
 
 def descriptors(forger, model, rounds):
     """A guest survives impossible open files, and does use them on its own node."""
-    unseen, calls = {journal.OPEN, journal.MAP, journal.SEEK, journal.CLOSE, journal.READS}, 0
+    unseen, calls = {"Open", "Map", "Seek", "Close", "Reads"}, 0
     try:
         with begin(forger, model, uses_file()) as guest:
             # Start a new log of notices, as a rebooted home does. The node would otherwise compare
@@ -264,7 +263,7 @@ def descriptors(forger, model, rounds):
             while calls < 200 * rounds or unseen and calls < 2000 * rounds:
                 kind, payload, seq = guest.lane.until("Call", "Journal", seconds=SLOW)
                 entries = m.Call.decode(payload).journal if kind == "Call" else m.Journal.decode(payload).entries
-                unseen.difference_update(entry.kind for entry in entries)
+                unseen.difference_update(type(entry).__name__ for entry in entries)
                 forger.note(kind)
                 if kind == "Call":
                     calls += 1
@@ -284,9 +283,11 @@ def replies(forger, model, rounds):
     def answer(guest, payload, seq):
         number = m.Call.decode(payload).nr
         ways = (
-            lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((0, 0, 1, *(kind << 16 for kind in range(1, 6))))),
-            lambda: guest.reply(seq, rng.choice(RESULTS), rng.choice((2, 3, 1 << 40, (1 << 64) - 1)), rng.randbytes(rng.choice(
-                (0, 2, 6, 70, PAGE)))),
+            lambda: guest.reply(seq, rng.choice(RESULTS), **rng.choice((
+                {}, {}, {"flags": m.ReplyFlag.RECALL}, *({"created": kind} for kind in range(1, 6))))),
+            lambda: guest.reply(seq, rng.choice(RESULTS), **rng.choice((
+                {"flags": ANSWERED}, {"flags": ANSWERED | m.ReplyFlag.RECALL}, {"created": 1 << 24},
+                {"flags": -1, "created": -1, "before_file_ref": -1})), data=rng.randbytes(rng.choice((0, 2, 6, 70, PAGE)))),
             lambda: guest.reply(seq, 64, 2, struct.pack("<HI", 1, rng.choice((64, 65, 0xffffffff))) + bytes(64)),
             lambda: guest.reply(seq, 0, blocked=(1 << 64) - 1),
             lambda: guest.lane.send("Reply", bytes(rng.randrange(32)), seq),

@@ -4,16 +4,15 @@
 import os
 import struct
 
-import journal
 from images import DATA, KERNEL, PAGE, READ, WRITE
-from journal import BRK, CLOSE, MAP, MAX_ENTRIES, OPEN, PROTECT, SEEK, UNMAP, entry
-from messages import Journal, Mm
+from messages import CallFlag, Deferred, DirectProgress, Journal, Mm, NewMapping, ReplyFlag
 from wire import Over
 
 NR_READ, NR_OPEN, NR_CLOSE, NR_LSEEK, NR_MPROTECT = 0, 2, 3, 8, 10
 EBADF, ENOMEM = -9, -12
 PRIVATE, SHARED, ANONYMOUS, LOCKED = 0x2, 0x1, 0x20, 0x2000
-PERMITS = journal.MAY_DEFER | journal.MAY_DEFER_LAYOUT
+MAX_ENTRIES = 256
+PERMITS = ReplyFlag.MAY_DEFER | ReplyFlag.MAY_DEFER_LAYOUT
 
 PATH = b"/etc/passwd\0"
 # The path as input of the first argument, and one byte of output of the second: see openmosix/pure/syscall/request.rs.
@@ -45,9 +44,9 @@ class Keeper:
                 return
         raise NotPrepared("descriptor %d, flags %#x, %s" % (self.fd, flags, self.file))
 
-    def call(self, number, *args, data=b"", entries=(), flags=journal.WANTS_VIEW):
+    def call(self, number, *args, data=b"", entries=(), flags=CallFlag.WANTS_VIEW):
         """Returns the result of a call, and its reply."""
-        flags |= journal.CARRIED if data else 0
+        flags |= CallFlag.CARRIED if data else 0
         reply = self.guest.call(number, *args, data=data, flags=flags, entries=entries, seconds=SECONDS)
         if reply is None:
             raise NotPrepared("no reply to call %d" % number)
@@ -66,11 +65,13 @@ class Keeper:
 
     def open(self, flags=os.O_RDONLY, fd=None, lease_xor=0, pin_xor=0):
         """Returns an entry that opens the pinned file."""
-        return entry(OPEN, self.fd if fd is None else fd, flags, self.file.leases[0] ^ lease_xor, self.file.pin ^ pin_xor)
+        return Deferred.Open(fd=self.fd if fd is None else fd, flags=flags,
+                             lease=self.file.leases[0] ^ lease_xor, pin=self.file.pin ^ pin_xor)
 
     def map(self, addr=UNUSED, prot=READ, flags=PRIVATE | ANONYMOUS):
         """Returns an entry that maps memory, or the pinned file."""
-        return entry(MAP, self.fd, addr, PAGE, prot | flags << 32, 0, 0 if flags & ANONYMOUS else self.file.leases[0])
+        lease = 0 if flags & ANONYMOUS else self.file.leases[0]
+        return Deferred.Map(value=NewMapping(self.fd, addr, PAGE, prot, flags, lease=lease))
 
 
 def valid(keeper):
@@ -80,21 +81,22 @@ def valid(keeper):
             keeper.guest.forger.fault("%s gives %d instead of %d" % (what, got, expected))
 
     for alone in (False, True):
-        seeks = [entry(SEEK, keeper.fd, position) for position in range(1, MAX_ENTRIES)]
+        seeks = [Deferred.Seek(fd=keeper.fd, position=position) for position in range(1, MAX_ENTRIES)]
         check("a full journal", MAX_ENTRIES - 1, keeper.position([keeper.open()] + seeks, alone))
-        maps = [keeper.map(), keeper.map(UNUSED + PAGE, flags=PRIVATE), entry(PROTECT, 0, UNUSED, PAGE, READ | WRITE),
-                entry(BRK, 0, keeper.brk + PAGE)]
-        check("a closed descriptor", EBADF, keeper.position(maps + [entry(CLOSE, keeper.fd)], alone))
+        maps = [keeper.map(), keeper.map(UNUSED + PAGE, flags=PRIVATE),
+                Deferred.Protect(addr=UNUSED, len=PAGE, prot=READ | WRITE), Deferred.Brk(end=keeper.brk + PAGE)]
+        check("a closed descriptor", EBADF, keeper.position(maps + [Deferred.Close(fd=keeper.fd)], alone))
         check("mapped memory", 0, keeper.call(NR_MPROTECT, UNUSED, 2 * PAGE, READ)[0])
-        keeper.position([entry(UNMAP, 0, UNUSED, 2 * PAGE)], alone)
+        keeper.position([Deferred.Unmap(addr=UNUSED, len=2 * PAGE)], alone)
         check("unmapped memory", ENOMEM, keeper.call(NR_MPROTECT, UNUSED, PAGE, READ)[0])
 
 
 INVALID = {
-    "an unknown kind": lambda it: [entry(journal.DIRECT + 1)],
-    "direct access to a file of the home node": lambda it: [entry(journal.DIRECT, it.fd, 1)],
-    "a field that is not zero": lambda it: [entry(CLOSE, it.fd, 1)],
-    "too many entries": lambda it: [entry(journal.MASK)] * (MAX_ENTRIES + 1),
+    "an unknown kind": lambda it: [Deferred.Close(number=max(Deferred.variants) + 1)],
+    "direct access to a file of the home node": lambda it: [Deferred.Direct(value=DirectProgress(it.fd, 1))],
+    "a write in doubt to such a file": lambda it: [Deferred.DirectInDoubt(value=DirectProgress(it.fd, 1))],
+    "a field that is not zero": lambda it: [Deferred.Close(fd=it.fd, padding=1)],
+    "too many entries": lambda it: [Deferred.Mask()] * (MAX_ENTRIES + 1),
     "an open with a wrong pin": lambda it: [it.open(pin_xor=1)],
     "an open with a wrong lease": lambda it: [it.open(lease_xor=1 << 62)],
     "an open for writing": lambda it: [it.open(os.O_RDWR)],
@@ -108,9 +110,9 @@ INVALID = {
     "a locked mapping": lambda it: [it.map(flags=PRIVATE | ANONYMOUS | LOCKED)],
     "a mapping of a closed file": lambda it: [it.map(flags=PRIVATE)],
     "a writable shared mapping": lambda it: [it.open(), it.map(prot=READ | WRITE, flags=SHARED)],
-    "an unmapping of the vDSO": lambda it: [entry(UNMAP, 0, it.vdso, PAGE)],
-    "a writable vDSO": lambda it: [entry(PROTECT, 0, it.vdso, PAGE, READ | WRITE)],
-    "a heap without a permit": lambda it: it.lose_permit() + [entry(BRK, 0, it.brk + PAGE)],
+    "an unmapping of the vDSO": lambda it: [Deferred.Unmap(addr=it.vdso, len=PAGE)],
+    "a writable vDSO": lambda it: [Deferred.Protect(addr=it.vdso, len=PAGE, prot=READ | WRITE)],
+    "a heap without a permit": lambda it: it.lose_permit() + [Deferred.Brk(end=it.brk + PAGE)],
 }
 
 

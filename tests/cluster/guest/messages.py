@@ -7,6 +7,8 @@ VERSION = 31
 
 Ping = c.message("Ping", 0x01)
 Leave = c.message("Leave", 0x02)
+GossipFlag = c.bits("GossipFlag", ASK=1)
+Standing = c.numbers("Standing", ALIVE=0, SUSPECT=1, GONE=2, LEFT=3)
 IsaRecord = c.record("IsaRecord", has=c.Octets(12), hidden=c.Octets(12), avx512_offset=c.U16, pkru_offset=c.U16)
 VectorRecord = c.record(
     "VectorRecord", node=c.U16, status=c.U16, standing=c.U16, cpus=c.U16, address=c.Octets(16), life=c.U32,
@@ -14,21 +16,27 @@ VectorRecord = c.record(
     load_limit=c.U32, cpu_limit=c.U32, load_mode=c.U8, cpu_mode=c.U8, most_guests=c.U16, running_guests=c.U32,
     kernel=c.U32, isa=IsaRecord,
 )
-Gossip = c.message("Gossip", 0x03, flags=c.U32, zero=c.U32, vectors=c.Array(VectorRecord))
+Gossip = c.message("Gossip", 0x03, flags=c.U32, before_vectors=c.Integer(4), vectors=c.Array(VectorRecord))
 Pong = c.message("Pong", 0x04)
 Free = c.message("Free", 0x05)
 HostName = c.message("HostName", 0x06, name=c.Octets())
+PrepareFlag = c.bits("PrepareFlag", ORDERED=1)
 Prepare = c.message(
     "Prepare", 0x10, kernel=c.Octets(32), isa=IsaRecord, required=c.Octets(12), home=c.U16, flags=c.U16, pid=c.U32,
     epoch=c.U32, resident=c.U64, believed=c.U32, share=c.U32, nice=c.I32, comm=c.Octets(16), namespace=c.U64, id=c.U32,
 )
 Ready = c.message("Ready", 0x11, token=c.Octets(16), isa=IsaRecord)
+Reason = c.numbers(
+    "Reason", FAILED=1, KERNEL=2, PROCESSOR=3, MEMORY=4, BLOCKED=5, PROTOCOL=6, LINK=7, TIMEOUT=8, STAY=9, ENDED=10,
+    IMAGE=11, ASKED=12, LIMIT=13, BUSY=14, CROWDED=15, EXPEL=16, HOME_PROCESSOR=17, LAYOUT=18,
+)
 Refused = c.message("Refused", 0x12, reason=c.U16, text=c.Octets())
 Join = c.message("Join", 0x13, token=c.Octets(16), id=c.U32)
 ClockRequest = c.message("ClockRequest", 0x14)
 Clock = c.message("Clock", 0x15, monotonic=c.I64, boottime=c.I64, realtime=c.I64)
 ImageStart = c.message("ImageStart", 0x20)
 Mm = c.message("Mm", 0x21, start_brk=c.U64, brk=c.U64, vdso=c.U64, mmap_base=c.U64, huge=c.U32, family=c.Octets(16))
+VmaFlag = c.bits("VmaFlag", READ=1, WRITE=2, EXEC=4, GROWS_DOWN=256, HUGE=512, NO_HUGE=1024)
 FileRef = c.record("FileRef", file=c.U64, version=c.U64, page=c.U64)
 VmaRecord = c.record(
     "VmaRecord", start=c.U64, end=c.U64, flags=c.U64, kind=c.U64, file_ref=FileRef, object=c.U64, offset=c.U64,
@@ -40,6 +48,7 @@ Pages = c.message("Pages", 0x24, head=PagesHead, data=c.Octets())
 Cpu = c.message("Cpu", 0x25, registers=c.Octets(216), xstate=c.Octets())
 ActionRecord = c.record("ActionRecord", handler=c.U64, flags=c.U64, restorer=c.U64, mask=c.U64)
 Signals = c.message("Signals", 0x26, blocked=c.U64, actions=c.Array(ActionRecord, 64))
+TaskFlag = c.bits("TaskFlag", SIGNALLED=1, SECCOMP=2)
 TaskRecord = c.record(
     "TaskRecord", comm=c.Octets(16), rseq=c.U64, rseq_len=c.U32, rseq_sig=c.U32, rseq_cpu=c.U32, rseq_cid=c.U32,
     rseq_node=c.U32, robust=c.U64, clear_child_tid=c.U64, altstack=c.U64, altstack_size=c.U64, altstack_flags=c.U64,
@@ -58,26 +67,61 @@ Guards = c.message("Guards", 0x2c, regions=c.Array(GuardRecord))
 Commit = c.message("Commit", 0x30)
 Committed = c.message("Committed", 0x31)
 Abort = c.message("Abort", 0x32, reason=c.U16, text=c.Octets())
+CallFlag = c.bits("CallFlag", CARRIED=1, WANTS_VIEW=2, HAS_SIGNALS=4)
 CallTotals = c.record("CallTotals", local_calls=c.U64, overhead_ns=c.U64)
-JournalEntry = c.record("JournalEntry", kind=c.U32, number=c.U32, args=c.Array(c.U64, 5))
+NewMapping = c.record("NewMapping", fd=c.U32, addr=c.U64, len=c.U64, prot=c.U32, flags=c.U32, offset=c.U64, lease=c.U64)
+DirectProgress = c.record(
+    "DirectProgress", fd=c.U32, position=c.U64, calls=c.Array(c.U32, 2), bytes=c.Array(c.U64, 2), end=c.U64,
+)
+Deferred = c.Union(c.U32, 48)
+Deferred.Grown = c.variant("Grown", Deferred, 1, before_start=c.Integer(4), start=c.U64, padding=c.Integer(32))
+Deferred.Mask = c.variant("Mask", Deferred, 2, before_blocked=c.Integer(4), blocked=c.U64, padding=c.Integer(32))
+Deferred.Action = c.variant("Action", Deferred, 3, signal=c.U32, action=ActionRecord, padding=c.Integer(8))
+Deferred.RobustList = c.variant(
+    "RobustList", Deferred, 4, before_head=c.Integer(4), head=c.U64, len=c.U64, padding=c.Integer(24),
+)
+Deferred.Map = c.variant("Map", Deferred, 5, value=NewMapping)
+Deferred.Unmap = c.variant("Unmap", Deferred, 6, before_addr=c.Integer(4), addr=c.U64, len=c.U64, padding=c.Integer(24))
+Deferred.Protect = c.variant(
+    "Protect", Deferred, 7, before_addr=c.Integer(4), addr=c.U64, len=c.U64, prot=c.U64, padding=c.Integer(16),
+)
+Deferred.Brk = c.variant("Brk", Deferred, 8, before_end=c.Integer(4), end=c.U64, padding=c.Integer(32))
+Deferred.Open = c.variant(
+    "Open", Deferred, 9, fd=c.U32, flags=c.U32, before_lease=c.Integer(4), lease=c.U64, pin=c.U64,
+    padding=c.Integer(16),
+)
+Deferred.Seek = c.variant("Seek", Deferred, 10, fd=c.U32, position=c.U64, padding=c.Integer(32))
+Deferred.Close = c.variant("Close", Deferred, 11, fd=c.U32, padding=c.Integer(40))
+Deferred.Reads = c.variant(
+    "Reads", Deferred, 12, before_calls=c.Integer(4), calls=c.U64, bytes=c.U64, padding=c.Integer(24),
+)
+Deferred.Direct = c.variant("Direct", Deferred, 13, value=DirectProgress)
+Deferred.DirectInDoubt = c.variant("DirectInDoubt", Deferred, 14, value=DirectProgress)
 Call = c.message(
     "Call", 0x40, nr=c.U32, flags=c.U32, args=c.Array(c.U64, 6), blocked=c.U64, cpu_ns=c.U64, ip=c.U64, sp=c.U64,
-    resident=c.U64, totals=CallTotals, notices_seen=c.U64, direct_len=c.U64, journal=c.Counted(JournalEntry),
+    resident=c.U64, totals=CallTotals, notices_seen=c.U64, direct_len=c.U64, journal=c.Counted(Deferred),
     data=c.Octets(),
+)
+ReplyFlag = c.bits(
+    "ReplyFlag", RECALL=1, ANSWERED=2, RESTARTS=4, QUIET=8, NOTICES_LOST=16, MAY_DEFER=32, MAY_DEFER_LAYOUT=64,
+    IS_DIRECT=128, MAY_DEFER_WRITES=256,
 )
 ResourceLimits = c.record("ResourceLimits", stack_soft=c.U64, stack_hard=c.U64, space=c.U64)
 LookupScope = c.record("LookupScope", view=c.U64, cwd=c.U64, fs_version=c.U64)
 WalkStep = c.record("WalkStep", id=c.U64, lease=c.U64)
+HandoverFlag = c.bits("HandoverFlag", DIRECTORY=1, MAY_EXEC=2, MAY_SHARE=4)
 Handover = c.record(
     "Handover", flags=c.U64, leases=c.Array(c.U64, 2), file=c.U64, pin=c.U64, position=c.U64, stat=c.Octets(144),
 )
+DirectAccess = c.bits("DirectAccess", READ=1, WRITE=2)
 DirectFile = c.record(
     "DirectFile", server=c.U16, access=c.U16, write_flags=c.U32, handle=c.U64, share=c.U64, position=c.U64,
 )
 Reply = c.message(
-    "Reply", 0x41, result=c.I64, blocked=c.U64, cpu_ns=c.U64, flags=c.U64, file_ref=FileRef, home_ns=c.U64,
-    limits=ResourceLimits, scope=LookupScope, latest_notice=c.U64, notices=c.Counted(c.U64), steps=c.Counted(WalkStep),
-    free_descriptors=c.U64, file=c.Counted(Handover), direct=c.Counted(DirectFile), data=c.Octets(),
+    "Reply", 0x41, result=c.I64, blocked=c.U64, cpu_ns=c.U64, flags=c.U16, created=c.U32, before_file_ref=c.Integer(2),
+    file_ref=FileRef, home_ns=c.U64, limits=ResourceLimits, scope=LookupScope, latest_notice=c.U64,
+    notices=c.Counted(c.U64), steps=c.Counted(WalkStep), free_descriptors=c.U64, file=c.Counted(Handover),
+    direct=c.Counted(DirectFile), data=c.Octets(),
 )
 Signal = c.message("Signal", 0x42, info=c.Octets(128), action=ActionRecord, blocked=c.U64, saved=c.U64, has_saved=c.U64)
 Pause = c.message("Pause", 0x43)
@@ -95,7 +139,7 @@ Fault = c.message("Fault", 0x4c, info=c.Octets(128), cpu_ns=c.U64, trap=c.U64, e
 Evict = c.message("Evict", 0x4d, why=c.U64)
 MemoryRequest = c.message("MemoryRequest", 0x50)
 Forked = c.message("Forked", 0x51, pid=c.U32)
-Journal = c.message("Journal", 0x53, entries=c.Counted(JournalEntry))
+Journal = c.message("Journal", 0x53, entries=c.Counted(Deferred))
 Redirect = c.message("Redirect", 0x54, file=DirectFile)
 Transferred = c.message("Transferred", 0x55, result=c.I64, position=c.U64)
 Declined = c.message("Declined", 0x56)
@@ -103,6 +147,7 @@ Writes = c.message("Writes", 0x57, fd=c.U32, calls=c.U32, data=c.Octets())
 FilterQuery = c.message("FilterQuery", 0x58, nr=c.U32, args=c.Array(c.U64, 6), ip=c.U64, sp=c.U64)
 FilterReply = c.message("FilterReply", 0x59, action=c.U32, allowed=c.Array(c.U64, 8))
 Fetch = c.message("Fetch", 0x60, addr=c.U64, count=c.U64)
+NoPageCause = c.numbers("NoPageCause", FAULT=1, EMPTY=2, LOST=3, CHANGED=4)
 NoPage = c.message("NoPage", 0x61, addr=c.U64, count=c.U32, why=c.U32)
 Peek = c.message("Peek", 0x62, addr=c.U64, len=c.U64)
 Bytes = c.message("Bytes", 0x63, data=c.Octets())
@@ -112,8 +157,13 @@ UsageRequest = c.message("UsageRequest", 0x66, nice=c.I32, id=c.U32)
 FetchFile = c.message("FetchFile", 0x67, addr=c.U64, count=c.U64, file_ref=FileRef)
 FetchShared = c.message("FetchShared", 0x68, start=c.U64, end=c.U64, touched=c.U64)
 Terminate = c.message("Terminate", 0x69)
+OperationFlag = c.bits("OperationFlag", PAGES=1, HARD=2)
 FileTime = c.record("FileTime", seconds=c.I64, nanoseconds=c.I64)
 FileTimes = c.record("FileTimes", atime=FileTime, mtime=FileTime, ctime=FileTime)
+FileOption = c.bits(
+    "FileOption", LEASE_TARGET=1, LEASE_FOUND=2, UNDER_LEASE=4, RETAIN=8, SHARED=16, REOPEN=32, RESTORE=64, LOGGED=128,
+    ORPHANS=256, KEEP_TIMES=512,
+)
 HandleRelease = c.record("HandleRelease", handle=c.U64, keep=c.U32, has_times=c.U16, watches=c.U16, times=FileTimes)
 FileRequest = c.record(
     "FileRequest", code=c.U16, umask=c.U16, flags=c.U32, at=c.Array(c.U64, 8), to=c.Array(c.U64, 8), handle=c.U64,
@@ -139,7 +189,9 @@ Freeze = c.message("Freeze", 0x90)
 Frozen = c.message("Frozen", 0x91, interface=c.U32, node=c.U32, stopped=c.U32, no_huge=c.U32)
 HeadRequest = c.message("HeadRequest", 0x92)
 SharedSignals = c.message("SharedSignals", 0x93, queued=c.Array(c.Octets(48)))
+ProgressKind = c.numbers("ProgressKind", NONE=0, NOTHING=1, PART=2, WAITED=3, RESTARTS=4, ENDED=5)
 CallProgress = c.record("CallProgress", kind=c.U32, nr=c.U32, args=c.Array(c.U64, 6), value=c.I64)
+RestartKind = c.numbers("RestartKind", NONE=0, SLEEP=1, POLL=2, OTHER=3)
 RestartRecord = c.record("RestartRecord", kind=c.U32, number=c.U32, addr=c.U64, left_ns=c.I64)
 HomeState = c.message(
     "HomeState", 0x94, cpu_ns=c.U64, timer_slack_ns=c.U64, parent_death_signal=c.U32, progress=CallProgress,
@@ -181,7 +233,9 @@ HiddenState = c.message(
 BecomePeer = c.message("BecomePeer", 0xb4, descriptor=c.U32)
 ForkLeader = c.message("ForkLeader", 0xb5, exit_signal=c.U32, status=c.U32)
 Purpose = c.numbers("Purpose", CONTROL=1, PROCESS=2, PAGES=3, FILES=4, RESUME=6)
-Hello = c.record("Hello", node=c.U16, purpose=c.U32, features=c.U64, public=c.Octets(32), life=c.U32)
+LinkFeature = c.bits("LinkFeature", NAMES=1, PLAIN=2, RESUMES=4, MOVED=8)
+CipherCosts = c.record("CipherCosts", aes=c.U16, chacha=c.U16)
+Hello = c.record("Hello", node=c.U16, purpose=c.U32, features=c.U32, costs=CipherCosts, public=c.Octets(32), life=c.U32)
 Greeting = c.record("Greeting", magic=c.Octets(8), version=c.U16, hello=Hello, padding=c.Integer(4))
 Header = c.record("Header", len=c.U32, kind=c.U16, before_epoch=c.Integer(2), epoch=c.U32, received=c.U32, seq=c.U64)
 ResumeQuestion = c.record("ResumeQuestion", token=c.Octets(32), received=c.U32)
@@ -189,10 +243,6 @@ ResumeAnswer = c.Union(c.U32, 8)
 ResumeAnswer.Gone = c.variant("Gone", ResumeAnswer, 0, padding=c.Integer(4))
 ResumeAnswer.GoesOn = c.variant("GoesOn", ResumeAnswer, 1, value=c.U32)
 ChangeHead = c.record("ChangeHead", addr=c.U64, len=c.U32)
-Reason = c.numbers(
-    "Reason", FAILED=1, KERNEL=2, PROCESSOR=3, MEMORY=4, BLOCKED=5, PROTOCOL=6, LINK=7, TIMEOUT=8, STAY=9, ENDED=10,
-    IMAGE=11, ASKED=12, LIMIT=13, BUSY=14, CROWDED=15, EXPEL=16, HOME_PROCESSOR=17, LAYOUT=18,
-)
 OpCode = c.numbers(
     "OpCode", ROOT=1, LOOKUP=2, GETATTR=3, ACCESS=4, READLINK=5, STATFS=6, OPEN=7, CREATE=8, TMPFILE=9, RELEASE=10,
     READ=11, WRITE=12, READDIR=13, FSYNC=14, SEEK=15, FALLOCATE=16, COPY=17, CLONE=18, LOCK=19, MKDIR=20, MKNOD=21,

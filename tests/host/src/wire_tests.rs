@@ -13,6 +13,7 @@
 mod changes;
 mod cipher;
 pub(crate) mod every;
+mod fields;
 mod file_input;
 mod file_ops;
 mod file_samples;

@@ -24,8 +24,9 @@ use pure::balance::rules::RulesView;
 use pure::balance::usher::GuestLoad;
 use pure::balance::view::{Member, Path};
 use pure::balance::{Balancer, PERIOD_MS};
+use pure::wire::Flags;
 use pure::wire::Message;
-use pure::wire::gossip::Gossip;
+use pure::wire::gossip::{Gossip, GossipFlag};
 use pure::wire::id::NodeId;
 
 /// Microseconds between two samples of a node's load.
@@ -381,13 +382,13 @@ impl World {
         let asked = self.balancers[node].tick(now_ms, &friends, &mut |event| news.push(event));
         self.note(node, news);
         for to in asked.into_iter().flatten() {
-            self.send(node, index(to), Gossip::ASK);
+            self.send(node, index(to), GossipFlag::Ask.into());
         }
         self.evict(node);
         self.choose(node);
     }
 
-    fn send(&mut self, from: usize, to: usize, flags: u32) {
+    fn send(&mut self, from: usize, to: usize, flags: Flags<GossipFlag>) {
         let mut payload = Payload::default();
         let now_ms = self.now_ms();
         let Ok(()) = self.balancers[from].write(now_ms, flags, &mut payload) else {
@@ -417,7 +418,7 @@ impl World {
         balancer.measured(id(from), path);
         self.note(to, news);
         if answer == Ok(true) {
-            self.send(to, from, 0);
+            self.send(to, from, Flags::none());
         }
     }
 

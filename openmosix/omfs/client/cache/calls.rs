@@ -20,10 +20,10 @@ use crate::{
             OpCode, //
         },
         files::{
-            option,
+            FileOption,
             FileRequest, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     prelude::*,
@@ -42,7 +42,7 @@ impl InodeCache {
         if request.is(OpCode::Lock) {
             return Ok(());
         }
-        let under_lease = request.wants(option::UNDER_LEASE);
+        let under_lease = request.wants(FileOption::UnderLease);
         let (is_lease, is_sync) = (request.is(OpCode::Lease), request.is(OpCode::Fsync));
         let is_ordered = request.modifies() || is_lease || is_sync;
         let is_share = request.is(OpCode::Share);
@@ -76,7 +76,7 @@ impl InodeCache {
         if state.calls == 0 {
             state.progress_at = lease_clock();
         }
-        let is_writeback = request.is(OpCode::Write) && request.wants(option::UNDER_LEASE);
+        let is_writeback = request.is(OpCode::Write) && request.wants(FileOption::UnderLease);
         if is_writeback {
             state.late.version.send(&request.times);
         }
@@ -151,8 +151,8 @@ impl PendingCall<'_> {
             state.calls -= self.weight;
             state.progress_at = lease_clock();
             if let Some((request, reply)) = answered.map(|call| (call.request(), call.reply())) {
-                let is_own =
-                    request.wants(option::UNDER_LEASE) && state.is_writeback_handle(request.handle);
+                let is_own = request.wants(FileOption::UnderLease)
+                    && state.is_writeback_handle(request.handle);
                 // No log has the part that a refused writeback has written.
                 let is_refused = self.is_writeback && reply.result < 0;
                 if is_own && !is_refused && reply.target.attr.mode != 0 {

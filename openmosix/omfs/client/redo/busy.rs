@@ -18,8 +18,9 @@ use crate::{
     },
     wire::{
         file_ops::OpCode,
-        files::object_key, //
-    },
+        files::object_key,
+        Flags, //
+    }, //
 };
 use kernel::{
     fs::file::flags::{
@@ -78,11 +79,11 @@ impl Redo {
             }
             // Writes that were in flight together may have been executed in any order.
             size = Some(outcome.size).max(size.filter(|_| !request.is(OpCode::Truncate)));
-            is_equal = match OpCode::new(request.code) {
+            is_equal = match OpCode::from_number(request.code) {
                 Some(OpCode::Truncate) => is_equal || request.len == 0,
                 Some(OpCode::Write) if is_equal => {
                     let via = handle.as_ref().map_err(|error| *error)?;
-                    let found = requester.read(via, outcome.pos, outcome.len, 0)?;
+                    let found = requester.read(via, outcome.pos, outcome.len, Flags::none())?;
                     entry
                         .change
                         .with_data(|data| Ok(data.starts_with(&found)))?

@@ -22,10 +22,11 @@ use crate::{
     wire::{
         file_ops::OpCode,
         files::{
-            option,
+            FileOption,
             ObjectName, //
         },
-    },
+        Flags, //
+    }, //
 };
 use kernel::{
     bindings::{
@@ -143,13 +144,13 @@ impl Redo {
     /// the last name of a file that is meant to stay.
     #[inline(never)]
     fn displace(&mut self, change: &Change) -> Result {
-        let (request, mut options) = (&change.request, 0);
+        let (request, mut options) = (&change.request, Flags::none());
         let is_rename = request.is(OpCode::Rename);
         let is_exchange = is_rename && request.flags & RENAME_EXCHANGE != 0;
         let dir = if is_rename { &request.to } else { &request.at };
         if let (Some((victim, is_last)), false) = (&change.victim, is_exchange) {
             let file = *self.survey.file(victim)?;
-            options = u64::from(*is_last && file.is_open) * option::ORPHANS;
+            options = FileOption::Orphans.only_if(*is_last && file.is_open);
             if let Some(attr) = self.requester(change).attributes(victim)? {
                 if *is_last && self.survey.is_written_since_crash(victim, &attr)
                     || !file.is_deleted && attr.nlink <= 1

@@ -24,13 +24,13 @@ use crate::{
         file_ops::OpCode,
         files::{
             object_key,
-            option,
             FileAttributes,
+            FileOption,
             FileTimes,
             ObjectKey,
             ObjectName, //
-        },
-    },
+        }, //
+    }, //
 };
 use kernel::{
     bindings::{
@@ -243,7 +243,7 @@ impl LogSurvey {
         let (change, at) = (&entry.change, &entry.change.request.at);
         let known = &mut self.file(&entry.subject())?.rights;
         *known = core::cmp::max_by_key(*known, entry.rights, |it| it.map(|it| it.ctime));
-        let is_leased = change.request.wants(option::UNDER_LEASE);
+        let is_leased = change.request.wants(FileOption::UnderLease);
         if is_leased && change.effect == Effect::Content {
             self.add_time(at, change.request.times.mtime.to_ns())?;
         }

@@ -13,7 +13,11 @@ use crate::{
         view::Member,
         Balancer, PERIOD_MS,
     },
-    wire::{gossip::Gossip, id::NodeId, Message},
+    wire::{
+        gossip::{Gossip, GossipFlag},
+        id::NodeId,
+        Flags, Message,
+    },
     wire_tests::every::Grow,
 };
 
@@ -154,8 +158,8 @@ impl Cluster {
                 let asked = self.nodes[from].tick(now, &[], &mut |event| events.push(event));
                 for to in asked.into_iter().flatten() {
                     let to = usize::from(to.get()) - 1;
-                    if self.send(now, from, to, Gossip::ASK, &mut sent) {
-                        self.send(now, to, from, 0, &mut sent);
+                    if self.send(now, from, to, GossipFlag::Ask.into(), &mut sent) {
+                        self.send(now, to, from, Flags::none(), &mut sent);
                     }
                 }
             }
@@ -165,7 +169,14 @@ impl Cluster {
     }
 
     /// One node sends to another one; whether it is to answer.
-    fn send(&mut self, now: u64, from: usize, to: usize, flags: u32, sent: &mut [usize]) -> bool {
+    fn send(
+        &mut self,
+        now: u64,
+        from: usize,
+        to: usize,
+        flags: Flags<GossipFlag>,
+        sent: &mut [usize],
+    ) -> bool {
         let mut payload = Grow(vec![]);
         self.nodes[from].write(now, flags, &mut payload).unwrap();
         sent[from] += payload.0.len();

@@ -15,8 +15,8 @@ use crate::{
         Balancer, ANSWERS,
     },
     wire::{
-        gossip::{Gossip, VectorRecord, VECTORS},
-        Malformed, Message,
+        gossip::{Gossip, GossipFlag, VectorRecord, VECTORS},
+        Flags, Malformed, Message,
     },
     wire_tests::every::{encode, Grow},
 };
@@ -74,7 +74,7 @@ fn the_bytes_of_a_node_do_not_depend_on_how_many_there_are() {
 #[test]
 fn a_node_that_everybody_asks_answers_a_few() {
     let mut node = Balancer::new(own(1), 1, vec![Member::EMPTY; 100]);
-    let ask = [Gossip::ASK.to_le_bytes(), [0; 4]].concat();
+    let ask = [(GossipFlag::Ask as u32).to_le_bytes(), [0; 4]].concat();
     let ask = Gossip::decode(&ask).unwrap();
     let mut answers = |now| {
         let asked = (2..100).map(|from| node.hear(now, id(from), &ask, &mut |_| ()));
@@ -110,7 +110,7 @@ fn a_message_has_itself_then_news_then_the_freshest() {
     }
     merge(&mut node, 50, Standing::Gone, 5_000);
     let mut payload = Grow(vec![]);
-    node.write(100_000, 0, &mut payload).unwrap();
+    node.write(100_000, Flags::none(), &mut payload).unwrap();
     let message = Gossip::decode(&payload.0).unwrap();
     let told: Vec<u16> = message.vectors.iter().map(|it| it.unwrap().node).collect();
     let mut expected = vec![1, 50];
@@ -119,7 +119,7 @@ fn a_message_has_itself_then_news_then_the_freshest() {
     assert_eq!(payload.0.len(), 8 + VECTORS * VectorRecord::SIZE);
     // After a while it is no news any more, although it has been told once only.
     let mut payload = Grow(vec![]);
-    node.write(130_000, 0, &mut payload).unwrap();
+    node.write(130_000, Flags::none(), &mut payload).unwrap();
     let message = Gossip::decode(&payload.0).unwrap();
     assert!(message.vectors.iter().all(|it| it.unwrap().node != 50));
 }
@@ -236,12 +236,12 @@ proptest! {
         let message = Gossip::decode(&payload).unwrap();
         let heard = node.hear(100_000, id(2), &message, &mut |_| ());
         let sane = |wire: Result<_, Malformed>| wire.and_then(|wire| Told::read(&wire)).is_ok();
-        let good = flags <= Gossip::ASK && message.vectors.iter().all(sane);
+        let good = flags <= GossipFlag::Ask as u32 && message.vectors.iter().all(sane);
         prop_assert_eq!(heard.is_ok(), good);
         prop_assert!(good || node.view.len() == 0);
         node.tick(101_000, &[], &mut |_| ());
         let mut out = Grow(vec![]);
-        node.write(101_000, 0, &mut out).unwrap();
+        node.write(101_000, Flags::none(), &mut out).unwrap();
         let again = Gossip::decode(&out.0).unwrap();
         prop_assert!(again.vectors.iter().all(sane));
         prop_assert_eq!(encode(&again), out.0);

@@ -10,7 +10,7 @@ use crate::{
         view::Member,
         Balancer,
     },
-    wire::codec::Field,
+    wire::{codec::Field, Flags},
     wire_tests::every::Grow,
 };
 
@@ -309,7 +309,7 @@ fn two_machines_with_one_number_are_named() {
     // The machine that has the number hears of it, too.
     let mut twin = Balancer::new(other, 5, vec![Member::EMPTY; 3]);
     let mut payload = Grow(vec![]);
-    twin.write(now, 0, &mut payload).unwrap();
+    twin.write(now, Flags::none(), &mut payload).unwrap();
     cluster.deliver(now, 3, 3, &payload.0);
     assert!(cluster.events[3].contains(&conflict));
     // When the holder is gone, its number is free.

@@ -12,7 +12,10 @@ use crate::{
         table::{DescriptorTable, HandedOver, ReleaseScope, MAX_OF_KIND},
     },
     names::cache::ThreadView,
-    wire::call::{Handover, STAT_LEN},
+    wire::{
+        call::{Handover, HandoverFlag, STAT_LEN},
+        Flags,
+    },
 };
 use libc::{
     SYS_access, SYS_brk, SYS_close, SYS_faccessat, SYS_faccessat2, SYS_fadvise64, SYS_fcntl,
@@ -45,7 +48,7 @@ pub(super) fn file(size: u64, position: u64) -> Handover {
     let mut stat = [0; STAT_LEN];
     stat[std::mem::offset_of!(libc::stat, st_size)..][..8].copy_from_slice(&size.to_le_bytes());
     Handover {
-        flags: 0,
+        flags: Flags::none(),
         leases: [1; 2],
         file: 2,
         pin: 3,
@@ -173,7 +176,7 @@ fn arguments_that_the_kernel_may_refuse_are_forwarded() {
 #[test]
 fn a_directory_is_neither_read_nor_positioned_locally() {
     let directory = Handover {
-        flags: Handover::DIRECTORY,
+        flags: HandoverFlag::Directory.into(),
         ..file(PAGE, 0)
     };
     let descriptor = CachedDescriptor::new(directory, view_of(1, 2), 0);

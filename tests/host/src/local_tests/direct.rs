@@ -7,11 +7,13 @@ use crate::{
     local::{
         direct::{DataCall, DirectHints},
         table::{DescriptorTable, HandedOver, LocalRoute, ReleaseScope, MAX_OF_KIND},
+        Permit,
     },
     names::cache::ThreadView,
     wire::{
-        direct::{DirectFile, Transferred},
-        journal::{Deferred, JournalEntry},
+        direct::{DirectAccess, DirectFile, Transferred},
+        journal::Deferred,
+        Flags,
     },
 };
 use libc::{
@@ -22,7 +24,7 @@ use libc::{
 const FD: u32 = 3;
 pub(super) const FILE: DirectFile = DirectFile {
     server: 2,
-    access: DirectFile::READ | DirectFile::WRITE,
+    access: Flags::from_bits(DirectAccess::Read as u16 | DirectAccess::Write as u16),
     write_flags: 0,
     handle: 7,
     share: 8,
@@ -113,8 +115,9 @@ fn home_learns_of_a_write_in_doubt_before_the_next_access() {
     let (call, _) = begin(&mut table, SYS_write, 0).unwrap();
     table.add_transfer(&call, &Transferred::failed(Transferred::IN_DOUBT));
     assert!(!is_usable(&mut table, SYS_write) && !is_usable(&mut table, SYS_read));
-    let sent = JournalEntry::from(flush(&mut table, ReleaseScope::Nothing)[0]);
-    assert!(matches!(Deferred::try_from(sent), Ok(Deferred::Direct(it)) if it.is_in_doubt));
+    let sent = flush(&mut table, ReleaseScope::Nothing)[0];
+    assert!(matches!(sent, Deferred::DirectInDoubt(_)));
+    assert!(!Permit::default().allows(&sent));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::{
         walk::FileType::{Directory, Link, Regular},
     },
     wire::{
-        call::{LookupScope, Reply},
+        call::{LookupScope, ReplyFlag},
         id::NodeId,
     },
 };
@@ -210,7 +210,7 @@ fn a_home_node_cannot_affect_the_answers_of_another() {
     reply.notices = 7_u64.to_le_bytes().into();
     deliver(&mut node, OTHER_HOME, &reply, lookup);
     assert_eq!(node.find(OTHER_HOME, other, &lookup), None);
-    reply.flags |= Reply::NOTICES_LOST;
+    reply.flags |= ReplyFlag::NoticesLost;
     deliver(&mut node, OTHER_HOME, &reply, lookup);
     node.cache.suspend(OTHER_HOME);
     assert_eq!(node.find(HOME, view, &lookup), Some((0, vec![])));

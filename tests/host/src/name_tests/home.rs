@@ -13,7 +13,7 @@ use crate::{
         walk::{FileIdentity, FileType, Namespace, PathWalk},
         KeyedHash,
     },
-    wire::call::{Handover, LookupScope, Reply, STAT_LEN},
+    wire::call::{Handover, HandoverFlag, LookupScope, ReplyFlag, STAT_LEN},
     wire_tests::every::Grow,
 };
 use std::cell::RefCell;
@@ -284,7 +284,7 @@ impl Home {
         reply.latest_notice = self.leases.latest();
         match self.leases.notices_after(notices_seen) {
             Some(ids) => reply.notices = ids.flat_map(u64::to_le_bytes).collect(),
-            None => reply.flags |= Reply::NOTICES_LOST,
+            None => reply.flags |= ReplyFlag::NoticesLost,
         }
         reply.encode()
     }
@@ -331,7 +331,7 @@ impl Walker<'_> {
             home.leases.find(key) == Some(own)
         });
         Some(Handover {
-            flags: u64::from(is_dir) * Handover::DIRECTORY,
+            flags: HandoverFlag::Directory.only_if(is_dir),
             leases,
             file: place.file as u64,
             pin: (pins && is_leased).into(),

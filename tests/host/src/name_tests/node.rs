@@ -13,13 +13,12 @@ use crate::{
     syscall::{Args, Plan, Request},
     syscall_tests::space::Space,
     wire::{
-        call::{Handover, LookupScope, Reply, ResourceLimits},
-        codec::Field,
+        call::{Handover, LookupScope, Reply, ReplyFlag, ResourceLimits},
         id::NodeId,
         pages::FileRef,
-        List, Message,
+        Flags, List, Message,
     },
-    wire_tests::every::{encode, Grow},
+    wire_tests::every::encode,
 };
 
 pub(crate) const HOME: NodeId = NodeId::new(1).unwrap();
@@ -83,7 +82,7 @@ impl Asked {
 pub(crate) struct Outgoing {
     pub(super) scope: LookupScope,
     pub(super) answer: Answer,
-    pub(super) flags: u64,
+    pub(super) flags: Flags<ReplyFlag>,
     pub(super) latest_notice: u64,
     pub(super) notices: Vec<u8>,
     pub(super) steps: Vec<u8>,
@@ -95,7 +94,7 @@ impl Outgoing {
         Self {
             scope,
             answer: (0, vec![]),
-            flags: Reply::ANSWERED,
+            flags: ReplyFlag::Answered.into(),
             latest_notice: 0,
             notices: vec![],
             steps: vec![],
@@ -104,13 +103,12 @@ impl Outgoing {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut file = Grow(vec![]);
-        self.file.iter().for_each(|it| it.put(&mut file).unwrap());
         encode(&Reply {
             result: self.answer.0,
             blocked: 0,
             cpu_ns: 0,
             flags: self.flags,
+            created: 0,
             file_ref: FileRef::NONE,
             home_ns: 0,
             limits: ResourceLimits {
@@ -123,8 +121,8 @@ impl Outgoing {
             notices: List::new(&self.notices).unwrap(),
             steps: List::new(&self.steps).unwrap(),
             free_descriptors: 0,
-            file: List::new(&file.0).unwrap(),
-            direct: List::new(&[]).unwrap(),
+            file: self.file,
+            direct: None,
             data: &self.answer.1,
         })
     }

@@ -278,7 +278,7 @@ impl History {
             }) => {
                 let lookup = asked.map(|asked| self.pool[asked].lookup());
                 self.views[thread] = self.node.receive(&ticket, &reply, lookup);
-                let file = Reply::decode(&reply).unwrap().file.iter().next();
+                let file = Reply::decode(&reply).unwrap().file;
                 self.files[thread] = file.zip(self.views[thread]).or(self.files[thread]);
                 self.known = self.known.max(state);
                 None

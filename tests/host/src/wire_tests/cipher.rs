@@ -5,11 +5,7 @@
 use crate::wire::cipher::{Cipher, CipherCosts};
 
 fn chosen(one: (u64, u64), other: (u64, u64)) -> Cipher {
-    let [one, other] = [one, other].map(|(aes_ns, chacha_ns)| {
-        let features = CipherCosts::new(aes_ns, chacha_ns).to_features();
-        assert_eq!(features as u32, 0, "the lower half has the abilities");
-        CipherCosts::from_features(features | 7)
-    });
+    let [one, other] = [one, other].map(|(aes_ns, chacha_ns)| CipherCosts::new(aes_ns, chacha_ns));
     assert_eq!(one.choose(other), other.choose(one));
     one.choose(other)
 }

@@ -4,9 +4,10 @@
 
 use crate::wire::{
     call::{Call, Reply, MAX_NOTICES, MAX_STEPS},
+    codec::{to_array, Field},
     gossip::Gossip,
     image::{Signals, Vmas},
-    journal::{Deferred, Journal, JournalEntries, JournalEntry, MAX_ENTRIES},
+    journal::{Deferred, Journal, JournalEntries, MAX_ENTRIES},
     pages::Pages,
     Full, Kind, Malformed, Message, Put,
 };
@@ -64,16 +65,20 @@ fn gossip(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
 }
 
 fn check_entries(entries: JournalEntries<'_>) {
-    assert!(entries.iter().count() <= MAX_ENTRIES);
-    for entry in entries.iter() {
-        if let Ok(deferred) = Deferred::try_from(entry) {
-            assert_eq!(JournalEntry::from(deferred), entry);
-            if let Deferred::Map(mapping) = deferred {
-                assert!(
-                    mapping.replay_args().is_none()
-                        || mapping.addr.checked_add(mapping.len).is_some()
-                );
-            }
+    assert!(entries.try_iter().count() <= MAX_ENTRIES);
+    // The list begins with its count.
+    let mut bytes = Vec::new();
+    assert_eq!(entries.put(&mut bytes), Ok(()));
+    let encoded = bytes.rchunks_exact(Deferred::MIN).rev();
+    for (entry, encoded) in entries.try_iter().zip(encoded) {
+        let Ok(deferred) = entry else {
+            continue;
+        };
+        assert_eq!(to_array::<_, { Deferred::MIN }>(&deferred), encoded);
+        if let Deferred::Map(mapping) = deferred {
+            assert!(
+                mapping.replay_args().is_none() || mapping.addr.checked_add(mapping.len).is_some()
+            );
         }
     }
 }
@@ -94,7 +99,6 @@ fn reply(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
     let reply = Reply::decode(payload)?;
     assert!(reply.notices.iter().count() <= MAX_NOTICES);
     assert!(reply.steps.iter().count() <= MAX_STEPS);
-    assert!(reply.file.iter().count() <= 1);
     Ok(encode(&reply))
 }
 

@@ -11,8 +11,8 @@ use crate::wire::{
         OpCode::{self, *},
         FILE_FLAGS,
     },
-    files::{option, FileReply, FileRequest, HandleRelease, OperationParts, RangeLock},
-    Records,
+    files::{FileOption, FileReply, FileRequest, HandleRelease, OperationParts, RangeLock},
+    Flags, Records,
 };
 use proptest::prelude::*;
 use std::ffi::{CStr, CString};
@@ -71,7 +71,7 @@ fn exactly_the_known_codes_are_accepted() {
         let data: &[u8] = if request.is(Release) { &[] } else { &[0; 32] };
         assert_eq!(
             parse(request, [Some(c"a"); 2], data),
-            OpCode::new(code).map(|_| ()).ok_or(UnknownCode),
+            OpCode::from_number(code).map(|_| ()).ok_or(UnknownCode),
             "{code}"
         );
     }
@@ -80,15 +80,30 @@ fn exactly_the_known_codes_are_accepted() {
 #[test]
 fn a_share_serves_only_reads_and_writes_of_a_valid_node() {
     for (code, pos2, options, expected) in [
-        (Read, 1, option::SHARED, Ok(())),
-        (Write, 1, option::SHARED, Ok(())),
-        (Read, 0, option::SHARED, Err(InvalidArgument)),
-        (Read, 1 << 16, option::SHARED, Err(InvalidArgument)),
-        (Truncate, 1, option::SHARED, Err(InvalidArgument)),
+        (Read, 1, Flags::from(FileOption::Shared), Ok(())),
+        (Write, 1, Flags::from(FileOption::Shared), Ok(())),
+        (
+            Read,
+            0,
+            Flags::from(FileOption::Shared),
+            Err(InvalidArgument),
+        ),
+        (
+            Read,
+            1 << 16,
+            Flags::from(FileOption::Shared),
+            Err(InvalidArgument),
+        ),
+        (
+            Truncate,
+            1,
+            Flags::from(FileOption::Shared),
+            Err(InvalidArgument),
+        ),
         (
             Write,
             1,
-            option::SHARED | option::UNDER_LEASE,
+            FileOption::Shared | FileOption::UnderLease,
             Err(InvalidArgument),
         ),
     ] {
@@ -101,7 +116,7 @@ fn a_share_serves_only_reads_and_writes_of_a_valid_node() {
         assert_eq!(
             parse(request, [None; 2], &[]),
             expected,
-            "{code:?} {pos2} {options}"
+            "{code:?} {pos2} {options:?}"
         );
     }
 }
@@ -181,7 +196,7 @@ fn only_content_operations_on_a_handle_run_under_a_lease() {
     for (code, handle, valid) in [(Write, 1, true), (Write, 0, false), (Chmod, 1, false)] {
         let request = FileRequest {
             handle,
-            options: option::UNDER_LEASE,
+            options: Flags::from(FileOption::UnderLease),
             ..request(code)
         };
         assert_eq!(accepts(request, &[]), valid);
@@ -191,14 +206,19 @@ fn only_content_operations_on_a_handle_run_under_a_lease() {
 #[test]
 fn only_a_restoring_write_keeps_valid_times() {
     for (code, options, nanoseconds, valid) in [
-        (Write, option::RESTORE, 0, true),
-        (Write, option::RESTORE, 1_000_000_000, false),
-        (Write, 0, 0, false),
-        (Chmod, option::RESTORE, 0, false),
+        (Write, Flags::from(FileOption::Restore), 0, true),
+        (
+            Write,
+            Flags::from(FileOption::Restore),
+            1_000_000_000,
+            false,
+        ),
+        (Write, Flags::none(), 0, false),
+        (Chmod, Flags::from(FileOption::Restore), 0, false),
     ] {
         let mut request = FileRequest {
             handle: 1,
-            options: options | option::KEEP_TIMES,
+            options: options | FileOption::KeepTimes,
             ..request(code)
         };
         request.times.mtime.nanoseconds = nanoseconds;

@@ -2,8 +2,11 @@
 
 //! An oMFS request and a reply, in which no two fields are the same.
 
-use crate::wire::files::{
-    FileAttributes, FileDescription, FileReply, FileRequest, FileTime, FileTimes, HandleRelease,
+use crate::wire::{
+    files::{
+        FileAttributes, FileDescription, FileReply, FileRequest, FileTime, FileTimes, HandleRelease,
+    },
+    Flags,
 };
 
 fn time(seconds: i64) -> FileTime {
@@ -38,7 +41,7 @@ pub(super) fn file_request() -> FileRequest {
         uid: 13,
         gid: 14,
         times: times(20),
-        options: 15,
+        options: Flags::from_bits(15),
         exempt: [16; 4],
         release: HandleRelease {
             handle: 17,

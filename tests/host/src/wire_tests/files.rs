@@ -4,14 +4,14 @@
 
 use crate::wire::{
     files::{FileRequest, Operation, GROUPS, NAME, SLOTS},
-    Malformed, BULK,
+    Flags, Malformed, BULK,
 };
 use proptest::prelude::*;
 
 fn operation(groups: u32, name: u16, name2: u16, rest: &[u8]) -> Operation<'_> {
     Operation {
         session: 1,
-        flags: 0,
+        flags: Flags::none(),
         slot: 0,
         room: 0,
         uid: 0,

@@ -4,24 +4,28 @@
 
 use super::hex;
 use crate::wire::{
+    cipher::CipherCosts,
     hello::{transcript, Hello, Unfit, Use},
-    Purpose, VERSION,
+    Flags, Purpose, VERSION,
 };
 use proptest::prelude::*;
 
-const HELLO: Hello = Hello {
-    node: 0x0203,
-    purpose: Purpose::Process,
-    features: 0x0102_0304_0506_0708,
-    life: 0x0a0b_0c0d,
-    public: [0xee; 32],
-};
+fn hello() -> Hello {
+    Hello {
+        node: 0x0203,
+        purpose: Purpose::Process,
+        features: Flags::from_bits(0x0506_0708),
+        costs: CipherCosts::new(0x0304 * 250, 0x0102 * 250),
+        life: 0x0a0b_0c0d,
+        public: [0xee; 32],
+    }
+}
 
 #[test]
 fn golden_hello() {
     let golden = hex("6f70656e4d6f7369 1f00 0302 02000000 0807060504030201
          eeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee 0d0c0b0a 00000000");
-    assert_eq!(HELLO.encode().to_vec(), golden);
+    assert_eq!(hello().encode().to_vec(), golden);
 }
 
 #[test]
@@ -33,14 +37,14 @@ fn hellos_come_back() {
         Purpose::Files,
         Purpose::Resume,
     ] {
-        let hello = Hello { purpose, ..HELLO };
+        let hello = Hello { purpose, ..hello() };
         assert_eq!(Hello::decode(&hello.encode()), Ok(hello));
     }
 }
 
 #[test]
 fn another_version_is_told_apart_from_noise() {
-    let mut bytes = HELLO.encode();
+    let mut bytes = hello().encode();
     bytes[8..10].copy_from_slice(&(VERSION + 1).to_le_bytes());
     // What follows the version is that version's own business.
     bytes[10..].fill(0xff);
@@ -49,10 +53,10 @@ fn another_version_is_told_apart_from_noise() {
 
 #[test]
 fn node_zero_and_unknown_purposes_are_refused() {
-    let nobody = Hello { node: 0, ..HELLO };
+    let nobody = Hello { node: 0, ..hello() };
     assert_eq!(Hello::decode(&nobody.encode()), Err(Unfit::Malformed));
     for purpose in (0..=0x2_0000_u32).filter(|purpose| !matches!(purpose, 1..=4 | 6)) {
-        let mut bytes = HELLO.encode();
+        let mut bytes = hello().encode();
         bytes[12..16].copy_from_slice(&purpose.to_le_bytes());
         assert_eq!(
             Hello::decode(&bytes),
@@ -64,10 +68,10 @@ fn node_zero_and_unknown_purposes_are_refused() {
 
 #[test]
 fn uses_of_a_secret_and_hellos_make_a_difference() {
-    let a = HELLO.encode();
+    let a = hello().encode();
     let b = Hello {
         public: [0xdd; 32],
-        ..HELLO
+        ..hello()
     }
     .encode();
     let client = transcript(Use::Client, &a, &b);
@@ -98,7 +102,7 @@ proptest! {
         noise in prop::collection::vec(any::<u8>(), 64),
         keep in 0_usize..=64,
     ) {
-        let mut bytes = HELLO.encode();
+        let mut bytes = hello().encode();
         bytes[keep..].copy_from_slice(&noise[keep..]);
         if let Ok(hello) = Hello::decode(&bytes) {
             prop_assert_eq!(hello.encode(), bytes);

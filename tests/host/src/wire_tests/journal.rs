@@ -5,9 +5,9 @@
 use super::{every::Grow, hex};
 use crate::wire::{
     call::Call,
-    codec::Field,
+    codec::{decode, Field},
     image::ActionRecord,
-    journal::{Deferred, DirectProgress, Journal, JournalEntry, NewMapping, MAX_ENTRIES},
+    journal::{Deferred, DirectProgress, Journal, NewMapping, MAX_ENTRIES},
     Full, Kind, Malformed, Message, Put,
 };
 use proptest::prelude::*;
@@ -20,15 +20,12 @@ const CALL_FIXED: usize = 128;
 /// Returns one change of each kind, in the order of their numbers, with the given field values.
 fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 14] {
     let fd = number;
-    let direct = |is_in_doubt| {
-        Deferred::Direct(DirectProgress {
-            fd,
-            position: a,
-            calls: [b as u32, (b >> 32) as u32],
-            bytes: [c, d],
-            end: e,
-            is_in_doubt,
-        })
+    let progress = DirectProgress {
+        fd,
+        position: a,
+        calls: [b as u32, (b >> 32) as u32],
+        bytes: [c, d],
+        end: e,
     };
     [
         Deferred::Grown { start: a },
@@ -68,15 +65,15 @@ fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 14] {
         Deferred::Seek { fd, position: a },
         Deferred::Close { fd },
         Deferred::Reads { calls: a, bytes: b },
-        direct(false),
-        direct(true),
+        Deferred::Direct(progress),
+        Deferred::DirectInDoubt(progress),
     ]
 }
 
 fn encode(changes: &[Deferred]) -> Vec<u8> {
     let mut bytes = Grow(vec![]);
     for change in changes {
-        JournalEntry::from(*change).put(&mut bytes).unwrap();
+        change.put(&mut bytes).unwrap();
     }
     bytes.0
 }
@@ -104,31 +101,25 @@ fn golden_entry() {
 fn only_known_kinds_are_accepted() {
     let known = changes(0, [0; 5]);
     for kind in (0..300).chain([1 << 16 | 1, u32::MAX]) {
-        let entry = JournalEntry {
-            kind,
-            number: 0,
-            args: [0; 5],
-        };
+        let mut entry = [0; ENTRY_LEN];
+        entry[..4].copy_from_slice(&kind.to_le_bytes());
         let expected = known.get((kind as usize).wrapping_sub(1)).copied();
-        assert_eq!(Deferred::try_from(entry).ok(), expected, "{kind}");
+        assert_eq!(decode(&entry).ok(), expected, "{kind}");
     }
 }
 
 #[test]
 fn every_unused_bit_must_be_zero() {
     for change in changes(u32::MAX, [u64::MAX; 5]) {
-        let full = JournalEntry::from(change);
-        let numbers = (0..32).map(|bit| JournalEntry {
-            number: full.number | 1 << bit,
-            ..full
-        });
-        let args = (0..5 * 64).map(|bit| {
-            let mut entry = full;
-            entry.args[bit / 64] |= 1 << (bit % 64);
-            entry
-        });
-        for entry in numbers.chain(args).filter(|entry| *entry != full) {
-            assert_eq!(Deferred::try_from(entry), Err(Malformed), "{entry:x?}");
+        let full = encode(&[change]);
+        assert_eq!(decode(&full), Ok(change));
+        // The first four bytes are the kind.
+        for bit in 32..8 * ENTRY_LEN {
+            let mut entry = full.clone();
+            entry[bit / 8] |= 1 << (bit % 8);
+            if entry != full {
+                assert_eq!(decode::<Deferred>(&entry), Err(Malformed), "{entry:x?}");
+            }
         }
     }
 }
@@ -148,7 +139,7 @@ fn journals_are_bounded() {
 fn the_journal_of_a_call_ends_before_its_data() {
     let bytes = [&[0; CALL_FIXED][..], &counted(&samples()), b"data"].concat();
     let call = Call::decode(&bytes).unwrap();
-    assert_eq!(call.journal.iter().count(), 14);
+    assert_eq!(call.journal.try_iter().count(), 14);
     assert_eq!(call.data, b"data");
     for len in 0..bytes.len() - call.data.len() {
         assert_eq!(Call::decode(&bytes[..len]), Err(Malformed), "{len}");
@@ -158,10 +149,10 @@ fn the_journal_of_a_call_ends_before_its_data() {
 #[test]
 fn a_slice_takes_exactly_its_length() {
     let change = Deferred::Brk { end: 1 };
-    let (entry, mut bytes) = (JournalEntry::from(change), [0xff; ENTRY_LEN]);
-    assert_eq!(entry.put(&mut &mut bytes[1..]), Err(Full));
+    let mut bytes = [0xff; ENTRY_LEN];
+    assert_eq!(change.put(&mut &mut bytes[1..]), Err(Full));
     let mut rest = &mut bytes[..];
-    assert_eq!(entry.put(&mut rest), Ok(()));
+    assert_eq!(change.put(&mut rest), Ok(()));
     assert_eq!(Put::put(&mut rest, &[0]), Err(Full));
     assert_eq!(bytes[..], encode(&[change]));
 }
@@ -172,6 +163,6 @@ proptest! {
         let sent = changes(number, args);
         let bytes = counted(&encode(&sent));
         let entries = Journal::decode(&bytes).unwrap().entries;
-        prop_assert!(entries.iter().map(Deferred::try_from).eq(sent.map(Ok)));
+        prop_assert!(entries.try_iter().eq(sent.map(Ok)));
     }
 }

@@ -34,8 +34,20 @@ fn lists_keep_their_order_and_end_before_the_data() {
     let steps = [(0, 1), (2, 3)].map(|(id, lease)| WalkStep { id, lease });
     assert!(reply.steps.iter().eq(steps));
     assert_eq!(reply.free_descriptors, 0xf0);
-    assert!(reply.file.iter().map(|file| file.size()).eq([u64::MAX]));
+    assert_eq!(reply.file.map(|file| file.size()), Some(u64::MAX));
     assert_eq!(reply.data, b"data");
+}
+
+#[test]
+fn flags_and_created_share_eight_bytes() {
+    let with = |word: u64| {
+        let mut bytes = payload(0, 0, 0);
+        bytes[24..32].copy_from_slice(&word.to_le_bytes());
+        Reply::decode(&bytes).map(|reply| (reply.flags.bits(), reply.created))
+    };
+    assert_eq!(with(0x1122_3344_8102), Ok((0x8102, 0x1122_3344)));
+    assert_eq!(with(1 << 48), Err(Malformed));
+    assert_eq!(with(1 << 63), Err(Malformed));
 }
 
 #[test]

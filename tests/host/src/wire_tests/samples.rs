@@ -13,20 +13,20 @@ const OWNER: SandboxOwner = SandboxOwner {
     descriptor: 2,
 };
 use crate::wire::{
-    call::{Call, CallTotals, Handover, LookupScope, Reply, ResourceLimits},
+    call::{Call, CallFlag, CallTotals, Handover, LookupScope, Reply, ReplyFlag, ResourceLimits},
     changes::{put, Changes},
     checkpoint::{
         BackingData, BackingRequest, BecomePeer, CallProgress, CallResult, ConfineFiles,
         ConfineThread, Failure, FilterProgram, ForkLeader, ForkRequest, Freeze, Frozen,
         HeadRequest, HiddenState, HomeState, LayerEnd, LayerRequest, LayerRule, ProgramRequest,
-        RemoteCall, RestartRecord, SandboxOwner, SandboxRequest, SandboxState, SharedSignals,
-        SocketRequest, Subscribe, QUEUED_INFO,
+        ProgressKind, RemoteCall, RestartRecord, SandboxOwner, SandboxRequest, SandboxState,
+        SharedSignals, SocketRequest, Subscribe, QUEUED_INFO,
     },
-    codec::Field,
+    codec::decode,
     control::{Free, HostName, Leave, Ping, Pong},
-    direct::{Declined, DirectFile, Redirect, Transferred},
-    files::{Cancel, Operation, Outcome},
-    gossip::Gossip,
+    direct::{Declined, DirectAccess, DirectFile, Redirect, Transferred},
+    files::{Cancel, Operation, OperationFlag, Outcome},
+    gossip::{Gossip, GossipFlag},
     image::{
         Cpu, Guards, ImageEnd, ImageStart, Installed, Mm, Signals, Task, TaskRecord, Thread, Vmas,
         REGISTERS,
@@ -37,14 +37,15 @@ use crate::wire::{
         Stale, Usage,
     },
     pages::{
-        Bytes, Done, Fetch, FetchFile, FetchShared, FileRef, NoPage, Pages, Peek, Poke, Terminate,
-        UsageRequest, Zeros,
+        Bytes, Done, Fetch, FetchFile, FetchShared, FileRef, NoPage, NoPageCause, Pages, Peek,
+        Poke, Terminate, UsageRequest, Zeros,
     },
     prepare::{
-        Abort, Clock, ClockRequest, Commit, Committed, Join, Prepare, Ready, Reason, Refused,
+        Abort, Clock, ClockRequest, Commit, Committed, Join, Prepare, PrepareFlag, Ready, Reason,
+        Refused,
     },
     seccomp::{FilterQuery, FilterReply},
-    Kind, List, Records, Table, PAGE,
+    Code, Flags, Kind, List, Records, Table, PAGE,
 };
 
 /// `n` bytes counting up from `from`.
@@ -56,18 +57,15 @@ fn array<const N: usize>(from: u8) -> [u8; N] {
     count(from, N).try_into().unwrap()
 }
 
-fn open_file() -> Vec<u8> {
-    let file = Handover {
-        flags: 16,
+fn open_file() -> Handover {
+    Handover {
+        flags: Flags::from_bits(16),
         leases: [17, 18],
         file: 19,
         pin: 20,
         position: 21,
         stat: array(0x60),
-    };
-    let mut bytes = Grow(Vec::new());
-    file.put(&mut bytes).unwrap();
-    bytes.0
+    }
 }
 
 fn task() -> TaskRecord {
@@ -94,7 +92,7 @@ fn task() -> TaskRecord {
         personality: 19,
         cpus: 20,
         waited_ns: 21,
-        flags: 22,
+        flags: Flags::from_bits(22),
     }
 }
 
@@ -116,8 +114,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::Leave => encode(&Leave {}),
         Kind::HostName => encode(&HostName::new(b"node-1.example").unwrap()),
         Kind::Gossip => encode(&Gossip {
-            flags: Gossip::ASK,
-            zero: 0,
+            flags: GossipFlag::Ask.into(),
             vectors: Records::new(&count(9, 224)).unwrap(),
         }),
         Kind::Prepare => encode(&Prepare {
@@ -125,7 +122,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             isa: isa(),
             required: array(0x50),
             home: 0x6061,
-            flags: Prepare::ORDERED,
+            flags: PrepareFlag::Ordered.into(),
             pid: 0x7071_7273,
             epoch: 0x8081_8283,
             resident: 0x9091_9293_9495_9697,
@@ -141,7 +138,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             isa: isa(),
         }),
         Kind::Refused => encode(&Refused {
-            reason: Reason::Memory as u16,
+            reason: Reason::Memory.into(),
             text: b"512 MiB are too many",
         }),
         Kind::Join => encode(&Join {
@@ -196,12 +193,12 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::Commit => encode(&Commit {}),
         Kind::Committed => encode(&Committed {}),
         Kind::Abort => encode(&Abort {
-            reason: Reason::Asked as u16,
+            reason: Reason::Asked.into(),
             text: b"",
         }),
         Kind::Call => encode(&Call {
             nr: 0x0102_0304,
-            flags: 5,
+            flags: CallFlag::Carried | CallFlag::HasSignals,
             args: [6, 7, 8, 9, 10, u64::MAX],
             blocked: 11,
             cpu_ns: 12,
@@ -221,7 +218,8 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             result: -512,
             blocked: 1,
             cpu_ns: 3,
-            flags: 2,
+            flags: ReplyFlag::Answered.into(),
+            created: 0,
             file_ref: FileRef {
                 file: 4,
                 version: 5,
@@ -242,8 +240,8 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             notices: List::new(&count(0x20, 3 * 8)).unwrap(),
             steps: List::new(&count(0x40, 2 * 16)).unwrap(),
             free_descriptors: 15,
-            file: List::new(&open_file()).unwrap(),
-            direct: List::new(&count(0x70, 32)).unwrap(),
+            file: Some(open_file()),
+            direct: Some(decode(&count(0x70, 32)).unwrap()),
             data: b"root",
         }),
         Kind::Signal => encode(&Signal {
@@ -266,8 +264,13 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             sp: 4,
         }),
         Kind::Resume => encode(&Resume {}),
-        Kind::Recall => encode(&Recall { why: 3 }),
-        Kind::Quiesced => encode(&Quiesced { why: 4, cpu_ns: 5 }),
+        Kind::Recall => encode(&Recall {
+            why: Reason::Processor.into(),
+        }),
+        Kind::Quiesced => encode(&Quiesced {
+            why: Reason::Memory.into(),
+            cpu_ns: 5,
+        }),
         Kind::Stale => encode(&Stale {
             start: 0x7fff_0000_1000,
             len: 0x2000,
@@ -278,7 +281,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::Redirect => encode(&Redirect {
             file: DirectFile {
                 server: 1,
-                access: 2,
+                access: DirectAccess::Write.into(),
                 write_flags: 3,
                 handle: 4,
                 share: 5,
@@ -323,7 +326,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         }),
         Kind::Kill => encode(&Kill {}),
         Kind::Evict => encode(&Evict {
-            why: Reason::Expel as u64,
+            why: Reason::Expel.into(),
         }),
         Kind::Fault => encode(&Fault {
             info: array(0x30),
@@ -354,7 +357,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::NoPage => encode(&NoPage {
             addr: 0x1000,
             count: 3,
-            why: NoPage::EMPTY,
+            why: NoPageCause::Empty.into(),
         }),
         Kind::Peek => encode(&Peek {
             addr: 0x1234,
@@ -373,7 +376,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::UsageRequest => encode(&UsageRequest { nice: -5, id: 6 }),
         Kind::Operation => encode(&Operation {
             session: 0x0102_0304_0506_0708,
-            flags: Operation::PAGES,
+            flags: OperationFlag::Pages.into(),
             slot: 0x0203,
             room: 0x1000,
             uid: 1000,
@@ -406,13 +409,13 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             timer_slack_ns: 2,
             parent_death_signal: 3,
             progress: CallProgress {
-                kind: 4,
+                kind: ProgressKind::Restarts.into(),
                 nr: 5,
                 args: [6, 7, 8, 9, 10, 11],
                 value: -12,
             },
             restart: RestartRecord {
-                kind: 13,
+                kind: Code::from_number(13),
                 number: 14,
                 addr: 15,
                 left_ns: -16,

@@ -3,6 +3,7 @@
 //!
 //! A copy may be the only one of a result, so only the user removes it. A *guard* answers the
 //! kernel's requests for space as a recorder without a job.
+use pure::wire::recorder::RecorderEventKind;
 
 use std::collections::HashSet;
 use std::fs::{self, DirEntry, Metadata};
@@ -18,7 +19,6 @@ use super::kernel::{Events, Kernel, Watches};
 use super::usage::{DiskUsage, shares_disk};
 use crate::error::Result;
 use crate::signals;
-use pure::wire::recorder::RecorderEvent;
 
 /// The time after which a task that has not asked again no longer counts as waiting.
 const WAIT_TIME: Duration = Duration::from_secs(10);
@@ -204,7 +204,7 @@ impl CopyGuard {
             !usage.is_negligible() && node.is_ok_and(|it| self.lacks_space(&it, event.length));
         // Empty files take only inodes.
         self.kernel.reply(is_cause.then_some(usage.bytes.max(1)))?;
-        if !is_cause || event.kind != RecorderEvent::SPACE {
+        if !is_cause || event.kind != RecorderEventKind::Space {
             return Ok(None);
         }
         let is_new = !self.has_waiter();

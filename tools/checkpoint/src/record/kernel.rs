@@ -8,8 +8,11 @@ use std::path::{Path, PathBuf};
 
 use super::DiskUsage;
 use crate::error::{Context, Error, Result, refuse};
+use pure::wire::Flags;
 use pure::wire::codec::{Field, Reader};
-use pure::wire::recorder::{MAX_DATA, NO_DESCRIPTOR, RecorderCommand, RecorderEvent};
+use pure::wire::recorder::{
+    CommandKind, MAX_DATA, NO_DESCRIPTOR, RecorderCommand, RecorderEvent, WatchFlag,
+};
 
 /// An open `/proc/PID/changes`.
 pub(super) struct Kernel(pub(super) File);
@@ -52,7 +55,7 @@ impl Drop for Request<'_> {
 pub(super) trait Watches {
     /// Reports changes of `file` under the number `object`, or no longer if that is 0. A write needs
     /// a request only if it begins below `limit`.
-    fn watch(&self, file: &File, object: u32, flags: u32, limit: u64) -> Result<()>;
+    fn watch(&self, file: &File, object: u32, flags: Flags<WatchFlag>, limit: u64) -> Result<()>;
 
     /// Returns whether `file` has a shared mapping that may be written.
     fn is_mapped(&self, file: &File) -> bool;
@@ -77,25 +80,25 @@ pub(super) trait Watches {
 }
 
 impl Watches for Kernel {
-    fn watch(&self, file: &File, object: u32, flags: u32, limit: u64) -> Result<()> {
-        let (kind, value) = (RecorderCommand::WATCH, file.as_raw_fd() as u32);
+    fn watch(&self, file: &File, object: u32, flags: Flags<WatchFlag>, limit: u64) -> Result<()> {
+        let (kind, value) = (CommandKind::Watch, file.as_raw_fd() as u32);
         self.write(RecorderCommand { kind, value, object, flags, limit })
     }
 
     fn is_mapped(&self, file: &File) -> bool {
-        self.is_busy(RecorderCommand::CHECK_UNMAPPED, file)
+        self.is_busy(CommandKind::CheckUnmapped, file)
     }
 
     fn is_leased(&self, file: &File) -> bool {
-        self.is_busy(RecorderCommand::CHECK_UNLEASED, file)
+        self.is_busy(CommandKind::CheckUnleased, file)
     }
 
     fn has_writer(&self, file: &File) -> bool {
-        self.is_busy(RecorderCommand::CHECK_CLOSED, file)
+        self.is_busy(CommandKind::CheckClosed, file)
     }
 
     fn is_locked(&self, file: &File) -> bool {
-        self.is_busy(RecorderCommand::CHECK_UNLOCKED, file)
+        self.is_busy(CommandKind::CheckUnlocked, file)
     }
 
     fn has_space(&self, file: &File, bytes: u64) -> bool {
@@ -103,13 +106,19 @@ impl Watches for Kernel {
     }
 
     fn is_in_call(&self, file: &File) -> bool {
-        self.is_busy(RecorderCommand::CHECK_IDLE, file)
+        self.is_busy(CommandKind::CheckIdle, file)
     }
 
     fn offer_space(&self) {
-        let kind = RecorderCommand::OFFER_SPACE;
+        let kind = CommandKind::OfferSpace;
         // An older kernel lacks the command.
-        let _ = self.write(RecorderCommand { kind, value: 0, object: 0, flags: 0, limit: 0 });
+        let _ = self.write(RecorderCommand {
+            kind,
+            value: 0,
+            object: 0,
+            flags: Flags::none(),
+            limit: 0,
+        });
     }
 }
 
@@ -140,49 +149,51 @@ impl Kernel {
         Ok((&self.0).write_all(&bytes)?)
     }
 
-    fn command(&self, kind: u32, value: u32) -> Result<()> {
-        self.write(RecorderCommand { kind, value, object: 0, flags: 0, limit: 0 })
+    fn command(&self, kind: CommandKind, value: u32) -> Result<()> {
+        self.write(RecorderCommand { kind, value, object: 0, flags: Flags::none(), limit: 0 })
     }
 
-    fn is_busy(&self, check: u32, file: &File) -> bool {
+    fn is_busy(&self, check: CommandKind, file: &File) -> bool {
         self.command(check, file.as_raw_fd() as u32).is_err_and(|it| it.is(libc::EBUSY))
     }
 
     /// Returns whether the disk and the quotas allow `usage` more in a file or a directory.
     pub(super) fn fits(&self, file: &File, usage: DiskUsage) -> bool {
-        let (kind, value) = (RecorderCommand::CHECK_SPACE, file.as_raw_fd() as u32);
+        let (kind, value) = (CommandKind::CheckSpace, file.as_raw_fd() as u32);
         let object = usage.inodes.try_into().unwrap_or(u32::MAX);
-        let command = RecorderCommand { kind, value, object, flags: 0, limit: usage.bytes };
+        let command =
+            RecorderCommand { kind, value, object, flags: Flags::none(), limit: usage.bytes };
         !self.write(command).is_err_and(|it| it.is(libc::EBUSY))
     }
 
     /// Fails with a writeback error of `file` that no program has seen, and leaves it unseen.
     pub(super) fn check_writeback(&self, file: &File) -> Result<()> {
-        self.command(RecorderCommand::CHECK_WRITEBACK, file.as_raw_fd() as u32)
+        self.command(CommandKind::CheckWriteback, file.as_raw_fd() as u32)
     }
 
     /// Keeps the user's mappings at home on the disk of `directory`, and recalls the processes
     /// that have left with one. Returns whether all are at home. Fails with `ECANCELED` if one has
     /// failed to return.
     pub(super) fn guard_copies(&self, directory: &File) -> Result<bool> {
-        match self.command(RecorderCommand::GUARD_COPIES, directory.as_raw_fd() as u32) {
+        match self.command(CommandKind::GuardCopies, directory.as_raw_fd() as u32) {
             Err(error) if error.is(libc::EBUSY) => Ok(false),
             result => result.map(|()| true),
         }
     }
 
     pub(super) fn enrol(&self, thread: u32) -> Result<()> {
-        self.command(RecorderCommand::ENROL, thread)
+        self.command(CommandKind::Enrol, thread)
     }
 
     pub(super) fn start(&self) -> Result<()> {
-        self.command(RecorderCommand::START, 0)
+        self.command(CommandKind::Start, 0)
     }
 
     /// Lets the task of the last request continue.
     pub(super) fn reply(&self, value: Option<u64>) -> Result<()> {
-        let (kind, limit) = (RecorderCommand::REPLY, value.unwrap_or(0));
-        self.write(RecorderCommand { kind, value: 0, object: 0, flags: 0, limit }).map_err(explain)
+        let (kind, limit) = (CommandKind::Reply, value.unwrap_or(0));
+        self.write(RecorderCommand { kind, value: 0, object: 0, flags: Flags::none(), limit })
+            .map_err(explain)
     }
 
     pub(super) fn read<'a>(&self, buffer: &'a mut [u8]) -> Result<Events<'a>> {

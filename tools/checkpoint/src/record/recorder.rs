@@ -27,7 +27,7 @@ use crate::error::{Error, Result};
 use crate::manifest::RecordName;
 use crate::proc;
 use crate::signals::{self, Signals};
-use pure::wire::recorder::RecorderEvent;
+use pure::wire::recorder::{RecorderEvent, RecorderEventKind};
 
 /// The signal with which a restart asks whether the job is running.
 pub(super) const QUERY: Signal = Signal::SIGUSR1;
@@ -258,8 +258,8 @@ impl Recorder<'_> {
     }
 
     fn notice(&mut self, event: &RecorderEvent) -> Result<()> {
-        match event.kind {
-            RecorderEvent::FOREIGN => {
+        match event.kind.variant() {
+            Some(RecorderEventKind::Foreign) => {
                 // From now on a restart would be refused, unless the file is a log. A new or empty
                 // log would keep its lines, although the job may have tested for them.
                 let was_empty = self.tracker.log.record.object(event.object).was_empty();
@@ -268,8 +268,8 @@ impl Recorder<'_> {
                 }
                 self.tracker.note_foreign(event.object)
             }
-            RecorderEvent::LOOKUP => self.tracker.note_lookup(event.object),
-            RecorderEvent::READ => {
+            Some(RecorderEventKind::Lookup) => self.tracker.note_lookup(event.object),
+            Some(RecorderEventKind::Read) => {
                 self.tracker.note_lookup(event.object)?;
                 self.tracker.mark(event.object, Mark::Read)
             }
@@ -280,11 +280,12 @@ impl Recorder<'_> {
     /// Handles a request. Returns the value for its reply, if it has one.
     fn request(&mut self, request: &Request<'_>) -> Result<Option<u64>> {
         let (tracker, event, links) = (&mut self.tracker, &request.event, request.links());
-        if matches!(event.kind, RecorderEvent::SPACE | RecorderEvent::KEPT) {
+        if matches!(event.kind.variant(), Some(RecorderEventKind::Space | RecorderEventKind::Kept))
+        {
             // The change of the thread's previous request may be yet to come.
             let Ok(node) = Node::behind(&links[0]) else { return Ok(None) };
-            return match event.kind {
-                RecorderEvent::KEPT => Ok(tracker.freeable(&node)),
+            return match event.kind.variant() {
+                Some(RecorderEventKind::Kept) => Ok(tracker.freeable(&node)),
                 _ => tracker.make_room(&node, event.length).map(|()| None),
             };
         }
@@ -292,27 +293,33 @@ impl Recorder<'_> {
         let names = request.data.split_at_checked(event.name_len as usize).unwrap_or_default();
         let entry = |link, name| tracker.entry(link, Path::new(OsStr::from_bytes(name)));
         let range = [event.start, event.start.saturating_add(event.length)];
-        match event.kind {
-            RecorderEvent::CREATE | RecorderEvent::REPLACE => {
-                let truncates = event.kind == RecorderEvent::REPLACE;
+        match event.kind.variant() {
+            Some(RecorderEventKind::Create | RecorderEventKind::Replace) => {
+                let truncates = event.kind == RecorderEventKind::Replace;
                 let Some(path) = entry(&links[0], names.0)? else { return Ok(None) };
                 if event.length != 0 {
                     tracker.dump_core(&path)?;
                 }
                 tracker.create(&path, OFlags::from_bits_retain(event.start as u32), truncates)
             }
-            RecorderEvent::REMOVE => {
+            Some(RecorderEventKind::Remove) => {
                 entry(&links[0], names.0)?.map_or(Ok(()), |path| tracker.remove(&path))
             }
-            RecorderEvent::RENAME => {
+            Some(RecorderEventKind::Rename) => {
                 let paths = entry(&links[0], names.0)?.zip(entry(&links[1], names.1)?);
                 let flags = RenameFlags::from_bits_retain(event.start as u32);
                 paths.map_or(Ok(()), |(from, to)| tracker.rename(&from, &to, flags))
             }
-            RecorderEvent::ATTRIBUTES => tracker.set_attributes(&Node::behind(&links[0])?),
-            RecorderEvent::WRITE => tracker.write(&Node::behind(&links[0])?, range, false),
-            RecorderEvent::REWRITE => tracker.write(&Node::behind(&links[0])?, range, true),
-            RecorderEvent::REPEAT => {
+            Some(RecorderEventKind::Attributes) => {
+                tracker.set_attributes(&Node::behind(&links[0])?)
+            }
+            Some(RecorderEventKind::Write) => {
+                tracker.write(&Node::behind(&links[0])?, range, false)
+            }
+            Some(RecorderEventKind::Rewrite) => {
+                tracker.write(&Node::behind(&links[0])?, range, true)
+            }
+            Some(RecorderEventKind::Repeat) => {
                 let repeated = tracker.repeats(&Node::behind(&links[0])?, request.data, range)?;
                 return Ok(repeated.map(|[_, end]| end));
             }

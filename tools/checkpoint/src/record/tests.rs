@@ -21,16 +21,17 @@ use super::tracker::Tracker;
 use super::{Conflict, RecordDirectory, Review};
 use crate::error::Result;
 use crate::manifest::{Manifest, Name, RecordName, Relocations};
-use pure::wire::recorder::{APPEND, RecorderCommand};
+use pure::wire::Flags;
+use pure::wire::recorder::{APPEND, WatchFlag};
 
 const ID: &str = "1234abcd";
 
 /// The object, the flags and the limit of each watched inode, and whether all files are locked.
 #[derive(Default)]
-struct Table(RefCell<HashMap<u64, (u32, u32, u64)>>, Cell<bool>);
+struct Table(RefCell<HashMap<u64, (u32, Flags<WatchFlag>, u64)>>, Cell<bool>);
 
 impl Watches for Table {
-    fn watch(&self, file: &File, object: u32, flags: u32, limit: u64) -> Result<()> {
+    fn watch(&self, file: &File, object: u32, flags: Flags<WatchFlag>, limit: u64) -> Result<()> {
         let (mut table, inode) = (self.0.borrow_mut(), file.metadata()?.ino());
         if object == 0 {
             table.remove(&inode);
@@ -217,7 +218,7 @@ impl Place {
                     .ok()?
                     .write_all_at(text.as_bytes(), start)
                     .ok()?;
-                let (object, ..) = watch(&node).filter(|it| it.1 & RecorderCommand::TRACK != 0)?;
+                let (object, ..) = watch(&node).filter(|it| it.1.contains(WatchFlag::Track))?;
                 tracker?.wrote(object, [start, start + length]).ok()
             }
             Change::Truncate(name, size) => {

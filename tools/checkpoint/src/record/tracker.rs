@@ -30,7 +30,8 @@ use crate::error::{Context, Result, refuse};
 use crate::proc::FileId;
 use directories::Directories;
 use names::Names;
-use pure::wire::recorder::{APPEND, RecorderCommand};
+use pure::wire::Flags;
+use pure::wire::recorder::{APPEND, WatchFlag};
 use space::{MAX_LOG, Space};
 
 /// The size up to which a file is preserved at once, and is hashed for the seal.
@@ -195,9 +196,9 @@ impl<'a> Tracker<'a> {
             _ => object.size,
         };
         let is_older = node.metadata.created().is_ok_and(|it| it + CLOCK_ERROR < self.begin);
-        let flags = (u32::from(is_log) * RecorderCommand::TRACK)
-            | (u32::from(is_older) * RecorderCommand::OLD)
-            | (u32::from(self.replays.contains_key(&id)) * RecorderCommand::REPLAY);
+        let flags = WatchFlag::Track.only_if(is_log)
+            | WatchFlag::Old.only_if(is_older)
+            | WatchFlag::Replay.only_if(self.replays.contains_key(&id));
         match self.watches.watch(&node.handle, id, flags, limit) {
             // The job can rename or remove such a file, but not change it.
             Err(error) if error.is(libc::EACCES) => Ok(()),
@@ -330,7 +331,8 @@ impl<'a> Tracker<'a> {
             }
         }
         if is_last {
-            let is_unwatched = !is_linked && self.watches.watch(&node.handle, 0, 0, 0).is_ok();
+            let is_unwatched =
+                !is_linked && self.watches.watch(&node.handle, 0, Flags::none(), 0).is_ok();
             let (thread, unwatched) = (self.thread, is_unwatched.then(|| node.version()));
             self.doomed.push(Doomed { id: node.id(), path: path.into(), thread, unwatched });
         }

@@ -6,7 +6,10 @@ use super::tree::set_next_id;
 use crate::error::{Context, Result};
 use crate::image::{Arg, Image, call, unexpected, words};
 use crate::manifest::{Bytes, Done, Process, Progress, Restart, Scheduling, Thread};
-use pure::wire::checkpoint::{CallProgress, HeadRequest, HomeState, RestartRecord, SharedSignals};
+use pure::wire::Flags;
+use pure::wire::checkpoint::{
+    CallProgress, HeadRequest, HomeState, ProgressKind, RestartKind, RestartRecord, SharedSignals,
+};
 use pure::wire::image::{self, SIGNALS, Signals, TaskRecord};
 use pure::wire::{Kind, Records, Table};
 
@@ -91,34 +94,34 @@ fn task_record(thread: &Thread) -> TaskRecord {
         space: 0,
         space_pages: 0,
         cpus: 0,
-        flags: 0,
+        flags: Flags::none(),
     }
 }
 
 fn call_progress(progress: Option<&Progress>) -> CallProgress {
     let (kind, value) = match progress.map(|it| it.done) {
-        None => (CallProgress::NONE, 0),
-        Some(Done::Nothing) => (CallProgress::NOTHING, 0),
-        Some(Done::Transferred(count)) => (CallProgress::PART, count),
-        Some(Done::Waited(time)) => (CallProgress::WAITED, time),
-        Some(Done::WaitedSinceStop(time)) => (CallProgress::RESTARTS, time),
-        Some(Done::Ended(result)) => (CallProgress::ENDED, result),
+        None => (ProgressKind::None, 0),
+        Some(Done::Nothing) => (ProgressKind::Nothing, 0),
+        Some(Done::Transferred(count)) => (ProgressKind::Part, count),
+        Some(Done::Waited(time)) => (ProgressKind::Waited, time),
+        Some(Done::WaitedSinceStop(time)) => (ProgressKind::Restarts, time),
+        Some(Done::Ended(result)) => (ProgressKind::Ended, result),
     };
     let (nr, args) = progress.map_or((0, [0; 6]), |it| (it.call, it.arguments));
-    CallProgress { kind, nr, args, value }
+    CallProgress { kind: kind.into(), nr, args, value }
 }
 
 fn restart_record(restart: Option<Restart>) -> RestartRecord {
     let (kind, number, addr, left_ns) = match restart {
-        None => (RestartRecord::NONE, 0, 0, 0),
+        None => (RestartKind::None, 0, 0, 0),
         Some(Restart::Sleep { clock, remainder, left }) => {
-            (RestartRecord::SLEEP, clock, remainder, left)
+            (RestartKind::Sleep, clock, remainder, left)
         }
         Some(Restart::Poll { descriptors, count, left }) => {
-            (RestartRecord::POLL, count, descriptors, left)
+            (RestartKind::Poll, count, descriptors, left)
         }
     };
-    RestartRecord { kind, number, addr, left_ns }
+    RestartRecord { kind: kind.into(), number, addr, left_ns }
 }
 
 fn load(image: &Image, thread: &Thread, extended_size: usize) -> Result<()> {

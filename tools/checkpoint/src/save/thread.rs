@@ -4,7 +4,9 @@
 use crate::error::{Result, refuse};
 use crate::image::{Arg, Image, call, word_at};
 use crate::manifest::{Bytes, Done, ExtendedState, Progress, Restart, Scheduling, Thread};
-use pure::wire::checkpoint::{CallProgress, HomeState, QueuedSignals, RestartRecord};
+use pure::wire::checkpoint::{
+    CallProgress, HomeState, ProgressKind, QueuedSignals, RestartKind, RestartRecord,
+};
 use pure::wire::image;
 
 /// The kernel's codes for a call that must be restarted, and the one for `restart_syscall()`.
@@ -32,13 +34,13 @@ fn rewind(registers: &mut [u64; 27]) {
 }
 
 fn progress(CallProgress { kind, nr, args, value }: CallProgress) -> Option<Progress> {
-    let done = match kind {
-        CallProgress::NOTHING => Done::Nothing,
-        CallProgress::PART => Done::Transferred(value),
-        CallProgress::WAITED => Done::Waited(value),
-        CallProgress::RESTARTS => Done::WaitedSinceStop(value),
-        CallProgress::ENDED => Done::Ended(value),
-        _ => return None,
+    let done = match kind.variant()? {
+        ProgressKind::Nothing => Done::Nothing,
+        ProgressKind::Part => Done::Transferred(value),
+        ProgressKind::Waited => Done::Waited(value),
+        ProgressKind::Restarts => Done::WaitedSinceStop(value),
+        ProgressKind::Ended => Done::Ended(value),
+        ProgressKind::None => return None,
     };
     Some(Progress { call: nr, arguments: args, done })
 }
@@ -47,10 +49,10 @@ fn restart(record: RestartRecord, registers: &[u64; 27]) -> Result<Option<Restar
     let RestartRecord { kind, number, addr, left_ns: left } = record;
     let is_needed = registers[Thread::ORIG_RAX] as i64 >= 0
         && registers[Thread::RAX] == libc::SYS_restart_syscall as u64;
-    Ok(match kind {
-        RestartRecord::SLEEP => Some(Restart::Sleep { clock: number, remainder: addr, left }),
-        RestartRecord::POLL => Some(Restart::Poll { descriptors: addr, count: number, left }),
-        RestartRecord::OTHER if is_needed && is_sleep(registers[Thread::ORIG_RAX]) => {
+    Ok(match kind.variant() {
+        Some(RestartKind::Sleep) => Some(Restart::Sleep { clock: number, remainder: addr, left }),
+        Some(RestartKind::Poll) => Some(Restart::Poll { descriptors: addr, count: number, left }),
+        Some(RestartKind::Other) if is_needed && is_sleep(registers[Thread::ORIG_RAX]) => {
             refuse!("one of its threads sleeps on a CPU-time or alarm clock")
         }
         _ => None,
