@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from clustertest.failed import Failed
-from clustertest.nfs import ASYNC, SYNC, mounted
+from fixtures.nfs import ASYNC, SYNC, mounted
 from policy import set_plain
 from streams import FIGURES as STREAMS
 from streams import Streams

@@ -9,8 +9,8 @@ from typing import Any
 
 from alternate import medians
 from clustertest.cluster import Cluster
-from clustertest.criu import criu_command
 from clustertest.place import TOP
+from fixtures.criu import criu_command
 
 FIGURES = ("checkpoint_save", "checkpoint_save_away", "checkpoint_save_criu", "checkpoint_restart_criu",
            "checkpoint_memory")

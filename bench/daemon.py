@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Any
 
 from clustertest import patience
-from clustertest.browser import chromium, server
 from clustertest.place import CACHE, TOP
+from fixtures.browser import chromium, server
 
 SIZES = (100, 1000)
 FIGURES = tuple(f"omd_{what}_{nodes}" for nodes in SIZES for what in ("page", "idle_cpu", "idle_memory"))

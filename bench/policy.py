@@ -4,7 +4,7 @@
 import contextlib
 from typing import Any
 
-from clustertest.strangers import anew
+from fixtures.strangers import anew
 
 POLICY = "/proc/hpc/admin/balance"
 QUIET = "/proc/hpc/admin/quiet"

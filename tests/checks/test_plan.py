@@ -12,7 +12,7 @@ from clustertest.scenario import Scenario
 
 
 def scenario(name, **traits):
-    return Scenario(name, "", None, **traits)
+    return Scenario(name, "", None, **{"file": name.partition("/")[0], **traits})
 
 
 def names(scenarios):
@@ -26,10 +26,10 @@ class Plan(unittest.TestCase):
         found = [names(plan.tier(tier, every)) for tier in ("quick", "slow", "long", "all")]
         self.assertEqual(found, ["a", "b", "c d", "a b c d"])
 
-    def test_every_group_runs_on_the_debug_kernel(self):
+    def test_every_file_runs_on_the_debug_kernel(self):
         scenarios = [
             scenario("marked/1"), scenario("marked/2", debug=True),
-            scenario("marked/3", module="new"),
+            scenario("marked/3", file="new"),
             scenario("plain/1"), scenario("plain/2"), scenario("plain/3", long=True),
             scenario("slow/1", long=True), scenario("slow/2", long=True),
         ]

@@ -7,7 +7,7 @@
  *   exerciser dump DIR SEED
  *
  * "run" forks one worker per workload. The workers verify what they read, and record acknowledged
- * steps in LOG. clustertest/exercised.py compares the logs with the output of "dump".
+ * steps in LOG. fixtures/file_exerciser.py compares the logs with the output of "dump".
  *
  * Commands on stdin, each answered with a line that starts with "=":
  *

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Execute file operations, one per line of stdin: see clustertest/fileops.py.
+ * Execute file operations, one per line of stdin: see tests/cluster/fixtures/fileops.py.
  *
  * Prints ">" before each operation. The result follows after "=": a number, text in double quotes,
  * the name of an errno, or SIGBUS. A mapping is identified by the descriptor that it was made from.

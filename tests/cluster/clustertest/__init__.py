@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""Cluster scenarios: programs that move between the virtual machines of lab/omlab."""
+"""The framework of the scenario runner: clusters, nodes, declarations and results."""

@@ -14,13 +14,13 @@ def tier(name, scenarios):
 
 
 def representatives(scenarios):
-    """Return the scenarios for the debug kernel: at least one of every group.
+    """Return the scenarios for the debug kernel: at least one of every file.
 
-    A group that marks none with `debug` contributes all its quick scenarios, or else its first.
+    A file that marks none with `debug` contributes all its quick scenarios, or else its first.
     """
     groups, names = {}, set()
     for one in scenarios:
-        groups.setdefault(one.group, []).append(one)
+        groups.setdefault(one.file, []).append(one)
     for members in groups.values():
         marked = [one for one in members if one.debug]
         names.update(one.name for one in marked or tier("quick", members) or members[:1])

@@ -2,14 +2,17 @@
 """Scenarios: a name, what it shows, and a function that does it with a cluster."""
 
 import functools
+import importlib
 import os
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Callable
 
 from .failed import Skip, expect
+from .place import SCENARIOS
 
-ALL = {}
+declared = []  # the declarations of the file that load() is importing
 
 
 @dataclass
@@ -18,42 +21,52 @@ class Scenario:
     name: str
     about: str
     run: Callable
-    nodes: int = 1        # nodes needed at least
+    nodes: int = 2        # nodes needed at least
     alone: bool = False   # it measures load or time: no other cluster may run beside its own
     cpus: int = 1         # processors of each node
     slow: bool = False    # `make test` leaves it to `.ci/run`
     long: bool = False    # both leave it to `make test-full`
-    debug: bool = False   # it represents its group in `make test-debug`: see plan.py
+    debug: bool = False   # it represents its file in `make test-debug`: see plan.py
     idle: bool = False    # it mostly waits for timeouts, so a busy host hardly slows it down
-    module: str = ""      # the module that registered it
+    file: str = ""        # the file that declares it, relative to scenarios/
 
     @property
     def tier(self):
         """One of quick, slow and long."""
         return "long" if self.long else "slow" if self.slow else "quick"
 
-    @property
-    def group(self):
-        """Scenarios of one module whose names begin with the same word form a group."""
-        return self.module, self.name.partition("/")[0]
+
+def add(name, about, run, **traits):
+    """Declare a scenario. RUN takes the cluster, and TRAITS are further fields of Scenario."""
+    declared.append(Scenario(name, about, run, **traits))
 
 
-def add(name, about, run, nodes=2, alone=False, **traits):
-    """Register a scenario; they run in this order. TRAITS are further fields of Scenario."""
-    assert name not in ALL, name
-    ALL[name] = Scenario(name, about, run, nodes, alone, **traits)
+def scenario(name, about=None, **traits):
+    """Declare the decorated function as a scenario. ABOUT defaults to the first line of its docstring."""
+    def declare(run):
+        add(name, about or run.__doc__.strip().split("\n")[0].rstrip("."), run, **traits)
+        return run
+    return declare
 
 
-def single(name, run, nodes=2, alone=False, **traits):
-    """A scenario of its own: the first line of its documentation says what it shows."""
-    add(name, run.__doc__.strip().split("\n")[0].rstrip("."), run, nodes, alone, **traits)
+def variants(derive):
+    """Declare the scenarios that DERIVE yields when it is called with those of all files."""
+    declared.append(derive)
+    return derive
 
 
-def collect(module):
-    """Register the scenarios of a module."""
-    module.register()
-    for one in ALL.values():
-        one.module = one.module or module.__name__
+@functools.cache
+def load():
+    """Import every file in scenarios/, and return the scenarios by file name and in declaration order."""
+    found = []
+    for path in sorted(Path(SCENARIOS).rglob("*.py")):
+        file = path.relative_to(SCENARIOS)
+        importlib.import_module(".".join(("scenarios", *file.with_suffix("").parts)))
+        found += [(str(file), entry) for entry in declared]
+        declared.clear()
+    originals = [entry for _, entry in found if isinstance(entry, Scenario)]
+    return [replace(one, file=file) for file, entry in found
+            for one in ([entry] if isinstance(entry, Scenario) else entry(originals))]
 
 
 @functools.cache

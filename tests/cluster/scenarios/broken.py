@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""System calls return the same results while the connections of the process break or get new keys."""
+
+import functools
+
+from clustertest.failed import expect
+from clustertest.kit import probe
+from clustertest.scenario import add, unmoved
+from fixtures.calls import THEMES, run
+from fixtures.faults import FAULT, points
+
+BREAKS = 60  # how often connections break, and get new keys, while a theme runs
+
+
+def broken(theme, cluster):
+    """The connections of a process break or get new keys whenever it uses them."""
+    home = cluster[1]
+    reference = unmoved(cluster, ("calls", theme), lambda: run(home, theme))
+    armed = [(number, point) for number in (1, 2) for point in ("break", "renew")]
+    for number, point in armed:
+        cluster[number].write(FAULT, "%s %d" % (point, BREAKS))
+    try:
+        expect("what it printed", reference, run(home, theme, "about", "2"), home.number, probe("calls_" + theme))
+        for point in ("break", "renew"):
+            expect("how often it has yet to happen", 0, points(home)[point], home.number, "cat " + FAULT)
+    finally:
+        for number, point in armed:
+            cluster[number].write(FAULT, point + " 0")
+
+
+for theme, what in THEMES.items():
+    cpus = 2 if theme in ("threads", "programs") else 1
+    add("broken/" + theme, "%s: moved while connections break" % what,
+        functools.partial(broken, theme), cpus=cpus, long=theme != "io",
+        debug=theme == "io")

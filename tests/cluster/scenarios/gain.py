@@ -1,0 +1,184 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""The balancer places programs by their history, and avoids or undoes migrations that do not pay."""
+
+import contextlib
+import os
+
+from clustertest.failed import expect
+from clustertest.patience import LONG, until
+from clustertest.scenario import scenario
+from fixtures.balance import LOCK, balanced, burning, heard, reason, ruled, why
+from fixtures.members import switched
+
+LOAD = "/proc/hpc/nodes/1/load"
+UPDATES = 10  # gossip messages during which a process that must stay is watched
+
+# The script of every program in `history`. "wait" uses too little CPU time to migrate after its start, and blocks, so
+# that the run does not enter the history yet.
+SCRIPT = """#!/bin/sh
+case $1 in
+compute) ulimit -t 1; while :; do :; done ;;
+wait) echo started; read line < "${0%/*}/fifo" ;;
+esac
+"""
+# Reads at a fixed rate per second of CPU time. SIGUSR1 ends the reads, so that the average rate falls, and SIGUSR2
+# holds the average.
+READER = """
+import os, signal, time
+zero, rate, done = os.open("/dev/zero", os.O_RDONLY), 5000, 0
+def change(number, frame):
+    global rate
+    rate = 0 if number == signal.SIGUSR1 else done / time.process_time()
+def catch_up():
+    global done
+    while done < rate * time.process_time():
+        done += len(os.read(zero, 1))
+signal.signal(signal.SIGUSR1, change)
+signal.signal(signal.SIGUSR2, change)
+catch_up()
+print("ready", flush=True)
+while True:
+    catch_up()
+"""
+# At home, the kernel counts only reads and writes, so this looks like a computation.
+CALLER = """
+import os
+print("ready", flush=True)
+while True:
+    os.getppid()
+"""
+
+
+@contextlib.contextmanager
+def directory(node):
+    """Provide a temporary directory on a node."""
+    path = node.must(["mktemp", "-d"]).strip()
+    try:
+        yield path
+    finally:
+        node.must(["rm", "-r", path])
+
+
+def new_name(path):
+    """Return a file name in PATH that no program has had, since a history belongs to a command name."""
+    return "%s/%s" % (path, os.urandom(6).hex())
+
+
+def moves(process):
+    """Return the source, target and reason of each migration that the balancer has made, oldest first."""
+    return [tuple(past[1:4]) for past in reversed(why(process)[1]) if past[4] == "moved"]
+
+
+@scenario("gain/history", nodes=3, alone=True, debug=True)
+def history(cluster):
+    """By default a program is placed at exec only if it has run long before and its home node is busy."""
+    home = cluster[1]
+    with directory(home) as path, contextlib.ExitStack() as stack:
+        unknown, short, long = names = [new_name(path) for _ in range(3)]
+        home.must(["sh", "-ec", 'script=$1; shift; for name; do echo "$script" > $name; chmod +x $name; done',
+                   "sh", SCRIPT, *names])
+        home.must(["mkfifo", path + "/fifo"])
+        with switched(home, balance="off"):
+            home.shell("for run in 1 2 3; do %s; done; %s compute || true" % (short, long))
+
+        def is_placed(name):
+            process = stack.enter_context(home.start([name, "wait"]))
+            process.expect("started")
+            return bool(moves(process))
+
+        stack.enter_context(balanced(cluster))
+        home.until(LOAD, r"^\d$", LONG)
+        expect("a long program leaves an idle node", False, is_placed(long), 1, long)
+        stack.enter_context(burning(home, 2, LOCK))
+        home.until(LOAD, r"^(1[7-9]\d|[2-9]\d\d)$", LONG)
+        expect("an unknown program is placed", False, is_placed(unknown), 1, unknown)
+        expect("a short program is placed", False, is_placed(short), 1, short)
+        # The other nodes may still report the load of an earlier scenario.
+        until(lambda: "every long program has started at home", lambda: is_placed(long))
+
+
+@contextlib.contextmanager
+def without_history(node, program):
+    """Provide a new name for a program."""
+    with directory(node) as path:
+        name = new_name(path)
+        node.shell("ln -s $(command -v %s) %s" % (program, name))
+        yield name
+
+
+@contextlib.contextmanager
+def python(node, source):
+    """Run SOURCE as a program without a history. The process is locked, and has printed "ready"."""
+    with without_history(node, "python3") as name, ruled(node, LOCK, [name, "-Sc", source]) as process:
+        process.expect("ready")
+        yield process
+
+
+def unlock(process):
+    """Leave a process to the balancer."""
+    process.node.write("/proc/%d/lock" % process.pid, "0")
+
+
+def watch(node):
+    """Let the balancer decide several times."""
+    enough = heard(node) + UPDATES
+    until(lambda: "too few gossip messages", lambda: heard(node) >= enough)
+
+
+@scenario("gain/loss", nodes=3, alone=True)
+def loss(cluster):
+    """A process whose calls turn out to cost more than it gains returns to its loaded home node, and stays."""
+    home = cluster[1]
+    with python(home, CALLER) as caller, burning(home, 3, LOCK), balanced(cluster):
+        unlock(caller)
+        until(lambda: caller.proc("why"), lambda: any(move[1:] == ("1", "loss") for move in moves(caller)))
+        made, count = moves(caller), caller.proc("nmigs")
+        expect("the reason for leaving", "balance", made[0][2], 1, caller.proc("why"))
+        # Once it has settled, only the loss keeps it here.
+        until(lambda: caller.proc("why"), lambda: ["1", "-", "loss", "stays"] in (past[1:] for past in why(caller)[1]))
+        watch(home)
+        expect("node, migrations and reason", ("0", count, "loss"),
+               (caller.where(), caller.proc("nmigs"), why(caller)[0]["why"]), 1, caller.proc("why"))
+
+
+@scenario("gain/costly", nodes=3, alone=True, slow=True)
+def costly(cluster):
+    """A process that reads or writes much stays on a loaded node, although another node is cheaper."""
+    home = cluster[1]
+    with balanced(cluster), python(home, READER) as reader, burning(home, 3, LOCK), \
+            without_history(home, "dd") as dd, home.start([dd, "if=/dev/zero", "of=/dev/null", "bs=1"]) as copier:
+        unlock(reader)
+        until(lambda: reader.proc("why"), lambda: why(reader)[0]["why"] in ("best", "costly"))
+        if why(reader)[0]["why"] == "best":
+            # On a slow link, so many calls make the other nodes more expensive than home.
+            home.must(["kill", "-USR1", str(reader.pid)])
+            reason(reader, "costly")
+            home.must(["kill", "-USR2", str(reader.pid)])
+        watch(home)
+        for process in (reader, copier):
+            expect("migrations", "0", process.proc("nmigs"), 1, process.proc("why"))
+
+
+def system_seconds(process):
+    """Return the system time of a process; while it is away, that is the time of its deputy."""
+    return int(process.proc("stat").rpartition(") ")[2].split()[12]) / 100
+
+
+@scenario("gain/ordered", nodes=3, alone=True, slow=True)
+def ordered_loss(cluster):
+    """A migration that a user has ordered is not undone, however much it loses."""
+    home = cluster[1]
+    with python(home, CALLER) as caller, balanced(cluster):
+        goto = "/proc/%d/goto" % caller.pid
+        home.write(goto, "2")
+        home.until("/proc/%d/where" % caller.pid, "^2$", LONG)
+        unlock(caller)
+        enough = system_seconds(caller) + 2
+        until(lambda: caller.proc("stat"), lambda: system_seconds(caller) >= enough)
+        watch(home)
+        expect("node, migrations and reason", ("2", "1", "ordered"),
+               (caller.where(), caller.proc("nmigs"), why(caller)[0]["why"]), 1, caller.proc("why"))
+        # The loss has been measured all along.
+        home.write(goto, "balance")
+        until(lambda: caller.proc("why"), lambda: moves(caller))
+        expect("the balancer's migration", ("2", "1", "loss"), moves(caller)[0], 1, caller.proc("why"))

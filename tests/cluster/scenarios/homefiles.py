@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""Home's files on the node of its guests: read once for all of them, and never old."""
+
+import contextlib
+
+from clustertest.failed import Failed, expect
+from clustertest.scenario import scenario
+from fixtures.mappings import PROMPTLY
+
+READS = "cat /sys/class/net/e*/statistics/rx_bytes"
+# Bytes that a program may read from home if all files are there: its image, and the answers to its calls.
+FOUND = 150_000
+SHELL = "while read word; do perl -e 'print qq($ARGV[0]\\n)' $word; done"
+
+
+@scenario("homefiles/again", cpus=2)
+def again(cluster):
+    """The second program on a node finds the pages of home's files there, whoever its parent is."""
+    def runs(shell, word):
+        before = int(cluster[2].shell(READS))
+        shell.type("%s\n" % word)
+        shell.expect(r"%s\r\n%s\r\n" % (word, word), PROMPTLY)
+        return int(cluster[2].shell(READS)) - before
+
+    with contextlib.ExitStack() as stack:
+        shells = [stack.enter_context(cluster[1].start(["sh", "-c", SHELL], tty=True)) for _ in range(2)]
+        for shell in shells:
+            shell.move(2)
+        first = runs(shells[0], "first")
+        for word, shell in (("second", shells[0]), ("third", shells[1])):
+            more = runs(shell, word)
+            if more > min(FOUND, first):
+                raise Failed("the %s program has read %d bytes, the first one %d" % (word, more, first), 2, shell.command)
+
+
+READER = """
+import mmap, sys
+with open(sys.argv[1], "rb") as file:
+    held = mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ)
+for line in sys.stdin:
+    print("has", held[:8].decode(), held[-8:].decode(), flush=True)
+"""
+PAGES = 40
+
+
+@scenario("homefiles/changed", cpus=2, slow=True, debug=True)
+def changed(cluster):
+    """A file changes that several guests map: each has what is there when it hears of anything, and so have new ones."""
+    home = cluster[1]
+    path = home.shell("mktemp /var/tmp/changed.XXXXXX").strip()
+
+    def write(number):
+        home.shell("python3 -c 'import sys; print(\"%%08d\" %% %d * 512 * %d, end=\"\")' | dd of=%s conv=notrunc status=none"
+                   % (number, PAGES, path))
+
+    def look(reader, number):
+        reader.type("look\n")
+        reader.expect(r"has %08d %08d\r\n" % (number, number), PROMPTLY)
+
+    def arrive(until_end, number):
+        reader = until_end.enter_context(home.start(["python3", "-c", READER, path], tty=True))
+        look(reader, number)
+        reader.move(2)
+        return reader
+
+    try:
+        with contextlib.ExitStack() as until_end:
+            readers = []
+            for number in range(6):
+                write(number)
+                for reader in readers:
+                    look(reader, number)
+                readers.append(arrive(until_end, number))
+                for reader in readers:
+                    look(reader, number)
+            for reader in readers:
+                expect("where it is", "2", reader.where(), 1, reader.command)
+        # Nobody has heard of this one.
+        write(7)
+        with contextlib.ExitStack() as until_end:
+            look(arrive(until_end, 7), 7)
+    finally:
+        home.must(["rm", path])

@@ -1,0 +1,6 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""The state of tests/probes/stack.c survives migration."""
+
+from fixtures.matrix import add_routes
+
+add_routes("stack", slow=True)
