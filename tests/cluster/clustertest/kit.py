@@ -3,12 +3,14 @@
 
 import glob
 import os
+import re
+import shlex
 import subprocess
 import tarfile
 import threading
 
 from .failed import Failed
-from .place import CACHE, GUEST, PROBES, TOP
+from .place import CACHE, GUEST, PROBES, PROGRAMS, TOP
 
 THERE = "/tmp/clustertest"
 BUILT = os.path.join(CACHE, "probes")
@@ -46,3 +48,17 @@ def install(cluster, number):
 def probe(name):
     """A probe's path inside a node."""
     return "%s/probe-%s" % (THERE, name)
+
+
+def program_text(name):
+    """Return the source of a file in programs/, for an interpreter's -c option or a file on a node.
+
+    A line break replaces the leading comments, so that reports stay short and two texts can be joined.
+    """
+    with open(os.path.join(PROGRAMS, name), encoding="utf-8") as file:
+        return re.sub(r"\A(#!.*\n)?(?:(?:#|//|--) .*\n|\n)*", lambda head: head[1] or "\n", file.read())
+
+
+def with_arguments(script, *arguments):
+    """Return a shell script that runs SCRIPT with ARGUMENTS as its positional parameters."""
+    return "set -- %s\n%s" % (shlex.join(map(str, arguments)), script)

@@ -8,5 +8,6 @@ CACHE = os.environ.get("OPENMOSIX_CACHE") or os.path.join(os.path.expanduser("~"
 OMLAB = os.environ.get("OMLAB") or os.path.join(TOP, "lab", "omlab")
 RESULTS = os.path.join(TOP, "results")
 GUEST = os.path.join(TOP, "tests", "cluster", "guest")
+PROGRAMS = os.path.join(TOP, "tests", "cluster", "programs")
 SCENARIOS = os.path.join(TOP, "tests", "cluster", "scenarios")
 PROBES = os.path.join(TOP, "tests", "probes")

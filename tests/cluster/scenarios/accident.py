@@ -7,7 +7,7 @@ import signal
 import time
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.scenario import add, same, unmoved
 from fixtures.faults import SILENCE, SLEEP, copying, reference, suspend
 from fixtures.files import DATA, mounted
@@ -17,35 +17,10 @@ OUTAGE = 90  # seconds: a switch reboots
 BRIEF = 12   # seconds: longer than a control connection survives
 STALL = 20   # seconds: a node is short of memory
 
-# Reads a file by a mapping, until SIGUSR1: there is always a page that comes from home.
-READER = """
-import mmap, signal, sys, zlib
-told, found = sys.argv[2:], set()
-signal.signal(signal.SIGUSR1, lambda *_: told.append("stop"))
-with open(sys.argv[1], "rb") as file:
-    print("reads", flush=True)
-    while not (told and found):
-        with mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
-            found.add(zlib.crc32(view))
-print(found)
-"""
+READER = program_text("accident/reader.py")
 FILE = "/usr/lib/x86_64-linux-gnu/libcrypto.so.3"
 
-# Two threads wait on a futex and one for the terminal, with a locked file of another node open.
-BLOCKED = """
-import fcntl, os, sys, threading
-done = threading.Event()
-for _ in range(2):
-    threading.Thread(target=done.wait).start()
-fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
-fcntl.flock(fd, fcntl.LOCK_EX)
-os.write(fd, b"before ")
-print("ready", flush=True)
-sys.stdin.readline()
-os.write(fd, b"after")
-os.fsync(fd)
-done.set()
-"""
+BLOCKED = program_text("accident/blocked.py")
 # Forks until SIGTERM, so that the outage is likely to catch a child that is connecting to its deputy.
 FORKS = "trap 'exit 0' TERM; echo ready; while :; do (:) || exit; done"
 

@@ -5,6 +5,7 @@ import contextlib
 import errno
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.scenario import scenario
 from fixtures.faults import FAULT, points
 from fixtures.fileops import armed
@@ -22,10 +23,7 @@ def away(cluster, *argv):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-REPLACED = """
-read line
-exec env -i word="$line" sh -c 'read where < /proc/$$/where; echo "$$ $where $word $0 $#"; read line' "last one" "" two
-"""
+REPLACED = program_text("children/replaced.sh")
 
 
 @scenario("children/replaced", cpus=2, debug=True)
@@ -36,16 +34,7 @@ def replaced(cluster):
         process.expect(r"^%d 2 some words last one 2\r\n" % process.pid, PROMPTLY)
 
 
-# Subshells have memory of their own, and begin no program. Each is told where it is by its own file.
-SUBSHELLS = """
-read line
-value=before
-(value=inside; read where < /proc/$BASHPID/where; echo "child $where $value"; exit 7)
-echo "status $? $value"
-for number in 1 2 3; do (read where < /proc/$BASHPID/where; exit $((number + where))) & jobs="$jobs $!"; done
-for job in $jobs; do wait $job; echo "job $?"; done
-read line
-"""
+SUBSHELLS = program_text("children/subshells.sh")
 
 
 @scenario("children/subshells", cpus=2)
@@ -56,14 +45,7 @@ def subshells(cluster):
         process.expect(r"^child 2 inside\r\nstatus 7 before\r\njob 3\r\njob 4\r\njob 5\r\n", PROMPTLY)
 
 
-# This shell borrows its memory to a child until that has begun its program.
-COMMANDS = """
-read line
-cat /proc/self/where /proc/$$/where
-seq 5 | grep -v 3 | tac | paste -sd,
-/nowhere/program || echo "status $?"
-read line
-"""
+COMMANDS = program_text("children/commands.sh")
 
 
 @scenario("children/commands", cpus=2)
@@ -74,24 +56,7 @@ def commands(cluster):
         process.expect(r"^2\r\n2\r\n5,4,2,1\r\n.*not found\r\nstatus 127\r\n", PROMPTLY)
 
 
-REFUSED = """
-import os, sys
-sys.stdin.readline()
-for _ in range(2):
-    try:
-        child = os.fork()
-    except OSError as error:
-        print("refused", error.errno, flush=True)
-        continue
-    if not child:
-        os._exit(5)
-    print("ended", os.waitstatus_to_exitcode(os.waitpid(-1, 0)[1]), flush=True)
-try:
-    os.wait()
-except ChildProcessError:
-    print("none is left", flush=True)
-sys.stdin.readline()
-"""
+REFUSED = program_text("children/refused.py")
 
 
 @scenario("children/refused", cpus=2)
@@ -104,25 +69,7 @@ def refused(cluster):
         expect("is the fault still armed?", 0, points(cluster[2])["birth"], 2)
 
 
-# A child that borrows the memory of its parent has a descriptor that tells of its end.
-BORROWED = """
-import ctypes, os, select, sys
-sys.stdin.readline()
-libc = ctypes.CDLL(None, use_errno=True)
-for path in b"/bin/sh", b"/nowhere/program":
-    child, arguments = ctypes.c_int(), (ctypes.c_char_p * 4)(b"sh", b"-c", b"read where < /proc/$$/where; exit $where", None)
-    descriptor = libc.pidfd_spawn if hasattr(libc, "pidfd_spawn") else None
-    error = libc.posix_spawn(ctypes.byref(child), path, None, None, arguments, None)
-    if error:
-        print("error", error, flush=True)
-        continue
-    print("status", os.waitstatus_to_exitcode(os.waitpid(child.value, 0)[1]), flush=True)
-    if descriptor:
-        error = descriptor(ctypes.byref(child), path, None, None, arguments, None)
-        select.select([child.value], [], [])
-        print("status", os.waitid(os.P_PIDFD, child.value, os.WEXITED).si_status, flush=True)
-sys.stdin.readline()
-"""
+BORROWED = program_text("children/borrowed.py")
 
 
 @scenario("children/borrowed", cpus=2, debug=True)
@@ -133,15 +80,7 @@ def borrowed(cluster):
         process.expect(r"^status 2\r\n(status 2\r\n)?error %d\r\n" % errno.ENOENT, PROMPTLY)
 
 
-SIGNALLED = """
-import os, signal, sys
-sys.stdin.readline()
-child = os.fork() or signal.pause()
-os.kill(child, signal.Signals[sys.argv[1]])
-print("sent", flush=True)
-print("ended", os.wait()[1], flush=True)
-sys.stdin.readline()
-"""
+SIGNALLED = program_text("children/signalled.py")
 
 
 @scenario("children/killed", slow=True, debug=True)
@@ -165,42 +104,17 @@ def terminated(cluster):
         process.expect(r"^ended 15\r\n", PROMPTLY)
 
 
-# What a child stores, its parent finds.
-FAMILY = """
-import mmap, os, signal, subprocess
-memory = mmap.mmap(-1, 4096, %s)
-for number in range(20):
-    ended = os.fork()
-    if not ended:
-        memory[number] = number + 1
-        os._exit(number)
-    killed = os.fork()
-    if not killed:
-        signal.pause()
-    os.kill(killed, signal.SIGTERM)
-    results = [os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) for child in (ended, killed)]
-    results.append(subprocess.run(["sh", "-c", "exit $0", str(number)]).returncode)
-    assert results == [number, -signal.SIGTERM, number], results
-    assert memory[number] == %s, memory[:number + 1]
-assert int(open("/proc/self/nmigs").read()) > 9
-"""
-
-# Orders come before those before them are carried out, and end with the process.
-ORDERS = """
-python3 -c "$0" &
-order() { echo $1 >/proc/$!/goto; }
-while sleep 0.02; order 2 && order 3 && sleep 0.02 && order 3 && sleep 0.02 && order home; do :; done 2>/dev/null
-wait $!
-"""
+FAMILY = program_text("children/family.py")
+ORDERS = program_text("children/orders.sh")
 
 
 @scenario("children/ordered", nodes=3, cpus=2, slow=True)
 def ordered(cluster):
     """A process makes children while it is told all the time to go somewhere else."""
-    cluster[1].must(["sh", "-c", ORDERS, FAMILY % ("mmap.MAP_PRIVATE", "0")], 300)
+    cluster[1].must(["sh", "-c", ORDERS, FAMILY, "private"], 300)
 
 
 @scenario("children/sharing", nodes=3, cpus=2, long=True)
 def sharing(cluster):
     """The same, and it shares memory with them."""
-    cluster[1].must(["sh", "-c", ORDERS, FAMILY % ("mmap.MAP_SHARED", "number + 1")], 300)
+    cluster[1].must(["sh", "-c", ORDERS, FAMILY, "shared"], 300)

@@ -2,7 +2,7 @@
 """Confined processes: seccomp filters and CPU limits hold on other nodes. See also calls/seccomp/*."""
 
 from clustertest.failed import Failed, expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.scenario import scenario
 from fixtures.calls import run
 from fixtures.integrity import finish
@@ -12,22 +12,8 @@ from fixtures.workspace import AS_USER
 GROUP = "/sys/fs/cgroup/quota"
 QUOTA_US = 20000  # of each period of 100 ms
 
-# Opens a ring if it can, as libuv does.
-OPENS_RING = """
-import ctypes, errno, sys
-libc = ctypes.CDLL(None, use_errno=True)
-fd = libc.syscall(425, 4, ctypes.create_string_buffer(120))
-print("ring" if fd >= 0 else errno.errorcode[ctypes.get_errno()], flush=True)
-sys.stdin.read()
-"""
-
-# Computes without system calls, for about half a second of CPU time in all.
-COMPUTES = """
-my ($count, $start) = (0, (times)[0]);
-do { $count++ for 1 .. 100_000 } until (times)[0] - $start > 0.5;
-open my $where, "<", "/proc/self/where" or die;
-print <$where>;
-"""
+OPENS_RING = program_text("confined/opens_ring.py")
+COMPUTES = program_text("confined/computes.pl")
 
 
 @scenario("confined/no-io-uring", slow=True)

@@ -11,6 +11,7 @@ import time
 from functools import partial
 
 from clustertest.failed import Failed, expect
+from clustertest.kit import program_text
 from clustertest.patience import until
 from clustertest.scenario import add, scenario
 from fixtures.descriptors import run_case, start
@@ -113,10 +114,7 @@ def mostly_local(cluster, command, **options):
     raise Failed(f"local calls: {', '.join(shares)}; expected {LOCAL_SHARE:.0%}", HOME, " ".join(command))
 
 
-IMPORTS = """
-import argparse, collections, dataclasses, decimal, email.message, json, logging, pathlib, re, sys, tempfile
-print(sorted(sys.modules))
-"""
+IMPORTS = program_text("descriptors/imports.py")
 
 
 # The share of local calls falls with the speed of the host, since the cache needs a recent reply.
@@ -126,18 +124,7 @@ def python(cluster):
     mostly_local(cluster, ["python3", "-c", IMPORTS], cwd="/")
 
 
-# Git reads files that are as new as the index, and uses threads for 1,000 files or more.
-REPOSITORY = """
-git init -q
-for dir in $(seq 30); do
-    mkdir $dir
-    for file in $(seq 30); do echo same >$dir/$file; done
-done
-touch -d yesterday */*
-git add .
-git -c user.name=x -c user.email=x commit -qm x
-echo changed >1/1; echo new >2/new; rm 3/3
-"""
+REPOSITORY = program_text("descriptors/repository.sh")
 
 
 @scenario("descriptors/git", alone=True, slow=True)

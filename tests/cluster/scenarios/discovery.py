@@ -5,7 +5,7 @@ import contextlib
 import functools
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.scenario import add, scenario
 from fixtures.members import ADMIN, CONF, SOON, about, configure, invitation, left, unconfigured
 
@@ -16,20 +16,7 @@ ONLY = {
     "ip4": ("/proc/sys/net/ipv6/conf/eth0/disable_ipv6", "1"),
     "ip6": ("/proc/sys/net/ipv4/igmp_max_memberships", "0"),
 }
-# Says from where announcements come: who speaks is heard by all that listen to the group.
-EARS = """
-import socket, struct
-group = "239.255.111.77"
-ears = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-ears.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-ears.bind((group, 4660))
-ears.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP,
-                struct.pack("=4s4si", socket.inet_aton(group), bytes(4), socket.if_nametoindex("eth0")))
-print("listening", flush=True)
-while True:
-    # Magic, settled, knows, and the number of the node.
-    print("heard", int.from_bytes(ears.recv(200)[10:12], "big"), flush=True)
-"""
+EARS = program_text("discovery/ears.py")
 
 
 @contextlib.contextmanager

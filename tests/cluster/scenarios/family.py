@@ -2,7 +2,7 @@
 """Processes that share memory and use it all the time: they move together, and accidents of one are none of the others'."""
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.patience import LONG, until
 from clustertest.scenario import scenario
 from fixtures import balance
@@ -33,45 +33,14 @@ def redirected(cluster):
         family.end(0, 0, 0)
 
 
-# Two members that give their own orders. meet() checks that they still share their memory.
-PAIR = """
-import mmap, os, sys, time
-PAGES = range(4096, 1 << 16, 4096)
-memory = mmap.mmap(-1, 1 << 16)
-for page in PAGES:
-    memory[page] = 7
-child = os.fork()
-mine, other = (0, 1) if child else (1, 0)
-def meet():
-    memory[mine] += 1
-    end = time.monotonic() + 40
-    while memory[other] < memory[mine]:
-        assert time.monotonic() < end, "the other member's store is lost"
-        time.sleep(0.001)
-    assert all(memory[page] == 7 for page in PAGES), "a page has lost its content"
-def go(node):
-    with open("/proc/self/goto", "w") as goto:
-        goto.write(node)
-"""
-
-LEADER = PAIR + """
-meet()
-if child:
-    go("2")
-meet()
-if child:
-    print("away", flush=True)
-    sys.stdin.readline()
-meet()
-assert not child or os.waitpid(child, 0)[1] == 0
-"""
+PAIR = program_text("family/pair.py")
 
 
 @scenario("family/recalled", nodes=3, cpus=2, debug=True)
 def recalled(cluster):
     """A stopped family returns as a whole when a recall replaces the order of the member that gathered it."""
     home = cluster[1]
-    with home.start(["python3", "-c", LEADER], tty=True) as process:
+    with home.start(["python3", "-c", PAIR, "leader"], tty=True) as process:
         process.expect(r"^away\r\n", PROMPTLY)
         members = [str(process.pid), home.shell(f"pgrep -P {process.pid}").strip()]
         expect("where it is", "2", process.where(), 1, process.command)
@@ -85,23 +54,10 @@ def recalled(cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-# The second order comes while the first member gathers the family.
-RIVALS = PAIR + """
-for delay in (0.01, 0.03, 0.1, 0.2):
-    meet()
-    time.sleep(0 if child else delay)
-    go("3" if child else "2")
-    meet()
-    go("home")
-meet()
-assert not child or os.waitpid(child, 0)[1] == 0
-"""
-
-
 @scenario("family/rivals", nodes=3, cpus=2, debug=True)
 def rivals(cluster):
     """Members with orders to different nodes keep sharing their memory."""
-    cluster[1].must(["python3", "-c", RIVALS], 200)
+    cluster[1].must(["python3", "-c", PAIR, "rivals"], 200)
 
 
 @scenario("family/together", nodes=3, cpus=2)
@@ -159,34 +115,7 @@ def resting(cluster):
         family.end(0, 0, 0)
 
 
-# Its objects have descriptors and names: a counter with a lock, and a block that others may open.
-NAMED = """
-import multiprocessing, sys, time
-from multiprocessing import resource_tracker, shared_memory
-def work(counter, block):
-    while True:
-        with counter.get_lock():
-            if counter.value < 0:
-                return
-            counter.value += 1
-            block.buf[:8] = counter.value.to_bytes(8, "little")
-        time.sleep(0.001)
-if __name__ == "__main__":
-    context = multiprocessing.get_context("fork")
-    counter = context.Value("q", 0)
-    block = shared_memory.SharedMemory("openmosix-test", create=True, size=100000)
-    resource_tracker.unregister(block._name, "shared_memory")
-    workers = [context.Process(target=work, args=(counter, block)) for _ in range(2)]
-    for worker in workers:
-        worker.start()
-    print("workers", *[worker.pid for worker in workers], flush=True)
-    sys.stdin.readline()
-    with counter.get_lock():
-        last, counter.value = counter.value, -1
-    for worker in workers:
-        worker.join()
-    print("counted", last == int.from_bytes(block.buf[:8], "little") > 0, flush=True)
-"""
+NAMED = program_text("family/named.py")
 BLOCK = "/dev/shm/openmosix-test"
 
 
@@ -242,24 +171,7 @@ def attached(cluster):
             home.must(["ipcrm", "-m", memory])
 
 
-# As some compilers write code: one window writes, another one shows that, and there are new ones now and then.
-TWICE = """
-import mmap, os, select, sys, time
-memory = os.memfd_create("twice")
-os.truncate(memory, 1 << 20)
-writes, shows, turn = mmap.mmap(memory, 1 << 16), mmap.mmap(memory, 1 << 17, prot=mmap.PROT_READ), 0
-print("ready", flush=True)
-while True:
-    while not select.select([sys.stdin], [], [], 0)[0]:
-        turn += 1
-        writes[turn % 65536] = turn % 251
-        assert shows[turn % 65536] == turn % 251
-        time.sleep(0.001)
-    if not sys.stdin.readline().strip():
-        break
-    with mmap.mmap(memory, 1 << 16) as window:
-        print("same", window[:] == writes[:] == shows[:1 << 16], flush=True)
-"""
+TWICE = program_text("family/twice.py")
 
 
 @scenario("family/twice", cpus=2)
@@ -275,21 +187,7 @@ def twice(cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-# Another process has the memory open, which it does not map.
-STRANGER = """
-import mmap, os, sys, time
-memory, parent = os.memfd_create("shared"), os.getpid()
-os.truncate(memory, 4096)
-if not os.fork():
-    while os.getppid() == parent:
-        time.sleep(0.1)
-    os._exit(0)
-place = mmap.mmap(memory, 4096)
-print("ready", flush=True)
-while not place[0]:
-    place[1] = (place[1] + 1) % 256
-    time.sleep(0.001)
-"""
+STRANGER = program_text("family/stranger.py")
 
 
 @scenario("family/stranger", cpus=2)

@@ -6,7 +6,7 @@ import functools
 import signal
 
 from clustertest.failed import Failed, expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.patience import until
 from clustertest.scenario import add, same, scenario
 from fixtures.faults import FAULT, SHORT, SILENCE, copying, points, reference, restore, shortened
@@ -137,12 +137,7 @@ for way in WAYS:
     add("fault/points/%s" % way, "every fault point, process going %s" % way, functools.partial(all_points, way), nodes=3,
         slow=True)
 
-MAPS = """
-import mmap, sys
-sys.stdin.readline()
-with open(sys.argv[1], "rb") as file:
-    print(mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)[:5].decode(), flush=True)
-"""
+MAPS = program_text("fault/maps.py")
 
 
 @scenario("fault/fetch", debug=True)
@@ -193,15 +188,7 @@ def page_stream(cluster):
         cluster[2].until("/proc/hpc/remote", r"^\s*$", PROMPTLY)
 
 
-REPLAYED = """
-import ctypes, mmap, sys
-sys.stdin.readline()
-areas = [mmap.mmap(-1, 4096, flags=mmap.MAP_PRIVATE) for _ in range(20)]
-starts = [ctypes.addressof(ctypes.c_char.from_buffer(area)) for area in areas]
-with open("/proc/self/maps") as maps:
-    ranges = [range(*(int(end, 16) for end in line.split()[0].split("-"))) for line in maps]
-sys.exit(not all(any(start in known for known in ranges) for start in starts))
-"""
+REPLAYED = program_text("fault/replayed.py")
 
 
 @scenario("fault/replay")
@@ -342,17 +329,7 @@ add("fault/silent-there", "the node is silent beyond a shortened limit: both hal
 add("fault/restart-there", "the node loses power after the move and is back: ends at once",
     functools.partial(lost, "restart"), idle=True)
 
-# Polls the record of its own migration. It sees the first stage only if it runs during that stage.
-OBSERVER = """
-import re, sys
-print("ready", flush=True)
-sys.stdin.readline()
-print("watching", flush=True)
-while not re.search(r"(?s)stage: *prepare.*result: *running", open("/proc/self/migration").read()):
-    pass
-print("ran meanwhile", flush=True)
-sys.stdin.readline()
-"""
+OBSERVER = program_text("fault/observer.py")
 
 
 def asked(source, cluster):
@@ -389,14 +366,7 @@ def memory(cluster):
     """A target without enough memory refuses, or gives up in time; the process runs on."""
     home, argv = cluster[1], [probe("memory"), "384"]
     wanted = reference(cluster, argv)
-    script = ("import mmap, re, sys\n"
-              "text = open('/proc/meminfo').read()\n"
-              "size = int(re.search(r'MemAvailable:\\s*(\\d+)', text).group(1)) * 1024 - (200 << 20)\n"
-              "hog = mmap.mmap(-1, size)\n"
-              "for at in range(0, size, 4096): hog[at] = 1\n"
-              "print('full', flush=True)\n"
-              "sys.stdin.read()\n"
-              "import signal\nsignal.pause()\n")
+    script = (program_text("fault/memory.py"))
     with home.start(argv) as process:
         process.ready(300)
         with cluster[2].start(["python3", "-c", script]) as hog:
@@ -415,15 +385,7 @@ def memory(cluster):
         same(home, " ".join(argv), wanted, process.finish())
 
 
-MASKED = """
-import ctypes, signal
-blocked = {signal.SIGUSR1, signal.SIGUSR2}
-signal.signal(signal.SIGUSR1, lambda *_: None)
-signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
-print("ready", flush=True)
-ctypes.CDLL(None).sigsuspend(ctypes.create_string_buffer(128))
-assert signal.pthread_sigmask(signal.SIG_BLOCK, []) == blocked, signal.pthread_sigmask(signal.SIG_BLOCK, [])
-"""
+MASKED = program_text("fault/masked.py")
 
 
 def masked(point, struck, cluster):
@@ -452,21 +414,7 @@ for name, point, struck, about in (("fault/masked", "return-memory", 1, "home ha
     add(name, "a process in sigsuspend() cannot come home at first, as %s: keeps its mask" % about,
         functools.partial(masked, point, struck), slow=struck == 2)
 
-BORROWED = """
-import hashlib, os, signal
-signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1})
-data = os.urandom(3 << 20)
-print("ready", flush=True)
-for number in range(6):
-    signal.sigwait({signal.SIGUSR1})
-    got = bytearray(len(data))
-    with open("/tmp/borrowed", "w+b", buffering=0) as file:
-        assert file.write(data) == len(data)
-        file.seek(0)
-        assert file.readinto(got) == len(data)
-    assert got == data, hashlib.sha256(got).hexdigest()
-    print("same", number, flush=True)
-"""
+BORROWED = program_text("fault/borrowed.py")
 
 
 @scenario("fault/short")

@@ -5,6 +5,7 @@ import contextlib
 import os
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.patience import LONG, until
 from clustertest.scenario import scenario
 from fixtures.balance import LOCK, balanced, burning, heard, reason, ruled, why
@@ -13,40 +14,9 @@ from fixtures.members import switched
 LOAD = "/proc/hpc/nodes/1/load"
 UPDATES = 10  # gossip messages during which a process that must stay is watched
 
-# The script of every program in `history`. "wait" uses too little CPU time to migrate after its start, and blocks, so
-# that the run does not enter the history yet.
-SCRIPT = """#!/bin/sh
-case $1 in
-compute) ulimit -t 1; while :; do :; done ;;
-wait) echo started; read line < "${0%/*}/fifo" ;;
-esac
-"""
-# Reads at a fixed rate per second of CPU time. SIGUSR1 ends the reads, so that the average rate falls, and SIGUSR2
-# holds the average.
-READER = """
-import os, signal, time
-zero, rate, done = os.open("/dev/zero", os.O_RDONLY), 5000, 0
-def change(number, frame):
-    global rate
-    rate = 0 if number == signal.SIGUSR1 else done / time.process_time()
-def catch_up():
-    global done
-    while done < rate * time.process_time():
-        done += len(os.read(zero, 1))
-signal.signal(signal.SIGUSR1, change)
-signal.signal(signal.SIGUSR2, change)
-catch_up()
-print("ready", flush=True)
-while True:
-    catch_up()
-"""
-# At home, the kernel counts only reads and writes, so this looks like a computation.
-CALLER = """
-import os
-print("ready", flush=True)
-while True:
-    os.getppid()
-"""
+SCRIPT = program_text("gain/script.sh")
+READER = program_text("gain/reader.py")
+CALLER = program_text("gain/caller.py")
 
 
 @contextlib.contextmanager

@@ -5,33 +5,14 @@ import re
 from functools import partial
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.scenario import add, scenario
 from fixtures.checkpoints import state
 from fixtures.integrity import finish
 from fixtures.members import log_says
 
-# Reads the last byte before a guard region of the probe, and the first byte in it.
-READER = """
-import errno, os, sys
-memory = os.open(f"/proc/{sys.argv[1]}/mem", os.O_RDONLY)
-print(os.pread(memory, 2, 0x400000fff))
-try:
-    os.pread(memory, 1, 0x400001000)
-except OSError as error:
-    print(errno.errorcode[error.errno])
-"""
-
-# Has a guard region whose markers need 180 MiB, and more data than the buffers of a connection hold.
-LARGE = """
-import mmap, sys
-region = mmap.mmap(-1, 90 << 30, flags=mmap.MAP_PRIVATE, prot=0)
-region.madvise(102)
-data = b"x" * (16 << 20)
-print("ready", flush=True)
-sys.stdin.read()
-print(data.count(b"x"))
-"""
+READER = program_text("guard/reader.py")
+LARGE = program_text("guard/large.py")
 AVAILABLE_KIB = 300 << 10
 FILLER = "/run/guard-filler"
 

@@ -4,6 +4,7 @@
 import contextlib
 
 from clustertest.failed import Failed, expect
+from clustertest.kit import program_text
 from clustertest.scenario import scenario
 from fixtures.mappings import PROMPTLY
 
@@ -33,13 +34,7 @@ def again(cluster):
                 raise Failed("the %s program has read %d bytes, the first one %d" % (word, more, first), 2, shell.command)
 
 
-READER = """
-import mmap, sys
-with open(sys.argv[1], "rb") as file:
-    held = mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ)
-for line in sys.stdin:
-    print("has", held[:8].decode(), held[-8:].decode(), flush=True)
-"""
+READER = program_text("homefiles/reader.py")
 PAGES = 40
 
 

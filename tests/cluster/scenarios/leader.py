@@ -2,33 +2,12 @@
 """Processes whose main thread has exited."""
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.scenario import scenario
 from fixtures.mappings import PROMPTLY
 
-# Ends its main thread after a second. Its last thread is younger, and prints the age of the process.
-AGED = """
-import ctypes, os, re, threading, time
-def report():
-    while open("/proc/self/stat").read().split()[2] != "Z":
-        pass
-    print(re.search(r"since_ms: (\\d+)", open("/proc/self/why").read())[1], flush=True)
-    os._exit(0)
-time.sleep(1)
-threading.Thread(target=report).start()
-ctypes.CDLL(None).syscall(60, 0)
-"""
-# Ends its main thread, and waits in another one.
-WAITING = """
-import ctypes, signal, threading
-def wait():
-    while open("/proc/self/stat").read().split()[2] != "Z":
-        pass
-    print("ready", flush=True)
-    signal.pause()
-threading.Thread(target=wait).start()
-ctypes.CDLL(None).syscall(60, 0)
-"""
+AGED = program_text("leader/aged.py")
+WAITING = program_text("leader/waiting.py")
 
 
 @scenario("leader/handover", cpus=2, slow=True)

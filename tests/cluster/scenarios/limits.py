@@ -5,7 +5,7 @@ import contextlib
 import re
 
 from clustertest.failed import Failed, expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.patience import until
 from clustertest.scenario import scenario
 from fixtures.balance import IDLER, LOCK, balanced, burning, places, vmstat, why
@@ -30,15 +30,7 @@ LOCAL = {
     "local": {"llimitmode": 1, "loadlimit": 75},
     "cpu-local": {"climitmode": 1, "cpulimit": 150},
 }
-WATCH = """
-import os, time
-most = 0
-print("watching", flush=True)
-while not os.path.exists("/tmp/watched"):
-    most = max(most, len(os.listdir("/proc/hpc/remote")))
-    time.sleep(0.01)
-print("most", most)
-"""
+WATCH = program_text("limits/watch.py")
 CROWD = 2100     # guests: more than a work queue has threads
 WORKERS = 100    # kernel threads that come and go with the work of a crowd
 PATIENT = 1800   # seconds

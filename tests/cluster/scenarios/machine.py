@@ -4,18 +4,10 @@
 import functools
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.scenario import add
 
-# Prints the number of usable processors and of page table levels. Only five levels let mmap()
-# follow a hint above 47 bits.
-HARDWARE = """
-import ctypes, mmap, os
-call = ctypes.CDLL(None).mmap
-call.restype, call.argtypes = ctypes.c_long, [ctypes.c_long] * 6
-address = call(1 << 50, 4096, mmap.PROT_READ, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, 0)
-assert address > 0
-print(len(os.sched_getaffinity(0)), 5 if address >> 47 else 4)
-"""
+HARDWARE = program_text("machine/hardware.py")
 
 
 def hardware(cpus, cluster):

@@ -5,7 +5,7 @@ import functools
 import re
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.scenario import add, same, scenario, unmoved
 from fixtures.mappings import PROMPTLY
 
@@ -35,28 +35,8 @@ for kind, about in KINDS.items():
         add("maps/%s/%s" % (kind, route), about, functools.partial(changes, kind, route), nodes=nodes,
             slow=(kind, route) != ("shared", "there"), long=route == "third" and kind != "private")
 
-MAPS = """
-import mmap, os, sys, time
-fd = os.open(sys.argv[1], os.O_RDONLY)
-held = mmap.mmap(fd, 0, mmap.MAP_SHARED, mmap.PROT_READ)
-os.close(fd)
-print("first", held[:3].decode(), flush=True)
-while held[:3] == b"old":
-    pass
-print("then", held[:3].decode(), flush=True)
-sys.stdin.readline()
-"""
-
-STORES = """
-import mmap, os, signal, sys
-with open(sys.argv[1], "r+b") as file:
-    print("open", flush=True)
-    signal.sigwait({signal.SIGUSR1})
-    with mmap.mmap(file.fileno(), 0) as held:
-        held[:3] = b"new"
-        print("stored", flush=True)
-        signal.sigwait({signal.SIGUSR1})
-"""
+MAPS = program_text("maps/maps.py")
+STORES = program_text("maps/stores.py")
 
 SIGNALS = "import signal; signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1})"
 
@@ -88,14 +68,7 @@ def opened(cluster):
         home.must(["rm", path])
 
 
-PLAIN = """
-import mmap, os, sys
-fd = os.memfd_create("probe")
-os.write(fd, b"old")
-held = mmap.mmap(fd, 3, mmap.MAP_PRIVATE, mmap.PROT_READ)
-print("first", held[:3].decode(), flush=True)
-sys.stdin.readline()
-"""
+PLAIN = program_text("maps/plain.py")
 
 
 @scenario("maps/memfd", debug=True)
@@ -110,16 +83,7 @@ def memfd(cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-UNMAPS = """
-import mmap, sys
-with open(sys.argv[1], "rb") as file:
-    held = mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ)
-print("first", held[:3].decode(), flush=True)
-sys.stdin.readline()
-held.close()
-print("closed", flush=True)
-sys.stdin.readline()
-"""
+UNMAPS = program_text("maps/unmaps.py")
 
 
 @scenario("maps/watched", debug=True)
@@ -144,25 +108,7 @@ def watched(cluster):
             home.run(["umount", "-l", path])
 
 
-LARGE = """
-import mmap, os, sys
-size = 8 << 20
-shared, other = mmap.mmap(-1, size), os.urandom(size)
-shared[:] = wanted = os.urandom(size)
-with open("/var/tmp/large", "w+b", buffering=0) as file:
-    print("first", flush=True)
-    sys.stdin.readline()
-    assert file.write(shared) == size
-    file.seek(0)
-    assert file.read() == wanted, "it has written something else"
-    file.seek(0)
-    assert file.write(other) == size
-    file.seek(0)
-    assert file.readinto(shared) == size
-    assert shared[:] == other, "it has read something else"
-os.unlink("/var/tmp/large")
-print("right", flush=True)
-"""
+LARGE = program_text("maps/large.py")
 HUGE = "/sys/kernel/mm/transparent_hugepage/shmem_enabled"
 
 

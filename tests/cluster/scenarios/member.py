@@ -4,7 +4,7 @@
 import contextlib
 
 from clustertest.failed import Failed, expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.scenario import scenario
 from fixtures.members import ADMIN, SOON, about, configure, invitation, log_says, switched, tables, unconfigured
 from fixtures.strangers import refused
@@ -372,15 +372,7 @@ def crash(cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-# Says which processors it was told that it runs on.
-COUNTS = """
-import ctypes, os, time
-libc, told, end = ctypes.CDLL(None), set(), time.monotonic() + 3
-print("begins", flush=True)
-while time.monotonic() < end:
-    told.add(libc.sched_getcpu())
-print(os.sysconf("SC_NPROCESSORS_CONF"), *sorted(told), flush=True)
-"""
+COUNTS = program_text("member/counts.py")
 
 
 @scenario("member/other", nodes=3, alone=True, idle=True, long=True)

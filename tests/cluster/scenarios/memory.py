@@ -6,7 +6,7 @@ import functools
 import re
 
 from clustertest.failed import Skip, expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.scenario import add, scenario
 from fixtures.matrix import add_routes, state
 from fixtures.processes import FULL, PROMPTLY
@@ -14,14 +14,7 @@ from fixtures.processes import FULL, PROMPTLY
 add_routes("memory", "64", debug=True)
 
 GROUP = "/sys/fs/cgroup/limited"
-GROWS = """
-import sys
-print("ready", flush=True)
-for line in sys.stdin:
-    held = bytearray(int(line) << 20)
-    held[::4096] = b"x" * len(held[::4096])
-    print("has", line, flush=True)
-"""
+GROWS = program_text("memory/grows.py")
 
 add("memory/large", "half of a node's memory",
     functools.partial(state, [probe("memory"), "512"], "round"), nodes=3, long=True)
@@ -83,27 +76,8 @@ def proportional(cluster):
                 expect(f"{name} on {place} is 32 to 56 MiB: {sums}", True, 32 << 10 <= sums[name] <= 56 << 10, 1)
 
 
-WRITES = """
-import ctypes, os
-held = ctypes.create_string_buffer(bytes(range(1, 251)) * 8192)
-print("at", ctypes.addressof(held), flush=True)
-with open("/var/tmp/writes", "wb", buffering=0) as file:
-    os.unlink("/var/tmp/writes")
-    while True:
-        file.seek(0)
-        file.write(held)
-"""
-READS = """
-import sys
-pid, at = map(int, sys.argv[1:])
-wanted = bytes(range(1, 251)) * 8192
-with open("/proc/%d/mem" % pid, "rb", 0) as memory:
-    for number in range(400):
-        start = number * 40503 % (len(wanted) - 64)
-        memory.seek(at + start)
-        assert memory.read(64) == wanted[start:start + 64], "other data, time %d" % number
-print("right")
-"""
+WRITES = program_text("memory/writes.py")
+READS = program_text("memory/reads.py")
 
 
 @scenario("memory/calling", slow=True)
@@ -118,15 +92,7 @@ def calling(cluster):
         expect("where the process is", "2", process.where(), 1, process.command)
 
 
-SWAPS = """
-import ctypes, mmap, sys
-held, part = mmap.mmap(-1, 400 << 20, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS), bytes(range(256)) * 4096
-for at in range(0, len(held), len(part)):
-    held[at:at + len(part)] = part
-held.madvise(21)  # MADV_PAGEOUT
-print("ready", flush=True)
-sys.stdin.readline()
-"""
+SWAPS = program_text("memory/swaps.py")
 SWAP = "/var/tmp/swap"
 
 
@@ -176,23 +142,7 @@ def arriving(cluster):
             cluster[2].write(place + name, value)
 
 
-# Sets a breakpoint in malloc() for all processes, as bpftrace and perf do, and holds it for a while.
-BREAKS = """
-import ctypes, os, re, struct, sys
-kind = int(open("/sys/bus/event_source/devices/uprobe/type").read())
-# By name: the global symbol may be a stub in the interpreter, which the probe does not map.
-libc = ctypes.CDLL("libc.so.6", use_errno=True)
-at = ctypes.cast(libc.malloc, ctypes.c_void_p).value
-for line in open("/proc/self/maps"):
-    start, end, offset, name = re.match(r"(\\w+)-(\\w+) \\S+ (\\w+) \\S+ \\S+ *(.*)", line).groups()
-    if int(start, 16) <= at < int(end, 16):
-        break
-path = ctypes.create_string_buffer(name.encode())
-event = struct.pack("<IIQQQQQIIQQ", kind, 72, 0, 0, 0, 0, 0, 0, 0, ctypes.addressof(path), at - int(start, 16) + int(offset, 16))
-held = libc.syscall(298, event, -1, 0, -1, 0)
-print("set" if held >= 0 else os.strerror(ctypes.get_errno()), flush=True)
-sys.stdin.readline()
-"""
+BREAKS = program_text("memory/breaks.py")
 
 
 @scenario("memory/broken", debug=True)

@@ -4,71 +4,18 @@
 import contextlib
 
 from clustertest.failed import Skip, expect
+from clustertest.kit import program_text
 from clustertest.scenario import scenario
 
 KSM = "/sys/kernel/mm/ksm/"
 FILE = "/var/tmp/cleared"
 
-# Evaluates each line of its input, and prints the result.
-EVALUATE = """
-print("ready", flush=True)
-for line in sys.stdin:
-    print("result:", eval(line), flush=True)
-"""
-
-# Clears argv[1] bytes in a private file mapping. The page before them and the page behind them stay clean.
-CLEARED = f"""
-import ctypes, mmap, os, sys, time
-size = int(sys.argv[1])
-file = open("{FILE}", "w+b", 0)
-file.write(b"A" * (size + 8192))
-data = mmap.mmap(file.fileno(), size + 8192, mmap.MAP_PRIVATE)
-data[4096:-4096] = bytes(size)
-def await_write():
-    while data[-1:] != b"X":
-        time.sleep(0.1)
-{EVALUATE}"""
-
-# Has a buffer that KSM may merge, and a connection to a child that sends zeros in two parts.
-RECEIVER = f"""
-import mmap, os, signal, socket, sys
-signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
-here, there = socket.socketpair()
-if not os.fork():
-    there.sendall(bytes((2 << 20) - 1))
-    signal.sigwait([signal.SIGUSR1])
-    there.sendall(bytes(1))
-    os._exit(0)
-data = mmap.mmap(-1, 2 << 20, mmap.MAP_PRIVATE)
-data[:] = b"A" * len(data)
-data.madvise(mmap.MADV_MERGEABLE)
-{EVALUATE}"""
-
-DEV_ZERO = f"""
-import mmap, os, sys
-data = mmap.mmap(os.open("/dev/zero", os.O_RDONLY), 4096, mmap.MAP_PRIVATE)
-{EVALUATE}"""
-
-# Writes to secret memory, and later passes that memory to a system call without touching it.
-SECRET = """
-import ctypes, mmap, os, sys
-descriptor = ctypes.CDLL(None).syscall(447, 0)
-os.ftruncate(descriptor, 4096)
-data = mmap.mmap(descriptor, 4096)
-data[:7] = b"secret "
-print("ready", flush=True)
-for line in sys.stdin:
-    os.writev(1, [memoryview(data)[:7], line.encode()])
-"""
-
-READ_MAPPING = """
-import errno, os, sys
-line = next(line for line in open(f"/proc/{sys.argv[1]}/maps") if sys.argv[2] in line)
-try:
-    print(os.pread(os.open(f"/proc/{sys.argv[1]}/mem", os.O_RDONLY), 4, int(line.split("-")[0], 16)).hex())
-except OSError as error:
-    print(errno.errorcode[error.errno])
-"""
+EVALUATE = program_text("pages/evaluate.py")
+CLEARED = program_text("pages/cleared.py")
+RECEIVER = program_text("pages/receiver.py")
+DEV_ZERO = program_text("pages/dev_zero.py")
+SECRET = program_text("pages/secret.py")
+READ_MAPPING = program_text("pages/read_mapping.py")
 
 
 def evaluates(process, expression, result):
@@ -93,7 +40,7 @@ def merging(node):
 def cleared(home, size):
     """Start CLEARED, and remove its file afterwards."""
     try:
-        with home.start(["python3", "-c", CLEARED, str(size)], tty=True) as process:
+        with home.start(["python3", "-c", CLEARED + EVALUATE, str(size), FILE], tty=True) as process:
             process.expect("ready")
             yield process
     finally:
@@ -143,7 +90,7 @@ def split_zeros(cluster):
 def merged_in_call(cluster):
     """The zeros that a blocked call has received reach the guest, although KSM has merged them at home."""
     home = cluster[1]
-    with merging(home), home.start(["python3", "-c", RECEIVER], tty=True) as process:
+    with merging(home), home.start(["python3", "-c", RECEIVER + EVALUATE], tty=True) as process:
         process.expect("ready")
         process.move("2")
         process.type("here.recvmsg_into([data], 0, socket.MSG_WAITALL)[0], data[:].count(0)\n")
@@ -161,7 +108,7 @@ def reads(process, name, result):
 @scenario("pages/dev-zero", debug=True)
 def dev_zero(cluster):
     """An untouched private mapping of /dev/zero reads as zeros through /proc while its process is away."""
-    with cluster[1].start(["python3", "-c", DEV_ZERO], tty=True) as process:
+    with cluster[1].start(["python3", "-c", DEV_ZERO + EVALUATE], tty=True) as process:
         process.expect("ready")
         process.move("2")
         reads(process, "/dev/zero", "00000000")

@@ -4,21 +4,14 @@
 import contextlib
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.patience import until
 from clustertest.scenario import scenario
 from fixtures.names import AWAY, HOME, at_least, cache_modes, counters, directory
 
 RUN = f"mosrun -{AWAY}"
 
-# Deletes the files of a directory, and prints how often it has slept.
-REMOVER = """
-import os, resource, sys
-os.chdir(sys.argv[1])
-names, before = os.listdir(), resource.getrusage(resource.RUSAGE_SELF).ru_nvcsw
-for name in names:
-    os.unlink(name)
-print(resource.getrusage(resource.RUSAGE_SELF).ru_nvcsw - before)
-"""
+REMOVER = program_text("pins/remover.py")
 
 # Reads some files twice, and then computes without a call.
 READER = "for (1, 2) { for (@ARGV) { open F, $_; <F>; close F } } syswrite STDOUT, qq(read\\n); 1 while 1"

@@ -6,7 +6,7 @@ import hashlib
 import json
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.patience import until
 from clustertest.scenario import scenario
 from fixtures.members import ADMIN, SOON, about, log_says
@@ -17,15 +17,7 @@ BARRED = "invalid opcode away from home"
 TARGET_LACKS = "processor lacks a feature"
 HOME_LACKS = "home's processor lacks a feature"
 
-# OpenSSL selects its SHA-256 code at the import, and first runs that code after the signal.
-DIGEST = """
-import hashlib, signal
-signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
-print("imported", flush=True)
-signal.sigwait([signal.SIGUSR1])
-print(hashlib.sha256(bytes(1 << 20)).hexdigest(), flush=True)
-signal.sigwait([signal.SIGUSR1])
-"""
+DIGEST = program_text("processors/digest.py")
 
 
 def reboot(cluster, options):

@@ -4,51 +4,17 @@
 import functools
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.scenario import add, scenario
 from fixtures.mappings import PROMPTLY
 from fixtures.matrix import add_routes
 
 add_routes("shared", cpus=2, debug=True)
 
-KEPT = """
-import mmap, os, sys, time
-memory = mmap.mmap(-1, 4096)
-memory[:5] = b"first"
-told, tell = os.pipe()
-child = os.fork()
-if not child:
-    os.read(told, 1)
-    memory[:5] = b"child"
-    os._exit(0)
-print("ready", flush=True)
-sys.stdin.readline()
-os.write(tell, b"!")
-os.waitpid(child, 0)
-print("waited", flush=True)
-sys.stdin.readline()
-%s
-"""
+KEPT = program_text("shared/kept.py")
 
 # The memory is touched by the program, by a call that home does, and by one that the guest's node would do.
-TOUCHES = {
-    "load": 'print("found", memory[:5].decode(), flush=True)',
-    "write": 'os.write(1, b"found "); os.writev(1, [memoryview(memory)[:5], b"!"]); print()',
-    "clock": """
-import ctypes
-place = ctypes.c_char.from_buffer(memory, 64)
-assert ctypes.CDLL(None).syscall(228, 1, ctypes.byref(place)) == 0
-assert memory[64:80] != bytes(16)
-print("found", memory[:5].decode(), flush=True)
-""",
-    "time": """
-import ctypes, time
-place = ctypes.c_long.from_buffer(memory, 64)
-before = int(time.time())
-ctypes.CDLL(None).time(ctypes.byref(place))
-is_right = before - 1 <= place.value <= time.time()
-print("found", memory[:5].decode() if is_right else place.value, flush=True)
-""",
-}
+TOUCHES = ("load", "write", "clock", "time")
 
 
 def quiet(home, process):
@@ -59,7 +25,7 @@ def quiet(home, process):
 def kept(touch, cluster):
     """It moves, hears what others have stored there, and is home for that."""
     home = cluster[1]
-    with home.start(["python3", "-c", KEPT % touch], tty=True) as process:
+    with home.start(["python3", "-c", KEPT, touch], tty=True) as process:
         process.expect(r"^ready\r\n", 60)
         expect("stay reasons", ["shm"], process.proc("cantmove").split(), 1, process.command)
         quiet(home, process)
@@ -72,26 +38,11 @@ def kept(touch, cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-for name, touch in TOUCHES.items():
+for name in TOUCHES:
     add("shared/kept/" + name, "memory that is shared with a child comes into play by a " + name,
-        functools.partial(kept, touch), cpus=2, slow=name in ("clock", "time"), debug=name == "write")
+        functools.partial(kept, name), cpus=2, slow=name in ("clock", "time"), debug=name == "write")
 
-# In each turn it needs its home twice: for such memory, and for a call that is only done there.
-NEEDS_HOME = """
-import ctypes, mmap, os, sys
-libc, memory = ctypes.CDLL(None), mmap.mmap(-1, 4096)
-told, tell = os.pipe()
-if not os.fork():
-    os.close(tell)
-    os.read(told, 1)
-    os._exit(0)
-print("ready", flush=True)
-sys.stdin.readline()
-for turn in range(20):
-    memory[0] += 1
-    assert libc.shmdt(None) == -1
-print("turns", memory[0], flush=True)
-"""
+NEEDS_HOME = program_text("shared/needs_home.py")
 
 
 @scenario("shared/ordered", cpus=2)
@@ -108,16 +59,7 @@ def ordered(cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-TAKEN = """
-import mmap, os, sys
-fd = os.open(sys.argv[1], os.O_RDWR)
-held = mmap.mmap(fd, 0, trackfd=False)
-os.close(fd)
-print("ready", flush=True)
-while text := sys.stdin.readline().strip():
-    held[:3] = text.encode()
-    print("stored", text, flush=True)
-"""
+TAKEN = program_text("shared/taken.py")
 
 
 @scenario("shared/taken", cpus=2, debug=True)
@@ -156,14 +98,7 @@ def taken(cluster):
         home.must(["rm", path])
 
 
-MADE = """
-import mmap, os, sys
-print("ready", flush=True)
-sys.stdin.readline()
-fd = os.open(sys.argv[1], os.O_RDWR)
-held = mmap.mmap(fd, 0, prot=mmap.PROT_READ)
-print("found", held[:3].decode(), flush=True)
-"""
+MADE = program_text("shared/made.py")
 
 
 @scenario("shared/made", cpus=2)
@@ -183,24 +118,7 @@ def made(cluster):
         home.must(["rm", path])
 
 
-# Ends its main thread, and migrates with a shared file mapping that stays at home.
-WITHOUT_LEADER = """
-import ctypes, mmap, os, tempfile, threading
-file = tempfile.TemporaryFile()
-file.truncate(1 << 20)
-memory = mmap.mmap(file.fileno(), 1 << 20)
-other = open(f"/proc/self/fd/{file.fileno()}", "r+b")
-
-def move():
-    while open("/proc/self/stat").read().split()[2] != "Z":
-        pass
-    os.write(os.open("/proc/self/goto", os.O_WRONLY), b"2")
-    print(open("/proc/self/where").read().strip(), flush=True)
-    os._exit(0)
-
-threading.Thread(target=move).start()
-ctypes.CDLL(None).syscall(60, 0)
-"""
+WITHOUT_LEADER = program_text("shared/without_leader.py")
 
 
 @scenario("shared/without-leader", slow=True)

@@ -10,7 +10,7 @@ import os
 import re
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.patience import until
 from clustertest.place import TOP
 from clustertest.scenario import scenario
@@ -110,22 +110,8 @@ def begins(cluster):
             expect("whether why tells so", lock == "1", "why: locked" in process.proc("why"), 1, process.command)
 
 
-POOL_SIZE = """
-import multiprocessing, os
-with multiprocessing.Pool():
-    print(os.cpu_count(), len(multiprocessing.active_children()))
-"""
-
-# Runs make with $1 jobs, none of which ends before all have started. Prints make's job limit.
-PARALLEL_MAKE = r"""
-cd "$(mktemp -d)"
-trap 'rm -r "$PWD"' EXIT
-cat >Makefile <<'END'
-all: $(JOBS) ; @echo $(filter -j%,$(MAKEFLAGS))
-$(JOBS): ; @: >$@; until ls $(JOBS) >/dev/null 2>&1; do sleep 0.1; done
-END
-mosrun --wide make JOBS="$(seq -s ' ' -f job%g "$1")"
-"""
+POOL_SIZE = program_text("tools/pool_size.py")
+PARALLEL_MAKE = program_text("tools/parallel_make.sh")
 
 
 @scenario("tools/wide")

@@ -6,46 +6,13 @@ import signal
 from functools import partial
 
 from clustertest.failed import Failed, expect
+from clustertest.kit import program_text
 from clustertest.scenario import add, scenario
 from fixtures.fileops import injected
 from fixtures.integrity import TIMEOUT
 from fixtures.names import AWAY, HOME, at_least, cache_modes, directory
 
-PROLOGUE = """
-import ctypes, os, signal, sys, time
-def count(name, key):
-    return int(open("/proc/self/" + name).read().split(key + ":")[1].split()[0])
-def append(first, last):
-    for number in range(first, last):
-        assert os.write(fd, b"%15d\\n" % number) == 16
-os.chdir(sys.argv[1])
-fd = os.open("file", os.O_WRONLY | os.O_CREAT)
-"""
-# Prints the round trips for so many writes.
-COUNTED = """
-trips, calls = count("why", "calls_forwarded"), count("io", "syscw")
-append(0, int(sys.argv[2]))
-assert count("io", "syscw") - calls == int(sys.argv[2])
-print(count("why", "calls_forwarded") - trips)
-"""
-# A process at home, and the writer itself, find each append that they have been told of.
-TOLD = """
-os.close(fd)
-(asked, ask), (answered, answer) = os.pipe(), os.pipe()
-if not os.fork():
-    open("/proc/self/goto", "w").write("home")
-    os.close(ask)
-    while os.read(asked, 1):
-        os.write(answer, b"%d" % os.stat("file").st_size)
-    os._exit(0)
-fd = os.open("file", os.O_WRONLY)
-for turn in range(30):
-    append(10 * turn, 10 * turn + 5)
-    assert os.lseek(fd, 0, os.SEEK_CUR) == os.stat("file").st_size == 160 * turn + 80
-    append(10 * turn + 5, 10 * turn + 10)
-    os.write(ask, b"?")
-    assert int(os.read(answered, 99)) == 160 * (turn + 1)
-"""
+WRITER = program_text("writes/writer.py")
 ENDS = {
     "os._exit(0)": 0,
     "ctypes.string_at(8)": -signal.SIGSEGV,
@@ -54,18 +21,10 @@ ENDS = {
     "time.sleep(0.3); signal.setitimer(signal.ITIMER_VIRTUAL, 0.1); append(300, 310)\nwhile True: pass":
         -signal.SIGVTALRM,
 }
-ENDLESS = """
-append(0, 300)
-print("ready", flush=True)
-try:
-    append(300, 1 << 30)
-except OSError as error:
-    sys.exit(error.errno)
-"""
 
 
-def guest(source, path, *arguments):
-    return ["mosrun", "-l", f"-{AWAY}", "python3", "-Sc", PROLOGUE + source, path, *map(str, arguments)]
+def guest(statements, path):
+    return ["mosrun", "-l", f"-{AWAY}", "python3", "-Sc", WRITER, path, statements]
 
 
 def records(cluster, path):
@@ -81,7 +40,7 @@ def deferring(cluster, mode="defer"):
 
 def counted(mode, calls, cluster):
     with deferring(cluster, mode) as path:
-        trips = int(cluster[HOME].user.must(guest(COUNTED, path, calls), TIMEOUT))
+        trips = int(cluster[HOME].user.must(guest(f"counted({calls})", path), TIMEOUT))
         expect("records", calls, records(cluster, path), HOME)
     if mode == "on":
         at_least("round trips", calls, trips, HOME)
@@ -98,7 +57,7 @@ add("writes/default", "By default each write goes home before it returns", parti
 def told(cluster):
     """A process that hears from the guest finds its writes in the file."""
     with deferring(cluster) as path:
-        cluster[HOME].user.must(guest(TOLD, path), TIMEOUT)
+        cluster[HOME].user.must(guest("told()", path), TIMEOUT)
         expect("records", 300, records(cluster, path), HOME)
 
 
@@ -115,7 +74,7 @@ def ended(cluster):
 @scenario("writes/memory", slow=True, debug=True)
 def short_of_memory(cluster):
     """The replay of deferred writes is repeated while memory is short."""
-    with deferring(cluster) as path, cluster[HOME].user.start(guest(ENDLESS, path)) as writer:
+    with deferring(cluster) as path, cluster[HOME].user.start(guest("endless()", path)) as writer:
         writer.expect("ready")
         with injected(cluster[HOME], "replay", 3):
             pass
@@ -131,10 +90,10 @@ def no_space(cluster):
     with deferring(cluster) as path, contextlib.ExitStack() as stack:
         home.must(["mount", "-t", "tmpfs", "-o", "size=8k", "small", path])
         stack.callback(home.must, ["umount", path])
-        expect("status and records", (28, 512), (home.user.run(guest(ENDLESS, path), TIMEOUT)["status"],
+        expect("status and records", (28, 512), (home.user.run(guest("endless()", path), TIMEOUT)["status"],
                                                       records(cluster, path)), HOME)
         home.must(["mount", "-o", "remount,size=100M", path])
-        with home.user.start(guest(ENDLESS, path)) as writer:
+        with home.user.start(guest("endless()", path)) as writer:
             writer.expect("ready")
             home.run(["sh", "-c", f"cat /dev/zero >{path}/filler"], TIMEOUT)
             status = writer.finish()["status"]

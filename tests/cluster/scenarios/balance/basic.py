@@ -6,47 +6,17 @@ import re
 import statistics
 
 from clustertest.failed import Failed, expect
+from clustertest.kit import program_text
 from clustertest.patience import LONG, until
 from clustertest.scenario import scenario
 from fixtures.balance import IDLER, LOCK, STANDARD, balanced, burning, heard, moving, places, reason, ruled, vmstat, why
 from fixtures.members import ADMIN, switched
 
 FACTOR, TERM, MODULUS = 1103515245, 12345, 1 << 48
-JOB = """
-import sys
-x = seed = int(sys.argv[1])
-for i in range(%d):
-    x = (x * %d + %d + i) %% %d
-print(seed, x)
-"""
-HOG = """
-import time
-held = []
-while True:
-    memory = dict(line.split()[:2] for line in open("/proc/meminfo"))
-    if int(memory["MemAvailable:"]) > int(memory["MemTotal:"]) // 20:
-        held.append(bytearray(b"x" * (4 << 20)))
-    time.sleep(0.05)
-"""
-# Tells how many pages had been swapped out when the first of these processes was away.
-WATCH = """
-import sys, time
-while all(open("/proc/%s/where" % pid).read() == "0\\n" for pid in sys.argv[1:]):
-    time.sleep(0.01)
-print(next(line for line in open("/proc/vmstat") if line.startswith("pswpout")), end="")
-"""
-# Ends its main thread, and computes in another one.
-WITHOUT_LEADER = """
-import ctypes, threading
-def compute():
-    while open("/proc/self/stat").read().split()[2] != "Z":
-        pass
-    print("ready", flush=True)
-    while True:
-        pass
-threading.Thread(target=compute).start()
-ctypes.CDLL(None).syscall(60, 0)
-"""
+JOB = program_text("balance/job.py")
+HOG = program_text("balance/hog.py")
+WATCH = program_text("balance/watch.py")
+WITHOUT_LEADER = program_text("balance/without_leader.py")
 SWAP = "/swap"
 STEPS = 4000000
 # Together less than two processors, so that they are kept wherever there are two.
@@ -80,26 +50,7 @@ def decay(node):
             raise Failed("it took %r" % bad, 1, name)
 
 
-# Its second thread begins another program, while the first one waits, or when that has ended.
-THREADS = """
-import ctypes, os, sys, threading, time
-lock = "/proc/%d/lock" % os.getpid()
-with open(lock, "w") as file:
-    file.write("1")
-def state():
-    with open("/proc/self/task/%d/stat" % os.getpid()) as file:
-        return file.read().rpartition(") ")[2][0]
-def become():
-    while state() != ("Z" if sys.argv[1] == "ends" else "S"):
-        time.sleep(0.01)
-    with open(lock) as file:
-        print(file.read().strip(), flush=True)
-    os.execvp("sh", ["sh", "-c", "cat /proc/$$/lock; sh -c 'cat /proc/$$/lock; true'; true"])
-threading.Thread(target=become).start()
-if sys.argv[1] == "ends":
-    ctypes.CDLL(None).syscall(60, 0)
-time.sleep(1000)
-"""
+THREADS = program_text("balance/threads.py")
 
 
 @scenario("balance/inherited", nodes=3)
@@ -166,9 +117,9 @@ def results():
 @scenario("balance/spread", nodes=3, alone=True, long=True)
 def spread(cluster):
     """Eight unchanged jobs, started by a shell on node 1, run on all nodes and have the right results."""
-    program = JOB % (STEPS, FACTOR, TERM, MODULUS)
-    script = "for seed in $(seq %d); do python3 -c \"$1\" $seed & done; wait" % JOBS
-    with balanced(cluster), cluster[1].start(["sh", "-ec", script, "sh", program]) as shell:
+    script = "for seed in $(seq %d); do python3 -c \"$@\" $seed & done; wait" % JOBS
+    job = [JOB, *map(str, (STEPS, FACTOR, TERM, MODULUS))]
+    with balanced(cluster), cluster[1].start(["sh", "-ec", script, "sh", *job]) as shell:
         for number in cluster.nodes:
             if number > 1:
                 cluster[number].until("/proc/hpc/remote", r"\d+\s+\d+", LONG)

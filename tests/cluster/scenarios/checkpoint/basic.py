@@ -5,7 +5,7 @@ import functools
 import os
 
 from clustertest.failed import expect
-from clustertest.kit import THERE
+from clustertest.kit import THERE, program_text
 from clustertest.place import TOP
 from clustertest.scenario import add, scenario
 from fixtures import matrix
@@ -58,14 +58,7 @@ def in_place(cluster):
             expect("output", "ready\nverified\n", work.output("cat out"))
 
 
-STOPPED = """
-import os, threading
-event = threading.Event()
-threading.Thread(target=event.wait, args=(1000,)).start()
-print("ready", flush=True)
-print(os.read(os.open("fifo", os.O_RDWR), 9), flush=True)
-event.set()
-"""
+STOPPED = program_text("checkpoint/stopped.py")
 
 
 @scenario("checkpoint/stopped", debug=True)
@@ -88,25 +81,7 @@ def stopped(cluster):
         expect("output", "ready\nb'data'\n", work.output("cat out"))
 
 
-# Maps 512 MiB, writes one byte in each step of 64 MiB, and makes that step read-only.
-ARENA = """
-import ctypes, mmap, os, time
-libc = ctypes.CDLL(None)
-libc.mmap.restype = ctypes.c_long
-STEP = 64 << 20
-start = libc.mmap(None, 8 * STEP, 0, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, ctypes.c_long(0))
-steps = [ctypes.c_void_p(start + index * STEP) for index in range(8)]
-for step in steps:
-    assert libc.mprotect(step, STEP, mmap.PROT_READ | mmap.PROT_WRITE) == 0
-    ctypes.memset(step, ord("x"), 1)
-    assert libc.mprotect(step, STEP, mmap.PROT_READ) == 0
-print("ready", flush=True)
-while not os.path.exists("go"):
-    time.sleep(0.2)
-zeros = os.open("/dev/zero", os.O_RDONLY)
-assert all(ctypes.string_at(step) == b"x" and libc.read(zeros, step, 1) == -1 for step in steps)
-print("verified")
-"""
+ARENA = program_text("checkpoint/arena.py")
 
 
 def read_only(program, cluster):
@@ -123,22 +98,7 @@ def read_only(program, cluster):
 add("checkpoint/read-only/arena", "Read-only memory that exceeds the data limit restarts",
     functools.partial(read_only, ARENA))
 
-# Splits a written private file mapping, and later rejoins and resizes it.
-SPLIT_FILE = """
-import ctypes, mmap, os, time
-libc = ctypes.CDLL(None)
-libc.mmap.restype = libc.mremap.restype = ctypes.c_long
-PAGE, RW, MREMAP_MAYMOVE = 4096, mmap.PROT_READ | mmap.PROT_WRITE, 1
-file = os.open("/bin/bash", os.O_RDONLY)
-area = ctypes.c_void_p(libc.mmap(None, 2 * PAGE, RW, mmap.MAP_PRIVATE, file, ctypes.c_long(0)))
-ctypes.memset(area, 1, 2 * PAGE)
-assert libc.mprotect(area, PAGE, mmap.PROT_READ) == 0
-print("ready", flush=True)
-while not os.path.exists("go"):
-    time.sleep(0.2)
-assert libc.mprotect(area, 2 * PAGE, mmap.PROT_READ) == 0
-print("failed" if libc.mremap(area, 2 * PAGE, 3 * PAGE, MREMAP_MAYMOVE) == -1 else "verified")
-"""
+SPLIT_FILE = program_text("checkpoint/split_file.py")
 
 add("checkpoint/read-only/file", "The read-only part of a private file mapping merges again after a restart",
     functools.partial(read_only, SPLIT_FILE))
@@ -199,14 +159,7 @@ def other_node(cluster):
         other.run("{ seq 40000; echo user; } | cmp - out")
 
 
-PART = """
-import os, sys, time
-data = os.urandom(1 << 20) * int(sys.argv[1])
-print("ready", flush=True)
-while not os.path.exists("go"):
-    time.sleep(0.2)
-print(data[:1 << 20] == data[-1 << 20:])
-"""
+PART = program_text("checkpoint/part.py")
 
 
 @scenario("checkpoint/larger-than-home", nodes=3, long=True)
@@ -239,16 +192,7 @@ def terminal(cluster):
             shell.expect(reply)
 
 
-CLOCKS = f"""
-import os, time
-before = time.monotonic()
-# A child whose dynamic loader has the library open would be saved with it as an input file.
-os.unsetenv("LD_LIBRARY_PATH")
-print("ready", flush=True)
-os.system("{GATE}")
-assert time.monotonic() > before and abs(time.time() - os.stat("go").st_mtime) < 3600
-print(sum("vdso" in line for line in open("/proc/self/maps")), time.clock_getres(time.CLOCK_MONOTONIC) > 0)
-"""
+CLOCKS = program_text("checkpoint/clocks.py")
 
 
 @scenario("checkpoint/upgrade", slow=True)
@@ -257,7 +201,7 @@ def upgrade(cluster):
     with workspace(cluster[1]) as work:
         work.write("clocks.py", CLOCKS)
         work.run("cp /usr/bin/python3 /usr/lib/x86_64-linux-gnu/libc.so.6 .")
-        with work.start("LD_LIBRARY_PATH=. exec ./python3 <clocks.py >out") as job:
+        with work.start(f"LD_LIBRARY_PATH=. exec ./python3 - '{GATE}' <clocks.py >out") as job:
             work.until("out", "ready")
             work.save(job.pid)
         work.run(f"echo new >python3; rm libc.so.6; python3 {THERE}/checkpoint_file.py job.ckpt vdso")
@@ -269,16 +213,7 @@ def upgrade(cluster):
         expect("output", "ready\n1 True\n", work.output("cat out"))
 
 
-# Is almost always within the vDSO's getrandom(), which takes the last bytes from a new batch.
-RANDOM = """
-import ctypes, os
-libc, buffer = ctypes.CDLL(None), ctypes.create_string_buffer((4 << 20) + 32)
-libc.getrandom(buffer, len(buffer), 0)
-print("ready", flush=True)
-while not os.path.exists("go"):
-    libc.getrandom(buffer, len(buffer), 0)
-print(buffer[-8:].hex())
-"""
+RANDOM = program_text("checkpoint/random.py")
 
 
 @scenario("checkpoint/upgrade-in-getrandom", slow=True)

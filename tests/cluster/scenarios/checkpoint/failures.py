@@ -2,11 +2,12 @@
 """Checkpoints: a failed save keeps the job and the previous file, and a refused restart modifies nothing."""
 
 import contextlib
+import shlex
 import signal
 
 from clustertest import patience
 from clustertest.failed import expect
-from clustertest.kit import THERE
+from clustertest.kit import THERE, program_text
 from clustertest.scenario import scenario, seed
 from fixtures.faults import FAULT, points
 from fixtures.workspace import DIRECTORY, GATE, REFUSED, disk, succeeds, workspace
@@ -14,45 +15,8 @@ from fixtures.workspace import DIRECTORY, GATE, REFUSED, disk, succeeds, workspa
 EDIT = f"python3 {THERE}/checkpoint_file.py"
 # Keeps an input file open, and writes a line before and after the gate.
 COPIER = f"exec <in >out; read a; echo $a; {GATE}; read b; echo $b"
-# Has 24 MiB of memory, and answers each line on its terminal.
-LARGE = """exec python3 -c '
-import sys
-data = b"x" * (24 << 20)
-for line in sys.stdin: print("intact", data.count(b"x") >> 20, flush=True)'
-"""
-
-# Uses the image of a child under a timer, whose signals interrupt every call that waits.
-NONBLOCKING = """
-import ctypes, errno, os, signal, struct, subprocess
-HEADER, FREEZE, HEAD_REQUEST = struct.Struct("<IH18x"), 0x90, 0x92
-libc, buffer = ctypes.CDLL(None, use_errno=True), ctypes.create_string_buffer(4096)
-def read(image):
-    if libc.read(image, buffer, len(buffer)) < 0:
-        return errno.errorcode[ctypes.get_errno()]
-    return {0x91: "Frozen", 0x9B: "Failure"}[HEADER.unpack_from(buffer)[1]]
-def read_past(image, *ignored):
-    while (result := read(image)) in ignored:
-        pass
-    return result
-child = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
-# Popen() returns during execve(), while the child's files in /proc still belong to root.
-child.stdout.read(child.stdin.write(b"x"))
-polled, blocking = (os.open(f"/proc/{child.pid}/image", os.O_RDWR | flag) for flag in (os.O_NONBLOCK, 0))
-signal.signal(signal.SIGALRM, lambda *_: None)
-signal.setitimer(signal.ITIMER_REAL, 0.005, 0.005)
-print(*{read(polled) for _ in range(20000)})
-os.write(polled, HEADER.pack(0, FREEZE))
-print(read_past(polled, "EAGAIN"))
-try:
-    while True:
-        os.write(polled, HEADER.pack(0, HEAD_REQUEST))
-except BlockingIOError:
-    print("full")
-child.kill()
-child.wait()
-print(read_past(blocking, "EAGAIN", "EINTR"))
-signal.setitimer(signal.ITIMER_REAL, 0)
-"""
+LARGE = program_text("checkpoint/failures/large.py")
+NONBLOCKING = program_text("checkpoint/failures/nonblocking.py")
 
 # Python code that acquires a resource, and the words with which a save refuses it.
 UNSAVABLE = {
@@ -67,6 +31,11 @@ UNSAVABLE = {
     "kept = socket.socket(type=socket.SOCK_DGRAM)\n"
     "kept.setsockopt(0, socket.IP_ADD_MEMBERSHIP, bytes([239, 1, 2, 3, 127, 0, 0, 1]))": "multicast membership",
 }
+
+
+def python(text):
+    """Return a shell command that replaces the shell with a Python program."""
+    return f"exec python3 -c {shlex.quote(text)}"
 
 
 @scenario("checkpoint/unsavable", slow=True)
@@ -196,7 +165,7 @@ def answers(job):
 @scenario("checkpoint/full-disk", slow=True)
 def full_disk(cluster):
     """A full disk leaves the previous checkpoint intact, and chkexit does not end the job."""
-    with workspace(cluster[1]) as work, disk(work, 64), work.start(LARGE, tty=True) as job:
+    with workspace(cluster[1]) as work, disk(work, 64), work.start(python(LARGE), tty=True) as job:
         answers(job)
         work.save(job.pid, "checkpoint", "disk/job.ckpt")
         before = work.output("ls -Ai disk")
@@ -221,7 +190,7 @@ def recorder_limit(cluster):
 @scenario("checkpoint/early-refusal", slow=True)
 def early_refusal(cluster):
     """A job that could not be restarted is refused before its memory is copied."""
-    with workspace(cluster[1]) as work, disk(work, 16), work.start(f"mkdir shut; cd shut; {LARGE}", tty=True) as job:
+    with workspace(cluster[1]) as work, disk(work, 16), work.start(f"mkdir shut; cd shut; {python(LARGE)}", tty=True) as job:
         answers(job)
         # The disk has no room for the memory.
         work.refuses(f"chmod 0 shut; migrate {job.pid} checkpoint -C disk/job.ckpt", 1,
@@ -233,7 +202,7 @@ def early_refusal(cluster):
 def interrupted(cluster):
     """A killed tool or a power cut during a save leaves the previous checkpoint intact, and the job continues."""
     home = cluster[1]
-    with workspace(home) as work, disk(work, 160), work.start(LARGE, tty=True) as job:
+    with workspace(home) as work, disk(work, 160), work.start(python(LARGE), tty=True) as job:
         answers(job)
         work.save(job.pid, "checkpoint", "disk/job.ckpt")
         before = work.output("ls -Ai disk")
@@ -250,7 +219,7 @@ def interrupted(cluster):
 @scenario("checkpoint/silent-tool", idle=True, slow=True)
 def silent_tool(cluster):
     """A job continues when the tool that has frozen it makes no progress, and that save fails."""
-    with workspace(cluster[1]) as work, work.start(LARGE, tty=True) as job:
+    with workspace(cluster[1]) as work, work.start(python(LARGE), tty=True) as job:
         answers(job)
         for accident in ("stop", "stop-late"):
             argv = ["python3", f"{THERE}/interrupt_save.py", accident, str(job.pid), "job.ckpt"]
@@ -267,7 +236,7 @@ def faults(cluster):
     """A fault in the kernel's copy of the memory fails the save or the restart cleanly."""
     home = cluster[1]
     with workspace(home) as work:
-        with work.start(LARGE, tty=True) as job:
+        with work.start(python(LARGE), tty=True) as job:
             answers(job)
             for node in ("home", 2):
                 job.move(node)
@@ -322,34 +291,8 @@ def disturbed(cluster):
                 expect("output", "done\n", succeeds(reader))
 
 
-# Maps a file, handles SIGUSR2, and counts the threads that have kept their ids.
-THREADED = """
-import mmap, os, signal, threading, time
-with open("mapped") as file:
-    mapping = mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ, trackfd=False)
-signal.signal(signal.SIGUSR2, print)
-gate, kept = threading.Event(), []
-def compare():
-    gate.wait()
-    kept.append(os.readlink("/proc/thread-self").endswith(f"/{threading.current_thread().native_id}"))
-threads = [threading.Thread(target=compare) for _ in range(3)]
-for thread in threads: thread.start()
-with open("pid", "w") as file: print(os.getpid(), file=file)
-while not os.path.exists("go"): time.sleep(0.2)
-gate.set()
-for thread in threads: thread.join()
-print(sum(kept))
-"""
-# Delays the next open() of that file until a line arrives on the terminal.
-LEASE = """exec python3 -c '
-import fcntl, os, signal
-signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGIO])
-fcntl.fcntl(os.open("mapped", os.O_RDONLY), fcntl.F_SETLEASE, fcntl.F_WRLCK)
-print("leased", flush=True)
-signal.sigwait([signal.SIGIO])
-print("contended", flush=True)
-input()'
-"""
+THREADED = program_text("checkpoint/failures/threaded.py")
+LEASE = program_text("checkpoint/failures/lease.py")
 
 
 @contextlib.contextmanager
@@ -410,7 +353,7 @@ def disturbed_creation(cluster):
                 helper = work.find("mosrestore-wait")
                 children = f"/proc/{helper}/task/{helper}/children"
                 home.until(f"/proc/{helper}/syscall", "^257 ")
-                lease = stack.enter_context(work.start(LEASE, tty=True))
+                lease = stack.enter_context(work.start(python(LEASE), tty=True))
                 lease.expect("^leased")
                 with disturbance(home, helper):
                     reader = stack.enter_context(work.start("exec cat fifo"))

@@ -5,6 +5,7 @@ import contextlib
 
 from clustertest import patience
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.scenario import scenario
 from fixtures.faults import suspend
 from fixtures.files import mounted
@@ -308,16 +309,7 @@ def foreign_names(cluster):
         expect("files", "other\nother\n", work.output("mosrestore job.ckpt; cat cache/a cache/b"))
 
 
-# Overwrites the first byte of the file `data`, which is open for appending, with AIO and RWF_NOAPPEND.
-NO_APPEND = """
-import ctypes, os, struct
-call, context, byte = ctypes.CDLL(None).syscall, ctypes.c_ulong(), ctypes.create_string_buffer(b"X")
-file = os.open("data", os.O_WRONLY | os.O_APPEND)
-block = ctypes.create_string_buffer(struct.pack("QIIHhIQQqQII", 0, 0, 0x20, 1, 0, file, ctypes.addressof(byte), 1, 0, 0, 0, 0))
-assert call(206, 1, ctypes.byref(context)) == 0
-assert call(209, context, ctypes.c_long(1), ctypes.byref(ctypes.c_void_p(ctypes.addressof(block)))) == 1
-assert call(207, context) == 0
-"""
+NO_APPEND = program_text("checkpoint/files/no_append.py")
 
 
 @scenario("checkpoint/no-append", slow=True)

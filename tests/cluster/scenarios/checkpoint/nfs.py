@@ -4,6 +4,7 @@
 import contextlib
 
 from clustertest.failed import Skip, expect
+from clustertest.kit import program_text
 from clustertest.scenario import scenario
 from fixtures import nfs
 from fixtures.checkpoint_exerciser import exercise
@@ -17,22 +18,8 @@ INPUT = "rm -rf disk/*; yes | head -c 8M >disk/in"
 GROWING = "set -e; cd disk; exec 3>out; gate 1; yes | head -c 4M | tee big >&3; gate 2;" \
           "dd if=/dev/zero of=last bs=1M count=12 conv=fsync"
 FILLED = "rm -rf disk/*; fallocate -l 25M disk/filler"
-# A job that writes more than the quota has left, and learns of that only at the end.
-REJECTED = """
-import os
-out = os.open("disk/out", os.{mode} | os.O_CREAT)
-os.write(out, b"x" * (6 << 20))
-os.system("gate 1")
-os.close(out)
-"""
-# A job of which the quota takes one checkpoint, and that keeps appending.
-APPENDING = """
-open R, "/dev/urandom"; read R, $data, 12 << 20;
-until (-e "go") {
-    open F, ">>disk/results" or die $!; print F "x" x 4096; close F or die $!;
-    select undef, undef, undef, 0.1;
-}
-"""
+REJECTED = program_text("checkpoint/nfs/rejected.py")
+APPENDING = program_text("checkpoint/nfs/appending.pl")
 
 
 def require_nfs(cluster):
@@ -96,8 +83,8 @@ def write_error(cluster):
     """No save succeeds after a write that the server has rejected, and the job still gets the error."""
     with served(cluster) as work:
         for mode in ("O_WRONLY", "O_RDWR"):
-            work.write("job.py", REJECTED.format(mode=mode))
-            with gated(work, "exec python3 job.py 2>err", FILLED) as job:
+            work.write("job.py", REJECTED)
+            with gated(work, f"exec python3 job.py {mode} 2>err", FILLED) as job:
                 for _ in range(3):
                     work.refuses(f"migrate {job.pid} checkpoint -C job.ckpt", 1, "write to .*/out .*uota exceeded")
                 work.run("touch gates/go1")

@@ -5,7 +5,7 @@ import contextlib
 
 from clustertest import patience
 from clustertest.failed import expect
-from clustertest.kit import THERE
+from clustertest.kit import THERE, program_text
 from clustertest.scenario import scenario
 from fixtures.workspace import GATE, REFUSED, is_running, succeeds, workspace
 
@@ -73,17 +73,7 @@ def shell_orphan(cluster):
         expect("output", "orphan\n", work.output("touch go; mosrestore job.ckpt; cat out"))
 
 
-FORK_SERVER = """
-import multiprocessing, os, time
-if __name__ == "__main__":
-    context = multiprocessing.get_context("forkserver")
-    with context.Pool(2) as pool:
-        print(pool.map(abs, [-1, -2]), flush=True)
-        while not os.path.exists("go"):
-            time.sleep(0.2)
-        with context.Pool(1) as later:
-            print(pool.map(abs, [-3]), later.map(abs, [-4]))
-"""
+FORK_SERVER = program_text("checkpoint/objects/fork_server.py")
 
 
 @scenario("checkpoint/objects/fork-server", slow=True)
@@ -107,26 +97,7 @@ def python(work, name, code):
         yield process
 
 
-# Has a zombie that leads a session, and a fork that shares its memory and writes to a raw pseudoterminal.
-LAUNCHER = """
-import termios, tty
-zombie = os.fork() or os.setsid() or os._exit(0)
-os.waitid(os.P_PID, zombie, os.WEXITED | os.WNOWAIT)
-(master, slave), (gate, opener) = os.openpty(), os.pipe()
-tty.setraw(slave)
-termios.tcsetwinsize(slave, (12, 34))
-if not os.fork():
-    os.dup2(slave, 1)
-    os.write(1, b"!")
-    os.read(gate, 1)
-    os.write(1, b"%d %d\\n" % termios.tcgetwinsize(1))
-    os._exit(0)
-os.read(master, 1)
-input("ready")
-os.write(opener, b"!")
-print(os.read(master, 99), os.getsid(zombie) == zombie)
-exit()
-"""
+LAUNCHER = program_text("checkpoint/objects/launcher.py")
 
 
 @scenario("checkpoint/objects/launcher", slow=True, debug=True)
@@ -138,12 +109,7 @@ def launcher(cluster):
         expect("output", "b'12 34\\n' True\n", work.output("echo | mosrestore job.ckpt | cat"))
 
 
-ADDRESSES = """
-port = socket.create_server(("10.1.0.1", 47001))
-path, name = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)
-path.bind("socket")
-name.bind("\\0name")
-"""
+ADDRESSES = program_text("checkpoint/objects/addresses.py")
 
 
 @scenario("checkpoint/objects/obstacles", slow=True)
@@ -164,11 +130,7 @@ def obstacles(cluster):
         work.run("mv moved watched; echo | mosrestore job.ckpt")
 
 
-SELECTOR = """
-server = socket.create_server(("127.0.0.1", 0), reuse_port=True)
-code = ctypes.create_string_buffer(struct.pack("HBBI", 6, 0, 0, 0))
-server.setsockopt(socket.SOL_SOCKET, 51, struct.pack("HP", 1, ctypes.addressof(code)))
-"""
+SELECTOR = program_text("checkpoint/objects/selector.py")
 
 
 @scenario("checkpoint/objects/selector", slow=True)
@@ -193,8 +155,7 @@ SHARED = (
     ("libc.semop(libc.semget(77, 1, 0o1600), struct.pack('Hhh', 0, 1, 0x1000), 1)",
      "libc.semop(libc.semget(77, 0, 0), struct.pack('Hhh', 0, 1, 0), 1)",
      r"System V semaphore set \d+: the job shares it"),
-    (("server = socket.create_server(('127.0.0.1', 47002))\nimport _thread; kept = []\n"
-      "_thread.start_new_thread(lambda: kept.append(server.accept()[0]) or kept[0].send(b'!'), ())"),
+    (program_text("checkpoint/objects/shared.py"),
      "kept = socket.create_connection(('127.0.0.1', 47002)); kept.recv(1); kept.shutdown(socket.SHUT_WR)",
      "descriptor 4 leads to a process outside the job"),
 )

@@ -2,20 +2,13 @@
 """Checkpoints: the record stays right beside other programs, other runs and unusual jobs."""
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.scenario import scenario
 from fixtures.gated_job import Job, gated, run_on
 from fixtures.workspace import DIRECTORY, GATE, REFUSED, succeeds, workspace
 
 AWAIT_SEAL = "while pgrep -u user -r D,R,S -x mosrecord; do sleep 0.1; done"
-MAPPER = """
-import mmap, os, time
-file = open("data", "r+b")
-data = mmap.mmap(file.fileno(), 0)
-open("mapped", "w").write("yes")
-while not os.path.exists("store"):
-    time.sleep(0.1)
-data[2] = ord("O")
-"""
+MAPPER = program_text("checkpoint/record/mapper.py")
 
 
 @scenario("checkpoint/record/other-writers", slow=True)

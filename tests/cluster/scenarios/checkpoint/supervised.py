@@ -7,22 +7,12 @@ import signal
 
 from clustertest import patience
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.scenario import add, scenario
 from fixtures.faults import restore, shortened
 from fixtures.workspace import DIRECTORY, GATE, await_checkpoint, disk, workspace
 
-# Appends numbers to a file, and logs each start of the program in another one. It goes on for as
-# long as the test needs, and its output does not depend on how long that is.
-COUNTER = """
-import os, sys, time
-open("starts", "a").write("start\\n")
-number = 0
-while not os.path.exists("go"):
-    number += 1
-    os.write(1, b"%d\\n" % number)
-    time.sleep(0.02)
-sys.exit(7)
-"""
+COUNTER = program_text("checkpoint/supervised/counter.py")
 
 
 def lost(how, cluster):

@@ -5,18 +5,12 @@ import contextlib
 import re
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.scenario import scenario
 from fixtures.gated_job import gated, run_on
 from fixtures.workspace import DIRECTORY, REFUSED, succeeds, workspace
 
-# Maps a file without keeping a descriptor of it.
-MAPPER = """
-import mmap, os
-with open("in/data") as file:
-    data = mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
-os.closerange(3, 64)
-os.system("gate 1; wc -c <in/data >size")
-"""
+MAPPER = program_text("checkpoint/truncation/mapper.py")
 STOPPED = r"(\d+) +--- stopped by SIGSTOP"
 
 

@@ -5,6 +5,7 @@ import functools
 
 from clustertest import patience
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.scenario import add, scenario
 from fixtures.faults import restore
 from fixtures.files import mounted
@@ -201,23 +202,7 @@ def aliases(cluster):
                     as_root(work, "umount -l /mnt")
 
 
-# Maps a file that it does not keep open, so that a migration delegates the mapping.
-UNLINKER = """
-import ctypes, os, time
-libc = ctypes.CDLL(None)
-libc.mmap.restype = ctypes.c_void_p
-with open("data", "r+b") as file:
-    data = libc.mmap(None, 4096, 3, 1, file.fileno(), 0)
-def gate(number):
-    open(f"gates/at{number}", "w").write("here")
-    while not os.path.exists(f"gates/go{number}"):
-        time.sleep(0.2)
-gate(1)
-ctypes.c_byte.from_address(data).value += 1
-os.unlink("data")
-gate(2)
-open("out", "wb").write(ctypes.string_at(data))
-"""
+UNLINKER = program_text("checkpoint/undo/unlinker.py")
 
 
 @scenario("checkpoint/undo/delegated", slow=True, debug=True)

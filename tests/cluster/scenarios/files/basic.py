@@ -7,47 +7,14 @@ import itertools
 import os
 
 from clustertest.failed import Failed, expect
-from clustertest.kit import THERE
+from clustertest.kit import THERE, program_text
 from clustertest.scenario import add, scenario
 from fixtures.files import DATA, Caller, mounted
 
 SHOWN = 60  # lines of a difference
 
-# Threads race to be the first in a new mount of /mfs, and print their errors.
-FIRST_READERS = """
-import ctypes, os, sys, threading
-ROUNDS, READERS = 1000, 8
-libc, barrier = ctypes.CDLL(None), threading.Barrier(READERS + 1)
-def read():
-    for _ in range(ROUNDS):
-        barrier.wait()
-        try:
-            os.close(os.open("/mfs/1" + sys.argv[1] + "/file", os.O_RDONLY))
-        except OSError as error:
-            print(error)
-        barrier.wait()
-for _ in range(READERS):
-    threading.Thread(target=read, daemon=True).start()
-for _ in range(ROUNDS):
-    barrier.wait()
-    barrier.wait()
-    assert libc.umount(b"/mfs") == libc.mount(b"mfs", b"/mfs", b"mfs", 0, None) == 0
-"""
-# Detaches /mfs at various moments of a first access.
-DETACHER = """
-import ctypes, os, sys, threading, time
-MNT_DETACH, libc = 2, ctypes.CDLL(None)
-for index in range(300):
-    reader = threading.Thread(target=os.path.exists, args=["/mfs/1/etc"])
-    reader.start()
-    end = time.monotonic() + index % 30 / 20000
-    while time.monotonic() < end:
-        pass
-    assert libc.umount2(b"/mfs", MNT_DETACH) == 0
-    reader.join()
-    assert os.path.ismount(sys.argv[1]), "the unmount has reached the original"
-    assert libc.mount(b"mfs", b"/mfs", b"mfs", 0, None) == 0
-"""
+FIRST_READERS = program_text("files/first_readers.py")
+DETACHER = program_text("files/detacher.py")
 
 
 def seen(one, two, what):

@@ -6,6 +6,7 @@ import os
 from fcntl import LOCK_EX, LOCK_NB, LOCK_UN
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.patience import LONG, until
 from clustertest.scenario import scenario
 from fixtures import fileops
@@ -17,33 +18,10 @@ from fixtures.strangers import configure
 
 REFUSALS = 1000000
 
-# Appends lines until it is killed, and keeps their number in a local file.
-LOGGER = """
-import os, sys, time
-log, count = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT | os.O_APPEND), os.open(sys.argv[2], os.O_WRONLY | os.O_CREAT)
-for lines in range(1, 1 << 30):
-    os.write(log, b"line\\n")
-    os.pwrite(count, b"%d" % lines, 0)
-    time.sleep(0.001)
-"""
+LOGGER = program_text("files/kept/logger.py")
 COUNT = DATA + "/count"
 
-# Prints the names of the files in a directory in the order of their writes, up to the file "end".
-ORDER = """
-import ctypes, os, struct, sys
-IN_MODIFY, libc = 2, ctypes.CDLL(None)
-events = libc.inotify_init()
-libc.inotify_add_watch(events, sys.argv[1].encode(), IN_MODIFY)
-print("watching", flush=True)
-names = []
-while b"end" not in names:
-    data = os.read(events, 1 << 16)
-    while data:
-        size = 16 + struct.unpack_from("12xI", data)[0]
-        names.append(data[16:size].rstrip(bytes(1)))
-        data = data[size:]
-print(*(name.decode() for name in names))
-"""
+ORDER = program_text("files/kept/order.py")
 
 # Writes more than the disk holds, and exits without close().
 OVERFLOW = "perl -MPOSIX -e 'syswrite(STDOUT, 1 x 2**20) for 1..19; _exit(0)'"
@@ -123,13 +101,7 @@ def new_rights(cluster):
         client("pread", fd, 0, 3, gives="EACCES")
         cluster[1].write("/proc/hpc/admin/export", "no_root_squash")
 
-        lease = """if True:
-            import fcntl, os, signal, sys
-            signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGIO])
-            fcntl.fcntl(os.open(sys.argv[1], os.O_RDONLY), fcntl.F_SETLEASE, fcntl.F_RDLCK)
-            print("leased", flush=True)
-            signal.sigwait([signal.SIGIO])
-            os.system("mosctl export ro no_root_squash")"""
+        lease = program_text("files/kept/new_rights.py")
         with cluster[1].start(["python3", "-c", lease, DATA + "/waiting"]) as holder:
             holder.expect("^leased")
             fd = client.open("waiting", os.O_RDWR)
@@ -271,14 +243,7 @@ def polled_renames(cluster):
 @scenario("files/kept/killed-fault", nodes=3, cpus=2, long=True)
 def killed_fault(cluster):
     """SIGKILL ends a read of a mapping through /proc while its page is read ahead from a silent node"""
-    script = """if True:
-        import ctypes, mmap, os, sys
-        fd = os.open(sys.argv[1], os.O_RDWR)
-        view, memory = mmap.mmap(fd, 1 << 20), os.open("/proc/self/mem", os.O_RDONLY)
-        print("mapped", flush=True)
-        input()
-        os.posix_fadvise(fd, 0, 1 << 20, os.POSIX_FADV_WILLNEED)
-        os.pread(memory, 1, ctypes.addressof(ctypes.c_char.from_buffer(view)))"""
+    script = program_text("files/kept/killed_fault.py")
     with mounted(cluster, 1, 2), actors(cluster, 1, path=DATA) as (server,):
         fd = server.open("file", CREATE)
         server("fill", fd, MIB)

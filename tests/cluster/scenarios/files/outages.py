@@ -7,6 +7,7 @@ import functools
 import time
 
 from clustertest.failed import Failed, expect
+from clustertest.kit import program_text, with_arguments
 from clustertest.patience import until
 from clustertest.scenario import add, scenario
 from fixtures import fileops
@@ -109,22 +110,8 @@ for seconds in (15, 90):
     add("files/many/cut-%d" % seconds, "the network is gone for %d seconds: a program is told of what is lost" % seconds,
         functools.partial(cut_off, seconds), cpus=2, long=True)
 
-# A source tree, looked through twice: the second look finds all of it in the cache.
-TREE = """
-cd /mfs/1{place}/one; git init -q; mkdir -p a/b; cp /etc/*.conf a; cp /etc/passwd a/b
-git add .; git -c user.name=x -c user.email=x commit -qm x; sleep 1; touch .; git status --short; git status --short
-"""
-
-# Runs a script, then prints how often the script's processes have sent on a socket.
-COUNT_SENDS = """
-mountpoint -q /sys/kernel/tracing || mount -t tracefs tracefs /sys/kernel/tracing
-trace=/sys/kernel/tracing/instances/sends
-mkdir $trace; trap 'rmdir $trace' EXIT
-echo 1 >$trace/options/event-fork; echo $$ >$trace/set_event_pid
-echo 1 >$trace/events/sock/sock_send_length/enable
-sh -ec "$0"
-awk '/sock_send_length/ { sends++ } END { print sends + 0 }' $trace/trace
-"""
+TREE = program_text("files/outages/tree.sh")
+COUNT_SENDS = program_text("files/outages/count_sends.sh")
 
 
 def sends(node, script):
@@ -138,7 +125,7 @@ def cached(cluster):
     """What a node has looked at it knows: a second git status asks nobody"""
     look = "cd %s/one; GIT_OPTIONAL_LOCKS=0 git status --short; cksum a/b/passwd a/*.conf"
     with mounted(cluster, 1, 2):
-        _, cold = sends(cluster[2], TREE.format(place=DATA))
+        _, cold = sends(cluster[2], with_arguments(TREE, DATA))
         expect("requests are counted", True, cold > 0, 2)
         lines, warm = sends(cluster[2], look % ("/mfs/1" + DATA))
         expect("requests for cached files", 0, warm, 2)
@@ -279,11 +266,7 @@ def gone(cluster):
             cluster[2].shell("mkdir -p /mfs; mount -t mfs mfs /mfs")
 
 
-# A file that is larger than the memory that is left, written to another node's disk and read again.
-LARGE = """
-yes {me} | head -c 400M > /mfs/{other}{place}/large{me}
-yes {me} | head -c 400M | cmp - /mfs/{other}{place}/large{me}
-"""
+LARGE = program_text("files/outages/large.sh")
 
 
 @scenario("files/many/short", cpus=2, long=True)
@@ -292,25 +275,14 @@ def short(cluster):
     with mounted(cluster, 1, 2), contextlib.ExitStack() as ends_all:
         for number in (1, 2):
             ends_all.enter_context(cluster[number].start(["python3", "-c", FULL])).expect("^full$", 120)
-        scripts = [LARGE.format(me=number, other=3 - number, place=DATA) for number in (1, 2)]
+        scripts = [with_arguments(LARGE, number, 3 - number, DATA) for number in (1, 2)]
         busy = [ends_all.enter_context(cluster[number].start(["sh", "-ec", scripts[number - 1]])) for number in (1, 2)]
         for number, process in enumerate(busy, 1):
             result = process.finish(900)
             expect("status, and complaints", (0, ""), (result["status"], result["err"]["text"]), number, scripts[number - 1])
 
 
-# Each node changes files of all others, in the same directories.
-CIRCLE = """
-for turn in $(seq 30); do
-    for node in 1 2 3; do
-        cd /mfs/$node{place}
-        echo {me} $turn > new{me}
-        mv new{me} last
-        read -r line < last
-        if mkdir both 2>/dev/null; then rmdir both; fi
-    done
-done
-"""
+CIRCLE = program_text("files/outages/circle.sh")
 
 
 @scenario("files/circle", nodes=3, cpus=2, slow=True)
@@ -319,7 +291,7 @@ def circle(cluster):
     with mounted(cluster, 1, 2, 3), contextlib.ExitStack() as ends_all:
         for number in (1, 2, 3):
             cluster[number].shell("touch %s/last" % DATA)
-        script = [CIRCLE.format(place=DATA, me=number) for number in (1, 2, 3)]
+        script = [with_arguments(CIRCLE, DATA, number) for number in (1, 2, 3)]
         busy = [ends_all.enter_context(cluster[number].start(["sh", "-ec", script[number - 1]])) for number in (1, 2, 3)]
         for number, process in enumerate(busy, 1):
             result = process.finish(LOST)

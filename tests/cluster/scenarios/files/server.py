@@ -5,6 +5,7 @@ import os
 from fcntl import F_GETLEASE, F_SETLEASE, F_UNLCK, F_WRLCK, LOCK_EX, LOCK_NB, LOCK_UN
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.patience import until
 from clustertest.scenario import scenario
 from fixtures import fileops
@@ -160,28 +161,7 @@ def unsearchable_parent(cluster):
         client("cat", "file", gives="kept")
 
 
-# Starts one thread for each lock request, reports the first refusal, and then prints all errors.
-WAITERS = """
-import errno, fcntl, os, sys, threading, time
-threading.stack_size(1 << 18)
-errors = []
-def wait():
-    try:
-        with open(sys.argv[1]) as file:
-            fcntl.flock(file, fcntl.LOCK_SH)
-    except OSError as error:
-        errors.append(errno.errorcode[error.errno])
-threads = []
-for _ in range(int(sys.argv[2])):
-    threads.append(threading.Thread(target=wait))
-    threads[-1].start()
-while not errors:
-    time.sleep(0.1)
-print("refused", flush=True)
-for thread in threads:
-    thread.join()
-print(*errors)
-"""
+WAITERS = program_text("files/server/waiters.py")
 
 
 @scenario("files/many/lock-waiters", cpus=2, long=True)

@@ -7,6 +7,7 @@ from fcntl import F_RDLCK, F_SETLEASE, F_UNLCK
 from termios import FIONREAD
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.patience import until
 from clustertest.scenario import scenario
 from fixtures.fileops import DISK, MIB, actors, first_access, mount_area, seen_from
@@ -14,21 +15,7 @@ from fixtures.files import DATA, mounted
 
 AS_1000 = "setpriv --reuid=1000 --regid=1000 --clear-groups"
 
-# Prints the TCP segments that each of some calls sends when it is repeated.
-SEGMENTS = """
-import os, sys
-def sent():
-    return int([line for line in open("/proc/net/snmp") if line.startswith("Tcp")][1].split()[11])
-os.chdir(sys.argv[1])
-os.setgroups([]); os.setgid(1000); os.setuid(1000)
-log, fixed = os.open("log", os.O_RDONLY), os.open("ro/file", os.O_RDONLY)
-for call in sys.argv[2:]:
-    eval(call)
-    before = sent()
-    for _ in range(200):
-        eval(call)
-    print(sent() - before)
-"""
+SEGMENTS = program_text("files/views/segments.py")
 
 
 @scenario("files/views/devices", cpus=2, slow=True, debug=True)
@@ -124,16 +111,7 @@ def rights(cluster):
 @scenario("files/views/sizes", cpus=2, long=True)
 def sizes(cluster):
     """FIONREAD, copy_file_range() and F_SETLEASE take the writers of other nodes into account"""
-    script = """if True:
-        import array, fcntl, os, sys
-        source, copy = os.open(sys.argv[1], os.O_RDONLY), os.open(sys.argv[1] + ".copy", os.O_WRONLY | os.O_CREAT)
-        print("open", flush=True)
-        size = array.array("i", [0])
-        input()
-        fcntl.ioctl(source, int(sys.argv[2]), size)
-        print("size", size[0], flush=True)
-        input()
-        print("copied", os.copy_file_range(source, copy, 100), flush=True)"""
+    script = program_text("files/views/sizes.py")
     with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
         fd = server.open("grows")
         argv = ["python3", "-c", script, seen_from(2, DATA + "/grows"), str(FIONREAD)]
@@ -179,15 +157,7 @@ def cached(cluster):
 @scenario("files/views/sockets", cpus=2, long=True)
 def sockets(cluster):
     """A socket in an exported folder accepts connections after the server has evicted its name"""
-    script = """if True:
-        import socket, sys
-        listener = socket.socket(socket.AF_UNIX)
-        listener.bind(sys.argv[1])
-        listener.listen(9)
-        while True:
-            socket.socket(socket.AF_UNIX).connect(sys.argv[1])
-            print("connected", flush=True)
-            input()"""
+    script = program_text("files/views/sockets.py")
     with mounted(cluster, 1, 2):
         cluster[1].write("/proc/hpc/admin/export", "no_root_squash " + DATA)
         with cluster[2].start(["python3", "-c", script, seen_from(2, DATA + "/socket")], tty=True) as program:

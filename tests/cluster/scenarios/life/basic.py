@@ -5,7 +5,7 @@ import contextlib
 import re
 
 from clustertest.failed import Failed, expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.patience import until
 from clustertest.scenario import scenario
 from fixtures.members import ADMIN
@@ -172,23 +172,7 @@ def state(cluster):
         cluster[3].until("/proc/%s/status" % cluster[3].guests()[0], r"^State:\s*I", PROMPTLY)
 
 
-# Waits for 20 s. A timer reports when half of that has passed. A second timer expires just before a
-# wait that was restarted after the report would end.
-WAITER = """
-import os, select, time
-def timer(seconds):
-    fd = os.timerfd_create(time.CLOCK_MONOTONIC)
-    os.timerfd_settime(fd, initial=seconds)
-    return fd
-half = timer(10)
-if not os.fork():
-    os.read(half, 8)
-    print("half", flush=True)
-    os._exit(0)
-waiter, begin = select.epoll(), time.monotonic()
-waiter.register(timer(29), select.EPOLLIN)
-print("restarted" if waiter.poll(20) else "early" if time.monotonic() - begin < 20 else "expired")
-"""
+WAITER = program_text("life/waiter.py")
 
 
 @scenario("life/timeout", idle=True, slow=True)
@@ -220,12 +204,7 @@ def traced_calls(cluster):
             home.write(tracing + "/trace", "")
 
 
-PAID = """
-import os, sys, time
-data = os.urandom(48 << 20)
-for line in sys.stdin:
-    print("used", time.process_time_ns(), flush=True)
-"""
+PAID = program_text("life/paid.py")
 
 
 @scenario("life/unpaid", slow=True)
@@ -245,15 +224,7 @@ def unpaid(cluster):
             raise Failed("shares of the freeze time that it paid: %s" % shares, 1, process.command)
 
 
-SLEEPER = """
-import resource, signal, time
-resource.setrlimit(resource.RLIMIT_CORE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
-signal.signal(signal.SIGUSR1, lambda *_: None)
-print("waits", flush=True)
-signal.pause()
-print("sleeps", flush=True)
-time.sleep(1000)
-"""
+SLEEPER = program_text("life/sleeper.py")
 
 
 @contextlib.contextmanager
@@ -290,23 +261,7 @@ def stopped_traced(cluster):
         expect("exit status", -15, process.finish(60)["status"], 1, process.command)
 
 
-# Says what the registers in a core dump are.
-AUTOPSY = """
-import struct, sys
-with open(sys.argv[1], "rb") as core:
-    header = core.read(64)
-    at, size, count = struct.unpack_from("<Q", header, 32)[0], *struct.unpack_from("<HH", header, 54)
-    core.seek(at)
-    parts = [struct.unpack("<IIQQQQQQ", core.read(size)) for _ in range(count)]
-    core.seek(next(part[2] for part in parts if part[0] == 4) + 12 + 8 + 112)  # PT_NOTE; NT_PRSTATUS comes first
-    registers = struct.unpack("<27Q", core.read(27 * 8))
-    home = next(part for part in parts if part[0] == 1 and part[3] <= registers[16] < part[3] + part[6])
-    code = "0f05"  # of a file, which is not in the dump
-    if registers[16] - home[3] < home[5]:
-        core.seek(home[2] + registers[16] - home[3] - 2)
-        code = core.read(2).hex()
-print(registers[15], code)
-"""
+AUTOPSY = program_text("life/autopsy.py")
 
 
 @scenario("life/stopped/dumped")
@@ -327,20 +282,7 @@ def stopped_dumped(cluster):
         home.shell("rm -f /tmp/core.*")
 
 
-# Says what becomes of a child: when it stops, goes on and ends, and how often SIGCHLD came for that.
-PARENT = """
-import os, signal, sys
-told = []
-signal.signal(signal.SIGCHLD, lambda *_: told.append(1))
-child = os.posix_spawn("/bin/sh", ["sh", "-c", "trap 'exit 7' USR1; while :; do :; done"], os.environ)
-print("child", child, flush=True)
-words = {os.CLD_STOPPED: "stopped", os.CLD_CONTINUED: "goes on", os.CLD_EXITED: "ended"}
-while True:
-    what = os.waitid(os.P_PID, child, os.WSTOPPED | os.WCONTINUED | os.WEXITED)
-    print(words[what.si_code], what.si_status, len(told), flush=True)
-    if what.si_code == os.CLD_EXITED:
-        break
-"""
+PARENT = program_text("life/parent.py")
 
 
 @scenario("life/stopped/home")
@@ -435,23 +377,14 @@ def privileged(cluster):
 # The order is given before or after the program begins, and so is the answer of the node. Who had left before that
 # comes home first.
 PAUSES = "0 0 0 0.001 0.002 0.003 0.005 0.01"
-RACERS = """
-for pause in %s; do
-    %s 600 &
-    sleep $pause
-    echo 2 > /proc/$!/goto
-    until grep -q setuid-sleep /proc/$!/comm; do sleep 0.01; done
-    echo racer $!
-done 2> /dev/null
-wait
-""" % (PAUSES, SETUID)
+RACERS = program_text("life/racers.sh")
 
 
 @scenario("life/privileged/race")
 def privileged_race(cluster):
     """An order that is on its way when a program with privileges begins is forgotten, too."""
     home = cluster[1]
-    with sleeper(home, SETUID, "4755"), home.start(["sh", "-c", RACERS], user=USER) as shell:
+    with sleeper(home, SETUID, "4755"), home.start(["sh", "-c", RACERS, SETUID, *PAUSES.split()], user=USER) as shell:
         racers = [shell.expect(r"^racer \d+\n").split()[1] for _ in PAUSES.split()]
         # They would have left by now: who was told after them is there.
         with home.start(["sleep", "600"]) as later:

@@ -13,7 +13,7 @@ import re
 from functools import partial
 
 from clustertest.failed import Failed, expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.patience import until
 from clustertest.scenario import add, scenario
 from fixtures.files import DATA, Caller, mounted
@@ -110,20 +110,7 @@ def caller(cluster):
     run_case(cluster, "shared_cwd", hits=0)
 
 
-# For each line of input, prints all distinct results of many lookups of one file.
-OBSERVER = """
-import os, sys
-
-def look():
-    try:
-        status = os.stat("file")
-    except FileNotFoundError:
-        return "missing"
-    return f"{status.st_mode & 0o777:o}/{status.st_size}"
-
-for line in sys.stdin:
-    print(f"={line.strip()}", *{look() for _ in range(100)}, "end", flush=True)
-"""
+OBSERVER = program_text("names/observer.py")
 
 
 @scenario("names/omfs", debug=True)
@@ -223,13 +210,7 @@ HEADERS = ("errno", "fcntl", "stdint", "stdio", "stdlib", "string", "unistd")
 # The last line includes a FIFO, which holds cc1 until the scenario has inspected both processes.
 SOURCE = "".join(f"#include <{name}.h>\n" for name in HEADERS) + '#include "gate"\n'
 
-# Waits until cc1 has opened the FIFO, and completes the source when its terminal receives a line.
-GATE = """
-exec 3>gate
-echo opened
-read -r line
-echo 'int answer(void) { return EDOM; }' >&3
-"""
+GATE = program_text("names/gate.sh")
 
 
 def compile_away(home, path):

@@ -4,6 +4,7 @@
 import struct
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.scenario import scenario
 from fixtures.names import AWAY, HOME, at_least, cache_modes, uses
 
@@ -13,18 +14,7 @@ U32, NAME, STRING, STRUCT, STRUCT_END = 2, 4, 5, 7, 8
 COMPLAIN, UNCONFINED = 1, 3
 ABI = 7
 
-# Enters a directory and a profile, migrates, and repeats a lookup.
-LOOKER = """
-import os, sys
-os.chdir(sys.argv[1])
-goto, label = os.open("/proc/self/goto", os.O_WRONLY), os.open("/proc/self/attr/current", os.O_WRONLY)
-os.write(label, b"changeprofile " + sys.argv[2].encode())
-os.write(goto, b"2")
-for _ in range(200):
-    os.stat("/etc/passwd")
-print("done", flush=True)
-input()
-"""
+LOOKER = program_text("names/labels/looker.py")
 
 
 def profile(name, mode):

@@ -3,18 +3,11 @@
 
 import functools
 
+from clustertest.kit import program_text
 from clustertest.scenario import add
 from fixtures.programs import LONG, family, packaged, single
 
-RUBY = """
-require "digest"
-threads = 4.times.map { |seed| Thread.new {
-  value = seed.to_s
-  40000.times { value = Digest::SHA256.digest(value) }
-  value.unpack1("H*")
-} }
-puts threads.map(&:value)
-"""
+RUBY = program_text("packaged/ruby.rb")
 
 NODE = """
 const { Worker, isMainThread, parentPort, workerData } = require("worker_threads");
@@ -33,28 +26,8 @@ if (isMainThread) {
 }
 """
 
-JAVA = """
-import java.util.*;
-import java.util.stream.*;
-public class Work {
-  public static void main(String[] args) {
-    long sum = IntStream.range(0, 400).parallel().mapToLong(seed -> {
-      Map<Integer, List<Integer>> lists = new HashMap<>();
-      for (int i = 0; i < 4000; i++) lists.computeIfAbsent((i * 31 + seed) % 97, key -> new ArrayList<>()).add(i);
-      return lists.entrySet().stream().mapToLong(entry -> (long) entry.getKey() * entry.getValue().size()).sum();
-    }).sum();
-    System.out.println(sum);
-  }
-}
-"""
-
-NUMPY = """
-import numpy
-matrix = numpy.arange(250000, dtype=float).reshape(500, 500) % 17
-for _ in range(60):
-    matrix = matrix @ matrix.T % 101
-print(int(matrix.sum()))
-"""
+JAVA = program_text("packaged/java.java")
+NUMPY = program_text("packaged/numpy.py")
 
 SCENE = """
 camera { location <0, 2, -6> look_at 0 } light_source { <4, 6, -6> color rgb 1 }
@@ -62,69 +35,10 @@ plane { y, -1 pigment { checker color rgb 1 color rgb 0.2 } finish { reflection 
 #for (I, 0, 20) sphere { <I - 10, sin(I), I / 2>, 0.6 pigment { color rgb <I / 20, 0.5, 1> } finish { reflection 0.4 } } #end
 """
 
-# A server, its clients, and what they have counted in the end.
-REDIS = """
-cd $(mktemp -d)
-redis-server --port 0 --unixsocket socket --save "" >/dev/null &
-until redis-cli -s socket ping >/dev/null 2>&1; do sleep 0.1; done
-for i in 1 2 3; do redis-benchmark -s socket -c 5 -n 1000 -q incr counter >/dev/null; done
-redis-cli -s socket get counter
-redis-cli -s socket shutdown nosave
-wait
-"""
-
-# A database server of many processes, which share memory all the time, and its clients.
-POSTGRES = """
-set -e
-cd $(mktemp -d)
-cp -r /var/lib/postgresql/*/main data
-touch data/postgresql.conf
-echo "local all all trust" >data/pg_hba.conf
-chown -R postgres .
-as="setpriv --reuid postgres --regid postgres --clear-groups env HOME=$PWD PATH=$PATH:$(echo /usr/lib/postgresql/*/bin)"
-$as postgres -D data -k "$PWD" -c listen_addresses= -c fsync=off >log 2>&1 &
-until $as psql -h "$PWD" -c "" postgres >/dev/null 2>&1; do sleep 0.1; done
-$as pgbench -h "$PWD" -i -q postgres >/dev/null 2>&1
-# On a fast host the benchmark ends before the runner's first request.
-until [ "$1" = 0 ] || [ "$(cat /proc/$!/where)" != 0 ]; do
-	[ "$(cat /proc/$!/goto)" != 0 ] || echo 2 >/proc/$!/goto
-	$as psql -h "$PWD" -c "" postgres
-done
-$as pgbench -h "$PWD" -n -c 3 -t 150 postgres | grep processed
-$as psql -h "$PWD" -At -c "select count(*), count(distinct tid) > 1 from pgbench_history" -c \
-	"select sum(abalance) = (select sum(delta) from pgbench_history), sum(abalance) = (select sum(bbalance) from pgbench_branches) from pgbench_accounts" postgres
-kill -INT $!
-wait $!
-echo "ended $?"
-"""
-
-RANK = """
-from mpi4py import MPI
-world, value = MPI.COMM_WORLD, 1
-for turn in range(12):
-    for _ in range(60000):
-        value = (value * 48271 + world.rank) % 2147483647
-    value = world.allreduce(value) % 2147483647
-if not world.rank:
-    print(value)
-"""
-
-GIT = """
-cd $(mktemp -d)
-git init -q .
-python3 - <<'END'
-import random
-chance = random.Random(1)
-for number in range(400):
-    with open("file%d" % number, "w") as file:
-        file.write("\\n".join("%x" % chance.getrandbits(200 + number % 7) for _ in range(150)))
-END
-export GIT_AUTHOR_DATE=2000-01-01T00:00:00Z GIT_COMMITTER_DATE=2000-01-01T00:00:00Z
-git add .
-git -c user.name=user -c user.email=user commit -qm all
-git -c pack.threads=3 gc -q --aggressive
-git fsck --full --strict && git count-objects -v | grep -v size && git rev-parse HEAD
-"""
+REDIS = program_text("packaged/redis.sh")
+POSTGRES = program_text("packaged/postgres.sh")
+RANK = program_text("packaged/rank.py")
+GIT = program_text("packaged/git.sh")
 
 # Programs that are several processes, how many moves there have to be at least, and seconds between orders: a move stops
 # all who share memory.

@@ -4,6 +4,7 @@
 import functools
 
 from clustertest.failed import Skip, expect
+from clustertest.kit import program_text
 from clustertest.scenario import add, scenario
 from fixtures.checkpoints import reboot
 from fixtures.criu import criu_command
@@ -22,7 +23,7 @@ def criu(cluster):
         raise Skip("the disk has no CRIU: make test-programs")
     command = criu_command(home)
     with workspace(home) as work:
-        script = 'print("before", flush=True)\nimport signal\nsignal.sigwait([])'
+        script = program_text("packaged/checkpoint/criu.py")
         with work.start(f"exec python3 -c '{script}' >out 2>&1") as job:
             work.until("out", "before")
             job.move(2)

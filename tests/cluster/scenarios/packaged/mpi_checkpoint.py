@@ -3,20 +3,11 @@
 
 from clustertest import patience
 from clustertest.failed import Skip, expect
+from clustertest.kit import program_text
 from clustertest.scenario import scenario
 from fixtures.workspace import is_running, succeeds, workspace
 
-RANK = """
-import os, time
-from mpi4py import MPI
-world = MPI.COMM_WORLD
-for turn in range(3):
-    total = world.allreduce(turn + world.rank)
-    if world.rank == 0:
-        print(total, os.isatty(1), flush=True)
-    while not os.path.exists(f"go{turn}"):
-        time.sleep(0.2)
-"""
+RANK = program_text("packaged/mpi_checkpoint/rank.py")
 
 
 @scenario("packaged/mpi-checkpoint", long=True)

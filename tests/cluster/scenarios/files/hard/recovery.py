@@ -7,7 +7,7 @@ import time
 from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, LOCK_UN
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.patience import LONG, until
 from clustertest.scenario import scenario
 from fixtures import fileops
@@ -17,37 +17,8 @@ from fixtures.outages import HEARD, LOST
 
 ORPHANS = DISK + "/.mfs-orphans"
 
-# Everyday changes, none of which is synced.
-CHANGES = """
-mkdir -p new/sub; echo first >new/sub/file; ln new/sub/file new/link; ln -s sub/file new/symlink; mkfifo new/fifo
-head -c 3M /dev/urandom >new/large; truncate -s 2500000 new/large; setfattr -n user.a -v value new/large
-for version in 1 2 3; do echo $version >document.tmp; mv document.tmp document; done
-echo more >>old; chmod 400 old; touch -d 2001-01-01 new/link; rm removed; mv moved new/; cp --reflink=never new/link copy
-mkdir gone; echo gone >gone/file; mv gone/file kept; rmdir gone; chmod 555 new/sub
-"""
-
-# A user's day: each round compiles, commits, inserts a row and talks to a socket.
-DAY = """
-cd "$HOME"; git init -q .; git config user.name user; git config user.email user@localhost
-printf 'program: main.o\\n\\t$(CC) -o $@ $^\\n' >Makefile; echo db* >.gitignore
-sqlite3 db 'pragma journal_mode = wal; create table t(x)' >/dev/null
-socat UNIX-LISTEN:socket,fork PIPE 2>/dev/null & trap "kill $!" EXIT
-# One connection keeps the database mapped and locked all day.
-mkfifo "$1/sql"; sqlite3 -bail db <"$1/sql" & exec 3>"$1/sql"; database=$!
-round=0
-until [ -e "$1/stop" ]; do
-    round=$((round + 1))
-    echo "int main(void) { return $round % 100; }" >main.c; make -s
-    ./program || test $? = $((round % 100))
-    git add main.c Makefile; git commit -qm $round
-    echo "insert into t values($round);" >&3
-    test "$(echo $round | socat - UNIX-CONNECT:socket)" = $round
-    echo $round >>log; echo $round >"$1/round"
-done
-exec 3>&-; wait $database
-git fsck --strict --no-progress; test $(git rev-list --count HEAD) = $round; seq $round | cmp - log
-test "$(sqlite3 db 'pragma integrity_check; select count(*) from t' | xargs)" = "ok $round"
-"""
+CHANGES = program_text("files/hard/recovery/changes.sh")
+DAY = program_text("files/hard/recovery/day.sh")
 
 
 @scenario("files/hard/changes", nodes=3, cpus=2, long=True, debug=True)

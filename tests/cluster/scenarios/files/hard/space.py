@@ -5,6 +5,7 @@ import contextlib
 import os
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.patience import LONG, until
 from clustertest.scenario import scenario
 from fixtures import fileops
@@ -14,19 +15,7 @@ from fixtures.hard_mounts import REFUSALS, hard, rescued, uncommitted
 from fixtures.outages import HEARD, LOST
 from fixtures.strangers import configure
 
-# Executes each line of input, of which "insert" adds a row, and prints the outcome.
-INSERTER = """
-import sqlite3, sys
-database = sqlite3.connect(sys.argv[1], isolation_level=None)
-database.executescript("pragma journal_mode = wal; pragma synchronous = normal; create table t(x)")
-print("=0", flush=True)
-for line in sys.stdin:
-    try:
-        database.execute("insert into t values(randomblob(9000))" if line == "insert\\n" else line)
-        print("=0", flush=True)
-    except sqlite3.Error as error:
-        print("=" + error.sqlite_errorname, flush=True)
-"""
+INSERTER = program_text("files/hard/space/inserter.py")
 
 
 @contextlib.contextmanager
