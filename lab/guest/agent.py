@@ -58,6 +58,9 @@ class Agent:
     def run(self):
         """Serve for ever, from here: without the agent the node is lost."""
         self.held = stay()
+        # Answer promptly on a busy node. Commands get the default priority.
+        os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
+        os.setpriority(os.PRIO_PROCESS, 0, -10)
         parser = frame.Parser()
 
         def receive():

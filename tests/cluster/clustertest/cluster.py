@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""A cluster of virtual machines: everything goes through the commands of lab/omlab."""
+"""A cluster of virtual machines.
 
-import json
+The commands of lab/omlab change it. Its status and consoles, which the runner reads after every
+scenario, come from the lab's library, since each command starts a Python interpreter.
+"""
+
 import signal
 import subprocess
 import sys
@@ -9,7 +12,12 @@ import threading
 
 from .failed import Failed
 from .node import Node
-from .place import OMLAB
+from .place import LAB, OMLAB
+
+sys.path.append(LAB)
+
+from lab.cluster import Cluster as LabCluster  # noqa: E402
+from lab.place import Failure as LabFailure  # noqa: E402
 
 BALANCE = "/proc/hpc/admin/balance"
 CACHE_MODE = "/proc/hpc/admin/cache"
@@ -38,7 +46,7 @@ class Cluster:
         """The command line of an omlab command for this cluster."""
         return [OMLAB, verb, "--name", self.name] + [str(arg) for arg in args]
 
-    def omlab(self, verb, *args, seconds=120, talk=False, good=(0,)):
+    def omlab(self, verb, *args, seconds=120, talk=False):
         """Run an omlab command; its stdout."""
         try:
             done = subprocess.run(self.command(verb, *args), stdin=subprocess.DEVNULL,
@@ -46,7 +54,7 @@ class Cluster:
                                   timeout=seconds, check=False)
         except subprocess.TimeoutExpired:
             raise Failed("no end in %g s" % seconds, command="omlab %s" % verb) from None
-        if done.returncode not in good:
+        if done.returncode:
             raise Failed("status %d: %s" % (done.returncode, (done.stderr or b"").decode("utf-8", "replace")),
                          command="omlab %s %s" % (verb, " ".join(map(str, args))))
         return done.stdout.decode("utf-8", "replace")
@@ -149,8 +157,11 @@ class Cluster:
     # Health.
 
     def status(self):
-        """What omlab knows; its exit status 1 only says that there are crash reports."""
-        return json.loads(self.omlab("status", "--json", good=(0, 1)))
+        """Return what `omlab status --json` prints."""
+        try:
+            return LabCluster(self.name).status()
+        except LabFailure as error:
+            raise Failed(str(error), command="omlab status") from None
 
     def state(self, number):
         """Whether a node is "up", "off" or between."""
@@ -170,8 +181,8 @@ class Cluster:
     def log(self, number):
         """The node's console log."""
         try:
-            return self.omlab("logs", number)
-        except Failed as error:
+            return LabCluster(self.name).console(number)
+        except LabFailure as error:
             return "no log: %s\n" % error
 
     def news(self, number, text, most):

@@ -24,7 +24,8 @@ def scaled(args):
 def until(what, wanted, seconds=LONG):
     """Wait until WANTED() is true, and return its value. WHAT() describes the state at a timeout."""
     seconds *= scale
-    end = time.monotonic() + seconds
+    start = time.monotonic()
+    end = start + seconds
     while True:
         # The computer may stand still between a look and the clock: the last look is one after the end.
         late = time.monotonic() > end
@@ -32,4 +33,4 @@ def until(what, wanted, seconds=LONG):
             return value
         if late:
             raise Failed("not within %d s; at the end %s" % (seconds, what()))
-        time.sleep(0.5)
+        time.sleep(min(max(0.05, (time.monotonic() - start) / 4), 0.5))

@@ -5,7 +5,8 @@ import os
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 CACHE = os.environ.get("OPENMOSIX_CACHE") or os.path.join(os.path.expanduser("~"), ".cache", "openmosix")
-OMLAB = os.environ.get("OMLAB") or os.path.join(TOP, "lab", "omlab")
+LAB = os.path.join(TOP, "lab")
+OMLAB = os.path.join(LAB, "omlab")
 RESULTS = os.path.join(TOP, "results")
 GUEST = os.path.join(TOP, "tests", "cluster", "guest")
 PROGRAMS = os.path.join(TOP, "tests", "cluster", "programs")

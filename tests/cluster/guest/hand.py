@@ -9,6 +9,7 @@ another one acts. A request is {"id", "do", "args"}, an answer {"id", "value"} o
 import ctypes
 import json
 import os
+import queue
 import re
 import subprocess
 import sys
@@ -18,7 +19,7 @@ import traceback
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from job import POLL, Failed, Job, login, read, until, write  # noqa: E402
+from job import POLL, Child, Failed, Job, login, raise_priority, read, until, write  # noqa: E402
 import swarm  # noqa: E402
 
 
@@ -59,8 +60,8 @@ class Hand:
     def run(self, argv, stdin=None, seconds=60, cwd=None, user=None):
         """Run a command to its end."""
         try:
-            process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                       stderr=subprocess.PIPE, cwd=cwd, **login(user, os.environ))
+            process = Child(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                            stderr=subprocess.PIPE, cwd=cwd, **login(user, os.environ))
             out, err = process.communicate((stdin or "").encode("latin-1"), seconds)
         except subprocess.TimeoutExpired:
             process.kill()
@@ -118,9 +119,11 @@ def stay_home() -> None:
 def main():
     """Serve until the host hangs up; then leave nothing behind."""
     stay_home()
+    raise_priority()
     hand, speaking = Hand(), threading.Lock()
+    idle = []  # the inboxes of threads without a request; a new thread is expensive under emulation
 
-    def serve(request):
+    def respond(request):
         try:
             answer = {"value": getattr(hand, request["do"])(**request["args"])}
         except (Failed, OSError) as error:
@@ -128,13 +131,25 @@ def main():
         except Exception:  # pylint: disable=broad-except
             answer = {"failed": traceback.format_exc()}
         answer["id"] = request["id"]
-        with speaking:
-            sys.stdout.write(json.dumps(answer) + "\n")
-            sys.stdout.flush()
+        return json.dumps(answer) + "\n"
+
+    def serve(inbox):
+        raise_priority()
+        while True:
+            line = respond(json.loads(inbox.get()))
+            idle.append(inbox)
+            with speaking:
+                sys.stdout.write(line)
+                sys.stdout.flush()
 
     print(json.dumps({"id": 0, "value": time.time()}), flush=True)
     for line in sys.stdin:
-        threading.Thread(target=serve, args=(json.loads(line),), daemon=True).start()
+        if idle:
+            inbox = idle.pop()
+        else:
+            inbox = queue.SimpleQueue()
+            threading.Thread(target=serve, args=(inbox,), daemon=True).start()
+        inbox.put(line)
     for job in list(hand.jobs.values()):
         try:
             job.kill()

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """A job: one program started on this node for a test, its streams, and its moves."""
 
+import contextlib
 import errno
 import fcntl
 import hashlib
 import os
 import pwd
 import re
+import select
 import signal
 import struct
 import subprocess
@@ -15,9 +17,10 @@ import threading
 import time
 
 POLL = 0.005  # seconds between two looks at a condition
-SLOWEST_POLL = 0.05
+SLOWEST_POLL = 0.1
 KEEP = 1 << 18  # bytes of a stream that travel to the host; of the rest only size and hash
 UNDER_WAY = ("", "-", "none", "running", "moving")
+IS_UNDER_WAY = re.compile(r"^result: *(running|moving)", re.MULTILINE)
 
 
 class Failed(Exception):
@@ -27,8 +30,14 @@ class Failed(Exception):
 def read(path):
     """A small file's text; None if it is not there (any more)."""
     try:
-        with open(path, "rb") as file:
-            return file.read().decode("latin-1")
+        # This is polled. Under emulation, a file object costs several times as much as the system calls.
+        fd, data = os.open(path, os.O_RDONLY), b""
+        try:
+            while part := os.read(fd, 65536):
+                data += part
+        finally:
+            os.close(fd)
+        return data.decode("latin-1")
     except (FileNotFoundError, ProcessLookupError):
         return None
     except OSError as error:
@@ -53,9 +62,15 @@ def login(user, environment):
     return {"env": environment, "user": user, "group": user, "extra_groups": []}
 
 
+def raise_priority():
+    """Let this thread run before the busy programs under test. Its children get the default priority."""
+    os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
+    os.setpriority(os.PRIO_PROCESS, 0, -10)
+
+
 def pause(start):
     """Sleep between two polls of a wait that began at START. Long waits poll less often."""
-    time.sleep(min(max(POLL, (time.monotonic() - start) / 20), SLOWEST_POLL))
+    time.sleep(min(max(POLL, (time.monotonic() - start) / 10), SLOWEST_POLL))
 
 
 def until(what, condition, seconds):
@@ -73,6 +88,21 @@ def until(what, condition, seconds):
         pause(start)
 
 
+class Child(subprocess.Popen):
+    """A child process whose wait() sleeps until the exit. That of Popen polls if it has a timeout."""
+
+    def wait(self, timeout=None):
+        if timeout is not None and self.poll() is None:
+            # Another thread may have reaped the process by now.
+            with contextlib.suppress(ProcessLookupError):
+                pidfd = os.pidfd_open(self.pid)
+                has_exited = select.select([pidfd], [], [], max(timeout, 0))[0]
+                os.close(pidfd)
+                if not has_exited:
+                    raise subprocess.TimeoutExpired(self.args, timeout)
+        return super().wait(timeout)
+
+
 class Stream:
     """Collects all that a job writes to one descriptor, so that it never blocks there."""
 
@@ -85,6 +115,7 @@ class Stream:
 
     def collect(self):
         """Until the last writer has gone."""
+        raise_priority()
         while True:
             try:
                 part = os.read(self.fd, 65536)
@@ -142,14 +173,13 @@ class Job:
         if tty:
             self.terminal, slave = os.openpty()
             fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 80, 0, 0))
-            self.process = subprocess.Popen(
+            self.process = Child(
                 argv, stdin=slave, stdout=slave, stderr=slave,
                 preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0), **options)
             os.close(slave)
             self.out, self.err = Stream(os.dup(self.terminal)), None
         else:
-            self.process = subprocess.Popen(argv, stdin=source, stdout=subprocess.PIPE,
-                                            stderr=subprocess.PIPE, **options)
+            self.process = Child(argv, stdin=source, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **options)
             self.out = Stream(os.dup(self.process.stdout.fileno()))
             self.err = Stream(os.dup(self.process.stderr.fileno()))
             self.process.stdout.close()
@@ -204,7 +234,7 @@ class Job:
         """Ask for a move and wait for its end. A record; its `why` is empty if all went well."""
         if pid:
             self.pid = pid
-        before = (self.proc("nmigs"), self.proc("migration"))
+        before = self.proc("migration")
         start = time.monotonic()
         try:
             write("/proc/%d/goto" % self.pid, to)
@@ -220,7 +250,7 @@ class Job:
 
     def wait_moved(self, to, seconds):
         """The record of a move that somebody else asked for and that is under way."""
-        why = self.outcome("0" if to == "home" else to, (None, None), time.monotonic() + seconds)
+        why = self.outcome("0" if to == "home" else to, None, time.monotonic() + seconds)
         return {"to": to, "why": why, "migration": self.migration()}
 
     def outcome(self, target, before, end):
@@ -231,22 +261,22 @@ class Job:
         start = time.monotonic()
         while True:
             late = time.monotonic() > end
-            now = (self.proc("nmigs"), self.proc("migration"))
+            now = self.proc("migration")
             where = self.where()
-            state = re.match(r"\d+ \(.*\) (\S)", self.proc("stat") or "", re.DOTALL)
-            if where is None or not state or state.group(1) in "ZX":
+            state = (self.proc("stat") or "").rpartition(") ")[2][:1]
+            if where is None or state in ("", "Z", "X"):
                 return "the process ended: %s" % self.diagnose()
             if where == target:
                 return ""
-            record = self.migration()
-            result = record.get("result", "")
-            if now[1] != before[1] and self.proc("goto") == "0" and \
-                    result != "ok" and result not in UNDER_WAY:
-                # Read in this order, the record is that of our move.
-                return "%s: %s" % (result, record.get("reason") or record.get("stage") or "no reason")
+            if now != before and not IS_UNDER_WAY.search(now or ""):
+                record = self.migration()
+                result = record.get("result", "")
+                if self.proc("goto") == "0" and result != "ok" and result not in UNDER_WAY:
+                    # Read in this order, the record is that of our move.
+                    return "%s: %s" % (result, record.get("reason") or record.get("stage") or "no reason")
             if late:
                 raise Failed("no end of the move: where %s, goto %s, cantmove %r, migration %r" % (
-                    where, self.proc("goto"), self.proc("cantmove"), record))
+                    where, self.proc("goto"), self.proc("cantmove"), self.migration()))
             pause(start)
 
     def kill_after(self, to, milliseconds):

@@ -204,7 +204,8 @@ def stranger(cluster):
 @scenario("family/balanced", cpus=2, alone=True)
 def balanced(cluster):
     """The balancer sends them as one, if others have to stay where they are."""
-    with balance.balanced(cluster), balance.burning(cluster[1], 4, "echo 1 >/proc/$$/lock;"), Counters(cluster[1]) as family:
+    with balance.balanced(cluster), balance.burning(cluster[1], 4, "echo 1 >/proc/$$/lock;"), \
+            Counters(cluster[1], pause=0.001) as family:
         family.are("[23]", *family.children)
         family.are(cluster[1].read("/proc/%d/where" % family.children[0]).strip(), *family.children)
         family.count(1, 2, 3)

@@ -21,7 +21,7 @@ def count(place):
         number += 1
         struct.pack_into("Q", memory, place, number)
         if number % 64 == 0:
-            time.sleep(0.001)
+            time.sleep(float(sys.argv[2]))
     os._exit(0)
 
 
