@@ -269,10 +269,17 @@ class Live(unittest.TestCase):
         server = subprocess.Popen([OMLAB, "--name", NAME, "exec", "2", "--", "python3", "-c", TIME_SERVER],
                                   stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
         self.assertEqual(server.stdout.readline(), b"ready\n")
-        took, difference = map(int, run(1, "python3", "-c", TIME_CLIENT).split())
-        server.terminate()
-        server.communicate()
-        self.assertLess(abs(difference), took / 2 + 1e6, "nanoseconds, beyond what the exchange leaves in doubt")
+
+        def agree():
+            took, difference = map(int, run(1, "python3", "-c", TIME_CLIENT).split())
+            return abs(difference) < took / 2 + 1e6  # nanoseconds, beyond what the exchange leaves in doubt
+
+        try:
+            # A busy host sets the clocks less exactly at boot, and the daemon then slews them.
+            until(agree, 120)
+        finally:
+            server.terminate()
+            server.communicate()
 
     def test_cut_and_heal(self):
         def ping(node, other):

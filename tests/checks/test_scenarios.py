@@ -12,7 +12,7 @@ TOP = Path(__file__).resolve().parents[2]
 CLUSTER = TOP / "tests" / "cluster"
 sys.path.insert(0, str(CLUSTER))
 
-from clustertest import scenario  # noqa: E402
+from clustertest import scenario
 
 
 def place_of(name, root):

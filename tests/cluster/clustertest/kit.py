@@ -59,6 +59,11 @@ def program_text(name):
         return re.sub(r"\A(#!.*\n)?(?:(?:#|//|--) .*\n|\n)*", lambda head: head[1] or "\n", file.read())
 
 
+def python_command(name, *arguments):
+    """Return a shell command that runs a Python file of programs/ with ARGUMENTS."""
+    return shlex.join(["python3", "-c", program_text(name), *map(str, arguments)])
+
+
 def with_arguments(script, *arguments):
     """Return a shell script that runs SCRIPT with ARGUMENTS as its positional parameters."""
     return "set -- %s\n%s" % (shlex.join(map(str, arguments)), script)

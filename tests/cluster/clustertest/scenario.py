@@ -22,7 +22,7 @@ class Scenario:
     about: str
     run: Callable
     nodes: int = 2        # nodes needed at least
-    alone: bool = False   # it measures load or time: no other cluster may run beside its own
+    alone: bool = False   # it loads the nodes or measures time: no other cluster runs beside its own
     cpus: int = 1         # processors of each node
     slow: bool = False    # `make test` leaves it to `.ci/run`
     long: bool = False    # both leave it to `make test-full`

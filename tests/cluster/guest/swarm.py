@@ -29,6 +29,7 @@ def drive(job, nodes, seconds, pause, most):
     while job.process.poll() is None:
         if time.monotonic() > end:
             raise Failed("no end in %g s: %s" % (seconds, job.diagnose()))
+        begun = time.thread_time()
         for pid in descendants(job.process.pid):
             count = read("/proc/%d/nmigs" % pid)
             if count is None:
@@ -50,5 +51,6 @@ def drive(job, nodes, seconds, pause, most):
                 write("/proc/%d/goto" % pid, next(route))
             except OSError:  # it ended just now, or may not move at present
                 pass
-        time.sleep(POLL)
+        # Leave most of the processor to the job.
+        time.sleep(max(POLL, 3 * (time.thread_time() - begun)))
     return {"processes": len(seen), "moves": sum(seen.values()), "last": (last - start) / (time.monotonic() - start)}

@@ -12,15 +12,16 @@ from fixtures.faults import FAULT, points
 BREAKS = 60  # how often connections break, and get new keys, while a theme runs
 
 
-def broken(theme, cluster):
+def broken(theme, cluster, cases=(), breaks=BREAKS):
     """The connections of a process break or get new keys whenever it uses them."""
     home = cluster[1]
-    reference = unmoved(cluster, ("calls", theme), lambda: run(home, theme))
+    reference = unmoved(cluster, ("calls", theme, *cases), lambda: run(home, theme, "here", "0", *cases))
     armed = [(number, point) for number in (1, 2) for point in ("break", "renew")]
     for number, point in armed:
-        cluster[number].write(FAULT, "%s %d" % (point, BREAKS))
+        cluster[number].write(FAULT, "%s %d" % (point, breaks))
     try:
-        expect("what it printed", reference, run(home, theme, "about", "2"), home.number, probe("calls_" + theme))
+        expect("what it printed", reference, run(home, theme, "about", "2", *cases), home.number,
+               probe("calls_" + theme))
         for point in ("break", "renew"):
             expect("how often it has yet to happen", 0, points(home)[point], home.number, "cat " + FAULT)
     finally:
@@ -31,5 +32,7 @@ def broken(theme, cluster):
 for theme, what in THEMES.items():
     cpus = 2 if theme in ("threads", "programs") else 1
     add("broken/" + theme, "%s: moved while connections break" % what,
-        functools.partial(broken, theme), cpus=cpus, long=theme != "io",
+        functools.partial(broken, theme), cpus=cpus, slow=True, long=theme != "io",
         debug=theme == "io")
+add("broken/brief", "reads and writes: moved while connections break a few times",
+    functools.partial(broken, "io", cases=("reads", "writes"), breaks=5))

@@ -23,7 +23,7 @@ ROUTES = {
 # The themes of the quick tier on each route.
 QUICK = {
     "there": ("limits", "signals"),
-    "about": ("files", "io", "ipc", "memory", "net", "processes", "threads", "time"),
+    "about": ("files", "io", "ipc", "net", "processes"),
     "standing": ("signals", "threads"),
 }
 # The themes that are not long.

@@ -82,7 +82,7 @@ def verified(cases, cluster):
 
 first, *rest = sorted(all_cases(), key=lambda case: case[1] != "results_equal")
 add("descriptors/verify/results", "The verify mode finds local answers equal to those of home",
-    partial(verified, [first]), debug=True)
+    partial(verified, [first]), slow=True, debug=True)
 add("descriptors/verify/others", "The other cases pass in the verify mode", partial(verified, rest), slow=True)
 
 
@@ -118,7 +118,7 @@ IMPORTS = program_text("descriptors/imports.py")
 
 
 # The share of local calls falls with the speed of the host, since the cache needs a recent reply.
-@scenario("descriptors/python", alone=True)
+@scenario("descriptors/python", alone=True, slow=True)
 def python(cluster):
     """With a warm cache, nine in ten calls of Python's imports are local."""
     mostly_local(cluster, ["python3", "-c", IMPORTS], cwd="/")

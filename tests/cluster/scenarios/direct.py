@@ -88,15 +88,19 @@ def refused(node, cluster):
 
 
 for place, node in PLACES.items():
-    traits = {"nodes": 3, "slow": node == THIRD, "debug": True}
+    traits = {"nodes": 3, "slow": True, "debug": True}
     add(f"direct/bypass/{place}", "No file data crosses the home node's link",
         partial(bypasses, ("stream", "whole", "children", "threads"), node), **traits)
     add(f"direct/results/{place}", "Direct reads and writes have the results of native ones",
         partial(behaves, ("compared", "errors", "mapped", "watched", "told", "copied", "large_appends"),
                 node), **traits)
     add(f"direct/killed/{place}", "A killed process does not write after its lock has been released",
-        partial(killed, node), **traits)
+        partial(killed, node), nodes=3, slow=node == THIRD, debug=True)
     add(f"direct/refused/{place}", refused.__doc__.rstrip("."), partial(refused, node), nodes=3, slow=True)
+add("direct/brief/bypass", "Large calls move no file data over the home node's link",
+    partial(bypasses, ("whole",), SERVER), nodes=3)
+add("direct/brief/results", "Direct calls fail, and are seen by others, as native ones",
+    partial(behaves, ("errors", "mapped", "watched", "told"), SERVER), nodes=3)
 add("direct/unmigrated", "The cases expect the results of a process at home",
     partial(behaves, ("children", "threads", "errors", "mapped", "watched", "told"), 0), nodes=3, slow=True)
 

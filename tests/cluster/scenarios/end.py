@@ -26,4 +26,4 @@ def ends(how, cluster):
 
 for how, about in ENDS.items():
     add("end/%s" % how, "away from home, it ends by %s" % about, functools.partial(ends, how),
-        debug=how == "segv")
+        slow=how in ("ill", "fpe", "trap"), debug=how == "segv")

@@ -13,7 +13,7 @@ from fixtures.matrix import add_routes
 add_routes("family", cpus=2, debug=True)
 
 
-@scenario("family/redirected", nodes=3, cpus=2, debug=True)
+@scenario("family/redirected", nodes=3, cpus=2, slow=True, debug=True)
 def redirected(cluster):
     """A stopped family that is ordered to one node, recalled and ordered to another moves there as a whole."""
     home = cluster[1]
@@ -201,7 +201,7 @@ def stranger(cluster):
         expect("where it is", "0", process.where(), 1, process.command)
 
 
-@scenario("family/balanced", cpus=2, alone=True)
+@scenario("family/balanced", cpus=2, alone=True, slow=True)
 def balanced(cluster):
     """The balancer sends them as one, if others have to stay where they are."""
     with balance.balanced(cluster), balance.burning(cluster[1], 4, "echo 1 >/proc/$$/lock;"), \

@@ -12,6 +12,7 @@ from fixtures.balance import LOCK, balanced, burning, heard, reason, ruled, why
 from fixtures.members import switched
 
 LOAD = "/proc/hpc/nodes/1/load"
+SHORT = 0.25  # seconds of CPU time below which the kernel does not place a program
 UPDATES = 10  # gossip messages during which a process that must stay is watched
 
 SCRIPT = program_text("gain/script.sh")
@@ -39,17 +40,33 @@ def moves(process):
     return [tuple(past[1:4]) for past in reversed(why(process)[1]) if past[4] == "moved"]
 
 
+def install(node, path):
+    """Create a program without a history in the directory PATH, and return its name."""
+    name = new_name(path)
+    node.must(["sh", "-ec", 'echo "$1" > $2; chmod +x $2', "sh", SCRIPT, name])
+    return name
+
+
+def short_program(node, path):
+    """Return a new program that has had three short runs, or None if a stall of the host has lengthened one.
+
+    A virtual machine charges such a stall to the running process as CPU time.
+    """
+    name = install(node, path)
+    times = node.must(["bash", "-ec", 'TIMEFORMAT="%U %S"; for run in 1 2 3; do time $0; done 2>&1', name])
+    return name if all(sum(map(float, line.split())) < SHORT for line in times.splitlines()) else None
+
+
 @scenario("gain/history", nodes=3, alone=True, debug=True)
 def history(cluster):
     """By default a program is placed at exec only if it has run long before and its home node is busy."""
     home = cluster[1]
     with directory(home) as path, contextlib.ExitStack() as stack:
-        unknown, short, long = names = [new_name(path) for _ in range(3)]
-        home.must(["sh", "-ec", 'script=$1; shift; for name; do echo "$script" > $name; chmod +x $name; done',
-                   "sh", SCRIPT, *names])
+        unknown, long = install(home, path), install(home, path)
         home.must(["mkfifo", path + "/fifo"])
         with switched(home, balance="off"):
-            home.shell("for run in 1 2 3; do %s; done; %s compute || true" % (short, long))
+            short = until(lambda: "no program has had three short runs", lambda: short_program(home, path))
+            home.shell(long + " compute || true")
 
         def is_placed(name):
             process = stack.enter_context(home.start([name, "wait"]))

@@ -3,4 +3,4 @@
 
 from fixtures.matrix import add_routes
 
-add_routes("interrupt", alone=True)
+add_routes("interrupt")

@@ -19,7 +19,7 @@ def gone(cluster, process, since):
 
 def killed(name, cluster):
     """kill -9 at home ends it at once, wherever it is and whatever it does."""
-    home = cluster[1]
+    home, starts = cluster[1], log_ends(cluster)
     for hops in (("2",), ("2", "3"), ("2", "home")):
         with home.start([probe(name)]) as process:
             process.ready()
@@ -27,25 +27,31 @@ def killed(name, cluster):
                 process.move(hop)
             home.must(["kill", "-9", str(process.pid)])
             gone(cluster, process, "after %s" % (hops,))
-            not_lost(cluster, process)
+            not_lost(cluster, process, starts)
 
 
-def not_lost(cluster, process):
-    """It has ended, and no node says that it lost its home."""
-    for number in (2, 3):
-        log = "dmesg | grep 'guest %d of node 1: lost' || true" % process.pid
-        expect("the log", "", cluster[number].shell(log), number, log)
+def log_ends(cluster):
+    """Return the length of the console of each node that can have a guest."""
+    return {number: len(cluster.log(number)) for number in (2, 3)}
+
+
+def not_lost(cluster, process, starts):
+    """It has ended, and no node says after the offsets STARTS that it lost its home."""
+    for number, start in starts.items():
+        text = "guest %d of node 1: lost" % process.pid
+        lines = [line for line in cluster.log(number)[start:].splitlines() if text in line]
+        expect("lines of the log", [], lines, number)
 
 
 for name in ("compute", "pipe", "sleep", "tcp", "siginfo", "fork", "robust"):
     add("kill/%s" % name, "kill -9 at home ends it at once: %s" % name, functools.partial(killed, name), nodes=3,
-        debug=name == "robust")
+        slow=name != "robust", debug=name == "robust")
 
 
 @scenario("kill/stopped", nodes=3, slow=True)
 def stopped(cluster):
     """SIGSTOP makes the guest stand still, SIGCONT lets it go on, kill -9 ends it while it stands."""
-    home = cluster[1]
+    home, starts = cluster[1], log_ends(cluster)
     with home.start([probe("compute")]) as process:
         process.ready()
         process.move(2)
@@ -60,13 +66,13 @@ def stopped(cluster):
         home.until("/proc/%d/status" % process.pid, r"^State:\s*T", PROMPTLY)
         home.must(["kill", "-9", str(process.pid)])
         gone(cluster, process, "while stopped")
-        not_lost(cluster, process)
+        not_lost(cluster, process, starts)
 
 
 @scenario("kill/polling", nodes=3, slow=True)
 def polling(cluster):
     """kill -9 ends the guest in order while the deputy waits for a reply from its node."""
-    home = cluster[1]
+    home, starts = cluster[1], log_ends(cluster)
     with home.start([probe("compute")]) as process:
         process.ready()
         process.move(2)
@@ -77,15 +83,19 @@ def polling(cluster):
         finally:
             cluster.heal(2)
         gone(cluster, process, "during a poll")
-        not_lost(cluster, process)
+        not_lost(cluster, process, starts)
 
 
-@scenario("kill/moving", debug=True)
-def moving(cluster):
+@scenario("kill/moving", slow=True, debug=True)
+def moving(cluster, delays=(0, 2, 5, 10, 20, 40, 80, 160, 320, 640)):
     """kill -9 in all phases of a move: it ends, and nothing is left."""
     home = cluster[1]
-    for milliseconds in (0, 2, 5, 10, 20, 40, 80, 160, 320, 640):
+    for milliseconds in delays:
         with home.start([probe("memory"), "48"]) as process:
             process.ready()
             process.do("kill_after", to="2", milliseconds=milliseconds)
             gone(cluster, process, "%d ms after the request to move" % milliseconds)
+
+
+add("kill/moving-brief", "kill -9 at three moments of a move: it ends, and nothing is left",
+    functools.partial(moving, delays=(0, 20, 320)))

@@ -2,12 +2,13 @@
 """A node carries no more than it should: above a limit processes leave, and nobody comes."""
 
 import contextlib
+import functools
 import re
 
 from clustertest.failed import Failed, expect
 from clustertest.kit import probe, program_text
 from clustertest.patience import until
-from clustertest.scenario import scenario
+from clustertest.scenario import add, scenario
 from fixtures.balance import IDLER, LOCK, balanced, burning, places, vmstat, why
 from fixtures.members import switched
 from fixtures.processes import FULL
@@ -68,19 +69,23 @@ def case(name):
         raise
 
 
-@scenario("limits/guests", nodes=3, alone=True, debug=True)
-def guests(cluster):
+@scenario("limits/guests", nodes=3, alone=True, slow=True, debug=True)
+def guests(cluster, limits=GUESTS):
     """Above a limit of all processes or of guests, the guest that came last leaves."""
     home, node = cluster[1], cluster[2]
     with crowd(cluster), burning(home, 1, ONLY % 2) as (first,):
         comes(first, "2")
-        for name, values in GUESTS.items():
+        for name, values in limits.items():
             with case(name), burning(home, 1, ONLY % 2) as (last,):
                 comes(last, "2")
                 with switched(node, **values):
                     comes(last, "0")
                     expect("why it has left", "limit", last_reason(last), 1, last.command)
         expect("moves of the first one", "1", first.proc("nmigs"), 1, first.command)
+
+
+add("limits/guests-load", "Above the limit for the load of guests, the guest that came last leaves",
+    functools.partial(guests, limits={"guests": GUESTS["guests"]}), nodes=3, alone=True)
 
 
 @scenario("limits/local", nodes=3, alone=True, slow=True)

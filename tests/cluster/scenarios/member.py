@@ -74,7 +74,7 @@ def twin(cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-@scenario("member/gossip", nodes=3, alone=True, idle=True)
+@scenario("member/gossip", nodes=3, idle=True)
 def gossip(cluster):
     """What a node does is known on all nodes within seconds."""
     speeds = {number: node.read(ADMIN + "speed").strip() for number, node in cluster.nodes.items()}

@@ -11,7 +11,7 @@ from clustertest.scenario import add, scenario
 from fixtures.matrix import add_routes, state
 from fixtures.processes import FULL, PROMPTLY
 
-add_routes("memory", "64", debug=True)
+add_routes("memory", "64", slow=True, debug=True)
 
 GROUP = "/sys/fs/cgroup/limited"
 GROWS = program_text("memory/grows.py")
@@ -124,7 +124,7 @@ ALWAYS = {"enabled": "always", "khugepaged/scan_sleep_millisecs": "0", "khugepag
 
 
 @scenario("memory/arriving")
-def arriving(cluster):
+def arriving(cluster, rounds=1):
     """Pages that arrive are not taken together to huge ones before all are there."""
     home, place = cluster[1], "/sys/kernel/mm/transparent_hugepage/"
     usual = {name: re.sub(r".*\[(\w+)\].*", r"\1", cluster[2].read(place + name).strip()) for name in ALWAYS}
@@ -133,13 +133,17 @@ def arriving(cluster):
             cluster[2].write(place + name, value)
         with home.start([probe("memory"), "64"]) as process:
             process.ready()
-            for hop in (2, "home") * 4:
+            for hop in (2, "home") * rounds:
                 process.move(hop)
                 process.alive()
             expect("exit status", 0, process.finish()["status"], 1, process.command)
     finally:
         for name, value in usual.items():
             cluster[2].write(place + name, value)
+
+
+add("memory/arriving-often", "Arriving pages are not merged to huge ones in any of four round trips",
+    functools.partial(arriving, rounds=4), slow=True)
 
 
 BREAKS = program_text("memory/breaks.py")

@@ -55,11 +55,11 @@ ABOUT = {"third": "goes to node 2 and on to node 3", "tour": "goes from node to 
 
 for name, argv in SINGLE.items():
     for route in HOPS:
-        quick = route == "third" and name in ("xz-threads", "python-threads")
+        is_regular = route == "third" and name in ("xz-threads", "python-threads")
         add("program/%s/%s" % (name, route), "%s %s" % (name, ABOUT[route]),
             functools.partial(single, name, argv, route), nodes=3,
-            cpus=2 if name.endswith("-threads") else 1, long=not quick,
-            slow=name != "xz-threads", debug=quick and name == "xz-threads")
+            cpus=2 if name.endswith("-threads") else 1, long=not is_regular,
+            slow=True, debug=is_regular and name == "xz-threads")
 for name, argv in FAMILIES.items():
     add("program/%s" % name, "%s and all its children go from node to node" % name,
         functools.partial(family, name, argv, MOVES[name], most=MOST_MOVES.get(name)), nodes=3, cpus=2,

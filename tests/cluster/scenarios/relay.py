@@ -67,9 +67,9 @@ def failing(program, cluster):
 
 for name, program in PROGRAMS.items():
     add(f"relay/{name}", f"{name}: each hop is one migration, without a return home",
-        functools.partial(direct, program), nodes=3, cpus=2, slow=name != "both", debug=name == "both")
+        functools.partial(direct, program), nodes=3, cpus=2, slow=name != "family", debug=name == "both")
     add(f"relay/failing/{name}", f"{name}: a failed relay leaves all on the source node",
-        functools.partial(failing, program), nodes=3, cpus=2, slow=name != "both", debug=name == "family")
+        functools.partial(failing, program), nodes=3, cpus=2, slow=name != "family", debug=name == "family")
 
 
 @scenario("relay/writeback", nodes=3, cpus=2, slow=True)
@@ -161,4 +161,5 @@ CORNERS = {
 }
 
 for name, about in CORNERS.items():
-    add(f"relay/{name}", about, functools.partial(corner, name), nodes=3, cpus=2, debug=name == "member-killed")
+    add(f"relay/{name}", about, functools.partial(corner, name), nodes=3, cpus=2,
+        slow=name == "temporary-mask", debug=name == "member-killed")

@@ -202,7 +202,7 @@ def ended(cluster):
             raise Failed("why: %r" % process.proc("why"), 1, process.command)
 
 
-@scenario("stay/clock", alone=True)
+@scenario("stay/clock")
 def clock(cluster):
     """A process that is away comes home when somebody sets the clock there: the vDSO elsewhere knows nothing of it."""
     home = cluster[1]

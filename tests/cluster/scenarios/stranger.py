@@ -29,21 +29,28 @@ MANNERS = {
 }
 
 
-def calls(manner, cluster):
+def calls(manners, cluster):
     """A stranger on the last node calls at node 1, while a guest of node 2 works."""
+    with cluster[1].start([probe("tcp")]) as process:
+        process.ready()
+        process.move(2)
+        for manner in manners:
+            call(manner, cluster)
+            process.alive()
+        expect("exit status", 0, process.finish()["status"], 1, process.command)
+    healthy(cluster)
+
+
+def call(manner, cluster):
+    """Make the calls of one manner, and check the counters and the log of node 1."""
     counter, times, _ = MANNERS[manner]
     home, visitor = cluster[1], cluster[cluster.size]
     address = home.read("/proc/hpc/nodes/1/address").strip()
     before, lines = refused(home), len(cluster.log(1).splitlines())
-    with home.start([probe("tcp")]) as process:
-        process.ready()
-        process.move(2)
-        if manner == "version":
-            # The rate limit of another kind of refusal must not suppress the advice.
-            visitor.must(["python3", THERE + "/stranger.py", address, "noise", "1"], seconds=200)
-        visitor.must(["python3", THERE + "/stranger.py", address, manner, str(times)], seconds=200)
-        process.alive()
-        expect("exit status", 0, process.finish()["status"], 1, process.command)
+    if manner == "version":
+        # The rate limit of another kind of refusal must not suppress the advice.
+        visitor.must(["python3", THERE + "/stranger.py", address, "noise", "1"], seconds=200)
+    visitor.must(["python3", THERE + "/stranger.py", address, manner, str(times)], seconds=200)
     if counter:
         until(lambda: "%d calls, and of %s there were %d before; now %s" % (
                   times, counter, before[counter], refused(home)),
@@ -56,13 +63,14 @@ def calls(manner, cluster):
     # Between two of these there is more time than between two lines.
     if counter == "timeout" and not any("refused a connection from" in line for line in talk):
         raise Failed("no line in the log", 1, manner)
-    healthy(cluster)
 
 
 for manner, (_, _, about) in MANNERS.items():
-    add("stranger/%s" % manner, "refused and counted: %s" % about, functools.partial(calls, manner), nodes=3,
-        idle=True, long=manner in ("torn", "halted"),
-        slow=manner in ("scan", "short", "repeated", "left_out"), debug=manner == "traitor")
+    add("stranger/%s" % manner, "refused and counted: %s" % about, functools.partial(calls, [manner]), nodes=3,
+        idle=True, long=manner in ("torn", "halted"), slow=True, debug=manner == "traitor")
+add("stranger/several", "refused and counted: eight kinds of strangers in turn",
+    functools.partial(calls, ("noise", "version", "unknown", "keyless", "replayed", "traitor", "changed", "huge")),
+    nodes=3, idle=True)
 
 
 def overheard(cluster):

@@ -15,7 +15,7 @@ from fixtures.workspace import DIRECTORY, GATE, REFUSED, succeeds, workspace
 # The probes of the matrix whose state can be saved, and those of them that `make test` runs.
 PROBES = ("avx", "pipe", "sleep", "siginfo", "restart", "altstack", "sigmask", "timers", "cputime",
           "mapfile", "shared", "family", "model", "heap", "merge", "stack", "fork")
-QUICK_PROBES = ("avx", "pipe", "timers", "family")
+QUICK_PROBES = ("avx", "family")
 
 for name in PROBES:
     add(f"checkpoint/state/{name}", f"A checkpoint keeps {matrix.PROBES[name]}", functools.partial(state, name),
@@ -36,7 +36,7 @@ def resources(node, cluster):
 
 for name, node in (("home", 0), ("away", 2)):
     add(f"checkpoint/resources-{name}", f"Resources of every kind survive a checkpoint ({name})",
-        functools.partial(resources, node), cpus=2, slow=not node, debug=True)
+        functools.partial(resources, node), cpus=2, slow=True, debug=True)
 
 
 @scenario("checkpoint/in-place", debug=True)

@@ -5,6 +5,7 @@ import contextlib
 import signal
 
 from clustertest.failed import expect
+from clustertest.kit import python_command
 from clustertest.scenario import scenario
 from fixtures.checkpoint_space import OTHER_JOB, limited, mappings, quota_group, remote_disk
 from fixtures.fileops import armed
@@ -15,23 +16,9 @@ from fixtures.workspace import DIRECTORY, LIVE_STATES, REFUSED, disk, succeeds, 
 QUOTA = "usrquota,usrquota_block_hardlimit=46M"
 WRITE = "head -c 22M /dev/zero >out0"
 READ = mappings(1, 22 << 20, 'assert os.readv(os.open("/dev/zero", 0), maps) == len(maps[0])')
-# Fills one half of a small mapping after gate 4, and the other after gate 6.
-DELEGATE = """python3 -c 'import ctypes, os; c = ctypes.CDLL(None); c.mmap.restype = ctypes.c_void_p; size = 1 << 17
-f = open("out", "w+b"); at = c.mmap(None, f.truncate(size), 3, 1, f.fileno(), None); f.close()
-def gate(n):  # A fork would end the delegation.
-    open(f"../gates/at{n}", "w").write("here")
-    while not os.path.exists(f"../gates/go{n}"): c.usleep(200000)
-for n in range(2): gate(4 + 2 * n); ctypes.memset(at + n * size // 2, 65, size // 2); gate(5 + 2 * n)'"""
-# Fills twelve small mappings after gate 4.
-MANY_STORES = """python3 -c 'import ctypes, os; c = ctypes.CDLL(None); c.mmap.restype = ctypes.c_void_p; size = 1 << 18
-def create(name):
-    with open(name, "w+b") as f: return c.mmap(None, f.truncate(size), 3, 1, f.fileno(), None)
-def gate(n):
-    open(f"../gates/at{n}", "w").write("here")
-    while not os.path.exists(f"../gates/go{n}"): c.usleep(200000)
-maps = [create("out" + "x" * n) for n in range(12)]; gate(4)
-for at in maps: ctypes.memset(ctypes.c_void_p(at), 65, size)
-gate(5)'"""
+MAPPER = "checkpoint/copies/mapper.py"
+DELEGATE = python_command(MAPPER, "sparse")
+MANY_STORES = python_command(MAPPER, "many")
 
 
 @scenario("checkpoint/copies/precaution", slow=True)
@@ -451,7 +438,7 @@ def unsaved(cluster):
 @scenario("checkpoint/copies/allocated", slow=True, debug=True)
 def allocated(cluster):
     """A job whose mapped file has its blocks stays away, and its writeback does not wait on a full disk."""
-    program = DELEGATE.replace("f.truncate(size)", "os.write(f.fileno(), bytes(size))")
+    program = python_command(MAPPER, "allocated")
     for mount in (lambda work: limited(work, "size=32M"), lambda work: disk(work, 64)):
         with workspace(cluster[1]) as work, mount(work):
             run_on(work, "set -e; cd disk; gate 1; yes | head -c 2M >big; gate 2; gate 9", file="disk/job.ckpt")
@@ -495,8 +482,7 @@ def exiting(cluster):
 @scenario("checkpoint/copies/hidden-holes", slow=True)
 def hidden_holes(cluster):
     """A restart recalls a process whose file has a hole, although its block count matches its size."""
-    hole = 'os.system("head -c 124K /dev/zero >out; truncate -s 128K out; fallocate -n -o 1M -l 4K out") or size'
-    program = DELEGATE.replace("f.truncate(size)", hole)
+    program = python_command(MAPPER, "hidden-hole")
     for mount in (lambda work: limited(work, "size=32M"), lambda work: disk(work, 64, "mkfs.ext4 -q -b 4096")):
         with workspace(cluster[1]) as work, mount(work):
             run_on(work, "set -e; exec 3>big; gate 1; yes | head -c 2M >&3; gate 2", file="disk/job.ckpt")
@@ -513,11 +499,10 @@ def hidden_holes(cluster):
 @scenario("checkpoint/copies/unlinked", slow=True, debug=True)
 def unlinked(cluster):
     """A restart recalls a process that maps an unlinked file. The process survives a return to a full tmpfs."""
-    program = MANY_STORES.replace("return c.mmap", "os.unlink(name); return c.mmap")
-    check = '; assert all(ctypes.string_at(at, size) == b"A" * size for at in maps)'
+    program = python_command(MAPPER, "unlinked")
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         run_on(work, "set -e; exec 3>big; gate 1; yes | head -c 1100K >&3; gate 2", file="disk/job.ckpt")
-        with work.start(f"cd disk; exec {program[:-1]}{check}'") as process:
+        with work.start(f"cd disk; exec {program}") as process:
             work.until("gates/at4", "here")
             work.run(f"migrate {process.pid} 2")
             Job(work, process).reach(5)

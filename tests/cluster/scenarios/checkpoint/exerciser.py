@@ -7,7 +7,8 @@ from clustertest.scenario import add
 from fixtures.checkpoint_exerciser import JOBS, LOGGERS, exercise
 
 about = "Jobs that manage files lose their node, and leave the files of an undisturbed run"
-add("checkpoint/exerciser/short", about, functools.partial(exercise, 1, ("journal", "make", *LOGGERS)), idle=True)
+add("checkpoint/exerciser/short", about, functools.partial(exercise, 1, ("journal", "make", *LOGGERS)),
+    idle=True, slow=True)
 add("checkpoint/exerciser/each", f"{about} (the other jobs)",
     functools.partial(exercise, 1, ("wal", "git", "tar", "pool")), idle=True, slow=True)
 groups = {name: (name,) for name in JOBS if name not in LOGGERS} | {"log": LOGGERS}

@@ -2,12 +2,11 @@
 """Checkpoints: a failed save keeps the job and the previous file, and a refused restart modifies nothing."""
 
 import contextlib
-import shlex
 import signal
 
 from clustertest import patience
 from clustertest.failed import expect
-from clustertest.kit import THERE, program_text
+from clustertest.kit import THERE, program_text, python_command
 from clustertest.scenario import scenario, seed
 from fixtures.faults import FAULT, points
 from fixtures.workspace import DIRECTORY, GATE, REFUSED, disk, succeeds, workspace
@@ -15,7 +14,7 @@ from fixtures.workspace import DIRECTORY, GATE, REFUSED, disk, succeeds, workspa
 EDIT = f"python3 {THERE}/checkpoint_file.py"
 # Keeps an input file open, and writes a line before and after the gate.
 COPIER = f"exec <in >out; read a; echo $a; {GATE}; read b; echo $b"
-LARGE = program_text("checkpoint/failures/large.py")
+LARGE = "exec " + python_command("checkpoint/failures/large.py")
 NONBLOCKING = program_text("checkpoint/failures/nonblocking.py")
 
 # Python code that acquires a resource, and the words with which a save refuses it.
@@ -31,11 +30,6 @@ UNSAVABLE = {
     "kept = socket.socket(type=socket.SOCK_DGRAM)\n"
     "kept.setsockopt(0, socket.IP_ADD_MEMBERSHIP, bytes([239, 1, 2, 3, 127, 0, 0, 1]))": "multicast membership",
 }
-
-
-def python(text):
-    """Return a shell command that replaces the shell with a Python program."""
-    return f"exec python3 -c {shlex.quote(text)}"
 
 
 @scenario("checkpoint/unsavable", slow=True)
@@ -165,7 +159,7 @@ def answers(job):
 @scenario("checkpoint/full-disk", slow=True)
 def full_disk(cluster):
     """A full disk leaves the previous checkpoint intact, and chkexit does not end the job."""
-    with workspace(cluster[1]) as work, disk(work, 64), work.start(python(LARGE), tty=True) as job:
+    with workspace(cluster[1]) as work, disk(work, 64), work.start(LARGE, tty=True) as job:
         answers(job)
         work.save(job.pid, "checkpoint", "disk/job.ckpt")
         before = work.output("ls -Ai disk")
@@ -190,7 +184,7 @@ def recorder_limit(cluster):
 @scenario("checkpoint/early-refusal", slow=True)
 def early_refusal(cluster):
     """A job that could not be restarted is refused before its memory is copied."""
-    with workspace(cluster[1]) as work, disk(work, 16), work.start(f"mkdir shut; cd shut; {python(LARGE)}", tty=True) as job:
+    with workspace(cluster[1]) as work, disk(work, 16), work.start(f"mkdir shut; cd shut; {LARGE}", tty=True) as job:
         answers(job)
         # The disk has no room for the memory.
         work.refuses(f"chmod 0 shut; migrate {job.pid} checkpoint -C disk/job.ckpt", 1,
@@ -202,7 +196,7 @@ def early_refusal(cluster):
 def interrupted(cluster):
     """A killed tool or a power cut during a save leaves the previous checkpoint intact, and the job continues."""
     home = cluster[1]
-    with workspace(home) as work, disk(work, 160), work.start(python(LARGE), tty=True) as job:
+    with workspace(home) as work, disk(work, 160), work.start(LARGE, tty=True) as job:
         answers(job)
         work.save(job.pid, "checkpoint", "disk/job.ckpt")
         before = work.output("ls -Ai disk")
@@ -219,7 +213,7 @@ def interrupted(cluster):
 @scenario("checkpoint/silent-tool", idle=True, slow=True)
 def silent_tool(cluster):
     """A job continues when the tool that has frozen it makes no progress, and that save fails."""
-    with workspace(cluster[1]) as work, work.start(python(LARGE), tty=True) as job:
+    with workspace(cluster[1]) as work, work.start(LARGE, tty=True) as job:
         answers(job)
         for accident in ("stop", "stop-late"):
             argv = ["python3", f"{THERE}/interrupt_save.py", accident, str(job.pid), "job.ckpt"]
@@ -236,7 +230,7 @@ def faults(cluster):
     """A fault in the kernel's copy of the memory fails the save or the restart cleanly."""
     home = cluster[1]
     with workspace(home) as work:
-        with work.start(python(LARGE), tty=True) as job:
+        with work.start(LARGE, tty=True) as job:
             answers(job)
             for node in ("home", 2):
                 job.move(node)
@@ -292,7 +286,7 @@ def disturbed(cluster):
 
 
 THREADED = program_text("checkpoint/failures/threaded.py")
-LEASE = program_text("checkpoint/failures/lease.py")
+LEASE = "exec " + python_command("checkpoint/failures/lease.py")
 
 
 @contextlib.contextmanager
@@ -353,7 +347,7 @@ def disturbed_creation(cluster):
                 helper = work.find("mosrestore-wait")
                 children = f"/proc/{helper}/task/{helper}/children"
                 home.until(f"/proc/{helper}/syscall", "^257 ")
-                lease = stack.enter_context(work.start(python(LEASE), tty=True))
+                lease = stack.enter_context(work.start(LEASE, tty=True))
                 lease.expect("^leased")
                 with disturbance(home, helper):
                     reader = stack.enter_context(work.start("exec cat fifo"))

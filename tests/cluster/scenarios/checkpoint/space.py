@@ -2,8 +2,10 @@
 """Checkpoints: a job gets the disk space that its record has kept."""
 
 import contextlib
+import functools
 
 from clustertest.failed import expect
+from clustertest.kit import python_command
 from clustertest.scenario import scenario
 from fixtures.checkpoint_space import OTHER_JOB, limited, mappings, quota_group, remote_disk
 from fixtures.gated_job import Job, as_root, gated
@@ -11,10 +13,7 @@ from fixtures.workspace import DIRECTORY, LIVE_STATES, REFUSED, disk, succeeds, 
 
 INPUT = "yes | head -c 6M >disk/in"
 KEPT = "find disk/*.changes -size 6M"
-# Without the advice, khugepaged may keep the disk busy after the job has ended.
-MAPPER = """python3 -c 'import mmap; f = open("out", "w+b"); f.truncate({0}); m = mmap.mmap(f.fileno(), 0)
-m.madvise(mmap.MADV_NOHUGEPAGE)
-for at in range(0, {1}, 4096): m[at] = 1'"""
+mapper_command = functools.partial(python_command, "checkpoint/space/mapper.py")
 
 
 def run_with_10_mib(work, script, before=INPUT):
@@ -37,7 +36,7 @@ def writes(cluster):
     with workspace(cluster[1]) as work, disk(work, 40):
         claims(work, "rm in", "dd if=/dev/zero of=out bs=14M count=1")
         claims(work, ": >in", "fallocate -l 12M out", "yes | head -c 4M >disk/in")
-        claims(work, "rm in", MAPPER.format(14 << 20, 14 << 20))
+        claims(work, "rm in", mapper_command(14 << 20, 14 << 20))
 
 
 @scenario("checkpoint/space/quota", slow=True, debug=True)
@@ -45,7 +44,7 @@ def quota(cluster):
     """The record yields to the job at the user's quota."""
     with workspace(cluster[1]) as work, limited(work, "usrquota,usrquota_block_hardlimit=32M"):
         claims(work, "rm in", "head -c 14M /dev/zero >out")
-        claims(work, "rm in", MAPPER.format(14 << 20, 14 << 20))
+        claims(work, "rm in", mapper_command(14 << 20, 14 << 20))
 
 
 @scenario("checkpoint/space/unseen", slow=True)
@@ -53,17 +52,16 @@ def unseen(cluster):
     """Files without a name get the space, and so do a mapping and a write that fit only one at a time."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         claims(work, "rm in", "exec 3>out; rm out; head -c 14M /dev/zero >&3")
-        claims(work, "rm in", "exec 3>o; rm o; ln -s /dev/fd/3 out; " + MAPPER.format(14 << 20, 14 << 20))
-        claims(work, "rm in", MAPPER.format(7 << 20, '(1 << 20) + open("other", "wb").write(bytes(6 << 20))'))
+        claims(work, "rm in", "exec 3>o; rm o; ln -s /dev/fd/3 out; " + mapper_command(14 << 20, 14 << 20))
+        claims(work, "rm in", mapper_command(7 << 20, 7 << 20, "other"))
 
 
 @scenario("checkpoint/space/holes", slow=True)
 def holes(cluster):
     """A mapping gets its space beside a vast sparse file, and after its file has lost its name."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
-        claims(work, "rm in", "exec 3>other; truncate -s 1G other; " + MAPPER.format(14 << 20, 14 << 20))
-        end = '__import__("os").unlink("out") or (1 << 20) + open("other", "wb").write(bytes(6 << 20))'
-        claims(work, "rm in", MAPPER.format(7 << 20, end))
+        claims(work, "rm in", "exec 3>other; truncate -s 1G other; " + mapper_command(14 << 20, 14 << 20))
+        claims(work, "rm in", mapper_command(7 << 20, 7 << 20, "unlink", "other"))
 
 
 @scenario("checkpoint/space/several-mappings", slow=True)
@@ -73,7 +71,7 @@ def several_mappings(cluster):
 for m in [mmap.mmap(f.fileno(), f.truncate(7 << 20)) for f in files]: m[:] = bytes(7 << 20)'"""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         claims(work, "rm in", pair)
-        claims(work, "rm in", "exec 3>other; truncate -s 7M other; " + MAPPER.format(14 << 20, 14 << 20))
+        claims(work, "rm in", "exec 3>other; truncate -s 7M other; " + mapper_command(14 << 20, 14 << 20))
 
 
 @scenario("checkpoint/space/scratch-files", slow=True)
@@ -231,7 +229,7 @@ def delegated_killed(cluster):
 def network(cluster, options="size=48M"):
     """A record on another node's disk yields to a mapping and to cached writes."""
     with remote_disk(cluster, options) as work:
-        for use in ("fallocate -l 28M other; " + MAPPER.format(1 << 30, 6 << 20),
+        for use in ("fallocate -l 28M other; " + mapper_command(1 << 30, 6 << 20),
                     "dd if=/dev/zero of=out bs=1M count=38"):
             script = f"set -e; cd disk; gate 1; rm in; find *.changes -size 14M | grep .; {use}"
             with gated(work, script, "rm -rf disk/*; yes | head -c 14M >disk/in") as job:
@@ -264,7 +262,7 @@ def network_stopped(cluster):
         job.reach(2)
         recorder = work.find("mosrecord")
         work.run(f"fallocate -l $(($(df -k --output=avail disk/ | tail -1) - 3072))K disk/filler; kill -STOP {recorder}")
-        with work.start(f"cd disk; exec mosrun -L -A 60 -C {DIRECTORY}/other.ckpt {MAPPER.format(4 << 20, 4 << 20)}") \
+        with work.start(f"cd disk; exec mosrun -L -A 60 -C {DIRECTORY}/other.ckpt {mapper_command(4 << 20, 4 << 20)}") \
                 as process:
             pid = work.find("python3")
             for _ in range(2):
@@ -307,7 +305,7 @@ def stopped_recorder(cluster):
     with beside_record(cluster) as (work, _):
         recorder = work.find("mosrecord")
         work.run(f"kill -STOP {recorder}")
-        work.run(f"{OTHER_JOB} {MAPPER.format(14 << 20, 1 << 20)}")
+        work.run(f"{OTHER_JOB} {mapper_command(14 << 20, 1 << 20)}")
         with work.start(f"{OTHER_JOB} {mappings(1, 13 << 20)}") as process:
             work.run(is_full)
             work.run(f"kill -KILL {work.find('python3')}")
@@ -345,7 +343,7 @@ def needless(cluster):
     """The record stays if the job has vast or short-lived sparse files, fills another disk, or would gain little."""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         as_root(work, "mkdir disk/small; mount -t tmpfs -o size=64K none disk/small")
-        run_with_10_mib(work, f"rm in; {MAPPER.format(1 << 30, 1)}; yes >small/out || rm small/out out")
+        run_with_10_mib(work, f"rm in; {mapper_command(1 << 30, 1)}; yes >small/out || rm small/out out")
         work.run("mosrestore disk/job.ckpt")
         run_with_10_mib(work, "rm in; for n in {1..14}; do truncate -s 1M out; rm out; done")
         work.run("mosrestore disk/job.ckpt")
@@ -407,7 +405,7 @@ def overflow(cluster):
 @scenario("checkpoint/space/btrfs", slow=True, debug=True)
 def btrfs(cluster):
     """The record yields at the limit of a subvolume, and at that of its parent group."""
-    for limit, use in (("40M 0/5", "head -c 30M /dev/zero >out"), ("-e 40M 1/1", MAPPER.format(30 << 20, 30 << 20))):
+    for limit, use in (("40M 0/5", "head -c 30M /dev/zero >out"), ("-e 40M 1/1", mapper_command(30 << 20, 30 << 20))):
         script = f"set -e; cd disk; gate 1; rm in; find *.changes -size 12M | grep .; {use}"
         with workspace(cluster[1]) as work, quota_group(work, limit), \
                 gated(work, script, "yes | head -c 12M >disk/in") as job:

@@ -43,7 +43,8 @@ SHORT = ((kills, "strict"), (full_disk, "space"), (short_outage, "outage"))
 
 about = "no acknowledged write of three nodes is lost: "
 add("files/some/exercised", about + "signals, a full disk, an outage",
-    functools.partial(exercised, SHORT, 4), nodes=3, cpus=2)
+    functools.partial(exercised, SHORT, 4), nodes=3, cpus=2, slow=True)
+add("files/some/killed-writers", about + "signals", functools.partial(exercised, SHORT[:1], 1), nodes=3, cpus=2)
 
 
 def expiry(phase):

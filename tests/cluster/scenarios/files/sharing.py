@@ -8,6 +8,7 @@ import os
 from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, LOCK_UN
 
 from clustertest.failed import expect
+from clustertest.kit import program_text, with_arguments
 from clustertest.patience import until
 from clustertest.scenario import add, scenario
 from fixtures import fileops
@@ -82,17 +83,7 @@ for name, tmpfs in (("ext4", None), ("tmpfs", "size=64M")):
         functools.partial(mappings, tmpfs), nodes=3, cpus=2, slow=bool(tmpfs), debug=not tmpfs)
 
 # A writer opens the database, waits for the start signal, and confirms each commit on stdout.
-WRITER = r"""
-{{
-    echo '.timeout 600000'
-    echo "select 'ready' from total;"
-    read -r start
-    for row in $(seq {rows}); do
-        echo "begin immediate; insert into entry values ({node}, $row, randomblob(700));"
-        echo "update total set n = n + 1; commit; select 'confirmed {node} $row';"
-    done
-}} | sqlite3 -bail {path}
-"""
+WRITER = program_text("files/sharing/writer.sh")
 SCHEMA = """
 create table entry(node, number, payload); create index by_payload on entry(payload);
 create table total(n); insert into total values (0);
@@ -112,7 +103,7 @@ def database(cluster, mode, rows):
     with contextlib.ExitStack() as stack:
         writers = []
         for node, path in paths.items():
-            script = WRITER.format(node=node, path=path, rows=rows)
+            script = with_arguments(WRITER, node, path, rows)
             writers.append(stack.enter_context(cluster[node].start(["sh", "-c", script], tty=True)))
             writers[-1].expect("^ready")
         for writer in writers:

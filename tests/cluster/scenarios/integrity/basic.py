@@ -26,6 +26,8 @@ def combine(kinds, *endings):
 
 FILES = ("disk", "tmpfs")
 OBJECTS = (*FILES, "sysv")
+UNMAPPINGS = ("exit", "threads", "kill", "exec", "munmap", "mmap")
+
 CASES = (
     Case("files own_request", "One write to its own goto migrates a user of shared memory",
          ("tmpfs", "sysv")),
@@ -36,8 +38,9 @@ CASES = (
     Case("files holes", "A store to one page of a sparse file allocates only that page",
          combine(FILES, "exit"), combine(FILES, "home")),
     Case("files stores", "A guest's stores outlive its mapping, and give a file a new mtime",
-         combine(OBJECTS, "exit", "threads", "kill", "exec", "munmap", "mmap"),
-         (*combine(OBJECTS, "mremap", "madvise", "mprotect", "home"), "huge exit")),
+         (*combine(["disk"], *UNMAPPINGS), "tmpfs exit", "sysv exit"),
+         (*combine(OBJECTS, "mremap", "madvise", "mprotect", "home"), "huge exit"),
+         slow=combine(["tmpfs", "sysv"], *UNMAPPINGS[1:])),
     Case("files founder_leaves", "A family's object stays coherent after its first process leaves",
          ("tmpfs exit", "tmpfs exec"), ("tmpfs kill", "sysv exit", "sysv exec")),
     Case("files dead_owner", "A robust mutex reports an owner that ended on another node",
@@ -49,8 +52,8 @@ CASES = (
     Case("files spawn_opens", "posix_spawn() opens a file that the parent has stored to", FILES),
     Case("files stale_cache", "A new guest reads what was stored since the last one ran", FILES),
     Case("futex signalled", "A futex wait restarts, fails and times out as at home",
-         ("wait", "bitset", "bitset_realtime", "lock_pi", "lock_pi2", "requeue_pi", "futex_waitv"),
-         ("lock_pi2_realtime", "requeue_pi_realtime", "futex_wait")),
+         ("wait", "lock_pi", "requeue_pi", "futex_waitv"),
+         ("lock_pi2_realtime", "requeue_pi_realtime", "futex_wait"), slow=("bitset", "bitset_realtime", "lock_pi2")),
     Case("futex requeued", "A signal ends a wait that was requeued to a PI futex with EAGAIN",
          ("requeue_pi",)),
     Case("futex nonblocking", "Signals never interrupt a futex operation that does not sleep"),
@@ -83,10 +86,10 @@ DEBUG = ("read-only-tmpfs-threads", "stores-disk-exec", "member-dies", "truncate
          "limits/stack-thread")
 
 for case in CASES:
-    for variant in case.quick + case.long:
+    for variant in case.quick + case.slow + case.long:
         command = f"{case.command} {variant}"
         add(name_of(command), case.about, partial(run_case, command), cpus=2,
-            long=variant in case.long, debug=name_of(command).endswith(DEBUG))
+            slow=variant in case.slow, long=variant in case.long, debug=name_of(command).endswith(DEBUG))
 
 
 @contextlib.contextmanager
@@ -187,7 +190,7 @@ def larger_node(cluster):
             finish(process)
 
 
-@scenario("integrity/spread", cpus=2, alone=True)
+@scenario("integrity/spread", cpus=2, alone=True, slow=True)
 def spread(cluster):
     """The balancer spreads threaded jobs of a shell, and their results are those of home."""
     home, names, iterations = cluster[1], ("one", "two", "three"), 50000
@@ -211,6 +214,6 @@ def spread(cluster):
 @scenario("integrity/unmigrated", cpus=2, long=True)
 def unmigrated(cluster):
     """The results that the cases expect are those of a process that stays at home."""
-    commands = [f"{case.command} {variant}" for case in CASES for variant in case.quick + case.long]
+    commands = [f"{case.command} {variant}" for case in CASES for variant in case.quick + case.slow + case.long]
     for command in (*commands, "futex timed_waits", *combine(["files node_lost"], *OBJECTS)):
         run_case(command, cluster, HOME)

@@ -15,9 +15,11 @@ from fixtures.members import log_says, switched
 
 TMPFS = ("small", "family")
 CASES = (
-    Case("full_exit", "A full file system at exit gives SIGBUS and spares the other files", TMPFS),
+    Case("full_exit", "A full file system at exit gives SIGBUS and spares the other files", ("small",),
+         slow=("family",)),
     Case("full_allocated", "A full file system costs no store to an allocated page", ("small",)),
-    Case("full_msync", "msync() fails with ENOSPC, and succeeds once there is space", TMPFS),
+    Case("full_msync", "msync() fails with ENOSPC, and succeeds once there is space", ("small",),
+         slow=("family",)),
     Case("full_sync", "sync() succeeds on a full file system", ("small",)),
     Case("full_return", "A guest keeps its pages, and open() waits, until there is space", TMPFS),
     Case("fault_exit", "A failed writeback at exit is reported, and leaves the old content",
@@ -63,10 +65,10 @@ def run(command, loses_writes, cluster):
 DEBUG = ("full-exit-small", "full-return-family", "second-writer-disk", "vforks-3")
 
 for case in CASES:
-    for variant in case.quick + case.long:
+    for variant in case.quick + case.slow + case.long:
         command = f"failures {case.command} {variant}"
         add(name_of(command), case.about, partial(run, command, case.command in LOSE_WRITES),
-            cpus=2, long=variant in case.long, debug=name_of(command).endswith(DEBUG))
+            cpus=2, slow=variant in case.slow, long=variant in case.long, debug=name_of(command).endswith(DEBUG))
 
 
 @contextlib.contextmanager

@@ -2,12 +2,13 @@
 """The life of a migrated process: what home sees, stops, tracing, privileges, many at once."""
 
 import contextlib
+import functools
 import re
 
 from clustertest.failed import Failed, expect
 from clustertest.kit import probe, program_text
 from clustertest.patience import until
-from clustertest.scenario import scenario
+from clustertest.scenario import add, scenario
 from fixtures.members import ADMIN
 from fixtures.processes import NR_CLOCK_NANOSLEEP, PROMPTLY, TRACER
 
@@ -111,13 +112,13 @@ def nice(cluster):
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
-@scenario("life/crossing", debug=True)
-def crossing(cluster):
+@scenario("life/crossing")
+def crossing(cluster, rounds=1):
     """Two nodes are home and guest for each other's processes at once."""
     with cluster[1].start([probe("pipe")]) as one, cluster[2].start([probe("pipe")]) as two:
         for process in (one, two):
             process.ready()
-        for _ in range(5):
+        for _ in range(rounds):
             one.move(2)
             two.move(1)
             one.alive()
@@ -127,6 +128,10 @@ def crossing(cluster):
             one.alive()
         for process in (one, two):
             expect("exit status", 0, process.finish()["status"], process.node.number, process.command)
+
+
+add("life/crossing-often", "Processes of two nodes change places five times", functools.partial(crossing, rounds=5),
+    slow=True, debug=True)
 
 
 @scenario("life/many", nodes=3, alone=True, long=True)
@@ -326,7 +331,7 @@ def stopped_recalled(cluster):
         expect("migrations", "3", process.proc("nmigs"), 1, process.command)
 
 
-@scenario("life/clock", nodes=3, alone=True)
+@scenario("life/clock", nodes=3)
 def clock(cluster):
     """The time of day is home's, even if the clock of the visited node is wrong."""
     now = "import time; time.clock_settime(time.CLOCK_REALTIME, time.time() %s 1000.3)"

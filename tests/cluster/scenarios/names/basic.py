@@ -52,7 +52,8 @@ for file_system in FILE_SYSTEMS:
     for tables, what in ((["entries", "renames"], "directory entries"), (["attributes"], "attributes"),
                          (["mounts"], "mounts")):
         add(f"names/{tables[0]}/{file_system}", f"A guest's lookups follow changes of {what} at home",
-            partial(changes, tables, file_system), debug=(what, file_system) == ("mounts", "ext4"))
+            partial(changes, tables, file_system), slow=file_system != "ext4",
+            debug=(what, file_system) == ("mounts", "ext4"))
 add("names/evicted", "A guest's lookups follow changes of inodes that home had evicted",
     partial(changes, ["evictions"], "ext4"))
 
@@ -229,7 +230,8 @@ def compile_away(home, path):
     return calls
 
 
-@scenario("names/gcc")
+# The share of local calls falls with the speed of the host.
+@scenario("names/gcc", alone=True, slow=True)
 def compiler(cluster):
     """gcc raises its stack limit without a migration, and most calls of a second cc1 are local."""
     home = cluster[HOME]
