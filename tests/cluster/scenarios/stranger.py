@@ -29,9 +29,9 @@ MANNERS = {
 }
 
 
-def calls(manners, cluster):
+def calls(manners, cluster, guest="tcp"):
     """A stranger on the last node calls at node 1, while a guest of node 2 works."""
-    with cluster[1].start([probe("tcp")]) as process:
+    with cluster[1].start([probe(guest)]) as process:
         process.ready()
         process.move(2)
         for manner in manners:
@@ -68,8 +68,10 @@ def call(manner, cluster):
 for manner, (_, _, about) in MANNERS.items():
     add("stranger/%s" % manner, "refused and counted: %s" % about, functools.partial(calls, [manner]), nodes=3,
         idle=True, long=manner in ("torn", "halted"), slow=True, debug=manner == "traitor")
+# A busy guest would take the host's processors from the stranger, whose handshakes have a deadline.
 add("stranger/several", "refused and counted: eight kinds of strangers in turn",
-    functools.partial(calls, ("noise", "version", "unknown", "keyless", "replayed", "traitor", "changed", "huge")),
+    functools.partial(calls, ("noise", "version", "unknown", "keyless", "replayed", "traitor", "changed", "huge"),
+                      guest="sleep"),
     nodes=3, idle=True)
 
 
