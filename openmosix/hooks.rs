@@ -2,8 +2,6 @@
 
 //! The entry points that C calls. Each converts its arguments and calls into safe code.
 //!
-//! LONG FILE: no other file above `sys` may contain the unsafe code of an entry point.
-//!
 //! C headers: [`include/linux/openmosix/`](srctree/include/linux/openmosix/). The headers and
 //! Documentation/openmosix/internals/hooks.rst describe the context of each hook.
 
@@ -40,7 +38,7 @@ use crate::{
     },
     syscall::{
         self,
-        Operation, //
+        CallOp, //
     },
     task_state::{
         join,
@@ -299,13 +297,10 @@ pub(crate) extern "C" fn openmosix_call_traits(nr: u32) -> bindings::openmosix_c
     let operation = syscall::operation(nr);
     bindings::openmosix_call_traits {
         blocks_on: syscall::entry(nr.into()).map_or(0, |entry| entry.blocks_on.0),
-        awaits_futex: matches!(
-            operation,
-            Operation::Futex | Operation::Futex2 { waits: true }
-        ),
-        is_sleep: matches!(operation, Operation::Sleep { .. }),
-        is_poll: operation == Operation::Poll,
-        is_exec: operation == Operation::Exec,
+        awaits_futex: matches!(operation, CallOp::Futex | CallOp::Futex2 { waits: true }),
+        is_sleep: matches!(operation, CallOp::Sleep { .. }),
+        is_poll: operation == CallOp::Poll,
+        is_exec: operation == CallOp::Exec,
         is_nestable: syscall::is_nestable(nr),
     }
 }

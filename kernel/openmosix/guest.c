@@ -15,6 +15,7 @@
 #include <linux/openmosix/guest.h>
 #include <linux/openmosix/home_file.h>
 #include <linux/openmosix/vma.h>
+#include <linux/sched/task_stack.h>
 #include <linux/sched/user.h>
 #include <linux/shmem_fs.h>
 #include <linux/syscalls.h>

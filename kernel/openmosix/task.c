@@ -22,6 +22,7 @@
 #include <linux/rseq.h>
 #include <linux/sched/deadline.h>
 #include <linux/sched/rt.h>
+#include <linux/sched/task_stack.h>
 #include <linux/uaccess.h>
 
 #include <asm/syscall.h>

@@ -20,6 +20,7 @@
 #include <linux/openmosix/shared.h>
 #include <linux/openmosix/vma.h>
 #include <linux/pagemap.h>
+#include <linux/sched/task_stack.h>
 #include <linux/shmem_fs.h>
 
 #include <asm/syscall.h>

@@ -21,8 +21,8 @@ use crate::{
         self,
         clone::CloneArgs,
         Args,
+        CallOp, //
         Memory,
-        Operation, //
     },
 };
 use kernel::{
@@ -72,7 +72,7 @@ impl Deputy {
 
     /// Returns the pidfd of the child that a call has just created, if the call requested one.
     pub(super) fn pidfd(&self, nr: u32, args: &Args, result: i64) -> Option<u32> {
-        let cloned = matches!(syscall::operation(nr), Operation::Clone(_)) && result > 0;
+        let cloned = matches!(syscall::operation(nr), CallOp::Clone(_)) && result > 0;
         CloneArgs::asked(args).filter(|clone_args| cloned && clone_args.wants_descriptor())?;
         let mut pidfd = [0; PIDFD_SIZE];
         User.read(self.window.reserve(PIDFD_SIZE).ok()?, &mut pidfd)

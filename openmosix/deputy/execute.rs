@@ -53,7 +53,7 @@ use crate::{
             LEN_LEN, //
         },
         Args,
-        Operation,
+        CallOp,
         Placed,
         Request,
         Route,
@@ -120,7 +120,7 @@ impl Deputy {
             }
         };
         let (result, execution) = self.execute(process, frame, transferred)?;
-        if result == 0 && syscall::operation(nr) == Operation::Exec {
+        if result == 0 && syscall::operation(nr) == CallOp::Exec {
             // The window of a `vfork()` child stays in the parent's address space, where the parent
             // unmaps it.
             let left = self.window.take().map(Window::leave);
@@ -150,7 +150,7 @@ impl Deputy {
         self.charge(call.cpu_ns);
         let (operation, exits) = (syscall::operation(call.nr), is_exit(call.nr));
         // Short programs would otherwise run entirely on credit.
-        if exits || operation == Operation::Exec || self.is_over_quota() {
+        if exits || operation == CallOp::Exec || self.is_over_quota() {
             self.repay_debt(process);
         }
         if process.is_leader() && !self.is_vfork_child() {
@@ -161,7 +161,7 @@ impl Deputy {
         }
         let (ip, sp) = (call.ip, call.sp);
         CodePlace { ip, sp }.show();
-        if exits || operation == Operation::Usage {
+        if exits || operation == CallOp::Usage {
             // This is the last chance to record the peak memory use. The call does not depend on
             // it.
             let _ = usage::poll(self, process);
@@ -275,7 +275,7 @@ impl Deputy {
 
     /// Returns the mapping that a call has created.
     pub(super) fn new_mapping(&self, nr: u32, result: i64) -> Option<Vma> {
-        if syscall::operation(nr) != Operation::Map || result <= 0 {
+        if syscall::operation(nr) != CallOp::Map || result <= 0 {
             return None;
         }
         self.mm().next_vma(result as u64)
@@ -290,7 +290,7 @@ impl Deputy {
             signal::raise_restart();
             return Ok((RESTART, CallExecution::InPlace));
         }
-        if matches!(syscall::operation(nr), Operation::Clone(_)) {
+        if matches!(syscall::operation(nr), CallOp::Clone(_)) {
             let _ = self.thread.end_unfinished();
             return Ok((self.clone_task(&args)?, CallExecution::InPlace));
         }
@@ -356,7 +356,7 @@ impl Deputy {
         let mut reply = core::mem::take(&mut *self.outbox.lock());
         reply.resize(len, 0, GFP_KERNEL)?;
         placed.reply(done, &User, &mut reply).map_err(|_| EFAULT)?;
-        if syscall::operation(nr) == Operation::List {
+        if syscall::operation(nr) == CallOp::List {
             clear_padding(reply.get_mut(COUNT_LEN + LEN_LEN..).unwrap_or_default());
         }
         *self.outbox.lock() = reply;

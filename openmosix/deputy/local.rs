@@ -45,7 +45,7 @@ use crate::{
     syscall::{
         self,
         Args,
-        Operation,
+        CallOp,
         ReadWrite, //
     },
     wire::{
@@ -161,8 +161,8 @@ impl LocalPermit {
         let (nr, result, operation) = (call.nr, end.result, syscall::operation(call.nr));
         let (scope, steps) = self.finish_walk(home.process, call.wants_view, result);
         // The guest's next step must be the restarted call, the migration, or a new task.
-        let runs_on = !end.restarts && !end.leaves && !matches!(operation, Operation::Clone(_));
-        let has_written = operation == Operation::Transfer(ReadWrite::WRITE) && result > 0;
+        let runs_on = !end.restarts && !end.leaves && !matches!(operation, CallOp::Clone(_));
+        let has_written = operation == CallOp::Transfer(ReadWrite::WRITE) && result > 0;
         let permit = runs_on
             .then(|| {
                 self.begin(

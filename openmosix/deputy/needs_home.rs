@@ -12,7 +12,7 @@ use crate::{
     syscall::{
         self,
         Args,
-        Operation,
+        CallOp,
         SocketData,
         Special, //
     },
@@ -28,7 +28,7 @@ impl Deputy {
     pub(super) fn call_needs_home(&self, process: &Process, call: &Call<'_>) -> bool {
         inspects_pages(call.nr, &call.args)
             || self.is_unsafe_remotely(process, call)
-            || (matches!(syscall::operation(call.nr), Operation::Clone(_))
+            || (matches!(syscall::operation(call.nr), CallOp::Clone(_))
                 && !self.can_clone(&call.args))
     }
 
@@ -62,7 +62,7 @@ impl Deputy {
         };
         let is_object = |fd: u64| sys::family::object_user(fd as u32) != 0;
         let passes_descriptors =
-            matches!(entry.operation, Operation::Send(data) if data != SocketData::Buffer);
+            matches!(entry.operation, CallOp::Send(data) if data != SocketData::Buffer);
         entry.accesses.values(&call.args).any(is_object)
             || (passes_descriptors && sys::family::next_object_user() != 0)
             || unmapped_range(call).is_some_and(|(start, len)| sys::family::is_needed(start, len))
@@ -99,8 +99,6 @@ fn unmapped_range(call: &Call<'_>) -> Option<(u64, u64)> {
 /// Returns whether a call uses a `/proc` file that reports or resets the state of the process's
 /// pages. Home does not have these pages.
 fn inspects_pages(nr: u32, args: &Args) -> bool {
-    matches!(
-        syscall::operation(nr),
-        Operation::Transfer(_) | Operation::Ioctl
-    ) && sys::task::shows_pages(args[0])
+    matches!(syscall::operation(nr), CallOp::Transfer(_) | CallOp::Ioctl)
+        && sys::task::shows_pages(args[0])
 }

@@ -44,7 +44,7 @@ use crate::{
     syscall::{
         self,
         Args,
-        Operation,
+        CallOp,
         Special,
         SyncScope, //
     },
@@ -149,10 +149,10 @@ impl Deputy {
                     .checked_next_multiple_of(PAGE as u64);
                 first - first % PAGE as u64..end.unwrap_or(u64::MAX)
             }
-            Operation::Sync(SyncScope::File) if family::object_user(first as u32) == 0 => {
+            CallOp::Sync(SyncScope::File) if family::object_user(first as u32) == 0 => {
                 return Ok(())
             }
-            Operation::Sync(_) | Operation::SetTimes => EVERYTHING,
+            CallOp::Sync(_) | CallOp::SetTimes => EVERYTHING,
             _ => return Ok(()),
         };
         let family = process.family();
@@ -165,7 +165,7 @@ impl Deputy {
             .filter(|_| {
                 !matches!(
                     operation,
-                    Operation::Sync(SyncScope::Everything) | Operation::SetTimes
+                    CallOp::Sync(SyncScope::Everything) | CallOp::SetTimes
                 )
             })
             .unwrap_or(Ok(()))

@@ -26,9 +26,9 @@ use crate::{
         nr,
         route::REALTIME_COARSE,
         Args,
+        CallOp,
         ClockRead,
         Memory,
-        Operation,
         Route,
         Special, //
     },
@@ -180,7 +180,7 @@ impl GuestThread {
     /// Runs a call at home and, if it succeeds there, also locally.
     fn both(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         // Both nodes accept the same arguments.
-        if syscall::operation(nr) == Operation::RobustList && self.local.try_robust_list(args)? {
+        if syscall::operation(nr) == CallOp::RobustList && self.local.try_robust_list(args)? {
             return Ok(CallOutcome::Native);
         }
         let result = self.forward(nr, args, regs)?;
@@ -253,7 +253,7 @@ impl GuestThread {
 
     /// Handles `getpid()` and `gettid()`. The ids cannot change while the process is away.
     fn own_id(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
-        let is_tid = syscall::operation(nr) == Operation::ThreadId;
+        let is_tid = syscall::operation(nr) == CallOp::ThreadId;
         let state = self.state();
         if let Some(id) = if is_tid { state.tid } else { state.pid } {
             return Ok(CallOutcome::Result(id.get()));
@@ -273,7 +273,7 @@ impl GuestThread {
     /// Reads the process CPU clock: home's last report plus the time used here since.
     fn cpu_clock(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         match self.guest.cpu_clock.cpu(sys::task::process_cpu_ns()) {
-            Some(ns) if syscall::operation(nr) == Operation::Clock(ClockRead::Time) => {
+            Some(ns) if syscall::operation(nr) == CallOp::Clock(ClockRead::Time) => {
                 Ok(put_timespec(args[1], ns))
             }
             _ => self.forward(nr, args, regs).map(CallOutcome::Result),

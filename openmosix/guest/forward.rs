@@ -24,7 +24,7 @@ use crate::{
     syscall::{
         self,
         Args,
-        Operation, //
+        CallOp, //
     },
     wire::call::{
         Call,
@@ -99,7 +99,7 @@ impl GuestThread {
         }
         reply.result = call.copy_out(&reply)?;
         reply.result = finish(&reply, reply.created);
-        if matches!(syscall::operation(call.nr), Operation::Clone(_)) {
+        if matches!(syscall::operation(call.nr), CallOp::Clone(_)) {
             // Before signals: a `vfork()` child is using the stack.
             self.await_vfork_child(reply.result, regs)?;
         }

@@ -24,7 +24,7 @@ use crate::{
     syscall::{
         self,
         Args,
-        Operation, //
+        CallOp, //
     },
 };
 use kernel::{
@@ -44,18 +44,16 @@ impl GuestThread {
         regs: &mut Regs<'_>,
     ) -> Result<Option<CallOutcome>> {
         match syscall::operation(nr) {
-            Operation::Futex
-                if self.may_need_home_shmem(args)? || self.is_futex_of_file(args)? =>
-            {
+            CallOp::Futex if self.may_need_home_shmem(args)? || self.is_futex_of_file(args)? => {
                 Ok(None)
             }
-            Operation::Futex => self.futex(args, regs).map(Some),
+            CallOp::Futex => self.futex(args, regs).map(Some),
             // `execve()` kills the other threads, both here and at home.
-            Operation::Exec if !self.is_vfork_child && !self.is_single_threaded() => {
+            CallOp::Exec if !self.is_vfork_child && !self.is_single_threaded() => {
                 Ok(Some(CallOutcome::HomeFirst))
             }
-            Operation::Futex2 { .. } => Ok(Some(CallOutcome::HomeFirst)),
-            Operation::Membarrier => self.membarrier(nr, args, regs).map(Some),
+            CallOp::Futex2 { .. } => Ok(Some(CallOutcome::HomeFirst)),
+            CallOp::Membarrier => self.membarrier(nr, args, regs).map(Some),
             _ => Ok(None),
         }
     }

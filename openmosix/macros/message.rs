@@ -23,6 +23,7 @@ use syn::{
     parse_quote,
     DeriveInput,
     Error,
+    Ident,
     Result, //
 };
 
@@ -39,6 +40,17 @@ pub(crate) fn kind_table() -> TokenStream {
     quote!([#(KindSlot::<#numbers>::INFO),*])
 }
 
+/// Returns the name of the message's sender.
+fn sender(ident: &Ident, options: &WireOptions) -> Result<String> {
+    match &options.sender {
+        Some(sender) if SENDERS.iter().any(|known| sender == known) => Ok(sender.to_string()),
+        other => {
+            let text = format!("expected `sender =` one of: {}", SENDERS.join(", "));
+            Err(Error::new_spanned(other.as_ref().unwrap_or(ident), text))
+        }
+    }
+}
+
 /// Defines the kind, and implements `Message` and `RequestMessage`. Returns nothing for a struct
 /// without a kind.
 pub(crate) fn expand(input: &DeriveInput, options: &WireOptions) -> Result<TokenStream> {
@@ -53,13 +65,7 @@ pub(crate) fn expand(input: &DeriveInput, options: &WireOptions) -> Result<Token
     let number = kind.base10_parse::<u16>().ok().filter(|it| *it < KINDS);
     let number =
         number.ok_or_else(|| Error::new_spanned(kind, format!("a kind must be below {KINDS}")))?;
-    let sender = match &options.sender {
-        Some(sender) if SENDERS.iter().any(|known| sender == known) => sender.to_string(),
-        other => {
-            let text = format!("expected `sender =` one of: {}", SENDERS.join(", "));
-            return Err(Error::new_spanned(other.as_ref().unwrap_or(ident), text));
-        }
-    };
+    let sender = sender(ident, options)?;
 
     let (codec, schema, host_only) = (codec(), schema(), host_only());
     let (ty, life) = self_type(input)?;

@@ -40,8 +40,8 @@ use crate::{
             Progress, //
         },
         Args,
+        CallOp, //
         Memory,
-        Operation, //
     },
     wire::checkpoint::{
         CallProgress,
@@ -239,7 +239,7 @@ impl ThreadState {
             }
             // Repeat `execve()` from user mode. If the kernel repeated it, the new program would
             // start with the registers of the old one.
-            _ if result == INTERRUPTED && operation(nr) == Operation::Exec => true,
+            _ if result == INTERRUPTED && operation(nr) == CallOp::Exec => true,
             _ if result == INTERRUPTED && is_repeatable(nr) => {
                 self.leave_unfinished(nr, args, PartDone::Since(WaitStart::ago(slept)));
                 true
@@ -460,7 +460,7 @@ impl ThreadState {
 /// Returns whether a call that fails with `EINTR` has had no effect. `close()` always releases the
 /// descriptor, which may have been reused since.
 fn is_repeatable(nr: u32) -> bool {
-    operation(nr) != Operation::Close
+    operation(nr) != CallOp::Close
 }
 
 /// Returns whether a call waits on a System V semaphore set or message queue. Removing the object
@@ -473,8 +473,8 @@ fn waits_in_queue(nr: u32) -> bool {
 /// The call fails if that write faults.
 fn interrupt_buffer(nr: u32) -> Option<(usize, usize)> {
     match operation(nr) {
-        Operation::WaitId => Some((2, 28)),
-        Operation::Sleep { left } => Some((left.into(), 16)),
+        CallOp::WaitId => Some((2, 28)),
+        CallOp::Sleep { left } => Some((left.into(), 16)),
         _ => None,
     }
 }
@@ -499,7 +499,7 @@ fn run_without_buffer(nr: u32, args: &Args) -> i64 {
     match cpu::call(nr, args) {
         result if is_restart(result) && only_kicked() => result,
         // `waitid()` writes the buffer whatever its result.
-        _ if operation(nr) == Operation::WaitId => FAULT,
+        _ if operation(nr) == CallOp::WaitId => FAULT,
         RESTART_BLOCK => FAULT,
         result => result,
     }

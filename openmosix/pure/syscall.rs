@@ -76,8 +76,8 @@ pub fn entry(nr: u64) -> Option<&'static Entry> {
 }
 
 /// Returns what a call does.
-pub fn operation(nr: u32) -> Operation {
-    entry(nr.into()).map_or(Operation::Other, |entry| entry.operation)
+pub fn operation(nr: u32) -> CallOp {
+    entry(nr.into()).map_or(CallOp::Other, |entry| entry.operation)
 }
 
 /// Returns the guest's own code for a call, if that does not depend on the arguments.
@@ -92,7 +92,7 @@ pub fn special(nr: u32) -> Option<Special> {
 /// from its resume hook.
 pub fn is_nestable(nr: u32) -> bool {
     entry(nr.into()).is_some()
-        && !matches!(operation(nr), Operation::Clone(_) | Operation::Exec)
+        && !matches!(operation(nr), CallOp::Clone(_) | CallOp::Exec)
         && special(nr) != Some(Special::SigReturn)
 }
 
@@ -109,7 +109,7 @@ pub fn is_forwarded(nr: u64, args: &Args) -> bool {
         Route::Home | Route::Both => true,
         Route::Guest | Route::HomeFirst => false,
         Route::Special(Special::Clone) => {
-            operation(nr as u32) == Operation::Clone(CloneForm::Registers)
+            operation(nr as u32) == CallOp::Clone(CloneForm::Registers)
         }
         Route::Special(special) => !matches!(
             special,
@@ -141,7 +141,7 @@ pub fn may_touch(nr: u64, args: &Args) -> bool {
 fn discards(nr: u32, args: &Args) -> bool {
     const MSG_TRUNC: u64 = 0x20;
 
-    matches!(operation(nr), Operation::Receive(data)
+    matches!(operation(nr), CallOp::Receive(data)
         if param::register(args, data.flags_arg()) & MSG_TRUNC != 0)
 }
 

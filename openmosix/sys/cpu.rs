@@ -6,7 +6,7 @@
 
 use crate::syscall::{
     self,
-    Operation, //
+    CallOp, //
 };
 use kernel::{
     bindings,
@@ -48,7 +48,7 @@ pub(crate) fn is_interrupted(general: &[u8; GENERAL]) -> bool {
 pub(crate) fn is_futex_call(nr: u32) -> bool {
     matches!(
         syscall::operation(nr),
-        Operation::Futex | Operation::Futex2 { waits: true }
+        CallOp::Futex | CallOp::Futex2 { waits: true }
     )
 }
 

@@ -12,7 +12,7 @@ use crate::{
     local::direct::DataCall,
     syscall::{
         self,
-        Operation,
+        CallOp,
         SyncScope, //
     },
     wire::{
@@ -54,7 +54,7 @@ impl LocalPermit {
         call: &Call<'_>,
         mut redirect: impl FnMut(DirectFile) -> Result<Transferred>,
     ) -> Result<DirectOutcome> {
-        if syscall::operation(call.nr) == Operation::Sync(SyncScope::File) {
+        if syscall::operation(call.nr) == CallOp::Sync(SyncScope::File) {
             self.shares.end_writes();
         }
         if call.direct_len == 0 {

@@ -47,8 +47,8 @@ use crate::{
             LEN_LEN, //
         },
         Args,
+        CallOp,
         Memory,
-        Operation,
         UserMemory, //
     },
     wire::{
@@ -448,12 +448,12 @@ impl LocalCalls {
                 .iter()
                 .any(|it| reply.result == it.to_errno().into());
         // A signal may cut a listing short, and home then does not hand the file over.
-        let is_cut = operation == Operation::List && reply.file.is_none();
+        let is_cut = operation == CallOp::List && reply.file.is_none();
         if !is_same_view || !self.is_leased(before) || is_transient || is_cut {
             return;
         }
         let kind = match operation {
-            Operation::Stat | Operation::Lookup(_) => LookupKind::STAT,
+            CallOp::Stat | CallOp::Lookup(_) => LookupKind::STAT,
             _ => LookupKind::Target,
         };
         let native = output(reply).filter(|_| !local.is_empty());

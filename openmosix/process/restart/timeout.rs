@@ -17,8 +17,8 @@ use crate::{
         self,
         nr,
         Args,
+        CallOp,
         Memory,
-        Operation,
         TransferStart, //
     },
 };
@@ -100,9 +100,9 @@ impl FileTimeout {
     pub(super) fn of(nr: u32, args: &Args) -> Option<Self> {
         let fd = args[0];
         match syscall::operation(nr) {
-            Operation::Connect => Self::of_socket(fd, SEND_TIME, OUTPUT, IN_PROGRESS),
-            Operation::Accept | Operation::Receive(_) => Self::of_input(fd),
-            Operation::Transfer(it) if !it.is_write && it.start != TransferStart::Offset => {
+            CallOp::Connect => Self::of_socket(fd, SEND_TIME, OUTPUT, IN_PROGRESS),
+            CallOp::Accept | CallOp::Receive(_) => Self::of_input(fd),
+            CallOp::Transfer(it) if !it.is_write && it.start != TransferStart::Offset => {
                 Self::of_input(fd).or_else(|| Self::of_terminal(fd))
             }
             _ => None,

@@ -10,7 +10,7 @@ use crate::{
     syscall::{
         self,
         Args,
-        Operation,
+        CallOp,
         PathCall,
         PathQuery,
         ReadWrite,
@@ -78,7 +78,7 @@ impl DescriptorCall {
         let [fd, buffer, count, fourth, ..] = *args;
         let is_buffer = count <= MAX_SEEK && buffer <= USER_END - count;
         let call = match syscall::operation(nr) {
-            Operation::Transfer(it) if is_plain_read(it) && is_buffer => {
+            CallOp::Transfer(it) if is_plain_read(it) && is_buffer => {
                 let offset = (it.start == TransferStart::Offset).then_some(fourth);
                 if offset.is_some_and(|offset| offset >= 1 << 62) {
                     return None;
@@ -89,20 +89,20 @@ impl DescriptorCall {
                     offset,
                 }
             }
-            Operation::List if is_buffer && count <= MAX_READ => Self::List { buffer, count },
-            Operation::Stat => Self::Stat { buffer },
-            Operation::Lookup(PathCall {
+            CallOp::List if is_buffer && count <= MAX_READ => Self::List { buffer, count },
+            CallOp::Stat => Self::Stat { buffer },
+            CallOp::Lookup(PathCall {
                 has_dir: true,
                 query: PathQuery::StatWithFlags,
             }) if fourth as u32 == AT_EMPTY_PATH && is_empty(buffer) => {
                 Self::Stat { buffer: count }
             }
-            Operation::Seek => Self::Seek {
+            CallOp::Seek => Self::Seek {
                 offset: buffer as i64,
                 whence: count as u32,
             },
-            Operation::Ioctl if TCGETS.contains(&(buffer as u32)) => Self::TerminalQuery,
-            Operation::Close => Self::Close,
+            CallOp::Ioctl if TCGETS.contains(&(buffer as u32)) => Self::TerminalQuery,
+            CallOp::Close => Self::Close,
             _ => return None,
         };
         Some((fd as u32, call))
@@ -133,9 +133,9 @@ pub fn may_hand_over(nr: u32) -> bool {
 pub fn handed_over(nr: u32, args: &Args, result: i64) -> Option<u32> {
     let opened = u32::try_from(result).ok()?;
     match syscall::operation(nr) {
-        Operation::Lookup(call) if call.query == PathQuery::Open => Some(opened),
-        Operation::Transfer(it) if is_plain_read(it) => Some(args[0] as u32),
-        Operation::List | Operation::Stat => Some(args[0] as u32),
+        CallOp::Lookup(call) if call.query == PathQuery::Open => Some(opened),
+        CallOp::Transfer(it) if is_plain_read(it) => Some(args[0] as u32),
+        CallOp::List | CallOp::Stat => Some(args[0] as u32),
         _ => None,
     }
 }

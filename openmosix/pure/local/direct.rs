@@ -10,7 +10,7 @@ use crate::{
     syscall::{
         self,
         Args,
-        Operation,
+        CallOp,
         PathQuery,
         TransferStart, //
     },
@@ -50,7 +50,7 @@ impl DataCall {
     /// Recognises a call. Calls with `RWF_*` flags are left to the home node.
     pub fn parse(nr: u32, args: &Args) -> Option<Self> {
         let [fd, addr, count, offset, _, flags] = *args;
-        let Operation::Transfer(transfer) = syscall::operation(nr) else {
+        let CallOp::Transfer(transfer) = syscall::operation(nr) else {
             return None;
         };
         let offset = match transfer.start {
@@ -73,8 +73,8 @@ impl DataCall {
 /// Returns the descriptor that the reply to a call describes with `ReplyFlag::IsDirect`.
 pub fn described(nr: u32, args: &Args, result: i64) -> Option<u32> {
     match syscall::operation(nr) {
-        Operation::Lookup(call) if call.query == PathQuery::Open => u32::try_from(result).ok(),
-        Operation::Create => u32::try_from(result).ok(),
+        CallOp::Lookup(call) if call.query == PathQuery::Open => u32::try_from(result).ok(),
+        CallOp::Create => u32::try_from(result).ok(),
         _ => DataCall::parse(nr, args).map(|call| call.fd),
     }
 }
@@ -94,7 +94,7 @@ impl DirectHints {
 
     /// Records the reply to a call.
     pub fn learn(&mut self, nr: u32, args: &Args, result: i64, is_direct: bool) {
-        if syscall::operation(nr) == Operation::Duplicate {
+        if syscall::operation(nr) == CallOp::Duplicate {
             self.known &= !Self::bit(args[1] as u32);
         } else if let Some(bit) = described(nr, args, result).map(Self::bit) {
             self.known |= bit;

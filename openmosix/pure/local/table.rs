@@ -24,7 +24,7 @@ use crate::{
     syscall::{
         self,
         Args,
-        Operation,
+        CallOp,
         ReadWrite,
         TransferStart, //
     },
@@ -83,12 +83,12 @@ impl ReleaseScope<'_> {
             matches!(access, LocalAccess::Direct(_)),
         );
         match syscall::operation(nr) {
-            Operation::Inert | Operation::Lookup(_) | Operation::Stat => false,
+            CallOp::Inert | CallOp::Lookup(_) | CallOp::Stat => false,
             // A mapping must show the process's own writes, which takes a call at home.
-            Operation::Map => is_direct && args[3] & MAP_ANONYMOUS == 0,
-            Operation::Transfer(it) if it.start == TransferStart::Offset => is_direct && is_used,
-            Operation::Transfer(_) | Operation::Seek | Operation::List => is_used,
-            Operation::Close | Operation::Fcntl => is_used,
+            CallOp::Map => is_direct && args[3] & MAP_ANONYMOUS == 0,
+            CallOp::Transfer(it) if it.start == TransferStart::Offset => is_direct && is_used,
+            CallOp::Transfer(_) | CallOp::Seek | CallOp::List => is_used,
+            CallOp::Close | CallOp::Fcntl => is_used,
             _ => true,
         }
     }
@@ -267,15 +267,14 @@ impl DescriptorTable {
         let ([fd, second, third, ..], is_ahead) = (*args, self.is_ahead);
         match (self.find(fd as u32)?, syscall::operation(nr)) {
             (LocalAccess::Cached(_), _) => Some(LocalRoute::Cached),
-            (LocalAccess::Direct(it), Operation::Seek) => {
+            (LocalAccess::Direct(it), CallOp::Seek) => {
                 it.seek(second as i64, third as u32).map(LocalRoute::Moved)
             }
             (LocalAccess::Direct(it), _) => {
                 let call = DataCall::parse(nr, args).filter(|it| !it.is_write || !is_ahead)?;
                 Some(LocalRoute::Direct(call, it.begin(&call, now_ms)?))
             }
-            (LocalAccess::Append(room), Operation::Transfer(ReadWrite::WRITE)) => (1..=*room
-                as u64)
+            (LocalAccess::Append(room), CallOp::Transfer(ReadWrite::WRITE)) => (1..=*room as u64)
                 .contains(&third)
                 .then_some(LocalRoute::Append),
             (LocalAccess::Append(_), _) => None,

@@ -10,7 +10,7 @@ use crate::{
             COUNT_LEN,
             LEN_LEN, //
         },
-        Operation,
+        CallOp,
         PathCall,
         PathQuery,
         Request, //
@@ -123,7 +123,7 @@ impl<'a> PathLookup<'a> {
     pub fn parse(request: &Request<'a>) -> Option<Self> {
         let nr = u32::try_from(request.nr()).ok()?;
         let [first, second, third, fourth, fifth, _] = *request.args();
-        let Operation::Lookup(PathCall { has_dir, query }) = syscall::operation(nr) else {
+        let CallOp::Lookup(PathCall { has_dir, query }) = syscall::operation(nr) else {
             return None;
         };
         if query == PathQuery::WorkingDirectory {

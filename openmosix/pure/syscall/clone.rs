@@ -9,9 +9,9 @@ use super::{
     param::register,
     request::long_at,
     Args,
+    CallOp, //
     CloneForm,
     Memory,
-    Operation, //
 };
 
 /// Flags of `clone()`.
@@ -62,7 +62,7 @@ impl CloneArgs {
     /// The one that a call asks for; none if it cannot be read, or has to be made by a process that is at home.
     pub fn read<M: Memory>(nr: u32, args: &Args, memory: &M) -> Option<Self> {
         match operation(nr) {
-            Operation::Clone(CloneForm::Struct) => Self::read_struct(args, memory)?.if_supported(),
+            CallOp::Clone(CloneForm::Struct) => Self::read_struct(args, memory)?.if_supported(),
             _ => Self::from_registers(nr, args),
         }
     }
@@ -77,7 +77,7 @@ impl CloneArgs {
             descriptor: 0,
         };
         let birth = match operation(nr) {
-            Operation::Clone(CloneForm::Registers) => {
+            CallOp::Clone(CloneForm::Registers) => {
                 let [flags, stack, parent, child, own, _] = *args;
                 Self {
                     // It has no place of its own in this call.
@@ -85,8 +85,8 @@ impl CloneArgs {
                     ..new(flags & u64::from(u32::MAX), [stack, parent, child, own])
                 }
             }
-            Operation::Clone(CloneForm::Fork) => new(CHILD, [0; 4]),
-            Operation::Clone(CloneForm::Vfork) => new(CHILD | flag::VM | flag::VFORK, [0; 4]),
+            CallOp::Clone(CloneForm::Fork) => new(CHILD, [0; 4]),
+            CallOp::Clone(CloneForm::Vfork) => new(CHILD | flag::VM | flag::VFORK, [0; 4]),
             _ => return None,
         };
         birth.if_supported()

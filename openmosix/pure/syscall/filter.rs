@@ -17,10 +17,10 @@ use super::{
     special,
     table::TABLE,
     Args,
+    CallOp,
     ClockRead,
     CloneForm,
     Entry,
-    Operation,
     Replayed,
     Special,
     COUNT, //
@@ -73,7 +73,7 @@ impl CallSet {
     /// forwarded as `clone()` needs a query unless `clone()` itself is always allowed.
     pub fn without_query(mut self) -> Self {
         if !self.contains(nr!(clone)) {
-            let is_clone = |entry: &&Entry| matches!(entry.operation, Operation::Clone(_));
+            let is_clone = |entry: &&Entry| matches!(entry.operation, CallOp::Clone(_));
             for entry in TABLE.iter().filter(is_clone) {
                 self.remove(entry.nr.into());
             }
@@ -102,8 +102,8 @@ pub fn is_vdso_clock(nr: u32, args: &Args) -> bool {
 
     let [clock, ..] = *args;
     match operation(nr) {
-        Operation::Clock(ClockRead::TimeOfDay) => true,
-        Operation::Clock(_) => CLOCKS.contains(&(clock as u32)),
+        CallOp::Clock(ClockRead::TimeOfDay) => true,
+        CallOp::Clock(_) => CLOCKS.contains(&(clock as u32)),
         _ => false,
     }
 }
@@ -115,7 +115,7 @@ pub fn is_auxiliary(nr: u32, args: &Args) -> bool {
     match special(nr) {
         Some(Special::Munmap | Special::Brk) => true,
         Some(Special::Msync) => flags == MS_ASYNC,
-        _ => operation(nr) == Operation::ThreadId || is_vdso_clock(nr, args),
+        _ => operation(nr) == CallOp::ThreadId || is_vdso_clock(nr, args),
     }
 }
 
@@ -123,13 +123,13 @@ pub fn is_auxiliary(nr: u32, args: &Args) -> bool {
 pub fn implements(allowed: (u32, &Args), call: (u32, &Args)) -> bool {
     let ((allowed_nr, allowed_args), (nr, args)) = (allowed, call);
     match (operation(allowed_nr), operation(nr)) {
-        (Operation::Map, Operation::Map) => {
+        (CallOp::Map, CallOp::Map) => {
             let [addr, len, prot, flags, fd, offset] = *allowed_args;
             *args == [addr, len, prot, flags & !MAP_POPULATE, fd, offset]
         }
         // A filter cannot read the flags of `clone3()`.
-        (Operation::Clone(CloneForm::Struct), Operation::Clone(CloneForm::Registers)) => true,
-        (Operation::Clone(_), Operation::Clone(CloneForm::Registers)) => {
+        (CallOp::Clone(CloneForm::Struct), CallOp::Clone(CloneForm::Registers)) => true,
+        (CallOp::Clone(_), CallOp::Clone(CloneForm::Registers)) => {
             CloneArgs::from_registers(allowed_nr, allowed_args).map(CloneArgs::at_home)
                 == Some(*args)
         }

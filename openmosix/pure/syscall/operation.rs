@@ -2,12 +2,12 @@
 
 //! The operations of system calls, as far as the code on their path has to know them.
 //!
-//! Local calls, restarts, seccomp and the checks for a return home all match on an [`Operation`],
+//! Local calls, restarts, seccomp and the checks for a return home all match on a [`CallOp`],
 //! never on a number. A new variant of an existing call therefore only needs its table entry.
 
 /// The operation of a system call. Argument numbers count from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operation {
+pub enum CallOp {
     /// Needs no special treatment. The call may affect any descriptor, and is repeated from the
     /// start if a migration interrupts it.
     Other,

@@ -14,7 +14,7 @@ use super::{
     param::register,
     segments::MAX_IOV,
     Args,
-    Operation,
+    CallOp,
     ReadWrite,
     SocketData::{
         self,
@@ -108,29 +108,29 @@ pub fn waits_for_futex(nr: u32, args: &Args) -> bool {
     /// `FUTEX_PRIVATE_FLAG`; and `FUTEX_WAIT`, which is 0.
     const PRIVATE: u32 = 128;
 
-    operation(nr) == Operation::Futex && register(args, 1) as u32 & !PRIVATE == 0 && args[3] != 0
+    operation(nr) == CallOp::Futex && register(args, 1) as u32 & !PRIVATE == 0 && args[3] != 0
 }
 
 /// How the progress of this call is counted, if it can be continued at all.
 pub fn progress(nr: u32, args: &Args) -> Option<Progress> {
     let flags = |data: SocketData| register(args, data.flags_arg());
     Some(match operation(nr) {
-        Operation::Transfer(it) if !waits_in_place(it, args) => return None,
-        Operation::Transfer(it) if it.is_write => Progress::Written,
-        Operation::Transfer(_) => Progress::Received,
+        CallOp::Transfer(it) if !waits_in_place(it, args) => return None,
+        CallOp::Transfer(it) if it.is_write => Progress::Written,
+        CallOp::Transfer(_) => Progress::Received,
         // To a stream or a terminal; to a pipe they return what went at once.
-        Operation::Splice { .. } => Progress::Streamed,
-        Operation::Send(Messages) if flags(Messages) & DONT_WAIT == 0 => Progress::Messages,
-        Operation::Receive(Messages) if flags(Messages) & NO_WAIT == 0 => Progress::Messages,
-        Operation::Send(Messages) | Operation::Receive(Messages) => return None,
-        Operation::Send(_) => Progress::Written,
-        Operation::Receive(Buffer) if looks_at_all(flags(Buffer)) => Progress::Peeked,
-        Operation::Receive(data) if waits_for_all(flags(data)) => Progress::Streamed,
-        Operation::Receive(data) if waits_for_least(flags(data)) => Progress::Received,
+        CallOp::Splice { .. } => Progress::Streamed,
+        CallOp::Send(Messages) if flags(Messages) & DONT_WAIT == 0 => Progress::Messages,
+        CallOp::Receive(Messages) if flags(Messages) & NO_WAIT == 0 => Progress::Messages,
+        CallOp::Send(Messages) | CallOp::Receive(Messages) => return None,
+        CallOp::Send(_) => Progress::Written,
+        CallOp::Receive(Buffer) if looks_at_all(flags(Buffer)) => Progress::Peeked,
+        CallOp::Receive(data) if waits_for_all(flags(data)) => Progress::Streamed,
+        CallOp::Receive(data) if waits_for_least(flags(data)) => Progress::Received,
         // `select()` and `ppoll()` keep their time themselves where they can write to their timeout.
         // They are interrupted as the others are where not.
-        Operation::Wait { .. } => Progress::Time,
-        Operation::Futex if waits_for_futex(nr, args) => Progress::Time,
+        CallOp::Wait { .. } => Progress::Time,
+        CallOp::Futex if waits_for_futex(nr, args) => Progress::Time,
         _ => return None,
     })
 }
@@ -138,7 +138,7 @@ pub fn progress(nr: u32, args: &Args) -> Option<Progress> {
 /// How many bytes, or messages, a part was asked for.
 pub fn wanted(part: u32, args: &Args) -> u64 {
     match operation(part) {
-        Operation::Splice { count, .. } => register(args, count),
+        CallOp::Splice { count, .. } => register(args, count),
         _ => args[2],
     }
 }
@@ -146,7 +146,7 @@ pub fn wanted(part: u32, args: &Args) -> u64 {
 /// The file that the bytes of a call go to, or come from.
 pub fn stream(nr: u32, args: &Args) -> u64 {
     match operation(nr) {
-        Operation::Splice { to, .. } => register(args, to),
+        CallOp::Splice { to, .. } => register(args, to),
         _ => args[0],
     }
 }
@@ -155,7 +155,7 @@ pub fn stream(nr: u32, args: &Args) -> u64 {
 /// ends it? A receive of messages leaves all, a stream that which has ended its connection; who splices forgets it.
 pub fn left_error(counted: Progress, nr: u32, result: i64) -> Option<i32> {
     let left = match (counted, operation(nr)) {
-        (_, Operation::Splice { .. } | Operation::Send(Messages)) => false,
+        (_, CallOp::Splice { .. } | CallOp::Send(Messages)) => false,
         (Progress::Messages, _) => result < 0 && result != AGAIN,
         _ => CONNECTION_ENDS.contains(&result),
     };
@@ -173,8 +173,8 @@ pub fn shorten(
 ) -> Option<Args> {
     let mut next = *args;
     let (arg, unit) = match operation(nr) {
-        Operation::Wait { arg, unit } => (arg, unit),
-        Operation::Futex => (3, TimeUnit::Timespec),
+        CallOp::Wait { arg, unit } => (arg, unit),
+        CallOp::Futex => (3, TimeUnit::Timespec),
         _ => return None,
     };
     let argument = next.get_mut(usize::from(arg))?;
@@ -212,13 +212,13 @@ pub fn shorten(
 pub fn rest(nr: u32, args: &Args, done: u64, memory: &impl Memory) -> Option<(u32, Args)> {
     let mut next = *args;
     match operation(nr) {
-        Operation::Transfer(it) if it.start == TransferStart::Offset => return None,
-        Operation::Transfer(it) if it.is_vector => return rest_of_vector(it, args, done, memory),
-        Operation::Transfer(_) => (next[1], next[2]) = behind(args[1], args[2], done)?,
-        Operation::Send(data) => return rest_to_send(nr, data, args, done, memory),
-        Operation::Receive(data) => return rest_to_receive(nr, data, args, done, memory),
+        CallOp::Transfer(it) if it.start == TransferStart::Offset => return None,
+        CallOp::Transfer(it) if it.is_vector => return rest_of_vector(it, args, done, memory),
+        CallOp::Transfer(_) => (next[1], next[2]) = behind(args[1], args[2], done)?,
+        CallOp::Send(data) => return rest_to_send(nr, data, args, done, memory),
+        CallOp::Receive(data) => return rest_to_receive(nr, data, args, done, memory),
         // The file's own offset, or that in memory, is behind the part.
-        Operation::Splice { count, flags, .. } => {
+        CallOp::Splice { count, flags, .. } => {
             let count = next.get_mut(usize::from(count))?;
             *count = count.checked_sub(done).filter(|left| *left > 0)?;
             if let Some(flags) = flags {
@@ -329,8 +329,8 @@ pub fn rest_of_least(
 pub fn to_stream((part, args): (u32, Args)) -> (u32, Args) {
     let [fd, addr, len, flags, ..] = args;
     match operation(part) {
-        Operation::Transfer(ReadWrite::WRITE) => (nr!(sendto), [fd, addr, len, NO_SIGNAL, 0, 0]),
-        Operation::Send(Buffer) => (part, [fd, addr, len, flags | NO_SIGNAL, 0, 0]),
+        CallOp::Transfer(ReadWrite::WRITE) => (nr!(sendto), [fd, addr, len, NO_SIGNAL, 0, 0]),
+        CallOp::Send(Buffer) => (part, [fd, addr, len, flags | NO_SIGNAL, 0, 0]),
         _ => (part, args),
     }
 }

@@ -26,12 +26,12 @@ use super::{
     command::Commands,
     param::Param,
     route::Choice,
-    Args, ClockRead, CloneForm,
-    Operation::{
+    Args,
+    CallOp::{
         self,
         *, //
     },
-    OutputFields, PathCall, PathQuery, ReadWrite,
+    ClockRead, CloneForm, OutputFields, PathCall, PathQuery, ReadWrite,
     Replayed::{
         self,
         *, //
@@ -65,7 +65,7 @@ pub struct Entry {
     /// Its arguments.
     pub shape: Shape,
     /// Its operation.
-    pub operation: Operation,
+    pub operation: CallOp,
     /// The descriptors whose files it holds while it blocks. If another thread closes one of them,
     /// the call cannot be restarted by its number.
     pub blocks_on: ArgSet,
@@ -268,18 +268,18 @@ const WRITE: ReadWrite = ReadWrite::WRITE;
 /// The words for the columns that most calls leave at their defaults.
 impl Entry {
     /// Sets the operation, and the columns that follow from it.
-    const fn does(mut self, operation: Operation) -> Self {
+    const fn does(mut self, operation: CallOp) -> Self {
         self.operation = operation;
         match operation {
-            Operation::Send(_) | Receive(_) | Connect | Accept => self.blocks_on(&[0]),
-            Operation::Transfer(ReadWrite { start: Offset, .. }) => self.accesses(&[0]),
-            Operation::Transfer(_) => self.accesses(&[0]).blocks_on(&[0]),
+            CallOp::Send(_) | Receive(_) | Connect | Accept => self.blocks_on(&[0]),
+            CallOp::Transfer(ReadWrite { start: Offset, .. }) => self.accesses(&[0]),
+            CallOp::Transfer(_) => self.accesses(&[0]).blocks_on(&[0]),
             _ => self,
         }
     }
 
     const fn transfers(self, transfer: ReadWrite) -> Self {
-        self.does(Operation::Transfer(transfer))
+        self.does(CallOp::Transfer(transfer))
     }
 
     const fn looks_up(self, query: PathQuery) -> Self {

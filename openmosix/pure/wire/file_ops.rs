@@ -393,6 +393,19 @@ impl FileRequest {
         }
     }
 
+    /// Checks that the operation and the times suit the options.
+    fn check_options(&self) -> Result<(), InvalidFileRequest> {
+        if self.wants(FileOption::UnderLease) {
+            ensure(self.touches_content() && self.handle != 0 && self.times.are_valid())?;
+        }
+        if self.wants(FileOption::KeepTimes) {
+            ensure(
+                self.is(OpCode::Write) && self.wants(FileOption::Restore) && self.times.are_valid(),
+            )?;
+        }
+        Ok(())
+    }
+
     fn parse_operation<'a>(
         &'a self,
         parts: &OperationParts<'a>,
@@ -409,14 +422,7 @@ impl FileRequest {
         let mode = self.mode & 0o177_777;
         let (pos, source_pos, len) = (offset(self.pos), offset(self.pos2), offset(self.len));
         let entry = |op| Ok::<_, InvalidFileRequest>(FileOp::Entry(entry_name(parts.name)?, op));
-        if self.wants(FileOption::UnderLease) {
-            ensure(self.touches_content() && self.handle != 0 && self.times.are_valid())?;
-        }
-        if self.wants(FileOption::KeepTimes) {
-            ensure(
-                self.is(OpCode::Write) && self.wants(FileOption::Restore) && self.times.are_valid(),
-            )?;
-        }
+        self.check_options()?;
         Ok(
             match OpCode::from_number(self.code).ok_or(InvalidFileRequest::UnknownCode)? {
                 OpCode::Withdraw => FileOp::Nothing,

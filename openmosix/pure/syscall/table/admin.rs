@@ -13,7 +13,7 @@ pub(super) const CALLS: &[Entry] = &[
     home(153, "vhangup", &[]),
     home(155, "pivot_root", &[PATH, PATH]),
     opaque(156, "_sysctl"),
-    home(162, "sync", &[]).does(Operation::Sync(SyncScope::Everything)),
+    home(162, "sync", &[]).does(CallOp::Sync(SyncScope::Everything)),
     home(163, "acct", &[PATH]),
     // The options are a page of which the call takes what is mapped: home reads them itself.
     home(165, "mount", &[PATH, PATH, PATH, V, V]),

@@ -28,8 +28,8 @@ pub(super) const CALLS: &[Entry] = &[
         .does(Fcntl)
         .blocks_on(&[0]),
     home(73, "flock", &[]).blocks_on(&[0]),
-    home(74, "fsync", &[]).does(Operation::Sync(SyncScope::File)),
-    home(75, "fdatasync", &[]).does(Operation::Sync(SyncScope::File)),
+    home(74, "fsync", &[]).does(CallOp::Sync(SyncScope::File)),
+    home(75, "fdatasync", &[]).does(CallOp::Sync(SyncScope::File)),
     home(77, "ftruncate", &[]).accesses(&[0]),
     home(81, "fchdir", &[]),
     home(91, "fchmod", &[]),
@@ -53,7 +53,7 @@ pub(super) const CALLS: &[Entry] = &[
     home(294, "inotify_init1", &[]),
     home(300, "fanotify_init", &[]),
     home(301, "fanotify_mark", &[V, V, V, V, PATH]),
-    home(306, "syncfs", &[]).does(Operation::Sync(SyncScope::FileSystem)),
+    home(306, "syncfs", &[]).does(CallOp::Sync(SyncScope::FileSystem)),
     home(319, "memfd_create", &[text(256), V]),
     home(436, "close_range", &[]),
     // Its mappings are refused by mmap, or stay; the file itself is like any other.

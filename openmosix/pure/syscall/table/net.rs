@@ -21,7 +21,7 @@ pub(super) const CALLS: &[Entry] = &[
         depends(Choice::Send(3)),
         &[V, get(long(2)), V, V, get(int(5)), V],
     )
-    .does(Operation::Send(SocketData::Buffer)),
+    .does(CallOp::Send(SocketData::Buffer)),
     home(
         45,
         "recvfrom",
@@ -34,7 +34,7 @@ pub(super) const CALLS: &[Entry] = &[
         depends(Choice::Send(2)),
         &[V, Param::Msg { dir: Direction::In }, V],
     )
-    .does(Operation::Send(SocketData::Message)),
+    .does(CallOp::Send(SocketData::Message)),
     home(
         47,
         "recvmsg",
@@ -70,5 +70,5 @@ pub(super) const CALLS: &[Entry] = &[
         depends(Choice::Send(3)),
         &[V, Param::Messages { count: 2 }, V, V],
     )
-    .does(Operation::Send(SocketData::Messages)),
+    .does(CallOp::Send(SocketData::Messages)),
 ];

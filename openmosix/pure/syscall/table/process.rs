@@ -15,10 +15,10 @@ const RUSAGE: Param = put(size(144));
 pub(super) const CALLS: &[Entry] = &[
     bare(24, "sched_yield", GUEST),
     call(39, "getpid", special(Special::OwnId), &[]),
-    call(56, "clone", special(Special::Clone), &[]).does(Operation::Clone(CloneForm::Registers)),
-    call(57, "fork", special(Special::Clone), &[]).does(Operation::Clone(CloneForm::Fork)),
-    call(58, "vfork", special(Special::Clone), &[]).does(Operation::Clone(CloneForm::Vfork)),
-    call(435, "clone3", special(Special::Clone), &[]).does(Operation::Clone(CloneForm::Struct)),
+    call(56, "clone", special(Special::Clone), &[]).does(CallOp::Clone(CloneForm::Registers)),
+    call(57, "fork", special(Special::Clone), &[]).does(CallOp::Clone(CloneForm::Fork)),
+    call(58, "vfork", special(Special::Clone), &[]).does(CallOp::Clone(CloneForm::Vfork)),
+    call(435, "clone3", special(Special::Clone), &[]).does(CallOp::Clone(CloneForm::Struct)),
     // The new program begins at home, and goes on to where the old one was.
     home(59, "execve", &[PATH, STRINGS, STRINGS]).does(Exec),
     home(322, "execveat", &[V, PATH, STRINGS, STRINGS, V]).does(Exec),

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     golden::{check, checksum, format_version},
-    syscall::{describe, is_forwarded, route, table::TABLE, Args, Entry, Operation, Request},
+    syscall::{describe, is_forwarded, route, table::TABLE, Args, CallOp, Entry, Request},
 };
 
 /// Returns arguments in which one register holds a command, an ioctl type or a flag.
@@ -91,7 +91,7 @@ fn golden_calls() {
 fn golden_columns() {
     let describe = |entry: &Entry| {
         let mut words = vec![];
-        if entry.operation != Operation::Other {
+        if entry.operation != CallOp::Other {
             words.push(format!("{:?}", entry.operation));
         }
         for (name, set) in [("blocks on", entry.blocks_on), ("accesses", entry.accesses)] {

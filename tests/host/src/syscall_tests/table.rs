@@ -150,7 +150,7 @@ fn a_name_yields_its_number() {
 /// An operation reads the arguments that the entry describes.
 #[test]
 fn operations_agree_with_descriptions() {
-    use crate::syscall::{param::Param, Operation, PathQuery, TimeUnit};
+    use crate::syscall::{param::Param, CallOp, PathQuery, TimeUnit};
 
     for entry in &TABLE {
         let Shape::Fixed(params) = entry.shape else {
@@ -158,18 +158,18 @@ fn operations_agree_with_descriptions() {
         };
         let param = |arg: u8| *params.get(usize::from(arg)).unwrap_or(&Param::Value);
         let agrees = match entry.operation {
-            Operation::Transfer(it) => match param(1) {
+            CallOp::Transfer(it) => match param(1) {
                 Param::Buffer { dir, .. } => !it.is_vector && dir.reads() == it.is_write,
                 Param::Iov { dir, .. } => it.is_vector && dir.reads() == it.is_write,
                 _ => false,
             },
-            Operation::Lookup(it) if it.query != PathQuery::WorkingDirectory => {
+            CallOp::Lookup(it) if it.query != PathQuery::WorkingDirectory => {
                 matches!(param(it.has_dir.into()), Param::Str { .. })
             }
-            Operation::Wait { arg, unit } => {
+            CallOp::Wait { arg, unit } => {
                 (param(arg) == Param::Value) == (unit == TimeUnit::Milliseconds)
             }
-            Operation::Sleep { left } => param(left) != Param::Value,
+            CallOp::Sleep { left } => param(left) != Param::Value,
             _ => true,
         };
         assert!(agrees, "{}", entry.name);

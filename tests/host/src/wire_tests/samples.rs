@@ -151,6 +151,13 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             boottime: -1,
             realtime: 2,
         }),
+        _ => image(kind),
+    }
+}
+
+/// The samples of a process image.
+fn image(kind: Kind) -> Vec<u8> {
+    match kind {
         Kind::ImageStart => encode(&ImageStart {}),
         Kind::Mm => encode(&Mm {
             start_brk: 1,
@@ -196,6 +203,13 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             reason: Reason::Asked.into(),
             text: b"",
         }),
+        _ => call(kind),
+    }
+}
+
+/// The samples of calls and signals.
+fn call(kind: Kind) -> Vec<u8> {
+    match kind {
         Kind::Call => encode(&Call {
             nr: 0x0102_0304,
             flags: CallFlag::Carried | CallFlag::HasSignals,
@@ -264,6 +278,13 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             sp: 4,
         }),
         Kind::Resume => encode(&Resume {}),
+        _ => recall(kind),
+    }
+}
+
+/// The samples of recalls, and of what a guest asks of its deputy.
+fn recall(kind: Kind) -> Vec<u8> {
+    match kind {
         Kind::Recall => encode(&Recall {
             why: Reason::Processor.into(),
         }),
@@ -335,6 +356,13 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             error: 12,
             address: 13,
         }),
+        _ => memory_and_files(kind),
+    }
+}
+
+/// The samples of the page stream and of file connections.
+fn memory_and_files(kind: Kind) -> Vec<u8> {
+    match kind {
         Kind::Fetch => encode(&Fetch {
             addr: 0x7fff_0000_0000,
             count: 16,
@@ -393,6 +421,13 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             data: b"root",
         }),
         Kind::Cancel => encode(&Cancel {}),
+        _ => save(kind),
+    }
+}
+
+/// The samples of saving a checkpoint.
+fn save(kind: Kind) -> Vec<u8> {
+    match kind {
         Kind::Freeze => encode(&Freeze {}),
         Kind::Frozen => encode(&Frozen {
             interface: 1,
@@ -461,6 +496,13 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             errno: 524,
             reason: b"ldt",
         }),
+        _ => sandbox(kind),
+    }
+}
+
+/// The samples of sandboxes and of a restart.
+fn sandbox(kind: Kind) -> Vec<u8> {
+    match kind {
         Kind::SandboxRequest => encode(&SandboxRequest { owner: OWNER }),
         Kind::SandboxState => encode(&SandboxState {
             no_new_privs: 1,
