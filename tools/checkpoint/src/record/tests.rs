@@ -28,7 +28,10 @@ const ID: &str = "1234abcd";
 
 /// The object, the flags and the limit of each watched inode, and whether all files are locked.
 #[derive(Default)]
-struct Table(RefCell<HashMap<u64, (u32, Flags<WatchFlag>, u64)>>, Cell<bool>);
+struct Table(RefCell<HashMap<u64, WatchTerms>>, Cell<bool>);
+
+/// The arguments with which a file is watched.
+type WatchTerms = (u32, Flags<WatchFlag>, u64);
 
 impl Watches for Table {
     fn watch(&self, file: &File, object: u32, flags: Flags<WatchFlag>, limit: u64) -> Result<()> {
