@@ -2,7 +2,7 @@
 
 //! The cluster as this node knows it: which nodes there are, how loaded they are, and what this node tells them.
 //!
-//! The administrator gives every node the cluster key, and either the same [`map`] or an address to [`join`] by. A node
+//! The administrator gives every node the cluster key, and either the same [map](crate::node_map) or an address to [`join`] by. A node
 //! keeps a control connection to every other node that it knows of ([`peer`]); a node is *up* while its connection lives.
 //! On these connections the nodes [`gossip`] about their load, and about nodes that come and go: [`events`] follows that.
 //! The [`instance`] is what this node knows and decides with while openMosix is on.

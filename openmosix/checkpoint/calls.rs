@@ -47,7 +47,7 @@ use kernel::{
     },
 };
 
-/// The calls that a process at home makes besides [queries](super::queries). Each of them returns,
+/// The calls that a process at home makes besides [queries](crate::queries). Each of them returns,
 /// leaves the registers alone and creates no task.
 const SETUP: &[u32] = &[
     __NR_accept,

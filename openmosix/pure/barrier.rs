@@ -13,7 +13,7 @@
 //! becomes its coordinator. The others can then no longer withdraw, and accept the coordinator's
 //! decision. Members may join and leave while a round gathers.
 //!
-//! This module is pure. [`Rendezvous`](super::rendezvous) adds the lock and the wait queues.
+//! This module is pure. `Rendezvous` adds the lock and the wait queues.
 
 /// Identifies a round, so that a late member cannot count towards a later one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

@@ -3,7 +3,7 @@
 //! Delivery of requests: lanes, replay slots and retries.
 //!
 //! A request has a lane to itself. If the lane breaks, the request is repeated on another one for
-//! as long as the session lasts. [`crate::omfs::replay`] keeps the server from executing it twice.
+//! as long as the session lasts. [`crate::files::replay`] keeps the server from executing it twice.
 
 use super::session::FileServer;
 use crate::{
