@@ -106,9 +106,9 @@ def vanishing(cluster):
     """A call succeeds if its file vanishes after several lookups in a row, and fails if it always does"""
     with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
         cluster[1].shell(f"cd {DATA}; printf data | tee opened changed gone; ln -s opened walked; ln -s one parent")
-        # The client caches nothing of a file that is open for writing.
+        # The client caches nothing of a file with a writable mapping, however long it stays unchanged.
         for name in ("opened", "gone"):
-            server.open(name)
+            server.map(name)
         for call, result in ((("cat", "opened"), "data"), (("chmod", "changed", 0o600), 0),
                              (("size", "walked"), 4), (("mkdir", "parent/new"), 0)):
             with fileops.injected(cluster[1], "file-vanish", 6):
