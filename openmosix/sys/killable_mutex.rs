@@ -79,7 +79,8 @@ impl<T> KillableMutex<T> {
             might_sleep();
         }
         let lockdep = self.lockdep.acquire(is_trylock);
-        self.queue.wait_exclusive(wait, deadline, || {
+        // Lockdep counts the mutex as held during the wait, which the freezer must tolerate.
+        self.queue.wait_exclusive(wait.under_lock(), deadline, || {
             self.held.cmpxchg(false, true, Acquire).is_ok()
         })?;
         // INVARIANT: We set `held`, which was clear.

@@ -8,7 +8,7 @@ import time
 
 from clustertest.failed import expect
 from clustertest.kit import probe, program_text
-from clustertest.scenario import add, same, unmoved
+from clustertest.scenario import add, same, scenario, unmoved
 from fixtures.faults import SILENCE, SLEEP, copying, reference, suspend
 from fixtures.files import DATA, mounted
 from fixtures.members import switched
@@ -43,9 +43,9 @@ def sleep(cluster):
         suspend(node)
 
 
-def survived(accident, cluster):
+def survived(accident, mib, cluster):
     """Processes compute there, wait in read(), fetch pages of a file, and are on their way: all of them go on."""
-    home, mover = cluster[1], [probe("memory"), "192"]
+    home, mover = cluster[1], [probe("memory"), str(mib)]
     wanted = reference(cluster, mover)
     reader = ["python3", "-c", READER, FILE]
     read = unmoved(cluster, "accident", lambda: home.run([*reader, "stop"]))
@@ -79,8 +79,21 @@ for name, accident, seconds, about in (
         ("stall", stall, STALL, "A node stands still"),
         ("sleep", sleep, SLEEP, "Each node sleeps")):
     add("accident/" + name, "%s for %d seconds: nobody loses a process" % (about, seconds),
-        functools.partial(survived, accident), idle=True, long=seconds > BRIEF,
+        functools.partial(survived, accident, 64 if name == "cable" else 192), idle=True, long=seconds > BRIEF,
         slow=name == "sleep", alone=name == "outage", debug=name == "cable")
+
+
+@scenario("accident/layout-frozen", cpus=2, debug=True)
+def layout_frozen(cluster):
+    """A node suspends while one thread of a guest holds the layout lock and others wait for it."""
+    with cluster[1].start([probe("layout_lock")]) as process:
+        process.ready()
+        process.move(2)
+        process.alive()
+        suspend(cluster[2])
+        process.alive()
+        expect("node", "2", process.where(), 1, process.command)
+        expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
 def idle_before(limit, idle, outage, cluster):
