@@ -2,8 +2,8 @@
 
 //! Killable waits with deadlines.
 //!
-//! A task waits on a [`WaitQueue`] or a [monitor](super::monitor) for a condition that openMosix
-//! changes itself, and [polls](poll) any other. There is no plain sleep.
+//! A task waits on a [`WaitQueue`] or a [monitor](super::monitor) for a condition that has a
+//! wake-up, and [polls](poll) any other. There is no plain sleep.
 //!
 //! C header: [`include/linux/wait.h`](srctree/include/linux/wait.h)
 
@@ -131,9 +131,11 @@ impl Deadline {
     }
 }
 
-/// Sleeps for `ms` milliseconds. Fails with `EINTR` on a fatal signal.
-fn sleep_ms(ms: u32) -> Result {
+/// Sleeps for `ms` milliseconds, or until the deadline. Fails with `ETIMEDOUT` if that has passed,
+/// and with `EINTR` on a fatal signal.
+fn sleep_ms(ms: u32, deadline: Deadline) -> Result {
     let jiffies = c_long::try_from(msecs_to_jiffies(ms)).unwrap_or(1);
+    let jiffies = jiffies.min(deadline.left()?);
     // SAFETY: Called in process context; the timeout is not negative.
     unsafe { bindings::schedule_timeout_killable(jiffies) };
     Wait::Killable.check()
@@ -164,8 +166,7 @@ pub(crate) fn poll_paced<T>(
         if let Some(value) = attempt(retries)? {
             return Ok(value);
         }
-        deadline.left()?;
-        sleep_ms(period_ms())?;
+        sleep_ms(period_ms(), deadline)?;
         retries = retries.saturating_add(1);
     }
 }
@@ -375,6 +376,13 @@ mod tests {
         assert_eq!(poll::<()>(Deadline::NEVER, 1, |_| Err(EIO)), Err(EIO));
         assert_eq!(poll_until(Deadline::ms(0), 1, || true), Ok(()));
         assert_eq!(poll_until(Deadline::ms(20), 1, || false), Err(ETIMEDOUT));
+    }
+
+    #[test]
+    fn poll_does_not_sleep_past_its_deadline() {
+        // A sleep of the whole period would exceed the time limit of the test.
+        let polled = poll_until(Deadline::ms(20), 3_600_000, || false);
+        assert_eq!(polled, Err(ETIMEDOUT));
     }
 
     #[test]
