@@ -6,7 +6,7 @@
 
 pub(crate) mod direct {
     use crate::{
-        names::direct::DataCall,
+        local::direct::DataCall,
         wire::{
             direct::{
                 DirectFile,

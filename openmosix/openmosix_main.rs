@@ -49,13 +49,15 @@
 //!
 //! See Documentation/openmosix/internals/architecture.rst.
 
+// Many layers have items that only oMFS uses. The full configuration reports the unused ones.
+#![cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code, unused_imports))]
+
 mod checkpoint;
 mod cluster;
 mod deputy;
 mod error;
 mod event_log;
 mod fault_inject;
-#[cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code))]
 mod grants;
 mod guest;
 mod hooks;
@@ -68,7 +70,6 @@ mod placement;
 mod process;
 mod procfs;
 #[allow(unreachable_pub, reason = "the host builds this module as a library")]
-#[cfg_attr(not(CONFIG_OPENMOSIX_MFS), allow(dead_code))]
 #[path = "pure/lib.rs"]
 mod pure;
 #[cfg(CONFIG_OPENMOSIX_FAULT_INJECTION)]
@@ -79,7 +80,6 @@ mod sys;
 mod task_state;
 
 use kernel::prelude::*;
-use link::Purpose;
 use pure::*;
 
 module! {
@@ -142,7 +142,7 @@ fn dispatch_connection() {
     };
     let (purpose, from) = (connection.purpose(), connection.peer());
     #[cfg(CONFIG_OPENMOSIX_MFS)]
-    if purpose == Purpose::Files {
+    if purpose == link::Purpose::Files {
         return omfs::incoming(connection, from);
     }
     migrate::incoming(connection, purpose, from);

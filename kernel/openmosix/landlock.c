@@ -11,6 +11,7 @@
 #include <linux/openmosix/checkpoint.h>
 #include <linux/openmosix/hooks/landlock.h>
 #include <linux/openmosix/landlock.h>
+#include <net/sock.h>
 
 #ifdef CONFIG_SECURITY_LANDLOCK
 

@@ -47,8 +47,10 @@ static void apply_quotas(struct inode *inode, struct openmosix_space *space)
 	bool is_file = S_ISREG(inode->i_mode), has_group = is_file || inode->i_mode & S_ISGID;
 	struct super_block *sb = inode->i_sb;
 
+	if (!IS_ENABLED(CONFIG_QUOTACTL) || !sb->s_qcop || !sb->s_qcop->get_dqblk)
+		return;
 	/* These are the locks of quotactl_fd(). */
-	if (!sb->s_qcop || !sb->s_qcop->get_dqblk || !sb_start_write_trylock(sb))
+	if (!sb_start_write_trylock(sb))
 		return;
 	if (down_read_trylock(&sb->s_umount)) {
 		apply_quota(sb, make_kqid_uid(is_file ? inode->i_uid : current_fsuid()), space);

@@ -105,7 +105,6 @@ impl<T> ProcFile<T> {
     }
 
     /// Lets the administrator write up to `max` bytes.
-    #[cfg(CONFIG_OPENMOSIX_MFS)]
     pub(crate) const fn writable_up_to(self, max: usize, write: fn(&T, &[u8]) -> Result) -> Self {
         Self {
             write_max: max,
