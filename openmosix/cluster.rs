@@ -52,7 +52,7 @@ pub(crate) use peer::{
     name, //
 };
 
-/// Makes ready to be configured; openMosix is off until then.
+/// Initializes the module. openMosix is off until the node is configured.
 pub(crate) fn start() -> Result {
     instance::start()?;
     events::start()?;

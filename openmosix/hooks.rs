@@ -297,7 +297,7 @@ pub(crate) extern "C" fn openmosix_call_traits(nr: u32) -> bindings::openmosix_c
     let operation = syscall::operation(nr);
     bindings::openmosix_call_traits {
         blocks_on: syscall::entry(nr.into()).map_or(0, |entry| entry.blocks_on.0),
-        awaits_futex: matches!(operation, CallOp::Futex | CallOp::Futex2 { waits: true }),
+        awaits_futex: sys::cpu::is_futex_call(nr),
         is_sleep: matches!(operation, CallOp::Sleep { .. }),
         is_poll: operation == CallOp::Poll,
         is_exec: operation == CallOp::Exec,

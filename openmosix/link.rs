@@ -57,7 +57,7 @@ pub(crate) use registry::{
     reroute_stranded, //
 };
 
-/// Makes ready for connections; none is made or taken yet.
+/// Initializes the module. No connection is made or accepted yet.
 pub(crate) fn start() -> Result {
     listener::start()?;
     pool::start()?;

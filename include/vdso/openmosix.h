@@ -31,7 +31,7 @@ static __always_inline bool openmosix_has_home_time(const struct vdso_clock *vc)
 static __always_inline __kernel_old_time_t openmosix_home_time(__kernel_old_time_t *time,
 							       struct __kernel_timespec *ts)
 {
-	/* Of this clock only the second counts. */
+	/* Only the seconds of this clock are used. */
 	clock_gettime_fallback(CLOCK_REALTIME_COARSE + MAX_CLOCKS, ts);
 	return time ? (*time = ts->tv_sec) : ts->tv_sec;
 }

@@ -18,10 +18,10 @@ use super::{
 };
 use crate::{
     dialogue::deputy::{
-        Attention,
         CallEnd,
         DeputyDialogue,
         DeputyWait, //
+        EventDelivery,
     },
     fault_inject::{
         self,
@@ -248,12 +248,12 @@ impl Deputy {
         sys::task::after_call();
         self.flush_copies()?;
         let guest = &mut self.stopped_guest(process);
-        let attention = if is_deferred || self.must_stay(nr, result) {
-            Attention::recall_for_call(guest)?
+        let delivery = if is_deferred || self.must_stay(nr, result) {
+            EventDelivery::recall_for_call(guest)?
         } else {
-            Attention::give(guest, restarts || is_interrupted())?
+            EventDelivery::send(guest, restarts || is_interrupted())?
         };
-        Ok(self.dialogue(|it| it.end_call(result, restarts, &attention)))
+        Ok(self.dialogue(|it| it.end_call(result, restarts, &delivery)))
     }
 
     /// Returns whether a call has created a mapping that cannot migrate.

@@ -14,9 +14,9 @@ use crate::{
     balance::decision::Why,
     dialogue::{
         deputy::{
-            Attention,
             DeputyDialogue,
             DeputyWait,
+            EventDelivery,
             PauseEnd,
             RecallReason, //
         },
@@ -59,7 +59,7 @@ use kernel::{
 const VFORK_MS: u32 = 1_000;
 
 /// Milliseconds that a guest may take to restart a call before the deputy stops waiting for it.
-const HOLD_MS: u32 = limits::PEER_TIMEOUT_MS;
+const RESTART_MS: u32 = limits::PEER_TIMEOUT_MS;
 
 /// The maximum milliseconds for which a pause defers the next one.
 const MAX_PAUSE_DELAY_MS: u64 = 100;
@@ -170,7 +170,7 @@ impl<'a> ReceiveLoop<'a> {
             DeputyWait::Anything => self.receive_or_pause(),
             DeputyWait::RestartedCall => {
                 usage::poll_if_overdue(self.deputy, self.process)?;
-                let received = self.recv_killable(Deadline::ms(HOLD_MS));
+                let received = self.recv_killable(Deadline::ms(RESTART_MS));
                 self.unless_idle(received.map(Some))
             }
             DeputyWait::Pause | DeputyWait::Image => self.receive_response(),
@@ -373,16 +373,16 @@ impl<'a> ReceiveLoop<'a> {
         let (ip, sp) = (paused.ip, paused.sp);
         CodePlace { ip, sp }.show();
         let (guest, is_frozen) = (&mut deputy.stopped_guest(process), process.is_held());
-        let attention = if deputy.dialogue(|it| it.attends_pause(is_frozen)) {
+        let delivery = if deputy.dialogue(|it| it.delivers_in_pause(is_frozen)) {
             if deputy.is_over_quota() {
                 deputy.repay_debt(process);
             }
-            Attention::give(guest, true)?
+            EventDelivery::send(guest, true)?
         } else {
-            Attention::invalidate(guest)?
+            EventDelivery::invalidate(guest)?
         };
         let why = Reason::Asked.into();
-        match deputy.dialogue(|it| it.end_pause(&attention)) {
+        match deputy.dialogue(|it| it.end_pause(&delivery)) {
             PauseEnd::Resume => deputy.stream.send(0, &life::Resume {}),
             PauseEnd::Recall => deputy.stream.send(0, &life::Recall { why }),
         }

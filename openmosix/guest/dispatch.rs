@@ -10,7 +10,7 @@ use super::{
     thread::GuestThread, //
 };
 use crate::{
-    dialogue::guest::Duty,
+    dialogue::guest::PendingWork,
     sys::{
         self,
         cpu::{
@@ -221,7 +221,7 @@ impl GuestThread {
                 exited => exited.map(CallOutcome::Result),
             },
             Special::SigReturn => {
-                self.add_duty(Duty::Mask);
+                self.add_work(PendingWork::Mask);
                 Ok(CallOutcome::Native)
             }
             Special::SetTidAddress => {

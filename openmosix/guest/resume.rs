@@ -12,9 +12,9 @@ use super::{
 };
 use crate::{
     dialogue::guest::{
-        Duty,
         GuestStep,
         GuestWait,
+        PendingWork,
         ProgramPlace, //
     },
     image,
@@ -81,7 +81,7 @@ impl GuestThread {
             in_vdso: regs.in_vdso(),
             awaits_futex: regs.awaits_futex_next(),
         };
-        self.dialogue(|it| it.add(Duty::Messages));
+        self.dialogue(|it| it.add(PendingWork::Messages));
         loop {
             let step = self.dialogue(|it| it.next(place));
             self.take_step(step, regs)?;
@@ -115,7 +115,7 @@ impl GuestThread {
                     signal::raise_restart();
                 }
             }
-            GuestStep::ReturnHome(Duty::InvalidOpcode) => {
+            GuestStep::ReturnHome(PendingWork::InvalidOpcode) => {
                 self.leave_for_fault(Reason::Processor, None)?
             }
             GuestStep::ReturnHome(_) => self.leave_for_fault(Reason::Failed, None)?,
@@ -136,19 +136,19 @@ impl GuestThread {
 
     /// Records an event from home, to be acted on before the return to user mode.
     pub(super) fn handle_event(&self, event: HomeEvent) -> Result {
-        let duty = match event {
+        let work = match event {
             HomeEvent::Signal(delivery) => {
                 queue(&mut self.signals.lock(), delivery)?;
-                Duty::Signals
+                PendingWork::Signals
             }
-            HomeEvent::Pause => Duty::Pause,
-            HomeEvent::Recall => Duty::Recall,
+            HomeEvent::Pause => PendingWork::Pause,
+            HomeEvent::Recall => PendingWork::Recall,
             HomeEvent::Stale(stale) => {
                 self.invalidate(&stale);
                 return Ok(());
             }
         };
-        self.dialogue(|it| it.add(duty));
+        self.dialogue(|it| it.add(work));
         Ok(())
     }
 
@@ -178,7 +178,7 @@ impl GuestThread {
 
     /// Returns whether signals from home are queued for delivery.
     pub(super) fn has_signals(&self) -> bool {
-        self.dialogue(|it| it.has(Duty::Signals))
+        self.dialogue(|it| it.has(PendingWork::Signals))
     }
 
     /// Lets a program in the vDSO run briefly, and then checks its position again.
@@ -223,6 +223,6 @@ impl GuestThread {
 
     /// Makes the thread ask home for signals before it enters user mode.
     pub(crate) fn request_pause(&self) {
-        self.add_duty(Duty::Pause);
+        self.add_work(PendingWork::Pause);
     }
 }

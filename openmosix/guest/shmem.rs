@@ -13,7 +13,7 @@
 
 use super::thread::GuestThread;
 use crate::{
-    dialogue::guest::Duty,
+    dialogue::guest::PendingWork,
     process::target::Token,
     sys::{
         family::SharedObject,
@@ -161,7 +161,7 @@ impl GuestThread {
         if !fault.is_by_program() {
             return REFUSED;
         }
-        self.add_duty(Duty::HomeMemory);
+        self.add_work(PendingWork::HomeMemory);
         LATER
     }
 

@@ -10,8 +10,8 @@ use super::{
 };
 use crate::{
     dialogue::guest::{
-        Duty,
         GuestDialogue, //
+        PendingWork,
     },
     image::cpu::Registers,
     process::{
@@ -118,9 +118,9 @@ impl GuestThread {
         self.update(|state| step(&mut state.dialogue))
     }
 
-    /// Makes the thread do `duty` before it enters user mode. Does not sleep.
-    pub(super) fn add_duty(&self, duty: Duty) {
-        self.dialogue(|it| it.add(duty));
+    /// Makes the thread do `work` before it enters user mode. Does not sleep.
+    pub(super) fn add_work(&self, work: PendingWork) {
+        self.dialogue(|it| it.add(work));
         crate::sys::task::raise_resume();
     }
 
@@ -129,7 +129,7 @@ impl GuestThread {
     pub(crate) fn intercept_fault(&self, info: &bindings::kernel_siginfo, fatal: bool) -> bool {
         if cpu::is_missing_opcode(info) {
             // The handler must not run either: at home the program would not have faulted.
-            self.dialogue(|it| it.add(Duty::InvalidOpcode));
+            self.dialogue(|it| it.add(PendingWork::InvalidOpcode));
         } else if let Some(info) = signal::unhandled(info, fatal) {
             *self.fault.lock() = Some(info);
         } else {

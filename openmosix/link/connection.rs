@@ -293,7 +293,7 @@ impl Connection {
         self.purpose
     }
 
-    /// Whether both ends have an ability of [`crate::wire::hello`].
+    /// Returns whether both ends have announced `feature` in the handshake.
     pub(crate) fn can(&self, feature: LinkFeature) -> bool {
         self.features.contains(feature)
     }

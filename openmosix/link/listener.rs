@@ -65,7 +65,7 @@ type ConnectionQueue = Monitor<KVec<Arc<Connection>>>;
 /// The connections for processes and files that wait for [`next`]. The lock is a leaf.
 static ADMITTED: SetOnce<Pin<KBox<ConnectionQueue>>> = SetOnce::new();
 
-/// Makes ready; the door is closed.
+/// Initializes the module. The node does not listen yet.
 pub(super) fn start() -> Result {
     let queue = KVec::with_capacity(BACKLOG as usize, GFP_KERNEL)?;
     let queue = Monitor::new(new_spinlock!(queue, "link::ADMITTED"));
@@ -184,7 +184,7 @@ fn greet(directory: &'static dyn Directory, socket: Socket) {
                 let _ = resume::answer(socket, &proved);
             } else if let Ok(connection) = Connection::new(socket, &proved, false) {
                 if proved.purpose == Purpose::Control {
-                    // It hears of a failure by the end of the link.
+                    // On failure the connection closes, which tells the peer.
                     let _ = directory.joined(connection);
                 } else {
                     admit(connection);

@@ -88,8 +88,8 @@ pub fn special(nr: u32) -> Option<Special> {
     }
 }
 
-/// Returns whether a call leaves the registers that it returns to alone, so that a task can make it
-/// from its resume hook.
+/// Returns whether a call neither replaces nor copies the user registers, so that a task can make
+/// it from its resume hook.
 pub fn is_nestable(nr: u32) -> bool {
     entry(nr.into()).is_some()
         && !matches!(operation(nr), CallOp::Clone(_) | CallOp::Exec)

@@ -33,8 +33,8 @@ safe_calls! {
     count_reads = openmosix_count_reads(calls: u64, bytes: u64);
 }
 
-/// Returns the path of `fd`, if it is of the kind that becomes a local descriptor. With `unshared`,
-/// it must also be the only reference to the open file.
+/// Returns the path of `fd`, if it is of the kind that becomes a cached descriptor. With
+/// `unshared`, it must also be the only reference to the open file.
 pub(crate) fn path(fd: u32, unshared: bool) -> Option<VfsPath> {
     let mut path = bindings::path::default();
     // SAFETY: `path` is valid for writes.

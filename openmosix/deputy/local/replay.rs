@@ -67,10 +67,7 @@ impl LocalPermit {
             let replayed = retry::during_shortage(|| self.apply(home, deferred));
             if let Err(error) = replayed {
                 let pid = kernel::current!().pid();
-                pr_warn!(
-                    "process {pid}: cannot replay journal entry {:?}: {error:?}\n",
-                    core::mem::discriminant(&deferred)
-                );
+                pr_warn!("process {pid}: cannot replay journal entry {deferred:?}: {error:?}\n");
                 return Err(error);
             }
         }

@@ -207,7 +207,7 @@ impl LocalCalls {
         is_valid == Some(true) && now_ms < descriptor.expires_ms
     }
 
-    /// Returns descriptor `fd` if it is local, and its attributes and contents may be used.
+    /// Returns descriptor `fd` if it is cached, and its attributes and contents may be used.
     pub(super) fn current_descriptor(&self, fd: u32) -> Option<CachedDescriptor> {
         self.descriptor(fd).filter(|it| self.is_current(it))
     }

@@ -115,7 +115,7 @@ impl LocalCalls {
         Some(mapping)
     }
 
-    /// Returns the kind and the content of a mapping of a local descriptor.
+    /// Returns the kind and the content of a mapping of a cached descriptor.
     fn mapped_file(&self, mapping: &NewMapping) -> Option<(u32, FileRef)> {
         let file = self.current_descriptor(mapping.fd)?.file;
         let is_allowed = !file.has(HandoverFlag::Directory)

@@ -160,7 +160,7 @@ impl<S: DerefMut<Target = [Member]>> View<S> {
     }
 }
 
-/// Whether a message wants an answer; none if it says what it cannot.
+/// Returns whether a message requests an answer, or `None` if the message is invalid.
 pub fn asks(message: &Gossip<'_>) -> Option<bool> {
     let sane = message.flags.are_known() && message.vectors.len() <= VECTORS;
     sane.then_some(message.flags.contains(GossipFlag::Ask))

@@ -3,11 +3,12 @@
 //! The deputy's half of the dialogue.
 //!
 //! ```text
-//!             Pause sent              Recall, or a reply with RECALL
-//!   Running ─────────────▶ Pausing ──────────────────────────────────▶ Leaving
-//!    ▲  ▲                     │                                           │
-//!    │  └── Resume or Reply ──┘                                           │
-//!    └───────────────────────────── Quiesced ─────────────────────────────┘
+//!      ┌────────── Recall, or a reply that recalls ──────────┐
+//!      │                                                     ▼
+//!   Running ── Pause sent ──▶ Pausing ── the same ──────▶ Leaving
+//!    ▲  ▲                        │                           │
+//!    │  └─── Resume or Reply ────┘                           │
+//!    └───────────────────────── Quiesced ────────────────────┘
 //! ```
 
 use super::FrameUse;
@@ -103,9 +104,9 @@ pub trait StoppedGuest {
     fn drop_needless_request(&mut self);
 }
 
-/// The signals and the recall with which the deputy lets a stopped guest go on.
+/// The signals and the recall with which the deputy lets a stopped guest continue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Attention {
+pub struct EventDelivery {
     /// Signals are on their way to the guest.
     has_signalled: bool,
     /// The partial result of the call that these signals have ended.
@@ -113,10 +114,10 @@ pub struct Attention {
     recall: Option<RecallReason>,
 }
 
-impl Attention {
+impl EventDelivery {
     /// Sends invalidations and signals, and decides on a recall. Without `checks_signals`, none is
     /// known to be pending.
-    pub fn give<G: StoppedGuest>(guest: &mut G, checks_signals: bool) -> Result<Self, G::Error> {
+    pub fn send<G: StoppedGuest>(guest: &mut G, checks_signals: bool) -> Result<Self, G::Error> {
         guest.send_invalidations()?;
         let has_signalled = checks_signals
             && !guest
@@ -218,16 +219,17 @@ impl DeputyDialogue {
         self.phase = DeputyPhase::Pausing;
     }
 
-    /// Returns whether a pause gets [attention](Attention::give). Otherwise it serves only to
-    /// invalidate files, because signals and recalls must meet the restarted call. A process that a
-    /// checkpoint tool holds `is_frozen`, and restarts nothing until it is released.
-    pub fn attends_pause(&self, is_frozen: bool) -> bool {
+    /// Returns whether the deputy [delivers all events](EventDelivery::send) in a pause. Otherwise
+    /// the pause serves only to invalidate files, because signals and recalls must meet the
+    /// restarted call. A process that a checkpoint tool holds `is_frozen`, and restarts nothing
+    /// until it is released.
+    pub fn delivers_in_pause(&self, is_frozen: bool) -> bool {
         !self.awaits_restart || is_frozen
     }
 
     /// Returns the answer to `Paused`.
-    pub fn end_pause(&mut self, attention: &Attention) -> PauseEnd {
-        match self.release(attention.recall) {
+    pub fn end_pause(&mut self, delivery: &EventDelivery) -> PauseEnd {
+        match self.release(delivery.recall) {
             true => PauseEnd::Recall,
             false => PauseEnd::Resume,
         }
@@ -251,15 +253,15 @@ impl DeputyDialogue {
 
     /// Returns the reply to a call that has ended with `result`, which is a restart code if it
     /// `restarts`. A call that has crossed a `Pause` also ends that pause.
-    pub fn end_call(&mut self, result: i64, restarts: bool, attention: &Attention) -> CallEnd {
-        let is_deferred = attention.recall.is_some_and(RecallReason::defers_signals);
-        if restarts && !attention.has_signalled && !is_deferred {
+    pub fn end_call(&mut self, result: i64, restarts: bool, delivery: &EventDelivery) -> CallEnd {
+        let is_deferred = delivery.recall.is_some_and(RecallReason::defers_signals);
+        if restarts && !delivery.has_signalled && !is_deferred {
             self.awaits_restart = true;
         }
         CallEnd {
-            result: attention.partial.unwrap_or(result),
-            restarts: restarts && attention.partial.is_none(),
-            leaves: self.release(attention.recall),
+            result: delivery.partial.unwrap_or(result),
+            restarts: restarts && delivery.partial.is_none(),
+            leaves: self.release(delivery.recall),
         }
     }
 

@@ -2,8 +2,8 @@
 
 //! The guest's half of the dialogue.
 //!
-//! Messages from home, and events on the guest's node, add [`Duty`]s. The guest does them before it
-//! lets the program run again, in the order of [`GuestDialogue::next`].
+//! Messages from home, and events on the guest's node, add [`PendingWork`]. The guest does it
+//! before it lets the program run again, in the order of [`GuestDialogue::next`].
 
 use super::FrameUse;
 use crate::wire::Kind;
@@ -49,7 +49,7 @@ impl GuestWait {
 
 /// Work that precedes the program, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Duty {
+pub enum PendingWork {
     /// The program has faulted on memory that stays at home.
     HomeMemory,
     /// The program has executed an instruction that this processor lacks.
@@ -97,8 +97,8 @@ pub enum GuestStep {
     Pause { for_mask: bool },
     /// Obey a recall. If the process stays and the call `restarts`, restart it here.
     Leave { restarts: bool },
-    /// Return home for [`Duty::HomeMemory`] or [`Duty::InvalidOpcode`].
-    ReturnHome(Duty),
+    /// Return home for [`PendingWork::HomeMemory`] or [`PendingWork::InvalidOpcode`].
+    ReturnHome(PendingWork),
 }
 
 impl GuestStep {
@@ -122,34 +122,34 @@ pub enum FutexStep {
 /// The state of a guest's thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct GuestDialogue {
-    /// One bit for each [`Duty`].
-    duties: u8,
+    /// One bit for each [`PendingWork`].
+    pending: u8,
     /// The current call has been interrupted: its result is a restart code.
     restarts: bool,
     timers: TimerStreak,
 }
 
 impl GuestDialogue {
-    /// Adds a duty.
-    pub fn add(&mut self, duty: Duty) {
-        self.duties |= 1 << duty as u8;
+    /// Marks `work` as pending.
+    pub fn add(&mut self, work: PendingWork) {
+        self.pending |= 1 << work as u8;
     }
 
-    /// Returns whether a duty is pending.
-    pub fn has(&self, duty: Duty) -> bool {
-        self.duties & 1 << duty as u8 != 0
+    /// Returns whether `work` is pending.
+    pub fn has(&self, work: PendingWork) -> bool {
+        self.pending & 1 << work as u8 != 0
     }
 
-    fn take(&mut self, duty: Duty) -> bool {
-        let had = self.has(duty);
-        self.duties &= !(1 << duty as u8);
+    fn take(&mut self, work: PendingWork) -> bool {
+        let had = self.has(work);
+        self.pending &= !(1 << work as u8);
         had
     }
 
     /// Returns whether a signal or a recall, which was put off in the vDSO, precedes the program's
     /// next call.
     pub fn is_overdue(&self) -> bool {
-        self.has(Duty::Signals) || self.has(Duty::Recall)
+        self.has(PendingWork::Signals) || self.has(PendingWork::Recall)
     }
 
     /// Returns the step that follows a reply, whose signals have been queued.
@@ -157,9 +157,9 @@ impl GuestDialogue {
         self.restarts = restarts;
         if recalls {
             // The process leaves only after the local part of the call has completed.
-            self.add(Duty::Recall);
+            self.add(PendingWork::Recall);
             GuestStep::Run
-        } else if self.has(Duty::Signals) {
+        } else if self.has(PendingWork::Signals) {
             GuestStep::Deliver
         } else if restarts {
             GuestStep::Restart
@@ -177,32 +177,32 @@ impl GuestDialogue {
         let restarts = take(&mut self.restarts);
         if awaits_frame {
             GuestStep::Revisit
-        } else if self.has(Duty::Signals) {
+        } else if self.has(PendingWork::Signals) {
             GuestStep::Deliver
-        } else if self.take(Duty::Recall) {
+        } else if self.take(PendingWork::Recall) {
             GuestStep::Leave { restarts }
         } else {
             GuestStep::Run
         }
     }
 
-    /// Returns the next step on the way to user mode. The caller adds [`Duty::Messages`] first, and
-    /// asks again until a step [is the last](GuestStep::is_last).
+    /// Returns the next step on the way to user mode. The caller adds [`PendingWork::Messages`]
+    /// first, and asks again until a step [is the last](GuestStep::is_last).
     pub fn next(&mut self, place: ProgramPlace) -> GuestStep {
-        let faults = [Duty::HomeMemory, Duty::InvalidOpcode];
-        if let Some(fault) = faults.into_iter().find(|duty| self.take(*duty)) {
+        let faults = [PendingWork::HomeMemory, PendingWork::InvalidOpcode];
+        if let Some(fault) = faults.into_iter().find(|work| self.take(*work)) {
             return GuestStep::ReturnHome(fault);
         }
-        if self.take(Duty::Messages) {
+        if self.take(PendingWork::Messages) {
             // A signal must interrupt a restarted futex wait, not precede it. That call polls.
-            let is_due = self.is_overdue() || self.has(Duty::Pause);
+            let is_due = self.is_overdue() || self.has(PendingWork::Pause);
             return match place.awaits_futex && !is_due {
                 true => GuestStep::Run,
                 false => GuestStep::Poll,
             };
         }
-        if !self.has(Duty::Signals) {
-            let (pause, for_mask) = (self.take(Duty::Pause), self.take(Duty::Mask));
+        if !self.has(PendingWork::Signals) {
+            let (pause, for_mask) = (self.take(PendingWork::Pause), self.take(PendingWork::Mask));
             if for_mask && !pause && self.timers.is_turn_due() {
                 // The timer is faster than a round trip. Let the program run; home interrupts it
                 // for the next signal.
@@ -225,13 +225,13 @@ impl GuestDialogue {
 
     /// Returns whether a thread whose futex wait has been interrupted has to pause first.
     pub fn take_pause(&mut self) -> bool {
-        self.take(Duty::Pause)
+        self.take(PendingWork::Pause)
     }
 
     /// Returns the next step for that wait.
     pub fn next_in_futex(&mut self) -> FutexStep {
         self.restarts = self.is_overdue();
-        match (self.has(Duty::Signals), self.restarts) {
+        match (self.has(PendingWork::Signals), self.restarts) {
             (true, _) => FutexStep::Interrupt,
             (false, true) => FutexStep::Leave,
             (false, false) => FutexStep::Wait,
@@ -247,7 +247,7 @@ impl GuestDialogue {
     /// Records the delivery of a signal, after which the queue `has_more`.
     pub fn end_delivery(&mut self, has_more: bool) {
         if !has_more {
-            self.take(Duty::Signals);
+            self.take(PendingWork::Signals);
         }
         self.timers.end_turn();
     }

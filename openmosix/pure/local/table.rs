@@ -6,8 +6,9 @@
 //!
 //! * A call that could share or close a descriptor, or move its position, is forwarded only after
 //!   the table has forgotten that descriptor.
-//! * The table forgets a descriptor only when home has its changes: in [`DescriptorTable::flush`],
-//!   which passes them on first, and when a reply arrives, which a flush has preceded.
+//! * The table forgets a descriptor only when home will learn of its changes: in
+//!   [`DescriptorTable::flush`], which passes them on first, when a reply arrives, which a flush
+//!   has preceded, and when the program closes it.
 
 use super::{
     cached::CachedDescriptor,

@@ -100,7 +100,7 @@ impl ArgSet {
     }
 }
 
-/// Returns the arguments of a number.
+/// The description of a call's arguments.
 #[derive(Clone, Copy, Debug)]
 pub enum Shape {
     /// Nothing, or nothing is needed. At home such a call runs with its original pointers.
@@ -199,7 +199,7 @@ const fn is_hole(nr: usize) -> bool {
     *HOLES.start() <= nr && nr <= *HOLES.end()
 }
 
-// The words of the families.
+// The constructors of entries.
 
 /// An entry with a description.
 const fn call(nr: u16, name: &'static str, class: Class, params: &'static [Param]) -> Entry {
@@ -265,7 +265,7 @@ const fn depends(choice: Choice) -> Class {
 const READ: ReadWrite = ReadWrite::READ;
 const WRITE: ReadWrite = ReadWrite::WRITE;
 
-/// The words for the columns that most calls leave at their defaults.
+/// The setters of the columns that most calls leave at their defaults.
 impl Entry {
     /// Sets the operation, and the columns that follow from it.
     const fn does(mut self, operation: CallOp) -> Self {

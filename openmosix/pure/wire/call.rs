@@ -171,7 +171,7 @@ pub struct Reply<'a> {
     pub steps: List<'a, WalkStep, MAX_STEPS>,
     /// The numbers below 64 that a cached open may use, as a mask.
     pub free_descriptors: u64,
-    /// The file that the call has opened or used, if it becomes a local descriptor.
+    /// The file that the call has opened or used, if it becomes a cached descriptor.
     pub file: Option<Handover>,
     /// The file that the call has read or written, if it becomes a direct descriptor.
     pub direct: Option<DirectFile>,

@@ -262,7 +262,7 @@ impl<'a, T: Fixed<'a>> Field<'a> for Option<T> {
 
 /// The payload of one kind of frame.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is no message",
+    message = "`{Self}` is not a message",
     note = "add `#[wire(kind = …)]`"
 )]
 pub trait Message<'a>: Field<'a> {

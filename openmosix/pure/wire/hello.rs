@@ -16,9 +16,10 @@
 //! played back. A server that refuses a client with the key proves that with another role, which says why. A [`Hello`] is all
 //! that is ever parsed from a stranger.
 //!
-//! Both public keys are made for the connection. A relay knows none of their secrets, and so neither do those who get to know
-//! the cluster key later. Unless both sides want it [plain](LinkFeature::Plain), records of TLS 1.3 follow, with a key for each direction that is
-//! one more use of the shared secret.
+//! Both key pairs are ephemeral, so a relay cannot compute the shared secret, even if it obtains
+//! the cluster key later. TLS 1.3 records follow unless both sides ask for a
+//! [plain](LinkFeature::Plain) connection. The key of each direction is a further [`Use`] of the
+//! shared secret.
 
 use super::{
     cipher::CipherCosts,
@@ -66,7 +67,7 @@ pub enum Purpose {
     Pages = 3,
     /// Operations on files of the node that is called.
     Files = 4,
-    /// Goes on with a connection that has broken.
+    /// Continues a broken connection.
     Resume = 6,
 }
 

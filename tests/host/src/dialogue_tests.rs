@@ -19,7 +19,7 @@ mod world;
 use crate::{
     dialogue::{
         deputy::DeputyWait,
-        guest::{Duty, FutexStep, GuestDialogue, GuestStep, GuestWait, ProgramPlace},
+        guest::{FutexStep, GuestDialogue, GuestStep, GuestWait, PendingWork, ProgramPlace},
         FrameUse,
     },
     search::search,
@@ -117,7 +117,7 @@ fn every_wait_of_a_guest_notices_a_kill() {
 
 /// Returns the steps of one return to user mode.
 fn steps(guest: &mut GuestDialogue, place: ProgramPlace) -> Vec<GuestStep> {
-    guest.add(Duty::Messages);
+    guest.add(PendingWork::Messages);
     let mut steps = vec![guest.next(place)];
     while !steps[steps.len() - 1].is_last() {
         steps.push(guest.next(place));
@@ -128,11 +128,15 @@ fn steps(guest: &mut GuestDialogue, place: ProgramPlace) -> Vec<GuestStep> {
 #[test]
 fn a_fault_precedes_all_other_duties() {
     let mut guest = GuestDialogue::default();
-    for duty in [Duty::Signals, Duty::Recall, Duty::InvalidOpcode] {
-        guest.add(duty);
+    for work in [
+        PendingWork::Signals,
+        PendingWork::Recall,
+        PendingWork::InvalidOpcode,
+    ] {
+        guest.add(work);
     }
     let first = steps(&mut guest, ProgramPlace::default());
-    assert_eq!(first, [GuestStep::ReturnHome(Duty::InvalidOpcode)]);
+    assert_eq!(first, [GuestStep::ReturnHome(PendingWork::InvalidOpcode)]);
 }
 
 #[test]
@@ -144,10 +148,10 @@ fn a_restarted_futex_wait_meets_the_messages() {
     };
     assert_eq!(steps(&mut guest, place), [GuestStep::Run]);
     assert_eq!(guest.next_in_futex(), FutexStep::Wait);
-    guest.add(Duty::Recall);
+    guest.add(PendingWork::Recall);
     assert_eq!(guest.next_in_futex(), FutexStep::Leave);
     assert_eq!(guest.after_call(false), GuestStep::Leave { restarts: true });
-    guest.add(Duty::Signals);
+    guest.add(PendingWork::Signals);
     assert_eq!(guest.next_in_futex(), FutexStep::Interrupt);
 }
 
@@ -155,7 +159,7 @@ fn a_restarted_futex_wait_meets_the_messages() {
 fn a_fast_timer_leaves_the_program_a_turn() {
     let mut guest = GuestDialogue::default();
     let mut after_handler = || {
-        guest.add(Duty::Mask);
+        guest.add(PendingWork::Mask);
         let step = steps(&mut guest, ProgramPlace::default())[1];
         guest.end_pause(true);
         step

@@ -7,7 +7,7 @@ use super::{
     world::{CallKind, Defect, Frame, HomeEvent, Violation, World},
 };
 use crate::dialogue::{
-    deputy::{Attention, DeputyDialogue, DeputyWait, PauseEnd, RecallReason, StoppedGuest},
+    deputy::{DeputyDialogue, DeputyWait, EventDelivery, PauseEnd, RecallReason, StoppedGuest},
     FrameUse,
 };
 
@@ -95,11 +95,11 @@ impl StoppedGuest for Stopped {
 }
 
 impl World {
-    /// Returns the results of `attend`, with any event at any point of it.
-    fn attend(
+    /// Returns the results of `deliver`, with any event at any point of it.
+    fn deliver(
         self,
-        attend: impl Fn(&mut Stopped) -> Result<Attention, ()>,
-    ) -> Vec<(Self, Attention)> {
+        deliver: impl Fn(&mut Stopped) -> Result<EventDelivery, ()>,
+    ) -> Vec<(Self, EventDelivery)> {
         let points = |event| (0..MAX_QUERIES).map(move |point| Some((point, event)));
         let events = self.home_events().into_iter().flat_map(points);
         let run = |event| {
@@ -109,11 +109,11 @@ impl World {
                 event,
                 owes_invalidation,
             };
-            let attention = attend(&mut stopped).unwrap();
+            let delivery = deliver(&mut stopped).unwrap();
             stopped
                 .world
                 .require(!stopped.owes_invalidation, Violation::StalePage);
-            (stopped.world, attention)
+            (stopped.world, delivery)
         };
         events.chain([None]).map(run).collect()
     }
@@ -121,20 +121,20 @@ impl World {
     fn reply(
         self,
         restarts: bool,
-        attend: impl Fn(&mut Stopped) -> Result<Attention, ()>,
+        deliver: impl Fn(&mut Stopped) -> Result<EventDelivery, ()>,
     ) -> Vec<Self> {
-        let reply = |(mut world, attention): (Self, Attention)| {
+        let reply = |(mut world, delivery): (Self, EventDelivery)| {
             let result = if restarts { RESTART } else { 0 };
-            let end = world.home.dialogue.end_call(result, restarts, &attention);
+            let end = world.home.dialogue.end_call(result, restarts, &delivery);
             world.home.is_blocked = false;
             world.to_guest.push(Frame::Reply(end));
             world
         };
-        self.attend(attend).into_iter().map(reply).collect()
+        self.deliver(deliver).into_iter().map(reply).collect()
     }
 
     fn interrupt_call(self) -> Vec<Self> {
-        self.reply(true, |guest| Attention::give(guest, true))
+        self.reply(true, |guest| EventDelivery::send(guest, true))
     }
 
     fn call(mut self, kind: CallKind) -> Vec<Self> {
@@ -148,25 +148,27 @@ impl World {
             CallKind::NeedsHome if !is_retry => {
                 self.home.dialogue.defer_call();
                 self.home.must_return = true;
-                self.reply(true, Attention::recall_for_call)
+                self.reply(true, EventDelivery::recall_for_call)
             }
-            _ => self.reply(false, |guest| Attention::give(guest, self.home.signals > 0)),
+            _ => self.reply(false, |guest| {
+                EventDelivery::send(guest, self.home.signals > 0)
+            }),
         }
     }
 
     fn paused(self) -> Vec<Self> {
-        let attentions = match self.home.dialogue.attends_pause(false) {
-            true => self.attend(|guest| Attention::give(guest, true)),
-            false => self.attend(Attention::invalidate),
+        let deliveries = match self.home.dialogue.delivers_in_pause(false) {
+            true => self.deliver(|guest| EventDelivery::send(guest, true)),
+            false => self.deliver(EventDelivery::invalidate),
         };
-        let answer = |(mut world, attention): (Self, Attention)| {
-            let frame = match world.home.dialogue.end_pause(&attention) {
+        let answer = |(mut world, delivery): (Self, EventDelivery)| {
+            let frame = match world.home.dialogue.end_pause(&delivery) {
                 PauseEnd::Resume => Frame::Resume,
                 PauseEnd::Recall => Frame::Recall,
             };
             world.with(|world| world.to_guest.push(frame))
         };
-        attentions.into_iter().map(answer).collect()
+        deliveries.into_iter().map(answer).collect()
     }
 
     /// Returns the ends of a migration: an abort, a return home and, if possible, a relay.

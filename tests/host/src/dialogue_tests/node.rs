@@ -5,7 +5,7 @@
 use super::world::{CallKind, Defect, Frame, Queue, Violation, World};
 use crate::dialogue::{
     deputy::CallEnd,
-    guest::{Duty, GuestDialogue, GuestStep, GuestWait, ProgramPlace},
+    guest::{GuestDialogue, GuestStep, GuestWait, PendingWork, ProgramPlace},
     FrameUse,
 };
 use std::mem::take;
@@ -73,7 +73,7 @@ impl Node {
             ..Self::default()
         };
         if is_signalled {
-            node.dialogue.add(Duty::Pause);
+            node.dialogue.add(PendingWork::Pause);
         }
         node
     }
@@ -88,9 +88,14 @@ impl Node {
 
     /// Returns whether the program computes, or sleeps in a call that `is_blocked`.
     pub(super) fn is_at_rest(&self, is_blocked: bool) -> bool {
-        let duties = [Duty::Signals, Duty::Pause, Duty::Mask, Duty::Recall];
+        let pending = [
+            PendingWork::Signals,
+            PendingWork::Pause,
+            PendingWork::Mask,
+            PendingWork::Recall,
+        ];
         let is_free = self.activity == Activity::Running && self.frames().next().is_none();
-        (is_free || is_blocked) && !duties.iter().any(|duty| self.dialogue.has(*duty))
+        (is_free || is_blocked) && !pending.iter().any(|work| self.dialogue.has(*work))
     }
 
     fn is_in_user_mode(&self) -> bool {
@@ -102,10 +107,10 @@ impl Node {
         match frame {
             Frame::Signal => {
                 self.queued += 1;
-                self.dialogue.add(Duty::Signals);
+                self.dialogue.add(PendingWork::Signals);
             }
-            Frame::Pause => self.dialogue.add(Duty::Pause),
-            Frame::Recall => self.dialogue.add(Duty::Recall),
+            Frame::Pause => self.dialogue.add(PendingWork::Pause),
+            Frame::Recall => self.dialogue.add(PendingWork::Recall),
             _ => {}
         }
     }
@@ -198,7 +203,7 @@ impl World {
                 node.registers = Registers::Rewound(kind);
             }
         } else if take(&mut node.raised_resume) {
-            node.dialogue.add(Duty::Messages);
+            node.dialogue.add(PendingWork::Messages);
             node.activity = Activity::Resuming;
         }
     }
@@ -288,7 +293,7 @@ impl World {
                 steps.extend((self.node.handlers > 0).then(|| {
                     self.with(|world| {
                         world.node.handlers -= 1;
-                        world.node.dialogue.add(Duty::Mask);
+                        world.node.dialogue.add(PendingWork::Mask);
                         world.node.raised_resume = true;
                     })
                 }));
