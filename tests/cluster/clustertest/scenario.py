@@ -24,8 +24,8 @@ class Scenario:
     nodes: int = 2        # nodes needed at least
     alone: bool = False   # it loads the nodes or measures time: no other cluster runs beside its own
     cpus: int = 1         # processors of each node
-    slow: bool = False    # `make test` leaves it to `.ci/run`
-    long: bool = False    # both leave it to `make test-full`
+    slow: bool = False    # `make test` leaves it to `scripts/test slow`
+    long: bool = False    # only `make test-full` runs it
     debug: bool = False   # it represents its file in `make test-debug`: see plan.py
     idle: bool = False    # it mostly waits for timeouts, so a busy host hardly slows it down
     file: str = ""        # the file that declares it, relative to scenarios/
