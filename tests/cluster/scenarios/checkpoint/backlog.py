@@ -4,6 +4,7 @@
 import functools
 
 from clustertest.failed import expect
+from clustertest.kit import python_command
 from clustertest.scenario import add, scenario
 from fixtures.faults import restore, shortened
 from fixtures.files import mounted
@@ -12,8 +13,7 @@ from fixtures.workspace import DIRECTORY, LIVE_STATES, REFUSED, succeeds, worksp
 
 STEP = "{ echo result >>one; echo step 1 >>list; }"
 OLD_LOG = "echo head >list; touch -d yesterday list; touch in"
-ON_TERMINAL = """python3 -c 'import pty, subprocess, sys
-exit(subprocess.call(sys.argv[1], shell=True, stdin=pty.openpty()[1]))'"""
+ON_TERMINAL = python_command("checkpoint/backlog/on_terminal.py")
 SKIPPED = "may have skipped work: .* lines in .*/list; check"
 
 

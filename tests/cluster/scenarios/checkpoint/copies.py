@@ -131,8 +131,7 @@ def terminated(cluster):
 @scenario("checkpoint/copies/burst", slow=True)
 def burst(cluster):
     """A call waits although it would not fit together with the one that has just completed."""
-    use = """python3 -c 'import os; f = os.open("out0", os.O_RDWR | os.O_CREAT)
-os.posix_fallocate(f, 0, 8 << 20); os.posix_fallocate(f, 8 << 20, 14 << 20)'"""
+    use = python_command("checkpoint/copies/burst.py")
     with workspace(cluster[1]) as work, limited(work, "size=44M"), waiting(work, use) as process:
         completes(work, process)
 

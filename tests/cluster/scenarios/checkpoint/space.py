@@ -14,6 +14,7 @@ from fixtures.workspace import DIRECTORY, LIVE_STATES, REFUSED, disk, succeeds, 
 INPUT = "yes | head -c 6M >disk/in"
 KEPT = "find disk/*.changes -size 6M"
 mapper_command = functools.partial(python_command, "checkpoint/space/mapper.py")
+scratch_command = functools.partial(python_command, "checkpoint/space/scratch.py")
 
 
 def run_with_10_mib(work, script, before=INPUT):
@@ -67,23 +68,17 @@ def holes(cluster):
 @scenario("checkpoint/space/several-mappings", slow=True)
 def several_mappings(cluster):
     """Mappings without a name count together, and so do sparse files that would not all fit."""
-    pair = """python3 -c 'import mmap, tempfile; files = [tempfile.TemporaryFile(dir=".") for _ in range(2)]
-for m in [mmap.mmap(f.fileno(), f.truncate(7 << 20)) for f in files]: m[:] = bytes(7 << 20)'"""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
-        claims(work, "rm in", pair)
+        claims(work, "rm in", scratch_command(7 << 20, 1))
         claims(work, "rm in", "exec 3>other; truncate -s 7M other; " + mapper_command(14 << 20, 14 << 20))
 
 
 @scenario("checkpoint/space/scratch-files", slow=True)
 def scratch_files(cluster):
     """The recorder does not keep the blocks of a deleted mapping."""
-    script = """python3 -c 'import mmap, tempfile
-for _ in range(12):
-    files = [tempfile.TemporaryFile(dir=".") for _ in range(2)]
-    for f, m in [(f, mmap.mmap(f.fileno(), f.truncate({0}))) for f in files]: m[:] = bytes({0}); m.close(); f.close()'"""
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
-        run_with_10_mib(work, script.format(6 << 20))
-        run_with_10_mib(work, "rm in; " + script.format(1 << 20))
+        run_with_10_mib(work, scratch_command(6 << 20, 12))
+        run_with_10_mib(work, "rm in; " + scratch_command(1 << 20, 12))
         work.run("mosrestore disk/job.ckpt")
 
 
@@ -151,23 +146,16 @@ def without_recorder(cluster):
 @scenario("checkpoint/space/accesses", slow=True, debug=True)
 def accesses(cluster):
     """Part of a vast mapping gets its space from stores, from read(), from direct I/O, and in several processes."""
-    program = """python3 -c 'import mmap, os; f = open("out", "w+b"); size = 13 << 20
-m = mmap.mmap(f.fileno(), f.truncate(1 << 30)); m.madvise(mmap.MADV_NOHUGEPAGE); view = memoryview(m)[:size]
-{}'"""
-    read = 'assert os.readv(os.open("{}", {}), [view]) == size'
-    forks = "for n in range(8):\n if not os.fork(): view[n << 12::8 << 12] = bytes(size >> 15); os._exit(0)\n" \
-            "assert not any(os.wait()[1] for _ in range(8))"
     with workspace(cluster[1]) as work, disk(work, 60):
         work.run("yes | head -c 13M >disk/source")
-        for access in ("view[:] = bytes(size)", read.format("/dev/zero", 0), read.format("source", "os.O_DIRECT"), forks):
-            claims(work, "rm in", program.format(access))
+        for way in ("store", "read", "direct", "fork"):
+            claims(work, "rm in", python_command("checkpoint/space/accesses.py", way))
 
 
 @scenario("checkpoint/space/locked-inode", slow=True, debug=True)
 def locked_inode(cluster):
     """A write() from the holes of a mapping gets its space, although the record links the file that it locks."""
-    program = """python3 -c 'import mmap, os; f = open("out", "w+b"); size = 6 << 20
-assert os.write(3, mmap.mmap(f.fileno(), f.truncate(size), mmap.MAP_PRIVATE)) == size'"""
+    program = python_command("checkpoint/space/write_holes.py")
     with workspace(cluster[1]) as work, limited(work, "size=32M"):
         claims(work, "rm in; exec 3>>old; rm old", program, f"{INPUT}; yes | head -c 2M >disk/old")
 
@@ -185,9 +173,7 @@ def too_large(cluster):
 @contextlib.contextmanager
 def delegated_on_full_disk(cluster):
     """Yield a job that has filled a mapping on another node, and the recorder that has its space. Check its file."""
-    program = """python3 -c 'import ctypes, os; c = ctypes.CDLL(None); c.mmap.restype = ctypes.c_void_p; size = 1 << 17
-f = open("out", "w+b"); at = c.mmap(None, f.truncate(size), 3, 1, f.fileno(), None); f.close()
-os.system(f"migrate {os.getpid()} 2"); ctypes.memset(at, 65, size); print("here", flush=True); eval(input())'"""
+    program = python_command("checkpoint/space/delegated.py")
     with beside_record(cluster) as (work, _):
         recorder = work.find("mosrecord")
         with work.start(f"mkfifo go; exec <>go >at; {OTHER_JOB} {program}") as process:
@@ -202,7 +188,7 @@ os.system(f"migrate {os.getpid()} 2"); ctypes.memset(at, 65, size); print("here"
 def delegated(cluster):
     """The writeback of a mapping that the job has filled on another node gets its space."""
     with delegated_on_full_disk(cluster) as (work, process, _):
-        work.run("echo None >go")
+        work.run("echo exit >go")
         succeeds(process)
 
 
@@ -216,7 +202,7 @@ def delegated_killed(cluster):
     """A job keeps its stores although it is killed while their writeback waits for space."""
     with delegated_on_full_disk(cluster) as (work, process, recorder):
         pid = work.find("python3")
-        work.run(f"kill -STOP {recorder}; echo 'os.sync()' >go")
+        work.run(f"kill -STOP {recorder}; echo sync >go")
         await_request(work, pid)
         work.run(f"kill -KILL {pid}")
         work.node.until(f"/proc/{pid}/stack", "do_exit", 180)
@@ -418,8 +404,7 @@ def btrfs(cluster):
 @scenario("checkpoint/space/two-quotas", slow=True)
 def two_quotas(cluster):
     """The measurement for one group's file does not cover the next call, which is at another group's quota."""
-    use = """python3 -c 'import os; own, shared = [os.open(it, os.O_RDWR | os.O_CREAT) for it in ("out", "shared/out")]
-os.write(shared, b"x"); os.system("../gates/gate 2"); os.write(own, b"x"); os.posix_fallocate(shared, 0, 4 << 20)'"""
+    use = python_command("checkpoint/space/two_quotas.py")
     with workspace(cluster[1]) as work, limited(work, "grpquota,grpquota_block_hardlimit=80M"):
         as_root(work, "install -d -m 2777 -g users disk/shared")
         before = "fallocate -l 72M disk/shared/filler; yes | head -c 6M >disk/shared/in"

@@ -8,33 +8,10 @@ from clustertest.scenario import add
 from fixtures.programs import LONG, family, packaged, single
 
 RUBY = program_text("packaged/ruby.rb")
-
-NODE = """
-const { Worker, isMainThread, parentPort, workerData } = require("worker_threads");
-const { createHash } = require("crypto");
-if (isMainThread) {
-  const found = [];
-  for (let seed = 0; seed < 3; seed++)
-    new Worker(__filename, { workerData: seed }).on("message", (value) => {
-      found.push(value);
-      if (found.length == 3) console.log(found.sort().join("\\n"));
-    });
-} else {
-  let value = String(workerData);
-  for (let i = 0; i < 60000; i++) value = createHash("sha256").update(value).digest("hex");
-  parentPort.postMessage(value);
-}
-"""
-
+NODE = program_text("packaged/node.cjs")
 JAVA = program_text("packaged/java.java")
 NUMPY = program_text("packaged/numpy.py")
-
-SCENE = """
-camera { location <0, 2, -6> look_at 0 } light_source { <4, 6, -6> color rgb 1 }
-plane { y, -1 pigment { checker color rgb 1 color rgb 0.2 } finish { reflection 0.3 } }
-#for (I, 0, 20) sphere { <I - 10, sin(I), I / 2>, 0.6 pigment { color rgb <I / 20, 0.5, 1> } finish { reflection 0.4 } } #end
-"""
-
+SCENE = program_text("packaged/scene.pov")
 REDIS = program_text("packaged/redis.sh")
 POSTGRES = program_text("packaged/postgres.sh")
 RANK = program_text("packaged/rank.py")
