@@ -10,8 +10,8 @@
  *
  * Each case is a process of its own. With `there NODE` it sends itself to that node before each call
  * (some calls bring it home), and home and back wherever a case says turn(). With `about NODE` it is
- * sent there and back all the time, whatever it is doing. With `standing MS` nothing moves, but all threads stand
- * still every so many milliseconds.
+ * sent there and back all the time, whatever it is doing; `brief NODE` does so without repeating a case. With
+ * `standing MS` nothing moves, but all threads stand still every so many milliseconds.
  */
 #ifndef CALLS_H
 #define CALLS_H
@@ -34,6 +34,9 @@
 
 /* The node to be at before each call, and the one to be sent to all the time; if any. */
 static const char *calls_node, *calls_about;
+
+/* Each case runs only once. */
+static bool calls_brief;
 
 /* A case. */
 struct calls_case {
@@ -294,7 +297,7 @@ static void calls_child(const struct calls_case *one, int round, int out)
 	must(chdir(directory));
 	away();
 	/* A short case would have ended by the time that the other place has been asked. */
-	if (calls_about && round > 1)
+	if (calls_about && (round > 1 || calls_brief))
 		calls_send(getpid());
 	one->run();
 	calls_verify(one);
@@ -341,13 +344,14 @@ static bool calls_same(int one, int two)
 /* Each case runs in a process of its own, and several times if moves come at any moment; how often it moved. */
 static long calls_do(const struct calls_case *one)
 {
+	int rounds = calls_about && !calls_brief ? CALLS_ROUNDS : 1;
 	int first, next;
 	long moves = 0;
 
 	printf("== %s\n", one->name);
 	first = calls_once(one, 1, &moves);
 	calls_print(first);
-	for (int round = 2; calls_about && round <= CALLS_ROUNDS && moves < CALLS_MOVES; round++) {
+	for (int round = 2; round <= rounds && moves < CALLS_MOVES; round++) {
 		next = calls_once(one, round, &moves);
 		if (!calls_same(first, next)) {
 			printf("== %s, round %d\n", one->name, round);
@@ -368,7 +372,7 @@ static void calls_stand(const char *ms)
 	must(close(fd));
 }
 
-/* Run the cases: `probe-calls_x [there NODE|about NODE|standing MS|here 0 [CASE…]]`. */
+/* Run the cases: `probe-calls_x [there NODE|about NODE|brief NODE|standing MS|here 0 [CASE…]]`. */
 static int calls_run(int argc, char **argv, const struct calls_case *cases, size_t count)
 {
 	unsigned long moves = 0;
@@ -377,7 +381,8 @@ static int calls_run(int argc, char **argv, const struct calls_case *cases, size
 	setvbuf(stdout, NULL, _IOFBF, 65536);
 	if (argc > 2 && !strcmp(argv[1], "there"))
 		calls_node = argv[2];
-	if (argc > 2 && !strcmp(argv[1], "about"))
+	calls_brief = argc > 2 && !strcmp(argv[1], "brief");
+	if (calls_brief || (argc > 2 && !strcmp(argv[1], "about")))
 		calls_about = argv[2];
 	if (argc > 2 && !strcmp(argv[1], "standing"))
 		calls_stand(argv[2]);
@@ -397,7 +402,7 @@ static int calls_run(int argc, char **argv, const struct calls_case *cases, size
 		}
 	}
 	fflush(stdout);
-	if ((calls_node || calls_about) && argc < 4)
+	if ((calls_node || calls_about) && !calls_brief && argc < 4)
 		expect(moves > count, "only %lu moves", moves);
 	expect(ran >= argc - 3, "only %d of the named cases exist", ran);
 	/* On the route `there`, calls_verify() has checked each named case. */

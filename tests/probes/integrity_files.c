@@ -414,9 +414,10 @@ static void member_dies(void)
 	pthread_mutex_t *mutex = must(mmap(NULL, PAGE, READ_WRITE,
 					   MAP_SHARED | MAP_ANONYMOUS, -1, 0));
 	atomic_bool *running = (void *)(mutex + 1);
+	unsigned long rounds = atoi(next_argument());
 
 	init_robust(mutex);
-	for (probe_round = 0; probe_round < 30; probe_round++) {
+	for (probe_round = 0; probe_round < rounds; probe_round++) {
 		go_away_with(mutex);
 		child = probe_helper();
 		if (!child) {

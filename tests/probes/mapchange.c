@@ -2,7 +2,7 @@
 /*
  * Mapped files that change, by a helper and by the process itself, in all ways: a mapping shows what is in
  * the file, at once. Arguments: what is mapped (private, nameless, shared), and the nodes to go through before
- * each change.
+ * each change. "brief" is "shared" with every eighth way.
  *
  * What is seen is copied out of the mappings before the process makes any other call than the one by which it
  * learns of the change. Pages that it has written to stay its own, until the file is cut off before them.
@@ -533,12 +533,13 @@ int main(int argc, char **argv)
 {
 	struct sigaction action = { .sa_handler = on_bus, .sa_flags = SA_NODEFER };
 	const char *kind = argc > 1 ? argv[1] : "private";
+	bool is_brief = !strcmp(kind, "brief");
 	int value = 1;
 
 	/* Who waits in vain for its end wants to know how far it came. */
 	setvbuf(stdout, NULL, _IOLBF, 0);
 	nodes = argc > 2 ? argv + 2 : &argv[argc];
-	shared = !strcmp(kind, "shared");
+	shared = is_brief || !strcmp(kind, "shared");
 	must(sigaction(SIGBUS, &action, NULL));
 	make_file(kind, name, "probe-mapchange.XXXXXX");
 	make_file(kind, source, "probe-mapsource.XXXXXX");
@@ -548,7 +549,7 @@ int main(int argc, char **argv)
 		help();
 	reading = map(PROT_READ, shared ? MAP_SHARED : MAP_PRIVATE);
 	writing = shared ? NULL : map(PROT_READ | PROT_WRITE, MAP_PRIVATE);
-	for (int way = 0; way < WAYS - 1; way++) {
+	for (int way = 0; way < WAYS - 1; way += is_brief ? 8 : 1) {
 		changes(way, true, ++value);
 		changes(way, false, ++value);
 	}

@@ -3,7 +3,7 @@
  * Corner cases of a migration from node to node. The probe requests its own migrations to nodes 2
  * and 3.
  *
- *	probe-relay thread-exits|member-killed|member-stopped|temporary-mask
+ *	probe-relay thread-exits|member-killed|member-stopped|temporary-mask [HOPS]
  */
 #include "probe.h"
 #include <fcntl.h>
@@ -136,7 +136,7 @@ static void *wait_for_signals(void *unused __attribute__((unused)))
 	}
 }
 
-static void temporary_mask(void)
+static void temporary_mask(int hops)
 {
 	pid_t parent = getpid();
 	pthread_t thread;
@@ -150,7 +150,7 @@ static void temporary_mask(void)
 		for (;; usleep(500))
 			kill(parent, SIGUSR1);
 	expect(!pthread_create(&thread, NULL, wait_for_signals, NULL), "no thread");
-	for (int hop = 0; hop < 24; hop++) {
+	for (int hop = 0; hop < hops; hop++) {
 		expect(go(2 + hop % 2) == 2 + hop % 2, "no migration in hop %d", hop);
 		for (unsigned long before = handled; handled == before;)
 			usleep(1000);
@@ -166,7 +166,7 @@ int main(int argc, char **argv)
 	else if (!strcmp(name, "member-stopped"))
 		member_stopped();
 	else if (!strcmp(name, "temporary-mask"))
-		temporary_mask();
+		temporary_mask(argc > 2 ? atoi(argv[2]) : 24);
 	else
 		probe_fail("no such case: %s", name);
 	return 0;

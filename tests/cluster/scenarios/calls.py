@@ -3,7 +3,8 @@
 
 The programs are tests/probes/calls_*.c, tables of small cases that print a line for each call. On the route
 `there` a case sends itself away again before each call; on `about` it is moved all the time, whatever it is doing.
-On `standing` it stays at home, and all its threads stand still again and again, as they do to move.
+`brief` is `about` without repetitions. On `standing` it stays at home, and all its threads stand still again and
+again, as they do to move.
 """
 
 import difflib
@@ -18,12 +19,14 @@ from fixtures.calls import THEMES, run
 ROUTES = {
     "there": ("called away", "2"),
     "about": ("called while moving about", "2"),
+    "brief": ("called once while moving about", "2"),
     "standing": ("called while standing still again and again", "10"),
 }
 # The themes of the quick tier on each route.
 QUICK = {
-    "there": ("limits", "signals"),
-    "about": ("files", "io", "ipc", "net", "processes"),
+    "there": ("limits",),
+    "about": (),
+    "brief": ("files", "io", "ipc", "memory", "net", "processes", "signals", "threads", "time"),
     "standing": ("signals", "threads"),
 }
 # The themes that are not long.
@@ -65,7 +68,9 @@ def calls(theme, route, cluster):
 for theme, what in THEMES.items():
     cpus = 2 if theme in ("threads", "programs") else 1
     for route, (about, _) in ROUTES.items():
+        if route == "brief" and theme not in QUICK[route]:
+            continue
         add("calls/%s/%s" % (theme, route), "%s: %s" % (what, about),
             functools.partial(calls, theme, route), cpus=cpus,
-            slow=theme not in QUICK[route], long=theme not in REGULAR[route],
+            slow=theme not in QUICK[route], long=theme not in REGULAR.get(route, THEMES),
             debug=route == "about" and theme in ("threads", "memory"))

@@ -63,8 +63,8 @@ def behaves(cases, node, cluster):
             cluster[HOME].must(command(case, node, DATA), SECONDS)
 
 
-def killed(node, cluster):
-    for _ in range(3):
+def killed(node, rounds, cluster):
+    for _ in range(rounds):
         with appending(cluster, node) as writer:
             # The next holder of the lock must find the file as it stays.
             waiter = ["flock", DISK + FILE, "stat", "-c", "%s", DISK + FILE]
@@ -95,12 +95,12 @@ for place, node in PLACES.items():
         partial(behaves, ("compared", "errors", "mapped", "watched", "told", "copied", "large_appends"),
                 node), **traits)
     add(f"direct/killed/{place}", "A killed process does not write after its lock has been released",
-        partial(killed, node), nodes=3, slow=node == THIRD, debug=True)
+        partial(killed, node, 3 if node == THIRD else 1), nodes=3, slow=node == THIRD, debug=True)
     add(f"direct/refused/{place}", refused.__doc__.rstrip("."), partial(refused, node), nodes=3, slow=True)
 add("direct/brief/bypass", "Large calls move no file data over the home node's link",
     partial(bypasses, ("whole",), SERVER), nodes=3)
 add("direct/brief/results", "Direct calls fail, and are seen by others, as native ones",
-    partial(behaves, ("errors", "mapped", "watched", "told"), SERVER), nodes=3)
+    partial(behaves, ("errors", "told"), SERVER), nodes=3)
 add("direct/unmigrated", "The cases expect the results of a process at home",
     partial(behaves, ("children", "threads", "errors", "mapped", "watched", "told"), 0), nodes=3, slow=True)
 

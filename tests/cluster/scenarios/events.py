@@ -54,5 +54,5 @@ def count(times, cluster):
                    [(it["source"], it["to"]) for it in events])
 
 
-add("events/ten", "10 migrations give 10 events, on every node", functools.partial(count, 10), nodes=3, debug=True)
+add("events/five", "5 migrations give 5 events, on every node", functools.partial(count, 5), nodes=3, debug=True)
 add("events/thousand", "1,000 migrations give 1,000 events", functools.partial(count, 1000), nodes=3, slow=True)

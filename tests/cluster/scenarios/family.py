@@ -10,7 +10,7 @@ from fixtures.families import Counters
 from fixtures.mappings import PROMPTLY
 from fixtures.matrix import add_routes
 
-add_routes("family", cpus=2, debug=True)
+add_routes("family", cpus=2, slow=True, debug=True)
 
 
 @scenario("family/redirected", nodes=3, cpus=2, slow=True, debug=True)

@@ -424,7 +424,7 @@ def short(cluster):
     with home.start(["python3", "-c", BORROWED]) as process:
         process.expect("ready")
         process.move(2)
-        for number in range(6):
+        for number in range(2):
             struck = 1 + number % 2
             cluster[struck].write(FAULT, "memory 40")
             try:

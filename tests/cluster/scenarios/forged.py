@@ -39,8 +39,8 @@ AS_TARGET = {
     "seccomp": (0, "calls that a seccomp filter forbids"),
     "return": (6, "images that come home"),
 }
-QUICK = ("images", "calls")
-SLOW = ("descriptors", "files", "replies", "lanes", "gossip", "moves", "journal", "seccomp", "return")
+QUICK = ("images", "descriptors", "files", "calls")
+SLOW = ("replies", "lanes", "gossip", "moves", "journal", "seccomp", "return")
 # Storms that check whether home ends a process, which must therefore not be killed during a lie.
 UNDISTURBED = ("journal", "seccomp")
 

@@ -89,6 +89,7 @@ add("huge/never", "A guest has no huge pages if its home node allows none",
     partial(limited, "enabled", "never", ()))
 add("huge/madvise", "A guest has huge pages only on request if its home node has that policy",
     partial(limited, "enabled", "madvise", ("advised",)), slow=True)
-add("huge/prctl", "PR_SET_THP_DISABLE at home holds for the guest", partial(limited, "disabled", "always", ()))
+add("huge/prctl", "PR_SET_THP_DISABLE at home holds for the guest", partial(limited, "disabled", "always", ()),
+    slow=True)
 add("huge/prctl-away", "PR_SET_THP_DISABLE takes effect in a guest",
     partial(limited, "disabled_away", "always", ()), slow=True)

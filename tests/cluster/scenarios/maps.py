@@ -33,7 +33,8 @@ def changes(kind, route, cluster):
 for kind, about in KINDS.items():
     for route, nodes in (("there", 2), ("third", 3)):
         add("maps/%s/%s" % (kind, route), about, functools.partial(changes, kind, route), nodes=nodes,
-            slow=(kind, route) != ("shared", "there"), long=route == "third" and kind != "private")
+            slow=True, long=route == "third" and kind != "private")
+add("maps/brief", "some " + KINDS["shared"], functools.partial(changes, "brief", "there"))
 
 MAPS = program_text("maps/maps.py")
 STORES = program_text("maps/stores.py")

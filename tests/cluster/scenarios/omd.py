@@ -1,19 +1,35 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """The API of omd with real users and nodes."""
 
+import http.client
+import io
 import json
 
 from clustertest import patience
 from clustertest.failed import Failed, expect
 from clustertest.scenario import scenario
-from fixtures.omd import CLIENT, SLEEP, start_daemons, stop_daemon, stream
+from fixtures.omd import FOLLOW, SLEEP, start_daemons, stop_daemon, stream
 from fixtures.workspace import AS_USER, workspace
+
+SOCAT = ["socat", "-t", "300", "-", "UNIX-CONNECT:/run/openmosix/omd.sock,shut-none"]
+
+
+class Recording(io.BytesIO):
+    """A socket that has received these bytes, for http.client."""
+
+    def makefile(self, _):
+        return self
 
 
 def ask(node, line, body=None, user=False, status=200):
     """Send a request that must get STATUS, and return its document."""
-    argv = [*(AS_USER if user else []), *CLIENT, *line.split(), *([json.dumps(body)] if body else [])]
-    got, document = json.loads(node.must(argv, 300))
+    text = json.dumps(body) if body else ""
+    request = f"{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {len(text)}\r\n\r\n{text}"
+    # On an emulated node, loading Python's HTTP client takes much longer than the request.
+    received = node.must([*(AS_USER if user else []), *SOCAT], 300, stdin=request)
+    response = http.client.HTTPResponse(Recording(received.encode("latin-1")))
+    response.begin()
+    got, document = response.status, json.load(response)
     expect(f"status; document: {document}", status, got, node.number, line)
     return document
 
@@ -115,7 +131,7 @@ def optional(cluster):
             raise Failed(f"without omd: {refused}", 1, "openmosix web")
     finally:
         start_daemons(cluster)
-    with home.start([*CLIENT, "follow", "?backlog=5"]) as follower:
+    with home.start([*FOLLOW, "?backlog=5"]) as follower:
         follower.expect(f'"pid": {process.pid},')
 
 

@@ -148,9 +148,9 @@ def in_getrandom(cluster):
             process.alive()
 
 
-def corner(name, cluster):
+def corner(name, cluster, arguments=()):
     """Run a case of probe-relay, which migrates itself."""
-    cluster[1].must([probe("relay"), name], 200)
+    cluster[1].must([probe("relay"), name, *arguments], 200)
 
 
 CORNERS = {
@@ -163,3 +163,5 @@ CORNERS = {
 for name, about in CORNERS.items():
     add(f"relay/{name}", about, functools.partial(corner, name), nodes=3, cpus=2,
         slow=name == "temporary-mask", debug=name == "member-killed")
+add("relay/temporary-mask-brief", CORNERS["temporary-mask"],
+    functools.partial(corner, "temporary-mask", arguments=["3"]), nodes=3, cpus=2)

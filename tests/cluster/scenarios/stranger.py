@@ -29,21 +29,21 @@ MANNERS = {
 }
 
 
-def calls(manners, cluster, guest="tcp"):
+def calls(manners, cluster, guest="tcp", times=None):
     """A stranger on the last node calls at node 1, while a guest of node 2 works."""
     with cluster[1].start([probe(guest)]) as process:
         process.ready()
         process.move(2)
         for manner in manners:
-            call(manner, cluster)
+            call(manner, times or MANNERS[manner][1], cluster)
             process.alive()
         expect("exit status", 0, process.finish()["status"], 1, process.command)
     healthy(cluster)
 
 
-def call(manner, cluster):
+def call(manner, times, cluster):
     """Make the calls of one manner, and check the counters and the log of node 1."""
-    counter, times, _ = MANNERS[manner]
+    counter = MANNERS[manner][0]
     home, visitor = cluster[1], cluster[cluster.size]
     address = home.read("/proc/hpc/nodes/1/address").strip()
     before, lines = refused(home), len(cluster.log(1).splitlines())
@@ -71,7 +71,7 @@ for manner, (_, _, about) in MANNERS.items():
 # A busy guest would take the host's processors from the stranger, whose handshakes have a deadline.
 add("stranger/several", "refused and counted: eight kinds of strangers in turn",
     functools.partial(calls, ("noise", "version", "unknown", "keyless", "replayed", "traitor", "changed", "huge"),
-                      guest="sleep"),
+                      guest="sleep", times=1),
     nodes=3, idle=True)
 
 

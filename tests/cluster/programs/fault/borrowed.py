@@ -4,7 +4,7 @@ import hashlib, os, signal
 signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1})
 data = os.urandom(3 << 20)
 print("ready", flush=True)
-for number in range(6):
+for number in range(2):
     signal.sigwait({signal.SIGUSR1})
     got = bytearray(len(data))
     with open("/tmp/borrowed", "w+b", buffering=0) as file:

@@ -40,7 +40,7 @@ def lost(how, cluster):
 
 for how, about in (("kill", "loses power"), ("cut", "is cut off")):
     add(f"checkpoint/lost-{how}", f"A supervised job restarts when its node {about}",
-        functools.partial(shortened, functools.partial(lost, how)), idle=True, slow=how == "kill",
+        functools.partial(shortened, functools.partial(lost, how)), idle=True, slow=True,
         debug=how == "cut")
 
 

@@ -167,24 +167,24 @@ def migrated_mappings(cluster):
                         deputy_faults(reader, fd)
 
 
-def replaced_symlink(server, client):
+def replaced_symlink(server, client, rounds=1):
     """A symbolic link that is being replaced always resolves."""
     server("put", "target", "data")
     server("relink", "target", "link")
     server.begin("until", "done", "relink", "target", "link")
-    for _ in range(6):
+    for _ in range(rounds):
         client("repeat", 25, "cat", "link")
     client("mkdir", "done")
     server.returns(0)
 
 
-def reused_inode(server, client):
+def reused_inode(server, client, rounds=1):
     """A deleted file is stale at every moment, even while a new file takes its inode number."""
     client("put", "deleted", "data")
     fd = client.open("deleted", os.O_PATH)
     server("unlink", "deleted")
-    server.send("repeat", 3000, "relink", "target", "link")
-    for _ in range(60):
+    server.send("repeat", 500 * rounds, "relink", "target", "link")
+    for _ in range(10 * rounds):
         client("cat", f"/proc/self/fd/{fd}", gives="ESTALE")
     server.returns(0)
     client("close", fd)
@@ -250,9 +250,9 @@ def existing_name(server, client):
     client("exit")
 
 
-def truncate_during_writeback(server, client):
+def truncate_during_writeback(server, client, rounds=1):
     """Data that was truncated away does not come back."""
-    for turn in range(3):
+    for turn in range(rounds):
         fd = client.open(f"truncated{turn}")
         # No pause between the two calls: writeback must still be in flight.
         client("fill_truncate", fd, 8 * MIB)
@@ -269,6 +269,14 @@ def races(cluster):
         for step in (replaced_symlink, reused_inode, fresh_programs, bound_socket,
                      signalled_server, rights_at_open, existing_name, truncate_during_writeback):
             step(*pair)
+
+
+@scenario("files/races-repeated", cpus=2, slow=True)
+def repeated_races(cluster):
+    """The races that depend on timing, six times each"""
+    with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as pair:
+        for step in (replaced_symlink, reused_inode, truncate_during_writeback):
+            step(*pair, rounds=6)
 
 
 @scenario("files/conversion", cpus=2)

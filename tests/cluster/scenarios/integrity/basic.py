@@ -45,7 +45,8 @@ CASES = (
          ("tmpfs exit", "tmpfs exec"), ("tmpfs kill", "sysv exit", "sysv exec")),
     Case("files dead_owner", "A robust mutex reports an owner that ended on another node",
          combine(FILES, "kill"), ("sysv kill", *combine(FILES, "threads", "exec"))),
-    Case("files member_dies", "wait() returns only after the killed child's guest has ended"),
+    Case("files member_dies", "wait() returns only after the killed child's guest has ended", ("4",),
+         slow=("30",)),
     Case("files open_nonblock", "open(O_NONBLOCK) of a guest's mapped file is coherent", FILES),
     Case("files getfd", "pidfd_getfd() of a guest's mapped file is coherent", ("tmpfs",)),
     Case("files truncated", "truncate() by another process takes effect in a guest", FILES),
@@ -81,7 +82,7 @@ CASES = (
 )
 
 # The scenarios that run on the debug kernel.
-DEBUG = ("read-only-tmpfs-threads", "stores-disk-exec", "member-dies", "truncated-disk",
+DEBUG = ("read-only-tmpfs-threads", "stores-disk-exec", "member-dies-4", "truncated-disk",
          "signalled-lock-pi", "closed-fd", "map-fixed", "vfork/rlimit", "vfork/killed",
          "limits/stack-thread")
 

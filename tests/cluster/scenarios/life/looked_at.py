@@ -13,7 +13,7 @@ LOOKER = program_text("life/looked_at/looker.py")
 EACH_OTHER = program_text("life/looked_at/each_other.py")
 
 
-@scenario("life/looked-at/each-other", slow=True)
+@scenario("life/looked-at/each-other")
 def each_other(cluster):
     """Two that are away copy from each other at the same time: neither waits for the other for long."""
     home, files = cluster[1], ("/tmp/one", "/tmp/two")
@@ -34,7 +34,7 @@ LOOKED_AT_MOVING = program_text("life/looked_at/looked_at_moving.py")
 LOOKER_ON = program_text("life/looked_at/looker_on.py")
 
 
-@scenario("life/looked-at/moving", nodes=3, slow=True)
+@scenario("life/looked-at/moving", nodes=3)
 def looked_at_moving(cluster):
     """Somebody reads the memory of a process all the time, which comes and goes: he always gets all of it."""
     home = cluster[1]
