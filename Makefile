@@ -25,7 +25,7 @@ help:
 	@echo '  format         reformat the Rust sources and the cluster page, and regenerate the'
 	@echo '                 message tables and the Python codec'
 	@echo '  test           run host tests, fuzzing, KUnit, lab tests and cluster scenarios'
-	@echo '  test-debug     run KUnit and scenarios of every group with KASAN and lockdep'
+	@echo '  test-debug     run KUnit and scenarios of every file with KASAN and lockdep'
 	@echo '  test-suites    run test suites shipped by Debian while migrating them at random'
 	@echo '  test-full      run all three, the slow and long scenarios, and the comparison'
 	@echo '                 with the stock kernel'

@@ -48,7 +48,7 @@ use super::{
 };
 
 /// The number of system calls of Linux 7.3 on x86-64 (`__NR_syscalls`).
-pub const COUNT: usize = 473;
+pub const COUNT: usize = count(FAMILIES);
 
 /// The numbers that 7.3 does not use.
 const HOLES: core::ops::RangeInclusive<usize> = 337..=423;
@@ -122,8 +122,8 @@ impl Shape {
     }
 }
 
-/// The table, indexed by number.
-pub static TABLE: [Entry; COUNT] = assemble(&[
+/// The entries, by the file that has them.
+const FAMILIES: &[&[Entry]] = &[
     admin::CALLS,
     file::CALLS,
     io::CALLS,
@@ -133,7 +133,10 @@ pub static TABLE: [Entry; COUNT] = assemble(&[
     process::CALLS,
     signal::CALLS,
     time::CALLS,
-]);
+];
+
+/// The table, indexed by number.
+pub static TABLE: [Entry; COUNT] = assemble(FAMILIES);
 
 /// Returns the number of the call `name`. Use [`nr!`](super::nr), which evaluates this at build time.
 #[allow(
@@ -155,6 +158,22 @@ const fn is_equal(one: &[u8], other: &[u8]) -> bool {
     }
 }
 
+/// Returns the highest number of an entry, plus one.
+const fn count(mut families: &[&[Entry]]) -> usize {
+    let mut count = 0;
+    while let [family, other_families @ ..] = families {
+        let mut entries = *family;
+        while let [entry, other_entries @ ..] = entries {
+            if entry.nr as usize >= count {
+                count = entry.nr as usize + 1;
+            }
+            entries = other_entries;
+        }
+        families = other_families;
+    }
+    count
+}
+
 /// Puts the families together. Panics, which fails the build, unless every number appears once.
 #[allow(
     clippy::indexing_slicing,
@@ -168,7 +187,6 @@ const fn assemble(families: &[&[Entry]]) -> [Entry; COUNT] {
         while i < families[family].len() {
             let entry = families[family][i];
             let nr = entry.nr as usize;
-            assert!(nr < COUNT, "a system call number is out of range");
             assert!(
                 !is_hole(nr),
                 "a system call has a number that 7.3 does not use"

@@ -12,10 +12,10 @@ use super::{
 /// The most nodes that one message tells of.
 pub const VECTORS: usize = 16;
 
-/// The instruction set of a node: see `balance/isa.rs`.
+/// The instruction set of a node: see `pure/balance/isa.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct IsaRecord {
-    /// The features that programs can execute, by their index in `balance/isa/features.rs`.
+    /// The features that programs can execute, by their index in `pure/balance/isa/features.rs`.
     pub has: [u8; 12],
     /// The features that `CPUID` does not report to programs.
     pub hidden: [u8; 12],

@@ -49,6 +49,31 @@ pub enum Schema {
     },
 }
 
+impl Schema {
+    /// Returns the size in bytes, if it is fixed.
+    pub fn size(&self) -> Option<usize> {
+        match self {
+            Self::Integer(_, size) | Self::Enum { size, .. } => Some(*size),
+            Self::Array(element, count) => Some(element.size()? * count),
+            Self::Set(inner) | Self::Code { number: inner, .. } => inner.size(),
+            Self::Counted(..) | Self::Rest(_) | Self::Optional(_) => None,
+            Self::Struct { fields: list, .. } => {
+                let sizes = list.fields.iter().map(|it| Some(it.pad + it.ty.size()?));
+                Some(sizes.sum::<Option<usize>>()? + list.padding)
+            }
+        }
+    }
+
+    /// Returns the element of a last field that extends to the end of the message.
+    pub fn rest(&self) -> Option<&'static Self> {
+        match self {
+            Self::Rest(element) => Some(element),
+            Self::Struct { fields: list, .. } => list.fields.last()?.ty.rest(),
+            _ => None,
+        }
+    }
+}
+
 /// The fields of a struct or of a variant.
 #[derive(Debug)]
 pub struct FieldsSchema {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Tests of `openmosix/load`.
+//! Tests of `openmosix/pure/balance/load/`.
 
 #![allow(
     clippy::expect_used,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Tests of `openmosix/cluster/map.rs`.
+//! Tests of `openmosix/pure/node_map.rs`.
 
 #![allow(
     clippy::expect_used,

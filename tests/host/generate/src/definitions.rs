@@ -71,21 +71,7 @@ fn visit(schema: &'static Schema, found: &mut Vec<Definition>) {
     });
 }
 
-/// Returns the size in bytes, if it is fixed.
-pub(crate) fn size(schema: &Schema) -> Option<usize> {
-    match schema {
-        Schema::Integer(_, size) | Schema::Enum { size, .. } => Some(*size),
-        Schema::Array(element, count) => Some(size(element)? * count),
-        Schema::Set(inner) | Schema::Code { number: inner, .. } => size(inner),
-        Schema::Counted(..) | Schema::Rest(_) | Schema::Optional(_) => None,
-        Schema::Struct { fields: list, .. } => {
-            let sizes = list.fields.iter().map(|it| Some(it.pad + size(it.ty)?));
-            Some(sizes.sum::<Option<usize>>()? + list.padding)
-        }
-    }
-}
-
 /// Returns whether `schema` is an enum whose variants have more than a number.
 pub(crate) fn is_union(schema: &Schema) -> bool {
-    matches!(schema, Schema::Enum { number, .. } if size(number) != size(schema))
+    matches!(schema, Schema::Enum { number, .. } if number.size() != schema.size())
 }

@@ -3,7 +3,7 @@
 //! Generates `internals/messages.rst`.
 
 use crate::{
-    definitions::{self, is_union, size, Definition},
+    definitions::{self, is_union, Definition},
     text::{from_markdown, heading, paragraph, table},
 };
 use pure::wire::schema::{FieldsSchema, Schema, VariantSchema};
@@ -111,7 +111,7 @@ fn section(definition: &Definition) -> String {
 fn variant(variant: &VariantSchema, number: &Schema) -> String {
     let doc = from_markdown(variant.doc);
     paragraph(&format!("**{}** ({}): {doc}", variant.name, variant.number))
-        + &field_table(&variant.fields, size(number).unwrap_or(0))
+        + &field_table(&variant.fields, number.size().unwrap_or(0))
 }
 
 fn number_table(variants: &[VariantSchema]) -> String {
@@ -140,7 +140,7 @@ fn field_table(list: &FieldsSchema, start: usize) -> String {
     for field in list.fields {
         let (name, pad) = (format!("``{}``", field.name), field.pad);
         add("padding".into(), format!("u8[{pad}]"), "", Some(pad));
-        add(name, type_name(field.ty), field.doc, size(field.ty));
+        add(name, type_name(field.ty), field.doc, field.ty.size());
     }
     let pad = list.padding;
     add("padding".into(), format!("u8[{pad}]"), "", Some(pad));

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::syscall::{
     request::{BadRequest, Broken},
-    Args, Request,
+    Args, Request, COUNT,
 };
 
 const A: u64 = 0x1000_0000;
@@ -106,7 +106,7 @@ fn other_registers_need_other_bytes() {
         assert!(Request::parse(1, &args, &bytes).is_err());
     }
     // Undescribed calls, holes and numbers outside the table carry nothing.
-    for nr in [101, 350, 473, u64::MAX] {
+    for nr in [101, 350, COUNT as u64, u64::MAX] {
         assert_eq!(
             Request::parse(nr, &[0; 6], &[0, 0]).unwrap_err(),
             BadRequest::Undescribed

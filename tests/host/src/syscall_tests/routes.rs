@@ -9,7 +9,8 @@ use crate::syscall::{
     may_touch,
     route,
     Route,
-    Special, //
+    Special,
+    COUNT, //
 };
 
 fn to(name: &str, args: [u64; 6]) -> Route {
@@ -20,7 +21,7 @@ fn to(name: &str, args: [u64; 6]) -> Route {
 fn unknown_means_forward() {
     assert_eq!(route(337, &[0; 6]), Route::Home);
     assert_eq!(route(423, &[0; 6]), Route::Home);
-    assert_eq!(route(473, &[0; 6]), Route::Home);
+    assert_eq!(route(COUNT as u64, &[0; 6]), Route::Home);
     assert_eq!(route(u64::MAX, &[0; 6]), Route::Home);
     assert_eq!(route(0x4000_0000, &[0; 6]), Route::Home);
     assert_eq!(describe(u64::MAX, &[0; 6]), None);

@@ -73,7 +73,7 @@ fn every_number_has_its_name() {
     assert_eq!(listed(), kernel());
     assert_eq!(kernel().last_key_value().map(|(nr, _)| nr + 1), Some(COUNT));
     assert_eq!(name(472), "fchroot");
-    assert_eq!(name(473), "unknown");
+    assert_eq!(name(COUNT as u64), "unknown");
 }
 
 #[test]

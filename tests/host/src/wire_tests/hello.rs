@@ -23,8 +23,11 @@ fn hello() -> Hello {
 
 #[test]
 fn golden_hello() {
-    let golden = hex("6f70656e4d6f7369 1f00 0302 02000000 0807060504030201
-         eeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee 0d0c0b0a 00000000");
+    let golden = hex(&format!(
+        "6f70656e4d6f7369 {:04x} 0302 02000000 0807060504030201
+         eeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee 0d0c0b0a 00000000",
+        VERSION.swap_bytes()
+    ));
     assert_eq!(hello().encode().to_vec(), golden);
 }
 

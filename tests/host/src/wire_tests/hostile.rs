@@ -6,22 +6,14 @@ use super::{every::decode, samples::payload};
 use crate::wire::{control::HostName, pages::Pages, Kind, Malformed, Records, BULK, PAGE};
 use proptest::prelude::*;
 
-/// Kinds whose last field takes all that is left, in units of so many bytes.
+/// Returns the size of the units in which the last field of a message takes all that is left.
 fn unit_of_rest(kind: Kind) -> Option<usize> {
-    match kind {
-        Kind::Refused | Kind::Abort | Kind::Cpu | Kind::Thread | Kind::Call | Kind::Reply => {
-            Some(1)
-        }
-        Kind::Bytes | Kind::Writes | Kind::Operation | Kind::Outcome | Kind::HostName => Some(1),
-        Kind::BackingData | Kind::RemoteCall | Kind::CallResult | Kind::Failure => Some(1),
-        Kind::LayerRule | Kind::FilterProgram => Some(1),
-        Kind::SandboxState => Some(8),
-        Kind::SharedSignals | Kind::HomeState => Some(48),
-        Kind::Vmas => Some(80),
-        Kind::Guards => Some(16),
-        Kind::Gossip => Some(112),
-        _ => None,
+    let (_, schema) = Kind::schemas().find(|(other, _)| *other == kind)?;
+    // These two state the length of their data themselves.
+    if [Kind::Pages, Kind::Poke].contains(&kind) {
+        return None;
     }
+    schema.payload.rest()?.size()
 }
 
 #[test]
