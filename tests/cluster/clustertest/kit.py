@@ -15,20 +15,30 @@ from .place import CACHE, GUEST, PROBES, PROGRAMS, TOP
 THERE = "/tmp/clustertest"
 BUILT = os.path.join(CACHE, "probes")
 ARCHIVE = os.path.join(BUILT, "kit.tar")
+BYTECODE = os.path.join(BUILT, "bytecode")
 made = threading.Lock()
 
 
-def make():
-    """Compile the probes with the build root's compiler, and pack the archive."""
-    os.makedirs(BUILT, exist_ok=True)
-    done = subprocess.run([os.path.join(TOP, "scripts", "inroot"), "make", "-s", "-C", PROBES, "OUT=" + BUILT],
+def in_build_root(*argv):
+    """Run a command in the build root."""
+    done = subprocess.run([os.path.join(TOP, "scripts", "inroot"), *argv],
                           cwd=TOP, stdin=subprocess.DEVNULL, capture_output=True, check=False)
     if done.returncode:
-        raise Failed(done.stderr.decode("utf-8", "replace"), command="make -C tests/probes")
+        raise Failed((done.stdout + done.stderr).decode("utf-8", "replace"), command=shlex.join(argv))
+
+
+def make():
+    """Compile the probes and the Python modules with the build root's tools, and pack the archive."""
+    os.makedirs(BUILT, exist_ok=True)
+    in_build_root("make", "-s", "-C", PROBES, "OUT=" + BUILT)
+    in_build_root("python3", "-X", "pycache_prefix=" + BYTECODE, "-m", "compileall", "-q",
+                  "--invalidation-mode", "checked-hash", GUEST)
     partial = f"{ARCHIVE}.{os.getpid()}"  # several runners may start at once
     with tarfile.open(partial, "w") as archive:
         for path in sorted(glob.glob(os.path.join(GUEST, "*.py"))):
             archive.add(path, os.path.basename(path))
+        for path in sorted(glob.glob(os.path.join(BYTECODE + GUEST, "*.pyc"))):
+            archive.add(path, "__pycache__/" + os.path.basename(path))
         for path in sorted(glob.glob(os.path.join(PROBES, "*.c"))):
             name = "probe-" + os.path.basename(path)[:-2]
             archive.add(os.path.join(BUILT, name), name)

@@ -37,6 +37,11 @@ def x25519(scalar, point):
     return (x2 * pow(z2, P - 2, P) % P).to_bytes(32, "little")
 
 
+def multiply(secret, point):
+    """Return X25519 of a secret and a point. None stands for the scalar 1, which needs no ladder."""
+    return point if secret is None else x25519(secret, point)
+
+
 def key():
     """The cluster's key."""
     with open("/etc/openmosix/key", "rb") as file:
@@ -49,11 +54,11 @@ def mac(secret, use, first, second):
 
 
 class Side:
-    """One side of a handshake."""
+    """One side of a handshake. Without IS_PRIVATE, a listener could compute the keys, but it is far quicker."""
 
-    def __init__(self, node, purpose=Purpose.CONTROL, version=VERSION):
-        self.secret = os.urandom(32)
-        self.hello = bytes(Greeting(MAGIC, version, Hello(node, purpose, public=x25519(self.secret, BASE))))
+    def __init__(self, node, purpose=Purpose.CONTROL, version=VERSION, is_private=False):
+        self.secret = os.urandom(32) if is_private else None
+        self.hello = bytes(Greeting(MAGIC, version, Hello(node, purpose, public=multiply(self.secret, BASE))))
         self.shared, self.hellos = b"", ()
 
     def agree(self, theirs, client, cluster_key=None):
@@ -61,7 +66,7 @@ class Side:
         self.hellos = (self.hello, theirs) if client else (theirs, self.hello)
         signed = mac(cluster_key or key(), b"shared", *self.hellos)
         public = Greeting.decode(theirs).hello.public
-        self.shared = hmac.new(x25519(self.secret, public), signed, hashlib.sha256).digest()
+        self.shared = hmac.new(multiply(self.secret, public), signed, hashlib.sha256).digest()
 
     def proof(self, role):
         """The bytes that show that this side has the key."""

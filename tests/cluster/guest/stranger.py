@@ -31,9 +31,9 @@ def read_all(call, size):
     return data
 
 
-def prove(call, node, secret=None):
+def prove(call, node, secret=None, is_private=False):
     """The handshake as a client, and encryption if the node takes it; how many bytes came back."""
-    side = Side(node)
+    side = Side(node, is_private=is_private)
     call.sendall(side.hello)
     theirs = read_all(call, HELLO)
     if len(theirs) < HELLO:
@@ -89,7 +89,7 @@ def replayed(call):
 
 def traitor(call):
     """The right key, and then random bytes instead of frames."""
-    if prove(call, 3) < 96:
+    if prove(call, 3, is_private=True) < 96:
         raise SystemExit("the right key was refused")
     call.sendall(NOISE.randbytes(65536))
 

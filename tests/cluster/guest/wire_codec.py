@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """The types with which messages.py declares the formats of the protocol.
 
-A record is a named tuple whose fields default to zero or to nothing: bytes(Fetch(addr=4096)) encodes
-one, and Fetch.decode(payload) decodes one. The encoder validates nothing, so that a test can send
-invalid values:
+A record is a tuple with named fields, which default to zero or to nothing: bytes(Fetch(addr=4096))
+encodes one, and Fetch.decode(payload) decodes one. The encoder validates nothing, so that a test can
+send invalid values:
 
 * An integer wraps around. Flags and enums without fields are integers.
 * Padding is an integer field, named "padding" or "before_FIELD".
@@ -14,8 +14,8 @@ Every type has a `size` (None if it varies), a `default`, `encode(value)`, and `
 which returns a value and the offset behind it.
 """
 
-import collections
 import enum
+import operator
 import struct
 
 MESSAGES = {}  # the class of each message, by its name
@@ -127,6 +127,22 @@ class Layout(type):
         return value
 
 
+class Record(tuple):
+    """The base of records. An emulated node needs seconds to make as many classes with namedtuple()."""
+
+    def __new__(cls, /, *values, **named):
+        fields = cls._defaults | dict(zip(cls._defaults, values, strict=False)) | named
+        if max(len(fields), len(values)) > len(cls._defaults):
+            raise TypeError(f"{cls.__name__} has only the fields {list(cls._defaults)}")
+        return super().__new__(cls, fields.values())
+
+    def __repr__(self):
+        return f"{type(self).__name__}{dict(zip(self._defaults, self, strict=True))}"
+
+    def _replace(self, /, **named):
+        return type(self)(*self, **named)
+
+
 def record(name, defaults=(), /, **fields):
     """Returns the class of a struct. DEFAULTS are those of its first fields."""
     types = list(fields.values())
@@ -143,8 +159,10 @@ def record(name, defaults=(), /, **fields):
             pass
         return b"".join(map(encode, types, self))
 
-    base = collections.namedtuple(name, fields, defaults=[*defaults, *(it.default for it in types[len(defaults):])])
-    return Layout(name, (base,), {"_types": types, "_size": packer and packer.size, "__bytes__": to_bytes})
+    defaults = dict(zip(fields, [*defaults, *(it.default for it in types[len(defaults):])], strict=True))
+    members = {field: property(operator.itemgetter(at)) for at, field in enumerate(fields)}
+    members.update(_defaults=defaults, _types=types, _size=packer and packer.size, __bytes__=to_bytes)
+    return Layout(name, (Record,), members)
 
 
 def message(name, number, /, **fields):

@@ -83,7 +83,7 @@ for name, accident, seconds, about in (
         slow=name == "sleep", alone=name == "outage", debug=name == "cable")
 
 
-@scenario("accident/layout-frozen", cpus=2, debug=True)
+@scenario("accident/layout-frozen", cpus=2, slow=True, debug=True)
 def layout_frozen(cluster):
     """A node suspends while one thread of a guest holds the layout lock and others wait for it."""
     with cluster[1].start([probe("layout_lock")]) as process:

@@ -151,18 +151,17 @@ TURNS = """perl -e 'shmread(shift, $turns, 0, 8) or die $!; print unpack("Q", $t
 @scenario("family/attached", cpus=2, debug=True)
 def attached(cluster):
     """Memory of shmget() goes along: who attaches it waits until it is home, and so it is there when all have ended"""
-    home, turns = cluster[1], 0
+    home = cluster[1]
     with home.start([probe("family"), "attached"]) as process:
         process.ready()
         # Its creator is the fifth column.
         memory = home.shell("awk '$5 == %d { print $2 }' /proc/sysvipc/shm" % process.pid).strip()
         try:
-            for _ in range(2):
-                process.move(2)
-                process.alive()
-                before, turns = turns, int(home.shell(TURNS % memory))
-                expect("do they go on?", True, before < turns, 1, process.command)
-                home.until("/proc/%d/where" % process.pid, r"^0$", PROMPTLY)
+            process.move(2)
+            process.alive()
+            turns = int(home.shell(TURNS % memory))
+            expect("do they go on?", True, turns > 0, 1, process.command)
+            home.until("/proc/%d/where" % process.pid, r"^0$", PROMPTLY)
             process.move(2)
             process.alive()
             expect("exit status", 0, process.finish()["status"], 1, process.command)

@@ -100,7 +100,7 @@ def migrate(cluster):
         browser.wait("#signed-out", "This link is used")
 
 
-@scenario("web/administer", nodes=3)
+@scenario("web/administer", nodes=3, slow=True)
 def administer(cluster):
     """Root's page controls other nodes, shows warnings, and adapts to the screen and to failures."""
     start_daemons(cluster)

@@ -42,7 +42,7 @@ def close_event(cluster):
         server("event", events, gives=IN_CLOSE_WRITE)
 
 
-@scenario("files/frozen-eviction", cpus=2, debug=True)
+@scenario("files/frozen-eviction", cpus=2, slow=True, debug=True)
 def frozen_eviction(cluster):
     """Closing a deleted file of a frozen file system does not delay the client's other files"""
     with exported(cluster, 2), actors(cluster, 1, 2) as (server, client):
@@ -59,7 +59,7 @@ def frozen_eviction(cluster):
             cluster[1].must(["fsfreeze", "-u", DISK])
 
 
-@scenario("files/frozen-reader", cpus=2)
+@scenario("files/frozen-reader", cpus=2, slow=True)
 def frozen_reader(cluster):
     """A freeze includes the dirty data of clients, so that a backup can read it"""
     with exported(cluster, 2), actors(cluster, 1, 2) as (server, client):

@@ -143,12 +143,12 @@ def has_loaded(reader, fd):
     return reader.attempt("load", fd, 0, 3) == "new"
 
 
-@scenario("files/mapped/migrated", nodes=3, cpus=2)
-def migrated_mappings(cluster):
-    """A migrated process sees what other nodes write to a file that it maps"""
+def migrated_mappings(cluster, cases):
+    """Run CASES: the home node of the reader, and the flags of its mappings."""
     with mounted(cluster, 1, 2), actors(cluster, 1, 2, path=DATA) as (server, client):
-        for home, writer in ((2, server), (1, client)):
-            for flags in (mmap.MAP_PRIVATE, mmap.MAP_SHARED):
+        for home, all_flags in cases.items():
+            writer = server if home == 2 else client
+            for flags in all_flags:
                 name = f"file-{home}-{flags}"
                 cluster[1].shell(f"truncate -s 2M {DATA}/{name}")
                 with actors(cluster, home, path=DATA) as (reader,):
@@ -165,6 +165,13 @@ def migrated_mappings(cluster):
                     if flags == mmap.MAP_PRIVATE:
                         writer("store", mapped, MIB, "far")
                         deputy_faults(reader, fd)
+
+
+about = "A migrated process sees what other nodes write to a file that it maps"
+add("files/mapped/migrated", about, nodes=3, cpus=2,
+    run=functools.partial(migrated_mappings, cases={2: [mmap.MAP_PRIVATE], 1: [mmap.MAP_SHARED]}))
+add("files/mapped/migrated-other-flags", about, nodes=3, cpus=2, slow=True,
+    run=functools.partial(migrated_mappings, cases={2: [mmap.MAP_SHARED], 1: [mmap.MAP_PRIVATE]}))
 
 
 def replaced_symlink(server, client, rounds=1):

@@ -46,7 +46,7 @@ def later_grant(cluster):
         expect_lock_kept(server, client)
 
 
-@scenario("files/unlock/alias", cpus=2)
+@scenario("files/unlock/alias", cpus=2, slow=True)
 def alias(cluster):
     """A delayed unlock does not remove a later lock that is taken through another inode of the file."""
     with lockers(cluster) as (server, client):
