@@ -50,7 +50,7 @@ def counted(mode, calls, cluster):
 
 add("writes/deferred", "With cache set to defer, appends need few round trips",
     partial(counted, "defer", 20_000), debug=True)
-add("writes/default", "By default each write goes home before it returns", partial(counted, "on", 50))
+add("writes/default", "By default each write goes home before it returns", partial(counted, "on", 300))
 
 
 @scenario("writes/told", debug=True)
