@@ -20,8 +20,8 @@ use crate::{
     dialogue::deputy::{
         CallEnd,
         DeputyDialogue,
-        DeputyWait, //
-        EventDelivery,
+        DeputyWait,
+        EventDelivery, //
     },
     fault_inject::{
         self,

@@ -10,8 +10,8 @@ use super::{
 };
 use crate::{
     dialogue::guest::{
-        GuestDialogue, //
-        PendingWork,
+        GuestDialogue,
+        PendingWork, //
     },
     image::cpu::Registers,
     process::{

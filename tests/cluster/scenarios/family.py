@@ -160,7 +160,7 @@ def attached(cluster):
             process.move(2)
             process.alive()
             turns = int(home.shell(TURNS % memory))
-            expect("do they go on?", True, turns > 0, 1, process.command)
+            expect("the members have counted", True, turns > 0, 1, process.command)
             home.until("/proc/%d/where" % process.pid, r"^0$", PROMPTLY)
             process.move(2)
             process.alive()
