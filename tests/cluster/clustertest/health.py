@@ -12,7 +12,7 @@ LEAVE = 60  # seconds that guests have to be gone after their process
 def leftovers(cluster, node):
     """Guests that stay on a node although nothing runs any more, with their stacks and their deputies'."""
     try:
-        node.until("/proc/hpc/remote", r"^\s*$", LEAVE)
+        node.until_empty("/proc/hpc/remote", LEAVE)
         return None
     except Failed:
         names = {pid: (node.read("/proc/hpc/remote/%s/identity" % pid) or "").strip() for pid in node.guests()}

@@ -117,6 +117,10 @@ class Node:
         return self.ask("until", "wait for %s" % path, seconds,
                         {"path": path, "pattern": pattern, "seconds": seconds})
 
+    def until_empty(self, path, seconds=30):
+        """Wait until a file or a directory is empty. A pattern for an empty line would match after any last line."""
+        self.until(path, r"\A\s*\Z", seconds)
+
     def run(self, argv, seconds=60, **options):
         """Run a command: {status, out, err}."""
         return self.ask("run", " ".join(argv), seconds, dict(options, argv=argv, seconds=seconds))

@@ -70,7 +70,7 @@ def strike(point, struck, way, cluster, program=("memory", "4")):
         if not died:
             same(home, command, reference(cluster, argv), process.finish())
     for node in cluster.nodes.values():
-        node.until("/proc/hpc/remote", r"^\s*$", PROMPTLY)
+        node.until_empty("/proc/hpc/remote", PROMPTLY)
     return reached
 
 
@@ -185,7 +185,7 @@ def page_stream(cluster):
         process.type("\n")
         expect("exit status", -signal.SIGKILL, process.finish(PROMPTLY)["status"], 1, process.command)
         log_says(cluster, 1, rf"process {process.pid} \(sh\) lost its guest on node 2", lines)
-        cluster[2].until("/proc/hpc/remote", r"^\s*$", PROMPTLY)
+        cluster[2].until_empty("/proc/hpc/remote", PROMPTLY)
 
 
 REPLAYED = program_text("fault/replayed.py")
@@ -286,7 +286,7 @@ def lost(how, cluster):
                     raise Failed("it ended with status %d, as if nothing had happened" % status, 1, how)
                 log_says(cluster, 1, r"(?i)openmosix.*\b%d\b.*silent for %s s" % (process.pid, silence), lines)
             if how == "cut":
-                cluster[2].until("/proc/hpc/remote", r"^\s*$", PROMPTLY)
+                cluster[2].until_empty("/proc/hpc/remote", PROMPTLY)
         finally:
             if how == "restart":
                 cluster.whole()
@@ -306,7 +306,7 @@ def home_lost(how, cluster):
         else:
             cluster.cut(1)
         try:
-            cluster[2].until("/proc/hpc/remote", r"^\s*$", SILENCE + PROMPTLY)
+            cluster[2].until_empty("/proc/hpc/remote", SILENCE + PROMPTLY)
             if how == "cut" and process.finish(PROMPTLY)["status"] >= 0:
                 raise Failed("it ended as if nothing had happened", 1, how)
         finally:

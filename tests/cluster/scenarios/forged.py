@@ -107,7 +107,7 @@ def storm(name, rounds, cluster):
         raise Failed(result["out"]["text"][-2000:] + result["err"]["text"], LIAR, command)
     print("# forged/%s: %s" % (name, result["out"]["text"]), flush=True)
     for number in (1, 2):
-        cluster[number].until("/proc/hpc/remote", r"^\s*$", 60)
+        cluster[number].until_empty("/proc/hpc/remote", 60)
     if name == "files":
         cluster[2].until("/proc/hpc/admin/export_refused", r"^forged [1-9]\d\d", 1)
     healthy(cluster)

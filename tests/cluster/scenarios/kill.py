@@ -13,7 +13,7 @@ def gone(cluster, process, since):
     """The process has ended by SIGKILL, and nothing of it is left anywhere."""
     expect("exit status", -9, process.finish(PROMPTLY)["status"], 1, "kill -9 %s" % since)
     for node in cluster.nodes.values():
-        node.until("/proc/hpc/remote", r"^\s*$", PROMPTLY)
+        node.until_empty("/proc/hpc/remote", PROMPTLY)
         node.shell("timeout %d sh -c 'while grep -qs ^Uid:.4294901760 /proc/[0-9]*/status; do :; done'" % PROMPTLY)
 
 

@@ -165,7 +165,7 @@ def broken(cluster):
             process.alive()
             tracer.type("\n")
             expect("exit status", 0, tracer.finish()["status"], 1, tracer.command)
-        home.until("/proc/%d/cantmove" % process.pid, r"^\s*$", PROMPTLY)
+        home.until_empty("/proc/%d/cantmove" % process.pid, PROMPTLY)
         process.move(2)
         process.alive()
         expect("exit status", 0, process.finish()["status"], 1, process.command)

@@ -60,7 +60,7 @@ def failing(program, cluster):
                 expect(f"{point} is armed", 0, points(cluster[node])[point], node, process.command)
             expect(f"the result after {point}", ("failed", "2"), (record["result"], process.where()), 1, process.command)
             process.alive()
-            cluster[3].until("/proc/hpc/remote", r"^\s*$", PROMPTLY)
+            cluster[3].until_empty("/proc/hpc/remote", PROMPTLY)
         process.move(3)
         process.alive()
 

@@ -19,7 +19,7 @@ TOUCHES = ("load", "write", "clock", "time")
 
 def quiet(home, process):
     """Wait until it has let its memory alone for long enough."""
-    home.until("/proc/%d/cantmove" % process.pid, r"\A\s*\Z", 60)
+    home.until_empty("/proc/%d/cantmove" % process.pid, 60)
 
 
 def kept(touch, cluster):

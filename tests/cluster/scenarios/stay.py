@@ -41,7 +41,7 @@ def stays(reason, passing, cluster):
         process.alive()
         if passing:
             # A closed ring goes away in the background.
-            home.until("/proc/%d/cantmove" % process.pid, r"^\s*$", 60)
+            home.until_empty("/proc/%d/cantmove" % process.pid, 60)
             process.move(2)
             process.alive()
         result = process.finish()

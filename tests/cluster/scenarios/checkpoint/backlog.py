@@ -224,7 +224,7 @@ def lost_node(cluster):
             finally:
                 restore(cluster, "cut")
             work.run(f"grep '{SKIPPED}' {'job.ckpt.log' if option else 'list'}")
-            cluster[2].until("/proc/hpc/remote", r"^\s*$", 120)
+            cluster[2].until_empty("/proc/hpc/remote", 120)
 
 
 add("checkpoint/backlog/lost-node", lost_node.__doc__.rstrip("."), functools.partial(shortened, lost_node),

@@ -166,7 +166,7 @@ def supervised(cluster):
                 await_checkpoint(work, 0)
             finally:
                 restore(cluster, "cut")
-            cluster[2].until("/proc/hpc/remote", r"^\s*$", 120)
+            cluster[2].until_empty("/proc/hpc/remote", 120)
             work.run("touch go")
             succeeds(job)
         expected = "ready\nEDOM ok EACCES filters 2 layers 1\n"

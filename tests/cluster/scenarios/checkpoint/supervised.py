@@ -31,7 +31,7 @@ def lost(how, cluster):
             finally:
                 restore(cluster, how)
             # A guest that was only cut off would write now.
-            cluster[2].until("/proc/hpc/remote", r"^\s*$", 120)
+            cluster[2].until_empty("/proc/hpc/remote", 120)
             work.run("touch go")
             expect("exit status", 7, job.finish()["status"])
         work.run("seq $(wc -l <out) | cmp - out")
@@ -141,7 +141,7 @@ def ended_at_loss(cluster):
             restore(cluster, "cut")
         expect("messages", "mosrun: a process has lost its node; continue the job with mosrestore job.ckpt\n",
                work.output("cat err"))
-        cluster[2].until("/proc/hpc/remote", r"^\s*$", 120)
+        cluster[2].until_empty("/proc/hpc/remote", 120)
 
 
 @contextlib.contextmanager
@@ -180,7 +180,7 @@ def stalled_sync(cluster):
             work.run("touch go")
             expect("exit status", 7, job.finish()["status"])
         work.run("seq $(wc -l <out) | cmp - out")
-        cluster[2].until("/proc/hpc/remote", r"^\s*$", 120)
+        cluster[2].until_empty("/proc/hpc/remote", 120)
 
 
 for name, run in (("ended", ended_at_loss), ("stalled", stalled_sync)):

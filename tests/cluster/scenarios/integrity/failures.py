@@ -91,7 +91,7 @@ def guest_killed(cluster):
             cluster[AWAY].must(["kill", "-KILL", *cluster[AWAY].guests()])
             resume(process)
             finish(process)
-        cluster[AWAY].until("/proc/hpc/remote", r"^\s*$")
+        cluster[AWAY].until_empty("/proc/hpc/remote")
 
 
 @contextlib.contextmanager

@@ -55,7 +55,7 @@ def freed(cluster):
             raise Failed("the guest has only %d pages" % pages[1], 2, process.command)
         process.move("home")
         process.alive()
-        cluster[2].until("/proc/hpc/remote", r"^\s*$", PROMPTLY)
+        cluster[2].until_empty("/proc/hpc/remote", PROMPTLY)
         expect("exit status", 0, process.finish()["status"], 1, process.command)
 
 
@@ -78,7 +78,7 @@ def seen(cluster):
                        "copy_us", "commit_us", "total_us"} - set(record)
             expect("missing in the record", set(), missing, 1)
             for number in (2, 3):
-                cluster[number].until("/proc/hpc/remote", r"^\d+$" if where == str(number) else r"^\s*$", PROMPTLY)
+                cluster[number].until("/proc/hpc/remote", r"^\d+$" if where == str(number) else r"\A\Z", PROMPTLY)
             process.alive()
         process.move(2)
         line = home.must(["ps", "-o", "pid=,comm=", "-p", str(process.pid)]).split()
