@@ -55,6 +55,8 @@ class Node:
         if config["accel"] == "tcg":
             # QEMU can abort if a CPU accesses its APIC while another sizes the PCI BARs. init starts the others.
             append += " maxcpus=1"
+            # The TSC is the host's. Its watchdog, the ACPI timer, wraps if the node stalls for five seconds.
+            append += " tsc=nowatchdog"
         if config.get("debug"):
             # On a busy host, the initcalls outlast the fixed 30 seconds of this self-test.
             append += " initcall_blacklist=rcu_tasks_verify_schedule_work"
@@ -63,7 +65,8 @@ class Node:
         if self.append:
             append += " " + self.append
         qemu = ["qemu-system-x86_64", "-name", "node%d" % self.number, "-nodefaults", "-no-user-config",
-                "-nographic", "-no-reboot", "-machine", "pc",
+                # QEMU's HPET keeps ticking after Linux has shut it down, which doubles the cost of an idle node.
+                "-nographic", "-no-reboot", "-machine", "pc,hpet=off",
                 *accel.options(config["accel"], self.without, self.model),
                 "-smp", str(self.cpus), "-m", str(config["mem"]),
                 "-kernel", self.kernel, "-append", append,
