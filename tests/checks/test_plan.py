@@ -45,9 +45,3 @@ class Plan(unittest.TestCase):
                     for phase in plan.batches(scenarios, 3, jobs)]
         self.assertEqual(clusters(3), [{"": "a", "-smp2": "b", "-idle": "c", "-4": "e"}, {"": "d"}])
         self.assertEqual(clusters(1), [{}, {"": "a c d", "-smp2": "b", "-4": "e"}])
-
-    def test_the_idle_cluster_takes_whole_files_from_a_longer_list(self):
-        scenarios = [scenario(name) for name in ("a/1", "a/2", "b/1", "b/2", "c/1", "c/2", "d/1")]
-        shared, _ = plan.batches([scenario("wait", idle=True), *scenarios], 3, 3)
-        self.assertEqual({kind.suffix(3): names(batch) for kind, batch in shared.items()},
-                         {"": "a/1 a/2 b/1 b/2", "-idle": "c/1 c/2 d/1 wait"})

@@ -47,24 +47,12 @@ def batches(scenarios, nodes, jobs):
     """Return two maps from Kind to scenarios: clusters that may share the host, and the others.
 
     With one job every cluster has the host to itself, so only the hardware separates scenarios.
-    Otherwise the cluster of the idle scenarios also takes a share of the rest.
+    Otherwise the idle scenarios get a cluster of their own. It takes no others: two busy clusters
+    fill two cores, and a third makes their polling and spinning more expensive.
     """
     shared, alone = {}, {}
     for one in scenarios:
         shares = jobs > 1 and not one.alone
         kind = Kind(max(one.nodes, nodes), one.cpus, shares and one.idle and one.cpus == 1)
         (shared if shares else alone).setdefault(kind, []).append(one)
-    for kind, waiting in shared.items():
-        if kind.idle:
-            level(shared.get(kind._replace(idle=False), []), waiting)
     return shared, alone
-
-
-def level(busy, waiting):
-    """Move the last files of the list BUSY to the front of the list WAITING, while BUSY is the longer one."""
-    while busy:
-        last = [one for one in busy if one.file == busy[-1].file]
-        if len(waiting) + len(last) >= len(busy):
-            return
-        waiting[:0] = last
-        busy[:] = [one for one in busy if one.file != last[0].file]

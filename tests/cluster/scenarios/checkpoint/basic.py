@@ -12,14 +12,13 @@ from fixtures import matrix
 from fixtures.checkpoints import READER, reboot, state
 from fixtures.workspace import DIRECTORY, GATE, REFUSED, succeeds, workspace
 
-# The probes of the matrix whose state can be saved, and those of them that `make test` runs.
+# The probes of the matrix whose state can be saved.
 PROBES = ("avx", "pipe", "sleep", "siginfo", "restart", "altstack", "sigmask", "timers", "cputime",
           "mapfile", "shared", "family", "model", "heap", "merge", "stack", "fork")
-QUICK_PROBES = ("avx", "family")
 
 for name in PROBES:
     add(f"checkpoint/state/{name}", f"A checkpoint keeps {matrix.PROBES[name]}", functools.partial(state, name),
-        slow=name not in QUICK_PROBES, debug=name in ("timers", "family", "merge"))
+        slow=name != "family", debug=name in ("timers", "family", "merge"))
 
 
 def resources(node, cluster):
