@@ -9,13 +9,14 @@ LONGEST = 60  # seconds
 # many seconds; what keeps some for others, and complains, is off meanwhile.
 STALL = r"""
 seconds=$1
-servers=/sys/kernel/debug/sched/fair_server
+# A CPU that came online after the boot has no fair server.
+servers=$(grep -Lx 0 /sys/kernel/debug/sched/fair_server/cpu*/runtime || true)
 complaint=/sys/module/rcupdate/parameters/rcu_cpu_stall_suppress
 set_all() { # set_all COMPLAINT SHARE
 	echo $1 >$complaint
-	for server in $servers/cpu*/runtime; do echo $2 >$server; done
+	for server in $servers; do echo $2 >$server; done
 }
-read -r share <$servers/cpu0/runtime
+read -r share </sys/kernel/debug/sched/fair_server/cpu0/runtime
 set_all 1 0
 for processor in $(seq 0 $(($(nproc --all) - 1))); do
 	taskset -c $processor chrt -f 90 sh -c '

@@ -80,7 +80,7 @@ for name, accident, seconds, about in (
         ("sleep", sleep, SLEEP, "Each node sleeps")):
     add("accident/" + name, "%s for %d seconds: nobody loses a process" % (about, seconds),
         functools.partial(survived, accident, 64 if name == "cable" else 192), idle=True, long=seconds > BRIEF,
-        slow=name == "sleep", alone=name == "outage", debug=name == "cable")
+        slow=name == "sleep", alone=name == "outage", debug=name == "cable", cpus=2 if name == "stall" else 1)
 
 
 @scenario("accident/layout-frozen", cpus=2, slow=True, debug=True)
