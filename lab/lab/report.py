@@ -44,6 +44,7 @@ BEGINNINGS = [(kind, re.compile(pattern)) for kind, pattern in (
     ("kmemleak", r"(?P<title>unreferenced object 0x.*)"),
     ("refcount", r"(?P<title>refcount_t: .*)"),
     ("list", r"(?P<title>list_(?:add|del) corruption.*)"),
+    ("stack", r"(?P<title>used greatest stack depth: [0-7]?\d{1,3} bytes left)"),
     ("bug", r"^BUG: (?P<title>.*)"),
     ("agent", r"^init: (?P<title>the agent has gone.*)"),
 )]

@@ -200,6 +200,7 @@ OTHERS = {
     "panic": "[   90.0] Kernel panic - not syncing: sysrq triggered crash",
     "ubsan": "[   90.0] UBSAN: array-index-out-of-bounds in kernel/fork.c:12:3",
     "bug": "[   90.0][    T1] BUG: sleeping function called from invalid context at mm/util.c:3",
+    "stack": "[   31.204518] perl (212) used greatest stack depth: 7992 bytes left",
     "agent": "init: the agent has gone, powering off",
 }
 
@@ -212,6 +213,10 @@ class Reports(unittest.TestCase):
 
     def test_a_quiet_console_has_none(self):
         self.assertEqual(self.fingerprints(QUIET), [])
+
+    def test_a_stack_with_enough_room_is_none(self):
+        for left in ("8000", "17992"):
+            self.assertEqual(self.fingerprints(OTHERS["stack"].replace("7992", left) + "\n"), [])
 
     def test_warning(self):
         found, = report.find(QUIET + WARNING + QUIET)

@@ -15,6 +15,7 @@ SHOWN = 60  # lines of a difference
 
 FIRST_READERS = program_text("files/first_readers.py")
 DETACHER = program_text("files/detacher.py")
+TRUNCATER = program_text("files/truncater.pl")
 
 
 def seen(one, two, what):
@@ -157,6 +158,14 @@ def own(cluster):
         home.shell(f"ls /mfs/1; mount -t tmpfs late {late}; echo two > {late}/file")
         has("a later mount", "two\n", f"cat /mfs/1{late}/file; umount {late}")
         has("what it leaves", "", "! grep ^late /proc/mounts; ls /mfs/1" + late)
+
+
+@scenario("files/deepest-call", cpus=2, debug=True)
+def deepest_call(cluster):
+    """A deputy has the kernel stack for a truncate() that first writes back cached data."""
+    with mounted(cluster, 1, 2):
+        cluster[1].must(["mosrun", "-2", "perl", "-e", TRUNCATER, f"/mfs/2{DATA}/file"], 120)
+        expect("the file", "x" * 100, cluster[2].read(f"{DATA}/file"), 2)
 
 
 def alike(number, options, arguments, cluster):
