@@ -65,7 +65,7 @@ class Node:
         if self.append:
             append += " " + self.append
         qemu = ["qemu-system-x86_64", "-name", "node%d" % self.number, "-nodefaults", "-no-user-config",
-                # QEMU's HPET keeps ticking after Linux has shut it down, which doubles the cost of an idle node.
+                # QEMU's HPET keeps ticking after Linux has shut it down, and wakes the main loop each time.
                 "-nographic", "-no-reboot", "-machine", "pc,hpet=off",
                 *accel.options(config["accel"], self.without, self.model),
                 "-smp", str(self.cpus), "-m", str(config["mem"]),
