@@ -239,8 +239,8 @@ impl Pending<'_> {
             if let Some(arrival) = arrival {
                 return Ok(arrival);
             }
-            if limit.is_some_and(|limit| self.asked.elapsed() >= limit) {
-                return Err(self.timed_out());
+            if let Some(limit) = limit.filter(|limit| self.asked.elapsed() >= *limit) {
+                return Err(self.timed_out(limit));
             }
             if self.asked.elapsed() >= SOON && matches!(self.process.state(), Ok('T')) {
                 if let Some(hint) = hint.take() {
@@ -301,13 +301,13 @@ impl Pending<'_> {
         }
     }
 
-    fn timed_out(&self) -> Error {
+    fn timed_out(&self, limit: Duration) -> Error {
         let last = self.process.last_move().ok().flatten();
         let stage = last.filter(|last| last.to == self.target && last.outcome().is_none());
         Error::TimedOut {
             pid: self.process.pid,
             target: self.target,
-            waited: self.asked.elapsed(),
+            waited: limit,
             stage: stage.map_or("queued".into(), |last| last.stage),
         }
     }

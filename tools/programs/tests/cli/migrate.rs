@@ -58,11 +58,13 @@ fn a_move_that_fails() {
 
 #[test]
 fn a_move_that_takes_too_long() {
-    let ended =
-        answered(&tree(), &["42", "2", "--timeout", "0.3"], "2\n", &record(2, "running", ""));
-    let text = ended.failure(1);
-    assert!(text.starts_with("migrate: process 42 has not moved to node 2 within 0.3"), "{text}");
-    assert!(text.ends_with("(stage: copy); the request is still pending\n"), "{text}");
+    let tree = tree();
+    tree.write("proc/42/migration", &record(2, "running", ""));
+    assert_eq!(
+        migrate(&tree, &["42", "2", "--timeout", "0.3"]).failure(1),
+        "migrate: process 42 has not moved to node 2 within 0.3 s (stage: copy); the request is \
+         still pending\n"
+    );
 }
 
 #[test]
