@@ -6,6 +6,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 mod program;
@@ -153,7 +154,14 @@ impl Tree {
         let path = self.root().join(path);
         let new = path.with_extension("new");
         fs::create_dir_all(path.parent().expect("a file in a directory")).expect("a directory");
-        fs::write(&new, content).expect("a new file");
+        if mode & 0o111 == 0 {
+            fs::write(&new, content).expect("a new file");
+        } else {
+            // A child of another thread could inherit the descriptor, which would cause ETXTBSY.
+            let mut shell = Command::new("/bin/sh");
+            shell.args(["-c", r#"printf %s "$1" >"$2""#, "sh", content]).arg(&new);
+            assert!(shell.status().expect("a shell").success());
+        }
         fs::set_permissions(&new, fs::Permissions::from_mode(mode)).expect("its mode");
         fs::rename(&new, &path).expect("the file in place");
     }

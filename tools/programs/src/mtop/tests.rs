@@ -70,16 +70,16 @@ fn use_since_the_last_look() {
     let cpu = |top: &Top, pid| top.rows.iter().find(|row| row.process.pid == pid).unwrap().cpu;
     assert_eq!(cpu(&top, 44), 50.0, "29.5 of 59 seconds");
     let (_, before) = top.seen[&44];
-    let second = Duration::from_secs(1);
+    let then = Instant::now().checked_sub(Duration::from_secs(1)).unwrap();
     for pid in [42, 43, 44] {
-        let then = Instant::now().checked_sub(second).unwrap();
         top.seen.insert(pid, (then, before));
     }
     let stat = tree.read("proc/44/stat").replace(" 2000 950 ", " 2040 960 ");
     tree.write("proc/44/stat", &stat);
     top.look().unwrap();
     // Half a second in a little more than a second.
-    assert!((25.0..=50.0).contains(&cpu(&top, 44)), "{}", cpu(&top, 44));
+    let least = 50.0 / then.elapsed().as_secs_f64();
+    assert!((least - 0.01..=50.0).contains(&cpu(&top, 44)), "{}", cpu(&top, 44));
     // The number now belongs to a process that used less: it counts from its beginning.
     assert!((cpu(&top, 42) - 200.0 / 59.0).abs() < 0.01);
 }

@@ -17,7 +17,9 @@ fn tree() -> Tree {
 }
 
 fn mtop(tree: &Tree) -> Terminal {
-    let terminal = tree.start_on_terminal(env!("CARGO_BIN_EXE_mtop"), &["-i", "0.1"]);
+    // The order by CPU usage would change at the first refresh, when both processes become idle.
+    let args = ["-i", "0.1", "--sort", "time"];
+    let terminal = tree.start_on_terminal(env!("CARGO_BIN_EXE_mtop"), &args);
     terminal.see("mtop: 2 processes");
     terminal
 }
@@ -44,8 +46,8 @@ fn moving_by_a_key() {
 
     mtop.keys("h");
     tree.wait_for("proc/42/goto", "home\n");
-    tree.write("proc/42/goto", "0\n");
     tree.write("proc/42/migration", &record.replace("from: 0\nto: 2", "from: 2\nto: 0"));
+    tree.write("proc/42/goto", "0\n");
     mtop.see("moving process 42 to home: done");
     mtop.keys("q");
     assert_eq!(mtop.end(), 0);
