@@ -11,7 +11,8 @@ from fixtures.mappings import PROMPTLY
 READS = "cat /sys/class/net/e*/statistics/rx_bytes"
 # Bytes that a program may read from home if all files are there: its image, and the answers to its calls.
 FOUND = 150_000
-SHELL = "while read word; do perl -e 'print qq($ARGV[0]\\n)' $word; done"
+# The shell ends the line, so that each measurement includes the exit of its program.
+SHELL = "while read word; do $0 -e 'print $ARGV[0]' $word; echo; done"
 
 
 @scenario("homefiles/again", cpus=2)
@@ -24,13 +25,16 @@ def again(cluster):
         return int(cluster[2].shell(READS)) - before
 
     with contextlib.ExitStack() as stack:
-        shells = [stack.enter_context(cluster[1].start(["sh", "-c", SHELL], tty=True)) for _ in range(2)]
+        # An earlier scenario may have left /usr/bin/perl in the cache of node 2.
+        perl = cluster[1].shell("copy=$(mktemp /var/tmp/perl.XXXXXX); install /usr/bin/perl $copy; echo $copy").strip()
+        stack.callback(cluster[1].must, ["rm", perl])
+        shells = [stack.enter_context(cluster[1].start(["sh", "-c", SHELL, perl], tty=True)) for _ in range(2)]
         for shell in shells:
             shell.move(2)
         first = runs(shells[0], "first")
         for word, shell in (("second", shells[0]), ("third", shells[1])):
             more = runs(shell, word)
-            if more > min(FOUND, first):
+            if not more <= FOUND < first:
                 raise Failed("the %s program has read %d bytes, the first one %d" % (word, more, first), 2, shell.command)
 
 
