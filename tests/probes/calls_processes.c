@@ -580,7 +580,7 @@ static void amounts(void)
 	T("times", (ticks = times(&tms)) != -1);
 	while (must(times(&tms)) >= ticks && tms.tms_utime + tms.tms_stime == 0)
 		;
-	S("times", times(&tms) >= ticks, "%d", tms.tms_cutime < 50); /* children take a tick or two */
+	S("times", times(&tms) >= ticks, "%d", labs(tms.tms_cutime - microseconds(&one.ru_utime) / 10000) <= 1);
 	T("times null", times(NULL) >= ticks);
 	T("times bad", syscall(SYS_times, area.readonly));
 	S("sysinfo", sysinfo(&info), "%lu %u %d %d %d %lu", info.totalram, info.mem_unit, info.procs > 5, info.uptime > 0,

@@ -19,6 +19,9 @@
 #define LATE (15 * SECOND)
 #define SAMPLES 20
 
+/* Home's clock ends a wait, and the clock of the guest's node may be slightly behind it. */
+#define CLOCK_ERROR (10 * MILLISECOND)
+
 static struct timespec span(int64_t nanoseconds)
 {
 	return (struct timespec){ nanoseconds / SECOND, nanoseconds % SECOND };
@@ -327,7 +330,8 @@ static void timers(void)
 	set.it_interval = span(0);
 	set.it_value = later(CLOCK_MONOTONIC, 50 * MILLISECOND);
 	T("absolute", syscall(SYS_timer_settime, timer, TIMER_ABSTIME, &set, NULL));
-	S("expires", sigtimedwait(&signals, &info, &patience) == SIGRTMIN, "%d", probe_now(CLOCK_MONOTONIC) >= length(&set.it_value));
+	S("expires", sigtimedwait(&signals, &info, &patience) == SIGRTMIN, "%d",
+	  probe_now(CLOCK_MONOTONIC) + CLOCK_ERROR >= length(&set.it_value));
 	T("past", syscall(SYS_timer_settime, timer, TIMER_ABSTIME, &(struct itimerspec){ { 0, 0 }, { 0, 1 } }, NULL));
 	S("expires", sigtimedwait(&signals, &info, &patience) == SIGRTMIN, "%d", info.si_code);
 	T("strange", syscall(SYS_timer_settime, timer, 0, &(struct itimerspec){ { 0, 0 }, { 0, -1 } }, NULL));
@@ -386,7 +390,8 @@ static void descriptors(void)
 	must(fcntl(fd, F_SETFL, 0));
 	set = (struct itimerspec){ .it_value = later(CLOCK_MONOTONIC, 100 * MILLISECOND) };
 	T("absolute", timerfd_settime(fd, TFD_TIMER_ABSTIME, &set, NULL));
-	S("waits", read(fd, &ticks, 8), "%ld %d", (long)ticks, probe_now(CLOCK_MONOTONIC) >= length(&set.it_value));
+	S("waits", read(fd, &ticks, 8), "%ld %d", (long)ticks,
+	  probe_now(CLOCK_MONOTONIC) + CLOCK_ERROR >= length(&set.it_value));
 	set.it_value = span(30 * MILLISECOND);
 	T("relative", timerfd_settime(fd, 0, &set, NULL));
 	S("waits", read(fd, &ticks, 8), "%ld", (long)ticks);

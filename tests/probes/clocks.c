@@ -20,7 +20,8 @@ static void check(const char *who, int64_t now, int64_t grain)
 	/* Behind by its grain. */
 	expect(early < grain + SECOND / 2 && late < SECOND / 2, "%s is off by %lld or %lld ns", who,
 	       (long long)-early, (long long)late);
-	before = probe_now(CLOCK_MONOTONIC);
+	/* After a stall, the coarse clocks lag until the next tick, so the lower bound must lag too. */
+	before = probe_now(CLOCK_MONOTONIC_COARSE);
 }
 
 /* What follows the ticks of the kernel goes on evenly, whoever tells it, and so do the files. */

@@ -508,7 +508,8 @@ static void continued_futex(void)
 		yield_to_parent();
 		await(is_in_call(wait.tid, SYS_restart_syscall));
 		go_away();
-		expect_equal(syscall(SYS_futex, &word, FUTEX_WAKE_PRIVATE, 1, 0, 0, 0), 1);
+		/* The kernel holds this thread for at most 100 ms until the other one waits again. */
+		await(syscall(SYS_futex, &word, FUTEX_WAKE_PRIVATE, 1, 0, 0, 0) == 1);
 		expect_equal(finish_call(&wait), 0);
 		expect_away();
 		exit(0);

@@ -111,7 +111,8 @@ int main(void)
 		INTERRUPTED(SYS_read, read(empty[0], &byte, 1));
 		INTERRUPTED(SYS_epoll_wait, syscall(SYS_epoll_wait, pool, &event, 1, -1));
 		INTERRUPTED(SYS_nanosleep, syscall(SYS_nanosleep, &long_time, &left));
-		expect(left.tv_sec > 900 && left.tv_sec < 1000, "%ld s left", left.tv_sec);
+		/* The remaining time includes the timer slack. */
+		expect(left.tv_sec > 900 && left.tv_sec <= 1000, "%ld s left", left.tv_sec);
 		/* FUTEX_WAIT_PRIVATE */
 		INTERRUPTED(SYS_futex, syscall(SYS_futex, &word, 128, 7, NULL, NULL, 0));
 		STOPPED(SYS_epoll_wait, syscall(SYS_epoll_wait, pool, &event, 1, -1));

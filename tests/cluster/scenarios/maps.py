@@ -55,7 +55,8 @@ def opened(cluster):
             with home.start(["python3", "-c", SIGNALS + STORES, path]) as writer:
                 writer.expect(r"^open\n", 60)
                 home.until("/proc/%d/where" % process.pid, r"^0$", PROMPTLY)
-                expect("stay reasons", ["monkey"], process.proc("cantmove").split(), 1, process.command)
+                # The mappings count as stay reasons once the deputy has ended, shortly after the return.
+                home.until("/proc/%d/cantmove" % process.pid, r"\Amonkey\s*\Z", PROMPTLY)
                 expect("a move", "failed: monkey", process.try_move(2)["why"], 1, process.command)
                 home.must(["kill", "-USR1", str(writer.pid)])
                 writer.expect(r"^stored\n", 60)

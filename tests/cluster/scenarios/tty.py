@@ -23,7 +23,8 @@ def dialogue(home, hops):
             shell.type("\x03")
             shell.expect(r"^(\^C)?interrupt %d\r$" % number)
             shell.do("resize", rows=number + 10, columns=100)
-            shell.expect(r"^size %d 100\r$" % (number + 10))
+            # The terminal sends the signal before it echoes ^C, so the echo can follow the handler's line.
+            shell.expect(r"^(\^C)?size %d 100\r$" % (number + 10))
             shell.type("\x1a")
             shell.expect(r"Stopped")
             shell.expect(r"\$ $")
