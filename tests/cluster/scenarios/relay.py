@@ -8,7 +8,7 @@ from clustertest.failed import expect
 from clustertest.kit import probe
 from clustertest.scenario import add, scenario
 from fixtures.families import Counters
-from fixtures.faults import FAULT, points
+from fixtures.faults import FAULT, arrivals, await_no_arrivals, points
 from fixtures.mappings import PROMPTLY
 
 PROGRAMS = {"threads": ["group"], "family": ["family"], "both": ["group", "family"]}
@@ -60,9 +60,10 @@ def failing(program, cluster):
                 expect(f"{point} is armed", 0, points(cluster[node])[point], node, process.command)
             expect(f"the result after {point}", ("failed", "2"), (record["result"], process.where()), 1, process.command)
             process.alive()
-            cluster[3].until_empty("/proc/hpc/remote", PROMPTLY)
+            await_no_arrivals(cluster[3], PROMPTLY)
         process.move(3)
         process.alive()
+        expect("guests on the target", True, bool(arrivals(cluster[3])), 3, process.command)
 
 
 for name, program in PROGRAMS.items():
