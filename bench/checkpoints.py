@@ -100,7 +100,7 @@ def measure(bench: Any, cluster: Cluster, link_seconds: float) -> None:
 def install_tools(cluster: Cluster) -> None:
     """Replace the lab's unoptimized programs on node 1 with those of the packages."""
     with tempfile.TemporaryDirectory(dir="/tmp") as directory:
-        subprocess.run([f"{TOP}/scripts/inroot", f"{TOP}/tools/install", directory], check=True)
+        subprocess.run([f"{TOP}/scripts/rust", f"{TOP}/tools/install", directory], check=True)
         for name in ("migrate", "mosrestore"):
             cluster.omlab("push", 1, f"{directory}/bin/{name}", f"/usr/local/sbin/{name}")
 

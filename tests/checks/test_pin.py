@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""The pins in KERNEL. The real apt talks to a local server that is mirror and snapshot archive."""
+"""The pinned versions. The real apt talks to a local server that is mirror and snapshot archive."""
 
 import hashlib
 import http.server
@@ -248,3 +248,38 @@ class Compilers(Checkout):
     def test_a_warning_of_an_untested_compiler_is_shown_and_skipped(self):
         self.install(gcc="4:15.1.0-1")
         self.assertRegex(self.script("check", "probes").stdout, "(?s)unused.*# SKIP .* gcc 15.1")
+
+
+class Rust(Checkout):
+    """The toolchain of the tools, among those that rustup has installed."""
+
+    def setUp(self):
+        super().setUp()
+        write(self.top / "KERNEL", "")
+        write(self.top / "tools/Cargo.toml", '[workspace.package]\nrust-version = "1.100"\n')
+        self.stub("inroot", 'OPENMOSIX_RUST=$("${0%/*}/rust" --path) OPENMOSIX_IN_ROOT=1 exec "$@"')
+        self.env["RUSTUP_HOME"] = str(self.top / "rustup")
+        self.env["PATH"] = f"{self.install('1.99.1')}/bin:{self.env['PATH']}"
+
+    def install(self, version):
+        root = self.top / "rustup/toolchains" / version
+        write(root / "bin/rustc",
+              f'#!/bin/sh\n[ $1 = --version ] && echo "rustc {version} (0 0)" || echo {root}\n')
+        write(root / "bin/cargo", f"#!/bin/sh\necho cargo {version}\n")
+        for program in (root / "bin").iterdir():
+            program.chmod(0o755)
+        return root
+
+    def test_an_older_release_is_refused_with_the_remedy(self):
+        self.assertIn("rustup toolchain install 1.100", self.script("rust", "cargo", status=1).stderr)
+
+    def test_an_installed_toolchain_need_not_be_the_default(self):
+        self.install("1.100.1")
+        self.assertEqual(self.script("rust", "cargo").stdout, "cargo 1.100.1\n")
+        self.assertEqual(self.script("rust", "--untested").stdout, "")
+
+    def test_the_default_toolchain_is_preferred(self):
+        self.install("1.100.1")
+        self.env["PATH"] = f"{self.install('1.101.0')}/bin:{self.env['PATH']}"
+        self.assertEqual(self.script("rust", "cargo").stdout, "cargo 1.101.0\n")
+        self.assertEqual(self.script("rust", "--untested").stdout, "rustc 1.101.0\n")

@@ -18,9 +18,9 @@ mod world;
 
 use crate::{
     dialogue::{
+        FrameUse,
         deputy::DeputyWait,
         guest::{FutexStep, GuestDialogue, GuestStep, GuestWait, PendingWork, ProgramPlace},
-        FrameUse,
     },
     search::search,
     wire::Kind,

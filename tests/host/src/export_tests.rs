@@ -5,8 +5,8 @@
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use crate::files::{
-    folders::{exposure, is_folder, visible_entries, Exposure},
-    user_table::{UserConflict, UserTable, MAX_USER_TABLE},
+    folders::{Exposure, exposure, is_folder, visible_entries},
+    user_table::{MAX_USER_TABLE, UserConflict, UserTable},
 };
 
 const FOLDERS: &[u8] = br",/srv/pub,/home/ann/My\040Files/,/srv/pub/deep/er";

@@ -11,11 +11,11 @@
 )]
 
 use crate::balance::load::{
+    Average, NodeMemory, Processors,
     memory::Trend,
     metric::STANDARD_SPEED,
-    power::{exp2, fraction, log2_up, ONE},
+    power::{ONE, exp2, fraction, log2_up},
     process::{Counters, Decay, Rates, Statistics},
-    Average, NodeMemory, Processors,
 };
 use proptest::prelude::*;
 

@@ -15,7 +15,7 @@ mod direct;
 
 use crate::{
     local::table::{DescriptorTable, HandedOver, ReleaseScope},
-    name_tests::node::{Node, Outgoing, HOME},
+    name_tests::node::{HOME, Node, Outgoing},
     names::cache::{CacheTicket, ThreadView},
     wire::{call::LookupScope, journal::Deferred},
 };

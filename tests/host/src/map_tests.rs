@@ -11,7 +11,7 @@
 )]
 
 use crate::{
-    node_map::{lines, Alias, Map, MapLine, Range, Wrong, MAX_NODES},
+    node_map::{Alias, MAX_NODES, Map, MapLine, Range, Wrong, lines},
     wire::id::{Ip, NodeId},
 };
 use proptest::prelude::*;

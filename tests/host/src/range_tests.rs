@@ -3,7 +3,7 @@
 //! Byte ranges of locks, against a model with one bit for each byte.
 
 use crate::{
-    files::ranges::{first_gap, overlaps, remainder, OFFSET_MAX},
+    files::ranges::{OFFSET_MAX, first_gap, overlaps, remainder},
     wire::files::RangeLock,
 };
 
@@ -41,7 +41,7 @@ fn the_first_gap_is_the_lowest_run_of_unlocked_bytes() {
         for other in all_ranges().filter(|it| !overlaps(it, &one)) {
             for wanted in all_ranges() {
                 let free = bytes(&wanted) & !bytes(&one) & !bytes(&other);
-                let lowest_run = free & !(free + (free & free.wrapping_neg()));
+                let lowest_run = free & !(free + free.isolate_lowest_one());
                 let gap = first_gap(&[one, other], &wanted);
                 assert_eq!(gap.map_or(0, |it| bytes(&it)), lowest_run);
             }

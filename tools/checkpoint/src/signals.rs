@@ -4,6 +4,8 @@
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
@@ -39,7 +41,7 @@ impl Signals {
         except.iter().for_each(|signal| set.remove(*signal));
         set.thread_block()?;
         // The caller may have ignored this signal, which would discard the status of each child.
-        signal_hook::flag::register(libc::SIGCHLD, Default::default())?;
+        signal_hook::flag::register(libc::SIGCHLD, Arc::new(AtomicBool::new(false)))?;
         Ok(Self(SignalFd::with_flags(&set, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?))
     }
 

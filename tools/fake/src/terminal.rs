@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
+use std::num::NonZeroU16;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -14,7 +15,8 @@ use vt100::Parser;
 use crate::Tree;
 
 /// The size of the screen: rows and columns.
-const SIZE: (u16, u16) = (24, 100);
+const SIZE: (NonZeroU16, NonZeroU16) =
+    (NonZeroU16::new(24).unwrap(), NonZeroU16::new(100).unwrap());
 
 /// A program that has a terminal for itself.
 pub struct Terminal {
@@ -34,7 +36,8 @@ impl Drop for Terminal {
 impl Tree {
     /// Start a program on this tree and on a terminal of its own.
     pub fn start_on_terminal(&self, program: &str, args: &[&str]) -> Terminal {
-        let size = Winsize { ws_row: SIZE.0, ws_col: SIZE.1, ws_xpixel: 0, ws_ypixel: 0 };
+        let size =
+            Winsize { ws_row: SIZE.0.get(), ws_col: SIZE.1.get(), ws_xpixel: 0, ws_ypixel: 0 };
         let OpenptyResult { master, slave } = openpty(&size, None).expect("a terminal");
         let end = || Stdio::from(slave.try_clone().expect("a terminal"));
         // Programs ask /dev/tty for its size.

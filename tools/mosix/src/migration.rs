@@ -242,10 +242,11 @@ impl Pending<'_> {
             if let Some(limit) = limit.filter(|limit| self.asked.elapsed() >= *limit) {
                 return Err(self.timed_out(limit));
             }
-            if self.asked.elapsed() >= SOON && matches!(self.process.state(), Ok('T')) {
-                if let Some(hint) = hint.take() {
-                    hint("currently stopped; it will migrate when it is continued");
-                }
+            if self.asked.elapsed() >= SOON
+                && matches!(self.process.state(), Ok('T'))
+                && let Some(hint) = hint.take()
+            {
+                hint("currently stopped; it will migrate when it is continued");
             }
             thread::sleep(pause);
             pause = (pause * 2).min(longest);

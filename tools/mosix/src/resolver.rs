@@ -124,10 +124,11 @@ impl System {
                 new.join.push(address);
             }
         }
-        if let Some((map, named)) = map.filter(|(_, named)| !named.is_empty()) {
-            if differ_only_in(&old.map, &map, &named) && self.keeps_links(&old, &map)? {
-                new.map = map;
-            }
+        if let Some((map, named)) = map.filter(|(_, named)| !named.is_empty())
+            && differ_only_in(&old.map, &map, &named)
+            && self.keeps_links(&old, &map)?
+        {
+            new.map = map;
         }
         if new != old {
             self.reconfigure(&new)?;

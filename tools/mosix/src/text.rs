@@ -6,7 +6,7 @@
 /// are found in comments only, or the line that has them is refused.
 pub fn decode(bytes: &[u8]) -> String {
     let wide = |read: fn([u8; 2]) -> u16, bytes: &[u8]| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| read([pair[0], pair[1]])).collect();
+        let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(read).collect();
         String::from_utf16_lossy(&units)
     };
     let text = match bytes {

@@ -118,10 +118,10 @@ impl Program for Mps {
         if self.full || !letters.is_empty() || !self.format.is_table() {
             processes = system.with_args(processes)?;
         }
-        if let (true, Selection::Some(_, pids)) = (processes.is_empty(), &selection) {
-            if let (Some(pid), false) = (pids.first(), self.away) {
-                return Err(Error::NoProcess(*pid));
-            }
+        if let (true, Selection::Some(_, pids)) = (processes.is_empty(), &selection)
+            && let (Some(pid), false) = (pids.first(), self.away)
+        {
+            return Err(Error::NoProcess(*pid));
         }
         self.format.print("processes", &processes, || {
             let table =

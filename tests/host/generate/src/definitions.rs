@@ -3,6 +3,7 @@
 //! Finds the structs and enums of the protocol.
 
 use pure::wire::{
+    Header, Kind,
     changes::ChangeHead,
     codec::Field,
     file_ops::OpCode,
@@ -10,7 +11,6 @@ use pure::wire::{
     hello::Greeting,
     resume::{ResumeAnswer, ResumeQuestion},
     schema::{FieldsSchema, MessageSchema, Schema},
-    Header, Kind,
 };
 
 /// The formats that are not a field of any message: they travel outside of frames, or within a

@@ -3,7 +3,7 @@
 //! Generates `internals/messages.rst`.
 
 use crate::{
-    definitions::{self, is_union, Definition},
+    definitions::{self, Definition, is_union},
     text::{from_markdown, heading, paragraph, table},
 };
 use pure::wire::schema::{FieldsSchema, Schema, VariantSchema};

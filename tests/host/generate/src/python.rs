@@ -3,12 +3,12 @@
 //! Generates `messages.py`, which declares each format with the functions of `wire_codec.py`.
 
 use crate::{
-    definitions::{self, is_union, Definition},
+    definitions::{self, Definition, is_union},
     text::wrap,
 };
 use pure::wire::{
-    schema::{FieldsSchema, Schema},
     VERSION,
+    schema::{FieldsSchema, Schema},
 };
 
 /// The length of a line of Python.

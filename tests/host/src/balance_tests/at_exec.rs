@@ -2,14 +2,14 @@
 
 //! The placement of programs when they start.
 
-use super::cluster::{id, loaded, process, sample, Cluster};
+use super::cluster::{Cluster, id, loaded, process, sample};
 use crate::balance::{
+    PERIOD_MS,
     admission::{NoRoom, Offer},
     decision::{Decision, ProcessView, Why},
-    load::{metric::STANDARD_SPEED, Processors},
+    load::{Processors, metric::STANDARD_SPEED},
     rules::{Mask, MaskPolicy, RulesView},
     vector::Status,
-    PERIOD_MS,
 };
 
 /// A program of node 1 that is expected to compute for a second, as the kernel describes it.

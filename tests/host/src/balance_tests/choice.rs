@@ -2,10 +2,10 @@
 
 //! Where processes go, and where they do not.
 
-use super::cluster::{candidates, id, loaded, process, sample, Cluster, GIB};
+use super::cluster::{Cluster, GIB, candidates, id, loaded, process, sample};
 use crate::balance::{
     decision::{Candidate, Decision, ProcessView, Why},
-    load::{metric::STANDARD_SPEED, process::Rates, Processors},
+    load::{Processors, metric::STANDARD_SPEED, process::Rates},
     rules::{JobKind, LoadLimits, Mask, MaskPolicy, RulesView, Running, Scope},
     vector::Status,
     view::Path,

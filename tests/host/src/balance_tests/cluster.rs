@@ -4,19 +4,19 @@
 
 use crate::{
     balance::{
+        Balancer, PERIOD_MS,
         decision::{Candidate, ProcessView},
-        load::{metric::STANDARD_SPEED, process::Rates, NodeMemory, Processors},
+        load::{NodeMemory, Processors, metric::STANDARD_SPEED, process::Rates},
         local_node::{LocalNode, Sample},
         membership::Event,
         rules::RulesView,
         vector::{Standing, Told, Vector},
         view::Member,
-        Balancer, PERIOD_MS,
     },
     wire::{
+        Flags, Message,
         gossip::{Gossip, GossipFlag},
         id::NodeId,
-        Flags, Message,
     },
     wire_tests::every::Grow,
 };

@@ -3,8 +3,8 @@
 //! The cost function.
 
 use crate::balance::{
-    cost::{talk, travel, travel_ms, Cost, Demand, NodeLoad, Scale},
-    load::{metric::STANDARD_SPEED, process::Rates, NodeMemory, Processors},
+    cost::{Cost, Demand, NodeLoad, Scale, talk, travel, travel_ms},
+    load::{NodeMemory, Processors, metric::STANDARD_SPEED, process::Rates},
     view::Path,
 };
 use proptest::prelude::*;

@@ -2,7 +2,7 @@
 
 //! Processes that read or write the files of another node.
 
-use super::cluster::{id, loaded, process, Cluster};
+use super::cluster::{Cluster, id, loaded, process};
 use crate::{
     balance::{
         decision::{ProcessView, Why},

@@ -2,14 +2,14 @@
 
 //! Which guests are let in.
 
-use super::cluster::{own, sample, GIB};
+use super::cluster::{GIB, own, sample};
 use crate::balance::{
+    Balancer,
     admission::{NoRoom, Offer},
-    load::{metric::STANDARD_SPEED, NodeMemory, Processors},
+    load::{NodeMemory, Processors, metric::STANDARD_SPEED},
     rules::{LoadLimits, Running, Scope},
     vector::Status,
     view::Member,
-    Balancer,
 };
 
 const OFFER: Offer = Offer {

@@ -2,9 +2,10 @@
 
 //! Who tells whom what.
 
-use super::cluster::{id, own, sample, told, Cluster};
+use super::cluster::{Cluster, id, own, sample, told};
 use crate::{
     balance::{
+        ANSWERS, Balancer,
         gossip::ASKED,
         local_node::Sample,
         random::Random,
@@ -12,13 +13,12 @@ use crate::{
         top_n::Best,
         vector::{Standing, Told},
         view::{Member, View},
-        Balancer, ANSWERS,
     },
     wire::{
-        gossip::{Gossip, GossipFlag, VectorRecord, VECTORS},
         Flags, Malformed, Message,
+        gossip::{Gossip, GossipFlag, VECTORS, VectorRecord},
     },
-    wire_tests::every::{encode, Grow},
+    wire_tests::every::{Grow, encode},
 };
 use proptest::prelude::*;
 
@@ -222,7 +222,7 @@ proptest! {
         bytes.truncate(VectorRecord::SIZE * count);
         if sane {
             // Numbers that a node could say, in records that are otherwise anything.
-            for record in bytes.chunks_exact_mut(VectorRecord::SIZE) {
+            for record in bytes.as_chunks_mut::<{ VectorRecord::SIZE }>().0 {
                 for (at, most) in [(4, 3), (72, 2), (73, 2)] {
                     record[at] %= most + 1;
                 }

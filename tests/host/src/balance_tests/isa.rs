@@ -4,11 +4,11 @@
 
 use super::cluster::{id, own, process, sample, told};
 use crate::balance::{
+    Balancer,
     decision::Why,
-    isa::{features::FeatureSet, level::IsaLevel, Isa, IsaConflict, IsaNeeds},
+    isa::{Isa, IsaConflict, IsaNeeds, features::FeatureSet, level::IsaLevel},
     vector::{Standing, Told},
     view::Member,
-    Balancer,
 };
 use proptest::prelude::*;
 

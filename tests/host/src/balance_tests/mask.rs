@@ -2,7 +2,7 @@
 
 //! How sets of nodes are read and shown.
 
-use crate::balance::mask::{parse, NodeList, WORDS};
+use crate::balance::mask::{NodeList, WORDS, parse};
 
 /// How a set is shown that was written like this; none if it is refused.
 fn shown(text: &str) -> Option<String> {

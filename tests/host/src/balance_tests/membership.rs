@@ -2,15 +2,15 @@
 
 //! Who is there.
 
-use super::cluster::{id, own, told, Cluster};
+use super::cluster::{Cluster, id, own, told};
 use crate::{
     balance::{
+        Balancer,
         membership::Event,
         vector::{Edition, Standing, Status},
         view::Member,
-        Balancer,
     },
-    wire::{codec::Field, Flags},
+    wire::{Flags, codec::Field},
     wire_tests::every::Grow,
 };
 

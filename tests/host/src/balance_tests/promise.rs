@@ -2,7 +2,7 @@
 
 //! What counts at a node that was sent processes, until it tells of them itself.
 
-use super::cluster::{id, loaded, process, sample, Cluster};
+use super::cluster::{Cluster, id, loaded, process, sample};
 
 /// Node 1 has sixteen processes, begins one more, and sends it to node 2. How many node 2 is believed to have beside it.
 fn begins_one(cluster: &mut Cluster) -> u32 {

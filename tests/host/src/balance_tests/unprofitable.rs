@@ -2,7 +2,7 @@
 
 //! Migrations that would not pay (`costly`), and those that have not paid (`loss`).
 
-use super::cluster::{id, loaded, process, Cluster, GIB};
+use super::cluster::{Cluster, GIB, id, loaded, process};
 use crate::{
     balance::{
         cost::MAX_DELAY,

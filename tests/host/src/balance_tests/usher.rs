@@ -2,7 +2,7 @@
 
 //! Memory and limits override balance.
 
-use super::cluster::{id, loaded, process, sample, Cluster, GIB};
+use super::cluster::{Cluster, GIB, id, loaded, process, sample};
 use crate::balance::{
     decision::{Candidate, ProcessView, Why},
     load::NodeMemory,

@@ -2,7 +2,7 @@
 
 //! Many processes and nodes, second by second: what all decisions together come to.
 
-use super::cluster::{process, sample, Cluster};
+use super::cluster::{Cluster, process, sample};
 use crate::balance::decision::{Candidate, ProcessView};
 
 /// Nodes with processes of their own, which run where they are sent at once.
@@ -33,7 +33,7 @@ impl World {
         self.cluster.pass(1);
         let now = self.cluster.now;
         for node in 1..=nodes {
-            let mine = |job: &&(usize, (usize, usize, u64, u32))| job.1 .0 == node;
+            let mine = |job: &&(usize, (usize, usize, u64, u32))| job.1.0 == node;
             let jobs: Vec<_> = self.jobs.iter().copied().enumerate().collect();
             let mut list: Vec<Candidate<'_>> = jobs
                 .iter()

@@ -7,8 +7,8 @@ use super::{
     world::{CallKind, Defect, Frame, HomeEvent, Violation, World},
 };
 use crate::dialogue::{
-    deputy::{DeputyDialogue, DeputyWait, EventDelivery, PauseEnd, RecallReason, StoppedGuest},
     FrameUse,
+    deputy::{DeputyDialogue, DeputyWait, EventDelivery, PauseEnd, RecallReason, StoppedGuest},
 };
 
 const RESTART: i64 = -512;

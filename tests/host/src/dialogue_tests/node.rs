@@ -4,9 +4,9 @@
 
 use super::world::{CallKind, Defect, Frame, Queue, Violation, World};
 use crate::dialogue::{
+    FrameUse,
     deputy::CallEnd,
     guest::{GuestDialogue, GuestStep, GuestWait, PendingWork, ProgramPlace},
-    FrameUse,
 };
 use std::mem::take;
 

@@ -5,13 +5,13 @@
 use super::{
     server::SLOTS,
     world::{
-        ensure, holder_id, Action, Changes, GrantKind, Message, Op, Reply, Request, Verdict, World,
-        FILES,
+        Action, Changes, FILES, GrantKind, Message, Op, Reply, Request, Verdict, World, ensure,
+        holder_id,
     },
 };
 use crate::lease::{
+    LeaseId, LeaseMode, TERM_MS, Term,
     cache::{CacheState, HeldLease, HoldStage, ReplyVersion},
-    LeaseId, LeaseMode, Term, TERM_MS,
 };
 use std::mem::take;
 

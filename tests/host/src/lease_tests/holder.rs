@@ -3,8 +3,8 @@
 //! Properties of `Term` and `CacheState` that the search does not reach.
 
 use crate::lease::{
+    LeaseMode, TERM_MS, Term,
     cache::{CacheState, HeldLease},
-    LeaseMode, Term, TERM_MS,
 };
 use proptest::prelude::*;
 

@@ -10,7 +10,7 @@ use super::{
         Program, SERVER,
     },
 };
-use crate::lease::{table::OVERDUE_MS, REVOKE_MS, TERM_MS};
+use crate::lease::{REVOKE_MS, TERM_MS, table::OVERDUE_MS};
 use std::env;
 
 // The clients.

@@ -2,7 +2,7 @@
 
 //! Breadth-first search, which reports a shortest trace to a violation.
 
-use super::world::{Faults, Program, Step, World, SERVER};
+use super::world::{Faults, Program, SERVER, Step, World};
 use std::{
     collections::{HashSet, VecDeque},
     hash::{Hash, Hasher},

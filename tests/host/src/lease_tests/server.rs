@@ -5,15 +5,15 @@
 use super::{
     map::Table,
     world::{
-        ensure, holder_id, Action, Changes, GrantKind, Message, Op, Reply, Request, Verdict, World,
-        CLIENTS, FILES, SERVER,
+        Action, CLIENTS, Changes, FILES, GrantKind, Message, Op, Reply, Request, SERVER, Verdict,
+        World, ensure, holder_id,
     },
 };
 use crate::{
     files::replay::{ReplaySlot, SlotVerdict},
     lease::{
-        table::{FileAccess, LeaseClaim},
         LeaseId, LeaseMode,
+        table::{FileAccess, LeaseClaim},
     },
 };
 use std::mem::take;

@@ -2,10 +2,10 @@
 
 //! Limits, deadlines, fairness and allocation failures of the lease table.
 
-use super::map::{Table, FAIL_AFTER};
+use super::map::{FAIL_AFTER, Table};
 use crate::lease::{
-    table::{FileAccess, LeaseClaim, OVERDUE_MS},
     LeaseId, LeaseMode, REVOKE_MS,
+    table::{FileAccess, LeaseClaim, OVERDUE_MS},
 };
 
 const HOLDER: u64 = 1;

@@ -11,9 +11,9 @@ use super::{
     server::{Job, Server},
 };
 use crate::lease::{
+    LeaseId, LeaseMode, REVOKE_MS,
     cache::HeldLease,
     table::{HolderId, OVERDUE_MS},
-    LeaseId, LeaseMode, REVOKE_MS,
 };
 
 pub(super) const CLIENTS: usize = 2;

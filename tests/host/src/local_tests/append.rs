@@ -5,7 +5,7 @@
 use super::{cached::file, direct::FILE, flush, renew, ticket, view_of};
 use crate::{
     local::table::{
-        DescriptorTable, HandedOver, LocalRoute, ReleaseScope, MAX_CHANGES, MAX_OF_KIND,
+        DescriptorTable, HandedOver, LocalRoute, MAX_CHANGES, MAX_OF_KIND, ReleaseScope,
     },
     wire::journal::MAX_DEFERRED_BYTES,
 };

@@ -8,13 +8,13 @@ mod random;
 use super::{flush, renew, view_of};
 use crate::{
     local::{
-        cached::{handed_over, may_hand_over, CachedDescriptor, DescriptorCall},
-        table::{DescriptorTable, HandedOver, ReleaseScope, MAX_OF_KIND},
+        cached::{CachedDescriptor, DescriptorCall, handed_over, may_hand_over},
+        table::{DescriptorTable, HandedOver, MAX_OF_KIND, ReleaseScope},
     },
     names::cache::ThreadView,
     wire::{
-        call::{Handover, HandoverFlag, STAT_LEN},
         Flags,
+        call::{Handover, HandoverFlag, STAT_LEN},
     },
 };
 use libc::{
@@ -240,7 +240,7 @@ fn no_size_or_position_from_home_causes_an_overflow() {
                 assert!(read.is_empty() || read.end <= size);
                 let pages = descriptor.fetch_range(&read);
                 assert!(pages.start <= read.start && read.end <= pages.end);
-                assert!(pages.start % PAGE == 0 && pages.end - pages.start <= 1 << 20);
+                assert!(pages.start.is_multiple_of(PAGE) && pages.end - pages.start <= 1 << 20);
                 table.count_read(3, &read, Some(count));
                 table.set_position(3, offset.map_or(read.end, |_| descriptor.position));
             }

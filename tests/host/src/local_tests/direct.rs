@@ -5,15 +5,15 @@
 use super::{flush, ticket, view_of};
 use crate::{
     local::{
-        direct::{DataCall, DirectHints},
-        table::{DescriptorTable, HandedOver, LocalRoute, ReleaseScope, MAX_OF_KIND},
         Permit,
+        direct::{DataCall, DirectHints},
+        table::{DescriptorTable, HandedOver, LocalRoute, MAX_OF_KIND, ReleaseScope},
     },
     names::cache::ThreadView,
     wire::{
+        Flags,
         direct::{DirectAccess, DirectFile, Transferred},
         journal::Deferred,
-        Flags,
     },
 };
 use libc::{

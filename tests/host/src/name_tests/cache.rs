@@ -4,13 +4,13 @@
 
 use super::{
     home::Home,
-    node::{Asked, Node, Outgoing, HOME},
-    tree::{Place, Question, ENOENT},
+    node::{Asked, HOME, Node, Outgoing},
+    tree::{ENOENT, Place, Question},
 };
 use crate::{
     names::{
-        cache::{ThreadView, FRESH_MS, MAX_AGE_MS},
-        lookup::{PathLookup, MAX_ANSWER},
+        cache::{FRESH_MS, MAX_AGE_MS, ThreadView},
+        lookup::{MAX_ANSWER, PathLookup},
         walk::FileType::{Directory, Link, Regular},
     },
     wire::{

@@ -4,14 +4,14 @@
 
 use super::{
     node::{Asked, Outgoing},
-    tree::{Caller, File, Mount, Place, Question, Tree, ATTRIBUTES_LEN},
+    tree::{ATTRIBUTES_LEN, Caller, File, Mount, Place, Question, Tree},
 };
 use crate::{
-    lease::{nonblocking::NonBlockingLeases, LeaseId},
+    lease::{LeaseId, nonblocking::NonBlockingLeases},
     lease_tests::map::BTrees,
     names::{
-        walk::{FileIdentity, FileType, Namespace, PathWalk},
         KeyedHash,
+        walk::{FileIdentity, FileType, Namespace, PathWalk},
     },
     wire::call::{Handover, HandoverFlag, LookupScope, ReplyFlag, STAT_LEN},
     wire_tests::every::Grow,

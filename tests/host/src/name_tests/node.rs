@@ -2,21 +2,21 @@
 
 //! The guest's node, and the requests and replies that it exchanges with home.
 
-use super::tree::{Answer, Question, ATTRIBUTES_LEN};
+use super::tree::{ATTRIBUTES_LEN, Answer, Question};
 use crate::{
     names::{
+        KeyedHash,
         cache::{CacheTicket, NameCache, NameTables, ThreadView},
         lookup::PathLookup,
         slots::SlotStorage,
-        KeyedHash,
     },
     syscall::{Args, Plan, Request},
     syscall_tests::space::Space,
     wire::{
+        Flags, List, Message,
         call::{Handover, LookupScope, Reply, ReplyFlag, ResourceLimits},
         id::NodeId,
         pages::FileRef,
-        Flags, List, Message,
     },
     wire_tests::every::encode,
 };

@@ -2,7 +2,7 @@
 
 //! Which calls are cacheable lookups.
 
-use super::node::{request, OUT, PATH};
+use super::node::{OUT, PATH, request};
 use crate::{
     names::lookup::{LookupKind, PathLookup},
     syscall::Request,

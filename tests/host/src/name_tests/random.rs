@@ -4,18 +4,18 @@
 
 use super::{
     home::{Entry, Home},
-    node::{Asked, Node, HOME},
-    tree::{Place, Question, Tree, ATTRIBUTES_LEN, NAMES},
+    node::{Asked, HOME, Node},
+    tree::{ATTRIBUTES_LEN, NAMES, Place, Question, Tree},
 };
 use crate::{
     lease_tests::map::FAIL_AFTER,
     names::{
-        cache::{CacheTicket, NameTables, ThreadView, FRESH_MS},
+        cache::{CacheTicket, FRESH_MS, NameTables, ThreadView},
         walk::FileType,
     },
     wire::{
-        call::{Handover, Reply, MAX_NOTICES},
         Message,
+        call::{Handover, MAX_NOTICES, Reply},
     },
 };
 use std::collections::BTreeMap;

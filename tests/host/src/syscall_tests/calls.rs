@@ -4,17 +4,17 @@
 
 use super::{
     forward::{
+        BASE, //
+        Native,
         forward,
         request,
         same,
-        Native,
-        BASE, //
     },
     space::Space, //
 };
 use crate::syscall::{
-    execute::WINDOW, marshal::Fallback, table::TABLE, BadAddress, Memory, Request, UserMemory,
-    MAX_DATA,
+    BadAddress, MAX_DATA, Memory, Request, UserMemory, execute::WINDOW, marshal::Fallback,
+    table::TABLE,
 };
 
 const A: u64 = 0x1000_0000;

@@ -66,9 +66,11 @@ fn all_ways_to_ask_say_the_same() {
 fn a_descriptor_is_made_at_home_and_told_here() {
     let child = clone(SIGCHLD | PIDFD).unwrap();
     assert_eq!(child.descriptor(), Some(2));
-    assert!(CloneArgs::asked(&child.at_home())
-        .unwrap()
-        .wants_descriptor());
+    assert!(
+        CloneArgs::asked(&child.at_home())
+            .unwrap()
+            .wants_descriptor()
+    );
     assert_eq!(child.away()[0], 0);
     assert_eq!(clone3(PIDFD, SIGCHLD, 0).unwrap().descriptor(), Some(9));
     assert_eq!(clone(SIGCHLD).unwrap().descriptor(), None);

@@ -4,11 +4,11 @@
 
 use crate::{
     syscall::{
-        clone::CloneArgs,
-        filter::{implements, is_auxiliary, undo_of, CallSet},
         Args, COUNT,
+        clone::CloneArgs,
+        filter::{CallSet, implements, is_auxiliary, undo_of},
     },
-    wire::seccomp::{FilterAction, CALL_WORDS},
+    wire::seccomp::{CALL_WORDS, FilterAction},
 };
 
 const MMAP: u32 = 9;

@@ -3,7 +3,7 @@
 //! A forwarded call from end to end, without a link and without a kernel.
 
 use super::space::Space;
-use crate::syscall::{execute::WINDOW, marshal::Fallback, Args, Plan, Request};
+use crate::syscall::{Args, Plan, Request, execute::WINDOW, marshal::Fallback};
 
 /// Where the deputy's window is.
 pub(super) const BASE: u64 = 0x7000_0000_0000;

@@ -3,12 +3,12 @@
 //! A dump of what home and guest must agree on for each system call, recorded in `golden.txt`.
 
 use super::{
-    forward::{request, window, BASE},
+    forward::{BASE, request, window},
     space::Space,
 };
 use crate::{
     golden::{check, checksum, format_version},
-    syscall::{describe, is_forwarded, route, table::TABLE, Args, CallOp, Entry, Request},
+    syscall::{Args, CallOp, Entry, Request, describe, is_forwarded, route, table::TABLE},
 };
 
 /// Returns arguments in which one register holds a command, an ioctl type or a flag.

@@ -8,16 +8,16 @@ use super::{
         nr, //
     },
     forward::{
+        BASE, //
         request,
         window,
-        BASE, //
     },
     sockets::msghdr,
     space::Space, //
 };
 use crate::syscall::{
+    Args, COUNT, Request,
     request::{BadRequest, Broken},
-    Args, Request, COUNT,
 };
 
 const A: u64 = 0x1000_0000;

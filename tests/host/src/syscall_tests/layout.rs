@@ -4,8 +4,8 @@
 
 use crate::{
     syscall::{
-        layout::{is_plain_protection, page_len, MAX_COMMIT},
         Args,
+        layout::{MAX_COMMIT, is_plain_protection, page_len},
     },
     wire::journal::NewMapping,
 };

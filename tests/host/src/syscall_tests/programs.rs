@@ -4,10 +4,10 @@
 
 use super::{
     calls::nr,
-    forward::{request, same, Native},
+    forward::{Native, request, same},
     space::Space,
 };
-use crate::syscall::{marshal::Fallback, segments::MAX_SEGMENTS, BadAddress, UserMemory};
+use crate::syscall::{BadAddress, UserMemory, marshal::Fallback, segments::MAX_SEGMENTS};
 
 const PATH: u64 = 0x1000_0000;
 const TEXT: u64 = 0x2000_0000;

@@ -13,14 +13,14 @@ use super::{
         nr, //
     },
     forward::{
+        BASE, //
         request,
         same,
         window,
-        BASE, //
     },
     space::Space, //
 };
-use crate::syscall::{execute::WINDOW, route, Args, Memory, Request, COUNT};
+use crate::syscall::{Args, COUNT, Memory, Request, execute::WINDOW, route};
 
 const A: u64 = 0x1000_0000;
 const B: u64 = 0x2000_0000;

@@ -7,10 +7,10 @@ use super::{
     space::Space, //
 };
 use crate::syscall::{
-    partial::{
-        left_error, progress, rest, rest_of_least, shorten, stream, to_stream, wanted, Progress,
-    },
     Args, Memory,
+    partial::{
+        Progress, left_error, progress, rest, rest_of_least, shorten, stream, to_stream, wanted,
+    },
 };
 use proptest::prelude::*;
 
@@ -52,9 +52,11 @@ fn buffers(lens: &[u64]) -> (Space, Vec<u64>) {
 fn in_parts(name: &str, args: Args, memory: &Space, mut done: u64, most: u64) -> Vec<u64> {
     let mut written = Vec::new();
     while let Some((part, next)) = rest(number(name), &args, done, memory) {
-        assert!(["read", "write", "sendto", "recvfrom"]
-            .into_iter()
-            .any(|call| part == number(call)));
+        assert!(
+            ["read", "write", "sendto", "recvfrom"]
+                .into_iter()
+                .any(|call| part == number(call))
+        );
         assert_eq!(next[0], args[0]);
         assert!(wanted(part, &next) > 0, "a part of nothing");
         let len = next[2].min(most);

@@ -4,13 +4,13 @@
 
 use super::calls::nr;
 use crate::syscall::{
+    COUNT, //
+    Route,
+    Special,
     describe,
     is_forwarded,
     may_touch,
     route,
-    Route,
-    Special,
-    COUNT, //
 };
 
 fn to(name: &str, args: [u64; 6]) -> Route {

@@ -15,13 +15,13 @@ use super::{
         sum, //
     },
     forward::{
+        Native, //
         request,
         same,
-        Native, //
     },
     space::Space, //
 };
-use crate::syscall::{describe, marshal::Fallback, BadAddress, Memory};
+use crate::syscall::{BadAddress, Memory, describe, marshal::Fallback};
 
 const A: u64 = 0x1000_0000;
 const B: u64 = 0x2000_0123;

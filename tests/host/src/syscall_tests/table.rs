@@ -10,6 +10,7 @@ use std::{
 };
 
 use crate::syscall::{
+    COUNT, //
     class::Class,
     is_nestable,
     name,
@@ -17,7 +18,6 @@ use crate::syscall::{
         Shape,
         TABLE, //
     },
-    COUNT, //
 };
 
 /// Where the kernel keeps its table.
@@ -150,7 +150,7 @@ fn a_name_yields_its_number() {
 /// An operation reads the arguments that the entry describes.
 #[test]
 fn operations_agree_with_descriptions() {
-    use crate::syscall::{param::Param, CallOp, PathQuery, TimeUnit};
+    use crate::syscall::{CallOp, PathQuery, TimeUnit, param::Param};
 
     for entry in &TABLE {
         let Shape::Fixed(params) = entry.shape else {

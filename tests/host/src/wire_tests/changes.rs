@@ -3,12 +3,12 @@
 //! Bytes of memory that a system call has changed go back, and nothing else.
 
 use super::{
-    every::{decode, Grow},
+    every::{Grow, decode},
     samples::payload,
 };
 use crate::wire::{
-    changes::{compare, put, Changes, MOST},
     Kind, Malformed, PAGE,
+    changes::{Changes, MOST, compare, put},
 };
 use proptest::prelude::*;
 

@@ -3,13 +3,13 @@
 //! One function that puts any bytes through the decoder of any kind of frame. The fuzz target uses it, too.
 
 use crate::wire::{
-    call::{Call, Reply, MAX_NOTICES, MAX_STEPS},
-    codec::{to_array, Field},
+    Full, Kind, Malformed, Message, Put,
+    call::{Call, MAX_NOTICES, MAX_STEPS, Reply},
+    codec::{Field, to_array},
     gossip::Gossip,
     image::{Signals, Vmas},
     journal::{Deferred, Journal, JournalEntries, MAX_ENTRIES},
     pages::Pages,
-    Full, Kind, Malformed, Message, Put,
 };
 
 /// A [`Put`] that the host has.

@@ -3,10 +3,10 @@
 //! Flag sets, codes, options and padding.
 
 use crate::wire::{
-    call::CallFlag,
-    codec::{decode, put_zeros, Field},
-    prepare::Reason,
     Code, Flags, Malformed,
+    call::CallFlag,
+    codec::{Field, decode, put_zeros},
+    prepare::Reason,
 };
 
 fn encoded<'a>(value: &impl Field<'a>) -> Vec<u8> {

@@ -3,10 +3,10 @@
 //! Feeds arbitrary bytes to the validation of file requests and replies. Shared with the fuzzer.
 
 use crate::wire::{
+    Malformed, Records,
     codec::{Field, Reader},
     file_ops::{EntryOp, FileOp, HandleOp, ObjectOp, OpCode},
     files::{FileReply, FileRequest, OperationParts},
-    Malformed, Records,
 };
 use std::ffi::CStr;
 
@@ -16,7 +16,7 @@ fn sparse<T: for<'a> Field<'a>>(from: &mut Reader<'_>) -> Result<T, Malformed> {
     let mut bytes = vec![0; T::MIN];
     for _ in 0..from.get::<u8>()? % 16 {
         let (index, value) = (from.get::<u8>()?, from.take(4)?);
-        if let Some(word) = bytes.chunks_exact_mut(4).nth(index.into()) {
+        if let Some(word) = bytes.as_chunks_mut::<4>().0.get_mut(usize::from(index)) {
             word.copy_from_slice(value);
         }
     }

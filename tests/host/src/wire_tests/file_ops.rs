@@ -4,15 +4,15 @@
 
 use super::{every::Grow, file_input};
 use crate::wire::{
+    Flags, Records,
     codec::Field,
     file_ops::{
-        flag,
+        FILE_FLAGS,
         InvalidFileRequest::{self, InvalidArgument, NameTooLong, UnknownCode},
         OpCode::{self, *},
-        FILE_FLAGS,
+        flag,
     },
     files::{FileOption, FileReply, FileRequest, HandleRelease, OperationParts, RangeLock},
-    Flags, Records,
 };
 use proptest::prelude::*;
 use std::ffi::{CStr, CString};

@@ -3,10 +3,10 @@
 //! An oMFS request and a reply, in which no two fields are the same.
 
 use crate::wire::{
+    Flags,
     files::{
         FileAttributes, FileDescription, FileReply, FileRequest, FileTime, FileTimes, HandleRelease,
     },
-    Flags,
 };
 
 fn time(seconds: i64) -> FileTime {

@@ -3,8 +3,8 @@
 //! The parts of variable length of an operation on files.
 
 use crate::wire::{
-    files::{FileRequest, Operation, GROUPS, NAME, SLOTS},
-    Flags, Malformed, BULK,
+    BULK, Flags, Malformed,
+    files::{FileRequest, GROUPS, NAME, Operation, SLOTS},
 };
 use proptest::prelude::*;
 

@@ -4,9 +4,9 @@
 
 use super::hex;
 use crate::wire::{
-    cipher::CipherCosts,
-    hello::{transcript, Hello, Unfit, Use},
     Flags, Purpose, VERSION,
+    cipher::CipherCosts,
+    hello::{Hello, Unfit, Use, transcript},
 };
 use proptest::prelude::*;
 

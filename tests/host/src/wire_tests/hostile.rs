@@ -3,7 +3,7 @@
 //! What a peer may send that is not right.
 
 use super::{every::decode, samples::payload};
-use crate::wire::{control::HostName, pages::Pages, Kind, Malformed, Records, BULK, PAGE};
+use crate::wire::{BULK, Kind, Malformed, PAGE, Records, control::HostName, pages::Pages};
 use proptest::prelude::*;
 
 /// Returns the size of the units in which the last field of a message takes all that is left.

@@ -4,11 +4,11 @@
 
 use super::{every::Grow, hex};
 use crate::wire::{
-    call::Call,
-    codec::{decode, Field},
-    image::ActionRecord,
-    journal::{Deferred, DirectProgress, Journal, NewMapping, MAX_ENTRIES},
     Full, Kind, Malformed, Message, Put,
+    call::Call,
+    codec::{Field, decode},
+    image::ActionRecord,
+    journal::{Deferred, DirectProgress, Journal, MAX_ENTRIES, NewMapping},
 };
 use proptest::prelude::*;
 

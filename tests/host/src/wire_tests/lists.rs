@@ -3,8 +3,8 @@
 //! The counted lists in a `Reply`.
 
 use crate::wire::{
-    call::{Reply, WalkStep, MAX_NOTICES, MAX_STEPS},
     List, Malformed, Message,
+    call::{MAX_NOTICES, MAX_STEPS, Reply, WalkStep},
 };
 
 /// The size of the fields before the lists.

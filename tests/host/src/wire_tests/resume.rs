@@ -5,8 +5,8 @@
 use std::collections::VecDeque;
 
 use super::hex;
-use crate::wire::resume::{FrameCounts, ResumeAnswer, ResumeQuestion};
 use crate::wire::Malformed;
+use crate::wire::resume::{FrameCounts, ResumeAnswer, ResumeQuestion};
 
 #[test]
 fn questions_and_answers_are_these_bytes() {

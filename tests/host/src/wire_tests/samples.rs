@@ -3,7 +3,7 @@
 //! One message of each kind, in which no two fields are the same.
 
 use super::{
-    every::{encode, Grow},
+    every::{Grow, encode},
     file_samples::{file_reply, file_request},
     journal,
 };
@@ -13,14 +13,15 @@ const OWNER: SandboxOwner = SandboxOwner {
     descriptor: 2,
 };
 use crate::wire::{
+    Code, Flags, Kind, List, PAGE, Records, Table,
     call::{Call, CallFlag, CallTotals, Handover, LookupScope, Reply, ReplyFlag, ResourceLimits},
-    changes::{put, Changes},
+    changes::{Changes, put},
     checkpoint::{
         BackingData, BackingRequest, BecomePeer, CallProgress, CallResult, ConfineFiles,
         ConfineThread, Failure, FilterProgram, ForkLeader, ForkRequest, Freeze, Frozen,
         HeadRequest, HiddenState, HomeState, LayerEnd, LayerRequest, LayerRule, ProgramRequest,
-        ProgressKind, RemoteCall, RestartRecord, SandboxOwner, SandboxRequest, SandboxState,
-        SharedSignals, SocketRequest, Subscribe, QUEUED_INFO,
+        ProgressKind, QUEUED_INFO, RemoteCall, RestartRecord, SandboxOwner, SandboxRequest,
+        SandboxState, SharedSignals, SocketRequest, Subscribe,
     },
     codec::decode,
     control::{Free, HostName, Leave, Ping, Pong},
@@ -28,8 +29,8 @@ use crate::wire::{
     files::{Cancel, Operation, OperationFlag, Outcome},
     gossip::{Gossip, GossipFlag},
     image::{
-        Cpu, Guards, ImageEnd, ImageStart, Installed, Mm, Signals, Task, TaskRecord, Thread, Vmas,
-        REGISTERS,
+        Cpu, Guards, ImageEnd, ImageStart, Installed, Mm, REGISTERS, Signals, Task, TaskRecord,
+        Thread, Vmas,
     },
     journal::{Journal, Writes},
     life::{
@@ -45,7 +46,6 @@ use crate::wire::{
         Refused,
     },
     seccomp::{FilterQuery, FilterReply},
-    Code, Flags, Kind, List, Records, Table, PAGE,
 };
 
 /// `n` bytes counting up from `from`.

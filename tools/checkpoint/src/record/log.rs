@@ -214,10 +214,10 @@ impl RecordDirectory {
 
     /// Ends the recorder of a record, and removes its files.
     fn discard(&self, id: &str) {
-        if let Some(exit) = self.local_recorder(id).and_then(|it| signals::exit_event(it).ok()) {
-            if rustix::process::pidfd_send_signal(&exit, rustix::process::Signal::KILL).is_ok() {
-                signals::await_exit(&exit);
-            }
+        if let Some(exit) = self.local_recorder(id).and_then(|it| signals::exit_event(it).ok())
+            && rustix::process::pidfd_send_signal(&exit, rustix::process::Signal::KILL).is_ok()
+        {
+            signals::await_exit(&exit);
         }
         self.remove_files(id, false);
     }

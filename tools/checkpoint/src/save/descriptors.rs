@@ -219,16 +219,17 @@ impl Opens {
         let mut separate = HashMap::new();
         for it in processes.iter_mut().flat_map(|process| &mut process.descriptors) {
             let (flags, own) = (opens[it.open].flags, it.number);
-            if let OpenKind::Inherited { number, is_terminal } = opens[it.open].kind {
-                if number != own && streams[&it.open].contains(&own) {
-                    it.open = *separate.entry((it.open, own)).or_insert_with(|| {
-                        opens.push(Open {
-                            flags,
-                            kind: OpenKind::Inherited { number: own, is_terminal },
-                        });
-                        opens.len() - 1
+            if let OpenKind::Inherited { number, is_terminal } = opens[it.open].kind
+                && number != own
+                && streams[&it.open].contains(&own)
+            {
+                it.open = *separate.entry((it.open, own)).or_insert_with(|| {
+                    opens.push(Open {
+                        flags,
+                        kind: OpenKind::Inherited { number: own, is_terminal },
                     });
-                }
+                    opens.len() - 1
+                });
             }
         }
         Ok((opens, pipes))

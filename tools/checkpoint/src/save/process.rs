@@ -177,10 +177,10 @@ fn read_threads(job: &Job, index: usize, process: &mut Process) -> Result<()> {
             refuse!("thread {} has descriptors or a working directory of its own", thread.id);
         }
     }
-    if let crate::manifest::Parent::Process(parent) = process.identity.parent {
-        if shares(parent, KCMP_FILES)? || shares(parent, KCMP_FS)? {
-            refuse!("it shares its descriptor table or its working directory with its parent");
-        }
+    if let crate::manifest::Parent::Process(parent) = process.identity.parent
+        && (shares(parent, KCMP_FILES)? || shares(parent, KCMP_FS)?)
+    {
+        refuse!("it shares its descriptor table or its working directory with its parent");
     }
     // The kernel does not show which thread has created such a timer.
     let per_thread = process.timers.iter().find(|timer| timer.clock == OWN_THREAD_CLOCK);

@@ -232,7 +232,7 @@ fn check_coverage(manifest: &Manifest, data_end: u64) -> Result<()> {
 
 /// Returns the position and the length of each extent in an index page.
 fn parse_index(page: &[u8]) -> Option<Vec<(u64, usize)>> {
-    let mut words = page.chunks_exact(8).flat_map(<[u8; 8]>::try_from).map(u64::from_le_bytes);
+    let mut words = page.as_chunks().0.iter().copied().map(u64::from_le_bytes);
     let count = words.nth(1)?;
     let extent = |_| {
         let (position, length) = (words.next()?, words.next()?);

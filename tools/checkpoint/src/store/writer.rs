@@ -283,7 +283,7 @@ impl ContentWriter<'_> {
         let mut segment = std::mem::replace(&mut writer.segment, next);
         segment[..PAGE].fill(0);
         let words = [self.extents.len() as u64].into_iter().chain(self.extents.drain(..).flatten());
-        for (to, word) in segment[8..].chunks_exact_mut(8).zip(words) {
+        for (to, word) in segment[8..].as_chunks_mut::<8>().0.iter_mut().zip(words) {
             to.copy_from_slice(&word.to_le_bytes());
         }
         (segment.offset, segment.size) = (writer.end, self.used);

@@ -5,10 +5,10 @@
 //! [`Migrated`] stands in for `guest/local/` and `deputy/local/`, which
 //! need the kernel, and must make the same calls in the same order.
 
-use super::{file, flush, process::Process, renew, view_of, PAGE};
+use super::{PAGE, file, flush, process::Process, renew, view_of};
 use crate::{
     local::{
-        cached::{handed_over, DescriptorCall},
+        cached::{DescriptorCall, handed_over},
         table::{DescriptorTable, HandedOver, LocalRoute, ReleaseScope},
     },
     name_tests::random::Dice,
