@@ -5,17 +5,18 @@ import argparse
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 
-from lab import network, place, quota, transfer, web
+from lab import counting, network, place, quota, transfer, web
 from lab.cluster import Cluster, NotUp, say
 from lab.execute import Execution
 from lab.stall import LONGEST
 
 FAILED = 1        # of most commands
 NOT_UP = 3        # status: there is no such cluster
-EXEC_FAILED = 125  # exec, shell: omlab failed, not the command
+EXEC_FAILED = 125  # exec, shell, count: omlab failed, not the command
 
 ABOUT = """\
 A cluster of virtual machines on one computer, to try and to test openMosix.
@@ -87,6 +88,14 @@ PERCENT is of the time of all its CPUs, from 5 to 100; 100 is no quota.  It
 holds until it is changed, also when the node is powered off and on.  The
 kernel measures its speed when it boots, and when somebody tells it to:
 `mosctl setspeed 0`.""",
+    "count": """\
+Run a command on this computer, and print the instructions of every node meanwhile.
+
+The cluster must have been started with `up --count`.  The report goes to
+standard error, and the exit status is the command's, as for exec.  Timer
+interrupts are counted apart, because their number depends on the elapsed time.
+
+    omlab count --top 20 -- omlab exec 1 -- mosrun -2 true""",
     "status": """\
 Show the nodes and what their kernels complain about.
 
@@ -176,6 +185,14 @@ def rate(text):
     return text
 
 
+def expression(text: str) -> re.Pattern[str]:
+    """Parse a regular expression."""
+    try:
+        return re.compile(text)
+    except re.error as error:
+        raise argparse.ArgumentTypeError("not a regular expression (%s): %s" % (error, text)) from None
+
+
 def share(text):
     """HOSTDIR:GUESTDIR."""
     host, _, guest = text.rpartition(":")
@@ -212,6 +229,7 @@ def parser():
     up.add_argument("--rate", type=rate, metavar="RATE",
                     help="speed of each node's network, as 1gbit or 100mbit (tbf on its cable, towards the node)")
     up.add_argument("--debug", action="store_true", help="boot the debug kernel")
+    up.add_argument("--count", action="store_true", help="count instructions, for `omlab count`; implies --accel tcg")
     up.add_argument("--page-levels", type=int, choices=(4, 5), default=4,
                     help="levels of page tables (default: 4); with KVM, 5 needs a host with LA57")
     up.add_argument("--share", type=share, action="append", default=[], metavar="HOSTDIR:GUESTDIR", dest="shares",
@@ -248,6 +266,12 @@ def parser():
     command("stall", "NODE").add_argument("seconds", type=count(LONGEST), metavar="SECONDS",
                                           help="from 1 to %d" % LONGEST)
     command("quota", "NODE").add_argument("percent", type=percent, metavar="PERCENT", help="from 5 to 100")
+    meter = command("count", usage="omlab count [--top N] [--match REGEX] [--mips M] -- CMD [ARG ...]")
+    meter.add_argument("--top", type=count(1000000), default=0, metavar="N",
+                       help="list the N kernel functions with the most instructions, and their calls")
+    meter.add_argument("--match", type=expression, metavar="REGEX", help="list the kernel functions whose names match")
+    meter.add_argument("--mips", type=count(100000), default=0, metavar="M",
+                       help="limit each CPU to M million instructions per second meanwhile")
     command("status").add_argument("--json", action="store_true", help="for programs")
     command("logs", "NODE")
     command("down")
@@ -278,13 +302,18 @@ def do_up(cluster, options):
     # an interrupt in that window as a wild access.
     if options.debug and options.page_levels == 5:
         raise place.Failure("the debug kernel needs four-level page tables")
+    if options.count and options.accel == "kvm":
+        raise place.Failure("cannot count instructions with KVM; use --accel tcg")
     lock = cluster.claim()
     kernel = os.environ.get("OMLAB_KERNEL")
     *made, image = build("none" if kernel else "debug" if options.debug else "lab")
     if not kernel:
         kernel = os.path.join(made[0], "bzImage")
+    if options.count:
+        counting.read_functions(os.path.realpath(kernel))  # Fail before anything boots.
     cluster.up(lock, {
-        "nodes": options.nodes, "cpus": options.cpus, "mem": options.mem, "accel": options.accel, "rate": options.rate,
+        "plugin": counting.build_plugin() if options.count else None, "accel": "tcg" if options.count else options.accel,
+        "nodes": options.nodes, "cpus": options.cpus, "mem": options.mem, "rate": options.rate,
         "debug": options.debug, "shares": options.shares, "quotas": quotas, "kernel": os.path.realpath(kernel),
         "image": image, "page_levels": options.page_levels, "models": dict(options.models), "appends": appends})
     return 0
@@ -352,6 +381,25 @@ def do_quota(cluster, options):
     return 0
 
 
+def do_count(cluster: Cluster, options: argparse.Namespace) -> int:
+    """Count while a command runs on the host."""
+    # End through the with statement, which removes the limit.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    try:
+        with counting.counted(cluster, options.mips) as interval:
+            try:
+                status = subprocess.run(options.argv, env={**os.environ, "OMLAB_NAME": cluster.name}).returncode
+            except OSError as error:
+                say("%s: %s" % (options.argv[0], error.strerror))
+                return 127 if isinstance(error, FileNotFoundError) else 126
+    except place.Failure as failure:
+        say(str(failure))
+        return EXEC_FAILED
+    print(*counting.describe(interval, options.top, options.match), sep="\n", file=sys.stderr)
+    return status if status >= 0 else 128 - status
+
+
 def do_status(cluster, options):
     """Nodes and reports."""
     try:
@@ -390,7 +438,7 @@ def do_down(cluster, _options):
 
 DO = {"up": do_up, "exec": do_exec, "push": do_push, "pull": do_pull, "shell": do_shell, "cut": do_request,
       "heal": do_request, "kill": do_request, "start": do_start, "quota": do_quota, "stall": do_stall,
-      "limit": do_limit, "web": do_web, "status": do_status, "logs": do_logs, "down": do_down}
+      "limit": do_limit, "web": do_web, "count": do_count, "status": do_status, "logs": do_logs, "down": do_down}
 
 
 def main(arguments):
@@ -406,8 +454,8 @@ def main(arguments):
         arguments, argv = arguments[:cut], arguments[cut + 1:]
     grammar = parser()
     options = grammar.parse_args(arguments)
-    if (options.command == "exec") != bool(argv):
-        grammar.error("exec needs `-- CMD`, and only exec has it")
+    if (options.command in ("exec", "count")) != bool(argv):
+        grammar.error("exec and count need `-- CMD`, and no other command has it")
     options.argv = argv
     try:
         cluster = Cluster(getattr(options, "name", os.environ.get("OMLAB_NAME") or "default"))

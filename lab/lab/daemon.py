@@ -155,7 +155,7 @@ class Client:
         """What the cluster is like; the reports are found by the asker."""
         config = self.cluster.config
         self.reply(accel=config["accel"], cpus=config["cpus"], mem=config["mem"], rate=config["rate"],
-                   kernel=config["kernel"],
+                   kernel=config["kernel"], count=bool(config["plugin"]),
                    nodes=[{"node": node.number, "state": node.state, "address": network.address(node.number),
                            "network": "cut" if node.cut else "on", "quota": node.quota.percent}
                           for node in self.cluster.nodes])

@@ -9,7 +9,7 @@ import signal
 import socket
 import time
 
-from lab import accel, frame, network, place
+from lab import accel, counting, frame, network, place
 from lab.quota import Quota
 
 # no_timer_check: on a busy host the kernel's test of the timer interrupt fails, and it panics.
@@ -62,6 +62,9 @@ class Node:
             append += " initcall_blacklist=rcu_tasks_verify_schedule_work"
         if config["page_levels"] == 4:
             append += " no5lvl"
+        if config.get("plugin"):
+            # The plugin finds functions by their addresses in System.map.
+            append += " nokaslr"
         if self.append:
             append += " " + self.append
         qemu = ["qemu-system-x86_64", "-name", "node%d" % self.number, "-nodefaults", "-no-user-config",
@@ -91,6 +94,10 @@ class Node:
 
     async def start(self):
         """Power on.  Returns when QEMU runs; `hello` is done when the agent is there."""
+        plugin = []
+        if self.config.get("plugin"):
+            counts = counting.create_files("node%d" % self.number, self.kernel, self.cpus)
+            plugin = ["-plugin", "%s,counts=%s" % (self.config["plugin"].replace(",", ",,"), counts)]
         ours, theirs = socket.socketpair()
         self.monitor, monitor = socket.socketpair()
         self.hello = asyncio.get_running_loop().create_future()
@@ -99,7 +106,7 @@ class Node:
         cable, plug = await self.network.plug(self.number)
         with open("qemu.log", "a") as log, theirs, monitor, plug or contextlib.nullcontext():
             self.process = await asyncio.create_subprocess_exec(
-                *self.command(theirs.fileno(), monitor.fileno(), cable),
+                *self.command(theirs.fileno(), monitor.fileno(), cable), *plugin,
                 stdin=asyncio.subprocess.DEVNULL, stdout=log, stderr=log,
                 pass_fds=[theirs.fileno(), monitor.fileno(), *([plug.fileno()] if plug else []), *self.keep_fds],
                 env={**os.environ, "TMPDIR": os.getcwd()})
