@@ -2,12 +2,16 @@
 """Assembly: bringing nodes up until they see each other."""
 
 import asyncio
+import math
+import os
 import time
 
 from lab import monitor, network, place
 
-LIMIT = 180        # seconds, on a busy computer
+LIMIT = 180        # seconds in which one node must boot, on a busy computer
 LIMIT_DEBUG = 600  # the same with a debug kernel
+# The number of nodes that boot at once. More would only slow each other down.
+AT_ONCE = max(4, len(os.sched_getaffinity(0)))
 
 # Runs on a node.  Prints what the others are waited for by.
 SWITCH_ON = r"""
@@ -59,6 +63,15 @@ async def wake(node, say):
     return text.strip()
 
 
+async def wake_in_turn(node, turns, limit, say):
+    """Run wake() once the semaphore TURNS allows it. The LIMIT in seconds does not include that wait."""
+    async with turns:
+        try:
+            return await asyncio.wait_for(wake(node, say), limit)
+        except asyncio.TimeoutError:
+            raise Late("not within %d s: the agent of node %d" % (limit, node.number)) from None
+
+
 async def see(node, others):
     """Wait until NODE sees OTHERS."""
     status, text = await node.run(SEE_OTHERS, *("%d:%s" % (other.number, network.address(other.number))
@@ -68,7 +81,7 @@ async def see(node, others):
 
 
 async def all_of(tasks, what, limit):
-    """Run TASKS together, none of them longer than LIMIT seconds; the first failure ends all."""
+    """Run TASKS together, none of them longer than LIMIT seconds unless that is None; the first failure ends all."""
     tasks = [asyncio.create_task(task) for task in tasks]
     try:
         return await asyncio.wait_for(asyncio.gather(*tasks), limit)
@@ -84,8 +97,9 @@ async def up(nodes, fresh, debug, say):
     limit = LIMIT_DEBUG if debug else LIMIT
     start = time.monotonic()
     say("powering on %s" % ", ".join("node %d" % node.number for node in fresh))
+    turns = asyncio.Semaphore(AT_ONCE)
     try:
-        waited_for = await all_of([wake(node, say) for node in fresh], "agents of all nodes", limit)
+        waited_for = await all_of([wake_in_turn(node, turns, limit, say) for node in fresh], "agents of all nodes", None)
     except Late as late:
         hung = [f"processors of node {node.number}:\n{await monitor.processors(node.monitor)}"
                 for node in fresh if node.state == "booting"]
@@ -96,5 +110,5 @@ async def up(nodes, fresh, debug, say):
     if len(visible) > 1:
         say("waiting until every node sees every other: %s" % waited_for[0])
         await all_of([see(node, others) for node, others in pairs if others],
-                     "every node sees every other: %s" % waited_for[0], limit)
+                     "every node sees every other: %s" % waited_for[0], limit * math.ceil(len(visible) / AT_ONCE))
     say("ready after %.1f s" % (time.monotonic() - start))

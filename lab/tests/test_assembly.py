@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""The time limit for booting applies to each node, and not to the cluster."""
+
+import asyncio
+import types
+import unittest
+from unittest import mock
+
+from lab import assembly, place
+
+
+class VirtualTime(asyncio.SelectorEventLoop):
+    """An event loop whose clock jumps to the next timer."""
+
+    def __init__(self):
+        super().__init__()
+        self.now = 0.0
+        self._selector.select = self.advance
+
+    def advance(self, seconds):
+        self.now += seconds
+        return []
+
+    def time(self):
+        return self.now
+
+
+class Boot(unittest.TestCase):
+    def boot(self, seconds):
+        """Boot nodes that take so many seconds each. Return the most that were booting at once."""
+        nodes = [types.SimpleNamespace(number=number, state="off", cut=False, append="", monitor=None)
+                 for number in range(1, len(seconds) + 1)]
+        booting = []
+
+        async def wake(node, _say):
+            node.state = "booting"
+            booting.append(sum(other.state == "booting" for other in nodes))
+            await asyncio.sleep(seconds[node.number - 1])
+            node.state = "up"
+            return "status UP"
+
+        with mock.patch.multiple(assembly, wake=wake, see=mock.AsyncMock(), AT_ONCE=4), \
+                mock.patch.object(assembly.monitor, "processors", mock.AsyncMock(return_value="RIP=1")), \
+                asyncio.Runner(loop_factory=VirtualTime) as runner:
+            runner.run(assembly.up(nodes, nodes, False, lambda _: None))
+        return max(booting)
+
+    def test_many_slow_nodes(self):
+        self.assertEqual(self.boot([assembly.LIMIT - 1] * 16), 4)
+
+    def test_a_node_that_hangs_is_named(self):
+        with self.assertRaisesRegex(place.Failure, "the agent of node 6\nprocessors of node 6:\nRIP=1$"):
+            self.boot([1] * 5 + [assembly.LIMIT + 1] + [1] * 10)
