@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""Counts the instructions of nodes and the calls of kernel functions, with lab/plugin/count.c.
+"""Counts instructions, calls of kernel functions and round trips, with lab/plugin/count.c.
 
 Each power-on of a node creates two files in the cluster's directory: nodeN.count, which the plugin
 updates, and nodeN.functions, which names its slots. Both stay valid if the kernel is rebuilt.
@@ -23,11 +23,11 @@ from lab.cluster import Cluster
 
 SOURCE = os.path.join(place.LAB, "plugin", "count.c")
 # These match struct header, struct slot and the enumeration of slots in the plugin.
-HEADER = struct.Struct("5Q")
+HEADER = struct.Struct("8Q")
 WORD, SLOT = 8, 16
-USER, TIMER, LATE, FIRST_FUNCTION = range(4)
-
-TIMER_BEGIN, TIMER_END = "__sysvec_apic_timer_interrupt", "irq_exit_rcu"
+USER, TIMER, LATE, ROUND_TRIPS, FIRST_FUNCTION = range(5)
+# The functions that signal the events of the plugin, in the order of its enumeration.
+EVENTS = ("__sysvec_apic_timer_interrupt", "irq_exit_rcu", "tcp_data_ready", "tcp_sendmsg_locked")
 # The name of all code that System.map does not list, such as modules.
 UNKNOWN = "(unknown)"
 
@@ -40,6 +40,8 @@ class Count:
     user: int = 0
     # Instructions in timer interrupts, whose number depends on the elapsed time.
     timer: int = 0
+    # The number of times that the node has sent data over TCP after receiving some.
+    round_trips: int = 0
     # Seconds by which the host has failed to provide the rate of a limit.
     late: float = 0
     # The other instructions of the kernel and the calls of its functions, by symbol.
@@ -63,6 +65,8 @@ class Interval:
 
     seconds: float = 0
     nodes: dict[int, Count] = dataclasses.field(default_factory=dict)
+    # The live counters, which are open during the with statement.
+    meters: dict[int, "Meter"] = dataclasses.field(default_factory=dict)
 
 
 def build_plugin() -> str:
@@ -91,9 +95,9 @@ def read_functions(kernel: str) -> dict[int, str]:
     except OSError as error:
         raise place.Failure("cannot count without %s: %s" % (path, error.strerror)) from None
     functions = {0: UNKNOWN} | {int(address, 16): name for address, name in symbols}
-    for name in (TIMER_BEGIN, TIMER_END):
+    for name in EVENTS:
         if name not in functions.values():
-            raise place.Failure("cannot count timer interrupts: %s lacks %s" % (path, name))
+            raise place.Failure("cannot count: %s lacks %s" % (path, name))
     # The last symbol marks the end of the kernel's text.
     functions[max(functions)] = UNKNOWN
     return dict(sorted(functions.items()))
@@ -107,7 +111,7 @@ def create_files(stem: str, kernel: str, cpus: int) -> str:
         names.write("\n".join(functions.values()))
     # A reader may still map the file of the previous boot.
     with open(stem + ".new", "wb") as file:
-        file.write(HEADER.pack(0, cpus, len(functions), addresses[TIMER_BEGIN], addresses[TIMER_END]))
+        file.write(HEADER.pack(0, 0, cpus, len(functions), *(addresses[name] for name in EVENTS)))
         file.write(array.array("Q", functions))
         file.truncate(file.tell() + cpus * (FIRST_FUNCTION + len(functions)) * SLOT)
     os.rename(stem + ".new", stem + ".count")
@@ -121,6 +125,7 @@ class Meter:
         self.path = stem + ".count"
         with open(stem + ".functions", encoding="utf-8") as names:
             self.names = names.read().split("\n")
+        self.start = HEADER.size + WORD * len(self.names)
         with open(self.path, "r+b") as file:
             self.inode = os.fstat(file.fileno()).st_ino
             self.memory = mmap.mmap(file.fileno(), 0)
@@ -129,9 +134,20 @@ class Meter:
         """Limits each CPU to so many million instructions per second. 0 removes the limit."""
         self.memory[:WORD] = struct.pack("Q", mips)
 
+    def begin(self) -> bytes:
+        """Returns read(), and keeps data that has arrived earlier from counting as a round trip."""
+        self.memory[WORD:2 * WORD] = bytes(WORD)
+        return self.read()
+
     def read(self) -> bytes:
         """Returns a copy of all slots."""
-        return self.memory[HEADER.size + WORD * len(self.names):]
+        return self.memory[self.start:]
+
+    def user(self) -> int:
+        """Returns the user instructions since boot. This is much faster than read()."""
+        stride = (FIRST_FUNCTION + len(self.names)) * SLOT
+        offsets = range(self.start + USER * SLOT, len(self.memory), stride)
+        return sum(struct.unpack_from("Q", self.memory, offset)[0] for offset in offsets)
 
     def is_current(self) -> bool:
         """Returns whether the node has not booted again."""
@@ -151,6 +167,8 @@ class Meter:
                 count.timer += instructions
             elif slot == LATE:
                 count.late += instructions / 1e9
+            elif slot == ROUND_TRIPS:
+                count.round_trips += instructions
             else:
                 count.instructions[self.names[slot - FIRST_FUNCTION]] += instructions
                 count.calls[self.names[slot - FIRST_FUNCTION]] += new[1] - old[1]
@@ -167,14 +185,14 @@ def counted(cluster: Cluster, mips: int = 0) -> Iterator[Interval]:
     if not status.get("count"):
         raise place.Failure("cluster %s does not count (start it with omlab up --count)" % cluster.name)
     meters = {node["node"]: Meter(cluster.path("node%d" % node["node"])) for node in status["nodes"]}
-    interval = Interval()
+    interval = Interval(meters=meters)
     with contextlib.ExitStack() as stack:
         for meter in meters.values():
             stack.enter_context(meter.memory)
             if mips:
                 stack.callback(meter.limit, 0)
                 meter.limit(mips)
-        before, begin = {number: meter.read() for number, meter in meters.items()}, time.monotonic()
+        before, begin = {number: meter.begin() for number, meter in meters.items()}, time.monotonic()
         yield interval
         after, interval.seconds = {number: meter.read() for number, meter in meters.items()}, time.monotonic() - begin
         for number, meter in meters.items():
@@ -199,8 +217,8 @@ def describe(interval: Interval, top: int = 0, pattern: re.Pattern[str] | None =
     """
     yield "elapsed: %.2f s" % interval.seconds
     for number, count in interval.nodes.items():
-        yield "node %d: user %.3f M, kernel %.3f M, timer %.3f M%s" % (
-            number, count.user / 1e6, count.kernel / 1e6, count.timer / 1e6,
+        yield "node %d: user %.3f M, kernel %.3f M, timer %.3f M, %d round trips%s" % (
+            number, count.user / 1e6, count.kernel / 1e6, count.timer / 1e6, count.round_trips,
             ", %.1f s behind the limit" % count.late if count.late else "")
         if top or pattern:
             symbols = [symbol for symbol, _ in count.instructions.most_common(None if pattern else top)]

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * A plugin for QEMU's TCG that counts a node's instructions and the calls of each kernel function.
- * It can also limit the rate of instructions.
+ * A plugin for QEMU's TCG that counts a node's instructions, the calls of each kernel function, and
+ * round trips over TCP. It can also limit the rate of instructions.
  *
  *	qemu-system-x86_64 -plugin count.so,counts=FILE ...
  *
@@ -9,6 +9,7 @@
  * header, the sorted addresses of the kernel's functions, and an array of &struct slot for each CPU.
  */
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -38,16 +39,21 @@ int qemu_plugin_version = 2;
 /* A CPU that the host has delayed catches up by at most this time. */
 #define MAX_CREDIT_NS	200000000
 
-/* The slots before those of the functions. LATE holds nanoseconds in place of instructions. */
-enum { USER, TIMER, LATE, FIRST_FUNCTION };
+/* The slots before those of the functions. LATE (in ns) and ROUND_TRIPS use @instructions. */
+enum { USER, TIMER, LATE, ROUND_TRIPS, FIRST_FUNCTION };
+
+/* The events that the entry to a function can signal. */
+enum event { TIMER_BEGIN, TIMER_END, RECEIVE, SEND, NR_EVENTS };
 
 struct header {
 	/* The limit in millions of instructions per second and CPU, or 0. The reader changes it. */
 	_Atomic uint64_t mips;
+	/* Whether TCP has received data since it last sent some. The reader clears it. */
+	_Atomic uint64_t has_received;
 	uint64_t nr_cpus;
 	uint64_t nr_functions;
-	/* The addresses of the functions that begin and end a timer interrupt. */
-	uint64_t timer_begin, timer_end;
+	/* The address of the function that signals each event. */
+	uint64_t events[NR_EVENTS];
 	/* The first address is 0, so that every instruction belongs to a function. */
 	uint64_t addresses[];
 };
@@ -61,7 +67,9 @@ union block {
 	struct {
 		uint32_t slot;
 		uint16_t instructions;
-		bool is_entry : 1, begins_timer : 1, ends_timer : 1;
+		bool is_entry;
+		/* An &enum event, or NR_EVENTS for none. */
+		uint8_t event;
 	};
 	void *data;
 };
@@ -131,14 +139,24 @@ static void execute_user(unsigned int index, void *data)
 	charge(&cpus[index], USER, (uintptr_t)data);
 }
 
+static __attribute__((noinline)) void handle(struct cpu *cpu, enum event event)
+{
+	if (event == RECEIVE)
+		header->has_received = true;
+	else if (event == SEND)
+		cpu->slots[ROUND_TRIPS].instructions += atomic_exchange(&header->has_received, false);
+	else
+		cpu->in_timer = event == TIMER_BEGIN;
+}
+
 /* Timer interrupts have their own slot, because their number depends on the elapsed time. */
 static void execute_kernel(unsigned int index, void *data)
 {
 	union block block = { .data = data };
 	struct cpu *cpu = &cpus[index];
 
-	if (block.begins_timer || block.ends_timer)
-		cpu->in_timer = block.begins_timer;
+	if (block.event != NR_EVENTS)
+		handle(cpu, block.event);
 	cpu->slots[block.slot].calls += block.is_entry;
 	charge(cpu, cpu->in_timer ? TIMER : block.slot, block.instructions);
 }
@@ -173,8 +191,8 @@ static void translate(uint64_t id, struct qemu_plugin_tb *tb)
 	block.slot = FIRST_FUNCTION + function;
 	block.instructions = instructions;
 	block.is_entry = address == header->addresses[function];
-	block.begins_timer = address == header->timer_begin;
-	block.ends_timer = address == header->timer_end;
+	while (block.event < NR_EVENTS && header->events[block.event] != address)
+		block.event++;
 	qemu_plugin_register_vcpu_tb_exec_cb(tb, execute_kernel, 0, block.data);
 }
 

@@ -45,6 +45,16 @@ for _ in range(300):
     best = min(best, (after - before, theirs - (before + after) // 2))
 print(*best)
 """
+# Both ends of a TCP connection send 100 times. All but the first follow the arrival of data.
+PING_PONG = r"""
+use Socket;
+socket $listener, AF_INET, SOCK_STREAM, 0 and socket $client, AF_INET, SOCK_STREAM, 0 or die;
+listen $listener, 1 and connect $client, getsockname $listener and accept $server, $listener or die;
+for (1..100) {
+    syswrite $client, "?" and sysread $server, $byte, 1 or die;
+    syswrite $server, "!" and sysread $client, $byte, 1 or die;
+}
+"""
 
 
 def omlab(*arguments, **options):
@@ -143,6 +153,11 @@ class Live(unittest.TestCase):
         self.assertEqual(omlab("exec", 1, "--", "/etc/passwd").returncode, 126)
         self.assertEqual(omlab("exec", 3, "--", "true").returncode, 125)
         self.assertEqual(omlab("exec", 1).returncode, 2)
+
+    def test_count_needs_the_option(self):
+        done = omlab("count", "--", "true")
+        self.assertEqual(done.returncode, 125)
+        self.assertIn(b"omlab up --count", done.stderr)
 
     def test_time_slices_fit_tcg(self):
         self.assertEqual(run(1, "cat", "/sys/kernel/debug/sched/base_slice_ns"), "7000000\n")
@@ -376,6 +391,40 @@ for _ in $(seq %d); do sleep 1; echo; done | progress "${0##*/}" %d
         self.assertRegex(said, r"kernel: \d+ %, about \d min \d+ s left")
         ping = self.omlab("exec", "1", "--", "ping", "-c1", "-W5", "node2")
         self.assertEqual((*ping.communicate()[1:], ping.returncode), ("", 0))
+
+
+class Counted(unittest.TestCase):
+    """One node with two CPUs, whose instructions are counted."""
+
+    @classmethod
+    def setUpClass(cls):
+        done = omlab("up", "--nodes", 1, "--cpus", 2, "--mem", "256M", "--count")
+        if done.returncode:
+            raise AssertionError(done.stderr.decode())
+        cls.addClassCleanup(omlab, "down")
+
+    def count(self, options, *command):
+        """Return the report of a command that runs on the node."""
+        done = omlab("count", *options.split(), "--", OMLAB, "exec", 1, "--", *command)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stderr.decode()
+
+    def test_calls_on_all_cpus(self):
+        report = self.count("--match ^__x64_sys_getpriority$", "sh", "-ec",
+                            "for cpu in 0 1; do taskset -c $cpu perl -e 'getpriority 0, 0 for 1..500'; done")
+        self.assertRegex(report, r"(?m)^ +\d+ +1000  __x64_sys_getpriority$")
+
+    def test_rust_names_are_demangled(self):
+        self.assertRegex(self.count("--top 1 --match procfs::", "cat", "/proc/hpc/admin/calls"),
+                         r"function\n +\d+ +\d+  .*openmosix_main::procfs::.*\n\Z")
+
+    def test_round_trips(self):
+        self.assertIn(", 199 round trips", self.count("--mips 20", "perl", "-e", PING_PONG))
+
+    def test_exit_status(self):
+        self.assertEqual(omlab("count", "--", "sh", "-c", "exit 7").returncode, 7)
+        self.assertEqual(omlab("count", "--", "sh", "-c", "kill $$").returncode, 143)
+        self.assertEqual(omlab("count", "--", "no-such-command").returncode, 127)
 
 
 class Crash(unittest.TestCase):

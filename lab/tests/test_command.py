@@ -33,6 +33,10 @@ class Lines(unittest.TestCase):
         with self.assertRaisesRegex(place.Failure, "four-level"):
             command.do_up(None, parse("up --debug --page-levels 5"))
 
+    def test_counting_refuses_kvm(self):
+        with self.assertRaisesRegex(place.Failure, "cannot count instructions with KVM"):
+            command.do_up(None, parse("up --count --accel kvm"))
+
     def test_the_other_commands(self):
         for verb in ("cut", "heal", "kill", "start", "shell", "logs"):
             self.assertEqual(parse("%s node2 --name mine" % verb).node, 2)
@@ -53,7 +57,7 @@ class Lines(unittest.TestCase):
         for line in ("", "up --nodes 0", "up --nodes 65", "up --mem 64M", "up --accel xen", "up --rate fast", "up --rate 0bit",
                      "up --share /tmp", "up --share /no/such:/there", "up --share /tmp:there", "up --quota 2=4", "up --node 3",
                      "start 1 --without a,b", "start 1 --cpus 0", "up --model Haswell", "up --model 1=", "up --append 1",
-                     "cut", "cut 0", "cut nodes", "quota 1", "quota 1 101", "push 1 here", "dance"):
+                     "cut", "cut 0", "cut nodes", "quota 1", "quota 1 101", "push 1 here", "count --match (", "count --mips 0", "dance"):
             with self.subTest(line), contextlib.redirect_stderr(io.StringIO()), self.assertRaises(SystemExit) as end:
                 parse(line)
             self.assertEqual(end.exception.code, 2)
