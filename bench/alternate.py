@@ -3,8 +3,8 @@
 
 import statistics
 import time
-from collections.abc import Callable
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
     from clustertest.cluster import Cluster
@@ -12,6 +12,10 @@ if TYPE_CHECKING:
 SAMPLES = 3
 # A load below half a process.
 IDLE = r"^[0-4]?\d$"
+# The suffixes of the figures for the first run of a workload and for the repeated one.
+RUNS = ("_first", "")
+
+T = TypeVar("T")
 
 
 def settle(cluster: "Cluster") -> None:
@@ -28,12 +32,25 @@ def timed(cluster: "Cluster", argv: list[str]) -> tuple[float, str]:
     return time.monotonic() - begin, output
 
 
-def medians(sides: list[Callable[[], float]], samples: int = SAMPLES) -> list[float]:
-    """Returns the median of each side. The order of the sides reverses after each round."""
-    found: list[list[float]] = [[] for _ in sides]
+def alternate(sides: Sequence[Callable[[], T]], samples: int) -> list[list[T]]:
+    """Returns the samples of each side. The order of the sides reverses after each round."""
+    found: list[list[T]] = [[] for _ in sides]
     order = list(range(len(sides)))
     for _ in range(samples):
         for side in order:
             found[side].append(sides[side]())
         order.reverse()
-    return [statistics.median(seconds) for seconds in found]
+    return found
+
+
+def summary(values: float | list[float], references: float | list[float]) -> dict[str, Any]:
+    """Returns the medians of two sides, their ratio, and the lowest and highest ratio of a round.
+
+    A side is a list with a sample for each round, or one number for all rounds.
+    """
+    rounds = max(len(side) if isinstance(side, list) else 1 for side in (values, references))
+    ours, theirs = (side if isinstance(side, list) else [side] * rounds for side in (values, references))
+    ratios = [one / other if other else 0.0 for one, other in zip(ours, theirs, strict=True)]
+    value, reference = statistics.median(ours), statistics.median(theirs)
+    return {"value": value, "reference": reference, "ratio": value / reference if reference else 0.0,
+            "spread": [min(ratios), max(ratios)] if rounds > 1 else None}

@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """Checkpoints: saving and restarting a job of 1 GiB, beside dd, the link and CRIU."""
 
-import os
 import subprocess
 import tempfile
 import time
 from typing import Any
 
-from alternate import medians
+from alternate import alternate
 from clustertest.cluster import Cluster
 from clustertest.place import TOP
 from fixtures.criu import criu_command
+from testbed import Testbed
 
 FIGURES = ("checkpoint_save", "checkpoint_save_away", "checkpoint_save_criu", "checkpoint_restart_criu",
            "checkpoint_memory")
@@ -77,24 +77,22 @@ class Job:
         return seconds
 
 
-def measure(bench: Any, cluster: Cluster, link_seconds: float) -> None:
+def measure(bench: Any, cluster: Cluster) -> None:
     """Measure all figures."""
     job = Job(cluster, MIB // bench.scale)
     job.start()
-    save, disk, criu = medians([job.save, job.copy, job.dump])
+    save, disk, criu = alternate([job.save, job.copy, job.dump], bench.samples())
     bench.result("checkpoint_save", save, disk, "s")
     bench.result("checkpoint_save_criu", save, criu, "s")
     bench.result("checkpoint_memory", int(job.home.read(DIRECTORY + "/kib")) / 1024, MEMORY_LIMIT_MIB, "MiB")
     job.end()
-    ours, theirs = medians([
-        lambda: job.restart(RESTART),
-        lambda: job.restart(f"{job.criu} restore -d -D criu"),
-    ])
-    bench.result("checkpoint_restart_criu", ours, theirs, "s")
+    bench.compare("checkpoint_restart_criu", lambda: job.restart(RESTART),
+                  lambda: job.restart(f"{job.criu} restore -d -D criu"), "s")
     if bench.wants("checkpoint_save_away"):
         job.start()
         job.timed(f"migrate {job.pid} 2")
-        bench.result("checkpoint_save_away", job.save(), max(link_seconds, disk), "s")
+        bench.compare("checkpoint_save_away", job.save,
+                      lambda: max(4 * bench.stream(job.mib // 4, "aes"), job.copy()), "s")
 
 
 def install_tools(cluster: Cluster) -> None:
@@ -105,21 +103,8 @@ def install_tools(cluster: Cluster) -> None:
             cluster.omlab("push", 1, f"{directory}/bin/{name}", f"/usr/local/sbin/{name}")
 
 
-def checkpoints(bench: Any, program: str, there: str, port: str, options: list[str]) -> list[Any]:
-    """Run the benchmarks on a cluster of their own. `program` measures the link."""
-    cluster = Cluster("bench-checkpoints", 2, mem=3072, options=options)
-    os.environ["OMLAB_PACKAGES"] = "criu"
-    try:
-        cluster.up()
-        cluster.each(lambda node: cluster.omlab("push", node.number, program, there))
-        install_tools(cluster)
-        bench.use(cluster)
-        with cluster[2].start([there, "serve", port]) as server:
-            server.expect("listening")
-            link_seconds = 4 * bench.stream(MIB // bench.scale // 4, "aes")
-        measure(bench, cluster, link_seconds)
-        reports: list[Any] = cluster.reports()
-        return reports
-    finally:
-        del os.environ["OMLAB_PACKAGES"]
-        cluster.down()
+def checkpoints(bench: Any) -> None:
+    """Run the benchmarks on a cluster of their own."""
+    with Testbed(bench, "bench-checkpoints", mem=3072, prepare=install_tools, OMLAB_PACKAGES="criu") as bed, \
+            bench.using(bed.cluster):
+        measure(bench, bed.cluster)

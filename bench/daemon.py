@@ -8,7 +8,6 @@ place of /proc.
 import contextlib
 import os
 import random
-import statistics
 import subprocess
 import tempfile
 import time
@@ -26,7 +25,7 @@ PROCESSES_PER_NODE = 50
 AWAY_PER_NODE = 5
 EVENTS = 8192  # as many as the daemon keeps
 SAMPLES = 5
-IDLE_SECONDS = 60
+IDLE_SECONDS = 20
 INROOT = os.path.join(TOP, "scripts", "inroot")
 BINARIES = os.path.join(CACHE, "bench", "tools", "bin")
 
@@ -121,20 +120,20 @@ def link(root: Path) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
 
 
-def first_picture(root: Path, nodes: int) -> float:
-    """Return the median seconds from opening a link until all nodes are drawn with their processes."""
+def first_picture(root: Path, nodes: int, samples: int) -> list[float]:
+    """Return samples of the seconds from opening a link until all nodes are drawn with their processes."""
     seconds = []
     with chromium() as browser:
         browser.emulate(width=1600, height=1000)
         browser.devtools("Page.addScriptToEvaluateOnNewDocument", source=WATCH.replace("NODES", str(nodes)))
-        for _ in range(SAMPLES):
+        for _ in range(samples):
             browser.open("about:blank")
             # The daemon discards its lists after 15 seconds, so every sample has to fetch them all.
             time.sleep(16)
             browser.open(link(root))
             patience.until(lambda: "the page is incomplete", lambda: browser.script("return window.drawnAt"))
             seconds.append(float(browser.script("return window.drawnAt")) / 1000)
-    return statistics.median(seconds)
+    return seconds
 
 
 def idle(root: Path) -> tuple[float, float]:
@@ -156,7 +155,7 @@ def daemon(bench: Any) -> None:
     for nodes in SIZES:
         if any(bench.wants(name) for name in FIGURES if name.endswith(f"_{nodes}")):
             with simulated_cluster(nodes) as root:
-                bench.result(f"omd_page_{nodes}", first_picture(root, nodes), 1, "s")
-                cpu, memory = idle(root)
+                bench.result(f"omd_page_{nodes}", first_picture(root, nodes, bench.samples(SAMPLES)), 1, "s")
+                cpu, memory = map(list, zip(*(idle(root) for _ in range(bench.samples())), strict=True))
                 bench.result(f"omd_idle_cpu_{nodes}", cpu, 1, "%")
                 bench.result(f"omd_idle_memory_{nodes}", memory, 50, "MiB")

@@ -3,7 +3,7 @@
 
 from typing import Any
 
-from alternate import medians
+from alternate import alternate
 from clustertest.cluster import Cluster
 
 FIGURES = ("direct_read", "direct_read_4k")
@@ -24,7 +24,7 @@ print(time.monotonic() - begin)
 
 def direct(bench: Any, cluster: Cluster) -> None:
     """Measures a process of node 1 on node 2. The reference is a process of node 2."""
-    if not any(bench.wants(name) for name in FIGURES):
+    if not bench.wants(*FIGURES):
         return
     home, server = cluster[1], cluster[2]
     server.shell("head -c %dM /dev/zero > %s" % (MIB, FILE))
@@ -34,10 +34,10 @@ def direct(bench: Any, cluster: Cluster) -> None:
             return ["python3", "-Sc", READER, path, str(size), str(passes)]
 
         if bench.wants(name):
-            migrated, local = medians([
+            migrated, local = alternate([
                 lambda: float(home.must(["mosrun", "-l", "-2", *reader("/mfs/2" + FILE)], 900)),
                 lambda: float(server.must(reader(FILE), 900)),
-            ], 5)
+            ], bench.samples(5))
             bench.result(name, migrated, local, "s")
     home.shell("umount -R /mfs")
     server.must(["rm", FILE])

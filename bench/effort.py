@@ -6,8 +6,11 @@ import json
 import subprocess
 import time
 
+from alternate import alternate
 from policy import policy, quiet
 
+FIGURES = ("balancer_cpu_idle", "balancer_cpu_busy", "gossip_bytes")
+SIMULATED = ("gossip_bytes_10", "gossip_bytes_10000")
 BURNERS = 16
 SPENT = "/proc/hpc/admin/spent"
 MESSAGES = 4                # that a node sends in a second, on average (Documentation/openmosix/internals/gossip.rst)
@@ -36,16 +39,16 @@ class Effort:
         return {key: (after[key] - before[key]) / (end - begin) for key in after}
 
     def both(self):
-        """The rates while the node balances, and while it does not."""
-        with policy(self.cluster, "on"):
-            balancing = self.rates()
-        with quiet(self.cluster):
-            return balancing, self.rates()
+        """Samples of the rates while the node balances, and while it does not."""
+        def during(state):
+            with state:
+                return self.rates()
+        return alternate([lambda: during(policy(self.cluster, "on")), lambda: during(quiet(self.cluster))],
+                         self.bench.samples())
 
     def balancer(self):
         """CPU time and gossip of a node that has nothing to do, and of one with more processes than processors."""
-        names = ("balancer_cpu_idle", "balancer_cpu_busy", "gossip_bytes")
-        if not any(self.bench.wants(name) for name in names):
+        if not self.bench.wants(*FIGURES):
             return
         idle = self.both()
         with contextlib.ExitStack() as ends_all:
@@ -54,9 +57,9 @@ class Effort:
             with policy(self.cluster, "on"):
                 self.cluster[2].until("/proc/hpc/remote", r"(\b\d+\b\s*){%d}" % (BURNERS // 2 - 1), SPREAD)
             busy = self.both()
-        for name, (balancing, still) in zip(names, (idle, busy)):
-            self.bench.result(name, balancing["cpu_us"] / 1e4, still["cpu_us"] / 1e4, "% of a CPU")
-        self.bench.result("gossip_bytes", busy[0]["sent_bytes"], self.simulated(2), "B/s")
+        for name, sides in zip(FIGURES, (idle, busy)):
+            self.bench.result(name, *([rates["cpu_us"] / 1e4 for rates in side] for side in sides), "% of a CPU")
+        self.bench.result("gossip_bytes", [rates["sent_bytes"] for rates in busy[0]], self.simulated(2), "B/s")
 
     def simulated(self, nodes):
         """Bytes that a node of so many sends in a second, says the simulator."""
@@ -66,7 +69,6 @@ class Effort:
 
     def gossip(self):
         """Bytes of gossip in small and in large clusters, beside so many full messages."""
-        for nodes in (10, 10000):
-            name = "gossip_bytes_%d" % nodes
+        for name in SIMULATED:
             if self.bench.wants(name):
-                self.bench.result(name, self.simulated(nodes), MESSAGES * MESSAGE, "B/s")
+                self.bench.result(name, self.simulated(int(name.rpartition("_")[2])), MESSAGES * MESSAGE, "B/s")

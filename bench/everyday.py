@@ -4,14 +4,12 @@
 import functools
 import os
 import statistics
-import subprocess
-import tempfile
 from typing import Any
 
-from alternate import SAMPLES, medians, timed
+from alternate import RUNS, alternate, timed
 from clustertest.cluster import Cluster
 from clustertest.failed import expect
-from policy import policy
+from testbed import Testbed, unpack
 
 PLACE = "/tmp/everyday"
 # A C library, and text: both from the kernel's source.
@@ -29,7 +27,7 @@ BATCHES = {
     "sqlite": "for n in 1 2 3 4; do sqlite3 $n.db < orders.sql & done; wait; rm ?.db",
     "compress": "for n in 1 2 3 4; do xz -6 < text | cksum & done; wait",
 }
-FIGURES = tuple("everyday_" + name for name in (*BATCHES, "mean"))
+FIGURES = tuple("everyday_" + name + run for name in (*BATCHES, "mean") for run in RUNS)
 
 
 def as_user(script: str) -> list[str]:
@@ -41,36 +39,31 @@ def as_user(script: str) -> list[str]:
 def install(cluster: Cluster, source: str) -> None:
     """Puts the input of the batches on node 1."""
     scripts = os.path.join(os.path.dirname(os.path.abspath(__file__)), "batches")
-    with tempfile.NamedTemporaryFile() as archive:
-        subprocess.run(["tar", "-cf", archive.name, "-C", source, *SOURCE, "-C", scripts, *SCRIPTS], check=True)
-        cluster.omlab("push", 1, archive.name, "/tmp/everyday.tar")
-    cluster[1].shell("mkdir %s; cd %s; tar -xf ../everyday.tar; %s; chown -R user: .; sync" % (PLACE, PLACE, PREPARE))
+    unpack(cluster, PLACE, "-C", source, *SOURCE, "-C", scripts, *SCRIPTS)
+    cluster[1].shell("cd %s; %s; chown -R user: ." % (PLACE, PREPARE))
 
 
-def sample(cluster: Cluster, name: str, choice: str, outputs: dict[str, str]) -> float:
-    """Returns the seconds of one run under a policy. Every run of a batch must print the same."""
-    with policy(cluster, choice):
-        seconds, output = timed(cluster, as_user(BATCHES[name]))
-    expect("output of the batch", outputs.setdefault(name, output), output, 1, BATCHES[name])
-    return seconds
+def everyday(bench: Any) -> None:
+    """Measures on a cluster of its own."""
+    outputs: dict[str, str] = {}
 
+    def run(name: str) -> float:
+        seconds, output = timed(bed.cluster, as_user(BATCHES[name]))
+        expect("output of the batch", outputs.setdefault(name, output), output, 1, BATCHES[name])
+        return seconds
 
-def everyday(bench: Any, source: str, options: list[str]) -> list[tuple[int, str, str]]:
-    """Measures on a cluster of its own, and returns the crash reports."""
-    cluster = Cluster("bench-everyday", 2, mem=1024, options=options)
-    try:
-        cluster.up()
-        install(cluster, source)
-        outputs: dict[str, str] = {}
-        found = []
+    # The samples with and without the balancer of each batch, by the suffix of the run.
+    found: dict[str, list[list[list[float]]]] = {suffix: [] for suffix in RUNS}
+    with Testbed(bench, "bench-everyday", prepare=lambda cluster: install(cluster, bench.source)) as bed:
         for name in BATCHES:
-            if bench.wants("everyday_" + name) or bench.wants("everyday_mean"):
-                sides = [functools.partial(sample, cluster, name, choice, outputs) for choice in ("on", "off")]
-                two, one = medians([*sides], SAMPLES if bench.scale == 1 else 1)
-                bench.result("everyday_" + name, two, one, "s")
-                found.append((two, one))
-        bench.result("everyday_mean", *map(statistics.geometric_mean, zip(*found, strict=True)), "s")
-        reports: list[tuple[int, str, str]] = cluster.reports()
-        return reports
-    finally:
-        cluster.down()
+            if not bench.wants(*(f"everyday_{figure}{suffix}" for figure in (name, "mean") for suffix in RUNS)):
+                continue
+            sides = alternate([functools.partial(bed.first_and_repeated, choice, functools.partial(run, name))
+                               for choice in ("on", "off")], bench.samples())
+            for index, suffix in enumerate(RUNS):
+                found[suffix].append([[runs[index] for runs in side] for side in sides])
+                bench.result("everyday_" + name + suffix, *found[suffix][-1], "s")
+    for suffix, batches in found.items():
+        means = ([statistics.geometric_mean(sample) for sample in zip(*side, strict=True)]
+                 for side in zip(*batches, strict=True))
+        bench.result("everyday_mean" + suffix, *means, "s")

@@ -4,7 +4,8 @@
 from typing import Any
 
 from clustertest.cluster import Cluster
-from make_j import PROJECT
+from make_j import PROJECT, install
+from testbed import Testbed
 
 COUNTERS = "/proc/hpc/admin/calls"
 # The first run updates access times, and the second one fills the cache.
@@ -27,7 +28,13 @@ def counts(cluster: Cluster) -> tuple[int, int]:
     return int(values["local"]), int(values["forwarded"])
 
 
-def local_calls(bench: Any, cluster: Cluster) -> None:
+def local_calls(bench: Any) -> None:
+    """Measures on a cluster of its own."""
+    with Testbed(bench, "bench-local", prepare=lambda cluster: install(cluster, bench.source)) as bed:
+        measure(bench, bed.cluster)
+
+
+def measure(bench: Any, cluster: Cluster) -> None:
     """Measures on a cluster that has the project of make_j. The reference is all calls."""
     if bench.wants("local_git"):
         cluster[1].shell(COMMIT, 300)

@@ -1,53 +1,44 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """`make -j4` of a C program on two nodes, by openMosix and by distcc, beside one node."""
 
-import os
-import subprocess
-import tempfile
-from collections.abc import Callable
 from typing import Any
 
-from alternate import SAMPLES, medians, timed
+from alternate import RUNS, alternate, timed
 from clustertest.cluster import Cluster
-from policy import policy
+from testbed import Testbed, unpack
 
-FIGURES = ("make_j", "make_j_distcc")
+FIGURES = tuple(name + run for name in ("make_j", "make_j_distcc") for run in RUNS)
 # acpidump, of the kernel's own tools: 16 files with long headers.
 SOURCE = ("tools/power/acpi", "tools/scripts", "drivers/acpi/acpica", "include/acpi")
 PROJECT = "/tmp/project/tools/power/acpi/tools/acpidump"
 
 
-def seconds(cluster: Cluster, choice: str, compiler: str, settings: str = "") -> float:
-    """Returns the seconds of one build under a policy."""
+def install(cluster: Cluster, source: str) -> None:
+    """Puts the project on node 1."""
+    unpack(cluster, "/tmp/project", "-C", source, *SOURCE)
+
+
+def clean_build(cluster: Cluster, compiler: str = "gcc", *settings: str) -> list[str]:
+    """Removes the results of the previous build, and returns the command for the next."""
     cluster[1].shell("make -C %s clean" % PROJECT, 300)
-    with policy(cluster, choice):
-        return timed(cluster, ["sh", "-c", "%s make -C %s -j4 CC='%s'" % (settings, PROJECT, compiler)])[0]
+    return ["env", *settings, "make", "-C", PROJECT, "-j4", "CC=" + compiler]
 
 
-def make_j(bench: Any, source: str, options: list[str], then: Callable[[Any, Cluster], None]) -> list[tuple[int, str, str]]:
-    """Measures on a cluster of its own, which has distcc. `then` measures more with the same project."""
-    cluster = Cluster("bench-make", 2, mem=1024, options=options)
-    os.environ["OMLAB_PACKAGES"] = "distcc"
-    try:
-        cluster.up()
-        with tempfile.NamedTemporaryFile() as archive:
-            subprocess.run(["tar", "-cf", archive.name, "-C", source, *SOURCE], check=True)
-            cluster.omlab("push", 1, archive.name, "/tmp/project.tar")
-        home, peer = cluster[1], cluster[1].read("/proc/hpc/nodes/2/address").strip()
-        home.shell("mkdir /tmp/project; tar -xf /tmp/project.tar -C /tmp/project")
-        cluster[2].shell("update-distcc-symlinks; distccd --daemon --user nobody --allow %s/24" % peer)
-        hosts = "DISTCC_FALLBACK=0 DISTCC_HOSTS='localhost/2 %s/2'" % peer
-        if any(bench.wants(name) for name in FIGURES):
-            alone, spread, distcc = medians([
-                lambda: seconds(cluster, "off", "gcc"),
-                lambda: seconds(cluster, "on", "gcc"),
-                lambda: seconds(cluster, "off", "distcc gcc", hosts),
-            ], SAMPLES if bench.scale == 1 else 1)
-            bench.result("make_j", spread, alone, "s")
-            bench.result("make_j_distcc", distcc, alone, "s")
-        then(bench, cluster)
-        reports: list[tuple[int, str, str]] = cluster.reports()
-        return reports
-    finally:
-        del os.environ["OMLAB_PACKAGES"]
-        cluster.down()
+def make_j(bench: Any) -> None:
+    """Measures on a cluster of its own, which has distcc."""
+    def prepare(cluster: Cluster) -> None:
+        install(cluster, bench.source)
+        cluster[2].shell("update-distcc-symlinks; distccd --daemon --user nobody --allow 10.1.0.0/24")
+
+    def builds(choice: str, *how: str) -> list[float]:
+        return bed.first_and_repeated(choice, lambda: timed(bed.cluster, clean_build(bed.cluster, *how))[0])
+
+    with Testbed(bench, "bench-make", prepare=prepare, OMLAB_PACKAGES="distcc") as bed:
+        spread, alone, distcc = alternate([
+            lambda: builds("on"),
+            lambda: builds("off"),
+            lambda: builds("off", "distcc gcc", "DISTCC_FALLBACK=0", "DISTCC_HOSTS=localhost/2 10.1.0.2/2"),
+        ], bench.samples())
+    for name, side in (("make_j", spread), ("make_j_distcc", distcc)):
+        for index, suffix in enumerate(RUNS):
+            bench.result(name + suffix, [runs[index] for runs in side], [runs[index] for runs in alone], "s")

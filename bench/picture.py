@@ -6,6 +6,7 @@ import math
 
 GROUPS = (
     ("Everyday jobs on two nodes", ("everyday_", "make_j")),
+    ("Counted work", ("count_",)),
     ("System calls of guests", ("local_", "forwarded_", "fork")),
     ("Migration", ("freeze_", "image_", "tls_")),
     ("Computation, and calls of unmigrated processes", ("cpu_bound", "futex_", "unmoved_call")),
@@ -14,23 +15,22 @@ GROUPS = (
     ("Balancer overhead", ("balancer_", "gossip_")),
     ("Daemon and cluster page", ("omd_",)),
 )
-WIDTH, LEFT, RIGHT = 960, 210, 240      # of all, of the names, of the numbers
+WIDTH, LEFT, RIGHT = 1020, 240, 270      # of all, of the names, of the numbers
 ROW, BAR, HEAD, TOP, BOTTOM = 22, 12, 34, 78, 64
-BETTER, WORSE, OTHER = "#2f8f6b", "#d1783c", "#b4b4b4"
+BETTER, WORSE = "#2f8f6b", "#d1783c"
 INK, FAINT, LINE = "#222", "#777", "#e4e4e4"
-OTHERS = ("_at_home", "_in_turn")       # what is measured to compare with
-KEY = ((0, BETTER, "as good as the reference, or better"), (270, WORSE, "not as good"), (390, OTHER, "without the balancer"))
+KEY = ((0, BETTER, "as good as the reference, or better"), (270, WORSE, "not as good"))
 TICKS = (1, 2, 5)
 
 
 def more_is_better(one):
-    """Returns whether the figure is a data rate or a count of local calls."""
-    return one["unit"] in ("MB/s", "calls")
+    """Returns whether the figure is a data rate, or a count of local calls or of placed jobs."""
+    return one["unit"] in ("MB/s", "calls", "jobs")
 
 
 def reach(results):
     """The ticks that all ratios lie between, 1 among them."""
-    ratios = [1.0] + [one["ratio"] for one in results if one["ratio"] > 0]
+    ratios = [1.0] + [ratio for one in results for ratio in one["spread"] or [one["ratio"]] if ratio > 0]
     low, high = math.floor(math.log10(min(ratios + [0.5]))), math.ceil(math.log10(max(ratios + [2.0])))
     ticks = [tick * 10.0 ** power for power in range(low, high + 1) for tick in TICKS]
     first = max(tick for tick in ticks if tick <= min(ratios + [0.5]))
@@ -87,8 +87,15 @@ def draw(results, caption):
     for x, colour, words in KEY:
         out.append('<rect x="%d" y="%d" width="12" height="12" rx="2" fill="%s"/>' % (LEFT + x, key - 10, colour))
         out.append(text(LEFT + x + 18, key, words, FAINT))
+    out.append(whisker(LEFT + 390, LEFT + 402, key - 4))
+    out.append(text(LEFT + 408, key, "range of the samples", FAINT))
     out.append("</svg>\n")
     return "\n".join(out)
+
+
+def whisker(left, right, y):
+    """A line that shows the range of some samples."""
+    return '<path d="M%.1f %.1fv6m0 -3H%.1fm0 -3v6" fill="none" stroke="%s"/>' % (left, y - 3, right, INK)
 
 
 def bar(one, y, place):
@@ -100,10 +107,12 @@ def bar(one, y, place):
     if ratio <= 0:
         return out
     good = ratio >= 0.995 if more_is_better(one) else ratio <= 1.005
-    colour = OTHER if one["name"].endswith(OTHERS) else BETTER if good else WORSE
+    colour = BETTER if good else WORSE
     left, right = sorted((place(1), place(ratio)))
     out.append('<rect x="%.1f" y="%.1f" width="%.1f" height="%d" rx="2" fill="%s"/>' % (
         left, y + (ROW - BAR) / 2, max(right - left, 3), BAR, colour))
+    if one["spread"] and one["spread"][0] > 0:
+        out.append(whisker(*map(place, one["spread"]), y + ROW / 2))
     out.append(text(WIDTH - RIGHT + 66, middle, "%.2f ×" % ratio, anchor="end"))
     return out
 

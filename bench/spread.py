@@ -1,16 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""Makespans: how long many jobs of one node take, beside the least time that these nodes could need.
-
-Each mix of jobs runs three times: placed by the balancer, all at home, and started on each node in turn.
-"""
+"""Makespans: the time for many jobs of one node under the balancer, beside a fixed round-robin placement."""
 
 import random
 import time
+from functools import partial
 
-from alternate import IDLE
+from alternate import IDLE, timed
 from policy import policy
+from testbed import MEASURE, Testbed
 
-SPEED = "/proc/hpc/admin/speed"
+MIXES = ("equal", "mixed", "arriving")
+FIGURES = (*("makespan_" + name for name in MIXES), "idle_until_work")
+THREADED = 2_000_000_000    # turns of each thread: about a minute while all nodes compute
 # A small program: TCG translates its code once for each guest, because no two of them share pages.
 JOB = "i=0; while [ $i -lt $1 ]; do i=$((i + 1)); done"
 PLACE = "/tmp/job"
@@ -21,19 +22,7 @@ WATCH = ["python3", "-c", "import os, time\n"
          "while not os.listdir('/proc/hpc/remote'): time.sleep(0.05)\n"
          "print('some', flush=True)"]
 SAMPLES = 3     # jobs, one after the other, that tell how long one takes
-TRIES = 5       # of an idle node; the mean counts
-
-
-def bound(jobs, alone, together, nodes):
-    """The least makespan of jobs (arrival, size).
-
-    None is faster than on a computer that has nothing else to do, where size 1 takes ALONE seconds; nor are all of
-    them faster than NODES that are busy until the end, where it takes TOGETHER seconds.
-    """
-    longest = max(arrival + size * alone for arrival, size in jobs)
-    shared = max(start + sum(size for arrival, size in jobs if arrival >= start) * together / nodes
-                 for start, _ in jobs)
-    return max(longest, shared)
+TRIES = 5       # samples of an idle node
 
 
 def mixes(unit):
@@ -54,8 +43,6 @@ class Spread:
         self.home = self.cluster[1]
         for node in self.cluster.nodes.values():
             node.must(["tee", PLACE], stdin=JOB)
-            # What each has measured of itself while the other one was booting is noise.
-            node.write(SPEED, "10000")
 
     def job(self, size):
         """The command line of a job."""
@@ -73,37 +60,18 @@ class Spread:
             lines.append("%s%s &" % (where, self.job(size)))
         return "\n".join(lines + ["wait"])
 
-    @staticmethod
-    def timed(node, script):
-        """How long a shell takes for it: seconds."""
-        begin = time.monotonic()
-        node.shell(script, 1800)
-        return time.monotonic() - begin
-
-    def units(self):
-        """Seconds of a job of size 1 on one node, with nothing to do for the others, and on all at once."""
-        script = "\n".join([self.job(1)] * SAMPLES)
-        alone = self.timed(self.home, script) / SAMPLES
-        each = self.cluster.each(lambda node: self.timed(node, script) / SAMPLES)
-        # Nodes that share a computer slow each other down; in a second they do this much together.
-        together = len(each) / sum(1 / seconds for seconds in each.values())
-        return alone, together
+    def makespan(self, jobs, turns):
+        """Seconds until all jobs have ended, if they are placed in TURNS or by the balancer."""
+        with policy(self.cluster, "off" if turns else "on"):
+            return timed(self.cluster, ["sh", "-ec", self.script(jobs, turns)])[0]
 
     def makespans(self):
-        """All mixes, by all ways to place them."""
-        ways = (("", "on", False), ("_at_home", "off", False), ("_in_turn", "off", True))
-        wanted = [name for name in mixes(1) if any(self.bench.wants("makespan_" + name + way[0]) for way in ways)]
-        if not wanted:
+        """All mixes, by both ways to place them."""
+        if not self.bench.wants(*("makespan_" + name for name in MIXES)):
             return
-        alone, together = self.units()
-        for name in wanted:
-            jobs = mixes(alone)[name]
-            least = bound(jobs, alone, together, len(self.cluster.nodes))
-            for suffix, choice, turns in ways:
-                if self.bench.wants("makespan_" + name + suffix):
-                    with policy(self.cluster, choice):
-                        seconds = self.timed(self.home, self.script(jobs, turns))
-                    self.bench.result("makespan_" + name + suffix, seconds, least, "s")
+        unit = timed(self.cluster, ["sh", "-ec", "\n".join([self.job(1)] * SAMPLES)])[0] / SAMPLES
+        for name, jobs in mixes(unit).items():
+            self.bench.compare("makespan_" + name, *(partial(self.makespan, jobs, turns) for turns in (False, True)), "s")
 
     def idle(self):
         """Seconds until an idle node has one of two jobs, beside the balancer's period."""
@@ -111,7 +79,7 @@ class Spread:
             return
         times = []
         with policy(self.cluster, "on"):
-            for _ in range(TRIES):
+            for _ in range(self.bench.samples(TRIES)):
                 for number, node in self.cluster.nodes.items():
                     node.until("/proc/hpc/nodes/%d/load" % number, IDLE, 60)
                     self.home.until("/proc/hpc/nodes/%d/load" % number, IDLE, 60)
@@ -121,4 +89,15 @@ class Spread:
                     with self.home.start(BURN), self.home.start(BURN):
                         watch.expect("some", 300)
                         times.append(time.monotonic() - begin)
-        self.bench.result("idle_until_work", sum(times) / len(times), 1.0, "s")
+        self.bench.result("idle_until_work", times, 1.0, "s")
+
+
+def spread_threads(bench):
+    """Programs with two threads that one node starts, on as many nodes with two processors, beside one on each."""
+    job = "%s spin %d 2" % (MEASURE, THREADED // bench.scale)
+    with Testbed(bench, "bench-threads", nodes=4, mem=512, options=["--cpus", "2"]) as bed:
+        def makespan(choice, lines):
+            with policy(bed.cluster, choice):
+                return timed(bed.cluster, ["sh", "-ec", " &\n".join([*lines, "wait"])])[0]
+        bench.compare("spread_threads", lambda: makespan("on", [job] * bed.cluster.size),
+                      lambda: makespan("off", ["mosrun -%d %s" % (number, job) for number in bed.cluster.nodes]), "s")

@@ -4,15 +4,15 @@
 import contextlib
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from alternate import medians
+from alternate import alternate
+from testbed import MEASURE, PORT
 
 if TYPE_CHECKING:
     from clustertest.cluster import Cluster
     from clustertest.node import Node
 
-MEASURE, PORT = "/tmp/measure", "9999"
 SIZE = 256  # MiB
 SAMPLES = 5
 LIMITED_RATE = "400mbit"
@@ -32,9 +32,9 @@ def timed(node: "Node", command: str) -> float:
 class Streams:
     """Node 1 writes and reads a file of node 2."""
 
-    def __init__(self, cluster: "Cluster", wants: Callable[[str], bool],
-                 result: Callable[[str, float, float, str], None]) -> None:
-        self.cluster, self.wants, self.result = cluster, wants, result
+    def __init__(self, bench: Any) -> None:
+        self.bench = bench
+        self.cluster: Cluster = bench.cluster
 
     def write(self, place: str, number: int = 1) -> float:
         """Writes a new file and syncs it."""
@@ -65,12 +65,13 @@ class Streams:
                 self.cluster[1].shell(f"rm {place}/source")
 
     def compare(self, ours: Side, **references: Side) -> None:
-        """Reports the median rate of one side beside that of each reference, under the reference's name."""
-        wanted = {name: side for name, side in references.items() if self.wants(name)}
+        """Reports the rate of one side beside that of each reference, under the reference's name."""
+        wanted = {name: side for name, side in references.items() if self.bench.wants(name)}
         if wanted:
-            value, *others = (SIZE * 2**20 / 1e6 / seconds for seconds in medians([ours, *wanted.values()], SAMPLES))
+            value, *others = ([SIZE * 2**20 / 1e6 / seconds for seconds in side]
+                              for side in alternate([ours, *wanted.values()], self.bench.samples(SAMPLES)))
             for name, reference in zip(wanted, others, strict=True):
-                self.result(name, value, reference, "MB/s")
+                self.bench.result(name, value, reference, "MB/s")
 
     def plain(self, soft: str, nfs: str, local: str) -> None:
         """Measures an unencrypted soft mount."""
@@ -84,7 +85,7 @@ class Streams:
         """Measures an unencrypted hard mount."""
         write = partial(self.write, hard)
         self.compare(write, files_stream_write_hard=partial(self.write, nfs))
-        if not self.wants("files_stream_write_limited"):
+        if not self.bench.wants("files_stream_write_limited"):
             return
         self.cluster.omlab("limit", 2, "--rate", LIMITED_RATE)
         try:
