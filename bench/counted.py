@@ -2,19 +2,19 @@
 """Figures from counts of instructions and round trips, which the host's speed hardly affects."""
 
 import functools
-import statistics
 from collections.abc import Callable
 from typing import Any
 
 import everyday
 import make_j
+import short_jobs
 from alternate import RUNS, alternate
 from clustertest import patience
 from clustertest.cluster import Cluster
 from clustertest.failed import expect
 from everyday import BATCHES, as_user
 from policy import policy, quiet
-from testbed import MEASURE, PORT, Testbed
+from testbed import MEASURE, ON, PORT, Testbed
 from work import Counter, Run
 
 from lab import counting
@@ -23,32 +23,21 @@ MEASURE_BATCHES = 5  # as in measure.c
 # The targets that serve as references, in round trips.
 SPAWN_TARGET, COLD_CC1_TARGET = 7, 450
 
-# "on NODE COMMAND" starts the command on that node, and keeps its children there.
-ON = "/tmp/counted/on"
 # A compiler whose cc1 runs on node 2.
 REMOTE_CC1 = "gcc -B/tmp/counted/"
-SHORT = "/tmp/counted/short"
-SPINNER = "/tmp/counted/spinner"
 INSTALL = r"""
-mkdir /tmp/counted; cd /tmp/counted
-printf '%s\n' '#!/bin/sh -e' 'echo 1 >/proc/self/lock; echo "exec $1" >/proc/self/goto; shift; exec "$@"' >on
-printf '%s\n' '#!/bin/sh -e' 'echo "exec 2" >/proc/self/goto' "exec $(gcc -print-prog-name=cc1) \"\$@\"" >cc1
-printf '%s\n' '#!/bin/sh -e' 'read -r where </proc/self/where' \
-    'i=0; while [ $i -lt $1 ]; do i=$((i + 1)); done; echo $where' >short
-chmod 755 on cc1 short
+printf '%s\n' '#!/bin/sh -e' 'echo "exec 2" >/proc/self/goto' "exec $(gcc -print-prog-name=cc1) \"\$@\"" |
+    install -D /dev/stdin /tmp/counted/cc1
 """
+SPINNER = "/tmp/counted/spinner"
 COMPILE = ("cd /tmp/project; %s -O1 -g -D_LINUX -DACPI_DUMP_APP -DDEBUG -Iinclude -Idrivers/acpi/acpica "
            "-c drivers/acpi/acpica/utprint.c -o /tmp/utprint.o")
-
-SHORT_JOBS = 60
-# The length of a short job, in multiples of the time that a remote start adds.
-SHORT_STARTS = 5
 
 EQUAL_JOBS = 16
 # A rate that a busy host can provide, and a job of about seven seconds at that rate.
 EQUAL_MIPS, EQUAL_TURNS = 40, 30_000_000
 
-XZ = "xz -T4 --block-size=1500000 <long | cksum"
+XZ = "xz -1 -T4 <long | cksum"
 XZ_RUNS = 3
 
 SIZES = (2, 8, 16)
@@ -182,30 +171,15 @@ class Figures:
                         expect("output of the batch", one[0].output, run.output, 1, script)
                     self.bench.result(figure + suffix, in_millions(two), in_millions(one), "M instr.")
 
-    def short_steps(self) -> int:
-        """Returns the steps of a job that takes SHORT_STARTS times as long as a remote start adds."""
-        turns, steps = 10, 10_000
-        self.bed.has_run = True
-
-        def seconds(node: int, steps: int) -> float:
-            with counting.counted(self.counter.lab, self.bench.wish.mips) as interval:
-                self.cluster[1].shell(f"for _ in $(seq {turns}); do {ON} {node} {SHORT} {steps}; done", 600)
-            return float(interval.seconds / turns)
-
-        seconds(2, 0)
-        away, local, longer = map(statistics.median, alternate([
-            lambda: seconds(2, 0), lambda: seconds(1, 0), lambda: seconds(1, steps)], 3))
-        print("  a start on node 2 adds %.0f ms, so a short job takes %.0f ms" % (
-            1e3 * (away - local), 1e3 * SHORT_STARTS * (away - local)), flush=True)
-        return max(round(steps * SHORT_STARTS * (away - local) / (longer - local)), 0)
-
     def short(self) -> None:
-        """Counts a batch of short jobs, each of which prints the node on which it has started."""
-        jobs = SHORT_JOBS // min(self.bench.scale, 3)
-        command = as_user(f"yes {self.short_steps()} | head -{jobs} | xargs -P4 -n1 {SHORT}")
-        for suffix, (two, one) in zip(RUNS, self.balanced("short jobs", lambda: command, True), strict=True):
+        """Counts the batch of short jobs."""
+        with counting.counted(self.counter.lab, self.bench.wish.mips):
+            command = short_jobs.batch(self.bed)
+        found = self.balanced("short jobs", lambda: command, self.bench.wants("count_short", "count_short_placed"))
+        for suffix, (two, one) in zip(RUNS, found, strict=False):
             self.busier("count_short" + suffix, two, one)
-            self.bench.result("count_short_placed" + suffix, [run.output.split().count("2") for run in two], jobs, "jobs")
+            self.bench.result("count_short_placed" + suffix, [short_jobs.placed(run.output) for run in two],
+                              short_jobs.JOBS, "jobs")
 
     def equal(self) -> None:
         """Times equal jobs on nodes of an equal, fixed speed, beside a round-robin placement."""
@@ -224,7 +198,7 @@ class Figures:
     def xz(self) -> None:
         """Counts the migrations of the cluster's only busy process, which has nothing to gain from any."""
         self.bed.reboot()
-        self.cluster[1].must(as_user("cat text text text text >long"))
+        self.cluster[1].must(as_user("for _ in $(seq 16); do cat text; done >long"))
         with policy(self.cluster, "on"):
             runs = [self.counter.run("xz -T4", as_user(XZ)) for _ in range(self.bench.samples(XZ_RUNS))]
         self.bench.result("count_xz_migrations", sum(run.migrations for run in runs), len(runs), "migrations")
@@ -250,6 +224,7 @@ def two_nodes(bench: Any) -> None:
     def prepare(cluster: Cluster) -> None:
         make_j.install(cluster, bench.source)
         everyday.install(cluster, bench.source)
+        short_jobs.install(cluster)
         cluster[1].shell(INSTALL)
 
     with Testbed(bench, "bench-count", options=["--count"], prepare=prepare) as bed:

@@ -30,9 +30,9 @@ BATCHES = {
 FIGURES = tuple("everyday_" + name + run for name in (*BATCHES, "mean") for run in RUNS)
 
 
-def as_user(script: str) -> list[str]:
+def as_user(script: str, directory: str = PLACE) -> list[str]:
     """Returns the command that runs a shell script without privileges."""
-    return ["setpriv", "--reuid=user", "--regid=user", "--clear-groups", "env", "-C", PLACE,
+    return ["setpriv", "--reuid=user", "--regid=user", "--clear-groups", "env", "-C", directory,
             "HOME=/home/user", "sh", "-ec", script]
 
 

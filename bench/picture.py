@@ -5,7 +5,7 @@ import html
 import math
 
 GROUPS = (
-    ("Everyday jobs on two nodes", ("everyday_", "make_j")),
+    ("Everyday jobs on two nodes", ("everyday_", "make_j", "short_")),
     ("Counted work", ("count_",)),
     ("System calls of guests", ("local_", "forwarded_", "fork")),
     ("Migration", ("freeze_", "image_", "tls_")),

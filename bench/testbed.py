@@ -14,6 +14,10 @@ from policy import policy
 
 MEASURE = "/tmp/measure"
 PORT = "9999"
+# "on NODE COMMAND" starts the command on that node, and keeps its children there. It does less work
+# at home than the lab's unoptimized mosrun.
+ON = "/tmp/on"
+ON_SCRIPT = '#!/bin/sh -e\necho 1 >/proc/self/lock; echo "exec $1" >/proc/self/goto; shift; exec "$@"\n'
 SPEED = "/proc/hpc/admin/speed"
 
 T = TypeVar("T")
@@ -62,6 +66,7 @@ class Testbed:
         cluster.each(lambda node: cluster.omlab("push", node.number, self.bench.program, MEASURE))
         # The speed that a node measures while others boot is noise.
         cluster.each(lambda node: node.shell(f"[ ! -e {SPEED} ] || echo 10000 >{SPEED}"))
+        cluster[1].must(["install", "/dev/stdin", ON], stdin=ON_SCRIPT)
         if self.prepare:
             self.prepare(cluster)
         self.has_run = False
