@@ -41,7 +41,7 @@ XZ = "xz -1 -T4 <long | cksum"
 XZ_RUNS = 3
 
 SIZES = (2, 8, 16)
-SCALE_JOBS = 60
+SCALE_JOBS = 30
 SCALE_JOB = "awk 'BEGIN { for (i = 0; i < 50000; i++) s += i % 7; print s }'"
 
 
@@ -76,8 +76,8 @@ class Figures:
         """Counts a forwarded call, beside a round trip over TCP."""
         with self.bench.using(self.cluster):
             calls, pings = alternate([
-                lambda: self.operation("calls", [ON, "2", MEASURE, "call", "null"], 1000),
-                lambda: self.operation("TCP", [MEASURE, "ping", self.bench.peer, PORT, "64", "64"], 1000),
+                lambda: self.operation("calls", [ON, "2", MEASURE, "call", "null"], 400),
+                lambda: self.operation("TCP", [MEASURE, "ping", self.bench.peer, PORT, "64", "64"], 400),
             ], self.samples)
         for side in ("home", "guest"):
             self.bench.result("count_call_" + side, *([cost[side] / 1e3 for cost in costs] for costs in (calls, pings)),

@@ -27,7 +27,7 @@ HEADER = struct.Struct("8Q")
 WORD, SLOT = 8, 16
 USER, TIMER, LATE, ROUND_TRIPS, FIRST_FUNCTION = range(5)
 # The functions that signal the events of the plugin, in the order of its enumeration.
-EVENTS = ("__sysvec_apic_timer_interrupt", "irq_exit_rcu", "tcp_data_ready", "tcp_sendmsg_locked")
+EVENTS = ("asm_sysvec_apic_timer_interrupt", "irqentry_exit", "tcp_data_ready", "tcp_sendmsg_locked")
 # The name of all code that System.map does not list, such as modules.
 UNKNOWN = "(unknown)"
 
@@ -38,7 +38,7 @@ class Count:
 
     # Instructions in user mode.
     user: int = 0
-    # Instructions in timer interrupts, whose number depends on the elapsed time.
+    # Instructions in timer interrupts and their softirqs, whose number depends on the elapsed time.
     timer: int = 0
     # The number of times that the node has sent data over TCP after receiving some.
     round_trips: int = 0

@@ -35,8 +35,8 @@ class Files(unittest.TestCase):
                              [counting.UNKNOWN, *FUNCTIONS[:-1], counting.UNKNOWN])
 
     def test_refusals(self):
-        self.write_map(name for name in FUNCTIONS if name != "irq_exit_rcu")
-        with self.assertRaisesRegex(place.Failure, "lacks irq_exit_rcu"):
+        self.write_map(name for name in FUNCTIONS if name != "irqentry_exit")
+        with self.assertRaisesRegex(place.Failure, "lacks irqentry_exit"):
             counting.read_functions(self.kernel)
         with self.assertRaisesRegex(place.Failure, "cannot count without /no/such/System.map"):
             counting.read_functions("/no/such/bzImage")
