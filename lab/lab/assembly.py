@@ -8,8 +8,9 @@ import time
 
 from lab import monitor, network, place
 
-LIMIT = 180        # seconds in which one node must boot, on a busy computer
+LIMIT = 180        # seconds in which a booting node must show progress, on a busy computer
 LIMIT_DEBUG = 600  # the same with a debug kernel
+PERIODS = 10       # limits after which even a node that keeps printing has failed
 # The number of nodes that boot at once. More would only slow each other down.
 AT_ONCE = max(4, len(os.sched_getaffinity(0)))
 
@@ -63,13 +64,26 @@ async def wake(node, say):
     return text.strip()
 
 
+def progress(node):
+    """Return a value that changes while NODE boots."""
+    return node.state, os.path.getsize("node%d.console" % node.number)
+
+
 async def wake_in_turn(node, turns, limit, say):
-    """Run wake() once the semaphore TURNS allows it. The LIMIT in seconds does not include that wait."""
+    """Run wake() once the semaphore TURNS allows it. Fail after LIMIT seconds without progress."""
     async with turns:
+        waking, seen = asyncio.create_task(wake(node, say)), None
         try:
-            return await asyncio.wait_for(wake(node, say), limit)
-        except asyncio.TimeoutError:
-            raise Late("not within %d s: the agent of node %d" % (limit, node.number)) from None
+            for period in range(1, PERIODS + 1):
+                await asyncio.wait([waking], timeout=limit)
+                if waking.done():
+                    return waking.result()
+                earlier, seen = seen, progress(node)
+                if seen == earlier:
+                    break
+        finally:
+            waking.cancel()
+        raise Late("not within %d s: the agent of node %d" % (period * limit, node.number))
 
 
 async def see(node, others):
