@@ -54,6 +54,7 @@ use crate::{
         Process, //
     },
     sys::{
+        boost::CallBoost,
         fsnotify::FileWatch,
         machine,
         mm::{
@@ -112,6 +113,7 @@ pub(crate) struct Deputy {
     clone_fn: clone::CloneFn,
     /// The creation time on the monotonic clock.
     since_ns: i64,
+    boost: CallBoost,
     #[pin]
     state: SpinLock<DeputyState>,
     /// The reply data of the current call. It is kept off the stack while signals are handled.
@@ -131,7 +133,7 @@ pub(crate) struct DeputyMemory {
 }
 
 impl Deputy {
-    /// Creates the deputy for the guest at the other end of `stream`.
+    /// Creates the deputy of the current task, for the guest at the other end of `stream`.
     pub(crate) fn new(
         thread: Arc<ThreadState>,
         stream: Stream,
@@ -145,6 +147,7 @@ impl Deputy {
         clone_fn: clone::CloneFn,
     ) -> Result<Arc<Self>> {
         let node = stream.connection().peer();
+        let boost = CallBoost::new()?;
         let mut state = DeputyState::default();
         state.timers.polled_ms = machine::now_ms();
         Arc::pin_init(
@@ -159,6 +162,7 @@ impl Deputy {
                 is_vfork_child,
                 clone_fn,
                 since_ns: machine::now_ns(),
+                boost,
                 state <- new_spinlock!(state, "Deputy::state"),
                 outbox <- new_mutex!(KVVec::new(), "Deputy::outbox"),
                 window <- ArgumentWindow::new(),
@@ -330,5 +334,6 @@ impl Deputy {
         }
         self.local.revoke_shares();
         self.window.close();
+        self.boost.end();
     }
 }

@@ -133,6 +133,7 @@ pub(crate) unsafe extern "C" fn __openmosix_fork(child: *mut bindings::task_stru
     unsafe {
         let work = &raw mut (*child).thread_info.syscall_work;
         work.write(work.read() & !(1 << bindings::syscall_work_bit_SYSCALL_WORK_BIT_OPENMOSIX));
+        bindings::openmosix_unboost_child(child);
     }
 }
 

@@ -23,6 +23,7 @@ macro_rules! safe_calls {
 
 pub(crate) mod address;
 pub(crate) mod atomic;
+pub(crate) mod boost;
 pub(crate) mod checkpoint;
 pub(crate) mod confinement;
 pub(crate) mod cpu;

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Operations that need the scheduler's internal locks: accounting and limiting CPU time used on
- * another node, and the priority boost during a migration.
+ * Accounting and limiting of the CPU time that a process uses on another node.
  */
 #include <linux/cgroup.h>
 #include <linux/cpuidle.h>
@@ -31,10 +30,11 @@ static void add_user_time(u64 utime_ns, bool charges_cgroup)
 	scoped_guard (task_rq_lock, current) {
 		current->se.sum_exec_runtime += utime_ns;
 		current->se.prev_sum_exec_runtime += utime_ns;
+		/* The review of a boost needs the difference between both times. */
+		current->utime += utime_ns;
 		if (charges_cgroup)
 			cgroup_account_cputime(current, utime_ns);
 	}
-	current->utime += utime_ns;
 	account_group_user_time(current, utime_ns);
 	if (charges_cgroup)
 		cgroup_account_cputime_field(current,
@@ -169,31 +169,4 @@ void openmosix_discount_time(const struct openmosix_used *since)
 	account_group_system_time(current, -stime);
 	account_group_exec_runtime(current, -runtime);
 	local_irq_restore(flags);
-}
-
-/**
- * openmosix_priority_boost - start or end a priority boost of the current task
- * @boost: true to start the boost, false to end it
- *
- * The task gets the weight of nice -20, but its nice value is unchanged, because other tasks read
- * and compare that value. Changing the nice value ends the boost.
- */
-void openmosix_priority_boost(bool boost)
-{
-	const struct load_weight max_weight = {
-		.weight = scale_load(sched_prio_to_weight[0]),
-		.inv_weight = sched_prio_to_wmult[0],
-	};
-	struct task_struct *task = current;
-
-	guard(task_rq_lock)(task);
-	/* For these tasks, the policy alone determines when they run. */
-	if (task_has_dl_policy(task) || task_has_rt_policy(task) || task_has_idle_policy(task))
-		return;
-	scoped_guard (sched_change, task, DEQUEUE_SAVE) {
-		if (boost && task->sched_class->reweight_task)
-			task->sched_class->reweight_task(task_rq(task), task, &max_weight);
-		else
-			set_load_weight(task, true);
-	}
 }

@@ -86,7 +86,9 @@ pub(crate) enum ServeEnd {
 
 /// Serves the guest until it leaves its node, or fails because the guest is lost.
 pub(crate) fn serve(deputy: &Deputy, process: &Process) -> Result<ServeEnd> {
-    match ReceiveLoop::new(deputy, process, None).run()? {
+    let end = ReceiveLoop::new(deputy, process, None).run();
+    deputy.boost.end();
+    match end? {
         LoopEnd::Served(end) => Ok(end),
         LoopEnd::Awaited(_) => Err(EPROTO),
     }
@@ -145,7 +147,8 @@ impl<'a> ReceiveLoop<'a> {
             if let Some(since) = self.pausing_since.take_if(|_| wait != DeputyWait::Pause) {
                 self.deputy.defer_pause(since);
             }
-            let Some(frame) = self.receive(wait)? else {
+            let deputy = self.deputy;
+            let Some(frame) = deputy.boost.during_wait(|| self.receive(wait))? else {
                 continue;
             };
             match wait.use_of(frame.kind()) {

@@ -27,7 +27,7 @@ use crate::{
             PageScope, //
         },
         signal,
-        task::PriorityBoost, //
+        boost::PriorityBoost, //
     },
     wire::{
         life,

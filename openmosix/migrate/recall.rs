@@ -51,7 +51,7 @@ use crate::{
         self,
         family::KINDS,
         signal,
-        task::PriorityBoost,
+        boost::PriorityBoost,
         wait::poll, //
     },
     task_state::TaskState,

@@ -375,36 +375,6 @@ pub(crate) fn set_guest_nice(task: &Task, wanted: i32) {
     unsafe { bindings::set_user_nice(task.as_ptr(), wanted as isize) };
 }
 
-/// Boosts the priority of the current task until dropped.
-///
-/// Without the boost, a migrating task would queue behind all runnable tasks after each network
-/// wait. The nice value is unchanged, and the program is not charged for the CPU time.
-#[must_use = "the priority boost ends when this is dropped"]
-pub(crate) struct PriorityBoost(bindings::openmosix_used);
-
-impl PriorityBoost {
-    /// Starts the boost.
-    pub(crate) fn begin() -> Self {
-        let mut used = bindings::openmosix_used::default();
-        // SAFETY: Both act on `current`, and `used` is valid.
-        unsafe {
-            bindings::openmosix_priority_boost(true);
-            bindings::openmosix_used(&mut used);
-        }
-        Self(used)
-    }
-}
-
-impl Drop for PriorityBoost {
-    fn drop(&mut self) {
-        // SAFETY: Both act on `current`, and `self.0` is a valid sample.
-        unsafe {
-            bindings::openmosix_discount_time(&self.0);
-            bindings::openmosix_priority_boost(false);
-        }
-    }
-}
-
 /// Returns the state of a task, a letter as in `/proc/PID/stat`.
 pub(crate) fn state(task: &Task) -> char {
     // SAFETY: The reference keeps the task alive.

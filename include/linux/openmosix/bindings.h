@@ -46,6 +46,7 @@
 #include <net/tcp.h>
 #include <trace/events/openmosix.h>
 
+#include <linux/openmosix/boost.h>
 #include <linux/openmosix/checkpoint.h>
 #include <linux/openmosix/cpu.h>
 #include <linux/openmosix/descriptors.h>

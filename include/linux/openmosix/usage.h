@@ -84,7 +84,6 @@ void openmosix_account(u64 utime_ns);
 u64 openmosix_cpu_quota(void);
 u64 openmosix_take_runtime(u64 ns);
 u64 openmosix_runtime_refill(void);
-void openmosix_priority_boost(bool boost);
 void openmosix_used(struct openmosix_used *out);
 void openmosix_discount_time(const struct openmosix_used *since);
 void openmosix_inherit_cpu_time(u64 ns);

@@ -66,7 +66,7 @@ use crate::{
         guest::FirstStep,
         machine,
         mm::AddressSpace,
-        task::PriorityBoost,
+        boost::PriorityBoost,
         trace, //
     },
     task_state::{

@@ -26,7 +26,7 @@ use crate::{
         self,
         guest::FirstStep,
         signal,
-        task::PriorityBoost, //
+        boost::PriorityBoost, //
     },
     task_state::{
         join,

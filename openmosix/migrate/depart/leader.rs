@@ -39,7 +39,7 @@ use crate::{
             AddressSpace,
             PageScope, //
         },
-        task::PriorityBoost, //
+        boost::PriorityBoost, //
     },
     task_state::{
         Role,

@@ -1,0 +1,94 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""A deputy runs ahead of the other tasks at home, but gets no more than its share."""
+
+import contextlib
+import re
+
+from clustertest.failed import Failed, expect
+from clustertest.patience import until
+from clustertest.scenario import scenario
+
+# The weights of nice 0, 10 and -20.
+NORMAL, NICE, BOOSTED = 1024, 110, 88761
+
+# Each call is short, and does all its work at home.
+GREEDY = """import os
+source, sink = os.open("/dev/urandom", os.O_RDONLY), os.open("/dev/null", os.O_WRONLY)
+input("ready\\n")
+while True:
+    os.sendfile(sink, source, None, 1 << 18)
+"""
+
+# The call is endless, and follows a sleep in which the deputy earns its credit.
+ENDLESS = """import os, time
+source, sink = os.open("/dev/urandom", os.O_RDONLY), os.open("/dev/null", os.O_WRONLY)
+input("ready\\n")
+time.sleep(1)
+os.sendfile(sink, source, None, 1 << 30)
+"""
+SPIN = ["sh", "-c", "while :; do :; done"]
+
+
+def weight(node, pid):
+    return int(re.search(r"se\.load\.weight\s*:\s*(\d+)", node.read(f"/proc/{pid}/sched")).group(1)) >> 10
+
+
+def await_weight(node, pid, wanted):
+    until(lambda: f"process {pid} has the weight {weight(node, pid)}, not {wanted}", lambda: weight(node, pid) == wanted)
+
+
+def runtime_ms(process):
+    return int(process.proc("schedstat").split()[0]) // 1_000_000
+
+
+@scenario("boost/ends", debug=True)
+def ends(cluster):
+    """A deputy is boosted while it waits for its guest, but not in a blocked call or after a return."""
+    home = cluster[1]
+    with home.start(["sh", "-c", "read -r line; while :; do :; done"], tty=True) as process:
+        process.move(2)
+        home.until(f"/proc/{process.pid}/stack", "tty_read")
+        await_weight(home, process.pid, NORMAL)
+        process.type("\n")
+        await_weight(home, process.pid, BOOSTED)
+        expect("nice value", "0", home.must(["ps", "-o", "ni=", str(process.pid)]).strip(), 1)
+        process.move("home")
+        await_weight(home, process.pid, NORMAL)
+
+
+@scenario("boost/share", alone=True)
+def share(cluster):
+    """A guest that keeps its deputy busy gets the share of home that its nice value gives it."""
+    home = cluster[1]
+    with (home.start(["nice", "-n", "10", "python3", "-SIc", GREEDY], tty=True) as greedy,
+          home.start(SPIN) as other):
+        greedy.expect("^ready")
+        greedy.move(2)
+        greedy.type("\n")
+        before = runtime_ms(greedy), runtime_ms(other)
+        until(lambda: "the other process does not run", lambda: runtime_ms(other) - before[1] >= 3000, 120)
+        used, others = runtime_ms(greedy) - before[0], runtime_ms(other) - before[1]
+    # The margin is the deputy's credit, and its guest's own time.
+    if not 0 < used <= others * NICE // NORMAL * 2 + 200:
+        raise Failed(f"the deputy has used {used} ms while the other process has used {others} ms", 1)
+
+
+@scenario("boost/displacing", cpus=2, alone=True, slow=True)
+def displacing(cluster):
+    """A deputy loses its boost although the load balancer has cleared its processor."""
+    home = cluster[1]
+    with contextlib.ExitStack() as stack:
+        others = [stack.enter_context(home.start(SPIN)) for _ in range(4)]
+        greedy = stack.enter_context(home.start(["python3", "-SIc", ENDLESS], tty=True))
+        greedy.expect("^ready")
+        greedy.move(2)
+        greedy.type("\n")
+
+        def times():
+            return runtime_ms(greedy), sum(map(runtime_ms, others))
+        before = times()
+        until(lambda: "the other processes do not run", lambda: times()[1] - before[1] >= 12000, 120)
+        used, all_others = (now - then for now, then in zip(times(), before, strict=True))
+    # Five tasks do not divide evenly: one processor has two of them, and the other has three.
+    if not 0 < used <= all_others // 3 + 200:
+        raise Failed(f"the deputy has used {used} ms while four other processes have used {all_others} ms", 1)
