@@ -61,6 +61,10 @@ points! {
     ArriveCommit = "arrive-commit";
     /// Step 4 at the target, after it has taken ownership of the process.
     ArriveCommitted = "arrive-committed";
+    /// The page stream of a start is attached, while the guest may already run.
+    StartJoin = "start-join";
+    /// Home gives up its copy of a process whose guest already runs.
+    StartCommit = "start-commit";
     /// A guest that leaves its node sends its memory.
     LeaveCopy = "leave-copy";
     /// Home runs out of memory while a process returns.

@@ -61,7 +61,7 @@ pub(crate) fn send_head(
         .ok_or(ESRCH)?;
     let first = ThreadImage::decode(&first.bytes)?;
     stream.send(0, &ImageStart {})?;
-    first.task.send_from_home(stream, target.ahead)?;
+    first.task.send_from_home(stream, target.clocks.ahead)?;
     vmas::capture(stream, claim, family)?;
     guards::capture(stream, claim.mm())?;
     first.cpu.send(stream)?;

@@ -20,6 +20,16 @@
 //! The process stays where it was until home has received `Committed` for every member of its
 //! [group](crate::process::group). The guest runs only after `Resume`, so two copies never run at
 //! once. [`recall`] describes how a guest leaves its node.
+//!
+//! A process with one thread and next to no memory, such as a new program, *starts* on the target:
+//!
+//! ```text
+//!   EarlyJoin, Prepare, the image  ─────▶     checks, and creates the guest, which runs
+//!                                  ◀─────     Ready and Done; or Refused or Abort
+//! ```
+//!
+//! Such a guest has no effect except through its deputy, which exists only after both replies. After
+//! a failure the process continues at home, and what the guest has computed is discarded.
 
 pub(crate) mod arrive;
 pub(crate) mod clone;

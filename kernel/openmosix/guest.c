@@ -58,29 +58,6 @@ static struct linux_binfmt guest_format = {
 	.load_binary = load_guest,
 };
 
-/**
- * openmosix_join_slice - move the current task into the cgroup for guests
- *
- * A guest starts in the root cgroup, where no limits apply and where one guest would weigh as much
- * as the whole workload of the machine's owner. The administrator creates the cgroup; if it does
- * not exist, guests remain in the root cgroup.
- */
-void openmosix_join_slice(void)
-{
-	struct file *procs = filp_open("/sys/fs/cgroup/openmosix.slice/cgroup.procs", O_WRONLY, 0);
-	ssize_t ret = PTR_ERR_OR_ZERO(procs);
-
-	if (!ret) {
-		loff_t pos = 0;
-
-		ret = kernel_write(procs, "0", 1, &pos);
-		filp_close(procs, NULL);
-	}
-	if (ret < 0)
-		pr_info_once("openMosix: cannot join openmosix.slice (%zd); guests are unlimited\n",
-			     ret);
-}
-
 /* Make the vDSO of @ns fall back to a system call for @clock, which the home node answers. */
 static void force_clock_syscall(struct time_namespace *ns, clockid_t clock)
 {

@@ -7,6 +7,9 @@
  * init process: pid 1 is reserved, and orphans are reparented to this node's init.
  */
 #include <linux/delay.h>
+#include <linux/fdtable.h>
+#include <linux/file.h>
+#include <linux/fs_struct.h>
 #include <linux/nsfs.h>
 #include <linux/nsproxy.h>
 #include <linux/openmosix/guest.h>
@@ -16,8 +19,7 @@
 #include <linux/time_namespace.h>
 
 /* The home node may reuse a pid before the guest that had the pid is released on this node. */
-#define OPENMOSIX_ID_TRIES	100
-#define OPENMOSIX_ID_WAIT_MS	10
+#define OPENMOSIX_ID_WAIT_MS	1000
 
 /**
  * openmosix_new_ids - create a pid namespace for guests
@@ -60,18 +62,76 @@ void openmosix_put_ids(struct nsproxy *ids)
 	put_nsproxy(ids);
 }
 
+/* Wait until no task in @namespace has the pid @id. */
+static void await_free_id(struct pid_namespace *namespace, pid_t id)
+{
+	unsigned long end = jiffies + msecs_to_jiffies(OPENMOSIX_ID_WAIT_MS);
+
+	for (long left = end - jiffies; left > 0; left = end - jiffies) {
+		struct pid *pid;
+
+		scoped_guard(rcu)
+			pid = get_pid(find_pid_ns(id, namespace));
+		if (!pid)
+			return;
+		/* The number is freed just after its task is gone, without another wake-up. */
+		if (pid_has_task(pid, PIDTYPE_PID))
+			wait_event_timeout(pid->wait_pidfd, !pid_has_task(pid, PIDTYPE_PID), left);
+		else
+			fsleep(100);
+		put_pid(pid);
+	}
+}
+
+/*
+ * Open the cgroup for guests. In the root cgroup no limits apply, and one guest would weigh as much
+ * as the whole workload of the machine's owner. The administrator creates the cgroup.
+ */
+static int open_slice(void)
+{
+	struct file *slice;
+
+	scoped_with_init_fs()
+		slice = filp_open("/sys/fs/cgroup/openmosix.slice", O_PATH | O_DIRECTORY, 0);
+	return FD_ADD(O_CLOEXEC, slice);
+}
+
+/* Moving the task later would take the write lock of all cgroups, and wait for a grace period. */
+static pid_t clone_into_slice(struct kernel_clone_args *args)
+{
+	struct kernel_clone_args into = *args;
+	pid_t pid = open_slice();
+
+	if (pid >= 0) {
+		into.flags |= CLONE_INTO_CGROUP;
+		into.cgroup = pid;
+		pid = kernel_clone(&into);
+	}
+	/* A lack of resources must not lift the limits. */
+	if (pid >= 0 || pid == -EAGAIN || pid == -ENOMEM || pid == -EEXIST)
+		return pid;
+	pr_info_once("openMosix: cannot join openmosix.slice (%d); guests are unlimited\n", pid);
+	return kernel_clone(args);
+}
+
+/* Clone the current worker, with the namespaces @ids and a descriptor table of its own. */
 static pid_t clone_guest(struct nsproxy *ids, struct kernel_clone_args *args)
 {
-	struct nsproxy *own = current->nsproxy;
+	struct files_struct *files = dup_fd(current->files, NULL);
 	pid_t pid;
 
-	task_lock(current);
-	current->nsproxy = ids;
-	task_unlock(current);
-	pid = kernel_clone(args);
-	task_lock(current);
-	current->nsproxy = own;
-	task_unlock(current);
+	if (IS_ERR(files))
+		return PTR_ERR(files);
+	scoped_guard(task_lock, current) {
+		swap(current->nsproxy, ids);
+		swap(current->files, files);
+	}
+	pid = clone_into_slice(args);
+	scoped_guard(task_lock, current) {
+		swap(current->nsproxy, ids);
+		swap(current->files, files);
+	}
+	put_files_struct(files);
 	return pid;
 }
 
@@ -97,15 +157,10 @@ int openmosix_start_guest(struct nsproxy *ids, pid_t id, int (*fn)(void *), void
 		.set_tid = &id,
 		.set_tid_size = !!id,
 	};
-	pid_t pid;
 
-	for (int tries = 0; tries < OPENMOSIX_ID_TRIES; tries++) {
-		pid = clone_guest(ids, &args);
-		if (pid != -EEXIST)
-			break;
-		msleep(OPENMOSIX_ID_WAIT_MS);
-	}
-	return pid;
+	if (id)
+		await_free_id(ids->pid_ns_for_children, id);
+	return clone_guest(ids, &args);
 }
 
 /**

@@ -161,10 +161,9 @@ impl Deputy {
         }
         let (ip, sp) = (call.ip, call.sp);
         CodePlace { ip, sp }.show();
-        if exits || operation == CallOp::Usage {
-            // This is the last chance to record the peak memory use. The call does not depend on
-            // it.
-            let _ = usage::poll(self, process);
+        if let Some(memory) = call.memory {
+            self.charge_faults(memory.minor_faults, memory.major_faults);
+            sys::task::update_max_rss(memory.peak);
         }
         Ok(())
     }

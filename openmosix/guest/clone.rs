@@ -108,6 +108,13 @@ impl GuestThread {
         self.update(|state| state.stale_actions = stale_actions);
     }
 
+    /// Records that a new child has neither pending signals nor timers. It cannot know of a signal
+    /// that is sent later, unless other tasks can reach it through the memory of its `parent`.
+    pub(crate) fn begin_quiet(&self, parent: &Self) {
+        let quiet = parent.is_isolated();
+        self.update(|state| state.quiet = quiet);
+    }
+
     /// Creates the local half of the task `id`, and stores the pidfd `descriptor` if the caller
     /// requested one. Returns the result of the system call.
     fn clone_locally(&self, id: u32, clone_args: CloneArgs, descriptor: u32) -> i64 {

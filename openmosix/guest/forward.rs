@@ -24,11 +24,13 @@ use crate::{
     syscall::{
         self,
         Args,
-        CallOp, //
+        CallOp,
+        Special, //
     },
     wire::call::{
         Call,
         CallFlag,
+        MemoryUsage,
         Reply,
         ReplyFlag, //
     }, //
@@ -134,6 +136,7 @@ impl GuestThread {
             totals: self.guest.totals(),
             notices_seen: preamble.notices_seen(),
             direct_len: call.direct_len(),
+            memory: self.memory_usage(call.nr),
             journal: preamble.journal()?,
             data: &[],
         };
@@ -152,6 +155,19 @@ impl GuestThread {
         self.guest.overhead_ns.add(overhead_ns, Relaxed);
         self.guest.cpu_clock.record_cpu(process_ns, reply.cpu_ns);
         Ok(Some(frame))
+    }
+
+    /// Returns the usage of memory, if call `nr` reads it or is the last chance to report it.
+    fn memory_usage(&self, nr: u32) -> Option<MemoryUsage> {
+        let is_needed = matches!(syscall::operation(nr), CallOp::Usage | CallOp::Exec)
+            || syscall::special(nr) == Some(Special::Exit);
+        let mm = is_needed.then(|| self.guest.memory.get())??;
+        let (minor_faults, major_faults) = sys::task::faults(&self.task);
+        Some(MemoryUsage {
+            peak: mm.peak(),
+            minor_faults,
+            major_faults,
+        })
     }
 
     /// Handles the signals, restart and recall that accompany a reply.

@@ -21,13 +21,13 @@ use crate::{
     retry,
     sys::{
         self,
+        boost::PriorityBoost, //
         cpu,
         mm::{
             AddressSpace,
             PageScope, //
         },
         signal,
-        boost::PriorityBoost, //
     },
     wire::{
         life,

@@ -52,7 +52,10 @@ use crate::{
             self,
             addresses, //
         },
-        prepare::Join,
+        prepare::{
+            EarlyJoin,
+            Join, //
+        },
         Kind, //
     },
 };
@@ -76,21 +79,19 @@ const IDLE_POLL_MS: u32 = 4_000;
 /// then served until it ends.
 pub(crate) fn accept(connection: Arc<Connection>) -> Result {
     let (stream, first) = Stream::accept(connection, Deadline::ms(JOIN_MS))?;
-    let join: Join = first.read()?;
     let home = stream.connection().peer();
-    if join.id != 0 {
-        let threads = table::threads(&join.token, home).ok_or(ENOENT)?;
-        threads.offer_stream(join.id, stream.clone())?;
-        // A thread that joins before its process is quiesced requests no reply.
-        if first.seq() != 0 {
-            stream.send(first.seq(), &pages::Done { len: 0 })?;
+    let guest = if first.kind() == Kind::EarlyJoin {
+        let EarlyJoin { token } = first.read()?;
+        let guest = table::await_guest(&token, home, stream.connection())?;
+        fault_inject::hit(Point::StartJoin)?;
+        guest
+    } else {
+        let join: Join = first.read()?;
+        if join.id != 0 {
+            return accept_thread(&stream, &join, first.seq());
         }
-        return Ok(());
-    }
-    let guest = table::find(&join.token).ok_or(ENOENT)?;
-    if guest.origin().node != home {
-        return Err(EPERM);
-    }
+        table::find(&join.token, home).ok_or(ENOENT)?
+    };
     let role = PageServer {
         guest: guest.clone(),
         ended_ms: Atomic::new(0),
@@ -102,6 +103,17 @@ pub(crate) fn accept(connection: Arc<Connection>) -> Result {
     let sent = stream.send(first.seq(), &pages::Done { len: 0 });
     sent.inspect_err(|_| stream.close())?;
     server.begin();
+    Ok(())
+}
+
+/// Hands a call stream to its thread. `seq` is 0 if the thread joins before its process is
+/// quiesced, and needs no reply.
+fn accept_thread(stream: &Stream, join: &Join, seq: u64) -> Result {
+    let threads = table::threads(&join.token, stream.connection().peer()).ok_or(ENOENT)?;
+    threads.offer_stream(join.id, stream.clone())?;
+    if seq != 0 {
+        stream.send(seq, &pages::Done { len: 0 })?;
+    }
     Ok(())
 }
 

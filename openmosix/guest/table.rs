@@ -13,7 +13,9 @@ use super::{
     Guest, //
 };
 use crate::{
+    limits::ANSWER_MS,
     link::{
+        Connection,
         Deadline,
         Wait, //
     },
@@ -21,7 +23,10 @@ use crate::{
     sys::{
         self,
         proc::Files,
-        wait::WaitQueue, //
+        wait::{
+            ignore_timeout,
+            WaitQueue, //
+        },
     },
     wire::id::NodeId, //
 };
@@ -32,8 +37,10 @@ use kernel::{
     static_lock_class,
     sync::{
         atomic::{
+            Acquire,
             Atomic,
-            Relaxed, //
+            Relaxed,
+            Release, //
         },
         Arc,
         Mutex,
@@ -66,6 +73,10 @@ struct GuestTable {
     /// Tasks that wait for guests to leave.
     #[pin]
     leaves: WaitQueue,
+    /// The number of guests that have been added, and the tasks that wait for one.
+    added: Atomic<u64>,
+    #[pin]
+    arrives: WaitQueue,
 }
 
 static LIST: SetOnce<Pin<KBox<GuestTable>>> = SetOnce::new();
@@ -81,6 +92,8 @@ pub(crate) fn start() -> Result {
             expected <- new_mutex!(KVec::new(), "guest::GuestTable::expected"),
             expected_count: Atomic::new(0),
             leaves <- WaitQueue::new(c"guest::GuestTable::leaves", static_lock_class!()),
+            added: Atomic::new(0),
+            arrives <- WaitQueue::new(c"guest::GuestTable::arrives", static_lock_class!()),
         }),
         GFP_KERNEL,
     )?;
@@ -99,6 +112,9 @@ pub(crate) fn add(guest: Arc<Guest>) -> Result {
     let mut entries = list.entries.lock();
     entries.push(entry, GFP_KERNEL)?;
     list.count.store(entries.len(), Relaxed);
+    drop(entries);
+    list.added.fetch_add(1, Release);
+    list.arrives.wake_all();
     Ok(())
 }
 
@@ -204,8 +220,8 @@ impl Drop for ExpectedGuest {
 
 /// Returns the thread table of a present or arriving guest from `home`.
 pub(super) fn threads(token: &Token, home: NodeId) -> Option<Arc<GuestThreads>> {
-    if let Some(guest) = find(token) {
-        return (guest.origin.node == home).then(|| guest.threads.clone());
+    if let Some(guest) = find(token, home) {
+        return Some(guest.threads.clone());
     }
     let expected = LIST.as_ref()?.expected.lock();
     let entry = expected
@@ -233,11 +249,36 @@ pub(crate) fn present() -> (usize, u32) {
     (arrived.count(), running)
 }
 
-/// Returns the guest with this token.
-pub(crate) fn find(token: &Token) -> Option<Arc<Guest>> {
+/// Returns the guest from `home` with this token.
+pub(super) fn find(token: &Token, home: NodeId) -> Option<Arc<Guest>> {
     let entries = LIST.as_ref()?.entries.lock();
-    let entry = entries.iter().find(|entry| entry.guest.token == *token);
-    entry.map(|entry| entry.guest.clone())
+    let mut guests = entries.iter().map(|entry| &entry.guest);
+    let is_wanted = |guest: &&Arc<Guest>| guest.token == *token && guest.origin.node == home;
+    guests.find(is_wanted).cloned()
+}
+
+/// Waits for the guest of a start, until home gives up and closes `connection`.
+pub(super) fn await_guest(
+    token: &Token,
+    home: NodeId,
+    connection: &Connection,
+) -> Result<Arc<Guest>> {
+    /// Milliseconds between checks of the connection.
+    const CHECK_MS: u32 = 100;
+
+    let (list, deadline) = (LIST.as_ref().ok_or(ENODEV)?, Deadline::ms(ANSWER_MS));
+    while connection.is_open() && !deadline.is_over() {
+        let seen = list.added.load(Acquire);
+        if let Some(guest) = find(token, home) {
+            return Ok(guest);
+        }
+        let has_news = || list.added.load(Relaxed) != seen;
+        ignore_timeout(
+            list.arrives
+                .wait(Wait::Killable, Deadline::ms(CHECK_MS), has_news),
+        )?;
+    }
+    Err(ENOENT)
 }
 
 /// Returns the guest with this address space.

@@ -39,7 +39,10 @@ use crate::{
         Purpose,
         Wait, //
     },
-    process::target::Token,
+    process::{
+        clock,
+        target::Token, //
+    },
     retry,
     sys::{
         self,
@@ -242,7 +245,8 @@ pub(super) fn connect_to_deputy(
             guest.threads().ended();
             guest.release(true);
             let isa = (*cluster::isa::own()).into();
-            stream.send(0, &Ready { token, isa })?;
+            let clock = clock::now();
+            stream.send(0, &Ready { token, isa, clock, delay_ns: 0 })?;
             thread
         }
         None => {
@@ -257,6 +261,9 @@ pub(super) fn connect_to_deputy(
         }
     };
     thread.set_ids(id, if is_child { id } else { 0 });
+    if is_child {
+        thread.begin_quiet(parent);
+    }
     sys::task::intercept();
     stream
         .connection()

@@ -85,20 +85,20 @@ struct Transfer {
 
 impl Transfer {
     /// Begins step 2 for a quiesced group: sends the head of the image. The memory must follow.
+    /// The caller [corks](crate::link::Connection::together) the target's stream.
     fn send_head(
         group: &MigrationGroup<'_>,
         mut target: Target,
         claim: &Claim,
     ) -> Result<Self, MigrationError> {
         fault_inject::hit(Point::DepartCopy)?;
-        group.process().enter_isa(target.node, &target.isa)?;
+        target.begin_image(group.process())?;
         let parts = group.take_parts()?;
         let streams = target.call_streams(&parts)?;
         let limits = sys::task::resource_limits();
         let family = group
             .family()
             .map_or(Token::default(), |family| family.token());
-        let _together = target.stream.connection().together();
         image::send_head(&target, &parts, claim, family)?;
         Ok(Self {
             target,
@@ -117,14 +117,15 @@ impl Transfer {
         timer: &mut Timer,
     ) -> Result<Arc<Deputy>, MigrationError> {
         let target = &self.target;
-        target.await_installed()?;
-        let pages = PageStream::new(target.page_stream()?, target.token)?;
+        let pages = target.await_installed(state.process());
+        let pages = pages.inspect_err(|_| target.cancel_start())?;
+        let pages = PageStream::new(pages, target.token)?;
         let (_, id) = sys::task::id(&sys::task::current());
         let own = self.streams.iter().position(|(its, _)| *its == id);
         let (_, stream) = own
             .and_then(|at| self.streams.remove(at).ok())
             .ok_or(ESRCH)?;
-        let mirror = GuestMirror::new(self.limits, target.realtime_offset_ns)?;
+        let mirror = GuestMirror::new(self.limits, target.clocks.realtime_offset_ns)?;
         let thread = state.thread().clone();
         let memory = DeputyMemory {
             pages,
@@ -138,7 +139,10 @@ impl Transfer {
             .prepare()
             .and_then(|()| Ok(target.commit()?))
             .and_then(|()| group.commit());
-        committed.inspect_err(|_| deputy.abandon())?;
+        committed.inspect_err(|_| {
+            target.cancel_start();
+            deputy.abandon();
+        })?;
         deputy::table::replace(&deputy);
         Ok(deputy)
     }

@@ -49,9 +49,9 @@ use crate::{
     },
     sys::{
         self,
+        boost::PriorityBoost,
         family::KINDS,
         signal,
-        boost::PriorityBoost,
         wait::poll, //
     },
     task_state::TaskState,

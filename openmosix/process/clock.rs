@@ -6,8 +6,9 @@
 //! target's clocks several times, and uses the sample with the shortest round trip, assuming
 //! symmetric delays. The error is thus less than the latency of a message, so a program that reads
 //! a clock remotely and then at home never sees time go backwards. A measurement is reused for a
-//! period in which the drift stays below that error.
+//! period in which the drift stays below that error, and each reuse is [checked](Measurement::check).
 
+use super::error::MigrationError;
 use crate::{
     link::stream::{
         Frame,
@@ -18,7 +19,8 @@ use crate::{
         id::NodeId,
         prepare::{
             Clock,
-            ClockRequest, //
+            ClockRequest,
+            Ready, //
         }, //
     }, //
 };
@@ -50,7 +52,11 @@ pub(crate) struct ClockOffsets {
 #[derive(Clone, Copy)]
 pub(crate) struct Measurement {
     node: NodeId,
+    /// The incarnation of the node.
+    life: u32,
     since: Instant<Monotonic>,
+    /// The measurement was made for an earlier migration.
+    is_reused: bool,
     /// The shortest round trip in nanoseconds.
     round_trip_ns: i64,
     pub(crate) ahead: ClockOffsets,
@@ -58,11 +64,54 @@ pub(crate) struct Measurement {
     pub(crate) realtime_offset_ns: i64,
 }
 
-/// Milliseconds for which a measurement is valid.
-const VALID_MS: i64 = 100;
+impl Measurement {
+    /// Returns whether the drift since the measurement is below half a round trip.
+    fn is_recent(&self) -> bool {
+        let valid_ns = (self.round_trip_ns / 2).saturating_mul(1_000_000 / MAX_DRIFT_PPM);
+        self.since.elapsed().as_nanos() < valid_ns.min(MAX_VALID_NS)
+    }
+
+    /// Checks the offsets against the clocks in `ready`, which the peer has read after `before`.
+    /// Fails and forgets the measurement if a clock has been set or suspended since.
+    pub(super) fn check(&self, before: &Clock, ready: &Ready) -> Result<(), MigrationError> {
+        let (after, ahead, error) = (now(), &self.ahead, self.round_trip_ns);
+        let fits = |read: fn(&Clock) -> i64, ahead: i64| {
+            let received = read(&ready.clock).wrapping_add(ahead);
+            let sent = received.wrapping_add(ready.delay_ns);
+            received.wrapping_sub(read(before)) >= -error
+                && read(&after).wrapping_sub(sent) >= -error
+        };
+        let holds = fits(|it| it.monotonic, ahead.monotonic)
+            && fits(|it| it.boottime, ahead.boottime)
+            && fits(|it| it.realtime, ahead.realtime);
+        if holds || !self.is_reused {
+            return Ok(());
+        }
+        if let Some(list) = LATEST.as_ref() {
+            list.lock().retain(|cached| cached.node != self.node);
+        }
+        Err(MigrationError::ClockSet)
+    }
+}
+
+/// Runs `attempt`, and once more if it has relied on an outdated measurement.
+pub(crate) fn retry_if_set<T>(
+    mut attempt: impl FnMut() -> Result<T, MigrationError>,
+) -> Result<T, MigrationError> {
+    match attempt() {
+        Err(MigrationError::ClockSet) => attempt(),
+        result => result,
+    }
+}
+
+/// The highest rate at which NTP moves two clocks apart, in parts per million.
+const MAX_DRIFT_PPM: i64 = 1_000;
+
+/// The longest time for which a measurement is valid, in nanoseconds.
+const MAX_VALID_NS: i64 = 10_000_000_000;
 
 /// The number of nodes whose measurements are cached.
-const MAX_CACHED: usize = 8;
+const MAX_CACHED: usize = 128;
 
 /// The latest measurements. The lock is a leaf.
 static LATEST: SetOnce<Pin<KBox<Mutex<KVec<Measurement>>>>> = SetOnce::new();
@@ -77,7 +126,7 @@ pub(crate) fn start() -> Result {
 
 /// Returns a recent measurement of the peer's clocks, or takes a new one.
 pub(super) fn of(stream: &Stream) -> Result<Measurement> {
-    let node = stream.connection().peer();
+    let (node, life) = (stream.connection().peer(), stream.connection().life());
     let list = LATEST.as_ref().ok_or(ENODEV)?;
     let cached = {
         let latest = list.lock();
@@ -85,11 +134,15 @@ pub(super) fn of(stream: &Stream) -> Result<Measurement> {
     };
     // The clock may have been set since the measurement.
     let is_valid = |cached: &Measurement| {
-        cached.since.elapsed().as_millis() < VALID_MS
+        cached.life == life
+            && cached.is_recent()
             && cached.realtime_offset_ns == sys::task::realtime_offset_ns()
     };
     if let Some(cached) = cached.filter(is_valid) {
-        return Ok(cached);
+        return Ok(Measurement {
+            is_reused: true,
+            ..cached
+        });
     }
     let since = Instant::now();
     let realtime_offset_ns = sys::task::realtime_offset_ns();
@@ -100,7 +153,9 @@ pub(super) fn of(stream: &Stream) -> Result<Measurement> {
     )?;
     let measurement = Measurement {
         node,
+        life,
         since,
+        is_reused: false,
         round_trip_ns,
         ahead,
         realtime_offset_ns,
@@ -150,15 +205,17 @@ fn measure(stream: &Stream, enough: i64) -> Result<(i64, ClockOffsets)> {
     Ok(best)
 }
 
+/// Reads the clocks of this node.
+pub(crate) fn now() -> Clock {
+    let now = sys::task::clocks();
+    Clock {
+        monotonic: now.monotonic,
+        boottime: now.boottime,
+        realtime: now.realtime,
+    }
+}
+
 /// Replies to a `ClockRequest`.
 pub(crate) fn answer(stream: &Stream, asked: &Frame) -> Result {
-    let now = sys::task::clocks();
-    stream.send(
-        asked.seq(),
-        &Clock {
-            monotonic: now.monotonic,
-            boottime: now.boottime,
-            realtime: now.realtime,
-        },
-    )
+    stream.send(asked.seq(), &now())
 }

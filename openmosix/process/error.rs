@@ -57,6 +57,8 @@ pub(crate) enum MigrationError {
     Withdrawn,
     /// The program has executed an invalid opcode on the target, or on two other nodes.
     InvalidOpcode,
+    /// A clock of either node has been set since the nodes compared their clocks.
+    ClockSet,
 }
 
 impl MigrationError {
@@ -99,6 +101,7 @@ impl MigrationError {
             Self::Recalled => "the process was recalled",
             Self::Withdrawn => "withdrawn",
             Self::InvalidOpcode => "invalid opcode away from home",
+            Self::ClockSet => "a clock was set",
         }
     }
 }

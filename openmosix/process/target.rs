@@ -7,7 +7,7 @@
 use super::{
     clock::{
         self,
-        ClockOffsets, //
+        Measurement, //
     },
     error::MigrationError,
     group::threads::{
@@ -29,7 +29,10 @@ use crate::{
     },
     limits,
     link::{
-        stream::Stream,
+        stream::{
+            Frame,
+            Stream, //
+        },
         Connection,
         Deadline,
         Purpose,
@@ -45,7 +48,11 @@ use crate::{
             Installed,
             THREADS, //
         },
-        life::Resume,
+        life::{
+            Kill,
+            Resume, //
+        },
+        pages::Done,
         prepare,
         Kind, //
     }, //
@@ -62,20 +69,27 @@ use kernel::{
 /// The secret by which a node finds a guest, or a family's objects.
 pub(crate) type Token = [u8; 16];
 
-/// A node that has agreed to take a process.
+/// How far the target of a migration has got with `Prepare`.
+enum Agreement {
+    /// The target has accepted the process, and has this instruction set.
+    Reserved(Isa),
+    /// The migration is a start, whose `Prepare` goes with the image.
+    Start(prepare::Prepare),
+}
+
+/// The node to which a process migrates.
 pub(crate) struct Target {
     /// The node.
     pub(crate) node: NodeId,
-    /// The instruction set of the node.
-    pub(crate) isa: Isa,
+    agreement: Agreement,
     /// The stream that carries the image, and then becomes the call stream of thread `leader`.
     pub(crate) stream: Stream,
     /// The id of the thread that becomes the first task of the guest.
     pub(crate) leader: u32,
-    /// How far home's clocks are ahead of the target's.
-    pub(crate) ahead: ClockOffsets,
-    /// [`sys::task::realtime_offset_ns`] when the clocks were compared.
-    pub(crate) realtime_offset_ns: i64,
+    /// The comparison of home's clocks with the target's.
+    pub(crate) clocks: Measurement,
+    /// Home's clocks before `Prepare` was sent.
+    asked_at: prepare::Clock,
     /// The secret by which the target finds the guest.
     pub(crate) token: Token,
     /// The connection for the page stream, and when it was opened. Like the call streams of the
@@ -92,29 +106,72 @@ impl Target {
         to: NodeId,
         timer: &Timer,
     ) -> Result<Self, MigrationError> {
-        if !cluster::is_up(to) {
-            return Err(MigrationError::NodeDown);
-        }
-        if process.needs().bars(to.get()) {
-            return Err(MigrationError::InvalidOpcode);
-        }
-        fault_inject::hit(Point::DepartPrepare)?;
-        let connection = cluster::dial(to, Purpose::Process, limits::DIAL_MS)?;
-        let stream = Stream::new(connection, timer.record().epoch);
-        let clocks = clock::of(&stream)?;
-        let (prepare::Ready { token, isa }, leader) = prepare(process, &stream, resident)?;
-        let threads = join_threads(process, &stream, token, leader)?;
+        clock::retry_if_set(|| {
+            let (stream, clocks) = connect(process, to, timer)?;
+            let message = describe(process, &stream, resident)?;
+            let asked_at = clock::now();
+            stream.send(0, &message)?;
+            let ready = await_ready(&stream)?;
+            clocks.check(&asked_at, &ready)?;
+            let threads = join_threads(process, &stream, message.token, message.id)?;
+            Ok(Self {
+                node: to,
+                agreement: Agreement::Reserved(ready.isa.into()),
+                stream,
+                leader: message.id,
+                clocks,
+                asked_at,
+                token: message.token,
+                pages: (dial(to)?, Instant::now()),
+                threads,
+            })
+        })
+    }
+
+    /// Prepares a start on `to`. With pooled connections and recent clocks, this sends nothing.
+    pub(crate) fn for_start(
+        process: &Process,
+        resident: u64,
+        to: NodeId,
+        timer: &Timer,
+    ) -> Result<Self, MigrationError> {
+        let (stream, clocks) = connect(process, to, timer)?;
+        let pages = (dial(to)?, Instant::now());
+        let mut message = describe(process, &stream, resident)?;
+        message.flags |= prepare::PrepareFlag::Start;
         Ok(Self {
             node: to,
-            isa: isa.into(),
+            agreement: Agreement::Start(message),
             stream,
-            leader,
-            ahead: clocks.ahead,
-            realtime_offset_ns: clocks.realtime_offset_ns,
-            token,
-            pages: (dial(to)?, Instant::now()),
-            threads,
+            leader: message.id,
+            clocks,
+            asked_at: clock::now(),
+            token: message.token,
+            pages,
+            threads: KVec::new(),
         })
+    }
+
+    /// Returns whether the guest runs as soon as it has its image.
+    pub(crate) fn is_start(&self) -> bool {
+        matches!(self.agreement, Agreement::Start(_))
+    }
+
+    /// Precedes the image of the quiesced `process`.
+    pub(crate) fn begin_image(&self, process: &Process) -> Result<(), MigrationError> {
+        match &self.agreement {
+            Agreement::Reserved(isa) => process.enter_isa(self.node, isa),
+            Agreement::Start(message) => {
+                let token = self.token;
+                self.early_page_stream()
+                    .send(0, &prepare::EarlyJoin { token })?;
+                Ok(self.stream.send(0, message)?)
+            }
+        }
+    }
+
+    fn early_page_stream(&self) -> Stream {
+        Stream::new(self.pages.0.clone(), self.stream.epoch())
     }
 
     /// Returns a call stream for each of the stopped threads, and opens those that are missing.
@@ -138,26 +195,41 @@ impl Target {
         Ok(streams)
     }
 
-    /// Ends step 2: waits until the target has installed the image.
-    pub(crate) fn await_installed(&self) -> Result<(), MigrationError> {
+    /// Ends step 2 and takes step 3: waits until the target has installed the image of `process`,
+    /// and returns the page stream.
+    pub(crate) fn await_installed(&self, process: &Process) -> Result<Stream, MigrationError> {
+        if self.is_start() {
+            return self.await_started(process);
+        }
         let frame = self
             .stream
             .recv(Wait::Killable, Deadline::ms(limits::IMAGE_PART_MS))?;
-        match frame.kind() {
-            Kind::Installed => Ok(frame.read::<Installed>().map(drop)?),
-            _ => Err(MigrationError::from_peer(
-                frame.read::<prepare::Abort<'_>>()?.reason,
-            )),
+        if frame.kind() != Kind::Installed {
+            return Err(refusal(&frame));
         }
-    }
-
-    /// Step 3: opens the page stream.
-    pub(crate) fn page_stream(&self) -> Result<Stream> {
+        frame.read::<Installed>()?;
         let (opened, since) = &self.pages;
         let is_fresh = since.elapsed().as_millis() < i64::from(limits::JOIN_MS / 2);
-        match is_fresh && opened.is_open() {
-            true => self.join(opened.clone(), 0),
-            false => self.join(dial(self.node)?, 0),
+        Ok(match is_fresh && opened.is_open() {
+            true => self.join(opened.clone(), 0)?,
+            false => self.join(dial(self.node)?, 0)?,
+        })
+    }
+
+    /// Reads the replies to a start. The guest may be running, and waiting for its first call.
+    fn await_started(&self, process: &Process) -> Result<Stream, MigrationError> {
+        let ready = await_ready(&self.stream)?;
+        self.clocks.check(&self.asked_at, &ready)?;
+        process.enter_isa(self.node, &ready.isa.into())?;
+        let pages = self.early_page_stream();
+        pages.recv_message(Deadline::ms(limits::ANSWER_MS), |_: Done| Ok(()))?;
+        Ok(pages)
+    }
+
+    /// Ends the guest of a start that has failed. A guest that misses this loses its stream.
+    pub(crate) fn cancel_start(&self) {
+        if self.is_start() {
+            let _ = self.stream.send(0, &Kill {});
         }
     }
 
@@ -173,6 +245,9 @@ impl Target {
 
     /// Step 4: hands the process over, and waits for the acknowledgement.
     pub(crate) fn commit(&self) -> Result {
+        if self.is_start() {
+            return fault_inject::hit(Point::StartCommit);
+        }
         fault_inject::hit(Point::DepartCommit)?;
         self.stream.send(0, &prepare::Commit {})?;
         fault_inject::hit(Point::DepartCommitted)?;
@@ -183,8 +258,10 @@ impl Target {
 
     /// Step 5: lets the guest run.
     pub(crate) fn resume(&self) {
-        // If this fails, the deputy finds the stream closed and its guest lost.
-        let _ = self.stream.send(0, &Resume {});
+        if !self.is_start() {
+            // If this fails, the deputy finds the stream closed and its guest lost.
+            let _ = self.stream.send(0, &Resume {});
+        }
     }
 }
 
@@ -220,12 +297,31 @@ fn dial(to: NodeId) -> Result<Arc<Connection>> {
     cluster::dial(to, Purpose::Pages, limits::DIAL_MS)
 }
 
-/// Sends `Prepare`. Returns the target's reply, and the id of the thread that it expects first.
-fn prepare(
+/// Opens the first stream of a migration to `to`, and compares the clocks.
+fn connect(
+    process: &Process,
+    to: NodeId,
+    timer: &Timer,
+) -> Result<(Stream, Measurement), MigrationError> {
+    if !cluster::is_up(to) {
+        return Err(MigrationError::NodeDown);
+    }
+    if process.needs().bars(to.get()) {
+        return Err(MigrationError::InvalidOpcode);
+    }
+    fault_inject::hit(Point::DepartPrepare)?;
+    let connection = cluster::dial(to, Purpose::Process, limits::DIAL_MS)?;
+    let stream = Stream::new(connection, timer.record().epoch);
+    let clocks = clock::of(&stream)?;
+    Ok((stream, clocks))
+}
+
+/// Builds the `Prepare` for a process with `resident` bytes of memory.
+fn describe(
     process: &Process,
     stream: &Stream,
     resident: u64,
-) -> Result<(prepare::Ready, u32), MigrationError> {
+) -> Result<prepare::Prepare, MigrationError> {
     let (leader, offer) = (process.leader(), process.offer());
     // The balancer's offer for one member covers the whole family.
     let family = process.family();
@@ -236,7 +332,7 @@ fn prepare(
         process.share().unwrap_or(PROCESS)
     };
     let (namespace, id) = sys::task::id(&leader);
-    let message = prepare::Prepare {
+    Ok(prepare::Prepare {
         kernel: machine::kind(),
         isa: (*cluster::isa::own()).into(),
         required: process.needs().required(cluster::isa::own()).0,
@@ -251,15 +347,26 @@ fn prepare(
         comm: sys::task::comm(&leader),
         namespace,
         id,
-    };
-    stream.send(0, &message)?;
+        token: sys::crypto::random(),
+    })
+}
+
+/// Waits for the reply to `Prepare`.
+fn await_ready(stream: &Stream) -> Result<prepare::Ready, MigrationError> {
     let frame = stream.recv(Wait::Killable, Deadline::ms(limits::ANSWER_MS))?;
     match frame.kind() {
-        Kind::Ready => Ok((frame.read()?, id)),
-        _ => Err(MigrationError::from_peer(
-            frame.read::<prepare::Refused<'_>>()?.reason,
-        )),
+        Kind::Ready => Ok(frame.read()?),
+        _ => Err(refusal(&frame)),
     }
+}
+
+/// Returns the reason in a `Refused` or an `Abort`.
+fn refusal(frame: &Frame) -> MigrationError {
+    let reason = match frame.kind() {
+        Kind::Refused => frame.read::<prepare::Refused<'_>>().map(|it| it.reason),
+        _ => frame.read::<prepare::Abort<'_>>().map(|it| it.reason),
+    };
+    reason.map_or_else(MigrationError::from, MigrationError::from_peer)
 }
 
 /// A target that waits for a process. Dropping this closes the connection, which tells the target.

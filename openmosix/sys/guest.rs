@@ -261,12 +261,6 @@ impl Drop for OwnedFile {
     }
 }
 
-/// Moves the current task into the cgroup for guests, if the administrator has created it.
-pub(crate) fn join_slice() {
-    // SAFETY: Acts on `current`.
-    unsafe { bindings::openmosix_join_slice() };
-}
-
 /// Drops all privileges of the current task on this node.
 pub(crate) fn sandbox() -> Result {
     // SAFETY: Acts on `current`.

@@ -16,7 +16,6 @@ void openmosix_recount_vm(void);
 int openmosix_guest_start(void);
 void openmosix_activate(void);
 int openmosix_become_guest(void);
-void openmosix_join_slice(void);
 int openmosix_sandbox(void);
 int openmosix_set_clocks(s64 monotonic, s64 boottime, s64 realtime);
 int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace);

@@ -63,10 +63,10 @@ use crate::{
     },
     sys::{
         self,
+        boost::PriorityBoost,
         guest::FirstStep,
         machine,
         mm::AddressSpace,
-        boost::PriorityBoost,
         trace, //
     },
     task_state::{
@@ -121,6 +121,8 @@ struct Arrival {
     /// The task's id in its pid namespace at home.
     id: u32,
     holder: Arc<IdHolder>,
+    /// The reply that a start sends after its image.
+    start: Option<prepare::Ready>,
 }
 
 /// The capacity reserved for an admitted guest. Released on drop, unless the guest has arrived.
@@ -131,11 +133,7 @@ struct ReservedSlot {
 }
 
 impl ReservedSlot {
-    fn new(
-        prepare: &prepare::Prepare,
-        home: NodeId,
-        token: Token,
-    ) -> Result<Self, prepare::Reason> {
+    fn new(prepare: &prepare::Prepare, home: NodeId) -> Result<Self, prepare::Reason> {
         let offer = Offer {
             believed: prepare.believed,
             share: prepare.share.min(PROCESS * THREADS as u32),
@@ -143,7 +141,7 @@ impl ReservedSlot {
             ordered: prepare.flags.contains(prepare::PrepareFlag::Ordered),
         };
         let expected =
-            table::ExpectedGuest::new(home, token).map_err(|_| prepare::Reason::Memory)?;
+            table::ExpectedGuest::new(home, prepare.token).map_err(|_| prepare::Reason::Memory)?;
         let memory = cluster::memory();
         let accepted = cluster::with(|balancer| {
             balancer.own.see_memory(memory);
@@ -255,26 +253,21 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
         first = stream.recv(Wait::Killable, Deadline::ms(PREPARE_MS))?;
     }
     let prepare: prepare::Prepare = first.read()?;
-    let token = sys::crypto::random();
-    let reservation =
-        match check(&prepare, from).and_then(|()| ReservedSlot::new(&prepare, from, token)) {
-            Ok(reservation) => reservation,
-            Err(reason) => {
-                trace::guest(
-                    from.get(),
-                    prepare.pid,
-                    trace::GuestEvent::Refused,
-                    reason.words(),
-                );
-                return stream.send(
-                    first.seq(),
-                    &prepare::Refused {
-                        reason: reason.into(),
-                        text: &[],
-                    },
-                );
+    let is_start = prepare.flags.contains(prepare::PrepareFlag::Start);
+    let admitted = check(&prepare, from).and_then(|()| ReservedSlot::new(&prepare, from));
+    let reservation = match admitted {
+        Ok(reservation) => reservation,
+        Err(reason) => {
+            let event = trace::GuestEvent::Refused;
+            trace::guest(from.get(), prepare.pid, event, reason.words());
+            let (reason, text) = (reason.into(), &[][..]);
+            stream.send(first.seq(), &prepare::Refused { reason, text })?;
+            if is_start {
+                discard_image(&stream);
             }
-        };
+            return Ok(());
+        }
+    };
     let why = if prepare.flags.contains(prepare::PrepareFlag::Ordered) {
         "ordered"
     } else {
@@ -283,23 +276,49 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
     trace::guest(from.get(), prepare.pid, trace::GuestEvent::Accepted, why);
     let holder = Arc::new(IdHolder::new(from, prepare.namespace)?, GFP_KERNEL)?;
     let arriving = Arriving::begin(&holder, prepare.id, &stream)?;
-    let isa = (*cluster::isa::own()).into();
-    stream.send(first.seq(), &prepare::Ready { token, isa })?;
+    let ready = prepare::Ready {
+        token: prepare.token,
+        isa: (*cluster::isa::own()).into(),
+        clock: clock::now(),
+        delay_ns: 0,
+    };
+    if !is_start {
+        stream.send(first.seq(), &ready)?;
+    }
     let arrival = Arrival {
-        stream,
+        stream: stream.clone(),
         origin: Origin {
             node: from,
             pid: prepare.pid,
             comm: prepare.comm,
         },
-        token,
+        token: prepare.token,
         nice: prepare.nice,
         reservation,
         arriving,
         id: prepare.id,
         holder: holder.clone(),
+        start: is_start.then_some(ready),
     };
-    holder.ids().start_guest(prepare.id, arrival).map(drop)
+    let started = holder.ids().start_guest(prepare.id, arrival);
+    started.map(drop).inspect_err(|error| {
+        abort(&stream, *error);
+        discard_image(&stream);
+    })
+}
+
+/// Tells the source that the arrival has failed with `error`.
+fn abort(stream: &Stream, error: Error) {
+    let reason = match error {
+        error if error == ENOMEM => prepare::Reason::Memory,
+        error if error == EPROTO => prepare::Reason::Protocol,
+        // The cgroup of the guests has reached `pids.max`.
+        error if error == EAGAIN => prepare::Reason::Limit,
+        _ => prepare::Reason::Image,
+    };
+    let (reason, text) = (reason.into(), &[][..]);
+    // The source may be gone already.
+    let _ = stream.send(0, &prepare::Abort { reason, text });
 }
 
 fn check(prepare: &prepare::Prepare, from: NodeId) -> Result<(), prepare::Reason> {
@@ -326,19 +345,7 @@ fn become_guest(state: &TaskState, arrival: &Arrival) -> Result {
             );
             return result;
         }
-        let reason = match error {
-            error if error == ENOMEM => prepare::Reason::Memory,
-            error if error == EPROTO => prepare::Reason::Protocol,
-            _ => prepare::Reason::Image,
-        };
-        // The source may be gone already.
-        let _ = arrival.stream.send(
-            0,
-            &prepare::Abort {
-                reason: reason.into(),
-                text: &[],
-            },
-        );
+        abort(&arrival.stream, error);
         pr_info!(
             "failed to receive process {} from node {}: {:?}\n",
             arrival.origin.pid,
@@ -350,7 +357,6 @@ fn become_guest(state: &TaskState, arrival: &Arrival) -> Result {
 }
 
 fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
-    sys::guest::join_slice();
     sys::task::set_guest_nice(&sys::task::current(), arrival.nice);
     let _boost = PriorityBoost::begin();
     let stream = &arrival.stream;
@@ -370,6 +376,9 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
         }
     }
     fault_inject::hit(Point::ArriveInstall)?;
+    if arrival.start.is_some() && (parts.family.is_some() || !parts.threads.is_empty()) {
+        return Err(EPROTO);
+    }
     let task = parts.task.ok_or(EPROTO)?;
     sys::huge::allow(parts.huge);
     let cpu = parts.cpu.ok_or(EPROTO)?;
@@ -430,14 +439,14 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
         guest.threads().complete();
         guest.confine();
     }
-    stream.send(0, &Installed { pages: parts.pages })?;
-
-    fault_inject::hit(Point::ArriveCommit)?;
-    stream.recv_message(Deadline::ms(COMMIT_MS), |_: prepare::Commit| Ok(()))?;
-    arrival.arriving.end();
-    stream.send(0, &prepare::Committed {})?;
-    fault_inject::hit(Point::ArriveCommitted)?;
-    stream.recv_message(Deadline::ms(RESUME_MS), |_: Resume| Ok(()))?;
+    match &arrival.start {
+        Some(ready) => {
+            arrival.arriving.end();
+            let delay_ns = machine::now_ns() - ready.clock.monotonic;
+            stream.send(0, &prepare::Ready { delay_ns, ..*ready })?;
+        }
+        None => await_commit(arrival, parts.pages)?,
+    }
     arrival.reservation.arrived(&guest);
     start.update(|barrier| barrier.decide(round, true));
 
@@ -448,6 +457,18 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
         .notify(Some(sys::task::current().into()));
     sys::task::raise_resume();
     Ok(())
+}
+
+/// Reports that an image of so many `pages` is installed, and waits until the guest may run.
+fn await_commit(arrival: &Arrival, pages: u64) -> Result {
+    let stream = &arrival.stream;
+    stream.send(0, &Installed { pages })?;
+    fault_inject::hit(Point::ArriveCommit)?;
+    stream.recv_message(Deadline::ms(COMMIT_MS), |_: prepare::Commit| Ok(()))?;
+    arrival.arriving.end();
+    stream.send(0, &prepare::Committed {})?;
+    fault_inject::hit(Point::ArriveCommitted)?;
+    stream.recv_message(Deadline::ms(RESUME_MS), |_: Resume| Ok(()))
 }
 
 /// Waits for the first frame of an image. Returns `ECANCELED` if none arrives, because the process

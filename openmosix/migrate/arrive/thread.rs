@@ -24,9 +24,9 @@ use crate::{
     },
     sys::{
         self,
+        boost::PriorityBoost, //
         guest::FirstStep,
         signal,
-        boost::PriorityBoost, //
     },
     task_state::{
         join,

@@ -15,6 +15,7 @@ use crate::{
     },
     image,
     process::{
+        clock,
         error::MigrationError,
         group::{
             family::FamilyMove,
@@ -33,13 +34,13 @@ use crate::{
     },
     sys::{
         self,
+        boost::PriorityBoost, //
         cpu::Regs,
         fsnotify::FileWatch,
         mm::{
             AddressSpace,
             PageScope, //
         },
-        boost::PriorityBoost, //
     },
     task_state::{
         Role,
@@ -52,6 +53,10 @@ use kernel::{
     sync::Arc, //
 };
 
+/// The most memory that is sent to a target which has not accepted the process yet. A program has
+/// less after `execve()`, unless its arguments are very long.
+const MAX_START_BYTES: u64 = 128 << 10;
+
 /// Migrates the current process to `to`. Returns `None` if that fails: the process continues here.
 pub(in crate::migrate) fn depart(
     state: &TaskState,
@@ -63,8 +68,8 @@ pub(in crate::migrate) fn depart(
     // These read the program's code, which is about to leave.
     let (calls_home, calls_if_alone) = (regs.calls_home_next(false), regs.calls_home_next(true));
     sys::task::set_asleep(false);
-    let (mut timer, target) = super::begin(process, to, reservation);
-    match attempt(state, to, target, &mut timer) {
+    let (mut timer, mut target) = super::begin(process, to, reservation);
+    match clock::retry_if_set(|| attempt(state, to, target.take(), &mut timer)) {
         Ok(deputy) => {
             if calls_home || (calls_if_alone && process.is_alone()) {
                 deputy.await_restart();
@@ -91,9 +96,13 @@ fn attempt(
     let files = Arc::new(FileWatch::new(&mm)?, GFP_KERNEL)?;
     let family = join_family(process, &mm, to)?;
     let has_family = family.is_some();
+    let (resident, is_single) = (mm.needed(), !has_family && process.threads().count() == 1);
     let target = match target {
         Some(target) => target,
-        None => Target::reserve(process, mm.needed(), to, timer)?,
+        None if is_single && resident <= MAX_START_BYTES => {
+            Target::for_start(process, resident, to, timer)?
+        }
+        None => Target::reserve(process, resident, to, timer)?,
     };
 
     let _boost = PriorityBoost::begin();
@@ -118,8 +127,8 @@ fn attempt(
     }
 
     group.add_part(super::thread::capture(state)?)?;
+    let together = target.stream.connection().together();
     let mut transfer = Transfer::send_head(&group, target, &claim)?;
-    let together = transfer.target.stream.connection().together();
     timer.add_pages(image::send_memory(
         &transfer.target.stream,
         claim.mm(),

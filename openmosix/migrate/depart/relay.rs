@@ -92,7 +92,9 @@ fn attempt(
     process.show_progress(timer);
     source.pages().close_left();
 
+    let together = target.stream.connection().together();
     let mut transfer = Transfer::send_head(group, target, source.claim())?;
+    drop(together);
     let stream = &transfer.target.stream;
     let mut pages = source.recv_memory(|frame| {
         let count = if frame.kind() == Kind::Pages {

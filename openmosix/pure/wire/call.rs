@@ -31,6 +31,16 @@ pub struct CallTotals {
     pub overhead_ns: u64,
 }
 
+/// The usage of memory that a thread reports with a call after which home needs it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct MemoryUsage {
+    /// The peak resident memory on this node in bytes.
+    pub peak: u64,
+    /// The total minor and major page faults.
+    pub minor_faults: u64,
+    pub major_faults: u64,
+}
+
 /// The resource limits that the guest's node enforces instead of the home node, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 pub struct ResourceLimits {
@@ -134,6 +144,8 @@ pub struct Call<'a> {
     pub notices_seen: u64,
     /// The bytes of a read or write that the guest offers to [transfer](super::direct), or 0.
     pub direct_len: u64,
+    /// Present if the call reads the usage of the thread, or ends its program.
+    pub memory: Option<MemoryUsage>,
     /// The calls that the guest has completed since its last message.
     pub journal: JournalEntries<'a>,
     /// Bytes that the call reads from user memory, laid out by the system-call table.

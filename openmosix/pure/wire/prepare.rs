@@ -16,6 +16,17 @@
 //!                ◀────   Committed
 //! ```
 //!
+//! A [start](PrepareFlag::Start) needs neither `Installed` nor a commit:
+//!
+//! ```text
+//! source                 target
+//!   EarlyJoin    ────▶            first on the page stream
+//!   Prepare      ────▶
+//!   the image    ────▶
+//!                ◀────   Ready, or Refused; the guest runs
+//!                ◀────   Done, on the page stream
+//! ```
+//!
 //! Either side may send `Abort` until the source has sent `Commit`. A guest that leaves its node
 //! sends `Abort` in place of the rest of its image.
 
@@ -121,6 +132,8 @@ pub struct Prepare {
     pub namespace: u64,
     /// The id in that namespace, or 0 if any id is acceptable.
     pub id: u32,
+    /// The secret with which home opens the further streams of this process.
+    pub token: [u8; 16],
 }
 
 /// Requests the peer's clocks.
@@ -148,6 +161,10 @@ pub struct Ready {
     pub token: [u8; 16],
     /// The instruction set of the target.
     pub isa: IsaRecord,
+    /// The clocks of the target, against which home checks the offsets that it has measured.
+    pub clock: Clock,
+    /// The nanoseconds between reading the clocks and sending this message.
+    pub delay_ns: i64,
 }
 
 /// The target refuses the process.
@@ -168,6 +185,14 @@ pub struct Join {
     pub token: [u8; 16],
     /// The id of the thread, 0 for the page stream.
     pub id: u32,
+}
+
+/// Opens the page stream of a [start](PrepareFlag::Start). This may arrive before its `Prepare`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x16, sender = home, reply = super::pages::Done)]
+pub struct EarlyJoin {
+    /// As in [`Prepare`].
+    pub token: [u8; 16],
 }
 
 /// Accepts the image. A target owns the process once home has read `Committed`, and keeps it
@@ -199,4 +224,7 @@ pub struct Abort<'a> {
 pub enum PrepareFlag {
     /// The target was requested explicitly, so only hard limits can cause a refusal.
     Ordered = 1,
+    /// The image follows at once, and the guest runs without a commit. The process has one thread
+    /// and no family, so it has no effect until home serves it.
+    Start = 2,
 }

@@ -26,6 +26,11 @@ from wire import CONTROL, PAGE, PAGES, PORT, PROCESS, Over, answer, dial
 CONF, UP = 1, 2     # bits of a node's status
 
 
+def clock():
+    """Returns the clocks of this node."""
+    return m.Clock(time.monotonic_ns(), time.clock_gettime_ns(time.CLOCK_BOOTTIME), time.time_ns())
+
+
 class Arrival:
     """A process that a node sends: honest in all where LIE, (the frame it answers, how), is not."""
 
@@ -33,7 +38,7 @@ class Arrival:
         self.forger, self.lane, self.stage, self.lie = forger, lane, lie[0], lie[2]
         self.rng = forger.rng
         self.prepare, self.frames, self.memory, self.areas = None, [], {}, []
-        self.token, self.seq = os.urandom(16), 0
+        self.token, self.seq = None, 0
         self.pages, self.page_answer = None, self.serve_page
 
     def run(self):
@@ -51,12 +56,12 @@ class Arrival:
     def honest(self, kind, payload, seq):
         """What a target says."""
         if kind == "ClockRequest":
-            now = (time.monotonic_ns(), time.clock_gettime_ns(time.CLOCK_BOOTTIME), time.time_ns())
-            self.lane.tell(m.Clock(*now), seq)
+            self.lane.tell(clock(), seq)
         elif kind == "Prepare":
             self.prepare = m.Prepare.decode(payload)
+            self.token = self.prepare.token
             self.forger.waiting[self.token] = self
-            self.lane.tell(m.Ready(self.token, self.prepare.isa), seq)
+            self.lane.tell(m.Ready(self.token, self.prepare.isa, clock()), seq)
         elif kind == "Commit":
             self.lane.send("Committed")
         elif kind == "Pause":

@@ -24,7 +24,7 @@ def clocks(guest, _payload, seq):
 def ready(guest, _payload, seq):
     """Neither ready nor refused."""
     kind, payload = guest.rng.choice((("Refused", b"\xff" * 66), ("Refused", b""), ("Ready", bytes(43)),
-                                      ("Ready", bytes(45)), ("Installed", bytes(8)), (0xffff, b"")))
+                                      ("Ready", bytes(145)), ("Installed", bytes(8)), (0xffff, b"")))
     guest.lane.send(kind, payload, seq)
 
 

@@ -58,7 +58,7 @@ class Guest:
         epoch = forger.rng.randrange(1 << 32) if epoch is None else epoch
         self.lane, self.pages = dial(self.address, forger.me, PROCESS, epoch), None
         try:
-            self.lane.tell(model.prepare._replace(home=forger.me, epoch=epoch, resident=0), 1)
+            self.lane.tell(model.prepare._replace(home=forger.me, epoch=epoch, resident=0, token=os.urandom(16)), 1)
             kind, reply, _ = self.lane.until("Ready", "Refused")
             if kind == "Refused":
                 raise Refused("refused: %r" % reply)

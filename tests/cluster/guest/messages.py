@@ -3,7 +3,7 @@
 
 import wire_codec as c
 
-VERSION = 31
+VERSION = 32
 
 Ping = c.message("Ping", 0x01)
 Leave = c.message("Leave", 0x02)
@@ -20,12 +20,14 @@ Gossip = c.message("Gossip", 0x03, flags=c.U32, before_vectors=c.Integer(4), vec
 Pong = c.message("Pong", 0x04)
 Free = c.message("Free", 0x05)
 HostName = c.message("HostName", 0x06, name=c.Octets())
-PrepareFlag = c.bits("PrepareFlag", ORDERED=1)
+PrepareFlag = c.bits("PrepareFlag", ORDERED=1, START=2)
 Prepare = c.message(
     "Prepare", 0x10, kernel=c.Octets(32), isa=IsaRecord, required=c.Octets(12), home=c.U16, flags=c.U16, pid=c.U32,
     epoch=c.U32, resident=c.U64, believed=c.U32, share=c.U32, nice=c.I32, comm=c.Octets(16), namespace=c.U64, id=c.U32,
+    token=c.Octets(16),
 )
-Ready = c.message("Ready", 0x11, token=c.Octets(16), isa=IsaRecord)
+Clock = c.message("Clock", 0x15, monotonic=c.I64, boottime=c.I64, realtime=c.I64)
+Ready = c.message("Ready", 0x11, token=c.Octets(16), isa=IsaRecord, clock=Clock)
 Reason = c.numbers(
     "Reason", FAILED=1, KERNEL=2, PROCESSOR=3, MEMORY=4, BLOCKED=5, PROTOCOL=6, LINK=7, TIMEOUT=8, STAY=9, ENDED=10,
     IMAGE=11, ASKED=12, LIMIT=13, BUSY=14, CROWDED=15, EXPEL=16, HOME_PROCESSOR=17, LAYOUT=18,
@@ -33,7 +35,7 @@ Reason = c.numbers(
 Refused = c.message("Refused", 0x12, reason=c.U16, text=c.Octets())
 Join = c.message("Join", 0x13, token=c.Octets(16), id=c.U32)
 ClockRequest = c.message("ClockRequest", 0x14)
-Clock = c.message("Clock", 0x15, monotonic=c.I64, boottime=c.I64, realtime=c.I64)
+EarlyJoin = c.message("EarlyJoin", 0x16, token=c.Octets(16))
 ImageStart = c.message("ImageStart", 0x20)
 Mm = c.message("Mm", 0x21, start_brk=c.U64, brk=c.U64, vdso=c.U64, mmap_base=c.U64, huge=c.U32, family=c.Octets(16))
 VmaFlag = c.bits("VmaFlag", READ=1, WRITE=2, EXEC=4, GROWS_DOWN=256, HUGE=512, NO_HUGE=1024)
@@ -69,6 +71,7 @@ Committed = c.message("Committed", 0x31)
 Abort = c.message("Abort", 0x32, reason=c.U16, text=c.Octets())
 CallFlag = c.bits("CallFlag", CARRIED=1, WANTS_VIEW=2, HAS_SIGNALS=4)
 CallTotals = c.record("CallTotals", local_calls=c.U64, overhead_ns=c.U64)
+MemoryUsage = c.record("MemoryUsage", peak=c.U64, minor_faults=c.U64, major_faults=c.U64)
 NewMapping = c.record("NewMapping", fd=c.U32, addr=c.U64, len=c.U64, prot=c.U32, flags=c.U32, offset=c.U64, lease=c.U64)
 DirectProgress = c.record(
     "DirectProgress", fd=c.U32, position=c.U64, calls=c.Array(c.U32, 2), bytes=c.Array(c.U64, 2), end=c.U64,
@@ -99,8 +102,8 @@ Deferred.Direct = c.variant("Direct", Deferred, 13, value=DirectProgress)
 Deferred.DirectInDoubt = c.variant("DirectInDoubt", Deferred, 14, value=DirectProgress)
 Call = c.message(
     "Call", 0x40, nr=c.U32, flags=c.U32, args=c.Array(c.U64, 6), blocked=c.U64, cpu_ns=c.U64, ip=c.U64, sp=c.U64,
-    resident=c.U64, totals=CallTotals, notices_seen=c.U64, direct_len=c.U64, journal=c.Counted(Deferred),
-    data=c.Octets(),
+    resident=c.U64, totals=CallTotals, notices_seen=c.U64, direct_len=c.U64, memory=c.Counted(MemoryUsage),
+    journal=c.Counted(Deferred), data=c.Octets(),
 )
 ReplyFlag = c.bits(
     "ReplyFlag", RECALL=1, ANSWERED=2, RESTARTS=4, QUIET=8, NOTICES_LOST=16, MAY_DEFER=32, MAY_DEFER_LAYOUT=64,
