@@ -56,6 +56,7 @@ use crate::{
     sys::{
         boost::CallBoost,
         fsnotify::FileWatch,
+        lazy_vec::LazyVec,
         machine,
         mm::{
             AddressSpace,
@@ -71,7 +72,6 @@ use crate::{
     },
 };
 use kernel::{
-    alloc::KVVec,
     new_mutex, new_spinlock,
     prelude::*,
     sync::{
@@ -118,7 +118,7 @@ pub(crate) struct Deputy {
     state: SpinLock<DeputyState>,
     /// The reply data of the current call. It is kept off the stack while signals are handled.
     #[pin]
-    outbox: Mutex<KVVec<u8>>,
+    outbox: Mutex<LazyVec<u8>>,
     #[pin]
     window: ArgumentWindow,
     #[pin]
@@ -164,7 +164,7 @@ impl Deputy {
                 since_ns: machine::now_ns(),
                 boost,
                 state <- new_spinlock!(state, "Deputy::state"),
-                outbox <- new_mutex!(KVVec::new(), "Deputy::outbox"),
+                outbox <- new_mutex!(LazyVec::default(), "Deputy::outbox"),
                 window <- ArgumentWindow::new(),
                 local <- LocalPermit::new(*node, *is_vfork_child),
             }),

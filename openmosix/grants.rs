@@ -21,6 +21,7 @@ use crate::{
     },
     sys::{
         crypto,
+        lazy_vec::LazyVec,
         machine::now_ms,
         names::node_version,
         vfs::{
@@ -264,16 +265,26 @@ fn invalidate_all_locked(state: &mut LeaseState) {
     state.pins.retire_all();
 }
 
-/// Returns the number of non-blocking leases.
+/// Ends the cached opens of all nodes, but no other answer.
+fn retire_pins_locked(state: &mut LeaseState) {
+    state.table.nonblocking.break_lease(pins::ALL_PINS);
+    LATEST_NOTICE.store(state.table.nonblocking.latest(), Release);
+    state.pins.retire_all();
+}
+
+/// Returns the number of non-blocking leases on files.
 pub(crate) fn count_nonblocking() -> u64 {
-    locked(|state, _| state.table.nonblocking.count())
+    locked(|state, _| {
+        let leases = &mut state.table.nonblocking;
+        leases.count() - u64::from(leases.find(pins::ALL_PINS).is_some())
+    })
 }
 
 /// Returns the number of the latest notice, and the encoded leases of the notices after `seen`.
 /// Without these, the node that has asked must discard all its answers.
-pub(crate) fn notices_after(seen: u64) -> (u64, Option<KVVec<u8>>) {
+pub(crate) fn notices_after(seen: u64) -> (u64, Option<LazyVec<u8>>) {
     if NODE_VERSION.load(Acquire) == node_version() && LATEST_NOTICE.load(Acquire) == seen {
-        return (seen, Some(KVVec::new()));
+        return (seen, Some(LazyVec::default()));
     }
     let room = KVVec::with_capacity(MAX_NOTICES * size_of::<LeaseId>(), GFP_KERNEL).ok();
     locked(|state, _| {
@@ -282,7 +293,7 @@ pub(crate) fn notices_after(seen: u64) -> (u64, Option<KVVec<u8>>) {
         let encoded = room.zip(log.notices_after(seen)).and_then(|(mut to, ids)| {
             let mut bytes = ids.flat_map(LeaseId::to_le_bytes);
             let pushed = bytes.try_for_each(|byte| to.push_within_capacity(byte));
-            pushed.ok().map(|()| to)
+            pushed.ok().map(|()| to.into())
         });
         (log.latest(), encoded)
     })

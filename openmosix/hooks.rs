@@ -29,6 +29,7 @@ use crate::{
     sys::{
         self,
         cpu::Regs,
+        guest::FetchedPages,
         mm::AddressSpace,
         task_slot::{
             current_state,
@@ -385,7 +386,7 @@ pub(crate) unsafe extern "C" fn __openmosix_access(
 ///
 /// # Safety
 ///
-/// As for [`sys::guest::fill`]; `file_ref` is valid for reads.
+/// As for [`FetchedPages::from_raw`]; `file_ref` is valid for reads.
 #[export]
 pub(crate) unsafe extern "C" fn openmosix_fill(
     addr: c_ulong,
@@ -397,12 +398,12 @@ pub(crate) unsafe extern "C" fn openmosix_fill(
     let role = unsafe { current_state() }.map(TaskState::role);
     // SAFETY: By the safety requirements.
     let file_ref = unsafe { *file_ref }.into();
-    let read = |buffers: &mut [&mut [u8]]| match role {
-        Some(Role::Guest(guest)) => guest.read_files(addr as u64, file_ref, buffers),
+    // SAFETY: By the safety requirements.
+    let pages = unsafe { FetchedPages::from_raw(pages, nr) };
+    let filled = match role {
+        Some(Role::Guest(guest)) => guest.read_files(addr as u64, file_ref, pages),
         _ => Err(EPERM),
     };
-    // SAFETY: By the safety requirements.
-    let filled = unsafe { sys::guest::fill(pages, nr, read) };
     filled.map_or_else(|error| error.to_errno() as c_long, |count| count as c_long)
 }
 

@@ -121,7 +121,7 @@ fn start() -> Result {
     migrate::arrive::leader::start()?;
     migrate::depart::family::start()?;
     deputy::table::start()?;
-    deputy::local::start();
+    deputy::local::start()?;
     guest::table::start()?;
     guest::local::start()?;
     placement::start()?;

@@ -38,6 +38,7 @@ pub(crate) mod huge;
 pub(crate) mod image_file;
 pub(crate) mod killable_mutex;
 mod layout;
+pub(crate) mod lazy_vec;
 pub(crate) mod listener;
 pub(crate) mod lockdep;
 pub(crate) mod machine;

@@ -19,6 +19,7 @@
 #include <linux/siphash.h>
 #include <linux/statfs.h>
 #include <linux/task_work.h>
+#include <linux/uio.h>
 
 #include "../../fs/internal.h"
 #include "../../fs/pnode.h"
@@ -177,6 +178,25 @@ bool openmosix_describe_descriptor(u32 fd, struct openmosix_open_file *out)
 			   !is_below_autofs(file->f_path.mnt),
 	};
 	return true;
+}
+
+/**
+ * openmosix_read_content - read the beginning of a file, unnoticed by its position and /proc/PID/io
+ * @fd: a descriptor for which openmosix_describe_descriptor() has succeeded
+ * @buf: the destination
+ * @len: its size
+ *
+ * Return: whether all of @buf was filled.
+ */
+bool openmosix_read_content(u32 fd, void *buf, size_t len)
+{
+	struct kvec vec = { .iov_base = buf, .iov_len = len };
+	struct iov_iter iter;
+	loff_t pos = 0;
+
+	CLASS(fd, f)(fd);
+	iov_iter_kvec(&iter, ITER_DEST, &vec, 1, len);
+	return !fd_empty(f) && vfs_iter_read(fd_file(f), &iter, &pos, 0) == len;
 }
 
 /* Like dentry_open(), but ignores fs.file-max. */

@@ -26,8 +26,9 @@
 #include <linux/siphash.h>
 
 #define OPENMOSIX_FS_MAGIC	0x6f4d6f78
-/* Maximum number of pages per request. Must be a power of two. */
-#define MAX_FETCH_PAGES			32
+/* The bounds of the number of pages per request. Both must be powers of two. */
+#define MIN_FETCH_PAGES		32
+#define MAX_FETCH_PAGES		256
 
 /**
  * struct home_inode - proxy for a file on a home node
@@ -130,13 +131,18 @@ static int read_pages(struct address_space *mapping, unsigned long addr, pgoff_t
 	const struct home_inode *home = home_inode(mapping->host);
 	int invalidations = atomic_read(&home->invalidations), ret = 0;
 	struct openmosix_file_ref file_ref = { .file = home->file };
-	struct page *pages[MAX_FETCH_PAGES];
+	struct page *few[MIN_FETCH_PAGES], **many __free(kfree) = NULL, **pages = few;
 	long nr = 0, got, i;
 
+	if (end - from > ARRAY_SIZE(few)) {
+		pages = many = kmalloc_objs(*many, end - from, GFP_KERNEL | __GFP_NOWARN);
+		if (!many)
+			return -ENOMEM;
+	}
 	file_ref.page = index;
 	while (file_ref.page > from && !is_cached(mapping, file_ref.page - 1))
 		file_ref.page--;
-	for (; nr < MAX_FETCH_PAGES && file_ref.page + nr < end; nr++) {
+	for (; file_ref.page + nr < end; nr++) {
 		struct folio *folio;
 
 		if (file_ref.page + nr > index && is_cached(mapping, file_ref.page + nr))
@@ -161,14 +167,29 @@ static int read_pages(struct address_space *mapping, unsigned long addr, pgoff_t
 	return file_ref.page + got > index ? 0 : -EFAULT;
 }
 
+/*
+ * Return the number of pages to fetch together. A program that has used much of a file, as a
+ * compiler does of its code, will use most of it. That does not hold for a file that is large
+ * compared with the memory of this node.
+ */
+static unsigned long fetch_pages(const struct vm_area_struct *vma)
+{
+	unsigned long cached = READ_ONCE(vma->vm_file->f_mapping->nrpages);
+
+	if (vma_pages(vma) > totalram_pages() / 16)
+		return MIN_FETCH_PAGES;
+	return rounddown_pow_of_two(clamp(cached / 2, MIN_FETCH_PAGES, MAX_FETCH_PAGES));
+}
+
 static vm_fault_t home_fault(struct vm_fault *vmf)
 {
 	struct vm_area_struct *vma = vmf->vma;
 	struct file *file = get_file(vma->vm_file);
 	struct address_space *mapping = file->f_mapping;
-	pgoff_t index = vmf->pgoff, aligned = round_down(index, MAX_FETCH_PAGES);
+	unsigned long nr = fetch_pages(vma);
+	pgoff_t index = vmf->pgoff, aligned = round_down(index, nr);
 	pgoff_t from = max(vma->vm_pgoff, aligned);
-	pgoff_t end = min(vma->vm_pgoff + vma_pages(vma), aligned + MAX_FETCH_PAGES);
+	pgoff_t end = min(vma->vm_pgoff + vma_pages(vma), aligned + nr);
 	bool drop_lock = fault_flag_allow_retry_first(vmf->flags) &&
 		       !(vmf->flags & FAULT_FLAG_RETRY_NOWAIT);
 	vm_fault_t result = VM_FAULT_NOPAGE;
@@ -184,8 +205,8 @@ static vm_fault_t home_fault(struct vm_fault *vmf)
 	if (drop_lock)
 		openmosix_unlock_fault(vmf);
 	error = read_pages(mapping, vmf->address, index, from, end);
-	/* The home node may have run out of memory before it reached the faulting page. */
-	if (error == -EFAULT && from < index)
+	/* Either node may have run out of memory before it reached the faulting page. */
+	if ((error == -EFAULT && from < index) || error == -ENOMEM)
 		error = read_pages(mapping, vmf->address, index, index, index + 1);
 	/* If the lock was dropped, the retried fault reports the error. */
 	if (drop_lock)

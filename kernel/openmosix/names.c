@@ -6,6 +6,8 @@
 #include <linux/audit.h>
 #include <linux/cred.h>
 #include <linux/fdtable.h>
+#include <linux/file.h>
+#include <linux/fileattr.h>
 #include <linux/fs_struct.h>
 #include <linux/magic.h>
 #include <linux/namei.h>
@@ -393,4 +395,87 @@ ssize_t openmosix_read_link(const struct path *dir, const struct path *link, cha
 		memcpy(buf, target, len);
 	do_delayed_call(&done);
 	return len <= size ? len : -ENAMETOOLONG;
+}
+
+/* ---- the names in a directory ---- */
+
+struct name_list {
+	struct dir_context ctx;
+	char *next, *end;
+	u32 room;
+	bool is_full;
+};
+
+static bool add_name(struct dir_context *ctx, const char *name, int len, loff_t offset, u64 ino,
+		     unsigned int type)
+{
+	struct name_list *list = container_of(ctx, struct name_list, ctx);
+
+	list->is_full |= !list->room || len >= list->end - list->next;
+	if (list->is_full)
+		return false;
+	memcpy(list->next, name, len);
+	list->next[len] = '\0';
+	list->next += len + 1;
+	list->room--;
+	return true;
+}
+
+/* Does a lookup in @dir find only the names that reading it returns? */
+static bool lists_all_names(const struct path *dir)
+{
+	struct inode *inode = d_inode(dir->dentry);
+	struct file_kattr attr = {};
+
+	if (!openmosix_reports_changes(inode) || IS_CASEFOLDED(inode))
+		return false;
+	/* XFS can ignore the case in a whole file system. */
+	return inode->i_sb->s_magic != XFS_SUPER_MAGIC ||
+	       (!vfs_fileattr_get(dir->dentry, &attr) && !(attr.fsx_xflags & FS_XFLAG_CASEFOLD));
+}
+
+static int read_names(const struct path *dir, struct name_list *list)
+{
+	struct file *file __free(fput) = NULL;
+	const char *before;
+	int ret;
+
+	if (!lists_all_names(dir))
+		return -EOPNOTSUPP;
+	file = dentry_open_nonotify(dir, O_RDONLY | O_DIRECTORY | O_NOATIME | O_LARGEFILE,
+				    current_cred());
+	if (IS_ERR(file))
+		return PTR_ERR(file);
+	do {
+		before = list->next;
+		ret = iterate_dir(file, &list->ctx);
+	} while (!ret && !list->is_full && list->next != before);
+	/* A file system may stop early without an error. */
+	if (fatal_signal_pending(current))
+		return -EINTR;
+	return ret ?: list->is_full ? -E2BIG : 0;
+}
+
+/**
+ * openmosix_list_names - read the names in a directory, unnoticed by programs
+ * @dir: the directory
+ * @buf: receives the names, each with a terminating NUL
+ * @size: its size
+ * @most: the highest number of names
+ *
+ * The caller needs no permission to read the directory. The names only tell it which lookups fail.
+ *
+ * Return: the number of bytes, -E2BIG, -EOPNOTSUPP if a lookup may find other names, or -errno.
+ */
+ssize_t openmosix_list_names(const struct path *dir, char *buf, size_t size, u32 most)
+{
+	struct name_list list = {
+		.ctx = { .actor = add_name, .count = INT_MAX },
+		.next = buf,
+		.end = buf + size,
+		.room = most,
+	};
+
+	scoped_with_kernel_creds()
+		return read_names(dir, &list) ?: list.next - buf;
 }

@@ -333,7 +333,7 @@ impl Deputy {
         }
         let room = placed.reply_room().map_err(|_| EPROTO)?;
         let room = KVVec::with_capacity(room, GFP_KERNEL)?;
-        *self.outbox.lock() = room;
+        *self.outbox.lock() = room.into();
         Ok(placed)
     }
 

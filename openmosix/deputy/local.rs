@@ -14,6 +14,7 @@
 mod appends;
 mod cached;
 mod direct;
+mod filters;
 mod names;
 mod replay;
 
@@ -60,7 +61,6 @@ use crate::{
 };
 use appends::PendingWrites;
 use kernel::{
-    alloc::KVVec,
     new_mutex, new_spinlock,
     prelude::*,
     sync::{
@@ -69,7 +69,10 @@ use kernel::{
         SpinLock, //
     },
 };
-use names::FinishedWalk;
+use names::{
+    FinishedWalk,
+    LookupFacts, //
+};
 
 /// The parts of the process at home on which local calls act.
 pub(super) struct HomeSide<'a> {
@@ -82,8 +85,8 @@ pub(super) struct HomeSide<'a> {
 /// The part of a reply that concerns local calls.
 pub(super) struct LocalGrant {
     pub(super) scope: LookupScope,
-    /// The encoded steps, if the result may be cached.
-    pub(super) steps: KVVec<u8>,
+    /// Empty unless the result may be cached.
+    pub(super) facts: LookupFacts,
     pub(super) permit: Permit,
     pub(super) free_descriptors: u64,
     /// The descriptor that the call has opened or used, if it is handed over.
@@ -159,7 +162,7 @@ impl LocalPermit {
         end: CallEnd,
     ) -> LocalGrant {
         let (nr, result, operation) = (call.nr, end.result, syscall::operation(call.nr));
-        let (scope, steps) = self.finish_walk(home.process, call.wants_view, result);
+        let (scope, mut facts) = self.finish_walk(home.process, call.wants_view, result);
         // The guest's next step must be the restarted call, the migration, or a new task.
         let runs_on = !end.restarts && !end.leaves && !matches!(operation, CallOp::Clone(_));
         let has_written = operation == CallOp::Transfer(ReadWrite::WRITE) && result > 0;
@@ -173,17 +176,19 @@ impl LocalPermit {
             })
             .flatten();
         let free_descriptors = permit.map_or(0, |_| sys::descriptors::free_numbers());
-        let is_cached_open = !steps.is_empty() && free_descriptors != 0;
         let cached = handed_over(nr, args, result)
             .filter(|_| permit.is_some() && !call.was_signalled)
-            .and_then(|fd| home.hand_over(fd, is_cached_open.then_some(scope.view)));
+            .and_then(|fd| {
+                let is_cached_open = free_descriptors != 0 && facts.add_pin_step().is_some();
+                home.hand_over(fd, is_cached_open.then_some(scope.view))
+            });
         let is_direct = described(nr, args, result).is_some_and(|fd| self.shares.is_direct(fd));
         let direct = DataCall::parse(nr, args)
             .filter(|_| is_direct && permit.is_some() && home.has_quiet_mappings())
             .and_then(|call| self.shares.hand_over(&call));
         LocalGrant {
             scope,
-            steps,
+            facts,
             permit: permit.unwrap_or_default(),
             free_descriptors,
             cached,

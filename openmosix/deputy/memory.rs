@@ -43,8 +43,7 @@ use crate::{
         },
         mm::{
             AddressSpace,
-            PAGE,
-            RUN, //
+            PAGE, //
         },
         task, //
     },
@@ -56,7 +55,8 @@ use crate::{
         },
         pages,
         Kind,
-        RequestMessage, //
+        RequestMessage,
+        BULK, //
     }, //
 };
 use core::{
@@ -356,7 +356,7 @@ impl Deputy {
     pub(super) fn send_file_pages(&self, frame: &Frame) -> Result {
         fault_inject::hit(Point::Fetch)?;
         let fetch: pages::FetchFile = frame.read()?;
-        let count = fetch.count.clamp(1, RUN as u64) as usize;
+        let count = fetch.count.clamp(1, (BULK / PAGE) as u64) as usize;
         let held = retry::on_enomem(Deadline::ms(PEER_TIMEOUT_MS), || {
             self.mm().hold_file(fetch.addr, fetch.file_ref, count)
         });
@@ -380,12 +380,6 @@ impl Deputy {
             // The guest must not run with a mix of new and stale pages.
             self.stream.send(0, &Pause {})?;
         }
-        let head = pages::Pages::head(fetch.addr, held.count() as u32);
-        let mut parts: [&[u8]; RUN + 1] = [&head; RUN + 1];
-        for (part, page) in parts.iter_mut().skip(1).zip(held.iter()) {
-            *part = page;
-        }
-        let parts = parts.get(..=held.count()).ok_or(EINVAL)?;
-        self.stream.send_parts(Kind::Pages, frame.seq(), parts)
+        self.stream.reply_pages(frame.seq(), fetch.addr, held)
     }
 }

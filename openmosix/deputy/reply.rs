@@ -11,6 +11,7 @@ use crate::{
     grants,
     process::Process,
     sys::{
+        descriptors,
         machine,
         signal,
         task, //
@@ -20,8 +21,11 @@ use crate::{
         call::{
             Call,
             CallFlag,
+            Handover,
+            HandoverFlag,
             Reply,
-            ReplyFlag, //
+            ReplyFlag,
+            MAX_CONTENT, //
         },
         List, //
     }, //
@@ -34,6 +38,7 @@ pub(super) struct CallHeader {
     pub(super) seq: u64,
     pub(super) nr: u32,
     pub(super) wants_view: bool,
+    wants_content: bool,
     notices_seen: u64,
     data_len: usize,
     received_ns: i64,
@@ -47,11 +52,23 @@ impl CallHeader {
             seq,
             nr: call.nr,
             wants_view: call.flags.contains(CallFlag::WantsView),
+            wants_content: call.flags.contains(CallFlag::WantsContent),
             notices_seen: call.notices_seen,
             data_len: call.data.len(),
             received_ns: machine::now_ns(),
             was_signalled: false,
         }
+    }
+}
+
+/// Appends the content of `file`, which a call has opened as `fd`, if it is small. Returns the
+/// number of bytes.
+fn append_content(fd: i64, file: &Handover, to: &mut KVVec<u8>) -> u32 {
+    let size = file.size();
+    let is_small = (1..=MAX_CONTENT).contains(&size) && !file.has(HandoverFlag::Directory);
+    match is_small && descriptors::append_content(fd as u32, size as usize, to) {
+        true => size as u32,
+        false => 0,
     }
 }
 
@@ -78,16 +95,18 @@ impl Deputy {
         if grant.direct.is_some() {
             self.state.lock().files.is_urgent = true;
         }
+        let mut data = core::mem::take(&mut *self.outbox.lock());
+        process.calls().add_forwarded(call.data_len + data.len());
+        let opened = grant.cached.as_ref().filter(|_| call.wants_content);
+        let content_len = opened.map_or(0, |file| append_content(end.result, file, &mut data));
         // Last, so that the notices cover every change of which the reply can tell the guest.
         let (latest_notice, notices) = grants::notices_after(call.notices_seen);
         if notices.is_none() {
             flags |= ReplyFlag::NoticesLost;
         }
-        if !grant.steps.is_empty() || grant.cached.is_some() {
+        if !grant.facts.steps.is_empty() || grant.cached.is_some() {
             process.calls().add_fill();
         }
-        let data = core::mem::take(&mut *self.outbox.lock());
-        process.calls().add_forwarded(call.data_len + data.len());
         let reply = Reply {
             result: end.result,
             blocked: signal::blocked(),
@@ -99,11 +118,13 @@ impl Deputy {
             limits: self.mirror.limits(),
             scope: grant.scope,
             latest_notice,
-            notices: List::new(notices.as_deref().unwrap_or_default())?,
-            steps: List::new(&grant.steps)?,
+            notices: List::new(notices.as_ref().map_or(&[], |it| it))?,
+            steps: List::new(&grant.facts.steps)?,
+            filter: List::new(&grant.facts.filter)?,
             free_descriptors: grant.free_descriptors,
             file: grant.cached,
             direct: grant.direct,
+            content_len,
             data: &[],
         };
         self.stream.send_with(call.seq, &reply, &data)

@@ -19,7 +19,9 @@ pub(crate) use holder::JournalHolder;
 use super::{
     invalidate_all,
     invalidate_all_locked,
-    locked, //
+    locked,
+    next_id,
+    retire_pins_locked, //
 };
 use crate::{
     lease::{
@@ -99,6 +101,9 @@ const UNMOUNT_MS: u32 = 10_000;
 
 /// Milliseconds for which a deletion or a lazy unmount waits for a silent guest.
 const DELETE_MS: u32 = 1_000;
+
+/// The key of the [`lease`] on all pins. No inode has this address.
+pub(super) const ALL_PINS: FileKey = 1;
 
 /// Increases after each notice that retires a pin.
 static EPOCH: Atomic<u64> = Atomic::new(1);
@@ -336,7 +341,7 @@ impl WorkItem for Pins {
             state.follow_node_version();
             if COUNT.load(Relaxed) > 0 && now_ms.saturating_sub(state.pins.used_ms) >= IDLE_MS {
                 state.pins.used_ms = now_ms;
-                invalidate_all_locked(state);
+                retire_pins_locked(state);
             }
             !state.pins.retired.is_empty()
         });
@@ -366,7 +371,7 @@ impl Reclaimable for Pins {
     }
 
     fn reclaim() -> usize {
-        invalidate_all();
+        locked(|state, _| retire_pins_locked(state));
         Self::pages()
     }
 }
@@ -386,6 +391,17 @@ pub(super) fn start() -> Result {
 /// Returns the number of pins.
 pub(crate) fn count() -> usize {
     COUNT.load(Relaxed)
+}
+
+/// Returns the lease on which each cached open depends. It ends when all pins are retired.
+pub(crate) fn lease() -> Option<LeaseId> {
+    locked(|state, _| {
+        let leases = &mut state.table.nonblocking;
+        leases.find(ALL_PINS).or_else(|| {
+            let id = next_id();
+            leases.grant(ALL_PINS, id).ok().map(|()| id)
+        })
+    })
 }
 
 /// Pins a file that a deputy with `view` has opened under `lease`. Returns the id of the pin.
@@ -417,7 +433,7 @@ pub(crate) fn pin(path: &VfsPath, lease: LeaseId, view: u64) -> Option<u64> {
         }
         if now_ms.saturating_sub(state.pins.emptied_ms) >= FULL_MS {
             state.pins.emptied_ms = now_ms;
-            invalidate_all_locked(state);
+            retire_pins_locked(state);
         }
         false
     });

@@ -5,6 +5,7 @@
 use super::{
     dispatch::CallOutcome,
     local::{
+        CallPreamble,
         LocalAttempt,
         OutgoingCall, //
     },
@@ -18,6 +19,7 @@ use crate::{
             CodePlace,
             Regs, //
         },
+        lazy_vec::LazyVec,
         machine,
         signal, //
     },
@@ -36,7 +38,6 @@ use crate::{
     }, //
 };
 use kernel::{
-    alloc::KVVec,
     prelude::*,
     sync::atomic::Relaxed, //
 };
@@ -49,7 +50,7 @@ impl GuestThread {
         args: &Args,
         regs: &mut Regs<'_>,
     ) -> Result<CallOutcome> {
-        let mut buffer = KVVec::new();
+        let mut buffer = LazyVec::default();
         let call = match self.local.try_call(nr, args, &mut buffer)? {
             LocalAttempt::Done(result) => return Ok(CallOutcome::Result(result)),
             LocalAttempt::Forward(_) if signal::pending() => return Ok(CallOutcome::Repeat),
@@ -81,7 +82,7 @@ impl GuestThread {
         regs: &mut Regs<'_>,
         finish: impl FnOnce(&Reply<'_>, u32) -> i64,
     ) -> Result<i64> {
-        let mut buffer = KVVec::new();
+        let mut buffer = LazyVec::default();
         self.round_trip(&OutgoingCall::new(nr, args, &mut buffer), regs, finish)
     }
 
@@ -91,10 +92,20 @@ impl GuestThread {
         regs: &mut Regs<'_>,
         finish: impl FnOnce(&Reply<'_>, u32) -> i64,
     ) -> Result<i64> {
-        let Some(frame) = self.exchange(call, regs.place())? else {
+        let (process_ns, sent_ns) = (sys::task::process_cpu_ns(), machine::now_ns());
+        let Some((frame, preamble)) = self.exchange(call, regs.place())? else {
             return self.forward_with(call.nr, &call.args, regs, finish);
         };
+        let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
+        // The reply satisfies earlier pause requests. A request that arrives from now on, while the
+        // reply is copied out, remains pending.
+        self.rpc.discard_pauses();
         let mut reply = frame.read()?;
+        let content = reply.take_content()?;
+        self.local.after_reply(call, &preamble, &reply, content);
+        let overhead_ns = waited_ns.saturating_sub(reply.home_ns);
+        self.guest.overhead_ns.add(overhead_ns, Relaxed);
+        self.guest.cpu_clock.record_cpu(process_ns, reply.cpu_ns);
         // Invalidate before writing to user memory, or copy-on-write could preserve stale data.
         while let Some(stale) = self.rpc.pop_invalidation() {
             self.invalidate(&stale);
@@ -115,7 +126,7 @@ impl GuestThread {
         &self,
         call: &OutgoingCall<'_>,
         place: CodePlace,
-    ) -> Result<Option<ReplyFrame<Reply<'static>>>> {
+    ) -> Result<Option<(ReplyFrame<Reply<'static>>, CallPreamble)>> {
         // Home now handles the next `restart_syscall()`, and any wait that the migration
         // interrupted.
         signal::end_restart();
@@ -126,6 +137,7 @@ impl GuestThread {
             nr: call.nr,
             flags: CallFlag::Carried.only_if(call.data().is_some())
                 | CallFlag::WantsView.only_if(preamble.wants_view)
+                | CallFlag::WantsContent.only_if(preamble.wants_content)
                 | CallFlag::HasSignals.only_if(self.has_signals()),
             args: call.args,
             blocked: signal::blocked(),
@@ -140,21 +152,9 @@ impl GuestThread {
             journal: preamble.journal()?,
             data: &[],
         };
-        let (process_ns, sent_ns) = (sys::task::process_cpu_ns(), machine::now_ns());
         let answer = self.rpc.call(&message, call.data().unwrap_or_default())?;
-        let Some(frame) = self.local.await_reply(call, &mut preamble, answer)? else {
-            return Ok(None);
-        };
-        let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
-        // The reply satisfies earlier pause requests. A request that arrives from now on, while the
-        // reply is copied out, remains pending.
-        self.rpc.discard_pauses();
-        let reply = frame.read()?;
-        self.local.after_reply(call, &preamble, &reply);
-        let overhead_ns = waited_ns.saturating_sub(reply.home_ns);
-        self.guest.overhead_ns.add(overhead_ns, Relaxed);
-        self.guest.cpu_clock.record_cpu(process_ns, reply.cpu_ns);
-        Ok(Some(frame))
+        let frame = self.local.await_reply(call, &mut preamble, answer)?;
+        Ok(frame.map(|frame| (frame, preamble)))
     }
 
     /// Returns the usage of memory, if call `nr` reads it or is the last chance to report it.

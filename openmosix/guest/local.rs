@@ -116,6 +116,8 @@ pub(super) struct CallPreamble {
     entries: EntryBuffer,
     /// The thread may answer later calls on its own.
     pub(super) wants_view: bool,
+    /// The reply is to bring the content of the file that the call opens.
+    pub(super) wants_content: bool,
 }
 
 impl CallPreamble {
@@ -217,6 +219,7 @@ impl LocalCalls {
     pub(super) fn before_send(&self, call: &OutgoingCall<'_>) -> Result<CallPreamble> {
         Ok(CallPreamble {
             wants_view: self.wants_view(call),
+            wants_content: call.lookup().is_some_and(|it| it.wants_content),
             ticket: self.cache_ticket()?,
             entries: self.take_entries(ReleaseScope::Before(call.nr, &call.args))?,
         })
@@ -260,9 +263,13 @@ impl LocalCalls {
         call: &OutgoingCall<'_>,
         preamble: &CallPreamble,
         reply: &Reply<'_>,
+        content: &[u8],
     ) {
         let (nr, args) = (call.nr, &call.args);
         self.update_cache(&preamble.ticket, reply, call.lookup());
+        if let Some(file) = reply.file.as_ref().filter(|_| !content.is_empty()) {
+            self.store_content(file, content);
+        }
         let mut permit = Permit::of(reply);
         let is_alone = || self.guest.is_isolated(&self.process) && !self.is_vfork_child;
         if permit.journal && (!is_alone() || self.allocate_journal().is_err()) {

@@ -24,7 +24,7 @@ use crate::{
     },
     retry,
     sys::{
-        mm::PAGE,
+        guest::FetchedPages,
         signal, //
     },
     wire::{
@@ -309,11 +309,11 @@ impl HomeRpc {
         &self,
         addr: u64,
         file_ref: FileRef,
-        pages: &mut [&mut [u8]],
+        mut pages: FetchedPages<'_>,
     ) -> Result<usize> {
         let request = FetchFile {
             addr,
-            count: pages.len() as u64,
+            count: pages.count() as u64,
             file_ref,
         };
         // The address space may be locked.
@@ -331,9 +331,6 @@ impl HomeRpc {
         }
         let mut count = 0;
         for (to, (_, from)) in pages.iter_mut().zip(got.iter()) {
-            if to.len() != PAGE {
-                return Err(EINVAL);
-            }
             to.copy_from_slice(from);
             count += 1;
         }

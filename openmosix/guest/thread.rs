@@ -20,6 +20,7 @@ use crate::{
     },
     sys::{
         cpu,
+        guest::FetchedPages,
         signal, //
     },
     syscall::filter::CallSet,
@@ -167,7 +168,7 @@ impl GuestThread {
         &self,
         addr: u64,
         file_ref: FileRef,
-        pages: &mut [&mut [u8]],
+        pages: FetchedPages<'_>,
     ) -> Result<usize> {
         // Home must have the mapping.
         self.local.flush()?;

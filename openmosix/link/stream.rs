@@ -137,10 +137,7 @@ impl ImageSink for Stream {
     }
 
     fn send_pages(&self, addr: u64, pages: Held) -> Result {
-        let head = Pages::head(addr, u32::try_from(pages.count())?);
-        let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
-        self.connection
-            .send_with(deadline, Kind::Pages, self.epoch, 0, &[&head], pages)
+        self.reply_pages(0, addr, pages)
     }
 }
 
@@ -194,6 +191,14 @@ impl Stream {
     /// Sends a message that is encoded in several parts.
     pub(crate) fn send_parts(&self, kind: Kind, seq: u64, parts: &[&[u8]]) -> Result {
         self.connection.send(kind, self.epoch, seq, parts)
+    }
+
+    /// Sends pages without copying them. A later change to a page may reach the peer.
+    pub(crate) fn reply_pages(&self, seq: u64, addr: u64, pages: Held) -> Result {
+        let head = Pages::head(addr, u32::try_from(pages.count())?);
+        let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
+        self.connection
+            .send_with(deadline, Kind::Pages, self.epoch, seq, &[&head], pages)
     }
 
     /// Forwards a part of an image from another stream. That stream is not read meanwhile, so the

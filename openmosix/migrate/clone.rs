@@ -246,7 +246,15 @@ pub(super) fn connect_to_deputy(
             guest.release(true);
             let isa = (*cluster::isa::own()).into();
             let clock = clock::now();
-            stream.send(0, &Ready { token, isa, clock, delay_ns: 0 })?;
+            stream.send(
+                0,
+                &Ready {
+                    token,
+                    isa,
+                    clock,
+                    delay_ns: 0,
+                },
+            )?;
             thread
         }
         None => {

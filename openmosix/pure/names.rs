@@ -17,6 +17,7 @@
 //! See Documentation/openmosix/internals/names.rst.
 
 pub mod cache;
+pub mod filter;
 pub mod lookup;
 pub mod slots;
 pub mod walk;

@@ -12,6 +12,7 @@ use crate::wire::{
     PAGE, //
 };
 use kernel::{
+    alloc::flags::__GFP_NOWARN,
     bindings,
     error::to_result,
     prelude::*, //
@@ -48,6 +49,16 @@ pub(crate) fn describe(fd: u32) -> Option<DescriptorInfo> {
     let mut info = DescriptorInfo::default();
     // SAFETY: `info` is valid for writes.
     unsafe { bindings::openmosix_describe_descriptor(fd, &mut info) }.then_some(info)
+}
+
+/// Appends the first `len` bytes of the described file `fd` to `to`. Returns whether that succeeded.
+pub(crate) fn append_content(fd: u32, len: usize, to: &mut KVVec<u8>) -> bool {
+    if to.reserve(len, GFP_KERNEL | __GFP_NOWARN).is_err() {
+        return false;
+    }
+    let spare = to.spare_capacity_mut().as_mut_ptr().cast();
+    // SAFETY: There is room for `len` bytes, all of which are written on success.
+    unsafe { bindings::openmosix_read_content(fd, spare, len).then(|| to.inc_len(len)) }.is_some()
 }
 
 /// Opens `path` as descriptor `fd`, which must be the lowest free one.

@@ -19,29 +19,30 @@ use kernel::{
     prelude::*, //
 };
 
-/// The maximum number of pages per request.
-const MAX_FETCH_PAGES: usize = 32;
+/// The pages that a fetch fills.
+pub(crate) struct FetchedPages<'a>(&'a [*mut bindings::page]);
 
-/// Passes the pages to `read` as byte slices, and returns the result of `read`.
-///
-/// # Safety
-///
-/// `pages` must point to `count` pages to which the caller has exclusive access.
-pub(crate) unsafe fn fill(
-    pages: *mut *mut bindings::page,
-    count: usize,
-    read: impl FnOnce(&mut [&mut [u8]]) -> Result<usize>,
-) -> Result<usize> {
-    // SAFETY: By the safety requirements.
-    let pages = unsafe { core::slice::from_raw_parts(pages, count.min(MAX_FETCH_PAGES)) };
-    let mut room: [&mut [u8]; MAX_FETCH_PAGES] = Default::default();
-    for (room, &page) in room.iter_mut().zip(pages) {
+impl FetchedPages<'_> {
+    /// Wraps `count` pages.
+    ///
+    /// # Safety
+    ///
+    /// `pages` must point to `count` pages to which the result has exclusive access while it lives.
+    pub(crate) unsafe fn from_raw(pages: *mut *mut bindings::page, count: usize) -> Self {
         // SAFETY: By the safety requirements.
-        *room = unsafe {
-            core::slice::from_raw_parts_mut(bindings::page_address(page).cast::<u8>(), PAGE)
-        };
+        Self(unsafe { core::slice::from_raw_parts(pages, count) })
     }
-    read(room.get_mut(..pages.len()).ok_or(EINVAL)?)
+
+    /// Returns the number of pages.
+    pub(crate) fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Iterates over the contents of the pages.
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut [u8; PAGE]> {
+        // SAFETY: By the safety requirements of `from_raw()`; x86-64 has no highmem.
+        (self.0.iter()).map(|&page| unsafe { &mut *bindings::page_address(page).cast() })
+    }
 }
 
 /// Marks the shared mappings of the current, quiesced process. The mappings are home-resident until

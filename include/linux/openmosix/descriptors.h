@@ -34,6 +34,7 @@ u64 openmosix_free_descriptors(void);
 bool openmosix_descriptor_path(u32 fd, bool unshared, struct path *path);
 bool openmosix_is_watched(const struct path *path);
 bool openmosix_describe_descriptor(u32 fd, struct openmosix_open_file *out);
+bool openmosix_read_content(u32 fd, void *buf, size_t len);
 int openmosix_reopen(const struct path *path, u32 fd, u32 flags);
 void openmosix_count_reads(u64 calls, u64 bytes);
 bool openmosix_may_defer_writes(u32 fd);

@@ -3,20 +3,27 @@
 //! The home node's part of the [name cache](crate::names): walks the path before a lookup, and
 //! gives each reply the thread's scope and the steps of that walk.
 
-use super::LocalPermit;
+use super::{
+    filters,
+    LocalPermit, //
+};
 use crate::{
     cluster::caching::{
         self,
         CacheMode, //
     },
     error::Growing,
-    grants,
+    grants::{
+        self,
+        pins, //
+    },
     names::{
         lookup::{
             LookupKind,
             PathLookup, //
         },
         walk::{
+            MissingName,
             PathWalk,
             WalkEnd, //
         },
@@ -26,6 +33,7 @@ use crate::{
     recorder,
     sys::{
         crypto,
+        lazy_vec::LazyVec,
         names::{
             CacheObstacle,
             CurrentNamespace, //
@@ -33,7 +41,15 @@ use crate::{
         vfs::VfsPath, //
     },
     syscall::Request,
-    wire::call::LookupScope, //
+    wire::{
+        call::{
+            DirectoryFilter,
+            LookupScope,
+            WalkStep,
+            MAX_STEPS, //
+        },
+        codec::Field, //
+    }, //
 };
 use kernel::{
     alloc::KVVec,
@@ -45,9 +61,32 @@ use kernel::{
 /// Identifies the steps of all walks. The key also hides the addresses of inodes from other nodes.
 static STEP_HASH: SetOnce<KeyedHash> = SetOnce::new();
 
-/// Chooses the key of [`STEP_HASH`].
-pub(crate) fn start() {
+/// Initializes this module.
+pub(crate) fn start() -> Result {
     STEP_HASH.populate(crypto::keyed_hash());
+    filters::start()
+}
+
+/// The facts on which the result of a lookup depends, encoded for the reply.
+#[derive(Default)]
+pub(in crate::deputy) struct LookupFacts {
+    pub(in crate::deputy) steps: LazyVec<u8>,
+    pub(in crate::deputy) filter: LazyVec<u8>,
+}
+
+impl LookupFacts {
+    /// Appends the step that ends a cached open when all pins are retired. Must precede the pinning.
+    pub(super) fn add_pin_step(&mut self) -> Option<()> {
+        const STEP_LEN: usize = <WalkStep as Field<'_>>::MIN;
+
+        let has_room = self.steps.len() < MAX_STEPS * STEP_LEN;
+        let last = self.steps.last_chunk::<STEP_LEN>().filter(|_| has_room)?;
+        let lease = pins::lease()?;
+        let id = STEP_HASH.copy()?.of(&[lease], last);
+        WalkStep { id, lease }
+            .put(&mut Growing(&mut self.steps))
+            .ok()
+    }
 }
 
 /// The walk that has preceded the current call.
@@ -55,8 +94,7 @@ pub(super) struct FinishedWalk {
     scope: LookupScope,
     kind: LookupKind,
     end: WalkEnd,
-    /// The encoded steps.
-    steps: KVVec<u8>,
+    facts: LookupFacts,
 }
 
 /// Returns whether the administrator has switched caching off.
@@ -105,21 +143,24 @@ impl LocalPermit {
         *self.walk.lock() = walk;
     }
 
-    /// Returns the scope after a call, and the encoded steps if its `result` may be cached.
+    /// Returns the scope after a call, and the facts if its `result` may be cached.
     pub(super) fn finish_walk(
         &self,
         process: &Process,
         wants_view: bool,
         result: i64,
-    ) -> (LookupScope, KVVec<u8>) {
+    ) -> (LookupScope, LookupFacts) {
         if !wants_view {
-            return (CurrentNamespace.scope_without_view(), KVVec::new());
+            return (
+                CurrentNamespace.scope_without_view(),
+                LookupFacts::default(),
+            );
         }
         let scope = self.scope(process);
         let walk = self.walk.lock().take();
         // Another thread may have changed the working directory since the walk.
         let walk = walk.filter(|it| it.scope == scope && it.kind.is_explained(it.end, result));
-        (scope, walk.map(|walk| walk.steps).unwrap_or_default())
+        (scope, walk.map(|walk| walk.facts).unwrap_or_default())
     }
 }
 
@@ -128,21 +169,28 @@ fn walk(lookup: &PathLookup<'_>, scope: LookupScope) -> Option<FinishedWalk> {
         return None;
     }
     let mut scratch = KVVec::from_elem(0, bindings::PATH_MAX as usize, GFP_KERNEL).ok()?;
-    let mut steps = KVVec::new();
+    let mut facts = LookupFacts::default();
     let lease = |path: &VfsPath| grants::grant_nonblocking(path.inode());
     let (hash, start) = (STEP_HASH.copy()?, lookup.start(&scope));
-    let end = PathWalk::new(
-        &CurrentNamespace,
-        &lease,
-        hash,
-        start,
-        &mut Growing(&mut steps),
-    )
-    .run(lookup, &mut scratch)?;
+    let steps = &mut Growing(&mut facts.steps);
+    let mut walk = PathWalk::new(&CurrentNamespace, &lease, hash, start, steps);
+    let end = walk.run(lookup, &mut scratch)?;
+    // A recorder must see each name that its job has not found.
+    let missing = walk.missing.take().filter(|_| recorder::view_salt() == 0);
+    if let Some(filter) = missing.and_then(|it| describe_directory(&it)) {
+        filter.put(&mut Growing(&mut facts.filter)).ok()?;
+    }
     Some(FinishedWalk {
         scope,
         kind: lookup.kind,
         end,
-        steps,
+        facts,
+    })
+}
+
+fn describe_directory(missing: &MissingName<VfsPath>) -> Option<DirectoryFilter> {
+    Some(DirectoryFilter {
+        prefix_len: missing.prefix_len.try_into().ok()?,
+        bits: filters::after_miss(&missing.dir, missing.lease)?.0,
     })
 }

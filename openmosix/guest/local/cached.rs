@@ -422,6 +422,14 @@ impl LocalCalls {
         Ok(Some((to - from) as i64))
     }
 
+    /// Caches the `content` that has accompanied the opening of `file`, unless that has changed.
+    pub(super) fn store_content(&self, file: &Handover, content: &[u8]) {
+        let is_leased = |view| with_cache(|cache| Some(cache.has_leases(&view, file)));
+        if content.len() as u64 == file.size() && self.view().and_then(is_leased) == Some(true) {
+            self.content(file, 0).write(0, content);
+        }
+    }
+
     fn store_listing(&self, file: &Handover, part: u64, data: &[u8]) {
         let (position, len) = (file.position.to_le_bytes(), data.len().to_le_bytes());
         let mut bytes = KVVec::new();

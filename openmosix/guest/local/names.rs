@@ -183,6 +183,8 @@ pub(super) struct PendingLookup<'a> {
     verify_at: Option<u64>,
     /// The descriptor that a cached open would return, if the answer is to be verified.
     next_descriptor: Option<u32>,
+    /// The call opens a file for reading that this node has not cached.
+    pub(super) wants_content: bool,
 }
 
 impl PendingLookup<'_> {
@@ -302,9 +304,13 @@ impl LocalCalls {
         let verifies = mode == CacheMode::Verify;
         let next_descriptor = verifies.then(|| self.with_table(|table| table.next_free()));
         with_cache(|cache| {
+            let cached = view.and_then(|it| Some((it, cache.find(home, &it, &lookup, now_ms)?)));
             Some(PendingLookup {
                 lookup,
-                cached: view.and_then(|it| Some((it, cache.find(home, &it, &lookup, now_ms)?))),
+                wants_content: lookup.kind == LookupKind::OpenRead
+                    && cached.is_none()
+                    && view.is_some_and(|it| !cache.has_opened(&it, &lookup)),
+                cached,
                 verify_at: verifies.then(|| cache.ticket(home, now_ms).notices_seen()),
                 next_descriptor: next_descriptor.flatten(),
             })

@@ -14,9 +14,11 @@
 //!   node's entries at once, and no node can affect the answers of another.
 
 use super::{
+    filter::NameFilter,
     lookup::{
         LookupKind,
         PathLookup,
+        ENOENT,
         MAX_ANSWER, //
     },
     slots::{
@@ -31,6 +33,7 @@ use crate::wire::{
         LookupScope,
         Reply,
         ReplyFlag,
+        FILTER_LEN,
         MAX_STEPS, //
     },
     codec::{
@@ -46,9 +49,15 @@ use crate::wire::{
 /// that polls a path sees a change after this time at most.
 pub const FRESH_MS: u64 = 100;
 
-/// How long an answer is used. This bounds the effect of changes that break no lease, such as the
-/// count of blocks after writeback, and the delay of a symbolic link's daily `atime` update.
+/// How long attributes are used. This bounds the effect of changes that break no lease, such as the
+/// count of blocks after writeback.
 pub const MAX_AGE_MS: u64 = 300_000;
+
+/// How long other answers are used. This bounds the delay of a symbolic link's daily `atime` update.
+pub const MAX_NAME_AGE_MS: u64 = 3_600_000;
+
+/// The number of directories at the end of a path for which a miss looks for a filter.
+const FILTERED_DEPTH: usize = 8;
 
 /// The number of home nodes whose state is kept.
 const HOMES: usize = 1024;
@@ -83,6 +92,20 @@ impl CachedAnswer {
     /// Returns the file, if this is the answer to a successful [`LookupKind::OpenRead`].
     pub fn opened(&self) -> Option<Handover> {
         Reader::new(self.data()).get().ok()
+    }
+}
+
+/// A filter is stored as the answer for the names that it excludes, behind the reply data.
+impl CachedAnswer {
+    fn with_filter(mut self, bits: &[u8; FILTER_LEN]) -> Option<Self> {
+        let free = self.data.get_mut(self.len.into()..)?;
+        *free.last_chunk_mut()? = *bits;
+        Some(self)
+    }
+
+    fn excludes(&self, name: &[u8]) -> bool {
+        let bits = self.data.last_chunk();
+        bits.is_some_and(|bits| NameFilter(*bits).excludes(name))
     }
 }
 
@@ -125,6 +148,12 @@ impl<S: SlotStorage> NameTables<S> {
     /// Returns the size in bytes.
     pub fn bytes(&self) -> usize {
         self.answers.bytes() + self.steps.bytes() + self.leases.bytes()
+    }
+
+    /// Returns the answer under `key`, if it is valid.
+    fn answer(&mut self, key: u64, now_ms: u64) -> Option<CachedAnswer> {
+        let answer = *self.answers.get(key)?;
+        (now_ms < answer.expires_ms && self.is_leased(answer.last_step)).then_some(answer)
     }
 
     /// Returns whether the step `key` and all its predecessors have a lease.
@@ -183,7 +212,7 @@ impl CacheTicket {
         self.sent_ms
     }
 
-    /// Returns the time from which the answer to the call must not be used.
+    /// Returns the time from which attributes in the answer to the call must not be used.
     pub fn expires_ms(&self) -> u64 {
         self.sent_ms + MAX_AGE_MS
     }
@@ -288,10 +317,29 @@ impl<S: SlotStorage> NameCache<S> {
         if !self.is_fresh(home, view, now_ms) {
             return None;
         }
+        let (hash, tables) = (self.hash, self.tables.as_mut()?);
+        let exact = tables.answer(answer_key(hash, view, lookup), now_ms);
+        exact.or_else(|| {
+            let mut end = lookup.path.len();
+            let names = lookup.path.rsplit(|byte| *byte == b'/');
+            names.take(FILTERED_DEPTH).find_map(|name| {
+                let prefix_len = end - name.len();
+                end = prefix_len.saturating_sub(1);
+                let answer = tables.answer(filter_key(hash, view, lookup, prefix_len)?, now_ms)?;
+                answer.excludes(name).then_some(answer)
+            })
+        })
+    }
+
+    /// Returns whether `lookup` has opened a file before that has not changed since. The answer
+    /// itself need not be valid.
+    pub fn has_opened(&mut self, view: &ThreadView, lookup: &PathLookup<'_>) -> bool {
         let key = answer_key(self.hash, view, lookup);
-        let tables = self.tables.as_mut()?;
-        let answer = *tables.answers.get(key)?;
-        (now_ms < answer.expires_ms && tables.is_leased(answer.last_step)).then_some(answer)
+        let answer = self.tables.as_mut().and_then(|it| it.answers.get(key));
+        let file = answer
+            .filter(|it| it.result >= 0)
+            .and_then(|it| it.opened());
+        file.is_some_and(|file| self.has_leases(view, &file))
     }
 
     /// Applies the reply to the call of `ticket`, and stores the answer if that call was `lookup`.
@@ -313,11 +361,11 @@ impl<S: SlotStorage> NameCache<S> {
             return view;
         };
         let key = |id: u64| hash.of(&[generation, id], &[]);
-        let mut last_step = 0;
+        let (mut last_step, mut last_lease) = (0, 0);
         // The notice for one of these leases may have been applied already, with a later reply.
         for step in reply.steps.iter().filter(|_| !is_overtaken) {
             let (previous, lease) = (last_step, key(step.lease));
-            last_step = key(step.id);
+            (last_step, last_lease) = (key(step.id), lease);
             tables.leases.insert(lease, ());
             tables
                 .steps
@@ -332,14 +380,29 @@ impl<S: SlotStorage> NameCache<S> {
         }
         // If a lease was broken during the call, the result need not match the steps. A revival of
         // the steps would then revive a wrong answer.
-        if let (Some(view), Some(lookup)) = (&view, lookup) {
-            if last_step != 0 && tables.is_leased(last_step) {
-                if let Some(answer) = answer_of(ticket, reply, lookup, last_step) {
-                    tables
-                        .answers
-                        .insert(answer_key(hash, view, lookup), answer);
-                }
-            }
+        let is_valid = last_step != 0 && tables.is_leased(last_step);
+        let Some((known, lookup)) = view.zip(lookup).filter(|_| is_valid) else {
+            return view;
+        };
+        let Some(answer) = answer_of(ticket, reply, lookup, last_step) else {
+            return view;
+        };
+        tables
+            .answers
+            .insert(answer_key(hash, &known, lookup), answer);
+        let filter = reply.filter.iter().next();
+        let filter = filter.filter(|_| reply.result == ENOENT).and_then(|it| {
+            let key = filter_key(hash, &known, lookup, it.prefix_len.into())?;
+            Some((key, answer.with_filter(&it.bits)?))
+        });
+        if let Some((key, mut answer)) = filter {
+            // The filter holds under this lease only, so it needs a step that cannot be revived.
+            let (previous, lease) = (last_step, last_lease);
+            answer.last_step = hash.of(&[generation, previous, lease], &[]);
+            tables
+                .steps
+                .insert(answer.last_step, CachedStep { previous, lease });
+            tables.answers.insert(key, answer);
         }
         view
     }
@@ -373,6 +436,20 @@ fn answer_key(hash: KeyedHash, view: &ThreadView, lookup: &PathLookup<'_>) -> u6
     hash.of(&[view.generation, start, nr, flags, extra], lookup.path)
 }
 
+/// Returns the key of the filter for the directory at the first `prefix_len` bytes of the path.
+/// Only calls of the same variant use it, because another may fail before it looks at the path.
+fn filter_key(
+    hash: KeyedHash,
+    view: &ThreadView,
+    lookup: &PathLookup<'_>,
+    prefix_len: usize,
+) -> Option<u64> {
+    let [nr, flags, extra] = lookup.variant.map(u64::from);
+    let (start, prefix) = (lookup.start(&view.scope), lookup.path.get(..prefix_len)?);
+    // The further word sets the key apart from that of an answer.
+    Some(hash.of(&[view.generation, start, nr, flags, extra, 0], prefix))
+}
+
 /// Returns the answer in a reply, unless it is too long.
 fn answer_of(
     ticket: &CacheTicket,
@@ -380,10 +457,14 @@ fn answer_of(
     lookup: &PathLookup<'_>,
     last_step: u64,
 ) -> Option<CachedAnswer> {
+    let has_attributes = lookup.kind.reads_inode() && reply.result != ENOENT;
     let mut answer = CachedAnswer {
         result: reply.result,
         last_step,
-        expires_ms: ticket.expires_ms(),
+        expires_ms: match has_attributes {
+            true => ticket.expires_ms(),
+            false => ticket.sent_ms + MAX_NAME_AGE_MS,
+        },
         ..CachedAnswer::EMPTY
     };
     if lookup.kind.opens() && reply.result >= 0 {

@@ -29,7 +29,7 @@ const W_OK: u32 = 2;
 /// `O_DIRECTORY`, `O_NOFOLLOW` and `O_CLOEXEC`.
 pub const READ_FLAGS: u32 = 0o400 | 0o4000 | 0o100_000 | 0o200_000 | O_NOFOLLOW | 0o2_000_000;
 
-const ENOENT: i64 = -2;
+pub(super) const ENOENT: i64 = -2;
 const EACCES: i64 = -13;
 const ENOTDIR: i64 = -20;
 const EINVAL: i64 = -22;

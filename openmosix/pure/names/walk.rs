@@ -113,6 +113,14 @@ struct Reached<P> {
     identity: FileIdentity,
 }
 
+/// The directory in which a walk has not found a name of the program's path.
+pub struct MissingName<P> {
+    pub dir: P,
+    pub lease: LeaseId,
+    /// The offset of the name in the path.
+    pub prefix_len: usize,
+}
+
 /// A walk in progress.
 pub struct PathWalk<'a, N: Namespace> {
     namespace: &'a N,
@@ -123,6 +131,10 @@ pub struct PathWalk<'a, N: Namespace> {
     count: usize,
     /// The identifier of the last step.
     last: u64,
+    /// The lease of the last step.
+    last_lease: LeaseId,
+    /// Set if the walk has ended at a missing name, unless that is part of the target of a link.
+    pub missing: Option<MissingName<N::Path>>,
 }
 
 impl<'a, N: Namespace> PathWalk<'a, N> {
@@ -141,15 +153,19 @@ impl<'a, N: Namespace> PathWalk<'a, N> {
             steps,
             count: 0,
             last: start,
+            last_lease: 0,
+            missing: None,
         }
     }
 
     /// Walks the path of `lookup`. Returns `None` if the answer must not be cached.
     ///
     /// `scratch` holds the part of the path that remains, including the targets of links.
-    pub fn run(mut self, lookup: &PathLookup<'_>, scratch: &mut [u8]) -> Option<WalkEnd> {
+    pub fn run(&mut self, lookup: &PathLookup<'_>, scratch: &mut [u8]) -> Option<WalkEnd> {
         let mut at = scratch.len().checked_sub(lookup.path.len())?;
         scratch.get_mut(at..)?.copy_from_slice(lookup.path);
+        // The path begins at `first`. The targets of links have replaced the part before `intact`.
+        let (first, mut intact) = (at, at);
         let mut here = self.reach(self.namespace.start(lookup.is_absolute()))?;
         if lookup.kind == LookupKind::WorkingDirectory {
             return self.ancestors(here).map(|()| WalkEnd::File);
@@ -168,13 +184,21 @@ impl<'a, N: Namespace> PathWalk<'a, N> {
                 b".." => (self.up(&here)?, 0),
                 _ => match self.entry(&here, name, free)? {
                     Some(found) => found,
-                    None => return Some(WalkEnd::Missing),
+                    None => {
+                        self.missing = (at >= intact).then(|| MissingName {
+                            dir: here.path,
+                            lease: self.last_lease,
+                            prefix_len: at - first,
+                        });
+                        return Some(WalkEnd::Missing);
+                    }
                 },
             };
             at += name.len();
             match next.identity.file_type {
                 FileType::Directory => here = next,
                 FileType::Link if has_more || lookup.follows => {
+                    intact = intact.max(at);
                     at = at.checked_sub(target_len).filter(|_| target_len > 0)?;
                     scratch.copy_within(..target_len, at);
                     if scratch.get(at) == Some(&b'/') {
@@ -208,6 +232,7 @@ impl<'a, N: Namespace> PathWalk<'a, N> {
         let (fact, mount, inode) = (fact as u64, subject.mount, subject.inode);
         let words = [self.last, fact, mount, inode, a, b, c, d];
         self.last = self.hash.of(&words, bytes);
+        self.last_lease = lease;
         let id = self.last;
         WalkStep { id, lease }.put(self.steps).ok()
     }

@@ -8,6 +8,7 @@ use super::{
     pages::FileRef,
     Flags,
     List,
+    Malformed,
     Wire,
     BULK,
     MAX_FIELDS, //
@@ -21,6 +22,12 @@ pub const MAX_STEPS: usize = 64;
 
 /// The size of `struct stat`.
 pub const STAT_LEN: usize = 144;
+
+/// The bytes of a [`DirectoryFilter`].
+pub const FILTER_LEN: usize = 256;
+
+/// The size of the largest file whose content accompanies its `open()`.
+pub const MAX_CONTENT: u64 = 128 << 10;
 
 /// The running totals of a guest process since its arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
@@ -70,6 +77,15 @@ pub struct WalkStep {
     pub id: u64,
     /// The non-blocking lease that keeps the fact true.
     pub lease: u64,
+}
+
+/// The names in the directory in which a lookup has failed, under the lease of its last step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct DirectoryFilter {
+    /// The length of the part of the path that leads to the directory.
+    pub prefix_len: u16,
+    /// A Bloom filter.
+    pub bits: [u8; FILTER_LEN],
 }
 
 /// An open file that the guest may read on its own node, until one of its leases is broken. The
@@ -181,14 +197,29 @@ pub struct Reply<'a> {
     pub notices: List<'a, u64, MAX_NOTICES>,
     /// The facts on which the result depends, if the call is a lookup that may be cached.
     pub steps: List<'a, WalkStep, MAX_STEPS>,
+    /// The directory in which these steps end, if they end at a missing name.
+    pub filter: List<'a, DirectoryFilter, 1>,
     /// The numbers below 64 that a cached open may use, as a mask.
     pub free_descriptors: u64,
     /// The file that the call has opened or used, if it becomes a cached descriptor.
     pub file: Option<Handover>,
     /// The file that the call has read or written, if it becomes a direct descriptor.
     pub direct: Option<DirectFile>,
+    /// The number of bytes at the end of `data` that are the whole content of `file`.
+    pub content_len: u32,
     /// Bytes that the call wrote to user memory, laid out by the system-call table.
     pub data: &'a [u8],
+}
+
+impl<'a> Reply<'a> {
+    /// Removes the content of the file from `data`, and returns it.
+    pub fn take_content(&mut self) -> Result<&'a [u8], Malformed> {
+        let len = core::mem::take(&mut self.content_len) as usize;
+        let start = self.data.len().checked_sub(len).ok_or(Malformed)?;
+        let (data, content) = self.data.split_at_checked(start).ok_or(Malformed)?;
+        self.data = data;
+        Ok(content)
+    }
 }
 
 /// The properties of a [`Call`].
@@ -202,6 +233,8 @@ pub enum CallFlag {
     WantsView = 2,
     /// The thread has yet to deliver signals, so home's signal mask is newer than `blocked`.
     HasSignals = 4,
+    /// The call opens a file for reading whose content the guest's node does not have.
+    WantsContent = 8,
 }
 
 /// The properties of a [`Reply`].

@@ -27,7 +27,7 @@ Prepare = c.message(
     token=c.Octets(16),
 )
 Clock = c.message("Clock", 0x15, monotonic=c.I64, boottime=c.I64, realtime=c.I64)
-Ready = c.message("Ready", 0x11, token=c.Octets(16), isa=IsaRecord, clock=Clock)
+Ready = c.message("Ready", 0x11, token=c.Octets(16), isa=IsaRecord, clock=Clock, delay_ns=c.I64)
 Reason = c.numbers(
     "Reason", FAILED=1, KERNEL=2, PROCESSOR=3, MEMORY=4, BLOCKED=5, PROTOCOL=6, LINK=7, TIMEOUT=8, STAY=9, ENDED=10,
     IMAGE=11, ASKED=12, LIMIT=13, BUSY=14, CROWDED=15, EXPEL=16, HOME_PROCESSOR=17, LAYOUT=18,
@@ -69,7 +69,7 @@ Guards = c.message("Guards", 0x2c, regions=c.Array(GuardRecord))
 Commit = c.message("Commit", 0x30)
 Committed = c.message("Committed", 0x31)
 Abort = c.message("Abort", 0x32, reason=c.U16, text=c.Octets())
-CallFlag = c.bits("CallFlag", CARRIED=1, WANTS_VIEW=2, HAS_SIGNALS=4)
+CallFlag = c.bits("CallFlag", CARRIED=1, WANTS_VIEW=2, HAS_SIGNALS=4, WANTS_CONTENT=8)
 CallTotals = c.record("CallTotals", local_calls=c.U64, overhead_ns=c.U64)
 MemoryUsage = c.record("MemoryUsage", peak=c.U64, minor_faults=c.U64, major_faults=c.U64)
 NewMapping = c.record("NewMapping", fd=c.U32, addr=c.U64, len=c.U64, prot=c.U32, flags=c.U32, offset=c.U64, lease=c.U64)
@@ -112,6 +112,7 @@ ReplyFlag = c.bits(
 ResourceLimits = c.record("ResourceLimits", stack_soft=c.U64, stack_hard=c.U64, space=c.U64)
 LookupScope = c.record("LookupScope", view=c.U64, cwd=c.U64, fs_version=c.U64)
 WalkStep = c.record("WalkStep", id=c.U64, lease=c.U64)
+DirectoryFilter = c.record("DirectoryFilter", prefix_len=c.U16, bits=c.Octets(256))
 HandoverFlag = c.bits("HandoverFlag", DIRECTORY=1, MAY_EXEC=2, MAY_SHARE=4)
 Handover = c.record(
     "Handover", flags=c.U64, leases=c.Array(c.U64, 2), file=c.U64, pin=c.U64, position=c.U64, stat=c.Octets(144),
@@ -123,8 +124,8 @@ DirectFile = c.record(
 Reply = c.message(
     "Reply", 0x41, result=c.I64, blocked=c.U64, cpu_ns=c.U64, flags=c.U16, created=c.U32, before_file_ref=c.Integer(2),
     file_ref=FileRef, home_ns=c.U64, limits=ResourceLimits, scope=LookupScope, latest_notice=c.U64,
-    notices=c.Counted(c.U64), steps=c.Counted(WalkStep), free_descriptors=c.U64, file=c.Counted(Handover),
-    direct=c.Counted(DirectFile), data=c.Octets(),
+    notices=c.Counted(c.U64), steps=c.Counted(WalkStep), filter=c.Counted(DirectoryFilter), free_descriptors=c.U64,
+    file=c.Counted(Handover), direct=c.Counted(DirectFile), content_len=c.U32, data=c.Octets(),
 )
 Signal = c.message("Signal", 0x42, info=c.Octets(128), action=ActionRecord, blocked=c.U64, saved=c.U64, has_saved=c.U64)
 Pause = c.message("Pause", 0x43)

@@ -9,7 +9,8 @@ use super::{
 };
 use crate::{
     names::{
-        cache::{FRESH_MS, MAX_AGE_MS, ThreadView},
+        cache::{FRESH_MS, MAX_AGE_MS, MAX_NAME_AGE_MS, ThreadView},
+        filter::{MAX_NAMES, NameFilter},
         lookup::{MAX_ANSWER, PathLookup},
         walk::FileType::{Directory, Link, Regular},
     },
@@ -107,7 +108,7 @@ fn a_directory_at_a_reused_address_does_not_inherit_a_parent() {
     pair.home.evict(A_A);
     assert_eq!(pair.home.address(other), address);
     pair.stat(0, "../c");
-    assert_eq!(pair.cached(0, "../b"), None);
+    assert_eq!(pair.cached(0, "../b"), Some(ENOENT));
 }
 
 #[test]
@@ -168,6 +169,59 @@ fn answers_need_a_recent_reply_and_expire() {
     assert_eq!(pair.cached(0, "/a/b"), Some(0));
     pair.node.now_ms = MAX_AGE_MS;
     assert_eq!(pair.cached(0, "/a/b"), None);
+}
+
+#[test]
+fn a_missing_name_outlasts_attributes() {
+    let mut pair = Pair::new();
+    pair.stat(0, "/b/a");
+    for (now_ms, answer) in [(MAX_NAME_AGE_MS - 1, Some(ENOENT)), (MAX_NAME_AGE_MS, None)] {
+        pair.node.now_ms = now_ms;
+        pair.stat(0, "/a");
+        assert_eq!(pair.cached(0, "/b/a"), answer);
+    }
+}
+
+#[test]
+fn a_filter_answers_for_the_other_missing_names_of_its_directory() {
+    let mut pair = Pair::new();
+    pair.stat(0, "/a/x");
+    for path in ["/a/y", "/a/y/", "/a/y/b"] {
+        assert_eq!(pair.cached(0, path), Some(ENOENT), "{path}");
+    }
+    let overlong = format!("/a/{}", "y".repeat(256));
+    for path in [
+        "/a/a", "/a/b", "/a/", "/a/.", "/a/..", "/a/a/y", "/b/y", "/y", &overlong,
+    ] {
+        assert_eq!(pair.cached(0, path), None, "{path}");
+    }
+}
+
+#[test]
+fn a_filter_is_not_revived_with_its_missing_name() {
+    let mut pair = Pair::new();
+    pair.stat(0, "/b/x");
+    assert_eq!(pair.cached(0, "/b/a"), Some(ENOENT));
+    pair.home.create((B, 0), Regular, "").unwrap();
+    // This walk revives the steps, but its filter has another key.
+    pair.stat(0, "/b//x");
+    assert_eq!(pair.cached(0, "/b/x"), Some(ENOENT));
+    assert_eq!(pair.cached(0, "/b/a"), None);
+}
+
+#[test]
+fn a_full_filter_has_all_its_names_and_excludes_most_others() {
+    let names = |kind: &str| -> Vec<_> { (0..MAX_NAMES).map(|n| format!("{kind}{n}.h")).collect() };
+    let (present, absent) = (names("present"), names("absent"));
+    let filter = NameFilter::of(present.iter().map(String::as_bytes));
+    let excluded = |names: &[String]| {
+        names
+            .iter()
+            .filter(|it| filter.excludes(it.as_bytes()))
+            .count()
+    };
+    assert_eq!(excluded(&present), 0);
+    assert!(excluded(&absent) > MAX_NAMES * 4 / 5);
 }
 
 /// Returns a reply whose steps have these identifiers, and leases with the same numbers.

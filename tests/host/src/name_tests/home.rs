@@ -4,16 +4,20 @@
 
 use super::{
     node::{Asked, Outgoing},
-    tree::{ATTRIBUTES_LEN, Caller, File, Mount, Place, Question, Tree},
+    tree::{ATTRIBUTES_LEN, Caller, File, Mount, NAMES, Place, Question, Tree},
 };
 use crate::{
     lease::{LeaseId, nonblocking::NonBlockingLeases},
     lease_tests::map::BTrees,
     names::{
         KeyedHash,
+        filter::NameFilter,
         walk::{FileIdentity, FileType, Namespace, PathWalk},
     },
-    wire::call::{Handover, HandoverFlag, LookupScope, ReplyFlag, STAT_LEN},
+    wire::{
+        call::{DirectoryFilter, Handover, HandoverFlag, LookupScope, ReplyFlag, STAT_LEN},
+        codec::Field,
+    },
     wire_tests::every::Grow,
 };
 use std::cell::RefCell;
@@ -254,7 +258,7 @@ impl Home {
                 shared: RefCell::new((&mut *self, &mut *meanwhile)),
             };
             let lease = |place: &Place| walker.with(|home| home.grant(place.file));
-            let walk = PathWalk::new(
+            let mut walk = PathWalk::new(
                 &walker,
                 &lease,
                 HASH,
@@ -262,11 +266,18 @@ impl Home {
                 &mut steps,
             );
             let end = walk.run(&lookup, &mut [0; 128]);
+            let filter = walk.missing.take().map(|missing| DirectoryFilter {
+                prefix_len: missing.prefix_len as u16,
+                bits: walker.filter(missing.dir).0,
+            });
             self.held.clear();
             meanwhile(self);
             reply.answer = self.tree.answer(&caller, asked.question, &asked.path);
             if end.is_some_and(|end| lookup.kind.is_explained(end, reply.answer.0)) {
                 reply.steps = steps.0;
+                if let Some(filter) = filter {
+                    filter.put(&mut reply.filter).unwrap();
+                }
             }
             if asked.question == Question::Open && reply.answer.0 >= 0 {
                 let place = self.tree.find(&caller, &asked.path, true).unwrap();
@@ -312,6 +323,12 @@ impl Walker<'_> {
     }
 
     /// Describes an open file, as `deputy/local/cached.rs` does.
+    fn filter(&self, dir: Place) -> NameFilter {
+        let entries = self.with(|home| home.tree.files[dir.file].entries);
+        let names = NAMES.chunks(1).zip(entries);
+        NameFilter::of(names.filter_map(|(name, entry)| entry.and(Some(name))))
+    }
+
     fn hand_over(&self, place: Place, pins: bool) -> Option<Handover> {
         let file_type = self.identify(&place)?.file_type;
         if file_type == FileType::Special {

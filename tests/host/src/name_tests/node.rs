@@ -86,6 +86,7 @@ pub(crate) struct Outgoing {
     pub(super) latest_notice: u64,
     pub(super) notices: Vec<u8>,
     pub(super) steps: Vec<u8>,
+    pub(super) filter: Vec<u8>,
     pub(super) file: Option<Handover>,
 }
 
@@ -98,6 +99,7 @@ impl Outgoing {
             latest_notice: 0,
             notices: vec![],
             steps: vec![],
+            filter: vec![],
             file: None,
         }
     }
@@ -120,9 +122,11 @@ impl Outgoing {
             latest_notice: self.latest_notice,
             notices: List::new(&self.notices).unwrap(),
             steps: List::new(&self.steps).unwrap(),
+            filter: List::new(&self.filter).unwrap(),
             free_descriptors: 0,
             file: self.file,
             direct: None,
+            content_len: 0,
             data: &self.answer.1,
         })
     }

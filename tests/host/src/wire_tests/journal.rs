@@ -15,7 +15,7 @@ use proptest::prelude::*;
 const ENTRY_LEN: usize = 48;
 
 /// The size of the fields before the journal.
-const CALL_FIXED: usize = 128;
+const CALL_FIXED: usize = 130;
 
 /// Returns one change of each kind, in the order of their numbers, with the given field values.
 fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 14] {

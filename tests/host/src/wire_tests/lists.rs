@@ -18,11 +18,13 @@ fn payload(notices: usize, steps: usize, files: usize) -> Vec<u8> {
         bytes.extend(u16::try_from(count).unwrap().to_le_bytes());
         bytes.extend((0..words as u64).flat_map(u64::to_le_bytes));
     }
+    // No filter.
+    bytes.extend([0; 2]);
     bytes.extend(0xf0_u64.to_le_bytes());
     bytes.extend(u16::try_from(files).unwrap().to_le_bytes());
     bytes.extend(vec![0xff; files * FILE_LEN]);
-    // No direct descriptor.
-    bytes.extend([0; 2]);
+    // No direct descriptor, and no content.
+    bytes.extend([0; 6]);
     bytes
 }
 
@@ -36,6 +38,21 @@ fn lists_keep_their_order_and_end_before_the_data() {
     assert_eq!(reply.free_descriptors, 0xf0);
     assert_eq!(reply.file.map(|file| file.size()), Some(u64::MAX));
     assert_eq!(reply.data, b"data");
+}
+
+#[test]
+fn the_content_is_the_end_of_the_data() {
+    let bytes = [payload(0, 0, 1).as_slice(), b"outputfile"].concat();
+    let with = |content_len| {
+        let mut reply = Reply {
+            content_len,
+            ..Reply::decode(&bytes).unwrap()
+        };
+        reply.take_content().map(|content| (reply.data, content))
+    };
+    assert_eq!(with(4), Ok((&b"output"[..], &b"file"[..])));
+    assert_eq!(with(0), Ok((&b"outputfile"[..], &b""[..])));
+    assert_eq!(with(11), Err(Malformed));
 }
 
 #[test]

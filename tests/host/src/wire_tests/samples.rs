@@ -14,7 +14,10 @@ const OWNER: SandboxOwner = SandboxOwner {
 };
 use crate::wire::{
     Code, Flags, Kind, List, PAGE, Records, Table,
-    call::{Call, CallFlag, CallTotals, Handover, LookupScope, Reply, ReplyFlag, ResourceLimits},
+    call::{
+        Call, CallFlag, CallTotals, Handover, LookupScope, MemoryUsage, Reply, ReplyFlag,
+        ResourceLimits,
+    },
     changes::{Changes, put},
     checkpoint::{
         BackingData, BackingRequest, BecomePeer, CallProgress, CallResult, ConfineFiles,
@@ -42,8 +45,8 @@ use crate::wire::{
         Poke, Terminate, UsageRequest, Zeros,
     },
     prepare::{
-        Abort, Clock, ClockRequest, Commit, Committed, Join, Prepare, PrepareFlag, Ready, Reason,
-        Refused,
+        Abort, Clock, ClockRequest, Commit, Committed, EarlyJoin, Join, Prepare, PrepareFlag,
+        Ready, Reason, Refused,
     },
     seccomp::{FilterQuery, FilterReply},
 };
@@ -132,10 +135,17 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             comm: *b"a name of 16 cha",
             namespace: 0xc0c1_c2c3_c4c5_c6c7,
             id: 0xd0d1_d2d3,
+            token: array(0xe0),
         }),
         Kind::Ready => encode(&Ready {
             token: array(0xa0),
             isa: isa(),
+            clock: Clock {
+                monotonic: 1,
+                boottime: 2,
+                realtime: -3,
+            },
+            delay_ns: 4,
         }),
         Kind::Refused => encode(&Refused {
             reason: Reason::Memory.into(),
@@ -145,6 +155,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
             token: array(0xb0),
             id: 0xe0e1_e2e3,
         }),
+        Kind::EarlyJoin => encode(&EarlyJoin { token: array(0xc0) }),
         Kind::ClockRequest => encode(&ClockRequest {}),
         Kind::Clock => encode(&Clock {
             monotonic: 0x0102_0304_0506_0708,
@@ -225,6 +236,11 @@ fn call(kind: Kind) -> Vec<u8> {
             },
             notices_seen: 18,
             direct_len: 19,
+            memory: Some(MemoryUsage {
+                peak: 20,
+                minor_faults: 21,
+                major_faults: 22,
+            }),
             journal: List::new(&count(0x20, 2 * 48)).unwrap(),
             data: b"/etc/passwd\0",
         }),
@@ -253,9 +269,11 @@ fn call(kind: Kind) -> Vec<u8> {
             latest_notice: 14,
             notices: List::new(&count(0x20, 3 * 8)).unwrap(),
             steps: List::new(&count(0x40, 2 * 16)).unwrap(),
+            filter: List::new(&count(0x60, 258)).unwrap(),
             free_descriptors: 15,
             file: Some(open_file()),
             direct: Some(decode(&count(0x70, 32)).unwrap()),
+            content_len: 2,
             data: b"root",
         }),
         Kind::Signal => encode(&Signal {
