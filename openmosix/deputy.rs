@@ -40,6 +40,7 @@ use crate::{
     limits::PEER_TIMEOUT_MS,
     link::{
         fatal_signal_pending,
+        kick::KickSwitch,
         pool,
         stream::Stream,
         Deadline, //
@@ -114,6 +115,8 @@ pub(crate) struct Deputy {
     /// The creation time on the monotonic clock.
     since_ns: i64,
     boost: CallBoost,
+    /// On during a native call, which the end of the guest must interrupt.
+    kicks: Arc<KickSwitch>,
     #[pin]
     state: SpinLock<DeputyState>,
     /// The reply data of the current call. It is kept off the stack while signals are handled.
@@ -147,7 +150,8 @@ impl Deputy {
         clone_fn: clone::CloneFn,
     ) -> Result<Arc<Self>> {
         let node = stream.connection().peer();
-        let boost = CallBoost::new()?;
+        let (boost, kicks) = (CallBoost::new()?, KickSwitch::new()?);
+        kicks.watch(stream.connection());
         let mut state = DeputyState::default();
         state.timers.polled_ms = machine::now_ms();
         Arc::pin_init(
@@ -163,6 +167,7 @@ impl Deputy {
                 clone_fn,
                 since_ns: machine::now_ns(),
                 boost,
+                kicks,
                 state <- new_spinlock!(state, "Deputy::state"),
                 outbox <- new_mutex!(LazyVec::default(), "Deputy::outbox"),
                 window <- ArgumentWindow::new(),

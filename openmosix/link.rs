@@ -14,6 +14,7 @@ pub(crate) mod channel;
 pub(crate) mod connection;
 mod directory;
 mod handshake;
+pub(crate) mod kick;
 pub(crate) mod listener;
 pub(crate) mod pool;
 pub(crate) mod receiver;

@@ -51,6 +51,7 @@ pub(crate) mod pages;
 pub(crate) mod proc;
 pub(crate) mod proc_stream;
 pub(crate) mod process_scan;
+pub(crate) mod read_ahead;
 pub(crate) mod recorder;
 pub(crate) mod replay;
 pub(crate) mod seccomp;

@@ -98,16 +98,25 @@ static bool allows_everything(const char *profile)
 /* Does a security module decide on the lookups of the current task by a policy that may change? */
 static bool is_confined(void)
 {
+	/* The kernel's label is AppArmor's "unconfined", which no policy can replace. */
+	static bool is_kernel_unconfined;
+	struct lsm_prop prop, kernel_prop;
 	struct lsm_context label;
-	struct lsm_prop prop;
-	bool confined;
+	bool confined, is_kernel;
 
 	security_current_getlsmprop_subj(&prop);
 	if (!lsmprop_is_set(&prop))
 		return false;
+	/* Most tasks have that label, and formatting it for each call would be slow. */
+	security_task_getlsmprop_obj(&init_task, &kernel_prop);
+	is_kernel = !memcmp(&prop, &kernel_prop, sizeof(prop));
+	if (is_kernel && READ_ONCE(is_kernel_unconfined))
+		return false;
 	if (security_lsmprop_to_secctx(&prop, &label, LSM_ID_UNDEF) < 0)
 		return true;
 	confined = label.id != LSM_ID_APPARMOR || !allows_everything(label.context);
+	if (is_kernel && !confined && !strcmp(label.context, "unconfined"))
+		WRITE_ONCE(is_kernel_unconfined, true);
 	security_release_secctx(&label);
 	return confined;
 }

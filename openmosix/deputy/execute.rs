@@ -119,7 +119,15 @@ impl Deputy {
                 return self.stream.send(header.seq, &Declined {}).map(|()| None);
             }
         };
-        let (result, execution) = self.execute(process, frame, transferred)?;
+        let is_carried = call.flags.contains(CallFlag::Carried);
+        let (result, execution) = match self.settle(process, &call, transferred) {
+            Some(settled) => settled,
+            None if syscall::route(nr.into(), &args) == Route::Special(Special::SetLimit) => {
+                let run = || self.run(process, frame, nr, &args, is_carried);
+                self.mirror.change_limits(run)?
+            }
+            None => self.run(process, frame, nr, &args, is_carried)?,
+        };
         if result == 0 && syscall::operation(nr) == CallOp::Exec {
             // The window of a `vfork()` child stays in the parent's address space, where the parent
             // unmaps it.
@@ -201,30 +209,27 @@ impl Deputy {
             })
     }
 
-    /// Gets the result of a call, unless the guest has `transferred` its data.
-    fn execute(
+    /// Returns the result of a call that does not run here, as when the guest has `transferred` its
+    /// data.
+    fn settle(
         &self,
         process: &Process,
-        frame: Frame,
+        call: &Call<'_>,
         transferred: Option<i64>,
-    ) -> Result<(i64, CallExecution)> {
-        let call: Call<'_> = frame.read()?;
-        let failure = |error: Error| Ok((error.to_errno().into(), CallExecution::InPlace));
+    ) -> Option<(i64, CallExecution)> {
+        let failure = |error: Error| (error.to_errno().into(), CallExecution::InPlace);
         // If the return for this call has failed, the call runs here, or fails if that is unsafe.
         let is_retry = self.dialogue(DeputyDialogue::begin_call);
         if let Some(result) = transferred {
-            Ok((result, CallExecution::InPlace))
-        } else if !is_retry && self.call_needs_home(process, &call) {
+            Some((result, CallExecution::InPlace))
+        } else if !is_retry && self.call_needs_home(process, call) {
             self.dialogue(DeputyDialogue::defer_call);
-            Ok((RESTART_NOINTR, CallExecution::Deferred))
-        } else if is_retry && self.is_unsafe_remotely(process, &call) {
-            failure(ENOMEM)
-        } else if let Err(error) = self.sync_for(process, call.nr, &call.args) {
-            failure(if error == ENOSPC { error } else { EIO })
-        } else if syscall::route(call.nr.into(), &call.args) == Route::Special(Special::SetLimit) {
-            self.mirror.change_limits(|| self.run(process, frame))
+            Some((RESTART_NOINTR, CallExecution::Deferred))
+        } else if is_retry && self.is_unsafe_remotely(process, call) {
+            Some(failure(ENOMEM))
         } else {
-            self.run(process, frame)
+            let error = self.sync_for(process, call.nr, &call.args).err()?;
+            Some(failure(if error == ENOSPC { error } else { EIO }))
         }
     }
 
@@ -280,10 +285,15 @@ impl Deputy {
         self.mm().next_vma(result as u64)
     }
 
-    /// Runs a call at home.
-    fn run(&self, process: &Process, frame: Frame) -> Result<(i64, CallExecution)> {
-        let call: Call<'_> = frame.read()?;
-        let (nr, args) = (call.nr, call.args);
+    /// Runs the call in `frame` at home.
+    fn run(
+        &self,
+        process: &Process,
+        frame: Frame,
+        nr: u32,
+        &args: &Args,
+        is_carried: bool,
+    ) -> Result<(i64, CallExecution)> {
         if is_exit(nr) && sys::task::traced() {
             // A tracer reads the registers at `PTRACE_EVENT_EXIT`, so the thread exits at home.
             signal::raise_restart();
@@ -293,7 +303,8 @@ impl Deputy {
             let _ = self.thread.end_unfinished();
             return Ok((self.clone_task(&args)?, CallExecution::InPlace));
         }
-        if call.flags.contains(CallFlag::Carried) {
+        if is_carried {
+            let call: Call<'_> = frame.read()?;
             let request = Request::parse(u64::from(nr), &args, call.data).map_err(|_| EPROTO)?;
             match self.place(nr, request) {
                 Ok(placed) => {
@@ -368,7 +379,7 @@ impl Deputy {
     fn native(&self, process: &Process, nr: u32, program: &Args, args: &Args) -> i64 {
         let connection = self.stream.connection();
         signal::forget_kick();
-        connection.notify(Some(sys::task::current().into()));
+        self.kicks.turn_on();
         // A deputy that blocks in this call would never see a request that is deferred.
         let deferral_ms = process.deferral_ms();
         if deferral_ms > 0 && process.is_leader() && process.due_request().is_some() {
@@ -380,7 +391,7 @@ impl Deputy {
         }
         let _ = sys::task::lost_fd();
         let result = self.thread.run_call(nr, program, args);
-        connection.notify(None);
+        self.kicks.turn_off();
         if sys::task::lost_fd() && is_restart(result) && !signal::pending() {
             // A restart by number could reach another file.
             return self

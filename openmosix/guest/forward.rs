@@ -42,6 +42,14 @@ use kernel::{
     sync::atomic::Relaxed, //
 };
 
+/// The state of the guest when it sent a call.
+struct SentCall {
+    preamble: CallPreamble,
+    /// The CPU time of the process, and the monotonic clock.
+    process_ns: u64,
+    at_ns: i64,
+}
+
 impl GuestThread {
     /// Handles a call that runs at home, unless the guest can complete it on its own.
     pub(super) fn call_home(
@@ -92,20 +100,19 @@ impl GuestThread {
         regs: &mut Regs<'_>,
         finish: impl FnOnce(&Reply<'_>, u32) -> i64,
     ) -> Result<i64> {
-        let (process_ns, sent_ns) = (sys::task::process_cpu_ns(), machine::now_ns());
-        let Some((frame, preamble)) = self.exchange(call, regs.place())? else {
+        let Some((frame, sent)) = self.exchange(call, regs.place())? else {
             return self.forward_with(call.nr, &call.args, regs, finish);
         };
-        let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
+        let waited_ns = u64::try_from(machine::now_ns() - sent.at_ns).unwrap_or(0);
         // The reply satisfies earlier pause requests. A request that arrives from now on, while the
         // reply is copied out, remains pending.
         self.rpc.discard_pauses();
         let mut reply = frame.read()?;
         let content = reply.take_content()?;
-        self.local.after_reply(call, &preamble, &reply, content);
+        self.local.after_reply(call, &sent.preamble, &reply, content);
         let overhead_ns = waited_ns.saturating_sub(reply.home_ns);
         self.guest.overhead_ns.add(overhead_ns, Relaxed);
-        self.guest.cpu_clock.record_cpu(process_ns, reply.cpu_ns);
+        self.guest.cpu_clock.record_cpu(sent.process_ns, reply.cpu_ns);
         // Invalidate before writing to user memory, or copy-on-write could preserve stale data.
         while let Some(stale) = self.rpc.pop_invalidation() {
             self.invalidate(&stale);
@@ -126,7 +133,7 @@ impl GuestThread {
         &self,
         call: &OutgoingCall<'_>,
         place: CodePlace,
-    ) -> Result<Option<(ReplyFrame<Reply<'static>>, CallPreamble)>> {
+    ) -> Result<Option<(ReplyFrame<Reply<'static>>, SentCall)>> {
         // Home now handles the next `restart_syscall()`, and any wait that the migration
         // interrupted.
         signal::end_restart();
@@ -152,9 +159,11 @@ impl GuestThread {
             journal: preamble.journal()?,
             data: &[],
         };
+        let (process_ns, at_ns) = (sys::task::process_cpu_ns(), machine::now_ns());
         let answer = self.rpc.call(&message, call.data().unwrap_or_default())?;
         let frame = self.local.await_reply(call, &mut preamble, answer)?;
-        Ok(frame.map(|frame| (frame, preamble)))
+        let sent = SentCall { preamble, process_ns, at_ns };
+        Ok(frame.map(|frame| (frame, sent)))
     }
 
     /// Returns the usage of memory, if call `nr` reads it or is the last chance to report it.

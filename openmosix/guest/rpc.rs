@@ -13,6 +13,7 @@ use crate::{
     },
     image,
     link::{
+        kick::KickSwitch,
         pool,
         stream::{
             Frame,
@@ -25,7 +26,8 @@ use crate::{
     retry,
     sys::{
         guest::FetchedPages,
-        signal, //
+        signal,
+        task, //
     },
     wire::{
         life,
@@ -87,6 +89,8 @@ pub(crate) struct HomeRpc {
     /// The address of the only task that may send requests.
     owner: usize,
     seq: Atomic<u64>,
+    /// Off while the task waits for a reply.
+    kicks: Arc<KickSwitch>,
     /// Home has ended this guest: the process has exited or migrated.
     ended: Atomic<bool>,
     #[pin]
@@ -96,9 +100,11 @@ pub(crate) struct HomeRpc {
 impl HomeRpc {
     /// Creates the channel of the current task.
     pub(crate) fn new(stream: Stream) -> Result<Arc<Self>> {
+        let kicks = KickSwitch::new()?;
         Arc::pin_init(
             pin_init!(Self {
                 stream,
+                kicks,
                 owner: current_address(),
                 seq: Atomic::new(0),
                 ended: Atomic::new(false),
@@ -111,6 +117,12 @@ impl HomeRpc {
     /// Returns the call stream.
     pub(crate) fn stream(&self) -> &Stream {
         &self.stream
+    }
+
+    /// Kicks the task whenever an event arrives from now on.
+    pub(crate) fn watch(&self) {
+        self.kicks.turn_on();
+        self.kicks.watch(self.stream.connection());
     }
 
     /// Returns the number of round trips so far.
@@ -165,10 +177,15 @@ impl HomeRpc {
         }
         self.check()?;
         let seq = self.seq.fetch_add(1, Relaxed) + 1;
-        self.stream.send_with(seq, message, more)?;
         let defer = |event| queue(&mut self.events.lock(), event);
-        self.receive(GuestWait::Reply(seq), wait, defer)
-            .map(ReplyFrame::new)
+        self.kicks.turn_off();
+        let sent = self.stream.send_with(seq, message, more);
+        let reply = sent.and_then(|()| self.receive(GuestWait::Reply(seq), wait, defer));
+        self.kicks.turn_on();
+        if self.has_event() {
+            task::kick(&task::current());
+        }
+        reply.map(ReplyFrame::new)
     }
 
     /// The guest's receive loop. Passes events to `handle`, and returns the frame that ends the wait.

@@ -148,6 +148,11 @@ impl GuestThread {
         });
     }
 
+    /// Kicks the task whenever an event arrives from now on.
+    pub(crate) fn watch(&self) {
+        self.rpc.watch();
+    }
+
     /// Returns the process of this task.
     pub(crate) fn guest(&self) -> &Arc<Guest> {
         &self.guest

@@ -122,6 +122,8 @@ pub(super) struct Carrier {
     /// The number of the socket, which is another one once the other side was told what has come over it.
     turn: Atomic<u32>,
     has_ended: Atomic<bool>,
+    /// Bytes of further frames have been taken from the socket.
+    has_read_ahead: Atomic<bool>,
     /// Bytes that the present keys have encrypted.
     carried: Atomic<u64>,
     /// The silence limit that the socket was given, in milliseconds.
@@ -158,6 +160,7 @@ impl Carrier {
                 calls,
                 turn: Atomic::new(0),
                 has_ended: Atomic::new(false),
+                has_read_ahead: Atomic::new(false),
                 carried: Atomic::new(0),
                 silence_ms: Atomic::new(silence_ms),
                 sending <- new_killable_mutex!((), "Carrier::sending"),
@@ -251,7 +254,8 @@ impl Carrier {
                 (state.socket.clone(), turn, state.phase, state.until)
             };
             if phase != CarrierPhase::Broken {
-                return socket.wait_readable_or(wait, deadline, done);
+                let is_done = || self.has_read_ahead.load(Relaxed) || done();
+                return socket.wait_readable_or(wait, deadline, is_done);
             }
             self.await_next(&socket, turn, until, wait, deadline, &mut done)?;
             if done() {
@@ -264,15 +268,37 @@ impl Carrier {
     pub(super) fn send(
         self: &Arc<Self>,
         deadline: Deadline,
+        header: Header,
+        parts: &[&[u8]],
+        pages: Held,
+    ) -> Result {
+        if self.token.is_none() {
+            return self.transmit(deadline, header, KVVec::new(), parts, pages);
+        }
+        let payload = retry::on_enomem(deadline, || sent_frames::copy(parts))?;
+        self.transmit(deadline, header, payload, &[], pages)
+    }
+
+    /// Like [`Self::send`], with a payload that needs no copy to be kept.
+    pub(super) fn send_owned(
+        self: &Arc<Self>,
+        deadline: Deadline,
+        header: Header,
+        payload: KVVec<u8>,
+    ) -> Result {
+        self.transmit(deadline, header, payload, &[], Held::none())
+    }
+
+    /// Sends a frame with `payload` or, on a connection that keeps nothing, with `parts` instead.
+    fn transmit(
+        self: &Arc<Self>,
+        deadline: Deadline,
         mut header: Header,
+        payload: KVVec<u8>,
         parts: &[&[u8]],
         pages: Held,
     ) -> Result {
         let _pass = self.sending.enter(Wait::Killable, deadline)?;
-        let payload = match self.token {
-            Some(_) => retry::on_enomem(deadline, || sent_frames::copy(parts))?,
-            None => KVVec::new(),
-        };
         self.carried.add(u64::from(header.len), Relaxed);
         let (socket, turn, renews) = {
             let mut state = self.state.lock();
@@ -303,6 +329,8 @@ impl Carrier {
         if self.token.is_some() && fault_inject::hit(Point::Break).is_err() {
             socket.abort();
         }
+        let whole = [payload.as_slice()];
+        let parts = if parts.is_empty() { &whole } else { parts };
         match sent_frames::send(&socket, &header, parts, &pages, deadline) {
             Ok(()) => {}
             Err(error) if error == EINTR || error == ENOMEM => {
@@ -438,7 +466,13 @@ impl Carrier {
     /// Whether there is something to receive, or the connection has ended.
     pub(super) fn is_readable(&self) -> bool {
         let state = self.state.lock();
-        state.phase != CarrierPhase::Broken && state.socket.is_readable()
+        state.phase != CarrierPhase::Broken
+            && (self.has_read_ahead.load(Relaxed) || state.socket.is_readable())
+    }
+
+    /// Records whether the receiver holds bytes of further frames.
+    pub(super) fn set_read_ahead(&self, has_bytes: bool) {
+        self.has_read_ahead.store(has_bytes, Relaxed);
     }
 
     /// Wakes `watcher` whenever something arrives or the connection ends.

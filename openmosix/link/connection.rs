@@ -33,10 +33,12 @@ use crate::{
             new_killable_mutex,
             KillableMutex, //
         },
+        lazy_vec::LazyVec,
         pages::{
             Held,
             NewPages, //
         },
+        read_ahead::ReadAhead,
         socket::Socket,
         wait::{
             fatal_signal_pending,
@@ -70,22 +72,32 @@ struct Incoming {
     header: [u8; Header::SIZE],
     /// Bytes of the header that are here.
     got: usize,
-    payload: KVVec<u8>,
+    payload: LazyVec<u8>,
     /// The end of the payload, if it has a place of its own.
     pages: NewPages,
     /// The number of the socket that this comes from.
     turn: u32,
+    /// The bytes that follow in the stream.
+    ahead: ReadAhead,
 }
 
 impl Incoming {
-    fn none(turn: u32) -> Self {
-        Self {
+    fn new() -> Result<Self> {
+        Ok(Self {
             header: [0; Header::SIZE],
             got: 0,
-            payload: KVVec::new(),
+            payload: LazyVec::new(),
             pages: NewPages::none(),
-            turn,
-        }
+            turn: 0,
+            ahead: ReadAhead::new()?,
+        })
+    }
+
+    /// Starts over with socket `turn`, on which the frame comes once more from its beginning.
+    fn restart(&mut self, turn: u32) {
+        (self.got, self.turn) = (0, turn);
+        (self.payload, self.pages) = (LazyVec::new(), NewPages::none());
+        self.ahead.clear();
     }
 }
 
@@ -244,6 +256,7 @@ impl Connection {
 
     /// A connection over a socket whose handshake is done, and which this node has opened if it `calls`.
     pub(super) fn new(socket: Socket, proved: &Proved, calls: bool) -> Result<Arc<Connection>> {
+        let incoming = Incoming::new()?;
         let carrier = Carrier::new(socket, proved, calls)?;
         let registered = carrier.clone();
         let connection = Arc::pin_init(
@@ -252,7 +265,7 @@ impl Connection {
                 purpose: proved.purpose,
                 features: proved.features,
                 reports_move: proved.reports_move,
-                receiving <- new_killable_mutex!(Incoming::none(0), "Connection::receiving"),
+                receiving <- new_killable_mutex!(incoming, "Connection::receiving"),
             }),
             GFP_KERNEL,
         )?;
@@ -325,18 +338,8 @@ impl Connection {
         parts: &[&[u8]],
         pages: Held,
     ) -> Result {
-        fault_inject::hit(Point::Send)?;
         let len = parts.iter().map(|part| part.len()).sum::<usize>() + pages.len();
-        if len > kind.max_len() {
-            return Err(EMSGSIZE);
-        }
-        let header = Header {
-            kind,
-            len: len as u32,
-            epoch,
-            received: 0,
-            seq,
-        };
+        let header = new_header(kind, epoch, seq, len)?;
         self.carrier.send(deadline, header, parts, pages)
     }
 
@@ -348,14 +351,15 @@ impl Connection {
         message: &M,
         more: &[u8],
     ) -> Result {
-        let mut payload = KVVec::new();
-        retry::on_enomem(Deadline::ms(PEER_TIMEOUT_MS), || {
-            payload.clear();
-            // Growing field by field would reallocate several times.
-            payload.reserve(M::MIN, GFP_KERNEL)?;
-            Ok(message.encode(&mut crate::error::Growing(&mut payload))?)
-        })?;
-        self.send(M::KIND, epoch, seq, &[&payload, more])
+        let (deadline, len) = (Deadline::ms(PEER_TIMEOUT_MS), message.encoded_len()?);
+        let header = new_header(M::KIND, epoch, seq, len + more.len())?;
+        let allocate = || Ok(KVVec::with_capacity(len + more.len(), GFP_KERNEL)?);
+        let mut payload = retry::on_enomem(deadline, allocate)?;
+        // The capacity suffices for both.
+        payload.resize(len, 0, GFP_KERNEL)?;
+        message.encode(&mut payload.as_mut_slice())?;
+        payload.extend_from_slice(more, GFP_KERNEL)?;
+        self.carrier.send_owned(deadline, header, payload)
     }
 
     /// Receives the next frame: its header is returned, its payload replaces what was in `buf`.
@@ -412,18 +416,29 @@ impl Connection {
         }
         let mut incoming = self.receiving.enter(wait, deadline)?;
         // Only a guest waits freezably, and no other task receives on its call stream.
-        let wait = wait.under_lock();
-        let mut place = place;
+        let frame = self.recv_locked(&mut incoming, wait.under_lock(), deadline, buf, place);
+        self.carrier.set_read_ahead(!incoming.ahead.is_empty());
+        frame
+    }
+
+    #[inline]
+    fn recv_locked(
+        &self,
+        incoming: &mut Incoming,
+        wait: Wait,
+        deadline: Deadline,
+        buf: &mut KVVec<u8>,
+        mut place: Place<'_>,
+    ) -> Result<(Header, NewPages)> {
         loop {
             let (socket, turn) = self.carrier.socket(wait, deadline)?;
             if incoming.turn != turn {
-                // The frame comes once more from its beginning.
-                *incoming = Incoming::none(turn);
+                incoming.restart(turn);
             }
-            if !self.recv_header(&socket, &mut incoming, wait, deadline)? {
+            if !self.recv_header(&socket, incoming, wait, deadline)? {
                 continue;
             }
-            match recv_rest(&socket, &mut incoming, buf, &mut place) {
+            match recv_rest(&socket, incoming, buf, &mut place) {
                 Ok(frame) => match self.carrier.receive(turn, &frame.0) {
                     Ok(true) => return Ok(frame),
                     Ok(false) => {}
@@ -461,11 +476,27 @@ impl Connection {
         deadline: Deadline,
     ) -> Result<bool> {
         let Incoming {
-            header, got, turn, ..
+            header,
+            got,
+            turn,
+            ahead,
+            ..
         } = incoming;
         while let Some(rest) = header.get_mut(*got..).filter(|rest| !rest.is_empty()) {
-            match socket.recv(rest) {
-                Ok(more) => *got += more,
+            // A task that can wait rarely finds its frame at once, and asking would be wasted.
+            let is_due = wait == Wait::Poll || !ahead.is_empty() || socket.is_readable();
+            match if is_due {
+                ahead.fill(socket)
+            } else {
+                Err(EAGAIN)
+            } {
+                Ok(()) => {
+                    let bytes = ahead.take(rest.len());
+                    rest.get_mut(..bytes.len())
+                        .ok_or(EINVAL)?
+                        .copy_from_slice(bytes);
+                    *got += bytes.len();
+                }
                 Err(error) if error == EAGAIN => socket.wait_readable(wait, deadline)?,
                 Err(_) if !socket.is_connected() && self.carrier.goes_on(*turn) => {
                     return Ok(false)
@@ -524,6 +555,21 @@ impl Connection {
     }
 }
 
+/// Returns the header of a frame with a payload of `len` bytes.
+fn new_header(kind: Kind, epoch: u32, seq: u64, len: usize) -> Result<Header> {
+    fault_inject::hit(Point::Send)?;
+    if len > kind.max_len() {
+        return Err(EMSGSIZE);
+    }
+    Ok(Header {
+        kind,
+        len: len as u32,
+        epoch,
+        received: 0,
+        seq,
+    })
+}
+
 /// See [`Connection::together`].
 #[must_use = "all is sent when this is dropped"]
 pub(crate) struct Together(Arc<Socket>);
@@ -541,11 +587,16 @@ fn recv_rest(
     place: &mut Place<'_>,
 ) -> Result<(Header, NewPages)> {
     let header = Header::decode(&incoming.header)?;
-    let Incoming { payload, pages, .. } = incoming;
+    let Incoming {
+        payload,
+        pages,
+        ahead,
+        ..
+    } = incoming;
     if payload.is_empty() && buf.capacity() <= WASTE * header.len as usize {
         // The memory of the last frame does for this one.
         buf.clear();
-        core::mem::swap(buf, payload);
+        core::mem::swap(buf, &mut **payload);
     }
     let behind = |head| (header.len as usize).saturating_sub(head);
     let content = match (header.kind, &place) {
@@ -559,11 +610,14 @@ fn recv_rest(
     let left = (header.len as usize - content).saturating_sub(payload.len());
     let deadline = Deadline::ms(PEER_TIMEOUT_MS);
     retry::on_enomem(deadline, || Ok(payload.reserve(left, GFP_KERNEL)?))?;
+    let early = ahead.take(left);
+    payload.extend_from_slice(early, GFP_KERNEL)?;
     socket
-        .recv_append(payload, left, Wait::Killable, deadline)
+        .recv_append(payload, left - early.len(), Wait::Killable, deadline)
         .map_err(broken)?;
     if let Place::There(there) = place {
         there.refill(content);
+        there.take_from(ahead);
         let received = socket.recv_pages(there, Wait::Killable, deadline);
         // They are not ours to go on with later.
         received.map_err(|_| ECONNRESET)?;
@@ -571,12 +625,14 @@ fn recv_rest(
         if pages.count() < content / PAGE {
             *pages = retry::on_enomem(deadline, || NewPages::new(content / PAGE))?;
         }
+        pages.take_from(ahead);
         socket
             .recv_pages(pages, Wait::Killable, deadline)
             .map_err(broken)?;
     }
     incoming.got = 0;
-    *buf = core::mem::take(&mut incoming.payload);
+    core::mem::swap(buf, &mut *incoming.payload);
+    incoming.payload = LazyVec::new();
     Ok((
         header,
         core::mem::replace(&mut incoming.pages, NewPages::none()),

@@ -155,7 +155,10 @@ fn field(
                 }
             }
 
-            fn put(&self, to: &mut dyn #codec::Put) -> Result<(), #codec::Full> {
+            fn put(
+                &self,
+                to: &mut (impl #codec::Put + ?Sized),
+            ) -> Result<(), #codec::Full> {
                 match self { #(#encoders)* }
                 Ok(())
             }

@@ -79,7 +79,10 @@ pub(crate) fn expand(input: &DeriveInput, data: &DataStruct) -> Result<TokenStre
                 Ok(value)
             }
 
-            fn put(&self, to: &mut dyn #codec::Put) -> Result<(), #codec::Full> {
+            fn put(
+                &self,
+                to: &mut (impl #codec::Put + ?Sized),
+            ) -> Result<(), #codec::Full> {
                 let Self #bindings = self;
                 #encode
                 Ok(())

@@ -273,9 +273,7 @@ pub(super) fn connect_to_deputy(
         thread.begin_quiet(parent);
     }
     sys::task::intercept();
-    stream
-        .connection()
-        .notify(Some(sys::task::current().into()));
+    thread.watch();
     Ok(thread)
 }
 

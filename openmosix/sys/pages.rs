@@ -5,9 +5,13 @@
 //! C headers: [`include/linux/openmosix/pages.h`](srctree/include/linux/openmosix/pages.h),
 //! [`include/linux/openmosix/net.h`](srctree/include/linux/openmosix/net.h)
 
-use super::mm::{
-    AddressSpace,
-    PAGE, //
+use super::{
+    lazy_vec::LazyVec,
+    mm::{
+        AddressSpace,
+        PAGE, //
+    },
+    read_ahead::ReadAhead, //
 };
 use core::ptr::null_mut;
 use kernel::{
@@ -21,7 +25,7 @@ use kernel::{
 /// # Invariants
 ///
 /// Each pointer refers to a page on which this value owns a reference.
-pub(crate) struct Held(KVec<*mut bindings::page>);
+pub(crate) struct Held(LazyVec<*mut bindings::page>);
 
 // SAFETY: A page may be used and put from any task.
 unsafe impl Send for Held {}
@@ -31,7 +35,7 @@ unsafe impl Sync for Held {}
 impl Held {
     /// Returns an empty list.
     pub(crate) const fn none() -> Self {
-        Self(KVec::new())
+        Self(LazyVec::new())
     }
 
     /// Collects the pages that `get` stores in an array of `max` entries. `get` returns the number
@@ -44,14 +48,14 @@ impl Held {
         max: usize,
         get: impl FnOnce(*mut *mut bindings::page) -> isize,
     ) -> Result<Self> {
-        let mut pages = KVec::from_elem(null_mut(), max, GFP_KERNEL)?;
+        let mut pages = KVVec::from_elem(null_mut(), max, GFP_KERNEL)?;
         let got = get(pages.as_mut_ptr());
         pages.truncate(usize::try_from(got).unwrap_or(0));
         if got < 0 {
             return Err(Error::from_errno(got as i32));
         }
         // INVARIANT: By the safety requirements.
-        Ok(Self(pages))
+        Ok(Self(pages.into()))
     }
 
     /// Returns the number of pages.
@@ -137,7 +141,7 @@ impl NewPages {
     /// Allocates `count` pages, and has `fill` overwrite each of them completely.
     pub(crate) fn filled(count: usize, mut fill: impl FnMut(&mut [u8]) -> Result) -> Result<Self> {
         let mut new = Self::new(count)?;
-        for &page in &new.pages.0 {
+        for &page in new.pages.0.iter() {
             // SAFETY: By the type invariant the page is valid. The page is new and not yet shared,
             // and x86-64 has no highmem.
             fill(unsafe {
@@ -183,6 +187,23 @@ impl NewPages {
     /// Returns whether all expected bytes have been received.
     pub(crate) fn is_full(&self) -> bool {
         self.got == self.len
+    }
+
+    /// Takes the expected bytes that `ahead` has, and discards those for which there is no page.
+    pub(crate) fn take_from(&mut self, ahead: &mut ReadAhead) {
+        while !self.is_full() && !ahead.is_empty() {
+            let offset = self.got % PAGE;
+            let bytes = ahead.take(PAGE - offset);
+            if let Some(&page) = self.pages.0.get(self.got / PAGE) {
+                // SAFETY: The bytes fit into the rest of the page, which we own and which is not
+                // read until the buffer is full. x86-64 has no highmem.
+                unsafe {
+                    let to = bindings::page_address(page).cast::<u8>().add(offset);
+                    to.copy_from_nonoverlapping(bytes.as_ptr(), bytes.len());
+                }
+            }
+            self.got += bytes.len();
+        }
     }
 
     /// Receives the available data, and discards the bytes for which no page was allocated. Never

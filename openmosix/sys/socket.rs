@@ -14,6 +14,7 @@ use super::{
         RawAddress, //
     },
     crypto::Secret,
+    lazy_vec::LazyVec,
     pages::{
         Held,
         NewPages, //
@@ -48,6 +49,7 @@ use kernel::{
     bindings,
     error::to_result,
     ffi::c_int,
+    page::Page,
     prelude::*, //
 };
 
@@ -329,7 +331,7 @@ impl Socket {
         const FEW: usize = 8;
 
         let mut few = [bindings::kvec::default(); FEW];
-        let mut many = KVec::new();
+        let mut many = LazyVec::new();
         let vectors = match few.get_mut(..parts.len()) {
             Some(few) => few,
             None => {
@@ -452,6 +454,12 @@ impl Socket {
     pub(crate) fn recv(&self, to: &mut [u8]) -> Result<usize> {
         // SAFETY: `to` is valid for its length.
         unsafe { self.recv_raw(to.as_mut_ptr(), to.len()) }
+    }
+
+    /// Like [`Self::recv`], into a page.
+    pub(super) fn recv_page(&self, page: &mut Page) -> Result<usize> {
+        // SAFETY: The socket and the page are valid, and the caller has exclusive access to it.
+        received(unsafe { bindings::openmosix_recv_pages(self.raw.as_ptr(), &page.as_ptr(), 1, 0) })
     }
 
     /// Reads until `to` is full.

@@ -6,7 +6,10 @@
 
 use super::LocalCalls;
 use crate::{
-    sys::uaccess::User,
+    sys::{
+        lazy_vec::LazyVec,
+        uaccess::User, //
+    },
     syscall::{
         Args,
         Memory, //
@@ -24,7 +27,7 @@ use kernel::{
 pub(super) struct DeferredAppends {
     fd: u32,
     calls: u32,
-    data: KVVec<u8>,
+    data: LazyVec<u8>,
 }
 
 impl LocalCalls {

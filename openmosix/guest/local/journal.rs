@@ -20,9 +20,12 @@ use crate::{
         },
         Permit, //
     },
-    sys::task::{
-        self,
-        KickTime, //
+    sys::{
+        lazy_vec::LazyVec,
+        task::{
+            self,
+            KickTime, //
+        },
     },
     syscall::Args,
     wire::{
@@ -59,11 +62,12 @@ const MAX_LAYOUT_CHANGES: u32 = 1024;
 
 /// Encoded entries, in a buffer that does not grow.
 #[derive(Default)]
-pub(super) struct EntryBuffer(KVVec<u8>);
+pub(super) struct EntryBuffer(LazyVec<u8>);
 
 impl EntryBuffer {
     fn new(entries: usize) -> Result<Self> {
-        Ok(Self(KVVec::with_capacity(entries * ENTRY_LEN, GFP_KERNEL)?))
+        let bytes = KVVec::with_capacity(entries * ENTRY_LEN, GFP_KERNEL)?;
+        Ok(Self(bytes.into()))
     }
 
     fn push(&mut self, entry: Deferred) -> Result {

@@ -414,7 +414,7 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
         thread.request_pause();
     }
     table::add(guest.clone())?;
-    drop(state.set_role(Role::Guest(thread)));
+    drop(state.set_role(Role::Guest(thread.clone())));
     let start = Arc::pin_init(Rendezvous::new(), GFP_KERNEL)?;
     let open = |barrier: &mut Barrier| {
         parts.threads.iter().for_each(|_| barrier.join());
@@ -452,9 +452,7 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
 
     sys::huge::collapse(&AddressSpace::current()?);
     sys::task::intercept();
-    stream
-        .connection()
-        .notify(Some(sys::task::current().into()));
+    thread.watch();
     sys::task::raise_resume();
     Ok(())
 }

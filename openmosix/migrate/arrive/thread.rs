@@ -76,15 +76,13 @@ fn become_thread(state: &TaskState, follower: &Follower) -> Result {
     if task.is_signalled() {
         thread.request_pause();
     }
-    drop(state.set_role(Role::Guest(thread)));
+    drop(state.set_role(Role::Guest(thread.clone())));
     let (barrier, round) = &follower.start;
     if !barrier.follow(*round, Vote::Anywhere) {
         return Err(EINTR);
     }
     sys::task::intercept();
-    stream
-        .connection()
-        .notify(Some(sys::task::current().into()));
+    thread.watch();
     sys::task::raise_resume();
     Ok(())
 }

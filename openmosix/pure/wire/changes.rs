@@ -75,7 +75,7 @@ impl<'a> Field<'a> for Changes<'a> {
         Self::new(from.rest())
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         to.put(self.bytes)
     }
 }

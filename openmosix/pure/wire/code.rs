@@ -64,7 +64,7 @@ impl<'a, E: Numbered + Field<'a>, N: Fixed<'a>> Field<'a> for Code<E, N> {
         Ok(Self(from.get()?, PhantomData))
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         self.0.put(to)
     }
 }

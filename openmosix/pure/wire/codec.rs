@@ -25,12 +25,24 @@ pub trait Put {
 
 /// Fills a slice from its start.
 impl Put for &mut [u8] {
+    #[inline]
     fn put(&mut self, bytes: &[u8]) -> Result<(), Full> {
         let (to, rest) = core::mem::take(self)
             .split_at_mut_checked(bytes.len())
             .ok_or(Full)?;
         to.copy_from_slice(bytes);
         *self = rest;
+        Ok(())
+    }
+}
+
+/// Counts the bytes instead of storing them.
+struct Counted(usize);
+
+impl Put for Counted {
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) -> Result<(), Full> {
+        self.0 += bytes.len();
         Ok(())
     }
 }
@@ -89,7 +101,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Appends `len` bytes of padding.
-pub fn put_zeros(to: &mut dyn Put, len: usize) -> Result<(), Full> {
+pub fn put_zeros(to: &mut (impl Put + ?Sized), len: usize) -> Result<(), Full> {
     const ZEROS: [u8; 64] = [0; 64];
     (0..len / ZEROS.len()).try_for_each(|_| to.put(&ZEROS))?;
     to.put(ZEROS.split_at(len % ZEROS.len()).0)
@@ -115,7 +127,7 @@ pub trait Field<'a>: Sized {
     fn get(from: &mut Reader<'a>) -> Result<Self, Malformed>;
 
     /// Appends it.
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full>;
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full>;
 }
 
 /// A field that always has [`Field::MIN`] bytes.
@@ -169,7 +181,7 @@ macro_rules! integers {
                 Ok(<$int>::from_le_bytes(from.get()?))
             }
 
-            fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+            fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
                 to.put(&self.to_le_bytes())
             }
         }
@@ -190,7 +202,7 @@ impl<'a, const N: usize> Field<'a> for [u8; N] {
         from.take(N)?.try_into().map_err(|_| Malformed)
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         to.put(self)
     }
 }
@@ -213,7 +225,7 @@ macro_rules! arrays {
                 Ok(values)
             }
 
-            fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+            fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
                 self.iter().try_for_each(|value| value.put(to))
             }
         }
@@ -235,7 +247,7 @@ impl<'a> Field<'a> for &'a [u8] {
         Ok(from.rest())
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         to.put(self)
     }
 }
@@ -254,7 +266,7 @@ impl<'a, T: Fixed<'a>> Field<'a> for Option<T> {
         }
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         u16::from(self.is_some()).put(to)?;
         self.as_ref().map_or(Ok(()), |value| value.put(to))
     }
@@ -280,8 +292,14 @@ pub trait Message<'a>: Field<'a> {
         decode(payload)
     }
 
+    /// Returns the length of the payload.
+    fn encoded_len(&self) -> Result<usize, Full> {
+        let mut counted = Counted(0);
+        self.put(&mut counted).map(|()| counted.0)
+    }
+
     /// Appends the payload to `to`.
-    fn encode(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn encode(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         self.put(to)
     }
 }

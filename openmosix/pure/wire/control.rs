@@ -99,7 +99,7 @@ impl<'a> Field<'a> for HostText {
         Self::new(from.rest()).ok_or(Malformed)
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         to.put(self.as_bytes())
     }
 }

@@ -128,7 +128,7 @@ impl<'a, F: Flag + Field<'a>> Field<'a> for Flags<F> {
         from.get().map(Self)
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         self.0.put(to)
     }
 }

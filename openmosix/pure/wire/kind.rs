@@ -106,7 +106,7 @@ impl<'a> Field<'a> for Kind {
         Self::from_number(from.get()?).ok_or(Malformed)
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         self.0.put(to)
     }
 }

@@ -63,7 +63,7 @@ impl<'a, T: Fixed<'a>> Field<'a> for Records<'a, T> {
         Self::new(from.rest())
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         to.put(self.bytes)
     }
 }
@@ -99,7 +99,7 @@ impl<'a, T: Fixed<'a>, const N: usize> Field<'a> for Table<'a, T, N> {
         Self::new(from.take(Self::MIN)?)
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         self.records.put(to)
     }
 }
@@ -148,7 +148,7 @@ impl<'a, T: Fixed<'a>, const MAX: usize> Field<'a> for List<'a, T, MAX> {
         Self::new(from.take(count * T::MIN)?)
     }
 
-    fn put(&self, to: &mut dyn Put) -> Result<(), Full> {
+    fn put(&self, to: &mut (impl Put + ?Sized)) -> Result<(), Full> {
         let count = u16::try_from(self.records.len()).map_err(|_| Full)?;
         count.put(to)?;
         self.records.put(to)
