@@ -122,6 +122,8 @@ pub(super) struct Carrier {
     /// The number of the socket, which is another one once the other side was told what has come over it.
     turn: Atomic<u32>,
     has_ended: Atomic<bool>,
+    /// The requests for another socket since the [worker](resume::spawn) started; 0 without one.
+    pub(super) resume_requests: Atomic<u32>,
     /// Bytes of further frames have been taken from the socket.
     has_read_ahead: Atomic<bool>,
     /// Bytes that the present keys have encrypted.
@@ -160,6 +162,7 @@ impl Carrier {
                 calls,
                 turn: Atomic::new(0),
                 has_ended: Atomic::new(false),
+                resume_requests: Atomic::new(0),
                 has_read_ahead: Atomic::new(false),
                 carried: Atomic::new(0),
                 silence_ms: Atomic::new(silence_ms),

@@ -28,7 +28,13 @@ use crate::{
 };
 use kernel::{
     prelude::*,
-    sync::Arc, //
+    sync::{
+        atomic::{
+            Acquire,
+            Full, //
+        },
+        Arc, //
+    },
 };
 
 /// Milliseconds for one attempt, and between two.
@@ -36,15 +42,41 @@ const ATTEMPT_MS: u32 = 5_000;
 const AGAIN_MS: u32 = 250;
 
 /// Has a worker call the other side, and if the connection has broken, until that answers or it is too late.
+///
+/// A carrier has one worker at most. With two, each side could keep another of their sockets.
 pub(super) fn spawn(carrier: Arc<Carrier>) -> Result {
-    workqueue::spawn(move || {
-        let is_final = |error| error == ENOENT || error == ENODATA || error == EPROTO;
-        let is_transient = |error| !is_final(error) && carrier.awaits_socket();
-        let called = retry::on_error(Deadline::NEVER, AGAIN_MS, is_transient, || call(&carrier));
-        if called.is_err_and(is_final) {
+    if carrier.resume_requests.fetch_add(1, Full) > 0 {
+        return Ok(());
+    }
+    let for_worker = carrier.clone();
+    workqueue::spawn(move || serve_requests(&for_worker)).inspect_err(|_| {
+        if carrier.resume_requests.xchg(0, Full) > 1 {
+            // Another task relies on the worker.
             carrier.cut();
         }
     })
+}
+
+fn serve_requests(carrier: &Arc<Carrier>) {
+    let requests = &carrier.resume_requests;
+    let mut seen = requests.load(Acquire);
+    call_until_answered(carrier);
+    while let Err(now) = requests.cmpxchg(seen, 0, Full) {
+        seen = now;
+        // The new socket has served a request for new keys, but may have broken since.
+        if carrier.awaits_socket() {
+            call_until_answered(carrier);
+        }
+    }
+}
+
+fn call_until_answered(carrier: &Arc<Carrier>) {
+    let is_final = |error| error == ENOENT || error == ENODATA || error == EPROTO;
+    let is_transient = |error| !is_final(error) && carrier.awaits_socket();
+    let called = retry::on_error(Deadline::NEVER, AGAIN_MS, is_transient, || call(carrier));
+    if called.is_err_and(is_final) {
+        carrier.cut();
+    }
 }
 
 /// One attempt. `ENOENT`: there is no such connection any more.

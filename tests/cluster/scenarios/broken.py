@@ -5,7 +5,7 @@ import functools
 
 from clustertest.failed import expect
 from clustertest.kit import probe
-from clustertest.scenario import add, unmoved
+from clustertest.scenario import add, scenario, unmoved
 from fixtures.calls import THEMES, run
 from fixtures.faults import FAULT, points
 
@@ -36,3 +36,16 @@ for theme, what in THEMES.items():
         debug=theme == "io")
 add("broken/brief", "reads and writes: moved while connections break a few times",
     functools.partial(broken, "io", cases=("reads", "writes"), breaks=5))
+
+
+@scenario("broken/overlapping", cpus=2, slow=True)
+def overlapping(cluster):
+    """Jobs survive requests for new keys that overlap each other and broken sockets."""
+    home = cluster[1]
+    job = f"for turn in 1 2 3 4 5 6; do echo renew 9 >{FAULT}; echo break >{FAULT}; ls / >/dev/null; done; echo done"
+    script = f"for job in 1 2 3 4 5 6; do mosrun -2 sh -ec '{job}' & done; wait"
+    try:
+        expect("output", "done\n" * 6, home.shell(script, 600), home.number, script)
+    finally:
+        for point in ("break", "renew"):
+            home.write(FAULT, point + " 0")
