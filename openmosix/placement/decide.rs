@@ -254,7 +254,7 @@ pub(crate) fn at_exec(state: Option<&TaskState>) {
     let uses = process_scan::sample(&task);
     let assumed = (policy == BalancePolicy::Exec).then(|| ProgramHistory::computing(EXPECTED_MS));
     let history = assumed.or_else(|| programs::history(uses.program));
-    let history = history.filter(|it| it.remaining_ms(0) >= programs::SHORT_MS);
+    let history = history.filter(ProgramHistory::is_long);
     match (
         state.filter(|it| !matches!(it.role(), Role::Local)),
         history,
@@ -277,17 +277,7 @@ fn place_program(state: &Arc<TaskState>, uses: &Uses, history: &ProgramHistory) 
     if snapshot.unavailable {
         return;
     }
-    // The past of the process says nothing of the new program.
-    let view = ProcessView {
-        settled_ms: u64::MAX,
-        cpu_ms: history.remaining_ms(0),
-        expected_ms: history.remaining_ms(0),
-        has_history: true,
-        loses: history.loses(now_ms(), 0),
-        usage: history.rates(),
-        resident: 0,
-        ..moment.view(&snapshot)
-    };
+    let view = moment.view(&snapshot).starting(history, now_ms());
     let runnable = sample::runnable_without_parent();
     if let Some(decided) = cluster::with(|it| it.choose_at_exec(now_ms(), &view, runnable)) {
         process.take_slot(decided.0.to.unwrap_or(moment.home));

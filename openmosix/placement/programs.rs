@@ -6,6 +6,7 @@
 
 use crate::{
     balance::programs::{
+        forwarded,
         ProgramHistory,
         ProgramRun, //
     },
@@ -35,9 +36,6 @@ use kernel::{
 
 /// Nanoseconds per millisecond.
 const MS: u64 = 1_000_000;
-
-/// Milliseconds of CPU time below which a program is not worth placing when it starts.
-pub(super) const SHORT_MS: u64 = 250;
 
 /// The number of programs that are remembered.
 const REMEMBERED: usize = 1024;
@@ -77,14 +75,6 @@ pub(super) fn add_loss(program: u64) {
     change(program, ProgramHistory::lose);
 }
 
-/// Estimates how much of what a program has read and written would cross the network.
-///
-/// Home cannot tell the reads of files, which a guest's node answers, from those of pipes. A program
-/// for which the estimate is too low is measured to lose.
-fn forwarded([read, written]: [u64; 2]) -> u64 {
-    written.saturating_add(read / 4)
-}
-
 /// Records the run of the current process, whose first thread exits.
 pub(crate) fn add_run(process: Option<&Process>) {
     let away = process
@@ -92,8 +82,8 @@ pub(crate) fn add_run(process: Option<&Process>) {
         .map(|it| it.calls().read());
     let uses = process_scan::sample(&task::current());
     // Counting the runnable tasks is too slow for every exit.
-    let usual_ms = history(uses.program).map_or(0, |it| it.remaining_ms(0));
-    let is_shorter = usual_ms >= SHORT_MS && uses.cpu_ns / MS < usual_ms;
+    let is_shorter = history(uses.program)
+        .is_some_and(|it| it.is_long() && uses.cpu_ns / MS < it.remaining_ms(0));
     let wanting = || super::sample::runnable_without_parent() + u32::from(away.is_some());
     let run = ProgramRun {
         cpu_ms: uses.cpu_ns / MS,

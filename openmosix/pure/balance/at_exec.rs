@@ -16,6 +16,7 @@ use super::{
         Why, //
     },
     load::metric::PROCESS,
+    programs::ProgramHistory,
     view::Member,
     Balancer, //
 };
@@ -53,6 +54,23 @@ impl ExecSlots {
         running
             .saturating_sub(reported)
             .saturating_add(u32::from(self.taken) * PROCESS)
+    }
+}
+
+impl ProcessView<'_> {
+    /// Returns the view of a process that has just executed a program with `history`. The past of
+    /// the process says nothing about the new program.
+    pub fn starting(self, history: &ProgramHistory, now_ms: u64) -> Self {
+        Self {
+            settled_ms: u64::MAX,
+            cpu_ms: history.remaining_ms(0),
+            expected_ms: history.remaining_ms(0),
+            has_history: true,
+            loses: history.loses(now_ms, 0),
+            usage: history.rates(),
+            resident: 0,
+            ..self
+        }
     }
 }
 

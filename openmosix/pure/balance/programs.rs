@@ -12,6 +12,9 @@ use super::{
     load::process::Rates, //
 };
 
+/// Milliseconds of CPU time below which a program is not worth placing when it starts.
+const SHORT_MS: u64 = 250;
+
 /// The most CPU time that is remembered, so that one long run is soon outweighed.
 const MAX_CPU_MS: u64 = 60_000;
 
@@ -23,6 +26,14 @@ const LOSS_MS: u64 = 600_000;
 
 /// The CPU time after which a process is judged by its own behaviour, not by its program's losses.
 const OWN_TRIAL_MS: u64 = 10_000;
+
+/// Estimates how much of what a program has read and written would cross the network.
+///
+/// Home cannot tell the reads of files, which a guest's node answers, from those of pipes. A program
+/// for which the estimate is too low is measured to lose.
+pub fn forwarded([read, written]: [u64; 2]) -> u64 {
+    written.saturating_add(read / 4)
+}
 
 /// One run of a program, from `execve()` or `fork()` to its exit.
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,6 +68,11 @@ impl ProgramHistory {
             cpu_ms,
             ..Self::default()
         }
+    }
+
+    /// Returns whether the program is worth placing when it starts.
+    pub fn is_long(&self) -> bool {
+        self.cpu_ms >= SHORT_MS
     }
 
     /// Returns the CPU time that a process which has used `used_ms` is expected to use from now on.

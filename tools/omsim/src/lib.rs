@@ -11,17 +11,21 @@ mod job;
 mod links;
 mod machine;
 mod network;
+mod replay;
 mod report;
 mod setup;
 mod svg;
+mod trace;
 mod turnover;
 mod world;
 
 pub use curve::draw_curves;
 pub use links::{Flow, Links};
+pub use replay::{Hardware, ReplayReport, ReplaySetup, replay};
 pub use report::{Ages, Report};
 pub use setup::{Churn, Setup, Strategy, Workload};
 pub use svg::draw;
+pub use trace::{Trace, TraceError};
 pub use turnover::{Times, Turnover};
 
 /// Simulate one cluster.

@@ -36,7 +36,7 @@ const SAMPLE: Time = SECOND / 4;
 const SETUP: Time = 20_000;
 
 /// Microseconds for which a process is left alone that was refused.
-const REST: Time = 2 * SECOND;
+pub(crate) const REST: Time = 2 * SECOND;
 
 /// Seconds after the first job until nodes crash.
 const CRASH: u64 = 20;
@@ -103,12 +103,12 @@ pub(crate) struct World {
 }
 
 /// The node with this index.
-fn id(node: usize) -> NodeId {
+pub(crate) fn id(node: usize) -> NodeId {
     NodeId::new(u16::try_from(node + 1).unwrap_or(u16::MAX)).unwrap_or(Member::EMPTY.vector.node)
 }
 
 /// The index of a node.
-fn index(id: NodeId) -> usize {
+pub(crate) fn index(id: NodeId) -> usize {
     usize::from(id.get()) - 1
 }
 

@@ -2,12 +2,14 @@
 //! `omsim`: simulate clusters of any size with the kernel's own decisions.
 
 use std::fs;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use clap::{Parser, ValueEnum};
 use mosix::{Error, Result, System};
 use omsim::{
-    Churn, Flow, Links, Report, Setup, Strategy, Times, Turnover, Workload, draw, draw_curves, run,
+    Churn, Flow, Hardware, Links, ReplayReport, ReplaySetup, Report, Setup, Strategy, Times, Trace,
+    Turnover, Workload, draw, draw_curves, replay, run,
 };
 
 use crate::cli::Program;
@@ -19,6 +21,9 @@ use crate::output::{Format, Table, bytes};
 /// memory are simulated. Every strategy receives the same jobs. Results are compared with
 /// theoretical lower bounds: for the makespan, all CPUs busy until the end; for the response time,
 /// shortest remaining work first on a single CPU with the combined speed of all CPUs.
+///
+/// With --trace, each home node instead runs a recorded batch at native speed, and the result is
+/// compared with the same batch without balancing.
 ///
 /// Runs with the same seed produce the same result.
 #[derive(Parser, Debug)]
@@ -97,6 +102,30 @@ pub struct Omsim {
     #[arg(short, long, value_name = "DIR")]
     plot: Option<PathBuf>,
 
+    /// Replay the batch that FILE records, in place of a synthetic workload
+    #[arg(long, value_name = "FILE", conflicts_with_all = [
+        "jobs", "work", "workload", "strategies", "crash", "join_rate", "leave_rate", "crash_rate",
+        "loss", "warm_up", "limit", "known", "plot",
+    ])]
+    trace: Option<PathBuf>,
+
+    /// Number of jobs that each home node runs at a time [default: its share of twice the CPUs]
+    #[arg(short = 'P', long, value_name = "JOBS", requires = "trace", value_parser = clap::value_parser!(u16).range(1..))]
+    parallel: Option<u16>,
+
+    /// Number of times that the batch contains the jobs of the trace
+    #[arg(long, value_name = "TIMES", default_value_t = 1, requires = "trace", value_parser = clap::value_parser!(u16).range(1..))]
+    repeat: u16,
+
+    /// Round-trip time of a replay, in microseconds; a list simulates each
+    #[arg(long, value_name = "MICROSECONDS", default_value = "200", value_delimiter = ',', requires = "trace", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    round_trip: Vec<u64>,
+
+    /// CPUs and relative speed of the first nodes of a replay, such as 4,128x0.8; other nodes have
+    /// --cpus and speed 1
+    #[arg(long, value_name = "CPUS[xSPEED]", value_delimiter = ',', requires = "trace", value_parser = hardware)]
+    hardware: Vec<Hardware>,
+
     #[command(flatten)]
     format: Format,
 }
@@ -146,8 +175,19 @@ fn percent(text: &str) -> std::result::Result<f64, String> {
     number.ok_or_else(|| format!("'{text}' is not a number from 0 to 100"))
 }
 
+fn hardware(text: &str) -> std::result::Result<Hardware, String> {
+    let (cpus, speed) = text.split_once('x').unwrap_or((text, "1"));
+    let cpus = cpus.parse().ok().filter(|cpus| *cpus > 0);
+    let speed = speed.parse().ok().filter(|speed| (0.01..=100.0).contains(speed));
+    let hardware = cpus.zip(speed).map(|(cpus, speed)| Hardware { cpus, speed });
+    hardware.ok_or_else(|| format!("'{text}' is not a number of CPUs and a speed from 0.01 to 100"))
+}
+
 impl Program for Omsim {
     fn run(self, _system: &System) -> Result<()> {
+        if let Some(file) = &self.trace {
+            return self.replay(file);
+        }
         let strategies = match &self.strategies[..] {
             [] => Strategy::ALL.to_vec(),
             some => some.iter().map(|how| how.strategy()).collect(),
@@ -173,13 +213,43 @@ impl Program for Omsim {
 }
 
 impl Omsim {
+    fn homes(&self, nodes: usize) -> usize {
+        self.homes.map_or(nodes / 10, usize::from).clamp(1, nodes)
+    }
+
+    fn replay(&self, file: &Path) -> Result<()> {
+        let trace: Trace = fs::read_to_string(file)
+            .and_then(|text| text.parse().map_err(io::Error::other))
+            .map_err(|error| Error::io(file, error))?;
+        let mut reports = vec![];
+        for &count in &self.nodes {
+            let others = std::iter::repeat(Hardware { cpus: self.cpus, speed: 1.0 });
+            let nodes: Vec<_> =
+                self.hardware.iter().copied().chain(others).take(count.into()).collect();
+            let cpus: usize = nodes.iter().map(|it| usize::from(it.cpus)).sum();
+            let homes = self.homes(nodes.len());
+            for &round_trip_us in &self.round_trip {
+                let setup = ReplaySetup {
+                    nodes: nodes.clone(),
+                    homes,
+                    parallel: self.parallel.map_or(2 * cpus / homes, usize::from),
+                    repeat: self.repeat.into(),
+                    round_trip_us,
+                    rate: self.rate * 1_000_000,
+                    seed: self.seed,
+                };
+                reports.push(replay(&trace, &setup));
+            }
+        }
+        self.format.print("replays", &reports, || replays(&reports))
+    }
+
     fn setup(&self, nodes: u16, strategy: Strategy) -> Setup {
         let nodes = usize::from(nodes);
-        let homes = self.homes.map_or(nodes / 10, usize::from);
         Setup {
             nodes,
             jobs: self.jobs.unwrap_or(4 * nodes),
-            homes: homes.clamp(1, nodes),
+            homes: self.homes(nodes),
             cpus: self.cpus,
             work: self.work,
             workload: match self.workload {
@@ -226,6 +296,33 @@ impl How {
             Self::Greedy => Strategy::Greedy,
         }
     }
+}
+
+/// Returns a line for each replay.
+fn replays(reports: &[ReplayReport]) -> Table {
+    let mut table = Table::new(&[
+        ">NODES",
+        ">ROUND-TRIP",
+        ">ALONE",
+        ">SIMULATED",
+        ">SPEED-UP",
+        ">PLACED",
+        ">MOVED",
+        ">REFUSED",
+    ]);
+    for it in reports {
+        table.row([
+            it.setup.nodes.len().to_string(),
+            format!("{} us", it.setup.round_trip_us),
+            format!("{:.1} s", it.makespan_alone),
+            format!("{:.1} s", it.makespan),
+            format!("{:.2}", it.speedup()),
+            it.placed.to_string(),
+            it.moved.to_string(),
+            it.refused.to_string(),
+        ]);
+    }
+    table
 }
 
 /// A line for each simulation.

@@ -95,6 +95,18 @@ fn who_came_and_went_has_lines_of_its_own() {
 }
 
 #[test]
+fn a_trace_is_replayed_for_each_cluster_and_round_trip() {
+    let trace = concat!(env!("CARGO_MANIFEST_DIR"), "/../omsim/traces/xargs.trace");
+    let args = ["--trace", trace, "-n2,3", "--round-trip=100,5000", "--hardware=1,2x0.5"];
+    let table = omsim(&args).data();
+    assert!(table.contains("SIMULATED") && table.lines().count() == 5, "{table}");
+    let json = omsim(&["--trace", trace, "-n2", "--json=short"]).data();
+    assert!(json.starts_with(r#"{"version":1,"replays":[{"setup":"#), "{json}");
+    omsim(&["--trace", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")]).failure(1);
+    omsim(&["--trace", trace, "--hardware", "0"]).failure(2);
+}
+
+#[test]
 fn nonsense_is_refused() {
     for args in [
         ["-n", "1"],
@@ -105,6 +117,8 @@ fn nonsense_is_refused() {
         ["--crash-rate", "inf"],
         ["--join-rate=-1", "-j"],
         ["--loss", "101"],
+        ["--repeat", "2"],
+        ["--trace=x", "-t5"],
     ] {
         omsim(&args).failure(2);
     }
