@@ -16,10 +16,7 @@ use super::{
     with, //
 };
 use crate::{
-    balance::{
-        vector::Standing,
-        view::Path, //
-    },
+    balance::vector::Standing,
     error::Growing,
     link::Kind,
     sys::{
@@ -109,12 +106,11 @@ pub(super) fn heard(node: NodeId, payload: &[u8]) -> Result {
 
 /// A node has answered a ping after `round_trip_us` microseconds.
 pub(super) fn measured(node: NodeId, round_trip_us: u64) {
-    /// A late answer says little, a quick one much.
-    const WEIGHT: u64 = 8;
-
-    change_path(node, |path| {
-        let old = path.round_trip_us;
-        path.round_trip_us = round_trip_us.min(old - old / WEIGHT + round_trip_us / WEIGHT);
+    with(|balancer| {
+        balancer
+            .view
+            .get_mut(node)
+            .map(|it| it.pinged(round_trip_us))
     });
 }
 
@@ -125,15 +121,6 @@ pub(super) fn address(node: NodeId) -> Option<Ip> {
         events::host(&member.vector.address).filter(|_| !member.standing.is_down())
     })
     .flatten()
-}
-
-fn change_path(node: NodeId, change: impl FnOnce(&mut Path)) {
-    with(|balancer| {
-        if let Some(mut path) = balancer.view.get(node).map(|slot| slot.path) {
-            change(&mut path);
-            balancer.measured(node, path);
-        }
-    });
 }
 
 /// So many bytes of a process went to a node in so many microseconds.
@@ -147,8 +134,11 @@ pub(crate) fn transferred(node: NodeId, bytes: u64, us: u64) {
         return;
     }
     let rate = bytes.saturating_mul(1_000_000) / us.max(1);
-    change_path(node, |path| {
-        path.rate = (path.rate - path.rate / WEIGHT).saturating_add(rate / WEIGHT);
+    with(|balancer| {
+        if let Some(mut path) = balancer.view.get(node).map(|slot| slot.path) {
+            path.rate = (path.rate - path.rate / WEIGHT).saturating_add(rate / WEIGHT);
+            balancer.measured(node, path);
+        }
     });
 }
 

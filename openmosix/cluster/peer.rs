@@ -426,7 +426,8 @@ impl Peer {
     fn ping(&self, connection: &Connection) {
         let due = {
             let mut contact = self.contact.lock();
-            let due = contact.beats % PING_BEATS == 0;
+            // A node that has just come up is busy, so its first answers may be late.
+            let due = contact.beats < PING_BEATS / 2 || contact.beats % PING_BEATS == 0;
             contact.beats = contact.beats.wrapping_add(1);
             if due {
                 contact.pinged = Instant::now();

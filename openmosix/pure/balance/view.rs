@@ -76,6 +76,8 @@ pub struct Member {
     pub refusals: u8,
     /// How fast it can be reached.
     pub path: Path,
+    /// The round-trip time of the path has been measured.
+    pub is_pinged: bool,
 }
 
 impl Member {
@@ -117,6 +119,7 @@ impl Member {
         spared_ms: 0,
         refusals: 0,
         path: Path::ASSUMED,
+        is_pinged: false,
     };
 
     /// A node that is heard of for the first time.
@@ -128,6 +131,18 @@ impl Member {
             since_ms: now_ms,
             ..Self::EMPTY
         }
+    }
+
+    /// Records the time in which the node has answered a ping. The first answer replaces the
+    /// assumption. After that, a late answer says little, and a quick one much.
+    pub fn pinged(&mut self, round_trip_us: u64) {
+        const WEIGHT: u64 = 8;
+
+        let old = self.path.round_trip_us;
+        self.path.round_trip_us = match core::mem::replace(&mut self.is_pinged, true) {
+            true => round_trip_us.min(old - old / WEIGHT + round_trip_us / WEIGHT),
+            false => round_trip_us,
+        };
     }
 
     /// Milliseconds since the node said what is known of it.
