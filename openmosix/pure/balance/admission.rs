@@ -128,7 +128,10 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             if !takes(own.processors, self.door.let_in) {
                 return Err(NoRoom::Busy);
             }
-            if own.place().running > offer.believed.saturating_add(DOUBT) {
+            // A wrong belief does no harm while a processor is idle.
+            let place = own.place();
+            if place.running > offer.believed.saturating_add(DOUBT) && !place.has_idle(offer.share)
+            {
                 return Err(NoRoom::Crowded);
             }
         }

@@ -85,6 +85,12 @@ pub struct NodeLoad {
 }
 
 impl NodeLoad {
+    /// Returns whether a process of `share` hundredths would mostly have processors to itself.
+    pub fn has_idle(&self, share: u32) -> bool {
+        let capacity = u32::from(self.processors.count()) * PROCESS;
+        self.running.saturating_add(share.min(capacity)) < capacity + PROCESS / 2
+    }
+
     /// The load of one processor when a process is added.
     pub fn load(&self, demand: &Demand) -> u32 {
         let found = self.processors.found(self.running);

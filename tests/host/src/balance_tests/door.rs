@@ -260,3 +260,13 @@ fn what_a_guest_does_not_need_hides_nothing() {
     node.own.sample(500, &hog);
     assert!(node.own.shortage() > 0);
 }
+
+#[test]
+fn a_wrong_belief_is_refused_only_if_no_processor_is_idle() {
+    let mut server = node();
+    server.own.processors = Processors::new(128, STANDARD_SPEED);
+    // Other home nodes have sent all the earlier guests.
+    let admitted = (0..200).take_while(|_| server.accept(&OFFER).is_ok());
+    assert_eq!(admitted.count(), 128);
+    assert_eq!(server.accept(&OFFER), Err(NoRoom::Crowded));
+}
