@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Accounting and limiting of the CPU time that a process uses on another node.
+ * Operations that need the scheduler's internal locks: accounting and limiting CPU time used on
+ * another node, and finding the runnable tasks.
  */
 #include <linux/cgroup.h>
 #include <linux/cpuidle.h>
@@ -169,4 +170,35 @@ void openmosix_discount_time(const struct openmosix_used *since)
 	account_group_system_time(current, -stime);
 	account_group_exec_runtime(current, -runtime);
 	local_irq_restore(flags);
+}
+
+/* Check whether a task on a run queue's list is a runnable user task. */
+static bool is_runnable_user(struct task_struct *task)
+{
+	return task_is_running(task) && !(task->flags & PF_KTHREAD);
+}
+
+/**
+ * openmosix_running - count the runnable user tasks
+ *
+ * The time does not depend on the number of sleeping tasks. Kernel threads of the fair class are
+ * excluded: the tick that wakes the sampler also wakes many of them.
+ */
+u32 openmosix_running(void)
+{
+	struct task_struct *task;
+	u32 running = 0;
+	int cpu;
+
+	for_each_online_cpu(cpu) {
+		struct rq *rq = cpu_rq(cpu);
+
+		if (!READ_ONCE(rq->nr_running))
+			continue;
+		guard(rq_lock_irqsave)(rq);
+		running += rq->nr_running - min(rq->nr_running, rq->cfs.h_nr_queued);
+		list_for_each_entry(task, &rq->cfs_tasks, se.group_node)
+			running += is_runnable_user(task);
+	}
+	return running;
 }

@@ -323,24 +323,6 @@ struct task_struct *openmosix_next_process(pid_t session, pid_t pid)
 }
 #endif
 
-/**
- * openmosix_running - count the runnable user tasks
- *
- * Kernel threads are excluded. The tick that wakes the sampler also wakes many kernel threads,
- * which would inflate the count.
- */
-u32 openmosix_running(void)
-{
-	struct task_struct *process, *task;
-	u32 running = 0;
-
-	rcu_read_lock();
-	for_each_process_thread(process, task)
-		running += task_is_running(task) && !(task->flags & PF_KTHREAD);
-	rcu_read_unlock();
-	return running;
-}
-
 /** openmosix_parent_is_running - check whether the current task's parent computes on this node */
 bool openmosix_parent_is_running(void)
 {

@@ -71,7 +71,6 @@ struct task_struct *openmosix_unknown_thread(struct task_struct *task);
 struct task_struct *openmosix_next_process(pid_t session, pid_t pid);
 u64 openmosix_cpu_time_left(void);
 void openmosix_update_max_rss(u64 bytes);
-u32 openmosix_running(void);
 bool openmosix_parent_is_running(void);
 void openmosix_sample(struct task_struct *task, struct openmosix_usage *out);
 u32 openmosix_running_threads(struct task_struct *task);
@@ -87,5 +86,6 @@ u64 openmosix_runtime_refill(void);
 void openmosix_used(struct openmosix_used *out);
 void openmosix_discount_time(const struct openmosix_used *since);
 void openmosix_inherit_cpu_time(u64 ns);
+u32 openmosix_running(void);
 
 #endif /* _LINUX_OPENMOSIX_USAGE_H */
