@@ -202,3 +202,34 @@ u32 openmosix_running(void)
 	}
 	return running;
 }
+
+/**
+ * openmosix_find_twin - find a runnable task with the command name of the current one
+ *
+ * Return: the task with the most CPU time, with a reference, or NULL.
+ */
+struct task_struct *openmosix_find_twin(void)
+{
+	struct task_struct *task, *twin = NULL;
+	u64 most = 0;
+	int cpu;
+
+	guard(rcu)();
+	for_each_online_cpu(cpu) {
+		struct rq *rq = cpu_rq(cpu);
+
+		if (!READ_ONCE(rq->nr_running))
+			continue;
+		guard(rq_lock_irqsave)(rq);
+		list_for_each_entry(task, &rq->cfs_tasks, se.group_node) {
+			if (task == current || !is_runnable_user(task) ||
+			    task->se.sum_exec_runtime <= most ||
+			    strncmp(task->comm, current->comm, TASK_COMM_LEN))
+				continue;
+			twin = task;
+			most = task->se.sum_exec_runtime;
+		}
+	}
+	/* A task that was on a run queue keeps a reference for a grace period. */
+	return twin ? get_task_struct(twin) : NULL;
+}

@@ -3,14 +3,23 @@
  * Process scanning, and resource usage of local processes and guests. The policy is in openmosix/.
  */
 #include <linux/cred.h>
+#include <linux/fdtable.h>
+#include <linux/major.h>
 #include <linux/mm.h>
 #include <linux/once.h>
 #include <linux/openmosix/usage.h>
+#include <linux/pipe_fs_i.h>
 #include <linux/posix-timers.h>
 #include <linux/sched/cputime.h>
 #include <linux/sched/mm.h>
 #include <linux/sched/signal.h>
 #include <linux/siphash.h>
+
+/* Fewer reads do not affect a decision. Only so many descriptors are examined for their source. */
+#define FEW_READS		64
+#define EXAMINED_DESCRIPTORS	64
+
+#define NULL_DEVICE		MKDEV(MEM_MAJOR, 3)
 
 /* ---- local processes ---- */
 
@@ -93,6 +102,29 @@ u32 openmosix_memory_users(struct task_struct *task)
 	return count;
 }
 
+/*
+ * Return 1 if a guest would forward reads of @file, 0 if not, and -1 to end the search. Most
+ * programs inherit a standard input that they never read, so terminals, sockets among the standard
+ * descriptors, and pipes from which nothing has been read do not count.
+ */
+static int is_read_at_home(const void *unused, struct file *file, unsigned int fd)
+{
+	struct inode *inode = file_inode(file);
+	struct pipe_inode_info *pipe = get_pipe_info(file, false);
+
+	if (fd >= EXAMINED_DESCRIPTORS)
+		return -1;
+	if (!(file->f_mode & FMODE_READ))
+		return 0;
+	if (pipe)
+		return data_race(pipe->tail) != 0;
+	if (S_ISREG(inode->i_mode))
+		return !!(file->f_mode & FMODE_WRITE);
+	if (S_ISCHR(inode->i_mode))
+		return imajor(inode) == MEM_MAJOR && inode->i_rdev != NULL_DEVICE;
+	return S_ISBLK(inode->i_mode) || (S_ISSOCK(inode->i_mode) && fd > 2);
+}
+
 /* The caller holds the task's lock. A child that has not called exec is a program of its own. */
 static u64 program_id(struct task_struct *task)
 {
@@ -117,7 +149,7 @@ static u64 program_id(struct task_struct *task)
  * @task: any thread of the process
  * @out: filled in; no reference is taken on @out->task
  *
- * Context: any; the values are a racy snapshot.
+ * Context: process context; does not sleep. The values are a racy snapshot.
  */
 void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 {
@@ -143,29 +175,34 @@ void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 	out->cpu_ns += READ_ONCE(task->signal->sum_sched_runtime);
 	out->user_ns += READ_ONCE(task->signal->utime);
 	add_io(&task->ioac, out);
+	if (!thread_group_empty(task))
+		add_other_threads(task, out);
 	task_lock(task);
+	if (out->calls[READ] >= FEW_READS)
+		out->reads_at_home = iterate_fd(task->files, 0, is_read_at_home, NULL) > 0;
 	if (task->mm)
 		out->resident = needed_bytes(task->mm);
 	out->program = program_id(task);
 	task_unlock(task);
-	if (!thread_group_empty(task))
-		add_other_threads(task, out);
 }
 
-/* Check whether a process has used at least @cpu_ns of CPU time. */
-static bool has_used_cpu(struct task_struct *task, u64 cpu_ns)
+/* Check whether a process has used @cpu_ns, and is runnable or has run for 1 % of its life. */
+static bool is_active(struct task_struct *task, u64 cpu_ns, u64 now)
 {
 	struct task_struct *thread;
 	u64 sum = READ_ONCE(task->signal->sum_sched_runtime);
+	bool is_runnable = false;
 
 	/* The caller holds the RCU read lock. */
-	for_each_thread(task, thread)
+	for_each_thread(task, thread) {
 		sum += READ_ONCE(thread->se.sum_exec_runtime);
-	return sum >= cpu_ns;
+		is_runnable |= task_is_running(thread);
+	}
+	return sum >= cpu_ns && (is_runnable || sum >= (now - task->start_time) / 100);
 }
 
 /* Select processes that exceed a CPU or memory threshold, or that have openMosix state. */
-static bool is_candidate(struct task_struct *task, u64 cpu_ns, u64 resident)
+static bool is_candidate(struct task_struct *task, u64 cpu_ns, u64 resident, u64 now)
 {
 	struct mm_struct *mm;
 	bool large;
@@ -174,7 +211,7 @@ static bool is_candidate(struct task_struct *task, u64 cpu_ns, u64 resident)
 		return false;
 	if (READ_ONCE(task->openmosix))
 		return true;
-	if (has_used_cpu(task, cpu_ns))
+	if (is_active(task, cpu_ns, now))
 		return true;
 	if (!resident)
 		return false;
@@ -203,7 +240,7 @@ static struct task_struct *representative(struct task_struct *leader)
  * openmosix_walk - find the local processes that are candidates for migration
  * @out: array of samples; each holds a reference on its task
  * @capacity: capacity of @out
- * @cpu_ns: select processes that have used at least this much CPU time
+ * @cpu_ns: select active processes that have used at least this much CPU time
  * @resident: if not 0, also select processes with at least this many bytes of memory
  *
  * Processes that have openMosix state are selected regardless of usage. Guests are skipped, because
@@ -215,13 +252,14 @@ unsigned long openmosix_walk(struct openmosix_usage *out, unsigned long capacity
 			     u64 resident)
 {
 	struct task_struct *leader;
+	u64 now = ktime_get_ns();
 	unsigned long nr = 0;
 
 	guard(rcu)();
 	for_each_process(leader) {
 		struct task_struct *task = representative(leader);
 
-		if (!is_candidate(task, cpu_ns, resident))
+		if (!is_candidate(task, cpu_ns, resident, now))
 			continue;
 		if (nr < capacity) {
 			get_task_struct(task);

@@ -51,8 +51,11 @@ pub(super) fn poll_interval_ms(process: &Process) -> u32 {
 }
 
 /// Polls a guest that makes calls so often that no wait for a frame times out. Returns whether a
-/// poll was due.
+/// poll was due. Also ends a migration that these calls make a loss.
 pub(super) fn poll_if_overdue(deputy: &Deputy, process: &Process) -> Result<bool> {
+    if process.calls().take_measure_due() && !deputy.is_vfork_child() {
+        process.return_if_losing();
+    }
     let period_ms = BUSY_POLL_MS.min(deputy.bandwidth_poll_ms().unwrap_or(u32::MAX));
     let polled_ms = deputy.state.lock().timers.polled_ms;
     let is_due = now_ms().saturating_sub(polled_ms) >= u64::from(period_ms);

@@ -11,12 +11,10 @@ use super::{
 use crate::{
     balance::{
         admission::Offer,
-        choice,
         decision::{
             Candidate,
             Decision,
-            ProcessView,
-            Why, //
+            ProcessView, //
         },
         programs::ProgramHistory,
         rules::{
@@ -61,14 +59,11 @@ use kernel::{
     sync::Arc, //
 };
 
-/// Nanoseconds of CPU time that a process has used before anybody looks at it: earlier it would be too young.
-const CPU_NS: u64 = choice::YOUNG_MS * 1_000_000;
-
 /// Bytes of memory of a process that is worth moving when memory runs out.
 const LARGE: u64 = 4 << 20;
 
-/// Milliseconds of CPU time that the policy `exec` expects of a program without a history.
-const EXPECTED_MS: u64 = 1_000;
+/// Microseconds of CPU time that the policy `exec` expects of every program, at least.
+const EXPECTED_US: u64 = 1_000_000;
 
 /// A process that may have to move.
 struct Looked {
@@ -88,10 +83,13 @@ struct Moment {
 impl Moment {
     fn now() -> Option<Self> {
         let settings = cluster::settings();
-        cluster::with(|balancer| Self {
-            home: balancer.own.node,
-            settings,
-            short: balancer.own.shortage() > 0,
+        cluster::with(|balancer| {
+            programs::set_start_cost(balancer.start);
+            Self {
+                home: balancer.own.node,
+                settings,
+                short: balancer.own.shortage() > 0,
+            }
         })
     }
 
@@ -104,17 +102,10 @@ impl Moment {
         snapshot
     }
 
-    /// Whether the balancer leaves a process where it is, unless it cannot stay there.
-    fn leaves(&self, snapshot: &Snapshot) -> bool {
-        self.settings.policy == BalancePolicy::Off
-            || snapshot.privileged && !self.settings.root
-            || snapshot.bound
-    }
-
     /// A process as the balancer is to see it.
     fn view<'a>(&self, snapshot: &'a Snapshot) -> ProcessView<'a> {
         let mut process = snapshot.process(self.home);
-        if self.leaves(snapshot) {
+        if snapshot.is_exempt(&self.settings) {
             // If it cannot stay where it is, it comes home.
             process.rules.mask = Some(Mask {
                 policy: MaskPolicy::Allow,
@@ -131,7 +122,7 @@ impl Moment {
         if snapshot.unavailable {
             return false;
         }
-        if self.leaves(snapshot) {
+        if snapshot.is_exempt(&self.settings) {
             return told;
         }
         told || self.short || snapshot.is_busy()
@@ -144,19 +135,26 @@ pub(super) fn decide_all() -> Result {
     let seen = if moment.settings.policy == BalancePolicy::Off {
         process_scan::walk(u64::MAX, 0)?
     } else {
-        process_scan::walk(CPU_NS, if moment.short { LARGE } else { 0 })?
+        let cpu_ns = programs::start_cost().worth_us() * 1_000;
+        process_scan::walk(cpu_ns, if moment.short { LARGE } else { 0 })?
     };
     let mut looked: KVVec<Looked> = KVVec::with_capacity(seen.len(), GFP_KERNEL)?;
+    // The index in `looked` of the first member of each family.
+    let mut families: KVec<usize> = KVec::new();
     for seen in &seen {
         let Some(one) = look(seen, &moment) else {
             continue;
         };
-        // Processes that go together are one: the first of them gets the order.
-        let goes_with = |other: &&mut Looked| other.snapshot.goes_with(&one.snapshot);
-        match looked.iter_mut().find(goes_with) {
-            Some(first) => first.snapshot.add(&one.snapshot),
-            None => looked.push(one, GFP_KERNEL)?,
+        // A family counts as one process, whose first member gets the order.
+        if one.snapshot.has_family() {
+            let goes_with = |first: &&usize| looked[**first].snapshot.goes_with(&one.snapshot);
+            if let Some(&first) = families.iter().find(goes_with) {
+                looked[first].snapshot.add(&one.snapshot);
+                continue;
+            }
+            families.push(looked.len(), GFP_KERNEL)?;
         }
+        looked.push(one, GFP_KERNEL)?;
     }
     drop(seen);
     decide(&moment, &looked)
@@ -169,11 +167,15 @@ fn look(seen: &Seen, moment: &Moment) -> Option<Looked> {
     if !matches!(state.role(), Role::Local | Role::Deputy(_)) {
         return None;
     }
-    let snapshot = moment.sample(state.process(), &seen.uses);
-    state.process().check_slot(&snapshot, moment.home);
-    moment
-        .concerns(&snapshot)
-        .then_some(Looked { state, snapshot })
+    let process = state.process();
+    programs::note_loss(seen.uses.program, process);
+    let mut snapshot = moment.sample(process, &seen.uses);
+    process.check_slot(&snapshot, moment.home);
+    if !moment.concerns(&snapshot) {
+        return None;
+    }
+    snapshot.find_companions(process);
+    Some(Looked { state, snapshot })
 }
 
 fn decide(moment: &Moment, looked: &[Looked]) -> Result {
@@ -188,19 +190,13 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
         balancer.choose(now_ms, &mut candidates);
         for candidate in &candidates {
             let process = &candidate.process;
-            let order = candidate.decision.to.map(|to| PlannedMove {
-                from: process.at,
-                to,
-                offer: balancer.offer(now_ms, process, to),
-            });
+            let plan = |to| PlannedMove::new(process.at, to, balancer.offer(now_ms, process, to));
+            let order = candidate.decision.to.map(plan);
             // There is room for all.
             let _ = sent.push_within_capacity(order);
         }
     });
     for ((looked, candidate), sent) in looked.iter().zip(&candidates).zip(&sent) {
-        if candidate.decision.why == Why::Loss && sent.is_some() {
-            programs::add_loss(looked.snapshot.program);
-        }
         let process = looked.state.process();
         let target = process.decided(candidate.process.at, &candidate.decision, *sent);
         if let Some(target) = target {
@@ -215,10 +211,11 @@ pub(crate) fn decide_now(state: &Arc<TaskState>) {
     let (process, Some(moment)) = (state.process(), Moment::now()) else {
         return;
     };
-    let snapshot = moment.sample(process, &process_scan::sample(&process.leader()));
+    let mut snapshot = moment.sample(process, &process_scan::sample(&process.leader()));
     if snapshot.unavailable {
         return;
     }
+    snapshot.find_companions(process);
     let view = moment.view(&snapshot);
     let decided = cluster::with(|balancer| {
         let now_ms = now_ms();
@@ -229,16 +226,21 @@ pub(crate) fn decide_now(state: &Arc<TaskState>) {
         )
     });
     if let Some(decided) = decided {
-        order(state, view.at, decided);
+        order(state, view.at, decided, None);
     }
 }
 
 /// Records the decision for a process that runs on `from`, and requests its migration.
-fn order(state: &Arc<TaskState>, from: NodeId, (decision, offer): (Decision, Option<Offer>)) {
-    let planned = decision
-        .to
-        .zip(offer)
-        .map(|(to, offer)| PlannedMove { from, to, offer });
+fn order(
+    state: &Arc<TaskState>,
+    from: NodeId,
+    (decision, offer): (Decision, Option<Offer>),
+    exec_cpu_ns: Option<u64>,
+) {
+    let planned = decision.to.zip(offer).map(|(to, offer)| PlannedMove {
+        exec_cpu_ns,
+        ..PlannedMove::new(from, to, offer)
+    });
     if let Some(target) = state.process().decided(from, &decision, planned) {
         request::reserve(state, target);
     }
@@ -252,9 +254,14 @@ pub(crate) fn at_exec(state: Option<&TaskState>) {
     }
     let task = task::current();
     let uses = process_scan::sample(&task);
-    let assumed = (policy == BalancePolicy::Exec).then(|| ProgramHistory::computing(EXPECTED_MS));
-    let history = assumed.or_else(|| programs::history(uses.program));
-    let history = history.filter(ProgramHistory::is_long);
+    let history = if policy == BalancePolicy::Exec {
+        let worth_us = programs::start_cost().worth_us();
+        Some(ProgramHistory::computing(EXPECTED_US.max(worth_us)))
+    } else {
+        programs::history(uses.program)
+            .or_else(|| programs::history_so_far(uses.program))
+            .filter(|it| it.is_long(programs::start_cost()))
+    };
     match (
         state.filter(|it| !matches!(it.role(), Role::Local)),
         history,
@@ -281,6 +288,6 @@ fn place_program(state: &Arc<TaskState>, uses: &Uses, history: &ProgramHistory) 
     let runnable = sample::runnable_without_parent();
     if let Some(decided) = cluster::with(|it| it.choose_at_exec(now_ms(), &view, runnable)) {
         process.take_slot(decided.0.to.unwrap_or(moment.home));
-        order(state, view.at, decided);
+        order(state, view.at, decided, Some(task::process_cpu_ns()));
     }
 }

@@ -5,15 +5,17 @@
 //! Locks: `PROGRAMS` is a leaf spinlock.
 
 use crate::{
-    balance::programs::{
-        forwarded,
-        ProgramHistory,
-        ProgramRun, //
+    balance::{
+        programs::{
+            ProgramHistory,
+            ProgramRun, //
+        },
+        start::StartCost, //
     },
     error::KernelSlots,
     names::slots::Slots,
     process::{
-        policy::calls::CallCounts,
+        policy::usage::io_of,
         Process, //
     },
     sys::{
@@ -21,7 +23,10 @@ use crate::{
             self,
             now_ms, //
         },
-        process_scan,
+        process_scan::{
+            self,
+            Uses, //
+        },
         task, //
     }, //
 };
@@ -34,20 +39,23 @@ use kernel::{
     }, //
 };
 
-/// Nanoseconds per millisecond.
-const MS: u64 = 1_000_000;
-
 /// The number of programs that are remembered.
 const REMEMBERED: usize = 1024;
 
-/// By the id of the program, which is 0 for a task that has none.
-type ProgramTable = Slots<KernelSlots, ProgramHistory>;
+struct ProgramTable {
+    /// By the id of the program, which is 0 for a task that has none.
+    histories: Slots<KernelSlots, ProgramHistory>,
+    start: StartCost,
+}
 
 static PROGRAMS: SetOnce<Pin<KBox<SpinLock<ProgramTable>>>> = SetOnce::new();
 
 /// Creates the table.
 pub(super) fn start() -> Result {
-    let table = Slots::new(REMEMBERED, ProgramHistory::default()).ok_or(ENOMEM)?;
+    let table = ProgramTable {
+        histories: Slots::new(REMEMBERED, ProgramHistory::default()).ok_or(ENOMEM)?,
+        start: StartCost::ASSUMED,
+    };
     PROGRAMS.populate(KBox::pin_init(
         new_spinlock!(table, "placement::PROGRAMS"),
         GFP_KERNEL,
@@ -58,40 +66,74 @@ pub(super) fn start() -> Result {
 /// Returns the history of a program, if it has one.
 pub(super) fn history(program: u64) -> Option<ProgramHistory> {
     let table = PROGRAMS.as_ref().filter(|_| program != 0)?;
-    table.lock().get(program).copied()
+    table.lock().histories.get(program).copied()
 }
 
 fn change(program: u64, change: impl FnOnce(&mut ProgramHistory, u64)) {
     if let Some(table) = PROGRAMS.as_ref().filter(|_| program != 0) {
-        let mut table = table.lock();
+        let table = &mut table.lock().histories;
         let mut history = table.get(program).copied().unwrap_or_default();
         change(&mut history, now_ms());
         table.insert(program, history);
     }
 }
 
-/// Records that the migration of a process of `program` is being undone.
-pub(super) fn add_loss(program: u64) {
-    change(program, ProgramHistory::lose);
+/// Returns the cost of starting a program on another node, as of the last decision.
+pub(super) fn start_cost() -> StartCost {
+    PROGRAMS
+        .as_ref()
+        .map_or(StartCost::ASSUMED, |it| it.lock().start)
+}
+
+/// Copies the balancer's estimate, so that a process that exits need not take the balancer's mutex.
+pub(super) fn set_start_cost(start: StartCost) {
+    if let Some(programs) = PROGRAMS.as_ref() {
+        programs.lock().start = start;
+    }
+}
+
+/// Adds to the history of `program` that a migration of `process` was undone, if one was.
+pub(super) fn note_loss(program: u64, process: &Process) {
+    if process.take_loss() {
+        let start = start_cost();
+        change(program, |history, now_ms| history.lose(now_ms, start));
+    }
+}
+
+fn run_of(uses: &Uses) -> ProgramRun {
+    ProgramRun {
+        cpu_us: uses.cpu_ns / 1_000,
+        age_us: uses.age_ns / 1_000,
+        has_children: uses.reaped > 0,
+        io: io_of(uses),
+        ..ProgramRun::default()
+    }
+}
+
+/// Returns what another process that runs the current task's `program` has done so far.
+pub(super) fn history_so_far(program: u64) -> Option<ProgramHistory> {
+    let twin = process_scan::sample_twin().filter(|twin| twin.program == program)?;
+    Some(ProgramHistory::so_far(&run_of(&twin)))
 }
 
 /// Records the run of the current process, whose first thread exits.
 pub(crate) fn add_run(process: Option<&Process>) {
+    let uses = process_scan::sample(&task::current());
+    let (run, start) = (run_of(&uses), start_cost());
     let away = process
         .filter(|it| it.node() != 0)
-        .map(|it| it.calls().read());
-    let uses = process_scan::sample(&task::current());
+        .map(|it| it.away_time(&uses));
     // Counting the runnable tasks is too slow for every exit.
     let is_shorter = history(uses.program)
-        .is_some_and(|it| it.is_long() && uses.cpu_ns / MS < it.remaining_ms(0));
+        .is_some_and(|it| it.is_long(start) && run.cpu_us < it.remaining_us(0));
     let wanting = || super::sample::runnable_without_parent() + u32::from(away.is_some());
     let run = ProgramRun {
-        cpu_ms: uses.cpu_ns / MS,
-        home_ms: away.map(|_| uses.cpu_ns.saturating_sub(uses.user_ns) / MS),
-        is_filling: away.is_some_and(|calls| calls.is_filling_since(&CallCounts::default())),
+        away,
         is_alone: is_shorter && wanting() <= machine::cpus().into(),
-        calls: forwarded(uses.calls),
-        bytes: forwarded(uses.bytes),
+        ..run
     };
-    change(uses.program, |history, now_ms| history.add(now_ms, &run));
+    change(uses.program, |it, now_ms| it.add(now_ms, &run, start));
+    if let Some(process) = process {
+        note_loss(uses.program, process);
+    }
 }

@@ -5,7 +5,8 @@
 pub(crate) mod calls;
 pub(crate) mod cooldown;
 mod exec;
+mod gain;
 pub(crate) mod history;
 pub(crate) mod placing;
 pub(crate) mod rules;
-mod usage;
+pub(crate) mod usage;

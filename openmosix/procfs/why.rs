@@ -82,6 +82,9 @@ pub(super) fn show(task: &Task, process: Option<&Process>, to: &SeqFile) {
     if let Some(share) = process.and_then(Process::share) {
         seq_print!(to, "wants: {}.{:02}\n", share / 100, share % 100);
     }
+    if let Some(start) = cluster::with(|balancer| balancer.start) {
+        seq_print!(to, "worth_us: {}\n", start.worth_us());
+    }
     let calls = process.map(|process| process.calls().read());
     if let Some(calls) = calls.filter(|calls| calls.local > 0 || calls.forwarded > 0) {
         seq_print!(to, "calls_local: {}\n", calls.local);

@@ -28,6 +28,7 @@ mod offers;
 pub mod programs;
 pub mod random;
 pub mod rules;
+pub mod start;
 pub mod top_n;
 pub mod usher;
 pub mod vector;
@@ -54,6 +55,7 @@ use membership::{
     Patience, //
 };
 use random::Random;
+use start::StartCost;
 use vector::{
     Edition,
     NodeAddress,
@@ -89,6 +91,8 @@ pub struct Balancer<S> {
     pub view: View<S>,
     /// For choices among nodes that are as good.
     pub random: Random,
+    /// The cost of starting a program on another node.
+    pub start: StartCost,
     /// Guests that were let in lately.
     pub(super) door: Admission,
     /// How long it waits for answers.
@@ -108,6 +112,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             own,
             view: View::new(store),
             random: Random::new(seed),
+            start: StartCost::ASSUMED,
             door: Admission::new(),
             patience: Patience::new(),
             answers: ANSWERS,
@@ -130,6 +135,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         self.view.judge(now_ms, self.patience, event);
         self.own.edition = self.own.edition.next();
         self.door.tick();
+        self.start.tick();
         self.answers = ANSWERS;
         for slot in self.view.slots_mut() {
             slot.sent = 0;

@@ -38,7 +38,16 @@ pub(crate) fn sample(task: &Task) -> Uses {
     uses
 }
 
-/// Returns the candidates for migration: processes that have used `cpu_ns` of CPU time, have
+/// Samples the runnable task that has the command name of the current one and the most CPU time.
+pub(crate) fn sample_twin() -> Option<Uses> {
+    // SAFETY: Always safe to call in process context.
+    let twin = NonNull::new(unsafe { bindings::openmosix_find_twin() }.cast::<Task>())?;
+    // SAFETY: `openmosix_find_twin()` took a reference, which we now own.
+    let twin = unsafe { ARef::from_raw(twin) };
+    Some(sample(&twin))
+}
+
+/// Returns the candidates for migration: active processes that have used `cpu_ns` of CPU time, have
 /// `resident` bytes of memory (ignored if 0), or have openMosix state.
 pub(crate) fn walk(cpu_ns: u64, resident: u64) -> Result<KVVec<Seen>> {
     let mut capacity = INITIAL_CAPACITY;

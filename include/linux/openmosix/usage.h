@@ -37,6 +37,7 @@ enum openmosix_data {
  * @running: number of runnable threads
  * @privileged: the process runs as root or has capabilities on this node
  * @bound: user space has restricted the CPU affinity
+ * @reads_at_home: the process reads much, and has a descriptor whose reads a guest would forward
  */
 struct openmosix_usage {
 	struct task_struct *task;
@@ -52,6 +53,7 @@ struct openmosix_usage {
 	u32 running;
 	bool privileged;
 	bool bound;
+	bool reads_at_home;
 };
 
 /**
@@ -87,5 +89,6 @@ void openmosix_used(struct openmosix_used *out);
 void openmosix_discount_time(const struct openmosix_used *since);
 void openmosix_inherit_cpu_time(u64 ns);
 u32 openmosix_running(void);
+struct task_struct *openmosix_find_twin(void);
 
 #endif /* _LINUX_OPENMOSIX_USAGE_H */

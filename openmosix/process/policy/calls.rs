@@ -3,6 +3,7 @@
 //! Counters of the system calls that processes have made as guests. They are kept at home.
 
 use crate::{
+    balance::gain::MEASURE_CALLS,
     sys::names::CacheObstacle,
     wire::call::CallTotals, //
 };
@@ -25,15 +26,7 @@ pub(crate) struct CallCounts {
     /// The time of all round trips, without the time spent at home.
     pub(crate) overhead_us: u64,
     /// The calls and page fetches whose results the guest's node caches.
-    fills: u64,
-}
-
-impl CallCounts {
-    /// Returns whether most round trips since `before` have filled the caches of the guest's node.
-    pub(crate) fn is_filling_since(&self, before: &Self) -> bool {
-        let fills = self.fills.saturating_sub(before.fills);
-        fills > self.forwarded.saturating_sub(before.forwarded) / 2
-    }
+    pub(super) fills: u64,
 }
 
 /// See the module documentation.
@@ -43,6 +36,8 @@ pub(crate) struct CallCounters {
     bytes: Atomic<u64>,
     overhead_ns: Atomic<u64>,
     fills: Atomic<u64>,
+    /// The value of `forwarded` at the deputy's last measurement.
+    measured: Atomic<u64>,
     obstacle: Atomic<u32>,
 }
 
@@ -54,6 +49,7 @@ impl CallCounters {
             bytes: Atomic::new(0),
             overhead_ns: Atomic::new(0),
             fills: Atomic::new(0),
+            measured: Atomic::new(0),
             obstacle: Atomic::new(0),
         }
     }
@@ -77,6 +73,16 @@ impl CallCounters {
             counters.local.add(increase.local_calls, Relaxed);
             counters.overhead_ns.add(increase.overhead_ns, Relaxed);
         }
+    }
+
+    /// Returns `true` once for every [`MEASURE_CALLS`] forwarded calls.
+    pub(crate) fn take_measure_due(&self) -> bool {
+        let forwarded = self.forwarded.load(Relaxed);
+        let is_due = forwarded.wrapping_sub(self.measured.load(Relaxed)) >= MEASURE_CALLS;
+        if is_due {
+            self.measured.store(forwarded, Relaxed);
+        }
+        is_due
     }
 
     /// Records what has kept the latest call from using the name cache.

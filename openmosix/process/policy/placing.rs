@@ -25,6 +25,7 @@ use crate::{
             Decision,
             Why, //
         },
+        gain::GainMeter,
         isa::IsaNeeds,
         load::process::{
             Decay,
@@ -32,7 +33,13 @@ use crate::{
         },
         programs::ProgramHistory, //
     },
-    cluster,
+    cluster::{
+        self,
+        settings::{
+            BalancePolicy,
+            Settings, //
+        },
+    },
     process::{
         error::MigrationError,
         group::sharing::Companions,
@@ -72,6 +79,21 @@ pub(crate) struct PlannedMove {
     pub(crate) to: NodeId,
     /// The load that the target is told to expect.
     pub(crate) offer: Offer,
+    /// The CPU time of the process at the decision, if its program starts on the target and has a
+    /// slot there.
+    pub(crate) exec_cpu_ns: Option<u64>,
+}
+
+impl PlannedMove {
+    /// Returns the move of a running process.
+    pub(crate) fn new(from: NodeId, to: NodeId, offer: Offer) -> Self {
+        Self {
+            from,
+            to,
+            offer,
+            exec_cpu_ns: None,
+        }
+    }
 }
 
 /// The end of a [`PlannedMove`].
@@ -93,12 +115,26 @@ pub(in crate::process) type Report = Option<(PlannedMove, MoveEnd)>;
 
 /// Reports the end of a planned move to the balancer, if there was one. The caller holds no locks.
 pub(in crate::process) fn report(report: Report) {
-    let Some((PlannedMove { from, to, offer }, end)) = report else {
+    let Some((planned, end)) = report else {
         return;
     };
+    let (from, to, offer) = (planned.from, planned.to, planned.offer);
+    // A process that has departed reports that itself.
+    let exec_cpu_ns = planned.exec_cpu_ns.filter(|_| end == MoveEnd::Moved);
+    let start_ns = exec_cpu_ns.and_then(|then| sys::task::process_cpu_ns().checked_sub(then));
     cluster::with(|balancer| match end {
-        MoveEnd::Moved => balancer.moved(from, to, &offer),
-        MoveEnd::Refused => balancer.refused(now_ms(), from, to, &offer),
+        MoveEnd::Moved => {
+            balancer.moved(from, to, &offer);
+            if let Some(start_ns) = start_ns {
+                balancer.start.add(start_ns / 1_000);
+            }
+        }
+        MoveEnd::Refused => {
+            balancer.refused(now_ms(), from, to, &offer);
+            if planned.exec_cpu_ns.is_some() {
+                balancer.return_slot(to);
+            }
+        }
         MoveEnd::Withdrawn => balancer.withdrawn(from, to, &offer),
     });
 }
@@ -107,6 +143,9 @@ pub(in crate::process) fn report(report: Report) {
 #[derive(Default)]
 pub(in crate::process) struct Placing {
     pub(super) rules: Rules,
+    pub(super) gain: GainMeter,
+    /// The process was called home after a loss, which its program's history lacks so far.
+    pub(super) has_lost: bool,
     /// The process runs where a user has sent it.
     pub(super) ordered: bool,
     /// The time of the last migration.
@@ -126,7 +165,7 @@ pub(in crate::process) struct Placing {
     /// The program that the guest has just executed does not follow it, unless a user has placed it.
     pub(super) is_short: bool,
     /// The resident bytes and the runnable threads that the guest's node has reported.
-    resident: u64,
+    pub(super) resident: u64,
     running: u32,
     history: History,
 }
@@ -178,6 +217,7 @@ impl Placing {
         let end = match outcome {
             Ok(pages) => {
                 self.history.moved();
+                self.gain.close(now_ms());
                 self.since_ms = Some(now_ms());
                 (self.eviction, self.failures) = (None, 0);
                 (self.resident, self.running) = (pages.saturating_mul(sys::mm::PAGE as u64), 1);
@@ -192,7 +232,16 @@ impl Placing {
                 MoveEnd::Refused
             }
         };
-        decision.map(|decision| (decision, end))
+        let mut decision = decision?;
+        if end == MoveEnd::Refused {
+            // The slot follows the program, unless the program has freed it.
+            let has_slot = self.slot == Some(decision.to);
+            decision.exec_cpu_ns = decision.exec_cpu_ns.filter(|_| has_slot);
+            if decision.exec_cpu_ns.is_some() {
+                self.slot = Some(decision.from);
+            }
+        }
+        Some((decision, end))
     }
 }
 
@@ -203,12 +252,11 @@ pub(crate) struct Snapshot {
     node: Option<NodeId>,
     age_ms: u64,
     settled_ms: u64,
-    cpu_ms: u64,
-    expected_ms: u64,
+    cpu_us: u64,
+    expected_us: u64,
     has_history: bool,
+    has_slot: bool,
     loses: bool,
-    /// Identifies the program.
-    pub(crate) program: u64,
     usage: Rates,
     resident: u64,
     rules: Rules,
@@ -233,23 +281,40 @@ impl Snapshot {
         self.node.is_some()
     }
 
+    /// Returns whether the balancer leaves the process where it is, unless it cannot stay there.
+    pub(crate) fn is_exempt(&self, settings: &Settings) -> bool {
+        settings.policy == BalancePolicy::Off || self.privileged && !settings.root || self.bound
+    }
+
+    /// Finds the processes that must migrate with this one. That walks its mappings, so only
+    /// processes that may migrate are worth it.
+    pub(crate) fn find_companions(&mut self, process: &Process) {
+        self.companions = process.companions();
+        self.stays |= self.companions == Companions::Foreign;
+    }
+
+    /// Returns whether the process belongs to a family.
+    pub(crate) fn has_family(&self) -> bool {
+        matches!(self.companions, Companions::Family(_))
+    }
+
     /// Returns whether both processes belong to one family.
     pub(crate) fn goes_with(&self, other: &Self) -> bool {
-        self.companions == other.companions && matches!(self.companions, Companions::Family(_))
+        self.companions == other.companions && self.has_family()
     }
 
     /// Takes into account how the program has behaved before.
     pub(crate) fn apply(&mut self, history: &ProgramHistory) {
-        self.expected_ms = history.remaining_ms(self.cpu_ms);
-        self.has_history = history.covers(self.cpu_ms);
-        self.loses |= !self.is_away() && history.loses(now_ms(), self.cpu_ms);
+        self.expected_us = history.remaining_us(self.cpu_us);
+        self.has_history = history.covers(self.cpu_us);
+        self.loses |= !self.is_away() && history.loses(now_ms(), self.cpu_us);
     }
 
     /// Adds another member of the family.
     pub(crate) fn add(&mut self, other: &Self) {
         self.usage = self.usage.with(other.usage);
-        self.cpu_ms = self.cpu_ms.saturating_add(other.cpu_ms);
-        self.expected_ms = self.expected_ms.saturating_add(other.expected_ms);
+        self.cpu_us = self.cpu_us.saturating_add(other.cpu_us);
+        self.expected_us = self.expected_us.saturating_add(other.expected_us);
         self.loses |= other.loses;
         self.resident = self.resident.saturating_add(other.resident);
         self.settled_ms = self.settled_ms.min(other.settled_ms);
@@ -274,9 +339,10 @@ impl Snapshot {
             at: self.node.unwrap_or(home),
             age_ms: self.age_ms,
             settled_ms: self.settled_ms,
-            cpu_ms: self.cpu_ms,
-            expected_ms: self.expected_ms,
+            cpu_us: self.cpu_us,
+            expected_us: self.expected_us,
             has_history: self.has_history,
+            has_slot: self.has_slot,
             loses: self.loses,
             usage: self.usage,
             resident: self.resident,
@@ -388,11 +454,10 @@ impl Process {
         // Job control may have stopped the process since a recall was requested.
         self.promote_recall();
         self.wake_stopped_for_recall();
-        let (leader, companions) = (self.leader(), self.companions());
+        self.measure_gain(uses);
+        let leader = self.leader();
         // A stopped process can only return home.
-        let stays = Stay::of(&leader, None).is_any()
-            || sys::task::is_stopped(&leader)
-            || companions == Companions::Foreign;
+        let stays = Stay::of(&leader, None).is_any() || sys::task::is_stopped(&leader);
         let traffic = self.calls.read();
         let (now_ms, age_ms) = (now_ms(), uses.age_ns / MS);
         let threads = self.threads.count();
@@ -424,11 +489,11 @@ impl Process {
             settled_ms: placing
                 .since_ms
                 .map_or(age_ms, |since| now_ms.saturating_sub(since)),
-            cpu_ms: uses.cpu_ns / MS,
-            expected_ms: uses.cpu_ns / MS,
+            cpu_us: uses.cpu_ns / 1_000,
+            expected_us: uses.cpu_ns / 1_000,
             has_history: false,
-            loses: watch.gain.loses(now_ms),
-            program: uses.program,
+            has_slot: placing.slot.is_some(),
+            loses: placing.gain.loses(now_ms),
             usage: Rates {
                 data_node: u16::try_from(uses.data_node).ok().and_then(NodeId::new),
                 ..watch.statistics.usage()
@@ -442,7 +507,7 @@ impl Process {
             bound: uses.bound,
             pushed: placing.eviction.filter(is_recent).map(|(why, _)| why),
             unavailable: is_migrating || now_ms < placing.backoff_until_ms,
-            companions,
+            companions: Companions::None,
         }
     }
 
@@ -482,8 +547,9 @@ impl Process {
                 inner.requests.reserve();
             }
             inner.placing.decision = planned;
-            if let (Why::Loss, Some(watch)) = (decision.why, &mut inner.placing.watch) {
-                watch.gain.undo(now_ms());
+            if decision.why == Why::Loss {
+                inner.placing.gain.undo(now_ms());
+                inner.placing.has_lost = true;
             }
         }
         drop(inner);

@@ -5,14 +5,14 @@
 use super::calls::CallCounts;
 use crate::{
     balance::{
-        gain::{
-            AwayTime,
-            GainMeter, //
-        },
         load::process::{
             Counters,
             Decay,
             Statistics, //
+        },
+        programs::{
+            IoCounts,
+            CHILD_CALLS, //
         }, //
     },
     sys::process_scan::Uses, //
@@ -20,10 +20,6 @@ use crate::{
 
 /// The maximum age in milliseconds at which the first sample covers the whole life of a process.
 const FRESH_MS: u64 = 8_000;
-
-/// The calls that count for a sample in which a process has waited for children. A guest creates
-/// each child on two nodes, and its program starts at home, so `make` and shells are better there.
-const CHILD_CALLS: u64 = 200;
 
 /// Nanoseconds per millisecond.
 pub(super) const MS: u64 = 1_000_000;
@@ -40,11 +36,8 @@ pub(super) struct ThreadWidth {
 pub(super) struct UsageWatch {
     at_ms: u64,
     cpu_ns: u64,
-    /// The user time, if the process was away.
-    user_ns: Option<u64>,
-    pub(super) gain: GainMeter,
     /// The calls and bytes counted at home, and those forwarded by the guest.
-    home: (u64, u64),
+    home: IoCounts,
     traffic: CallCounts,
     data_bytes: u64,
     reaped: u64,
@@ -52,10 +45,20 @@ pub(super) struct UsageWatch {
     pub(super) statistics: Statistics,
 }
 
-/// Returns the calls that read or write, and their bytes.
-fn io_of(uses: &Uses) -> (u64, u64) {
-    let sum = |[read, written]: [u64; 2]| read.saturating_add(written);
-    (sum(uses.calls), sum(uses.bytes))
+/// Returns the reads and writes of a process.
+pub(crate) fn io_of(uses: &Uses) -> IoCounts {
+    IoCounts {
+        calls: uses.calls,
+        bytes: uses.bytes,
+        reads_at_home: uses.reads_at_home,
+    }
+}
+
+/// Returns the calls that a guest would have forwarded for `io`, and the bytes that it would have
+/// transferred with empty caches.
+fn estimate(io: IoCounts) -> (u64, u64) {
+    let [read, written] = io.bytes;
+    (io.forwarded_calls(), read.saturating_add(written))
 }
 
 /// Removes from calls and bytes the part that `data_bytes` of direct file access would take over.
@@ -73,7 +76,7 @@ impl UsageWatch {
     pub(super) fn begin(now_ms: u64, age_ms: u64, uses: &Uses, traffic: CallCounts) -> Self {
         let known_ms = if age_ms <= FRESH_MS { age_ms } else { 0 };
         let cpu_ms = uses.cpu_ns / MS;
-        let (calls, bytes) = without_data(io_of(uses), uses.data_bytes);
+        let (calls, bytes) = without_data(estimate(io_of(uses)), uses.data_bytes);
         let counters = Counters {
             wanted_ms: match uses.running {
                 0 => cpu_ms,
@@ -94,8 +97,6 @@ impl UsageWatch {
         Self {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
-            user_ns: None,
-            gain: GainMeter::default(),
             home: io_of(uses),
             traffic,
             data_bytes: uses.data_bytes,
@@ -116,17 +117,15 @@ impl UsageWatch {
     ) -> Self {
         let elapsed_ms = now_ms.saturating_sub(self.at_ms);
         let used_ms = uses.cpu_ns.saturating_sub(self.cpu_ns) / MS;
-        let (then, now) = if away {
-            let of = |calls: CallCounts| (calls.forwarded, calls.bytes);
-            (of(self.traffic), of(traffic))
-        } else {
-            (self.home, io_of(uses))
-        };
         let data_bytes = uses.data_bytes.saturating_sub(self.data_bytes);
-        let (calls, bytes) = without_data(
-            (now.0.saturating_sub(then.0), now.1.saturating_sub(then.1)),
-            if away { 0 } else { data_bytes },
-        );
+        let (calls, bytes) = if away {
+            (
+                traffic.forwarded.saturating_sub(self.traffic.forwarded),
+                traffic.bytes.saturating_sub(self.traffic.bytes),
+            )
+        } else {
+            without_data(estimate(io_of(uses).since(&self.home)), data_bytes)
+        };
         let wanted_ms = match width.running {
             0 => used_ms.min(elapsed_ms.saturating_mul(width.threads.into())),
             running => elapsed_ms.saturating_mul(running.into()),
@@ -141,23 +140,9 @@ impl UsageWatch {
         counters.bytes = counters.bytes.saturating_add(bytes);
         counters.data_bytes = counters.data_bytes.saturating_add(data_bytes);
         self.statistics.add(now_ms, *counters);
-        match self.user_ns.filter(|_| away) {
-            Some(then_ns) => {
-                let guest_ms = uses.user_ns.saturating_sub(then_ns) / MS;
-                let used = AwayTime {
-                    total_ms: used_ms,
-                    home_ms: used_ms.saturating_sub(guest_ms),
-                    is_filling: traffic.is_filling_since(&self.traffic),
-                };
-                let waited_us = traffic.overhead_us.saturating_sub(self.traffic.overhead_us);
-                self.gain.add(used, waited_us / 1_000);
-            }
-            None => self.gain.at_home(now_ms),
-        }
         Self {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
-            user_ns: away.then_some(uses.user_ns),
             home: io_of(uses),
             traffic,
             data_bytes: uses.data_bytes,

@@ -124,8 +124,10 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if limits.keep_out(own.processors, own.present(), with) {
             return Err(NoRoom::Limit);
         }
+        // A program that starts brings no memory.
+        let is_transfer = offer.resident > 0;
         if !offer.ordered {
-            if !takes(own.processors, self.door.let_in) {
+            if is_transfer && !takes(own.processors, self.door.let_in) {
                 return Err(NoRoom::Busy);
             }
             // A wrong belief does no harm while a processor is idle.
@@ -135,7 +137,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
                 return Err(NoRoom::Crowded);
             }
         }
-        self.door.let_in = self.door.let_in.saturating_add(1);
+        self.door.let_in = self.door.let_in.saturating_add(is_transfer.into());
         self.own.begin(&offer.as_move(MoveKind::In));
         Ok(())
     }

@@ -63,9 +63,10 @@ impl ProcessView<'_> {
     pub fn starting(self, history: &ProgramHistory, now_ms: u64) -> Self {
         Self {
             settled_ms: u64::MAX,
-            cpu_ms: history.remaining_ms(0),
-            expected_ms: history.remaining_ms(0),
+            cpu_us: history.remaining_us(0),
+            expected_us: history.remaining_us(0),
             has_history: true,
+            has_slot: false,
             loses: history.loses(now_ms, 0),
             usage: history.rates(),
             resident: 0,
@@ -119,8 +120,8 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             resident: 0,
             ordered: false,
         };
-        // The slot stands for the load.
-        slot.promise(now_ms, 0, 0);
+        // The slot stands for the load, and there is no transfer to limit.
+        slot.promises.add(slot.born_ms, now_ms, 0, 0);
         slot.exec_slots.take();
         self.own.slots = self.own.slots.saturating_sub(1);
         self.own
@@ -128,13 +129,25 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         (decision, Some(offer))
     }
 
-    /// Frees a slot on `node`, and with it the room for one more guest in this period.
+    /// Takes back the slot of a program that has failed to start on `node`, and runs here.
+    pub fn return_slot(&mut self, node: NodeId) {
+        self.release(node);
+        self.own.slots = self.own.slots.saturating_add(1);
+    }
+
+    /// Frees a slot on `node`. That node has room for another guest, even if it has refused one.
     pub fn free_slot(&mut self, node: NodeId) {
         if node == self.own.node {
             self.own.slots = self.own.slots.saturating_sub(1);
-        } else if let Some(slot) = self.view.get_mut(node) {
-            slot.exec_slots.taken = slot.exec_slots.taken.saturating_sub(1);
-            slot.sent = slot.sent.saturating_sub(1);
+        } else if let Some(slot) = self.release(node) {
+            slot.promises.take_back(0, 0);
+            slot.spared_ms = 0;
         }
+    }
+
+    fn release(&mut self, node: NodeId) -> Option<&mut Member> {
+        let slot = self.view.get_mut(node)?;
+        slot.exec_slots.taken = slot.exec_slots.taken.saturating_sub(1);
+        Some(slot)
     }
 }

@@ -19,6 +19,7 @@ use super::{
         Why, //
     },
     in_flight::Promise,
+    load::metric::PROCESS,
     rules::{
         JobKind,
         Running,
@@ -45,13 +46,9 @@ use core::{
     ops::DerefMut, //
 };
 
-/// Milliseconds of CPU time that a process has used before it moves by itself. Among sixteen processes that takes
-/// sixteen times as long, so it must not be much.
-pub const YOUNG_MS: u64 = 100;
-
 /// The least and the most milliseconds that a process stays where it is; in between, a quarter of its life. So the
-/// moves of a process grow only with the logarithm of its age.
-const SETTLED_MS: (u64, u64) = (1_000, 30_000);
+/// moves of a process grow only with the logarithm of its age. Load reports need one period to include a process.
+const SETTLED_MS: (u64, u64) = (PERIOD_MS, 30 * PERIOD_MS);
 
 /// Milliseconds after which what is known of a node is too old to send a process there.
 const FRESH_MS: u64 = 10_000;
@@ -69,6 +66,11 @@ const AGAIN_MS: u64 = 10_000;
 /// said so.
 const DOUBT: u64 = 30;
 const DOUBT_PER_SECOND: u64 = 10;
+
+/// The delay that a program is charged for starting on a crowded home node. There it slows down
+/// the deputies and the short programs that supply all other nodes with work. It is divided by the
+/// processes on a CPU, so that it only decides between nodes with the same number.
+const HOME_DELAY: u64 = MAX_DELAY;
 
 /// How many nodes are looked at closely.
 const SHORT: usize = 16;
@@ -207,6 +209,25 @@ struct Bid {
     cost: Cost,
     /// The process would lose more than [`MAX_DELAY`] there.
     is_costly: bool,
+    /// The time that the process would need there for its work, as a load.
+    time: u64,
+    /// The process would not have to share its processors there.
+    is_idle: bool,
+}
+
+impl Bid {
+    /// Returns whether `process`, which uses `demand` of `place`, has something to gain from the
+    /// move. Costs magnify small differences, such as the errors of measured speeds and loads.
+    fn is_worthwhile(&self, process: &ProcessView<'_>, place: &NodeLoad, demand: &Demand) -> bool {
+        // Loads change with each start, and the next program evens them out without any transfer.
+        if process.has_slot && process.has_history && !self.is_idle {
+            return false;
+        }
+        let own = place.processors.own(demand.share);
+        let is_alone = place.processors.found(place.running) <= own / 3;
+        let time = u64::from(own).saturating_add(demand.delay);
+        !is_alone || self.time < time - time / 4
+    }
 }
 
 impl<S: DerefMut<Target = [Member]>> Balancer<S> {
@@ -250,9 +271,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
 
         // The one that gains most goes first; what it changes is seen by the next one. No more go than the link
         // carries in a period.
-        let mut travelling_ms = 0;
+        let mut travelling_us = 0;
         for _ in 0..MOVES {
-            if travelling_ms >= PERIOD_MS {
+            if travelling_us >= PERIOD_MS * 1_000 {
                 break;
             }
             let first = candidates
@@ -269,9 +290,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             }
             self.send(now_ms, first);
             if let Some(to) = first.decision.to {
-                travelling_ms = self
-                    .travelling_ms(&first.process, to)
-                    .saturating_add(travelling_ms);
+                travelling_us = self
+                    .travelling_us(&first.process, to)
+                    .saturating_add(travelling_us);
             }
         }
         for candidate in candidates.iter_mut().filter(|it| it.is_waiting()) {
@@ -299,6 +320,16 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         decision
     }
 
+    /// Decides to call a losing process home, if it may return. The caller then moves it, as after
+    /// [`Self::choose`].
+    pub fn choose_return(&mut self, now_ms: u64, process: &ProcessView<'_>) -> Option<Decision> {
+        let survey = self.survey(now_ms);
+        let decision = self.decide(now_ms, &survey, process);
+        let to = decision.to.filter(|_| decision.why == Why::Loss)?;
+        self.commit(now_ms, process, to);
+        Some(decision)
+    }
+
     /// Returns the decision for a process that does not depend on costs, if there is one.
     fn without_cost(&self, process: &ProcessView<'_>) -> Option<Decision> {
         let away = process.at != self.own.node;
@@ -320,6 +351,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             return Some(Decision::stay(Why::Cannot));
         }
         let kept = match urgent {
+            None if away && self.is_losing(process) => self.forbidden(process),
             None => self.forbidden(process).or(self.unripe(process)),
             Some(Why::Expel) => None,
             Some(_) => held(process),
@@ -329,6 +361,14 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         }
         // If it got a stay reason where it is, home takes it back all the same.
         urgent.filter(|_| process.rules.stays).map(comes_home)
+    }
+
+    /// Returns whether a process belongs at home after a loss. Next to its data, a process may gain
+    /// although its deputy is busy.
+    fn is_losing(&self, process: &ProcessView<'_>) -> bool {
+        process.loses
+            && process.rules.kind != JobKind::Cpu
+            && self.saves(process, process.at) <= MAX_DELAY
     }
 
     /// Returns the best decision for one process.
@@ -343,21 +383,20 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         }
         let away = process.at != self.own.node;
         let urgent = process.pushed;
-        let there = self.here(now_ms, process);
+        let mut there = self.here(now_ms, process);
+        if let Some((place, demand)) = there.as_mut().filter(|_| !survey.has_margin) {
+            let sharers = (place.processors.each(place.running) / PROCESS).max(1);
+            demand.delay = demand.delay.saturating_add(HOME_DELAY / u64::from(sharers));
+        }
         let load = match &there {
             Some((place, demand)) => place.load(demand),
             None => self.own.place().load(&Demand::PLAIN),
         };
         let scale = Scale::new(survey.nodes, load);
         let here = there.map(|(place, demand)| scale.cost(&place, &demand));
-        // Next to its data, a process may gain although its deputy is busy.
-        let has_data = |node| self.saves(process, node) > MAX_DELAY;
-        let (is_with_data, data_node) = (
-            has_data(process.at),
-            process.usage.data_node.filter(|it| has_data(*it)),
-        );
-        if process.loses && !is_with_data && urgent.is_none() && process.rules.kind != JobKind::Cpu
-        {
+        let has_data = |node: &NodeId| self.saves(process, *node) > MAX_DELAY;
+        let data_node = process.usage.data_node.filter(has_data);
+        if urgent.is_none() && self.is_losing(process) {
             let to = self
                 .bid_home(scale, process)
                 .filter(|_| away)
@@ -368,6 +407,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             };
         }
         let best = self.best_other(now_ms, survey, scale, process);
+        let is_worthwhile = best
+            .zip(there)
+            .is_some_and(|(best, (place, demand))| best.is_worthwhile(process, &place, &demand));
         let mut decision = Decision {
             to: None,
             why: Why::Best,
@@ -388,7 +430,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             (None, Some(best), Some(here)) if best.is_costly && best.cost < here => {
                 decision.why = Why::Costly;
             }
-            (None, Some(best), Some(here)) if survey.is_better(best.cost, here) => {
+            (None, Some(best), Some(here))
+                if is_worthwhile && survey.is_better(best.cost, here) =>
+            {
                 decision.to = Some(best.node);
                 decision.why = if decision.to == data_node {
                     Why::Data
@@ -417,7 +461,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     /// Why it is too early to move a process for balance.
     fn unripe(&self, process: &ProcessView<'_>) -> Option<Why> {
         let settled = (process.age_ms / 4).clamp(SETTLED_MS.0, SETTLED_MS.1);
-        if process.cpu_ms < YOUNG_MS {
+        if process.cpu_us < self.start.worth_us() {
             Some(Why::Young)
         } else if process.settled_ms < settled {
             Some(Why::Settling)
@@ -518,7 +562,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if node == process.at || !allowed || full || !place.memory.has_room(process.resident) {
             return None;
         }
-        let travelling = travel(self.travelling_ms(process, node), process.expected_ms);
+        let travelling = travel(self.travelling_us(process, node), process.expected_us);
         let talking = self.talks(process, slot.path);
         let delay = travelling.saturating_add(talking);
         // A guess from the age is only the median, and the long runs repay the moves of many others.
@@ -532,10 +576,11 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             resident: process.resident,
             delay: delay.saturating_add(self.fetches(process, node)),
         };
-        let cost = scale.cost(&place, &demand);
         Some(Bid {
             node,
-            cost,
+            cost: scale.cost(&place, &demand),
+            time: u64::from(place.load(&demand)).saturating_add(demand.delay),
+            is_idle: slot.place(now_ms, 0).has_idle(share),
             is_costly: at_stake.saturating_sub(self.saves(process, node)) > MAX_DELAY
                 && process.pushed.is_none(),
         })
@@ -560,8 +605,8 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             share,
             resident: process.resident,
             delay: travel(
-                self.travelling_ms(process, self.own.node),
-                process.expected_ms,
+                self.travelling_us(process, self.own.node),
+                process.expected_us,
             )
             .saturating_add(self.fetches(process, self.own.node)),
         };
@@ -570,6 +615,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             node: self.own.node,
             cost,
             is_costly: false,
+            // Home needs no margin, because a process is safer there.
+            time: 0,
+            is_idle: self.own.place().has_idle(share),
         })
     }
 }

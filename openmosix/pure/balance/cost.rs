@@ -182,9 +182,6 @@ impl Scale {
 /// home. At twice this value the home node would not be relieved at all, however loaded it is.
 pub const MAX_DELAY: u64 = 50;
 
-/// Milliseconds that a move takes beside sending the memory.
-const SETUP_MS: u64 = 20;
-
 /// Hundredths of a second that a process loses in each second of CPU time by talking to its home over `path`.
 pub fn talk(usage: &Rates, path: Path) -> u64 {
     let calls = usage.calls.saturating_mul(path.round_trip_us) / 10_000;
@@ -192,15 +189,8 @@ pub fn talk(usage: &Rates, path: Path) -> u64 {
     calls.saturating_add(bytes)
 }
 
-/// Milliseconds for which a process of this size stands still when it moves over `path`.
-pub fn travel_ms(resident: u64, path: Path) -> u64 {
-    let sending = resident.saturating_mul(1_000) / path.rate.max(1);
-    let asking = path.round_trip_us.saturating_mul(8) / 1_000;
-    SETUP_MS.saturating_add(asking).saturating_add(sending)
-}
-
-/// Hundredths of a second that a move of `travel_ms` costs each second of the CPU time that the process will still
-/// use.
-pub fn travel(travel_ms: u64, expected_ms: u64) -> u64 {
-    travel_ms.saturating_mul(100) / expected_ms.max(1)
+/// Returns the hundredths of a second that a migration of `travel_us` costs each second of the CPU
+/// time that the process will still use.
+pub fn travel(travel_us: u64, expected_us: u64) -> u64 {
+    travel_us.saturating_mul(100) / expected_us.max(1)
 }

@@ -26,12 +26,14 @@ pub struct ProcessView<'a> {
     pub age_ms: u64,
     /// Milliseconds since it came to where it runs.
     pub settled_ms: u64,
-    /// Milliseconds of CPU time that it has used.
-    pub cpu_ms: u64,
-    /// Milliseconds of CPU time that it is expected to use from now on.
-    pub expected_ms: u64,
+    /// Microseconds of CPU time that it has used.
+    pub cpu_us: u64,
+    /// Microseconds of CPU time that it is expected to use from now on.
+    pub expected_us: u64,
     /// That time follows from earlier runs of its program, not only from its age.
     pub has_history: bool,
+    /// It was placed at `execve()`, and still has its [slot](super::at_exec).
+    pub has_slot: bool,
     /// It belongs at home, because a migration has been [measured](super::gain) to lose.
     pub loses: bool,
     /// Its use of processors, and its talk with home.

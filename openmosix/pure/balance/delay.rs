@@ -6,10 +6,7 @@
 use core::ops::DerefMut;
 
 use super::{
-    cost::{
-        talk,
-        travel_ms, //
-    },
+    cost::talk,
     decision::ProcessView,
     rules::JobKind,
     view::{
@@ -21,13 +18,21 @@ use super::{
 use crate::wire::id::NodeId;
 
 impl<S: DerefMut<Target = [Member]>> Balancer<S> {
-    /// Milliseconds that a process needs to come home, if it is away, and to go to a node from there.
-    pub(super) fn travelling_ms(&self, process: &ProcessView<'_>, to: NodeId) -> u64 {
+    /// Microseconds that a process needs to come home, if it is away, and to go to a node from there.
+    pub(super) fn travelling_us(&self, process: &ProcessView<'_>, to: NodeId) -> u64 {
         let step = |node| {
             let slot = self.view.get(node);
-            slot.map_or(0, |slot| travel_ms(process.resident, slot.path))
+            slot.map_or(0, |slot| self.start.travel_us(process.resident, slot.path))
         };
         step(process.at).saturating_add(step(to))
+    }
+
+    /// Returns the microseconds that a process on `node` must lose before its return pays.
+    pub fn undo_us(&self, node: NodeId, resident: u64) -> u64 {
+        let path = self.view.get(node).map_or(Path::ASSUMED, |slot| slot.path);
+        self.start
+            .travel_us(resident, path)
+            .max(self.start.worth_us())
     }
 
     /// Returns the time that a process loses by talking to its home over `path`, in hundredths of a second for each

@@ -6,114 +6,138 @@
 //! therefore spent once more by its guest, and only the rest of the guest's time is work that the
 //! home node has been relieved of. A migration loses if the deputy uses more than that rest.
 
+use super::PERIOD_MS;
 use crate::backoff::Backoff;
 
-/// One measurement covers this much CPU time of deputy and guest together, or this much time in
-/// round trips. On a loaded home node, a process that loses gets little CPU time.
-const WINDOW_MS: u64 = 500;
+/// The forwarded calls after which a deputy takes a measurement.
+pub const MEASURE_CALLS: u64 = 64;
 
-/// The least CPU time of a measurement. A few clock ticks say nothing.
-const MIN_CPU_MS: u64 = 100;
+/// The calls that a loss must last. Fewer may be the start of a program, or a burst of output.
+const LOSS_CALLS: u64 = 256;
 
-/// The [weight](AwayTime::loss_weight) of one loss.
-pub(super) const LOSS: u8 = 4;
+/// The round trips with which a process may fill the caches of a node without being judged.
+const FREE_FILLS: u64 = 1_024;
 
-/// The weight of the losing measurements that undo a migration. A single one may only
-/// cover the start of a program.
-const UNDO_WEIGHT: u8 = 2 * LOSS;
+/// Beyond those, the deputy's time counts with this inverse weight while it fills caches, because
+/// that work also serves the processes that follow.
+const FILL_DISCOUNT: u64 = 4;
 
-/// The highest weight. Each measurement that gains cancels one loss, so a single one does not end
-/// a series: the guest's time is reported later than the deputy's, and may arrive all at once.
-const MAX_WEIGHT: u8 = UNDO_WEIGHT + 2 * LOSS;
+/// The most gain that a process can save for later losses, and the loss that needs no further
+/// evidence. The time of threads that make no calls is reported once in a period.
+const PERIOD_US: u64 = PERIOD_MS * 1_000;
 
 /// The time for which a process stays home after a loss: 1 to 64 minutes.
 const BACKOFF_MS: Backoff = Backoff::new(60_000, 64 * 60_000);
 
-/// CPU time that a process has used while it was away.
+/// The CPU time and the round trips of a process while it is away.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AwayTime {
     /// The time of the guest and the deputy together.
-    pub total_ms: u64,
+    pub total_us: u64,
     /// The time of the deputy.
-    pub home_ms: u64,
-    /// Most round trips have filled the caches of the guest's node.
-    pub is_filling: bool,
+    pub home_us: u64,
+    /// The forwarded calls.
+    pub calls: u64,
+    /// The calls and page fetches whose results the guest's node caches.
+    pub fills: u64,
 }
 
 impl AwayTime {
     /// Returns the CPU time that the process would have used at home.
-    pub fn useful_ms(self) -> u64 {
-        let overhead_ms = self.home_ms.saturating_mul(2);
-        self.total_ms
-            .saturating_sub(overhead_ms)
-            .max(self.total_ms / 3)
+    pub fn useful_us(self) -> u64 {
+        self.relief_us().max(self.total_us / 3)
     }
 
     /// Returns whether the process has cost its home node more time than it would have at home.
     pub fn is_loss(self) -> bool {
-        self.home_ms > self.useful_ms()
+        self.burden_us() > self.relief_us()
     }
 
-    /// Returns how much a loss counts. Filling the caches also serves the processes that follow.
-    pub(super) fn loss_weight(self) -> u8 {
-        if self.is_filling {
-            1
-        } else {
-            LOSS
+    fn relief_us(self) -> u64 {
+        self.total_us.saturating_sub(self.home_us.saturating_mul(2))
+    }
+
+    fn burden_us(self) -> u64 {
+        self.home_us / if self.is_filling() { FILL_DISCOUNT } else { 1 }
+    }
+
+    fn is_filling(self) -> bool {
+        self.fills > self.calls / 2
+    }
+
+    fn since(self, before: Self) -> Self {
+        Self {
+            total_us: self.total_us.saturating_sub(before.total_us),
+            home_us: self.home_us.saturating_sub(before.home_us),
+            calls: self.calls.saturating_sub(before.calls),
+            fills: self.fills.saturating_sub(before.fills),
         }
     }
 }
 
-/// The measurements of one process.
+/// The account of what one process gains and loses for its home node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct GainMeter {
-    window: AwayTime,
-    waited_ms: u64,
-    losing_weight: u8,
+    /// The first and the latest measurement on the current node.
+    measured: Option<(AwayTime, AwayTime)>,
+    /// The balance of the account. At least one of them is 0.
+    credit_us: u64,
+    debt_us: u64,
+    /// The calls since the account was last free of debt.
+    debt_calls: u64,
+    is_losing: bool,
     /// The number of migrations that have lost.
     losses: u32,
     stays_until_ms: u64,
 }
 
 impl GainMeter {
-    /// Adds the time that the process has used away since the last call, and the time that it has
-    /// waited in round trips.
-    pub fn add(&mut self, used: AwayTime, waited_ms: u64) {
-        self.window.total_ms = self.window.total_ms.saturating_add(used.total_ms);
-        self.window.home_ms = self.window.home_ms.saturating_add(used.home_ms);
-        self.waited_ms = self.waited_ms.saturating_add(waited_ms);
-        let total_ms = self.window.total_ms;
-        if total_ms >= MIN_CPU_MS && total_ms.max(self.waited_ms) >= WINDOW_MS {
-            self.waited_ms = 0;
-            let window = AwayTime {
-                is_filling: used.is_filling,
-                ..core::mem::take(&mut self.window)
-            };
-            self.losing_weight = if window.is_loss() {
-                (self.losing_weight + window.loss_weight()).min(MAX_WEIGHT)
-            } else {
-                self.losing_weight.saturating_sub(LOSS)
-            };
+    /// Takes the running totals of a process that is away, and whose return would cost `undo_us`.
+    /// Returns whether the process has just begun to lose.
+    pub fn measure(&mut self, totals: AwayTime, undo_us: u64, has_threads: bool) -> bool {
+        let (first, latest) = self.measured.unwrap_or((totals, totals));
+        self.measured = Some((first, totals));
+        let used = totals.since(latest);
+        if used.is_filling() && used.is_loss() && totals.since(first).fills <= FREE_FILLS {
+            return false;
         }
+        let credit_us = self.credit_us.saturating_add(used.relief_us());
+        let debt_us = self.debt_us.saturating_add(used.burden_us());
+        let most_debt_us = undo_us.saturating_add(2 * PERIOD_US);
+        self.credit_us = credit_us.saturating_sub(debt_us).min(PERIOD_US);
+        self.debt_us = debt_us.saturating_sub(credit_us).min(most_debt_us);
+        self.debt_calls = match self.debt_us {
+            0 => 0,
+            _ => self.debt_calls.saturating_add(used.calls),
+        };
+        let is_certain = self.debt_calls >= LOSS_CALLS && !has_threads;
+        let limit_us = undo_us.saturating_add(if is_certain { 0 } else { PERIOD_US });
+        let was_losing = core::mem::replace(&mut self.is_losing, self.debt_us > limit_us);
+        self.is_losing && !was_losing
     }
 
     /// Records that the process is called home. If it is losing, it will stay there for a while,
     /// whatever is measured until it arrives.
     pub fn undo(&mut self, now_ms: u64) {
-        if self.losing_weight >= UNDO_WEIGHT && now_ms >= self.stays_until_ms {
+        if self.is_losing && now_ms >= self.stays_until_ms {
             self.stays_until_ms = BACKOFF_MS.until(now_ms, self.losses);
             self.losses = self.losses.saturating_add(1);
         }
     }
 
-    /// Records that the process is at home. If it was losing, it stays for a while.
-    pub fn at_home(&mut self, now_ms: u64) {
+    /// Closes the account of a process that has migrated or is at home. If it was losing, it
+    /// belongs at home for a while.
+    pub fn close(&mut self, now_ms: u64) {
         self.undo(now_ms);
-        (self.window, self.waited_ms, self.losing_weight) = (AwayTime::default(), 0, 0);
+        *self = Self {
+            losses: self.losses,
+            stays_until_ms: self.stays_until_ms,
+            ..Self::default()
+        };
     }
 
     /// Returns whether the process belongs at home, because it loses or has recently lost.
     pub fn loses(&self, now_ms: u64) -> bool {
-        self.losing_weight >= UNDO_WEIGHT || now_ms < self.stays_until_ms
+        self.is_losing || now_ms < self.stays_until_ms
     }
 }

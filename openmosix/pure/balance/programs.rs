@@ -5,92 +5,143 @@
 //! A *program* is an executable under one command name and one user.
 
 use super::{
-    gain::{
-        AwayTime,
-        LOSS, //
-    },
-    load::process::Rates, //
+    gain::AwayTime,
+    load::process::Rates,
+    start::StartCost, //
 };
-
-/// Milliseconds of CPU time below which a program is not worth placing when it starts.
-const SHORT_MS: u64 = 250;
+use crate::backoff::Backoff;
 
 /// The most CPU time that is remembered, so that one long run is soon outweighed.
-const MAX_CPU_MS: u64 = 60_000;
+const MAX_CPU_US: u64 = 60_000_000;
 
-/// The weight of the losing runs in a row after which a program stays home.
-const STAY_WEIGHT: u8 = 3 * LOSS;
+/// The number of runs over which a history averages. The runs of a compiler vary widely.
+const AVERAGED_RUNS: u8 = 4;
 
-/// The time for which such a program stays home.
-const LOSS_MS: u64 = 600_000;
+/// A run that has computed for less than this inverse part of its life counts as a short one. An
+/// editor or a daemon gains nothing on another node, and would stay there while it waits.
+const IDLE_RATIO: u64 = 200;
+
+/// The losing runs in a row after which a program stays home.
+const STAY_RUNS: u8 = 3;
+
+/// Such a program stays home for the CPU time of this many starts, and twice as long after each
+/// further loss, up to [`MAX_STAY_MS`].
+const STAY_STARTS: u64 = 1_000;
+const MAX_STAY_MS: u64 = 600_000;
 
 /// The CPU time after which a process is judged by its own behaviour, not by its program's losses.
-const OWN_TRIAL_MS: u64 = 10_000;
+const OWN_TRIAL_US: u64 = 10_000_000;
 
-/// Estimates how much of what a program has read and written would cross the network.
-///
-/// Home cannot tell the reads of files, which a guest's node answers, from those of pipes. A program
-/// for which the estimate is too low is measured to lose.
-pub fn forwarded([read, written]: [u64; 2]) -> u64 {
-    written.saturating_add(read / 4)
+/// The calls that count for a process that has waited for children. A guest creates each child on
+/// two nodes, and its program starts at home, so `make` and shells are better there.
+pub const CHILD_CALLS: u64 = 200;
+
+/// The reads and the writes of a process.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct IoCounts {
+    /// The read calls and the write calls, and their bytes.
+    pub calls: [u64; 2],
+    pub bytes: [u64; 2],
+    /// The process can read from a descriptor that a guest's node could not serve from its cache.
+    pub reads_at_home: bool,
+}
+
+impl IoCounts {
+    /// Returns the reads and writes that have followed `before`.
+    pub fn since(&self, before: &Self) -> Self {
+        let rise = |now: [u64; 2], then: [u64; 2]| {
+            [
+                now[0].saturating_sub(then[0]),
+                now[1].saturating_sub(then[1]),
+            ]
+        };
+        Self {
+            calls: rise(self.calls, before.calls),
+            bytes: rise(self.bytes, before.bytes),
+            ..*self
+        }
+    }
+
+    /// Returns an estimate of the calls that a guest would forward.
+    pub fn forwarded_calls(&self) -> u64 {
+        let [reads, writes] = self.calls;
+        writes.saturating_add(if self.reads_at_home { reads } else { 0 })
+    }
+
+    /// Returns an estimate of the bytes that would cross the network in a further run. A node
+    /// already has most of the files that a program reads again and again, such as headers.
+    fn forwarded_bytes(&self) -> u64 {
+        let [read, written] = self.bytes;
+        written.saturating_add(if self.reads_at_home { read } else { read / 4 })
+    }
 }
 
 /// One run of a program, from `execve()` or `fork()` to its exit.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ProgramRun {
-    pub cpu_ms: u64,
-    /// The deputy's part of the CPU time, if the process has exited away from home.
-    pub home_ms: Option<u64>,
-    /// As in [`AwayTime`].
-    pub is_filling: bool,
+    pub cpu_us: u64,
+    pub age_us: u64,
+    /// The totals of the process, if it has exited away from home.
+    pub away: Option<AwayTime>,
     /// At its exit, the process would have had a processor of its home node to itself.
     pub is_alone: bool,
-    /// The calls that a guest would forward, and their bytes.
-    pub calls: u64,
-    pub bytes: u64,
+    pub has_children: bool,
+    pub io: IoCounts,
 }
 
 /// The summary of the earlier runs of a program.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ProgramHistory {
     /// The CPU time of a typical run, and its calls and bytes.
-    cpu_ms: u64,
+    cpu_us: u64,
     calls: u64,
     bytes: u64,
-    losing_weight: u8,
+    /// The number of runs in these averages, up to [`AVERAGED_RUNS`].
+    runs: u8,
+    /// The losing runs, and the stays at home, since a run has last gained.
+    losing_runs: u8,
+    stays: u8,
     stays_until_ms: u64,
 }
 
 impl ProgramHistory {
-    /// Returns the history of a program that only computes for `cpu_ms`.
-    pub fn computing(cpu_ms: u64) -> Self {
+    /// Returns the history of a program that only computes for `cpu_us`.
+    pub fn computing(cpu_us: u64) -> Self {
         Self {
-            cpu_ms,
+            cpu_us,
+            runs: 1,
             ..Self::default()
         }
     }
 
-    /// Returns whether the program is worth placing when it starts.
-    pub fn is_long(&self) -> bool {
-        self.cpu_ms >= SHORT_MS
+    /// Returns the history of a program of which only an unfinished `run` is known.
+    pub fn so_far(run: &ProgramRun) -> Self {
+        let mut history = Self::default();
+        history.average(run);
+        history
     }
 
-    /// Returns the CPU time that a process which has used `used_ms` is expected to use from now on.
+    /// Returns whether the program is worth placing when it starts.
+    pub fn is_long(&self, start: StartCost) -> bool {
+        self.cpu_us >= start.worth_us()
+    }
+
+    /// Returns the CPU time that a process which has used `used_us` is expected to use from now on.
     ///
     /// Beyond the typical time, or without a history, a process has an even chance of running as
     /// long again.
-    pub fn remaining_ms(&self, used_ms: u64) -> u64 {
-        self.cpu_ms.abs_diff(used_ms)
+    pub fn remaining_us(&self, used_us: u64) -> u64 {
+        self.cpu_us.abs_diff(used_us)
     }
 
-    /// Returns whether a process that has used `used_ms` still looks like the earlier runs.
-    pub fn covers(&self, used_ms: u64) -> bool {
-        used_ms <= self.cpu_ms.saturating_mul(2)
+    /// Returns whether a process that has used `used_us` still looks like the earlier runs.
+    pub fn covers(&self, used_us: u64) -> bool {
+        used_us <= self.cpu_us.saturating_mul(2)
     }
 
     /// Returns the rates of a new process.
     pub fn rates(&self) -> Rates {
-        let per_second = |count: u64| count.saturating_mul(1_000) / self.cpu_ms.max(1);
+        let per_second = |count: u64| count.saturating_mul(1_000_000) / self.cpu_us.max(1);
         Rates {
             share: 1_000,
             calls: per_second(self.calls),
@@ -99,48 +150,54 @@ impl ProgramHistory {
         }
     }
 
-    /// Returns whether a process that has used `used_ms` stays home, because others have lost.
-    pub fn loses(&self, now_ms: u64, used_ms: u64) -> bool {
-        now_ms < self.stays_until_ms && used_ms < OWN_TRIAL_MS
+    /// Returns whether a process that has used `used_us` stays home, because others have lost.
+    pub fn loses(&self, now_ms: u64, used_us: u64) -> bool {
+        now_ms < self.stays_until_ms && used_us < OWN_TRIAL_US
     }
 
     /// Records a run that has ended.
-    pub fn add(&mut self, now_ms: u64, run: &ProgramRun) {
-        let away = run.home_ms.map(|home_ms| AwayTime {
-            total_ms: run.cpu_ms,
-            home_ms,
-            is_filling: run.is_filling,
-        });
-        let used_ms = away.map_or(run.cpu_ms, AwayTime::useful_ms).max(1);
-        let cpu_ms = used_ms.min(MAX_CPU_MS);
-        // Only a busy node places programs. The short runs with which a build tests its compiler
-        // beforehand say nothing of those that follow.
-        if run.is_alone && cpu_ms < self.cpu_ms {
-            return;
-        }
-        let scaled = |count: u64| count.saturating_mul(cpu_ms) / used_ms.max(1);
-        let is_first = self.cpu_ms == 0;
-        let mix = |old: u64, new: u64| {
-            if is_first {
-                new
-            } else {
-                old.saturating_add(new).div_ceil(2)
+    pub fn add(&mut self, now_ms: u64, run: &ProgramRun, start: StartCost) {
+        match run.away.map(AwayTime::is_loss) {
+            Some(true) => {
+                self.losing_runs = self.losing_runs.saturating_add(1);
+                if self.losing_runs >= STAY_RUNS {
+                    self.lose(now_ms, start);
+                }
             }
-        };
-        self.calls = mix(self.calls, scaled(run.calls));
-        self.bytes = mix(self.bytes, scaled(run.bytes));
-        self.cpu_ms = mix(self.cpu_ms, cpu_ms);
-        if let Some(away) = away {
-            let weight = self.losing_weight.saturating_add(away.loss_weight());
-            self.losing_weight = if away.is_loss() { weight } else { 0 };
-            if self.losing_weight >= STAY_WEIGHT {
-                self.lose(now_ms);
-            }
+            Some(false) => (self.losing_runs, self.stays) = (0, 0),
+            None => {}
         }
+        self.average(run);
     }
 
-    /// Records that running the program away from home has lost.
-    pub fn lose(&mut self, now_ms: u64) {
-        self.stays_until_ms = now_ms.saturating_add(LOSS_MS);
+    fn average(&mut self, run: &ProgramRun) {
+        let used_us = run.away.map_or(run.cpu_us, AwayTime::useful_us).max(1);
+        let is_idle = run.cpu_us < run.age_us / IDLE_RATIO;
+        let cpu_us = if is_idle { 1 } else { used_us.min(MAX_CPU_US) };
+        // Only a busy node places programs. The short runs with which a build tests its compiler
+        // beforehand say nothing of those that follow.
+        if run.is_alone && cpu_us < self.cpu_us {
+            return;
+        }
+        self.runs = AVERAGED_RUNS.min(self.runs + 1);
+        let runs = u64::from(self.runs);
+        let mix = |old: u64, new: u64| old.saturating_mul(runs - 1).saturating_add(new) / runs;
+        let scaled = |count: u64| count.saturating_mul(cpu_us) / used_us;
+        let spawning = u64::from(run.has_children) * CHILD_CALLS;
+        let calls = run.io.forwarded_calls().saturating_add(spawning);
+        self.calls = mix(self.calls, scaled(calls));
+        self.bytes = mix(self.bytes, scaled(run.io.forwarded_bytes()));
+        self.cpu_us = mix(self.cpu_us, cpu_us);
+    }
+
+    /// Records that running the program away from home has lost. Processes that were away at the
+    /// same time count as one loss.
+    pub fn lose(&mut self, now_ms: u64, start: StartCost) {
+        if now_ms >= self.stays_until_ms {
+            let first_ms = start.cpu_us().saturating_mul(STAY_STARTS) / 1_000;
+            let backoff = Backoff::new(first_ms, MAX_STAY_MS);
+            self.stays_until_ms = backoff.until(now_ms, self.stays.into());
+            self.stays = self.stays.saturating_add(1);
+        }
     }
 }

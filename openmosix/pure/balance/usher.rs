@@ -152,7 +152,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
                 let first = candidates
                     .iter_mut()
                     .filter(|candidate| self.may_be_pushed(candidate))
-                    .max_by_key(|candidate| candidate.process.cpu_ms);
+                    .max_by_key(|candidate| candidate.process.cpu_us);
                 if first.is_none_or(|first| self.push(now_ms, survey, first, Why::Limit)) {
                     break;
                 }

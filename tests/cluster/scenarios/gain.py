@@ -2,6 +2,7 @@
 """The balancer places programs by their history, and avoids or undoes migrations that do not pay."""
 
 import contextlib
+import math
 import os
 
 from clustertest.failed import expect
@@ -12,7 +13,7 @@ from fixtures.balance import LOCK, balanced, burning, heard, reason, ruled, why
 from fixtures.members import switched
 
 LOAD = "/proc/hpc/nodes/1/load"
-SHORT = 0.25  # seconds of CPU time below which the kernel does not place a program
+STARTS = 3  # placements after which the kernel knows the cost of a start
 UPDATES = 10  # gossip messages during which a process that must stay is watched
 
 SCRIPT = program_text("gain/script.sh")
@@ -47,26 +48,37 @@ def install(node, path):
     return name
 
 
-def short_program(node, path):
-    """Return a new program that has had three short runs, or None if a stall of the host has lengthened one.
+def short_program(node, path, worth):
+    """Return a new program that has had three runs below WORTH seconds, or None if a stall of the host has lengthened one.
 
     A virtual machine charges such a stall to the running process as CPU time.
     """
     name = install(node, path)
     times = node.must(["bash", "-ec", 'TIMEFORMAT="%U %S"; for run in 1 2 3; do time $0; done 2>&1', name])
-    return name if all(sum(map(float, line.split())) < SHORT for line in times.splitlines()) else None
+    return name if all(sum(map(float, line.split())) < worth for line in times.splitlines()) else None
+
+
+def worth_seconds(cluster):
+    """Let node 1 measure some starts, and return the CPU time from which it then places a program."""
+    home = cluster[1]
+    with burning(home, 2, LOCK) as burners, balanced(cluster, "exec"):
+        for _ in range(STARTS):
+            until(lambda: "every program has started at home",
+                  lambda: home.must(["cat", "/proc/self/where"]).strip() != "0")
+        return int(why(burners[0])[0]["worth_us"]) / 1e6
 
 
 @scenario("gain/history", nodes=3, alone=True, debug=True)
 def history(cluster):
     """By default a program is placed at exec only if it has run long before and its home node is busy."""
-    home = cluster[1]
+    home, worth = cluster[1], worth_seconds(cluster)
     with directory(home) as path, contextlib.ExitStack() as stack:
         unknown, long = install(home, path), install(home, path)
         home.must(["mkfifo", path + "/fifo"])
         with switched(home, balance="off"):
-            short = until(lambda: "no program has had three short runs", lambda: short_program(home, path))
-            home.shell(long + " compute || true")
+            short = until(lambda: "no program has had three runs below %g s" % worth,
+                          lambda: short_program(home, path, worth))
+            home.shell("%s compute %d || true" % (long, math.ceil(3 * worth)), LONG)
 
         def is_placed(name):
             process = stack.enter_context(home.start([name, "wait"]))
@@ -82,6 +94,26 @@ def history(cluster):
         expect("a short program is placed", False, is_placed(short), 1, short)
         # The other nodes may still report the load of an earlier scenario.
         until(lambda: "every long program has started at home", lambda: is_placed(long))
+
+
+@scenario("gain/twin", nodes=3, alone=True, slow=True)
+def twin(cluster):
+    """A program that has never ended is placed at exec while another process of it computes on the busy home node."""
+    home = cluster[1]
+    with directory(home) as path, contextlib.ExitStack() as stack:
+        name = install(home, path)
+        home.must(["mkfifo", path + "/fifo"])
+        for _ in range(2):
+            stack.enter_context(ruled(home, LOCK, [name, "spin"]))
+        stack.enter_context(balanced(cluster))
+        home.until(LOAD, r"^(1[7-9]\d|[2-9]\d\d)$", LONG)
+
+        def is_placed():
+            process = stack.enter_context(home.start([name, "wait"]))
+            process.expect("started")
+            return moves(process)
+
+        until(lambda: "every process has started at home", is_placed)
 
 
 @contextlib.contextmanager

@@ -23,6 +23,7 @@ mod mask;
 mod membership;
 mod programs;
 mod promise;
+mod start;
 mod unprofitable;
 mod usher;
 mod world;

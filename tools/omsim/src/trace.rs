@@ -4,6 +4,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use pure::balance::programs::IoCounts;
+
 /// The largest value of a column, which keeps all sums and products in range.
 const MAX_VALUE: u64 = 1 << 40;
 
@@ -18,9 +20,8 @@ pub(crate) struct Record {
     /// Bytes of anonymous memory, and of mapped files.
     pub(crate) memory: u64,
     pub(crate) mapped: u64,
-    /// Read calls and write calls, and their bytes.
-    pub(crate) calls: [u64; 2],
-    pub(crate) bytes: [u64; 2],
+    /// All reads are taken for reads of files.
+    pub(crate) io: IoCounts,
     /// Indices into [`Trace::records`].
     pub(crate) children: Vec<usize>,
 }
@@ -74,8 +75,11 @@ impl Trace {
             cpu_us: cpu_us?.max(1),
             memory: memory? << 10,
             mapped: mapped? << 10,
-            calls: [reads?, writes?],
-            bytes: [read_bytes?, written_bytes?],
+            io: IoCounts {
+                calls: [reads?, writes?],
+                bytes: [read_bytes?, written_bytes?],
+                reads_at_home: false,
+            },
             children: vec![],
         };
         Some((depth.parse().ok()?, record))

@@ -58,3 +58,41 @@ fn a_malformed_trace_is_refused_with_its_line() {
     }
     assert!("".parse::<Trace>().is_err());
 }
+
+#[test]
+fn a_kernel_build_gains_on_near_and_far_nodes() {
+    let kernel = trace(KERNEL);
+    for (nodes, repeat, round_trip_us, rate, least) in [
+        (2, 8, 100, 100_000_000, 1.8),
+        (8, 36, 100, 1_000_000_000, 6.0),
+        (8, 36, 5_000, 100_000_000, 5.0),
+    ] {
+        let report =
+            replay(&kernel, &ReplaySetup { round_trip_us, rate, ..cluster(nodes, 4, repeat) });
+        assert!(report.speedup() >= least, "{report:?}");
+    }
+}
+
+#[test]
+fn jobs_of_milliseconds_leave_at_exec_unless_the_network_is_slow() {
+    let xargs = trace(include_str!("../traces/xargs.trace"));
+    let near = replay(&xargs, &cluster(2, 2, 10));
+    assert!(near.speedup() > 1.6 && near.moved == 0, "{near:?}");
+    let far = replay(&xargs, &ReplaySetup { round_trip_us: 5_000, ..cluster(2, 2, 10) });
+    assert!(far.speedup() > 0.99, "{far:?}");
+}
+
+#[test]
+fn a_first_build_of_short_compilations_gains() {
+    let report = replay(&trace(include_str!("../traces/acpidump.trace")), &cluster(2, 1, 1));
+    assert!(report.speedup() > 1.3, "{report:?}");
+}
+
+#[test]
+fn several_homes_share_a_large_server() {
+    let mut setup =
+        ReplaySetup { homes: 4, parallel: 32, rate: 1_000_000_000, ..cluster(5, 8, 10) };
+    setup.nodes[4].cpus = 128;
+    let report = replay(&trace(KERNEL), &setup);
+    assert!(report.speedup() > 2.8, "{report:?}");
+}

@@ -17,8 +17,8 @@ fn program() -> ProcessView<'static> {
     ProcessView {
         age_ms: 1,
         settled_ms: u64::MAX,
-        cpu_ms: 1_000,
-        expected_ms: 1_000,
+        cpu_us: 1_000_000,
+        expected_us: 1_000_000,
         resident: 0,
         ..process(1, 1)
     }
@@ -97,8 +97,8 @@ fn a_slightly_slower_node_gets_its_half() {
     // Like a compiler, it loses a fifth of its time in calls to home.
     let mut compiler = program();
     compiler.usage.calls = 1_000;
-    let targets = [1, 2, 2, 3].map(|runnable| decide(&mut cluster, &compiler, runnable).to);
-    assert_eq!(targets, [None, Some(id(2)), None, Some(id(2))]);
+    let targets = [1, 2, 2, 2].map(|runnable| decide(&mut cluster, &compiler, runnable).to);
+    assert_eq!(targets, [None, Some(id(2)), Some(id(2)), None]);
 }
 
 #[test]
@@ -146,11 +146,35 @@ fn the_next_program_takes_the_place_of_one_that_has_exited() {
 }
 
 #[test]
-fn a_node_is_sent_no_more_than_it_admits_until_one_exits() {
+fn a_burst_is_not_limited_like_transfers() {
+    assert_eq!(burst(&mut loaded(0, 1), 16), [8, 8]);
+    let mut cluster = loaded(0, 0);
+    for believed in (0..8).map(|guests| 100 * guests) {
+        let offer = Offer {
+            believed,
+            share: 100,
+            resident: 0,
+            ordered: false,
+        };
+        assert_eq!(cluster.node(1).accept(&offer), Ok(()));
+    }
+}
+
+#[test]
+fn an_exit_reopens_a_node_that_has_refused() {
     let mut cluster = loaded(16, 1);
-    assert_eq!([(); 3].map(|()| start(&mut cluster, 17)), [2, 2, 1]);
+    assert_eq!(start(&mut cluster, 17), 2);
+    let now = cluster.now;
+    let offer = cluster
+        .node(1)
+        .choose_at_exec(now, &program(), 17)
+        .1
+        .unwrap();
+    cluster.node(1).refused(now, id(1), id(2), &offer);
+    cluster.node(1).return_slot(id(2));
+    assert_eq!(start(&mut cluster, 17), 1);
     cluster.node(1).free_slot(id(2));
-    assert_eq!([(); 2].map(|()| start(&mut cluster, 17)), [2, 1]);
+    assert_eq!(start(&mut cluster, 17), 2);
 }
 
 #[test]
@@ -160,7 +184,7 @@ fn an_exit_frees_admission_on_the_target() {
     let offer = Offer {
         believed: 1_000,
         share: 100,
-        resident: 0,
+        resident: 1 << 20,
         ordered: false,
     };
     assert_eq!(target.accept(&offer), Ok(()));
@@ -235,7 +259,7 @@ fn a_refused_program_leaves_no_load_on_the_target() {
     let home = cluster.node(1);
     let offer = home.choose_at_exec(now, &program(), 5).1.unwrap();
     home.refused(now, id(1), id(2), &offer);
-    home.free_slot(id(2));
+    home.return_slot(id(2));
     assert_eq!(home.own.place().running, 400);
     assert_eq!(assumed(&mut cluster), 0);
     assert_eq!(decide(&mut cluster, &program(), 5).why, Why::Nowhere);

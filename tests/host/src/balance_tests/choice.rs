@@ -7,6 +7,7 @@ use crate::balance::{
     decision::{Candidate, Decision, ProcessView, Why},
     load::{Processors, metric::STANDARD_SPEED, process::Rates},
     rules::{JobKind, LoadLimits, Mask, MaskPolicy, RulesView, Running, Scope},
+    start::StartCost,
     vector::Status,
     view::Path,
 };
@@ -98,7 +99,7 @@ fn nobody_leaves_processors_that_are_free() {
 #[test]
 fn the_young_and_those_that_just_came_stay() {
     let young = ProcessView {
-        cpu_ms: 99,
+        cpu_us: StartCost::ASSUMED.worth_us() - 1,
         ..process(1, 1)
     };
     assert_eq!(decide(8, 3, young).why, Why::Young);
@@ -117,15 +118,15 @@ fn the_young_and_those_that_just_came_stay() {
 
 #[test]
 fn a_large_process_moves_when_it_is_old_enough() {
-    let large = |cpu_ms| ProcessView {
-        cpu_ms,
-        expected_ms: cpu_ms,
+    let large = |cpu_us| ProcessView {
+        cpu_us,
+        expected_us: cpu_us,
         resident: GIB,
         ..process(1, 1)
     };
     // Eleven seconds of sending are too much for one second of life, and little for an hour.
-    assert_eq!(decide(3, 3, large(1_000)).to, None);
-    assert_eq!(decide(3, 3, large(3_600_000)).why, Why::Balance);
+    assert_eq!(decide(3, 3, large(1_000_000)).to, None);
+    assert_eq!(decide(3, 3, large(3_600_000_000)).why, Why::Balance);
 }
 
 #[test]
@@ -351,8 +352,8 @@ fn a_large_process_finds_the_one_node_that_has_room() {
         it.running = 100;
     });
     let large = ProcessView {
-        cpu_ms: 3_600_000,
-        expected_ms: 3_600_000,
+        cpu_us: 3_600_000_000,
+        expected_us: 3_600_000_000,
         resident: GIB,
         ..process(1, 1)
     };

@@ -69,9 +69,10 @@ pub(super) fn process(pid: u32, at: usize) -> ProcessView<'static> {
         at: id(at),
         age_ms: 10_000,
         settled_ms: 10_000,
-        cpu_ms: 10_000,
-        expected_ms: 10_000,
+        cpu_us: 10_000_000,
+        expected_us: 10_000_000,
         has_history: false,
+        has_slot: false,
         loses: false,
         usage: Rates {
             share: 1_000,

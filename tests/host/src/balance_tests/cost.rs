@@ -3,8 +3,9 @@
 //! The cost function.
 
 use crate::balance::{
-    cost::{Cost, Demand, NodeLoad, Scale, talk, travel, travel_ms},
+    cost::{Cost, Demand, NodeLoad, Scale, talk, travel},
     load::{NodeMemory, Processors, metric::STANDARD_SPEED, process::Rates},
+    start::StartCost,
     view::Path,
 };
 use proptest::prelude::*;
@@ -74,7 +75,7 @@ proptest! {
         let _ = scale.cost(&place, &demand(share, resident, delay));
         let path = Path { round_trip_us: rtt, rate };
         let usage = Rates { share, calls, bytes: calls, ..Rates::default() };
-        let _ = (talk(&usage, path), travel(travel_ms(resident, path), calls));
+        let _ = (talk(&usage, path), travel(StartCost::ASSUMED.travel_us(resident, path), calls));
     }
 }
 
@@ -132,7 +133,10 @@ fn talking_and_travelling_are_loads() {
     };
     // A fifth of a second of waiting, and a tenth of sending.
     assert_eq!(talk(&usage, path), 20 + 10);
-    assert_eq!(travel_ms(100_000_000, path), 20 + 1 + 1_000);
+    assert_eq!(
+        StartCost::ASSUMED.travel_us(100_000_000, path),
+        2_000 + 1_600 + 1_000_000
+    );
     assert_eq!(travel(1_000, 10_000), 10);
     assert_eq!(travel(1_000, 0), 100_000);
 }

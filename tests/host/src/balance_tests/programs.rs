@@ -2,28 +2,47 @@
 
 //! What is learnt from the runs of a program.
 
-use crate::balance::programs::{ProgramHistory, ProgramRun};
+use super::start::measured;
+use crate::balance::{
+    gain::AwayTime,
+    programs::{IoCounts, ProgramHistory, ProgramRun},
+    start::StartCost,
+};
+
+const START: StartCost = StartCost::ASSUMED;
 
 const DAY_MS: u64 = 86_400_000;
 
-fn at_home(cpu_ms: u64) -> ProgramRun {
+fn at_home(cpu_us: u64) -> ProgramRun {
     ProgramRun {
-        cpu_ms,
+        cpu_us,
         ..ProgramRun::default()
     }
 }
 
-fn away(cpu_ms: u64, home_ms: u64) -> ProgramRun {
+fn away(cpu_us: u64, home_us: u64) -> ProgramRun {
     ProgramRun {
-        home_ms: Some(home_ms),
-        ..at_home(cpu_ms)
+        away: Some(AwayTime {
+            total_us: cpu_us,
+            home_us,
+            ..AwayTime::default()
+        }),
+        ..at_home(cpu_us)
+    }
+}
+
+fn writes(calls: u64, bytes: u64) -> IoCounts {
+    IoCounts {
+        calls: [0, calls],
+        bytes: [0, bytes],
+        reads_at_home: false,
     }
 }
 
 fn after(runs: &[ProgramRun]) -> ProgramHistory {
     let mut history = ProgramHistory::default();
     for run in runs {
-        history.add(0, run);
+        history.add(0, run, START);
     }
     history
 }
@@ -38,8 +57,8 @@ fn losing_runs() -> usize {
 #[test]
 fn without_a_history_a_process_runs_as_long_again() {
     let unknown = ProgramHistory::default();
-    for used_ms in [0, 100, DAY_MS] {
-        assert_eq!(unknown.remaining_ms(used_ms), used_ms);
+    for used_us in [0, 100, DAY_MS] {
+        assert_eq!(unknown.remaining_us(used_us), used_us);
     }
     assert!(!unknown.loses(0, 0));
     assert_eq!((unknown.rates().calls, unknown.rates().bytes), (0, 0));
@@ -49,44 +68,43 @@ fn without_a_history_a_process_runs_as_long_again() {
 fn one_run_is_enough_to_know_a_program() {
     let history = after(&[at_home(2_000)]);
     assert_eq!(history, ProgramHistory::computing(2_000));
-    assert_eq!(history.remaining_ms(0), 2_000);
-    assert_eq!(after(&[at_home(2_000); 50]), history);
+    assert_eq!(history.remaining_us(0), 2_000);
+    assert_eq!(after(&[at_home(2_000); 50]).remaining_us(0), 2_000);
 }
 
 #[test]
 fn little_remains_near_the_typical_time_and_much_beyond_it() {
     let history = after(&[at_home(2_000)]);
-    assert_eq!(history.remaining_ms(1_900), 100);
-    assert_eq!(history.remaining_ms(12_000), 10_000);
+    assert_eq!(history.remaining_us(1_900), 100);
+    assert_eq!(history.remaining_us(12_000), 10_000);
 }
 
 #[test]
 fn two_short_runs_do_not_hide_that_a_program_runs_long() {
     let history = after(&[at_home(1_500), at_home(60), at_home(60)]);
-    assert_eq!(history.remaining_ms(0), 420);
+    assert_eq!(history.remaining_us(0), 540);
 }
 
 #[test]
 fn a_run_without_measurable_time_still_counts() {
     let history = after(&[at_home(0), at_home(4_000)]);
-    assert!(history.remaining_ms(0) < 4_000);
+    assert!(history.remaining_us(0) < 4_000);
 }
 
 #[test]
 fn one_very_long_run_is_soon_outweighed() {
-    let mut runs = vec![at_home(DAY_MS)];
-    runs.extend([at_home(10); 10]);
-    let expected_ms = after(&runs).remaining_ms(0);
-    assert!(expected_ms < 100, "{expected_ms}");
+    let mut runs = vec![at_home(1_000 * DAY_MS)];
+    runs.extend([at_home(10); 30]);
+    let expected_us = after(&runs).remaining_us(0);
+    assert!(expected_us < START.worth_us() * 2, "{expected_us}");
 }
 
 #[test]
 fn rates_are_per_second_of_cpu_time_however_long_the_run() {
     for seconds in [2, 86_400] {
         let rates = after(&[ProgramRun {
-            calls: 300 * seconds,
-            bytes: 4_096 * seconds,
-            ..at_home(1_000 * seconds)
+            io: writes(300 * seconds, 4_096 * seconds),
+            ..at_home(1_000_000 * seconds)
         }])
         .rates();
         assert_eq!((rates.share, rates.calls, rates.bytes), (1_000, 300, 4_096));
@@ -112,32 +130,31 @@ fn only_losing_runs_in_a_row_keep_a_program_home() {
 #[test]
 fn a_program_that_has_lost_is_tried_again_later() {
     let mut history = after(&vec![away(1_000, 500); losing_runs()]);
-    assert!(history.loses(10_000, 0));
+    assert!(history.loses(1_000, 0));
     assert!(!history.loses(DAY_MS, 0));
     // One more loss confirms the earlier ones.
-    history.add(DAY_MS, &away(1_000, 500));
+    history.add(DAY_MS, &away(1_000, 500), START);
     assert!(history.loses(DAY_MS, 0));
 }
 
 #[test]
 fn an_undone_migration_keeps_other_processes_home_until_they_have_run_long() {
     let mut history = ProgramHistory::default();
-    history.lose(5_000);
-    assert!(history.loses(5_000, 0) && history.loses(5_000, 1_000));
-    assert!(!history.loses(5_000, 600_000));
+    history.lose(5_000, START);
+    assert!(history.loses(5_000, 0) && history.loses(5_000, 1_000_000));
+    assert!(!history.loses(5_000, 600_000_000));
 }
 
 #[test]
 fn extreme_runs_do_not_overflow() {
     let mut history = ProgramHistory::default();
-    for cpu_ms in [0, 1, u64::MAX, 0] {
+    for cpu_us in [0, 1, u64::MAX, 0] {
         for _ in 0..300 {
             let run = ProgramRun {
-                calls: u64::MAX >> 1,
-                bytes: u64::MAX >> 1,
-                ..away(cpu_ms, u64::MAX)
+                io: writes(u64::MAX >> 1, u64::MAX >> 1),
+                ..away(cpu_us, u64::MAX)
             };
-            history.add(u64::MAX - 1, &run);
+            history.add(u64::MAX - 1, &run, START);
             assert_eq!(history.rates().share, 1_000);
         }
     }
@@ -151,8 +168,67 @@ fn short_runs_on_an_idle_node_leave_the_history_alone() {
         ..at_home(10)
     };
     assert_eq!(
-        after(&[at_home(2_000), probe, probe]).remaining_ms(0),
+        after(&[at_home(2_000), probe, probe]).remaining_us(0),
         2_000
     );
-    assert_eq!(after(&[probe]).remaining_ms(0), 10);
+    assert_eq!(after(&[probe]).remaining_us(0), 10);
+}
+
+#[test]
+fn reads_count_as_calls_only_if_home_would_serve_them() {
+    let rates = |reads_at_home| {
+        let io = IoCounts {
+            calls: [900, 10],
+            bytes: [4_000, 100],
+            reads_at_home,
+        };
+        let rates = ProgramHistory::so_far(&ProgramRun {
+            io,
+            ..at_home(1_000_000)
+        })
+        .rates();
+        (rates.calls, rates.bytes)
+    };
+    assert_eq!([rates(false), rates(true)], [(10, 1_100), (910, 4_100)]);
+}
+
+#[test]
+fn a_short_parent_is_charged_for_its_children() {
+    let driver = ProgramRun {
+        has_children: true,
+        ..at_home(10_000)
+    };
+    assert_eq!(after(&[driver]).rates().calls, 20_000);
+}
+
+#[test]
+fn the_stay_follows_the_cost_of_a_start_and_doubles_until_a_run_gains() {
+    let stay_ms = |history: &mut ProgramHistory, now_ms, start| {
+        // Losses at the same time count once.
+        history.lose(now_ms, start);
+        history.lose(now_ms, start);
+        (0..)
+            .step_by(1_000)
+            .find(|ms| !history.loses(now_ms + ms, 0))
+            .unwrap()
+    };
+    let mut history = ProgramHistory::default();
+    let stays = [1, 2, 3].map(|day| stay_ms(&mut history, day * DAY_MS, START));
+    assert_eq!(stays, [2_000, 4_000, 8_000]);
+    history.add(4 * DAY_MS, &away(1_000, 10), START);
+    assert_eq!(stay_ms(&mut history, 4 * DAY_MS, START), 2_000);
+    assert!(stay_ms(&mut history, 5 * DAY_MS, measured(&[20_000; 20])) > 100_000);
+}
+
+#[test]
+fn a_program_that_mostly_waits_is_never_long() {
+    let is_long = |age_us| {
+        let run = ProgramRun {
+            age_us,
+            ..at_home(100_000)
+        };
+        after(&[run; 3]).is_long(START)
+    };
+    // A compiler that shares its CPU with fifty others, and an editor.
+    assert_eq!([is_long(5_000_000), is_long(60_000_000)], [true, false]);
 }

@@ -5,8 +5,10 @@
 use super::cluster::{Cluster, GIB, id, loaded, process};
 use crate::{
     balance::{
+        PERIOD_MS,
         cost::MAX_DELAY,
         decision::{Candidate, ProcessView, Why},
+        load::{Processors, metric::STANDARD_SPEED},
         rules::JobKind,
         view::Path,
     },
@@ -52,21 +54,27 @@ fn costly_is_the_reason_only_if_another_node_is_cheaper() {
 
 #[test]
 fn the_transfer_is_weighed_against_the_time_that_remains() {
-    let large = |expected_ms| ProcessView {
+    let large = |expected_us| ProcessView {
         resident: GIB,
-        cpu_ms: 60_000,
-        expected_ms,
+        cpu_us: 60_000_000,
+        expected_us,
         ..process(1, 1)
     };
-    assert_eq!(decide(&mut loaded(16, 1), &large(2_000)).1, Why::Costly);
-    assert_eq!(decide(&mut loaded(16, 1), &large(600_000)).1, Why::Balance);
+    assert_eq!(decide(&mut loaded(16, 1), &large(2_000_000)).1, Why::Costly);
+    assert_eq!(
+        decide(&mut loaded(16, 1), &large(600_000_000)).1,
+        Why::Balance
+    );
     // The transfer takes about 11 s, which only a program with a history is sure not to regain.
     let known = ProcessView {
         has_history: true,
-        ..large(12_000)
+        ..large(12_000_000)
     };
     assert_eq!(decide(&mut loaded(16, 1), &known).1, Why::Costly);
-    assert_eq!(decide(&mut loaded(16, 1), &large(12_000)).1, Why::Balance);
+    assert_eq!(
+        decide(&mut loaded(16, 1), &large(12_000_000)).1,
+        Why::Balance
+    );
 }
 
 #[test]
@@ -138,4 +146,74 @@ fn an_evicted_loser_leaves_for_the_reason_of_the_eviction() {
     };
     let (to, why) = decide(&mut loaded(16, 2), &pushed);
     assert_eq!((to.is_some(), why), (true, Why::Expel));
+}
+
+/// Returns whether a process of `threads` leaves a node with `load` for an idle one of `speed` %.
+fn leaves(threads: u32, cpus: u16, load: u32, speed: u32) -> bool {
+    let mut cluster = loaded(load, 1);
+    cluster.node(1).own.processors = Processors::new(cpus, STANDARD_SPEED);
+    cluster.now += PERIOD_MS;
+    cluster.tell(1, 2, |it| {
+        it.processors = Processors::new(cpus, STANDARD_SPEED * speed / 100)
+    });
+    let (now, mut process) = (cluster.now, process(1, 1));
+    process.usage.share = 1_000 * threads;
+    cluster.node(1).choose_one(now, &process).to.is_some()
+}
+
+#[test]
+fn the_only_busy_process_leaves_only_for_a_much_faster_node() {
+    for (threads, cpus) in [(4, 1), (4, 4), (16, 4), (1, 4)] {
+        // Measured speeds differ by a fifth among equal machines.
+        assert!(!leaves(threads, cpus, threads, 120), "{threads} {cpus}");
+        assert!(leaves(threads, cpus, threads, 200), "{threads} {cpus}");
+    }
+    // The average share of a process lags behind the threads that it has started.
+    assert!(!leaves(3, 1, 4, 100));
+    assert!(leaves(4, 1, 8, 100));
+}
+
+#[test]
+fn a_program_with_a_slot_moves_only_to_an_idle_processor() {
+    let moves = |has_history, load: u32| {
+        let mut cluster = loaded(8, 1);
+        cluster.now += PERIOD_MS;
+        cluster.tell(1, 2, |it| it.running = 100 * load);
+        let program = ProcessView {
+            has_slot: true,
+            has_history,
+            ..process(1, 1)
+        };
+        let now = cluster.now;
+        cluster.node(1).choose_one(now, &program).to.is_some()
+    };
+    assert_eq!([moves(true, 0), moves(true, 1)], [true, false]);
+    // It has outlived its history.
+    assert!(moves(false, 1));
+}
+
+#[test]
+fn a_loser_returns_without_settling_unless_its_owner_holds_it() {
+    let target = |locked, loses| {
+        let mut cluster = loaded(8, 1);
+        let mut guest = ProcessView {
+            settled_ms: 0,
+            loses,
+            ..process(1, 2)
+        };
+        guest.rules.locked = locked;
+        let now = cluster.now;
+        cluster
+            .node(1)
+            .choose_return(now, &guest)
+            .and_then(|it| it.to)
+    };
+    assert_eq!(
+        [
+            target(false, true),
+            target(true, true),
+            target(false, false)
+        ],
+        [Some(id(1)), None, None]
+    );
 }

@@ -44,8 +44,8 @@ fn sized(sizes: &[u64]) -> Vec<Candidate<'static>> {
         .map(|(pid, resident)| {
             Candidate::new(ProcessView {
                 resident: *resident,
-                cpu_ms: 1_000,
-                expected_ms: 1_000,
+                cpu_us: 1_000_000,
+                expected_us: 1_000_000,
                 ..process(pid, 1)
             })
         })
@@ -274,8 +274,8 @@ fn those_for_whom_there_is_no_place_keep_nobody_waiting() {
         };
         for job in &mut jobs[..6] {
             job.process.rules.mask = Some(mask);
-            job.process.cpu_ms = 5_000;
-            job.process.expected_ms = 5_000;
+            job.process.cpu_us = 5_000_000;
+            job.process.expected_us = 5_000_000;
             job.process.settled_ms = 0;
         }
         let now = cluster.now;

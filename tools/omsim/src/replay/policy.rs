@@ -3,18 +3,18 @@
 
 use pure::balance::Balancer;
 use pure::balance::admission::Offer;
-use pure::balance::decision::{Candidate, ProcessView};
+use pure::balance::decision::{Candidate, Decision, ProcessView, Why};
 use pure::balance::load::metric::{PROCESS, STANDARD_SPEED};
 use pure::balance::load::process::Rates;
 use pure::balance::load::{NodeMemory, Processors};
 use pure::balance::local_node::{LocalNode, Sample};
-use pure::balance::programs::{ProgramHistory, ProgramRun, forwarded};
+use pure::balance::programs::{IoCounts, ProgramHistory, ProgramRun};
 use pure::balance::rules::RulesView;
 use pure::balance::view::{Member, Path};
 use pure::wire::gossip::{Gossip, GossipFlag};
 use pure::wire::{Flags, Message};
 
-use super::process::{Move, Process};
+use super::process::{Move, Process, START};
 use super::{Replay, ReplaySetup};
 use crate::network::Payload;
 use crate::world::{REST, id, index};
@@ -51,6 +51,21 @@ impl Replay<'_> {
         self.nodes[process.home].histories[self.trace.records[process.record].program]
     }
 
+    /// Returns what the runnable process of the same program with the most CPU time has done.
+    fn history_so_far(&self, process: &Process) -> Option<ProgramHistory> {
+        let program = |process: &Process| self.trace.records[process.record].program;
+        let local = self.runnable(process.home).filter(|it| !it.is_away());
+        let twin = local.filter(|it| program(it) == program(process)).max_by_key(|it| it.cpu_us)?;
+        let record = &self.trace.records[twin.record];
+        let part = |total: u64| (total as f64 * twin.done_us as f64 / record.cpu_us as f64) as u64;
+        let io = IoCounts {
+            calls: record.io.calls.map(part),
+            bytes: record.io.bytes.map(part),
+            ..record.io
+        };
+        Some(ProgramHistory::so_far(&ProgramRun { cpu_us: twin.cpu_us, io, ..<_>::default() }))
+    }
+
     pub(super) fn sample(&mut self, node: usize) {
         let guests = self.runnable(node).filter(|it| it.is_away()).count() as u32;
         let local = self.runnable(node).count() as u32 - guests;
@@ -85,11 +100,11 @@ impl Replay<'_> {
         let process = &self.processes[&pid];
         let record = &self.trace.records[process.record];
         let history = self.history(process).unwrap_or_default();
-        let (cpu_ms, age_ms) = (process.cpu_us / 1_000, (self.now - process.born) / 1_000);
+        let (cpu_us, age_ms) = (process.cpu_us, (self.now - process.born) / 1_000);
         let (calls, bytes, us) = if process.is_away() {
             (process.calls, process.bytes, process.cpu_us)
         } else {
-            (record.calls.iter().sum(), record.bytes.iter().sum(), record.cpu_us)
+            (record.io.forwarded_calls(), record.io.bytes.iter().sum(), record.cpu_us)
         };
         let rate = |count: u64| count * 1_000_000 / us.max(1);
         ProcessView {
@@ -97,10 +112,12 @@ impl Replay<'_> {
             at: id(process.at),
             age_ms,
             settled_ms: process.moved.map_or(age_ms, |since| (self.now - since) / 1_000),
-            cpu_ms,
-            expected_ms: history.remaining_ms(cpu_ms),
-            has_history: history.covers(cpu_ms),
-            loses: !process.is_away() && history.loses(self.now_ms(), cpu_ms),
+            cpu_us,
+            expected_us: history.remaining_us(cpu_us),
+            has_history: history.covers(cpu_us),
+            has_slot: process.slot.is_some(),
+            loses: process.gain.loses(self.now_ms())
+                || !process.is_away() && history.loses(self.now_ms(), cpu_us),
             usage: Rates { share: 1_000, calls: rate(calls), bytes: rate(bytes), ..<_>::default() },
             resident: self.resident(process),
             rules: RulesView::default(),
@@ -124,10 +141,32 @@ impl Replay<'_> {
         let now_ms = self.now_ms();
         self.nodes[home].balancer.choose(now_ms, &mut candidates);
         for Candidate { process, decision, .. } in candidates {
-            if let Some(to) = decision.to {
-                let offer = Some(self.nodes[home].balancer.offer(now_ms, &process, to));
-                self.process(process.pid as usize).moving = Some(Move { to: index(to), offer });
-                self.report.moved += 1;
+            self.order(home, &process, &decision);
+        }
+    }
+
+    fn order(&mut self, home: usize, view: &ProcessView<'_>, decision: &Decision) {
+        let Some(to) = decision.to else { return };
+        let (now_ms, node) = (self.now_ms(), &mut self.nodes[home]);
+        let process = self.processes.get_mut(&(view.pid as usize)).expect("it was just seen");
+        let offer = Some(node.balancer.offer(now_ms, view, to));
+        process.moving = Some(Move { to: index(to), offer });
+        if decision.why == Why::Loss {
+            let history = &mut node.histories[self.trace.records[process.record].program];
+            history.get_or_insert_default().lose(now_ms, node.balancer.start);
+        }
+        self.report.moved += 1;
+    }
+
+    /// Measures what a guest gains, as its deputy does, and calls it home if it loses.
+    pub(super) fn measure(&mut self, pid: usize) {
+        let process = &self.processes[&pid];
+        let (home, totals, now_ms) = (process.home, process.totals(), self.now_ms());
+        let undo_us = self.nodes[home].balancer.undo_us(id(process.at), self.resident(process));
+        if self.process(pid).gain.measure(totals, undo_us, false) {
+            let view = self.view(pid);
+            if let Some(decision) = self.nodes[home].balancer.choose_return(now_ms, &view) {
+                self.order(home, &view, &decision);
             }
         }
     }
@@ -136,7 +175,9 @@ impl Replay<'_> {
     pub(super) fn exec(&mut self, pid: usize) {
         let process = &self.processes[&pid];
         let (home, at, now_ms) = (process.home, process.at, self.now_ms());
-        let history = self.history(process).filter(|it| self.is_balanced && it.is_long());
+        let start = self.nodes[home].balancer.start;
+        let history = self.history(process).or_else(|| self.history_so_far(process));
+        let history = history.filter(|it| self.is_balanced && it.is_long(start));
         if process.moving.is_some() {
             return;
         }
@@ -171,6 +212,10 @@ impl Replay<'_> {
             self.report.refused += 1;
             let process = self.process(pid);
             (process.moving, process.refused) = (None, Some(now));
+            if process.slot == Some(to) {
+                process.slot = Some(home);
+                self.nodes[home].balancer.return_slot(id(to));
+            }
             return false;
         }
         if let Some(offer) = offer {
@@ -190,6 +235,12 @@ impl Replay<'_> {
         let now = self.now;
         let process = self.process(pid);
         (process.moving, process.moved) = (None, Some(now));
+        process.gain.close(now / 1_000);
+        if process.slot == Some(process.at) && process.is_away() {
+            let home = process.home;
+            let home_us = START.home_us as f64 / self.setup.nodes[home].speed;
+            self.nodes[home].balancer.start.add(home_us as u64);
+        }
     }
 
     pub(super) fn guest_born(&mut self, node: usize) {
@@ -210,16 +261,17 @@ impl Replay<'_> {
         let process = &self.processes[&pid];
         let (home, at, now_ms) = (process.home, process.at, self.now_ms());
         let record = &self.trace.records[process.record];
+        let start = self.nodes[home].balancer.start;
         let run = ProgramRun {
-            cpu_ms: process.cpu_us / 1_000,
-            home_ms: process.is_away().then_some(process.home_us / 1_000),
-            is_filling: process.fills > process.calls / 2,
-            is_alone: self.history(process).is_some_and(|it| it.is_long())
+            cpu_us: process.cpu_us,
+            age_us: self.now - process.born,
+            away: process.is_away().then(|| process.totals()),
+            is_alone: self.history(process).is_some_and(|it| it.is_long(start))
                 && self.runnable(home).count() < self.setup.nodes[home].cpus.into(),
-            calls: forwarded(record.calls),
-            bytes: forwarded(record.bytes),
+            has_children: !record.children.is_empty(),
+            io: record.io,
         };
-        self.nodes[home].histories[record.program].get_or_insert_default().add(now_ms, &run);
+        self.nodes[home].histories[record.program].get_or_insert_default().add(now_ms, &run, start);
         if at != home {
             self.nodes[at].balancer.guest_left(PROCESS);
         }

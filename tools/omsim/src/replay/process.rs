@@ -6,21 +6,22 @@
 use std::collections::VecDeque;
 
 use pure::balance::admission::Offer;
+use pure::balance::gain::{AwayTime, GainMeter};
 
 use super::{Event, Replay};
 use crate::job::{SECOND, Time};
 
 /// The cost of an operation that involves the home node and the guest's node.
 #[derive(Clone, Copy)]
-struct Exchange {
+pub(super) struct Exchange {
     /// CPU time on each node, in microseconds.
-    home_us: u64,
+    pub(super) home_us: u64,
     guest_us: u64,
     round_trips: u64,
 }
 
 /// A migration without its memory, together with the exit or return that ends it.
-const START: Exchange = Exchange { home_us: 500, guest_us: 2_000, round_trips: 8 };
+pub(super) const START: Exchange = Exchange { home_us: 500, guest_us: 2_000, round_trips: 8 };
 /// A guest's `fork()`.
 const FORK: Exchange = Exchange { home_us: 500, guest_us: 800, round_trips: 7 };
 /// A forwarded call.
@@ -89,13 +90,14 @@ pub(super) struct Process {
     pub(super) slot: Option<usize>,
     /// The part of the recorded CPU time that is done.
     pub(super) done_us: u64,
-    /// All CPU time, and the part of it that was spent at home.
+    /// All CPU time, and the part of it that was spent in `execve()` and in the deputy.
     pub(super) cpu_us: u64,
     pub(super) home_us: u64,
     /// The forwarded calls and their bytes, and the round trips that have filled caches.
     pub(super) calls: u64,
     pub(super) bytes: u64,
     pub(super) fills: u64,
+    pub(super) gain: GainMeter,
     /// The process is using a CPU as a deputy.
     pub(super) is_serving: bool,
 }
@@ -103,6 +105,11 @@ pub(super) struct Process {
 impl Process {
     pub(super) fn is_away(&self) -> bool {
         self.at != self.home
+    }
+
+    pub(super) fn totals(&self) -> AwayTime {
+        let Self { cpu_us: total_us, home_us, calls, fills, .. } = *self;
+        AwayTime { total_us, home_us, calls, fills }
     }
 
     /// Returns whether the process only waits for a child.
@@ -192,7 +199,7 @@ impl Replay<'_> {
         let used_us = (us as f64 / machine.speed()) as u64;
         process.is_serving = is_at_home && process.is_away();
         process.cpu_us += used_us;
-        process.home_us += if node == process.home { used_us } else { 0 };
+        process.home_us += if is_at_home { used_us } else { 0 };
         self.report.busy[node] += used_us as f64 / SECOND as f64;
         machine.add(self.now, pid, us as f64 / SECOND as f64);
         self.schedule(node);
@@ -200,6 +207,9 @@ impl Replay<'_> {
 
     /// Queues a migration that is due, or the next slice. Returns `false` if there is neither.
     fn plan(&mut self, pid: usize) -> bool {
+        if self.process(pid).is_away() && self.process(pid).moving.is_none() {
+            self.measure(pid);
+        }
         let process = &self.processes[&pid];
         let record = &self.trace.records[process.record];
         if let Some(Move { to, .. }) = process.moving {
@@ -224,8 +234,8 @@ impl Replay<'_> {
         process.done_us = to;
         process.steps.push_back(Step::Compute(to - from));
         if process.is_away() {
-            let calls = part(BASE_CALLS + record.calls[1] + record.cpu_us / LEASE_US);
-            let bytes = part(record.bytes[1]);
+            let calls = part(BASE_CALLS + record.io.calls[1] + record.cpu_us / LEASE_US);
+            let bytes = part(record.io.bytes[1]);
             // All runs of a program read the same files, in the same order.
             let cached = self.cached.entry(key).or_default();
             let miss = |cached: &mut u64, total: u64| {
@@ -233,8 +243,8 @@ impl Replay<'_> {
                 *cached += missed;
                 missed
             };
-            let cold_calls = COLD_CALLS * miss(&mut cached.0, record.calls[0]);
-            let cold_bytes = miss(&mut cached.1, record.bytes[0] + record.mapped);
+            let cold_calls = COLD_CALLS * miss(&mut cached.0, record.io.calls[0]);
+            let cold_bytes = miss(&mut cached.1, record.io.bytes[0] + record.mapped);
             let fills = cold_calls + cold_bytes / FETCH;
             process.exchange(CALL, calls + fills, bytes + cold_bytes);
             process.calls += calls + fills;
