@@ -9,6 +9,7 @@
  * rate at which the scheduler would let it run with its own weight, pays with all the CPU time that
  * it uses, and is boosted only while it has no debt. A new deputy has no credit.
  */
+#include <linux/cgroup.h>
 #include <linux/cpuidle.h>
 #include <linux/openmosix/boost.h>
 #include <linux/psi.h>

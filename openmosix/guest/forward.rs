@@ -109,10 +109,13 @@ impl GuestThread {
         self.rpc.discard_pauses();
         let mut reply = frame.read()?;
         let content = reply.take_content()?;
-        self.local.after_reply(call, &sent.preamble, &reply, content);
+        self.local
+            .after_reply(call, &sent.preamble, &reply, content);
         let overhead_ns = waited_ns.saturating_sub(reply.home_ns);
         self.guest.overhead_ns.add(overhead_ns, Relaxed);
-        self.guest.cpu_clock.record_cpu(sent.process_ns, reply.cpu_ns);
+        self.guest
+            .cpu_clock
+            .record_cpu(sent.process_ns, reply.cpu_ns);
         // Invalidate before writing to user memory, or copy-on-write could preserve stale data.
         while let Some(stale) = self.rpc.pop_invalidation() {
             self.invalidate(&stale);
@@ -162,7 +165,11 @@ impl GuestThread {
         let (process_ns, at_ns) = (sys::task::process_cpu_ns(), machine::now_ns());
         let answer = self.rpc.call(&message, call.data().unwrap_or_default())?;
         let frame = self.local.await_reply(call, &mut preamble, answer)?;
-        let sent = SentCall { preamble, process_ns, at_ns };
+        let sent = SentCall {
+            preamble,
+            process_ns,
+            at_ns,
+        };
         Ok(frame.map(|frame| (frame, sent)))
     }
 
