@@ -107,18 +107,15 @@ impl Transfer {
         })
     }
 
-    /// Steps 3 and 4. On success the process belongs to the target, and the current thread must
-    /// become the deputy that is returned.
-    fn commit(
+    /// Ends step 2 and takes step 3. Returns the future deputy of the current thread.
+    fn create_deputy(
         &mut self,
         state: &TaskState,
-        group: &mut MigrationGroup<'_>,
-        (claim, files): (Arc<Claim>, Arc<FileWatch>),
-        timer: &mut Timer,
+        claim: Arc<Claim>,
+        files: Arc<FileWatch>,
     ) -> Result<Arc<Deputy>, MigrationError> {
         let target = &self.target;
-        let pages = target.await_installed(state.process());
-        let pages = pages.inspect_err(|_| target.cancel_start())?;
+        let pages = target.await_installed(state.process())?;
         let pages = PageStream::new(pages, target.token)?;
         let (_, id) = sys::task::id(&sys::task::current());
         let own = self.streams.iter().position(|(its, _)| *its == id);
@@ -132,7 +129,28 @@ impl Transfer {
             claim,
             files,
         };
-        let deputy = Deputy::new(thread, stream, memory, mirror, false, clone_deputy)?;
+        Ok(Deputy::new(
+            thread,
+            stream,
+            memory,
+            mirror,
+            false,
+            clone_deputy,
+        )?)
+    }
+
+    /// Steps 3 and 4. On success the process belongs to the target, and the current thread must
+    /// become the deputy that is returned.
+    fn commit(
+        &mut self,
+        state: &TaskState,
+        group: &mut MigrationGroup<'_>,
+        (claim, files): (Arc<Claim>, Arc<FileWatch>),
+        timer: &mut Timer,
+    ) -> Result<Arc<Deputy>, MigrationError> {
+        let deputy = self.create_deputy(state, claim, files);
+        let target = &self.target;
+        let deputy = deputy.inspect_err(|_| target.cancel_start())?;
         timer.enter(Stage::Commit);
         state.process().show_progress(timer);
         let committed = group
