@@ -410,10 +410,25 @@ ssize_t openmosix_read_link(const struct path *dir, const struct path *link, cha
 
 struct name_list {
 	struct dir_context ctx;
+	struct dentry *dir;
+	bool only_regular;
 	char *next, *end;
 	u32 room;
 	bool is_full;
 };
+
+static bool may_be_mount_point(struct dentry *dir, const char *name, int len)
+{
+	struct dentry *dentry = try_lookup_noperm(&QSTR_LEN(name, len), dir);
+	bool is_mounted;
+
+	/* A mount keeps its mount point in the dcache. */
+	if (IS_ERR_OR_NULL(dentry))
+		return dentry;
+	is_mounted = d_mountpoint(dentry);
+	dput(dentry);
+	return is_mounted;
+}
 
 static bool add_name(struct dir_context *ctx, const char *name, int len, loff_t offset, u64 ino,
 		     unsigned int type)
@@ -423,10 +438,13 @@ static bool add_name(struct dir_context *ctx, const char *name, int len, loff_t 
 	list->is_full |= !list->room || len >= list->end - list->next;
 	if (list->is_full)
 		return false;
+	list->room--;
+	/* A symbolic link can be mounted on a regular file. */
+	if (list->only_regular && (type != DT_REG || may_be_mount_point(list->dir, name, len)))
+		return true;
 	memcpy(list->next, name, len);
 	list->next[len] = '\0';
 	list->next += len + 1;
-	list->room--;
 	return true;
 }
 
@@ -446,7 +464,7 @@ static bool lists_all_names(const struct path *dir)
 static int read_names(const struct path *dir, struct name_list *list)
 {
 	struct file *file __free(fput) = NULL;
-	const char *before;
+	u32 before;
 	int ret;
 
 	if (!lists_all_names(dir))
@@ -456,9 +474,9 @@ static int read_names(const struct path *dir, struct name_list *list)
 	if (IS_ERR(file))
 		return PTR_ERR(file);
 	do {
-		before = list->next;
+		before = list->room;
 		ret = iterate_dir(file, &list->ctx);
-	} while (!ret && !list->is_full && list->next != before);
+	} while (!ret && !list->is_full && list->room != before);
 	/* A file system may stop early without an error. */
 	if (fatal_signal_pending(current))
 		return -EINTR;
@@ -470,21 +488,28 @@ static int read_names(const struct path *dir, struct name_list *list)
  * @dir: the directory
  * @buf: receives the names, each with a terminating NUL
  * @size: its size
- * @most: the highest number of names
+ * @most: the highest number of names in the directory
+ * @only_regular: list only the names that certainly lead to a regular file
  *
- * The caller needs no permission to read the directory. The names only tell it which lookups fail.
+ * All names only make a Bloom filter, which needs no permission to read the directory. The names of
+ * regular files leave this node as they are, so the caller must have that permission for them.
  *
  * Return: the number of bytes, -E2BIG, -EOPNOTSUPP if a lookup may find other names, or -errno.
  */
-ssize_t openmosix_list_names(const struct path *dir, char *buf, size_t size, u32 most)
+ssize_t openmosix_list_names(const struct path *dir, char *buf, size_t size, u32 most,
+			     bool only_regular)
 {
 	struct name_list list = {
 		.ctx = { .actor = add_name, .count = INT_MAX },
+		.dir = dir->dentry,
+		.only_regular = only_regular,
 		.next = buf,
 		.end = buf + size,
 		.room = most,
 	};
 
+	if (only_regular && path_permission(dir, MAY_READ))
+		return -EACCES;
 	scoped_with_kernel_creds()
 		return read_names(dir, &list) ?: list.next - buf;
 }

@@ -14,7 +14,7 @@
 mod appends;
 mod cached;
 mod direct;
-mod filters;
+mod listings;
 mod names;
 mod replay;
 

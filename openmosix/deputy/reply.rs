@@ -121,6 +121,7 @@ impl Deputy {
             notices: List::new(notices.as_ref().map_or(&[], |it| it))?,
             steps: List::new(&grant.facts.steps)?,
             filter: List::new(&grant.facts.filter)?,
+            siblings: List::new(&grant.facts.siblings)?,
             free_descriptors: grant.free_descriptors,
             file: grant.cached,
             direct: grant.direct,

@@ -23,19 +23,24 @@ safe_calls! {
     node_version = openmosix_node_version() -> u32;
 }
 
-/// Returns the names in `dir`, each followed by a NUL. Fails if there are more than `most`, or if a
-/// lookup may find others.
-pub(crate) fn list(dir: &VfsPath, most: usize) -> Result<KVVec<u8>> {
-    /// The average length for which there is room.
-    const NAME_LEN: usize = 32;
+/// The names that [`list`] returns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Listed {
+    All,
+    /// Those of regular files. The caller must be allowed to read the directory.
+    Regular,
+}
 
-    let size = most * NAME_LEN;
+/// Returns names in `dir`, each followed by a NUL. Fails if `dir` has more than `most`, if they
+/// exceed `size` bytes, or if a lookup may find others.
+pub(crate) fn list(dir: &VfsPath, listed: Listed, most: usize, size: usize) -> Result<KVVec<u8>> {
+    let (most, only_regular) = (most.try_into()?, listed == Listed::Regular);
     let mut names = KVVec::<u8>::with_capacity(size, GFP_KERNEL)?;
     // SAFETY: By the invariant of `VfsPath`. The function writes at most `size` bytes, and returns
     // their number.
     unsafe {
         let to = names.as_mut_ptr().cast();
-        let len = bindings::openmosix_list_names(&dir.0, to, size, most.try_into()?);
+        let len = bindings::openmosix_list_names(&dir.0, to, size, most, only_regular);
         names.inc_len(usize::try_from(len).map_err(|_| Error::from_errno(len as i32))?);
     }
     Ok(names)

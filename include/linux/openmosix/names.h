@@ -88,6 +88,7 @@ bool openmosix_walk_parent(const struct path *dir, struct path *parent);
 void openmosix_walk_mounts(struct path *path);
 ssize_t openmosix_read_link(const struct path *dir, const struct path *link, char *buf,
 			    size_t size);
-ssize_t openmosix_list_names(const struct path *dir, char *buf, size_t size, u32 most);
+ssize_t openmosix_list_names(const struct path *dir, char *buf, size_t size, u32 most,
+			     bool only_regular);
 
 #endif /* _LINUX_OPENMOSIX_NAMES_H */

@@ -4,7 +4,7 @@
 //! gives each reply the thread's scope and the steps of that walk.
 
 use super::{
-    filters,
+    listings,
     LocalPermit, //
 };
 use crate::{
@@ -23,7 +23,7 @@ use crate::{
             PathLookup, //
         },
         walk::{
-            MissingName,
+            LastDirectory,
             PathWalk,
             WalkEnd, //
         },
@@ -64,7 +64,7 @@ static STEP_HASH: SetOnce<KeyedHash> = SetOnce::new();
 /// Initializes this module.
 pub(crate) fn start() -> Result {
     STEP_HASH.populate(crypto::keyed_hash());
-    filters::start()
+    listings::start()
 }
 
 /// The facts on which the result of a lookup depends, encoded for the reply.
@@ -72,6 +72,7 @@ pub(crate) fn start() -> Result {
 pub(in crate::deputy) struct LookupFacts {
     pub(in crate::deputy) steps: LazyVec<u8>,
     pub(in crate::deputy) filter: LazyVec<u8>,
+    pub(in crate::deputy) siblings: LazyVec<u8>,
 }
 
 impl LookupFacts {
@@ -175,10 +176,18 @@ fn walk(lookup: &PathLookup<'_>, scope: LookupScope) -> Option<FinishedWalk> {
     let steps = &mut Growing(&mut facts.steps);
     let mut walk = PathWalk::new(&CurrentNamespace, &lease, hash, start, steps);
     let end = walk.run(lookup, &mut scratch)?;
-    // A recorder must see each name that its job has not found.
-    let missing = walk.missing.take().filter(|_| recorder::view_salt() == 0);
-    if let Some(filter) = missing.and_then(|it| describe_directory(&it)) {
-        filter.put(&mut Growing(&mut facts.filter)).ok()?;
+    // A recorder must see each name that its job has looked up.
+    match walk.last_dir.take().filter(|_| recorder::view_salt() == 0) {
+        Some(last) if end == WalkEnd::Missing => {
+            if let Some(filter) = filter_of(&last) {
+                filter.put(&mut Growing(&mut facts.filter)).ok()?;
+            }
+        }
+        Some(last) => {
+            let names = listings::regular_files(&last.dir, last.lease);
+            facts.siblings = names.map(LazyVec::from).unwrap_or_default();
+        }
+        None => {}
     }
     Some(FinishedWalk {
         scope,
@@ -188,9 +197,9 @@ fn walk(lookup: &PathLookup<'_>, scope: LookupScope) -> Option<FinishedWalk> {
     })
 }
 
-fn describe_directory(missing: &MissingName<VfsPath>) -> Option<DirectoryFilter> {
+fn filter_of(last: &LastDirectory<VfsPath>) -> Option<DirectoryFilter> {
     Some(DirectoryFilter {
-        prefix_len: missing.prefix_len.try_into().ok()?,
-        bits: filters::after_miss(&missing.dir, missing.lease)?.0,
+        prefix_len: last.prefix_len.try_into().ok()?,
+        bits: listings::filter(&last.dir, last.lease)?.0,
     })
 }

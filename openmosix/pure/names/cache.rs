@@ -14,10 +14,14 @@
 //!   node's entries at once, and no node can affect the answers of another.
 
 use super::{
-    filter::NameFilter,
+    filter::{
+        NameFilter,
+        MAX_NAMES, //
+    },
     lookup::{
         LookupKind,
         PathLookup,
+        EINVAL,
         ENOENT,
         MAX_ANSWER, //
     },
@@ -58,6 +62,9 @@ pub const MAX_NAME_AGE_MS: u64 = 3_600_000;
 
 /// The number of directories at the end of a path for which a miss looks for a filter.
 const FILTERED_DEPTH: usize = 8;
+
+/// The size of the longest path with its NUL.
+const PATH_MAX: usize = 4096;
 
 /// The number of home nodes whose state is kept.
 const HOMES: usize = 1024;
@@ -154,6 +161,37 @@ impl<S: SlotStorage> NameTables<S> {
     fn answer(&mut self, key: u64, now_ms: u64) -> Option<CachedAnswer> {
         let answer = *self.answers.get(key)?;
         (now_ms < answer.expires_ms && self.is_leased(answer.last_step)).then_some(answer)
+    }
+
+    /// Extends the `answer` to `lookup` to the other names of its directory that `reply` describes.
+    fn extend(
+        &mut self,
+        hash: KeyedHash,
+        view: &ThreadView,
+        lookup: &PathLookup<'_>,
+        reply: &Reply<'_>,
+        answer: &CachedAnswer,
+    ) {
+        let filter = reply.filter.iter().next();
+        let filter = filter.filter(|_| reply.result == ENOENT).and_then(|it| {
+            let key = filter_key(hash, view, lookup, it.prefix_len.into())?;
+            Some((key, answer.with_filter(&it.bits)?))
+        });
+        if let Some((key, answer)) = filter {
+            self.answers.insert(key, answer);
+        }
+        if lookup.kind != LookupKind::Target || reply.result != EINVAL {
+            return;
+        }
+        let slash = lookup.path.iter().rposition(|byte| *byte == b'/');
+        let prefix = slash.and_then(|at| lookup.path.get(..=at));
+        let prefix = prefix.unwrap_or_default();
+        let names = reply.siblings.bytes().split(|byte| *byte == 0);
+        let is_valid = |name: &&[u8]| !name.is_empty() && prefix.len() + name.len() < PATH_MAX;
+        for name in names.take(MAX_NAMES).filter(is_valid) {
+            let key = joined_key(hash, view, lookup, &[prefix, name]);
+            self.answers.insert(key, *answer);
+        }
     }
 
     /// Returns whether the step `key` and all its predecessors have a lease.
@@ -390,19 +428,18 @@ impl<S: SlotStorage> NameCache<S> {
         tables
             .answers
             .insert(answer_key(hash, &known, lookup), answer);
-        let filter = reply.filter.iter().next();
-        let filter = filter.filter(|_| reply.result == ENOENT).and_then(|it| {
-            let key = filter_key(hash, &known, lookup, it.prefix_len.into())?;
-            Some((key, answer.with_filter(&it.bits)?))
-        });
-        if let Some((key, mut answer)) = filter {
-            // The filter holds under this lease only, so it needs a step that cannot be revived.
+        if !reply.filter.is_empty() || !reply.siblings.is_empty() {
+            // A listing holds under this lease only, so it needs a step that cannot be revived.
             let (previous, lease) = (last_step, last_lease);
-            answer.last_step = hash.of(&[generation, previous, lease], &[]);
+            let last_step = hash.of(&[generation, previous, lease], &[]);
             tables
                 .steps
-                .insert(answer.last_step, CachedStep { previous, lease });
-            tables.answers.insert(key, answer);
+                .insert(last_step, CachedStep { previous, lease });
+            let answer = CachedAnswer {
+                last_step,
+                ..answer
+            };
+            tables.extend(hash, &known, lookup, reply, &answer);
         }
         view
     }
@@ -431,9 +468,14 @@ impl<S: SlotStorage> NameCache<S> {
 }
 
 fn answer_key(hash: KeyedHash, view: &ThreadView, lookup: &PathLookup<'_>) -> u64 {
+    joined_key(hash, view, lookup, &[lookup.path])
+}
+
+/// Returns the key of the answer to a call like `lookup` whose path consists of `parts`.
+fn joined_key(hash: KeyedHash, view: &ThreadView, lookup: &PathLookup<'_>, parts: &[&[u8]]) -> u64 {
     let [nr, flags, extra] = lookup.variant.map(u64::from);
     let start = lookup.start(&view.scope);
-    hash.of(&[view.generation, start, nr, flags, extra], lookup.path)
+    hash.of_joined(&[view.generation, start, nr, flags, extra], parts)
 }
 
 /// Returns the key of the filter for the directory at the first `prefix_len` bytes of the path.

@@ -32,7 +32,7 @@ pub const READ_FLAGS: u32 = 0o400 | 0o4000 | 0o100_000 | 0o200_000 | O_NOFOLLOW 
 pub(super) const ENOENT: i64 = -2;
 const EACCES: i64 = -13;
 const ENOTDIR: i64 = -20;
-const EINVAL: i64 = -22;
+pub(super) const EINVAL: i64 = -22;
 
 /// The size of the longest reply data that is cached: that of `statx()`.
 pub const MAX_ANSWER: usize = COUNT_LEN + LEN_LEN + 256;

@@ -113,8 +113,8 @@ struct Reached<P> {
     identity: FileIdentity,
 }
 
-/// The directory in which a walk has not found a name of the program's path.
-pub struct MissingName<P> {
+/// The directory in which the last step of a walk has looked up a name of the program's path.
+pub struct LastDirectory<P> {
     pub dir: P,
     pub lease: LeaseId,
     /// The offset of the name in the path.
@@ -133,8 +133,9 @@ pub struct PathWalk<'a, N: Namespace> {
     last: u64,
     /// The lease of the last step.
     last_lease: LeaseId,
-    /// Set if the walk has ended at a missing name, unless that is part of the target of a link.
-    pub missing: Option<MissingName<N::Path>>,
+    /// Set if the walk has ended at a missing name, or at a regular file that the call reads as a
+    /// link, unless the name is part of the target of a link.
+    pub last_dir: Option<LastDirectory<N::Path>>,
 }
 
 impl<'a, N: Namespace> PathWalk<'a, N> {
@@ -154,7 +155,7 @@ impl<'a, N: Namespace> PathWalk<'a, N> {
             count: 0,
             last: start,
             last_lease: 0,
-            missing: None,
+            last_dir: None,
         }
     }
 
@@ -182,17 +183,21 @@ impl<'a, N: Namespace> PathWalk<'a, N> {
             let (next, target_len) = match name {
                 b"." => (self.searchable(&here).map(|()| here.clone())?, 0),
                 b".." => (self.up(&here)?, 0),
-                _ => match self.entry(&here, name, free)? {
-                    Some(found) => found,
-                    None => {
-                        self.missing = (at >= intact).then(|| MissingName {
-                            dir: here.path,
-                            lease: self.last_lease,
-                            prefix_len: at - first,
-                        });
-                        return Some(WalkEnd::Missing);
+                _ => {
+                    let reads_link = lookup.kind == LookupKind::Target && !has_more;
+                    let is_regular = |it: &Reached<_>| it.identity.file_type == FileType::Regular;
+                    match self.entry(&here, name, free)? {
+                        Some(found) if !(reads_link && is_regular(&found.0)) => found,
+                        found => {
+                            self.last_dir = (at >= intact).then(|| LastDirectory {
+                                dir: here.path,
+                                lease: self.last_lease,
+                                prefix_len: at - first,
+                            });
+                            return Some(found.map_or(WalkEnd::Missing, |_| WalkEnd::File));
+                        }
                     }
-                },
+                }
             };
             at += name.len();
             match next.identity.file_type {

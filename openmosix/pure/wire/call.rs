@@ -26,6 +26,9 @@ pub const STAT_LEN: usize = 144;
 /// The bytes of a [`DirectoryFilter`].
 pub const FILTER_LEN: usize = 256;
 
+/// The bytes of the names of a directory that home reads for the name cache.
+pub const MAX_NAME_BYTES: usize = 16 << 10;
+
 /// The size of the largest file whose content accompanies its `open()`.
 pub const MAX_CONTENT: u64 = 128 << 10;
 
@@ -199,6 +202,9 @@ pub struct Reply<'a> {
     pub steps: List<'a, WalkStep, MAX_STEPS>,
     /// The directory in which these steps end, if they end at a missing name.
     pub filter: List<'a, DirectoryFilter, 1>,
+    /// If these steps end at a regular file that the call has read as a symbolic link: the regular
+    /// files of its directory, each name followed by a NUL.
+    pub siblings: List<'a, u8, MAX_NAME_BYTES>,
     /// The numbers below 64 that a cached open may use, as a mask.
     pub free_descriptors: u64,
     /// The file that the call has opened or used, if it becomes a cached descriptor.

@@ -138,6 +138,13 @@ impl<'a, T: Fixed<'a>, const MAX: usize> List<'a, T, MAX> {
     }
 }
 
+impl<'a, const MAX: usize> List<'a, u8, MAX> {
+    /// Returns the bytes.
+    pub fn bytes(&self) -> &'a [u8] {
+        self.records.bytes
+    }
+}
+
 impl<'a, T: Fixed<'a>, const MAX: usize> Field<'a> for List<'a, T, MAX> {
     const MIN: usize = size_of::<u16>();
     #[cfg(not(CONFIG_OPENMOSIX))]

@@ -181,7 +181,7 @@ pub struct Refused<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x13, sender = home, reply = super::pages::Done)]
 pub struct Join {
-    /// From [`Ready`].
+    /// As in [`Prepare`], or for a child as in its [`Ready`].
     pub token: [u8; 16],
     /// The id of the thread, 0 for the page stream.
     pub id: u32,

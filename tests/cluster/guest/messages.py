@@ -3,7 +3,7 @@
 
 import wire_codec as c
 
-VERSION = 32
+VERSION = 33
 
 Ping = c.message("Ping", 0x01)
 Leave = c.message("Leave", 0x02)
@@ -124,8 +124,8 @@ DirectFile = c.record(
 Reply = c.message(
     "Reply", 0x41, result=c.I64, blocked=c.U64, cpu_ns=c.U64, flags=c.U16, created=c.U32, before_file_ref=c.Integer(2),
     file_ref=FileRef, home_ns=c.U64, limits=ResourceLimits, scope=LookupScope, latest_notice=c.U64,
-    notices=c.Counted(c.U64), steps=c.Counted(WalkStep), filter=c.Counted(DirectoryFilter), free_descriptors=c.U64,
-    file=c.Counted(Handover), direct=c.Counted(DirectFile), content_len=c.U32, data=c.Octets(),
+    notices=c.Counted(c.U64), steps=c.Counted(WalkStep), filter=c.Counted(DirectoryFilter), siblings=c.Counted(c.U8),
+    free_descriptors=c.U64, file=c.Counted(Handover), direct=c.Counted(DirectFile), content_len=c.U32, data=c.Octets(),
 )
 Signal = c.message("Signal", 0x42, info=c.Octets(128), action=ActionRecord, blocked=c.U64, saved=c.U64, has_saved=c.U64)
 Pause = c.message("Pause", 0x43)

@@ -5,7 +5,7 @@
 use super::{
     home::Home,
     node::{Asked, HOME, Node, Outgoing},
-    tree::{ENOENT, Place, Question},
+    tree::{EINVAL, ENOENT, Place, Question},
 };
 use crate::{
     names::{
@@ -57,7 +57,11 @@ impl Pair {
     }
 
     fn stat(&mut self, thread: usize, path: &str) {
-        let asked = Asked::new(Question::Stat, path);
+        self.ask(thread, Question::Stat, path);
+    }
+
+    fn ask(&mut self, thread: usize, question: Question, path: &str) {
+        let asked = Asked::new(question, path);
         let ticket = self.node.cache.ticket(HOME, self.node.now_ms);
         let reply = self
             .home
@@ -66,7 +70,11 @@ impl Pair {
     }
 
     fn cached(&mut self, thread: usize, path: &str) -> Option<i64> {
-        let asked = Asked::new(Question::Stat, path);
+        self.answer(thread, Question::Stat, path)
+    }
+
+    fn answer(&mut self, thread: usize, question: Question, path: &str) -> Option<i64> {
+        let asked = Asked::new(question, path);
         Some(self.node.find(HOME, self.views[thread], &asked.lookup())?.0)
     }
 }
@@ -207,6 +215,25 @@ fn a_filter_is_not_revived_with_its_missing_name() {
     pair.stat(0, "/b//x");
     assert_eq!(pair.cached(0, "/b/x"), Some(ENOENT));
     assert_eq!(pair.cached(0, "/b/a"), None);
+}
+
+#[test]
+fn one_regular_file_that_is_no_link_answers_for_its_siblings_until_the_directory_changes() {
+    let mut pair = Pair::new();
+    let link = |pair: &mut Pair, path| pair.answer(0, Question::Readlink, path);
+    for (name, kind) in [Regular, Regular, Link].into_iter().enumerate() {
+        pair.home.create((B, name), kind, "a").unwrap();
+    }
+    pair.ask(0, Question::Readlink, "/b/a");
+    assert_eq!(link(&mut pair, "/b/b"), Some(EINVAL));
+    for path in ["/b/c", "/b/x", "/b/b/", "/b/", "/a/b", "b"] {
+        assert_eq!(link(&mut pair, path), None, "{path}");
+    }
+    assert_eq!(pair.cached(0, "/b/b"), None);
+    pair.home.remove((B, 1)).unwrap();
+    pair.ask(0, Question::Readlink, "/b/a");
+    assert_eq!(link(&mut pair, "/b/a"), Some(EINVAL));
+    assert_eq!(link(&mut pair, "/b/b"), None);
 }
 
 #[test]

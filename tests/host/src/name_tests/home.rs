@@ -12,7 +12,7 @@ use crate::{
     names::{
         KeyedHash,
         filter::NameFilter,
-        walk::{FileIdentity, FileType, Namespace, PathWalk},
+        walk::{FileIdentity, FileType, Namespace, PathWalk, WalkEnd},
     },
     wire::{
         call::{DirectoryFilter, Handover, HandoverFlag, LookupScope, ReplyFlag, STAT_LEN},
@@ -266,15 +266,18 @@ impl Home {
                 &mut steps,
             );
             let end = walk.run(&lookup, &mut [0; 128]);
-            let filter = walk.missing.take().map(|missing| DirectoryFilter {
-                prefix_len: missing.prefix_len as u16,
-                bits: walker.filter(missing.dir).0,
-            });
+            let (filter, siblings) = match walk.last_dir.take() {
+                Some(last) if end == Some(WalkEnd::Missing) => {
+                    let (prefix_len, bits) = (last.prefix_len as u16, walker.filter(last.dir).0);
+                    (Some(DirectoryFilter { prefix_len, bits }), vec![])
+                }
+                last => (None, last.map_or(vec![], |it| walker.regular_files(it.dir))),
+            };
             self.held.clear();
             meanwhile(self);
             reply.answer = self.tree.answer(&caller, asked.question, &asked.path);
             if end.is_some_and(|end| lookup.kind.is_explained(end, reply.answer.0)) {
-                reply.steps = steps.0;
+                (reply.steps, reply.siblings) = (steps.0, siblings);
                 if let Some(filter) = filter {
                     filter.put(&mut reply.filter).unwrap();
                 }
@@ -322,13 +325,24 @@ impl Walker<'_> {
         self.with(|home| work(&home.tree).inspect(|place| home.held.push(place.file)))
     }
 
-    /// Describes an open file, as `deputy/local/cached.rs` does.
     fn filter(&self, dir: Place) -> NameFilter {
         let entries = self.with(|home| home.tree.files[dir.file].entries);
         let names = NAMES.chunks(1).zip(entries);
         NameFilter::of(names.filter_map(|(name, entry)| entry.and(Some(name))))
     }
 
+    fn regular_files(&self, dir: Place) -> Vec<u8> {
+        self.with(|home| {
+            let is_regular = |file: usize| {
+                home.tree.files[file].kind == FileType::Regular && !home.is_mount_point(file)
+            };
+            let entries = NAMES.iter().zip(home.tree.files[dir.file].entries);
+            let regular = entries.filter(|(_, entry)| entry.is_some_and(is_regular));
+            regular.flat_map(|(name, _)| [*name, 0]).collect()
+        })
+    }
+
+    /// Describes an open file, as `deputy/local/cached.rs` does.
     fn hand_over(&self, place: Place, pins: bool) -> Option<Handover> {
         let file_type = self.identify(&place)?.file_type;
         if file_type == FileType::Special {

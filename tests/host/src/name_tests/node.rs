@@ -87,6 +87,7 @@ pub(crate) struct Outgoing {
     pub(super) notices: Vec<u8>,
     pub(super) steps: Vec<u8>,
     pub(super) filter: Vec<u8>,
+    pub(super) siblings: Vec<u8>,
     pub(super) file: Option<Handover>,
 }
 
@@ -100,6 +101,7 @@ impl Outgoing {
             notices: vec![],
             steps: vec![],
             filter: vec![],
+            siblings: vec![],
             file: None,
         }
     }
@@ -123,6 +125,7 @@ impl Outgoing {
             notices: List::new(&self.notices).unwrap(),
             steps: List::new(&self.steps).unwrap(),
             filter: List::new(&self.filter).unwrap(),
+            siblings: List::new(&self.siblings).unwrap(),
             free_descriptors: 0,
             file: self.file,
             direct: None,

@@ -10,7 +10,7 @@ pub(super) const NAMES: &[u8; 3] = b"abc";
 pub(super) const ENOENT: i64 = -2;
 const EACCES: i64 = -13;
 const ENOTDIR: i64 = -20;
-const EINVAL: i64 = -22;
+pub(super) const EINVAL: i64 = -22;
 const ELOOP: i64 = -40;
 const MAXSYMLINKS: u32 = 40;
 

@@ -18,8 +18,8 @@ fn payload(notices: usize, steps: usize, files: usize) -> Vec<u8> {
         bytes.extend(u16::try_from(count).unwrap().to_le_bytes());
         bytes.extend((0..words as u64).flat_map(u64::to_le_bytes));
     }
-    // No filter.
-    bytes.extend([0; 2]);
+    // No filter, and no siblings.
+    bytes.extend([0; 4]);
     bytes.extend(0xf0_u64.to_le_bytes());
     bytes.extend(u16::try_from(files).unwrap().to_le_bytes());
     bytes.extend(vec![0xff; files * FILE_LEN]);

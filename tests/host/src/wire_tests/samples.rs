@@ -270,6 +270,7 @@ fn call(kind: Kind) -> Vec<u8> {
             notices: List::new(&count(0x20, 3 * 8)).unwrap(),
             steps: List::new(&count(0x40, 2 * 16)).unwrap(),
             filter: List::new(&count(0x60, 258)).unwrap(),
+            siblings: List::new(b"a.h\0b.h\0").unwrap(),
             free_descriptors: 15,
             file: Some(open_file()),
             direct: Some(decode(&count(0x70, 32)).unwrap()),
