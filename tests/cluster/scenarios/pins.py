@@ -7,7 +7,7 @@ from clustertest.failed import expect
 from clustertest.kit import program_text
 from clustertest.patience import until
 from clustertest.scenario import scenario
-from fixtures.names import AWAY, HOME, at_least, cache_modes, counters, directory
+from fixtures.names import AWAY, HOME, at_least, cache_modes, counters, directory, uses
 
 RUN = f"mosrun -{AWAY}"
 
@@ -69,3 +69,34 @@ def space(cluster):
                     expect("bytes written after: " + removal, "700000", home.must(["perl", "-e", script, path]), HOME)
         finally:
             home.must(["umount", path])
+
+
+# Prints the content of each file after each line of input. A lookup that fails precedes each open.
+REREADER = """$| = 1; print "ready\\n";
+while (<STDIN>) { my $sum; for (@ARGV) { -e "$_.absent"; open F, $_; $sum += <F>; close F } print "sum $sum\\n" }"""
+
+
+@scenario("pins/retired", slow=True, debug=True)
+def retired(cluster):
+    """Once home has retired all pins, a guest opens its files anew, and its node keeps the other answers"""
+    files, home = 100, cluster[HOME]
+    with cache_modes(cluster, "on", "on"), directory(cluster) as path:
+        home.shell(f"cd {path}; for name in $(seq {files}); do echo 1 >$name; done; touch -a -d tomorrow *")
+        names = [f"{path}/{name}" for name in range(1, files + 1)]
+        with home.start([*RUN.split(), "perl", "-e", REREADER, *names], tty=True) as process:
+            def read():
+                process.type("\n")
+                expect("the sum of the files", f"sum {files}", process.expect(r"^sum \d+").strip(), HOME)
+                at_least("pins", files, counters(home)["pins"], HOME)
+
+            def has_no_pins():
+                # This runs the shrinker, which retires the pins as five idle minutes do.
+                home.write("/proc/sys/vm/drop_caches", "2")
+                return counters(home)["pins"] == 0
+
+            process.expect("^ready")
+            read()
+            until(lambda: "home still has pins", has_no_pins)
+            before = uses(cluster)
+            read()
+            at_least("lookups that the node has answered", files // 4, uses(cluster) - before, AWAY)
