@@ -2,6 +2,7 @@
 """Figures from counts of instructions and round trips, which the host's speed hardly affects."""
 
 import functools
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -21,13 +22,28 @@ from lab import counting
 
 MEASURE_BATCHES = 5  # as in measure.c
 # The targets that serve as references, in round trips.
-SPAWN_TARGET, COLD_CC1_TARGET = 7, 450
+SPAWN_TARGET, COLD_CC1_TARGET, IDLE_CC1_TARGET = 7, 450, 250
+# Longer than a node keeps attributes, and home its pins.
+IDLE_SECONDS = 600
 
-# A compiler whose cc1 runs on node 2.
-REMOTE_CC1 = "gcc -B/tmp/counted/"
+# Compilers that start cc1, cc1 and as, or the driver with all its children on node 2.
+REMOTE = {"cc1": "gcc -B/tmp/counted/cc1/", "as": "gcc -B/tmp/counted/cc1/ -B/tmp/counted/as/", "gcc": ON + " 2 gcc"}
+# The wrappers are static, so that they add little to the work that is counted at home.
+WRAPPER = r"""
+#include <fcntl.h>
+#include <unistd.h>
+int main(int argc, char **argv)
+{
+    argv[0] = PROGRAM;
+    return write(open("/proc/self/goto", O_WRONLY | O_CLOEXEC), "exec 2", 6) != 6 || execv(PROGRAM, argv);
+}
+"""
 INSTALL = r"""
-printf '%s\n' '#!/bin/sh -e' 'echo "exec 2" >/proc/self/goto' "exec $(gcc -print-prog-name=cc1) \"\$@\"" |
-    install -D /dev/stdin /tmp/counted/cc1
+cat >/tmp/wrapper.c
+for name in cc1 as; do
+    mkdir -p /tmp/counted/$name
+    gcc -static -DPROGRAM="\"$(command -v $(gcc -print-prog-name=$name))\"" -o /tmp/counted/$name/$name /tmp/wrapper.c
+done
 """
 SPINNER = "/tmp/counted/spinner"
 COMPILE = ("cd /tmp/project; %s -O1 -g -D_LINUX -DACPI_DUMP_APP -DDEBUG -Iinclude -Idrivers/acpi/acpica "
@@ -115,7 +131,7 @@ class Figures:
 
     def cc1(self) -> None:
         """Counts one compilation: at home, with cc1 on a node that has just booted, and there again."""
-        local, remote = (["sh", "-ec", COMPILE % compiler] for compiler in ("gcc", REMOTE_CC1))
+        local, remote = (["sh", "-ec", COMPILE % compiler] for compiler in ("gcc", REMOTE["cc1"]))
         alone, cold, warm = [], [], []
         for _ in range(self.samples):
             self.bed.reboot()
@@ -126,6 +142,14 @@ class Figures:
         self.bench.result("count_cc1_cold_trips", [run.home.round_trips for run in cold], COLD_CC1_TARGET, "round trips")
         self.bench.result("count_cc1_cold", in_millions(cold), in_millions(alone), "M instr.")
         self.bench.result("count_cc1_warm", in_millions(warm), in_millions(alone), "M instr.")
+
+    def cc1_after_idling(self) -> None:
+        """Counts a compilation on a node that has been idle since the previous one."""
+        remote = ["sh", "-ec", COMPILE % REMOTE["cc1"]]
+        self.cluster[1].must(remote, 600)
+        time.sleep(IDLE_SECONDS)
+        run = self.fixed("cc1 after idling", remote)
+        self.bench.result("count_cc1_idle_trips", run.home.round_trips, IDLE_CC1_TARGET, "round trips")
 
     def balanced(self, name: str, command: Callable[[], list[str]], repeat: bool) -> list[list[list[Run]]]:
         """Counts a workload with and without the balancer. Returns the samples of both for each of RUNS."""
@@ -147,8 +171,7 @@ class Figures:
 
     def make_away(self) -> None:
         """Counts home's share of a build whose compilers all run on node 2."""
-        compilers = {name: compiler for name, compiler in (("cc1", REMOTE_CC1), ("gcc", ON + " 2 gcc"))
-                     if self.bench.wants("count_away_" + name)}
+        compilers = {name: compiler for name, compiler in REMOTE.items() if self.bench.wants("count_away_" + name)}
 
         def build(compiler: str) -> Run:
             return self.fixed("make with " + compiler, make_j.clean_build(self.cluster, compiler))
@@ -207,11 +230,12 @@ class Figures:
 # The figures of each method of Figures.
 METHODS: dict[Callable[[Figures], None], tuple[str, ...]] = {
     Figures.cc1: ("count_cc1_cold_trips", "count_cc1_cold", "count_cc1_warm"),
+    Figures.cc1_after_idling: ("count_cc1_idle_trips",),
     Figures.call: ("count_call_home", "count_call_guest"),
     Figures.spawn: ("count_spawn_trips", "count_spawn_home", "count_spawn_guest"),
     Figures.start: ("count_start_trips",),
     Figures.make: tuple("count_make" + run for run in RUNS),
-    Figures.make_away: ("count_away_cc1", "count_away_gcc"),
+    Figures.make_away: tuple("count_away_" + name for name in REMOTE),
     Figures.everyday: tuple("count_everyday_" + name + run for name in BATCHES for run in RUNS),
     Figures.short: tuple(name + run for run in RUNS for name in ("count_short", "count_short_placed")),
     Figures.equal: ("count_equal",),
@@ -225,7 +249,7 @@ def two_nodes(bench: Any) -> None:
         make_j.install(cluster, bench.source)
         everyday.install(cluster, bench.source)
         short_jobs.install(cluster)
-        cluster[1].shell(INSTALL)
+        cluster[1].must(["sh", "-ec", INSTALL], 300, stdin=WRAPPER)
 
     with Testbed(bench, "bench-count", options=["--count"], prepare=prepare) as bed:
         figures = Figures(bench, bed)
