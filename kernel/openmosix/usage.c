@@ -162,6 +162,7 @@ void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 		.task = task,
 		.cpu_ns = READ_ONCE(task->se.sum_exec_runtime),
 		.user_ns = READ_ONCE(task->utime),
+		.queued_ns = U64_MAX,
 		.data_bytes = READ_ONCE(leader->openmosix_data[OPENMOSIX_DATA_BYTES]),
 		.data_node = READ_ONCE(leader->openmosix_data[OPENMOSIX_DATA_NODE]),
 		.reaped = READ_ONCE(task->signal->cmin_flt),
@@ -177,6 +178,8 @@ void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 	add_io(&task->ioac, out);
 	if (!thread_group_empty(task))
 		add_other_threads(task, out);
+	else if (!READ_ONCE(task->signal->sum_sched_runtime))
+		out->queued_ns = READ_ONCE(task->sched_info.run_delay);
 	task_lock(task);
 	if (out->calls[READ] >= FEW_READS)
 		out->reads_at_home = iterate_fd(task->files, 0, is_read_at_home, NULL) > 0;

@@ -254,25 +254,22 @@ pub(crate) fn at_exec(state: Option<&TaskState>) {
     }
     let task = task::current();
     let uses = process_scan::sample(&task);
+    let start = programs::start_cost();
     let history = if policy == BalancePolicy::Exec {
-        let worth_us = programs::start_cost().worth_us();
-        Some(ProgramHistory::computing(EXPECTED_US.max(worth_us)))
+        ProgramHistory::computing(EXPECTED_US.max(start.worth_us()))
     } else {
         programs::history(uses.program)
             .or_else(|| programs::history_so_far(uses.program))
-            .filter(|it| it.is_long(programs::start_cost()))
+            .unwrap_or_default()
     };
-    match (
-        state.filter(|it| !matches!(it.role(), Role::Local)),
-        history,
-    ) {
-        (Some(deputy), None) => deputy.process().set_short(),
-        (None, Some(history)) if !Stay::of(&task, None).is_any() => {
-            if let Ok(state) = find_or_make(&task) {
-                place_program(&state, &uses, &history);
-            }
+    if let Some(deputy) = state.filter(|it| !matches!(it.role(), Role::Local)) {
+        if !history.is_long(start) {
+            deputy.process().set_short();
         }
-        _ => {}
+    } else if history.is_placeable(start) && !Stay::of(&task, None).is_any() {
+        if let Ok(state) = find_or_make(&task) {
+            place_program(&state, &uses, &history);
+        }
     }
 }
 

@@ -127,8 +127,10 @@ pub(crate) fn add_run(process: Option<&Process>) {
     let is_shorter = history(uses.program)
         .is_some_and(|it| it.is_long(start) && run.cpu_us < it.remaining_us(0));
     let wanting = || super::sample::runnable_without_parent() + u32::from(away.is_some());
+    let has_left = away.is_some() || process.is_some_and(|it| it.migrations() > 0);
     let run = ProgramRun {
         away,
+        queued_us: (!has_left).then_some(uses.queued_ns / 1_000),
         is_alone: is_shorter && wanting() <= machine::cpus().into(),
         ..run
     };

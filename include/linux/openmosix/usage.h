@@ -27,6 +27,7 @@ enum openmosix_data {
  * @program: a hash of the executable, the command name and the user; 0 for a guest
  * @cpu_ns: CPU time
  * @user_ns: the part of @cpu_ns in user mode; a migrated process adds all of its guest's time
+ * @queued_ns: time spent waiting for a CPU of this node; U64_MAX if there have been other threads
  * @age_ns: time since the task started
  * @calls: read calls and write calls, as counted by task I/O accounting
  * @bytes: bytes read and bytes written
@@ -44,6 +45,7 @@ struct openmosix_usage {
 	u64 program;
 	u64 cpu_ns;
 	u64 user_ns;
+	u64 queued_ns;
 	u64 age_ns;
 	u64 calls[2], bytes[2];
 	u64 data_bytes;

@@ -4,7 +4,10 @@
 
 use super::placing::PlannedMove;
 use crate::{
-    balance::gain::AwayTime,
+    balance::gain::{
+        AwayTime,
+        MEASURE_CALLS, //
+    },
     cluster,
     process::Process,
     sys::{
@@ -29,16 +32,30 @@ impl Process {
         }
     }
 
-    /// Takes a measurement, and returns whether the process has just begun to lose.
+    /// Measures the gain of the process and the overhead of its calls. Returns whether the process
+    /// has just begun to lose.
     pub(super) fn measure_gain(&self, uses: &Uses) -> bool {
         let mut inner = self.inner.lock();
         let Some(node) = NodeId::new(inner.node) else {
             inner.placing.gain.close(now_ms());
+            inner.placing.priced = None;
             return false;
         };
-        let resident = inner.placing.resident;
+        let (resident, counts) = (inner.placing.resident, self.calls.read());
+        let priced = inner.placing.priced.get_or_insert(counts);
+        let is_due = counts.forwarded.saturating_sub(priced.forwarded) >= MEASURE_CALLS / 2;
+        let before = is_due.then(|| core::mem::replace(priced, counts));
         drop(inner);
-        let Some(undo_us) = cluster::with(|it| it.undo_us(node, resident)) else {
+        let undo_us = cluster::with(|balancer| {
+            if let Some(before) = before {
+                let calls = counts.forwarded - before.forwarded;
+                let bytes = counts.bytes.saturating_sub(before.bytes);
+                let overhead_us = counts.overhead_us.saturating_sub(before.overhead_us);
+                balancer.called(now_ms(), node, calls, bytes, overhead_us);
+            }
+            balancer.undo_us(node, resident)
+        });
+        let Some(undo_us) = undo_us else {
             return false;
         };
         let (totals, has_threads) = (self.away_time(uses), self.threads.count() > 1);

@@ -5,6 +5,7 @@
 //! All of this state is at home. The node of a guest reports what only it can see.
 
 use super::{
+    calls::CallCounts,
     history::{
         History,
         MoveOutcome, //
@@ -144,6 +145,8 @@ pub(in crate::process) fn report(report: Report) {
 pub(in crate::process) struct Placing {
     pub(super) rules: Rules,
     pub(super) gain: GainMeter,
+    /// The counts up to which calls have been priced, once the process has been measured on its node.
+    pub(super) priced: Option<CallCounts>,
     /// The process was called home after a loss, which its program's history lacks so far.
     pub(super) has_lost: bool,
     /// The process runs where a user has sent it.
@@ -218,6 +221,7 @@ impl Placing {
             Ok(pages) => {
                 self.history.moved();
                 self.gain.close(now_ms());
+                self.priced = None;
                 self.since_ms = Some(now_ms());
                 (self.eviction, self.failures) = (None, 0);
                 (self.resident, self.running) = (pages.saturating_mul(sys::mm::PAGE as u64), 1);
@@ -495,6 +499,7 @@ impl Process {
             has_slot: placing.slot.is_some(),
             loses: placing.gain.loses(now_ms),
             usage: Rates {
+                threads,
                 data_node: u16::try_from(uses.data_node).ok().and_then(NodeId::new),
                 ..watch.statistics.usage()
             },

@@ -41,9 +41,11 @@ pub struct Offer {
 impl Offer {
     /// Returns the move to or from this node.
     pub(super) fn as_move(&self, way: MoveKind) -> Move {
+        // A program that starts elsewhere has never been part of this node's load average.
+        let is_start = way == MoveKind::Out && self.resident == 0;
         Move {
             way,
-            share: self.share,
+            share: if is_start { 0 } else { self.share },
             resident: self.resident,
         }
     }

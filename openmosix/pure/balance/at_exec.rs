@@ -10,6 +10,7 @@ use core::ops::DerefMut;
 
 use super::{
     admission::Offer,
+    choice::Occasion,
     decision::{
         Decision,
         ProcessView,
@@ -62,8 +63,9 @@ impl ProcessView<'_> {
     /// the process says nothing about the new program.
     pub fn starting(self, history: &ProgramHistory, now_ms: u64) -> Self {
         Self {
+            // The process is neither settling nor too young.
             settled_ms: u64::MAX,
-            cpu_us: history.remaining_us(0),
+            cpu_us: u64::MAX,
             expected_us: history.remaining_us(0),
             has_history: true,
             has_slot: false,
@@ -87,23 +89,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         runnable: u32,
     ) -> (Decision, Option<Offer>) {
         self.own.slots = self.own.slots.saturating_add(1);
-        if runnable <= self.own.processors.count().into() {
-            return (Decision::stay(Why::Best), None);
-        }
-        let slots = self.own.slots;
-        // Short programs take no slot, and the average is behind. But a task may be runnable only
-        // for a moment, as is likely for all of them on an idle node.
-        if self.own.has_been_busy() {
-            let own = (runnable - 1).saturating_sub(self.own.present().into());
-            self.own.slots = slots.max(u16::try_from(own).unwrap_or(u16::MAX));
-        }
-        let decision = if self.own.is_crowded() {
-            let survey = self.survey(now_ms).without_margin();
-            self.decide(now_ms, &survey, process)
-        } else {
-            Decision::stay(Why::Best)
-        };
-        self.own.slots = slots;
+        let decision = self.decide_at_exec(now_ms, process, runnable);
         let Some(slot) = decision.to.and_then(|to| self.view.get_mut(to)) else {
             return (
                 Decision {
@@ -124,9 +110,53 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         slot.promises.add(slot.born_ms, now_ms, 0, 0);
         slot.exec_slots.take();
         self.own.slots = self.own.slots.saturating_sub(1);
-        self.own
-            .begin(&offer.as_move(super::local_node::MoveKind::Out));
         (decision, Some(offer))
+    }
+
+    fn decide_at_exec(
+        &mut self,
+        now_ms: u64,
+        process: &ProcessView<'_>,
+        runnable: u32,
+    ) -> Decision {
+        let (slots, cpus) = (self.own.slots, self.own.processors.count());
+        let must_make_room = self.own.lacks_headroom() && self.slots_away() > cpus.into();
+        // Short programs take no slot, and the average is behind. But a task may be runnable only
+        // for a moment, as is likely for all of them on an idle node.
+        if self.own.has_been_busy() {
+            let own = runnable.saturating_sub(1 + u32::from(self.own.present()));
+            self.own.slots = slots.max(u16::try_from(own).unwrap_or(u16::MAX));
+        }
+        let is_long = process.expected_us >= self.start.worth_us();
+        let occasion = if runnable > cpus.into() && self.own.is_crowded() {
+            Some(if is_long {
+                Occasion::Start
+            } else {
+                Occasion::StartOnIdle
+            })
+        } else if must_make_room {
+            // The program would delay those that supply the other nodes with work.
+            self.own.slots = self.own.slots.max(cpus.saturating_add(1));
+            Some(Occasion::StartOnIdle)
+        } else {
+            None
+        };
+        let decision = occasion.map(|occasion| {
+            let survey = self.survey(now_ms).on(occasion);
+            self.decide(now_ms, &survey, process)
+        });
+        self.own.slots = slots;
+        let is_busy_everywhere =
+            |it: &Decision| it.why == Why::Nowhere && occasion == Some(Occasion::StartOnIdle);
+        decision
+            .filter(|it| !is_busy_everywhere(it))
+            .unwrap_or(Decision::stay(Why::Best))
+    }
+
+    /// Returns the number of slots on other nodes.
+    fn slots_away(&self) -> u32 {
+        let others = self.view.slots().iter();
+        others.map(|it| u32::from(it.exec_slots.taken)).sum()
     }
 
     /// Takes back the slot of a program that has failed to start on `node`, and runs here.

@@ -170,27 +170,40 @@ fn held(process: &ProcessView<'_>) -> Option<Why> {
     }
 }
 
+/// The occasion of a decision.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Occasion {
+    /// A process runs, and the decision is repeated in each period.
+    Period,
+    /// A program starts, and is placed only once.
+    Start,
+    /// A program starts that may only go to an idle processor, whose time costs nothing.
+    StartOnIdle,
+}
+
 /// The knowledge with which all decisions of one period are made.
 pub(super) struct Survey {
     /// How many nodes there are.
     nodes: usize,
     /// The nodes where one more process costs least.
     short: Best<Reverse<(Cost, u64)>, NodeId, SHORT>,
-    /// Another node must be clearly better, so that a process does not move back and forth.
-    has_margin: bool,
+    occasion: Occasion,
 }
 
 impl Survey {
-    /// Adapts the survey to a program that starts, and is placed only once.
-    pub(super) fn without_margin(self) -> Self {
-        Self {
-            has_margin: false,
-            ..self
-        }
+    /// Adapts the survey to another occasion.
+    pub(super) fn on(self, occasion: Occasion) -> Self {
+        Self { occasion, ..self }
+    }
+
+    /// Returns whether another node must be clearly better, so that a process does not move back
+    /// and forth.
+    fn has_margin(&self) -> bool {
+        self.occasion == Occasion::Period
     }
 
     fn doubt(&self) -> u64 {
-        if self.has_margin {
+        if self.has_margin() {
             DOUBT
         } else {
             0
@@ -198,7 +211,7 @@ impl Survey {
     }
 
     fn is_better(&self, other: Cost, here: Cost) -> bool {
-        other.and_an_eighth() < here || !self.has_margin && other < here
+        other.and_an_eighth() < here || !self.has_margin() && other < here
     }
 }
 
@@ -246,7 +259,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         Survey {
             nodes,
             short,
-            has_margin: true,
+            occasion: Occasion::Period,
         }
     }
 
@@ -261,6 +274,10 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         self.own.know(wanted);
         let survey = self.survey(now_ms);
         for candidate in candidates.iter_mut() {
+            let process = &mut candidate.process;
+            if let Some(place) = self.place_of(now_ms, process.at) {
+                process.usage.share = place.share_of(&process.usage);
+            }
             candidate.sent = false;
             candidate.decision = self.decide(now_ms, &survey, &candidate.process);
             if candidate.decision.why != Why::Balance {
@@ -384,7 +401,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         let away = process.at != self.own.node;
         let urgent = process.pushed;
         let mut there = self.here(now_ms, process);
-        if let Some((place, demand)) = there.as_mut().filter(|_| !survey.has_margin) {
+        if let Some((place, demand)) = there.as_mut().filter(|_| !survey.has_margin()) {
             let sharers = (place.processors.each(place.running) / PROCESS).max(1);
             demand.delay = demand.delay.saturating_add(HOME_DELAY / u64::from(sharers));
         }
@@ -470,22 +487,24 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         }
     }
 
+    /// Returns the load of a node, unless its last report is too old.
+    fn place_of(&self, now_ms: u64, node: NodeId) -> Option<NodeLoad> {
+        if node == self.own.node {
+            return Some(self.own.place());
+        }
+        let slot = self.view.get(node)?;
+        (slot.age_ms(now_ms) <= FRESH_MS).then(|| slot.place(now_ms, 0))
+    }
+
     /// Where a process runs, and what it uses and loses there; if that is known.
     fn here(&self, now_ms: u64, process: &ProcessView<'_>) -> Option<(NodeLoad, Demand)> {
-        let mut demand = Demand {
+        let mut place = self.place_of(now_ms, process.at)?;
+        let talking = self.talks(process, process.at);
+        let demand = Demand {
             share: process.usage.share / 10,
             resident: process.resident,
-            delay: self.fetches(process, process.at),
+            delay: talking.saturating_add(self.fetches(process, process.at)),
         };
-        let mut place = self.own.place();
-        if process.at != self.own.node {
-            let slot = self.view.get(process.at)?;
-            if slot.age_ms(now_ms) > FRESH_MS {
-                return None;
-            }
-            place = slot.place(now_ms, 0);
-            demand.delay = demand.delay.saturating_add(self.talks(process, slot.path));
-        }
         // It is part of what was measured there.
         place.running = place.running.saturating_sub(demand.share);
         place.memory.free = place
@@ -562,13 +581,20 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if node == process.at || !allowed || full || !place.memory.has_room(process.resident) {
             return None;
         }
+        let is_idle = slot.place(now_ms, 0).has_idle(share);
+        let needs_idle = survey.occasion == Occasion::StartOnIdle;
+        if needs_idle && !is_idle {
+            return None;
+        }
         let travelling = travel(self.travelling_us(process, node), process.expected_us);
-        let talking = self.talks(process, slot.path);
+        let talking = self.talks(process, node);
         let delay = travelling.saturating_add(talking);
-        // A guess from the age is only the median, and the long runs repay the moves of many others.
-        let at_stake = if process.has_history {
+        let at_stake = if needs_idle && process.expected_us < self.start.worth_us() {
+            self.start.burden(&process.usage, process.expected_us)
+        } else if process.has_history {
             delay
         } else {
+            // A guess from the age is only the median, and the long runs repay the moves of many others.
             talking.saturating_add(travelling / 4)
         };
         let demand = Demand {
@@ -580,7 +606,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             node,
             cost: scale.cost(&place, &demand),
             time: u64::from(place.load(&demand)).saturating_add(demand.delay),
-            is_idle: slot.place(now_ms, 0).has_idle(share),
+            is_idle,
             is_costly: at_stake.saturating_sub(self.saves(process, node)) > MAX_DELAY
                 && process.pushed.is_none(),
         })

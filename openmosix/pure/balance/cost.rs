@@ -91,6 +91,20 @@ impl NodeLoad {
         self.running.saturating_add(share.min(capacity)) < capacity + PROCESS / 2
     }
 
+    /// Returns the [share](Rates::share) of a process that is part of this load.
+    ///
+    /// The statistics of a process follow its threads more slowly than the load does, and the
+    /// difference would look like the load of other processes. A process that gets a fraction of
+    /// the processors is at least that fraction of the load.
+    pub fn share_of(&self, usage: &Rates) -> u32 {
+        let cpu = self.processors.each(usage.recent_cpu).min(1_000);
+        let part = u64::from(self.running) * u64::from(cpu) / u64::from(PROCESS);
+        let part = u32::try_from(part).unwrap_or(u32::MAX);
+        usage
+            .share
+            .max(part.min(usage.threads.saturating_mul(1_000)))
+    }
+
     /// The load of one processor when a process is added.
     pub fn load(&self, demand: &Demand) -> u32 {
         let found = self.processors.found(self.running);

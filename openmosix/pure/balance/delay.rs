@@ -35,12 +35,23 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             .max(self.start.worth_us())
     }
 
-    /// Returns the time that a process loses by talking to its home over `path`, in hundredths of a second for each
-    /// second of CPU time.
-    pub(super) fn talks(&self, process: &ProcessView<'_>, path: Path) -> u64 {
-        match process.rules.kind {
-            JobKind::Cpu => 0,
-            JobKind::Measured | JobKind::Io => talk(&process.usage, path),
+    /// Returns the time that a process on `node` loses by its calls to home, in hundredths of a
+    /// second for each second of CPU time.
+    pub(super) fn talks(&self, process: &ProcessView<'_>, node: NodeId) -> u64 {
+        match (process.rules.kind, self.view.get(node)) {
+            (JobKind::Cpu, _) | (_, None) => 0,
+            (JobKind::Measured | JobKind::Io, Some(slot)) => talk(&process.usage, slot.call_path()),
+        }
+    }
+
+    /// Records that `calls` forwarded calls with so many `bytes` have taken a guest on `node`
+    /// `overhead_us` longer than they have taken at home.
+    pub fn called(&mut self, now_ms: u64, node: NodeId, calls: u64, bytes: u64, overhead_us: u64) {
+        // On a crowded node the guest also waits for a processor, which the load accounts for.
+        let slot = self.view.get_mut(node);
+        if let Some(slot) = slot.filter(|it| it.place(now_ms, 0).has_idle(0)) {
+            let sending_us = bytes.saturating_mul(1_000_000) / slot.path.rate.max(1);
+            slot.called(overhead_us.saturating_sub(sending_us) / calls.max(1));
         }
     }
 

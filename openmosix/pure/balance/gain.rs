@@ -6,7 +6,10 @@
 //! therefore spent once more by its guest, and only the rest of the guest's time is work that the
 //! home node has been relieved of. A migration loses if the deputy uses more than that rest.
 
-use super::PERIOD_MS;
+use super::{
+    start::StartCost,
+    PERIOD_MS, //
+};
 use crate::backoff::Backoff;
 
 /// The forwarded calls after which a deputy takes a measurement.
@@ -51,6 +54,15 @@ impl AwayTime {
     /// Returns whether the process has cost its home node more time than it would have at home.
     pub fn is_loss(self) -> bool {
         self.burden_us() > self.relief_us()
+    }
+
+    /// Adds a start, as if it were a forwarded call that takes so long at home.
+    pub fn with_start(self, start: StartCost) -> Self {
+        Self {
+            total_us: self.total_us.saturating_add(2 * start.home_us()),
+            home_us: self.home_us.saturating_add(start.home_us()),
+            ..self
+        }
     }
 
     fn relief_us(self) -> u64 {

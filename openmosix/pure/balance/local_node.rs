@@ -26,8 +26,8 @@ use super::{
 };
 use crate::wire::id::NodeId;
 
-/// Milliseconds after which a sample of what is running weighs half.
-const HALF_MS: u64 = 1_000;
+/// Short programs run in bursts of this multiple of their average load.
+const BURST: u32 = 2;
 
 /// The state of this node, as the kernel finds it. Taken some times a second.
 #[derive(Clone, Copy, Debug)]
@@ -66,6 +66,8 @@ pub struct LocalNode {
     /// The programs that have a [slot](super::at_exec) here.
     pub(super) slots: u16,
     local: Average,
+    /// The part of `local` that has no slot, such as `make`, shells and other short programs.
+    unplaced: Average,
     begun: Begun,
     guests: Average,
     present: u16,
@@ -150,9 +152,10 @@ impl LocalNode {
             limits: LoadLimits::NONE,
             platform: Platform::default(),
             slots: 0,
-            local: Average::new(HALF_MS),
+            local: Average::LOAD,
+            unplaced: Average::LOAD,
             begun: Begun::default(),
-            guests: Average::new(HALF_MS),
+            guests: Average::LOAD,
             present: 0,
             memory: Trend::new(),
             coming: Expected::default(),
@@ -165,6 +168,8 @@ impl LocalNode {
     pub fn sample(&mut self, now_ms: u64, sample: &Sample) {
         let hundredths = |processes: u32| processes.saturating_mul(PROCESS);
         self.local.add(now_ms, hundredths(sample.local));
+        let unplaced = sample.local.saturating_sub(self.slots.into());
+        self.unplaced.add(now_ms, hundredths(unplaced));
         self.begun.seen = hundredths(sample.local);
         self.guests.add(now_ms, hundredths(sample.guests));
         self.present = sample.present;
@@ -268,7 +273,19 @@ impl LocalNode {
 
     /// Returns whether a process has to wait for a processor at least half of the time.
     pub(super) fn is_crowded(&self) -> bool {
-        self.place().running >= u32::from(self.processors.count()) * PROCESS + PROCESS / 2
+        !self.place().has_idle(0)
+    }
+
+    /// Returns whether the programs with a slot leave too few processors for the bursts of the
+    /// other processes.
+    pub(super) fn lacks_headroom(&self) -> bool {
+        let bursts = self.unplaced.get().saturating_mul(BURST);
+        let running = bursts.saturating_add(u32::from(self.slots) * PROCESS);
+        !NodeLoad {
+            running,
+            ..self.place()
+        }
+        .has_idle(0)
     }
 
     /// Returns the processes that run.

@@ -21,6 +21,10 @@ const AVERAGED_RUNS: u8 = 4;
 /// editor or a daemon gains nothing on another node, and would stay there while it waits.
 const IDLE_RATIO: u64 = 200;
 
+/// So does a run that has wanted a processor for less than this inverse part of its life, such as a
+/// light stage of a pipeline. Its slot would count as the load of a whole process.
+const LIGHT_RATIO: u64 = 4;
+
 /// The losing runs in a row after which a program stays home.
 const STAY_RUNS: u8 = 3;
 
@@ -81,12 +85,23 @@ impl IoCounts {
 pub struct ProgramRun {
     pub cpu_us: u64,
     pub age_us: u64,
+    /// The time for which the process has waited for a processor, if it has only run at home.
+    pub queued_us: Option<u64>,
     /// The totals of the process, if it has exited away from home.
     pub away: Option<AwayTime>,
     /// At its exit, the process would have had a processor of its home node to itself.
     pub is_alone: bool,
     pub has_children: bool,
     pub io: IoCounts,
+}
+
+impl ProgramRun {
+    /// Returns whether the process has mostly slept.
+    fn is_idle(&self) -> bool {
+        let is_light =
+            |queued_us| self.cpu_us.saturating_add(queued_us) < self.age_us / LIGHT_RATIO;
+        self.cpu_us < self.age_us / IDLE_RATIO || self.queued_us.is_some_and(is_light)
+    }
 }
 
 /// The summary of the earlier runs of a program.
@@ -121,9 +136,14 @@ impl ProgramHistory {
         history
     }
 
-    /// Returns whether the program is worth placing when it starts.
+    /// Returns whether the program is worth a start on a node that has other work.
     pub fn is_long(&self, start: StartCost) -> bool {
         self.cpu_us >= start.worth_us()
+    }
+
+    /// Returns whether the program may be worth a start on an idle processor.
+    pub fn is_placeable(&self, start: StartCost) -> bool {
+        self.cpu_us >= start.least_us()
     }
 
     /// Returns the CPU time that a process which has used `used_us` is expected to use from now on.
@@ -157,7 +177,8 @@ impl ProgramHistory {
 
     /// Records a run that has ended.
     pub fn add(&mut self, now_ms: u64, run: &ProgramRun, start: StartCost) {
-        match run.away.map(AwayTime::is_loss) {
+        // The CPU time of a process omits its start, which matters for a short one.
+        match run.away.map(|away| away.with_start(start).is_loss()) {
             Some(true) => {
                 self.losing_runs = self.losing_runs.saturating_add(1);
                 if self.losing_runs >= STAY_RUNS {
@@ -172,11 +193,14 @@ impl ProgramHistory {
 
     fn average(&mut self, run: &ProgramRun) {
         let used_us = run.away.map_or(run.cpu_us, AwayTime::useful_us).max(1);
-        let is_idle = run.cpu_us < run.age_us / IDLE_RATIO;
-        let cpu_us = if is_idle { 1 } else { used_us.min(MAX_CPU_US) };
+        let cpu_us = if run.is_idle() {
+            1
+        } else {
+            used_us.min(MAX_CPU_US)
+        };
         // Only a busy node places programs. The short runs with which a build tests its compiler
         // beforehand say nothing of those that follow.
-        if run.is_alone && cpu_us < self.cpu_us {
+        if run.is_alone && !run.is_idle() && cpu_us < self.cpu_us {
             return;
         }
         self.runs = AVERAGED_RUNS.min(self.runs + 1);

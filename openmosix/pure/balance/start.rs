@@ -2,10 +2,19 @@
 
 //! The measured cost of starting a program on another node, and the thresholds that follow from it.
 
-use super::view::Path;
+use super::{
+    cost::travel,
+    load::process::Rates,
+    view::Path, //
+};
 
-/// The round trips of a migration, beside the transfer of its memory.
-const ROUND_TRIPS: u64 = 8;
+/// The round trips of a migration beside the transfer of its memory, and those of a start together
+/// with the first lookups and the exit of its program.
+const ROUND_TRIPS: u64 = 5;
+
+/// The forwarded calls, and the bytes in them, that take as much of home's CPU time as a start.
+const CALLS_PER_START: u64 = 12;
+const BYTES_PER_START: u64 = 100_000;
 
 /// A program or process is worth a migration from this multiple of a start's CPU time.
 const WORTH: u64 = 4;
@@ -62,6 +71,25 @@ impl StartCost {
     /// Returns the CPU time below which a program or a process is not worth a migration.
     pub const fn worth_us(self) -> u64 {
         WORTH * self.cpu_us()
+    }
+
+    /// Returns the CPU time below which a program is not even worth a start on an idle processor.
+    pub const fn least_us(self) -> u64 {
+        self.cpu_us() * 3 / 2
+    }
+
+    /// Returns the microseconds of CPU time on the home node.
+    pub const fn home_us(self) -> u64 {
+        self.home_us
+    }
+
+    /// Returns the percentage of a program's CPU time, `cpu_us`, that its start and its calls take
+    /// on the home node.
+    pub fn burden(self, usage: &Rates, cpu_us: u64) -> u64 {
+        let starts_per_second =
+            (usage.calls / CALLS_PER_START).saturating_add(usage.bytes / BYTES_PER_START);
+        travel(self.home_us, cpu_us)
+            .saturating_add(starts_per_second.saturating_mul(self.home_us) / 10_000)
     }
 
     /// Returns the microseconds for which a migration of `resident` bytes stops a process.

@@ -28,6 +28,9 @@ use super::{
 };
 use crate::wire::id::NodeId;
 
+/// The inverse weight of a measurement that is slower than the estimate.
+const WEIGHT: u64 = 8;
+
 /// How fast a node can be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Path {
@@ -78,6 +81,8 @@ pub struct Member {
     pub path: Path,
     /// The round-trip time of the path has been measured.
     pub is_pinged: bool,
+    /// Microseconds by which a forwarded call takes longer than a ping.
+    call_extra_us: u64,
 }
 
 impl Member {
@@ -120,6 +125,7 @@ impl Member {
         refusals: 0,
         path: Path::ASSUMED,
         is_pinged: false,
+        call_extra_us: 0,
     };
 
     /// A node that is heard of for the first time.
@@ -136,13 +142,33 @@ impl Member {
     /// Records the time in which the node has answered a ping. The first answer replaces the
     /// assumption. After that, a late answer says little, and a quick one much.
     pub fn pinged(&mut self, round_trip_us: u64) {
-        const WEIGHT: u64 = 8;
-
         let old = self.path.round_trip_us;
         self.path.round_trip_us = match core::mem::replace(&mut self.is_pinged, true) {
             true => round_trip_us.min(old - old / WEIGHT + round_trip_us / WEIGHT),
             false => round_trip_us,
         };
+        // A price that is too high prevents the calls that would correct it.
+        self.call_extra_us -= self.call_extra_us.div_ceil(WEIGHT);
+    }
+
+    /// Records the mean overhead of some forwarded calls. The price falls faster than it rises, and
+    /// a measurement counts as at most twice the price, because either node may have stalled.
+    pub(super) fn called(&mut self, overhead_us: u64) {
+        let (old, ping_us) = (self.call_extra_us, self.path.round_trip_us);
+        let most_us = self.call_path().round_trip_us.saturating_mul(2);
+        let extra_us = overhead_us.min(most_us).saturating_sub(ping_us);
+        self.call_extra_us = match extra_us.checked_sub(old) {
+            Some(rise) => old + rise.div_ceil(WEIGHT),
+            None => extra_us + (old - extra_us) / 2,
+        };
+    }
+
+    /// Returns the path with the measured overhead of a forwarded call as its round trip.
+    pub fn call_path(&self) -> Path {
+        Path {
+            round_trip_us: self.path.round_trip_us.saturating_add(self.call_extra_us),
+            ..self.path
+        }
     }
 
     /// Milliseconds since the node said what is known of it.

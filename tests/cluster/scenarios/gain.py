@@ -19,6 +19,7 @@ UPDATES = 10  # gossip messages during which a process that must stay is watched
 SCRIPT = program_text("gain/script.sh")
 READER = program_text("gain/reader.py")
 CALLER = program_text("gain/caller.py")
+THREADS = program_text("gain/threads.py")
 
 
 @contextlib.contextmanager
@@ -116,6 +117,28 @@ def twin(cluster):
         until(lambda: "every process has started at home", is_placed)
 
 
+@scenario("gain/brief", nodes=3, alone=True, slow=True)
+def brief(cluster):
+    """A program that is shorter than four starts leaves a crowded node for an idle processor."""
+    home = cluster[1]
+    worth_seconds(cluster)
+    with directory(home) as path, burning(home, 4, LOCK) as burners, balanced(cluster):
+        home.must(["mkfifo", path + "/fifo"])
+
+        def is_placed():
+            # Each start changes the estimate, and a stall of the host changes the length of a run.
+            name, worth = install(home, path), int(why(burners[0])[0]["worth_us"]) / 1e6
+            with switched(home, balance="off"):
+                times = home.must(["bash", "-ec", 'TIMEFORMAT="%U %S"; { time $0 until $1; } 2>&1', name,
+                                   str(int(0.6e9 * worth))], LONG)
+            with home.start([name, "wait"]) as process:
+                process.expect("started")
+                values = why(process)[0]
+                return moves(process) and sum(map(float, times.split())) < int(values["worth_us"]) / 1e6
+
+        until(lambda: "every brief program has started at home", is_placed)
+
+
 @contextlib.contextmanager
 def without_history(node, program):
     """Provide a new name for a program."""
@@ -142,6 +165,17 @@ def watch(node):
     """Let the balancer decide several times."""
     enough = heard(node) + UPDATES
     until(lambda: "too few gossip messages", lambda: heard(node) >= enough)
+
+
+@scenario("gain/alone", nodes=3, alone=True, slow=True)
+def alone(cluster):
+    """The only busy process stays, although it has started its threads late and feeds a light program."""
+    home = cluster[1]
+    with without_history(home, "python3") as busy, without_history(home, "cksum") as light, balanced(cluster):
+        for run in range(3):
+            home.until(LOAD, r"^\d$", LONG)
+            script = 'exec 3>&1; $0 -Sc "$2" | $1 >/dev/null'
+            expect(f"migrations in run {run}", "0", home.must(["sh", "-ec", script, busy, light, THREADS], LONG).strip(), 1)
 
 
 @scenario("gain/loss", nodes=3, alone=True)

@@ -256,6 +256,20 @@ fn statistics_forget_at_a_pace_of_their_own() {
 }
 
 #[test]
+fn recent_cpu_time_follows_within_seconds() {
+    let mut statistics = Statistics::new(0, Counters::default(), Decay::NONE);
+    let recent = [(60_000, 6_000), (60_000, 6_000), (61_000, 7_000)].map(|(now_ms, cpu_ms)| {
+        let counters = Counters {
+            cpu_ms,
+            ..Counters::default()
+        };
+        statistics.add(now_ms, counters);
+        statistics.usage().recent_cpu
+    });
+    assert_eq!(recent, [100, 100, 550]);
+}
+
+#[test]
 fn two_processes_are_weighed_as_one() {
     let rates = |share, calls, bytes| Rates {
         share,

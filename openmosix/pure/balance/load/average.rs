@@ -20,6 +20,9 @@ pub struct Average {
 }
 
 impl Average {
+    /// An empty average with the half-life of a node's load.
+    pub const LOAD: Self = Self::new(1_000);
+
     /// An average of nothing, which is 0.
     pub const fn new(half_ms: u64) -> Self {
         Self {

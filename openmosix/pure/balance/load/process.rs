@@ -5,6 +5,7 @@
 //! As in openMosix, statistics decay: at the end of each interval a part of them is kept. The use and the time in which
 //! it was made decay together, so that their quotient is the rate of the time that is remembered.
 
+use super::Average;
 use crate::wire::id::NodeId;
 
 /// How fast statistics are forgotten (`/proc/hpc/admin/decay-interval`, `slow-decay`, `fast-decay`).
@@ -64,6 +65,10 @@ pub struct Counters {
 pub struct Rates {
     /// Per mille of the time in which it wants a processor; more than 1000 if it wants several.
     pub share: u32,
+    /// Per mille of a processor that it has had lately, averaged like the load of a node.
+    pub recent_cpu: u32,
+    /// The number of its threads.
+    pub threads: u32,
     /// Calls for home in each second of CPU time.
     pub calls: u64,
     /// Bytes of these calls in each second of CPU time.
@@ -97,6 +102,8 @@ impl Rates {
         };
         Self {
             share,
+            recent_cpu: self.recent_cpu.saturating_add(other.recent_cpu),
+            threads: self.threads.saturating_add(other.threads),
             calls: mean(self.calls, other.calls),
             bytes: mean(self.bytes, other.bytes),
             data_bytes: mean(data(self), data(other)),
@@ -115,6 +122,7 @@ pub struct Statistics {
     last: Counters,
     kept: Counters,
     kept_ms: u64,
+    recent_cpu: Average,
 }
 
 impl Statistics {
@@ -133,6 +141,7 @@ impl Statistics {
                 data_bytes: 0,
             },
             kept_ms: 0,
+            recent_cpu: Average::LOAD,
         }
     }
 
@@ -150,6 +159,11 @@ impl Statistics {
     pub fn add(&mut self, now_ms: u64, now: Counters) {
         let elapsed = now_ms.saturating_sub(self.last_ms);
         self.last_ms = now_ms;
+        let used_ms = now.cpu_ms.saturating_sub(self.last.cpu_ms);
+        if let Some(cpu) = used_ms.saturating_mul(1_000).checked_div(elapsed) {
+            self.recent_cpu
+                .add(now_ms, u32::try_from(cpu).unwrap_or(u32::MAX));
+        }
         self.begun_ms = self.begun_ms.saturating_add(elapsed);
         // Far more intervals than it takes to forget all are as good as these.
         let intervals = self.begun_ms / u64::from(self.decay.interval_ms.max(1));
@@ -201,10 +215,11 @@ impl Statistics {
         let share = self.kept.wanted_ms.saturating_mul(1_000) / self.kept_ms.max(1);
         Rates {
             share: u32::try_from(share).unwrap_or(u32::MAX),
+            recent_cpu: self.recent_cpu.get(),
             calls: per_second(self.kept.calls),
             bytes: per_second(self.kept.bytes),
             data_bytes: per_second(self.kept.data_bytes),
-            data_node: None,
+            ..Rates::default()
         }
     }
 }

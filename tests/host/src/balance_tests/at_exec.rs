@@ -8,7 +8,9 @@ use crate::balance::{
     admission::{NoRoom, Offer},
     decision::{Decision, ProcessView, Why},
     load::{Processors, metric::STANDARD_SPEED},
+    programs::ProgramHistory,
     rules::{Mask, MaskPolicy, RulesView},
+    start::StartCost,
     vector::Status,
 };
 
@@ -299,4 +301,65 @@ fn a_program_that_would_not_gain_starts_at_home() {
         let decision = decide(&mut loaded(8, 1), &program, 9);
         assert_eq!((decision.to, decision.why), (None, why));
     }
+}
+
+/// A program that computes for so many `starts`, and makes `calls` meanwhile.
+fn brief(starts: u64, calls: u64) -> ProcessView<'static> {
+    let cpu_us = starts * StartCost::ASSUMED.cpu_us();
+    let mut brief = program().starting(&ProgramHistory::computing(cpu_us), 0);
+    brief.usage.calls = calls * 1_000_000 / cpu_us;
+    brief
+}
+
+#[test]
+fn a_brief_program_leaves_a_crowded_node_only_for_an_idle_processor() {
+    let mut cluster = loaded(8, 1);
+    let targets = [brief(2, 12), brief(2, 12), brief(8, 12)].map(|it| {
+        let decision = decide(&mut cluster, &it, 9);
+        (decision.to, decision.why)
+    });
+    let leaves = (Some(id(2)), Why::Balance);
+    assert_eq!(targets, [leaves, (None, Why::Best), leaves]);
+}
+
+#[test]
+fn a_brief_program_stays_if_its_calls_would_not_relieve_home() {
+    let why = |calls| decide(&mut loaded(16, 1), &brief(2, calls), 17).why;
+    assert_eq!([why(24), why(48)], [Why::Balance, Why::Costly]);
+}
+
+#[test]
+fn programs_that_start_elsewhere_leave_the_load_average_alone() {
+    let mut cluster = loaded(4, 1);
+    for _ in 0..10 {
+        assert_eq!(start(&mut cluster, 5), 2);
+        cluster.node(1).free_slot(id(2));
+    }
+    assert_eq!(cluster.node(1).own.place().running, 400);
+}
+
+/// Returns the node of a program that finds an idle processor on its home node, which has four.
+/// Home runs `short` programs without a slot, and has placed `away` on a node with `cpus`.
+fn node_beside_supply(short: u32, away: u32, cpus: u16) -> usize {
+    let mut cluster = loaded(100, 1);
+    cluster.node(1).own.processors = Processors::new(4, STANDARD_SPEED);
+    cluster.now += PERIOD_MS;
+    cluster.tell(1, 2, |it| {
+        it.processors = Processors::new(cpus, STANDARD_SPEED);
+    });
+    for _ in 0..away {
+        assert_eq!(start(&mut cluster, 101), 2);
+    }
+    let later = cluster.now + 60 * PERIOD_MS;
+    cluster.node(1).own.sample(later, &sample(short));
+    start(&mut cluster, short + 1)
+}
+
+#[test]
+fn a_home_that_supplies_a_larger_cluster_keeps_processors_for_that() {
+    assert_eq!(node_beside_supply(2, 8, 16), 2);
+    // Home has little to do for the others, has few programs away, or finds no idle processor.
+    assert_eq!(node_beside_supply(1, 8, 16), 1);
+    assert_eq!(node_beside_supply(2, 4, 16), 1);
+    assert_eq!(node_beside_supply(2, 8, 8), 1);
 }

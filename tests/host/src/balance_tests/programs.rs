@@ -128,6 +128,12 @@ fn only_losing_runs_in_a_row_keep_a_program_home() {
 }
 
 #[test]
+fn the_start_counts_against_a_short_run() {
+    let loses = |cpu_us| after(&[away(cpu_us, cpu_us / 4); 10]).loses(0, 0);
+    assert_eq!([loses(1_000), loses(100_000)], [true, false]);
+}
+
+#[test]
 fn a_program_that_has_lost_is_tried_again_later() {
     let mut history = after(&vec![away(1_000, 500); losing_runs()]);
     assert!(history.loses(1_000, 0));
@@ -231,4 +237,17 @@ fn a_program_that_mostly_waits_is_never_long() {
     };
     // A compiler that shares its CPU with fifty others, and an editor.
     assert_eq!([is_long(5_000_000), is_long(60_000_000)], [true, false]);
+}
+
+#[test]
+fn a_light_stage_of_a_pipeline_is_never_long() {
+    let is_placeable = |queued_us| {
+        let run = ProgramRun {
+            age_us: 5_000_000,
+            queued_us: Some(queued_us),
+            ..at_home(100_000)
+        };
+        after(&[run; 3]).is_placeable(START)
+    };
+    assert_eq!([4_000_000, 200_000].map(is_placeable), [true, false]);
 }

@@ -2,7 +2,7 @@
 
 //! The measured costs of a start and of a round trip.
 
-use super::cluster::loaded;
+use super::cluster::{id, loaded};
 use crate::balance::{programs::ProgramHistory, start::StartCost, view::Member};
 
 /// Returns the estimate after starts that have taken these times at home.
@@ -55,4 +55,22 @@ fn the_first_ping_counts_in_full_and_later_ones_only_if_they_are_quick() {
         member.path.round_trip_us
     });
     assert_eq!(after, [5_000, 15_000, 4_000]);
+}
+
+#[test]
+fn the_price_of_a_call_survives_a_stall_and_returns_to_the_ping() {
+    let mut cluster = loaded(0, 1);
+    let (now, home) = (cluster.now, cluster.node(1));
+    home.view.get_mut(id(2)).unwrap().pinged(800);
+    let mut price_after = |bytes, overhead_us| {
+        home.called(now, id(2), 1, bytes, overhead_us);
+        home.view.get(id(2)).unwrap().call_path().round_trip_us
+    };
+    // A megabyte takes 10 ms on the assumed link.
+    assert_eq!(price_after(1_000_000, 10_800), 800);
+    assert_eq!(price_after(0, u64::MAX), 900);
+    assert_eq!(price_after(0, 0), 850);
+    let member = home.view.get_mut(id(2)).unwrap();
+    (0..30).for_each(|_| member.pinged(800));
+    assert_eq!(member.call_path().round_trip_us, 800);
 }

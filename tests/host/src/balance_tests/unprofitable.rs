@@ -174,6 +174,37 @@ fn the_only_busy_process_leaves_only_for_a_much_faster_node() {
 }
 
 #[test]
+fn threads_that_the_statistics_lack_are_not_the_load_of_others() {
+    let leaves = |threads, recent_cpu| {
+        let mut cluster = loaded(4, 1);
+        let mut process = process(1, 1);
+        (process.usage.threads, process.usage.recent_cpu) = (threads, recent_cpu);
+        let now = cluster.now;
+        cluster.node(1).choose(now, &mut [Candidate::new(process)]) == 1
+    };
+    assert!(!leaves(5, 900));
+    // Three of the four tasks belong to other processes.
+    assert!(leaves(5, 250));
+    assert!(leaves(1, 900));
+}
+
+#[test]
+fn calls_are_priced_by_their_measured_overhead() {
+    let why = |load: u32| {
+        let mut cluster = loaded(8, 1);
+        cluster.now += PERIOD_MS;
+        cluster.tell(1, 2, |it| it.running = 100 * load);
+        let (now, overhead_us) = (cluster.now, 3 * Path::ASSUMED.round_trip_us);
+        for _ in 0..20 {
+            cluster.node(1).called(now, id(2), 64, 0, 64 * overhead_us);
+        }
+        decide(&mut cluster, &talker(1, MAX_DELAY / 2)).1
+    };
+    // On a crowded node, the overhead is mostly the wait for a processor.
+    assert_eq!([why(1), why(2)], [Why::Costly, Why::Balance]);
+}
+
+#[test]
 fn a_program_with_a_slot_moves_only_to_an_idle_processor() {
     let moves = |has_history, load: u32| {
         let mut cluster = loaded(8, 1);

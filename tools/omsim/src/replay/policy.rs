@@ -177,7 +177,7 @@ impl Replay<'_> {
         let (home, at, now_ms) = (process.home, process.at, self.now_ms());
         let start = self.nodes[home].balancer.start;
         let history = self.history(process).or_else(|| self.history_so_far(process));
-        let history = history.filter(|it| self.is_balanced && it.is_long(start));
+        let history = history.filter(|it| self.is_balanced && it.is_placeable(start));
         if process.moving.is_some() {
             return;
         }
@@ -185,6 +185,7 @@ impl Replay<'_> {
             // A guest executes a program at home, and the program may follow it.
             self.nodes[at].balancer.guest_left(PROCESS);
             self.process(pid).at = home;
+            let history = history.filter(|it| it.is_long(start));
             self.process(pid).moving = history.map(|_| Move { to: at, offer: None });
         } else if let Some(history) = history {
             let view = self.view(pid).starting(&history, now_ms);
@@ -265,6 +266,8 @@ impl Replay<'_> {
         let run = ProgramRun {
             cpu_us: process.cpu_us,
             age_us: self.now - process.born,
+            // No replayed process sleeps, except for its children.
+            queued_us: None,
             away: process.is_away().then(|| process.totals()),
             is_alone: self.history(process).is_some_and(|it| it.is_long(start))
                 && self.runnable(home).count() < self.setup.nodes[home].cpus.into(),

@@ -20,10 +20,12 @@ pub(super) struct Exchange {
     round_trips: u64,
 }
 
-/// A migration without its memory, together with the exit or return that ends it.
-pub(super) const START: Exchange = Exchange { home_us: 500, guest_us: 2_000, round_trips: 8 };
+/// A start, together with the exit that ends it.
+pub(super) const START: Exchange = Exchange { home_us: 500, guest_us: 2_000, round_trips: 1 };
+/// Any other migration, without its memory.
+const MIGRATION: Exchange = Exchange { round_trips: 5, ..START };
 /// A guest's `fork()`.
-const FORK: Exchange = Exchange { home_us: 500, guest_us: 800, round_trips: 7 };
+const FORK: Exchange = Exchange { home_us: 500, guest_us: 800, round_trips: 3 };
 /// A forwarded call.
 const CALL: Exchange = Exchange { home_us: 50, guest_us: 50, round_trips: 1 };
 
@@ -217,7 +219,8 @@ impl Replay<'_> {
             let bytes = hops * self.resident(process);
             if self.depart(pid) {
                 let process = self.process(pid);
-                process.exchange(START, hops, bytes);
+                let cost = if process.done_us <= EXEC_US { START } else { MIGRATION };
+                process.exchange(cost, hops, bytes);
                 process.steps.push_back(Step::Land);
             }
             return true;
