@@ -30,17 +30,12 @@ pub struct KeyedHash(pub u64, pub u64);
 
 impl KeyedHash {
     /// Hashes `words` and `bytes`. The result is never zero.
-    pub fn of(self, words: &[u64], bytes: &[u8]) -> u64 {
-        self.of_joined(words, &[bytes])
-    }
-
-    /// Like [`Self::of`], for the concatenation of `parts`.
     #[allow(deprecated, reason = "`core` has no other keyed hash function")]
-    pub fn of_joined(self, words: &[u64], parts: &[&[u8]]) -> u64 {
+    pub fn of(self, words: &[u64], bytes: &[u8]) -> u64 {
         let mut hasher = core::hash::SipHasher::new_with_keys(self.0, self.1);
         hasher.write_usize(words.len());
         words.iter().for_each(|word| hasher.write_u64(*word));
-        parts.iter().for_each(|part| hasher.write(part));
+        hasher.write(bytes);
         hasher.finish().max(1)
     }
 }

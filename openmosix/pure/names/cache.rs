@@ -69,7 +69,7 @@ const PATH_MAX: usize = 4096;
 /// The number of home nodes whose state is kept.
 const HOMES: usize = 1024;
 
-/// The number of steps, and of leases, for which there is room per answer.
+/// The number of steps, of leases and of siblings for which there is room per answer.
 const STEPS_PER_ANSWER: usize = 2;
 
 /// The result of a lookup and its reply data.
@@ -138,23 +138,27 @@ pub struct NameTables<S: SlotStorage> {
     answers: Slots<S, CachedAnswer>,
     steps: Slots<S, CachedStep>,
     leases: Slots<S, ()>,
+    /// The names to which an answer for regular files applies, by the last step of that answer.
+    /// They have a table of their own, so that names which no guest needs displace no answers.
+    siblings: Slots<S, ()>,
 }
 
 impl<S: SlotStorage> NameTables<S> {
     /// Allocates tables of about `bytes` in total.
     pub fn new(bytes: usize) -> Option<Self> {
-        let step_size = Slots::<S, CachedStep>::ENTRY_SIZE + Slots::<S, ()>::ENTRY_SIZE;
+        let step_size = Slots::<S, CachedStep>::ENTRY_SIZE + 2 * Slots::<S, ()>::ENTRY_SIZE;
         let len = bytes / (Slots::<S, CachedAnswer>::ENTRY_SIZE + STEPS_PER_ANSWER * step_size);
         Some(Self {
             answers: Slots::new(len, CachedAnswer::EMPTY)?,
             steps: Slots::new(len * STEPS_PER_ANSWER, CachedStep::default())?,
             leases: Slots::new(len * STEPS_PER_ANSWER, ())?,
+            siblings: Slots::new(len * STEPS_PER_ANSWER, ())?,
         })
     }
 
     /// Returns the size in bytes.
     pub fn bytes(&self) -> usize {
-        self.answers.bytes() + self.steps.bytes() + self.leases.bytes()
+        self.answers.bytes() + self.steps.bytes() + self.leases.bytes() + self.siblings.bytes()
     }
 
     /// Returns the answer under `key`, if it is valid.
@@ -180,18 +184,29 @@ impl<S: SlotStorage> NameTables<S> {
         if let Some((key, answer)) = filter {
             self.answers.insert(key, answer);
         }
-        if lookup.kind != LookupKind::Target || reply.result != EINVAL {
+        let listed = siblings_key(hash, view, lookup).filter(|_| reply.result == EINVAL);
+        let Some((key, _)) = listed else {
             return;
-        }
-        let slash = lookup.path.iter().rposition(|byte| *byte == b'/');
-        let prefix = slash.and_then(|at| lookup.path.get(..=at));
-        let prefix = prefix.unwrap_or_default();
+        };
+        self.answers.insert(key, *answer);
         let names = reply.siblings.bytes().split(|byte| *byte == 0);
-        let is_valid = |name: &&[u8]| !name.is_empty() && prefix.len() + name.len() < PATH_MAX;
-        for name in names.take(MAX_NAMES).filter(is_valid) {
-            let key = joined_key(hash, view, lookup, &[prefix, name]);
-            self.answers.insert(key, *answer);
+        for name in names.take(MAX_NAMES).filter(|name| !name.is_empty()) {
+            self.siblings.insert(hash.of(&[answer.last_step], name), ());
         }
+    }
+
+    /// Returns the answer to a `readlink()` of a name that home has listed as a regular file.
+    fn sibling(
+        &mut self,
+        hash: KeyedHash,
+        view: &ThreadView,
+        lookup: &PathLookup<'_>,
+        now_ms: u64,
+    ) -> Option<CachedAnswer> {
+        let (key, name) = siblings_key(hash, view, lookup)?;
+        let answer = self.answer(key, now_ms)?;
+        self.siblings.get(hash.of(&[answer.last_step], name))?;
+        Some(answer)
     }
 
     /// Returns whether the step `key` and all its predecessors have a lease.
@@ -357,7 +372,8 @@ impl<S: SlotStorage> NameCache<S> {
         }
         let (hash, tables) = (self.hash, self.tables.as_mut()?);
         let exact = tables.answer(answer_key(hash, view, lookup), now_ms);
-        exact.or_else(|| {
+        let known = exact.or_else(|| tables.sibling(hash, view, lookup, now_ms));
+        known.or_else(|| {
             let mut end = lookup.path.len();
             let names = lookup.path.rsplit(|byte| *byte == b'/');
             names.take(FILTERED_DEPTH).find_map(|name| {
@@ -468,14 +484,24 @@ impl<S: SlotStorage> NameCache<S> {
 }
 
 fn answer_key(hash: KeyedHash, view: &ThreadView, lookup: &PathLookup<'_>) -> u64 {
-    joined_key(hash, view, lookup, &[lookup.path])
-}
-
-/// Returns the key of the answer to a call like `lookup` whose path consists of `parts`.
-fn joined_key(hash: KeyedHash, view: &ThreadView, lookup: &PathLookup<'_>, parts: &[&[u8]]) -> u64 {
     let [nr, flags, extra] = lookup.variant.map(u64::from);
     let start = lookup.start(&view.scope);
-    hash.of_joined(&[view.generation, start, nr, flags, extra], parts)
+    hash.of(&[view.generation, start, nr, flags, extra], lookup.path)
+}
+
+/// Returns the key of the answer for the regular files of the directory in which a `readlink()`
+/// ends, and the last name of its path.
+fn siblings_key<'a>(
+    hash: KeyedHash,
+    view: &ThreadView,
+    lookup: &PathLookup<'a>,
+) -> Option<(u64, &'a [u8])> {
+    if lookup.kind != LookupKind::Target || lookup.path.len() >= PATH_MAX {
+        return None;
+    }
+    let name = lookup.path.rsplit(|byte| *byte == b'/').next()?;
+    let directory = filter_key(hash, view, lookup, lookup.path.len() - name.len())?;
+    Some((hash.of(&[directory], &[]), name))
 }
 
 /// Returns the key of the filter for the directory at the first `prefix_len` bytes of the path.
