@@ -25,6 +25,7 @@ pub(crate) mod resume;
 pub(crate) mod rpc;
 mod seccomp;
 pub(crate) mod shmem;
+pub(crate) mod slice;
 mod state;
 pub(crate) mod table;
 pub(crate) mod thread;

@@ -6,6 +6,7 @@
  * pid namespace on a home node therefore share a pid namespace on this node. That namespace has no
  * init process: pid 1 is reserved, and orphans are reparented to this node's init.
  */
+#include <linux/cred.h>
 #include <linux/delay.h>
 #include <linux/fdtable.h>
 #include <linux/file.h>
@@ -20,6 +21,8 @@
 
 /* The home node may reuse a pid before the guest that had the pid is released on this node. */
 #define OPENMOSIX_ID_WAIT_MS	1000
+
+#define SLICE_PATH		"/sys/fs/cgroup/openmosix.slice"
 
 /**
  * openmosix_new_ids - create a pid namespace for guests
@@ -92,8 +95,32 @@ static int open_slice(void)
 	struct file *slice;
 
 	scoped_with_init_fs()
-		slice = filp_open("/sys/fs/cgroup/openmosix.slice", O_PATH | O_DIRECTORY, 0);
+		slice = filp_open(SLICE_PATH, O_PATH | O_DIRECTORY, 0);
 	return FD_ADD(O_CLOEXEC, slice);
+}
+
+/**
+ * openmosix_slice_number - read a number from a file of the cgroup for guests
+ * @name: the name of the file
+ *
+ * Return: the number, or U64_MAX if the file says "max" or does not exist.
+ */
+u64 openmosix_slice_number(const char *name)
+{
+	char path[64], text[24] = "";
+	struct file *file;
+	u64 number;
+
+	snprintf(path, sizeof(path), SLICE_PATH "/%s", name);
+	scoped_with_kernel_creds() {
+		scoped_with_init_fs()
+			file = filp_open(path, O_RDONLY, 0);
+		if (IS_ERR(file))
+			return U64_MAX;
+		kernel_read(file, text, sizeof(text) - 1, &file->f_pos);
+	}
+	fput(file);
+	return kstrtou64(text, 10, &number) ? U64_MAX : number;
 }
 
 /* Moving the task later would take the write lock of all cgroups, and wait for a grace period. */

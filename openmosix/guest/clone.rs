@@ -11,6 +11,7 @@ use super::{
         HomeRpc,
         RpcChannels, //
     },
+    slice,
     thread::GuestThread,
     thread_table::GuestThreads,
     Guest,
@@ -82,7 +83,7 @@ impl GuestThread {
         if self.is_vfork_child || !clone_args.descriptor().is_none_or(writable) {
             return false;
         }
-        clone_args.shares_memory() || sys::family::can_share()
+        (clone_args.shares_memory() || sys::family::can_share()) && slice::has_room_for_task()
     }
 
     /// Completes the wait of a `vfork()` that returns `result`. If the child must return home, the

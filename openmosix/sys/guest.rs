@@ -159,6 +159,13 @@ pub(crate) fn child_inherits_all(memory: bool) -> bool {
     unsafe { bindings::openmosix_child_inherits_all(memory) }
 }
 
+/// Returns the number in the file `name` of the guests' control group, if it has one.
+pub(crate) fn slice_number(name: &CStr) -> Option<u64> {
+    // SAFETY: `name` is a valid string.
+    Some(unsafe { bindings::openmosix_slice_number(name.as_char_ptr()) })
+        .filter(|number| *number != u64::MAX)
+}
+
 /// Forks the current process and returns the child's pid. The parent receives `exit_signal` when
 /// the child exits. With `CLONE_PIDFD`, the descriptor is written to `pidfd`.
 pub(crate) fn start_child<S: FirstStep>(

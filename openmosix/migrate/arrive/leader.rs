@@ -34,6 +34,7 @@ use crate::{
             RpcChannels, //
         },
         shmem::FamilyMember,
+        slice,
         table,
         thread::GuestThread,
         Guest,
@@ -328,6 +329,9 @@ fn check(prepare: &prepare::Prepare, from: NodeId) -> Result<(), prepare::Reason
     }
     if prepare.kernel != machine::kind() {
         return Err(prepare::Reason::Kernel);
+    }
+    if !prepare.flags.contains(prepare::PrepareFlag::Ordered) && !slice::takes_balanced_guests() {
+        return Err(prepare::Reason::Limit);
     }
     let required = FeatureSet(prepare.required);
     Ok(Isa::from(prepare.isa).check(required, cluster::isa::own())?)

@@ -88,6 +88,22 @@ def refused(cluster):
             away.write(f"{SLICE}/pids.max", "max")
 
 
+@scenario("start/task-limit", slow=True, debug=True)
+def task_limit(cluster):
+    """A guest that would exceed its node's limit on tasks creates its children at home."""
+    away = cluster[AWAY]
+    away.write("/sys/fs/cgroup/cgroup.subtree_control", "+pids")
+    script = "read -r first </proc/self/where; echo $first $(echo a | (cat) | (cat)); read -r last </proc/self/where; echo $last"
+    try:
+        for limit, last in (1000, AWAY), (2, 0):
+            away.write(f"{SLICE}/pids.max", str(limit))
+            output = cluster[HOME].must(["sh", "-ec", START, "-", "sh", "-ec", script])
+            expect(f"nodes and output with {limit} tasks", f"{AWAY} a\n{last}\n", output, HOME, script)
+            await_no_arrivals(away, SOON)
+    finally:
+        away.write(f"{SLICE}/pids.max", "max")
+
+
 @scenario("start/unanswered", idle=True, slow=True)
 def unanswered(cluster):
     """A target that reads a start only after home has given up does not run the program again."""
