@@ -3,6 +3,7 @@
  * The programs that the benchmarks run inside nodes.
  *
  *	measure call null|write1|read4k COUNT	nanoseconds of one system call
+ *	measure call burst COUNT		the same for null, if the program computes before each batch
  *	measure spin COUNT [THREADS]		nanoseconds of a loop that only computes, in each thread
  *	measure hold MIB [THREADS]		has so much memory, all different, until asked to end
  *	measure pass COUNT			nanoseconds for one thread to wake another, and to be woken by it
@@ -43,14 +44,19 @@ static bool asked(void)
 	return probe_ask < 0 || read(probe_ask, &byte, 1) == 1;
 }
 
+/* The time for which the program computes before each batch. */
+static int64_t compute_ns;
+
 /* The best batch's time for one of COUNT turns. */
 static double best(void (*turn)(void), long count)
 {
 	double least = 0;
 
 	for (int batch = 0; batch < BATCHES; batch++) {
-		int64_t start = probe_now(CLOCK_MONOTONIC), took;
+		int64_t start = probe_now(CLOCK_MONOTONIC), due = start + compute_ns, took;
 
+		while (start < due)
+			start = probe_now(CLOCK_MONOTONIC);
 		for (long i = 0; i < count; i++)
 			turn();
 		took = probe_now(CLOCK_MONOTONIC) - start;
@@ -94,7 +100,9 @@ static int call(const char *which, long count)
 {
 	void (*turn)(void) = null_call;
 
-	if (!strcmp(which, "write1")) {
+	if (!strcmp(which, "burst")) {
+		compute_ns = 200000000;
+	} else if (!strcmp(which, "write1")) {
 		file = must(open("/dev/null", O_WRONLY));
 		turn = write1_call;
 	} else if (!strcmp(which, "read4k")) {
