@@ -178,18 +178,35 @@ static bool is_runnable_user(struct task_struct *task)
 	return task_is_running(task) && !(task->flags & PF_KTHREAD);
 }
 
+/*
+ * Check whether a runnable task is likely to wait soon for the program that the current task starts:
+ * its parent, or another stage of its pipeline. A sibling that computes has openMosix state by the
+ * next period, and so has every deputy.
+ */
+static bool waits_for_current(struct task_struct *task)
+{
+	struct task_struct *parent = rcu_dereference(current->real_parent);
+
+	if (task == parent)
+		return !READ_ONCE(task->openmosix_away);
+	return rcu_access_pointer(task->real_parent) == parent && !READ_ONCE(task->openmosix) &&
+	       strncmp(task->comm, current->comm, TASK_COMM_LEN);
+}
+
 /**
  * openmosix_running - count the runnable user tasks
+ * @only_rivals: omit those that will not compete with the program of the current task
  *
  * The time does not depend on the number of sleeping tasks. Kernel threads of the fair class are
  * excluded: the tick that wakes the sampler also wakes many of them.
  */
-u32 openmosix_running(void)
+u32 openmosix_running(bool only_rivals)
 {
 	struct task_struct *task;
 	u32 running = 0;
 	int cpu;
 
+	guard(rcu)();
 	for_each_online_cpu(cpu) {
 		struct rq *rq = cpu_rq(cpu);
 
@@ -198,7 +215,8 @@ u32 openmosix_running(void)
 		guard(rq_lock_irqsave)(rq);
 		running += rq->nr_running - min(rq->nr_running, rq->cfs.h_nr_queued);
 		list_for_each_entry(task, &rq->cfs_tasks, se.group_node)
-			running += is_runnable_user(task);
+			running += is_runnable_user(task) &&
+				   !(only_rivals && waits_for_current(task));
 	}
 	return running;
 }

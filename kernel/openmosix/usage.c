@@ -10,6 +10,7 @@
 #include <linux/openmosix/usage.h>
 #include <linux/pipe_fs_i.h>
 #include <linux/posix-timers.h>
+#include <linux/sched/clock.h>
 #include <linux/sched/cputime.h>
 #include <linux/sched/mm.h>
 #include <linux/sched/signal.h>
@@ -125,6 +126,17 @@ static int is_read_at_home(const void *unused, struct file *file, unsigned int f
 	return S_ISBLK(inode->i_mode) || (S_ISSOCK(inode->i_mode) && fd > 2);
 }
 
+/* Return the time for which a task has waited for a CPU, including its current wait. */
+static u64 queued_ns(struct task_struct *task)
+{
+	u64 ended = READ_ONCE(task->sched_info.run_delay);
+	u64 since = READ_ONCE(task->sched_info.last_queued);
+
+	if (!since || !task_is_running(task) || READ_ONCE(task->on_cpu))
+		return ended;
+	return ended + max_t(s64, cpu_clock(task_cpu(task)) - since, 0);
+}
+
 /* The caller holds the task's lock. A child that has not called exec is a program of its own. */
 static u64 program_id(struct task_struct *task)
 {
@@ -179,12 +191,14 @@ void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 	if (!thread_group_empty(task))
 		add_other_threads(task, out);
 	else if (!READ_ONCE(task->signal->sum_sched_runtime))
-		out->queued_ns = READ_ONCE(task->sched_info.run_delay);
+		out->queued_ns = queued_ns(task);
 	task_lock(task);
 	if (out->calls[READ] >= FEW_READS)
 		out->reads_at_home = iterate_fd(task->files, 0, is_read_at_home, NULL) > 0;
-	if (task->mm)
+	if (task->mm) {
 		out->resident = needed_bytes(task->mm);
+		out->peak = (u64)get_mm_hiwater_rss(task->mm) << PAGE_SHIFT;
+	}
 	out->program = program_id(task);
 	task_unlock(task);
 }
@@ -363,17 +377,6 @@ struct task_struct *openmosix_next_process(pid_t session, pid_t pid)
 	return NULL;
 }
 #endif
-
-/** openmosix_parent_is_running - check whether the current task's parent computes on this node */
-bool openmosix_parent_is_running(void)
-{
-	struct task_struct *parent;
-
-	guard(rcu)();
-	parent = rcu_dereference(current->real_parent);
-	return task_is_running(parent) && !(parent->flags & PF_KTHREAD) &&
-	       !READ_ONCE(parent->openmosix_away);
-}
 
 /* ---- guest usage ---- */
 

@@ -282,7 +282,7 @@ fn place_program(state: &Arc<TaskState>, uses: &Uses, history: &ProgramHistory) 
         return;
     }
     let view = moment.view(&snapshot).starting(history, now_ms());
-    let runnable = sample::runnable_without_parent();
+    let runnable = sample::rivals();
     if let Some(decided) = cluster::with(|it| it.choose_at_exec(now_ms(), &view, runnable)) {
         process.take_slot(decided.0.to.unwrap_or(moment.home));
         order(state, view.at, decided, Some(task::process_cpu_ns()));

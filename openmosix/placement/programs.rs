@@ -15,7 +15,10 @@ use crate::{
     error::KernelSlots,
     names::slots::Slots,
     process::{
-        policy::usage::io_of,
+        policy::usage::{
+            io_of,
+            queued_ns, //
+        },
         Process, //
     },
     sys::{
@@ -104,6 +107,7 @@ fn run_of(uses: &Uses) -> ProgramRun {
     ProgramRun {
         cpu_us: uses.cpu_ns / 1_000,
         age_us: uses.age_ns / 1_000,
+        peak: uses.peak,
         has_children: uses.reaped > 0,
         io: io_of(uses),
         ..ProgramRun::default()
@@ -126,11 +130,11 @@ pub(crate) fn add_run(process: Option<&Process>) {
     // Counting the runnable tasks is too slow for every exit.
     let is_shorter = history(uses.program)
         .is_some_and(|it| it.is_long(start) && run.cpu_us < it.remaining_us(0));
-    let wanting = || super::sample::runnable_without_parent() + u32::from(away.is_some());
+    let wanting = || super::sample::rivals() + u32::from(away.is_some());
     let has_left = away.is_some() || process.is_some_and(|it| it.migrations() > 0);
     let run = ProgramRun {
         away,
-        queued_us: (!has_left).then_some(uses.queued_ns / 1_000),
+        queued_us: queued_ns(&uses).filter(|_| !has_left).map(|ns| ns / 1_000),
         is_alone: is_shorter && wanting() <= machine::cpus().into(),
         ..run
     };

@@ -17,9 +17,9 @@ fn runnable() -> u32 {
     machine::running().saturating_sub(deputy::table::running())
 }
 
-/// Like [`runnable`], without the parent of the current task, which is usually about to wait.
-pub(super) fn runnable_without_parent() -> u32 {
-    runnable().saturating_sub(machine::parent_is_running().into())
+/// Like [`runnable`], without the tasks that are about to wait for the current one.
+pub(super) fn rivals() -> u32 {
+    machine::rivals().saturating_sub(deputy::table::running())
 }
 
 /// Takes a sample.

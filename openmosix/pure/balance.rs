@@ -15,7 +15,7 @@ pub mod at_exec;
 pub mod choice;
 pub mod cost;
 pub mod decision;
-mod delay;
+pub mod delay;
 pub mod gain;
 pub mod gossip;
 pub mod in_flight;

@@ -26,13 +26,13 @@ pub(crate) fn cpus() -> u16 {
 /// Tasks of users that run or wait for a processor, guests among them.
 pub(crate) fn running() -> u32 {
     // SAFETY: Always safe to call.
-    unsafe { bindings::openmosix_running() }
+    unsafe { bindings::openmosix_running(false) }
 }
 
-/// Returns whether the parent of the current task is runnable, and not a deputy.
-pub(crate) fn parent_is_running() -> bool {
+/// Like [`running`], without the parent of the current task and the other stages of its pipeline.
+pub(crate) fn rivals() -> u32 {
     // SAFETY: Always safe to call.
-    unsafe { bindings::openmosix_parent_is_running() }
+    unsafe { bindings::openmosix_running(true) }
 }
 
 /// Bytes of memory.

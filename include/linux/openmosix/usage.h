@@ -35,6 +35,7 @@ enum openmosix_data {
  * @data_node: the oMFS server with which the process has lately exchanged most data, or 0
  * @reaped: a number that increases whenever the process has waited for a child
  * @resident: bytes of memory needed, including swap; not valid for a migrated process
+ * @peak: the most bytes that have been resident, on any node
  * @running: number of runnable threads
  * @privileged: the process runs as root or has capabilities on this node
  * @bound: user space has restricted the CPU affinity
@@ -52,6 +53,7 @@ struct openmosix_usage {
 	u64 data_node;
 	u64 reaped;
 	u64 resident;
+	u64 peak;
 	u32 running;
 	bool privileged;
 	bool bound;
@@ -75,7 +77,6 @@ struct task_struct *openmosix_unknown_thread(struct task_struct *task);
 struct task_struct *openmosix_next_process(pid_t session, pid_t pid);
 u64 openmosix_cpu_time_left(void);
 void openmosix_update_max_rss(u64 bytes);
-bool openmosix_parent_is_running(void);
 void openmosix_sample(struct task_struct *task, struct openmosix_usage *out);
 u32 openmosix_running_threads(struct task_struct *task);
 u32 openmosix_memory_users(struct task_struct *task);
@@ -90,7 +91,7 @@ u64 openmosix_runtime_refill(void);
 void openmosix_used(struct openmosix_used *out);
 void openmosix_discount_time(const struct openmosix_used *since);
 void openmosix_inherit_cpu_time(u64 ns);
-u32 openmosix_running(void);
+u32 openmosix_running(bool only_rivals);
 struct task_struct *openmosix_find_twin(void);
 
 #endif /* _LINUX_OPENMOSIX_USAGE_H */

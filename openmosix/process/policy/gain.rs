@@ -2,11 +2,14 @@
 
 //! Measures what a process gains by running away from home, and calls it home if it loses.
 
-use super::placing::PlannedMove;
+use super::{
+    placing::PlannedMove,
+    usage::queued_ns, //
+};
 use crate::{
-    balance::gain::{
-        AwayTime,
-        MEASURE_CALLS, //
+    balance::{
+        delay::CallOverhead,
+        gain::AwayTime, //
     },
     cluster,
     process::Process,
@@ -32,6 +35,16 @@ impl Process {
         }
     }
 
+    fn call_overhead(&self, uses: &Uses) -> CallOverhead {
+        let counts = self.calls.read();
+        CallOverhead {
+            calls: counts.forwarded,
+            bytes: counts.bytes,
+            overhead_us: counts.overhead_us,
+            queued_us: queued_ns(uses).map(|ns| ns / 1_000),
+        }
+    }
+
     /// Measures the gain of the process and the overhead of its calls. Returns whether the process
     /// has just begun to lose.
     pub(super) fn measure_gain(&self, uses: &Uses) -> bool {
@@ -41,18 +54,16 @@ impl Process {
             inner.placing.priced = None;
             return false;
         };
-        let (resident, counts) = (inner.placing.resident, self.calls.read());
-        let priced = inner.placing.priced.get_or_insert(counts);
-        let is_due = counts.forwarded.saturating_sub(priced.forwarded) >= MEASURE_CALLS / 2;
-        let before = is_due.then(|| core::mem::replace(priced, counts));
+        let resident = inner.placing.resident;
+        let overhead = self.call_overhead(uses);
+        let priced = inner.placing.priced.get_or_insert(overhead);
+        let unpriced = overhead.since(priced);
+        if unpriced.is_enough() {
+            *priced = overhead;
+        }
         drop(inner);
         let undo_us = cluster::with(|balancer| {
-            if let Some(before) = before {
-                let calls = counts.forwarded - before.forwarded;
-                let bytes = counts.bytes.saturating_sub(before.bytes);
-                let overhead_us = counts.overhead_us.saturating_sub(before.overhead_us);
-                balancer.called(now_ms(), node, calls, bytes, overhead_us);
-            }
+            balancer.called(now_ms(), node, &unpriced);
             balancer.undo_us(node, resident)
         });
         let Some(undo_us) = undo_us else {

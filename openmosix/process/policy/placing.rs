@@ -5,7 +5,6 @@
 //! All of this state is at home. The node of a guest reports what only it can see.
 
 use super::{
-    calls::CallCounts,
     history::{
         History,
         MoveOutcome, //
@@ -26,6 +25,7 @@ use crate::{
             Decision,
             Why, //
         },
+        delay::CallOverhead,
         gain::GainMeter,
         isa::IsaNeeds,
         load::process::{
@@ -146,7 +146,7 @@ pub(in crate::process) struct Placing {
     pub(super) rules: Rules,
     pub(super) gain: GainMeter,
     /// The counts up to which calls have been priced, once the process has been measured on its node.
-    pub(super) priced: Option<CallCounts>,
+    pub(super) priced: Option<CallOverhead>,
     /// The process was called home after a loss, which its program's history lacks so far.
     pub(super) has_lost: bool,
     /// The process runs where a user has sent it.
@@ -263,6 +263,7 @@ pub(crate) struct Snapshot {
     loses: bool,
     usage: Rates,
     resident: u64,
+    peak: u64,
     rules: Rules,
     needs: IsaNeeds,
     ordered: bool,
@@ -311,6 +312,7 @@ impl Snapshot {
     pub(crate) fn apply(&mut self, history: &ProgramHistory) {
         self.expected_us = history.remaining_us(self.cpu_us);
         self.has_history = history.covers(self.cpu_us);
+        self.peak = if self.has_history { history.peak() } else { 0 };
         self.loses |= !self.is_away() && history.loses(now_ms(), self.cpu_us);
     }
 
@@ -350,6 +352,7 @@ impl Snapshot {
             loses: self.loses,
             usage: self.usage,
             resident: self.resident,
+            peak: self.peak,
             rules: self.rules.view(self.ordered, self.stays, self.needs),
             pushed: self.pushed,
         }
@@ -475,7 +478,7 @@ impl Process {
             Some(_) => (placing.resident, placing.running),
         };
         let watch = match placing.watch {
-            None => UsageWatch::begin(now_ms, age_ms, uses, traffic),
+            None => UsageWatch::begin(now_ms, age_ms, uses, traffic, node.is_some()),
             Some(watch) => {
                 let width = ThreadWidth { threads, running };
                 watch.update(now_ms, uses, traffic, node.is_some(), width)
@@ -504,6 +507,7 @@ impl Process {
                 ..watch.statistics.usage()
             },
             resident,
+            peak: 0,
             rules: placing.rules.clone(),
             needs,
             ordered: placing.ordered,

@@ -36,6 +36,7 @@ pub(super) struct ThreadWidth {
 pub(super) struct UsageWatch {
     at_ms: u64,
     cpu_ns: u64,
+    queued_ns: Option<u64>,
     /// The calls and bytes counted at home, and those forwarded by the guest.
     home: IoCounts,
     traffic: CallCounts,
@@ -52,6 +53,12 @@ pub(crate) fn io_of(uses: &Uses) -> IoCounts {
         bytes: uses.bytes,
         reads_at_home: uses.reads_at_home,
     }
+}
+
+/// Returns the time for which a process has waited for this node's processors, unless it has had
+/// several threads.
+pub(crate) fn queued_ns(uses: &Uses) -> Option<u64> {
+    Some(uses.queued_ns).filter(|ns| *ns != u64::MAX)
 }
 
 /// Returns the calls that a guest would have forwarded for `io`, and the bytes that it would have
@@ -73,14 +80,21 @@ fn without_data((calls, bytes): (u64, u64), data_bytes: u64) -> (u64, u64) {
 
 impl UsageWatch {
     /// Takes the first sample, which covers the whole life of a young process.
-    pub(super) fn begin(now_ms: u64, age_ms: u64, uses: &Uses, traffic: CallCounts) -> Self {
+    pub(super) fn begin(
+        now_ms: u64,
+        age_ms: u64,
+        uses: &Uses,
+        traffic: CallCounts,
+        away: bool,
+    ) -> Self {
         let known_ms = if age_ms <= FRESH_MS { age_ms } else { 0 };
         let cpu_ms = uses.cpu_ns / MS;
         let (calls, bytes) = without_data(estimate(io_of(uses)), uses.data_bytes);
         let counters = Counters {
-            wanted_ms: match uses.running {
-                0 => cpu_ms,
-                running => known_ms.saturating_mul(running.into()),
+            wanted_ms: match (queued_ns(uses).filter(|_| !away), uses.running) {
+                (Some(queued_ns), _) => cpu_ms.saturating_add(queued_ns / MS),
+                (None, 0) => cpu_ms,
+                (None, running) => known_ms.saturating_mul(running.into()),
             },
             cpu_ms,
             calls: calls.saturating_add(u64::from(uses.reaped > 0) * CHILD_CALLS),
@@ -97,6 +111,7 @@ impl UsageWatch {
         Self {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
+            queued_ns: queued_ns(uses),
             home: io_of(uses),
             traffic,
             data_bytes: uses.data_bytes,
@@ -126,9 +141,11 @@ impl UsageWatch {
         } else {
             without_data(estimate(io_of(uses).since(&self.home)), data_bytes)
         };
-        let wanted_ms = match width.running {
-            0 => used_ms.min(elapsed_ms.saturating_mul(width.threads.into())),
-            running => elapsed_ms.saturating_mul(running.into()),
+        let queued = queued_ns(uses).zip(self.queued_ns).filter(|_| !away);
+        let wanted_ms = match (queued, width.running) {
+            (Some((now, then)), _) => elapsed_ms.min(used_ms + now.saturating_sub(then) / MS),
+            (None, 0) => used_ms.min(elapsed_ms.saturating_mul(width.threads.into())),
+            (None, running) => elapsed_ms.saturating_mul(running.into()),
         };
         let counters = &mut self.counters;
         counters.wanted_ms = counters.wanted_ms.saturating_add(wanted_ms);
@@ -143,6 +160,7 @@ impl UsageWatch {
         Self {
             at_ms: now_ms,
             cpu_ns: uses.cpu_ns,
+            queued_ns: queued_ns(uses),
             home: io_of(uses),
             traffic,
             data_bytes: uses.data_bytes,

@@ -39,13 +39,24 @@ pub struct Offer {
 }
 
 impl Offer {
+    /// Returns the share that the sender deducts from its load average and adds to the target's.
+    /// A program that starts has never been part of either, and its slot stands for it.
+    pub(super) fn counted_share(&self) -> u32 {
+        if self.resident == 0 {
+            0
+        } else {
+            self.share
+        }
+    }
+
     /// Returns the move to or from this node.
     pub(super) fn as_move(&self, way: MoveKind) -> Move {
-        // A program that starts elsewhere has never been part of this node's load average.
-        let is_start = way == MoveKind::Out && self.resident == 0;
         Move {
             way,
-            share: if is_start { 0 } else { self.share },
+            share: match way {
+                MoveKind::Out => self.counted_share(),
+                MoveKind::In | MoveKind::Back => self.share,
+            },
             resident: self.resident,
         }
     }

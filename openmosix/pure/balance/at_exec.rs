@@ -72,14 +72,15 @@ impl ProcessView<'_> {
             loses: history.loses(now_ms, 0),
             usage: history.rates(),
             resident: 0,
+            peak: history.peak(),
             ..self
         }
     }
 }
 
 impl<S: DerefMut<Target = [Member]>> Balancer<S> {
-    /// Decides for a process at its `execve()`, while `runnable` tasks other than its parent want
-    /// this node's processors. The process takes a slot on the node of the decision, or else here.
+    /// Decides for a process at its `execve()`, while `runnable` tasks, itself included, compete
+    /// for this node's processors. The process takes a slot on the node of the decision, or else here.
     ///
     /// The caller moves the process with the returned offer, and later calls [`Self::free_slot`].
     pub fn choose_at_exec(

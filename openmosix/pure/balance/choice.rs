@@ -20,6 +20,7 @@ use super::{
     },
     in_flight::Promise,
     load::metric::PROCESS,
+    programs::LIGHT_RATIO,
     rules::{
         JobKind,
         Running,
@@ -237,7 +238,9 @@ impl Bid {
             return false;
         }
         let own = place.processors.own(demand.share);
-        let is_alone = place.processors.found(place.running) <= own / 3;
+        // A process that seldom wants a processor does not wait much for one, whatever the load.
+        let is_light = u64::from(demand.share) < u64::from(PROCESS) / LIGHT_RATIO;
+        let is_alone = is_light || place.processors.found(place.running) <= own / 3;
         let time = u64::from(own).saturating_add(demand.delay);
         !is_alone || self.time < time - time / 4
     }
@@ -578,7 +581,8 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             && process.rules.needs.allows(home, node.get(), target);
         let share = process.usage.share / 10;
         let full = !admission::takes(slot.vector.processors, slot.sent) || slot.keeps_out(share);
-        if node == process.at || !allowed || full || !place.memory.has_room(process.resident) {
+        let fits = place.memory.has_room(process.resident.max(process.peak));
+        if node == process.at || !allowed || full || !fits {
             return None;
         }
         let is_idle = slot.place(now_ms, 0).has_idle(share);

@@ -97,6 +97,9 @@ impl NodeLoad {
     /// difference would look like the load of other processes. A process that gets a fraction of
     /// the processors is at least that fraction of the load.
     pub fn share_of(&self, usage: &Rates) -> u32 {
+        if usage.threads < 2 {
+            return usage.share;
+        }
         let cpu = self.processors.each(usage.recent_cpu).min(1_000);
         let part = u64::from(self.running) * u64::from(cpu) / u64::from(PROCESS);
         let part = u32::try_from(part).unwrap_or(u32::MAX);

@@ -40,6 +40,8 @@ pub struct ProcessView<'a> {
     pub usage: Rates,
     /// Bytes of memory that would have to move.
     pub resident: u64,
+    /// Bytes of memory that earlier runs of its program have grown to.
+    pub peak: u64,
     /// The will of its owner.
     pub rules: RulesView<'a>,
     /// Why it must not stay where it is, if so: the node asked for it.

@@ -17,6 +17,38 @@ use super::{
 };
 use crate::wire::id::NodeId;
 
+/// The fewest calls whose mean overhead counts as a measurement.
+const PRICED_CALLS: u64 = 32;
+
+/// The forwarded calls of a guest, and the time that they have lost.
+#[derive(Clone, Copy, Debug)]
+pub struct CallOverhead {
+    pub calls: u64,
+    pub bytes: u64,
+    /// The time for which the guest has waited, without the time of the calls at home.
+    pub overhead_us: u64,
+    /// The time for which the deputy has waited for a processor, if that is known.
+    pub queued_us: Option<u64>,
+}
+
+impl CallOverhead {
+    /// Returns the part that has followed `before`.
+    pub fn since(&self, before: &Self) -> Self {
+        let queued = self.queued_us.zip(before.queued_us);
+        Self {
+            calls: self.calls.saturating_sub(before.calls),
+            bytes: self.bytes.saturating_sub(before.bytes),
+            overhead_us: self.overhead_us.saturating_sub(before.overhead_us),
+            queued_us: queued.map(|(now, then)| now.saturating_sub(then)),
+        }
+    }
+
+    /// Returns whether there are enough calls for a measurement.
+    pub fn is_enough(&self) -> bool {
+        self.calls >= PRICED_CALLS
+    }
+}
+
 impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     /// Microseconds that a process needs to come home, if it is away, and to go to a node from there.
     pub(super) fn travelling_us(&self, process: &ProcessView<'_>, to: NodeId) -> u64 {
@@ -44,14 +76,17 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         }
     }
 
-    /// Records that `calls` forwarded calls with so many `bytes` have taken a guest on `node`
-    /// `overhead_us` longer than they have taken at home.
-    pub fn called(&mut self, now_ms: u64, node: NodeId, calls: u64, bytes: u64, overhead_us: u64) {
-        // On a crowded node the guest also waits for a processor, which the load accounts for.
-        let slot = self.view.get_mut(node);
-        if let Some(slot) = slot.filter(|it| it.place(now_ms, 0).has_idle(0)) {
-            let sending_us = bytes.saturating_mul(1_000_000) / slot.path.rate.max(1);
-            slot.called(overhead_us.saturating_sub(sending_us) / calls.max(1));
+    /// Prices the calls of `node` by those that a guest has made there, if they are enough.
+    ///
+    /// The load already accounts for waits for a processor. Those of the deputy are deducted, and
+    /// the measurements of a guest on a crowded node are ignored.
+    pub fn called(&mut self, now_ms: u64, node: NodeId, made: &CallOverhead) {
+        let slot = self.view.get_mut(node).filter(|_| made.is_enough());
+        let slot = slot.filter(|it| it.place(now_ms, 0).has_idle(0));
+        if let Some((slot, queued_us)) = slot.zip(made.queued_us) {
+            let sending_us = made.bytes.saturating_mul(1_000_000) / slot.path.rate.max(1);
+            let other_us = sending_us.saturating_add(queued_us);
+            slot.called(made.overhead_us.saturating_sub(other_us) / made.calls.max(1));
         }
     }
 

@@ -26,8 +26,11 @@ use super::{
 };
 use crate::wire::id::NodeId;
 
+/// The number of samples in a period.
+const LATEST: usize = 4;
+
 /// Short programs run in bursts of this multiple of their average load.
-const BURST: u32 = 2;
+const BURST: u32 = 3;
 
 /// The state of this node, as the kernel finds it. Taken some times a second.
 #[derive(Clone, Copy, Debug)]
@@ -66,8 +69,10 @@ pub struct LocalNode {
     /// The programs that have a [slot](super::at_exec) here.
     pub(super) slots: u16,
     local: Average,
-    /// The part of `local` that has no slot, such as `make`, shells and other short programs.
-    unplaced: Average,
+    /// The latest samples of `local`, newest first.
+    latest: [u32; LATEST],
+    /// The part of `local` that is not [steady](Self::steady): shells and other short programs.
+    bursts: Average,
     begun: Begun,
     guests: Average,
     present: u16,
@@ -153,7 +158,8 @@ impl LocalNode {
             platform: Platform::default(),
             slots: 0,
             local: Average::LOAD,
-            unplaced: Average::LOAD,
+            latest: [0; LATEST],
+            bursts: Average::LOAD,
             begun: Begun::default(),
             guests: Average::LOAD,
             present: 0,
@@ -168,9 +174,14 @@ impl LocalNode {
     pub fn sample(&mut self, now_ms: u64, sample: &Sample) {
         let hundredths = |processes: u32| processes.saturating_mul(PROCESS);
         self.local.add(now_ms, hundredths(sample.local));
-        let unplaced = sample.local.saturating_sub(self.slots.into());
-        self.unplaced.add(now_ms, hundredths(unplaced));
         self.begun.seen = hundredths(sample.local);
+        // Processes that have ended would otherwise drive their successors off an idle node.
+        let [a, b, c, _] = self.latest;
+        self.latest = [self.begun.seen, a, b, c];
+        let most = self.latest.into_iter().max().unwrap_or(0);
+        self.local.lower(self.local.get().saturating_sub(most));
+        let bursts = self.begun.seen.saturating_sub(self.steady());
+        self.bursts.add(now_ms, bursts);
         self.guests.add(now_ms, hundredths(sample.guests));
         self.present = sample.present;
         self.memory.add(now_ms, sample.memory);
@@ -276,11 +287,15 @@ impl LocalNode {
         !self.place().has_idle(0)
     }
 
-    /// Returns whether the programs with a slot leave too few processors for the bursts of the
-    /// other processes.
+    /// Returns the load of the processes that have a slot, or that the periodic scan has observed.
+    fn steady(&self) -> u32 {
+        self.begun.running().max(u32::from(self.slots) * PROCESS)
+    }
+
+    /// Returns whether the steady load leaves too few processors for the bursts of short programs.
     pub(super) fn lacks_headroom(&self) -> bool {
-        let bursts = self.unplaced.get().saturating_mul(BURST);
-        let running = bursts.saturating_add(u32::from(self.slots) * PROCESS);
+        let bursts = self.bursts.get().saturating_mul(BURST);
+        let running = bursts.saturating_add(self.steady());
         !NodeLoad {
             running,
             ..self.place()
@@ -291,11 +306,7 @@ impl LocalNode {
     /// Returns the processes that run.
     pub fn running(&self) -> Running {
         Running {
-            local: self
-                .local
-                .get()
-                .max(self.begun.running())
-                .max(u32::from(self.slots) * PROCESS),
+            local: self.local.get().max(self.steady()),
             guests: self.guests.get(),
         }
     }

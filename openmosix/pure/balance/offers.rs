@@ -77,7 +77,8 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     /// A process that was offered does not move after all.
     pub fn withdrawn(&mut self, from: NodeId, to: NodeId, offer: &Offer) {
         if let Some(slot) = self.view.get_mut(to) {
-            slot.promises.take_back(offer.share, offer.resident);
+            slot.promises
+                .take_back(offer.counted_share(), offer.resident);
         }
         if from == self.own.node {
             self.own.cancel(&offer.as_move(MoveKind::Out));

@@ -23,7 +23,7 @@ const IDLE_RATIO: u64 = 200;
 
 /// So does a run that has wanted a processor for less than this inverse part of its life, such as a
 /// light stage of a pipeline. Its slot would count as the load of a whole process.
-const LIGHT_RATIO: u64 = 4;
+pub(super) const LIGHT_RATIO: u64 = 4;
 
 /// The losing runs in a row after which a program stays home.
 const STAY_RUNS: u8 = 3;
@@ -91,6 +91,8 @@ pub struct ProgramRun {
     pub away: Option<AwayTime>,
     /// At its exit, the process would have had a processor of its home node to itself.
     pub is_alone: bool,
+    /// The most bytes of memory that the process has used.
+    pub peak: u64,
     pub has_children: bool,
     pub io: IoCounts,
 }
@@ -111,6 +113,8 @@ pub struct ProgramHistory {
     cpu_us: u64,
     calls: u64,
     bytes: u64,
+    /// The bytes of memory of a large run.
+    peak: u64,
     /// The number of runs in these averages, up to [`AVERAGED_RUNS`].
     runs: u8,
     /// The losing runs, and the stays at home, since a run has last gained.
@@ -157,6 +161,11 @@ impl ProgramHistory {
     /// Returns whether a process that has used `used_us` still looks like the earlier runs.
     pub fn covers(&self, used_us: u64) -> bool {
         used_us <= self.cpu_us.saturating_mul(2)
+    }
+
+    /// Returns the bytes of memory that a new process may come to use.
+    pub fn peak(&self) -> u64 {
+        self.peak
     }
 
     /// Returns the rates of a new process.
@@ -212,6 +221,7 @@ impl ProgramHistory {
         self.calls = mix(self.calls, scaled(calls));
         self.bytes = mix(self.bytes, scaled(run.io.forwarded_bytes()));
         self.cpu_us = mix(self.cpu_us, cpu_us);
+        self.peak = mix(self.peak, run.peak).max(run.peak);
     }
 
     /// Records that running the program away from home has lost. Processes that were away at the

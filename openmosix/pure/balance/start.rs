@@ -24,7 +24,7 @@ const WORTH: u64 = 4;
 const FIRST_STARTS: u8 = 3;
 const FIRST_RISE: u64 = 16;
 
-/// The periods in which an estimate that no start confirms falls to about a third.
+/// The periods in which the excess of an estimate over the assumption falls to about a third.
 const FADE_PERIODS: u64 = 1_024;
 
 /// The CPU time that a migration without memory takes on the home node.
@@ -59,7 +59,8 @@ impl StartCost {
 
     /// Begins a period. An estimate that is too high prevents the starts that would correct it.
     pub(super) fn tick(&mut self) {
-        self.home_us -= self.home_us / FADE_PERIODS;
+        let excess_us = self.home_us.saturating_sub(Self::ASSUMED.home_us);
+        self.home_us -= excess_us.div_ceil(FADE_PERIODS);
     }
 
     /// Returns the microseconds of CPU time on both nodes. The target creates a process and its

@@ -172,10 +172,27 @@ def alone(cluster):
     """The only busy process stays, although it has started its threads late and feeds a light program."""
     home = cluster[1]
     with without_history(home, "python3") as busy, without_history(home, "cksum") as light, balanced(cluster):
+        home.until(LOAD, r"^\d$", LONG)
         for run in range(3):
-            home.until(LOAD, r"^\d$", LONG)
             script = 'exec 3>&1; $0 -Sc "$2" | $1 >/dev/null'
             expect(f"migrations in run {run}", "0", home.must(["sh", "-ec", script, busy, light, THREADS], LONG).strip(), 1)
+
+
+@scenario("gain/memory-max", nodes=3, alone=True, slow=True)
+def memory_max(cluster):
+    """A node whose guests have a hard limit on memory refuses the balancer's processes, but not a user's."""
+    home, limit = cluster[1], "/sys/fs/cgroup/openmosix.slice/memory.max"
+    with contextlib.ExitStack() as stack:
+        for node in cluster[2], cluster[3]:
+            node.write("/sys/fs/cgroup/cgroup.subtree_control", "+memory")
+            node.write(limit, "64M")
+            stack.callback(node.write, limit, "max")
+        stack.enter_context(burning(home, 2, LOCK))
+        [job] = stack.enter_context(burning(home, 1))
+        stack.enter_context(balanced(cluster))
+        until(lambda: job.proc("why"), lambda: any(past[4] == "a limit is reached" for past in why(job)[1]))
+        expect("migrations", "0", job.proc("nmigs"), 1, job.proc("why"))
+        job.move(2)
 
 
 @scenario("gain/loss", nodes=3, alone=True)

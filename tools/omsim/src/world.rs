@@ -482,6 +482,7 @@ impl World {
                 expected_us: ((it.work - left) * 1e6) as u64,
                 has_history: false,
                 has_slot: false,
+                peak: 0,
                 loses: false,
                 usage: Rates { share: 1_000, ..Rates::default() },
                 resident: it.resident(left),

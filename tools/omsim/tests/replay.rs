@@ -66,7 +66,7 @@ fn a_kernel_build_gains_on_near_and_far_nodes() {
         (2, 8, 100, 100_000_000, 1.8),
         (8, 36, 100, 1_000_000_000, 6.0),
         (8, 36, 5_000, 100_000_000, 5.0),
-        (16, 36, 100, 1_000_000_000, 10.0),
+        (16, 36, 100, 1_000_000_000, 9.5),
     ] {
         let report =
             replay(&kernel, &ReplaySetup { round_trip_us, rate, ..cluster(nodes, 4, repeat) });

@@ -2,13 +2,13 @@
 
 //! The placement of programs when they start.
 
-use super::cluster::{Cluster, id, loaded, process, sample};
+use super::cluster::{Cluster, GIB, id, loaded, process, sample};
 use crate::balance::{
     PERIOD_MS,
     admission::{NoRoom, Offer},
     decision::{Decision, ProcessView, Why},
     load::{Processors, metric::STANDARD_SPEED},
-    programs::ProgramHistory,
+    programs::{ProgramHistory, ProgramRun},
     rules::{Mask, MaskPolicy, RulesView},
     start::StartCost,
     vector::Status,
@@ -362,4 +362,26 @@ fn a_home_that_supplies_a_larger_cluster_keeps_processors_for_that() {
     assert_eq!(node_beside_supply(1, 8, 16), 1);
     assert_eq!(node_beside_supply(2, 4, 16), 1);
     assert_eq!(node_beside_supply(2, 8, 8), 1);
+}
+
+#[test]
+fn a_program_starts_only_where_its_earlier_runs_would_fit() {
+    let target = |peaks: &[u64]| {
+        let mut history = ProgramHistory::default();
+        for &peak in peaks {
+            let run = ProgramRun {
+                cpu_us: 1_000_000,
+                peak,
+                ..ProgramRun::default()
+            };
+            history.add(0, &run, StartCost::ASSUMED);
+        }
+        decide(&mut loaded(8, 1), &program().starting(&history, 0), 9).to
+    };
+    // Node 2 has 3 GiB free, and keeps half of one.
+    assert_eq!(
+        [target(&[2 * GIB]), target(&[0, 0, 0, 3 * GIB])],
+        [Some(id(2)), None]
+    );
+    assert_eq!(target(&[3 * GIB, 0]), Some(id(2)));
 }

@@ -81,6 +81,7 @@ pub(super) fn process(pid: u32, at: usize) -> ProcessView<'static> {
             ..Rates::default()
         },
         resident: 10 << 20,
+        peak: 0,
         rules: RulesView::default(),
         pushed: None,
     }

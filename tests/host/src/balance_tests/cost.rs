@@ -135,7 +135,7 @@ fn talking_and_travelling_are_loads() {
     assert_eq!(talk(&usage, path), 20 + 10);
     assert_eq!(
         StartCost::ASSUMED.travel_us(100_000_000, path),
-        2_000 + 1_600 + 1_000_000
+        2_000 + 1_000 + 1_000_000
     );
     assert_eq!(travel(1_000, 10_000), 10);
     assert_eq!(travel(1_000, 0), 100_000);

@@ -3,7 +3,9 @@
 //! The measured costs of a start and of a round trip.
 
 use super::cluster::{id, loaded};
-use crate::balance::{programs::ProgramHistory, start::StartCost, view::Member};
+use crate::balance::{
+    delay::CallOverhead, programs::ProgramHistory, start::StartCost, view::Member,
+};
 
 /// Returns the estimate after starts that have taken these times at home.
 pub(super) fn measured(starts_us: &[u64]) -> StartCost {
@@ -45,6 +47,9 @@ fn an_estimate_that_prevents_all_starts_fades() {
     cluster.node(1).start = high;
     cluster.pass(1_000);
     assert!(cluster.node(1).start.cpu_us() < high.cpu_us() / 2);
+    cluster.node(1).start = measured(&[900; 20]);
+    cluster.pass(1_000);
+    assert_eq!(cluster.node(1).start.cpu_us(), StartCost::ASSUMED.cpu_us());
 }
 
 #[test]
@@ -62,13 +67,19 @@ fn the_price_of_a_call_survives_a_stall_and_returns_to_the_ping() {
     let mut cluster = loaded(0, 1);
     let (now, home) = (cluster.now, cluster.node(1));
     home.view.get_mut(id(2)).unwrap().pinged(800);
-    let mut price_after = |bytes, overhead_us| {
-        home.called(now, id(2), 1, bytes, overhead_us);
+    let mut price_after = |bytes: u64, overhead_us: u64| {
+        let made = CallOverhead {
+            calls: 64,
+            bytes: 64 * bytes,
+            overhead_us: 64 * overhead_us,
+            queued_us: Some(0),
+        };
+        home.called(now, id(2), &made);
         home.view.get(id(2)).unwrap().call_path().round_trip_us
     };
     // A megabyte takes 10 ms on the assumed link.
     assert_eq!(price_after(1_000_000, 10_800), 800);
-    assert_eq!(price_after(0, u64::MAX), 900);
+    assert_eq!(price_after(0, 60_000_000), 900);
     assert_eq!(price_after(0, 0), 850);
     let member = home.view.get_mut(id(2)).unwrap();
     (0..30).for_each(|_| member.pinged(800));

@@ -2,12 +2,13 @@
 
 //! Migrations that would not pay (`costly`), and those that have not paid (`loss`).
 
-use super::cluster::{Cluster, GIB, id, loaded, process};
+use super::cluster::{Cluster, GIB, id, loaded, process, sample};
 use crate::{
     balance::{
         PERIOD_MS,
         cost::MAX_DELAY,
         decision::{Candidate, ProcessView, Why},
+        delay::CallOverhead,
         load::{Processors, metric::STANDARD_SPEED},
         rules::JobKind,
         view::Path,
@@ -189,19 +190,50 @@ fn threads_that_the_statistics_lack_are_not_the_load_of_others() {
 }
 
 #[test]
+fn the_load_of_processes_that_have_ended_is_gone_after_a_period() {
+    let mut cluster = loaded(8, 1);
+    for _ in 0..4 {
+        cluster.now += PERIOD_MS / 4;
+        let now = cluster.now;
+        assert!(cluster.node(1).own.place().running > 400);
+        cluster.node(1).own.sample(now, &sample(1));
+    }
+    assert_eq!(decide(&mut cluster, &process(1, 1)), (None, Why::Best));
+}
+
+#[test]
+fn a_process_that_seldom_wants_a_processor_stays_in_a_crowd() {
+    let target = |share| {
+        let mut process = process(1, 1);
+        process.usage.share = share;
+        decide(&mut loaded(4, 1), &process).0
+    };
+    assert_eq!([target(200), target(300)], [None, Some(id(2))]);
+}
+
+#[test]
 fn calls_are_priced_by_their_measured_overhead() {
-    let why = |load: u32| {
+    let why = |load: u32, queued_us| {
         let mut cluster = loaded(8, 1);
         cluster.now += PERIOD_MS;
         cluster.tell(1, 2, |it| it.running = 100 * load);
-        let (now, overhead_us) = (cluster.now, 3 * Path::ASSUMED.round_trip_us);
+        let (now, overhead_us) = (cluster.now, 64 * 3 * Path::ASSUMED.round_trip_us);
+        let made = CallOverhead {
+            calls: 64,
+            bytes: 0,
+            overhead_us,
+            queued_us,
+        };
         for _ in 0..20 {
-            cluster.node(1).called(now, id(2), 64, 0, 64 * overhead_us);
+            cluster.node(1).called(now, id(2), &made);
         }
         decide(&mut cluster, &talker(1, MAX_DELAY / 2)).1
     };
-    // On a crowded node, the overhead is mostly the wait for a processor.
-    assert_eq!([why(1), why(2)], [Why::Costly, Why::Balance]);
+    assert_eq!(why(1, Some(0)), Why::Costly);
+    // The overhead is, or may be, the wait for a processor on one of the nodes.
+    for (load, queued_us) in [(2, Some(0)), (1, Some(64 * 400)), (1, None)] {
+        assert_eq!(why(load, queued_us), Why::Balance, "{load} {queued_us:?}");
+    }
 }
 
 #[test]

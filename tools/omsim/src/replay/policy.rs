@@ -120,6 +120,7 @@ impl Replay<'_> {
                 || !process.is_away() && history.loses(self.now_ms(), cpu_us),
             usage: Rates { share: 1_000, calls: rate(calls), bytes: rate(bytes), ..<_>::default() },
             resident: self.resident(process),
+            peak: history.peak(),
             rules: RulesView::default(),
             pushed: None,
         }
@@ -271,6 +272,7 @@ impl Replay<'_> {
             away: process.is_away().then(|| process.totals()),
             is_alone: self.history(process).is_some_and(|it| it.is_long(start))
                 && self.runnable(home).count() < self.setup.nodes[home].cpus.into(),
+            peak: record.memory,
             has_children: !record.children.is_empty(),
             io: record.io,
         };

@@ -36,10 +36,12 @@ const BYTES_PER_US: u64 = 1_000;
 const BASE_CALLS: u64 = 28;
 /// Microseconds after which a guest renews its name cache with a call.
 const LEASE_US: u64 = 100_000;
-/// The calls that accompany a read of a file that the node has not cached: lookups, open and close.
-const COLD_CALLS: u64 = 6;
+/// The calls that accompany a read of a file that the node has not cached: its open and a lookup.
+const COLD_CALLS: u64 = 2;
 /// Bytes of a cold file that one round trip fetches.
-const FETCH: u64 = 128 << 10;
+const FETCH: u64 = 256 << 10;
+/// The bytes of its mapped files that a program fetches, as a percentage of those that it uses.
+const FETCHED_PERCENT: u64 = 160;
 
 /// CPU time before `execve()` returns, in microseconds.
 const EXEC_US: u64 = 400;
@@ -247,7 +249,8 @@ impl Replay<'_> {
                 missed
             };
             let cold_calls = COLD_CALLS * miss(&mut cached.0, record.io.calls[0]);
-            let cold_bytes = miss(&mut cached.1, record.io.bytes[0] + record.mapped);
+            let cold_bytes =
+                miss(&mut cached.1, record.io.bytes[0] + record.mapped * FETCHED_PERCENT / 100);
             let fills = cold_calls + cold_bytes / FETCH;
             process.exchange(CALL, calls + fills, bytes + cold_bytes);
             process.calls += calls + fills;
