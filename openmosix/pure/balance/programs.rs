@@ -212,7 +212,7 @@ impl ProgramHistory {
         if run.is_alone && !run.is_idle() && cpu_us < self.cpu_us {
             return;
         }
-        self.runs = AVERAGED_RUNS.min(self.runs + 1);
+        self.runs = AVERAGED_RUNS.min(self.runs.saturating_add(1));
         let runs = u64::from(self.runs);
         let mix = |old: u64, new: u64| old.saturating_mul(runs - 1).saturating_add(new) / runs;
         let scaled = |count: u64| count.saturating_mul(cpu_us) / used_us;

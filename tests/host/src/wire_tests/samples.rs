@@ -218,7 +218,7 @@ fn image(kind: Kind) -> Vec<u8> {
     }
 }
 
-/// The samples of calls and signals.
+/// The samples of calls.
 fn call(kind: Kind) -> Vec<u8> {
     match kind {
         Kind::Call => encode(&Call {
@@ -277,6 +277,13 @@ fn call(kind: Kind) -> Vec<u8> {
             content_len: 2,
             data: b"root",
         }),
+        _ => signal(kind),
+    }
+}
+
+/// The samples of signals.
+fn signal(kind: Kind) -> Vec<u8> {
+    match kind {
         Kind::Signal => encode(&Signal {
             info: array(0x20),
             action: crate::wire::image::ActionRecord {
