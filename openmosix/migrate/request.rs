@@ -36,7 +36,7 @@ use kernel::{
     sync::Arc, //
 };
 
-/// Submits a request. May sleep, but does not wait for the target.
+/// Submits a request. May sleep, but waits for a target only if the process itself asks.
 pub(crate) fn submit(state: &Arc<TaskState>, request: MigrationRequest) {
     let process = state.process();
     let is_own = process.is_leader();
@@ -53,6 +53,11 @@ pub(crate) fn submit(state: &Arc<TaskState>, request: MigrationRequest) {
         Some(_) => {}
         // The process waits anyway, or has only just executed its program.
         None => process.request(request),
+    }
+    if is_own && !request.at_exec {
+        // The request is not due while a worker contacts the target of an earlier one. Only a
+        // fatal signal fails this wait.
+        let _ = process.await_reservation();
     }
 }
 

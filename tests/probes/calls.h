@@ -283,22 +283,27 @@ static long calls_await(const struct calls_case *one, pid_t child)
 	return moves;
 }
 
-/* The process of a case. */
+/* The process of a case. It writes the number of its own migrations to @report. */
 __attribute__((noreturn))
-static void calls_child(const struct calls_case *one, int round, int out)
+static void calls_child(const struct calls_case *one, int round, int out, int report)
 {
 	char directory[64];
 
 	must(dup2(out, STDOUT_FILENO));
-	/* Descriptors have the same numbers in all runs. */
-	must(close_range(3, ~0U, 0));
 	snprintf(directory, sizeof(directory), "%s.%d", one->name, round);
 	must(mkdir(directory, 0755));
 	must(chdir(directory));
 	away();
 	/* A short case would have ended by the time that the other place has been asked. */
-	if (calls_about && (round > 1 || calls_brief))
+	if (calls_about && (round > 1 || calls_brief)) {
+		long moves;
+
 		calls_send(getpid());
+		moves = calls_number(getpid(), "nmigs");
+		must(pwrite(report, &moves, sizeof(moves), 0));
+	}
+	/* Descriptors have the same numbers in all runs. */
+	must(close_range(3, ~0U, 0));
 	one->run();
 	calls_verify(one);
 	fflush(stdout);
@@ -308,14 +313,19 @@ static void calls_child(const struct calls_case *one, int round, int out)
 /* Runs a case; the file that it has printed to. */
 static int calls_once(const struct calls_case *one, int round, long *moves)
 {
-	int out = must(memfd_create("out", 0)), status;
+	int out = must(memfd_create("out", 0)), report = must(memfd_create("report", 0)), status;
+	long sampled, reported = 0;
 	pid_t child;
 
 	fflush(stdout);
 	child = must(fork());
 	if (!child)
-		calls_child(one, round, out);
-	*moves += calls_await(one, child);
+		calls_child(one, round, out, report);
+	/* On a fast host, a case migrates, runs and exits between two samples. */
+	sampled = calls_await(one, child);
+	must(pread(report, &reported, sizeof(reported), 0));
+	must(close(report));
+	*moves += sampled > reported ? sampled : reported;
 	must(waitpid(child, &status, 0));
 	if (status)
 		dprintf(out, "%s: status %#x\n", one->name, status);

@@ -397,3 +397,10 @@ def privileged_race(cluster):
         for pid in racers:
             for name in ("where", "goto"):
                 expect(name, "0", (home.read("/proc/%s/%s" % (pid, name)) or "gone").strip(), 1, SETUID)
+
+
+@scenario("life/own-request")
+def own_request(cluster):
+    """A process that sends itself away continues there, although another request has preceded its own."""
+    script = program_text("life/own_request.py")
+    expect("its nodes", "2\n" * 10, cluster[1].must(["python3", "-SIc", script, "10"], 300), 1, script)
