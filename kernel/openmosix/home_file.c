@@ -8,7 +8,8 @@
  * before any later message (openmosix/deputy/mapped_files.rs).
  *
  * No lock is held during a request to the home node. A page that was requested before an
- * invalidation is discarded.
+ * invalidation is discarded. A guest that faults on a page which another guest is fetching waits for
+ * that request, so that programs which start together transfer their code once.
  */
 #include <linux/fs.h>
 #include <linux/fs_context.h>
@@ -24,11 +25,26 @@
 #include <linux/pagemap.h>
 #include <linux/pseudo_fs.h>
 #include <linux/siphash.h>
+#include <linux/wait.h>
 
 #define OPENMOSIX_FS_MAGIC	0x6f4d6f78
 /* The bounds of the number of pages per request. Both must be powers of two. */
 #define MIN_FETCH_PAGES		32
 #define MAX_FETCH_PAGES		256
+/* The longest wait for the request of another guest, whose deputy may get no CPU time. */
+#define SHARED_FETCH_TIMEOUT	HZ
+
+/**
+ * struct fetch - a request for pages that is in progress
+ * @link: the entry in &home_inode.fetches
+ * @from: the first page
+ * @end: the page after the last
+ */
+struct fetch {
+	struct list_head link;
+	pgoff_t from;
+	pgoff_t end;
+};
 
 /**
  * struct home_inode - proxy for a file on a home node
@@ -36,12 +52,18 @@
  * @file: as in &struct openmosix_file_ref
  * @version: as in &struct openmosix_file_ref; cached pages may be newer
  * @invalidations: number of invalidations so far
+ * @fetch_lock: protects @fetches
+ * @fetches: requests with disjoint ranges
+ * @fetched: woken when one of @fetches ends
  */
 struct home_inode {
 	u16 node;
 	u64 file;
 	u64 version;
 	atomic_t invalidations;
+	spinlock_t fetch_lock;
+	struct list_head fetches;
+	wait_queue_head_t fetched;
 	struct inode inode;
 };
 
@@ -181,6 +203,59 @@ static unsigned long fetch_pages(const struct vm_area_struct *vma)
 	return rounddown_pow_of_two(clamp(cached / 2, MIN_FETCH_PAGES, MAX_FETCH_PAGES));
 }
 
+/*
+ * Shrink @fetch to the pages around @index that no other request covers, and publish it. Return
+ * false if another request covers @index itself.
+ */
+static bool begin_fetch(struct home_inode *home, struct fetch *fetch, pgoff_t index)
+{
+	pgoff_t from = fetch->from, end = fetch->end;
+	struct fetch *other;
+
+	guard(spinlock)(&home->fetch_lock);
+	list_for_each_entry(other, &home->fetches, link) {
+		if (other->end <= index)
+			from = max(from, other->end);
+		else if (other->from > index)
+			end = min(end, other->from);
+		else
+			return false;
+	}
+	fetch->from = from;
+	fetch->end = end;
+	list_add(&fetch->link, &home->fetches);
+	return true;
+}
+
+static void end_fetch(struct home_inode *home, struct fetch *fetch)
+{
+	if (list_empty_careful(&fetch->link))
+		return;
+	scoped_guard(spinlock, &home->fetch_lock)
+		list_del(&fetch->link);
+	wake_up_all(&home->fetched);
+}
+
+/* Like read_pages(), unless another guest is fetching page @index and succeeds in time. */
+static int fetch_around(struct address_space *mapping, unsigned long addr, pgoff_t index,
+			pgoff_t from, pgoff_t end)
+{
+	struct fetch fetch = { LIST_HEAD_INIT(fetch.link), from, end };
+	struct home_inode *home = home_inode(mapping->host);
+	int error = 0;
+
+	wait_event_killable_timeout(home->fetched,
+				    is_cached(mapping, index) || begin_fetch(home, &fetch, index),
+				    SHARED_FETCH_TIMEOUT);
+	if (!is_cached(mapping, index))
+		error = read_pages(mapping, addr, index, fetch.from, fetch.end);
+	/* Either node may have run out of memory before it reached the faulting page. */
+	if ((error == -EFAULT && fetch.from < index) || error == -ENOMEM)
+		error = read_pages(mapping, addr, index, index, index + 1);
+	end_fetch(home, &fetch);
+	return error;
+}
+
 static vm_fault_t home_fault(struct vm_fault *vmf)
 {
 	struct vm_area_struct *vma = vmf->vma;
@@ -204,10 +279,7 @@ static vm_fault_t home_fault(struct vm_fault *vmf)
 	}
 	if (drop_lock)
 		openmosix_unlock_fault(vmf);
-	error = read_pages(mapping, vmf->address, index, from, end);
-	/* Either node may have run out of memory before it reached the faulting page. */
-	if ((error == -EFAULT && from < index) || error == -ENOMEM)
-		error = read_pages(mapping, vmf->address, index, index, index + 1);
+	error = fetch_around(mapping, vmf->address, index, from, end);
 	/* If the lock was dropped, the retried fault reports the error. */
 	if (drop_lock)
 		result = VM_FAULT_RETRY;
@@ -436,6 +508,9 @@ static struct inode *home_alloc_inode(struct super_block *sb)
 	if (!home)
 		return NULL;
 	atomic_set(&home->invalidations, 0);
+	spin_lock_init(&home->fetch_lock);
+	INIT_LIST_HEAD(&home->fetches);
+	init_waitqueue_head(&home->fetched);
 	return &home->inode;
 }
 

@@ -38,6 +38,30 @@ def again(cluster):
                 raise Failed("the %s program has read %d bytes, the first one %d" % (word, more, first), 2, shell.command)
 
 
+TOGETHER_BYTES, TOGETHER_GUESTS = 4 << 20, 6
+
+
+@scenario("homefiles/together", cpus=2, debug=True)
+def together(cluster):
+    """Guests that fault on the same pages at the same time fetch them once."""
+    home = cluster[1]
+    path = home.shell("mktemp /var/tmp/together.XXXXXX").strip()
+    try:
+        # A mapping of this size gets the smallest requests, which no guest waits long for.
+        digest = home.shell(f"head -c {TOGETHER_BYTES} /dev/urandom | tee {path} | md5sum; truncate -s 1G {path}").split()[0]
+        script = program_text("homefiles/together.py")
+        with home.start(["python3", "-SIc", script, path, str(TOGETHER_BYTES), str(TOGETHER_GUESTS)], tty=True) as process:
+            process.expect("^ready", 300)
+            before = int(cluster[2].shell(READS))
+            process.type("\n")
+            expect("digests", [digest] * TOGETHER_GUESTS, process.expect("^digests .* end", 300).split()[1:-1], 1)
+            received = int(cluster[2].shell(READS)) - before
+    finally:
+        home.must(["rm", path])
+    if not TOGETHER_BYTES <= received < 2 * TOGETHER_BYTES:
+        raise Failed(f"{TOGETHER_GUESTS} guests have received {received} bytes for {TOGETHER_BYTES}", 2)
+
+
 READER = program_text("homefiles/reader.py")
 PAGES = 40
 
