@@ -97,6 +97,8 @@ fn attempt(
     let family = join_family(process, &mm, to)?;
     let has_family = family.is_some();
     let (resident, is_single) = (mm.needed(), !has_family && process.threads().count() == 1);
+    // New connections take a dozen round trips, and each would wait for its turn on a busy CPU.
+    let _boost = PriorityBoost::begin();
     let target = match target {
         Some(target) => target,
         None if is_single && resident <= MAX_START_BYTES => {
@@ -105,7 +107,6 @@ fn attempt(
         None => Target::reserve(process, resident, to, timer)?,
     };
 
-    let _boost = PriorityBoost::begin();
     let mut group = MigrationGroup::quiesce(process, family)?;
     if process.threads().count() > 1 {
         // Another thread may have acquired a stay reason since the first check.
