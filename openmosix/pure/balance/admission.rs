@@ -39,10 +39,15 @@ pub struct Offer {
 }
 
 impl Offer {
+    /// Returns whether the process is a program that starts, which brings no memory.
+    const fn is_start(&self) -> bool {
+        self.resident == 0
+    }
+
     /// Returns the share that the sender deducts from its load average and adds to the target's.
     /// A program that starts has never been part of either, and its slot stands for it.
     pub(super) fn counted_share(&self) -> u32 {
-        if self.resident == 0 {
+        if self.is_start() {
             0
         } else {
             self.share
@@ -137,8 +142,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if limits.keep_out(own.processors, own.present(), with) {
             return Err(NoRoom::Limit);
         }
-        // A program that starts brings no memory.
-        let is_transfer = offer.resident > 0;
+        let is_transfer = !offer.is_start();
         if !offer.ordered {
             if is_transfer && !takes(own.processors, self.door.let_in) {
                 return Err(NoRoom::Busy);
