@@ -39,11 +39,13 @@
  * @link: the entry in &home_inode.fetches
  * @from: the first page
  * @end: the page after the last
+ * @expires: the time in jiffies from which other guests ignore the request
  */
 struct fetch {
 	struct list_head link;
 	pgoff_t from;
 	pgoff_t end;
+	unsigned long expires;
 };
 
 /**
@@ -53,7 +55,7 @@ struct fetch {
  * @version: as in &struct openmosix_file_ref; cached pages may be newer
  * @invalidations: number of invalidations so far
  * @fetch_lock: protects @fetches
- * @fetches: requests with disjoint ranges
+ * @fetches: the requests in progress
  * @fetched: woken when one of @fetches ends
  */
 struct home_inode {
@@ -214,6 +216,8 @@ static bool begin_fetch(struct home_inode *home, struct fetch *fetch, pgoff_t in
 
 	guard(spinlock)(&home->fetch_lock);
 	list_for_each_entry(other, &home->fetches, link) {
+		if (time_after_eq(jiffies, other->expires))
+			continue;
 		if (other->end <= index)
 			from = max(from, other->end);
 		else if (other->from > index)
@@ -223,6 +227,7 @@ static bool begin_fetch(struct home_inode *home, struct fetch *fetch, pgoff_t in
 	}
 	fetch->from = from;
 	fetch->end = end;
+	fetch->expires = jiffies + SHARED_FETCH_TIMEOUT;
 	list_add(&fetch->link, &home->fetches);
 	return true;
 }
