@@ -54,9 +54,9 @@ pub(crate) fn submit(state: &Arc<TaskState>, request: MigrationRequest) {
         // The process waits anyway, or has only just executed its program.
         None => process.request(request),
     }
-    if is_own && !request.at_exec {
-        // The request is not due while a worker contacts the target of an earlier one. Only a
-        // fatal signal fails this wait.
+    if is_own && !request.at_exec && request.to.number() != process.node() {
+        // The request is not due while a worker contacts the target of an earlier one. After a
+        // timeout, the process continues until the worker has finished.
         let _ = process.await_reservation();
     }
 }

@@ -37,7 +37,7 @@ impl Destination {
     }
 
     /// Returns the number of the node, or 0 for home.
-    pub(super) fn number(self) -> u16 {
+    pub(crate) fn number(self) -> u16 {
         self.node().map_or(0, NodeId::get)
     }
 }
@@ -60,6 +60,11 @@ impl MigrationRequest {
         at_exec: false,
         sticky: false,
     };
+
+    /// Returns whether the request was written to `/proc/PID/goto`.
+    pub(super) fn is_by_user(self) -> bool {
+        self.sticky || self.at_exec
+    }
 
     pub(super) fn is_recall(self) -> bool {
         self.to == Destination::Home && !self.at_exec

@@ -21,10 +21,16 @@ pub(crate) struct PriorityBoost(bindings::openmosix_used);
 impl PriorityBoost {
     /// Starts the boost.
     pub(crate) fn begin() -> Self {
+        Self::begin_unless(false)
+    }
+
+    /// Like [`Self::begin`], but a task whose migration `is_by_user` keeps its weight. A loop of
+    /// such requests would otherwise take more than the user's share of the home node.
+    pub(crate) fn begin_unless(is_by_user: bool) -> Self {
         let mut used = bindings::openmosix_used::default();
         // SAFETY: Both act on `current`, and `used` is valid.
         unsafe {
-            bindings::openmosix_priority_boost(true);
+            bindings::openmosix_priority_boost(!is_by_user);
             bindings::openmosix_used(&mut used);
         }
         Self(used)

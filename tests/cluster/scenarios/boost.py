@@ -56,6 +56,23 @@ def ends(cluster):
         await_weight(home, process.pid, NORMAL)
 
 
+@scenario("boost/requested", slow=True, debug=True)
+def requested(cluster):
+    """A process keeps its weight during a migration that it has requested itself."""
+    home = cluster[1]
+    script = "echo ready; read -r line; echo 2 >/proc/self/goto; read -r line"
+    with home.start(["nice", "-n", "10", "sh", "-c", script], tty=True) as process:
+        process.expect("^ready")
+        cluster.cut(2)
+        try:
+            process.type("\n")
+            home.until(f"/proc/{process.pid}/stack", "depart")
+            expect("its weight", NICE, weight(home, process.pid), 1)
+        finally:
+            cluster.heal(2)
+    cluster.whole()
+
+
 @scenario("boost/share", alone=True)
 def share(cluster):
     """A guest that keeps its deputy busy gets the share of home that its nice value gives it."""
